@@ -6,25 +6,22 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Aggregate computes the aggregates of all rows of each key so far. The result is a changelog: when
-// rows change the result of a key, the old one is retracted, and the new one follows. That happens
-// once for each checkpoint, however many rows the key had. The columns are those of the key and the
-// aggregates.
+// Aggregate computes running aggregates per key, like GROUP BY in SQL. The output has the key
+// columns followed by the aggregates. It is a changelog: when a key's result changes, the old row
+// is retracted and the new row is inserted. Updates are batched per checkpoint.
 //
-// If the rows are a changelog themselves, retracted ones no longer count, and a key without rows has
-// no result. The state of a key is stored under name for as long as the key has rows.
+// The input may itself be a changelog. If all rows of a key are retracted, its result and state are
+// removed. The name identifies the operator's state across restarts.
 func (k *Keyed) Aggregate(name string, aggs ...Agg) *Stream {
 	out, n := k.stream.then(plan.KindAggregate, name, nil)
 	n.Aggregate = &plan.AggregateSpec{Aggs: out.job.aggregates(n, name, aggs)}
 	return out
 }
 
-// aggregates checks the aggregates of a node, and names those without a name.
+// aggregates validates a node's aggregates and assigns default names, such as sum_price.
 func (j *Job) aggregates(n *plan.Node, name string, aggs []Agg) []Agg {
 	aggs = slices.Clone(aggs) // the caller may reuse its slice
-	if name == "" {
-		j.problem(n.At, "Aggregate needs a name, under which its state is stored")
-	}
+	j.requireName(n, "Aggregate")
 	if len(aggs) == 0 {
 		j.problem(n.At, "%q has no aggregates", name)
 	}
@@ -44,7 +41,7 @@ func (j *Job) aggregates(n *plan.Node, name string, aggs []Agg) []Agg {
 			}
 		}
 		if !(a.Quantile >= 0 && a.Quantile <= 1) {
-			j.problem(n.At, "the quantile %g of %q does not lie between 0 and 1: the median is 0.5", a.Quantile, name)
+			j.problem(n.At, "the quantile %g of %q must be between 0 and 1; the median is 0.5", a.Quantile, name)
 		}
 		if names[a.Name] {
 			j.problem(n.At, "%q has two columns %q: rename one with .As(name)", name, a.Name)
@@ -54,8 +51,8 @@ func (j *Job) aggregates(n *plan.Node, name string, aggs []Agg) []Agg {
 	return aggs
 }
 
-// Agg is an aggregate of a column, or of rows. Its method As names the result, and Where restricts it
-// to some rows.
+// Agg is a call of an aggregate function. Use As to name its output column, and Where to filter its
+// input rows, like FILTER in SQL.
 type Agg = plan.Agg
 
 // Count counts rows.
@@ -64,12 +61,13 @@ func Count() Agg { return Agg{Func: plan.CountAgg} }
 // CountOf counts the rows in which the column is not null.
 func CountOf(column string) Agg { return Agg{Func: plan.CountAgg, Column: column} }
 
-// CountDistinct counts the different values of the column. Nulls do not count.
+// CountDistinct counts the distinct non-null values of the column exactly. See also
+// [ApproxDistinct].
 func CountDistinct(column string) Agg {
 	return Agg{Func: plan.CountAgg, Column: column, Distinct: true}
 }
 
-// SumDistinct returns the sum of the different values of the column.
+// SumDistinct returns the sum of the distinct values of the column.
 func SumDistinct(column string) Agg { return Agg{Func: plan.SumAgg, Column: column, Distinct: true} }
 
 // Sum returns the sum of the column: int64 for integers, float64 for floats, and a decimal for
@@ -85,36 +83,33 @@ func Max(column string) Agg { return Agg{Func: plan.MaxAgg, Column: column} }
 // Avg returns the mean of the column as float64.
 func Avg(column string) Agg { return Agg{Func: plan.AvgAgg, Column: column} }
 
-// StdDev returns the standard deviation of the column as float64, where the values are a sample. It is
-// null for a single value.
+// StdDev returns the sample standard deviation of the column as float64, or null for a single
+// value.
 func StdDev(column string) Agg { return Agg{Func: plan.StdDevAgg, Column: column} }
 
-// First returns the value in the row with the earliest event time, and the smallest value if
-// there are several such rows.
+// First returns the column's value at the earliest event time. Ties go to the smallest value.
 func First(column string) Agg { return Agg{Func: plan.FirstAgg, Column: column} }
 
-// Last returns the value in the row with the latest event time, and the largest value if there
-// are several such rows.
+// Last returns the column's value at the latest event time. Ties go to the largest value.
 func Last(column string) Agg { return Agg{Func: plan.LastAgg, Column: column} }
 
-// ArgMin returns the value of a column in the row with the smallest value of the column by, and the
-// smallest one if there are several such rows. Rows in which either is null do not count.
+// ArgMin returns the value of column in the row where by is smallest. Ties go to the smallest
+// value. Rows in which either column is null are ignored.
 func ArgMin(column, by string) Agg { return Agg{Func: plan.ArgMinAgg, Column: column, By: by} }
 
-// ArgMax returns the value of a column in the row with the largest value of the column by, and the
-// largest one if there are several such rows. Rows in which either is null do not count.
+// ArgMax returns the value of column in the row where by is largest. Ties go to the largest value.
+// Rows in which either column is null are ignored.
 func ArgMax(column, by string) Agg { return Agg{Func: plan.ArgMaxAgg, Column: column, By: by} }
 
-// Collect returns the values of the column as a JSON list, in order of event time, and of value if
-// several rows have the same time.
+// Collect returns the column's values as a JSON array, sorted by event time and then by value.
 func Collect(column string) Agg { return Agg{Func: plan.CollectAgg, Column: column} }
 
-// ApproxDistinct counts the different values of the column with an error of about 1 %, in at most 16 KiB
-// of state for each result.
+// ApproxDistinct estimates the number of distinct values with HyperLogLog. The error is about 1%,
+// and each result needs at most 16 KiB of state.
 func ApproxDistinct(column string) Agg { return Agg{Func: plan.ApproxDistinctAgg, Column: column} }
 
-// Quantile returns the value that a share q of the column's values does not exceed, with a relative error
-// of at most 1 %: the median for 0.5. It ignores NaN.
+// Quantile estimates the q-quantile of the column with DDSketch, within a relative error of 1%. q
+// must be between 0 and 1; 0.5 is the median. NaN values are ignored.
 func Quantile(column string, q float64) Agg {
 	return Agg{Func: plan.QuantileAgg, Column: column, Quantile: q}
 }

@@ -7,31 +7,28 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Changes returns the changes of a stream as rows of their own, which are never retracted. The text
-// column op follows the columns of the stream: insert for a row that has become part of the result, and
-// delete for one that no longer is. A row whose values change is deleted as it was and inserted as it
-// is. The rows of a stream without retractions are all inserts.
+// Changes converts a changelog to an append-only stream. It appends the string column op, which is
+// "insert" or "delete". An update appears as a delete of the old row and an insert of the new row.
+// If s is already append-only, every row is an insert.
 func (s *Stream) Changes() *Stream {
 	out, n := s.then(plan.KindChanges, "", nil)
 	n.Changes = &plan.ChangesSpec{Op: "op"}
 	return out
 }
 
-// Final returns the rows of a stream that have not been retracted when its input ends. A stream without
-// retractions passes at once. State is stored under name.
+// Final buffers a changelog and emits the rows that remain when the input ends. An append-only
+// stream passes through immediately. The name identifies the operator's state.
 //
-// If the input goes on after its end, the next end adds the changes since then. They may retract rows
-// that have been published, which stops the job if its sink can only add rows.
+// If a later run reads more input, it emits the differences when that input ends. They may retract
+// published rows, which stops the job if the sink is append-only.
 func (s *Stream) Final(name string) *Stream {
 	out, n := s.then(plan.KindFinal, name, nil)
-	if name == "" {
-		s.job.problem(n.At, "Final needs a name, under which its state is stored")
-	}
+	s.job.requireName(n, "Final")
 	return out
 }
 
-// changes reports whether rows of s may be retracted, as far as the operators alone can tell.
-func (s *Stream) changes() bool {
+// mayRetract conservatively reports whether s is a changelog, based only on the operator kinds.
+func (s *Stream) mayRetract() bool {
 	var change func(n *plan.Node) bool
 	change = func(n *plan.Node) bool {
 		switch n.Kind {
@@ -51,9 +48,8 @@ func (s *Stream) changes() bool {
 	return change(s.node)
 }
 
-// changesOf returns the change of each key in a checkpoint: the row that it has now, or the one that it has
-// no longer.
-func (s *Stream) changesOf(key []string) *Stream {
+// upserts compacts a changelog to one upsert or delete per key and checkpoint.
+func (s *Stream) upserts(key []string) *Stream {
 	out, n := s.KeyBy(key...).stream.then(plan.KindChanges, "", nil)
 	n.Changes = &plan.ChangesSpec{Op: connectors.OpColumn, Key: slices.Clone(key)}
 	return out

@@ -1,8 +1,10 @@
 package sabot
 
 import (
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"math"
 	"reflect"
 	"strconv"
 	"time"
@@ -16,12 +18,12 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// conversion converts between a user's type T and the canonical type in which the engine stores
-// it. Exactly one pair of functions is set.
+// conversion maps a user's type T to the engine's storage type. Exactly one pair of functions is
+// set. It reuses buffers, so it is not safe for concurrent use.
 type conversion[T any] struct {
 	arrow      arrow.DataType
 	shape      string // identifies T if the Arrow type does not, e.g. for structs
-	layout     string // describes T if it is stored in the row codec: see row.Layout
+	layout     string // set for encoded types; see structs.Layout
 	toInt      func(T) int64
 	fromInt    func(int64) T
 	toFloat    func(T) float64
@@ -41,14 +43,15 @@ func as[To, From any](v From) To { return *(*To)(unsafe.Pointer(&v)) }
 func conversionOf[T any](name string) *conversion[T] {
 	t := reflect.TypeFor[T]()
 	c := &conversion[T]{}
-	switch {
-	case t == reflect.TypeFor[time.Time]():
+	if t == reflect.TypeFor[time.Time]() {
 		c.arrow = &arrow.TimestampType{Unit: arrow.Microsecond}
-		// T is the same type, which the compiler does not know.
+		// T is time.Time here, but the compiler cannot know that.
 		c.toInt = as[func(T) int64](func(v time.Time) int64 { return int64(base.TimeOf(v)) })
 		c.fromInt = as[func(int64) T](func(v int64) time.Time { return base.Time(v).UTC() })
 		return c
 	}
+	// Switch on the kind, so that named types such as time.Duration are stored like their base
+	// type.
 	switch t.Kind() {
 	case reflect.Int, reflect.Int64, reflect.Uint, reflect.Uint64:
 		c.arrow = arrow.PrimitiveTypes.Int64
@@ -87,7 +90,7 @@ func conversionOf[T any](name string) *conversion[T] {
 			c.toBytes, c.fromBytes = as[[]byte, T], as[T, []byte]
 			break
 		}
-		c.coded(name, t)
+		c.useCodec(name, t)
 	}
 	return c
 }
@@ -99,8 +102,8 @@ func narrow[N int8 | int16 | int32 | uint8 | uint16 | uint32, T any](c *conversi
 	c.fromInt = func(v int64) T { return as[T](N(v)) }
 }
 
-// coded stores any other type, such as a struct, as bytes of the row codec.
-func (c *conversion[T]) coded(name string, t reflect.Type) {
+// useCodec stores a composite type, such as a struct, as encoded bytes.
+func (c *conversion[T]) useCodec(name string, t reflect.Type) {
 	codec, err := structs.NewCodec(t)
 	if err != nil {
 		panic(setupError{fmt.Sprintf("state %q: %v", name, err)})
@@ -116,15 +119,15 @@ func (c *conversion[T]) coded(name string, t reflect.Type) {
 	c.fromBytes = func(b []byte) (v T) {
 		*from = v
 		if err := codec.Decode(b, reflect.ValueOf(from).Elem()); err != nil {
-			// State of a changed type has another shape and is never decoded here, so the bytes are
-			// damaged. The lane recovers the panic and its group restarts.
+			// A changed type has a different shape and never gets here, so the bytes are corrupt.
+			// The lane recovers the panic and restarts its group.
 			panic(fmt.Sprintf("state %q: decode a stored value: %v", name, err))
 		}
 		return *from
 	}
 }
 
-// describe returns v as text for the plan. Different values have different texts.
+// describe formats v for the plan. Distinct values yield distinct strings.
 func (c *conversion[T]) describe(v T) string {
 	switch {
 	case c.toInt != nil:
@@ -139,8 +142,8 @@ func (c *conversion[T]) describe(v T) string {
 	return "0x" + hex.EncodeToString(c.toBytes(v))
 }
 
-// text returns the conversions to and from text, for map keys that are not integers.
-func (c *conversion[T]) text() (to func(T) string, from func(string) T) {
+// stringKey returns the conversions for non-integer map keys, which are stored as strings.
+func (c *conversion[T]) stringKey() (to func(T) string, from func(string) T) {
 	switch {
 	case c.toString != nil:
 		return c.toString, c.fromString
@@ -149,18 +152,14 @@ func (c *conversion[T]) text() (to func(T) string, from func(string) T) {
 	case c.toBool != nil:
 		return func(v T) string { return fmt.Sprint(c.toBool(v)) }, func(s string) T { return c.fromBool(s == "true") }
 	}
-	return func(v T) string {
-			f := c.toFloat(v)
-			return string(unsafe.Slice((*byte)(unsafe.Pointer(&f)), 8))
-		}, func(s string) T {
-			var f float64
-			copy(unsafe.Slice((*byte)(unsafe.Pointer(&f)), 8), s)
-			return c.fromFloat(f)
-		}
+	var b [8]byte
+	to = func(v T) string {
+		return string(binary.LittleEndian.AppendUint64(b[:0], math.Float64bits(c.toFloat(v))))
+	}
+	return to, func(s string) T { return c.fromFloat(math.Float64frombits(binary.LittleEndian.Uint64([]byte(s)))) }
 }
 
-// keyShape returns the shape of map keys of type T. Keys other than integers are all stored as
-// text, so the shape has to name the original type.
+// keyShape identifies the original type of a map key, which its stored form does not reveal.
 func (c *conversion[T]) keyShape() string {
 	if c.shape != "" || c.toInt != nil || c.toString != nil {
 		return c.shape
@@ -168,7 +167,7 @@ func (c *conversion[T]) keyShape() string {
 	return c.arrow.String()
 }
 
-// recorder is a Host that records the declarations of a set-up function and stores nothing.
+// recorder is the udf.Host used at plan time. It only records a setup function's declarations.
 type recorder struct{ decls []plan.StateDecl }
 
 func (r *recorder) add(d plan.StateDecl) {

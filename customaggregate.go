@@ -5,17 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Custom returns an aggregate of the values of a column that Go code computes. In is the type of the
-// column, and Out that of the result: a number, bool, string, []byte or time.Time. State holds an
-// accumulator for each result, and Acc is any type as for NewValue. Nulls do not count.
+// Custom returns a user-defined aggregate over the non-null values of a column. In is the column's
+// type and Out the result type: a number, bool, string, []byte or time.Time. The accumulator type
+// Acc may be any type that [NewValue] accepts.
 //
 //	product := sabot.Custom("factor", sabot.Aggregator[float64, float64, float64]{
 //		New:    func() float64 { return 1 },
@@ -23,29 +24,29 @@ import (
 //		Result: func(acc float64) float64 { return acc },
 //	})
 //
-// Session windows need Merge, and results that change need Remove. In job files there are only the
-// functions that Sabot has.
-func Custom[In, Acc, Out any](column string, how Aggregator[In, Acc, Out]) (a Agg) {
-	f := &customAggregate[In, Acc, Out]{how: how}
+// Session windows require Merge, and changelog inputs require Remove. A type mismatch is an error
+// at job start. Custom aggregates are not available in job files.
+func Custom[In, Acc, Out any](column string, agg Aggregator[In, Acc, Out]) (a Agg) {
+	f := &customAggregate[In, Acc, Out]{agg: agg}
 	a = Agg{Func: plan.CustomAgg, Column: column, Impl: f}
 	defer func() {
 		switch bad := recover().(type) {
 		case nil:
 		case setupError:
-			f.wrong = errors.New(bad.text)
+			f.err = errors.New(bad.text)
 		default:
 			panic(bad)
 		}
 	}()
-	if how.Add == nil || how.Result == nil {
+	if agg.Add == nil || agg.Result == nil {
 		panic(setupError{"the aggregator needs Add and Result"})
 	}
-	if how.New == nil {
-		f.how.New = func() (a Acc) { return a }
+	if agg.New == nil {
+		f.agg.New = func() (a Acc) { return a }
 	}
 	f.in, f.acc, f.out = conversionOf[In]("In"), conversionOf[Acc]("Acc"), conversionOf[Out]("Out")
 	if f.in.layout != "" || f.out.layout != "" {
-		panic(setupError{"the values and the result must have types that columns can have: only Acc may be a struct"})
+		panic(setupError{"In and Out must be column types: only Acc may be a struct"})
 	}
 	a.Shape, a.Layout = f.acc.arrow.String()+" "+f.acc.shape, f.acc.layout
 	return a
@@ -53,25 +54,21 @@ func Custom[In, Acc, Out any](column string, how Aggregator[In, Acc, Out]) (a Ag
 
 // customAggregate implements udf.AggregateFunc.
 type customAggregate[In, Acc, Out any] struct {
-	how   Aggregator[In, Acc, Out]
-	in    *conversion[In]
-	acc   *conversion[Acc]
-	out   *conversion[Out]
-	wrong error // why the types cannot be used
+	agg Aggregator[In, Acc, Out]
+	in  *conversion[In]
+	acc *conversion[Acc]
+	out *conversion[Out]
+	err error // reported by Result at plan time
 }
 
 func (f *customAggregate[In, Acc, Out]) Result(in arrow.DataType) (arrow.DataType, error) {
-	if f.wrong != nil {
-		return nil, f.wrong
+	if f.err != nil {
+		return nil, f.err
 	}
-	same := false
-	switch id := in.ID(); {
-	case arrow.IsInteger(id):
-		same = f.in.toInt != nil && f.in.arrow.ID() != arrow.TIMESTAMP
-	case id == arrow.TIMESTAMP:
-		same = f.in.arrow.ID() == arrow.TIMESTAMP
-	default:
-		same = f.in.arrow.ID() == id || arrow.IsFloating(id) && f.in.toFloat != nil
+	want := f.in.arrow.ID()
+	same := want == in.ID() || arrow.IsFloating(want) && arrow.IsFloating(in.ID())
+	if arrow.IsInteger(want) && arrow.IsInteger(in.ID()) { // a narrower In would truncate values
+		same = reflect.TypeFor[In]().Bits() >= in.(arrow.FixedWidthDataType).BitWidth()
 	}
 	if !same {
 		var v In
@@ -80,71 +77,48 @@ func (f *customAggregate[In, Acc, Out]) Result(in arrow.DataType) (arrow.DataTyp
 	return f.out.arrow, nil
 }
 
-func (f *customAggregate[In, Acc, Out]) Merges() bool  { return f.how.Merge != nil }
-func (f *customAggregate[In, Acc, Out]) Removes() bool { return f.how.Remove != nil }
+func (f *customAggregate[In, Acc, Out]) Merges() bool  { return f.agg.Merge != nil }
+func (f *customAggregate[In, Acc, Out]) Removes() bool { return f.agg.Remove != nil }
 
 func (f *customAggregate[In, Acc, Out]) Open() udf.AggregateLane {
-	return &customLane[In, Acc, Out]{customAggregate: f}
+	own := *f
+	own.acc = conversionOf[Acc]("Acc") // lanes must not share the codec's buffers
+	return &customLane[In, Acc, Out]{customAggregate: &own}
 }
 
 // customLane implements udf.AggregateLane.
 type customLane[In, Acc, Out any] struct {
 	*customAggregate[In, Acc, Out]
-	value func(row int) In
+	column vector.Vector
 }
 
-func (l *customLane[In, Acc, Out]) Reset(column arrow.Array) {
-	switch c := column.(type) {
-	case *array.Boolean:
-		l.value = func(i int) In { return l.in.fromBool(c.Value(i)) }
-	case *array.String:
-		l.value = func(i int) In { return l.in.fromString(c.Value(i)) }
-	case *array.Binary:
-		l.value = func(i int) In { return l.in.fromBytes(c.Value(i)) }
-	case *array.Float64:
-		l.value = func(i int) In { return l.in.fromFloat(c.Value(i)) }
-	case *array.Float32:
-		l.value = func(i int) In { return l.in.fromFloat(float64(c.Value(i))) }
-	case *array.Timestamp:
-		l.value = func(i int) In { return l.in.fromInt(int64(c.Value(i))) }
-	default:
-		ints := integersOf(column)
-		l.value = func(i int) In { return l.in.fromInt(ints(i)) }
+func (l *customLane[In, Acc, Out]) Reset(column arrow.Array) { l.column.Reset(column) }
+
+func (l *customLane[In, Acc, Out]) value(row int) In {
+	switch c := l.in; {
+	case c.fromInt != nil:
+		return c.fromInt(l.column.Ints[row])
+	case c.fromFloat != nil:
+		return c.fromFloat(l.column.Floats[row])
+	case c.fromBool != nil:
+		return c.fromBool(l.column.Bools[row])
+	case c.fromString != nil:
+		return c.fromString(l.column.String(row))
 	}
+	return l.in.fromBytes(l.column.Bytes(row))
 }
 
-// integersOf returns the values of a column of integers. An unsigned one keeps its bits.
-func integersOf(column arrow.Array) func(i int) int64 {
-	switch c := column.(type) {
-	case *array.Int8:
-		return func(i int) int64 { return int64(c.Value(i)) }
-	case *array.Int16:
-		return func(i int) int64 { return int64(c.Value(i)) }
-	case *array.Int32:
-		return func(i int) int64 { return int64(c.Value(i)) }
-	case *array.Uint8:
-		return func(i int) int64 { return int64(c.Value(i)) }
-	case *array.Uint16:
-		return func(i int) int64 { return int64(c.Value(i)) }
-	case *array.Uint32:
-		return func(i int) int64 { return int64(c.Value(i)) }
-	case *array.Uint64:
-		return func(i int) int64 { return int64(c.Value(i)) }
-	}
-	return column.(*array.Int64).Value
-}
-
-func (l *customLane[In, Acc, Out]) New() any { return l.how.New() }
+func (l *customLane[In, Acc, Out]) New() any { return l.agg.New() }
 
 func (l *customLane[In, Acc, Out]) Add(acc any, row int) any {
-	return l.how.Add(acc.(Acc), l.value(row))
+	return l.agg.Add(acc.(Acc), l.value(row))
 }
 
 func (l *customLane[In, Acc, Out]) Remove(acc any, row int) any {
-	return l.how.Remove(acc.(Acc), l.value(row))
+	return l.agg.Remove(acc.(Acc), l.value(row))
 }
 
-func (l *customLane[In, Acc, Out]) Merge(a, b any) any { return l.how.Merge(a.(Acc), b.(Acc)) }
+func (l *customLane[In, Acc, Out]) Merge(a, b any) any { return l.agg.Merge(a.(Acc), b.(Acc)) }
 
 func (l *customLane[In, Acc, Out]) Append(dst []byte, acc any) []byte {
 	v, c := acc.(Acc), l.acc
@@ -179,7 +153,7 @@ func (l *customLane[In, Acc, Out]) Decode(text string) any {
 }
 
 func (l *customLane[In, Acc, Out]) AppendResult(acc any, to udf.ResultColumn) {
-	v, c := l.how.Result(acc.(Acc)), l.out
+	v, c := l.agg.Result(acc.(Acc)), l.out
 	switch {
 	case c.toInt != nil:
 		to.Int(c.toInt(v))

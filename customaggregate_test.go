@@ -2,9 +2,11 @@ package sabot_test
 
 import (
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
@@ -21,6 +23,10 @@ func TestCustomAggregateMistakes(t *testing.T) {
 			Add: add, Result: func(acc int64) total { return total{acc} },
 		}),
 		"needs Add and Result": sabot.Custom("cents", sabot.Aggregator[int64, int64, int64]{Add: add}),
+		"int32": sabot.Custom("cents", sabot.Aggregator[int32, int64, int64]{
+			Add:    func(acc int64, v int32) int64 { return acc + int64(v) },
+			Result: func(acc int64) int64 { return acc },
+		}),
 		"takes a string": sabot.Custom("cents", sabot.Aggregator[string, int64, int64]{
 			Add:    func(acc int64, v string) int64 { return acc + int64(len(v)) },
 			Result: func(acc int64) int64 { return acc },
@@ -40,4 +46,27 @@ func TestCustomAggregateMistakes(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Lanes encode and decode their accumulators concurrently, so they must not share buffers.
+func TestCustomAggregateLanesAreIndependent(t *testing.T) {
+	type mean struct{ Sum, N int64 }
+	f := sabot.Custom("cents", sabot.Aggregator[int64, mean, int64]{
+		Add:    func(m mean, v int64) mean { return mean{m.Sum + v, m.N + 1} },
+		Result: func(m mean) int64 { return m.Sum / m.N },
+	}).Impl.(udf.AggregateFunc)
+	var lanes sync.WaitGroup
+	for i := range int64(4) {
+		lane := f.Open()
+		lanes.Go(func() {
+			for n := range int64(200_000) {
+				want := mean{i, n}
+				if got := lane.Decode(string(lane.Append(nil, want))); got != want {
+					t.Errorf("the accumulator %v was restored as %v", want, got)
+					return
+				}
+			}
+		})
+	}
+	lanes.Wait()
 }

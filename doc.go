@@ -1,5 +1,5 @@
-// Package sabot defines stream-processing jobs. Package run executes them; the only
-// infrastructure they need is a bucket, which holds their state.
+// Package sabot defines stream-processing jobs. Package run executes them, and needs only a bucket
+// to store their state.
 //
 // A job is a graph of streams with named columns:
 //
@@ -10,38 +10,39 @@
 //		Aggregate("hourly", sabot.Count().As("flights"), sabot.Avg("delay").As("avg_delay")).
 //		Sink("parquet", file.Sink{URL: out})
 //
-// Building a job does no I/O. The result is data, a [Plan], and [Job.Plan] reports all mistakes
-// at once, each with the file and line of the call. Settings have three homes: connectors hold
-// the location and format of the data, options of operators hold the meaning of the results, and
-// the flags of package run control execution, which never changes results.
+// Building a job does no I/O. [Job.Plan] reports all errors at once, each with the file and line of
+// the call. Connectors configure the location and format of data, operator options define the
+// results, and the flags of package run control execution.
+//
+// # Changelogs
+//
+// A stream is either append-only or a changelog, in which a row can retract an earlier row. Running
+// aggregates, top-N and unbounded outer joins produce changelogs. Write a changelog to a sink with
+// a key, or convert it with [Stream.Changes] or [Stream.Final].
 //
 // # Go functions
 //
-// [Map], [FlatMap], [FilterFunc] and [Process] run Go functions on structs whose fields stand for
-// columns: QuietFrom for quiet_from, or any name in a tag such as sabot:"name". A nullable column
-// is a pointer. A decimal column is a string field, which keeps all digits, or a float64.
+// [Map], [FlatMap], [FilterFunc] and [Process] run Go functions on structs whose fields map to
+// columns: QuietFrom maps to quiet_from, and a tag such as sabot:"name" overrides the name. Use a
+// pointer for a nullable column, and a string (exact) or float64 for a decimal.
 //
-// A row for which a function returns an error is written to the job's dead letters, with the
-// reason.
+// If a function returns an error, the row and the error are written to the job's dead letters.
 //
 // # State
 //
-// State belongs to an operator and a key. A process function declares its state through handles
-// such as [NewValue], [NewMap] and [NewList]. The engine finds an operator's state by the
-// operator's name, so a job that is changed and restarted keeps the state of every operator that
-// keeps its name.
+// State is scoped to an operator and a key. A process function declares state with [NewValue],
+// [NewMap], [NewList] and similar functions. State is stored under the operator's name, so keep the
+// name stable when you change a job.
 //
 // # Event time
 //
-// The event time of a source's rows is a column, or an expression over columns: EventTime("at"),
-// EventTime("ts", TimeUnit(time.Millisecond)), EventTime("day", TimeFormat("%d/%m/%Y")),
-// EventTimeOf(Coalesce(Col("sent"), Col("at"))).
+// [EventTime] and [EventTimeOf] assign each row of a source its event time. The watermark trails
+// the highest event time by [MaxDelay], and triggers windows and timers. Rows behind the watermark
+// are late; see [Stream.Late].
 //
 // # Decimals
 //
-// Expressions and aggregates compute decimals exactly: a + b, a - b, a * b and Sum have 38
-// digits, with as many after the point as the operands need. Quotients and Avg are float64. If a
-// result does not fit, the row becomes a dead letter; the result is never rounded silently.
-//
-// This package does not execute anything and does not import the engine.
+// Addition, subtraction, multiplication and [Sum] of decimals are exact, with a precision of 38
+// digits and the scale that the operands require. Division and [Avg] return float64. On overflow,
+// the row becomes a dead letter.
 package sabot

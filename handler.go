@@ -41,42 +41,38 @@ func (f processFunc[K, In, Out]) Open(in *arrow.Schema, key []string, h udf.Host
 	return handler[K, In, Out]{p}, nil
 }
 
+// open binds the type parameters to the schema and runs the setup function.
 func (f processFunc[K, In, Out]) open(in *arrow.Schema, key []string, h udf.Host) (p *Proc[K, In, Out], err error) {
 	p = &Proc[K, In, Out]{host: h, names: map[string]bool{}}
-	var bad []error
-	if p.in, err = structs.NewDecoder[In](in); err != nil {
-		bad = append(bad, err)
-	}
-	if p.out, err = structs.NewEncoder[Out](); err != nil {
-		bad = append(bad, err)
-	}
-	if p.key, err = keyReader[K](in, key, h); err != nil {
-		bad = append(bad, err)
-	}
-	if err := errors.Join(bad...); err != nil {
+	var inErr, outErr, keyErr error
+	p.in, inErr = structs.NewDecoder[In](in)
+	p.out, outErr = structs.NewEncoder[Out]()
+	p.key, keyErr = keyReader[K](in, key, h)
+	if err := errors.Join(inErr, outErr, keyErr); err != nil {
 		return nil, err
 	}
+	// State constructors return no error, so they report invalid declarations by panicking.
 	defer func() {
 		switch v := recover().(type) {
 		case nil:
 		case setupError:
 			err = errors.New(v.text)
 		default:
-			err = fmt.Errorf("the set-up panicked: %v", v)
+			err = fmt.Errorf("the setup function panicked: %v", v)
 		}
 	}()
 	f.setup(p)
 	p.names = nil
 	switch {
 	case p.onRow == nil && p.onRows == nil:
-		return nil, errors.New("the set-up registers no handler of rows: call OnRow or OnRows")
+		return nil, errors.New("the setup function registers no row handler: call OnRow or OnRows")
 	case p.onRow != nil && p.onRows != nil:
-		return nil, errors.New("the set-up registers two handlers of rows: call either OnRow or OnRows")
+		return nil, errors.New("the setup function registers two row handlers: call either OnRow or OnRows")
 	}
 	return p, nil
 }
 
-// handler is a Proc as the engine sees it.
+// handler implements udf.RowHandler without adding these methods to Proc's public API.
 type handler[K, In, Out any] struct{ *Proc[K, In, Out] }
 
 // Reset implements udf.RowHandler.

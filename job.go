@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"time"
@@ -13,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Job is a dataflow under construction. Building it does no I/O. Mistakes are collected, and Plan
-// reports all of them with the file and line of the call. A Job must not be used concurrently
+// Job builds a dataflow graph. Its methods do no I/O and return no errors: [Job.Plan] reports all
+// errors together, each with the file and line of the call. A Job is not safe for concurrent use
 // until Plan has returned.
 type Job struct {
 	name     string
@@ -24,9 +25,9 @@ type Job struct {
 	maxBad   float64
 	problems []error
 	partial  bool   // Problem was called
-	place    string // set by At; empty: use the file and line of the call
+	location string // set by At; overrides the caller's file and line
 	unnamed  map[plan.NodeKind]int
-	// automatic has the nodes that the user has not named.
+	// automatic marks the nodes with generated names.
 	automatic map[*plan.Node]bool
 }
 
@@ -39,28 +40,29 @@ func NewJob(name string) *Job {
 // Name returns the job's name.
 func (j *Job) Name() string { return j.name }
 
-// DeadLetters writes the job's dead letters to a committed sink instead of files in the bucket.
-// Their columns are operator, reason, split (nullable), row (int64, nullable) and letter, which
-// is the whole dead letter as JSON.
+// DeadLetters sends dead letters to a committed sink instead of to files in the bucket. The columns
+// are operator, reason, split (nullable), row (nullable int64) and letter (the whole entry as
+// JSON).
 func (j *Job) DeadLetters(s connectors.Sink) { j.dead = s }
 
 // DeadLetterSink returns the sink set by DeadLetters, or nil.
 func (j *Job) DeadLetterSink() connectors.Sink { return j.dead }
 
-// MaxBad sets the share of bad records that the job accepts, above 0 and at most 1. The job stops
-// if, after the first 1,000, a larger share of a source's records or of an operator's rows is
-// bad. The default is 0.1. The flag --max-bad takes precedence.
-func (j *Job) MaxBad(share float64) {
-	if !(share > 0 && share <= 1) {
-		j.problem(cmp.Or(j.place, caller()), "MaxBad is %v: it must be above 0 and at most 1", share)
+// MaxBad sets the tolerated fraction of bad records, in (0, 1]. After the first 1,000 records, the
+// job stops if any source or operator exceeds it. The default is 0.1, and --max-bad takes
+// precedence.
+func (j *Job) MaxBad(fraction float64) {
+	if !(fraction > 0 && fraction <= 1) {
+		j.problem(cmp.Or(j.location, caller()), "MaxBad is %v: it must be above 0 and at most 1", fraction)
 	}
-	j.maxBad = share
+	j.maxBad = fraction
 }
 
-// MaxBadShare returns the share set by MaxBad, or 0.
-func (j *Job) MaxBadShare() float64 { return j.maxBad }
+// MaxBadFraction returns the fraction set by MaxBad, or 0.
+func (j *Job) MaxBadFraction() float64 { return j.maxBad }
 
-// Plan returns the job as data, or an error of kind Invalid that lists all mistakes.
+// Plan returns the job's logical plan, or an [Invalid] error that lists every problem found while
+// building it. Column names and types are checked later, when the job starts.
 func (j *Job) Plan() (*plan.Plan, error) {
 	bad := append([]error(nil), j.problems...)
 	if j.name == "" {
@@ -91,22 +93,21 @@ func (j *Job) problem(at, format string, args ...any) {
 	j.problems = append(j.problems, fmt.Errorf("%s: %s", at, fmt.Sprintf(format, args...)))
 }
 
-// At sets the place that messages name for the following calls, such as a line of a job file,
-// instead of the file and line of the Go call. An empty place restores the default.
-func (j *Job) At(place string) { j.place = place }
+// At sets the source location that errors report for subsequent calls, such as a line of a job
+// file. An empty string restores the default, which is the file and line of the Go caller.
+func (j *Job) At(location string) { j.location = location }
 
-// Problem adds an error to those that Plan reports. Packages that build jobs from other formats
-// than Go code use it for mistakes that they find themselves. Operators with such a mistake may be missing in the
-// job, so Plan does not report rows that nothing uses then.
-func (j *Job) Problem(place string, err error) {
+// Problem records an error for Plan to report. It is intended for front ends such as the job file
+// parser. The graph may then be incomplete, so Plan no longer reports unused streams.
+func (j *Job) Problem(location string, err error) {
 	j.partial = true
-	j.problem(place, "%s", err)
+	j.problem(location, "%s", err)
 }
 
-// add appends a node. Without a name, it is named after its kind and a number. Such a name may
-// change when the job is edited, so nodes that hold state need one from the user.
+// add appends a node. An unnamed node gets a generated name, which may change when the job is
+// edited. Stateful nodes therefore need an explicit name.
 func (j *Job) add(kind plan.NodeKind, name string, impl any, inputs ...*Stream) *plan.Node {
-	n := &plan.Node{ID: len(j.nodes), Name: name, Kind: kind, At: cmp.Or(j.place, caller()), Impl: impl}
+	n := &plan.Node{ID: len(j.nodes), Name: name, Kind: kind, At: cmp.Or(j.location, caller()), Impl: impl}
 	if name == "" {
 		j.unnamed[kind]++
 		j.automatic[n] = true
@@ -134,18 +135,22 @@ func (j *Job) add(kind plan.NodeKind, name string, impl any, inputs ...*Stream) 
 	return n
 }
 
+// requireName reports a stateful node that has only a generated name.
+func (j *Job) requireName(n *plan.Node, operator string) {
+	if j.automatic[n] {
+		j.problem(n.At, "%s needs a name, under which its state is stored", operator)
+	}
+}
+
+var validName = regexp.MustCompile(`^[a-zA-Z0-9][-\w.]*$`)
+
 // badName returns the rule that a name breaks, or an empty string.
 func badName(name string) string {
 	if len(name) > 64 {
 		return "is longer than 64 bytes"
 	}
-	for i, c := range []byte(name) {
-		switch {
-		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9':
-		case (c == '-' || c == '_' || c == '.') && i > 0:
-		default:
-			return "must start with a letter or digit and contain only letters, digits, '-', '_' and '.'"
-		}
+	if !validName.MatchString(name) {
+		return "must start with a letter or digit and contain only letters, digits, '-', '_' and '.'"
 	}
 	return ""
 }
@@ -165,15 +170,15 @@ func caller() string {
 	}
 }
 
-// SourceOption is an option of Job.Source.
+// SourceOption configures [Job.Source].
 type SourceOption func(*Job, *plan.Node)
 
-// TimeOption is an option of EventTime.
+// TimeOption configures [EventTime] and [EventTimeOf].
 type TimeOption func(*Job, *plan.Node)
 
-// EventTime sets the column that holds the event time of the rows. It must be a timestamp or date
-// or, with TimeUnit or TimeFormat, a number or text. A row whose event time is null or cannot be
-// parsed becomes a dead letter.
+// EventTime selects the event-time column. It must be a timestamp or date, a number with
+// [TimeUnit], or a string with [TimeFormat]. A row with a null or unparsable event time becomes a
+// dead letter.
 //
 //	sabot.EventTime("at")
 //	sabot.EventTime("ts", sabot.TimeUnit(time.Millisecond))               // 1700000000000
@@ -189,7 +194,7 @@ func EventTime(column string, opts ...TimeOption) SourceOption {
 	}
 }
 
-// EventTimeOf computes the event time of the rows from the source's columns. See EventTime.
+// EventTimeOf is like [EventTime], but computes the event time with an expression.
 func EventTimeOf(e Expr, opts ...TimeOption) SourceOption {
 	return func(j *Job, n *plan.Node) {
 		n.Source.TimeExpr = &e
@@ -222,8 +227,8 @@ func TimeUnit(d time.Duration) TimeOption {
 	}
 }
 
-// TimeFormat declares that the event time is text in a strptime format, such as %Y-%m-%d
-// %H:%M:%S. Without %z, times are in UTC.
+// TimeFormat declares that the event time is a string in a strptime format, such as "%Y-%m-%d".
+// Without %z, times are in UTC.
 func TimeFormat(format string) TimeOption {
 	return func(j *Job, n *plan.Node) { j.readTime(n, "parse_time", format) }
 }
@@ -240,42 +245,42 @@ func (j *Job) readTime(n *plan.Node, function, how string) {
 	s.TimeCol, s.TimeExpr = "", &e
 }
 
-// MaxDelay sets how far the event time of a row may lag behind the latest one of its split. The
-// watermark of the split is that latest time minus d. The default is 0.
+// MaxDelay bounds how far out of order rows may arrive. A split's watermark is its highest event
+// time minus d. The default is 0.
 func MaxDelay(d time.Duration) TimeOption {
-	return func(j *Job, n *plan.Node) { n.Source.MaxDelay = j.positive(n, "MaxDelay", d) }
+	return func(j *Job, n *plan.Node) { n.Source.MaxDelay = j.nonNegative(n, "MaxDelay", d) }
 }
 
-// MaxFuture sets how far ahead of the clock an event time may be. Rows beyond it become dead
-// letters, because one wrong year would otherwise push the watermark past all other rows. The
-// default is a day.
+// MaxFuture limits how far an event time may be ahead of the wall clock. Rows beyond the limit
+// become dead letters, because one wrong year would otherwise make all later rows late. The default
+// is 24 hours.
 func MaxFuture(d time.Duration) TimeOption {
-	return func(j *Job, n *plan.Node) { n.Source.MaxFuture = j.positive(n, "MaxFuture", d) }
+	return func(j *Job, n *plan.Node) { n.Source.MaxFuture = j.nonNegative(n, "MaxFuture", d) }
 }
 
-// IdleAfter lets the watermark advance without a split that has had no rows for d, at every
-// attempt to read it. If that applies to all splits, unions and joins do not wait for the source. Time
-// in which the job could not read, for example because of backpressure or a rate limit, does not
-// count. By default the watermark waits for every split.
+// IdleAfter excludes a split from the watermark once it has returned no rows for d. If all splits
+// are idle, unions and joins stop waiting for the source. Time spent in backpressure or under a
+// rate limit does not count. By default, splits never become idle.
 func IdleAfter(d time.Duration) TimeOption {
-	return func(j *Job, n *plan.Node) { n.Source.Idle = j.positive(n, "IdleAfter", d) }
+	return func(j *Job, n *plan.Node) { n.Source.Idle = j.nonNegative(n, "IdleAfter", d) }
 }
 
-// SkipLost lets the job continue if rows that it has not read yet no longer exist, for example
-// because the retention of a topic has passed them. They are counted and logged. By default the job
-// stops and reports how many rows are lost.
+// SkipLost lets the job continue if unread rows have been deleted, for example by a topic's
+// retention policy. The loss is counted and logged. By default, the job stops and reports it.
 func SkipLost() SourceOption {
 	return func(_ *Job, n *plan.Node) { n.Source.SkipLost = true }
 }
 
-func (j *Job) positive(n *plan.Node, what string, d time.Duration) time.Duration {
+func (j *Job) nonNegative(n *plan.Node, what string, d time.Duration) time.Duration {
 	if d < 0 {
 		j.problem(n.At, "%s of %q is negative: %s", what, n.Name, d)
 	}
 	return d
 }
 
-// Source adds a source of rows.
+// Source adds a source and returns its stream. The name identifies the source's positions across
+// restarts. Every operator name must be unique in the job, have at most 64 bytes, start with a
+// letter or digit, and contain only letters, digits, '-', '_' and '.'.
 func (j *Job) Source(name string, s connectors.Source, opts ...SourceOption) *Stream {
 	n := j.add(plan.KindSource, name, s)
 	n.Source = &plan.SourceSpec{}
@@ -288,8 +293,8 @@ func (j *Job) Source(name string, s connectors.Source, opts ...SourceOption) *St
 		o(j, n)
 	}
 	if _, timed := n.Source.EventTime(); !timed {
-		if s, ok := s.(sequence); ok && s.clips() {
-			j.problem(n.At, "source %q changes its input at an event time, but has none: set EventTime "+
+		if s, ok := s.(sequence); ok && s.hasTimeBounds() {
+			j.problem(n.At, "source %q switches inputs at an event time, but has none: set EventTime "+
 				"(event_time in a job file)", name)
 		}
 	}

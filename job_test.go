@@ -317,3 +317,16 @@ func TestJobCopiesSlices(t *testing.T) {
 		t.Errorf("the aggregate is %+v, want the sum of a", got)
 	}
 }
+
+// A reused Where option must not carry the other predicates of an earlier join.
+func TestWhereIsReusable(t *testing.T) {
+	positive := sabot.Col("a").Gt(0)
+	shared, job := sabot.Where(positive), sabot.NewJob("joins")
+	first, second := &plan.Node{Join: &plan.JoinSpec{}}, &plan.Node{Join: &plan.JoinSpec{}}
+	sabot.Where(sabot.Col("b").Gt(1))(job, first)
+	shared(job, first)
+	shared(job, second)
+	if got := *second.Join.Where; !reflect.DeepEqual(got, positive) {
+		t.Errorf("the second join has the predicate %v, want %v", got, positive)
+	}
+}

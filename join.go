@@ -7,53 +7,52 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Join pairs the rows of k with those of another stream that have an equal key.
+// Join is an inner equi-join of two keyed streams.
 //
 //	orders.KeyBy("id").Join("paid", payments.KeyBy("order_id"), sabot.Within(time.Hour),
 //		sabot.Columns(sabot.Col("orders.id"), sabot.Col("payments.cents")))
 //
-// Expressions name the columns of both streams by the names of the streams, as in orders.id, or just by id
-// if the other stream has no such column. Without the option Columns, the result has all columns. Of two
-// columns that must be equal it has the first one, and otherwise the second one of two equal names gets
-// the name of its stream in front, as in payments_at.
+// Expressions qualify a column with its stream's name, as in orders.id, unless the column name is
+// unambiguous. Without [Columns], the output has the columns of both inputs. Join keys appear once,
+// and a conflicting name from other gets the stream's name as a prefix, as in payments_at. An
+// output row has the later of the two event times.
 //
-// Rows wait for each other in state, which is stored under name. It grows forever unless something bounds
-// it: the options Within, InWindow or KeepFor, a condition such as bids.at <= auctions.ends, or a column
-// that is declared as unique (see Unique). The command plan shows what a join keeps.
-//
-// A joined row has the later one of the two event times.
+// Both inputs are buffered in state, which the name identifies. State grows forever unless it is
+// bounded by [Within], [InWindow], [KeepFor], [Unique], or a time predicate such as bids.at <=
+// auctions.ends. The plan command shows how long a join keeps rows.
 func (k *Keyed) Join(name string, other *Keyed, opts ...JoinOption) *Stream {
 	return k.join(plan.InnerJoin, name, other, opts)
 }
 
-// LeftJoin is Join that also returns the rows of k without a match, with nulls for the other stream. If
-// time bounds the join, it returns them when no match can come any more. Otherwise it returns them at once
-// and takes them back if a match comes, so the result is a changelog.
+// LeftJoin is a left outer [Keyed.Join]: unmatched rows of k are padded with nulls. A time-bounded
+// join emits such a row once the watermark rules out a match. Otherwise the row is emitted
+// immediately and retracted if a match arrives, so the output is a changelog.
 func (k *Keyed) LeftJoin(name string, other *Keyed, opts ...JoinOption) *Stream {
 	return k.join(plan.LeftJoin, name, other, opts)
 }
 
-// RightJoin is Join that also returns the rows of the other stream without a match; see LeftJoin.
+// RightJoin is a right outer join. See [Keyed.LeftJoin] for when unmatched rows are emitted.
 func (k *Keyed) RightJoin(name string, other *Keyed, opts ...JoinOption) *Stream {
 	return k.join(plan.RightJoin, name, other, opts)
 }
 
-// FullJoin is Join that also returns the rows of both streams without a match; see LeftJoin.
+// FullJoin is a full outer join. See [Keyed.LeftJoin] for when unmatched rows are emitted.
 func (k *Keyed) FullJoin(name string, other *Keyed, opts ...JoinOption) *Stream {
 	return k.join(plan.FullJoin, name, other, opts)
 }
 
-// SemiJoin returns the rows of k that have a match, each once.
+// SemiJoin emits each row of k that has at least one match, once, like EXISTS in SQL.
 func (k *Keyed) SemiJoin(name string, other *Keyed, opts ...JoinOption) *Stream {
 	return k.join(plan.SemiJoin, name, other, opts)
 }
 
-// AntiJoin returns the rows of k that have no match; see LeftJoin.
+// AntiJoin emits the rows of k that have no match, like NOT EXISTS in SQL. See [Keyed.LeftJoin] for
+// when they are emitted.
 func (k *Keyed) AntiJoin(name string, other *Keyed, opts ...JoinOption) *Stream {
 	return k.join(plan.AntiJoin, name, other, opts)
 }
 
-// JoinOption is an option of a join.
+// JoinOption configures a join or lookup.
 type JoinOption func(*Job, *plan.Node)
 
 func (k *Keyed) join(how plan.JoinKind, name string, other *Keyed, opts []JoinOption) *Stream {
@@ -64,9 +63,7 @@ func (k *Keyed) join(how plan.JoinKind, name string, other *Keyed, opts []JoinOp
 	}
 	n := j.add(plan.KindJoin, name, nil, k.stream, right)
 	n.Join = &plan.JoinSpec{How: how, Names: [2]string{j.nameOf(k.stream), j.nameOf(right)}}
-	if name == "" {
-		j.problem(n.At, "a join needs a name, under which its state is stored")
-	}
+	j.requireName(n, "a join")
 	for _, o := range opts {
 		o(j, n)
 	}
@@ -76,7 +73,7 @@ func (k *Keyed) join(how plan.JoinKind, name string, other *Keyed, opts []JoinOp
 	return &Stream{j, n}
 }
 
-// nameOf returns the name of the last operator of a stream that the user has named.
+// nameOf returns the name of the nearest explicitly named operator at or upstream of s.
 func (j *Job) nameOf(s *Stream) string {
 	if s == nil {
 		return ""
@@ -88,14 +85,13 @@ func (j *Job) nameOf(s *Stream) string {
 	return n.Name
 }
 
-// Names sets the names by which the expressions of a join refer to its streams. By default, these are the
-// names of the streams.
+// Names sets the aliases that qualify columns in a join's expressions. By default, each input uses
+// the name of its last named operator.
 func Names(first, second string) JoinOption {
 	return func(_ *Job, n *plan.Node) { n.Join.Names = [2]string{first, second} }
 }
 
-// Columns sets the columns of a join's result. An expression other than a plain column needs a name: see
-// Expr.As.
+// Columns selects a join's output columns. Computed columns must be named with As.
 func Columns(columns ...Expr) JoinOption {
 	return func(j *Job, n *plan.Node) {
 		n.Join.Select = slices.Clone(columns)
@@ -110,9 +106,11 @@ func Columns(columns ...Expr) JoinOption {
 	}
 }
 
-// Where adds a condition that two rows with equal keys must meet to match.
+// Where adds a predicate to the join condition, like ON in SQL. Several predicates are combined
+// with AND.
 func Where(e Expr) JoinOption {
 	return func(_ *Job, n *plan.Node) {
+		e := e // the option may be reused for another join
 		if n.Join.Where != nil {
 			e = n.Join.Where.And(e)
 		}
@@ -120,11 +118,11 @@ func Where(e Expr) JoinOption {
 	}
 }
 
-// Within lets two rows match only if their event times are at most d apart.
+// Within makes an interval join: rows match only if their event times are at most d apart.
 func Within(d time.Duration) JoinOption { return Between(d, d) }
 
-// Between lets two rows match only if the second one comes at most before earlier than the first, and at
-// most after later, by event time.
+// Between makes an asymmetric interval join: a left row with event time t matches right rows in
+// [t-before, t+after].
 func Between(before, after time.Duration) JoinOption {
 	return func(j *Job, n *plan.Node) {
 		if before+after < 0 {
@@ -134,8 +132,8 @@ func Between(before, after time.Duration) JoinOption {
 	}
 }
 
-// InWindow lets two rows match only if they are in the same window. The result has the columns window_start
-// and window_end, which expressions may use too.
+// InWindow makes a window join: rows match only within the same tumbling or hopping window. The
+// output has the columns window_start and window_end, which the join's expressions may also use.
 func InWindow(w Window) JoinOption {
 	return func(j *Job, n *plan.Node) {
 		why := w.check()
@@ -149,15 +147,15 @@ func InWindow(w Window) JoinOption {
 	}
 }
 
-// KeepFor drops the rows of a join after d, by event time. Rows that are more than d apart never match.
-// Unlike with Within, an outer join emits an unmatched row at once, and retracts it if a match arrives.
+// KeepFor sets an event-time TTL on a join's state, so rows more than d apart never match. Unlike
+// with [Within], an outer join emits an unmatched row immediately and retracts it if a match
+// arrives.
 func KeepFor(d time.Duration) JoinOption {
-	return func(j *Job, n *plan.Node) { n.Join.Keep = j.positive(n, "KeepFor", d) }
+	return func(j *Job, n *plan.Node) { n.Join.Keep = j.nonNegative(n, "KeepFor", d) }
 }
 
-// Unique declares that no two rows of a source have the same values in these columns, like the primary key of
-// a table. Joins then keep less state. If the declaration is wrong, rows that repeat a value become dead
-// letters.
+// Unique declares that the columns form a unique key of the source, which lets joins keep less
+// state. Rows found to violate it become dead letters.
 func Unique(columns ...string) SourceOption {
 	return func(j *Job, n *plan.Node) {
 		n.Source.Unique = slices.Clone(columns)

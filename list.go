@@ -7,23 +7,22 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// List is a list of the current key. Its elements are in the order in which they were appended.
+// List is keyed state that holds elements in append order, like Flink's ListState.
 //
-// It is stored as a map from number to element, so Append writes one element however long the
-// list is. With a TTL, elements expire one by one and the later ones move up.
+// It is stored as a map from sequence number to element, so Append takes constant time. With a TTL,
+// elements expire individually, and the indices of later elements shift down.
 type List[T any] struct {
 	items *MapHandle[int64, T]
-	// next is the number of the next element. It exists only with a TTL, which leaves gaps in the
-	// numbers, and its TTL restarts whenever that of an element does. Without a TTL, the next
-	// number is the length.
+	// next is the next sequence number. It is needed only with a TTL, which leaves gaps, and is
+	// refreshed whenever an element is. Without a TTL, the next number is the length.
 	next *Value[int64]
-	keys []int64 // scratch of numbers
+	keys []int64 // scratch space for numbers
 }
 
-// NewList declares a list. T is as for NewValue. With a TTL it declares a second value, whose
-// name is that of the list with ".next" appended.
+// NewList declares list state. See [NewValue] for p, name and T. With a TTL, it also reserves the
+// name name + ".next".
 func NewList[T any](p declarer, name string, opts ...StateOption) *List[T] {
-	d := declared(name, plan.ListState, opts)
+	d := newStateDecl(name, plan.ListState, opts)
 	l := &List[T]{items: mapOf[int64, T](p.declare(name), d)}
 	if d.TTL > 0 {
 		n := d
@@ -60,7 +59,7 @@ func (l *List[T]) Put(vs ...T) {
 	l.AppendAll(vs...)
 }
 
-// Get returns element i; ok is false if i is out of range. With a TTL it visits all elements.
+// Get returns element i, or false if i is out of range. With a TTL, it scans the whole list.
 func (l *List[T]) Get(i int) (v T, ok bool) {
 	if l.next == nil {
 		return l.items.Get(int64(i))
@@ -73,7 +72,7 @@ func (l *List[T]) Get(i int) (v T, ok bool) {
 	return v, ok
 }
 
-// Len returns the number of elements. With a TTL it visits each of them.
+// Len returns the number of elements. With a TTL, it takes linear time.
 func (l *List[T]) Len() int {
 	if l.next == nil {
 		return l.items.Len()
@@ -111,8 +110,8 @@ func (l *List[T]) All() iter.Seq2[int, T] {
 	}
 }
 
-// numbers returns the numbers of all live elements in ascending order. The caller hands the slice
-// back through l.keys, so that a nested call cannot overwrite it.
+// numbers returns the sorted sequence numbers of the live elements. It takes ownership of l.keys,
+// so that a nested call cannot overwrite the result. The caller puts the slice back.
 func (l *List[T]) numbers() []int64 {
 	keys := l.keys[:0]
 	l.keys = nil

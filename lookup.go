@@ -5,21 +5,21 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Lookup adds to each row the rows of a table that have the same values in some columns. The table is no
-// stream: it is either read whole, or asked for the rows of a key.
+// Lookup is an inner lookup join: it enriches each row with the matching rows of a table. Tables
+// come from [TableOf], [LookupFunc] or a connector.
 //
 //	countries := sabot.TableOf(file.Source{URL: "countries.csv"})
 //	orders.Lookup("countries", countries, sabot.On("country", "code"),
 //		sabot.Columns(sabot.Col("id"), sabot.Col("countries.name").As("country")))
 //
-// A row without a match is left out, and one with several comes several times. Null equals nothing. The
-// options On, Columns, Where and Names apply. Expressions name the columns of the table by its name, which is
-// that of the lookup unless Names sets another, or just by the column if the stream has none of that name.
+// It emits one row per match, and null keys never match. [On] is required; [Columns], [Where] and
+// [Names] are optional. Expressions qualify a table column with the lookup's name, unless the
+// column name is unambiguous.
 func (s *Stream) Lookup(name string, table connectors.Table, opts ...JoinOption) *Stream {
 	return s.lookup(plan.InnerJoin, name, table, opts)
 }
 
-// LeftLookup is Lookup that also returns the rows without a match, with nulls for the columns of the table.
+// LeftLookup is like [Stream.Lookup], but keeps unmatched rows and pads them with nulls.
 func (s *Stream) LeftLookup(name string, table connectors.Table, opts ...JoinOption) *Stream {
 	return s.lookup(plan.LeftJoin, name, table, opts)
 }
@@ -35,11 +35,11 @@ func (s *Stream) lookup(how plan.JoinKind, name string, table connectors.Table, 
 	options := n.Join
 	n.Join = nil
 	if options.Within != nil || options.Window != nil || options.Keep != 0 {
-		j.problem(n.At, "%q looks rows up in a table, whose rows have no time: remove Within, Between, InWindow and KeepFor "+
+		j.problem(n.At, "the lookup %q does not support time bounds: remove Within, Between, InWindow and KeepFor "+
 			"(within, window and keep in a job file)", n.Name)
 	}
 	if len(n.Lookup.On) == 0 {
-		j.problem(n.At, "%q needs the columns that must be equal: add On(column, column of the table)", n.Name)
+		j.problem(n.At, "%q needs a lookup key: add On(column, tableColumn)", n.Name)
 	}
 	if whole, ok := table.(connectors.WholeTable); table == nil || ok && whole.Source == nil {
 		j.problem(n.At, "the table of %q is nil", n.Name)
@@ -50,33 +50,31 @@ func (s *Stream) lookup(how plan.JoinKind, name string, table connectors.Table, 
 	return out
 }
 
-// On lets a row of a table match only if its column has the value of the row's column. Several of these
-// options must all hold.
+// On adds an equality between a stream column and a table column to a lookup. Repeat it for a
+// composite key.
 func On(column, ofTable string) JoinOption {
 	return func(j *Job, n *plan.Node) {
 		if n.Lookup == nil {
-			j.problem(n.At, "On is for tables: the streams of %q have their keys from KeyBy", n.Name)
+			j.problem(n.At, "On applies only to lookups: the join %q takes its keys from KeyBy", n.Name)
 			return
 		}
 		n.Lookup.On = append(n.Lookup.On, plan.On{Column: column, Table: ofTable})
 	}
 }
 
-// defaultTableLimit is the largest table that TableOf holds in memory.
 const defaultTableLimit = 256 << 20
 
-// TableOption is an option of TableOf.
+// TableOption configures [TableOf].
 type TableOption func(*connectors.WholeTable)
 
-// TableLimit sets how many bytes of memory the columns of a table that the job uses may take. A job whose table
-// is larger stops. The default is 256 MiB.
+// TableLimit limits the memory, in bytes, for the table columns that the job uses. The job stops if
+// the table is larger. The default is 256 MiB.
 func TableLimit(bytes int64) TableOption {
 	return func(t *connectors.WholeTable) { t.MaxBytes = bytes }
 }
 
-// TableOf returns the rows of a bounded source as a table. Each process reads it whole, when it starts to
-// look up rows, and then holds the columns that the job uses in memory. Later changes of the source are seen when the
-// job is started again.
+// TableOf turns a bounded source into a lookup table. Each process loads the columns that it needs
+// into memory at the first lookup. Changes to the source take effect when the job restarts.
 func TableOf(s connectors.Source, opts ...TableOption) connectors.Table {
 	t := connectors.WholeTable{Source: s, MaxBytes: defaultTableLimit}
 	for _, o := range opts {

@@ -115,10 +115,10 @@ func TestLookupMistakes(t *testing.T) {
 	_, err := job.Plan()
 	got := strings.Split(fmt.Sprint(err), "\n")
 	want := []string{
-		`"no-columns" needs the columns that must be equal: add On(column, column of the table)`,
-		`"no-table" looks rows up in a table, whose rows have no time: remove Within, Between, InWindow and KeepFor (within, window and keep in a job file)`,
+		`"no-columns" needs a lookup key: add On(column, tableColumn)`,
+		`the lookup "no-table" does not support time bounds: remove Within, Between, InWindow and KeepFor (within, window and keep in a job file)`,
 		`the table of "no-table" is nil`,
-		`On is for tables: the streams of "j" have their keys from KeyBy`,
+		`On applies only to lookups: the join "j" takes its keys from KeyBy`,
 	}
 	for i := range got {
 		_, got[i], _ = strings.Cut(got[i], ": ")

@@ -1,11 +1,13 @@
 package sabot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"reflect"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,33 +18,24 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Calls controls how a job calls the function of LookupFunc.
+// Calls configures batching, concurrency and caching for [LookupFunc]. Zero fields use the
+// defaults.
 type Calls struct {
-	Keys       int           // maximum number of keys in a call; 0: 100
-	Concurrent int           // maximum number of calls at the same time in a process; 0: 8
-	Cache      int           // number of keys whose rows are cached in a process; 0: 100,000; negative: none
-	MaxAge     time.Duration // for which a cached answer is valid; 0: a minute
+	Keys       int           // maximum keys per call; defaults to 100
+	Concurrent int           // maximum concurrent calls per process; defaults to 8
+	Cache      int           // cached keys per process; defaults to 100,000; negative disables caching
+	MaxAge     time.Duration // lifetime of a cached result; defaults to one minute
 }
 
 func (c Calls) withDefaults() Calls {
-	for _, d := range []struct {
-		v *int
-		n int
-	}{{&c.Keys, 100}, {&c.Concurrent, 8}, {&c.Cache, 100_000}} {
-		if *d.v == 0 {
-			*d.v = d.n
-		}
-	}
-	if c.MaxAge == 0 {
-		c.MaxAge = time.Minute
-	}
-	c.Keys, c.Concurrent = max(1, c.Keys), max(1, c.Concurrent)
+	c.Keys, c.Concurrent = max(1, cmp.Or(c.Keys, 100)), max(1, cmp.Or(c.Concurrent, 8))
+	c.Cache, c.MaxAge = cmp.Or(c.Cache, 100_000), cmp.Or(c.MaxAge, time.Minute)
 	return c
 }
 
-// LookupFunc returns a table whose rows a Go function finds, for example in a database or by a request to a
-// service. It gets distinct keys, and passes each row to found with its key. A key may have any number of
-// rows.
+// LookupFunc returns a lookup table backed by a Go function, such as a database query or an RPC.
+// find receives distinct keys, and calls found once per matching row. A key may have any number of
+// rows. find must be safe for concurrent use, but must not call found concurrently.
 //
 //	users := sabot.LookupFunc(func(ctx context.Context, ids []int64, found func(int64, user)) error {
 //		all, err := client.Users(ctx, ids)
@@ -53,12 +46,12 @@ func (c Calls) withDefaults() Calls {
 //	}, sabot.Calls{MaxAge: time.Hour})
 //	clicks.Lookup("users", users, sabot.On("user", "id"))
 //
-// The columns of the table are the fields of Row. K is the type of the column in On or, for several columns, a
-// struct with a field for each. Columns of the key that Row lacks are added; that of a plain K is called key.
+// The table's columns are the fields of Row. K is the type of the [On] column or, for a composite
+// key, a struct with one field per column. Key columns that Row lacks are added, and a scalar K is
+// named "key".
 //
-// Calls that fail with an error of kind Retry, or with a timeout, are repeated. After any other error, the function is
-// called again with fewer keys, to find the refused ones. Only their rows become dead letters. Functions are called
-// from several goroutines.
+// Timeouts and errors of kind [Retry] are retried with backoff. After any other error, the batch is
+// bisected to isolate the failing keys, and only their rows become dead letters.
 func LookupFunc[K comparable, Row any](find func(ctx context.Context, keys []K, found func(K, Row)) error,
 	calls Calls) connectors.Table {
 	calls = calls.withDefaults()
@@ -66,7 +59,7 @@ func LookupFunc[K comparable, Row any](find func(ctx context.Context, keys []K, 
 		find:  find,
 		calls: calls,
 		slots: make(chan struct{}, calls.Concurrent),
-		cache: answerCache[K, Row]{size: calls.Cache, maxAge: calls.MaxAge},
+		cache: lookupCache[K, Row]{size: calls.Cache, maxAge: calls.MaxAge},
 	}
 }
 
@@ -74,11 +67,11 @@ func LookupFunc[K comparable, Row any](find func(ctx context.Context, keys []K, 
 type funcTable[K comparable, Row any] struct {
 	find  func(context.Context, []K, func(K, Row)) error
 	calls Calls
-	slots chan struct{} // one for each running call
-	cache answerCache[K, Row]
+	slots chan struct{} // semaphore for Calls.Concurrent
+	cache lookupCache[K, Row]
 }
 
-// plainKey gives a key that is no struct the column "key".
+// plainKey wraps a scalar key, so that it maps to the column "key".
 type plainKey[K any] struct{ Key K }
 
 func isPlain[K any]() bool { return structs.TypeOf(underlying(reflect.TypeFor[K]())) != nil }
@@ -123,23 +116,23 @@ func (t *funcTable[K, Row]) Find(ctx context.Context, env connectors.Env, keys a
 	if err != nil {
 		return connectors.Found{}, WithKind(Invalid, err)
 	}
-	answers := make([][]Row, len(ks))
-	missing := t.cache.get(ks, env.Now(), answers)
-	bad, err := t.ask(ctx, ks, missing, answers)
+	results := make([][]Row, len(ks))
+	missing := t.cache.get(ks, env.Now(), results)
+	bad, err := t.fetch(ctx, ks, missing, results)
 	if err != nil {
 		return connectors.Found{}, err
 	}
-	t.cache.put(ks, missing, bad, env.Now(), answers)
-	return encodeFound(ks, answers, bad, columns)
+	t.cache.put(ks, missing, bad, env.Now(), results)
+	return encodeFound(ks, results, bad, columns)
 }
 
-// keysOf returns the keys in a batch.
+// keysOf decodes a batch of keys.
 func keysOf[K any](keys arrow.RecordBatch) ([]K, error) {
 	if !isPlain[K]() {
 		return Rows[K](keys)
 	}
 	if keys.NumCols() != 1 {
-		return nil, fmt.Errorf("the function's key type %s stands for one column, but the lookup has %d: use a struct",
+		return nil, fmt.Errorf("the function's key type %s maps to one column, but the lookup has %d: use a struct",
 			reflect.TypeFor[K](), keys.NumCols())
 	}
 	f := keys.Schema().Field(0)
@@ -154,8 +147,8 @@ func keysOf[K any](keys arrow.RecordBatch) ([]K, error) {
 	return out, err
 }
 
-// encodeFound returns the answers as columns.
-func encodeFound[K comparable, Row any](ks []K, answers [][]Row, bad map[int32]string, columns *arrow.Schema) (
+// encodeFound converts lookup results to the requested columns.
+func encodeFound[K comparable, Row any](ks []K, results [][]Row, bad map[int32]string, columns *arrow.Schema) (
 	connectors.Found, error) {
 	out := connectors.Found{Bad: bad}
 	rows, err := structs.NewEncoder[Row]()
@@ -170,9 +163,9 @@ func encodeFound[K comparable, Row any](ks []K, answers [][]Row, bad map[int32]s
 	if err != nil {
 		return out, err
 	}
-	for k, answer := range answers {
-		for i := range answer {
-			rows.Append(&answer[i])
+	for k, matches := range results {
+		for i := range matches {
+			rows.Append(&matches[i])
 			if encoder != nil {
 				encoder.Append(&ks[k])
 			} else {
@@ -181,12 +174,12 @@ func encodeFound[K comparable, Row any](ks []K, answers [][]Row, bad map[int32]s
 			out.Of = append(out.Of, int32(k))
 		}
 	}
+	// Collect the columns by name. A field of Row overrides a key field of the same name.
 	cols := map[string]arrow.Array{}
+	var owned []arrow.Array
 	add := func(s *arrow.Schema, all []arrow.Array) {
+		owned = append(owned, all...)
 		for i, c := range all {
-			if of := cols[s.Field(i).Name]; of != nil { // the rows have it too
-				of.Release()
-			}
 			cols[s.Field(i).Name] = c
 		}
 	}
@@ -197,7 +190,7 @@ func encodeFound[K comparable, Row any](ks []K, answers [][]Row, bad map[int32]s
 	}
 	add(rows.Schema(), rows.Flush())
 	defer func() {
-		for _, c := range cols {
+		for _, c := range owned {
 			c.Release()
 		}
 	}()
@@ -209,9 +202,9 @@ func encodeFound[K comparable, Row any](ks []K, answers [][]Row, bad map[int32]s
 	return out, nil
 }
 
-// ask calls the function for the missing keys, and adds the rows to their answers. Bad has the keys for which it
-// failed.
-func (t *funcTable[K, Row]) ask(ctx context.Context, ks []K, missing []int32, answers [][]Row) (
+// fetch looks up the missing keys in concurrent batches. bad holds the keys that failed
+// permanently.
+func (t *funcTable[K, Row]) fetch(ctx context.Context, ks []K, missing []int32, results [][]Row) (
 	bad map[int32]string, err error) {
 	var calls sync.WaitGroup
 	var mu sync.Mutex
@@ -220,8 +213,8 @@ func (t *funcTable[K, Row]) ask(ctx context.Context, ks []K, missing []int32, an
 	find = func(part []int32) {
 		got, p, e := t.call(ctx, ks, part)
 		final := e != nil && !isTemporary(e) && ctx.Err() == nil
-		// The division of keys into calls depends on the load. The rows of other keys must not depend on it, so look for
-		// the refused keys.
+		// Batching depends on load, so one bad key must not fail its whole batch. Bisect to isolate
+		// it.
 		if half := len(part) / 2; p == nil && final && half > 0 {
 			find(part[:half])
 			find(part[half:])
@@ -241,30 +234,28 @@ func (t *funcTable[K, Row]) ask(ctx context.Context, ks []K, missing []int32, an
 			err = e
 		default:
 			for _, k := range part {
-				answers[k] = got[ks[k]]
+				results[k] = got[ks[k]]
 			}
 		}
 	}
-	for len(missing) > 0 {
-		part := missing[:min(t.calls.Keys, len(missing))]
-		missing = missing[len(part):]
+	for part := range slices.Chunk(missing, t.calls.Keys) {
 		calls.Go(func() { find(part) })
 	}
 	calls.Wait()
 	if panicked != nil {
-		panic(panicked) // where the lane expects it
+		panic(panicked) // on the lane's goroutine, which recovers it
 	}
 	return bad, err
 }
 
-// Repeated calls wait from firstPause to lastPause, and give up after maxCalls.
+// Exponential backoff for transient errors.
 const (
-	firstPause = 100 * time.Millisecond
-	lastPause  = 5 * time.Second
-	maxCalls   = 12
+	minBackoff  = 100 * time.Millisecond
+	maxBackoff  = 5 * time.Second
+	maxAttempts = 12
 )
 
-// call calls the function for some keys, and again after temporary errors.
+// call looks up one batch of keys, retrying transient errors.
 func (t *funcTable[K, Row]) call(ctx context.Context, ks []K, part []int32) (got map[K][]Row, panicked any, err error) {
 	select {
 	case t.slots <- struct{}{}:
@@ -277,7 +268,7 @@ func (t *funcTable[K, Row]) call(ctx context.Context, ks []K, part []int32) (got
 			panicked = fmt.Sprintf("%v\n%s", p, debug.Stack())
 		}
 	}()
-	for n, pause := 1, firstPause; ; n, pause = n+1, min(2*pause, lastPause) {
+	for n, pause := 1, minBackoff; ; n, pause = n+1, min(2*pause, maxBackoff) {
 		keys := make([]K, len(part))
 		for i, k := range part {
 			keys[i] = ks[k]
@@ -286,7 +277,7 @@ func (t *funcTable[K, Row]) call(ctx context.Context, ks []K, part []int32) (got
 		if err = t.find(ctx, keys, func(k K, r Row) { got[k] = append(got[k], r) }); !isTemporary(err) || ctx.Err() != nil {
 			return got, nil, err
 		}
-		if n == maxCalls {
+		if n == maxAttempts {
 			return nil, nil, WithKind(Retry, fmt.Errorf("the function has failed %d times: %w", n, err))
 		}
 		select {

@@ -7,24 +7,24 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Frame selects the rows over which Over aggregates: the current row, and some of those before it.
+// Frame is the window frame of [Keyed.Over]: the current row and some of the preceding rows.
 type Frame struct {
 	spec  plan.OverSpec
-	empty bool // it has no rows before the current one
+	empty bool // the limit was not positive, which is an error
 }
 
-// RowsBefore returns the frame of up to n rows before the current one.
+// RowsBefore is the frame ROWS n PRECEDING in SQL. n must be positive.
 func RowsBefore(n int) Frame { return Frame{plan.OverSpec{Rows: n}, n <= 0} }
 
-// TimeBefore returns the frame of the rows that are earlier than the current one by at most d, and of those with the
-// same event time.
+// TimeBefore is the frame RANGE d PRECEDING over event time. It includes all rows with the same
+// event time as the current row. d must be positive.
 func TimeBefore(d time.Duration) Frame { return Frame{plan.OverSpec{Range: d}, d <= 0} }
 
-// AllBefore returns the frame of all rows before the current one.
+// AllBefore is the frame UNBOUNDED PRECEDING in SQL.
 func AllBefore() Frame { return Frame{} }
 
-// By orders the rows by columns. The default is their event time. Rows that the columns do not tell apart
-// are ordered by event time, and then by all columns that the job reads.
+// By sets the sort order, which defaults to event time. Ties are broken by event time, and then by
+// all columns that the job reads.
 func (f Frame) By(columns ...Order) Frame {
 	f.spec.By = slices.Clone(f.spec.By)
 	for _, o := range columns {
@@ -33,17 +33,17 @@ func (f Frame) By(columns ...Order) Frame {
 	return f
 }
 
-// Over returns each row with aggregates over a frame of rows of the same key, and stores the rows under
-// name:
+// Over appends aggregates over a frame of rows with the same key, like OVER (PARTITION BY ...) in
+// SQL. The name identifies the operator's state.
 //
 //	sold.KeyBy("seller").Over("mean", sabot.RowsBefore(10), sabot.Avg("price"))
 //
-// The result changes while rows arrive, because an earlier one may still come: see Changes and Final.
-// A sum that overflows is null.
+// The output is a changelog, because an out-of-order row changes the frames of later rows; see
+// [Stream.Changes] and [Stream.Final]. A sum that overflows is null.
 func (k *Keyed) Over(name string, f Frame, aggs ...Agg) *Stream {
 	out, n := k.stream.then(plan.KindOver, name, nil)
 	f.spec.Aggs = out.job.aggregates(n, name, aggs)
-	if f.empty { // in the plan, 0 stands for all rows
+	if f.empty { // in the plan, 0 means unbounded
 		out.job.problem(n.At, "the frame of %q has no rows before the current one: RowsBefore and TimeBefore need a positive "+
 			"limit, and AllBefore has none", name)
 	}

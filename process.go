@@ -13,9 +13,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Proc is one lane's instance of a process function. Its set-up declares state and timers and
-// registers the handler of rows; all closures run on the lane's goroutine. K is the type of the
-// key. If the key has several columns, K is a struct whose fields are in the order of KeyBy.
+// Proc is one lane's instance of a process function. The setup function uses it to declare state
+// and timers and to register a row handler. All handlers run on the lane's goroutine.
+//
+// In and Out are row structs. K is the key type: for a composite key, a struct with one field per
+// column, in KeyBy order.
 type Proc[K, In, Out any] struct {
 	host   udf.Host
 	in     *structs.Decoder[In]
@@ -23,72 +25,67 @@ type Proc[K, In, Out any] struct {
 	key    func() K
 	onRow  func(In) error
 	onRows func([]In) error
-	names  map[string]bool // of handles and timers; nil after the set-up
+	names  map[string]bool // declared state and timer names; nil after setup
 	timers int
 	failed error // if set, the current call fails even if its handler returns nil
 
-	// The current rows. As local variables they would escape, and cost an allocation each.
+	// Reused for decoding, because local variables would escape to the heap.
 	row  In
 	rows []In
 }
 
-// ProcessOption is an option of a process function.
+// ProcessOption configures [Process].
 type ProcessOption func(*plan.ProcessSpec)
 
-// InTimeOrder hands the rows of each key over in order of event time. Each row waits until the
-// watermark has passed it, so no earlier one can follow. Without this option, a function that
-// compares a row with earlier ones can give other results whenever the input is divided differently.
+// InTimeOrder delivers each key's rows in event-time order, by buffering them until the watermark
+// passes. Without it, a function that compares a row with earlier rows depends on arrival order.
 //
-// Event-time timers fire between the rows, at their time: after the rows of the same time, and before
-// later ones. Rows of equal time come in the order of their columns. Rows that arrive after the
-// watermark has passed them are late: see Stream.Late.
+// An event-time timer fires after the rows with the same time and before later rows. Rows with
+// equal times are sorted by their columns. Rows behind the watermark are late; see [Stream.Late].
 func InTimeOrder() ProcessOption { return func(s *plan.ProcessSpec) { s.InTimeOrder = true } }
 
-// Process runs a process function: setup is called once for each lane, and the handler that it
-// registers gets the rows of each key in the order of their arrival, or in that of their event times
-// with InTimeOrder. The function's state is stored under name.
+// Process applies a stateful function to a keyed stream, like Flink's KeyedProcessFunction. setup
+// runs once per lane, and also at plan time to collect declarations. The handler that it registers
+// receives each key's rows in arrival order, unless [InTimeOrder] is set. The name identifies the
+// operator's state.
 //
-// Lanes run concurrently. Variables declared inside setup belong to one lane and need no lock;
-// variables declared outside it are shared.
+// Lanes run concurrently. Variables declared inside setup belong to one lane and need no lock, but
+// are not checkpointed. Variables declared outside setup are shared.
 func Process[K, In, Out any](k *Keyed, name string, setup func(*Proc[K, In, Out]), opts ...ProcessOption) *Stream {
 	out, n := k.stream.then(plan.KindProcess, name, processFunc[K, In, Out]{setup})
 	n.Process = &plan.ProcessSpec{}
 	for _, o := range opts {
 		o(n.Process)
 	}
-	out.job.callable(n, setup != nil)
-	if name == "" {
-		out.job.problem(n.At, "Process needs a name, under which its state is stored")
-	}
+	out.job.requireFunc(n, setup != nil)
+	out.job.requireName(n, "Process")
 	return out
 }
 
-// OnRow sets the handler of rows. If it returns an error, everything that the call wrote, emitted
-// and set is undone, and the row becomes a dead letter.
+// OnRow registers the row handler. If f returns an error, the call's state changes, timers and
+// output are rolled back, and the row becomes a dead letter.
 func (p *Proc[K, In, Out]) OnRow(f func(In) error) { p.onRow = f }
 
-// OnRows sets a handler that gets all rows of a key in a batch at once, in their order. Use it
-// instead of OnRow to read and write state once for many rows. Keys come in the order of their
-// first row in the batch, and Now returns the latest event time of the rows. If f returns an
-// error, everything that the call wrote, emitted and set is undone, and all its rows become dead
-// letters. A row that cannot be decoded becomes a dead letter alone.
+// OnRows registers a handler that receives all of a key's rows in a batch, in order. Use it instead
+// of OnRow to amortize state access. Keys are processed in order of first appearance. The slice is
+// valid only until f returns. If f returns an error, the call is rolled back and all its rows
+// become dead letters. A row that cannot be decoded does not affect the other rows.
 //
-// The division into batches depends on the load and changes after a restart, so results must not
-// depend on it. With InTimeOrder, f gets the rows of a key that have the same event time instead. The
-// slice is valid only until f returns.
+// Batch boundaries vary with load and restarts, so results must not depend on them. With
+// [InTimeOrder], each call instead receives the key's rows with one event time.
 func (p *Proc[K, In, Out]) OnRows(f func([]In) error) { p.onRows = f }
 
 // Emit adds a row to the output, with the event time of the current row or timer.
 func (p *Proc[K, In, Out]) Emit(o Out) {
-	p.out.Append(unseen(&o))
+	p.out.Append(noescape(&o))
 	runtime.KeepAlive(&o)
 	p.host.Emitted(p.out.StringBytes())
 }
 
-// unseen returns p, but hides it from the compiler's escape analysis. Otherwise the row would be moved to the heap, with
-// the local variables to which its nullable fields mostly point. The result may only be passed to functions that keep no
-// pointer into the row, and the caller must keep the row alive until they have returned.
-func unseen[T any](p *T) *T {
+// noescape hides p from escape analysis, so that an emitted row and the locals that its fields
+// point to can stay on the stack. The callee must not retain the pointer, and the caller must keep
+// *p alive.
+func noescape[T any](p *T) *T {
 	address := uintptr(unsafe.Pointer(p))
 	return *(**T)(unsafe.Pointer(&address))
 }
@@ -96,7 +93,7 @@ func unseen[T any](p *T) *T {
 // Key returns the current key.
 func (p *Proc[K, In, Out]) Key() K { return p.key() }
 
-// Now returns the event time of the current row or timer, and the latest one of several rows.
+// Now returns the event time of the current row or timer. In OnRows, it is the latest row's time.
 func (p *Proc[K, In, Out]) Now() time.Time { return p.host.Now().UTC() }
 
 // Watermark returns the current watermark. Rows with an earlier event time are late. With InTimeOrder,
@@ -105,8 +102,8 @@ func (p *Proc[K, In, Out]) Watermark() time.Time { return p.host.Watermark().UTC
 
 func (p *Proc[K, In, Out]) declare(name string) udf.Host {
 	if p.names == nil {
-		panic(fmt.Sprintf("%q is declared while rows are processed: declare state and timers in the set-up, outside of "+
-			"the handlers, and only use them there", name))
+		panic(fmt.Sprintf("%q is declared in a handler: declare state and timers in the setup function, "+
+			"outside its handlers", name))
 	}
 	if name == "" || p.names[name] {
 		const text = "the name %q of a state handle or timer is empty or already used: choose another"
@@ -119,14 +116,14 @@ func (p *Proc[K, In, Out]) declare(name string) udf.Host {
 // setupError is the panic value of an invalid declaration. Bind returns it as an error.
 type setupError struct{ text string }
 
-// fail makes the current call fail with err, whatever its handler returns.
+// fail makes the current call fail with err, even if its handler returns nil.
 func (p *Proc[K, In, Out]) fail(err error) {
 	if p.failed == nil {
 		p.failed = err
 	}
 }
 
-// result returns the outcome of a call whose handler returned err.
+// result combines a handler's error with any error recorded by fail.
 func (p *Proc[K, In, Out]) result(err error) error {
 	if p.failed != nil {
 		err = errors.Join(p.failed, err)
@@ -141,11 +138,12 @@ type declarer interface {
 	fail(error)
 }
 
-// Timer is a timer of the current key.
+// Timer schedules callbacks for the current key. Pending timers are checkpointed.
 type Timer struct{ cell udf.TimerCell }
 
-// Timer declares a timer. Each key can set it for any number of times. When the clock of domain
-// passes one of them, fire is called with that time.
+// Timer declares a timer. It must be called from the setup function, at most 256 times. Each key
+// may set the timer for any number of times. When the domain's clock passes such a time, fire is
+// called with it, in the context of that key.
 func (p *Proc[K, In, Out]) Timer(name string, domain TimeDomain, fire func(time.Time) error) *Timer {
 	h := p.declare(name)
 	if p.timers++; p.timers > maxTimers {
@@ -164,5 +162,5 @@ const maxTimers = 256
 // effect. A time in the past fires right after the current call.
 func (t *Timer) Set(at time.Time) { t.cell.Set(base.TimeOf(at)) }
 
-// Cancel undoes Set for the same time.
+// Cancel removes the current key's timer for the time at, if it is set.
 func (t *Timer) Cancel(at time.Time) { t.cell.Cancel(base.TimeOf(at)) }

@@ -13,11 +13,10 @@ import (
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 
-// keyReader checks K against the columns of the key, and returns a function that returns the
-// current key.
+// keyReader type-checks K against the key columns and returns a getter for the current key.
 func keyReader[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, error) {
 	read, err := keyDecoder[K](in, key, h)
-	if err != nil || !lasting(reflect.TypeFor[K]()) {
+	if err != nil || !immutable(reflect.TypeFor[K]()) {
 		return read, err
 	}
 	return (&keyCache[K]{host: h, read: read}).key, nil
@@ -36,7 +35,7 @@ func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, er
 			return nil, fmt.Errorf("the key column %q has type %s, which does not fit the function's key type %s",
 				key[0], types[0], t)
 		}
-		// The key is set in place, because a local variable would be allocated at each call.
+		// Reuse one value, because a local variable would escape on every call.
 		k := new(K)
 		set := keySetter(reflect.ValueOf(k).Elem(), 0, h)
 		return func() K {
@@ -44,6 +43,7 @@ func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, er
 			return *k
 		}, nil
 	}
+	// A composite key maps to struct fields by position, not by name.
 	if t.Kind() != reflect.Struct || t.NumField() != len(key) {
 		return nil, fmt.Errorf("the key has the columns %s, so the function's key type %s must be a struct "+
 			"with one field for each, in this order", strings.Join(key, ", "), t)
@@ -68,8 +68,8 @@ func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, er
 	}, nil
 }
 
-// keySetter returns a function that sets v to field i of the current key. Text and int64 need no
-// reflection at each call.
+// keySetter returns a function that sets v to field i of the current key. Strings and int64 have
+// fast paths without reflection.
 func keySetter(v reflect.Value, i int, h udf.Host) func() {
 	switch p := v.Addr().Interface().(type) {
 	case *string:

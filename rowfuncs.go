@@ -11,11 +11,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Map converts each row into another one. A row for which f returns an error becomes a dead
-// letter.
+// Map transforms each row with f. In and Out are structs whose fields map to columns. If f returns
+// an error, the row becomes a dead letter.
 //
-// All lanes call f concurrently, and a row may be processed again after a restart, so f should not
-// modify shared variables. Use [Process] to keep state.
+// Lanes call f concurrently, and rows may be replayed after a restart, so f should have no side
+// effects. Use [Process] to keep state.
 func Map[In, Out any](s *Stream, name string, f func(In) (Out, error)) *Stream {
 	if f == nil {
 		return FlatMap[In, Out](s, name, nil)
@@ -36,7 +36,7 @@ func Map[In, Out any](s *Stream, name string, f func(In) (Out, error)) *Stream {
 func FlatMap[In, Out any](s *Stream, name string, f func(in In, emit func(Out)) error) *Stream {
 	out, n := s.then(plan.KindFunc, name, rowFunc[In, Out]{f})
 	n.Func = &plan.FuncSpec{}
-	s.job.callable(n, f != nil)
+	s.job.requireFunc(n, f != nil)
 	return out
 }
 
@@ -47,33 +47,33 @@ func FlatMap[In, Out any](s *Stream, name string, f func(in In, emit func(Out)) 
 func FilterFunc[In any](s *Stream, name string, f func(In) (bool, error)) *Stream {
 	out, n := s.then(plan.KindFunc, name, filterFunc[In]{f})
 	n.Func = &plan.FuncSpec{}
-	s.job.callable(n, f != nil)
+	s.job.requireFunc(n, f != nil)
 	return out
 }
 
-// MapBatch converts each batch into another one with the schema out. On a stream with event time,
-// the result must have one row for each input row. The input is valid only until f returns, and
-// the engine releases the result. If f returns an error, all rows of the batch become dead
-// letters.
+// MapBatch transforms whole Arrow batches into batches with the schema out. If the stream has an
+// event time, f must preserve the row count. The input is valid only until f returns, and the
+// engine takes ownership of the result. If f returns an error, all input rows become dead letters.
 //
 // As with [Map], f must be safe for concurrent use.
 func MapBatch(s *Stream, name string, out *arrow.Schema, f func(arrow.RecordBatch) (arrow.RecordBatch, error)) *Stream {
 	st, n := s.then(plan.KindFunc, name, batchFunc{out, f})
 	n.Func = &plan.FuncSpec{}
-	s.job.callable(n, f != nil)
+	s.job.requireFunc(n, f != nil)
 	if out == nil {
 		s.job.problem(n.At, "MapBatch %q has no output schema", n.Name)
 	}
 	return st
 }
 
-func (j *Job) callable(n *plan.Node, ok bool) {
+func (j *Job) requireFunc(n *plan.Node, ok bool) {
 	if !ok {
 		j.problem(n.At, "the function of %q is nil", n.Name)
 	}
 }
 
-// Rows returns the rows of a record batch as structs.
+// Rows decodes a batch into structs, without releasing it. It returns an [Invalid] error if T does
+// not match the schema or a value does not fit its field.
 func Rows[T any](rec arrow.RecordBatch) ([]T, error) {
 	d, err := structs.NewDecoder[T](rec.Schema())
 	if err != nil {
@@ -126,7 +126,7 @@ type rowFuncLane[In, Out any] struct {
 	out  *structs.Encoder[Out]
 	emit func(Out)
 
-	// The current rows. As local variables of Row they would escape, and cost an allocation each.
+	// Reused for each row, because local variables would escape to the heap.
 	in       In
 	emitting Out
 }

@@ -64,7 +64,7 @@ func TestStateDeclaredInHandler(t *testing.T) {
 	sabottest.Run(t, job, func(h *sabottest.Harness) {
 		sabottest.Feed(h, "readings", reading{time.Unix(0, 0), 1})
 		_, err := sabottest.Rows[reading](h, "out")
-		if err == nil || !strings.Contains(err.Error(), `declare state and timers in the set-up`) {
+		if err == nil || !strings.Contains(err.Error(), `declare state and timers in the setup function`) {
 			t.Errorf("got the error %v", err)
 		}
 	})

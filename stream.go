@@ -21,18 +21,17 @@ func (s *Stream) then(kind plan.NodeKind, name string, impl any) (*Stream, *plan
 	return &Stream{s.job, n}, n
 }
 
-// Filter keeps the rows for which e is true.
+// Filter keeps the rows for which e is true. Rows for which it is false or null are dropped.
 func (s *Stream) Filter(e Expr) *Stream {
 	out, n := s.then(plan.KindFilter, "", nil)
 	n.Filter = &e
 	return out
 }
 
-// Select computes new columns. An expression other than a plain column needs a name: see Expr.As.
+// Select projects the stream to the given columns. Computed columns must be named with As.
 func (s *Stream) Select(columns ...Expr) *Stream { return s.project("Select", columns) }
 
-// Add is Select for columns beside those of the stream, which stay. One that has the name of an existing column replaces
-// it:
+// Add appends computed columns. A column with an existing name replaces that column.
 //
 //	orders.Add(sabot.Col("price").Mul(sabot.Col("items")).As("total"))
 func (s *Stream) Add(columns ...Expr) *Stream {
@@ -41,7 +40,7 @@ func (s *Stream) Add(columns ...Expr) *Stream {
 	return out
 }
 
-// Drop removes columns. All others stay.
+// Drop removes the given columns.
 func (s *Stream) Drop(columns ...string) *Stream {
 	out, n := s.then(plan.KindProject, "", nil)
 	if len(columns) == 0 {
@@ -51,7 +50,7 @@ func (s *Stream) Drop(columns ...string) *Stream {
 	return out
 }
 
-// project adds an operator that computes columns. Method is the caller's name.
+// project adds a projection. method names the caller in errors.
 func (s *Stream) project(method string, columns []Expr) *Stream {
 	out, n := s.then(plan.KindProject, "", nil)
 	if len(columns) == 0 {
@@ -74,21 +73,21 @@ func (s *Stream) project(method string, columns []Expr) *Stream {
 	return out
 }
 
-// Union returns the rows of s and all others, which must have the same columns. Rows that have passed
-// a KeyBy can be united with others that have passed one with columns of the same types.
+// Union merges streams with the same columns, like UNION ALL in SQL. Streams downstream of a KeyBy
+// can be merged only if their keys have the same types; otherwise use [Keyed.Union].
 func (s *Stream) Union(others ...*Stream) *Stream {
 	n := s.job.add(plan.KindUnion, "", nil, append([]*Stream{s}, others...)...)
 	return &Stream{s.job, n}
 }
 
-// Sink publishes the rows through a committed sink, each of them exactly once if the sink is
-// idempotent. See the interface Sink.
+// Sink publishes the rows after they are committed. Delivery is exactly-once if the sink is
+// idempotent; see [connectors.Sink].
 //
-// If the result of s changes while rows arrive, the sink must have a key, such as that of a Postgres table
-// or a compacted Kafka topic. Otherwise, write its Changes, or the Final rows.
+// A changelog needs a sink with a key, such as a Postgres table or a compacted Kafka topic. For
+// other sinks, convert it with [Stream.Changes] or [Stream.Final].
 func (s *Stream) Sink(name string, sink connectors.Sink) {
-	if keyed, ok := sink.(connectors.UpsertSink); ok && s.changes() && len(keyed.UpsertKey()) > 0 {
-		s = s.changesOf(keyed.UpsertKey())
+	if keyed, ok := sink.(connectors.UpsertSink); ok && s.mayRetract() && len(keyed.UpsertKey()) > 0 {
+		s = s.upserts(keyed.UpsertKey())
 	}
 	_, n := s.then(plan.KindSink, name, sink)
 	n.Sink = &plan.SinkSpec{Identity: identity(sink)}
@@ -97,7 +96,8 @@ func (s *Stream) Sink(name string, sink connectors.Sink) {
 	}
 }
 
-// Immediate writes the rows to an immediate sink as soon as they are produced, at least once.
+// Immediate writes rows as soon as they are produced, before they are committed. Delivery is
+// at-least-once.
 func (s *Stream) Immediate(name string, sink connectors.ImmediateSink) {
 	_, n := s.then(plan.KindSinkNow, name, sink)
 	n.Sink = &plan.SinkSpec{Identity: identity(sink)}
@@ -117,8 +117,8 @@ func identity(c any) string {
 // operator.
 type Keyed struct{ stream *Stream }
 
-// KeyBy partitions the rows by the values of the columns. Nulls are equal, NaNs are equal, and -0
-// equals +0.
+// KeyBy hash-partitions the stream by the given columns. In keys, null equals null, NaN equals NaN,
+// and -0 equals +0.
 func (s *Stream) KeyBy(columns ...string) *Keyed {
 	out, n := s.then(plan.KindKeyBy, "", nil)
 	n.Key = slices.Clone(columns)
@@ -135,8 +135,7 @@ func (s *Stream) KeyBy(columns ...string) *Keyed {
 	return &Keyed{out}
 }
 
-// Union returns the rows of k and all others, which must have the same columns and the same key. It
-// also unites streams that Stream.Union cannot, because some of them have passed a KeyBy before.
+// Union merges keyed streams with the same columns and key, however they were partitioned before.
 func (k *Keyed) Union(others ...*Keyed) *Keyed {
 	streams := make([]*Stream, len(others))
 	for i, o := range others {
@@ -147,8 +146,9 @@ func (k *Keyed) Union(others ...*Keyed) *Keyed {
 	return &Keyed{k.stream.Union(streams...)}
 }
 
-// Late returns the rows that came too late for the operator that produces s: for all of their windows,
-// or for a process function with InTimeOrder. Its columns are those of the operator's input.
+// Late returns the side output of late rows of the operator that produces s: rows that missed all
+// their windows, or arrived behind the watermark at a process function with [InTimeOrder]. It has
+// the columns of the operator's input.
 func (s *Stream) Late() *Stream {
 	out, _ := s.then(plan.KindLateRows, "", nil)
 	return out

@@ -1,6 +1,7 @@
 package sabot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,8 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Then returns a source that reads first to its end and then continues with next. It fills a job with
-// the past before it follows live data:
+// Then returns a source that reads first to its end and then switches to next, like Flink's
+// HybridSource. Use it to backfill from an archive before following live data:
 //
 //	midnight := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 //	orders := sabot.Then(
@@ -24,18 +25,17 @@ import (
 //		kafka.Source{Brokers: brokers, Topic: "orders", Start: kafka.Since(midnight)},
 //	)
 //
-// The position at which next begins is determined when the job starts for the first time. Rows that
-// arrive while first is being read are therefore not lost, provided that next keeps them for that
-// long. If it does not, the job stops, see SkipLost. A row that is in both inputs is read twice, see
-// ThenAt.
+// The start position of next is fixed at the job's first start, so rows that arrive during the
+// backfill are not missed. If next deletes them before they are read, the job stops; see
+// [SkipLost]. Rows in both inputs are read twice; use [ThenAt] to avoid that.
 //
-// The columns are those that both inputs have with the same type. The splits of first are fixed when
-// the job starts, so it must not be a source that looks for new ones. Once first has been read, its
-// data may be deleted.
+// The source has the columns whose names and types match in both inputs. first must be bounded and
+// must not watch for new splits. Its data may be deleted once it has been read.
 func Then(first, next connectors.Source) connectors.Source { return ThenAt(time.Time{}, first, next) }
 
-// ThenAt is like Then for inputs that overlap. The job gets the rows of first whose event time is
-// before at, and the rows of next from at on. Next has to begin early enough for all of the latter:
+// ThenAt is like [Then] for overlapping inputs. It takes the rows with an event time before at from
+// first, and all other rows from next. The source needs [EventTime], and next must start early
+// enough:
 //
 //	sabot.ThenAt(midnight,
 //		file.Source{URL: "s3://archive/orders/*.parquet"},
@@ -45,25 +45,25 @@ func ThenAt(at time.Time, first, next connectors.Source) connectors.Source {
 	if first == nil || next == nil {
 		return nil // Job.Source reports it
 	}
-	if s, ok := first.(sequence); ok { // the splits of first then never have names that a sequence gives
+	if s, ok := first.(sequence); ok { // nest to the right, so that first never has reserved split IDs
 		return sequence{s.first, ThenAt(at, s.next, next), s.at}
 	}
 	return sequence{first, next, at}
 }
 
-// sequence implements connectors.Source and connectors.Discoverer. Its splits are those of the first
-// source, the seam, and those of the next source with a prefix.
+// sequence chains two sources. Its splits are the first source's splits, a handoff split, and the
+// next source's splits with prefixed IDs.
 //
-// The seam is a split without rows. It waits for all splits of the first source, and those of the
-// next one wait for the seam alone. Without it, each partition of a topic would have to list all
-// files in the root. The seam stays in the root, and records that the first source has been read.
+// The handoff split is empty. It depends on every split of the first source, and the next source's
+// splits depend only on it, which keeps the number of dependencies in the manifest linear. Once
+// ended, it records that the first source is finished.
 type sequence struct {
 	first, next connectors.Source
-	at          time.Time // where the event times of next begin; zero: unknown
+	at          time.Time // event time of the switch; zero if unset
 }
 
 const (
-	seam       = connectors.SplitID("then")
+	handoff    = connectors.SplitID("then")
 	nextPrefix = "then:"
 )
 
@@ -96,10 +96,10 @@ func (s sequence) TimeBounds(split connectors.SplitID) (from, until time.Time) {
 	return from, until
 }
 
-// clips reports whether the source needs the event times of its rows.
-func (s sequence) clips() bool {
+// hasTimeBounds reports whether the source filters by event time, and so requires it.
+func (s sequence) hasTimeBounds() bool {
 	next, ok := s.next.(sequence)
-	return !s.at.IsZero() || ok && next.clips()
+	return !s.at.IsZero() || ok && next.hasTimeBounds()
 }
 
 // Describe implements connectors.Source.
@@ -112,40 +112,41 @@ func (s sequence) Describe(ctx context.Context, env connectors.Env) (*arrow.Sche
 	if env.Known != nil {
 		known = env.Known.Splits
 	}
-	ours, theirs, over := divide(known)
-	columns, splits, err := s.describeFirst(ctx, env, ours, over)
+	ours, theirs, firstDone := separateSplits(known)
+	columns, splits, err := s.describeFirst(ctx, env, ours, firstDone)
 	if err != nil {
 		return nil, nil, err
 	}
+	// The next source is described now, so that its start position is fixed before the backfill.
 	env = envOfNext(env)
 	if env.Known != nil {
 		env.Known = &connectors.Known{Schema: env.Known.Schema, Splits: theirs, Archived: archiveOfNext(env.Known.Archived)}
 	}
 	nextColumns, more, err := s.next.Describe(ctx, env)
 	if err != nil {
-		return nil, nil, fmt.Errorf("the input that follows: %w", err)
+		return nil, nil, fmt.Errorf("the next input: %w", err)
 	}
-	schema, left := common(columns, nextColumns)
+	schema, omitted := commonColumns(columns, nextColumns)
 	if schema.NumFields() == 0 {
-		return nil, nil, WithKind(Invalid, fmt.Errorf("the input and the one that follows have no column of the same name "+
-			"and type: %s", strings.Join(left, "; ")))
+		return nil, nil, WithKind(Invalid, fmt.Errorf("the first and the next input have no column of the same name "+
+			"and type: %s", strings.Join(omitted, "; ")))
 	}
-	if len(left) > 0 && env.Notice != nil {
-		env.Notice("Columns that the job cannot use, because both inputs of a source need them with the same type: " +
-			strings.Join(left, "; ") + ".")
+	if len(omitted) > 0 && env.Notice != nil {
+		env.Notice("These columns are unavailable, because they differ between the source's inputs: " +
+			strings.Join(omitted, "; ") + ".")
 	}
-	return schema, join(splits, more, over), nil
+	return schema, combineSplits(splits, more, firstDone), nil
 }
 
-// describeFirst describes the first source. If it has been read, its data may no longer exist, so the
-// recorded description is returned.
-func (s sequence) describeFirst(ctx context.Context, env connectors.Env, known []connectors.Split, over bool) (
+// describeFirst describes the first source. Once it is finished, its data may have been deleted, so
+// the recorded description is used.
+func (s sequence) describeFirst(ctx context.Context, env connectors.Env, known []connectors.Split, firstDone bool) (
 	*arrow.Schema, []connectors.Split, error) {
-	if over && env.Known.Schema != nil {
+	if firstDone && env.Known.Schema != nil {
 		return env.Known.Schema, known, nil
 	}
-	endless := fmt.Errorf("the input before the one that follows must end, but %s does not: "+
-		"use files without watch, for example", nameOf(s.first))
+	endless := fmt.Errorf("the first input must end, but %s does not: "+
+		"use files without watch, for example", cmp.Or(identity(s.first), fmt.Sprintf("%T", s.first)))
 	if d, ok := s.first.(connectors.Discoverer); ok && d.Every() >= 0 {
 		return nil, nil, WithKind(Invalid, endless)
 	}
@@ -160,53 +161,45 @@ func (s sequence) describeFirst(ctx context.Context, env connectors.Env, known [
 		if !sp.Bounded {
 			return nil, nil, WithKind(Invalid, endless)
 		}
-		if sp.ID == seam || strings.HasPrefix(string(sp.ID), nextPrefix) {
-			return nil, nil, WithKind(Invalid, fmt.Errorf("the input %q has a name that is reserved: rename it", sp.ID))
+		if sp.ID == handoff || strings.HasPrefix(string(sp.ID), nextPrefix) {
+			return nil, nil, WithKind(Invalid, fmt.Errorf("the input %q has a reserved name: rename it", sp.ID))
 		}
 	}
 	return schema, splits, nil
 }
 
-func nameOf(s connectors.Source) string {
-	if name := identity(s); name != "" {
-		return name
-	}
-	return fmt.Sprintf("%T", s)
-}
-
-// common returns the columns that two sources have with the same type, and describes the others of
-// the first one.
-func common(first, next *arrow.Schema) (schema *arrow.Schema, left []string) {
+// commonColumns intersects two schemas by name and type, and explains each omitted column of first.
+func commonColumns(first, next *arrow.Schema) (schema *arrow.Schema, omitted []string) {
 	var fields []arrow.Field
 	for _, f := range first.Fields() {
 		g, ok := next.FieldsByName(f.Name)
 		switch {
 		case !ok:
-			left = append(left, fmt.Sprintf("%q is missing in the one that follows", f.Name))
+			omitted = append(omitted, fmt.Sprintf("%q is missing from the next input", f.Name))
 		case !arrow.TypeEqual(f.Type, g[0].Type):
-			left = append(left, fmt.Sprintf("%q is %s in the first and %s in the one that follows", f.Name, f.Type, g[0].Type))
+			omitted = append(omitted, fmt.Sprintf("%q is %s in the first input and %s in the next", f.Name, f.Type, g[0].Type))
 		default:
 			f.Nullable = f.Nullable || g[0].Nullable
 			fields = append(fields, f)
 		}
 	}
-	return arrow.NewSchema(fields, nil), left
+	return arrow.NewSchema(fields, nil), omitted
 }
 
-// divide returns the splits of both sources, without prefix, and whether the first one has been read.
-func divide(splits []connectors.Split) (first, next []connectors.Split, over bool) {
+// separateSplits reverses combineSplits.
+func separateSplits(splits []connectors.Split) (first, next []connectors.Split, firstDone bool) {
 	for _, s := range splits {
 		id, follows := strings.CutPrefix(string(s.ID), nextPrefix)
 		switch {
-		case s.ID == seam:
-			over = s.Ended
+		case s.ID == handoff:
+			firstDone = s.Ended
 		case follows:
 			next = append(next, withoutPrefix(s, id))
 		default:
 			first = append(first, s)
 		}
 	}
-	return first, next, over
+	return first, next, firstDone
 }
 
 func withoutPrefix(s connectors.Split, id string) connectors.Split {
@@ -221,10 +214,10 @@ func withoutPrefix(s connectors.Split, id string) connectors.Split {
 	return s
 }
 
-// join returns the splits of a sequence. Over is set if the first source has been read.
-func join(first, next []connectors.Split, over bool) []connectors.Split {
-	end := connectors.Split{ID: seam, Bounded: true, Ended: over}
-	if !over {
+// combineSplits builds the splits of a sequence from the splits of both sources.
+func combineSplits(first, next []connectors.Split, firstDone bool) []connectors.Split {
+	end := connectors.Split{ID: handoff, Bounded: true, Ended: firstDone}
+	if !firstDone {
 		for _, s := range first {
 			end.After = append(end.After, s.ID)
 		}
@@ -235,8 +228,8 @@ func join(first, next []connectors.Split, over bool) []connectors.Split {
 		for _, id := range s.After {
 			after = append(after, nextPrefix+id)
 		}
-		if !over {
-			after = append(after, seam)
+		if !firstDone {
+			after = append(after, handoff)
 		}
 		s.ID, s.After = nextPrefix+s.ID, after
 		if s.Replaces != "" {
@@ -255,35 +248,35 @@ func (s sequence) Every() time.Duration {
 	return -1
 }
 
-// Discover implements connectors.Discoverer. Only the next source can have new splits. Those of the
-// first one are listed until all of them have been read, and then leave the root.
+// Discover implements connectors.Discoverer. Only the next source can have new splits. The first
+// source's splits leave the manifest once all of them have been read.
 func (s sequence) Discover(ctx context.Context, env connectors.Env, known []connectors.Split) ([]connectors.Split, error) {
 	d, ok := s.next.(connectors.Discoverer)
 	if !ok {
 		return nil, errors.New("the source has fixed splits")
 	}
-	first, next, over := divide(known)
+	first, next, firstDone := separateSplits(known)
 	found, err := d.Discover(ctx, envOfNext(env), next)
 	if err != nil {
 		return nil, err
 	}
-	if over {
+	if firstDone {
 		first = nil
 	}
-	return join(first, found, over), nil
+	return combineSplits(first, found, firstDone), nil
 }
 
 // DiscoverNew implements connectors.Accumulating. Only splits of the next source are archived.
 func (s sequence) DiscoverNew(ctx context.Context, env connectors.Env, known []connectors.Split,
 	archived iter.Seq2[connectors.Split, error]) (found connectors.Discovery, err error) {
 	d, accumulates := s.next.(connectors.Accumulating)
-	first, next, over := divide(known)
-	if over {
+	first, next, firstDone := separateSplits(known)
+	if firstDone {
 		first = nil
 	}
 	if accumulates {
 		found, err = d.DiscoverNew(ctx, envOfNext(env), next, archiveOfNext(archived))
-		found.Splits = join(first, found.Splits, over)
+		found.Splits = combineSplits(first, found.Splits, firstDone)
 	} else {
 		found.Splits, err = s.Discover(ctx, env, known)
 	}
@@ -300,7 +293,7 @@ func (s sequence) DiscoverNew(ctx context.Context, env connectors.Env, known []c
 	return found, err
 }
 
-// archiveOfNext returns an archive, which may be nil, as the next source knows it.
+// archiveOfNext strips the ID prefix from an archive, which may be nil.
 func archiveOfNext(archived iter.Seq2[connectors.Split, error]) iter.Seq2[connectors.Split, error] {
 	return func(yield func(connectors.Split, error) bool) {
 		if archived != nil {
@@ -311,39 +304,35 @@ func archiveOfNext(archived iter.Seq2[connectors.Split, error]) iter.Seq2[connec
 	}
 }
 
-// Open implements connectors.Source. It returns the reader of the source that has the split, with all
-// interfaces that the reader implements.
+// Open implements connectors.Source. Readers are not wrapped, to preserve their optional
+// interfaces.
 func (s sequence) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
 	id, follows := strings.CutPrefix(string(split.ID), nextPrefix)
 	switch {
-	case split.ID == seam:
-		return seamReader{}, nil
+	case split.ID == handoff:
+		return emptyReader{}, nil
 	case follows:
 		return s.next.Open(ctx, envOfNext(env), schema, withoutPrefix(split, id), at)
 	}
 	return s.first.Open(ctx, env, schema, split, at)
 }
 
-// envOfNext returns the environment of the next source. Both sources may share values of the same
-// name, which must not be confused.
+// envOfNext gives the next source its own namespace for shared clients.
 func envOfNext(env connectors.Env) connectors.Env {
-	if share := env.SharedClient; share != nil {
+	if shared := env.SharedClient; shared != nil {
 		env.SharedClient = func(key string, open func() (io.Closer, error)) (io.Closer, error) {
-			return share(nextPrefix+key, open)
+			return shared(nextPrefix+key, open)
 		}
 	}
 	return env
 }
 
-// seamReader reads a split without rows.
-type seamReader struct{}
+// emptyReader reads the handoff split.
+type emptyReader struct{}
 
-func (seamReader) Read(ctx context.Context) (connectors.Chunk, error) {
-	if err := ctx.Err(); err != nil {
-		return connectors.Chunk{}, err
-	}
-	return connectors.Chunk{}, io.EOF
+func (emptyReader) Read(ctx context.Context) (connectors.Chunk, error) {
+	return connectors.Chunk{}, cmp.Or(ctx.Err(), io.EOF)
 }
 
-func (seamReader) Close() error { return nil }
+func (emptyReader) Close() error { return nil }

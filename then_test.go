@@ -194,8 +194,8 @@ func TestThenDescribesMistakes(t *testing.T) {
 		want        string
 	}{
 		{"endless first input", watched, first, "must end, but " + path + " does not"},
-		{"other columns", first, file.Source{URL: path, Like: none{}}, `"n" is missing in the one that follows`},
-		{"missing next input", first, file.Source{URL: path + "x", Like: sale{}}, "the input that follows: "},
+		{"other columns", first, file.Source{URL: path, Like: none{}}, `"n" is missing from the next input`},
+		{"missing next input", first, file.Source{URL: path + "x", Like: sale{}}, "the next input: "},
 	} {
 		_, _, err := sabot.Then(c.first, c.next).Describe(t.Context(), connectors.Env{})
 		if err == nil || !strings.Contains(err.Error(), c.want) || sabot.KindOf(err) != sabot.Invalid {
@@ -209,7 +209,7 @@ func TestThenDescribesMistakes(t *testing.T) {
 	if err != nil || schema.NumFields() != 1 || schema.Field(0).Name != "shop" {
 		t.Errorf("the source has the columns %v, want only the one that both inputs have: %v", schema, err)
 	}
-	if want := `"n" is int64 in the first and utf8 in the one that follows`; !strings.Contains(notice, want) {
+	if want := `"n" is int64 in the first input and utf8 in the next`; !strings.Contains(notice, want) {
 		t.Errorf("notice is %q, want it to say %q", notice, want)
 	}
 

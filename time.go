@@ -12,7 +12,7 @@ var EndOfTime = base.EndOfTime.UTC()
 // TimeDomain selects the clock of a timer or a TTL.
 type TimeDomain = plan.TimeDomain
 
-// The clocks.
+// The time domains: the watermark, and the worker's wall clock.
 const (
 	ByEventTime      = plan.ByEventTime
 	ByProcessingTime = plan.ByProcessingTime

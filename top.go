@@ -6,44 +6,43 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// TopOption is an option of Top: a column of the order, Latest, Rank or Ties.
+// TopOption configures [Keyed.Top]. It is an [Order], [Latest], [Rank] or [Ties].
 type TopOption interface{ top(*plan.TopSpec) }
 
-// Order is a column by which rows are ordered. Nulls come last.
+// Order is a sort key. Nulls sort last in both directions.
 type Order plan.Order
 
 func (o Order) top(s *plan.TopSpec) { s.By = append(s.By, plan.Order(o)) }
 
-// Asc orders rows from the smallest value of a column to the largest.
+// Asc sorts by a column in ascending order.
 func Asc(column string) Order { return Order{Column: column} }
 
-// Desc orders rows from the largest value of a column to the smallest.
+// Desc sorts by a column in descending order.
 func Desc(column string) Order { return Order{Column: column, Descending: true} }
 
 type topOption func(*plan.TopSpec)
 
 func (o topOption) top(s *plan.TopSpec) { o(s) }
 
-// Latest prefers the later one of two rows that the columns of the order do not tell apart. The default
-// is the earlier one.
+// Latest breaks ties in favor of the later event time. By default, the earlier row wins.
 func Latest() TopOption { return topOption(func(s *plan.TopSpec) { s.Latest = true }) }
 
-// Rank adds an int64 column with the number of the row in the order, from 1. With Ties, rows that the
-// columns of the order do not tell apart have the same number.
+// Rank adds an int64 column with each row's 1-based rank. With [Ties], tied rows share a rank.
 func Rank(column string) TopOption { return topOption(func(s *plan.TopSpec) { s.Rank = column }) }
 
-// Ties also returns the rows that the columns of the order do not tell apart from the last one.
+// Ties also keeps the rows that tie with the nth row, like WITH TIES in SQL.
 func Ties() TopOption { return topOption(func(s *plan.TopSpec) { s.Ties = true }) }
 
-// Top returns the first n rows of each key in an order, and stores them under name:
+// Top keeps the first n rows per key in a sort order. The name identifies the operator's state.
 //
 //	best := sales.KeyBy("category").Top("best", 3, sabot.Desc("amount"), sabot.Rank("place"))
 //
-// Rows are ordered by the given columns, then by event time, and then by all columns that the job reads, so the
-// result does not depend on the order in which they arrive.
+// Ties are broken by event time and then by all columns that the job reads, so the result does not
+// depend on arrival order.
 //
-// The result changes while rows arrive: see Changes and Final. If the key contains the end of a window, it
-// is final instead, and comes out once the watermark has passed the window:
+// The output is a changelog; see [Stream.Changes] and [Stream.Final]. If the key includes a
+// window's end, the output is instead append-only, and is emitted when the watermark passes the
+// window:
 //
 //	hourly.KeyBy("category", "window_end").Top("best", 3, sabot.Desc("amount"))
 func (k *Keyed) Top(name string, n int, options ...TopOption) *Stream {
@@ -52,44 +51,36 @@ func (k *Keyed) Top(name string, n int, options ...TopOption) *Stream {
 	for _, o := range options {
 		o.top(node.Top)
 	}
-	if name == "" {
-		out.job.problem(node.At, "Top needs a name, under which its state is stored")
-	}
+	out.job.requireName(node, "Top")
 	if node.Top.Ties && node.Top.By == nil {
-		out.job.problem(node.At, "Ties of %q needs a column by which the rows are ordered, such as Desc(\"amount\")", name)
+		out.job.problem(node.At, "Ties of %q needs a sort column, such as Desc(\"amount\")", name)
 	}
 	if n < 1 {
-		out.job.problem(node.At, "Top of %q is to return %d rows, but needs at least 1", name, n)
+		out.job.problem(node.At, "Top of %q has a limit of %d rows, but needs at least 1", name, n)
 	}
 	return out
 }
 
-// KeepFirst removes duplicates: it returns the first row of each key by event time, once the watermark has
-// passed it. State is stored under name.
+// KeepFirst deduplicates by key. It emits each key's earliest row once the watermark has passed it.
+// The name identifies the operator's state.
 //
-// If within is not 0, a key is forgotten after that time. Then the first row that is later than the last
-// one returned by more than within comes out as well.
-//
-// Rows without event times are taken in the order in which they arrive, and need a within of 0.
+// If within is positive, a key expires that long after its emitted row, and its next row is emitted
+// again. Without event time, the first row to arrive wins, and within must be 0.
 func (k *Keyed) KeepFirst(name string, within time.Duration) *Stream {
 	out, node := k.stream.then(plan.KindTop, name, nil)
-	node.Top = &plan.TopSpec{N: 1, Within: out.job.positive(node, "the time limit", within)}
-	if name == "" {
-		out.job.problem(node.At, "KeepFirst needs a name, under which its state is stored")
-	}
+	node.Top = &plan.TopSpec{N: 1, Within: out.job.nonNegative(node, "the time limit", within)}
+	out.job.requireName(node, "KeepFirst")
 	return out
 }
 
-// KeepLast returns the latest row of each key by event time, which the rows need, and stores it under name. The
-// result changes while rows arrive: see Changes and Final.
+// KeepLast keeps each key's latest row, and requires event time. The output is a changelog; see
+// [Stream.Changes] and [Stream.Final]. The name identifies the operator's state.
 //
-// If within is not 0, a row that is later than the one before by more than within begins anew: the old one
-// stays in the result.
+// If within is positive, a row that follows the previous row by more than within does not replace
+// it: both stay in the result.
 func (k *Keyed) KeepLast(name string, within time.Duration) *Stream {
 	out, node := k.stream.then(plan.KindTop, name, nil)
-	node.Top = &plan.TopSpec{N: 1, Latest: true, Within: out.job.positive(node, "the time limit", within)}
-	if name == "" {
-		out.job.problem(node.At, "KeepLast needs a name, under which its state is stored")
-	}
+	node.Top = &plan.TopSpec{N: 1, Latest: true, Within: out.job.nonNegative(node, "the time limit", within)}
+	out.job.requireName(node, "KeepLast")
 	return out
 }

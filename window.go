@@ -1,20 +1,22 @@
 package sabot
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Window assigns the rows of each key to windows of event time.
+// Window assigns each key's rows to windows. Call [Windowed.Aggregate] on the result.
 func (k *Keyed) Window(w Window) *Windowed { return &Windowed{keyed: k, w: w} }
 
-// Window defines how time is divided.
+// Window is a window assigner; see [Tumbling], [Hopping], [Cumulating], [Session] and
+// [CountWindow]. Durations must be positive multiples of a microsecond.
 type Window struct {
-	node  plan.NodeKind
-	spec  plan.WindowSpec
-	wrong string // why an option does not fit; "" if it does
+	node    plan.NodeKind
+	spec    plan.WindowSpec
+	invalid string // set by an inapplicable option
 }
 
 // Tumbling returns consecutive windows without gaps or overlaps. They start at multiples of their
@@ -23,59 +25,57 @@ func Tumbling(size time.Duration) Window {
 	return Window{node: plan.KindWindow, spec: plan.WindowSpec{Kind: plan.TumblingWindow, Size: size, Slide: size}}
 }
 
-// Hopping returns overlapping windows: one of the given size starts at every multiple of slide since
-// 1970-01-01 UTC, so each row belongs to size/slide windows. The size must be a multiple of slide.
+// Hopping returns overlapping windows, which Flink also calls sliding. A window starts at every
+// multiple of slide since 1970-01-01 UTC. size must be a multiple of slide.
 func Hopping(size, slide time.Duration) Window {
 	return Window{node: plan.KindWindow, spec: plan.WindowSpec{Kind: plan.HoppingWindow, Size: size, Slide: slide}}
 }
 
-// Cumulating returns windows that grow: one starts at every multiple of size since 1970-01-01 UTC, and
-// gives a result after each step, up to its size. The size must be a multiple of step.
+// Cumulating returns growing windows. They start at every multiple of size since 1970-01-01 UTC,
+// and emit a result after each step until they reach size, which must be a multiple of step.
 func Cumulating(size, step time.Duration) Window {
 	return Window{node: plan.KindWindow, spec: plan.WindowSpec{Kind: plan.CumulatingWindow, Size: size, Slide: step}}
 }
 
-// CountWindow returns windows of n rows of a key each, in order of arrival. The last one may have fewer,
-// and gives its result at the end of input. Window_start is the earliest event time of its rows, and
-// window_end the latest.
+// CountWindow groups each key's rows into windows of n rows, in arrival order. An incomplete window
+// fires at the end of input. window_start and window_end are its earliest and latest event times.
 func CountWindow(n int) Window {
 	return Window{node: plan.KindCount, spec: plan.WindowSpec{Kind: plan.CountWindow, Rows: int64(n)}}
 }
 
-// Session returns windows that follow the rows of each key: a session starts with a row, and ends when
-// no other has come for the time gap. Rows that are exactly gap apart belong to the same session. In
-// its result, window_start is the time of the first row, and window_end that of the last one plus gap.
+// Session returns windows that close after a gap of inactivity for the key. Rows exactly gap apart
+// share a session. window_start is the first row's time, and window_end is the last row's time plus
+// gap.
 func Session(gap time.Duration) Window {
 	return Window{node: plan.KindSession, spec: plan.WindowSpec{Kind: plan.SessionWindow, Gap: gap}}
 }
 
-// ByClock divides the time at which rows are processed instead of event time. It is for tumbling windows.
-// No row is ever late, but other runs give other results. When the input ends, open windows give theirs
-// at once.
+// ByClock makes tumbling windows use processing time. No row is ever late, but results are not
+// reproducible. Open windows fire when the input ends.
 func (w Window) ByClock() Window {
 	if w.spec.Kind != plan.TumblingWindow {
-		w.wrong = "are not tumbling, so they cannot follow the clock"
+		w.invalid = "are not tumbling, so they cannot use processing time"
 	}
 	w.node, w.spec.Kind = plan.KindClock, plan.ClockWindow
 	return w
 }
 
-// Lateness keeps each window for d after it has fired. Late rows make it fire again, and each
-// time the column pane is one higher. A late row may also extend a session, or merge two: the result
-// then replaces all earlier ones of the key that lie within its window.
+// Lateness sets the allowed lateness: a window is retained for d after it fires, and late rows make
+// it fire again. The output column pane numbers the firings. If a late row extends or merges
+// sessions, the new result supersedes the key's earlier results within its window.
 func (w Window) Lateness(d time.Duration) Window {
 	w.spec.Lateness = d
 	return w
 }
 
-// check returns the reason why the window is not valid, or "".
+// check returns why the window is invalid, or "".
 func (w Window) check() string {
 	s := w.spec
 	switch {
-	case w.wrong != "":
-		return w.wrong
+	case w.invalid != "":
+		return w.invalid
 	case s.Lateness > 0 && (s.Kind == plan.CountWindow || s.Kind == plan.ClockWindow):
-		return "have a lateness, but no row can be late for them"
+		return "have a lateness, which applies only to event-time windows"
 	case s.Kind == plan.CountWindow && s.Rows <= 0:
 		return fmt.Sprintf("have %d rows, which must be positive", s.Rows)
 	case s.Kind == plan.CountWindow:
@@ -94,35 +94,30 @@ func (w Window) check() string {
 
 // Windowed is a stream divided into windows.
 type Windowed struct {
-	keyed *Keyed
-	w     Window
-	whole *Stream // instead of keyed: all rows together
+	keyed  *Keyed
+	w      Window
+	global *Stream // set instead of keyed for global windows
 }
 
-// Aggregated is the stream of window results. Its columns are those of the key, window_start and
-// window_end (timestamp[us]), the aggregates, and with Lateness the int64 column pane.
+// Aggregated is a stream of window results. Its columns are the key columns, window_start and
+// window_end (timestamp[us]), the aggregates and, with [Window.Lateness], pane (int64).
 type Aggregated struct {
 	*Stream
-	windows *Stream // that have the late rows; nil: the stream itself
+	windows *Stream // the window operator, if Stream is a projection of it
 }
 
-// Late is Stream.Late for windows.
-func (a *Aggregated) Late() *Stream {
-	if a.windows != nil {
-		return a.windows.Late()
-	}
-	return a.Stream.Late()
-}
+// Late returns the rows that missed all their windows. See [Stream.Late].
+func (a *Aggregated) Late() *Stream { return cmp.Or(a.windows, a.Stream).Late() }
 
-// Aggregate computes the aggregates of each key and window, and emits them once the watermark has
-// reached the end of the window. Its state is stored under name.
+// Aggregate computes aggregates per key and window, and emits them when the watermark reaches the
+// end of the window. The name identifies the operator's state.
 func (w *Windowed) Aggregate(name string, aggs ...Agg) *Aggregated {
-	if w.whole != nil {
-		return w.aggregateWhole(name, aggs)
+	if w.global != nil {
+		return w.aggregateGlobal(name, aggs)
 	}
 	out, n := w.keyed.stream.then(w.w.node, name, nil)
 	j, spec := out.job, w.w.spec
-	spec.Lateness = j.positive(n, "Lateness", spec.Lateness)
+	spec.Lateness = j.nonNegative(n, "Lateness", spec.Lateness)
 	if why := w.w.check(); why != "" {
 		j.problem(n.At, "the windows of %q %s", name, why)
 	}

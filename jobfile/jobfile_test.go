@@ -109,7 +109,7 @@ func TestEverything(t *testing.T) {
 	if dead, ok := got.DeadLetterSink().(file.Sink); !ok || dead.URL != "dead" {
 		t.Errorf("dead letters go to %+v", got.DeadLetterSink())
 	}
-	if s := got.MaxBadShare(); s != 0.025 {
+	if s := got.MaxBadFraction(); s != 0.025 {
 		t.Errorf("the job accepts a share of %v bad records, want 0.025", s)
 	}
 }
@@ -173,12 +173,12 @@ func TestMistakesNameTheirLine(t *testing.T) {
 		head + "operators:\n  f: {from: aa, filter: v}":                                                           `there is no source or operator "aa" above this line (did you mean "a"?)`,
 		head + "operators:\n  f: {from: a, filter: v, filter: w}":                                                 `j.yaml:5: operator f has the key "filter" twice`,
 		head + "operators:\n\tf: {from: a}":                                                                       "indent lines with spaces",
-		head + "operators:\n  j: {join: [a, a], type: asof, on: k, within: {after: 1h}}":                          "give Within the greatest age",
+		head + "operators:\n  j: {join: [a, a], type: asof, on: k, within: {after: 1h}}":                          "set the maximum age with Within",
 		"job: j\nsources: {a: {file: {}}}":                                                                        "the file has no url",
 		"job: j\nsources: {a: {}}":                                                                                `source "a" has no input`,
 		"job: j\nsources: {a: {file: {url: a.csv}, then: {}}}":                                                    `source "a.then" has no input`,
 		"job: j\nsources: {a: {file: {url: a.csv}, then: {file: {url: b.csv}, from: x}}}":                         `from is "x", not a time`,
-		"job: j\nsources: {a: {file: {url: a.csv}, then: {file: {url: b.csv}, from: 2026-01-02T15:04:05Z}}}":      `"a" changes its input at an event time, but has none`,
+		"job: j\nsources: {a: {file: {url: a.csv}, then: {file: {url: b.csv}, from: 2026-01-02T15:04:05Z}}}":      `"a" switches inputs at an event time, but has none`,
 		"job: j\nsources: {a: {file: {url: x, csv: {comma: \"ab\"}}}}":                                            "must be one character",
 		head + "operators:\n  a: {from: a, key_by: k, window: {tumbling: 1h}, aggregate: {n: count()}}":           `j.yaml:5: the name "a" is already used by the source at j.yaml:3`,
 		"job: j\nsinks: {}": "j.yaml:1: the job has no source: add sources",

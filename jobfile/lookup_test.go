@@ -82,9 +82,9 @@ func TestLookupMistakes(t *testing.T) {
 		"{join: [nothing, companies], type: lookup, on: {symbol: code}}":            `no source or operator "nothing"`,
 		"{join: [trades, companies], type: lookup}":                                 "add on: {COLUMN: COLUMN}",
 		"{join: [trades, companies], type: lookup, on: symbol}":                     `there is no column "symbol" among code, name`,
-		"{join: [trades, companies], type: lookup, on: {symbol: code}, within: 1h}": "whose rows have no time",
+		"{join: [trades, companies], type: lookup, on: {symbol: code}, within: 1h}": "does not support time bounds",
 		"{join: [trades, companies], type: lookup, on: {at: code}}":                 "convert one of them with Cast",
-		"{join: [trades, quotes], type: asof, on: symbol, keep: 1h}":                "limit the age of a match by Within",
+		"{join: [trades, quotes], type: asof, on: symbol, keep: 1h}":                "limit the age of a match with Within",
 	} {
 		t.Run("", func(t *testing.T) {
 			t.Log(spec)

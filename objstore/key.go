@@ -22,7 +22,7 @@ func CheckKey(key string) error {
 	}
 	for _, r := range key {
 		if r < ' ' || r == 0x7f || r == '\\' || r == '\uFFFD' {
-			return bad("it contains a character that keys may not have")
+			return bad("it contains a character that is not allowed")
 		}
 	}
 	for e := range strings.SplitSeq(key, "/") {

@@ -10,8 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Version identifies one content of one object, as reported by the store: an ETag, a generation or
-// a hash. The zero Version means that the object is absent.
+// Version is an opaque token for an object's content, such as an ETag, a generation or a hash.
 type Version string
 
 // Absent is the version of an object that does not exist. PutIf with Absent creates an object.
@@ -26,9 +25,8 @@ var (
 	ErrAmbiguous    = errors.New("effect unknown")                                                 // read it back
 )
 
-// MayPass reports whether the operation that returned err may succeed if it is retried. It does not
-// consider the caller's context.
-func MayPass(err error) bool {
+// IsTransient reports whether retrying may succeed. It does not consider the caller's context.
+func IsTransient(err error) bool {
 	switch base.KindOf(err) {
 	case base.Retry:
 		return true
@@ -42,15 +40,15 @@ func MayPass(err error) bool {
 type Object struct {
 	Key      string
 	Size     int64
-	Modified time.Time // when it was written; zero if the bucket does not know
-	// Tag changes when the content does, even within one tick of Modified. It is empty if the bucket
-	// has no such value, and it is not a Version.
+	Modified time.Time // zero if unknown
+	// Tag changes with the content, even within one tick of Modified. It may be empty, and cannot
+	// be used as a Version.
 	Tag string
 }
 
-// Bucket is an object store. Keys are as CheckKey describes; in addition, no key is the folder of
-// another, because a file system could not hold both. All methods are safe for concurrent use.
-// Implementations do not retry conditional writes, since the first attempt may have taken effect.
+// Bucket is an object store. Keys must pass CheckKey, and no key may be a parent folder of another,
+// because a file system cannot store both. All methods are safe for concurrent use. Implementations
+// must not retry conditional writes, because the first attempt may have taken effect.
 type Bucket interface {
 	// Get returns an object and its version.
 	Get(ctx context.Context, key string) ([]byte, Version, error)
@@ -80,55 +78,53 @@ type Bucket interface {
 type Limits struct {
 	CASInterval time.Duration // shortest interval between conditional writes of one object; 0: none
 	Private     bool          // no other process can reach the bucket
-	// Remote also means that reading the gap between two ranges, or caching on disk, is cheaper
-	// than a second request.
+	// Remote buckets get a disk cache and more aggressive coalescing of range reads.
 	Remote bool // each request is a network round trip
 }
 
-// Locker is implemented by buckets that can detect whether the process that leads a job is alive.
-// The file bucket does so with a file lock; package lease implements Locker for all others.
+// Locker provides leader election. The file bucket uses a file lock, and package lease implements
+// Locker for all other buckets.
 type Locker interface {
-	// Lead makes this process the leader of the job under prefix. If the job has no leader, it
-	// returns at once. If another live process leads, it returns a *HeldError. If that process
-	// holds the lock but has shown no sign of life for the lease, it is stopped, and Lead takes
-	// over; with force it takes over in any case. The leadership's Lost channel is closed when
-	// another process takes over.
+	// Lead makes this process the leader of the job under prefix. It returns a *HeldError if
+	// another leader is alive. It takes over if there is no leader, if the leader has sent no
+	// heartbeat for the duration of the lease, or if force is set.
 	Lead(ctx context.Context, prefix string, lease time.Duration, force bool) (Leadership, error)
 }
 
-// Leader describes the process that leads a job, for people. Nothing may depend on it.
+// Leader describes a job's leader. It is informational and may be stale.
 type Leader struct {
 	Owner string   // empty: the job has no leader
-	Addrs []string // at which it answers, as far as known
-	Alive bool     // it has shown a sign of life within seconds; a lease may be too old to know
+	Addrs []string // where it can be reached, if known
+	Alive bool     // it sent a heartbeat within the last few seconds; false if unknown
 }
 
-// LeaderReader is implemented by buckets that are Lockers. Package lease reads the leaders of all others.
+// LeaderReader is implemented by buckets that implement Locker. For other buckets, use
+// lease.Leader.
 type LeaderReader interface {
 	Leader(ctx context.Context, prefix string) (Leader, error)
 }
 
-// LeaderReaderOf returns b, or the first bucket that it wraps, that is a LeaderReader, or nil if there is none.
+// LeaderReaderOf returns the first LeaderReader in b's Unwrap chain, or nil.
 func LeaderReaderOf(b Bucket) LeaderReader { return as[LeaderReader](b) }
 
-// LockerOf returns b, or the first bucket that it wraps, that is a Locker, or nil if there is none.
+// LockerOf returns the first Locker in b's Unwrap chain, or nil.
 func LockerOf(b Bucket) Locker { return as[Locker](b) }
 
-// Opener is implemented by buckets that can keep an object open for many small reads, each of which
-// is then much cheaper than a GetRange. The file bucket does. The object must never be replaced.
+// Opener is implemented by buckets, such as file, on which reading an open object is much cheaper
+// than GetRange. The object must be immutable.
 type Opener interface {
 	OpenObject(ctx context.Context, key string) (ObjectReader, error)
 }
 
-// FromLister is implemented by buckets that can begin a listing at a key, so that a listing of the
-// last objects costs as little as if there were no others.
+// FromLister is implemented by buckets that can start a listing at a key without scanning earlier
+// keys.
 type FromLister interface {
-	// ListFrom is List without the objects whose keys are less than from.
+	// ListFrom is like List, but skips keys less than from.
 	ListFrom(ctx context.Context, prefix, from string) iter.Seq2[Object, error]
 }
 
-// ListFrom lists the objects whose keys start with prefix and are not less than from. If b cannot
-// begin a listing there, it lists all of them.
+// ListFrom lists the keys that have the prefix and are not less than from. If b is not a
+// FromLister, it filters a full listing.
 func ListFrom(ctx context.Context, b Bucket, prefix, from string) iter.Seq2[Object, error] {
 	if l, ok := b.(FromLister); ok && from > prefix {
 		return l.ListFrom(ctx, prefix, from)
@@ -151,22 +147,19 @@ type ObjectReader interface {
 	io.Closer
 }
 
-// OpenerOf returns b, or the first bucket that it wraps, that is an Opener, or nil if there is
-// none.
+// OpenerOf returns the first Opener in b's Unwrap chain, or nil.
 func OpenerOf(b Bucket) Opener { return as[Opener](b) }
 
-// Verified is implemented by buckets that check their promises when they are opened, so that there is no need
-// for a Probe.
+// Verified is implemented by buckets that check their own guarantees when opened.
 type Verified interface{ Verified() bool }
 
-// IsVerified reports whether Probe would find nothing new about b.
+// IsVerified reports whether Probe can be skipped for b.
 func IsVerified(b Bucket) bool {
 	v := as[Verified](b)
 	return v != nil && v.Verified()
 }
 
-// as returns b, or the first bucket that it wraps, that implements T, or the zero value if there is
-// none.
+// as returns the first T in b's Unwrap chain, or the zero value.
 func as[T any](b Bucket) (none T) {
 	for {
 		if x, ok := b.(T); ok {
@@ -190,7 +183,7 @@ type Leadership interface {
 type HeldError struct {
 	Owner string        // e.g. "pid 4711 on host alpha"
 	Since time.Time     // start of the leadership
-	Seen  time.Duration // time since the leader last showed a sign of life
+	Seen  time.Duration // time since the leader's last heartbeat
 	Addrs []string      // addresses at which the leader can be reached, if known
 }
 

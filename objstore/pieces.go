@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Pieces is the content of an object in several parts. They need not be joined in memory if the bucket is a PieceWriter.
+// Pieces is an object's content as a list of buffers, like net.Buffers.
 type Pieces [][]byte
 
 // Len returns the number of bytes.
@@ -24,7 +24,7 @@ func (p Pieces) Join() []byte {
 	return slices.Concat(p...)
 }
 
-// PieceWriter is implemented by buckets that write the pieces of an object one after another. The file bucket does.
+// PieceWriter is implemented by buckets that support gather writes, which avoid joining the pieces.
 type PieceWriter interface {
 	// PutPieces and PutPiecesIf are Put and PutIf for a body in pieces.
 	PutPieces(ctx context.Context, key string, body Pieces) error

@@ -12,17 +12,15 @@ import (
 // probers is the number of goroutines that race in a probe.
 const probers = 8
 
-// Probe checks that a store keeps the promises that commits rest on: exactly one of several racing
-// creates wins, exactly one of several racing replacements wins, stale versions are refused, and
-// reads and listings see earlier writes. It returns an Invalid error that names the operation if
-// the store fails a check. Probe works on an object of its own under prefix, made unique by random,
-// and removes it.
+// Probe tests the guarantees that commits depend on: racing creates and racing replacements each
+// have exactly one winner, stale versions are rejected, and reads and listings see earlier writes.
+// If a check fails, it returns an Invalid error that names the operation. It uses, and then
+// deletes, the object prefix-random.
 func Probe(ctx context.Context, b Bucket, prefix, random string) error {
 	key := prefix + "-" + random
-	defer func() { _ = b.Delete(ctx, key) }() // a leftover probe object is harmless, so a deadline holds for this, too
+	defer func() { _ = b.Delete(ctx, key) }() // best effort: a leftover probe object is harmless
 	p := prober{ctx, b, key}
-	// Creation and replacement are separate checks: some stores know If-None-Match but ignore
-	// If-Match.
+	// Test create and replace separately: some stores honor If-None-Match but ignore If-Match.
 	first, err := p.race("create if absent", Absent, 0)
 	if err != nil {
 		return err
@@ -34,22 +32,24 @@ func Probe(ctx context.Context, b Bucket, prefix, random string) error {
 	if err := p.refused("replace at an old version", first); err != nil {
 		return err
 	}
-	if err := p.refused("create what exists", Absent); err != nil {
+	if err := p.refused("create an existing object", Absent); err != nil {
 		return err
 	}
+	// Recovery from an ambiguous commit reads the object back, so reads must be strongly
+	// consistent.
 	body, v, err := b.Get(ctx, key)
 	if err != nil {
 		return fmt.Errorf("probe the store: %w", err)
 	}
 	if v != second {
-		return p.refuse("read after write", "it returned another version than the write")
+		return p.refuse("read after write", "it returned a different version than the write")
 	}
 	part, err := b.GetRange(ctx, key, 1, int64(len(body))-1)
 	if err != nil {
 		return fmt.Errorf("probe the store: %w", err)
 	}
 	if string(part) != string(body[1:]) {
-		return p.refuse("read a range", "it returned other bytes")
+		return p.refuse("read a range", "it returned the wrong bytes")
 	}
 	for o, err := range b.List(ctx, key) {
 		if err != nil {
@@ -73,7 +73,7 @@ func (p prober) refuse(operation, what string) error {
 		fmt.Errorf("this store does not guarantee safe commits, choose another one: %s: %s", operation, what))
 }
 
-// refused checks that a write with a version other than the object's current one is refused.
+// refused checks that a write with a stale version is rejected.
 func (p prober) refused(operation string, expected Version) error {
 	_, err := p.b.PutIf(p.ctx, p.key, []byte("probe"), expected)
 	switch {
@@ -85,8 +85,7 @@ func (p prober) refused(operation string, expected Version) error {
 	return fmt.Errorf("probe the store, %s: %w", operation, err)
 }
 
-// race lets several goroutines write with the same expected version and returns the winner's
-// version.
+// race runs concurrent writes with the same expected version and returns the winner's version.
 func (p prober) race(operation string, expected Version, salt int) (Version, error) {
 	versions, errs := make([]Version, probers), make([]error, probers)
 	var wg sync.WaitGroup
@@ -110,7 +109,7 @@ func (p prober) race(operation string, expected Version, salt int) (Version, err
 			return "", fmt.Errorf("probe the store, %s: %w", operation, err)
 		}
 	}
-	if winners == 0 && conflicts > 0 { // every writer may have lost to one that then lost itself
+	if winners == 0 && conflicts > 0 { // all writers may have aborted each other
 		return "", fmt.Errorf("probe the store, %s: none of %d racing writers won: %w", operation, probers, ErrConflict)
 	}
 	if winners != 1 {

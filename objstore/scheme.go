@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -10,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Scheme opens the buckets whose URLs begin with its name. Every driver offers one, and a program
-// chooses the schemes that it is built with.
+// Scheme opens the buckets of one URL scheme. Each remote driver provides a Scheme, so that a
+// program links only the drivers that it needs.
 type Scheme struct {
 	Name   string   // part of the URL before the colon: "s3"
 	Form   string   // form of the URLs, for error messages: "s3://bucket/prefix"
@@ -39,7 +40,8 @@ func (s Scheme) OpenURL(ctx context.Context, raw string) (Bucket, error) {
 	}
 	for k := range values {
 		if !slices.Contains(s.Params, k) {
-			return bad(fmt.Errorf("unknown parameter %q; %s takes %s", k, s.Form, orNone(s.Params)))
+			known := cmp.Or(strings.Join(s.Params, ", "), "none")
+			return bad(fmt.Errorf("unknown parameter %q; %s takes %s", k, s.Form, known))
 		}
 	}
 	rest, ok := strings.CutPrefix(path, s.Name+"://")
@@ -48,11 +50,4 @@ func (s Scheme) OpenURL(ctx context.Context, raw string) (Bucket, error) {
 		return bad(fmt.Errorf("the URL names no bucket; write %s", s.Form))
 	}
 	return s.Open(ctx, Location{Name: name, Prefix: strings.Trim(prefix, "/"), Params: values})
-}
-
-func orNone(params []string) string {
-	if len(params) == 0 {
-		return "none"
-	}
-	return strings.Join(params, ", ")
 }

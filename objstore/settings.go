@@ -8,11 +8,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Settings describes the rules by which a store deletes or retains objects on its own.
+// Settings describes a store's lifecycle, versioning and soft-delete configuration.
 type Settings struct {
 	Bucket   string // name for messages
 	Prefix   string // prefix of this Bucket's keys in the store; empty, or ends in a slash
-	Rules    []Rule // rules in force
+	Rules    []Rule // enabled rules
 	Versions bool   // replaced and deleted objects are kept as old versions
 	// SoftDelete is how long deleted objects are kept and billed, or empty if they are not.
 	SoftDelete string
@@ -36,18 +36,15 @@ func Days(n int64) string {
 
 // Inspector is implemented by buckets whose store can report its settings.
 type Inspector interface {
-	// Settings returns the settings. Credentials that may read and write objects often lack the
-	// permission for it.
+	// Settings reads the configuration. Object-level credentials often lack permission to do so.
 	Settings(context.Context) (Settings, error)
 }
 
-// InspectorOf returns b, or the first bucket that it wraps, that is an Inspector, or nil if there
-// is none.
+// InspectorOf returns the first Inspector in b's Unwrap chain, or nil.
 func InspectorOf(b Bucket) Inspector { return as[Inspector](b) }
 
-// Check returns an Invalid error if the store will delete objects of a job, and warnings about
-// settings that make the store keep all garbage. Job is the folder of the job's keys, and
-// expendable is a folder within it whose objects may be deleted.
+// Check returns an Invalid error if a lifecycle rule would delete objects under the prefix job,
+// other than under expendable. It returns warnings for settings that retain deleted objects.
 func (s Settings) Check(job, expendable string) (warnings []string, err error) {
 	job, expendable = s.Prefix+job, s.Prefix+expendable
 	old := false

@@ -52,7 +52,7 @@ func (r *jobProcess) openCache() *diskcache.Cache {
 		dir = filepath.Join(base, "sabot")
 	}
 	if size == 0 {
-		free, err := diskcache.Room(dir)
+		free, err := diskcache.DefaultSize(dir)
 		if err != nil {
 			return without(err)
 		}

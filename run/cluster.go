@@ -62,7 +62,7 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*jobProcess, func(), 
 		return nil, nil, err
 	}
 	plan.Job = cmp.Or(o.As, plan.Job)
-	o.MaxBad = cmp.Or(o.MaxBad, job.MaxBadShare(), defaultMaxBad)
+	o.MaxBad = cmp.Or(o.MaxBad, job.MaxBadFraction(), defaultMaxBad)
 	if err := checkpoint.CheckName(plan.Job); err != nil {
 		return nil, nil, err
 	}

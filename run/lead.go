@@ -48,7 +48,7 @@ func (r *jobProcess) retry(ctx context.Context, f func() error) error {
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case !objstore.MayPass(err), r.opt.role == roleStandalone && !answered && elapsed >= firstResponseTimeout:
+		case !objstore.IsTransient(err), r.opt.role == roleStandalone && !answered && elapsed >= firstResponseTimeout:
 			return err
 		case !notified && elapsed >= time.Second:
 			r.opt.Notice(fmt.Sprintf("%s is not responding; retrying: %v", missing, err))
@@ -74,7 +74,7 @@ func (r *jobProcess) lead(ctx context.Context) (objstore.Leadership, error) {
 		locker = &lease.Locker{
 			Bucket: r.bucket,
 			Clock:  r.opt.Clock,
-			Ask:    r.opt.probeLeader,
+			Ping:   r.opt.probeLeader,
 			Alive:  r.opt.standby.leaderAlive,
 			Log:    r.opt.Log,
 		}

@@ -93,7 +93,7 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 		// the bucket.
 		var leads func(leadership, standby string) bool
 		if h, ok := leader.(*lease.Holder); ok {
-			leads = h.Answer
+			leads = h.HandlePing
 			addrs := f.Advertise
 			if len(addrs) == 0 {
 				addrs = listener.server.AdvertisedAddrs()

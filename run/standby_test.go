@@ -156,7 +156,7 @@ func TestStandbyWithoutTheToken(t *testing.T) {
 	first := startWatcher(t, all, time.Second, coordinatorFlags{Security: control.Security{TokenFile: token}})
 	first.says(leads)
 	second := startWatcher(t, all, time.Second, coordinatorFlags{})
-	second.says("does not answer this one")
+	second.says("is unreachable from this standby")
 	second.says("the token is missing")
 	renewed := made(all, 0, fault.PutIf, "/LEASE")
 	tier.Wait(t, "ten lease renewals", func() bool {
@@ -165,7 +165,7 @@ func TestStandbyWithoutTheToken(t *testing.T) {
 		}
 		return made(all, 0, fault.PutIf, "/LEASE") >= renewed+10
 	})
-	if n := second.out.count("does not answer this one"); n != 1 {
+	if n := second.out.count("is unreachable from this standby"); n != 1 {
 		t.Errorf("the standby reports %d times that the leader does not answer, want once", n)
 	}
 	first.ends() // a clean shutdown

@@ -2,6 +2,7 @@ package sabottest
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -18,20 +19,18 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// A division returns the number of rows in the next batch of a source. Nil stands for one row.
-type division func() int
+// batching returns the size of a source's next batch. nil means one row per batch.
+type batching func() int
 
-// divisions returns the ways in which the input is divided again. In the first one, all rows come
-// together.
-func divisions(seed uint64) []division {
+// batchings returns the batch sizes to compare: a single batch, and small and medium random sizes.
+func batchings(seed uint64) []batching {
 	r := rand.New(rand.NewPCG(seed, 0))
 	few := func() int { return 1 + r.IntN(3) }
 	some := func() int { return 1 + r.IntN(12) }
-	return []division{func() int { return 1 << 30 }, few, some}
+	return []batching{func() int { return 1 << 30 }, few, some}
 }
 
-// compareBatches runs the job again with the same rows in larger batches, and fails the test if a sink
-// gets other rows.
+// compareBatches reruns the job with larger batches, and fails the test if any output differs.
 func (h *Harness) compareBatches() {
 	h.t.Helper()
 	if h.BatchesMatter != "" {
@@ -41,15 +40,15 @@ func (h *Harness) compareBatches() {
 	if seed == 0 {
 		seed = 1 + rand.Uint64N(1<<32)
 	}
-	for _, d := range divisions(seed) {
+	for _, d := range batchings(seed) {
 		again := newHarness(h.t, h.build, nil)
-		again.Memory, again.fed, again.divide, again.bucket = h.Memory, h.fed, d, mem.New()
+		again.Memory, again.fed, again.batching, again.bucket = h.Memory, h.fed, d, mem.New()
 		if err := again.start(); err != nil {
 			h.t.Fatalf("sabottest: the job fails if its input comes in larger batches: %v", err)
 		}
 		for _, sink := range again.sinks(h) {
-			if diff := cmp.Diff(h.texts(sink), again.texts(sink)); diff != "" {
-				h.t.Fatalf("sink %q gets other rows if the input comes in larger batches, which depends on the load and on "+
+			if diff := cmp.Diff(h.formatRows(sink), again.formatRows(sink)); diff != "" {
+				h.t.Fatalf("sink %q gets different rows if the input comes in larger batches. Batch sizes vary with load and "+
 					"restarts.\nIf a process function compares a row with earlier ones, or expects a timer to have fired, "+
 					"pass sabot.InTimeOrder() to sabot.Process.\nIf the rows may differ, say why in Harness.BatchesMatter. "+
 					"Harness.Seed = %d repeats this run.\n(-one by one +in batches):\n%s", sink, seed, diff)
@@ -60,32 +59,26 @@ func (h *Harness) compareBatches() {
 
 // sinks returns the names of the sinks that have published rows in one of two runs.
 func (h *Harness) sinks(other *Harness) (names []string) {
-	for _, published := range []map[string]map[string]reflect.Value{h.published, other.published} {
-		for name := range published {
-			if !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
-	}
+	names = slices.AppendSeq(slices.Collect(maps.Keys(h.published)), maps.Keys(other.published))
 	slices.Sort(names)
-	return names
+	return slices.Compact(names)
 }
 
-// texts returns the published rows of a sink as sorted text.
-func (h *Harness) texts(sink string) (lines []string) {
+// formatRows returns a sink's published rows, formatted and sorted.
+func (h *Harness) formatRows(sink string) (lines []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, rows := range h.published[sink] {
 		for i := range rows.Len() {
-			lines = append(lines, textOf(rows.Index(i)))
+			lines = append(lines, formatRow(rows.Index(i)))
 		}
 	}
 	slices.Sort(lines)
 	return lines
 }
 
-// textOf formats a row by its values. Unlike %+v, it follows the pointers that stand for nullable columns.
-func textOf(row reflect.Value) string {
+// formatRow is like %+v, but dereferences nullable fields.
+func formatRow(row reflect.Value) string {
 	var b strings.Builder
 	for _, f := range reflect.VisibleFields(row.Type()) {
 		if !f.IsExported() || f.Anonymous && f.Type.Kind() == reflect.Struct && f.Type != reflect.TypeFor[time.Time]() {
@@ -104,10 +97,9 @@ func textOf(row reflect.Value) string {
 	return strings.TrimSpace(b.String())
 }
 
-// tardy returns which rows of a source come after the watermark has passed them, if they are read one by
-// one. Such a row begins a batch, so that it comes after the same watermark in every run: whether it is
-// late may then not depend on the batches.
-func tardy(spec *plan.SourceSpec, schema *arrow.Schema, cols []arrow.Array, n int) ([]bool, error) {
+// lateRows marks the rows that are behind the watermark when read one at a time. Each such row must
+// start a batch, so that it is late under every batching.
+func lateRows(spec *plan.SourceSpec, schema *arrow.Schema, cols []arrow.Array, n int) ([]bool, error) {
 	out := make([]bool, n)
 	program, err := stateless.EventTime(spec, schema)
 	if program == nil || err != nil || n == 0 {

@@ -16,19 +16,19 @@ type view struct {
 	At   time.Time
 }
 
-type visit struct {
+type pageView struct {
 	User  string
 	Views int64
 }
 
-// visits counts the views of a user until there has been none for half an hour. It expects the timer that
+// pageViews counts the views of a user until there has been none for half an hour. It expects the timer that
 // ends a visit to fire before the next view comes, which is so only if no batch has both.
-func visits(p *sabot.Proc[string, view, visit]) {
+func pageViews(p *sabot.Proc[string, view, pageView]) {
 	last := sabot.NewValue[time.Time](p, "last")
 	views := sabot.NewCounter(p, "views")
 	over := p.Timer("over", sabot.ByEventTime, func(at time.Time) error {
 		if end, _ := last.Get(); end.Add(30 * time.Minute).Equal(at) {
-			p.Emit(visit{p.Key(), views.Get()})
+			p.Emit(pageView{p.Key(), views.Get()})
 			views.Clear()
 		}
 		return nil
@@ -54,12 +54,12 @@ func (f *failing) Fatalf(format string, args ...any) {
 
 func (f *failing) Helper() {}
 
-// visited runs the job of visits and returns the message with which the test fails, or "".
-func visited(t *testing.T, set func(*sabottest.Harness), opts ...sabot.ProcessOption) string {
+// viewed runs the job of visits and returns the message with which the test fails, or "".
+func viewed(t *testing.T, set func(*sabottest.Harness), opts ...sabot.ProcessOption) string {
 	job := func() *sabot.Job {
 		job := sabot.NewJob("visits")
 		in := job.Source("views", sabottest.Source[view](), sabot.EventTime("at"))
-		sabot.Process(in.KeyBy("user"), "visits", visits, opts...).Sink("out", sabottest.Sink[visit]())
+		sabot.Process(in.KeyBy("user"), "visits", pageViews, opts...).Sink("out", sabottest.Sink[pageView]())
 		return job
 	}
 	f := &failing{TB: t}
@@ -70,7 +70,7 @@ func visited(t *testing.T, set func(*sabottest.Harness), opts ...sabot.ProcessOp
 			set(h)
 			sabottest.Feed(h, "views", view{"ada", after(0)}, view{"ada", after(60)}, view{"bob", after(4000)},
 				view{"ada", after(7200)})
-			sabottest.Want(h, "out", visit{"ada", 2}, visit{"ada", 1}, visit{"bob", 1})
+			sabottest.Want(h, "out", pageView{"ada", 2}, pageView{"ada", 1}, pageView{"bob", 1})
 		})
 	}()
 	<-done
@@ -82,13 +82,13 @@ func visited(t *testing.T, set func(*sabottest.Harness), opts ...sabot.ProcessOp
 func TestResultsThatDependOnBatches(t *testing.T) {
 	none := func(*sabottest.Harness) {}
 	seeded := func(h *sabottest.Harness) { h.Seed = 42 }
-	if m := visited(t, seeded); !strings.Contains(m, "sabot.InTimeOrder()") || !strings.Contains(m, "Seed = 42") {
+	if m := viewed(t, seeded); !strings.Contains(m, "sabot.InTimeOrder()") || !strings.Contains(m, "Seed = 42") {
 		t.Errorf("without time order, the test fails with %q, want advice", m)
 	}
-	if m := visited(t, none, sabot.InTimeOrder()); m != "" {
+	if m := viewed(t, none, sabot.InTimeOrder()); m != "" {
 		t.Errorf("in time order, the test fails: %s", m)
 	}
-	if m := visited(t, func(h *sabottest.Harness) { h.BatchesMatter = "this test knows" }); m != "" {
+	if m := viewed(t, func(h *sabottest.Harness) { h.BatchesMatter = "this test knows" }); m != "" {
 		t.Errorf("with a reason, the test fails: %s", m)
 	}
 }

@@ -15,8 +15,8 @@ var errCrashed = errors.New("crashed by the test")
 // errInjected is the failure of a single storage call in a process that survives it.
 var errInjected = fmt.Errorf("failed by the test: %w", objstore.ErrAmbiguous)
 
-// crashPoint is the storage call at which a process dies, or that fails once. Calls are counted
-// over all processes of a job. If at is negative, crashPoint only counts calls.
+// crashPoint injects a fault at one storage call, counted across restarts. If at is negative, it
+// only counts calls.
 type crashPoint struct {
 	at    int
 	after bool
@@ -26,8 +26,8 @@ type crashPoint struct {
 	calls []fault.Call
 }
 
-// life returns the bucket for one process. It calls kill when the process dies.
-func (p *crashPoint) life(under objstore.Bucket, kill func()) objstore.Bucket {
+// wrap returns the bucket for one simulated process. It calls kill when the process crashes.
+func (p *crashPoint) wrap(under objstore.Bucket, kill func()) objstore.Bucket {
 	return fault.Wrap(under, func(c fault.Call) (f fault.Fault) {
 		p.mu.Lock()
 		defer p.mu.Unlock()

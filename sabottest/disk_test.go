@@ -12,21 +12,21 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-type visit struct {
+type pageView struct {
 	At   time.Time
 	Page string
 }
 
-type visits struct {
+type pageViews struct {
 	Page                   string
 	WindowStart, WindowEnd time.Time
 	Count                  int64
 }
 
-func visitsJob() *sabot.Job {
+func pageViewsJob() *sabot.Job {
 	job := sabot.NewJob("visits")
-	job.Source("in", Source[visit](), sabot.EventTime("at")).KeyBy("page").Window(sabot.Tumbling(time.Minute)).
-		Aggregate("count", sabot.Count()).Sink("out", Sink[visits]())
+	job.Source("in", Source[pageView](), sabot.EventTime("at")).KeyBy("page").Window(sabot.Tumbling(time.Minute)).
+		Aggregate("count", sabot.Count()).Sink("out", Sink[pageViews]())
 	return job
 }
 
@@ -36,7 +36,7 @@ func TestFullDisk(t *testing.T) {
 	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	writes := 0
 	for at := 0; ; at++ {
-		h := newHarness(t, visitsJob, nil)
+		h := newHarness(t, pageViewsJob, nil)
 		seen := 0
 		h.bucket = fault.Wrap(mem.New(), func(c fault.Call) (f fault.Fault) {
 			if c.Op != fault.Put && c.Op != fault.PutIf {
@@ -49,7 +49,7 @@ func TestFullDisk(t *testing.T) {
 			return f
 		})
 		for i := range 3 {
-			Feed(h, "in", visit{noon.Add(time.Duration(i) * 40 * time.Second), "home"})
+			Feed(h, "in", pageView{noon.Add(time.Duration(i) * 40 * time.Second), "home"})
 		}
 		err := h.start()
 		if err == nil {
@@ -62,8 +62,8 @@ func TestFullDisk(t *testing.T) {
 			t.Fatalf("write %d fails: the job ended with %v of kind %s, want the error of the disk, of kind invalid",
 				at, err, sabot.KindOf(err))
 		}
-		Want(h, "out", visits{"home", noon, noon.Add(time.Minute), 2},
-			visits{"home", noon.Add(time.Minute), noon.Add(2 * time.Minute), 1})
+		Want(h, "out", pageViews{"home", noon, noon.Add(time.Minute), 2},
+			pageViews{"home", noon.Add(time.Minute), noon.Add(2 * time.Minute), 1})
 	}
 	if writes < 10 {
 		t.Errorf("only %d writes were tested", writes)

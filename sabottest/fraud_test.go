@@ -121,8 +121,8 @@ func wantWindows(h *sabottest.Harness) {
 		click{after(40), "y", cents(1)}, // the watermark passes 38, so [−10,10) to [10,30) have fired
 		click{after(11), "x", cents(2)}, // late for [0,20), since 20+10 <= 38, but not for [10,30)
 		click{after(3), "z", cents(7)})  // late for all windows
-	win := func(from, n int, total, first, last *int64, pane int64) counted {
-		return counted{"x", after(from), after(from + 20), int64(n), total, first, last, pane}
+	win := func(from, n int, total, first, last *int64, firing int64) counted {
+		return counted{"x", after(from), after(from + 20), int64(n), total, first, last, firing}
 	}
 	y := func(from int) counted {
 		return counted{"y", after(from), after(from + 20), 1, cents(1), cents(1), cents(1), 0}

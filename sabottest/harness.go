@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -24,15 +25,15 @@ import (
 
 // Harness runs a job for one test. It holds the input rows and the published output.
 type Harness struct {
-	// Memory is the memory limit of each process in bytes, like the flag --memory; 0: no limit.
-	// Half of it is for state. Unless GOMEMLIMIT is set in the environment, the garbage collector
-	// of the test process obeys the limit as well, which makes tests with a small one slow.
+	// Memory is the memory limit in bytes, like --memory. Half of it is for state. Unless
+	// GOMEMLIMIT is set, it also applies to the test's garbage collector, so a small limit makes
+	// tests slow.
 	Memory int64
 
-	// Seed repeats the batches of an earlier run, which its error names; 0: new ones in each run.
+	// Seed reproduces the batch sizes of a failed run, which prints its seed. If 0, it is random.
 	Seed uint64
-	// BatchesMatter says why results may depend on how the input is divided into batches. Without a
-	// reason, the harness compares several divisions.
+	// BatchesMatter disables the check that results are independent of batch boundaries. Set it to
+	// the reason why they may differ.
 	BatchesMatter string
 
 	t      testing.TB
@@ -41,10 +42,10 @@ type Harness struct {
 	crash  *crashPoint // nil: no failures
 	opts   run.Options
 
-	fed     map[string][]any // rows by source
-	divide  division         // of the rows into batches
-	ran     bool
-	failure error
+	fed      map[string][]any // rows by source
+	batching batching
+	ran      bool
+	failure  error
 
 	mu        sync.Mutex
 	published map[string]map[string]reflect.Value // slices of rows, by sink and output id
@@ -108,8 +109,8 @@ func newHarness(t testing.TB, job func() *sabot.Job, crash *crashPoint) *Harness
 	return h
 }
 
-// Feed adds input rows to a source of the job, whose connector must be Source[T]. The source of a table has the
-// name of the lookup.
+// Feed appends input rows to the named source, whose connector must be a [Source] of T. A lookup
+// table's source has the name of the lookup. Feed must be called before the job runs.
 func Feed[T any](h *Harness, source string, rows ...T) {
 	h.t.Helper()
 	if h.ran {
@@ -128,7 +129,7 @@ func Want[T any](h *Harness, sink string, want ...T) {
 	if err != nil {
 		h.t.Fatalf("sabottest: %v", err)
 	}
-	order := func(a, b T) int { return compareStrings(fmt.Sprintf("%+v", a), fmt.Sprintf("%+v", b)) }
+	order := func(a, b T) int { return strings.Compare(formatRow(reflect.ValueOf(a)), formatRow(reflect.ValueOf(b))) }
 	want = slices.Clone(want)
 	slices.SortFunc(got, order)
 	slices.SortFunc(want, order)
@@ -199,6 +200,7 @@ func (h *Harness) start() error {
 	if err != nil {
 		return err
 	}
+	// Connect the test's sources and sinks, which every start creates anew.
 	for _, n := range p.Nodes {
 		impl, spec := n.Impl, n.Source
 		if table, ok := impl.(connectors.WholeTable); ok {
@@ -206,7 +208,7 @@ func (h *Harness) start() error {
 		}
 		switch c := impl.(type) {
 		case feeder:
-			if err := c.feed(h.fed[n.Name], spec, h.divide); err != nil {
+			if err := c.feed(h.fed[n.Name], spec, h.batching); err != nil {
 				return err
 			}
 		case publisher:
@@ -220,7 +222,7 @@ func (h *Harness) start() error {
 	opts.Store, opts.Memory = h.bucket, h.Memory
 	if h.crash != nil {
 		dead := make(chan struct{})
-		opts.Store, opts.Abort = h.crash.life(h.bucket, sync.OnceFunc(func() { close(dead) })), dead
+		opts.Store, opts.Abort = h.crash.wrap(h.bucket, sync.OnceFunc(func() { close(dead) })), dead
 	}
 	res, err := run.Run(ctx, job, opts)
 	switch {
@@ -246,19 +248,9 @@ func (h *Harness) publish(sink string, id connectors.OutputID, rows reflect.Valu
 	h.published[sink][key] = rows
 }
 
-func compareStrings(a, b string) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
-}
-
 // feeder and publisher are the parts of Source and Sink that do not depend on the row type.
 type feeder interface {
-	feed(rows []any, spec *plan.SourceSpec, d division) error
+	feed(rows []any, spec *plan.SourceSpec, d batching) error
 }
 
 type publisher interface {

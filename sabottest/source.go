@@ -17,17 +17,17 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// source returns the fed rows in batches, each after the previous one has been committed. By default a
-// batch has one row, which makes the harness take a checkpoint after every row.
+// source returns each batch only after the previous batch is committed, which forces a checkpoint
+// per batch.
 type source[T any] struct {
 	rows []T
-	ends []int // of the batches
+	ends []int // end index of each batch
 }
 
 // Source returns a source for rows of type T. It has one bounded split, which the harness feeds.
 func Source[T any]() connectors.Source { return &source[T]{} }
 
-func (s *source[T]) feed(rows []any, spec *plan.SourceSpec, d division) error {
+func (s *source[T]) feed(rows []any, spec *plan.SourceSpec, d batching) error {
 	for _, r := range rows {
 		t, ok := r.(T)
 		if !ok {
@@ -35,31 +35,30 @@ func (s *source[T]) feed(rows []any, spec *plan.SourceSpec, d division) error {
 		}
 		s.rows = append(s.rows, t)
 	}
-	return s.divide(spec, d)
+	return s.split(spec, d)
 }
 
-// divide divides the rows into batches.
-func (s *source[T]) divide(spec *plan.SourceSpec, d division) error {
-	var tardy []bool
+// split computes the batch boundaries.
+func (s *source[T]) split(spec *plan.SourceSpec, d batching) error {
+	var lateRows []bool
 	if d == nil {
 		d = func() int { return 1 }
 	} else {
 		var err error
-		if tardy, err = s.tardy(spec); err != nil {
+		if lateRows, err = s.lateRows(spec); err != nil {
 			return err
 		}
 	}
 	for i := 0; i < len(s.rows); {
 		end := min(len(s.rows), i+d())
-		for i++; i < end && !tardy[i]; i++ {
+		for i++; i < end && !lateRows[i]; i++ {
 		}
 		s.ends = append(s.ends, i)
 	}
 	return nil
 }
 
-// tardy returns which of the rows come after the watermark has passed them.
-func (s *source[T]) tardy(spec *plan.SourceSpec) ([]bool, error) {
+func (s *source[T]) lateRows(spec *plan.SourceSpec) ([]bool, error) {
 	e, err := structs.NewEncoder[T]()
 	if err != nil {
 		return nil, err
@@ -73,7 +72,7 @@ func (s *source[T]) tardy(spec *plan.SourceSpec) ([]bool, error) {
 			c.Release()
 		}
 	}()
-	return tardy(spec, e.Schema(), cols, len(s.rows))
+	return lateRows(spec, e.Schema(), cols, len(s.rows))
 }
 
 // Describe implements connectors.Source.
@@ -90,7 +89,7 @@ func (s *source[T]) Open(
 	if err != nil {
 		return nil, err
 	}
-	r := &reader[T]{s: s, schema: schema, encoder: e, most: cmp.Or(env.MaxRows, 8192)}
+	r := &reader[T]{s: s, schema: schema, encoder: e, maxRows: cmp.Or(env.MaxRows, 8192)}
 	if at != "" {
 		if _, err := fmt.Sscan(string(at), &r.next); err != nil {
 			return nil, fmt.Errorf("position %q: %w", at, err)
@@ -104,11 +103,11 @@ type reader[T any] struct {
 	schema  *arrow.Schema
 	encoder *structs.Encoder[T]
 	next    int
-	most    int // rows of a batch
+	maxRows int
 
-	mu    sync.Mutex
-	known int // committed position
-	wake  func()
+	mu        sync.Mutex
+	committed int // committed position
+	wake      func()
 }
 
 // Notify implements connectors.Notifier.
@@ -127,7 +126,7 @@ func (r *reader[T]) Committed(p connectors.Position) {
 		}
 	}
 	r.mu.Lock()
-	r.known = n
+	r.committed = n
 	wake := r.wake
 	r.mu.Unlock()
 	if wake != nil {
@@ -138,7 +137,7 @@ func (r *reader[T]) Committed(p connectors.Position) {
 // Read implements connectors.Reader.
 func (r *reader[T]) Read(context.Context) (connectors.Chunk, error) {
 	r.mu.Lock()
-	wait := r.known < r.next
+	wait := r.committed < r.next
 	r.mu.Unlock()
 	after := connectors.Position(fmt.Sprint(r.next))
 	if r.next == 0 {
@@ -152,7 +151,7 @@ func (r *reader[T]) Read(context.Context) (connectors.Chunk, error) {
 	}
 	first := r.next
 	at, _ := slices.BinarySearch(r.s.ends, first+1)
-	for r.next = min(r.s.ends[at], first+r.most); first < r.next; first++ {
+	for r.next = min(r.s.ends[at], first+r.maxRows); first < r.next; first++ {
 		r.encoder.Append(&r.s.rows[first])
 	}
 	all := r.encoder.Flush()
@@ -165,8 +164,11 @@ func (r *reader[T]) Read(context.Context) (connectors.Chunk, error) {
 	for i, f := range r.schema.Fields() {
 		cols[i] = all[r.encoder.Schema().FieldIndices(f.Name)[0]]
 	}
-	return connectors.Chunk{Rows: array.NewRecordBatch(r.schema, cols, int64(cols[0].Len())), After: connectors.Position(fmt.Sprint(r.next)),
-		Done: float64(r.next) / float64(len(r.s.rows))}, nil
+	return connectors.Chunk{
+		Rows:  array.NewRecordBatch(r.schema, cols, int64(cols[0].Len())),
+		After: connectors.Position(fmt.Sprint(r.next)),
+		Done:  float64(r.next) / float64(len(r.s.rows)),
+	}, nil
 }
 
 // Close implements connectors.Reader.

@@ -40,7 +40,7 @@ func (m cursor) String() string {
 
 func parseCursor(path string, at connectors.Position) (cursor, error) {
 	m := cursor{sum: unknownSum, end: '\n'}
-	bad := sabot.WithKind(sabot.Corrupt, fmt.Errorf("open %s: %q is not a position in a text", path, at))
+	bad := sabot.WithKind(sabot.Corrupt, fmt.Errorf("open %s: %q is not a valid position in a text file", path, at))
 	words := strings.Fields(string(at))
 	if len(words) < 4 || len(words)%2 != 0 || words[0] != "byte" || words[2] != "line" {
 		return m, bad

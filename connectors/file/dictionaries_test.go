@@ -48,7 +48,7 @@ func growing() (recs []arrow.RecordBatch) {
 }
 
 // A file of Parquet has plain texts, whether or not they come as dictionaries.
-func TestDictionariesBecomeTexts(t *testing.T) {
+func TestDictionariesBecomeStrings(t *testing.T) {
 	if !connectors.TakesDictionaries(file.Sink{}) || connectors.TakesDictionaries(file.Sink{Format: file.CSV}) ||
 		connectors.TakesDictionaries(file.Sink{PartitionBy: []string{"s"}}) {
 		t.Error("sinks of whole Parquet files take dictionaries, and no others")

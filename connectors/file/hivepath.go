@@ -144,7 +144,7 @@ func (s Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connectors.R
 			}
 			refused = append(refused, connectors.Refusal{
 				Row:    row,
-				Reason: fmt.Sprintf("the value of column %q is too long for the name of a folder", rows.ColumnName(c)),
+				Reason: fmt.Sprintf("the value of column %q is too long for a folder name", rows.ColumnName(c)),
 				Column: rows.ColumnName(c),
 				Remedy: "partition by a column with shorter values, such as a hash of this one",
 			})

@@ -75,7 +75,7 @@ func (s Source) infer(ctx context.Context, files []*textFile) (*arrow.Schema, er
 	switch n := len(columns.all); {
 	case n == 0:
 		return nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("read %s: none of its lines is a JSON object with members: write one object per line, as jq -c "+
+			fmt.Errorf("read %s: none of its lines is a non-empty JSON object: write one object per line, as jq -c "+
 				"does, or, if there are no rows yet, give the source a Schema (columns in a job file)", files[0].path))
 	case n > maxInferred && files[0].format == JSONL: // the keys are data rather than names
 		return nil, sabot.WithKind(sabot.Invalid,

@@ -99,7 +99,7 @@ func (l *localInput) changed() error {
 	case st.Size() != l.opened.size:
 		return fmt.Errorf("it had %d bytes and has %d", l.opened.size, st.Size())
 	case stampTime(st.ModTime()) != l.opened.modified:
-		return fmt.Errorf("its time was %s and is %s", l.opened.modified, stampTime(st.ModTime()))
+		return fmt.Errorf("its modification time changed from %s to %s", l.opened.modified, stampTime(st.ModTime()))
 	}
 	return nil
 }

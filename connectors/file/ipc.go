@@ -76,7 +76,7 @@ func (a *arrowFile) next() (arrow.RecordBatch, error) {
 			return nil, err
 		}
 		if kind == 0 && a.checked < a.in.Size() { // the rest would be lost silently
-			return nil, fmt.Errorf("the stream ends at byte %d, but the file goes on", a.checked)
+			return nil, fmt.Errorf("the stream ends at byte %d, but the file has trailing data", a.checked)
 		}
 		if kind == 0 {
 			return nil, io.EOF

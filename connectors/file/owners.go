@@ -94,7 +94,7 @@ func (s Sink) mayPublish(ctx context.Context, b objstore.Bucket, id connectors.O
 		return nil
 	}
 	now := owners[len(owners)-1]
-	return sabot.Permanent(fmt.Errorf("%s has been taken over by run %s of job %q, which replaces this one's outputs; "+
+	return sabot.Permanent(fmt.Errorf("%s has been taken over by run %s of job %q, which replaces this run's outputs; "+
 		"start this job again to see your options", s.URL, now.Run, now.Job))
 }
 

@@ -38,12 +38,12 @@ func (s Source) withPartitions(file string, schema *arrow.Schema) (*arrow.Schema
 	fields := schema.Fields()
 	for _, f := range s.Partitions.Fields() {
 		if schema.HasField(f.Name) {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is in %s as well as in the names of folders: "+
+			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is in %s and also a partition column: "+
 				"remove it from the partitions to read it from the files", f.Name, file))
 		}
 		if !batch.Supported(f.Type) {
 			return nil, sabot.WithKind(sabot.Invalid,
-				fmt.Errorf("partition %q has type %s, which cannot be read from the name of a folder", f.Name, f.Type))
+				fmt.Errorf("partition %q has type %s, which cannot be read from a folder name", f.Name, f.Type))
 		}
 		f.Nullable = true
 		fields = append(fields, f)

@@ -273,7 +273,7 @@ func (t *streamText) Close() error {
 func (s Source) describeStream(ctx context.Context, env connectors.Env, path string) (*arrow.Schema, []connectors.Split, error) {
 	if s.Partitions != nil {
 		return nil, nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("%s is in no folder, so it cannot have partitions", displayName(path)))
+			fmt.Errorf("%s is a pipe, so it cannot have partitions", displayName(path)))
 	}
 	in := beginStream(path, env.Known == nil)
 	in.notice = env.Notice
@@ -340,7 +340,7 @@ func (s Source) openStream(schema *arrow.Schema, rows int, split connectors.Spli
 	in := streams.byPath[string(split.ID)]
 	streams.Unlock()
 	if in == nil {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("%s can be read only by the process that began the job: "+
+		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("%s can be read only by the process that started the job: "+
 			"run the job in one process, or put the data into files", displayName(string(split.ID))))
 	}
 	begin := in.begin()

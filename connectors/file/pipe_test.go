@@ -9,13 +9,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // pipe creates a named pipe and a goroutine that writes the parts to it, each when it is told to.
@@ -51,21 +51,18 @@ func pipe(t *testing.T, name string) (path string, write func(string), end func(
 // to the end.
 func (o *opened) polled(n int) (rows []string) {
 	o.Helper()
-	deadline := time.Now().Add(20 * time.Second)
 	for len(rows) != n {
-		c, err := o.reader.Read(o.ctx)
+		var c connectors.Chunk
+		var err error
+		tier.Wait(o.T, "more rows", func() bool {
+			c, err = o.reader.Read(o.ctx)
+			return err != nil || c.Rows != nil
+		})
 		if err == io.EOF && n < 0 {
 			return rows
 		}
 		if err != nil {
 			o.Fatalf("after rows %v: %v", rows, err)
-		}
-		if c.Rows == nil {
-			if time.Now().After(deadline) {
-				o.Fatalf("no rows arrive after %v", rows)
-			}
-			time.Sleep(time.Millisecond)
-			continue
 		}
 		for i := range int(c.Rows.NumRows()) {
 			rows = append(rows, c.Rows.Column(0).ValueStr(i))

@@ -21,10 +21,10 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// BenchmarkLook looks for new files among 100,000 old ones. It reports the objects listed by a look, of
+// BenchmarkPoll looks for new files among 100,000 old ones. It reports the objects listed by a look, of
 // which S3 returns 1,000 for each request, the size of the archive, and how much the heap grows during
 // a look.
-func BenchmarkLook(b *testing.B) {
+func BenchmarkPoll(b *testing.B) {
 	const old = 100_000
 	for _, order := range []file.Order{file.ByTime, file.ByName} {
 		for _, local := range []bool{true, false} {
@@ -142,9 +142,8 @@ func watchHeap() (stop func() uint64) {
 	var ended atomic.Bool
 	go func() {
 		defer close(done)
-		for !ended.Load() {
+		for sample := time.Tick(time.Millisecond); !ended.Load(); <-sample {
 			most = max(most, heap())
-			time.Sleep(time.Millisecond)
 		}
 	}()
 	return func() uint64 {

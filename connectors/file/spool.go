@@ -42,7 +42,7 @@ func (s *spool) append(b []byte) error {
 }
 
 func spoolError(err error) error {
-	return fmt.Errorf("keep uncommitted data of a pipe: %w; set TMPDIR to use another folder", err)
+	return fmt.Errorf("spool uncommitted pipe data: %w; set TMPDIR to use another folder", err)
 }
 
 // read reads at an offset, which must not have been released. At the end it returns io.EOF.

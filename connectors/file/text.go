@@ -212,7 +212,7 @@ func (s Source) readHeader(in *recordScanner, h *header) error {
 		return nil
 	}
 	if errors.Is(err, io.EOF) {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: the file is empty, without even a header", in.path))
+		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: the file is empty and has no header", in.path))
 	}
 	if errors.Is(err, errTooLong) {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read the header of %s: %w", in.path, err))

@@ -160,7 +160,7 @@ func (was version) changes(in input) (how, err error) {
 	case was.tag != "" && was.tag == now.tag, was.inode != "" && was.modified == now.modified && was.inode == now.inode:
 		return nil, nil
 	case was.tag != "":
-		return fmt.Errorf("it was at version %s and is at %s", was.tag, now.tag), nil
+		return fmt.Errorf("its version changed from %s to %s", was.tag, now.tag), nil
 	}
 	recorded, sum := was.content, contentSum
 	if recorded == "" {
@@ -179,7 +179,7 @@ func (was version) changes(in input) (how, err error) {
 
 // changedError reports a changed file and tells the user how to recover.
 func changedError(path string, was version, why error) error {
-	help := "put the old file back or leave the new one, and start the job again"
+	help := "put the old file back or keep the new file, and start the job again"
 	if errors.Is(why, errTouched) {
 		help = fmt.Sprintf("if only its modification time has changed, set it back to resume (touch -d %s %s); "+
 			"otherwise put the old file back", was.modified, path)

@@ -49,7 +49,7 @@ func (l *loop) leads(ctx context.Context) error {
 		case err == nil:
 			return base.WithKind(base.Fenced, fmt.Errorf("another process has taken over the job: it is at term %d, "+
 				"and this process at term %d", manifest.Term, mine))
-		case errors.Is(err, objstore.ErrNotFound), !objstore.MayPass(err),
+		case errors.Is(err, objstore.ErrNotFound), !objstore.IsTransient(err),
 			l.opt.Clock.Now().Sub(began) >= confirmTimeout:
 			l.opt.Log.Warn("cannot confirm that this process still leads the job", "error", err)
 			return nil

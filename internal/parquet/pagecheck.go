@@ -40,7 +40,7 @@ func (p *pageChecker) verify(c *metadata.ColumnChunkMetaData) error {
 		at = d
 	}
 	if at < 0 || size < 0 || size > p.in.Size()-at {
-		return base.WithKind(base.Corrupt, fmt.Errorf("column %q lies outside of the file", c.PathInSchema().String()))
+		return base.WithKind(base.Corrupt, fmt.Errorf("column %q extends beyond the file", c.PathInSchema().String()))
 	}
 	if p.none || p.verified[at] {
 		return nil

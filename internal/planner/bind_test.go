@@ -241,7 +241,7 @@ func TestBindErrors(t *testing.T) {
 		"no handler": {func(s *stream) *stream {
 			return sabot.Process(s.KeyBy("user"), "p", none[string, order, order])
 		},
-			`@: process "p": the set-up registers no handler of rows: call OnRow or OnRows`},
+			`@: process "p": the setup function registers no row handler: call OnRow or OnRows`},
 	}) {
 		t.Run(name, func(t *testing.T) {
 			j := sabot.NewJob("job")

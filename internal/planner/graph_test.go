@@ -82,12 +82,12 @@ func TestSetupErrors(t *testing.T) {
 		"two handlers": {func(p *stateOf) {
 			p.OnRow(func(order) error { return nil })
 			p.OnRows(func([]order) error { return nil })
-		}, `the set-up registers two handlers of rows: call either OnRow or OnRows`},
-		"panic": {func(*stateOf) { panic("oh") }, `the set-up panicked: oh`},
+		}, `the setup function registers two row handlers: call either OnRow or OnRows`},
+		"panic": {func(*stateOf) { panic("oh") }, `the setup function panicked: oh`},
 		"value read": {func(p *stateOf) { sabot.NewValue[int](p, "a").Get() },
-			`the set-up panicked: runtime error: invalid memory address or nil pointer dereference`},
+			`the setup function panicked: runtime error: invalid memory address or nil pointer dereference`},
 		"map read": {func(p *stateOf) { sabot.NewMap[int, int](p, "a").Len() },
-			`the set-up panicked: runtime error: invalid memory address or nil pointer dereference`},
+			`the setup function panicked: runtime error: invalid memory address or nil pointer dereference`},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -36,7 +36,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/internal/gocloud"
 )
 
-// Options of a bucket.
+// Options configure a bucket.
 type Options struct {
 	Container string // name of the container
 	Prefix    string // prefix of all keys, without a trailing slash
@@ -69,7 +69,7 @@ func openLocation(ctx context.Context, at objstore.Location) (objstore.Bucket, e
 	return b, nil
 }
 
-// Bucket is a container, or the part of one below a prefix.
+// Bucket is a container, optionally restricted to a prefix.
 type Bucket struct {
 	*gocloud.Bucket
 	container *container.Client
@@ -81,7 +81,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("open Azure container %s: %w", o.Container, err))
 	}
 	if o.Container == "" {
-		return failed(errors.New("the URL names none; write azblob://container/prefix"))
+		return failed(errors.New("the URL has no bucket name; use azblob://container/prefix"))
 	}
 	at, err := o.service()
 	if err != nil {
@@ -109,7 +109,7 @@ func (o Options) service() (azureblob.ServiceURL, error) {
 		for _, name := range []string{"AZURE_STORAGE_SAS_TOKEN", "AZURE_STORAGE_CONNECTION_STRING",
 			"AZURE_STORAGEBLOB_CONNECTIONSTRING"} {
 			if os.Getenv(name) != "" {
-				return "", fmt.Errorf("%s belongs to an account: leave account and endpoint out of the URL, or "+
+				return "", fmt.Errorf("%s already selects an account: leave account and endpoint out of the URL, or "+
 					"unset it", name)
 			}
 		}
@@ -123,13 +123,13 @@ func (o Options) service() (azureblob.ServiceURL, error) {
 	}
 	env.AccountName = cmp.Or(o.Account, env.AccountName)
 	if env.AccountName == "" {
-		return "", errors.New("no account is named; set AZURE_STORAGE_ACCOUNT, or append ?account=NAME to the URL")
+		return "", errors.New("no storage account is set; set AZURE_STORAGE_ACCOUNT, or append ?account=NAME to the URL")
 	}
 	return azureblob.NewServiceURL(env)
 }
 
 // Limits implements objstore.Bucket.
-func (b *Bucket) Limits() objstore.Limits { return objstore.Limits{} }
+func (b *Bucket) Limits() objstore.Limits { return objstore.Limits{Remote: true} }
 
 // Create creates the container, unless it exists.
 func (b *Bucket) Create(ctx context.Context) error {
@@ -150,8 +150,7 @@ func (store) Once(ctx context.Context) context.Context {
 	return policy.WithRetryOptions(ctx, policy.RetryOptions{MaxRetries: -1})
 }
 
-// Version implements gocloud.Store. Package blob does not return the ETag of a read, so this asks
-// the response below it.
+// Version implements gocloud.Store. Only the underlying Azure response exposes the ETag.
 func (store) Version(r *blob.Reader) objstore.Version {
 	var raw azureblobs.DownloadStreamResponse
 	if !r.As(&raw) || raw.ETag == nil {
@@ -168,7 +167,7 @@ func (store) ReadIf(expected objstore.Version) (*blob.ReaderOptions, error) {
 	return &blob.ReaderOptions{BeforeRead: func(as func(any) bool) error {
 		var o *azureblobs.DownloadStreamOptions
 		if !as(&o) {
-			return errors.New("the library hides its options")
+			return errors.New("gocloud.dev does not expose its options")
 		}
 		o.AccessConditions = &azureblobs.AccessConditions{ModifiedAccessConditions: conditions(expected)}
 		return nil
@@ -198,8 +197,8 @@ func (s store) Write(
 	return objstore.Version(*r.ETag), nil
 }
 
-// escaped lists the characters in keys that package azureblob replaces in blob names, as documented
-// there. objstore.CheckKey refuses the other ones.
+// escaped mirrors how package azureblob escapes blob names, for the characters that keys may
+// contain.
 var escaped = strings.NewReplacer(`"`, "__0x22__", "#", "__0x23__", "%", "__0x25__", "?", "__0x3f__")
 
 // conditions returns the conditions for a blob at the expected version.

@@ -127,7 +127,7 @@ func TestBadOptionsAndCredentials(t *testing.T) {
 	t.Setenv("AZURE_STORAGE_SAS_TOKEN", "sig=secret")
 	for _, o := range []azure.Options{{Container: "c", Account: "a"}, {Container: "c", Endpoint: "http://x/a"}} {
 		_, err = azure.Open(t.Context(), o)
-		invalid("a token that would go elsewhere", "belongs to an account", err)
+		invalid("a token that would go elsewhere", "already selects an account", err)
 		if err != nil && strings.Contains(err.Error(), "secret") {
 			t.Error("the error shows the token")
 		}

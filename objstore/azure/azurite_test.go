@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -48,14 +47,9 @@ func azurite(t *testing.T) (endpoint string) {
 		_ = cmd.Wait()
 	})
 	url := "http://" + addr + "/" + account
-	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+	tier.Wait(t, "Azurite to start", func() bool {
 		r, err := http.Get(url)
-		if err == nil {
-			r.Body.Close()
-			return url
-		}
-		if time.Since(began) > time.Minute {
-			t.Fatalf("Azurite does not answer: %v", err)
-		}
-	}
+		return err == nil && r.Body.Close() == nil
+	})
+	return url
 }

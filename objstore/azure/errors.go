@@ -9,37 +9,36 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/bloberror"
 
-	"github.com/sabot-stream/sabot/objstore/internal/gocloud"
+	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
 )
 
-// nonRetriable is an error of the client itself that retries cannot fix, such as missing
-// credentials.
+// nonRetriable is a permanent client-side error, such as missing credentials.
 type nonRetriable interface {
 	error
 	NonRetriable()
 }
 
-// Answer implements gocloud.Store.
-func (store) Answer(err error) gocloud.Answer {
+// Classify implements gocloud.Store.
+func (store) Classify(err error) httpstore.Response {
 	var response *azcore.ResponseError
 	var refused nonRetriable
 	switch {
 	case errors.As(err, &response):
-		return answer(response)
+		return classify(response)
 	case errors.As(err, &refused):
-		return gocloud.Answer{Text: "no credentials were found",
+		return httpstore.Response{Text: "no credentials were found",
 			Advice: "set AZURE_STORAGE_ACCOUNT with AZURE_STORAGE_KEY, or AZURE_CLIENT_ID and so on, or run az login"}
 	}
-	return gocloud.Answer{}
+	return httpstore.Response{}
 }
 
-func answer(e *azcore.ResponseError) gocloud.Answer {
-	a := gocloud.Answer{
+func classify(e *azcore.ResponseError) httpstore.Response {
+	a := httpstore.Response{
 		Status: e.StatusCode,
 		Text:   strings.TrimSpace(fmt.Sprint(e.StatusCode, " ", e.ErrorCode)),
 		Advice: refusal(e),
 	}
-	// Azure reports an existing blob that should be absent as a conflict.
+	// Azure reports a failed If-None-Match as 409 instead of 412.
 	if bloberror.Code(e.ErrorCode) == bloberror.BlobAlreadyExists {
 		a.Status = http.StatusPreconditionFailed
 	}

@@ -1,9 +1,8 @@
 // Package bucketurl opens buckets by URL. It is separate from objstore so that the interface does
 // not import its drivers.
 //
-// Local folders, memory and S3 are built into every program. Drivers with large dependencies (gcs,
-// azure) are not: a program imports the ones it needs and passes their schemes to Open, or attaches
-// them to a context with With.
+// Local folders, memory and S3 are always available. The gcs and azure drivers have large
+// dependencies, so a program must opt in by passing their schemes to Open or With.
 package bucketurl
 
 import (
@@ -31,14 +30,13 @@ func Open(ctx context.Context, raw string, schemes ...objstore.Scheme) (objstore
 	return open(ctx, raw, true, schemes)
 }
 
-// OpenExisting is Open for inspection: it never creates a folder, and a missing one is an Invalid
-// error.
+// OpenExisting is like Open, but returns an Invalid error instead of creating a missing folder.
 func OpenExisting(ctx context.Context, raw string, schemes ...objstore.Scheme) (objstore.Bucket, error) {
 	return open(ctx, raw, false, schemes)
 }
 
-// Split divides the URL of an object, such as s3://bucket/folder/name?region=R, into that of its bucket
-// and the object's key.
+// Split splits an object URL, such as s3://bucket/folder/name?region=R, into the bucket's URL,
+// including the query, and the key.
 func Split(object string) (bucket, key string) {
 	path, query, _ := strings.Cut(object, "?")
 	scheme, rest, _ := strings.Cut(path, "://")
@@ -50,21 +48,19 @@ func Split(object string) (bucket, key string) {
 	return bucket, key
 }
 
-// carried is the context key of the schemes.
-type carried struct{}
+type schemesKey struct{}
 
-// With returns a context that carries schemes for Open, in addition to those that ctx carries.
-// Sources and sinks are plain values named by a job, so a context is the only way to pass them
-// anything.
+// With returns a context that makes additional schemes available to Open. This is how sources and
+// sinks, which are plain values, receive the program's drivers.
 func With(ctx context.Context, schemes ...objstore.Scheme) context.Context {
 	if len(schemes) == 0 {
 		return ctx
 	}
-	return context.WithValue(ctx, carried{}, slices.Concat(schemes, carriedBy(ctx)))
+	return context.WithValue(ctx, schemesKey{}, slices.Concat(schemes, schemesFrom(ctx)))
 }
 
-func carriedBy(ctx context.Context) []objstore.Scheme {
-	s, _ := ctx.Value(carried{}).([]objstore.Scheme)
+func schemesFrom(ctx context.Context) []objstore.Scheme {
+	s, _ := ctx.Value(schemesKey{}).([]objstore.Scheme)
 	return s
 }
 
@@ -82,7 +78,7 @@ func open(ctx context.Context, raw string, create bool, schemes []objstore.Schem
 	case scheme == "mem":
 		return mem.New(), nil
 	}
-	all := slices.Concat([]objstore.Scheme{s3.Scheme()}, schemes, carriedBy(ctx))
+	all := slices.Concat([]objstore.Scheme{s3.Scheme()}, schemes, schemesFrom(ctx))
 	for _, s := range all {
 		if s.Name == scheme {
 			return s.OpenURL(ctx, raw)
@@ -97,7 +93,7 @@ func folder(path, query string, create bool) (objstore.Bucket, error) {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("open bucket %s: %w", path, err))
 	}
 	for name := range values {
-		if name != "force" { // most likely a part of the path, which would lead to another folder
+		if name != "force" { // probably a path with a question mark, which must not be truncated
 			return nil, base.WithKind(base.Invalid, fmt.Errorf("open bucket %s: unknown parameter %q; a folder takes force, "+
 				"and its path cannot contain a question mark", path, name))
 		}

@@ -25,8 +25,8 @@ func noting(name string, at *objstore.Location) objstore.Scheme {
 }
 
 func TestSchemesAreGivenOrCarried(t *testing.T) {
-	var given, carried objstore.Location
-	ctx := bucketurl.With(bucketurl.With(t.Context(), noting("carried", &carried)),
+	var given, schemesKey objstore.Location
+	ctx := bucketurl.With(bucketurl.With(t.Context(), noting("carried", &schemesKey)),
 		noting("other", new(objstore.Location)))
 	for _, url := range []string{"given://one/a/b/?endpoint=http%3A%2F%2Fx", "carried://two"} {
 		b, err := bucketurl.Open(ctx, url, noting("given", &given))
@@ -38,8 +38,8 @@ func TestSchemesAreGivenOrCarried(t *testing.T) {
 	if given.Name != "one" || given.Prefix != "a/b" || given.Params.Get("endpoint") != "http://x" {
 		t.Errorf("given: %+v", given)
 	}
-	if carried.Name != "two" || carried.Prefix != "" {
-		t.Errorf("carried: %+v", carried)
+	if schemesKey.Name != "two" || schemesKey.Prefix != "" {
+		t.Errorf("carried: %+v", schemesKey)
 	}
 }
 

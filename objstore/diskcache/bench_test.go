@@ -74,7 +74,7 @@ func BenchmarkOpen(b *testing.B) {
 		b.Fatal(err)
 	}
 	all := len(c.slots.all)
-	index := super(o.Bucket, c.PageSize())
+	index := superblock(o.Bucket, c.PageSize())
 	for i := range all {
 		var enc [headerSize]byte
 		(&header{page: uint64(i), n: uint32(c.PageSize())}).encode(&enc)

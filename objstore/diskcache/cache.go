@@ -21,11 +21,11 @@ const DefaultPageSize = 64 << 10
 // Overhead is the approximate memory cost of a page, in bytes.
 const Overhead = 100
 
-// growPause is how long a cache does not grow after a write has failed, usually because the disk is
-// full.
+// growPause is how long the cache stops growing after a failed write, which usually means a full
+// disk.
 const growPause = time.Minute
 
-// Options of a cache. Bytes and Bucket are required.
+// Options configure a cache. Bytes and Bucket are required.
 type Options struct {
 	Bytes    int64       // maximum size of index and pages on disk, for this process
 	Bucket   string      // identifies the bucket; pages of other buckets are never returned
@@ -63,21 +63,20 @@ type Cache struct {
 	index  File
 	pages  File
 
-	mu       sync.RWMutex
-	slots    slots
-	noRoom   time.Time // the cache does not grow before this time
-	cleared  int       // number of calls of Clear
-	closed   bool
-	inFlight sync.WaitGroup // calls that are using the files
+	mu            sync.RWMutex
+	slots         slots
+	noGrowthUntil time.Time // the cache does not grow before this time
+	cleared       int       // number of calls of Clear
+	closed        bool
+	inFlight      sync.WaitGroup // calls that are using the files
 
 	hits, misses, corrupt, puts, evicted, failed atomic.Int64
 	found                                        int64
 	opening                                      time.Duration
 }
 
-// Open opens the cache under dir. It takes over a folder that no other process uses, with the pages
-// that an earlier process left there, and holds it until Close or the end of the process. It
-// returns an error if the disk cannot hold a cache at all.
+// Open locks an unused cache folder under dir until Close, and reuses the pages that an earlier
+// process left there. It returns an error if the options are invalid or the folder is unusable.
 func Open(dir string, o Options) (*Cache, error) {
 	if o.PageSize == 0 {
 		o.PageSize = DefaultPageSize
@@ -92,7 +91,7 @@ func Open(dir string, o Options) (*Cache, error) {
 	switch {
 	case o.PageSize < 4096 || o.PageSize%4096 != 0 || o.PageSize > 1<<30:
 		return nil, base.WithKind(base.Invalid,
-			fmt.Errorf("open disk cache %s: pages of %d bytes; they are a multiple of 4096", dir, o.PageSize))
+			fmt.Errorf("open disk cache %s: pages of %d bytes; the page size must be a multiple of 4096", dir, o.PageSize))
 	case fits < 1 || fits > 1<<31:
 		return nil, base.WithKind(base.Invalid,
 			fmt.Errorf("open disk cache %s: %d bytes; they must hold at least one page of %d, and at most %d",
@@ -129,11 +128,11 @@ func (c *Cache) load(now time.Time) (err error) {
 			err = errors.Join(err, c.index.Close(), c.pages.Close())
 		}
 	}()
-	// The time of the lock file tells other processes when the folder was last used, see sweep.
+	// The lock file's mtime records the last use, for sweep.
 	if err := os.Chtimes(c.folder.lock.Name(), now, now); err != nil {
 		return err
 	}
-	// The budget may be smaller than that of the previous process.
+	// The budget may have shrunk since the previous process.
 	size, err := c.fit(c.pages, int64(len(c.slots.all))*int64(c.opt.PageSize))
 	if err != nil {
 		return err
@@ -150,9 +149,8 @@ func (c *Cache) load(now time.Time) (err error) {
 	}
 	most := min(len(c.slots.all), int(size-superSize)/headerSize)
 	c.slots.index = make(map[pageID]uint32, most)
-	// Take over every page that the index describes and the pages file contains. Two slots may
-	// describe the same page, because replacing a shorter beginning leaves its index entry on disk.
-	// The longer one wins.
+	// Load every valid entry whose page lies within the pages file. Extending a partial page leaves
+	// its old entry on disk, so a page may appear twice. The longer copy wins.
 	for i := range most {
 		h, ok := decodeHeader(index[superSize+i*headerSize:][:headerSize], c.opt.PageSize)
 		if !ok || int64(i)*int64(c.opt.PageSize)+int64(h.n) > held {
@@ -172,17 +170,13 @@ func (c *Cache) load(now time.Time) (err error) {
 // fit truncates a file to at most the given size and returns its new size.
 func (c *Cache) fit(f File, most int64) (int64, error) {
 	st, err := f.Stat()
-	if err != nil || st.Size() <= most {
-		return max(0, sizeOf(st)), err
+	if err != nil {
+		return 0, err
+	}
+	if st.Size() <= most {
+		return st.Size(), nil
 	}
 	return most, f.Truncate(most)
-}
-
-func sizeOf(st os.FileInfo) int64 {
-	if st == nil {
-		return 0
-	}
-	return st.Size()
 }
 
 // begin starts an empty index.
@@ -190,8 +184,8 @@ func (c *Cache) begin() error {
 	if err := c.index.Truncate(0); err != nil {
 		return err
 	}
-	if _, err := c.index.WriteAt(super(c.opt.Bucket, c.opt.PageSize), 0); err != nil {
-		c.noRoom = c.opt.Clock.Now().Add(growPause) // pages are still cached, but the next process will not find them
+	if _, err := c.index.WriteAt(superblock(c.opt.Bucket, c.opt.PageSize), 0); err != nil {
+		c.noGrowthUntil = c.opt.Clock.Now().Add(growPause) // pages are still cached, but the next process will not find them
 	}
 	return nil
 }
@@ -205,8 +199,7 @@ func (c *Cache) Bytes() int64 { return c.opt.Bytes }
 // Dir returns the folder of this process.
 func (c *Cache) Dir() string { return c.folder.path }
 
-// Has reports whether the cache seems to hold at least the first n bytes of a page. Get may still
-// miss.
+// Has reports whether the index lists at least the first n bytes of a page. Get may still miss.
 func (c *Cache) Has(key string, page int64, n int) bool {
 	h := header{key: xxh3.HashString128(key), page: uint64(page)}
 	c.mu.RLock()
@@ -215,8 +208,8 @@ func (c *Cache) Has(key string, page int64, n int) bool {
 	return ok && int(c.slots.all[i].n) >= n && !c.closed
 }
 
-// Get reads the cached part of a page into dst, which must have room for it, and returns its
-// length. If ok is false, the contents of dst are undefined.
+// Get copies the cached prefix of a page into dst and returns its length. It misses if dst is too
+// short. After a miss, the contents of dst are undefined.
 func (c *Cache) Get(key string, page int64, dst []byte) (n int, ok bool) {
 	h := header{key: xxh3.HashString128(key), page: uint64(page)}
 	id := h.id()
@@ -236,11 +229,11 @@ func (c *Cache) Get(key string, page int64, dst []byte) (n int, ok bool) {
 	c.inFlight.Add(1)
 	c.mu.RUnlock()
 
-	got, _ := c.pages.ReadAt(dst[:h.n], int64(i)*int64(c.opt.PageSize)) // an error shows as missing bytes
+	got, _ := c.pages.ReadAt(dst[:h.n], int64(i)*int64(c.opt.PageSize)) // an error shows as a short read
 	whole := got == int(h.n) && h.checksum(dst[:h.n]) == h.crc
 	c.inFlight.Done()
 	if !whole {
-		c.spoiled(i, id)
+		c.dropCorrupt(i, id)
 		return 0, false
 	}
 	s.pins.Add(-1)
@@ -248,8 +241,8 @@ func (c *Cache) Get(key string, page int64, dst []byte) (n int, ok bool) {
 	return int(h.n), true
 }
 
-// spoiled drops a page that failed its checksum. The caller has pinned its slot.
-func (c *Cache) spoiled(i int, id pageID) {
+// dropCorrupt drops a page that failed its checksum, and releases the caller's pin.
+func (c *Cache) dropCorrupt(i int, id pageID) {
 	c.corrupt.Add(1)
 	c.misses.Add(1)
 	c.mu.Lock()
@@ -260,8 +253,8 @@ func (c *Cache) spoiled(i int, id pageID) {
 	c.slots.all[i].pins.Add(-1)
 }
 
-// Put caches a page, or the beginning of one, if possible. Data must have 1 to PageSize bytes; Put
-// does not retain it.
+// Put caches a page or a prefix of it, on a best-effort basis. data must have 1 to PageSize bytes,
+// and is not retained.
 func (c *Cache) Put(key string, page int64, data []byte) {
 	h := header{key: xxh3.HashString128(key), page: uint64(page), n: uint32(len(data))}
 	i, cleared := c.reserve(&h)
@@ -269,6 +262,7 @@ func (c *Cache) Put(key string, page int64, data []byte) {
 		return
 	}
 	defer c.inFlight.Done()
+	// Write without the lock. The pin keeps the slot from being reused.
 	h.crc = h.checksum(data)
 	var enc [headerSize]byte
 	h.encode(&enc)
@@ -281,10 +275,10 @@ func (c *Cache) Put(key string, page int64, data []byte) {
 	c.slots.all[i].pins.Add(-1)
 	if err != nil {
 		c.failed.Add(1)
-		c.noRoom = c.opt.Clock.Now().Add(growPause)
+		c.noGrowthUntil = c.opt.Clock.Now().Add(growPause)
 		return
 	}
-	if was, ok := c.slots.find(h.id()); ok { // another caller has put this page, or a shorter beginning of it
+	if was, ok := c.slots.find(h.id()); ok { // a concurrent Put, or a shorter prefix
 		if c.slots.all[was].n >= h.n {
 			return
 		}
@@ -311,7 +305,7 @@ func (c *Cache) reserve(h *header) (i, cleared int) {
 	if was, ok := c.slots.find(h.id()); ok && c.slots.all[was].n >= h.n {
 		return -1, 0
 	}
-	i, evicted := c.slots.take(c.noRoom.IsZero() || !c.opt.Clock.Now().Before(c.noRoom))
+	i, evicted := c.slots.take(c.noGrowthUntil.IsZero() || !c.opt.Clock.Now().Before(c.noGrowthUntil))
 	if i < 0 {
 		c.failed.Add(1)
 		return -1, 0

@@ -431,9 +431,9 @@ func TestTogether(t *testing.T) {
 	}
 }
 
-func TestRoom(t *testing.T) {
+func TestDefaultSize(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "not", "there")
-	before, err := Room(dir)
+	before, err := DefaultSize(dir)
 	if err != nil || before <= 0 {
 		t.Fatalf("%d, %v", before, err)
 	}

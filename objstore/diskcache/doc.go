@@ -1,6 +1,6 @@
 // Package diskcache caches pages of immutable objects on a local disk. The cache may be lost at any
-// time, in whole or in part: a missing or damaged page is a miss. A reader never gets an error from
-// it, and never wrong bytes.
+// time, in whole or in part: a missing or damaged page is a miss. Reads never fail and never return
+// wrong bytes.
 //
 //	<dir>/<identity>/<n>/   one process's pages of one bucket; identity is a hash of the bucket's
 //	                        name, n numbers the processes of this machine from 0
@@ -25,7 +25,6 @@
 // after a crash, a slot and its page are either both intact or fail the checksum. Opening a cache
 // reads the index, 64 bytes per slot, and no pages.
 //
-// A page costs about a hundred bytes of memory, see Overhead. Eviction uses the CLOCK algorithm: a
-// page that has been hit since the hand last passed stays for another round. A page that has only
-// been put does not, so a scan does not evict the working set.
+// Eviction uses CLOCK (Corbató, "A Paging Experiment with the Multics System", 1968). New pages
+// start with a clear reference bit, so they are evicted before pages that have been hit.
 package diskcache

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// mostProcesses is the maximum number of processes of one machine that cache the same bucket.
-	mostProcesses = 256
+	// maxProcesses limits the processes on one machine that cache the same bucket.
+	maxProcesses = 256
 	// expireAfter is how long the pages of a folder stay on disk after its last use.
 	expireAfter = 7 * 24 * time.Hour
 )
@@ -32,7 +32,7 @@ func identityOf(bucket string) string {
 
 // claim locks the first folder of a bucket that no live process uses.
 func claim(dir, bucket string) (*folder, error) {
-	for n := range mostProcesses {
+	for n := range maxProcesses {
 		path := filepath.Join(dir, identityOf(bucket), strconv.Itoa(n))
 		if err := os.MkdirAll(path, 0o700); err != nil {
 			return nil, err
@@ -45,7 +45,7 @@ func claim(dir, bucket string) (*folder, error) {
 			return nil, err
 		}
 	}
-	return nil, fmt.Errorf("%d processes of this machine use it already", mostProcesses)
+	return nil, fmt.Errorf("%d processes on this machine already use it", maxProcesses)
 }
 
 // tryLock returns nil if another process uses the folder.
@@ -94,9 +94,8 @@ func lastUsed(path string) (t time.Time) {
 	return t
 }
 
-// Room returns a default size for a cache under dir: a quarter of the free space there, counting
-// the space that existing caches occupy as free.
-func Room(dir string) (int64, error) {
+// DefaultSize returns a quarter of the free space under dir, counting existing caches as free.
+func DefaultSize(dir string) (int64, error) {
 	at := dir
 	var st unix.Statfs_t
 	for {
@@ -110,13 +109,13 @@ func Room(dir string) (int64, error) {
 		}
 		return 0, fmt.Errorf("look for free space in %s: %w", dir, err)
 	}
-	room := int64(st.Bavail) * int64(st.Bsize)
+	free := int64(st.Bavail) * int64(st.Bsize)
 	paths, _ := filepath.Glob(filepath.Join(dir, "????????????????", "*", "pages")) // the pattern is valid
 	for _, p := range paths {
 		var st unix.Stat_t
 		if unix.Stat(p, &st) == nil {
-			room += st.Blocks * 512
+			free += st.Blocks * 512
 		}
 	}
-	return room / 4, nil
+	return free / 4, nil
 }

@@ -57,8 +57,8 @@ func decodeHeader(b []byte, pageSize int) (h header, ok bool) {
 	return h, h.n > 0 && int(h.n) <= pageSize
 }
 
-// super returns the first superSize bytes of an index.
-func super(bucket string, pageSize int) []byte {
+// superblock returns the first superSize bytes of an index.
+func superblock(bucket string, pageSize int) []byte {
 	b := make([]byte, superSize)
 	copy(b, magic)
 	binary.LittleEndian.PutUint32(b[8:], uint32(pageSize))
@@ -71,5 +71,5 @@ func super(bucket string, pageSize int) []byte {
 
 // readable reports whether an index has this format, bucket and page size.
 func readable(index []byte, bucket string, pageSize int) bool {
-	return len(index) >= superSize && bytes.Equal(index[:superSize], super(bucket, pageSize))
+	return len(index) >= superSize && bytes.Equal(index[:superSize], superblock(bucket, pageSize))
 }

@@ -11,7 +11,7 @@ type slot struct {
 	n    uint32
 	crc  uint32
 	pins atomic.Int32 // readers, plus one for a writer; a pinned slot is not reused
-	hit  atomic.Bool  // since the hand last passed
+	hit  atomic.Bool  // CLOCK reference bit
 	used bool
 }
 
@@ -21,7 +21,7 @@ type slots struct {
 	all   []slot
 	index map[pageID]uint32
 	used  int
-	high  int // slots below this one have been written to, so the disk has room for them
+	high  int // high-water mark: lower slots already have disk space
 	free  int // where the search for an unused slot continues
 	hand  int
 }
@@ -52,9 +52,8 @@ func (s *slots) drop(i int) {
 	s.used--
 }
 
-// take finds and pins a slot for a new page: an unused one if possible, otherwise one that has not
-// been hit since the hand last passed. Unless grow is set, it uses only slots that already occupy
-// disk space. It returns -1 if all slots are pinned.
+// take pins a free slot, or else evicts a page with CLOCK. Unless grow is set, it stays below the
+// high-water mark. It returns -1 if all slots are pinned.
 func (s *slots) take(grow bool) (i int, evicted bool) {
 	limit := len(s.all)
 	if !grow {

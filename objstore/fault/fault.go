@@ -1,12 +1,12 @@
-// Package fault wraps a bucket and injects failures, chosen by the test call by call. It also
-// records all calls, for tests that check which requests some code sends.
+// Package fault wraps a bucket to inject failures and record calls, for tests.
 //
-// A Decide function sees each call and returns the Fault to inject. A call may fail before it takes
-// effect (the request is lost) or after it (the answer is lost), or the effect may be delayed until
-// the test calls ApplyLate. Kill simulates the death of the process: every later call fails.
+// A callback chooses the Fault for each call. A call can fail before it takes effect (a lost
+// request) or afterwards (a lost response), or take effect only at ApplyLate (a delayed request).
+// Kill simulates a crash by failing all later calls.
 package fault
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -66,8 +66,8 @@ type Bucket struct {
 	late  []func()
 }
 
-// Wrap returns b with injected failures. Decide is called for one call at a time, from the calling
-// goroutine. If it is nil, every call succeeds.
+// Wrap returns b with injected failures. Calls of decide are serialized and run on the caller's
+// goroutine. If decide is nil, no fault is injected.
 func Wrap(b objstore.Bucket, decide func(Call) Fault) *Bucket {
 	if decide == nil {
 		decide = func(Call) Fault { return Fault{} }
@@ -138,19 +138,16 @@ func (b *Bucket) begin(c Call, do func(context.Context) error) (Fault, error) {
 	b.calls = append(b.calls, c)
 	f := b.decide(c)
 	if f.Late != nil && c.Op.Writes() {
-		b.late = append(b.late, func() { _ = do(context.Background()) }) // the caller has already got its error
+		b.late = append(b.late, func() { _ = do(context.Background()) }) // the caller has already seen an error
 	}
 	if f.Kill {
-		b.dead = f.Before
-		if b.dead == nil {
-			b.dead = f.After
-		}
+		b.dead = cmp.Or(f.Before, f.After)
 	}
 	return f, nil
 }
 
-// spoil flips the bit that the fault names.
-func (f Fault) spoil(body []byte) []byte {
+// corrupt applies f.Flip.
+func (f Fault) corrupt(body []byte) []byte {
 	if at := f.Flip - 1; at >= 0 && at/8 < int64(len(body)) {
 		body[at/8] ^= 1 << (at % 8)
 	}
@@ -166,7 +163,7 @@ func (b *Bucket) Get(ctx context.Context, key string) (body []byte, v objstore.V
 	if err != nil {
 		return nil, "", err
 	}
-	return f.spoil(body), v, nil
+	return f.corrupt(body), v, nil
 }
 
 // GetRange implements objstore.Bucket.
@@ -195,7 +192,7 @@ func (b *Bucket) getRange(
 	if f.Short > 0 {
 		return nil, fmt.Errorf("read %s at %d: %d bytes of %d: %w", key, off, max(0, n-f.Short), n, io.ErrUnexpectedEOF)
 	}
-	return f.spoil(body), nil
+	return f.corrupt(body), nil
 }
 
 // Stat implements objstore.Bucket.
@@ -245,11 +242,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obj
 			yield(objstore.Object{}, err)
 			return
 		}
-		for o, err := range b.under.List(ctx, prefix) {
-			if !yield(o, err) {
-				return
-			}
-		}
+		b.under.List(ctx, prefix)(yield)
 	}
 }
 

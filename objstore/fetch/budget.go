@@ -2,11 +2,10 @@ package fetch
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 
 	"github.com/sabot-stream/sabot/internal/clock"
 )
@@ -14,32 +13,43 @@ import (
 // budget limits the number of GETs in flight, their bytes, and the GETs per second.
 type budget struct {
 	gets, bytes *semaphore.Weighted
-	most        int64 // bytes
-	rate        rate
+	maxBytes    int64
+	rate        *rate.Limiter
+	clock       clock.Clock
 
 	inFlight          atomic.Int64
 	waited, throttled atomic.Int64 // GETs delayed by the first two limits, and by the rate
 }
 
 func newBudget(inFlight int, bytes int64, perSecond float64, c clock.Clock) *budget {
-	return &budget{gets: semaphore.NewWeighted(int64(inFlight)), bytes: semaphore.NewWeighted(bytes), most: bytes,
-		rate: rate{clock: c, perSecond: perSecond, burst: max(1, min(perSecond, float64(inFlight)))}}
+	limit := rate.Inf
+	if perSecond > 0 {
+		limit = rate.Limit(perSecond)
+	}
+	return &budget{
+		gets:     semaphore.NewWeighted(int64(inFlight)),
+		bytes:    semaphore.NewWeighted(bytes),
+		maxBytes: bytes,
+		rate:     rate.NewLimiter(limit, max(1, min(int(perSecond), inFlight))),
+		clock:    c,
+	}
 }
 
-// enter waits until a GET of n bytes may begin; leave ends it. A GET larger than the byte budget
-// runs while no other one does.
+// enter blocks until a GET of n bytes is admitted. The caller must then call leave. A GET larger
+// than the byte budget runs exclusively.
 func (b *budget) enter(ctx context.Context, n int64) error {
-	if err := b.acquire(ctx, b.bytes, min(n, b.most)); err != nil {
+	if err := b.acquire(ctx, b.bytes, min(n, b.maxBytes)); err != nil {
 		return err
 	}
 	if err := b.acquire(ctx, b.gets, 1); err != nil {
-		b.bytes.Release(min(n, b.most))
+		b.bytes.Release(min(n, b.maxBytes))
 		return err
 	}
 	b.inFlight.Add(1)
-	if d := b.rate.take(); d > 0 {
+	now := b.clock.Now()
+	if d := b.rate.ReserveN(now, 1).DelayFrom(now); d > 0 {
 		b.throttled.Add(1)
-		if err := b.rate.clock.Sleep(ctx, d); err != nil {
+		if err := b.clock.Sleep(ctx, d); err != nil {
 			b.leave(n)
 			return err
 		}
@@ -58,37 +68,5 @@ func (b *budget) acquire(ctx context.Context, s *semaphore.Weighted, n int64) er
 func (b *budget) leave(n int64) {
 	b.inFlight.Add(-1)
 	b.gets.Release(1)
-	b.bytes.Release(min(n, b.most))
-}
-
-// rate is a token bucket that lends tokens: a caller that finds it empty takes a token anyway and
-// waits until it would have been available.
-type rate struct {
-	clock            clock.Clock
-	perSecond, burst float64 // perSecond 0: no limit
-
-	mu     sync.Mutex
-	tokens float64
-	at     time.Time
-}
-
-// take takes a token and returns how long to wait for it.
-func (r *rate) take() time.Duration {
-	if r.perSecond <= 0 {
-		return 0
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	now := r.clock.Now()
-	if r.at.IsZero() {
-		r.tokens = r.burst
-	} else if d := now.Sub(r.at); d > 0 {
-		r.tokens = min(r.burst, r.tokens+d.Seconds()*r.perSecond)
-	}
-	r.at = now
-	r.tokens--
-	if r.tokens >= 0 {
-		return 0
-	}
-	return time.Duration(-r.tokens / r.perSecond * float64(time.Second))
+	b.bytes.Release(min(n, b.maxBytes))
 }

@@ -1,20 +1,19 @@
 package fetch
 
 import (
+	"maps"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
 const (
-	// denseWindow is the time within which more than half of an object's pages must miss for the
-	// whole object to be fetched.
+	// An object is fetched whole if more than half of its pages miss within denseWindow.
 	denseWindow = 10 * time.Second
-	// mostWatched is the maximum number of objects that density tracks.
-	mostWatched = 1024
-	// fewPages is the number of pages below which an object is not tracked, since there is nothing
-	// to save.
-	fewPages = 4
+	// maxTracked limits the number of tracked objects.
+	maxTracked = 1024
+	// minPages is the size below which fetching a whole object saves nothing.
+	minPages = 4
 )
 
 // density finds objects that are worth fetching whole. It is protected by the fetcher's lock.
@@ -34,7 +33,7 @@ type misses struct {
 // miss records a missing page of an object with the given number of pages. It reports whether this
 // makes the object dense, at most once per window.
 func (d *density) miss(object string, page, pages int64) bool {
-	if pages < fewPages || page >= pages {
+	if pages < minPages || page >= pages {
 		return false
 	}
 	now := d.clock.Now()
@@ -44,7 +43,7 @@ func (d *density) miss(object string, page, pages int64) bool {
 		m = nil
 	}
 	if m == nil {
-		if len(d.objects) >= mostWatched && !d.sweep(now) {
+		if len(d.objects) >= maxTracked && !d.sweep(now) {
 			return false
 		}
 		m = &misses{since: now, pages: make([]uint64, (pages+63)/64)}
@@ -65,10 +64,6 @@ func (d *density) miss(object string, page, pages int64) bool {
 // sweep drops objects whose window has passed and reports whether there were any.
 func (d *density) sweep(now time.Time) bool {
 	before := len(d.objects)
-	for k, m := range d.objects {
-		if now.Sub(m.since) > denseWindow {
-			delete(d.objects, k)
-		}
-	}
+	maps.DeleteFunc(d.objects, func(_ string, m *misses) bool { return now.Sub(m.since) > denseWindow })
 	return len(d.objects) < before
 }

@@ -1,20 +1,18 @@
-// Package fetch reads ranges of immutable objects with few requests.
+// Package fetch reads ranges of immutable objects through an optional read-through disk cache.
 //
-// A caller passes many ranges at once, and the fetcher plans the GETs: ranges of one object that
-// are close together share a GET, a long range is split into parallel GETs, and an object of which
-// most is requested is fetched whole. All callers share one budget of GETs in flight, bytes in
-// flight and GETs per second. A page that is already being fetched is not fetched again.
+// It coalesces nearby ranges into one GET, like Arrow C++'s ReadRangeCache, splits long ranges into
+// parallel GETs, and prefetches an object if most of it is requested. Concurrent requests for a
+// page share one GET. All callers share limits on concurrent GETs, bytes in flight and request
+// rate.
 //
 //	ranges ──> pages on disk? ──> GETs in flight? ──> plan ──> budget ──> bucket
 //	              │ hit               │ join                                 │
 //	              └───────────────────┴──────────> bytes of each range <─────┤
 //	                                                                         └──> queue ──> disk
 //
-// With a disk cache, GETs consist of whole pages, which are written to the disk in the background.
-// If the disk cannot keep up, pages are not cached. Without a disk cache, GETs are the requested
-// ranges, merged.
+// With a disk cache, GETs are aligned to pages and cached by a write-behind goroutine. If the disk
+// cannot keep up, pages are not cached.
 //
-// The fetcher does not retry: it returns the errors of the bucket as they are. It verifies only
-// bytes that come from the disk. Callers have checksums of their own, and call Forget for ranges
-// that fail them.
+// The fetcher does not retry, and verifies only bytes read from the disk. Callers must verify their
+// own checksums, and call Forget after a mismatch.
 package fetch

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,13 +17,13 @@ import (
 
 // Defaults of Options.
 const (
-	remoteGap  = 512 << 10
-	localGap   = 16 << 10
-	remoteMost = 8 << 20  // maximum length of a GET: several in parallel use a network better than one
-	localMost  = 64 << 20 // a local disk gains nothing from parallel reads
+	remoteGap      = 512 << 10
+	localGap       = 16 << 10
+	remoteMaxBytes = 8 << 20  // maximum GET size: parallel requests use the network better
+	localMaxBytes  = 64 << 20 // a local disk gains nothing from parallel reads
 )
 
-// Options of a Fetcher. By default it has no disk cache and adapts to the bucket's Limits.
+// Options configure a Fetcher. The zero value has no disk cache and adapts to the bucket's Limits.
 type Options struct {
 	Cache *diskcache.Cache // may be nil; the caller closes it after the fetcher
 	// Gap is the largest gap in bytes between two ranges that share a GET. 0: 512 KiB on a remote
@@ -30,20 +31,20 @@ type Options struct {
 	Gap       int64
 	InFlight  int     // maximum number of concurrent GETs; 0: 16
 	PerSecond float64 // maximum number of GETs per second; 0: no limit
-	// Bytes is the maximum number of bytes in flight. 0: 64 MiB. The queue to the disk may hold
-	// another quarter of it.
+	// Bytes limits the bytes in flight, and defaults to 64 MiB. The write-behind queue may hold
+	// another quarter of that.
 	Bytes int64
-	// Whole is the size of the largest object that is fetched whole. 0: 64 MiB; negative: no
-	// object. It is never more than a quarter of the cache.
+	// Whole limits the size of objects that are prefetched whole, up to a quarter of the cache. It
+	// defaults to 64 MiB. A negative value disables prefetching.
 	Whole int64
 	Clock clock.Clock // nil: the wall clock
 }
 
-// Stats counts the operations of a Fetcher. Pages are those of the disk cache.
+// Stats counts the operations of a Fetcher and its disk cache.
 type Stats struct {
 	Gets, Failed              int64 // GETs, and how many of them failed
 	BytesFetched, BytesAsked  int64 // bytes read from the bucket, and bytes requested by callers
-	Hits, Misses, Corrupt     int64 // pages; corrupt ones also count as misses
+	Hits, Misses, Corrupt     int64 // pages; Misses includes Corrupt
 	Shared                    int64 // missing pieces that were already being fetched for another caller
 	Whole                     int64 // objects fetched whole
 	Waits, Throttled          int64 // GETs delayed by the in-flight budget, and by the rate limit
@@ -57,17 +58,17 @@ type Stats struct {
 type Fetcher struct {
 	bucket  objstore.Bucket
 	cache   *diskcache.Cache // may be nil
-	rules   planning
+	rules   planner
 	whole   int64
 	budget  *budget
 	scratch sync.Pool // of *[]byte, each one page long
 
 	mu         sync.Mutex
-	flights    map[unit]*flight
+	flights    map[flightKey]*flight
 	density    density
-	queue      []*flight // GETs whose pages are to be written to the disk
+	queue      []*flight // write-behind queue for the disk cache
 	queued     int64     // total bytes in the queue
-	queueMost  int64
+	maxQueued  int64
 	more       *sync.Cond // signals that the queue has grown or the fetcher was closed
 	closed     bool
 	goroutines sync.WaitGroup
@@ -80,35 +81,28 @@ func New(b objstore.Bucket, o Options) *Fetcher {
 	if o.Clock == nil {
 		o.Clock = clock.Real()
 	}
-	gap, most := int64(localGap), int64(localMost)
+	gap, most := int64(localGap), int64(localMaxBytes)
 	if b.Limits().Remote {
-		gap, most = remoteGap, remoteMost
+		gap, most = remoteGap, remoteMaxBytes
 	}
 	if o.Gap != 0 {
 		gap = max(0, o.Gap)
 	}
-	if o.InFlight <= 0 {
-		o.InFlight = 16
-	}
-	if o.Bytes <= 0 {
-		o.Bytes = 64 << 20
-	}
-	if o.Whole == 0 {
-		o.Whole = 64 << 20
-	}
+	o.InFlight = cmp.Or(max(0, o.InFlight), 16)
+	o.Bytes, o.Whole = cmp.Or(max(0, o.Bytes), 64<<20), cmp.Or(o.Whole, 64<<20)
 	f := &Fetcher{
 		bucket:    b,
 		cache:     o.Cache,
-		rules:     planning{gap: gap, most: most},
+		rules:     planner{gap: gap, maxBytes: most},
 		budget:    newBudget(o.InFlight, o.Bytes, o.PerSecond, o.Clock),
-		flights:   map[unit]*flight{},
+		flights:   map[flightKey]*flight{},
 		density:   density{clock: o.Clock, objects: map[string]*misses{}},
-		queueMost: o.Bytes / 4,
+		maxQueued: o.Bytes / 4,
 	}
 	f.more = sync.NewCond(&f.mu)
 	if f.cache != nil {
 		f.rules.page = int64(f.cache.PageSize())
-		f.rules.most = max(1, f.rules.most/f.rules.page) * f.rules.page
+		f.rules.maxBytes = max(1, f.rules.maxBytes/f.rules.page) * f.rules.page
 		f.whole = min(o.Whole, f.cache.Bytes()/4)
 		f.scratch.New = func() any { b := make([]byte, f.rules.page); return &b }
 		f.goroutines.Go(f.putAll)
@@ -116,10 +110,9 @@ func New(b objstore.Bucket, o Options) *Fetcher {
 	return f
 }
 
-// errClosed is returned by calls of a closed fetcher.
 var errClosed = errors.New("the fetcher is closed")
 
-// Error is a range that could not be read.
+// Error reports a range that could not be read.
 type Error struct {
 	Range
 	Err error // unchanged error of the bucket
@@ -136,7 +129,7 @@ func (f *Fetcher) Fetch(ctx context.Context, ranges []Range) ([][]byte, error) {
 	return f.fetch(ctx, ranges, true)
 }
 
-// Scan is Fetch for bytes that will not be needed again: they are not written to the disk.
+// Scan is like Fetch, but does not populate the cache. Use it for data that is read only once.
 func (f *Fetcher) Scan(ctx context.Context, ranges []Range) ([][]byte, error) {
 	return f.fetch(ctx, ranges, false)
 }
@@ -175,8 +168,8 @@ func (f *Fetcher) fetch(ctx context.Context, ranges []Range, keep bool) ([][]byt
 	return out, nil
 }
 
-// Forget drops the given ranges from the disk cache. Call it for bytes that failed the caller's
-// checksum: the disk holds exactly what the bucket returned.
+// Forget evicts ranges from the disk cache. Call it after a checksum failure, because the cache
+// stores whatever the bucket returned.
 func (f *Fetcher) Forget(ranges ...Range) {
 	if f.cache == nil {
 		return
@@ -184,7 +177,7 @@ func (f *Fetcher) Forget(ranges ...Range) {
 	for _, r := range ranges {
 		for page := r.Off / f.rules.page; page*f.rules.page < r.end(); page++ {
 			f.mu.Lock()
-			if fl := f.flights[unit{r.Object, page, 0}]; fl != nil {
+			if fl := f.flights[flightKey{r.Object, page, 0}]; fl != nil {
 				f.unlist(fl)
 				fl.void = true
 			}

@@ -80,17 +80,11 @@ func fetcher(t *testing.T, b objstore.Bucket, o Options) *Fetcher {
 // settled waits until the queue to the disk is empty.
 func settled(t *testing.T, f *Fetcher) {
 	t.Helper()
-	for until := time.Now().Add(tier.Timeout); ; time.Sleep(time.Millisecond) {
+	tier.Wait(t, "all flights to leave the index", func() bool {
 		f.mu.Lock()
-		n := len(f.flights)
-		f.mu.Unlock()
-		if n == 0 {
-			return
-		}
-		if time.Now().After(until) {
-			t.Fatal("flights are still in the index")
-		}
-	}
+		defer f.mu.Unlock()
+		return len(f.flights) == 0
+	})
 }
 
 // Concurrent readers of random ranges, on a bucket that sometimes fails, get either the bytes of
@@ -239,9 +233,9 @@ func TestCanceled(t *testing.T) {
 	s := newStore(t, func(fault.Call) fault.Fault { return fault.Fault{Wait: hold} }, 20*page)
 	f := fetcher(t, s, Options{Cache: newCache(t, 40), Gap: -1})
 	ctx, cancel := context.WithCancel(t.Context())
-	shared, alone := Range{"packs/0", 0, 10, 20 * page}, Range{"packs/0", 9 * page, 10, 20 * page}
+	shared, exclusive := Range{"packs/0", 0, 10, 20 * page}, Range{"packs/0", 9 * page, 10, 20 * page}
 	first, second := make(chan error, 1), make(chan error, 1)
-	go func() { _, err := f.Fetch(ctx, []Range{shared, alone}); first <- err }()
+	go func() { _, err := f.Fetch(ctx, []Range{shared, exclusive}); first <- err }()
 	tier.Wait(t, "the fetcher", func() bool { return f.Stats().InFlight == 2 })
 	go func() {
 		got, err := f.Fetch(t.Context(), []Range{shared})

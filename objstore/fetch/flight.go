@@ -6,18 +6,19 @@ import (
 	"io"
 )
 
-// unit is the smallest thing that is fetched only once at a time: a page (off is its number, n is
-// 0) or, without a disk cache, a whole GET.
-type unit struct {
+// flightKey is the unit of request deduplication: a page (off is its number and n is 0) or, without
+// a disk cache, a whole GET.
+type flightKey struct {
 	object string
 	off, n int64
 }
 
-// flight is a GET, from its plan until its pages are on the disk. Refs and void are protected by
-// the fetcher's lock.
+// flight is a GET that other callers can join until its pages are cached. Unlike with singleflight,
+// it has several keys, and is canceled when its last caller leaves. Fetcher.mu guards refs and
+// void.
 type flight struct {
 	Range
-	units  []unit
+	keys   []flightKey
 	refs   int  // callers that wait for it or copy from it
 	keep   bool // write the pages to the disk
 	void   bool // the pages were forgotten meanwhile and must not be written
@@ -38,7 +39,7 @@ func (fl *flight) wait(ctx context.Context) error {
 	}
 }
 
-// use is a piece that a flight delivers.
+// use assigns a piece to the flight that delivers it.
 type use struct {
 	piece
 	flight *flight
@@ -57,8 +58,7 @@ func (u use) copy(ranges []Range, out [][]byte) {
 	copy(u.dst(out), u.flight.body[u.Off-u.flight.Off:])
 }
 
-// join returns flights that deliver the missing pieces: those already under way, and new ones for
-// the rest.
+// join assigns each missing piece to an existing flight, or starts new flights.
 func (f *Fetcher) join(ctx context.Context, missing []piece, out [][]byte, keep bool) (uses []use, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -68,7 +68,7 @@ func (f *Fetcher) join(ctx context.Context, missing []piece, out [][]byte, keep 
 	var rest []piece
 	var want []Range
 	for _, p := range missing {
-		switch fl := f.flights[f.unitOf(p.Range)]; {
+		switch fl := f.flights[f.keyOf(p.Range)]; {
 		case fl != nil && fl.Off <= p.Off && p.end() <= fl.end():
 			f.shared.Add(1)
 			uses = append(uses, f.use(p, fl))
@@ -81,8 +81,7 @@ func (f *Fetcher) join(ctx context.Context, missing []piece, out [][]byte, keep 
 		return uses, nil
 	}
 	if keep {
-		// An object of which most is missing is added whole. The plan then merges the pieces into
-		// it.
+		// If most of an object is missing, request all of it. The planner coalesces the overlap.
 		want = append(want, f.dense(want)...)
 	}
 	gets := f.rules.plan(want)
@@ -109,12 +108,12 @@ func (f *Fetcher) use(p piece, fl *flight) use {
 	return use{p, fl}
 }
 
-// unitOf returns the unit of a missing piece, by which a flight that delivers it can be found.
-func (f *Fetcher) unitOf(r Range) unit {
+// keyOf returns the key under which a flight for r is indexed.
+func (f *Fetcher) keyOf(r Range) flightKey {
 	if f.cache == nil {
-		return unit{r.Object, r.Off, r.N}
+		return flightKey{r.Object, r.Off, r.N}
 	}
-	return unit{r.Object, r.Off / f.rules.page, 0}
+	return flightKey{r.Object, r.Off / f.rules.page, 0}
 }
 
 // onDiskNow fills in a piece that was written to the disk after lookUp.
@@ -147,22 +146,22 @@ func (f *Fetcher) dense(missing []Range) (whole []Range) {
 // start starts a GET. Without a disk cache, it may return one that is already under way.
 func (f *Fetcher) start(ctx context.Context, g Range, keep bool) *flight {
 	if f.cache == nil {
-		if fl := f.flights[f.unitOf(g)]; fl != nil {
+		if fl := f.flights[f.keyOf(g)]; fl != nil {
 			f.shared.Add(1)
 			return fl
 		}
 	}
 	fl := &flight{Range: g, keep: keep && f.cache != nil, done: make(chan struct{})}
-	// The GET serves every caller that waits for it, so the first one must not cancel it alone.
+	// The GET is shared, so it must outlive the first caller's context.
 	ctx, fl.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if f.cache == nil {
-		fl.units = []unit{f.unitOf(g)}
+		fl.keys = []flightKey{f.keyOf(g)}
 	} else {
 		for page := g.Off / f.rules.page; page*f.rules.page < g.end(); page++ {
-			fl.units = append(fl.units, unit{g.Object, page, 0})
+			fl.keys = append(fl.keys, flightKey{g.Object, page, 0})
 		}
 	}
-	for _, u := range fl.units {
+	for _, u := range fl.keys {
 		if f.flights[u] == nil {
 			f.flights[u] = fl
 		}
@@ -173,14 +172,14 @@ func (f *Fetcher) start(ctx context.Context, g Range, keep bool) *flight {
 
 // unlist removes a flight from the index, so that no other caller joins it.
 func (f *Fetcher) unlist(fl *flight) {
-	for _, u := range fl.units {
+	for _, u := range fl.keys {
 		if f.flights[u] == fl {
 			delete(f.flights, u)
 		}
 	}
 }
 
-// leave releases flights. A GET that no caller waits for any more is canceled.
+// leave releases flights, and cancels each GET that has no caller left.
 func (f *Fetcher) leave(uses []use) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -210,7 +209,7 @@ func (f *Fetcher) run(ctx context.Context, fl *flight) {
 	switch {
 	case fl.err != nil || !fl.keep || fl.void || f.closed:
 		f.unlist(fl)
-	case f.queued+fl.N > f.queueMost:
+	case f.queued+fl.N > f.maxQueued:
 		f.dropped.Add(fl.N)
 		f.unlist(fl)
 	default:

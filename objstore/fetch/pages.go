@@ -56,7 +56,7 @@ func (f *Fetcher) pieces(ranges []Range) []piece {
 	return pieces
 }
 
-// fill reads the pieces of one page from the disk and appends those that are not there to missing.
+// fill reads the pieces of one page from the cache, and appends the uncached pieces to missing.
 func (f *Fetcher) fill(missing, pieces []piece, page int64, out [][]byte) []piece {
 	first := pieces[0]
 	if len(pieces) == 1 && first.N == f.rules.page {

@@ -3,6 +3,7 @@ package fetch
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"strings"
 )
 
@@ -10,18 +11,17 @@ import (
 type Range struct {
 	Object string
 	Off, N int64
-	// Size is the size of the object, or 0 if unknown. It must be right: pages are read up to this
-	// size, and a small object may be fetched whole.
+	// Size is the exact size of the object, or 0 if unknown. Reads may be extended up to this size.
 	Size int64
 }
 
 func (r Range) end() int64 { return r.Off + r.N }
 
-// planning holds the parameters of a plan.
-type planning struct {
-	page int64 // page size to which GETs are rounded; 0: no rounding
-	gap  int64 // largest gap between two ranges that share a GET
-	most int64 // maximum length of a GET; a multiple of page
+// planner coalesces and splits ranges into GETs.
+type planner struct {
+	page     int64 // page size to which GETs are rounded; 0: no rounding
+	gap      int64 // largest gap between two ranges that share a GET
+	maxBytes int64 // maximum length of a GET; a multiple of page
 }
 
 func compareRanges(a, b Range) int {
@@ -30,7 +30,7 @@ func compareRanges(a, b Range) int {
 
 // plan returns the GETs for the wanted ranges, without overlap, ordered by object and offset. Empty
 // ranges need no GET.
-func (p planning) plan(want []Range) []Range {
+func (p planner) plan(want []Range) []Range {
 	spans := make([]Range, 0, len(want))
 	for _, r := range want {
 		if r.N > 0 {
@@ -53,7 +53,7 @@ func (p planning) plan(want []Range) []Range {
 }
 
 // rounded extends a range to page boundaries, but not beyond the known size of the object.
-func (p planning) rounded(r Range) Range {
+func (p planner) rounded(r Range) Range {
 	if p.page == 0 {
 		return r
 	}
@@ -67,8 +67,8 @@ func (p planning) rounded(r Range) Range {
 }
 
 // split appends a merged range as GETs of about equal length.
-func (p planning) split(gets []Range, run Range) []Range {
-	parts := (run.N + p.most - 1) / p.most
+func (p planner) split(gets []Range, run Range) []Range {
+	parts := (run.N + p.maxBytes - 1) / p.maxBytes
 	step := (run.N + parts - 1) / parts
 	if p.page > 0 {
 		step = (step + p.page - 1) / p.page * p.page
@@ -81,14 +81,8 @@ func (p planning) split(gets []Range, run Range) []Range {
 
 // covering returns the indexes of the GETs that contain bytes of a range.
 func covering(gets []Range, r Range) (from, to int) {
-	from, _ = slices.BinarySearchFunc(gets, r, func(g, r Range) int {
-		if c := strings.Compare(g.Object, r.Object); c != 0 {
-			return c
-		}
-		if g.end() <= r.Off {
-			return -1
-		}
-		return 1
+	from = sort.Search(len(gets), func(i int) bool {
+		return gets[i].Object > r.Object || gets[i].Object == r.Object && gets[i].end() > r.Off
 	})
 	for to = from; to < len(gets) && gets[to].Object == r.Object && gets[to].Off < r.end(); {
 		to++

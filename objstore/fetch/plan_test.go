@@ -22,12 +22,12 @@ func at(object string, off, n, size int64) Range {
 
 // TestPlanGolden shows the GETs for typical ranges.
 func TestPlanGolden(t *testing.T) {
-	remote := planning{page: 64 * kib, gap: 512 * kib, most: 8192 * kib}
-	local := planning{gap: 16 * kib, most: 65536 * kib}
+	remote := planner{page: 64 * kib, gap: 512 * kib, maxBytes: 8192 * kib}
+	local := planner{gap: 16 * kib, maxBytes: 65536 * kib}
 	var got strings.Builder
 	for _, c := range []struct {
 		what  string
-		rules planning
+		rules planner
 		want  []Range
 	}{
 		{"nothing", remote, nil},
@@ -85,10 +85,10 @@ func show(r Range) string {
 func TestPlansAreRight(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 3000 {
-		p := planning{gap: r.Int64N(300), most: 1 + r.Int64N(500)}
+		p := planner{gap: r.Int64N(300), maxBytes: 1 + r.Int64N(500)}
 		if r.IntN(2) == 0 {
 			p.page = 1 + r.Int64N(64)
-			p.most = (p.most + p.page) / p.page * p.page
+			p.maxBytes = (p.maxBytes + p.page) / p.page * p.page
 		}
 		sizes := map[string]int64{"a": 1 + r.Int64N(3000), "b": 1 + r.Int64N(100)}
 		known := r.IntN(2) == 0
@@ -105,7 +105,7 @@ func TestPlansAreRight(t *testing.T) {
 		}
 		gets := p.plan(want)
 		for i, g := range gets {
-			if i > 0 && gets[i-1].Object == g.Object && gets[i-1].end() > g.Off || g.N <= 0 || g.N > p.most ||
+			if i > 0 && gets[i-1].Object == g.Object && gets[i-1].end() > g.Off || g.N <= 0 || g.N > p.maxBytes ||
 				g.end() > sizes[g.Object] || p.page > 0 && g.Off%p.page != 0 {
 				t.Fatalf("%+v of %+v: GET %d of %+v", p, want, i, gets)
 			}

@@ -21,23 +21,23 @@ func TestExplain(t *testing.T) {
 			Op:   "open",
 			Path: "p",
 			Err:  syscall.EACCES,
-		}, "give this user the right to write there", base.Invalid},
+		}, "grant this user write permission", base.Invalid},
 		{&fs.PathError{
 			Op:   "write",
 			Path: "p",
 			Err:  syscall.ENOSPC,
-		}, "free space and start the job again", base.Invalid},
+		}, "free space and restart the job", base.Invalid},
 		{&fs.PathError{
 			Op:   "write",
 			Path: "p",
 			Err:  syscall.EDQUOT,
-		}, "free space and start the job again", base.Invalid},
+		}, "free space and restart the job", base.Invalid},
 		{&fs.PathError{Op: "write", Path: "p", Err: syscall.EROFS}, "read-only", base.Invalid},
 		{&fs.PathError{
 			Op:   "mkdir",
 			Path: "p",
 			Err:  syscall.ENOTDIR,
-		}, "a file is in the place of a folder", base.Invalid},
+		}, "is a file, not a folder", base.Invalid},
 		{&fs.PathError{Op: "read", Path: "p", Err: syscall.EIO}, "input/output error", base.Internal},
 	} {
 		got := b.explain("write k", fmt.Errorf("more: %w", c.err))

@@ -8,9 +8,8 @@
 //	x/.CAS          lock for conditional writes to objects of folder x; never renamed or removed
 //	x/.LEADER       leader of the job in folder x, see Lead
 //
-// A write goes to .tmp, is synced, and is renamed to its key, or linked if it must not replace
-// anything. Then the folders are synced, the parents of new folders included. A reader therefore
-// sees a whole object or none, and an object survives a machine crash once Put has returned.
+// Writes are atomic and durable: write to .tmp, fsync, rename to the key (or link, to create
+// exclusively), and fsync the folder and the parents of any new folders.
 //
 // A conditional write compares and renames under the folder's .CAS lock. An object's version is a
 // hash of its content. Network file systems do not guarantee the flock, rename and sync semantics
@@ -41,7 +40,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Options of a bucket. The zero value is meant for production.
+// Options configure a bucket. The zero value is suitable for production.
 type Options struct {
 	ReadOnly bool        // for inspection: Open creates nothing, and the folder must exist
 	Force    bool        // allow network file systems
@@ -53,7 +52,7 @@ type Options struct {
 type Bucket struct {
 	dir     string
 	opt     Options
-	network bool // the file system may not keep the promises of a bucket, see networkFS
+	network bool // see networkFS
 
 	mu    sync.Mutex
 	known map[string]bool // folders that exist and are synced
@@ -93,7 +92,7 @@ const (
 	folderMode = 0o777
 )
 
-// networkFS lists file systems without the guarantees of a local one, by their magic number.
+// networkFS lists, by magic number, the file systems with unsafe lock and rename semantics.
 var networkFS = map[int64]string{0x6969: "NFS", 0x517b: "SMB", 0xff534d42: "CIFS", 0xfe534d42: "SMB2",
 	0x65735546: "FUSE", 0x01021997: "9p"}
 
@@ -105,7 +104,7 @@ func (b *Bucket) checkFS() error {
 	name, bad := networkFS[int64(st.Type)&0xffffffff]
 	if b.network = bad; bad && !b.opt.Force {
 		return base.WithKind(base.Invalid,
-			fmt.Errorf("open bucket %s: the folder is on %s, whose locks and renames are not safe for commits;  "+
+			fmt.Errorf("open bucket %s: the folder is on %s, whose locks and renames are not safe for commits; "+
 				"choose a local folder, or append ?force=true to the URL to use it anyway", b.dir, name))
 	}
 	return nil
@@ -119,13 +118,13 @@ func (b *Bucket) explain(doing string, err error) error {
 	advice := ""
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		advice = ": give this user the right to write there, or choose another --bucket"
+		advice = ": grant this user write permission, or choose another --bucket"
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		advice = ": the disk is full; free space and start the job again, it resumes from its last checkpoint"
+		advice = ": the disk is full; free space and restart the job to resume from its last checkpoint"
 	case errors.Is(err, syscall.EROFS):
 		advice = ": the file system is read-only; choose another --bucket"
 	case errors.Is(err, syscall.ENOTDIR):
-		advice = ": a file is in the place of a folder; choose another --bucket"
+		advice = ": part of the path is a file, not a folder; choose another --bucket"
 	default:
 		return fmt.Errorf("%s: %w", doing, err)
 	}
@@ -266,6 +265,7 @@ func (b *Bucket) walk(ctx context.Context, folder, prefix string, yield func(obj
 	if err != nil {
 		return b.explain("list "+folder, err)
 	}
+	// Dot files are the bucket's own metadata. Folders that cannot match the prefix are pruned.
 	for _, e := range ordered(entries) {
 		key := folder + e.Name()
 		if strings.HasPrefix(e.Name(), ".") {

@@ -132,7 +132,7 @@ func TestFoldersThatCannotServe(t *testing.T) {
 	for name, c := range map[string]struct{ path, advice string }{
 		"a file":            {plain, "choose another --bucket"},
 		"below a file":      {filepath.Join(plain, "x"), "choose another --bucket"},
-		"not writable":      {filepath.Join(locked, "x"), "give this user the right to write there"},
+		"not writable":      {filepath.Join(locked, "x"), "grant this user write permission"},
 		"a read-only place": {"/proc/sabot", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

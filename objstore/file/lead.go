@@ -16,14 +16,12 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// touchEvery is the interval at which a leader rewrites its mark.
-const touchEvery = time.Second
+const heartbeatInterval = time.Second
 
-// Lead implements objstore.Locker with the file .LEADER in the job's folder. The leader's process
-// holds its lock for as long as it lives and rewrites its content, see mark, every second. If the
-// lock is free, Lead takes it at once. If it is held but the content does not change for a whole
-// lease, the leader must be stopped: Lead writes its own mark, which the old leader notices when it
-// continues, and retries the lock in the background.
+// Lead implements objstore.Locker with the file .LEADER in the job's folder. The leader holds a
+// flock on it and writes a heartbeat to it every second. If the lock is held but the heartbeat
+// stalls for a whole lease, the leader is presumed frozen. Lead then overwrites the heartbeat,
+// which deposes the old leader when it resumes, and retries the lock in the background.
 func (b *Bucket) Lead(
 	ctx context.Context, prefix string, lease time.Duration, force bool,
 ) (objstore.Leadership, error) {
@@ -51,7 +49,7 @@ func (b *Bucket) Lead(
 		f.Close()
 		return nil, err
 	}
-	if err := l.touch(); err != nil {
+	if err := l.writeHeartbeat(); err != nil {
 		f.Close()
 		return nil, b.explain("lead "+prefix, err)
 	}
@@ -72,16 +70,16 @@ func (b *Bucket) Leader(ctx context.Context, prefix string) (objstore.Leader, er
 	if err != nil {
 		return objstore.Leader{}, b.explain("read the leader of "+prefix, err)
 	}
-	m := mark(strings.TrimRight(string(body), "\x00 \n"))
+	m := heartbeat(strings.TrimRight(string(body), "\x00 \n"))
 	written, _ := strconv.ParseInt(m.field(0), 10, 64)
-	if b.opt.Clock.Now().Sub(time.Unix(0, written)) > silentAfter {
+	if b.opt.Clock.Now().Sub(time.Unix(0, written)) > heartbeatTimeout {
 		return objstore.Leader{}, nil
 	}
 	return objstore.Leader{Owner: m.owner(), Alive: true}, nil
 }
 
-// silentAfter is the age of a mark after which its writer has ended, or is stopped.
-const silentAfter = 3 * touchEvery
+// heartbeatTimeout is the age at which Leader treats a heartbeat's writer as dead or frozen.
+const heartbeatTimeout = 3 * heartbeatInterval
 
 // leadership is the objstore.Leadership that Lead returns.
 type leadership struct {
@@ -102,10 +100,10 @@ func (l *leadership) acquire(ctx context.Context, lease time.Duration, force boo
 		return nil
 	}
 	c := l.bucket.opt.Clock
-	seen, quiet := l.mark(), time.Duration(0)
-	// The lock is held. Watch the mark for a whole lease: a live leader changes it every second.
+	seen, quiet := l.heartbeat(), time.Duration(0)
+	// The lock is held. Watch the heartbeat for a whole lease.
 	for quiet < lease {
-		step := min(touchEvery/2, lease)
+		step := min(heartbeatInterval/2, lease)
 		was := c.Now()
 		if err := c.Sleep(ctx, step); err != nil {
 			return err
@@ -113,12 +111,12 @@ func (l *leadership) acquire(ctx context.Context, lease time.Duration, force boo
 		if l.free() {
 			return nil
 		}
-		now := l.mark()
+		now := l.heartbeat()
 		if now != seen {
 			return &objstore.HeldError{Owner: now.owner(), Since: now.since(), Seen: 0}
 		}
 		if c.Now().Sub(was) > 2*step+time.Second {
-			quiet = 0 // this process was stopped itself, so seeing no change proves nothing
+			quiet = 0 // this process was itself paused, so the silence proves nothing
 			continue
 		}
 		quiet += step
@@ -126,15 +124,15 @@ func (l *leadership) acquire(ctx context.Context, lease time.Duration, force boo
 	return nil
 }
 
-// free takes the lock and returns true if nobody leads. A leader that has taken over from a stopped
-// process does not get the lock before that process has ended. Until then its mark says so, and the
-// lock alone proves nothing: whoever takes it in between would depose a live leader.
+// free takes the lock and reports whether there is no leader. A leader that deposed a frozen
+// process runs without the lock, and says so in its heartbeat. A free lock alone is therefore not
+// enough.
 func (l *leadership) free() bool {
 	if !l.tryLock() {
 		return false
 	}
-	if l.mark().unlocked() {
-		_ = unix.Flock(int(l.file.Fd()), unix.LOCK_UN) // for the leader; closing the file releases it as well
+	if l.heartbeat().unlocked() {
+		_ = unix.Flock(int(l.file.Fd()), unix.LOCK_UN) // leave the lock to the leader
 		l.locked = false
 		return false
 	}
@@ -146,35 +144,35 @@ func (l *leadership) tryLock() bool {
 	return l.locked
 }
 
-// mark is the content of .LEADER: "now start pid nonce host", and "unlocked" if its writer leads
-// without the lock. Now is the time of writing, so the mark changes at every write.
-type mark string
+// heartbeat is the content of .LEADER: "now start pid nonce host", followed by "unlocked" if the
+// leader does not hold the lock.
+type heartbeat string
 
-func (l *leadership) mark() mark {
+func (l *leadership) heartbeat() heartbeat {
 	var b [512]byte
-	n, _ := l.file.ReadAt(b[:], 0) // an unreadable mark counts as an empty one
-	return mark(strings.TrimRight(string(b[:n]), "\x00 \n"))
+	n, _ := l.file.ReadAt(b[:], 0) // a read error yields an empty heartbeat
+	return heartbeat(strings.TrimRight(string(b[:n]), "\x00 \n"))
 }
 
-func (m mark) field(i int) string {
+func (m heartbeat) field(i int) string {
 	if f := strings.Fields(string(m)); i < len(f) {
 		return f[i]
 	}
 	return "?"
 }
 
-func (m mark) unlocked() bool { return m.field(5) == "unlocked" }
+func (m heartbeat) unlocked() bool { return m.field(5) == "unlocked" }
 
-func (m mark) owner() string { return "process " + m.field(2) + " on " + m.field(4) }
+func (m heartbeat) owner() string { return "process " + m.field(2) + " on " + m.field(4) }
 
-func (m mark) since() time.Time {
+func (m heartbeat) since() time.Time {
 	us, _ := strconv.ParseInt(m.field(1), 10, 64)
 	return time.UnixMicro(us)
 }
 
-func (m mark) name() string { return m.field(2) + " " + m.field(3) + " " + m.field(4) }
+func (m heartbeat) name() string { return m.field(2) + " " + m.field(3) + " " + m.field(4) }
 
-func (l *leadership) touch() error {
+func (l *leadership) writeHeartbeat() error {
 	line := fmt.Sprintf("%d %d %s", l.bucket.opt.Clock.Now().UnixNano(), l.start.UnixMicro(), l.name)
 	if !l.locked {
 		line += " unlocked"
@@ -183,24 +181,24 @@ func (l *leadership) touch() error {
 	return err
 }
 
-// run rewrites the mark every second and closes lost if another process has taken over.
+// run writes heartbeats, and closes lost if another process has taken over.
 func (l *leadership) run() {
 	for {
-		t := l.bucket.opt.Clock.NewTimer(touchEvery)
+		t := l.bucket.opt.Clock.NewTimer(heartbeatInterval)
 		select {
 		case <-t.C:
 		case <-l.stop:
 			t.Stop()
 			return
 		}
-		if l.mark().name() != l.name {
+		if l.heartbeat().name() != l.name {
 			close(l.lost)
 			return
 		}
 		if !l.locked {
 			l.tryLock()
 		}
-		_ = l.touch() // a process that takes over after a failed write is fenced by CURRENT
+		_ = l.writeHeartbeat() // if this fails and causes a takeover, CURRENT fences the old leader
 	}
 }
 
@@ -213,9 +211,9 @@ func (l *leadership) Release() error {
 	l.once.Do(func() {
 		close(l.stop)
 		l.wg.Wait()
-		if !l.locked && l.mark().name() == l.name { // nobody leads any more, so the next one need not wait
+		if !l.locked && l.heartbeat().name() == l.name { // clear "unlocked", so that the next leader need not wait
 			l.locked = true
-			_ = l.touch()
+			_ = l.writeHeartbeat()
 		}
 		err = l.file.Close()
 	})

@@ -48,8 +48,8 @@ func (b *Bucket) PutIf(
 	return b.PutPiecesIf(ctx, key, objstore.Pieces{body}, expected)
 }
 
-// PutPiecesIf implements objstore.PieceWriter. Writing and syncing the body happen before the lock is taken,
-// so that the lock is held only briefly.
+// PutPiecesIf implements objstore.PieceWriter. It writes and syncs the body before taking the lock,
+// to keep the critical section short.
 func (b *Bucket) PutPiecesIf(
 	ctx context.Context, key string, body objstore.Pieces, expected objstore.Version,
 ) (objstore.Version, error) {
@@ -120,9 +120,8 @@ func lockFile(path string) (unlock func(), err error) {
 	return func() { f.Close() }, nil
 }
 
-// temp writes body to a new temporary file, syncs it and returns its path. The file keeps its mode
-// when it is renamed to its key, so the umask of the process determines the permissions of an
-// object. os.CreateTemp would make it private, and a chmod would override the umask.
+// temp writes body to a synced temporary file and returns its path. It avoids os.CreateTemp, whose
+// mode 0600 would survive the rename and ignore the umask.
 func (b *Bucket) temp(body objstore.Pieces) (string, error) {
 	name := fmt.Sprintf("%d-%s", os.Getpid(), b.opt.Clock.Random(8))
 	f, err := os.OpenFile(filepath.Join(b.dir, tmpDir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, fileMode)
@@ -204,7 +203,7 @@ func (b *Bucket) sweepTemp() {
 	}
 }
 
-// ordered sorts entries by the keys below them: a folder sorts as its name followed by a slash.
+// ordered sorts entries in key order: a folder sorts as its name followed by a slash.
 func ordered(entries []os.DirEntry) []os.DirEntry {
 	name := func(e os.DirEntry) string {
 		if e.IsDir() {

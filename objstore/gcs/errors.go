@@ -8,27 +8,27 @@ import (
 	"golang.org/x/oauth2"
 	"google.golang.org/api/googleapi"
 
-	"github.com/sabot-stream/sabot/objstore/internal/gocloud"
+	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
 )
 
-// Answer implements gocloud.Store. It does not use gocloud.dev/gcerrors, which reports missing
-// permissions as a missing object.
-func (store) Answer(err error) gocloud.Answer {
+// Classify implements gocloud.Store. It avoids gocloud.dev/gcerrors, which reports a missing
+// permission as a missing object.
+func (store) Classify(err error) httpstore.Response {
 	var api *googleapi.Error
 	var token *oauth2.RetrieveError
 	switch {
 	case errors.Is(err, errNoGeneration):
-		return gocloud.Answer{Status: http.StatusPreconditionFailed}
+		return httpstore.Response{Status: http.StatusPreconditionFailed}
 	case errors.Is(err, storage.ErrObjectNotExist):
-		return gocloud.Answer{Status: http.StatusNotFound}
+		return httpstore.Response{Status: http.StatusNotFound}
 	case errors.Is(err, storage.ErrBucketNotExist):
-		return gocloud.Answer{Status: http.StatusNotFound, Advice: noBucket}
+		return httpstore.Response{Status: http.StatusNotFound, Advice: noBucket}
 	case errors.As(err, &api):
-		return answer(api)
+		return classify(api)
 	case errors.As(err, &token) && token.Response != nil && token.Response.StatusCode < http.StatusInternalServerError:
-		return gocloud.Answer{Status: token.Response.StatusCode, Advice: badCredentials}
+		return httpstore.Response{Status: token.Response.StatusCode, Advice: badCredentials}
 	}
-	return gocloud.Answer{}
+	return httpstore.Response{}
 }
 
 const (
@@ -37,8 +37,8 @@ const (
 		"application-default login"
 )
 
-func answer(e *googleapi.Error) gocloud.Answer {
-	a := gocloud.Answer{Status: e.Code}
+func classify(e *googleapi.Error) httpstore.Response {
+	a := httpstore.Response{Status: e.Code}
 	switch e.Code {
 	case http.StatusUnauthorized:
 		a.Advice = badCredentials
@@ -47,7 +47,7 @@ func answer(e *googleapi.Error) gocloud.Answer {
 	case http.StatusForbidden:
 		for _, item := range e.Errors {
 			if item.Reason == "rateLimitExceeded" || item.Reason == "userRateLimitExceeded" {
-				return gocloud.Answer{Status: http.StatusTooManyRequests}
+				return httpstore.Response{Status: http.StatusTooManyRequests}
 			}
 		}
 		a.Advice = "these credentials lack a permission: a job reads, writes, lists and deletes below its prefix " +

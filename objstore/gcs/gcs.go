@@ -30,16 +30,16 @@ import (
 	"github.com/sabot-stream/sabot/objstore/internal/gocloud"
 )
 
-// Options of a bucket.
+// Options configure a bucket.
 type Options struct {
 	Bucket string // name of the bucket
 	Prefix string // prefix of all keys, without a trailing slash
-	// Endpoint is the URL of an emulator, which gets no credentials. If it is empty, the bucket is
-	// Google's, with the application default credentials.
+	// Endpoint is the URL of an emulator, which is accessed anonymously. If it is empty, the bucket
+	// is accessed at Google with the application default credentials.
 	Endpoint string
 }
 
-// writeInterval is the minimum time that Google asks for between two writes of one object.
+// writeInterval is GCS's rate limit for writes to one object.
 const writeInterval = time.Second
 
 // Scheme opens gs://bucket/prefix.
@@ -55,7 +55,7 @@ func openLocation(ctx context.Context, at objstore.Location) (objstore.Bucket, e
 	return b, nil
 }
 
-// Bucket is a bucket, or the part of one below a prefix.
+// Bucket is a GCS bucket, optionally restricted to a prefix.
 type Bucket struct {
 	*gocloud.Bucket
 	handle *storage.BucketHandle
@@ -69,7 +69,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("open GCS bucket %s: %w", o.Bucket, err))
 	}
 	if o.Bucket == "" {
-		return failed(errors.New("the URL names none; write gs://bucket/prefix"))
+		return failed(errors.New("the URL has no bucket name; use gs://bucket/prefix"))
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = 64
@@ -85,7 +85,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	}
 	var c *storage.Client
 	if !blobs.As(&c) {
-		return failed(errors.Join(errors.New("the library hides its client"), blobs.Close()))
+		return failed(errors.Join(errors.New("gocloud.dev does not expose its client"), blobs.Close()))
 	}
 	c.SetRetry(storage.WithPolicy(storage.RetryNever)) // package gocloud does the retries
 	return &Bucket{
@@ -122,7 +122,9 @@ func (o Options) connect(
 }
 
 // Limits implements objstore.Bucket.
-func (b *Bucket) Limits() objstore.Limits { return objstore.Limits{CASInterval: writeInterval} }
+func (b *Bucket) Limits() objstore.Limits {
+	return objstore.Limits{CASInterval: writeInterval, Remote: true}
+}
 
 // Close implements objstore.Bucket.
 func (b *Bucket) Close() error {
@@ -147,7 +149,7 @@ func (b *Bucket) Create(ctx context.Context) error {
 	project := os.Getenv("GOOGLE_CLOUD_PROJECT")
 	if project == "" {
 		return base.WithKind(base.Invalid,
-			fmt.Errorf("create GCS bucket %s: set GOOGLE_CLOUD_PROJECT to the project that shall own it", b.name))
+			fmt.Errorf("create GCS bucket %s: set GOOGLE_CLOUD_PROJECT to the project that should own it", b.name))
 	}
 	return b.Do(ctx, "create the bucket", func(ctx context.Context) error { return b.handle.Create(ctx, project, nil) })
 }
@@ -158,8 +160,7 @@ type store struct{ blobs *blob.Bucket }
 // Once implements gocloud.Store. Open has already turned off the client's retries.
 func (store) Once(ctx context.Context) context.Context { return ctx }
 
-// Version implements gocloud.Store. Package blob has no generations, so this asks the reader below
-// it.
+// Version implements gocloud.Store. Only the underlying GCS reader exposes the generation.
 func (store) Version(r *blob.Reader) objstore.Version {
 	var raw *storage.Reader
 	if !r.As(&raw) {
@@ -186,7 +187,7 @@ func (store) ReadIf(expected objstore.Version) (*blob.ReaderOptions, error) {
 	return &blob.ReaderOptions{BeforeRead: func(as func(any) bool) error {
 		var object **storage.ObjectHandle
 		if !as(&object) {
-			return errors.New("the library hides its object")
+			return errors.New("gocloud.dev does not expose its object")
 		}
 		*object = (*object).If(only)
 		return nil
@@ -197,8 +198,8 @@ func versionOf(generation int64) objstore.Version {
 	return objstore.Version(strconv.FormatInt(generation, 10))
 }
 
-// Write implements gocloud.Store. Package blob supports no condition except absence and does not
-// return the new version, so Write uses the GCS writer below it for both.
+// Write implements gocloud.Store. Package blob has no generation preconditions and does not return
+// the new generation, so Write uses the underlying GCS writer.
 func (s store) Write(
 	ctx context.Context, key string, body []byte, expected *objstore.Version,
 ) (objstore.Version, error) {
@@ -206,7 +207,7 @@ func (s store) Write(
 	before := func(as func(any) bool) error {
 		var object **storage.ObjectHandle
 		if !as(&object) {
-			return errors.New("the library hides its object")
+			return errors.New("gocloud.dev does not expose its object")
 		}
 		if expected != nil {
 			only, err := conditions(*expected)
@@ -216,7 +217,7 @@ func (s store) Write(
 			*object = (*object).If(only)
 		}
 		if !as(&writer) {
-			return errors.New("the library hides its writer")
+			return errors.New("gocloud.dev does not expose its writer")
 		}
 		writer.ChunkSize = 0 // a single request: the client would retry the parts of a chunked upload
 		return nil
@@ -229,8 +230,7 @@ func (s store) Write(
 	return versionOf(writer.Attrs().Generation), nil
 }
 
-// conditions returns the conditions for an object at the expected version. A version that is not a
-// positive number belongs to another store and is an error.
+// conditions converts a version to preconditions. It fails if the version is not a generation.
 func conditions(expected objstore.Version) (storage.Conditions, error) {
 	if expected == objstore.Absent {
 		return storage.Conditions{DoesNotExist: true}, nil
@@ -243,7 +243,7 @@ func conditions(expected objstore.Version) (storage.Conditions, error) {
 }
 
 // errNoGeneration reports a version that GCS cannot have returned. No request is sent.
-var errNoGeneration = errors.New("no object is at it")
+var errNoGeneration = errors.New("invalid version")
 
 // ListFrom implements gocloud.Store.
 func (store) ListFrom(as func(any) bool, key string) {

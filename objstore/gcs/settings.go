@@ -30,9 +30,8 @@ func (b *Bucket) Settings(ctx context.Context) (objstore.Settings, error) {
 	return s, err
 }
 
-// rulesOf converts a lifecycle rule into one Rule for each of its prefixes. Rules have no names, so
-// messages number them from 1. A rule for certain suffixes does not concern Sabot's objects, which
-// have none.
+// rulesOf converts a lifecycle rule to one Rule per prefix. GCS rules have no names, so they are
+// numbered from 1. Suffix rules are ignored, because Sabot's objects have no suffix.
 func rulesOf(i int, r storage.LifecycleRule) (out []objstore.Rule) {
 	c := r.Condition
 	if r.Action.Type != storage.DeleteAction || len(c.MatchesSuffix) > 0 {

@@ -16,8 +16,8 @@ func (h *Holder) acquire(ctx context.Context, force bool) error {
 	if err != nil {
 		return err
 	}
-	// The lease may already belong to this process: the answer to an earlier attempt was lost, but
-	// its write took effect.
+	// This process may already own the lease, if an earlier write succeeded but its response was
+	// lost.
 	if !seen.Free && !force && seen.Nonce != h.rec.Nonce {
 		if v, err = h.wait(ctx, seen, v); err != nil {
 			return err
@@ -36,7 +36,7 @@ func held(r record) error {
 	return &objstore.HeldError{Owner: r.Owner, Since: r.Since, Addrs: r.Addrs}
 }
 
-// wait returns the version of LEASE that this process may replace because the holder is gone. If
+// wait blocks until the holder is presumed dead, and returns the version of LEASE to replace. If
 // the holder is alive, it returns a *objstore.HeldError.
 func (h *Holder) wait(ctx context.Context, seen record, v objstore.Version) (objstore.Version, error) {
 	asked, unreached := false, error(nil)
@@ -48,8 +48,8 @@ func (h *Holder) wait(ctx context.Context, seen record, v objstore.Version) (obj
 		if ctx.Err() != nil {
 			return "", context.Cause(ctx)
 		}
-		// A holder that answered until now may have released its lease, or may have learned that it
-		// lost it. LEASE shows both without waiting for a whole lease.
+		// A holder that just stopped responding may have released or lost the lease. Rereading
+		// LEASE shows this without waiting for a timeout.
 		if followed {
 			was, err := seen.Nonce, error(nil)
 			if seen, v, err = h.read(ctx); err != nil || seen.Free {
@@ -73,48 +73,47 @@ func (h *Holder) warn(seen record, err error) {
 		return
 	}
 	h.warned = seen.Nonce
-	h.Log.Warn("the leading coordinator is alive but does not answer this one; "+
-		"until it does, both send heartbeats through the bucket, which costs requests",
+	h.Log.Warn("the leading coordinator is alive but is unreachable from this standby; "+
+		"meanwhile both send heartbeats through the bucket, which costs requests",
 		"addrs", seen.Addrs, "error", err)
 }
 
 func place(seen record) string { return seen.Nonce + " " + strings.Join(seen.Addrs, ",") }
 
-// reachable reports whether the holder has an address to ask and did not recently fail to answer
-// there.
+// reachable reports whether the holder has an address at which no ping has failed recently.
 func (h *Holder) reachable(seen record) bool {
-	return h.Ask != nil && len(seen.Addrs) > 0 && !h.unreached.within(place(seen), h.Clock.Now(), retryUnreachable)
+	return h.Ping != nil && len(seen.Addrs) > 0 && !h.unreached.within(place(seen), h.Clock.Now(), retryUnreachable)
 }
 
-// follow asks the holder repeatedly whether it is alive and returns an error once it does not
-// answer. It returns nil after the first answer, so that the caller learns early about the holder,
-// and from then on after rereadLease.
+// follow pings the holder periodically and returns an error when a ping fails. It returns nil after
+// the first ping to a new holder, so that the caller can report it, and otherwise after
+// rereadLease.
 func (h *Holder) follow(ctx context.Context, seen record) error {
 	first, began := h.answered.of != seen.Nonce, h.Clock.Now()
-	often := h.lease
+	interval := h.lease
 	if theirs := time.Duration(seen.Lease) * time.Millisecond; theirs > 0 {
-		often = min(often, theirs)
+		interval = min(interval, theirs)
 	}
 	for {
-		if err := h.ask(ctx, seen); err != nil {
+		if err := h.ping(ctx, seen); err != nil {
 			h.unreached = event{place(seen), h.Clock.Now()}
 			return err
 		}
 		if first || !(event{at: began}).within("", h.Clock.Now(), rereadLease) {
 			return nil
 		}
-		if err := h.Clock.Sleep(ctx, max(often/asksPerLease, time.Millisecond)); err != nil {
+		if err := h.Clock.Sleep(ctx, max(interval/pingsPerLease, time.Millisecond)); err != nil {
 			return err
 		}
 	}
 }
 
-// ask returns nil if the holder answers. It gives up if a connection is refused twice in a row,
-// since nothing listens there, or if a holder that has answered before stays silent for too long.
-func (h *Holder) ask(ctx context.Context, seen record) error {
+// ping returns nil if the holder responds. For a holder that has responded before, it retries until
+// the silence timeout, but gives up early if a retry is refused outright.
+func (h *Holder) ping(ctx context.Context, seen record) error {
 	for tries := 1; ; tries++ {
 		try, cancel := context.WithTimeout(ctx, h.lease/triesPerLease)
-		err := h.Ask(try, seen.Addrs, seen.Nonce, h.name)
+		err := h.Ping(try, seen.Addrs, seen.Nonce, h.name)
 		late := try.Err() != nil
 		cancel()
 		now := h.Clock.Now()
@@ -125,8 +124,8 @@ func (h *Holder) ask(ctx context.Context, seen record) error {
 			}
 			return nil
 		}
-		patience := time.Duration(silentShare * float64(h.lease))
-		if ctx.Err() != nil || !h.answered.within(seen.Nonce, now, patience) || !late && tries > 1 {
+		timeout := time.Duration(silenceFraction * float64(h.lease))
+		if ctx.Err() != nil || !h.answered.within(seen.Nonce, now, timeout) || !late && tries > 1 {
 			return err
 		}
 	}
@@ -140,7 +139,7 @@ func (h *Holder) watch(ctx context.Context, seen record, v objstore.Version) (ob
 	}
 	step, first := max(h.every, time.Duration(seen.Lease)*time.Millisecond/renewalsPerLease), time.Duration(0)
 	if !h.answered.within(seen.Nonce, h.Clock.Now(), standbyTTL/2*h.every) {
-		// The holder does not know of this standby and may still check at the long interval.
+		// The holder has not seen this standby yet, and may still be polling at the idle interval.
 		first = time.Duration(seen.Every) * time.Millisecond
 	}
 	for quiet := 0; quiet < quietPolls; {
@@ -153,7 +152,7 @@ func (h *Holder) watch(ctx context.Context, seen record, v objstore.Version) (ob
 			return "", err
 		}
 		if gap := h.Clock.Now().Sub(began); gap > 2*step+time.Second || gap < 0 {
-			quiet = 0 // this process was stopped itself, so seeing no change proves nothing
+			quiet = 0 // this process was itself paused, so the silence proves nothing
 			continue
 		}
 		now, at, err := h.read(ctx)

@@ -15,7 +15,7 @@ type Holder struct {
 	*Locker
 	key, standby string
 	lease        time.Duration
-	every        time.Duration // interval of renewals and checks while a standby waits
+	every        time.Duration // renewal interval while a standby polls the bucket
 	rec          record
 	version      objstore.Version
 	lost         chan struct{}
@@ -25,20 +25,19 @@ type Holder struct {
 	wg           sync.WaitGroup
 
 	mu    sync.Mutex
-	waits map[string]time.Time // standbys that wait in the bucket, and when they last registered
-	heard map[string]time.Time // standbys that ask this process, and when they last did
+	waits map[string]time.Time // last registration of each standby that polls the bucket
+	heard map[string]time.Time // last ping from each standby
 
-	reached time.Time // when the bucket last answered
+	reached time.Time // last successful bucket request
 }
 
-// Announce publishes the addresses at which standbys can ask this process whether it leads. It may
-// be called once, from any goroutine, and does not block.
+// Announce publishes the addresses at which standbys can ping this process. It may be called once,
+// from any goroutine, and does not block.
 func (h *Holder) Announce(addrs []string) { h.announced <- addrs }
 
-// Answer reports whether this process holds the given leadership and can exercise it. If the bucket
-// has not answered for the length of a lease, it cannot, and the standby must check the bucket
-// itself.
-func (h *Holder) Answer(leadership, standby string) bool {
+// HandlePing reports whether this process holds the given leadership. It returns false if the
+// bucket has been unreachable for a whole lease, so that a standby with access can take over.
+func (h *Holder) HandlePing(leadership, standby string) bool {
 	select {
 	case <-h.lost:
 		return false
@@ -56,19 +55,18 @@ func (h *Holder) Answer(leadership, standby string) bool {
 		return false
 	}
 	h.heard[standby] = now
-	delete(h.waits, standby) // it now waits by asking
+	delete(h.waits, standby) // the standby no longer polls the bucket
 	return true
 }
 
-// reachedBucket records that the bucket has answered.
 func (h *Holder) reachedBucket() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.reached = h.Clock.Now()
 }
 
-// standbys reports whether a standby waits in the bucket, and whether one that used to ask has
-// fallen silent and may be about to wait there.
+// standbys reports whether any standby polls the bucket, and whether any has stopped pinging and
+// may start polling.
 func (h *Holder) standbys() (waiting, silent bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -86,8 +84,8 @@ func (h *Holder) standbys() (waiting, silent bool) {
 	return len(h.waits) > 0, silent
 }
 
-// run renews the lease while a standby waits in the bucket, until another process takes the lease
-// or Release is called. Other errors are retried: terms decide who may commit, not leases.
+// run renews the lease while a standby polls the bucket, until the lease is lost or released.
+// Errors are retried indefinitely, which is safe because commits are fenced by terms.
 func (h *Holder) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -95,10 +93,10 @@ func (h *Holder) run() {
 		<-h.stop
 		cancel()
 	}()
-	looked, seen := h.Clock.Now(), h.registration // this process's own registration is not news
+	polled, seen := h.Clock.Now(), h.registration // ignore this process's own registration
 	next, due := idlePoll, false                  // due: LEASE is out of date
 	for {
-		t := h.Clock.NewTimer(min(h.every, max(0, idlePoll-h.Clock.Now().Sub(looked))))
+		t := h.Clock.NewTimer(min(h.every, max(0, idlePoll-h.Clock.Now().Sub(polled))))
 		select {
 		case h.rec.Addrs = <-h.announced:
 			due = true
@@ -111,9 +109,9 @@ func (h *Holder) run() {
 		}
 		waiting, silent := h.standbys()
 		// Look for standbys, and check the lease itself unless the renewal below does so.
-		if ago := h.Clock.Now().Sub(looked); waiting || silent || ago >= idlePoll || ago < 0 {
-			looked = h.Clock.Now()
-			if seen = h.look(ctx, seen); !waiting && h.taken(ctx) {
+		if ago := h.Clock.Now().Sub(polled); waiting || silent || ago >= idlePoll || ago < 0 {
+			polled = h.Clock.Now()
+			if seen = h.pollStandby(ctx, seen); !waiting && h.taken(ctx) {
 				close(h.lost)
 				return
 			}
@@ -137,9 +135,9 @@ func (h *Holder) run() {
 	}
 }
 
-// look records the standby that has written STANDBY since the body seen, and returns the current
-// body. A standby that is still waiting registers again in time.
-func (h *Holder) look(ctx context.Context, seen string) string {
+// pollStandby records a registration if STANDBY differs from seen, and returns the body to compare
+// with next time. Standbys overwrite each other, but they register periodically.
+func (h *Holder) pollStandby(ctx context.Context, seen string) string {
 	body, _, err := h.Bucket.Get(ctx, h.standby)
 	if err != nil || string(body) == seen {
 		return seen
@@ -149,7 +147,7 @@ func (h *Holder) look(ctx context.Context, seen string) string {
 	defer h.mu.Unlock()
 	now := h.Clock.Now()
 	if at, asking := h.heard[name]; asking && now.Sub(at) <= h.every {
-		return seen // it still waits by asking; the next look finds the same body again
+		return seen // the standby is still pinging; check again at the next poll
 	}
 	h.waits[name] = now
 	return string(body)
@@ -162,7 +160,7 @@ func (h *Holder) taken(ctx context.Context) bool {
 		return false // unknown
 	}
 	if now.Nonce == h.rec.Nonce {
-		h.version = at // includes a renewal whose answer was lost
+		h.version = at // covers a renewal whose response was lost
 		return false
 	}
 	return true

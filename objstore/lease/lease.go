@@ -1,25 +1,17 @@
-// Package lease elects one leader per job on buckets without locks. The object LEASE in the job's
-// folder names the leader.
+// Package lease implements leader election with leases (Gray and Cheriton, SOSP 1989) on buckets
+// without locks. The object LEASE in the job's folder names the leader.
 //
-// A lease provides liveness only. Safety comes from the terms in CURRENT: two leaders at the same
-// time do no harm, because the later one fences the earlier one.
+// The lease provides only liveness. Safety comes from the term in CURRENT, which is a fencing
+// token.
 //
-// Requests cost money, so a holder does not renew its lease while no standby waits in the bucket.
-// It only checks, at a long interval, whether LEASE is still its own and whether a standby has
-// written the object STANDBY. A candidate waits in one of two ways:
+// Requests cost money, so renewal is lazy: the holder normally just polls LEASE and STANDBY at a
+// long interval, and standbys ping it directly (Locker.Ping). A standby that cannot reach the
+// holder writes STANDBY, which makes a live holder renew at a short interval. The standby takes
+// over once its polls have seen no renewal for a whole lease. It counts timely polls instead of
+// elapsed time, because the standby itself may have been paused.
 //
-//   - It asks the holder itself, at the addresses in LEASE (Locker.Ask). As long as the holder
-//     answers, it is alive, and neither side sends more than an occasional request to the bucket.
-//   - If it cannot reach the holder, it writes STANDBY. A live holder finds this object and renews
-//     LEASE at a short interval from then on. The candidate takes over after its own polls have
-//     seen an unchanged LEASE for a whole lease, each of them in time. Elapsed time alone proves
-//     nothing, because either process may have been stopped.
-//
-// A holder that cannot reach the bucket for the length of a lease stops answering candidates,
-// because one of them may be able to reach it and should then take over.
-//
-// If a candidate that used to ask falls silent, the holder checks for STANDBY at the short
-// interval, so that the candidate does not have to wait for the next of the infrequent checks.
+// A holder that loses access to the bucket stops acknowledging pings, so that a standby can take
+// over. If a standby stops pinging, the holder polls STANDBY at the short interval.
 package lease
 
 import (
@@ -38,26 +30,24 @@ import (
 )
 
 const (
-	// idlePoll is how often a holder checks the bucket while it knows of no standby there.
+	// idlePoll is the holder's polling interval while no standby is registered.
 	idlePoll = 10 * time.Second
 	// renewalsPerLease is how many times per lease a holder renews while a standby waits.
 	renewalsPerLease = 3
-	// quietPolls is the number of consecutive polls without a change after which a candidate takes
-	// over. They span a whole lease, in which a live holder that knows of the candidate renews
-	// several times.
+	// quietPolls is the number of consecutive polls without a renewal that triggers a takeover.
 	quietPolls = renewalsPerLease
-	// standbyTTL is how long a holder remembers a standby, in renewal intervals. A standby that
-	// waits in the bucket registers twice in that time.
+	// standbyTTL is the lifetime of a registration, in renewal intervals. Standbys refresh it
+	// halfway.
 	standbyTTL = 60
-	// asksPerLease is how many times per lease a candidate asks the holder.
-	asksPerLease = 10
-	// A candidate waits lease/triesPerLease for one answer. If a holder that has answered before
-	// stays silent for silentShare of a lease, the candidate turns to the bucket.
-	triesPerLease = 5
-	silentShare   = 2.0 / 5
-	// rereadLease is how long a candidate asks the holder before it reads LEASE again.
+	// pingsPerLease is how many times per lease a standby pings the holder.
+	pingsPerLease = 10
+	// A ping times out after lease/triesPerLease. After silenceFraction of a lease without a
+	// response, the standby falls back to polling the bucket.
+	triesPerLease   = 5
+	silenceFraction = 2.0 / 5
+	// rereadLease is how often a pinging standby rereads LEASE.
 	rereadLease = time.Minute
-	// retryUnreachable is when a candidate asks a holder again that it could not reach.
+	// retryUnreachable is the delay before an unreachable holder is pinged again.
 	retryUnreachable = 30 * time.Second
 )
 
@@ -69,7 +59,7 @@ type record struct {
 	Renewed uint64    `json:"renewed"`
 	Every   int64     `json:"every_ms"`           // longest interval between the holder's checks for standbys
 	Lease   int64     `json:"lease_ms,omitempty"` // length of the holder's lease
-	Addrs   []string  `json:"addrs,omitempty"`    // addresses at which the holder answers Ask
+	Addrs   []string  `json:"addrs,omitempty"`    // where the holder accepts pings
 	Free    bool      `json:"free,omitempty"`
 }
 
@@ -77,27 +67,26 @@ type record struct {
 type Locker struct {
 	Bucket objstore.Bucket
 	Clock  clock.Clock
-	// Ask asks the process at one of the addresses whether it holds the leadership, on behalf of
-	// the named standby. It returns nil if it does, and must return when ctx ends. If Ask is nil,
-	// candidates wait in the bucket.
-	Ask func(ctx context.Context, addrs []string, leadership, standby string) error
-	// Alive is called whenever the holder has shown that it is alive, by an answer or in the
-	// bucket. It must not block. May be nil.
+	// Ping checks, for the named standby, that the process at addrs holds the leadership. It
+	// returns nil if so, and must return when ctx ends. If Ping is nil, standbys poll the bucket.
+	Ping func(ctx context.Context, addrs []string, leadership, standby string) error
+	// Alive, if set, is called whenever a ping or renewal shows that the holder is alive. It must
+	// not block.
 	Alive func()
 	Log   *slog.Logger // may be nil
 
 	name string // identifies this process among the standbys
-	// Nonce of the next leadership. It is kept until that begins, because a late request of an
-	// earlier attempt may still write it.
+	// nonce identifies the next leadership. It is reused across attempts, because a delayed write
+	// from an earlier attempt may still succeed.
 	nonce        string
-	answered     event  // leadership that answered last
-	unreached    event  // leadership, with its addresses, that could not be reached
-	registered   event  // leadership for which this process last wrote STANDBY
+	answered     event  // last successful ping
+	unreached    event  // last failed ping
+	registered   event  // last write of STANDBY
 	registration string // body of that STANDBY
-	warned       string // leadership for which the log already has a warning
+	warned       string // last leadership logged as unreachable
 }
 
-// event records when something last happened to a leadership.
+// event is a timestamp tagged with a leadership.
 type event struct {
 	of string
 	at time.Time
@@ -155,8 +144,8 @@ func (l *Locker) Lead(
 	return h, nil
 }
 
-// Leader returns the process that holds the lease of a job. A holder that nobody waits for renews its lease
-// rarely, so it may have ended long ago.
+// Leader returns the holder of a job's lease. Renewal is lazy, so the holder may have died long
+// ago.
 func Leader(ctx context.Context, b objstore.Bucket, prefix string) (objstore.Leader, error) {
 	body, _, err := b.Get(ctx, strings.TrimSuffix(prefix, "/")+"/LEASE")
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -209,8 +198,8 @@ func (h *Holder) renew(ctx context.Context, every time.Duration) error {
 	case errors.Is(err, objstore.ErrPrecondition), base.KindOf(err) == base.Invalid:
 		return fmt.Errorf("take the lease: %w", err)
 	}
-	// The error leaves the effect unknown, so the object decides. If it has this nonce and this
-	// count, the write took effect.
+	// The outcome is ambiguous, so read back: the write succeeded if the nonce and the counter
+	// match.
 	now, at, readErr := h.read(ctx)
 	if readErr != nil {
 		return errors.Join(fmt.Errorf("take the lease: %w", err), readErr)

@@ -31,7 +31,7 @@ const (
 	mute     // delivers the question and loses the answer
 )
 
-func (l *line) ask(ctx context.Context, addrs []string, leadership, standby string) error {
+func (l *line) ping(ctx context.Context, addrs []string, leadership, standby string) error {
 	h, state := l.holder.Load(), l.state.Load()
 	switch {
 	case h == nil || state == refuses || len(addrs) == 0:
@@ -40,10 +40,10 @@ func (l *line) ask(ctx context.Context, addrs []string, leadership, standby stri
 		<-ctx.Done()
 		return ctx.Err()
 	case state == mute:
-		h.Answer(leadership, standby)
+		h.HandlePing(leadership, standby)
 		<-ctx.Done()
 		return ctx.Err()
-	case !h.Answer(leadership, standby):
+	case !h.HandlePing(leadership, standby):
 		return errors.New("another leads")
 	}
 	return nil
@@ -59,7 +59,7 @@ func (l *line) listens(held objstore.Leadership) *lease.Holder {
 }
 
 func standby(b objstore.Bucket, l *line) *lease.Locker {
-	return &lease.Locker{Bucket: b, Clock: clock.Real(), Ask: l.ask}
+	return &lease.Locker{Bucket: b, Clock: clock.Real(), Ping: l.ping}
 }
 
 // until calls Lead repeatedly, like a waiting standby, until it succeeds or d has passed.
@@ -173,7 +173,7 @@ func TestLeaderThatIsNotReached(t *testing.T) {
 				waits.Log = slog.New(slog.NewTextHandler(logs, nil))
 				reached := new(line)
 				reached.holder.Store(h)
-				other.Ask = reached.ask // a second standby that always reaches the leader changes nothing
+				other.Ping = reached.ping // a second standby that always reaches the leader changes nothing
 				ended := make(chan bool)
 				go func() { ended <- until(t, other, 35*time.Minute) != nil }()
 				if until(t, waits, time.Minute) != nil {
@@ -273,12 +273,12 @@ func TestAnotherLeaderAnswers(t *testing.T) {
 		if second == nil {
 			t.Fatal("an answer of another job's leader kept the standby from leading")
 		}
-		if stranger.(*lease.Holder).Answer("", "s") {
+		if stranger.(*lease.Holder).HandlePing("", "s") {
 			t.Error("a leader confirms a leadership without a nonce")
 		}
 		release(t, second)
 		release(t, stranger)
-		if stranger.(*lease.Holder).Answer("", "s") {
+		if stranger.(*lease.Holder).HandlePing("", "s") {
 			t.Error("a leader that has gone answers")
 		}
 		_ = first.Release() // the process is dead
@@ -296,7 +296,7 @@ func TestLeaderThatComesBack(t *testing.T) {
 		if took := time.Since(began); took > 10*time.Second {
 			t.Errorf("it noticed the takeover after %s", took)
 		}
-		if first.(*lease.Holder).Answer("whatever", "s") {
+		if first.(*lease.Holder).HandlePing("whatever", "s") {
 			t.Error("it still answers")
 		}
 		release(t, first)

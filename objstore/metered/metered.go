@@ -96,7 +96,7 @@ type call struct {
 	op      Op
 	key     string
 	began   time.Time
-	watched *watched
+	watched *pendingCall
 }
 
 func (b *bucket) begin(op Op, key string) call {

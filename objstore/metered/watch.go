@@ -17,16 +17,15 @@ const (
 	recent   = 30 * time.Second
 )
 
-// Watch detects calls that a bucket does not answer and operations that keep failing. The zero
-// value is ready to use. It is safe for concurrent use.
+// Watch detects hanging calls and repeatedly failing operations. The zero value is ready to use,
+// and is safe for concurrent use.
 type Watch struct {
-	mu      sync.Mutex
-	under   map[*watched]bool
-	failing map[Op]failing
+	mu       sync.Mutex
+	inFlight map[*pendingCall]bool
+	failing  map[Op]failing
 }
 
-// watched is a call in progress.
-type watched struct {
+type pendingCall struct {
 	op    Op
 	key   string
 	began time.Time
@@ -40,23 +39,23 @@ type failing struct {
 	err         error
 }
 
-func (w *Watch) begin(op Op, key string, now time.Time) *watched {
-	c := &watched{op, key, now}
+func (w *Watch) begin(op Op, key string, now time.Time) *pendingCall {
+	c := &pendingCall{op, key, now}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.under == nil {
-		w.under, w.failing = map[*watched]bool{}, map[Op]failing{}
+	if w.inFlight == nil {
+		w.inFlight, w.failing = map[*pendingCall]bool{}, map[Op]failing{}
 	}
-	w.under[c] = true
+	w.inFlight[c] = true
 	return c
 }
 
 // end records the result of a call. If the caller's context has ended, an error does not count as a
 // failure of the bucket.
-func (w *Watch) end(ctx context.Context, c *watched, now time.Time, err error) {
+func (w *Watch) end(ctx context.Context, c *pendingCall, now time.Time, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.under, c)
+	delete(w.inFlight, c)
 	switch o := outcome(err); {
 	case o == OK || o == NotFound || o == Precondition:
 		delete(w.failing, c.op)
@@ -72,12 +71,12 @@ func (w *Watch) end(ctx context.Context, c *watched, now time.Time, err error) {
 	}
 }
 
-// Trouble describes the problem that has lasted longest, and returns its duration. The description
-// is empty if there is no problem.
+// Trouble returns a description and the duration of the oldest ongoing problem, or "" if there is
+// none.
 func (w *Watch) Trouble(now time.Time) (what string, lasts time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for c := range w.under {
+	for c := range w.inFlight {
 		if now.Sub(c.began) < slow {
 			continue
 		}

@@ -14,6 +14,7 @@ package s3
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,36 +33,37 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
 )
 
-// Options of a bucket.
+// Options configure a bucket.
 type Options struct {
 	Bucket    string // name of the bucket
 	Prefix    string // prefix of all keys, without a trailing slash
 	Endpoint  string // URL; empty: AWS, in the region
 	Region    string // empty: us-east-1
 	PathStyle bool   // use URLs of the form endpoint/bucket/key, as most stores other than AWS require
-	// Credentials for the store. If nil, Open looks in the environment (AWS_*, then MINIO_*), the
-	// configuration files of the AWS and MinIO command lines, and the role of the instance, in this
-	// order.
+	// If Credentials is nil, Open tries the environment (AWS_*, then MINIO_*), the AWS and MinIO
+	// CLI configuration files, and the instance role, in that order.
 	Credentials *credentials.Credentials
 	Transport   http.RoundTripper // nil: a transport with timeouts for connecting and for responses
 }
 
-const (
-	// attempts is the maximum number of attempts of a request that may be retried.
-	attempts = 6
-	// casTimeout limits the duration of a conditional write.
-	casTimeout = 30 * time.Second
-)
+// attempts limits how often an idempotent request is sent.
+const attempts = 6
 
-// Bucket is a bucket, or the part of one below a prefix.
+// Bucket is an S3 bucket, optionally restricted to a prefix.
 type Bucket struct {
-	name   string
-	prefix string
-	once   minio.Core // sends each request once
-	many   minio.Core // retries
-	idle   func()     // closes idle connections
+	*httpstore.Bucket
+	client client
+	idle   func() // closes idle connections
+}
+
+// client implements httpstore.Client.
+type client struct {
+	name     string
+	once     minio.Core // never retries
+	retrying minio.Core
 }
 
 // Open returns a bucket. It sends no request.
@@ -72,7 +74,7 @@ func Open(o Options) (*Bucket, error) {
 	}
 	if o.Bucket == "" {
 		return nil, base.WithKind(base.Invalid,
-			errors.New("open an S3 bucket: the URL names none; write s3://bucket/prefix"))
+			errors.New("open an S3 bucket: the URL has no bucket name; use s3://bucket/prefix"))
 	}
 	if err := s3utils.CheckValidBucketName(o.Bucket); err != nil {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("open S3 bucket %s: %w", o.Bucket, err))
@@ -82,7 +84,8 @@ func Open(o Options) (*Bucket, error) {
 			&credentials.EnvAWS{}, &credentials.EnvMinio{},
 			&credentials.FileAWSCredentials{}, &credentials.FileMinioClient{}, &credentials.IAM{}})
 	}
-	b := &Bucket{name: o.Bucket, prefix: strings.Trim(o.Prefix, "/"), idle: func() {}}
+	b := &Bucket{client: client{name: o.Bucket}, idle: func() {}}
+	b.Bucket = httpstore.New("S3 bucket "+o.Bucket, o.Prefix, &b.client)
 	if o.Transport == nil {
 		t, err := transport(secure)
 		if err != nil {
@@ -90,11 +93,8 @@ func Open(o Options) (*Bucket, error) {
 		}
 		o.Transport, b.idle = t, t.CloseIdleConnections
 	}
-	if b.prefix != "" {
-		b.prefix += "/"
-	}
-	// Two clients differ only in their retries, because minio-go has no such option per request.
-	for core, retries := range map[*minio.Core]int{&b.once: 1, &b.many: attempts} {
+	// minio-go configures retries per client, so conditional writes need their own client.
+	for core, retries := range map[*minio.Core]int{&b.client.once: 1, &b.client.retrying: attempts} {
 		opt := &minio.Options{
 			Creds:      o.Credentials,
 			Secure:     secure,
@@ -134,195 +134,65 @@ func transport(secure bool) (*http.Transport, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prepare connections to S3: %w", err)
 	}
-	t.ResponseHeaderTimeout = casTimeout
+	t.ResponseHeaderTimeout = httpstore.CASTimeout
 	t.MaxIdleConnsPerHost = 64
 	return t, nil
 }
 
-func (b *Bucket) key(key string) (string, error) {
-	if err := objstore.CheckKey(key); err != nil {
-		return "", err
-	}
-	return b.prefix + key, nil
-}
-
-// Get implements objstore.Bucket.
-func (b *Bucket) Get(ctx context.Context, key string) ([]byte, objstore.Version, error) {
-	k, err := b.key(key)
-	if err != nil {
-		return nil, "", err
-	}
-	body, info, err := b.read(ctx, k, minio.GetObjectOptions{})
-	if err != nil {
-		return nil, "", b.failed("read "+key, err)
-	}
-	return body, objstore.Version(info.ETag), nil
-}
-
-// read fetches an object, or a range of it. If the body breaks off, it sends the request again.
-func (b *Bucket) read(
-	ctx context.Context, k string, opt minio.GetObjectOptions,
-) (body []byte, info minio.ObjectInfo, err error) {
-	for try := range attempts {
-		if try > 0 {
-			if err := clock.Real().Sleep(ctx, 50*time.Millisecond<<(try-1)); err != nil {
-				return nil, info, err
-			}
-		}
-		var r io.ReadCloser
-		if r, info, _, err = b.many.GetObject(ctx, b.name, k, opt); err != nil {
-			return nil, info, err // after the client's own retries
-		}
-		body = make([]byte, 0, max(info.Size, 0))
-		buf := bytes.NewBuffer(body)
-		_, err = buf.ReadFrom(r)
-		err = errors.Join(err, r.Close())
-		if body = buf.Bytes(); err == nil && int64(len(body)) == info.Size {
-			return body, info, nil
-		}
-		if err == nil {
-			err = fmt.Errorf("%d of %d bytes: %w", len(body), info.Size, io.ErrUnexpectedEOF)
-		}
-	}
-	return nil, info, err
-}
-
-// GetRange implements objstore.Bucket.
-func (b *Bucket) GetRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
-	return b.getRange(ctx, key, off, n, nil)
-}
-
-// GetRangeIf implements objstore.Bucket.
-func (b *Bucket) GetRangeIf(ctx context.Context, key string, off, n int64, expected objstore.Version) ([]byte, error) {
-	return b.getRange(ctx, key, off, n, &expected)
-}
-
-// Stat implements objstore.Bucket.
-func (b *Bucket) Stat(ctx context.Context, key string) (int64, objstore.Version, error) {
-	k, err := b.key(key)
-	if err != nil {
-		return 0, "", err
-	}
-	info, err := b.many.StatObject(ctx, b.name, k, minio.StatObjectOptions{})
-	if err != nil {
-		return 0, "", b.failed("read "+key, err)
-	}
-	return info.Size, objstore.Version(info.ETag), nil
-}
-
-// getRange reads a range of an object. If expected is not nil, the object must be at that version.
-// Both the store and this function check it, because some stores ignore If-Match on reads.
-func (b *Bucket) getRange(ctx context.Context, key string, off, n int64, expected *objstore.Version) ([]byte, error) {
-	k, err := b.key(key)
-	if err != nil {
-		return nil, err
-	}
-	short := func(have string) error {
-		return fmt.Errorf("read %s at %d, %d bytes%s: %w", key, off, n, have, io.ErrUnexpectedEOF)
-	}
-	if off < 0 || n < 0 {
-		return nil, short("")
-	}
-	replaced := fmt.Errorf("read %s: %w", key, objstore.ErrPrecondition)
-	if n == 0 { // HTTP has no empty ranges
-		size, v, err := b.Stat(ctx, key)
-		if err != nil {
-			return nil, err
-		}
-		if expected != nil && v != *expected {
-			return nil, replaced
-		}
-		if off > size {
-			return nil, short(fmt.Sprintf(" of %d", size))
-		}
-		return []byte{}, nil
-	}
+// Read retries truncated bodies, which minio-go does not.
+func (c *client) Read(
+	ctx context.Context, key string, off, n int64, expected *objstore.Version,
+) (_ []byte, _ objstore.Version, err error) {
 	var opt minio.GetObjectOptions
-	if err := opt.SetRange(off, off+n-1); err != nil {
-		return nil, fmt.Errorf("read %s: %w", key, err)
+	if n > 0 {
+		err = opt.SetRange(off, off+n-1)
 	}
-	if expected != nil && *expected != objstore.Absent {
-		if err := opt.SetMatchETag(string(*expected)); err != nil {
-			return nil, fmt.Errorf("read %s: %w", key, err)
+	if err == nil && expected != nil {
+		err = opt.SetMatchETag(string(*expected))
+	}
+	for try := 0; err == nil; try++ {
+		r, info, _, getErr := c.retrying.GetObject(ctx, c.name, key, opt)
+		if getErr != nil {
+			return nil, "", getErr // minio-go has already retried
+		}
+		buf := bytes.NewBuffer(make([]byte, 0, max(info.Size, 0)+bytes.MinRead))
+		got, readErr := buf.ReadFrom(r)
+		if err = errors.Join(readErr, r.Close()); err == nil && got == info.Size {
+			return buf.Bytes(), objstore.Version(info.ETag), nil
+		}
+		err = cmp.Or(err, fmt.Errorf("%d of %d bytes: %w", got, info.Size, io.ErrUnexpectedEOF))
+		if try+1 < attempts {
+			err = clock.Real().Sleep(ctx, 50*time.Millisecond<<try)
 		}
 	}
-	// A replaced object may be shorter than the range, which the store then reports instead of the
-	// version. Callers must see ErrPrecondition in both cases.
-	body, info, err := b.read(ctx, k, opt)
-	switch status := minio.ToErrorResponse(err).StatusCode; {
-	case status == http.StatusPreconditionFailed:
-		return nil, replaced
-	case status == http.StatusRequestedRangeNotSatisfiable && expected != nil: // perhaps a newer, shorter object
-		if _, v, err := b.Stat(ctx, key); err == nil && v != *expected {
-			return nil, replaced
-		}
-		return nil, short("")
-	case status == http.StatusRequestedRangeNotSatisfiable:
-		return nil, short("")
-	case err != nil:
-		return nil, b.failed("read "+key, err)
-	case expected != nil && objstore.Version(info.ETag) != *expected:
-		return nil, replaced
-	case int64(len(body)) != n:
-		return nil, short(fmt.Sprintf(", %d are there", len(body)))
-	}
-	return body, nil
+	return nil, "", err
 }
 
-// Put implements objstore.Bucket.
-func (b *Bucket) Put(ctx context.Context, key string, body []byte) error {
-	k, err := b.key(key)
-	if err != nil {
-		return err
-	}
-	_, err = b.many.Client.PutObject(ctx, b.name, k, bytes.NewReader(body), int64(len(body)), whole(body))
-	if err != nil {
-		return b.failed("write "+key, err)
-	}
-	return nil
+func (c *client) Stat(ctx context.Context, key string) (int64, objstore.Version, error) {
+	info, err := c.retrying.StatObject(ctx, c.name, key, minio.StatObjectOptions{})
+	return info.Size, objstore.Version(info.ETag), err
 }
 
-// whole returns the options for a write with a single request. An empty body must not be signed in
-// chunks: the client would send it without its length, which stores refuse.
-func whole(body []byte) minio.PutObjectOptions {
-	return minio.PutObjectOptions{DisableMultipart: true, DisableContentSha256: len(body) == 0}
-}
-
-// PutIf implements objstore.Bucket.
-func (b *Bucket) PutIf(
-	ctx context.Context, key string, body []byte, expected objstore.Version,
+func (c *client) Write(
+	ctx context.Context, key string, body []byte, expected *objstore.Version,
 ) (objstore.Version, error) {
-	k, err := b.key(key)
-	if err != nil {
-		return "", err
-	}
-	if err := ctx.Err(); err != nil {
-		return "", err // nothing has been sent
-	}
-	opt := whole(body)
-	if expected == objstore.Absent {
-		opt.SetMatchETagExcept("*")
-	} else {
-		opt.SetMatchETag(string(expected))
-	}
-	ctx, cancel := context.WithTimeout(ctx, casTimeout)
-	defer cancel()
-	info, err := b.once.Client.PutObject(ctx, b.name, k, bytes.NewReader(body), int64(len(body)), opt)
-	if err == nil {
-		return objstore.Version(info.ETag), nil
-	}
-	r := minio.ToErrorResponse(err)
+	// With chunked signing, minio-go sends an empty body without Content-Length, which stores reject.
+	opt := minio.PutObjectOptions{DisableMultipart: true, DisableContentSha256: len(body) == 0}
+	core := c.once
 	switch {
-	case r.StatusCode == http.StatusPreconditionFailed, r.Code == minio.PreconditionFailed:
-		return "", fmt.Errorf("write %s: %w", key, objstore.ErrPrecondition)
-	case r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchBucket && expected != objstore.Absent:
-		return "", fmt.Errorf("write %s: it does not exist: %w", key, objstore.ErrPrecondition)
-	case r.StatusCode == http.StatusConflict:
-		return "", fmt.Errorf("write %s: %w: %w", key, objstore.ErrConflict, err)
-	case refusal(r) != "":
-		return "", b.failed("write "+key, err)
+	case expected == nil:
+		core = c.retrying
+	case *expected == objstore.Absent:
+		opt.SetMatchETagExcept("*")
+	default:
+		opt.SetMatchETag(string(*expected))
 	}
-	return "", fmt.Errorf("write %s: %w: %w", key, objstore.ErrAmbiguous, err)
+	info, err := core.Client.PutObject(ctx, c.name, key, bytes.NewReader(body), int64(len(body)), opt)
+	return objstore.Version(info.ETag), err
+}
+
+func (c *client) Delete(ctx context.Context, key string) error {
+	return c.retrying.RemoveObject(ctx, c.name, key, minio.RemoveObjectOptions{})
 }
 
 // List implements objstore.Bucket.
@@ -332,26 +202,26 @@ func (b *Bucket) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obj
 
 // ListFrom implements objstore.FromLister.
 func (b *Bucket) ListFrom(ctx context.Context, prefix, from string) iter.Seq2[objstore.Object, error] {
-	opt := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}
+	opt := minio.ListObjectsOptions{Prefix: b.Prefix() + prefix, Recursive: true}
 	if from != "" {
-		// The store begins after a key. From comes after itself without its last character, and few other
-		// keys lie in between.
+		// StartAfter is exclusive, so start slightly before from and filter out the extra keys
+		// below.
 		_, last := utf8.DecodeLastRuneInString(from)
-		opt.StartAfter = b.prefix + from[:len(from)-last]
+		opt.StartAfter = b.Prefix() + from[:len(from)-last]
 	}
 	return func(yield func(objstore.Object, error) bool) {
 		if err := ctx.Err(); err != nil {
 			yield(objstore.Object{}, err)
 			return
 		}
-		for o := range b.many.Client.ListObjectsIter(ctx, b.name, opt) {
+		for o := range b.client.retrying.Client.ListObjectsIter(ctx, b.client.name, opt) {
 			if o.Err != nil {
-				yield(objstore.Object{}, b.failed("list "+prefix, o.Err))
+				yield(objstore.Object{}, httpstore.Explain(b.Bucket, "list "+prefix, o.Err))
 				return
 			}
-			key := strings.TrimPrefix(o.Key, b.prefix)
+			key := strings.TrimPrefix(o.Key, b.Prefix())
 			if key < from || objstore.CheckKey(key) != nil {
-				continue // not an object of Sabot, such as a folder marker
+				continue // before from, or a foreign key such as a folder marker
 			}
 			if !yield(objstore.Object{Key: key, Size: o.Size, Modified: o.LastModified, Tag: o.ETag}, nil) {
 				return
@@ -360,29 +230,17 @@ func (b *Bucket) ListFrom(ctx context.Context, prefix, from string) iter.Seq2[ob
 	}
 }
 
-// Delete implements objstore.Bucket.
-func (b *Bucket) Delete(ctx context.Context, key string) error {
-	k, err := b.key(key)
-	if err != nil {
-		return err
-	}
-	if err := b.many.Client.RemoveObject(ctx, b.name, k, minio.RemoveObjectOptions{}); err != nil {
-		return b.failed("delete "+key, err)
-	}
-	return nil
-}
-
 // Create creates the bucket, unless it exists.
 func (b *Bucket) Create(ctx context.Context) error {
-	there, err := b.many.BucketExists(ctx, b.name)
+	there, err := b.client.retrying.BucketExists(ctx, b.client.name)
 	if err == nil && !there {
-		err = b.many.MakeBucket(ctx, b.name, minio.MakeBucketOptions{})
+		err = b.client.retrying.MakeBucket(ctx, b.client.name, minio.MakeBucketOptions{})
 		if code := minio.ToErrorResponse(err).Code; code == minio.BucketAlreadyOwnedByYou {
 			return nil
 		}
 	}
 	if err != nil {
-		return b.failed("create the bucket", err)
+		return httpstore.Explain(b.Bucket, "create the bucket", err)
 	}
 	return nil
 }

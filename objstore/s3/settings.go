@@ -7,30 +7,31 @@ import (
 	"github.com/minio/minio-go/v7/pkg/lifecycle"
 
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
 )
 
 // Settings implements objstore.Inspector.
 func (b *Bucket) Settings(ctx context.Context) (objstore.Settings, error) {
-	s := objstore.Settings{Bucket: "S3 bucket " + b.name, Prefix: b.prefix}
-	rules, err := b.many.GetBucketLifecycle(ctx, b.name)
+	s := objstore.Settings{Bucket: "S3 bucket " + b.client.name, Prefix: b.Prefix()}
+	rules, err := b.client.retrying.GetBucketLifecycle(ctx, b.client.name)
 	if err != nil && minio.ToErrorResponse(err).Code != "NoSuchLifecycleConfiguration" {
-		return s, b.failed("read the lifecycle rules", err)
+		return s, httpstore.Explain(b.Bucket, "read the lifecycle rules", err)
 	}
 	if rules != nil {
 		for _, r := range rules.Rules {
 			s.Rules = append(s.Rules, rulesOf(r)...)
 		}
 	}
-	versioning, err := b.many.GetBucketVersioning(ctx, b.name)
+	versioning, err := b.client.retrying.GetBucketVersioning(ctx, b.client.name)
 	if err != nil {
-		return s, b.failed("read the versioning of the bucket", err)
+		return s, httpstore.Explain(b.Bucket, "read the versioning of the bucket", err)
 	}
 	s.Versions = versioning.Enabled()
 	return s, nil
 }
 
-// rulesOf converts a lifecycle rule. A rule for tagged objects does not concern Sabot's objects,
-// which have no tags.
+// rulesOf converts a lifecycle rule. Rules with a tag filter are ignored, because Sabot sets no
+// tags.
 func rulesOf(r lifecycle.Rule) (out []objstore.Rule) {
 	f := r.RuleFilter
 	if r.Status != "Enabled" || !f.Tag.IsEmpty() || len(f.And.Tags) > 0 {

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
@@ -46,16 +45,11 @@ func versitygw(t *testing.T) string {
 		_ = cmd.Process.Kill() // it has no state worth saving
 		_ = cmd.Wait()
 	})
-	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+	tier.Wait(t, "versitygw to start", func() bool {
 		r, err := http.Get("http://" + addr + "/health")
-		if err == nil {
-			r.Body.Close()
-			return "http://" + addr
-		}
-		if time.Since(began) > 30*time.Second {
-			t.Fatalf("versitygw does not answer: %v", err)
-		}
-	}
+		return err == nil && r.Body.Close() == nil
+	})
+	return "http://" + addr
 }
 
 func TestConformanceOnVersitygw(t *testing.T) {

@@ -1,6 +1,5 @@
-// Package storetest is the conformance suite for implementations of objstore.Bucket. It checks the
-// promises that commits rest on, above all that exactly one of several racing conditional writes
-// wins.
+// Package storetest is the conformance suite for objstore.Bucket. Above all, it checks that racing
+// conditional writes have exactly one winner.
 package storetest
 
 import (
@@ -24,7 +23,7 @@ const (
 	rounds = 25
 )
 
-// Run runs the suite. Open returns an empty bucket, or an empty prefix of one; the suite closes it.
+// Run runs the suite. open must return an empty bucket or prefix, which the suite closes.
 func Run(t *testing.T, open func(t *testing.T) objstore.Bucket) {
 	for _, c := range []struct {
 		name string
@@ -39,7 +38,7 @@ func Run(t *testing.T, open func(t *testing.T) objstore.Bucket) {
 		{"creates race", (*suite).createRace},
 		{"replacements race", (*suite).casRace},
 		{"increments are not lost", (*suite).increments},
-		{"writes are seen whole", (*suite).whole},
+		{"writes are seen whole", (*suite).atomicWrites},
 		{"ranges", (*suite).ranges},
 		{"ranges of a version", (*suite).rangesIf},
 		{"listing", (*suite).list},
@@ -81,7 +80,7 @@ func (s *suite) putIf(key, body string, expected objstore.Version) objstore.Vers
 		s.Fatalf("put %s if at %q: %v", key, expected, err)
 	}
 	if v == objstore.Absent {
-		s.Fatalf("put %s: the new version is that of an absent object", key)
+		s.Fatalf("put %s: the new version is Absent", key)
 	}
 	return v
 }
@@ -114,7 +113,7 @@ func (s *suite) putGet() {
 	}
 }
 
-// pieces writes objects that are not joined in memory. They are like any other.
+// pieces checks that gather writes behave like ordinary writes.
 func (s *suite) pieces() {
 	for i, body := range []objstore.Pieces{nil, {[]byte("one")}, {[]byte("a"), nil, bytes.Repeat([]byte("long"), 1<<16), []byte("z")}} {
 		key := fmt.Sprint("p", i)
@@ -170,15 +169,14 @@ func (s *suite) replace() {
 	v3 := s.putIf("k", "three", s.want("k", "two"))
 	s.refused("k", v2)
 	if s.want("k", "three") != v3 {
-		s.Error("the version is not that of the last write")
+		s.Error("the version does not match the last write")
 	}
 	s.put("k", "unconditional")
 	s.refused("k", v3)
 }
 
-// aba checks that an old version is still refused after the object has been changed and changed
-// back. The bodies differ by a nonce, like those of commits, because a store's version may be a
-// hash of the content.
+// aba checks for the ABA problem. As in real commits, each body has a nonce, because a version may
+// be a content hash.
 func (s *suite) aba() {
 	first := s.putIf("k", "A nonce 1", objstore.Absent)
 	second := s.putIf("k", "B nonce 2", first)
@@ -241,7 +239,7 @@ func (s *suite) casRace() {
 	}
 }
 
-// increments counts up with all racers at once. A lost update makes the final count too low.
+// increments checks for lost updates with a concurrent compare-and-swap counter.
 func (s *suite) increments() {
 	const each = 12
 	s.putIf("n", "0 start", objstore.Absent)
@@ -287,8 +285,8 @@ func (s *suite) increment(nonce string) error {
 	}
 }
 
-// whole reads while others write. Every body must be one that was written, not a mixture.
-func (s *suite) whole() {
+// atomicWrites checks that concurrent readers never see a torn write.
+func (s *suite) atomicWrites() {
 	body := func(i int) []byte { return bytes.Repeat([]byte{byte('a' + i)}, 100_000+i) }
 	s.put("k", string(body(0)))
 	var wg sync.WaitGroup
@@ -329,7 +327,7 @@ func (s *suite) ranges() {
 	}
 }
 
-// rangesIf checks that a reader that names a version never sees bytes of another one.
+// rangesIf checks that a conditional read never returns bytes of another version.
 func (s *suite) rangesIf() {
 	v1 := s.putIf("k", "0123456789", objstore.Absent)
 	if size, v, err := s.b.Stat(s.ctx, "k"); size != 10 || v != v1 || err != nil {

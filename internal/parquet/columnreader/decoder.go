@@ -12,7 +12,7 @@ import (
 
 var (
 	errIndex = errors.New("a page refers to a value that is not in its dictionary")
-	errLong  = errors.New("the texts of a batch have more than 2 GiB")
+	errLong  = errors.New("the strings in a batch exceed 2 GiB")
 )
 
 // fixedDecoder decodes fixed-width values.

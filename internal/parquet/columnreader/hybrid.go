@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-var errTruncated = errors.New("a page ends within its values")
+var errTruncated = errors.New("a page is truncated")
 
 // hybrid decodes Parquet's RLE/bit-packing hybrid encoding.
 type hybrid struct {

@@ -90,9 +90,9 @@ func TestReader(t *testing.T) {
 
 // some returns some of the numbers below n.
 func some(rng *rand.Rand, n int) (rows []int32) {
-	share := []int{0, 1, 10, 90}[rng.IntN(4)]
+	fraction := []int{0, 1, 10, 90}[rng.IntN(4)]
 	for i := range n {
-		if rng.IntN(100) < share {
+		if rng.IntN(100) < fraction {
 			rows = append(rows, int32(i))
 		}
 	}

@@ -33,7 +33,7 @@ type column struct {
 
 func (c *column) add(a arrow.Array, w *workspace) error {
 	if !c.optional && a.NullN() > 0 {
-		return errors.New("it has nulls, but its schema allows none")
+		return errors.New("it has nulls, but is not nullable")
 	}
 	if c.rows == 0 && c.page.rows == 0 {
 		c.dictionary = c.values.dictionary()

@@ -20,24 +20,24 @@ func FuzzPair(f *testing.F) {
 	f.Add(uint64(7), uint16(500), []byte{0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 0xff})
 	f.Fuzz(func(t *testing.T, seed uint64, repeat uint16, data []byte) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		texts, numbers := array.NewStringBuilder(memory.DefaultAllocator), array.NewInt64Builder(memory.DefaultAllocator)
+		strs, numbers := array.NewStringBuilder(memory.DefaultAllocator), array.NewInt64Builder(memory.DefaultAllocator)
 		for range 1 + int(repeat)%1000 {
 			for rest := data; len(rest) > 0; {
 				n := min(len(rest), int(rest[0]%32))
 				if n == 0 {
-					texts.AppendNull()
+					strs.AppendNull()
 					numbers.AppendNull()
 				} else {
-					texts.Append(string(rest[1:n]))
+					strs.Append(string(rest[1:n]))
 					numbers.Append(int64(rest[0]) << (rest[n-1] % 64))
 				}
 				rest = rest[max(1, n):]
 			}
-			if texts.Len() > 100_000 {
+			if strs.Len() > 100_000 {
 				break
 			}
 		}
-		for _, want := range []arrow.Array{texts.NewArray(), numbers.NewArray()} {
+		for _, want := range []arrow.Array{strs.NewArray(), numbers.NewArray()} {
 			readBack(t, rng, write(t, rng, true, want, want.Len()+1), want)
 		}
 	})

@@ -143,12 +143,12 @@ func write(t testing.TB, rng *rand.Rand, nullable bool, all arrow.Array, maximum
 }
 
 // coded returns a column of texts as a dictionary.
-func coded(t testing.TB, texts arrow.Array) arrow.Array {
+func coded(t testing.TB, strs arrow.Array) arrow.Array {
 	t.Helper()
-	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: texts.DataType()}
+	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: strs.DataType()}
 	b := array.NewDictionaryBuilder(memory.DefaultAllocator, typ)
 	defer b.Release()
-	if err := b.AppendArray(texts); err != nil {
+	if err := b.AppendArray(strs); err != nil {
 		t.Fatal(err)
 	}
 	return b.NewArray()
@@ -168,7 +168,7 @@ func TestArrowReads(t *testing.T) {
 }
 
 // A value may be larger than a page and a dictionary, and a page may end in the middle of a batch because of its size.
-func TestLongTexts(t *testing.T) {
+func TestLongStrings(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	b := array.NewStringBuilder(memory.DefaultAllocator)
 	for i := range 300 {
@@ -187,11 +187,11 @@ func TestLongTexts(t *testing.T) {
 
 // A null may also be a value of the dictionary, to which rows refer.
 func TestNullInDictionary(t *testing.T) {
-	texts := array.NewStringBuilder(memory.DefaultAllocator)
-	texts.AppendValues([]string{"a", "", "b"}, []bool{true, false, true})
+	strs := array.NewStringBuilder(memory.DefaultAllocator)
+	strs.AppendValues([]string{"a", "", "b"}, []bool{true, false, true})
 	indices := array.NewInt32Builder(memory.DefaultAllocator)
 	indices.AppendValues([]int32{2, 1, 0, 1, 2, 0}, []bool{true, true, true, true, false, true})
-	values := texts.NewArray()
+	values := strs.NewArray()
 	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: values.DataType()}
 	schema := arrow.NewSchema([]arrow.Field{{Name: "c", Type: values.DataType(), Nullable: true}}, nil)
 	var b bytes.Buffer
@@ -207,8 +207,8 @@ func TestNullInDictionary(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	texts.AppendValues([]string{"b", "", "a", "", "", "a"}, []bool{true, false, true, false, false, true})
-	compare(t, "a null in the dictionary", b.Bytes(), texts.NewArray())
+	strs.AppendValues([]string{"b", "", "a", "", "", "a"}, []bool{true, false, true, false, false, true})
+	compare(t, "a null in the dictionary", b.Bytes(), strs.NewArray())
 }
 
 // The encodings in the footer are those of the pages. Readers that skip row groups by their dictionary rely on it.

@@ -11,30 +11,28 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// StateOption is an option of a state handle.
+// StateOption configures a state handle.
 type StateOption func(*plan.StateDecl)
 
-// TTL removes a value, a map entry or a list element once d has passed since it was last put.
-// Time is event time unless TTLClock sets another clock. A late row does not shorten the life of
-// an entry.
+// TTL expires a value, map entry or list element d after its last write. It uses event time unless
+// [TTLClock] is set. A late row never shortens an entry's lifetime.
 func TTL(d time.Duration) StateOption { return func(s *plan.StateDecl) { s.TTL = d } }
 
-// TTLOnRead makes Get restart the TTL, as Put does. Iterating over all entries of a map does not.
+// TTLOnRead makes Get refresh the TTL, as Put does. Iterating over a map does not refresh it.
 func TTLOnRead() StateOption { return func(s *plan.StateDecl) { s.OnRead = true } }
 
-// TTLClock sets the clock of a TTL. ByEventTime, the default, is the time of the current row or
-// timer; on a stream without event time nothing expires. ByProcessingTime is the worker's clock,
-// which also advances while the job is stopped, so results then depend on when rows are
-// processed. State written under one clock cannot be read under the other.
+// TTLClock selects the clock for [TTL]. ByEventTime, the default, uses the time of the current row
+// or timer, so nothing expires on a stream without event time. ByProcessingTime uses the wall
+// clock, which also advances while the job is stopped, so results are not deterministic. Existing
+// state cannot switch clocks.
 func TTLClock(c TimeDomain) StateOption { return func(s *plan.StateDecl) { s.Clock = c } }
 
-// Default makes Get return v, with ok false, if a value or map entry is absent. The type of v
-// must be that of the handle's values.
+// Default makes Get return v, with ok set to false, for a missing value or map entry. T must be
+// exactly the handle's value type.
 func Default[T any](v T) StateOption { return func(s *plan.StateDecl) { s.Absent = v } }
 
-// declared returns the declaration of a handle, and panics with a setupError if its options
-// conflict.
-func declared(name string, kind plan.StateKind, opts []StateOption) plan.StateDecl {
+// newStateDecl applies the options. It panics with a setupError if they are invalid.
+func newStateDecl(name string, kind plan.StateKind, opts []StateOption) plan.StateDecl {
 	s := plan.StateDecl{Name: name, Kind: kind}
 	for _, o := range opts {
 		o(&s)
@@ -54,9 +52,9 @@ func declared(name string, kind plan.StateKind, opts []StateOption) plan.StateDe
 	return s
 }
 
-// absent returns a function that returns the default of a declaration, a new copy at each call,
-// or nil if there is no default. It also records the default as text in the declaration.
-func absent[T any](d *plan.StateDecl, c *conversion[T]) func() T {
+// defaultFunc returns a function that makes a fresh copy of the declared default, or nil if there
+// is none. It also records the default in d, for the plan.
+func defaultFunc[T any](d *plan.StateDecl, c *conversion[T]) func() T {
 	if d.Absent == nil {
 		return nil
 	}
@@ -73,24 +71,27 @@ func absent[T any](d *plan.StateDecl, c *conversion[T]) func() T {
 	return func() T { return c.fromBytes(append([]byte(nil), b...)) }
 }
 
-// Value is a single value of the current key.
+// Value is keyed state that holds one value, like Flink's ValueState. Like every state handle, it
+// refers to the current key and may be used only in row and timer handlers.
 type Value[T any] struct {
 	get   func() (T, bool)
 	put   func(T)
 	clear func()
 }
 
-// NewValue declares a value. T is any type that a column can have, or a struct, which is stored
-// as bytes.
+// NewValue declares value state on p, a [Proc]. It must be called from the setup function. The name
+// identifies the state across restarts and must be unique within the process function. T may be a
+// number, bool, string, []byte, time.Time or struct. An invalid declaration is an error at job
+// start.
 func NewValue[T any](p declarer, name string, opts ...StateOption) *Value[T] {
-	return valueOf[T](p.declare(name), declared(name, plan.ValueState, opts))
+	return valueOf[T](p.declare(name), newStateDecl(name, plan.ValueState, opts))
 }
 
-// valueOf returns the handle of any kind of state that consists of one value.
+// valueOf builds the handle behind all single-value state kinds.
 func valueOf[T any](h udf.Host, d plan.StateDecl) *Value[T] {
 	c := conversionOf[T](d.Name)
 	d.Value, d.Shape, d.Layout = c.arrow, c.shape, c.layout
-	or := absent(&d, c)
+	or := defaultFunc(&d, c)
 	v := &Value[T]{}
 	switch cell := h.Value(d).(type) {
 	case udf.ValueCell[T]:
@@ -129,8 +130,7 @@ func bindValue[T, C any](v *Value[T], cell udf.ValueCell[C], to func(T) C, from 
 	v.clear = cell.Clear
 }
 
-// Get returns the value. If there is none, ok is false and x is the default, or else the zero
-// value.
+// Get returns the value. If it is not set, Get returns the [Default] or the zero value, and false.
 func (v *Value[T]) Get() (x T, ok bool) { return v.get() }
 
 // Put sets the value.
@@ -139,7 +139,8 @@ func (v *Value[T]) Put(x T) { v.put(x) }
 // Clear removes the value.
 func (v *Value[T]) Clear() { v.clear() }
 
-// MapHandle is a map of the current key.
+// MapHandle is keyed state that holds a map, like Flink's MapState. Entries are stored
+// individually.
 type MapHandle[K, V any] struct {
 	get    func(K) (V, bool)
 	put    func(K, V)
@@ -149,12 +150,13 @@ type MapHandle[K, V any] struct {
 	all    func(yield func(K, V) bool)
 }
 
-// NewMap declares a map. V is as for NewValue. K is any type that a column can have, or a struct.
+// NewMap declares map state. K and V may be any type that [NewValue] accepts. The names "timers"
+// and "ticks" are reserved.
 func NewMap[K, V any](p declarer, name string, opts ...StateOption) *MapHandle[K, V] {
-	return mapOf[K, V](p.declare(name), declared(name, plan.MapState, opts))
+	return mapOf[K, V](p.declare(name), newStateDecl(name, plan.MapState, opts))
 }
 
-// mapOf returns the handle of any kind of state that consists of entries.
+// mapOf builds the handle behind map and list state.
 func mapOf[K, V any](h udf.Host, d plan.StateDecl) *MapHandle[K, V] {
 	if d.Name == "timers" || d.Name == "ticks" {
 		panic(setupError{fmt.Sprintf("state %q: this name is reserved for timers; choose another", d.Name)})
@@ -166,13 +168,13 @@ func mapOf[K, V any](h udf.Host, d plan.StateDecl) *MapHandle[K, V] {
 	if kc.toInt != nil {
 		d.Key = arrow.PrimitiveTypes.Int64
 	}
-	or := absent(&d, vc)
+	or := defaultFunc(&d, vc)
 	cell := h.Map(d)
 	m := &MapHandle[K, V]{}
 	if kc.toInt != nil {
 		bindMapKey(m, cell, kc.toInt, kc.fromInt, vc)
 	} else {
-		to, from := kc.text()
+		to, from := kc.stringKey()
 		bindMapKey(m, cell, to, from, vc)
 	}
 	if get := m.get; get != nil && or != nil {
@@ -222,20 +224,20 @@ func bindMap[K, V, CK, CV any](m *MapHandle[K, V], c udf.MapCell[CK, CV], toK fu
 	}
 }
 
-// Get returns the entry of k. If there is none, ok is false and v is the default, or else the
-// zero value.
+// Get returns the value for k. If there is none, it returns the [Default] or the zero value, and
+// false.
 func (m *MapHandle[K, V]) Get(k K) (v V, ok bool) { return m.get(k) }
 
-// Put sets the entry of k.
+// Put sets the value for k.
 func (m *MapHandle[K, V]) Put(k K, v V) { m.put(k, v) }
 
-// Remove removes the entry of k.
+// Remove deletes the entry for k, if there is one.
 func (m *MapHandle[K, V]) Remove(k K) { m.remove(k) }
 
 // Clear removes all entries.
 func (m *MapHandle[K, V]) Clear() { m.clear() }
 
-// Len returns the number of entries. With a TTL it visits each of them.
+// Len returns the number of entries. With a TTL, it takes linear time.
 func (m *MapHandle[K, V]) Len() int { return m.len() }
 
 // All iterates over the entries in no particular order. The loop may remove the current entry.

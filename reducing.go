@@ -6,21 +6,21 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Reducing is a value of the current key that combines all values added to it.
+// Reducing is keyed state that combines all added values into one, like Flink's ReducingState.
 type Reducing[T any] struct {
 	value  *Value[T]
 	reduce func(a, b T) T
 }
 
-// NewReducing declares a value that combines others: reduce gets the current value a and the
-// added value b, and returns the new one. The first value is stored unchanged. T is as for
-// NewValue.
+// NewReducing declares reducing state. The first added value is stored as is. After that, reduce
+// receives the current value a and the added value b, and returns the new value. See [NewValue] for
+// p, name and T.
 func NewReducing[T any](p declarer, name string, reduce func(a, b T) T, opts ...StateOption) *Reducing[T] {
 	h := p.declare(name)
 	if reduce == nil {
 		panic(setupError{fmt.Sprintf("state %q: the function is nil", name)})
 	}
-	return &Reducing[T]{valueOf[T](h, declared(name, plan.ReducingState, opts)), reduce}
+	return &Reducing[T]{valueOf[T](h, newStateDecl(name, plan.ReducingState, opts)), reduce}
 }
 
 // Add combines v with the current value.
@@ -37,54 +37,53 @@ func (r *Reducing[T]) Get() (v T, ok bool) { return r.value.Get() }
 // Clear removes the value.
 func (r *Reducing[T]) Clear() { r.value.Clear() }
 
-// Aggregator defines an aggregate: Add accumulates values, and Result computes the result from
-// the accumulator. Lanes call the functions concurrently, each with its own accumulators.
+// Aggregator defines a user aggregate for [Custom] and [NewAggregating]. Add and Result are
+// required. Lanes call the functions concurrently, but never on the same accumulator.
 type Aggregator[In, Acc, Out any] struct {
-	New    func() Acc // returns an empty accumulator; nil: the zero value
+	New    func() Acc // returns an empty accumulator; if nil, the zero value is used
 	Add    func(Acc, In) Acc
 	Result func(Acc) Out
 
-	// Merge and Remove are only for Custom. Merge combines two accumulators: it may change and return a, but
-	// must neither change b nor return it, because b may belong to other windows, too. Remove takes back a
-	// value that was added.
+	// Merge and Remove are used only by Custom. Merge combines two accumulators. It may modify and
+	// return a, but not b, which other windows may share. Remove is the inverse of Add.
 	Merge  func(a, b Acc) Acc
 	Remove func(Acc, In) Acc
 }
 
-// Aggregating is an aggregate of the current key.
+// Aggregating is keyed state that holds an accumulator, like Flink's AggregatingState.
 type Aggregating[In, Acc, Out any] struct {
 	acc *Value[Acc]
-	how Aggregator[In, Acc, Out]
+	agg Aggregator[In, Acc, Out]
 }
 
-// NewAggregating declares an aggregate. Only its accumulator is stored, so Acc must be a type as
-// for NewValue, while In and Out may be any types.
-func NewAggregating[In, Acc, Out any](p declarer, name string, how Aggregator[In, Acc, Out],
+// NewAggregating declares aggregating state. Only the accumulator is stored, so Acc must be a type
+// that [NewValue] accepts. In and Out may be any types.
+func NewAggregating[In, Acc, Out any](p declarer, name string, agg Aggregator[In, Acc, Out],
 	opts ...StateOption) *Aggregating[In, Acc, Out] {
 	h := p.declare(name)
-	if how.Add == nil || how.Result == nil {
+	if agg.Add == nil || agg.Result == nil {
 		panic(setupError{fmt.Sprintf("state %q: the aggregator needs Add and Result", name)})
 	}
-	if how.New == nil {
-		how.New = func() (a Acc) { return a }
+	if agg.New == nil {
+		agg.New = func() (a Acc) { return a }
 	}
-	return &Aggregating[In, Acc, Out]{valueOf[Acc](h, declared(name, plan.AggregatingState, opts)), how}
+	return &Aggregating[In, Acc, Out]{valueOf[Acc](h, newStateDecl(name, plan.AggregatingState, opts)), agg}
 }
 
 // Add adds a value to the aggregate.
 func (a *Aggregating[In, Acc, Out]) Add(v In) {
 	acc, ok := a.acc.Get()
 	if !ok {
-		acc = a.how.New()
+		acc = a.agg.New()
 	}
-	a.acc.Put(a.how.Add(acc, v))
+	a.acc.Put(a.agg.Add(acc, v))
 }
 
 // Get returns the result. If nothing has been added, it is the zero value and ok is false.
 func (a *Aggregating[In, Acc, Out]) Get() (out Out, ok bool) {
 	acc, ok := a.acc.Get()
 	if ok {
-		out = a.how.Result(acc)
+		out = a.agg.Result(acc)
 	}
 	return out, ok
 }
@@ -92,24 +91,23 @@ func (a *Aggregating[In, Acc, Out]) Get() (out Out, ok bool) {
 // Clear removes the accumulator.
 func (a *Aggregating[In, Acc, Out]) Clear() { a.acc.Clear() }
 
-// Counter is a counter of the current key. A counter at 0 takes no space.
+// Counter is keyed state that holds an int64. A counter at 0 uses no storage.
 type Counter struct {
 	value *Value[int64]
 	name  string
 	fail  func(error)
 }
 
-// NewCounter declares a counter.
+// NewCounter declares a counter. See [NewValue] for p and name.
 func NewCounter(p declarer, name string, opts ...StateOption) *Counter {
-	return &Counter{valueOf[int64](p.declare(name), declared(name, plan.CounterState, opts)), name, p.fail}
+	return &Counter{valueOf[int64](p.declare(name), newStateDecl(name, plan.CounterState, opts)), name, p.fail}
 }
 
 // Inc adds 1.
 func (c *Counter) Inc() { c.Add(1) }
 
-// Add adds n, which may be negative. If the sum overflows int64, the call of the handler fails as
-// if it had returned an error: its changes are undone, the counter included, and the row becomes
-// a dead letter.
+// Add adds n, which may be negative. On overflow, the current handler call fails as if it had
+// returned an error: its effects are rolled back and the row becomes a dead letter.
 func (c *Counter) Add(n int64) {
 	old, _ := c.value.Get()
 	sum := old + n
