@@ -92,6 +92,9 @@ func (s Source) partitionsOf(path string, schema *arrow.Schema, n int) (map[stri
 
 // checkPartitions checks that every path has a valid value for every partition column.
 func (s Source) checkPartitions(files []connectors.Split) error {
+	if _, err := s.withPartitions(s.URL, arrow.NewSchema(nil, nil)); err != nil { // validates the types
+		return err
+	}
 	for _, f := range files {
 		if _, err := s.partitionsOf(string(f.ID), s.Partitions, 1); err != nil {
 			return sabot.WithKind(sabot.Invalid, fmt.Errorf("%w; %s", err, formats.AsBad(err).Remedy))
