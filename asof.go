@@ -29,16 +29,17 @@ func (k *Keyed) asOf(how plan.JoinKind, name string, other *Keyed, opts []JoinOp
 	n.Kind = plan.KindAsOf
 	s := n.Join
 	if s.Where != nil || s.Window != nil || s.Keep != 0 {
-		j.problem(n.At, "the as-of join %q does not support Where, InWindow or KeepFor: filter its inputs, and limit the "+
-			"age of a match with Within", n.Name)
+		j.problem(n.At, "the as-of join %q does not support Where, InWindow or KeepFor: filter its inputs, and limit "+
+			"the age of a match with Within", n.Name)
 	}
 	if s.Within != nil {
 		if s.Within.Before < 0 || s.Within.After < 0 {
-			j.problem(n.At, "Between of the as-of join %q has a negative duration: it sets the maximum age of a match", n.Name)
+			j.problem(n.At, "Between of the as-of join %q has a negative duration: it sets the maximum age of a match",
+				n.Name)
 		}
 		if s.Within.Before == 0 && s.Within.After > 0 {
-			j.problem(n.At, "the match of the as-of join %q is never later than its row: set the maximum age with Within "+
-				"(within: 1h in a job file)", n.Name)
+			j.problem(n.At, "the match of the as-of join %q is never later than its row: set the maximum age with "+
+				"Within (within: 1h in a job file)", n.Name)
 		}
 		s.Within.After = 0 // a match is never later
 	}

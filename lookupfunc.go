@@ -110,8 +110,8 @@ func (t *funcTable[K, Row]) Describe(context.Context, connectors.Env) (*arrow.Sc
 }
 
 // Find implements connectors.KeyedTable.
-func (t *funcTable[K, Row]) Find(ctx context.Context, env connectors.Env, keys arrow.RecordBatch, columns *arrow.Schema) (
-	connectors.Found, error) {
+func (t *funcTable[K, Row]) Find(ctx context.Context, env connectors.Env, keys arrow.RecordBatch,
+	columns *arrow.Schema) (connectors.Found, error) {
 	ks, err := keysOf[K](keys)
 	if err != nil {
 		return connectors.Found{}, WithKind(Invalid, err)
@@ -274,7 +274,8 @@ func (t *funcTable[K, Row]) call(ctx context.Context, ks []K, part []int32) (got
 			keys[i] = ks[k]
 		}
 		got = map[K][]Row{}
-		if err = t.find(ctx, keys, func(k K, r Row) { got[k] = append(got[k], r) }); !isTemporary(err) || ctx.Err() != nil {
+		err = t.find(ctx, keys, func(k K, r Row) { got[k] = append(got[k], r) })
+		if !isTemporary(err) || ctx.Err() != nil {
 			return got, nil, err
 		}
 		if n == maxAttempts {

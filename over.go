@@ -44,8 +44,8 @@ func (k *Keyed) Over(name string, f Frame, aggs ...Agg) *Stream {
 	out, n := k.stream.then(plan.KindOver, name, nil)
 	f.spec.Aggs = out.job.aggregates(n, name, aggs)
 	if f.empty { // in the plan, 0 means unbounded
-		out.job.problem(n.At, "the frame of %q has no rows before the current one: RowsBefore and TimeBefore need a positive "+
-			"limit, and AllBefore has none", name)
+		out.job.problem(n.At, "the frame of %q has no rows before the current one: RowsBefore and TimeBefore need a "+
+			"positive limit, and AllBefore has none", name)
 	}
 	n.Over = &f.spec
 	return out

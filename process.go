@@ -44,7 +44,7 @@ type ProcessOption func(*plan.ProcessSpec)
 // equal times are sorted by their columns. Rows behind the watermark are late; see [Stream.Late].
 func InTimeOrder() ProcessOption { return func(s *plan.ProcessSpec) { s.InTimeOrder = true } }
 
-// Process applies a stateful function to a keyed stream, like Flink's KeyedProcessFunction. setup
+// Process applies a stateful function to a keyed stream, like Flink's keyed process function. setup
 // runs once per lane, and also at plan time to collect declarations. The handler that it registers
 // receives each key's rows in arrival order, unless [InTimeOrder] is set. The name identifies the
 // operator's state.

@@ -17,7 +17,7 @@ import (
 )
 
 // Then returns a source that reads first to its end and then switches to next, like Flink's
-// HybridSource. Use it to backfill from an archive before following live data:
+// hybrid source. Use it to backfill from an archive before following live data:
 //
 //	midnight := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 //	orders := sabot.Then(
@@ -105,8 +105,9 @@ func (s sequence) hasTimeBounds() bool {
 // Describe implements connectors.Source.
 func (s sequence) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if connectors.IsChangelog(s.first) || connectors.IsChangelog(s.next) {
-		return nil, nil, WithKind(Invalid, errors.New("a captured table cannot be chained with another input, because its "+
-			"rows can be retracted: read only its inserts (inserts_only: true in a job file, InsertsOnly in Go)"))
+		return nil, nil, WithKind(Invalid, errors.New("a captured table cannot be chained with another input, "+
+			"because its rows can be retracted: read only its inserts "+
+			"(inserts_only: true in a job file, InsertsOnly in Go)"))
 	}
 	var known []connectors.Split
 	if env.Known != nil {
@@ -120,7 +121,8 @@ func (s sequence) Describe(ctx context.Context, env connectors.Env) (*arrow.Sche
 	// The next source is described now, so that its start position is fixed before the backfill.
 	env = envOfNext(env)
 	if env.Known != nil {
-		env.Known = &connectors.Known{Schema: env.Known.Schema, Splits: theirs, Archived: archiveOfNext(env.Known.Archived)}
+		env.Known = &connectors.Known{Schema: env.Known.Schema, Splits: theirs,
+			Archived: archiveOfNext(env.Known.Archived)}
 	}
 	nextColumns, more, err := s.next.Describe(ctx, env)
 	if err != nil {
@@ -177,7 +179,8 @@ func commonColumns(first, next *arrow.Schema) (schema *arrow.Schema, omitted []s
 		case !ok:
 			omitted = append(omitted, fmt.Sprintf("%q is missing from the next input", f.Name))
 		case !arrow.TypeEqual(f.Type, g[0].Type):
-			omitted = append(omitted, fmt.Sprintf("%q is %s in the first input and %s in the next", f.Name, f.Type, g[0].Type))
+			omitted = append(omitted, fmt.Sprintf("%q is %s in the first input and %s in the next",
+				f.Name, f.Type, g[0].Type))
 		default:
 			f.Nullable = f.Nullable || g[0].Nullable
 			fields = append(fields, f)
@@ -250,7 +253,9 @@ func (s sequence) Every() time.Duration {
 
 // Discover implements connectors.Discoverer. Only the next source can have new splits. The first
 // source's splits leave the manifest once all of them have been read.
-func (s sequence) Discover(ctx context.Context, env connectors.Env, known []connectors.Split) ([]connectors.Split, error) {
+func (s sequence) Discover(
+	ctx context.Context, env connectors.Env, known []connectors.Split,
+) ([]connectors.Split, error) {
 	d, ok := s.next.(connectors.Discoverer)
 	if !ok {
 		return nil, errors.New("the source has fixed splits")

@@ -48,10 +48,11 @@ func (h *Harness) compareBatches() {
 		}
 		for _, sink := range again.sinks(h) {
 			if diff := cmp.Diff(h.formatRows(sink), again.formatRows(sink)); diff != "" {
-				h.t.Fatalf("sink %q gets different rows if the input comes in larger batches. Batch sizes vary with load and "+
-					"restarts.\nIf a process function compares a row with earlier ones, or expects a timer to have fired, "+
-					"pass sabot.InTimeOrder() to sabot.Process.\nIf the rows may differ, say why in Harness.BatchesMatter. "+
-					"Harness.Seed = %d repeats this run.\n(-one by one +in batches):\n%s", sink, seed, diff)
+				h.t.Fatalf("sink %q gets different rows if the input comes in larger batches. Batch sizes vary with "+
+					"load and restarts.\nIf a process function compares a row with earlier rows, or expects a timer "+
+					"to have fired, pass sabot.InTimeOrder() to sabot.Process.\nIf the rows may differ, say why in "+
+					"Harness.BatchesMatter. Harness.Seed = %d repeats this run.\n(-one by one +in batches):\n%s",
+					sink, seed, diff)
 			}
 		}
 	}

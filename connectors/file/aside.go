@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 
@@ -11,9 +12,14 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
+// invalidf formats an error of kind Invalid.
+func invalidf(format string, args ...any) error {
+	return sabot.WithKind(sabot.Invalid, fmt.Errorf(format, args...))
+}
+
 // errUnfinished reports that a growing text file ends in the middle of a record.
-var errUnfinished = sabot.WithKind(sabot.Invalid, errors.New("its last line has no line end. "+
-	"The line is read when it gets one, or when the file is closed and has been unchanged for the settle time"))
+var errUnfinished = invalidf("its last line has no line end. " +
+	"The line is read when it gets one, or when the file is closed and has been unchanged for the settle time")
 
 // setAside wraps an error that affects only one file in a connectors.SetAside. Other errors, such
 // as a bucket outage, are returned unchanged so that the engine retries.

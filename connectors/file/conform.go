@@ -14,7 +14,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/compute"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 )
@@ -130,7 +129,7 @@ func project(rec arrow.RecordBatch, schema *arrow.Schema, dictionaries bool) (ar
 	for i, f := range schema.Fields() {
 		at := rec.Schema().FieldIndices(f.Name)
 		if len(at) == 0 {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is missing", f.Name))
+			return nil, invalidf("column %q is missing", f.Name)
 		}
 		fields[i], cols[i] = rec.Schema().Field(at[0]), rec.Column(at[0])
 	}
@@ -148,7 +147,7 @@ func project(rec arrow.RecordBatch, schema *arrow.Schema, dictionaries bool) (ar
 	out := make([]arrow.Array, len(cols))
 	for i, f := range schema.Fields() {
 		if out[i], err = conform(norm.Column(i), f); err != nil {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q %w", f.Name, err))
+			return nil, invalidf("column %q %w", f.Name, err)
 		}
 		defer out[i].Release()
 	}

@@ -12,8 +12,6 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
-
-	"github.com/sabot-stream/sabot"
 )
 
 // textStream is the decompressed content of a CSV or JSON lines input.
@@ -134,7 +132,7 @@ func (t *compressedText) damaged(err error) error {
 	if t.compressed.err != nil {
 		return t.compressed.err
 	}
-	return sabot.WithKind(sabot.Invalid, fmt.Errorf("decompress %s: the file is damaged or truncated: %w", t.path, err))
+	return invalidf("decompress %s: the file is damaged or truncated: %w", t.path, err)
 }
 
 func (t *compressedText) Close() error {

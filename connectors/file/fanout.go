@@ -3,7 +3,6 @@ package file
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
@@ -35,16 +33,16 @@ func (s Sink) partitionColumns(schema *arrow.Schema) ([]int, error) {
 	for _, name := range s.PartitionBy {
 		at := schema.FieldIndices(name)
 		if len(at) == 0 {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("partition by %q: the rows have no such column%s",
-				name, base.DidYouMean(name, columnNames(schema))))
+			return nil, invalidf("partition by %q: the rows have no such column%s",
+				name, base.DidYouMean(name, columnNames(schema)))
 		}
 		if slices.Contains(by, at[0]) {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("partition by %q: the column is named twice", name))
+			return nil, invalidf("partition by %q: the column is named twice", name)
 		}
 		by = append(by, at[0])
 	}
 	if len(by) > 0 && len(by) == schema.NumFields() {
-		return nil, sabot.WithKind(sabot.Invalid, errors.New("partition by all columns: no column is left for the files"))
+		return nil, invalidf("partition by all columns: no column is left for the files")
 	}
 	return by, nil
 }
@@ -168,7 +166,7 @@ func (d *fanoutWriter) flush(ctx context.Context, end bool) error {
 			err := d.write(f, columns, rows[i], end)
 			<-encoders
 			if err != nil {
-				return sabot.WithKind(sabot.Invalid, fmt.Errorf("encode as %s: %w", d.format, err))
+				return invalidf("encode as %s: %w", d.format, err)
 			}
 			if !end {
 				return nil

@@ -1,11 +1,8 @@
 package file
 
 import (
-	"fmt"
 	"path/filepath"
 	"strings"
-
-	"github.com/sabot-stream/sabot"
 )
 
 // Format is a file format.
@@ -39,8 +36,8 @@ func formatOf(path string, configured Format) (Format, error) {
 		return configured, nil
 	case "":
 	default:
-		return "", sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("unknown file format %q; use one of %s, %s, %s or %s", configured, Parquet, Arrow, CSV, JSONL))
+		return "", invalidf("unknown file format %q; use one of %s, %s, %s or %s",
+			configured, Parquet, Arrow, CSV, JSONL)
 	}
 	if remote(path) {
 		path, _, _ = strings.Cut(path, "?")
@@ -48,14 +45,14 @@ func formatOf(path string, configured Format) (Format, error) {
 	name, packed := trimCompression(path)
 	f, ok := byExtension[strings.ToLower(filepath.Ext(name))]
 	if packed && ok && f != CSV && f != JSONL {
-		return "", sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("%s: only CSV and JSON lines can be read from compressed files, not %s; decompress it first",
-				path, f))
+		return "", invalidf(
+			"%s: only CSV and JSON lines can be read from compressed files, not %s; decompress it first",
+			path, f)
 	}
 	if ok {
 		return f, nil
 	}
-	return "", sabot.WithKind(sabot.Invalid,
-		fmt.Errorf("%s: the extension %q does not name a format; "+
-			"name the file .parquet, .arrow, .csv or .jsonl, or set Format (format in a job file)", path, filepath.Ext(path)))
+	return "", invalidf("%s: the extension %q does not name a format; "+
+		"name the file .parquet, .arrow, .csv or .jsonl, or set Format (format in a job file)",
+		path, filepath.Ext(path))
 }

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -32,7 +31,7 @@ const (
 func (s Source) identify(ctx context.Context, f listedFile) (version, error) {
 	f.stamp.born = unknownBirth
 	if !utf8.ValidString(f.path) {
-		return f.stamp, sabot.WithKind(sabot.Invalid, fmt.Errorf("the name %q is not valid UTF-8: rename the file", f.path))
+		return f.stamp, invalidf("the name %q is not valid UTF-8: rename the file", f.path)
 	}
 	in, err := openInput(ctx, withQuery(f.path, s.URL))
 	if err != nil {
@@ -174,7 +173,8 @@ func (p *poll) continues(ctx context.Context, e *entry, c *candidate) (*continua
 	}
 	next, err := compare(in, e, c)
 	// The comparison is void if the file has changed since it was fingerprinted.
-	if st := in.stamp(); st.size != now.size || st.modified != now.modified || st.tag != now.tag || in.changed() != nil {
+	if st := in.stamp(); st.size != now.size || st.modified != now.modified || st.tag != now.tag ||
+		in.changed() != nil {
 		return nil, &movedError{fmt.Errorf("%s was modified while it was read", c.path)}
 	}
 	return next, causeOf(in, err)
@@ -312,9 +312,10 @@ func (s Source) realign(in input, path string, m cursor) (*continuation, error) 
 		case before.offset+int64(len(rec)) <= m.offset: // only the line end was missing
 			return &continuation{start: connectors.Position(r.here().String())}, nil
 		default:
-			return &continuation{start: connectors.Position(before.String()), warning: fmt.Sprintf(
-				"line %d of %s was read before its writer had finished it. It is read again in full, so the results "+
-					"have both versions. Rename files into place, or use watch with a longer settle time", line, path)}, nil
+			warning := fmt.Sprintf("line %d of %s was read before its writer had finished it. "+
+				"It is read again in full, so the results have both versions. "+
+				"Rename files into place, or use watch with a longer settle time", line, path)
+			return &continuation{start: connectors.Position(before.String()), warning: warning}, nil
 		}
 	}
 }

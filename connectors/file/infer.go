@@ -74,14 +74,12 @@ func (s Source) infer(ctx context.Context, files []*textFile) (*arrow.Schema, er
 	}
 	switch n := len(columns.all); {
 	case n == 0:
-		return nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("read %s: none of its lines is a non-empty JSON object: write one object per line, as jq -c "+
-				"does, or, if there are no rows yet, give the source a Schema (columns in a job file)", files[0].path))
+		return nil, invalidf("read %s: none of its lines is a non-empty JSON object: write one object per line, as "+
+			"jq -c does, or, if there are no rows yet, give the source a Schema (columns in a job file)", files[0].path)
 	case n > maxInferred && files[0].format == JSONL: // the keys are data rather than names
-		return nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("read %s: its records have more than %d different fields, such as %q; "+
-				"give the source a Schema of the columns that the job needs", files[0].path, maxInferred,
-				columns.all[n-1].name))
+		return nil, invalidf("read %s: its records have more than %d different fields, such as %q; "+
+			"give the source a Schema of the columns that the job needs", files[0].path, maxInferred,
+			columns.all[n-1].name)
 	}
 	fields := make([]arrow.Field, len(columns.all))
 	for i, c := range columns.all {

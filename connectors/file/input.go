@@ -56,7 +56,7 @@ func openInput(ctx context.Context, location string) (input, error) {
 		err = &movedError{err}
 	}
 	if err != nil {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open input: %w", err))
+		return nil, invalidf("open input: %w", err)
 	}
 	in := &localInput{File: f}
 	if err := in.open(); err != nil {

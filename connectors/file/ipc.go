@@ -43,8 +43,8 @@ func newArrowFile(path string, f input) (a *arrowFile, err error) {
 		}
 	}
 	if err != nil {
-		return nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("read %s: it is not an Arrow IPC file or stream, or it is truncated: %w", path, arrowcheck.UnexpectedEOF(err)))
+		return nil, invalidf("read %s: it is not an Arrow IPC file or stream, or it is truncated: %w",
+			path, arrowcheck.UnexpectedEOF(err))
 	}
 	return a, arrowcheck.Decimals(path, a.schema())
 }
@@ -152,7 +152,7 @@ func (r *arrowReader) Read(ctx context.Context) (c connectors.Chunk, err error) 
 			return c, io.EOF
 		}
 		if err != nil {
-			return c, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s after row %d: %w", r.path, r.row, err))
+			return c, invalidf("read %s after row %d: %w", r.path, r.row, err)
 		}
 		n := rec.NumRows()
 		if r.skip < n {
@@ -172,7 +172,7 @@ func (r *arrowReader) Read(ctx context.Context) (c connectors.Chunk, err error) 
 	}
 	rows, err := project(part, r.schema, false)
 	if err != nil {
-		return connectors.Chunk{}, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: %w", r.path, err))
+		return connectors.Chunk{}, invalidf("read %s: %w", r.path, err)
 	}
 	// Validate after projecting, so that unused columns cost nothing.
 	for i, col := range rows.Columns() {

@@ -17,7 +17,6 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 	"golang.org/x/sys/unix"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -96,7 +95,8 @@ func (w filePattern) hidden(name string) bool {
 	_, rest := doublestar.SplitPattern(pattern)
 	return !slices.ContainsFunc(strings.Split(rest, "/"), func(part string) bool {
 		first := name[:1]
-		spelled := strings.HasPrefix(part, first) || strings.HasPrefix(part, "{"+first) || strings.Contains(part, ","+first)
+		spelled := strings.HasPrefix(part, first) || strings.HasPrefix(part, "{"+first) ||
+			strings.Contains(part, ","+first)
 		return spelled && doublestar.MatchUnvalidated(part, name)
 	})
 }
@@ -118,7 +118,8 @@ func (w filePattern) list(ctx context.Context, from string) iter.Seq2[listedFile
 		if remote(w.pattern) {
 			list = w.objects
 		}
-		if err := list(ctx, from, func(f listedFile) bool { return yield(f, nil) }); err != nil && !errors.Is(err, errStopped) {
+		err := list(ctx, from, func(f listedFile) bool { return yield(f, nil) })
+		if err != nil && !errors.Is(err, errStopped) {
 			yield(listedFile{}, err)
 		}
 	}
@@ -131,7 +132,7 @@ var errStopped = errors.New("the listing was stopped")
 func (w filePattern) objects(ctx context.Context, from string, yield func(listedFile) bool) error {
 	root, pattern := bucketurl.Split(w.pattern)
 	if !doublestar.ValidatePattern(pattern) {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s is not a valid pattern", w.pattern))
+		return invalidf("%s is not a valid pattern", w.pattern)
 	}
 	b, err := bucketurl.Open(ctx, root)
 	if err != nil {
@@ -159,7 +160,8 @@ func (w filePattern) objects(ctx context.Context, from string, yield func(listed
 		if err := tables.check(ctx, o.Key); err != nil {
 			return err
 		}
-		stamp := version{size: o.Size, listed: fmt.Sprintf("%d/%s", max(0, o.Modified.UnixMicro()), url.QueryEscape(o.Tag))}
+		stamp := version{size: o.Size}
+		stamp.listed = fmt.Sprintf("%d/%s", max(0, o.Modified.UnixMicro()), url.QueryEscape(o.Tag))
 		if !yield(listedFile{base + "/" + o.Key, o.Modified, stamp}) {
 			return errStopped
 		}
@@ -185,7 +187,7 @@ func (w filePattern) local(ctx context.Context, _ string, yield func(listedFile)
 	}
 	pattern := filepath.ToSlash(filepath.Clean(w.pattern))
 	if !doublestar.ValidatePattern(pattern) {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("invalid pattern %s", w.pattern))
+		return invalidf("invalid pattern %s", w.pattern)
 	}
 	origin, rest := doublestar.SplitPattern(pattern)
 	must := origin
@@ -196,7 +198,7 @@ func (w filePattern) local(ctx context.Context, _ string, yield func(listedFile)
 	// files.
 	mounted := func() error {
 		if _, err := os.Stat(must); err != nil {
-			return sabot.WithKind(sabot.Invalid, fmt.Errorf("look for new files: %w", err))
+			return invalidf("look for new files: %w", err)
 		}
 		return nil
 	}

@@ -223,6 +223,7 @@ func (p *poll) warnOfCopy(ctx context.Context, e *entry, c *candidate) {
 	}
 	if duplicates {
 		p.incomplete = p.incomplete || string(e.ID) < p.from
-		c.warning = fmt.Sprintf("%s looks like a copy of %s. Both are read, so rows may be duplicated", c.path, e.path())
+		c.warning = fmt.Sprintf("%s looks like a copy of %s. Both are read, so rows may be duplicated",
+			c.path, e.path())
 	}
 }

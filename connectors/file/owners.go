@@ -77,9 +77,8 @@ func (s Sink) ownersIn(ctx context.Context, b objstore.Bucket) ([]connectors.Own
 				"if no other job publishes there, delete it", recordKey, s.URL, err))
 	}
 	if r.Format > recordFormat {
-		return nil, "", sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("%s in %s was written by a newer Sabot: update this program",
-				recordKey, s.URL))
+		return nil, "", invalidf("%s in %s was written by a newer Sabot: update this program",
+			recordKey, s.URL)
 	}
 	return r.Owners, string(version), nil
 }
@@ -118,7 +117,8 @@ func (s Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version 
 
 // outputName matches job-run-sink-range-number.format. Job and sink names may contain hyphens, so
 // the eight hex digits of the run serve as the delimiter.
-var outputName = regexp.MustCompile(`^(.+)-([0-9a-f]{8})-(.+)-[^-/]+-[0-9]{8,}(?:_[0-9]+)?\.(?:parquet|arrow|csv|jsonl)$`)
+var outputName = regexp.MustCompile(
+	`^(.+)-([0-9a-f]{8})-(.+)-[^-/]+-[0-9]{8,}(?:_[0-9]+)?\.(?:parquet|arrow|csv|jsonl)$`)
 
 // Published implements connectors.OwnedSink. It lists the whole folder, because earlier runs may
 // have used another format or partitioning.

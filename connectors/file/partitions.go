@@ -10,7 +10,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
@@ -38,12 +37,11 @@ func (s Source) withPartitions(file string, schema *arrow.Schema) (*arrow.Schema
 	fields := schema.Fields()
 	for _, f := range s.Partitions.Fields() {
 		if schema.HasField(f.Name) {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is in %s and also a partition column: "+
-				"remove it from the partitions to read it from the files", f.Name, file))
+			return nil, invalidf("column %q is in %s and also a partition column: "+
+				"remove it from the partitions to read it from the files", f.Name, file)
 		}
 		if !batch.Supported(f.Type) {
-			return nil, sabot.WithKind(sabot.Invalid,
-				fmt.Errorf("partition %q has type %s, which cannot be read from a folder name", f.Name, f.Type))
+			return nil, invalidf("partition %q has type %s, which cannot be read from a folder name", f.Name, f.Type)
 		}
 		f.Nullable = true
 		fields = append(fields, f)
@@ -97,7 +95,7 @@ func (s Source) checkPartitions(files []connectors.Split) error {
 	}
 	for _, f := range files {
 		if _, err := s.partitionsOf(string(f.ID), s.Partitions, 1); err != nil {
-			return sabot.WithKind(sabot.Invalid, fmt.Errorf("%w; %s", err, formats.AsBad(err).Remedy))
+			return invalidf("%w; %s", err, formats.AsBad(err).Remedy)
 		}
 	}
 	return nil
@@ -154,7 +152,7 @@ func (s Source) anyColumn(ctx context.Context, path string, among []string) (*ar
 			return arrow.NewSchema([]arrow.Field{c}, nil), nil
 		}
 	}
-	return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: it has no column of a type that jobs support", path))
+	return nil, invalidf("read %s: it has no column of a type that jobs support", path)
 }
 
 // constantReader adds constant columns to each chunk: partition values, and nulls for missing

@@ -178,7 +178,7 @@ func (s *stream) read(b []byte, at int64) (int, <-chan struct{}, error) {
 	case errors.Is(s.err, io.EOF):
 		return 0, nil, io.EOF
 	case s.err != nil:
-		return 0, nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: %w", s, s.err))
+		return 0, nil, invalidf("read %s: %w", s, s.err)
 	}
 	return 0, s.changed, errNotYet
 }
@@ -270,10 +270,11 @@ func (t *streamText) Close() error {
 }
 
 // describeStream is Describe for a pipe. If it must infer the schema, it blocks for the first rows.
-func (s Source) describeStream(ctx context.Context, env connectors.Env, path string) (*arrow.Schema, []connectors.Split, error) {
+func (s Source) describeStream(
+	ctx context.Context, env connectors.Env, path string,
+) (*arrow.Schema, []connectors.Split, error) {
 	if s.Partitions != nil {
-		return nil, nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("%s is a pipe, so it cannot have partitions", displayName(path)))
+		return nil, nil, invalidf("%s is a pipe, so it cannot have partitions", displayName(path))
 	}
 	in := beginStream(path, env.Known == nil)
 	in.notice = env.Notice
@@ -301,7 +302,8 @@ func (s Source) describeStream(ctx context.Context, env connectors.Env, path str
 				in, columns(schema)))
 		}
 	}
-	return schema, []connectors.Split{{ID: connectors.SplitID(path), Version: streamVersion + string(f), Bounded: true}}, nil
+	split := connectors.Split{ID: connectors.SplitID(path), Version: streamVersion + string(f), Bounded: true}
+	return schema, []connectors.Split{split}, nil
 }
 
 // streamFormat takes the format from Source.Format or the name, and otherwise sniffs the content.
@@ -328,20 +330,21 @@ func (s Source) streamFormat(ctx context.Context, in *stream) (Format, error) {
 		}
 	}
 	if f != CSV && f != JSONL {
-		return "", sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("%s has the format %s, which can only be read from files; "+
-				"pipe CSV or JSON lines, or name a file", in, f))
+		return "", invalidf("%s has the format %s, which can only be read from files; "+
+			"pipe CSV or JSON lines, or name a file", in, f)
 	}
 	return f, nil
 }
 
-func (s Source) openStream(schema *arrow.Schema, rows int, split connectors.Split, at connectors.Position) (connectors.Reader, error) {
+func (s Source) openStream(
+	schema *arrow.Schema, rows int, split connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
 	streams.Lock()
 	in := streams.byPath[string(split.ID)]
 	streams.Unlock()
 	if in == nil {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("%s can be read only by the process that started the job: "+
-			"run the job in one process, or put the data into files", displayName(string(split.ID))))
+		return nil, invalidf("%s can be read only by the process that started the job: "+
+			"run the job in one process, or put the data into files", displayName(string(split.ID)))
 	}
 	begin := in.begin()
 	t := &streamText{s: in, at: begin.offset}
@@ -374,9 +377,9 @@ func (r *streamReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	}
 	other := (*prefixMismatchError)(nil)
 	if errors.As(err, &other) || r.from != nil && sabot.KindOf(err) == sabot.Invalid { // or it has no header
-		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("%s does not repeat the data that the job has read: %w. "+
+		err = invalidf("%s does not repeat the data that the job has read: %w. "+
 			"A job resumes from a pipe only if it gets the same data from the beginning: pipe it again, "+
-			"or start over with --fresh", r.s, err))
+			"or start over with --fresh", r.s, err)
 	}
 	return c, err
 }

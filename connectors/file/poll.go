@@ -19,11 +19,11 @@ import (
 // maxMisses is how often workers may fail to find a file that polls do find before the job stops.
 const maxMisses = 5
 
-// poll compares the files that exist with the ledger, and decides what to read. It has four phases:
+// poll reconciles a listing with the ledger, in four phases:
 //
-//  1. scan merges the listing with the ledger. Unchanged files are done; they cost no memory.
-//  2. inspect opens the new and changed files, the candidates, to take their fingerprints.
-//  3. match pairs candidates with the entries that are no longer where or as they were.
+//  1. scan merge-joins the listing with the ledger. Unchanged files need no further work or memory.
+//  2. inspect fingerprints the new and changed files, called candidates.
+//  3. match pairs candidates with stale entries, whose files have changed or disappeared.
 //  4. decide turns each candidate and each unmatched entry into splits.
 type poll struct {
 	Source

@@ -110,7 +110,8 @@ func (r *recordScanner) seek(ctx context.Context, to cursor) error {
 			continue
 		}
 		if r.eof {
-			return &prefixMismatchError{fmt.Errorf("it ends after %d bytes, but the job had read %d", r.offset, to.offset)}
+			return &prefixMismatchError{fmt.Errorf("it ends after %d bytes, but the job had read %d",
+				r.offset, to.offset)}
 		}
 		if err := errors.Join(ctx.Err(), r.fill()); err != nil {
 			return err

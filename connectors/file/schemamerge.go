@@ -98,8 +98,9 @@ func mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Sch
 			case f.Type.ID() == arrow.NULL:
 				fields[k].Nullable = true
 			case batch.Supported(f.Type) && commonType(fields[k].Type, f.Type) == nil:
-				return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is %s in %s and %s in %s; "+
-					"if the files are CSV or JSON lines, give the source a Schema", f.Name, fields[k].Type, from[f.Name], f.Type, file))
+				return nil, invalidf("column %q is %s in %s and %s in %s; "+
+					"if the files are CSV or JSON lines, give the source a Schema",
+					f.Name, fields[k].Type, from[f.Name], f.Type, file)
 			default:
 				fields[k].Type = cmp.Or(commonType(fields[k].Type, f.Type), fields[k].Type)
 				fields[k].Nullable = fields[k].Nullable || f.Nullable

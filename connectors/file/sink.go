@@ -13,7 +13,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -62,7 +61,7 @@ func (s Sink) format() Format {
 
 func (s Sink) open(ctx context.Context) (objstore.Bucket, error) {
 	if s.URL == "" {
-		return nil, sabot.WithKind(sabot.Invalid, errors.New("the sink's URL is empty"))
+		return nil, invalidf("the sink's URL is empty")
 	}
 	return bucketurl.Open(ctx, s.URL)
 }
@@ -94,7 +93,7 @@ func (s Sink) Check(ctx context.Context, _ connectors.Env, schema *arrow.Schema)
 	}
 	defer empty.Release()
 	if _, err := encode(s.format(), empty); err != nil {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("the rows cannot be written as %s: %w", s.format(), err))
+		return invalidf("the rows cannot be written as %s: %w", s.format(), err)
 	}
 	return nil
 }
@@ -121,7 +120,7 @@ func (s Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array
 	}
 	body, err := encode(s.format(), rows)
 	if err != nil {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("encode as %s: %w", s.format(), err))
+		return invalidf("encode as %s: %w", s.format(), err)
 	}
 	if err := s.mayPublish(ctx, b, id); err != nil {
 		return err
@@ -136,7 +135,9 @@ func (s Sink) fileName(id connectors.OutputID) string {
 }
 
 // put creates an output file unless it already exists.
-func (s Sink) put(ctx context.Context, b objstore.Bucket, id connectors.OutputID, folder string, body objstore.Pieces) error {
+func (s Sink) put(
+	ctx context.Context, b objstore.Bucket, id connectors.OutputID, folder string, body objstore.Pieces,
+) error {
 	if strings.Contains(id.String(), "/") { // early releases did not escape slashes
 		if _, _, err := b.Stat(ctx, folder+id.String()+"."+string(s.format())); !errors.Is(err, objstore.ErrNotFound) {
 			return err
@@ -150,7 +151,9 @@ func (s Sink) put(ctx context.Context, b objstore.Bucket, id connectors.OutputID
 }
 
 // publishPartitioned publishes an output as one file per partition.
-func (s Sink) publishPartitioned(ctx context.Context, b objstore.Bucket, id connectors.OutputID, rows array.RecordReader) error {
+func (s Sink) publishPartitioned(
+	ctx context.Context, b objstore.Bucket, id connectors.OutputID, rows array.RecordReader,
+) error {
 	by, err := s.partitionColumns(rows.Schema())
 	if err != nil {
 		return err

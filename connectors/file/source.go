@@ -117,11 +117,11 @@ func (s Source) columnsOf(ctx context.Context, env connectors.Env, files []conne
 }
 
 func duplicateColumnError(path, name string) error {
-	return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s has two columns %q; give each column its own name", path, name))
+	return invalidf("%s has two columns %q; give each column its own name", path, name)
 }
 
 func lacksColumn(first, name, other string) error {
-	return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s has a column %q, but %s does not", first, name, other))
+	return invalidf("%s has a column %q, but %s does not", first, name, other)
 }
 
 // declared returns the file schema set by Schema or Like, or nil. Partition fields of Like are
@@ -130,8 +130,7 @@ func (s Source) declared() (*arrow.Schema, error) {
 	if s.Schema != nil {
 		for _, f := range s.Schema.Fields() {
 			if !batch.Supported(f.Type) {
-				return nil, sabot.WithKind(sabot.Invalid,
-					fmt.Errorf("column %q has type %s, which cannot be read from text", f.Name, f.Type))
+				return nil, invalidf("column %q has type %s, which cannot be read from text", f.Name, f.Type)
 			}
 		}
 		return batch.NormalizeSchema(s.Schema), nil

@@ -10,7 +10,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/vector"
@@ -39,8 +38,8 @@ type header struct {
 	rows  cursor   // start of the first row
 }
 
-func (s Source) newTextReader(path string, t textStream, f Format, schema *arrow.Schema, rows int, at connectors.Position,
-	columns *header) (*textReader, error) {
+func (s Source) newTextReader(path string, t textStream, f Format, schema *arrow.Schema, rows int,
+	at connectors.Position, columns *header) (*textReader, error) {
 	r := &textReader{
 		source:  s,
 		in:      &recordScanner{path: path, text: t, cursor: startOfText},
@@ -90,10 +89,11 @@ func (r *textReader) begin(ctx context.Context) error {
 		return err
 	}
 	if known := r.source.known; known != nil {
-		r.extraColumns = slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(known, n) })
+		r.extraColumns = slices.DeleteFunc(slices.Clone(names),
+			func(n string) bool { return slices.Contains(known, n) })
 	}
 	if len(r.extraColumns) == len(names) && len(r.source.known) > 0 { // every row would consist of nulls
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: its header has none of the source's columns", r.in.path))
+		return invalidf("read %s: its header has none of the source's columns", r.in.path)
 	}
 	r.blank = len(names) == 1 && r.schema.Field(0).Nullable
 	fields := make([]arrow.Field, len(names))
@@ -212,17 +212,17 @@ func (s Source) readHeader(in *recordScanner, h *header) error {
 		return nil
 	}
 	if errors.Is(err, io.EOF) {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: the file is empty and has no header", in.path))
+		return invalidf("read %s: the file is empty and has no header", in.path)
 	}
 	if errors.Is(err, errTooLong) {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read the header of %s: %w", in.path, err))
+		return invalidf("read the header of %s: %w", in.path, err)
 	}
 	if err != nil {
 		return err
 	}
 	fields, err := text.SplitCSV(rec, s.comma(), nil)
 	if err != nil {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read the header of %s: %w", in.path, err))
+		return invalidf("read the header of %s: %w", in.path, err)
 	}
 	// Name the columns: by the header, by the declared columns in their order, or by number.
 	var names []string
@@ -263,8 +263,7 @@ func (s Source) checkHeader(path string, schema *arrow.Schema, header []string) 
 	}
 	for _, f := range schema.Fields() {
 		if !slices.Contains(header, f.Name) {
-			return sabot.WithKind(sabot.Invalid,
-				fmt.Errorf("read %s: its header has no column %q%s", path, f.Name, base.DidYouMean(f.Name, header)))
+			return invalidf("read %s: its header has no column %q%s", path, f.Name, base.DidYouMean(f.Name, header))
 		}
 	}
 	return nil

@@ -100,7 +100,7 @@ func parseVersion(s string) (version, error) {
 		}
 	}
 	if sums := len(v.content) + len(v.ends); err != nil || v.String() != s || sums != 0 && sums != sumDigits {
-		return v, sabot.WithKind(sabot.Invalid, fmt.Errorf("%q is not the version of a file", s))
+		return v, invalidf("%q is not the version of a file", s)
 	}
 	return v, nil
 }

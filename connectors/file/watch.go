@@ -3,7 +3,6 @@ package file
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -51,7 +50,9 @@ func (s Source) Every() time.Duration {
 }
 
 // Discover implements connectors.Discoverer.
-func (s Source) Discover(ctx context.Context, env connectors.Env, known []connectors.Split) ([]connectors.Split, error) {
+func (s Source) Discover(
+	ctx context.Context, env connectors.Env, known []connectors.Split,
+) ([]connectors.Split, error) {
 	found, err := s.DiscoverNew(ctx, env, known, nil)
 	return found.Splits, err
 }
@@ -63,7 +64,7 @@ func (s Source) StrictOrder() bool { return s.Order != "" }
 func (s Source) DiscoverNew(ctx context.Context, env connectors.Env, known []connectors.Split,
 	archived iter.Seq2[connectors.Split, error]) (found connectors.Discovery, err error) {
 	if s.Order != "" && s.Order != ByTime && s.Order != ByName {
-		return found, sabot.WithKind(sabot.Invalid, fmt.Errorf("unknown order %q: use %s or %s", s.Order, ByTime, ByName))
+		return found, invalidf("unknown order %q: use %s or %s", s.Order, ByTime, ByName)
 	}
 	p := &poll{Source: s, env: env, ledger: newLedger(known, archived)}
 	history := historyOf(env, p.now())
@@ -150,7 +151,7 @@ func (s Source) describeWatched(ctx context.Context, env connectors.Env) (*arrow
 func (s Source) readable(ctx context.Context, splits []connectors.Split) (files []connectors.Split, unreadable error) {
 	for _, split := range splits {
 		if split.Problem != "" && unreadable == nil { // the poll could not open it
-			unreadable = sabot.WithKind(sabot.Invalid, errors.New(split.Problem))
+			unreadable = invalidf(split.Problem)
 		}
 		if split.Ended || len(files) == maxSchemaFiles {
 			continue

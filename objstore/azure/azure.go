@@ -123,7 +123,8 @@ func (o Options) service() (azureblob.ServiceURL, error) {
 	}
 	env.AccountName = cmp.Or(o.Account, env.AccountName)
 	if env.AccountName == "" {
-		return "", errors.New("no storage account is set; set AZURE_STORAGE_ACCOUNT, or append ?account=NAME to the URL")
+		return "", errors.New(
+			"no storage account is set; set AZURE_STORAGE_ACCOUNT, or append ?account=NAME to the URL")
 	}
 	return azureblob.NewServiceURL(env)
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore/s3"
 )
 
-// Open opens the bucket of a URL. Besides the built-in schemes it accepts the given ones and those
-// carried by ctx. Any other scheme is an Invalid error.
+// Open opens the bucket of a URL. It accepts the built-in schemes, the given schemes and any
+// added to ctx by With. Any other scheme is an Invalid error.
 //
 //	path, file:///path   a folder, created if necessary; ?force=true allows network file systems
 //	s3://bucket/prefix   S3 or a compatible store; ?endpoint=URL, &region=NAME, &path_style=true
@@ -94,8 +94,8 @@ func folder(path, query string, create bool) (objstore.Bucket, error) {
 	}
 	for name := range values {
 		if name != "force" { // probably a path with a question mark, which must not be truncated
-			return nil, base.WithKind(base.Invalid, fmt.Errorf("open bucket %s: unknown parameter %q; a folder takes force, "+
-				"and its path cannot contain a question mark", path, name))
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("open bucket %s: unknown parameter %q; a folder takes "+
+				"force, and its path cannot contain a question mark", path, name))
 		}
 	}
 	if _, err := os.Stat(path); err != nil && !create {

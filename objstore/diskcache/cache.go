@@ -91,7 +91,8 @@ func Open(dir string, o Options) (*Cache, error) {
 	switch {
 	case o.PageSize < 4096 || o.PageSize%4096 != 0 || o.PageSize > 1<<30:
 		return nil, base.WithKind(base.Invalid,
-			fmt.Errorf("open disk cache %s: pages of %d bytes; the page size must be a multiple of 4096", dir, o.PageSize))
+			fmt.Errorf("open disk cache %s: pages of %d bytes; the page size must be a multiple of 4096",
+				dir, o.PageSize))
 	case fits < 1 || fits > 1<<31:
 		return nil, base.WithKind(base.Invalid,
 			fmt.Errorf("open disk cache %s: %d bytes; they must hold at least one page of %d, and at most %d",
@@ -185,7 +186,7 @@ func (c *Cache) begin() error {
 		return err
 	}
 	if _, err := c.index.WriteAt(superblock(c.opt.Bucket, c.opt.PageSize), 0); err != nil {
-		c.noGrowthUntil = c.opt.Clock.Now().Add(growPause) // pages are still cached, but the next process will not find them
+		c.noGrowthUntil = c.opt.Clock.Now().Add(growPause) // the next process will start empty
 	}
 	return nil
 }

@@ -1,6 +1,6 @@
 // Package fetch reads ranges of immutable objects through an optional read-through disk cache.
 //
-// It coalesces nearby ranges into one GET, like Arrow C++'s ReadRangeCache, splits long ranges into
+// It coalesces nearby ranges into one GET, like Arrow C++'s range cache, splits long ranges into
 // parallel GETs, and prefetches an object if most of it is requested. Concurrent requests for a
 // page share one GET. All callers share limits on concurrent GETs, bytes in flight and request
 // rate.

@@ -89,7 +89,7 @@ func (f *Fetcher) join(ctx context.Context, missing []piece, out [][]byte, keep 
 	for i, g := range gets {
 		flights[i] = f.start(ctx, g, keep)
 	}
-	// A piece may span several GETs, since the plan splits long ones.
+	// A piece may span several GETs, because the planner splits long ranges.
 	for _, p := range rest {
 		from, to := covering(gets, p.Range)
 		for i := from; i < to; i++ {

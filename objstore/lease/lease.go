@@ -99,7 +99,7 @@ func (o event) within(of string, now time.Time, d time.Duration) bool {
 }
 
 // Lead implements objstore.Locker. If a live process holds the lease, it returns a
-// *objstore.HeldError: at once if the holder answers, otherwise after a few polls. To keep waiting,
+// *objstore.HeldError: at once if a ping succeeds, otherwise after a few polls. To keep waiting,
 // call Lead again. The Leadership is a *Holder.
 func (l *Locker) Lead(
 	ctx context.Context, prefix string, lease time.Duration, force bool,

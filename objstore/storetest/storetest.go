@@ -115,7 +115,8 @@ func (s *suite) putGet() {
 
 // pieces checks that gather writes behave like ordinary writes.
 func (s *suite) pieces() {
-	for i, body := range []objstore.Pieces{nil, {[]byte("one")}, {[]byte("a"), nil, bytes.Repeat([]byte("long"), 1<<16), []byte("z")}} {
+	for i, body := range []objstore.Pieces{nil, {[]byte("one")},
+		{[]byte("a"), nil, bytes.Repeat([]byte("long"), 1<<16), []byte("z")}} {
 		key := fmt.Sprint("p", i)
 		if err := objstore.PutPieces(s.ctx, s.b, key, body); err != nil {
 			s.Fatalf("put %d pieces: %v", len(body), err)
@@ -409,7 +410,8 @@ func (s *suite) list() {
 				}
 				got = append(got, o.Key)
 			}
-			want := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return !strings.HasPrefix(k, prefix) || k < from })
+			want := slices.DeleteFunc(slices.Clone(keys),
+				func(k string) bool { return !strings.HasPrefix(k, prefix) || k < from })
 			if !slices.Equal(got, want) {
 				s.Errorf("list %q from %q:\n got %q\nwant %q", prefix, from, got, want)
 			}

@@ -287,7 +287,8 @@ func (v *stringDecoder) skip(n int) error {
 }
 
 func (v *stringDecoder) end() []*memory.Buffer {
-	b := []*memory.Buffer{memory.NewBufferBytes(arrow.GetBytes(v.offsets[:v.rows+1])), memory.NewBufferBytes(v.out[:v.used])}
+	b := []*memory.Buffer{memory.NewBufferBytes(arrow.GetBytes(v.offsets[:v.rows+1])),
+		memory.NewBufferBytes(v.out[:v.used])}
 	v.before = v.used
 	v.offsets, v.out = nil, nil
 	return b

@@ -44,7 +44,8 @@ func Supports(s *arrow.Schema) bool {
 // New returns a Writer, which never closes the destination. If the destination has a Keep method,
 // like uncleared.Chunks, it takes ownership of the page buffers instead of copying them.
 func New(to io.Writer, s *arrow.Schema) (*Writer, error) {
-	props := parquet.NewWriterProperties(parquet.WithCompression(compress.Codecs.Snappy), parquet.WithCreatedBy("sabot"))
+	props := parquet.NewWriterProperties(parquet.WithCompression(compress.Codecs.Snappy),
+		parquet.WithCreatedBy("sabot"))
 	leaves, err := pqarrow.ToParquet(s, props, pqarrow.DefaultWriterProps())
 	if err != nil {
 		return nil, fmt.Errorf("describe the columns of a Parquet file: %w", err)
@@ -63,7 +64,8 @@ func New(to io.Writer, s *arrow.Schema) (*Writer, error) {
 		if v == nil {
 			return nil, fmt.Errorf("column %q has type %s, which package columnwriter cannot write", f.Name, f.Type)
 		}
-		w.columns = append(w.columns, &column{name: f.Name, values: v, optional: leaves.Column(i).MaxDefinitionLevel() > 0})
+		w.columns = append(w.columns, &column{name: f.Name, values: v,
+			optional: leaves.Column(i).MaxDefinitionLevel() > 0})
 	}
 	return w, nil
 }
@@ -103,7 +105,8 @@ func (w *Writer) EndRowGroup() error {
 	group := w.footer.AppendRowGroup()
 	group.SetNumRows(w.rows)
 	for i, c := range w.columns {
-		if err := c.end(&w.to, w.work, group.NextColumnChunk(), w.schema.Column(i).SortOrder() == schema.SortSIGNED); err != nil {
+		signed := w.schema.Column(i).SortOrder() == schema.SortSIGNED
+		if err := c.end(&w.to, w.work, group.NextColumnChunk(), signed); err != nil {
 			return w.fail(fmt.Errorf("column %q: %w", c.name, err))
 		}
 	}
