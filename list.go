@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// List is keyed state that holds elements in append order, like Flink's ListState.
+// List is keyed state that holds elements in append order.
 //
 // It is stored as a map from sequence number to element, so Append takes constant time. With a TTL,
 // elements expire individually, and the indices of later elements shift down.

@@ -6,7 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Reducing is keyed state that combines all added values into one, like Flink's ReducingState.
+// Reducing is keyed state that combines all added values into one.
 type Reducing[T any] struct {
 	value  *Value[T]
 	reduce func(a, b T) T
@@ -50,7 +50,7 @@ type Aggregator[In, Acc, Out any] struct {
 	Remove func(Acc, In) Acc
 }
 
-// Aggregating is keyed state that holds an accumulator, like Flink's AggregatingState.
+// Aggregating is keyed state that holds an accumulator.
 type Aggregating[In, Acc, Out any] struct {
 	acc *Value[Acc]
 	agg Aggregator[In, Acc, Out]

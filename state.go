@@ -71,7 +71,7 @@ func defaultFunc[T any](d *plan.StateDecl, c *conversion[T]) func() T {
 	return func() T { return c.fromBytes(append([]byte(nil), b...)) }
 }
 
-// Value is keyed state that holds one value, like Flink's ValueState. Like every state handle, it
+// Value is keyed state that holds one value. Like every state handle, it
 // refers to the current key and may be used only in row and timer handlers.
 type Value[T any] struct {
 	get   func() (T, bool)
@@ -139,7 +139,7 @@ func (v *Value[T]) Put(x T) { v.put(x) }
 // Clear removes the value.
 func (v *Value[T]) Clear() { v.clear() }
 
-// MapHandle is keyed state that holds a map, like Flink's MapState. Entries are stored
+// MapHandle is keyed state that holds a map. Entries are stored
 // individually.
 type MapHandle[K, V any] struct {
 	get    func(K) (V, bool)
