@@ -19,7 +19,11 @@ var (
 )
 
 // proper lists names that comments use without meaning Go code.
-var proper = strings.Fields("GitHub OpenTofu MinIO PostgreSQL PgBouncer DuckDB VersityGW NaN NaNs gRPC mTLS vCPU ETag ETags MiB KiB GiB CloudWatch EventBridge LocalStack OpenTelemetry JavaScript")
+var proper = strings.Fields(`
+	ChangelogNormalize CloudWatch DescribeConfigs DuckDB ETag ETags EventBridge FoundationDB GiB GitHub
+	gRPC HyperLogLog JavaScript KeyedProcessFunction KiB LevelDB LeVeque LocalStack LogAppendTime
+	MapReduce MiB MillWheel MinIO mTLS NaN NaNs OpenAPI OpenTelemetry OpenTofu PgBouncer PostgreSQL
+	RocksDB SinkUpsertMaterializer TopN vCPU VersityGW`)
 
 // declared holds the identifiers of the repository.
 type declared struct {
@@ -97,6 +101,9 @@ func (d declared) add(f *ast.File) {
 		imported, err := strconv.Unquote(s.Path.Value)
 		if err == nil && !strings.HasPrefix(imported, module) {
 			d.foreign[path.Base(imported)] = true
+			if s.Name != nil {
+				d.foreign[s.Name.Name] = true
+			}
 		}
 	}
 	for _, decl := range f.Decls {
