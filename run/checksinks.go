@@ -98,7 +98,8 @@ const (
 // recheckSinks validates the sinks of a resumed job, because a topic or table may have been deleted
 // or a permission revoked. An unreachable destination is not an error: its rows stay in the bucket,
 // and the job's status shows the cause. Failover skips the checks, since the job was just running.
-func (r *jobProcess) recheckSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest) error {
+func (r *jobProcess) recheckSinks(ctx context.Context, env connectors.Env, graph *planner.Graph,
+	manifest *pb.Manifest) error {
 	if r.standbyFingerprint != "" {
 		return nil
 	}

@@ -67,7 +67,7 @@ func (h noContradictions) Enabled(ctx context.Context, l slog.Level) bool {
 func (h noContradictions) Handle(ctx context.Context, r slog.Record) error {
 	r.Attrs(func(a slog.Attr) bool {
 		reason := a.Value.String()
-		if r.Message == "report refused" && strings.HasPrefix(reason, checkpoint.BadContent.String()) &&
+		if strings.HasPrefix(reason, checkpoint.BadContent.String()) &&
 			!strings.HasSuffix(reason, "not requested") { // that one is of an earlier coordinator
 			h.t.Errorf("a report was refused: %s", reason)
 		}

@@ -34,7 +34,8 @@ func isTerminal(stream any) bool {
 // confirm returns nil if the listed outputs may be deleted.
 func (c confirmation) confirm(ctx context.Context, list string) error {
 	if !c.given && !c.terminal {
-		return sabot.WithKind(sabot.Invalid, errors.New(list+"\nNothing has been deleted. Add --yes to delete these outputs and start"))
+		return sabot.WithKind(sabot.Invalid,
+			errors.New(list+"\nNothing has been deleted. Add --yes to delete these outputs and start"))
 	}
 	fmt.Fprintln(c.out, list)
 	if c.given {

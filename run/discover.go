@@ -59,7 +59,8 @@ func (r *jobProcess) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint
 }
 
 // list discovers a source's current splits. It does not modify manifest.
-func (r *jobProcess) list(ctx context.Context, manifest *pb.Manifest, source string, starting bool) (checkpoint.Listing, error) {
+func (r *jobProcess) list(ctx context.Context, manifest *pb.Manifest, source string,
+	starting bool) (checkpoint.Listing, error) {
 	env := connectors.Env{
 		Job:          r.plan.Job,
 		Run:          manifest.Run,
@@ -171,7 +172,8 @@ func withSuccessors(known, described []*pb.Split) []*pb.Split {
 		slices.DeleteFunc(described, func(s *pb.Split) bool { return s.Replaces == "" && next[s.Id] == "" }))
 }
 
-func (r *jobProcess) archivedSplits(ctx context.Context, manifest *pb.Manifest, src *pb.Source) iter.Seq2[connectors.Split, error] {
+func (r *jobProcess) archivedSplits(ctx context.Context, manifest *pb.Manifest,
+	src *pb.Source) iter.Seq2[connectors.Split, error] {
 	return func(yield func(connectors.Split, error) bool) {
 		if r.store == nil {
 			return

@@ -32,7 +32,8 @@ func (r *jobProcess) observe(ctx context.Context) (stop func(), err error) {
 	stop = func() {}
 	var observer metered.Observer
 	if r.opt.role == roleCoordinator && (r.opt.HTTP != "" || r.opt.metrics != nil) {
-		r.scale = newAutoscaler(scaling.Limits{Min: r.opt.MinWorkers, Max: r.opt.MaxWorkers, Settle: r.opt.ScaleDown}, r.opt.Clock)
+		r.scale = newAutoscaler(scaling.Limits{Min: r.opt.MinWorkers, Max: r.opt.MaxWorkers, Settle: r.opt.ScaleDown},
+			r.opt.Clock)
 	}
 	if r.opt.HTTP != "" {
 		token, err := secret.ReadOr(r.opt.HTTPToken, "SABOT_HTTP_TOKEN")

@@ -2,6 +2,7 @@ package run
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -53,9 +54,7 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 	if err != nil {
 		return 0, err
 	}
-	if o.As != "" {
-		plan.Job = o.As
-	}
+	plan.Job = cmp.Or(o.As, plan.Job)
 	ctx = bucketurl.With(ctx, o.Buckets...)
 	r := &jobProcess{opt: o, job: job, plan: plan}
 	var manifest *pb.Manifest
@@ -69,12 +68,13 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 		return 0, err
 	}
 	if !f.Diff {
-		graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...) // r.plan has the columns of tables
+		graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...) // includes lookup table schemas
 		if err == nil {
 			fmt.Fprint(stdout, graph.Describe())
 		}
 		return exitDone, err
 	}
+	// Make the same decision as a real start, but commit nothing.
 	var d upgrade.Decision
 	if manifest != nil {
 		if _, d, err = r.planUpgrade(manifest, now); err != nil {
@@ -145,7 +145,8 @@ func (p planDiff) verdict() (name string, code int, help string) {
 	case upgrade.Drain:
 		return "drain first", exitCannot, "The job cannot resume yet. " + drainHelp + "."
 	case upgrade.Dropped:
-		return "loses state", exitLoses, fmt.Sprintf("The job can resume from checkpoint %d only with --allow-state-loss.", p.Epoch)
+		return "loses state", exitLoses,
+			fmt.Sprintf("The job can resume from checkpoint %d only with --allow-state-loss.", p.Epoch)
 	}
 	return "goes on", exitDone, fmt.Sprintf("The job can resume from checkpoint %d.", p.Epoch)
 }
@@ -157,10 +158,7 @@ func (p planDiff) print(w io.Writer) error {
 		t := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(t, "OPERATOR\tSTATE\tOUTCOME\tREASON")
 		for _, i := range p.Items {
-			operator := i.Operator
-			if operator == "" {
-				operator = "(the job)"
-			}
+			operator := cmp.Or(i.Operator, "(the job)")
 			fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", operator, i.Part, i.Outcome, i.Reason)
 		}
 		if err := t.Flush(); err != nil {

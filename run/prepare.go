@@ -133,7 +133,8 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 
 // resume returns the manifest that continues old. graph and bindErr are the result of binding the
 // job to old's schemas.
-func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Manifest, graph *planner.Graph, bindErr error,
+func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Manifest, graph *planner.Graph,
+	bindErr error,
 	now map[string]sourceInfo) (*planner.Graph, *pb.Manifest, error) {
 	moved := bindErr == nil && old.Cloned && old.FinishedUs == 0
 	// After the end of input the graph can no longer change, but unpublished rows may still be
@@ -156,7 +157,8 @@ func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Man
 		return r.upgradeJob(ctx, env, old, now)
 	}
 	if added := r.addedColumns(old, schemasOf(now)); len(added) > 0 && old.FinishedUs == 0 {
-		r.opt.Notice(fmt.Sprintf("The run keeps its original columns, without %s. To read new columns from now on, name them "+
+		r.opt.Notice(fmt.Sprintf("The run keeps its original columns, without %s. "+
+			"To read new columns from now on, name them "+
 			"in an operator that selects columns. To read them from the beginning, start over with --fresh.",
 			strings.Join(added, ", ")))
 	}
@@ -187,7 +189,8 @@ func (r *jobProcess) finishedWithoutInput(old *pb.Manifest, missing error) error
 
 // describe returns the schema and splits of each source, and records lookup table schemas in the
 // plan. It reports all failures at once. known is the manifest to resume from, or nil.
-func (r *jobProcess) describe(ctx context.Context, env connectors.Env, known *pb.Manifest) (map[string]sourceInfo, error) {
+func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
+	known *pb.Manifest) (map[string]sourceInfo, error) {
 	out := map[string]sourceInfo{}
 	var errs []error
 	missing := 0 // errors of sources that have no input yet
@@ -254,7 +257,8 @@ func knownOf(manifest *pb.Manifest, source string) *connectors.Known {
 }
 
 // freshManifest returns the first manifest of a new run.
-func (r *jobProcess) freshManifest(old *pb.Manifest, graph *planner.Graph, now map[string]sourceInfo, run string) (*pb.Manifest, error) {
+func (r *jobProcess) freshManifest(old *pb.Manifest, graph *planner.Graph, now map[string]sourceInfo,
+	run string) (*pb.Manifest, error) {
 	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, err
@@ -349,7 +353,8 @@ func (r *jobProcess) takeOver(old *pb.Manifest, graph *planner.Graph, now map[st
 
 // relocateSinks returns old with this job's sink destinations. A clone may relocate any sink, other
 // jobs only a connectors.Relocatable. If anything else differs, old is returned unchanged.
-func (r *jobProcess) relocateSinks(old *pb.Manifest, graph *planner.Graph, schemas map[string]*arrow.Schema) (*pb.Manifest, error) {
+func (r *jobProcess) relocateSinks(old *pb.Manifest, graph *planner.Graph,
+	schemas map[string]*arrow.Schema) (*pb.Manifest, error) {
 	was, err := committedPlan(old)
 	if err != nil {
 		return nil, err

@@ -40,7 +40,8 @@ type reconciler struct {
 }
 
 // reconcile edits manifest, the successor of old, and returns the deletions to confirm.
-func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph, old, manifest *pb.Manifest) ([]removal, error) {
+func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph, old,
+	manifest *pb.Manifest) ([]removal, error) {
 	tables, err := graph.Tables()
 	if err != nil {
 		return nil, err
@@ -99,7 +100,8 @@ func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again. To delete them, "+
 			"start with --fresh.", n.Spec.Name, placeOf(n.Spec)))
 	default:
-		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", n.Spec.Name, placeOf(n.Spec)))
+		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", n.Spec.Name,
+			placeOf(n.Spec)))
 	}
 	return nil
 }

@@ -41,7 +41,8 @@ func formatOutputs(outputs []connectors.Published) string {
 	}
 	slices.Sort(names)
 	shown := names[:min(len(names), shownNames)]
-	text := fmt.Sprintf("%s (%s), %s", plural(int64(len(names)), "file"), humanize.Bytes(uint64(bytes)), strings.Join(shown, ", "))
+	text := fmt.Sprintf("%s (%s), %s", plural(int64(len(names)), "file"), humanize.Bytes(uint64(bytes)),
+		strings.Join(shown, ", "))
 	if more := len(names) - len(shown); more > 0 {
 		text += fmt.Sprintf(" and %s more", humanize.Comma(int64(more)))
 	}

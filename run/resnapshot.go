@@ -45,7 +45,8 @@ func (r *jobProcess) resnapshot(manifest *pb.Manifest, now map[string]sourceInfo
 		split.Position = string(impl.Resnapshot(connectors.Position(split.Position)))
 		checkpoint.BumpGeneration(manifest, split.Group) // fence any worker that is still at the old position
 		if c := impl.Capture(); c.ChangesOnly || c.InsertsOnly {
-			r.opt.Notice(fmt.Sprintf("Source %q continues with its table as it is now. Changes missing from the log are skipped.", name))
+			r.opt.Notice(fmt.Sprintf("Source %q continues with its table as it is now. "+
+				"Changes missing from the log are skipped.", name))
 		} else {
 			r.opt.Notice(fmt.Sprintf("Taking a new snapshot of source %q.", name))
 		}

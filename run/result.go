@@ -125,7 +125,8 @@ func resultOf(manifest *pb.Manifest) Result {
 func (r Result) String() string {
 	var b strings.Builder
 	if r.Before {
-		fmt.Fprintf(&b, "Job %q has already ended, at %s, and there is no new input.", r.Job, r.Ended.Local().Format("2006-01-02 15:04:05"))
+		fmt.Fprintf(&b, "Job %q has already ended, at %s, and there is no new input.", r.Job,
+			r.Ended.Local().Format("2006-01-02 15:04:05"))
 	} else {
 		fmt.Fprintf(&b, "Job %q ended.", r.Job)
 	}
@@ -211,7 +212,8 @@ func (s SourceResult) unknown() string {
 		fields = append(fields, "and others")
 	}
 	return fmt.Sprintf("Not read, because source %q has no such columns: %s. "+
-		"Its columns were inferred at the job's first start; declare them to include these fields.\n", s.Name, strings.Join(fields, ", "))
+		"Its columns were inferred at the job's first start; declare them to include these fields.\n", s.Name,
+		strings.Join(fields, ", "))
 }
 
 // plural returns a number with its noun, as in "1 row" and "1,500 rows".

@@ -84,26 +84,27 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 		opt.Notice(fmt.Sprintf("%s is in use: this coordinator will listen there when it leads; "+
 			"until then it cannot report its status", f.Listen))
 	}
-	res, err := runCoordinator(ctx, job, opt, func(ctx context.Context, d *coord.Driver, leader objstore.Leadership) error {
-		_ = prober.Close() // stop probing the previous leader
-		if err := listener.ensureOpen(ctx); err != nil {
-			return err
-		}
-		// Advertise our addresses in the lease, so that standbys can probe us instead of polling
-		// the bucket.
-		var leads func(leadership, standby string) bool
-		if h, ok := leader.(*lease.Holder); ok {
-			leads = h.HandlePing
-			addrs := f.Advertise
-			if len(addrs) == 0 {
-				addrs = listener.server.AdvertisedAddrs()
+	res, err := runCoordinator(ctx, job, opt,
+		func(ctx context.Context, d *coord.Driver, leader objstore.Leadership) error {
+			_ = prober.Close() // stop probing the previous leader
+			if err := listener.ensureOpen(ctx); err != nil {
+				return err
 			}
-			h.Announce(addrs)
-		}
-		fmt.Fprintf(stdout, "Coordinating at %s.\n", listener.server.Addr())
-		listener.server.Lead(ctx, d, leads)
-		return nil
-	})
+			// Advertise our addresses in the lease, so that standbys can probe us instead of polling
+			// the bucket.
+			var leads func(leadership, standby string) bool
+			if h, ok := leader.(*lease.Holder); ok {
+				leads = h.HandlePing
+				addrs := f.Advertise
+				if len(addrs) == 0 {
+					addrs = listener.server.AdvertisedAddrs()
+				}
+				h.Announce(addrs)
+			}
+			fmt.Fprintf(stdout, "Coordinating at %s.\n", listener.server.Addr())
+			listener.server.Lead(ctx, d, leads)
+			return nil
+		})
 	listener.close()
 	_ = prober.Close() // if this process never led, it is still open
 	return printResult(stdout, stderr, res, err,

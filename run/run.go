@@ -151,7 +151,8 @@ func (o *Options) defaults() error {
 		errs = append(errs, errors.New("--drain finishes the current run and --fresh starts a new one: use one of them"))
 	}
 	if o.Drain && o.UntilIdle {
-		errs = append(errs, errors.New("--drain reads no new input and --until-idle reads all available input: use one of them"))
+		errs = append(errs, errors.New("--drain reads no new input and --until-idle reads all available input: "+
+			"use one of them"))
 	}
 	if !slices.Contains([]string{"", refuseExisting, adoptExisting, replaceExisting}, o.Existing) {
 		errs = append(errs, fmt.Errorf("--existing-output %s: it must be refuse, adopt or replace", o.Existing))
@@ -269,7 +270,8 @@ func (r *jobProcess) run(ctx context.Context, leader objstore.Leadership) (Resul
 
 // runStandalone runs a coordinator and a worker, connected in memory, until the job finishes, fails
 // or is stopped.
-func (r *jobProcess) runStandalone(ctx context.Context, leader objstore.Leadership, graph *planner.Graph, manifest *pb.Manifest,
+func (r *jobProcess) runStandalone(ctx context.Context, leader objstore.Leadership, graph *planner.Graph,
+	manifest *pb.Manifest,
 	version objstore.Version) (Result, error) {
 	toWorker, toCoordinator := coord.NewPipe()
 	w := r.newWorker("local", graph, nil)

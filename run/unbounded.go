@@ -24,7 +24,8 @@ func (r *jobProcess) warnUnbounded(graph *planner.Graph) {
 			unbounded[i] = cmp.Or(unbounded[i], unbounded[in])
 		}
 		if n.Spec.Kind == plan.KindFinal && n.In[0].Changelog && unbounded[i] != "" {
-			r.opt.Notice(fmt.Sprintf("Warning: the rows of %q are emitted only when the input ends, but %s. To get results earlier, write the "+
+			r.opt.Notice(fmt.Sprintf("Warning: the rows of %q are emitted only when the input ends, but %s. "+
+				"To get results earlier, write the "+
 				"changes (changes: true in a job file, or Changes in Go), or use a table or a compacted topic with a key.",
 				n.Spec.Name, unbounded[i]))
 		}

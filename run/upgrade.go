@@ -60,7 +60,7 @@ func (r *jobProcess) upgradeJob(ctx context.Context, env connectors.Env, old *pb
 }
 
 // joinsKeepLonger reports whether an earlier version expired rows of a join that this version keeps,
-// such as those of a changelog. The plan is unchanged then, but the join's state cannot be used.
+// such as changelog rows. In that case the plan is unchanged, but the join's state cannot be used.
 func joinsKeepLonger(old *pb.Manifest, graph *planner.Graph) bool {
 	tables, err := graph.Tables()
 	if err != nil || old.FinishedUs != 0 { // takeOver reports the error
@@ -95,7 +95,8 @@ func (r *jobProcess) checkStaleStandby(old *pb.Manifest) error {
 }
 
 // planUpgrade binds the job to the current source schemas and decides which state of old survives.
-func (r *jobProcess) planUpgrade(old *pb.Manifest, now map[string]sourceInfo) (*planner.Graph, upgrade.Decision, error) {
+func (r *jobProcess) planUpgrade(old *pb.Manifest,
+	now map[string]sourceInfo) (*planner.Graph, upgrade.Decision, error) {
 	graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...)
 	if err != nil {
 		return nil, upgrade.Decision{}, err

@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// Options selects what is measured, and on which bucket.
+// Options configures Run and Soak. Its tags define the flags of sabot-bench.
 type Options struct {
 	Bucket  string `help:"Empty bucket to use: a folder or URL (default: a temporary folder)." placeholder:"URL"`
 	MinIO   string `name:"minio" help:"MinIO binary to start and to use as the bucket." placeholder:"PATH"`

@@ -69,7 +69,8 @@ func Soak(ctx context.Context, opt Options, d time.Duration, keys int64) error {
 		if err != nil {
 			return err
 		}
-		if _, err := w.until(ctx, "the end", func(manifest *pb.Manifest) bool { return manifest.FinishedUs != 0 }); err != nil {
+		if _, err := w.until(ctx, "the end",
+			func(manifest *pb.Manifest) bool { return manifest.FinishedUs != 0 }); err != nil {
 			return err
 		}
 		// Report usage before the checks, so that a failed run shows it too.

@@ -155,7 +155,8 @@ func (w *watch) until(ctx context.Context, what string, ok func(*pb.Manifest) bo
 
 // rows waits until n rows are read and committed.
 func (w *watch) rows(ctx context.Context, n int64) error {
-	_, err := w.until(ctx, fmt.Sprint(n, " rows"), func(manifest *pb.Manifest) bool { return checkpoint.RowsRead(manifest) >= n })
+	_, err := w.until(ctx, fmt.Sprint(n, " rows"),
+		func(manifest *pb.Manifest) bool { return checkpoint.RowsRead(manifest) >= n })
 	return err
 }
 

@@ -37,7 +37,8 @@ const (
 )
 
 // names lists the jobs that both systems implement, in output order.
-var names = strings.Fields("flights routes q0 q1 q2 q3 q4 q5 q7 q8 q9 q10 q11 q12 q13 q14 q15 q16 q17 q18 q19 q20 q21 q22 q23")
+var names = strings.Fields("flights routes q0 q1 q2 q3 q4 q5 q7 q8 q9 q10 q11 q12 q13 q14 q15 q16 q17 q18 " +
+	"q19 q20 q21 q22 q23")
 
 // jobs builds the programs and generates the input of the chosen jobs.
 func (o options) jobs(ctx context.Context) (jobs []job, err error) {

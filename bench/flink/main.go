@@ -35,7 +35,8 @@ func main() {
 	var o options
 	flag.StringVar(&o.queries, "queries", "", "jobs to run: flights, routes, q0 to q23 (default: all)")
 	flag.TextVar(&o.events, "events", amount.Count(2e6), "number of Nexmark events, such as 500k or 5M")
-	flag.StringVar(&o.flights, "flights", os.Getenv("SABOT_FLIGHTS_3M"), "Parquet file of flights (default: $SABOT_FLIGHTS_3M)")
+	flag.StringVar(&o.flights, "flights", os.Getenv("SABOT_FLIGHTS_3M"),
+		"Parquet file of flights (default: $SABOT_FLIGHTS_3M)")
 	flag.StringVar(&o.dir, "dir", "out/bench-flink", "folder for cached input and results")
 	flag.IntVar(&o.core, "core", runtime.NumCPU()-1, "CPU to pin both systems to, using taskset; -1: any")
 	flag.IntVar(&o.runs, "runs", 3, "runs per job and system; the median is reported")

@@ -26,7 +26,8 @@ const header = `| job | Sabot, s | Flink, s | ratio | Flink: start of a job, s |
 |---|---|---|---|---|---|---|`
 
 func (r result) line(j job) string {
-	return fmt.Sprintf("| %s | %.2f | %.2f | **%.1f** | %.2f | %.1f | %s |", j.name, r.sabot, r.flink, r.flink/r.sabot, r.start, r.jit, r.same)
+	return fmt.Sprintf("| %s | %.2f | %.2f | **%.1f** | %.2f | %.1f | %s |", j.name, r.sabot, r.flink, r.flink/r.sabot,
+		r.start, r.jit, r.same)
 }
 
 // measure alternates between the systems, so that background load affects both equally.

@@ -32,7 +32,8 @@ func (o options) command(ctx context.Context, program string, args ...string) *e
 
 // sabot runs a job in a child process and returns its CPU time in seconds.
 func (o options) sabot(ctx context.Context, j job, work string) (float64, error) {
-	args := append([]string{"--bucket", filepath.Join(work, "bucket"), "--output", filepath.Join(work, "out"), "--checkpoint", "1s"}, j.flags...)
+	args := append([]string{"--bucket", filepath.Join(work, "bucket"), "--output", filepath.Join(work, "out"),
+		"--checkpoint", "1s"}, j.flags...)
 	cmd := o.command(ctx, j.program, args...)
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -85,7 +85,8 @@ func Run(ctx context.Context, o Options) (err error) {
 }
 
 // throughput compares a job that reads a topic with a bare franz-go consumer.
-func (b *bench) throughput(name string, source kafka.Source, build func(*sabot.Stream, connectors.ImmediateSink)) micro.Benchmark {
+func (b *bench) throughput(name string, source kafka.Source,
+	build func(*sabot.Stream, connectors.ImmediateSink)) micro.Benchmark {
 	return micro.Benchmark{
 		Name:  name,
 		Units: []micro.Unit{{Name: "Mrows/s", HigherIsBetter: true}},

@@ -88,7 +88,8 @@ func rowsOf(schema segment.Schema, all []row) *segment.Rows {
 }
 
 // pack appends the frozen state to body, and returns the new references by partition.
-func (l *lane) pack(f *objstate.Frozen, body []byte, snapshot uint64) ([]byte, map[rowkey.Range][]*pb.Reference, error) {
+func (l *lane) pack(f *objstate.Frozen, body []byte,
+	snapshot uint64) ([]byte, map[rowkey.Range][]*pb.Reference, error) {
 	refs := map[rowkey.Range][]*pb.Reference{}
 	err := f.Encode(func(seg []byte, m objstate.Meta) error {
 		for _, rng := range m.Ranges {

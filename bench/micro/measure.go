@@ -15,7 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// Options selects what is measured.
+// Options selects the benchmarks and the output format.
 type Options struct {
 	JSON  bool     `help:"Print one JSON object per result."`
 	Quick bool     `help:"Use fewer rounds, less state and short jobs, as a smoke test."`

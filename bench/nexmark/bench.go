@@ -64,7 +64,8 @@ func Bench(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	if !o.JSON {
-		fmt.Fprintf(o.Figures, "%-5s %11s %8s %10s %8s %12s %10s %10s %10s %9s\n", "query", "events/s", "CPU s", "reading s", "result", "checkpoints",
+		fmt.Fprintf(o.Figures, "%-5s %11s %8s %10s %8s %12s %10s %10s %10s %9s\n", "query", "events/s", "CPU s",
+			"reading s", "result", "checkpoints",
 			"stall ms", "state MB", "memory MB", "requests")
 	}
 	// The oracle needs a lot of memory, and its speed does not matter.
@@ -165,7 +166,8 @@ func (o Options) print(l queryResult) error {
 	for _, n := range l.Requests {
 		requests += n
 	}
-	_, err := fmt.Fprintf(o.Figures, "%-5s %11.0f %8.2f %10.2f %8s %12d %10.1f %10.1f %10.0f %9d\n", l.Query, l.Rate, l.CPU, l.Reading, result, l.Checkpoints,
+	_, err := fmt.Fprintf(o.Figures, "%-5s %11.0f %8.2f %10.2f %8s %12d %10.1f %10.1f %10.0f %9d\n", l.Query, l.Rate,
+		l.CPU, l.Reading, result, l.Checkpoints,
 		l.Stall, float64(l.State)/1e6, float64(l.Memory)/1e6, requests)
 	return err
 }

@@ -140,7 +140,8 @@ func (r commitObserver) PutPiecesIf(
 }
 
 // PutIf implements objstore.Bucket.
-func (r commitObserver) PutIf(ctx context.Context, key string, body []byte, expected objstore.Version) (objstore.Version, error) {
+func (r commitObserver) PutIf(ctx context.Context, key string, body []byte,
+	expected objstore.Version) (objstore.Version, error) {
 	version, err := r.Bucket.PutIf(ctx, key, body, expected)
 	if err != nil || !strings.HasSuffix(key, "/CURRENT") {
 		return version, err

@@ -34,7 +34,8 @@ func Input(ctx context.Context, dir string, events amount.Count) (string, error)
 	}
 	// Rename at the end, so that an interrupted run is never reused.
 	part := folder + ".part"
-	if err := nexmarkgen.Generate(ctx, nexmark.Source{Events: int64(events), Rate: rate, Seed: 1}, part, file.Parquet); err != nil {
+	if err := nexmarkgen.Generate(ctx, nexmark.Source{Events: int64(events), Rate: rate, Seed: 1}, part,
+		file.Parquet); err != nil {
 		return "", fmt.Errorf("generate events in %s: %w", part, err)
 	}
 	return folder, os.Rename(part, folder)

@@ -51,7 +51,8 @@ func (m request) read(ctx context.Context) error {
 	return nil
 }
 
-func readSplit(ctx context.Context, from connectors.Source, env connectors.Env, columns *arrow.Schema, s connectors.Split) (err error) {
+func readSplit(ctx context.Context, from connectors.Source, env connectors.Env, columns *arrow.Schema,
+	s connectors.Split) (err error) {
 	r, err := from.Open(ctx, env, columns, s, "")
 	if err != nil {
 		return err

@@ -110,7 +110,8 @@ func Run(ctx context.Context, c Case) (r Result, err error) {
 	if err != nil && !errors.Is(err, context.Canceled) {
 		return Result{}, fmt.Errorf("run the job with %d keys: %w", c.Keys, err)
 	}
-	r = Result{Rows: min(c.Rows, mark.delivered.Load()), First: time.Duration(first.Load()).Seconds(), RSS: process.PeakRSS()}
+	r = Result{Rows: min(c.Rows, mark.delivered.Load()), First: time.Duration(first.Load()).Seconds(),
+		RSS: process.PeakRSS()}
 	if b := mark.filled.Load(); b != 0 && end != 0 {
 		r.Seconds = float64(end-b) / 1e9
 	}

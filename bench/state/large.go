@@ -160,7 +160,8 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 	if err != nil {
 		return r, fmt.Errorf("run the job with %d keys: %w", c.Keys, err)
 	}
-	r.Output, r.Committed, r.RSS, r.Snapshots = first.since(c.Began), committed.since(c.Began), process.PeakRSS(), snapshots.whole
+	r.Output, r.Committed, r.RSS, r.Snapshots = first.since(c.Began), committed.since(c.Began), process.PeakRSS(),
+		snapshots.whole
 	if at := first.at.Load(); at != 0 {
 		before := log.until(time.Unix(0, at))
 		r.Chain, r.Calls = chain(before), map[metered.Op]Sum{}

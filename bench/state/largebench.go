@@ -85,7 +85,8 @@ func BenchLarge(ctx context.Context, o LargeOptions) (err error) {
 }
 
 func (o LargeOptions) validate() error {
-	if len(o.Sizes) == 0 || o.Value <= 0 || o.Starts <= 0 || o.Rows < 0 || o.Interval <= 0 || o.Latency < 0 || o.Snapshots < 0 {
+	if len(o.Sizes) == 0 || o.Value <= 0 || o.Starts <= 0 || o.Rows < 0 || o.Interval <= 0 || o.Latency < 0 ||
+		o.Snapshots < 0 {
 		return sabot.WithKind(sabot.Invalid,
 			errors.New("sizes, values, starts and checkpoints must be given, and none may be negative"))
 	}

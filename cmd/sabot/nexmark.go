@@ -36,7 +36,8 @@ func (c nexmarkGenerateCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	from := nexmark.Source{Events: int64(c.Events), Seed: c.Seed, Rate: float64(c.Rate), OutOfOrder: c.OutOfOrder, Start: c.Start}
+	from := nexmark.Source{Events: int64(c.Events), Seed: c.Seed, Rate: float64(c.Rate), OutOfOrder: c.OutOfOrder,
+		Start: c.Start}
 	if c.OutOfOrder == 0 {
 		from.OutOfOrder = -1
 	}

@@ -64,7 +64,8 @@ func printAssignments(w io.Writer, s *status.Job) {
 		case x.Idle:
 			mark = "idle"
 		}
-		t.AppendRow(table.Row{truncateLeft(x.Source, 12), truncateLeft(x.ID, 24), truncateLeft(cmp.Or(x.Worker, "unassigned"), 16), x.Rows,
+		t.AppendRow(table.Row{truncateLeft(x.Source, 12), truncateLeft(x.ID, 24),
+			truncateLeft(cmp.Or(x.Worker, "unassigned"), 16), x.Rows,
 			backlog(x), formatLag(x.Lag), mark})
 	}
 	t.Render()
@@ -76,7 +77,8 @@ func printAssignments(w io.Writer, s *status.Job) {
 		if x.Partitions > 1 {
 			part = fmt.Sprintf("%d-%d", x.Partition, x.Partition+x.Partitions-1)
 		}
-		t.AppendRow(table.Row{x.Stage, part, truncateLeft(cmp.Or(x.Worker, "unassigned"), 24), wholeSeconds(x.Watermark), x.Segments,
+		t.AppendRow(table.Row{x.Stage, part, truncateLeft(cmp.Or(x.Worker, "unassigned"), 24), wholeSeconds(x.Watermark),
+			x.Segments,
 			size(x.StateBytes)})
 	}
 	t.Render()

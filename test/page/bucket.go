@@ -80,7 +80,8 @@ func (b bucket) replies() http.Handler {
 // lookup returns the rows whose first column is a key.
 func (j *job) lookup(key string) web.Rows {
 	found := j.rows
-	found.More, found.Strings = false, slices.DeleteFunc(slices.Clone(found.Strings), func(row []string) bool { return row[0] != key })
+	found.More, found.Strings = false,
+		slices.DeleteFunc(slices.Clone(found.Strings), func(row []string) bool { return row[0] != key })
 	return found
 }
 

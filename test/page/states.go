@@ -66,7 +66,8 @@ func load(stage int, busy, blocked, queue float64, nodes ...operator) []operator
 }
 
 func node(kind, name string, in, out float64, inputs ...string) operator {
-	n := web.Node{Name: name, Kind: kind, Inputs: append([]string{}, inputs...), Key: []string{}, Retention: []string{}, Tables: []string{}}
+	n := web.Node{Name: name, Kind: kind, Inputs: append([]string{}, inputs...), Key: []string{},
+		Retention: []string{}, Tables: []string{}}
 	return operator{Node: n, in: in, out: out}
 }
 
@@ -91,7 +92,8 @@ func flightNodes() []operator {
 		n.Columns = "date time, delay int64, distance int64, origin string, destination string"
 		n.Location = "testdata/flights.parquet"
 	})
-	return append(load(0, 0.71, 0.02, 0, source, node("key-by", "key-by-1", 1, 1, "flights")), load(1, 0.38, 0, 0.04, window, sink)...)
+	return append(load(0, 0.71, 0.02, 0, source, node("key-by", "key-by-1", 1, 1, "flights")),
+		load(1, 0.38, 0, 0.04, window, sink)...)
 }
 
 // flights is a single-process backfill from a file.
@@ -107,8 +109,9 @@ func flights() *job {
 
 func finished() *job {
 	s := scenario{
-		name: "flights-2001", state: web.Finished, rate: 1_200_000, pace: steady, ran: 14 * time.Minute, stopped: 3 * time.Hour,
-		delay: 25 * 365 * 24 * time.Hour, nodes: flightNodes(), splits: 12, parts: 8,
+		name: "flights-2001", state: web.Finished, rate: 1_200_000, pace: steady, ran: 14 * time.Minute,
+		stopped: 3 * time.Hour,
+		delay:   25 * 365 * 24 * time.Hour, nodes: flightNodes(), splits: 12, parts: 8,
 	}
 	j := s.job()
 	j.state = func(now time.Time) web.Job {
@@ -238,7 +241,8 @@ func large() *job {
 	s := scenario{
 		name: "sessions", state: web.Slow, rate: 6_200_000, age: 1.2, ran: 700 * time.Hour, delay: 95 * time.Second,
 		pace: steady, lag: func(ago float64) float64 { return 610 * math.Exp(-ago/1500) }, nodes: shopNodes(0.99, 0.86, 0.97),
-		slow:   []string{"the queue of stage 1 at worker-7 is 97 % full, and so are 23 more: its lanes are busy for 99 % of the time"},
+		slow: []string{"the queue of stage 1 at worker-7 is 97 % full, and so are 23 more: " +
+			"its lanes are busy for 99 % of the time"},
 		splits: 1000, parts: 4096,
 	}
 	for i := range 24 {

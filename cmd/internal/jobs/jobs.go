@@ -41,7 +41,8 @@ func (f Flags) Build() *sabot.Job {
 	case f.Example != "":
 		return invalidJob(fmt.Errorf("unknown example %q: the only one is flights", f.Example))
 	}
-	return invalidJob(errors.New("there is no job: name a job file (sabot run job.yaml, or --job-file FILE), or use --example flights"))
+	return invalidJob(errors.New("there is no job: name a job file (sabot run job.yaml, or --job-file FILE), " +
+		"or use --example flights"))
 }
 
 // invalidJob returns a job whose Plan returns err.

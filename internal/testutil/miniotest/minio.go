@@ -56,7 +56,8 @@ func Start(t testing.TB) *Server {
 func (s *Server) Resume() {
 	s.t.Helper()
 	s.cmd = exec.Command(Binary(), "server", s.dir, "--address", s.addr, "--quiet")
-	s.cmd.Env = append(os.Environ(), "MINIO_ROOT_USER="+User, "MINIO_ROOT_PASSWORD="+Password, "MINIO_CI_CD=1", "MINIO_BROWSER=off", "MINIO_UPDATE=off")
+	s.cmd.Env = append(os.Environ(), "MINIO_ROOT_USER="+User, "MINIO_ROOT_PASSWORD="+Password, "MINIO_CI_CD=1",
+		"MINIO_BROWSER=off", "MINIO_UPDATE=off")
 	if err := s.cmd.Start(); err != nil {
 		s.t.Fatalf("start MinIO: %v", err)
 	}

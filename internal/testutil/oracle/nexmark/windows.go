@@ -82,7 +82,8 @@ func q12Totals(published []Row) (out []Row, err error) {
 	for _, r := range published {
 		start, end := r[2].(Time), r[3].(Time)
 		if start.start(10*second) != start || end != start+10*second {
-			return nil, fmt.Errorf("bidder %d has a window from %s to %s, which is not an aligned 10 s window", r[0], start.clock(), end.clock())
+			return nil, fmt.Errorf("bidder %d has a window from %s to %s, which is not an aligned 10 s window", r[0],
+				start.clock(), end.clock())
 		}
 		if k := (key{r[0], start}); seen[k] {
 			return nil, fmt.Errorf("bidder %d has two rows for the window that starts at %s", r[0], start.clock())
