@@ -88,7 +88,7 @@ func TestMessages(t *testing.T) {
 }
 
 // files returns the content of the files that match a pattern.
-func (f *function) files(t *testing.T, pattern string) (lines []string) {
+func (f *function) files(t *testing.T, pattern string) (contents []string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(f.dir, pattern))
 	if err != nil {
@@ -99,7 +99,7 @@ func (f *function) files(t *testing.T, pattern string) (lines []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		lines = append(lines, string(text))
+		contents = append(contents, string(text))
 	}
-	return lines
+	return contents
 }

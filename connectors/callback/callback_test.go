@@ -30,11 +30,11 @@ type word struct {
 	Size *int64
 }
 
-func words(lines ...string) *channel.Source[word] {
+func words(values ...string) *channel.Source[word] {
 	in := channel.New[word]()
 	go func() {
 		defer in.Close()
-		for i, text := range lines {
+		for i, text := range values {
 			w := word{Text: text}
 			if i%2 == 0 {
 				n := int64(len(text))

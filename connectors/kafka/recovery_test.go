@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,8 +23,8 @@ import (
 
 // A broker was killed, and its coordinator takes a transaction for complete that the partitions have not heard of. The next
 // publisher gives them its outcome, even if others die while they try the same.
-func TestForgottenTransaction(t *testing.T) {
-	f := newForgotten(t)
+func TestHangingTransaction(t *testing.T) {
+	f := newHanging(t)
 	f.publish()
 	f.id.Number = 2 // committed, as far as the coordinator knows
 	f.forget()
@@ -48,8 +49,8 @@ func TestForgottenTransaction(t *testing.T) {
 }
 
 // A publisher that survives the death of its broker does not abort rows that it committed before.
-func TestForgottenTransactionOfLivePublisher(t *testing.T) {
-	f := newForgotten(t)
+func TestHangingTransactionOfLivePublisher(t *testing.T) {
+	f := newHanging(t)
 	crash := false
 	f.sink.test = &hooks{reached: func(s step) error {
 		if crash && s == beforeCommit {
@@ -85,8 +86,8 @@ func TestForgottenTransactionOfLivePublisher(t *testing.T) {
 }
 
 // If nobody knows the outcome of a forgotten transaction, its rows are aborted, and the output is published again.
-func TestForgottenTransactionWithoutOutcome(t *testing.T) {
-	f := newForgotten(t)
+func TestHangingTransactionWithoutOutcome(t *testing.T) {
+	f := newHanging(t)
 	f.publish()
 	f.id.Number = 2
 	f.forget()
@@ -113,7 +114,7 @@ type hangingTransaction struct {
 	admin  *kadm.Client
 }
 
-func newForgotten(t *testing.T) *hangingTransaction {
+func newHanging(t *testing.T) *hangingTransaction {
 	t.Helper()
 	f := &hangingTransaction{t: t, sink: &Sink{Brokers: []string{Broker.Get(t).Addr}, Topic: t.Name()}}
 	f.id = connectors.OutputID{Job: t.Name(), Run: "run", Sink: "sink", Range: "r", Number: 1}
@@ -149,10 +150,15 @@ func (f *hangingTransaction) forget() {
 	f.verify("false")
 	defer f.verify("true")
 	name := transactionalID(f.id)
-	all, err := f.admin.DescribeTransactions(f.t.Context(), name)
-	if err != nil || all[name].Err != nil {
-		f.t.Fatal(err, all[name].Err)
-	}
+	// A commit returns before its markers are written. A late marker would end the injected records too.
+	var all kadm.DescribedTransactions
+	tier.Wait(f.t, "the previous transaction's markers", func() bool {
+		var err error
+		if all, err = f.admin.DescribeTransactions(f.t.Context(), name); err != nil || all[name].Err != nil {
+			f.t.Fatal(err, all[name].Err)
+		}
+		return !strings.HasPrefix(all[name].State, "Prepare")
+	})
 	producer, epoch := all[name].ProducerID, all[name].ProducerEpoch
 
 	part := kmsg.NewTxnOffsetCommitRequestTopicPartition()

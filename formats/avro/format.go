@@ -105,7 +105,8 @@ func (f Format) load(ctx context.Context, r registry.Schema) (*schema, error) {
 }
 
 // references returns a schema's transitive references in dependency order.
-func (f Format) references(ctx context.Context, r registry.Schema, seen map[string]bool) (definitions []string, err error) {
+func (f Format) references(ctx context.Context, r registry.Schema, seen map[string]bool) (
+	definitions []string, err error) {
 	for _, ref := range r.References {
 		if seen[ref.Name] {
 			continue
