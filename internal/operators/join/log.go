@@ -186,7 +186,7 @@ func (l *batchLog) drop(done func(*loggedBatch) bool) {
 // Drop implements objstate.ExternalLog.
 func (l *batchLog) Drop() { l.drop(func(*loggedBatch) bool { return true }) }
 
-// Bytes implements objstate.LooseLog. It includes the memory that promoting all rows would take.
+// Bytes implements objstate.ExternalLog. It includes the memory that promoting all rows would take.
 func (l *batchLog) Bytes() (n int64) {
 	for _, x := range l.batches {
 		n += x.Bytes() + int64(len(x.Keys.Bytes)) + 128*int64(len(x.rows))
