@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/structs"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 
@@ -31,13 +29,13 @@ func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, er
 		types[i] = f[0].Type
 	}
 	if len(key) == 1 && structs.TypeOf(underlying(t)) != nil {
-		if !keyFits(underlying(t), types[0]) {
+		if !structs.Fits(types[0], underlying(t)) {
 			return nil, fmt.Errorf("the key column %q has type %s, which does not fit the function's key type %s",
 				key[0], types[0], t)
 		}
 		// Reuse one value, because a local variable would escape on every call.
 		k := new(K)
-		set := keySetter(reflect.ValueOf(k).Elem(), 0, h)
+		set := keySetter(reflect.ValueOf(k).Elem(), types[0], 0, h)
 		return func() K {
 			set()
 			return *k
@@ -50,7 +48,7 @@ func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, er
 	}
 	for i := range key {
 		f := t.Field(i)
-		if !f.IsExported() || !keyFits(underlying(f.Type), types[i]) {
+		if !f.IsExported() || !structs.Fits(types[i], underlying(f.Type)) {
 			return nil, fmt.Errorf("the key column %q has type %s, which does not fit field %s of %s, of type %s",
 				key[i], types[i], f.Name, t, f.Type)
 		}
@@ -58,7 +56,7 @@ func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, er
 	k := new(K)
 	set := make([]func(), len(key))
 	for i := range key {
-		set[i] = keySetter(reflect.ValueOf(k).Elem().Field(i), i, h)
+		set[i] = keySetter(reflect.ValueOf(k).Elem().Field(i), types[i], i, h)
 	}
 	return func() K {
 		for _, f := range set {
@@ -70,16 +68,27 @@ func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, er
 
 // keySetter returns a function that sets v to field i of the current key. Strings and int64 have
 // fast paths without reflection.
-func keySetter(v reflect.Value, i int, h udf.Host) func() {
+func keySetter(v reflect.Value, t arrow.DataType, i int, h udf.Host) func() {
 	switch p := v.Addr().Interface().(type) {
 	case *string:
-		return func() { *p = h.KeyString(i) }
+		if t.ID() == arrow.STRING {
+			return func() { *p = h.KeyString(i) }
+		}
 	case *int64:
-		return func() { *p = h.KeyInt(i) }
+		if arrow.IsSignedInteger(t.ID()) {
+			return func() { *p = h.KeyInt(i) }
+		}
 	}
 	return func() {
-		v.SetZero()
-		setKey(v, h.Key(i))
+		x := h.Key(i)
+		if x == nil {
+			v.SetZero()
+			return
+		}
+		if v.Kind() == reflect.Pointer {
+			v.Set(reflect.New(v.Type().Elem()))
+		}
+		structs.Set(reflect.Indirect(v), t, x)
 	}
 }
 
@@ -88,32 +97,4 @@ func underlying(t reflect.Type) reflect.Type {
 		return t.Elem()
 	}
 	return t
-}
-
-// keyFits reports whether a field of type t can hold the values of a key column.
-func keyFits(t reflect.Type, col arrow.DataType) bool {
-	want := structs.TypeOf(t)
-	return want != nil && (arrow.TypeEqual(want, col) || t.Kind() == reflect.Int && arrow.IsSignedInteger(col.ID()) ||
-		t.Kind() == reflect.Int64 && arrow.IsSignedInteger(col.ID()) ||
-		t.Kind() == reflect.Float64 && col.ID() == arrow.FLOAT32 ||
-		arrow.TypeEqual(want, &arrow.TimestampType{Unit: arrow.Microsecond}) && col.ID() == arrow.DATE32)
-}
-
-// setKey sets a field of a key from the host's canonical value. Null becomes the zero value, or
-// nil for a pointer.
-func setKey(v reflect.Value, x any) {
-	if x == nil {
-		return
-	}
-	if v.Kind() == reflect.Pointer {
-		v.Set(reflect.New(v.Type().Elem()))
-		v = v.Elem()
-	}
-	if v.Type() == reflect.TypeFor[time.Time]() {
-		if us, ok := x.(int64); ok {
-			v.Set(reflect.ValueOf(base.Time(us).UTC()))
-		}
-		return
-	}
-	v.Set(reflect.ValueOf(x).Convert(v.Type()))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -82,6 +83,28 @@ func fits(t arrow.DataType, f field) bool {
 		return from.Width < to.Width && (from.Layout == to.Layout || from.Layout == types.Uint && to.Layout == types.Int)
 	}
 	return from.Type == types.String && to.Type == types.Binary
+}
+
+// Fits reports whether a Go type, which must not be a pointer, can hold every value of type t.
+func Fits(t arrow.DataType, goType reflect.Type) bool {
+	f := field{typ: goType, arrow: TypeOf(goType)}
+	return f.arrow != nil && fits(t, f)
+}
+
+// Set converts a single value as a Decoder would. x is a non-null physical value of type t, as
+// decoded from a key, and the type of dst must fit t.
+func Set(dst reflect.Value, t arrow.DataType, x any) {
+	switch num, isDecimal := x.(decimal.Num); {
+	case dst.Type() == timeType:
+		x = types.ToGo(t, types.Value{Int: x.(int64)})
+	case dst.Type() == durationType:
+		x = time.Duration(x.(int64)) * time.Microsecond
+	case isDecimal && dst.Kind() == reflect.String:
+		x = decimal.Format(num, types.Scale(t))
+	case isDecimal:
+		x = decimal.Float(num, types.Scale(t))
+	}
+	dst.Set(reflect.ValueOf(x).Convert(dst.Type()))
 }
 
 // Columns returns the names of the columns that T reads.

@@ -106,7 +106,7 @@ type (
 func TestUnsupported(t *testing.T) {
 	_ = onlyHidden{}.a
 	noColumn := func(field, typ, of string) string {
-		return fmt.Sprintf("field %s of row.%s has type %s, which cannot be a column", field, of, typ)
+		return fmt.Sprintf("field %s of structs.%s has type %s, which cannot be a column", field, of, typ)
 	}
 	for want, check := range map[string]func() (error, error){
 		noColumn("C", "chan int", "withChan"):                                               both[withChan],
