@@ -58,13 +58,13 @@ func TestUnusedColumnsOfAnyType(t *testing.T) {
 		{Name: "s", Type: arrow.StructOf(arrow.Field{Name: "n", Type: ints, Nullable: true},
 			arrow.Field{Name: "m", Type: ints, Nullable: true}), Nullable: true},
 		{Name: "m", Type: arrow.MapOf(arrow.BinaryTypes.String, ints), Nullable: true},
-		{Name: "at", Type: arrow.FixedWidthTypes.Time64us, Nullable: true},
+		{Name: "at", Type: &arrow.Decimal256Type{Precision: 50}, Nullable: true},
 		{Name: "id", Type: extensions.NewUUIDType(), Nullable: true},
 		{Name: "n", Type: ints, Nullable: true}}, nil)
 	for _, name := range []string{"in.parquet", "in.arrow"} {
 		t.Run(name, func(t *testing.T) {
 			f := newFolder(t, nil)
-			f.writeColumnar(schema, `[{"tags":[1,2],"s":{"n":7,"m":8},"m":[{"key":"a","value":1}],"at":"01:02:03","id":"0f3b1c9e-1111-2222-3333-444455556666","n":1},
+			f.writeColumnar(schema, `[{"tags":[1,2],"s":{"n":7,"m":8},"m":[{"key":"a","value":1}],"at":"123","id":"0f3b1c9e-1111-2222-3333-444455556666","n":1},
 				{"tags":null,"s":null,"m":null,"at":null,"id":null,"n":2}]`)
 			const head = "job: j\nsources: {in: {file: {url: DIR/"
 			f.check(head+name+"}}}\noperators: {few: {from: in, select: {id: id, n: n}}}\nsinks: {out: {from: few, file: {url: DIR/out, format: jsonl}}}",
@@ -72,7 +72,7 @@ func TestUnusedColumnsOfAnyType(t *testing.T) {
 			for text, want := range map[string]string{
 				"sinks: {out: {from: in, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: sink "out": it reads all columns, but column "tags" of source "in" has type list<`,
 				"operators: {few: {from: in, select: {at: at}}}\nsinks: {out: {from: few, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: project "project-1": ` +
-					`column "at" has type time64[us], which jobs do not support`,
+					`column "at" has type decimal256(50, 0), which jobs do not support`,
 			} {
 				_, err := f.run(strings.Replace(head, "job: j", "job: k", 1) + name + "}}}\n" + text)
 				if err == nil || !strings.Contains(err.Error(), want) {

@@ -15,6 +15,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -188,7 +190,10 @@ func appendValue(b []byte, col arrow.Array, i int) []byte {
 	case *array.Decimal128:
 		return append(b, decimal.Format(c.Value(i), c.DataType().(*arrow.Decimal128Type).Scale)...)
 	}
-	return appendEscaped(b, col.ValueStr(i)) // jobs have no other types
+	if types.LayoutOf(col.DataType()) == types.Null {
+		return append(b, `\N`...)
+	}
+	return appendEscaped(b, types.Format(col.DataType(), vector.ValueAt(col, i)))
 }
 
 func appendFloat(b []byte, v float64, bits int) []byte {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // table is a table's definition in the system catalog.
@@ -172,7 +174,7 @@ func (c *column) accepts(t arrow.DataType) bool {
 	case arrow.TIMESTAMP, arrow.DATE32:
 		return c.category == "D" && !strings.HasPrefix(c.sqlType, "time ") && !strings.HasPrefix(c.sqlType, "time(")
 	}
-	return c.category == "N"
+	return c.category == "N" && types.IsNumeric(t)
 }
 
 // createTable returns the statement that creates a table for rows.

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // arrowType returns the type of a column's values. Types without a counterpart, arrays among them,
@@ -37,7 +37,7 @@ func arrowType(oid uint32, modifier int32) arrow.DataType {
 	case pgtype.DateOID:
 		return arrow.FixedWidthTypes.Date32
 	case pgtype.TimestampOID, pgtype.TimestamptzOID:
-		return batch.Canonical(arrow.FixedWidthTypes.Timestamp_us)
+		return types.Timestamp
 	case pgtype.NumericOID:
 		// The modifier has precision and scale. Without them, the digits are not limited.
 		precision, scale := (modifier-4)>>16&0xffff, (modifier-4)&0x7ff
@@ -67,35 +67,18 @@ func appendParsed(to *batch.Builder, col int, t arrow.DataType, text []byte) boo
 			return false
 		}
 		to.AppendBytes(col, v)
-	case arrow.BOOL:
-		if s != "t" && s != "f" {
-			return false
-		}
-		to.AppendBool(col, s == "t")
-	case arrow.FLOAT32, arrow.FLOAT64:
-		v, err := strconv.ParseFloat(s, t.(arrow.FixedWidthDataType).BitWidth())
-		if err != nil {
-			return false
-		}
-		to.AppendFloat(col, v)
-	case arrow.DECIMAL128:
-		v, ok := decimal.ParseAs(s, t.(*arrow.Decimal128Type))
-		if !ok {
-			return false
-		}
-		to.AppendDecimal(col, v)
-	case arrow.DATE32, arrow.TIMESTAMP:
+	case arrow.DATE32, arrow.TIMESTAMP: // the server has its own syntax for years outside 1 to 9999
 		v, ok := parseTime(s, id == arrow.DATE32)
 		if !ok {
 			return false
 		}
 		to.AppendInt(col, v)
 	default:
-		v, err := strconv.ParseInt(s, 10, t.(arrow.FixedWidthDataType).BitWidth())
-		if err != nil {
+		v, ok := types.Parse(t, s)
+		if !ok {
 			return false
 		}
-		to.AppendInt(col, v)
+		to.Append(col, v)
 	}
 	return true
 }
