@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
@@ -66,7 +67,8 @@ func (f *customAggregate[In, Acc, Out]) Result(in arrow.DataType) (arrow.DataTyp
 		return nil, f.err
 	}
 	want := f.in.arrow.ID()
-	same := want == in.ID() || arrow.IsFloating(want) && arrow.IsFloating(in.ID())
+	same := want == in.ID() || arrow.IsFloating(want) && arrow.IsFloating(in.ID()) ||
+		arrow.TypeEqual(structs.TypeOf(reflect.TypeFor[In]()), in)
 	if arrow.IsInteger(want) && arrow.IsInteger(in.ID()) { // a narrower In would truncate values
 		same = reflect.TypeFor[In]().Bits() >= in.(arrow.FixedWidthDataType).BitWidth()
 	}

@@ -15,9 +15,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
@@ -231,37 +232,26 @@ func (r *reader) Close() error { return nil }
 
 // record returns rows with those of their columns that are in the schema.
 func record(schema *arrow.Schema, rows []row) arrow.RecordBatch {
-	b := array.NewRecordBuilder(memory.DefaultAllocator, schema)
-	defer b.Release()
+	b := vector.NewBuilder(schema)
 	for _, x := range rows {
 		values := x.values()
 		for i, f := range schema.Fields() {
 			v := values[sourceSchema.FieldIndices(f.Name)[0]]
 			if v == nil {
-				b.Field(i).AppendNull()
+				b.AppendNull(i)
 				continue
 			}
-			switch to := b.Field(i).(type) {
-			case *array.Int64Builder:
-				to.Append(v.(int64))
-			case *array.TimestampBuilder:
-				to.Append(arrow.Timestamp(v.(int64)))
-			case *array.StringBuilder:
-				to.Append(v.(string))
-			case *array.Float64Builder:
-				to.Append(v.(float64))
-			case *array.Decimal128Builder:
-				to.Append(decimal128.FromI64(int64(v.(cents))))
-			case *array.BooleanBuilder:
-				to.Append(v.(bool))
-			case *array.Date32Builder:
-				to.Append(v.(arrow.Date32))
-			case *array.BinaryBuilder:
-				to.Append([]byte(v.(blob)))
+			if c, ok := v.(cents); ok {
+				v = decimal128.FromI64(int64(c))
 			}
+			value, ok := types.FromGo(f.Type, v)
+			if !ok {
+				panic(fmt.Sprintf("%v does not fit column %s", v, f.Name))
+			}
+			b.Append(i, value)
 		}
 	}
-	return b.NewRecordBatch()
+	return array.NewRecordBatch(schema, b.Build(), int64(len(rows)))
 }
 
 // recorder is a sink that keeps the rows of each checkpoint as text.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // Retainer is a Kind whose state retention is derived by the planner, so plans should show it.
@@ -19,10 +21,10 @@ const rowOverhead = 50
 func SizeOfRow(fields []arrow.Field) string {
 	size, strs := rowOverhead, ""
 	for _, f := range fields {
-		switch f.Type.ID() {
-		case arrow.STRING, arrow.BINARY:
+		switch types.LayoutOf(f.Type) {
+		case types.Bytes:
 			strs = " plus strings"
-		case arrow.DECIMAL128:
+		case types.Decimal:
 			size += 16
 		default:
 			size += 8

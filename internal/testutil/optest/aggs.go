@@ -113,12 +113,12 @@ func (w *RowGenerator) value(t arrow.DataType) any {
 	if w.R.IntN(5) == 0 {
 		return nil
 	}
-	switch t.ID() {
-	case arrow.STRING:
+	switch types.LayoutOf(t) {
+	case types.Bytes:
 		return []string{"", "a", "ab", "b", "a\x00", "é"}[w.R.IntN(6)]
-	case arrow.BOOL:
+	case types.Bool:
 		return w.R.IntN(2) == 0
-	case arrow.FLOAT64:
+	case types.Float:
 		if w.R.IntN(40) == 0 {
 			return []float64{math.NaN(), math.Inf(1), math.Inf(-1)}[w.R.IntN(3)]
 		}
@@ -126,12 +126,12 @@ func (w *RowGenerator) value(t arrow.DataType) any {
 			return float64(w.R.IntN(41)-20) / 4
 		}
 		return float64(w.R.IntN(41)-20)/3 + 0.1
-	case arrow.UINT64:
+	case types.Uint:
 		if w.Huge {
 			return []uint64{math.MaxUint64, 1 << 63, math.MaxInt64, math.MaxInt64 / 3, 1, 0}[w.R.IntN(6)]
 		}
 		return uint64(w.R.IntN(20))
-	case arrow.DECIMAL128:
+	case types.Decimal:
 		v := decimal128.FromI64(w.R.Int64N(2001) - 1000)
 		if w.Huge && w.R.IntN(2) == 0 {
 			v = decimal128.GetMaxValue(38 - int32(w.R.IntN(2))).Sub(v.Abs())
@@ -140,8 +140,8 @@ func (w *RowGenerator) value(t arrow.DataType) any {
 			return v.Negate()
 		}
 		return v
-	case arrow.INT64:
-		if w.Huge && w.R.IntN(2) == 0 {
+	case types.Int:
+		if t.ID() == arrow.INT64 && w.Huge && w.R.IntN(2) == 0 {
 			return []int64{math.MaxInt64, math.MinInt64, math.MaxInt64 / 2, math.MinInt64 / 2,
 				math.MaxInt64 - 3}[w.R.IntN(5)]
 		}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
@@ -135,29 +137,10 @@ func PlainValue(c arrow.Array, i int) any {
 	if c.IsNull(i) {
 		return nil
 	}
-	switch c := c.(type) {
-	case *array.Boolean:
-		return c.Value(i)
-	case *array.Decimal128:
-		return c.Value(i)
-	case *array.Uint64:
-		return c.Value(i)
-	case *array.Float64:
-		return c.Value(i)
-	case *array.String:
-		return c.Value(i)
-	case *array.Binary:
-		return string(c.Value(i))
-	case *array.Int64:
-		return c.Value(i)
-	case *array.Int32:
-		return int64(c.Value(i))
-	case *array.Timestamp:
-		return int64(c.Value(i))
-	case *array.Dictionary:
-		return PlainValue(c.Dictionary(), c.GetValueIndex(i))
+	if ints, ok := c.(*array.Int64); ok { // the most common type, without an allocation
+		return ints.Value(i)
 	}
-	panic("no plain value for a column of " + c.DataType().String())
+	return vector.ValueAt(c, i).Physical(types.LayoutOf(c.DataType()))
 }
 
 // Recorder is a Collector that keeps the output of an operator.
