@@ -25,6 +25,8 @@ func AppendText(to *batch.Builder, c *Column, raw []byte) error {
 	case ok:
 		to.Append(c.At, v)
 		return nil
+	case types.LayoutOf(c.Type) == types.Unknown:
+		return BadValue(c.Name, "column %q has type %s, which cannot be read from text", c.Name, c.Type)
 	case c.Type.ID() == arrow.BINARY:
 		return BadValue(c.Name, "column %q: %.60q is not valid base64, the format of binary values", c.Name, raw)
 	}
