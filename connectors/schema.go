@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // Schema metadata keys. Their values are JSON, and are checkpointed with the source's schema.
@@ -66,4 +68,21 @@ func WithTextualColumns(s *arrow.Schema, types map[string]TextualType) *arrow.Sc
 func TextualColumns(s *arrow.Schema) map[string]TextualType {
 	types, _ := annotation[map[string]TextualType](s, textualMetadata)
 	return types
+}
+
+// KeepTypes changes each time column in fields back to the type that the run has recorded for it,
+// unless the user has declared the column. Earlier versions read times of day as strings or
+// integers, and a run's state and outputs must keep their types. Both k and declared may be nil.
+func (k *Known) KeepTypes(fields []arrow.Field, declared *arrow.Schema) []arrow.Field {
+	if k == nil || k.Schema == nil {
+		return fields
+	}
+	for i, f := range fields {
+		was, ok := k.Schema.FieldsByName(f.Name)
+		if ok && f.Type.ID() == arrow.TIME64 && (types.IsString(was[0].Type) || types.IsInteger(was[0].Type)) &&
+			(declared == nil || !declared.HasField(f.Name)) {
+			fields[i].Type = was[0].Type
+		}
+	}
+	return fields
 }

@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -13,6 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
@@ -320,3 +322,17 @@ func BenchmarkScatter(b *testing.B) {
 }
 
 func decimal(n int64) decimal128.Num { return decimal128.FromI64(n) }
+
+func TestNormalizeTimesOfDay(t *testing.T) {
+	w := arrow.FixedWidthTypes
+	for _, typ := range []arrow.DataType{w.Time32s, w.Time32ms, w.Time64us, w.Time64ns} {
+		c, _, err := array.FromJSON(memory.DefaultAllocator, typ, strings.NewReader(`["00:00:00", null, "01:02:03"]`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := convert(array.NewSlice(c, 1, 3), Canonical(typ))
+		if err != nil || !arrow.TypeEqual(got.DataType(), types.Time) || !got.IsNull(0) || Int64s(got)[1] != 3723e6 {
+			t.Errorf("%s became %v, %v", typ, got, err)
+		}
+	}
+}

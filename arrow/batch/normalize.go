@@ -26,6 +26,8 @@ func Canonical(t arrow.DataType) arrow.DataType {
 		return arrow.BinaryTypes.Binary
 	case *arrow.TimestampType:
 		return types.Timestamp
+	case *arrow.Time32Type, *arrow.Time64Type:
+		return types.Time
 	case *arrow.Date64Type:
 		return arrow.FixedWidthTypes.Date32
 	case *arrow.Float16Type:
@@ -136,7 +138,13 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return shortOffsets(c.Data(), to)
 	case *array.LargeBinary:
 		return shortOffsets(c.Data(), to)
-	case *array.Timestamp:
+	case *array.Time32:
+		values := make([]int64, c.Len())
+		for i, v := range c.Values() {
+			values[i] = int64(v)
+		}
+		return convertUnit(c, values, to), nil
+	case *array.Timestamp, *array.Time64:
 		return convertUnit(c, Int64s(c), to), nil
 	case *array.Dictionary:
 		return convertDictionary(c, to)

@@ -136,7 +136,7 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 	case arrow.TypeEqual(t, u), types.IsString(u) && types.IsString(t):
 		return n, u, nil
 	case isInt(u) && isInt(t), isInt(u) && t.ID() == arrow.TIMESTAMP, u.ID() == arrow.TIMESTAMP && isInt(t),
-		isFloat(u) && isFloat(t):
+		isFloat(u) && isFloat(t), isInt(u) && isTimeOfDay(t):
 		return n, u, nil
 	case isFloat(u) && (isInt(t) || isDecimal(t)):
 		return toFloat(n, t), u, nil
@@ -148,6 +148,8 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 		return &boolToInt{n}, u, nil
 	case types.IsString(t):
 		return &parseString{n, u}, u, nil
+	case isTimeOfDay(u) && (isInt(t) || t.ID() == arrow.TIMESTAMP):
+		return castToTimeOfDay(n, t), u, nil
 	case isBool(u) && isInt(t):
 		return &intCompare{plan.OpNe, n, &constInt{0}}, u, nil
 	case u.ID() == arrow.TIMESTAMP && t.ID() == arrow.DATE32:

@@ -205,6 +205,9 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 			return nil, nil, fmt.Errorf("truncate: the width %s is not positive", e.Width)
 		}
 	case plan.OpExtract:
+		if isTimeOfDay(argTypes[0]) {
+			return extractClockPart(&constString{e.Part}, args[0])
+		}
 		if f, err := named(&constString{e.Part}, "part", parts); err != nil {
 			return nil, nil, fmt.Errorf("extract: %w, not %q", err, e.Part)
 		} else if isInstant(argTypes[0]) {

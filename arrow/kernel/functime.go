@@ -54,6 +54,9 @@ func dateTruncOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 }
 
 func datePartOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if isTimeOfDay(argTypes[1]) {
+		return extractClockPart(args[0], args[1])
+	}
 	part, err := named(args[0], "part", parts)
 	if err = errors.Join(err, checkArgs(argTypes, aString, aTime)); err != nil {
 		return nil, nil, err

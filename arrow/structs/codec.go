@@ -43,6 +43,9 @@ func describe(t reflect.Type, h *uint32, depth int) error {
 	if depth > 8 {
 		return errors.New("it is nested too deeply")
 	}
+	if t == timeOfDayType { // must match Layout, which names only the underlying type
+		t = reflect.TypeFor[int64]()
+	}
 	if TypeOf(t) != nil {
 		mix(h, TypeOf(t).Name()+t.Kind().String())
 		return nil

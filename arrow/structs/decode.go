@@ -77,6 +77,8 @@ func fits(t arrow.DataType, f field) bool {
 		return true
 	case f.typ == timeType:
 		return from.Type == types.Date
+	case from.Type == types.Time:
+		return f.typ == durationType
 	case from.Layout == types.Decimal:
 		return to.Type == types.String || to.Type == types.Float64
 	case from.Numeric && to.Numeric && f.typ != durationType:

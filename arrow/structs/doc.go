@@ -13,9 +13,11 @@
 //	string, []byte                utf8, binary
 //	time.Time                     timestamp[us], in UTC
 //	time.Duration                 int64, in microseconds
+//	types.TimeOfDay               time
 //	a pointer to any of these     the same, nullable
 //
-// A decimal column can be read into a string, which receives all digits, or into a float64.
+// A decimal column can be read into a string, which receives all digits, or into a float64. A time
+// column can also be read into a time.Duration since midnight.
 //
 // Decoder reads rows from columns, and Encoder writes them. Both use reflection only to find field
 // offsets, not per row. Codec serializes whole values, including nested values, for state.

@@ -24,8 +24,9 @@ type field struct {
 }
 
 var (
-	timeType     = reflect.TypeFor[time.Time]()
-	durationType = reflect.TypeFor[time.Duration]()
+	timeType      = reflect.TypeFor[time.Time]()
+	durationType  = reflect.TypeFor[time.Duration]()
+	timeOfDayType = reflect.TypeFor[types.TimeOfDay]()
 )
 
 // fieldsOf returns the fields of a struct type that are columns.
@@ -85,6 +86,8 @@ func TypeOf(t reflect.Type) arrow.DataType {
 	switch k := t.Kind(); {
 	case t == timeType:
 		return types.Timestamp
+	case t == timeOfDayType:
+		return types.Time
 	case k == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
 		return types.Binary
 	case k == reflect.Uint:

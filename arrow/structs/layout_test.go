@@ -2,9 +2,12 @@ package structs
 
 import (
 	"encoding/json"
+	"errors"
 	"reflect"
 	"testing"
 	"time"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 type part struct {
@@ -54,5 +57,22 @@ func TestLayout(t *testing.T) {
 		if _, err := TypeOfLayout(bad); err == nil {
 			t.Errorf("the layout %q is no error", bad)
 		}
+	}
+}
+
+func TestTimeOfDay(t *testing.T) {
+	type shop struct{ Opens types.TimeOfDay }
+	e, err := NewEncoder[shop]()
+	if err != nil || e.Schema().Field(0).Type != types.Time {
+		t.Fatal(e, err)
+	}
+	want, got := shop{9 * 3600e6}, shop{}
+	e.Append(&want)
+	d, err := NewDecoder[shop](e.Schema())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(d.Reset(e.Flush()), d.Decode(0, &got)); err != nil || got != want {
+		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // ToGo returns a value of type t as a bool, int64, uint64, float64, decimal.Num, string or []byte.
-// Timestamps and dates become a time.Time in UTC.
+// Timestamps and dates become a time.Time in UTC, and times a TimeOfDay.
 func ToGo(t arrow.DataType, v Value) any {
 	if d := Describe(t); d.toGo != nil {
 		return d.toGo(v)

@@ -19,6 +19,7 @@ var (
 	Binary    = arrow.BinaryTypes.Binary
 	Date      = arrow.FixedWidthTypes.Date32                  // days since 1970
 	Timestamp = &arrow.TimestampType{Unit: arrow.Microsecond} // microseconds since 1970, in UTC
+	Time      = arrow.FixedWidthTypes.Time64us                // microseconds since midnight
 )
 
 // Descriptor is an entry of the type table. Callers must not modify it.
@@ -104,6 +105,11 @@ var table = []*Descriptor{
 		Name: "date", Type: Date, Layout: Int, Width: 4, Example: "2024-02-29",
 		Samples: []string{"-infinity", "0001-01-01", "1969-12-31", "1970-01-01", "2024-02-29", "9999-12-31", "infinity"},
 		parse:   parseDate, format: formatDate, toGo: dateToGo, fromGo: dateFromGo,
+	},
+	{
+		Name: "time", Type: Time, Layout: Int, Width: 8, Example: "12:34:56",
+		Samples: []string{"00:00:00", "00:00:00.000001", "12:34:56.789", "23:59:59.999999", "24:00:00"},
+		parse:   parseTimeOfDay, format: formatTimeOfDay, toGo: timeOfDayToGo, fromGo: timeOfDayFromGo,
 	},
 }
 

@@ -69,7 +69,7 @@ func (s Source) input() messaging.Input {
 }
 
 // Describe implements connectors.Source.
-func (s Source) Describe(ctx context.Context, _ connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	var bad []error
 	if event := connectors.InboxFrom(ctx); event != nil {
 		event.Subscribe()
@@ -89,7 +89,7 @@ func (s Source) Describe(ctx context.Context, _ connectors.Env) (*arrow.Schema, 
 	if err := errors.Join(append(bad, err, s.format().Validate())...); err != nil {
 		return nil, nil, sabot.WithKind(sabot.Invalid, err)
 	}
-	schema, err := s.input().Describe(ctx)
+	schema, err := s.input().Describe(ctx, env.Known)
 	return schema, []connectors.Split{{ID: "inbox"}}, err
 }
 

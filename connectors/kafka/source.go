@@ -101,7 +101,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	if err != nil {
 		return nil, nil, startupError(err)
 	}
-	schema, err := s.columns(ctx, topics.Names()[0])
+	schema, err := s.columns(ctx, env.Known, topics.Names()[0])
 	if err != nil {
 		return nil, nil, err
 	}
@@ -130,7 +130,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 }
 
 // columns returns the value columns followed by the declared metadata columns.
-func (s Source) columns(ctx context.Context, topic string) (*arrow.Schema, error) {
+func (s Source) columns(ctx context.Context, known *connectors.Known, topic string) (*arrow.Schema, error) {
 	declared, err := messaging.Declared(s.Schema, s.Like)
 	if err != nil {
 		return nil, sabot.WithKind(sabot.Invalid, err)
@@ -140,7 +140,8 @@ func (s Source) columns(ctx context.Context, topic string) (*arrow.Schema, error
 	if err != nil {
 		return nil, err
 	}
-	return batch.NormalizeSchema(arrow.NewSchema(slices.Concat(described.Fields(), record), nil)), nil
+	fields := slices.Concat(known.KeepTypes(described.Fields(), value), record)
+	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), nil
 }
 
 // topics returns the metadata of the source's topics. If known is not nil, deleted topics are

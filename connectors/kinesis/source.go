@@ -112,7 +112,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 		return nil, nil, invalid(
 			"a consumer is only used with fan_out (FanOut in Go): enable it, or remove the consumer options")
 	}
-	schema, err := s.input().Describe(ctx)
+	schema, err := s.input().Describe(ctx, env.Known)
 	if err != nil {
 		return nil, nil, err
 	}

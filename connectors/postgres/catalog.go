@@ -58,6 +58,11 @@ type sourceColumn struct {
 
 func (c *sourceColumn) arrowType() arrow.DataType { return arrowType(c.Base, c.Modifier) }
 
+// readableAs reports whether the column can be decoded as t; see connectors.Known.KeepTypes.
+func (c *sourceColumn) readableAs(t arrow.DataType) bool {
+	return arrow.TypeEqual(c.arrowType(), t) || c.Base == pgtype.TimeOID && t.ID() == arrow.STRING
+}
+
 // hasLabels reports whether a value of an enum column, or each element of an array, is a current
 // label.
 func (c *sourceColumn) hasLabels(value []byte) bool {
@@ -75,7 +80,7 @@ func (c *sourceColumn) textual() (t connectors.TextualType, ok bool) {
 		return t, false
 	}
 	switch c.BaseName {
-	case "text", "varchar", "bpchar", "char", "name", "uuid", "time":
+	case "text", "varchar", "bpchar", "char", "name", "uuid":
 		return t, false
 	case "numeric", "_numeric":
 		return connectors.TextualType{Name: c.BaseName, Canonical: c.Modifier >= 0}, true

@@ -182,6 +182,8 @@ func appendValue(b []byte, col arrow.Array, i int) []byte {
 			return appendFloat(b, math.Inf(int(v>>63|1)), 64)
 		}
 		return appendTime(b, time.UnixMicro(int64(c.Value(i))).UTC(), "-01-02 15:04:05.999999+00")
+	case *array.Time64:
+		return types.Describe(types.Time).Format(b, types.Time, types.Value{Int: int64(c.Value(i))})
 	case *array.Date32:
 		if v := c.Value(i); v == math.MaxInt32 || v == -math.MaxInt32 {
 			return appendFloat(b, math.Inf(int(v>>31|1)), 64)

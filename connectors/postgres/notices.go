@@ -76,6 +76,10 @@ func rounds(from arrow.DataType, sqlType string) bool {
 		return true
 	}
 	var precision, scale int32
+	if from.ID() == arrow.TIME64 {
+		_, err := fmt.Sscanf(sqlType, "time(%d)", &precision)
+		return err == nil && precision < 6
+	}
 	if from.ID() == arrow.TIMESTAMP {
 		_, err := fmt.Sscanf(sqlType, "timestamp(%d)", &precision)
 		return err == nil && precision < 6 || sqlType == "date"

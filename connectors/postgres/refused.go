@@ -16,6 +16,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -116,6 +117,10 @@ func (d *destination) holdsValues(c boundColumn, values arrow.Array) bool {
 	case *array.Timestamp:
 		return !c.domain && strings.HasPrefix(c.output, "timestamp") &&
 			!slices.ContainsFunc(v.Values(), func(t arrow.Timestamp) bool { return t < firstDay*dayUs })
+	case *array.Time64:
+		if slices.ContainsFunc(v.Values(), func(t arrow.Time64) bool { return !types.TimeOfDay(t).Valid() }) {
+			return false
+		}
 	case *array.Date32:
 		return c.sqlType == "date" &&
 			!slices.ContainsFunc(v.Values(), func(t arrow.Date32) bool { return t < firstDay || t > lastDay })

@@ -92,6 +92,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 		}
 		fields = append(fields, arrow.Field{Name: column.Name, Type: column.arrowType(), Nullable: true})
 	}
+	fields = env.Known.KeepTypes(fields, nil)
 	splits := []connectors.Split{{ID: connectors.SplitID(c.table.schema + "." + c.table.name)}}
 	if s.InsertsOnly {
 		return connectors.WithTextualColumns(arrow.NewSchema(fields, nil), textual), splits, nil

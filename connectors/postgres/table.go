@@ -149,6 +149,8 @@ func typeFor(t arrow.DataType) string {
 		return "bytea"
 	case arrow.TIMESTAMP:
 		return "timestamptz"
+	case arrow.TIME64:
+		return "time without time zone"
 	case arrow.DATE32:
 		return "date"
 	case arrow.DECIMAL128:
@@ -171,6 +173,9 @@ func (c *column) accepts(t arrow.DataType) bool {
 		return c.category == "B"
 	case arrow.BINARY:
 		return c.sqlType == "bytea"
+	case arrow.TIME64:
+		return c.category == "D" && c.sqlType != "date" && !strings.HasPrefix(c.sqlType, "timestamp") &&
+			!strings.HasSuffix(c.sqlType, "with time zone")
 	case arrow.TIMESTAMP, arrow.DATE32:
 		return c.category == "D" && !strings.HasPrefix(c.sqlType, "time ") && !strings.HasPrefix(c.sqlType, "time(")
 	}

@@ -34,6 +34,8 @@ func arrowType(oid uint32, modifier int32) arrow.DataType {
 		return arrow.PrimitiveTypes.Float64
 	case pgtype.ByteaOID:
 		return arrow.BinaryTypes.Binary
+	case pgtype.TimeOID:
+		return types.Time
 	case pgtype.DateOID:
 		return arrow.FixedWidthTypes.Date32
 	case pgtype.TimestampOID, pgtype.TimestamptzOID:

@@ -135,7 +135,7 @@ func (t *capture) checkPlan(c *catalog, user string) error {
 	t.source.checkTable(&f, c, user)
 	for i, name := range t.columns {
 		want := t.Schema.Field(t.fields[i]).Type
-		if column := c.column(name); column == nil || !arrow.TypeEqual(column.arrowType(), want) {
+		if column := c.column(name); column == nil || !column.readableAs(want) {
 			return t.diverged("table %s no longer has a column %s of type %s", t.source.Table, name, types.Name(want))
 		}
 	}

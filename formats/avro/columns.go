@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -16,6 +17,9 @@ var timestamp = &arrow.TimestampType{Unit: arrow.Microsecond}
 
 // columnType returns the lossless column type for a schema. Complex types become JSON strings.
 func columnType(s *schema) arrow.DataType {
+	if s.timeUnit != 0 {
+		return types.Time
+	}
 	switch s.kind {
 	case boolean:
 		return arrow.FixedWidthTypes.Boolean
@@ -86,6 +90,8 @@ func reader(s *schema, c formats.Column) (read, error) {
 		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, in.blob(s)) }, nil
 	case id == arrow.BOOL && s.kind == boolean:
 		return func(to *batch.Builder, in *input) { to.AppendBool(c.At, in.boolean()) }, nil
+	case id == arrow.TIME64 && s.timeUnit != 0:
+		return timeOfDayReader(s, c), nil
 	case id == arrow.DATE32 && s.logical == "date":
 		return func(to *batch.Builder, in *input) { to.AppendInt(c.At, in.long()) }, nil
 	case id == arrow.TIMESTAMP && s.kind == long && s.logical != "":
@@ -160,6 +166,16 @@ func integerReader(c formats.Column) read {
 			in.fail(formats.BadValue(c.Name, "column %q: %d is not a valid %s", c.Name, v, c.Type))
 		}
 		to.AppendInt(c.At, v)
+	}
+}
+
+func timeOfDayReader(s *schema, c formats.Column) read {
+	return func(to *batch.Builder, in *input) {
+		v := in.long()
+		if v < 0 || v > types.MicrosPerDay/s.timeUnit {
+			in.fail(formats.BadValue(c.Name, "column %q: %d is out of range for a time of day", c.Name, v))
+		}
+		to.AppendInt(c.At, v*s.timeUnit)
 	}
 }
 

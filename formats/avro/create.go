@@ -60,6 +60,8 @@ func typeOf(t arrow.DataType) any {
 		return octets
 	case *arrow.TimestampType:
 		return map[string]any{"type": long, "logicalType": "timestamp-micros"}
+	case *arrow.Time64Type:
+		return map[string]any{"type": long, "logicalType": "time-micros"}
 	case *arrow.Date32Type:
 		return map[string]any{"type": integer, "logicalType": "date"}
 	case *arrow.Decimal128Type:

@@ -34,6 +34,7 @@ type schema struct {
 	kind     kind
 	name     string    // record, enum, fixed: the full name
 	logical  string    // one of logicalTypes, or ""
+	timeUnit int64     // time of day: microseconds per unit; otherwise 0
 	digits   int32     // decimal: the precision
 	scale    int32     // decimal
 	fields   []field   // record
@@ -76,6 +77,10 @@ func (named namedTypes) link(n *avro.SchemaNode, namespace string) (s *schema, e
 	// The parser also honors a logical type on the enclosing field, which the specification ignores.
 	if n.Props["logicalType"] != nil && n.OkLogicalType() && slices.Contains(logicalTypes, n.LogicalType) {
 		s.logical, s.digits, s.scale = n.LogicalType, int32(n.Precision), int32(n.Scale)
+	}
+	// A time of day leaves logical empty, so that it remains an integer for columns of other types.
+	if n.Props["logicalType"] != nil && n.OkLogicalType() {
+		s.timeUnit = map[string]int64{"time-millis": 1000, "time-micros": 1}[n.LogicalType]
 	}
 	switch {
 	case slices.Contains([]kind{null, boolean, integer, long, float, double, octets, str}, s.kind):

@@ -99,6 +99,10 @@ func longOf(s *schema, c arrow.Array) func(i int) (v int64, ok bool) {
 	switch c := c.(type) {
 	case *array.Timestamp:
 		return timeOf(s, c)
+	case *array.Time64:
+		if s.timeUnit != 0 {
+			return func(i int) (int64, bool) { return int64(c.Value(i)) / s.timeUnit, true }
+		}
 	case *array.Date32:
 		if s.logical == "date" {
 			return func(i int) (int64, bool) { return int64(c.Value(i)), true }

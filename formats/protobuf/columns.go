@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -48,6 +49,9 @@ func columnType(f protoreflect.FieldDescriptor) arrow.DataType {
 	if f.IsList() || f.IsMap() {
 		return arrow.BinaryTypes.String
 	}
+	if isTimeOfDay(f) {
+		return types.Time
+	}
 	if isTimestamp(f) {
 		return &arrow.TimestampType{Unit: arrow.Microsecond}
 	}
@@ -75,6 +79,9 @@ func scalarOf(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
 
 // reader compiles the conversion from a field to a column, or fails if they are incompatible.
 func reader(f protoreflect.FieldDescriptor, c formats.Column) (read, error) {
+	if isTimeOfDay(f) && c.Type.ID() == arrow.TIME64 {
+		return timeOfDayReader(c), nil
+	}
 	if isTimestamp(f) && c.Type.ID() == arrow.TIMESTAMP {
 		return timestampReader(c), nil
 	}
@@ -126,25 +133,9 @@ func reader(f protoreflect.FieldDescriptor, c formats.Column) (read, error) {
 // timestampReader reads "google.protobuf.Timestamp".
 func timestampReader(c formats.Column) read {
 	return func(to *batch.Builder, _ uint64, b []byte) error {
-		var parts [3]int64 // by field number: seconds and nanoseconds
-		for at := 0; at < len(b); {
-			number, wire, n := protowire.ConsumeTag(b[at:])
-			if n < 0 {
-				return invalid("column %q has no valid timestamp", c.Name)
-			}
-			at += n
-			if wire == protowire.VarintType && number < 3 {
-				v, _, end := scalar(b, at, wire)
-				if end < 0 {
-					return invalid("column %q has no valid timestamp", c.Name)
-				}
-				parts[number], at = int64(v), end
-				continue
-			}
-			if n = protowire.ConsumeFieldValue(number, wire, b[at:]); n < 0 {
-				return invalid("column %q has no valid timestamp", c.Name)
-			}
-			at += n
+		parts, ok := varintFields(b) // seconds and nanoseconds
+		if !ok {
+			return invalid("column %q has no valid timestamp", c.Name)
 		}
 		const limit = math.MaxInt64/1_000_000 - 1
 		if s, ns := parts[1], parts[2]; s > limit || s < -limit || ns < 0 || ns >= 1_000_000_000 {
@@ -153,6 +144,28 @@ func timestampReader(c formats.Column) read {
 		to.AppendInt(c.At, parts[1]*1_000_000+parts[2]/1000)
 		return nil
 	}
+}
+
+// varintFields returns the varint fields 1 to 4 of a message, and reports whether it is well-formed.
+func varintFields(b []byte) (byNumber [5]int64, ok bool) {
+	for len(b) > 0 {
+		number, wire, n := protowire.ConsumeTag(b)
+		if n < 0 {
+			return byNumber, false
+		}
+		if b = b[n:]; wire == protowire.VarintType && int(number) < len(byNumber) {
+			var v uint64
+			v, n = protowire.ConsumeVarint(b)
+			byNumber[number] = int64(v)
+		} else {
+			n = protowire.ConsumeFieldValue(number, wire, b)
+		}
+		if n < 0 {
+			return byNumber, false
+		}
+		b = b[n:]
+	}
+	return byNumber, true
 }
 
 // unwrap reads the only field of a wrapper.

@@ -94,9 +94,10 @@ func (e *entry) resolve() error {
 		}
 	}
 	e.wire = wireTypes[f.Kind()]
+	temporal := isTimestamp(f) && id == arrow.TIMESTAMP || isTimeOfDay(f) && id == arrow.TIME64
 	scalar := scalarOf(f) // the field of a wrapper
 	switch {
-	case f.IsList(), f.IsMap(), f.Message() != nil && scalar == nil && !(isTimestamp(f) && id == arrow.TIMESTAMP):
+	case f.IsList(), f.IsMap(), f.Message() != nil && scalar == nil && !temporal:
 		if id != arrow.STRING {
 			return formats.BadValue(e.column.Name, "column %q is %s, but its values are JSON; declare it as string",
 				e.column.Name, e.column.Type)

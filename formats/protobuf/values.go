@@ -19,6 +19,9 @@ func writer(f protoreflect.FieldDescriptor, c arrow.Array) write {
 	if f.IsList() || f.IsMap() {
 		return nil
 	}
+	if t, ok := c.(*array.Time64); ok && isTimeOfDay(f) {
+		return timeOfDayWriter(f, t)
+	}
 	if t, ok := c.(*array.Timestamp); ok && isTimestamp(f) {
 		return message(f, func(dst []byte, i int) ([]byte, error) {
 			us := int64(t.Value(i))

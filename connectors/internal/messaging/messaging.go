@@ -52,14 +52,15 @@ func (in Input) payload(ctx context.Context) (t formats.Topic, fields *arrow.Sch
 	return t, fields, err
 }
 
-// Describe returns the source's schema.
-func (in Input) Describe(ctx context.Context) (*arrow.Schema, error) {
-	_, payload, err := in.payload(ctx)
+// Describe returns the source's schema. known is nil at the first start of a run.
+func (in Input) Describe(ctx context.Context, known *connectors.Known) (*arrow.Schema, error) {
+	t, payload, err := in.payload(ctx)
 	if err != nil {
 		return nil, err
 	}
 	metadata := slices.DeleteFunc(slices.Clone(in.Metadata), func(f arrow.Field) bool { return payload.HasField(f.Name) })
-	return batch.NormalizeSchema(arrow.NewSchema(append(payload.Fields(), metadata...), nil)), nil
+	fields := known.KeepTypes(payload.Fields(), t.Columns)
+	return batch.NormalizeSchema(arrow.NewSchema(append(fields, metadata...), nil)), nil
 }
 
 // NewDecoder returns a decoder for the payload columns of schema, and the metadata columns that the

@@ -22,7 +22,7 @@ func TestDroppedFieldIsStillDecoded(t *testing.T) {
 	id := add("a")
 	in := Input{Name: "t", Format: avro.Format{Registry: server.Client()},
 		Metadata: []arrow.Field{{Name: "_id", Type: arrow.BinaryTypes.String}}}
-	schema, err := in.Describe(t.Context())
+	schema, err := in.Describe(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

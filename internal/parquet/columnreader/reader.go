@@ -11,6 +11,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // ErrUnsupported is returned for pages with an encoding that this package does not decode.
@@ -21,6 +23,10 @@ func TypeOf(physical parquet.Type, t arrow.DataType) arrow.DataType {
 	switch t.ID() {
 	case arrow.INT64, arrow.UINT64, arrow.TIMESTAMP:
 		if physical == parquet.Types.Int64 {
+			return t
+		}
+	case arrow.TIME64:
+		if physical == parquet.Types.Int64 && arrow.TypeEqual(t, types.Time) { // other units need conversion
 			return t
 		}
 	case arrow.INT32, arrow.UINT32, arrow.DATE32:

@@ -8,7 +8,7 @@ import (
 // newEncoder returns the encoder for a type, or nil if it is unsupported.
 func newEncoder(t arrow.DataType) encoder {
 	switch t := t.(type) {
-	case *arrow.Int64Type:
+	case *arrow.Int64Type, *arrow.Time64Type:
 		return &numberEncoder[int64, int64]{}
 	case *arrow.TimestampType:
 		if t.Unit == arrow.Microsecond || t.Unit == arrow.Millisecond { // other units need conversion
