@@ -30,7 +30,7 @@ func TestCSV(t *testing.T) {
 	}
 }
 
-// FuzzCSV encodes two texts, and reads them with encoding/csv and with the decoder.
+// FuzzCSV encodes two strings, and reads them with encoding/csv and with the decoder.
 func FuzzCSV(f *testing.F) {
 	f.Add("a", "")
 	f.Add(`"`, "x,\"y\"\n")

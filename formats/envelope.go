@@ -13,9 +13,9 @@ import (
 // envelopeDepth is how many levels of nested objects are searched for misplaced columns.
 const envelopeDepth = 3
 
-// envelope handles a valid object that has filled no column, and returns the number of columns that it
-// fills. It unwraps Kafka Connect's envelope. Any other object whose columns are all nested is a bad
-// record, because it would otherwise become a row of nulls.
+// envelope handles a valid object that has filled no column, and returns the number of columns that
+// it fills. It unwraps Kafka Connect's envelope. Any other object whose columns are all nested is a
+// bad record, because it would otherwise become a row of nulls.
 func (d *jsonDecoder) envelope(to *batch.Builder, m []byte) (found int, err error) {
 	if schema, payload := d.connectParts(m); payload != nil {
 		for _, name := range []string{"schema", "payload"} {
@@ -69,13 +69,15 @@ func (d *jsonDecoder) connectParts(m []byte) (schema, payload []byte) {
 	return schema, payload
 }
 
-// checkDecimals refuses Kafka Connect's base64 decimals, some of which would parse as the wrong number.
+// checkDecimals refuses Kafka Connect's base64 decimals, some of which would parse as the wrong
+// number.
 func (d *jsonDecoder) checkDecimals(schema, payload []byte) (err error) {
 	if !bytes.Contains(schema, []byte("org.apache.kafka.connect.data.Decimal")) {
 		return nil
 	}
 	text.Members(payload, func(name []byte, first byte, _ []byte) {
-		if c := d.members[d.index[string(name)]].column; c >= 0 && first == '"' && arrow.IsDecimal(d.columns[c].Type.ID()) {
+		c := d.members[d.index[string(name)]].column
+		if c >= 0 && first == '"' && arrow.IsDecimal(d.columns[c].Type.ID()) {
 			err = &Bad{
 				Reason: fmt.Sprintf("column %q: the Kafka Connect payload encodes decimals in base64", name),
 				Column: string(name),
@@ -86,8 +88,8 @@ func (d *jsonDecoder) checkDecimals(schema, payload []byte) (err error) {
 	return err
 }
 
-// findColumns reports whether an object has a declared column within depth levels of nesting. Parent
-// is the member that contains the column, or empty if the object itself has one.
+// findColumns reports whether an object has a declared column within depth levels of nesting.
+// Parent is the member that contains the column, or empty if the object itself has one.
 func (d *jsonDecoder) findColumns(m []byte, depth int) (parent string, ok bool) {
 	text.Members(m, func(name []byte, first byte, value []byte) {
 		if d.declared.HasField(text.UnsafeString(name)) {

@@ -65,8 +65,9 @@ type UnknownFields interface {
 	UnknownFields() map[string]int64
 }
 
-// TakeUnknown returns and resets the decoder's counts of unknown fields, for connectors.Chunk.Unknown.
-// It returns nil if the decoder is nil or does not implement [UnknownFields].
+// TakeUnknown returns and resets the decoder's counts of unknown fields, for
+// connectors.Chunk.Unknown. It returns nil if the decoder is nil or does not implement
+// [UnknownFields].
 func TakeUnknown(d Decoder) map[string]int64 {
 	if u, ok := d.(UnknownFields); ok {
 		return u.UnknownFields()

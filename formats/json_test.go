@@ -66,7 +66,7 @@ func FuzzJSON(f *testing.F) {
 	})
 }
 
-// sameJSON returns an object or a list as encoding/json writes it, and other texts as they are.
+// sameJSON returns an object or a list as encoding/json writes it, and other strings as they are.
 func sameJSON(text string) string {
 	var v any
 	d := json.NewDecoder(strings.NewReader(text))

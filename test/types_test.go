@@ -40,7 +40,8 @@ func TestFewFunctionsEnumerateTypes(t *testing.T) {
 				}
 			}
 			if len(named) >= 3 {
-				found = append(found, fmt.Sprint(tree.fset.Position(fn.Pos()), " ", fn.Name, " ", slices.Sorted(maps.Keys(named))))
+				found = append(found,
+					fmt.Sprint(tree.fset.Position(fn.Pos()), " ", fn.Name, " ", slices.Sorted(maps.Keys(named))))
 			}
 		}
 	}

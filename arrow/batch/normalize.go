@@ -117,8 +117,8 @@ func normalize(rec arrow.RecordBatch, keepDictionaries bool) (arrow.RecordBatch,
 	return array.NewRecordBatch(SchemaOf(schema, cols), cols, rec.NumRows()), nil
 }
 
-// isStringDictionary reports whether c is a dictionary that operators accept: int32 indices into a non-empty
-// list of non-null strings.
+// isStringDictionary reports whether c is a dictionary that operators accept: int32 indices into a
+// non-empty list of non-null strings.
 func isStringDictionary(c arrow.Array) bool {
 	d, ok := c.(*array.Dictionary)
 	if !ok || d.Dictionary().Len() == 0 || d.Dictionary().NullN() > 0 {

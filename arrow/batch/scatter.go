@@ -49,8 +49,8 @@ func (s *Scatter) Split(b *Batch) []*Batch {
 	return s.partition(b, func(idx []int32) *Batch { return s.gather(b, idx) })
 }
 
-// maxZeroCopyLanes is the maximum number of lanes for SplitZeroCopy. Each lane touches most cache lines
-// of shared columns, so copying is cheaper for more lanes.
+// maxZeroCopyLanes is the maximum number of lanes for SplitZeroCopy. Each lane touches most cache
+// lines of shared columns, so copying is cheaper for more lanes.
 const maxZeroCopyLanes = 4
 
 // SplitZeroCopy is like Split, but for a few lanes it returns selections over the columns of b.
@@ -124,8 +124,8 @@ func (s *Scatter) order(hashes []uint64) {
 	}
 }
 
-// orderTwoLanes is a branch-free version of order for two lanes. It writes each row to both lists and
-// advances only one list, because a branch on the hash would be mispredicted half the time.
+// orderTwoLanes is a branch-free version of order for two lanes. It writes each row to both lists
+// and advances only one list, because a branch on the hash would be mispredicted half the time.
 func (s *Scatter) orderTwoLanes(hashes []uint64) {
 	if cap(s.second) < len(hashes) {
 		s.second = make([]int32, len(hashes))

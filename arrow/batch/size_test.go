@@ -86,7 +86,7 @@ func TestFit(t *testing.T) {
 	}
 }
 
-// Texts of the same length are not added up one by one.
+// Strings of the same length are not added up one by one.
 func TestBytesOfDictionary(t *testing.T) {
 	for _, words := range [][]string{{"JFK", "LAX"}, {"JFK", "LAX", "San Francisco"}, {""}} {
 		var values []*string

@@ -97,7 +97,8 @@ func coerceLiteral(n node, t, other arrow.DataType) (node, arrow.DataType, error
 	}
 	v, ok := types.Parse(other, c.v)
 	if !ok {
-		return nil, nil, fmt.Errorf("%q is not a valid %s, such as '%s'", c.v, types.Name(other), types.Describe(other).Example)
+		return nil, nil, fmt.Errorf("%q is not a valid %s, such as '%s'",
+			c.v, types.Name(other), types.Describe(other).Example)
 	}
 	return &constInt{v.Int}, other, nil
 }

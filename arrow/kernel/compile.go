@@ -172,7 +172,8 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 			return &floatArithmetic{plan.OpSub, &constFloat{0}, args[0]}, types.Float64, nil
 		}
 		if isInt(argTypes[0]) || isNull(argTypes[0]) {
-			return &intArithmetic{plan.OpSub, &constInt{0}, args[0]}, arithmeticType(e.Op, argTypes[0], argTypes[0]), nil
+			t := arithmeticType(e.Op, argTypes[0], argTypes[0])
+			return &intArithmetic{plan.OpSub, &constInt{0}, args[0]}, t, nil
 		}
 	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe:
 		return c.comparison(e.Op, args, argTypes)
@@ -199,7 +200,8 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 		return castOf(args[0], argTypes[0], e.Type)
 	case plan.OpTruncate:
 		if isInstant(argTypes[0]) && e.Width.Microseconds() > 0 {
-			return &truncate{alignUnits(args[0], argTypes[0], types.Timestamp), e.Width.Microseconds()}, types.Timestamp, nil
+			micros := alignUnits(args[0], argTypes[0], types.Timestamp)
+			return &truncate{micros, e.Width.Microseconds()}, types.Timestamp, nil
 		}
 		if isInstant(argTypes[0]) {
 			return nil, nil, fmt.Errorf("truncate: the width %s is not positive", e.Width)
@@ -318,7 +320,8 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 		case isInstant(t) && isInstant(u) && !arrow.TypeEqual(t, u):
 			t = types.Timestamp
 		case !arrow.TypeEqual(t, u):
-			return nil, 0, fmt.Errorf("%s cannot return %s in one row and %s in another", op, types.Name(t), types.Name(u))
+			return nil, 0, fmt.Errorf("%s cannot return %s in one row and %s in another",
+				op, types.Name(t), types.Name(u))
 		}
 	}
 	if t == nil {

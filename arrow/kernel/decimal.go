@@ -39,8 +39,8 @@ type (
 	}
 )
 
-// toDecimal converts n, of type t, to a decimal, and returns its scale. ok is false if the type has no
-// fixed scale, like a column of floats.
+// toDecimal converts n, of type t, to a decimal, and returns its scale. ok is false if the type has
+// no fixed scale, like a column of floats.
 func toDecimal(n node, t arrow.DataType) (d node, scale int32, ok bool) {
 	switch c := n.(type) {
 	case *constInt:
@@ -96,8 +96,9 @@ func decimalOperation(op plan.ExprOp, args []node, argTypes []arrow.DataType) (n
 		a, b = withScale(a, scaleA, scale), withScale(b, scaleB, scale)
 	}
 	if scale > decimal.MaxDigits {
-		return nil, nil, fmt.Errorf("%s of %s and %s has %d digits after the decimal point, and a decimal has at most %d: "+
-			"cast one of them to fewer", op, argTypes[0], argTypes[1], scale, decimal.MaxDigits)
+		return nil, nil, fmt.Errorf("%s of %s and %s has %d digits after the decimal point, "+
+			"and a decimal has at most %d: cast one of them to fewer",
+			op, argTypes[0], argTypes[1], scale, decimal.MaxDigits)
 	}
 	return &decimalArithmetic{op, a, b}, decimal.Computed(scale), nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// coded returns a column of texts as a dictionary, which has a text that no row has.
+// coded returns a column of strings as a dictionary, which has an unused entry.
 func coded(c arrow.Array, strs arrow.Array) arrow.Array {
 	b := array.NewInt32Builder(memory.DefaultAllocator)
 	for i := range c.Len() {
@@ -54,7 +54,7 @@ func TestDictionaries(t *testing.T) {
 		}
 		encoded, _ := Compile(e, schema)
 		for seed := range uint64(4) {
-			const n = 6 // fewer than texts, so that the first batch is evaluated by row
+			const n = 6 // fewer than strings, so that the first batch is evaluated by row
 			cols, _ := data(n, seed)
 			want, wantErr := plain.Eval(cols, n)
 			cols = slices.Clone(cols)

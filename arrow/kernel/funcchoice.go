@@ -22,11 +22,12 @@ func nullifOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 
 // betweenOf compiles BETWEEN, whose bounds are inclusive.
 func betweenOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	lower, _, err := compiler{}.comparison(plan.OpGe, []node{args[0], args[1]}, []arrow.DataType{argTypes[0], argTypes[1]})
+	lower, _, err := compiler{}.comparison(plan.OpGe, args[:2], argTypes[:2])
 	if err != nil {
 		return nil, nil, err
 	}
-	upper, t, err := compiler{}.comparison(plan.OpLe, []node{args[0], args[2]}, []arrow.DataType{argTypes[0], argTypes[2]})
+	upper, t, err := compiler{}.comparison(plan.OpLe, []node{args[0], args[2]},
+		[]arrow.DataType{argTypes[0], argTypes[2]})
 	return &logic{false, lower, upper}, t, err
 }
 

@@ -32,7 +32,8 @@ func stringPredicate(of func(a, b string) bool) function {
 	}}
 }
 
-// trimFunction defines a trim function. Its optional second argument lists the characters to remove.
+// trimFunction defines a trim function. Its optional second argument lists the characters to
+// remove.
 func trimFunction(of func(s, cut string) string) function {
 	return function{1, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {

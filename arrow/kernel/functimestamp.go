@@ -73,7 +73,8 @@ func (o *sinceEpoch) eval(f *frame) *result {
 		}
 		us, ok := shifted(a.Decimals[i], o.power-o.scale)
 		if !ok {
-			f.fail(i, fmt.Sprintf("%s %s since 1970 is out of range for a timestamp", decimal.Format(a.Decimals[i], o.scale), o.unit))
+			f.fail(i, fmt.Sprintf("%s %s since 1970 is out of range for a timestamp",
+				decimal.Format(a.Decimals[i], o.scale), o.unit))
 		}
 		out.Ints[i] = us
 	}

@@ -154,8 +154,8 @@ func (f function) arity() string {
 	return fmt.Sprintf("%d to %d arguments", f.min, f.max)
 }
 
-// checkArgs checks argument types. The last kind applies to all remaining arguments, and null matches
-// every kind.
+// checkArgs checks argument types. The last kind applies to all remaining arguments, and null
+// matches every kind.
 func checkArgs(argTypes []arrow.DataType, is ...kind) error {
 	for i, t := range argTypes {
 		if k := is[min(i, len(is)-1)]; !isNull(t) && !k.has(t) {

@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 )
 
-// Rows have the same keys and hashes, whether their texts come as a dictionary or not.
+// Rows have the same keys and hashes, whether their strings come as a dictionary or not.
 func TestDictionaryEncoder(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	e, err := NewEncoder([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String, Nullable: true}})

@@ -12,7 +12,7 @@ import (
 )
 
 // mixedColumns returns a column of integers, and two of text: one with the same text in runs of rows, and one with
-// different texts of equal length.
+// different strings of equal length.
 func mixedColumns(r *rand.Rand, n int, strs []string) ([]arrow.Array, func(i int) []byte) {
 	ints, runs, indices := array.NewInt64Builder(memory.DefaultAllocator), array.NewStringBuilder(memory.DefaultAllocator),
 		array.NewStringBuilder(memory.DefaultAllocator)

@@ -82,7 +82,8 @@ func fits(t arrow.DataType, f field) bool {
 	case from.Layout == types.Decimal:
 		return to.Type == types.String || to.Type == types.Float64
 	case from.Numeric && to.Numeric && f.typ != durationType:
-		return from.Width < to.Width && (from.Layout == to.Layout || from.Layout == types.Uint && to.Layout == types.Int)
+		return from.Width < to.Width &&
+			(from.Layout == to.Layout || from.Layout == types.Uint && to.Layout == types.Int)
 	}
 	return from.Type == types.String && to.Type == types.Binary
 }

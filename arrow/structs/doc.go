@@ -1,8 +1,8 @@
 // Package structs converts between Go structs and Arrow columns.
 //
 // The exported fields of a struct are its columns. Field QuietFrom is column quiet_from, unless a
-// tag such as sabot:"name" gives another name. The tag sabot:"-" leaves a field out. The fields of an
-// embedded struct are columns, too. These types are supported, and types derived from them:
+// tag such as sabot:"name" gives another name. The tag sabot:"-" leaves a field out. The fields of
+// an embedded struct are columns, too. These types are supported, and types derived from them:
 //
 //	bool                          bool
 //	int, int64                    int64

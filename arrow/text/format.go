@@ -26,8 +26,8 @@ func AppendJSONString(dst []byte, s string) []byte {
 	}
 }
 
-// unescapedPrefix returns the length of the longest prefix of s that needs no JSON escapes, and whether that
-// prefix is ASCII.
+// unescapedPrefix returns the length of the longest prefix of s that needs no JSON escapes, and
+// whether that prefix is ASCII.
 func unescapedPrefix(s string) (n int, ascii bool) {
 	const lowBits, highBits = 0x0101010101010101, 0x8080808080808080
 	b := unsafe.Slice(unsafe.StringData(s), len(s))
@@ -37,7 +37,8 @@ func unescapedPrefix(s string) (n int, ascii bool) {
 	for ; n+8 <= len(b); n += 8 {
 		w := binary.LittleEndian.Uint64(b[n:])
 		quote, backslash := w^(lowBits*'"'), w^(lowBits*'\\')
-		if special := (quote-lowBits)&^quote | (backslash-lowBits)&^backslash | (w-lowBits*0x20)&^w; special&highBits != 0 {
+		special := (quote-lowBits)&^quote | (backslash-lowBits)&^backslash | (w-lowBits*0x20)&^w
+		if special&highBits != 0 {
 			break
 		}
 		seen |= w

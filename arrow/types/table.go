@@ -103,8 +103,10 @@ var table = []*Descriptor{
 	},
 	{
 		Name: "date", Type: Date, Layout: Int, Width: 4, Example: "2024-02-29",
-		Samples: []string{"-infinity", "0001-01-01", "1969-12-31", "1970-01-01", "2024-02-29", "9999-12-31", "infinity"},
-		parse:   parseDate, format: formatDate, toGo: dateToGo, fromGo: dateFromGo,
+		Samples: []string{
+			"-infinity", "0001-01-01", "1969-12-31", "1970-01-01", "2024-02-29", "9999-12-31", "infinity",
+		},
+		parse: parseDate, format: formatDate, toGo: dateToGo, fromGo: dateFromGo,
 	},
 	{
 		Name: "time", Type: Time, Layout: Int, Width: 8, Example: "12:34:56",

@@ -8,7 +8,8 @@ import (
 // timeLayouts is indexed by the length of the zone offset (none, Z, +01, +0100, +01:00, +010000 or
 // +01:00:00), and then by the separator (T or space).
 var timeLayouts = func() (all [10][2]string) {
-	for n, zone := range map[int]string{0: "", 1: "Z07", 3: "Z07", 5: "Z0700", 6: "Z07:00", 7: "Z070000", 9: "Z07:00:00"} {
+	zones := map[int]string{0: "", 1: "Z07", 3: "Z07", 5: "Z0700", 6: "Z07:00", 7: "Z070000", 9: "Z07:00:00"}
+	for n, zone := range zones {
 		all[n] = [2]string{"2006-01-02T15:04:05" + zone, "2006-01-02 15:04:05" + zone}
 	}
 	return all

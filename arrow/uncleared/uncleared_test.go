@@ -48,7 +48,7 @@ func BenchmarkMake(b *testing.B) {
 	}
 }
 
-// The parts are those that were written and kept, in their order.
+// The parts hold the written and the kept bytes, in order.
 func TestPieces(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var p uncleared.Chunks

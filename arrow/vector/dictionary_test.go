@@ -12,13 +12,13 @@ import (
 
 var dictionarySchema = arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String, Nullable: true}}, nil)
 
-// Columns have the appended texts, whether they become dictionaries or not, and also if a dictionary is full or given up
+// Columns have the appended strings, whether they become dictionaries or not, and also if a dictionary is full or given up
 // within a batch.
 func TestDictionary(t *testing.T) {
 	long := strings.Repeat("x", shortString)
 	for _, c := range []struct {
 		name  string
-		strs  int // number of different ones
+		strs  int // number of distinct values
 		size  int
 		rows  int  // of each batch
 		coded bool // the last one is a dictionary

@@ -102,7 +102,9 @@ func protobufFormat(t *testing.T, d *types.Descriptor) protobuf.Format {
 	case d.Type == types.Binary:
 		kind = "BYTES"
 	case d.Numeric && d.Layout != types.Decimal || d.Layout == types.Bool:
-		kind = map[types.Layout]string{types.Bool: "BOOL", types.Int: "SINT64", types.Uint: "UINT64", types.Float: "DOUBLE"}[d.Layout]
+		kind = map[types.Layout]string{
+			types.Bool: "BOOL", types.Int: "SINT64", types.Uint: "UINT64", types.Float: "DOUBLE",
+		}[d.Layout]
 	}
 	var set descriptorpb.FileDescriptorSet
 	parseErr := prototext.Unmarshal([]byte(`file {name: "row.proto" dependency: "google/protobuf/timestamp.proto"
@@ -129,7 +131,8 @@ func testFileFormats(t *testing.T, d *types.Descriptor) {
 		read.Source(string(format), from).Sink(string(format)+"-out", sinks[format])
 	}
 	for _, job := range []*sabot.Job{write, read} {
-		if _, err := run.Run(t.Context(), job, run.Options{Store: mem.New(), Lanes: 1, FailOnBadRecord: true}); err != nil {
+		options := run.Options{Store: mem.New(), Lanes: 1, FailOnBadRecord: true}
+		if _, err := run.Run(t.Context(), job, options); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -153,7 +156,8 @@ func testParsersAgree(t *testing.T, d *types.Descriptor) {
 	for _, other := range types.All() {
 		inputs = append(inputs, other.Samples...)
 	}
-	csv, raw, json := decoder(t, formats.CSV{}, d.Type), decoder(t, formats.Raw{}, d.Type), decoder(t, formats.JSON{}, d.Type)
+	csv, raw := decoder(t, formats.CSV{}, d.Type), decoder(t, formats.Raw{}, d.Type)
+	json := decoder(t, formats.JSON{}, d.Type)
 	cast, err := kernel.Compile(sabot.Cast(v, d.Type), schemaOf(types.String))
 	if err != nil && !d.Numeric { // only narrow and unsigned numbers have no cast
 		t.Fatal(err)
