@@ -104,7 +104,7 @@ func ArgMax(column, by string) Agg { return Agg{Func: plan.ArgMaxAgg, Column: co
 // Collect returns the column's values as a JSON array, sorted by event time and then by value.
 func Collect(column string) Agg { return Agg{Func: plan.CollectAgg, Column: column} }
 
-// ApproxDistinct estimates the number of distinct values with HyperLogLog. The error is about 1%,
+// ApproxDistinct estimates the number of distinct values with an HLL sketch. The error is about 1%,
 // and each result needs at most 16 KiB of state.
 func ApproxDistinct(column string) Agg { return Agg{Func: plan.ApproxDistinctAgg, Column: column} }
 
