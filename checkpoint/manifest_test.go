@@ -161,7 +161,7 @@ func TestValidate(t *testing.T) {
 		{"is listed twice", func(r *pb.Manifest) { r.Objects[1].Key = r.Objects[0].Key }},
 		{"group 0 is listed twice", func(r *pb.Manifest) { r.Groups = append(r.Groups, &pb.Group{}) }},
 		{"snapshot 9 above epoch", func(r *pb.Manifest) { r.Groups[0].Snapshot = 9 }},
-		{"since 9", func(r *pb.Manifest) { r.Groups[0].Since = 9 }},
+		{"generation at 9", func(r *pb.Manifest) { r.Groups[0].Since = 9 }},
 		{"split \"a\"", func(r *pb.Manifest) { r.Sources[0].Splits[1].Id = "a" }},
 		{"group 3, which is not listed", func(r *pb.Manifest) { r.Sources[0].Splits[1].Group = 3 }},
 		{"source \"src\"", func(r *pb.Manifest) { r.Sources = append(r.Sources, &pb.Source{Name: "src"}) }},

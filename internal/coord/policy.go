@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Policy configures size-tiered compaction, similar to RocksDB's universal compaction. It applies
+// Policy configures size-tiered compaction, an LSM strategy known from Cassandra. It applies
 // to each period of each table and partition. Zero fields take the default in brackets.
 type Policy struct {
 	Off    bool  // disable compaction

@@ -75,7 +75,7 @@ type Input struct {
 	Combine     bool            // senders may pre-aggregate; receivers accept both forms
 }
 
-// Combiner pre-aggregates rows on the sending side, like a MapReduce combiner.
+// Combiner pre-aggregates rows on the sending side, the first phase of a two-phase aggregation.
 type Combiner interface {
 	// Add takes ownership of keyed rows, or returns false if they must be sent unchanged.
 	Add(*batch.Batch) bool
