@@ -59,8 +59,7 @@ func (r *jobProcess) addedColumns(manifest *pb.Manifest, now map[string]*arrow.S
 			case was[n.Spec.Name].HasField(f.Name):
 			case n.Spec.Source.Capture != nil:
 				r.opt.Notice(fmt.Sprintf("The table of source %q has a new column %q. To read it, "+
-					"start the job with --resnapshot %[1]s.",
-					n.Spec.Name, f.Name))
+					"start the job with --resnapshot %[1]s.", n.Spec.Name, f.Name))
 			default:
 				added = append(added, fmt.Sprintf("%q of source %q", f.Name, n.Spec.Name))
 			}

@@ -134,8 +134,7 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 // resume returns the manifest that continues old. graph and bindErr are the result of binding the
 // job to old's schemas.
 func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Manifest, graph *planner.Graph,
-	bindErr error,
-	now map[string]sourceInfo) (*planner.Graph, *pb.Manifest, error) {
+	bindErr error, now map[string]sourceInfo) (*planner.Graph, *pb.Manifest, error) {
 	moved := bindErr == nil && old.Cloned && old.FinishedUs == 0
 	// After the end of input the graph can no longer change, but unpublished rows may still be
 	// redirected.

@@ -40,8 +40,8 @@ type reconciler struct {
 }
 
 // reconcile edits manifest, the successor of old, and returns the deletions to confirm.
-func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph, old,
-	manifest *pb.Manifest) ([]removal, error) {
+func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
+	old, manifest *pb.Manifest) ([]removal, error) {
 	tables, err := graph.Tables()
 	if err != nil {
 		return nil, err

@@ -271,8 +271,7 @@ func (r *jobProcess) run(ctx context.Context, leader objstore.Leadership) (Resul
 // runStandalone runs a coordinator and a worker, connected in memory, until the job finishes, fails
 // or is stopped.
 func (r *jobProcess) runStandalone(ctx context.Context, leader objstore.Leadership, graph *planner.Graph,
-	manifest *pb.Manifest,
-	version objstore.Version) (Result, error) {
+	manifest *pb.Manifest, version objstore.Version) (Result, error) {
 	toWorker, toCoordinator := coord.NewPipe()
 	w := r.newWorker("local", graph, nil)
 	driver := r.newDriver(graph)

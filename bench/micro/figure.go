@@ -36,7 +36,6 @@ func (p *printer) print(f Figure) error {
 		}
 	}
 	_, err := fmt.Fprintf(p.w, "%-30s %-10s %12s %12s %8.2f\n", f.Name, f.Unit, report.Format(f.Value),
-		report.Format(f.Baseline),
-		f.Ratio)
+		report.Format(f.Baseline), f.Ratio)
 	return err
 }

@@ -65,8 +65,7 @@ func Bench(ctx context.Context, o Options) (err error) {
 	}
 	if !o.JSON {
 		fmt.Fprintf(o.Figures, "%-5s %11s %8s %10s %8s %12s %10s %10s %10s %9s\n", "query", "events/s", "CPU s",
-			"reading s", "result", "checkpoints",
-			"stall ms", "state MB", "memory MB", "requests")
+			"reading s", "result", "checkpoints", "stall ms", "state MB", "memory MB", "requests")
 	}
 	// The oracle needs a lot of memory, and its speed does not matter.
 	defer debug.SetGCPercent(debug.SetGCPercent(25))
@@ -167,7 +166,6 @@ func (o Options) print(l queryResult) error {
 		requests += n
 	}
 	_, err := fmt.Fprintf(o.Figures, "%-5s %11.0f %8.2f %10.2f %8s %12d %10.1f %10.1f %10.0f %9d\n", l.Query, l.Rate,
-		l.CPU, l.Reading, result, l.Checkpoints,
-		l.Stall, float64(l.State)/1e6, float64(l.Memory)/1e6, requests)
+		l.CPU, l.Reading, result, l.Checkpoints, l.Stall, float64(l.State)/1e6, float64(l.Memory)/1e6, requests)
 	return err
 }

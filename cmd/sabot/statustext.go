@@ -65,8 +65,7 @@ func printAssignments(w io.Writer, s *status.Job) {
 			mark = "idle"
 		}
 		t.AppendRow(table.Row{truncateLeft(x.Source, 12), truncateLeft(x.ID, 24),
-			truncateLeft(cmp.Or(x.Worker, "unassigned"), 16), x.Rows,
-			backlog(x), formatLag(x.Lag), mark})
+			truncateLeft(cmp.Or(x.Worker, "unassigned"), 16), x.Rows, backlog(x), formatLag(x.Lag), mark})
 	}
 	t.Render()
 	fmt.Fprintln(w)
@@ -78,8 +77,7 @@ func printAssignments(w io.Writer, s *status.Job) {
 			part = fmt.Sprintf("%d-%d", x.Partition, x.Partition+x.Partitions-1)
 		}
 		t.AppendRow(table.Row{x.Stage, part, truncateLeft(cmp.Or(x.Worker, "unassigned"), 24), wholeSeconds(x.Watermark),
-			x.Segments,
-			size(x.StateBytes)})
+			x.Segments, size(x.StateBytes)})
 	}
 	t.Render()
 }

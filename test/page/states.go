@@ -110,8 +110,7 @@ func flights() *job {
 func finished() *job {
 	s := scenario{
 		name: "flights-2001", state: web.Finished, rate: 1_200_000, pace: steady, ran: 14 * time.Minute,
-		stopped: 3 * time.Hour,
-		delay:   25 * 365 * 24 * time.Hour, nodes: flightNodes(), splits: 12, parts: 8,
+		stopped: 3 * time.Hour, delay: 25 * 365 * 24 * time.Hour, nodes: flightNodes(), splits: 12, parts: 8,
 	}
 	j := s.job()
 	j.state = func(now time.Time) web.Job {
