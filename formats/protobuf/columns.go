@@ -257,3 +257,21 @@ func constant(f protoreflect.FieldDescriptor, value read) read {
 	}
 	return func(to *batch.Builder, _ uint64, _ []byte) error { return value(to, number, b) }
 }
+
+func timeOfDayReader(c formats.Column) read {
+	return func(to *batch.Builder, _ uint64, b []byte) error {
+		parts, wellFormed := varintFields(b)
+		t, ok := types.NewTimeOfDay(parts[1], parts[2], parts[3], parts[4])
+		if !wellFormed || !ok {
+			return formats.BadValue(c.Name, "column %q: the value is not a valid time of day", c.Name)
+		}
+		to.AppendInt(c.At, int64(t))
+		return nil
+	}
+}
+
+// isTimeOfDay reports whether f has the common type whose fields 1 to 4 are hours, minutes, seconds
+// and nanoseconds.
+func isTimeOfDay(f protoreflect.FieldDescriptor) bool {
+	return f.Message() != nil && f.Message().FullName() == "google.type.TimeOfDay"
+}

@@ -23,8 +23,8 @@ type Format struct {
 	Subject  string // defaults to TOPIC-value or TOPIC-key
 	Create   bool   // a sink registers its own schema instead of using the latest
 
-	// Descriptors names the output of protoc --include_imports --descriptor_set_out, for messages
-	// without a header.
+	// Descriptors is the path of a FileDescriptorSet that includes its imports, as protoc writes it. It
+	// is used for messages without a header.
 	Descriptors string
 	Message     string // fully qualified type name; optional if the schema has only one
 

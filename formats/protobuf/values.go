@@ -143,3 +143,13 @@ func integerWriter(k protoreflect.Kind, c arrow.Array) write {
 		return protowire.AppendVarint(dst, v), nil
 	}
 }
+
+func timeOfDayWriter(f protoreflect.FieldDescriptor, c *array.Time64) write {
+	return message(f, func(dst []byte, i int) ([]byte, error) {
+		hour, minute, second, nanos := types.TimeOfDay(c.Value(i)).Clock()
+		for k, v := range [...]int64{hour, minute, second, nanos} {
+			dst = protowire.AppendVarint(protowire.AppendTag(dst, protowire.Number(k+1), protowire.VarintType), uint64(v))
+		}
+		return dst, nil
+	})
+}

@@ -94,11 +94,6 @@ func (j *joinPlan) traits() operator.Traits {
 	return t
 }
 
-// isExistence reports whether this is a semi or anti join, which emits only left rows.
-func (j *joinPlan) isExistence() bool {
-	return j.spec.How == plan.SemiJoin || j.spec.How == plan.AntiJoin
-}
-
 // The table kinds. In a timed table, each key suffix starts with the row's expiry time.
 const (
 	joinTableKind  = "join"

@@ -260,3 +260,8 @@ func (j *joinPlan) dimension() int {
 	}
 	return slices.IndexFunc(j.sides[:], func(s joinSide) bool { return s.unique })
 }
+
+// isExistence reports whether this is a semi or anti join, which emits only left rows.
+func (j *joinPlan) isExistence() bool {
+	return j.spec.How == plan.SemiJoin || j.spec.How == plan.AntiJoin
+}
