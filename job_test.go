@@ -49,8 +49,8 @@ type thing struct{ A int64 }
 func in(j *sabot.Job) *sabot.Stream { return j.Source("in", nowhere{}) }
 func end(s *sabot.Stream)           { s.Sink("end", nowhere{}) }
 
-func keyed(j *sabot.Job) *sabot.Keyed          { return in(j).KeyBy("k") }
-func counted(k *sabot.Keyed) *sabot.Aggregated { return k.Window(hour).Aggregate("w", n) }
+func keyed(j *sabot.Job) *sabot.Keyed              { return in(j).KeyBy("k") }
+func hourlyCount(k *sabot.Keyed) *sabot.Aggregated { return k.Window(hour).Aggregate("w", n) }
 
 func same(b arrow.RecordBatch) (arrow.RecordBatch, error) { return b, nil }
 
@@ -102,12 +102,12 @@ func TestPlanErrors(t *testing.T) {
 			`@: a column of Select has no name: add .As(name)`},
 		"Select with a column twice": {func(j *sabot.Job) { end(in(j).Select(sabot.Col("a"), sabot.Lit(1).As("a"))) },
 			`@: Select has two columns "a"`},
-		"KeyBy of nothing": {func(j *sabot.Job) { end(counted(in(j).KeyBy()).Stream) }, `@: KeyBy has no columns`},
+		"KeyBy of nothing": {func(j *sabot.Job) { end(hourlyCount(in(j).KeyBy()).Stream) }, `@: KeyBy has no columns`},
 		"KeyBy of no name": {func(j *sabot.Job) {
-			end(counted(in(j).KeyBy("")).Stream)
+			end(hourlyCount(in(j).KeyBy("")).Stream)
 		}, `@: the column "" of KeyBy is empty or repeated`},
 		"KeyBy of one twice": {func(j *sabot.Job) {
-			end(counted(in(j).KeyBy("a", "b", "a")).Stream)
+			end(hourlyCount(in(j).KeyBy("a", "b", "a")).Stream)
 		}, `@: the column "a" of KeyBy is empty or repeated`},
 		"no aggregate": {func(j *sabot.Job) {
 			end(keyed(j).Window(hour).Aggregate("w").Stream)
@@ -184,7 +184,7 @@ func TestPlanErrors(t *testing.T) {
 			`@: the rows of "in" are not used; send them to a sink, or remove it`},
 		"filter that goes nowhere": {func(j *sabot.Job) { in(j).Filter(sabot.Lit(true)) },
 			`@: the rows of "filter-1" are not used; send them to a sink, or remove it`},
-		"Late that goes nowhere": {func(j *sabot.Job) { counted(keyed(j)).Late() },
+		"Late that goes nowhere": {func(j *sabot.Job) { hourlyCount(keyed(j)).Late() },
 			`@: the rows of "late-1" are not used; send them to a sink, or remove it`},
 	}
 	for name, c := range cases {
@@ -261,12 +261,12 @@ func TestPlanTakes(t *testing.T) {
 			sabot.Map(s, "", func(v thing) (thing, error) { return v, nil }).Sink("", nowhere{})
 		}, "source-1 filter-1 filter-2 func-1 sink-1"},
 		"late rows twice": {func(j *sabot.Job) {
-			a := counted(keyed(j))
+			a := hourlyCount(keyed(j))
 			end(a.Stream)
 			a.Late().Sink("l1", nowhere{})
 			a.Late().Sink("l2", nowhere{})
 		}, "in key-by-1 w end late-1 l1 late-2 l2"},
-		"late rows alone": {func(j *sabot.Job) { end(counted(keyed(j)).Late()) }, "in key-by-1 w late-1 end"},
+		"late rows alone": {func(j *sabot.Job) { end(hourlyCount(keyed(j)).Late()) }, "in key-by-1 w late-1 end"},
 		"one stream twice": {func(j *sabot.Job) {
 			s := in(j)
 			end(s.Union(s))

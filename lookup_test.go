@@ -53,11 +53,11 @@ func TestLookupInTable(t *testing.T) {
 
 func TestLookupByFunction(t *testing.T) {
 	var calls atomic.Int64
-	find := func(_ context.Context, codes []string, found func(string, country)) error {
+	find := func(_ context.Context, keys []string, found func(string, country)) error {
 		if calls.Add(1) == 1 {
 			return sabot.WithKind(sabot.Retry, errors.New("try again"))
 		}
-		for _, c := range codes {
+		for _, c := range keys {
 			if name := map[string]string{"DE": "Germany", "FR": "France"}[c]; name != "" {
 				found(c, country{c, name})
 			}
@@ -81,7 +81,7 @@ type pairKey struct{ A, B int64 }
 func TestLookupOfSeveralColumns(t *testing.T) {
 	type row struct{ A, B, Sum int64 }
 	type input struct{ A, B int64 }
-	sums := sabot.LookupFunc(func(_ context.Context, keys []pairKey, found func(pairKey, struct{ Sum int64 })) error {
+	adder := sabot.LookupFunc(func(_ context.Context, keys []pairKey, found func(pairKey, struct{ Sum int64 })) error {
 		for _, k := range keys {
 			if k.A == 3 {
 				return errors.New("three is refused")
@@ -96,7 +96,7 @@ func TestLookupOfSeveralColumns(t *testing.T) {
 		job := sabot.NewJob("sums")
 		job.MaxBad(1)
 		job.Source("in", sabottest.Source[input]()).
-			Lookup("sums", sums, sabot.On("b", "b"), sabot.On("a", "a"), sabot.Where(sabot.Col("sum").Gt(2)),
+			Lookup("sums", adder, sabot.On("b", "b"), sabot.On("a", "a"), sabot.Where(sabot.Col("sum").Gt(2)),
 				sabot.Columns(sabot.Col("sums.a").As("a"), sabot.Col("in.b").As("b"), sabot.Col("sum"))).
 			Sink("out", sabottest.Sink[row]())
 		return job

@@ -77,7 +77,7 @@ func TestPlanThroughJSON(t *testing.T) {
 	}
 }
 
-// Every constant that Lit accepts survives JSON, including those that JSON has no number for.
+// Every constant that Lit accepts survives JSON, even if it is not a valid JSON number.
 func TestLiteralThroughJSON(t *testing.T) {
 	for _, v := range []any{nil, true, false, 0, int8(-8), int16(-16), int32(-32), int64(math.MinInt64),
 		int64(math.MaxInt64), uint8(8), uint16(16),

@@ -78,7 +78,7 @@ func (f *applier) checkPartitions() error {
 	return nil
 }
 
-// checkOutputs checks that only closed outputs are published, that closed ones are not extended,
+// checkOutputs checks that only closed outputs are published, that closed outputs are not extended,
 // and that a new output has the number of this snapshot. No two committed snapshots share a number,
 // so the outputs of a run have unique names.
 func (f *applier) checkOutputs() error {

@@ -142,7 +142,8 @@ func overlap(a, b *pb.Reference) bool {
 
 // Mergeable reports whether the references at the given ascending positions may be compacted into
 // the first position. They must belong to one table, and one period must contain the others. No
-// input may skip over an overlapping reference, whose older values would then shadow newer ones.
+// input may skip over an overlapping reference, whose older values would then shadow the input's
+// values.
 func Mergeable(refs []*pb.Reference, run []int) bool {
 	for n := range run {
 		if reorders(refs, run[:n+1]) {

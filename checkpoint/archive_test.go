@@ -152,7 +152,8 @@ func TestArchive(t *testing.T) {
 	}
 }
 
-// A savepoint keeps the archive that its manifest names, and a clone replaces that of the other job.
+// A savepoint keeps the archive that its manifest names, and a clone replaces the archive that it
+// inherited.
 func TestArchiveIsPinned(t *testing.T) {
 	manifest := liveManifest()
 	key := NewPaths("job").Pack(2, 4, "e")

@@ -138,8 +138,8 @@ func TestDiscoveryLetsWatermarkGo(t *testing.T) {
 	}
 }
 
-// A hundred files end in any order, and a hundred partitions wait for the last of them. An empty file
-// has no watermark, and must not keep them from adopting that of the others.
+// A hundred files end in any order, and a hundred partitions wait for the last of them. An empty
+// file has no watermark, and must not keep them from adopting the other files' watermark.
 func TestManyPredecessors(t *testing.T) {
 	const n = 100
 	seam := &pb.Split{Id: "seam", Bounded: true}

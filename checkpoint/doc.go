@@ -39,8 +39,8 @@
 //
 // # Layout of CURRENT
 //
-// Integers are little-endian. All formats share the header, so that an old reader can tell a newer
-// format from corruption.
+// Integers are little-endian. All formats share the header, so that an old reader can distinguish a
+// newer format from corruption.
 //
 //	offset  size
 //	0       8     magic "SabotRt" and a newline

@@ -65,8 +65,8 @@ func objectSet(manifest *pb.Manifest) map[string]bool {
 	return set
 }
 
-// Sweep lists a job's packs and deletes the collectable ones, which crashed processes have
-// orphaned. It continues after a failed delete, and returns the deleted keys along with all errors.
+// Sweep lists a job's packs and deletes the orphans of crashed processes, if they are collectable.
+// It continues after a failed delete, and returns the deleted keys along with all errors.
 func Sweep(ctx context.Context, bucket objstore.Bucket, manifest *pb.Manifest) ([]string, error) {
 	var keys []string
 	for o, err := range bucket.List(ctx, NewPaths(manifest.Job).Packs()) {

@@ -43,8 +43,8 @@ func commits(rng *rand.Rand, from time.Time, lasting time.Duration) (manifest *p
 	return manifest, in, b
 }
 
-// However samples are merged, they add up to what has been committed, and they are few.
-func TestHistoryAddsUp(t *testing.T) {
+// Downsampling preserves the committed totals and bounds the number of samples.
+func TestHistoryPreservesTotals(t *testing.T) {
 	from := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 0))

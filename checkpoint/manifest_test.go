@@ -116,7 +116,7 @@ func TestDecodeManifestOfNewerFormat(t *testing.T) {
 	}
 }
 
-// A manifest that names retractions or sums is refused by versions of Sabot that would take them for other rows.
+// A manifest that names retractions or partial aggregates is refused by versions that would misread them.
 // Without any, they can read it.
 func TestFormatOfRows(t *testing.T) {
 	written := func(r *pb.Manifest) uint32 { return binary.LittleEndian.Uint32(encoded(t, r)[8:]) }
@@ -136,7 +136,7 @@ func TestFormatOfRows(t *testing.T) {
 		t.Errorf("a manifest whose exchange has retractions has format %d, want 2", f)
 	}
 	if f := formatOf(&pb.Manifest{Exchanges: []*pb.Exchange{{Signs: true}, {PartialAggregates: true}}}); f != 4 {
-		t.Errorf("a manifest whose exchange has sums has format %d, want 4", f)
+		t.Errorf("a manifest whose exchange has partial aggregates has format %d, want 4", f)
 	}
 }
 

@@ -19,7 +19,7 @@ func TestPublishable(t *testing.T) {
 		output("kafka", "a", 5, 9, 0),
 		output("kafka", "b", 5, 8, 0),
 		output("kafka", "a", 5, 8, 0),
-		output("kafka", "c", 4, 7, 1), // from before the keys were divided anew
+		output("kafka", "c", 4, 7, 1), // from the previous layout
 		output("files", "a", 5, 9, 0),
 		output("files", "a", 4, 8, 0),
 	}}
@@ -51,7 +51,7 @@ func TestPublishable(t *testing.T) {
 	want("the output before is published", 0, "kafka/a/9", "kafka/b/8", "files/a/9", "files/a/8")
 }
 
-// Whatever may change the lanes of a group begins a new layout.
+// Any change that may affect a group's lanes starts a new layout.
 func TestLayoutRises(t *testing.T) {
 	manifest := sampleManifest()
 	for name, next := range map[string]func(r *pb.Manifest) *pb.Manifest{

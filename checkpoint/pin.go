@@ -126,8 +126,8 @@ func DropPins(manifest *pb.Manifest, drop func(*pb.Pin) bool) bool {
 	return true
 }
 
-// Retain drops all but the newest n retained checkpoints, ignoring pins whose copy is still being
-// written. It reports whether it dropped any.
+// Retain keeps the newest n retained checkpoints and drops the rest, ignoring pins whose copy is
+// still being written. It reports whether it dropped any.
 func Retain(manifest *pb.Manifest, n int) bool {
 	written := 0
 	for _, p := range manifest.Pins {

@@ -55,7 +55,7 @@ func TestOneValuePerSourceAndKey(t *testing.T) {
 		}
 	}
 	if _, err := v.Of("orders")("client", open); err == nil {
-		t.Error("Share after Close opened a client that nobody would close")
+		t.Error("SharedClient after Close opened a client that nobody would close")
 	}
 }
 
@@ -63,7 +63,7 @@ func TestOpenFails(t *testing.T) {
 	var v SharedClients
 	refused := errors.New("connection refused")
 	if _, err := v.Of("orders")("client", func() (io.Closer, error) { return nil, refused }); !errors.Is(err, refused) {
-		t.Errorf("Share returned %v, want %v", err, refused)
+		t.Errorf("SharedClient returned %v, want %v", err, refused)
 	}
 	if _, err := v.Of("orders")("client", func() (io.Closer, error) { return &client{}, nil }); err != nil {
 		t.Errorf("the next call did not try again: %v", err)
@@ -80,6 +80,6 @@ func TestCloseWhileOpening(t *testing.T) {
 		return c, nil
 	})
 	if err == nil || c.closed.Load() != 1 {
-		t.Errorf("Share returned %v and the client was closed %d times; want an error, and once", err, c.closed.Load())
+		t.Errorf("SharedClient returned %v and the client was closed %d times; want an error, and once", err, c.closed.Load())
 	}
 }

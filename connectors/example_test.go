@@ -98,16 +98,16 @@ func ExampleSource() {
 // ledger is a committed sink that counts rows. It remembers the outputs that it has counted, so a
 // retry after a crash changes nothing: every row counts exactly once.
 type ledger struct {
-	mu      sync.Mutex
-	counted map[connectors.OutputID]bool
-	rows    int64
+	mu   sync.Mutex
+	seen map[connectors.OutputID]bool
+	rows int64
 }
 
 func (l *ledger) Publish(_ context.Context, id connectors.OutputID, rows arrow.RecordBatch) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.counted[id] {
-		l.counted[id] = true
+	if !l.seen[id] {
+		l.seen[id] = true
 		l.rows += rows.NumRows()
 	}
 	return nil
@@ -115,7 +115,7 @@ func (l *ledger) Publish(_ context.Context, id connectors.OutputID, rows arrow.R
 
 // A sink that talks to a database stores the id of an output in the same transaction as its rows.
 func ExampleSink() {
-	sink := &ledger{counted: map[connectors.OutputID]bool{}}
+	sink := &ledger{seen: map[connectors.OutputID]bool{}}
 	job := sabot.NewJob("count")
 	job.Source("numbers", squares{N: 10000}).Sink("ledger", sink)
 	if _, err := run.Run(context.Background(), job, quiet()); err != nil {

@@ -21,7 +21,7 @@ type Refuser interface {
 }
 
 // RejectingSink is a Sink that has to send a row to learn that the destination rejects it
-// permanently. A sink that can tell in advance implements Refuser instead.
+// permanently. A sink that can validate rows in advance implements Refuser instead.
 type RejectingSink interface {
 	Sink
 	// PublishOrReject is called in place of Publish and PublishAll, under the same contract. It

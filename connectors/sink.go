@@ -131,7 +131,7 @@ func OpAt(rows arrow.RecordBatch, column, row int) string {
 // output may hold several rows of a key; the last one wins.
 type UpsertSink interface {
 	Sink
-	// UpsertKey returns the columns that identify a row. Without any, the sink can only add rows.
+	// UpsertKey returns the columns that identify a row. Without any, the sink is append-only.
 	UpsertKey() []string
 }
 

@@ -68,7 +68,7 @@ type Split struct {
 	// another one. One commit removes the predecessor and adds this split, which begins at Start.
 	// The predecessor must have ended, unless Env.Starting is set.
 	Replaces SplitID
-	// Warning tells the user that rows of a new split may be missing or duplicated. It must name
+	// Warning notifies the user that rows of a new split may be missing or duplicated. It must name
 	// the split. The engine stores it in the checkpoint and shows it in summaries and in the job's
 	// status.
 	Warning string
@@ -91,9 +91,9 @@ type Chunk struct {
 	Rows  arrow.RecordBatch // nil if there are none; the caller releases it
 	Bad   []BadRecord       // records of this part of the split that could not be decoded
 	After Position          // where to continue after Rows and Bad
-	// Needed lists the row indices that Env.Needed selected, or is nil if the reader did not apply
-	// it.
-	Needed []int32
+	// Selection lists the indices of the rows that passed Env.Predicate, or is nil if the reader
+	// did not apply it.
+	Selection []int32
 	// Unknown counts, by field name, the chunk's records with a field that is not in Env.Columns.
 	// The job's summary lists these fields.
 	Unknown map[string]int64
@@ -120,14 +120,14 @@ type Env struct {
 	Notice   func(string)     // shows a message to the user who starts the job; may be nil
 	MaxRows  int              // maximum number of rows per Chunk; 0: 8192
 	Known    *Known           // for Describe: the source as recorded at the run's first start; nil at that start
-	// Starting tells Describe and Discover that the job is starting, so all known positions are
+	// Starting is set for Describe and Discover while the job starts. All known positions are then
 	// final.
 	Starting bool
-	// SkipLost tells Describe and Discover that the user accepts the loss of deleted rows.
+	// SkipLost is set for Describe and Discover if the user accepts the loss of deleted rows.
 	SkipLost bool
-	// Lookup tells Describe that the source is a lookup table, so no position is ever stored.
+	// Lookup is set for Describe if the source is a lookup table, whose position is never stored.
 	Lookup bool
-	// Published tells Check that the run has already published rows to this sink, and will not
+	// Published is set for Check if the run has already published rows to this sink, and will not
 	// rewrite them.
 	Published bool
 	// Columns gives Open all columns of the source, including unread columns. It is nil if unknown.
@@ -135,8 +135,8 @@ type Env struct {
 	// BufferBytes gives Open the memory budget for pushed input, such as HTTP requests. Zero means
 	// no limit.
 	BufferBytes int64
-	// Needed gives Open a pushed-down filter. If it is nil, all rows are needed.
-	Needed *Needed
+	// Predicate gives Open a pushed-down filter. If it is nil, all rows are needed.
+	Predicate *Predicate
 	// Dictionaries allows a reader to dictionary-encode string columns, with 32-bit indices, in any
 	// chunk.
 	Dictionaries bool
@@ -153,10 +153,10 @@ type Env struct {
 	SharedClient func(key string, open func() (io.Closer, error)) (io.Closer, error)
 }
 
-// Needed is a pushed-down filter for late materialization. A columnar reader may decode Columns
+// Predicate is a pushed-down filter for late materialization. A columnar reader may decode Columns
 // first, and decode the other columns only for the rows that pass. It must still return all rows,
 // but may leave the skipped values empty or zero.
-type Needed struct {
+type Predicate struct {
 	Columns []string
 	// Rows evaluates the filter on n rows, given their Columns, and returns the passing indices in
 	// ascending order. The result is valid until the next call.

@@ -78,7 +78,7 @@ func sameJSON(text string) string {
 	return string(b)
 }
 
-// lenient reports whether a text may have something that we accept and encoding/json does not.
+// lenient reports whether m may contain syntax that we accept and encoding/json rejects.
 func lenient(m []byte) bool {
 	return bytes.ContainsFunc(m, func(r rune) bool { return r < ' ' }) || bytes.Contains(m, []byte("NaN")) ||
 		bytes.Contains(m, []byte("Infinity"))

@@ -23,8 +23,8 @@ func TestDecimals(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 9))
 	var csv, jsonl, rows strings.Builder
 	csv.WriteString("at,price,rate\n")
-	type sums struct{ n, cents, least, most int64 }
-	byRate := map[string]*sums{}
+	type totals struct{ n, cents, least, most int64 }
+	byRate := map[string]*totals{}
 	for i := range 3000 {
 		cents, rate := r.Int64N(2_000_000_000)-500_000_000, []string{"7.00", "19.00", "0.05"}[r.IntN(3)]
 		price, at := money(cents), fmt.Sprintf("2024-01-01T00:%02d:00Z", i/60)
@@ -38,7 +38,7 @@ func TestDecimals(t *testing.T) {
 		}
 		s := byRate[rate]
 		if s == nil {
-			s = &sums{least: cents, most: cents}
+			s = &totals{least: cents, most: cents}
 			byRate[rate] = s
 		}
 		s.n, s.cents, s.least, s.most = s.n+1, s.cents+cents, min(s.least, cents), max(s.most, cents)

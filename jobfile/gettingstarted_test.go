@@ -37,8 +37,8 @@ func pages(p params) *sabot.Job {
 	return job
 }
 
-// TestGettingStarted runs both jobs of docs/getting-started.md on its input and compares their
-// results with those on the page. The Go job stands above, and has to be the one on the page.
+// TestGettingStarted runs both jobs of docs/getting-started.md on its input and checks the
+// documented results. The Go job above must match the page.
 func TestGettingStarted(t *testing.T) {
 	page, err := os.ReadFile("../docs/getting-started.md")
 	if err != nil {

@@ -53,7 +53,7 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 	r.substitute(doc, top, params)
 	r.findUses(top)
 	defer r.job.At("")
-	// Sections are compiled in dependency order, whatever their order in the file.
+	// Sections are compiled in dependency order, regardless of their order in the file.
 	for _, section := range []struct {
 		key  string
 		each func(entry)

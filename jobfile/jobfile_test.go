@@ -123,8 +123,8 @@ func TestInputsFromDifferentStages(t *testing.T) {
 	columns := func(s *sabot.Stream) *sabot.Stream {
 		return s.Select(sabot.Col("shop").As("shop"), sabot.Col("cents").As("cents"))
 	}
-	raw, sums := columns(sales), columns(hourly.Stream)
-	raw.KeyBy("shop").Union(sums.KeyBy("shop")).Window(sabot.Tumbling(24*time.Hour)).Aggregate("daily", sabot.Sum("cents").As("sum")).
+	raw, aggregated := columns(sales), columns(hourly.Stream)
+	raw.KeyBy("shop").Union(aggregated.KeyBy("shop")).Window(sabot.Tumbling(24*time.Hour)).Aggregate("daily", sabot.Sum("cents").As("sum")).
 		Sink("out", file.Sink{URL: "out"})
 	got := jobfile.Parse("meet.yaml", []byte(`
 job: meet

@@ -73,7 +73,7 @@ func TestJoinMistakes(t *testing.T) {
 		"{join: [orders, payments], on: {shop: order_id}}":                      "partitioned in different ways",
 		"{join: [orders, payments], on: id = order_id and cents >= 5}":          "put other conditions into where",
 		"{join: [orders, orders], on: id}":                                      "give them different names",
-		"{join: [orders, payments], on: {id: order_id}, type: left}":            "can only add rows",
+		"{join: [orders, payments], on: {id: order_id}, type: left}":            "is append-only",
 		"{join: [orders, payments], on: {id: order_id}, window: {session: 1h}}": "must be tumbling or hopping",
 	} {
 		t.Run("", func(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// A job may stop watching its folder: it then knows the files that it has read from the archive, and reads
-// only new ones. Its output never has a row twice.
+// A job may stop watching its folder: it then knows the files that it has read from the archive,
+// and reads only new files. Its output never has a row twice.
 func TestWatchIsRemoved(t *testing.T) {
 	input, want := map[string]string{}, []string{}
 	add := func(i int) (name, text string) {

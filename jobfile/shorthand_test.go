@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/jobfile"
 )
 
-// Short forms, and expressions with commas, give the same job as long ones.
+// Short forms, and expressions with commas, give the same job as the long forms.
 func TestShorthand(t *testing.T) {
 	short := jobfile.Parse("j.yaml", []byte(`
 job: j

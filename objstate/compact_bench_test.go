@@ -13,7 +13,8 @@ import (
 )
 
 // BenchmarkCompact merges segments with four integer columns and keys of 16 bytes: neighbors that
-// share half of their keys, a small segment with a large one, eight small ones, and a single one.
+// share half of their keys, a small and a large segment, eight small segments, and a single
+// segment.
 func BenchmarkCompact(b *testing.B) {
 	schema := make(segment.Schema, 4)
 	for i := range schema {

@@ -140,7 +140,7 @@ func (m *merging) compare(t *testing.T, bottom bool, target int64) (outputs int)
 				}
 				h := binary.BigEndian.Uint32(x.Key(i))
 				if !o.Bounds.Contains(h) || !f.Has(h) {
-					return fmt.Errorf("key %x is outside of clip %v, or not in the filter", x.Key(i), o.Bounds)
+					return fmt.Errorf("key %x is outside of bounds %v, or not in the filter", x.Key(i), o.Bounds)
 				}
 				last = bytes.Clone(x.Key(i))
 				rows++

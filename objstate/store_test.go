@@ -46,7 +46,7 @@ func TestStoreAgainstPlainMap(t *testing.T) {
 					w.commit(lanes)
 				}
 			case x < 19:
-				if w.frozen == nil { // a snapshot in flight will be folded into the references as they are now
+				if w.frozen == nil { // a snapshot in flight will be applied to the current references
 					w.compact(step)
 				}
 			default: // a restart loses uncommitted changes

@@ -357,7 +357,7 @@ func (w *world) compact(n int) {
 	w.version++
 }
 
-// repartition clips the references to new partitions, without touching segments.
+// repartition narrows the references to new partitions, without touching segments.
 func (w *world) repartition(parts []rowkey.Range) {
 	refs := map[rowkey.Range]map[string][]Ref{}
 	for _, to := range parts {

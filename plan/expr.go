@@ -86,7 +86,7 @@ func (e Expr) As(name string) Expr {
 // Add returns e + v. Here and below, v is an Expr or a Go value as for Lit.
 func (e Expr) Add(v any) Expr { return e.with(OpAdd, v) }
 
-// Sub returns e - v. The difference of two times is a number of microseconds, and that of two dates a number of
+// Sub returns e - v. Subtracting two times yields microseconds, and subtracting two dates yields
 // days.
 func (e Expr) Sub(v any) Expr { return e.with(OpSub, v) }
 

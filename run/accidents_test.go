@@ -129,7 +129,7 @@ func (a *accidents) step() {
 	a.t.Logf("%s %s: now %s with %d of %d bytes", kind, name, u.name(), len(u.written), len(u.written+u.pending))
 }
 
-// check completes all uploads, runs the job once more, and compares its output with the files.
+// check completes all uploads, runs the job a final time, and compares its output with the files.
 func (a *accidents) check() {
 	for _, u := range a.files {
 		if !u.deleted && strings.HasPrefix(u.name(), ".") {
@@ -222,8 +222,8 @@ func (a *accidents) clusterWithKills() {
 	}
 }
 
-// Whatever happens in a watched folder, each row is read once. Only the rows of a deleted file may be
-// missing, and only those of an edited file may be duplicated, if a warning names it.
+// Each row is read once under random changes to a watched folder. Rows may be missing only if their
+// file was deleted, and duplicated only if it was edited and a warning names it.
 func TestFolderAccidents(t *testing.T) {
 	tier.Integration(t)
 	modes := map[string]func(*accidents){

@@ -68,7 +68,7 @@ func TestSampleOf(t *testing.T) {
 		},
 		"the bucket fails": {
 			func(s *coord.Status) {
-				s.Workers[1].Load.Trouble, s.Workers[1].Load.TroubleUs = "put of k fails", 3e6
+				s.Workers[1].Load.Outage, s.Workers[1].Load.OutageUs = "put of k fails", 3e6
 			},
 			with(func(s *scaling.Sample) { s.Stale = true }),
 		},

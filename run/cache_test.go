@@ -96,7 +96,7 @@ func cached(t *testing.T, dir, name string) []string {
 	return files
 }
 
-// A resumed job publishes the same output, whatever the state of its disk cache.
+// A resumed job publishes the same output, regardless of the state of its disk cache.
 func TestDiskCacheFullCorruptWiped(t *testing.T) {
 	b := crashMeters(t)
 	plain := b.resume(t, "", nil)

@@ -323,14 +323,14 @@ type total struct {
 }
 
 // totals returns the sums by key and window, for windows that end later than after and no later
-// than by. A zero time is no bound.
+// than by. A zero time means unbounded.
 func totals(rows []reading, key func(reading) int64, size time.Duration, after, by time.Time) (out []total) {
-	sums := map[total]int64{}
+	byWindow := map[total]int64{}
 	for _, x := range rows {
 		start := x.At.Truncate(size)
-		sums[total{Key: key(x), WindowStart: start, WindowEnd: start.Add(size)}] += x.V
+		byWindow[total{Key: key(x), WindowStart: start, WindowEnd: start.Add(size)}] += x.V
 	}
-	for w, sum := range sums {
+	for w, sum := range byWindow {
 		if (after.IsZero() || w.WindowEnd.After(after)) && (by.IsZero() || !w.WindowEnd.After(by)) {
 			w.Sum = sum
 			out = append(out, w)

@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// visits returns the sum of each session of a key.
-func visits(rows []reading, gap time.Duration) (out []total) {
+// sessionTotals returns the sum of each session of a key.
+func sessionTotals(rows []reading, gap time.Duration) (out []total) {
 	open := map[int64]*total{}
 	for _, x := range rows {
 		s := open[x.Key]
@@ -46,5 +46,5 @@ func TestChangedSessions(t *testing.T) {
 	r.refused(build(gap, sum), lossHelp, `dropped: "visits", aggregates: max of v int64 of open sessions`)
 	r.until(half+50, build(gap, sum), lossy)
 	r.end(build(gap, sum))
-	published(r, "out", visits(readings(all), gap))
+	published(r, "out", sessionTotals(readings(all), gap))
 }

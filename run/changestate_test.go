@@ -119,8 +119,8 @@ func model(before, after handles) (out []seen) {
 	return out
 }
 
-// A new value is empty for every key. The others keep their contents, in whatever order the handles
-// are declared.
+// A new value is empty for every key. The others keep their contents, even if the handles are
+// reordered.
 func TestNewValue(t *testing.T) {
 	r := newChangeRig(t, all)
 	before, after := handles{count: true}, handles{count: true, greatest: true, places: true}

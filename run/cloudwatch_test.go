@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 )
 
-// lines receives what is written to it, one write at a time.
+// lines is a writer that sends each write to the channel.
 type lines chan []byte
 
 func (l lines) Write(p []byte) (int, error) {

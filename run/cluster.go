@@ -109,7 +109,7 @@ func runCoordinator(ctx context.Context, job *sabot.Job, o Options, listen accep
 		return Result{}, err
 	}
 	if leader != nil {
-		defer func() { _ = leader.Release() }() // on failure, the lease expires by itself
+		defer func() { _ = leader.Release() }() // on failure, the lease simply expires
 	}
 	graph, manifest, version, before, err := r.start(ctx)
 	if err != nil || manifest == nil {

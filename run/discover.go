@@ -127,7 +127,8 @@ func (r *jobProcess) discover(ctx context.Context, manifest *pb.Manifest, descri
 			// The coordinator also archives splits, but a short run ends before its first
 			// discovery.
 			if checkpoint.ArchiveDue(manifest, l) {
-				if l.Archive, err = r.store.WriteArchive(ctx, manifest, l, max(manifest.Epoch+1, manifest.Floor)); err != nil {
+				number := max(manifest.Epoch+1, manifest.Floor)
+				if l.Archive, err = r.store.WriteArchive(ctx, manifest, l, number); err != nil {
 					return err
 				}
 				r.archived = true

@@ -30,7 +30,7 @@ import (
 // library is a source whose splits, called books, come and go while a job reads.
 type library struct {
 	mu    sync.Mutex
-	shut  bool // nobody can see whether there are further pages
+	shut  bool // hides whether there are further pages
 	books map[string]*book
 }
 
@@ -407,7 +407,8 @@ func (e eager) Publish(_ context.Context, _ connectors.OutputID, rows arrow.Reco
 	return nil
 }
 
-// A job without keyed stages goes on when the manifest lists no split any more, and reads what comes later.
+// A job without keyed stages keeps running when the manifest lists no more splits, and reads new
+// splits as they appear.
 func TestNoSplitsLeft(t *testing.T) { synctest.Test(t, testNoSplitsLeft) }
 
 func testNoSplitsLeft(t *testing.T) {

@@ -34,8 +34,8 @@ type script struct {
 	text  strings.Builder
 }
 
-// sums keeps a sum for each meter. Every row changes it.
-func sums(p *sabot.Proc[string, measure, byMeter]) {
+// runningTotal keeps a sum for each meter. Every row changes it.
+func runningTotal(p *sabot.Proc[string, measure, byMeter]) {
 	sum := sabot.NewValue[int64](p, "sum")
 	p.OnRow(func(m measure) error {
 		s, _ := sum.Get()
@@ -50,7 +50,7 @@ func newScript(t *testing.T) *script {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cluster = &cluster{t: t, ctx: ctx, bucket: s.calls, arrivals: make(chan arrival), job: func() *sabot.Job {
 		job := sabot.NewJob("meters")
-		sabot.Process(job.Source("measures", s.in, sabot.EventTime("at")).KeyBy("meter"), "sums", sums).
+		sabot.Process(job.Source("measures", s.in, sabot.EventTime("at")).KeyBy("meter"), "sums", runningTotal).
 			Immediate("out", callback.Immediate(func(context.Context, []byMeter) error { return nil }))
 		return job
 	}}

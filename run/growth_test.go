@@ -38,8 +38,8 @@ func liveJob(life time.Duration) *sabot.Job {
 }
 
 // Fired timers are removed from the bucket, in event time and in processing time. The rows need
-// current event times: with old ones, compaction alone would keep the table of processing-time
-// timers small.
+// current event times: with old timestamps, compaction alone would keep the table of
+// processing-time timers small.
 func TestFiredTimersLeaveTheBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const life = 8 * time.Minute

@@ -32,7 +32,7 @@ func TestHugePages(t *testing.T) {
 	for range 10 { // the heap may hand out other addresses while it is being swept
 		advise()
 		runtime.GC()
-		b := make([]byte, hugeBytes) // mostly takes the same addresses, the lowest ones that suffice
+		b := make([]byte, hugeBytes) // usually reuses the address range, as allocation is first-fit
 		flags = flagsOf(t, uintptr(unsafe.Pointer(unsafe.SliceData(b)))+hugeBytes/2)
 		if strings.Contains(flags, " hg") {
 			return

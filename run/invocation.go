@@ -34,7 +34,7 @@ const (
 
 // Invoke runs a job until it has caught up with its input, as with Options.UntilIdle. If ctx has a
 // deadline, Invoke takes a final checkpoint and returns before the deadline. It is intended for
-// scheduled serverless functions. Result.End tells why it returned.
+// scheduled serverless functions. Result.End reports why it returned.
 //
 // Invocations take no lease. If two overlap, one is fenced and ends with InvocationBusy. Its
 // uncommitted input is replayed, so results are unaffected.

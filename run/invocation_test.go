@@ -24,7 +24,7 @@ import (
 // on these numbers.
 func TestRequestsOfInvocations(t *testing.T) {
 	bucket := fault.Wrap(mem.New(), nil)
-	outputs := &sumsByOutput{of: map[connectors.OutputID][]sum{}}
+	outputs := &resultsByOutput{of: map[connectors.OutputID][]sum{}}
 	var input days
 	var rows int64
 	invocation := func(want InvocationEnd) (calls []string) {
@@ -75,7 +75,7 @@ func TestRequestsOfInvocations(t *testing.T) {
 
 // An invocation returns before its deadline although there is more to read, and the next one continues.
 func TestInvocationEndsInTime(t *testing.T) {
-	bucket, outputs := mem.New(), &sumsByOutput{of: map[connectors.OutputID][]sum{}}
+	bucket, outputs := mem.New(), &resultsByOutput{of: map[connectors.OutputID][]sum{}}
 	var rows []measure
 	for i := range 3000 {
 		rows = append(rows, measure{time.Unix(1_700_000_000+int64(i), 0), "a", 1})
@@ -92,12 +92,12 @@ func TestInvocationEndsInTime(t *testing.T) {
 	}
 }
 
-// Invocations overlap, and some are killed. The results are those of a single process.
+// Invocations overlap, and some are killed. The results must match an undisturbed run.
 func TestInvocationsOverlap(t *testing.T) {
 	ends := map[InvocationEnd]int{}
 	for seed := range uint64(4) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		bucket, outputs := mem.New(), &sumsByOutput{of: map[connectors.OutputID][]sum{}}
+		bucket, outputs := mem.New(), &resultsByOutput{of: map[connectors.OutputID][]sum{}}
 		d := &daily{size: time.Hour, slide: time.Hour}
 		var rows []measure
 		for range 5000 {

@@ -51,7 +51,7 @@ func TestInvocationsWithFaults(t *testing.T) {
 				r := rand.New(rand.NewPCG(seed, 3))
 				f := &faults{rand: rand.New(rand.NewPCG(seed, 4)), never: make(chan struct{})}
 				bucket := fault.Wrap(mem.New(), f.decide)
-				outputs := &sumsByOutput{of: map[connectors.OutputID][]sum{}}
+				outputs := &resultsByOutput{of: map[connectors.OutputID][]sum{}}
 				d := &daily{size: time.Hour, slide: time.Hour}
 				var input days
 				job := func() *sabot.Job { return dailyJob(input, sabot.Tumbling(time.Hour), neverLate, outputs) }

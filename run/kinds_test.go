@@ -175,7 +175,7 @@ func (s *sampled) look(c *cluster) {
 	}
 	rows := kindtest.ByKey(s.rows(func(split int) int { return int(read[fmt.Sprint(split)]) }))
 	for key, rows := range rows {
-		want := s.sample.Stored(rows, lowOf(manifest.Stages[0], key).UTC())
+		want := s.sample.Stored(rows, watermarkOf(manifest.Stages[0], key).UTC())
 		if got[key] != want {
 			t.Fatalf("table %q: the rows of key %s have %s %d in total, want %d", s.sample.Table, key, s.sample.Column,
 				got[key], want)
@@ -183,8 +183,8 @@ func (s *sampled) look(c *cluster) {
 	}
 }
 
-// lowOf returns the watermark of a key's partition.
-func lowOf(st *pb.Stage, key string) base.Time {
+// watermarkOf returns the watermark of a key's partition.
+func watermarkOf(st *pb.Stage, key string) base.Time {
 	h := uint64(rowkey.Hash32(rowkey.HashOf(rowkey.AppendString(nil, []byte(key)))))
 	i := slices.IndexFunc(st.Partitions, func(p *pb.Partition) bool { return h >= p.Lo && h < p.Hi })
 	return checkpoint.WatermarkOf(st.Partitions[i])

@@ -153,7 +153,7 @@ func (w *standby) status() (s control.StandbyState) {
 	}
 	now := w.run.opt.Clock.Now()
 	s.Job, s.Lease = w.run.plan.Job, w.run.opt.Lease
-	s.Trouble, _ = w.run.watch.Trouble(now)
+	s.Outage, _ = w.run.watch.Outage(now)
 	if w.leader != nil {
 		s.Leader, s.Addrs, s.Silent = w.leader.Owner, w.leader.Addrs, now.Sub(w.seen)
 	}

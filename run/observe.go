@@ -52,10 +52,10 @@ func (r *jobProcess) observe(ctx context.Context) (stop func(), err error) {
 			stop()
 			return nil, err
 		}
-		counted, unserve := observer, stop
+		previous, unserve := observer, stop
 		observer = func(c metered.Call) {
-			if counted != nil {
-				counted(c)
+			if previous != nil {
+				previous(c)
 			}
 			traced(c)
 		}
@@ -153,12 +153,12 @@ func (r *jobProcess) snapshotObserver() func(worker.SnapshotPhase, time.Duration
 // state collects this process's metrics for a scrape.
 func (r *jobProcess) state() telemetry.State {
 	var s telemetry.State
-	_, s.Trouble = r.watch.Trouble(r.opt.Clock.Now())
+	_, s.Outage = r.watch.Outage(r.opt.Clock.Now())
 	if d := r.driver.Load(); d != nil {
 		s.Manifest = d.Manifest()
 		if st, err := statusOf(d); err == nil { // fails unless the driver is running
 			s.Coordinator = r.coordinatorState(st)
-			_, s.Trouble = st.Outage()
+			_, s.Outage = st.Outage()
 		}
 	}
 	if w := r.worker.Load(); w != nil {
@@ -208,15 +208,15 @@ const outageThreshold = 5 * time.Second
 
 // ready implements /readyz. It returns nil if this process is actively working on the job.
 func (r *jobProcess) ready() error {
-	trouble, lasts := r.watch.Trouble(r.opt.Clock.Now())
+	cause, lasts := r.watch.Outage(r.opt.Clock.Now())
 	d := r.driver.Load()
 	if d != nil {
 		if st, err := statusOf(d); err == nil {
-			trouble, lasts = st.Outage()
+			cause, lasts = st.Outage()
 		}
 	}
 	if lasts >= outageThreshold {
-		return fmt.Errorf("the bucket has been failing for %s: %s", lasts.Round(time.Second), trouble)
+		return fmt.Errorf("the bucket has been failing for %s: %s", lasts.Round(time.Second), cause)
 	}
 	if d != nil {
 		if d.Manifest() == nil {

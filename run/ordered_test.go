@@ -78,7 +78,7 @@ func (s *lastNumber) wrong() (n int) {
 }
 
 // Workers join, leave and die while publications fail. A sink that remembers only the last number
-// has every row once, and those of a key in order, if it is Ordered; otherwise rows are lost.
+// has every row once, in order per key, if it is Ordered; otherwise rows are lost.
 func TestOrderedOutputs(t *testing.T) {
 	for _, ordered := range []bool{true, false} {
 		t.Run(fmt.Sprint("ordered=", ordered), func(t *testing.T) {

@@ -18,7 +18,7 @@ var (
 )
 
 // Random jobs end with DuckDB's results while workers join and die, coordinators die and partitions change. Their rows
-// pass the bucket between stages, so operators get sums, signs and packed rows from there.
+// pass the bucket between stages, so operators get partials, signs and packed rows from there.
 func TestRandomPlansInClusters(t *testing.T) {
 	program := plans.DuckDB(t)
 	t.Setenv("GOMEMLIMIT", "off") // small limits are for the state alone

@@ -55,13 +55,13 @@ type sum struct {
 	Sum                    int64
 }
 
-// sumsByOutput collects results by output.
-type sumsByOutput struct {
+// resultsByOutput collects results by output.
+type resultsByOutput struct {
 	mu sync.Mutex
 	of map[connectors.OutputID][]sum
 }
 
-// daily is a job whose input ends and goes on, with the results that it must have.
+// daily is a job whose input repeatedly ends and resumes, with its expected results.
 type daily struct {
 	window sabot.Window
 	size   time.Duration // of a window, or the gap of a session
@@ -142,7 +142,7 @@ func TestFinishedJobContinues(t *testing.T) {
 				{window: sabot.Session(10 * time.Minute), size: 10 * time.Minute},
 			}[seed%3]
 			opt := quietOptions(mem.New())
-			outputs := &sumsByOutput{of: map[connectors.OutputID][]sum{}}
+			outputs := &resultsByOutput{of: map[connectors.OutputID][]sum{}}
 			var input days
 			for day := range 2 + r.IntN(3) {
 				var rows []measure
@@ -177,7 +177,7 @@ func quietOptions(bucket *mem.Bucket) Options {
 }
 
 // dailyJob sums up the values of each meter.
-func dailyJob(input days, w sabot.Window, delay time.Duration, outputs *sumsByOutput) *sabot.Job {
+func dailyJob(input days, w sabot.Window, delay time.Duration, outputs *resultsByOutput) *sabot.Job {
 	job := sabot.NewJob("daily")
 	job.Source("days", input, sabot.EventTime("at", sabot.MaxDelay(delay))).
 		KeyBy("meter").Window(w).Aggregate("sums", sabot.Sum("value").As("sum")).
@@ -191,7 +191,7 @@ func dailyJob(input days, w sabot.Window, delay time.Duration, outputs *sumsByOu
 }
 
 // check compares all results so far.
-func (d *daily) check(t *testing.T, day int, outputs *sumsByOutput) {
+func (d *daily) check(t *testing.T, day int, outputs *resultsByOutput) {
 	t.Helper()
 	var got []sum
 	for _, rows := range outputs.of {

@@ -34,8 +34,8 @@ type Result struct {
 	Started  time.Time
 	Ended    time.Time
 	DeadAt   string // where the dead letters are: a folder, a URL or the name of a sink
-	// End, Lag and LagRows are set only by Invoke. They tell why it returned and how much input is
-	// known to remain.
+	// End, Lag and LagRows are set only by Invoke. They report why it returned and how much input
+	// is known to remain.
 	End     InvocationEnd
 	Lag     time.Duration
 	LagRows int64

@@ -82,7 +82,7 @@ type Options struct {
 	Notice func(text string) // receives user-facing messages, never concurrently; may be nil
 
 	HTTP      string // address for the web UI, /metrics, /livez, /readyz and /v1/scaling; empty: none
-	HTTPToken string // token file that protects all but /livez and /readyz; empty: $SABOT_HTTP_TOKEN
+	HTTPToken string // token file; /livez and /readyz stay open; empty: $SABOT_HTTP_TOKEN
 	Pprof     bool   // serve /debug/pprof as well
 	Traces    string // OpenTelemetry collector URL; empty: no tracing
 
@@ -353,7 +353,7 @@ func (r *jobProcess) newWorker(name string, graph *planner.Graph, stop <-chan st
 		Guard:       r.opt.guard(),
 		Hold:        r.opt.Drain,
 		Observe:     r.snapshotObserver(),
-		Trouble:     r.watch.Trouble,
+		Outage:      r.watch.Outage,
 		OnState:     r.opt.onState,
 		Unread:      r.opt.maxInFlight,
 		Drain:       stop,
@@ -376,7 +376,7 @@ func (r *jobProcess) newDriver(graph *planner.Graph) *coord.Driver {
 		Retain:      r.opt.Retain,
 		RetainEvery: r.opt.RetainEvery,
 		MaxBad:      r.opt.MaxBad,
-		Trouble:     r.watch.Trouble,
+		Outage:      r.watch.Outage,
 	}
 	if r.opt.role == roleCoordinator {
 		opt.Settle, opt.Silence = settleTime, heartbeatTimeout

@@ -103,8 +103,7 @@ func (w *watcher) ends() {
 	<-w.ended
 }
 
-// made returns the number of calls after the first since ones that have this operation and a key
-// with this suffix.
+// made counts the calls from index since onward that match the operation and the key suffix.
 func made(b *fault.Bucket, since int, op fault.Op, name string) (n int) {
 	for _, c := range b.Calls()[since:] {
 		if c.Op == op && strings.HasSuffix(c.Key, name) {

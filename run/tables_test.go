@@ -39,7 +39,7 @@ func TestTableGrowsWhileClusterRuns(t *testing.T) {
 	c.worker("first")
 	co := c.coordinator()
 	c.wait(co, "three checkpoints", func(m *pb.Manifest) bool { return m.Epoch >= 3 })
-	write(",room", ",hall")
+	write(",area", ",hall")
 	co.kill()
 	c.worker("second")
 	co = c.coordinator()
@@ -55,17 +55,17 @@ func TestTableGrowsWhileClusterRuns(t *testing.T) {
 // The command plan shows a job with a table, whose columns it has to find first.
 func TestPlanWithTable(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "meters.csv")
-	if err := os.WriteFile(path, []byte("name,room\nm01,hall\n"), 0o666); err != nil {
+	if err := os.WriteFile(path, []byte("name,area\nm01,hall\n"), 0o666); err != nil {
 		t.Fatal(err)
 	}
 	job := sabot.NewJob("meters")
-	measuresOf(job, metering{}).Lookup("rooms", sabot.TableOf(file.Source{URL: path}), sabot.On("meter", "name"),
-		sabot.Columns(sabot.Col("room"))).Sink("out", ignored[struct{ Room string }]())
+	measuresOf(job, metering{}).Lookup("areas", sabot.TableOf(file.Source{URL: path}), sabot.On("meter", "name"),
+		sabot.Columns(sabot.Col("area"))).Sink("out", ignored[struct{ Area string }]())
 	var out strings.Builder
 	if _, err := showPlan(t.Context(), planFlags{}, Options{Bucket: t.TempDir()}, &out, job); err != nil {
 		t.Fatal(err)
 	}
-	if want := "  lookup    rooms -> room utf8\n"; !strings.Contains(out.String(), want) {
+	if want := "  lookup    areas -> area utf8\n"; !strings.Contains(out.String(), want) {
 		t.Errorf("the plan is\n%s\nand should contain\n%s", out.String(), want)
 	}
 }

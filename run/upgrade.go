@@ -165,7 +165,7 @@ const (
 	inputHelp = "A job can only resume with its original input: restore the old files, " +
 		"continue without them (on_loss: skip in a job file, sabot.SkipLost in Go), " +
 		"or read the input as it is now by starting over with --fresh"
-	drainHelp = "Run the previous program once more with --drain, which finishes this work and reads nothing new; " +
+	drainHelp = "Run the previous program again with --drain, which finishes this work and reads nothing new; " +
 		"for a cluster, use sabot stop --drain. Then start this program"
 	lossHelp = "Undo the change to resume, accept the loss with --allow-state-loss " +
 		"(to allow a rollback, first run sabot savepoint create NAME), or start over with --fresh"

@@ -202,7 +202,7 @@ func TestChangedAggregates(t *testing.T) {
 	r.until(half, build(sum, most))
 	r.refused(build(sum, most, n), lossHelp,
 		`dropped: "hourly", windows: its aggregates were sum of v int64, max of v int64 and are sum of v int64, max of v int64, count, `+
-			`and the new ones would lack the rows that open windows have already seen; it starts empty (up to N rows)`)
+			`and the new aggregates would miss the rows that open windows have already seen; it starts empty (up to N rows)`)
 	r.refused(build(sum), lossHelp, `dropped: "hourly", aggregates: max of v int64 of open windows`)
 	r.until(half+50, build(sum), lossy)
 	r.end(build(sabot.Sum("v").As("sum")))

@@ -79,7 +79,7 @@ type click struct {
 	Cost *int64
 }
 
-type counted struct {
+type windowCount struct {
 	Ad                     string
 	WindowStart, WindowEnd time.Time
 	N                      int64
@@ -106,7 +106,7 @@ func windowJob() *sabot.Job {
 	w := all.KeyBy("ad").Window(sabot.Hopping(20*time.Second, 10*time.Second).Lateness(10*time.Second)).
 		Aggregate("counts", sabot.Count().As("n"), sabot.Sum("cost").As("total"), sabot.First("cost").As("first"),
 			sabot.Last("cost").As("last"))
-	w.Sink("counts-out", sabottest.Sink[counted]())
+	w.Sink("counts-out", sabottest.Sink[windowCount]())
 	w.Late().Select(sabot.Col("at"), sabot.Col("ad")).Sink("late-out", sabottest.Sink[lateClick]())
 	return job
 }
@@ -121,11 +121,11 @@ func wantWindows(h *sabottest.Harness) {
 		click{after(40), "y", cents(1)}, // the watermark passes 38, so [−10,10) to [10,30) have fired
 		click{after(11), "x", cents(2)}, // late for [0,20), since 20+10 <= 38, but not for [10,30)
 		click{after(3), "z", cents(7)})  // late for all windows
-	win := func(from, n int, total, first, last *int64, firing int64) counted {
-		return counted{"x", after(from), after(from + 20), int64(n), total, first, last, firing}
+	win := func(from, n int, total, first, last *int64, firing int64) windowCount {
+		return windowCount{"x", after(from), after(from + 20), int64(n), total, first, last, firing}
 	}
-	y := func(from int) counted {
-		return counted{"y", after(from), after(from + 20), 1, cents(1), cents(1), cents(1), 0}
+	y := func(from int) windowCount {
+		return windowCount{"y", after(from), after(from + 20), 1, cents(1), cents(1), cents(1), 0}
 	}
 	sabottest.Want(h, "counts-out",
 		win(-10, 1, cents(5), cents(5), cents(5), 0), win(0, 2, cents(5), cents(5), cents(5), 0),

@@ -200,7 +200,7 @@ func (h *Harness) start() error {
 	if err != nil {
 		return err
 	}
-	// Connect the test's sources and sinks, which every start creates anew.
+	// Connect the test's sources and sinks, which are recreated at every start.
 	for _, n := range p.Nodes {
 		impl, spec := n.Impl, n.Source
 		if table, ok := impl.(connectors.WholeTable); ok {

@@ -98,7 +98,7 @@ func (m aws) post(path, text string, headers map[string]string) []byte {
 	return body
 }
 
-// credentials are those of a role.
+// credentials authenticate as a role.
 type credentials struct {
 	AccessKeyID string `xml:"AccessKeyId"`
 	Secret      string `xml:"SecretAccessKey"`
@@ -124,7 +124,7 @@ func (m aws) role(name string, p policy) credentials {
 	return response.Credentials
 }
 
-// enforce makes the server check the rights of each request from now on.
+// enforce makes the server check the permissions of each request from now on.
 func (m aws) enforce() {
 	m.t.Helper()
 	m.post("/moto-api/reset-auth", "0", map[string]string{"Content-Type": "text/plain"})

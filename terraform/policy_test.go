@@ -66,7 +66,8 @@ sinks:
 	p := rolePolicy(t, w.apply("modules/role", "-var", "name=clicks", "-var", "service=lambda.amazonaws.com",
 		"-var", "bucket=clicks-jobs", "-var", "prefix=jobs",
 		"-var", fmt.Sprintf("read=[%q]", stream+"clicks"), "-var", fmt.Sprintf("write=[%q]", stream+"copies")))
-	// moto ignores which stream a request is for, so that the rights for both streams count as one.
+	// moto ignores a request's stream, so the permissions for both streams are merged into one
+	// statement.
 	streams := statement{Sid: "Streams", Effect: "Allow", Resource: []string{"*"}}
 	p.Statement = slices.DeleteFunc(p.Statement, func(s statement) bool {
 		ofStream := strings.HasSuffix(s.Sid, "Stream")

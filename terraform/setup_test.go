@@ -1,5 +1,5 @@
-// Package terraform tests the Terraform modules and examples in this folder, offline. Stand-ins take the place of
-// the providers for AWS and Helm, and moto that of AWS.
+// Package terraform tests the Terraform modules and examples in this folder, offline. The AWS and
+// Helm providers are fakes, and moto emulates AWS.
 package terraform
 
 import (
@@ -134,7 +134,7 @@ func (w workspace) apply(folder string, settings ...string) map[string]resource 
 	return all
 }
 
-// settings returns the arguments that set an example's variables: those without a default, and others.
+// settings returns the arguments that set an example's required variables and the given variables.
 func (w workspace) settings(example string, variables ...string) (args []string) {
 	zip := filepath.Join(w.dir, "flights.zip")
 	if err := os.WriteFile(zip, []byte("a package"), 0o644); err != nil {

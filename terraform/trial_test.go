@@ -16,7 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/mototest"
 )
 
-// optional lists the rights without which a job runs. It then warns of no dangerous settings of its bucket.
+// optional lists the permissions that a job can run without. It then cannot warn about dangerous
+// bucket settings.
 var optional = []string{"s3:GetLifecycleConfiguration", "s3:GetBucketVersioning"}
 
 // trial runs a job under several policies.
@@ -116,8 +117,8 @@ func (a attempt) run(t *testing.T, command []string) (string, error) {
 	return out.text.String(), err
 }
 
-// output collects the output of a process and stops it when a request is denied. A job that cannot delete its
-// garbage, or read a stream, would go on.
+// output collects the output of a process and stops it when a request is denied. A job that cannot
+// delete its garbage, or read a stream, would otherwise keep running.
 type output struct {
 	text bytes.Buffer
 	stop func()

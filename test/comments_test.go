@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	// goName matches a word that looks like an identifier, with what qualifies it: laneRanges,
+	// goName matches a word that looks like an identifier, with its qualifiers: laneRanges,
 	// Collector.Dead, batch.New.
 	goName = regexp.MustCompile(`\b(?:\w+\.)*(?:\w*[a-z]\w*[A-Z]\w*|\w+\.[A-Z]\w*)\b`)
 	// data matches the parts of a comment that are code, data, addresses or files.
@@ -28,10 +28,10 @@ var proper = strings.Fields(`
 // declared holds the identifiers of the repository.
 type declared struct {
 	fset     *token.FileSet
-	files    []*ast.File                // all but generated ones
-	words    map[string]bool            // all identifiers, local ones included
+	files    []*ast.File                // excludes generated files
+	words    map[string]bool            // all identifiers, including locals
 	packages map[string]map[string]bool // by package: its declarations
-	members  map[string]map[string]bool // by type, of whatever package: its fields and methods
+	members  map[string]map[string]bool // fields and methods, by unqualified type name
 	foreign  map[string]bool            // imported packages of others
 }
 
@@ -136,8 +136,8 @@ func (d declared) add(f *ast.File) {
 	})
 }
 
-// addMembers adds the fields of a struct, or the methods of an interface, without those of embedded
-// types.
+// addMembers adds the fields of a struct, or the methods of an interface, excluding promoted
+// members.
 func (d declared) addMembers(to map[string]bool, t ast.Expr) {
 	var fields *ast.FieldList
 	switch t := t.(type) {

@@ -55,7 +55,7 @@ func TestExactDealt(t *testing.T) {
 
 // If rows are out of order by more than MaxDelay, each is counted exactly once: in a window, as
 // late, or as dead.
-func TestCountedLateAndDeadAddUp(t *testing.T) {
+func TestEveryRowIsAccountedFor(t *testing.T) {
 	flights := mustFlights(t, slice)
 	pattern, written, err := deal.Write(t.TempDir(), flights,
 		deal.Options{Seed: 5, Files: 8, Displace: 3 * time.Hour, Format: "parquet"})
@@ -68,18 +68,18 @@ func TestCountedLateAndDeadAddUp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	counted := int64(0)
+	inWindows := int64(0)
 	for _, r := range rows {
 		var origin string
 		var start, end, n int64
 		if _, err := fmt.Sscan(r, &origin, &start, &end, &n); err != nil {
 			t.Fatalf("row %q: %v", r, err)
 		}
-		counted += n
+		inWindows += n
 	}
 	s, _ := j.inspect()
-	if counted+s.RowsLate+s.RowsDead != int64(len(written)) || s.RowsRead != int64(len(written)) {
-		t.Errorf("%d counted + %d late + %d dead, want %d", counted, s.RowsLate, s.RowsDead, len(written))
+	if inWindows+s.RowsLate+s.RowsDead != int64(len(written)) || s.RowsRead != int64(len(written)) {
+		t.Errorf("%d counted + %d late + %d dead, want %d", inWindows, s.RowsLate, s.RowsDead, len(written))
 	}
 	if s.RowsLate == 0 {
 		t.Error("no row was late, so the test proves nothing")

@@ -24,7 +24,7 @@ const (
 	rowsPerFile = 10
 	fileEvery   = 100 * time.Millisecond
 	killEvery   = 3 * time.Second
-	// folderMemory bounds the memory of every process, and folderManifest the size of a checkpoint's root,
+	// folderMemory bounds the memory of every process, and folderManifest the size of a manifest,
 	// however many files the job has read. A process takes about 90 MiB. Linux may add up to 128 MiB, because
 	// it backs that part of the heap with huge pages, even if little of each is in use.
 	folderMemory   = 224 << 20
@@ -32,7 +32,7 @@ const (
 )
 
 // Files arrive in a folder while workers, and sometimes the coordinator, are killed. Each row is
-// published once, and neither the memory of the processes nor the root grows with the files.
+// published once, and neither the memory of the processes nor the manifest grows with the files.
 func TestFolder(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
@@ -83,7 +83,7 @@ type folder struct {
 	files    int
 	kills    int
 	memory   int64 // most bytes that one process has taken
-	manifest int64 // size of the largest root
+	manifest int64 // size of the largest manifest
 }
 
 func newFolder(t *testing.T, order string) *folder {
@@ -164,7 +164,7 @@ func (f *folder) killOne(which int) {
 	f.worker(which % 2)
 }
 
-// observe notes how much memory a process has taken at most, and the size of the root.
+// observe notes how much memory a process has taken at most, and the size of the manifest.
 func (f *folder) observe(name string) {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", f.procs[name].Process.Pid)) // it may have ended
 	if _, rest, ok := strings.Cut(string(status), "VmHWM:"); ok {

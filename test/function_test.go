@@ -33,8 +33,8 @@ var (
 	functionFreeze = flag.Duration("function-freeze", 4*time.Second, "how long a function is frozen at most")
 )
 
-// rights are those that a job needs on the bucket of its state.
-const rights = `{"Version": "2012-10-17", "Statement": [
+// bucketPolicy grants the permissions that a job needs on its state bucket.
+const bucketPolicy = `{"Version": "2012-10-17", "Statement": [
 	{"Effect": "Allow", "Action": ["s3:GetObject", "s3:PutObject", "s3:DeleteObject"], "Resource": ["arn:aws:s3:::%[1]s/jobs/*"]},
 	{"Effect": "Allow", "Action": ["s3:ListBucket"], "Resource": ["arn:aws:s3:::%[1]s"]}]}`
 
@@ -131,7 +131,7 @@ func (s *sandbox) torment(r *rand.Rand) string {
 		_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGSTOP)
 		_ = syscall.Kill(pid, syscall.SIGSTOP)
 		time.Sleep(pause)
-		_ = syscall.Kill(pid, syscall.SIGCONT) // first, so that it goes on late rather than dies
+		_ = syscall.Kill(pid, syscall.SIGCONT) // first, so that it resumes late instead of dying
 		time.Sleep(100 * time.Millisecond)
 		_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGCONT)
 		return "sandbox frozen"
@@ -140,8 +140,8 @@ func (s *sandbox) torment(r *rand.Rand) string {
 	return "killed"
 }
 
-// Functions are invoked at the same time, are killed and frozen, and time out. The output is that of an
-// undisturbed run, and nothing in the bucket is missing or damaged.
+// Functions are invoked at the same time, are killed and frozen, and time out. The output matches
+// an undisturbed run, and nothing in the bucket is missing or damaged.
 func TestFunctionsAreTormented(t *testing.T) {
 	tier.Full(t)
 	emulator(t)
@@ -152,7 +152,7 @@ func TestFunctionsAreTormented(t *testing.T) {
 			name := fmt.Sprintf("torment-%d", seed)
 			j := newJob(t, "flights", slice)
 			state := strings.Replace(store.Bucket(name), name+"?", name+"/jobs?", 1)
-			env := append(store.Role(fmt.Sprintf(rights, name)), "SABOT_BUCKET="+state, "SABOT_INPUT="+j.input+"*", // a pattern never ends
+			env := append(store.Role(fmt.Sprintf(bucketPolicy, name)), "SABOT_BUCKET="+state, "SABOT_INPUT="+j.input+"*", // a pattern never ends
 				"SABOT_OUTPUT="+j.output(), "SABOT_RATE=30000", "SABOT_CHECKPOINT=200ms", "SABOT_CACHE_DIR="+j.dir)
 			program := filepath.Join(bin, "flights")
 			boxes := []*sandbox{newSandbox(t, program, 3*time.Second, env), newSandbox(t, program, 3*time.Second, env)}

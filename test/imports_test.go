@@ -15,9 +15,9 @@ import (
 
 const module = "github.com/sabot-stream/sabot"
 
-// layers lists the packages from the lowest layer to the highest. A package may import its own layer
-// and lower ones. An entry covers its subpackages unless a longer entry matches; "connectors/" covers
-// only the subpackages, and "" is package sabot.
+// layers lists the packages from the lowest layer to the highest. A package may import its own
+// layer and the layers below. An entry covers its subpackages unless a longer entry matches;
+// "connectors/" covers only the subpackages, and "" is package sabot.
 var layers = []struct {
 	name     string
 	packages []string

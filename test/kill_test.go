@@ -102,9 +102,9 @@ func TestKilled(t *testing.T) {
 				if last.RowsRead > 0 {
 					resumed++
 				}
-				// Uncommitted rows are read again: at most those of two intervals at the job's
-				// rate, and one read ahead. If the machine pauses during a write, there may be
-				// more, but this must be rare and within limits.
+				// Uncommitted rows are read again: at most two intervals' worth at the job's rate,
+				// and one read ahead. If the machine pauses during a write, there may be more, but
+				// this must be rare and within limits.
 				again, most := read-s.RowsRead, int64(2*float64(killRate)*interval.Seconds())+int64(killRate/100)
 				if again > most {
 					beyond++
@@ -132,7 +132,7 @@ func TestKilled(t *testing.T) {
 }
 
 // kill runs the job at a rate, kills it after a while, and returns an upper bound for the rows that
-// it had read: the committed ones at its start, and those that the rate allows since.
+// it had read: the rows committed at its start, plus the rate times the elapsed time.
 func (j *job) kill(after time.Duration, rate int, flags ...string) int64 {
 	j.t.Helper()
 	before, _ := j.inspect()

@@ -19,7 +19,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore/s3"
 )
 
-// emulator returns the path of AWS's Runtime Interface Emulator: SABOT_RIE, or what make rie has built.
+// emulator returns the path of AWS's Runtime Interface Emulator: SABOT_RIE, or the binary that make
+// rie has built.
 func emulator(t *testing.T) string {
 	t.Helper()
 	tier.Full(t)

@@ -265,7 +265,7 @@ func TestUnwritableBucket(t *testing.T) {
 	mustContain(t, stderr, "open bucket", "choose another --bucket")
 }
 
-// A truncated or corrupt root is refused and not overwritten.
+// A truncated or corrupt manifest is refused and not overwritten.
 func TestBadManifest(t *testing.T) {
 	j := newJob(t, "flights", slice)
 	j.killCommitted()
@@ -274,7 +274,7 @@ func TestBadManifest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, bad := range map[string][]byte{"cut": manifest[:len(manifest)/2], "empty": {},
+	for name, bad := range map[string][]byte{"truncated": manifest[:len(manifest)/2], "empty": {},
 		"flipped": append([]byte{}, append(manifest[:20:20], append([]byte{manifest[20] ^ 8}, manifest[21:]...)...)...)} {
 		t.Run(name, func(t *testing.T) {
 			if err := os.WriteFile(current, bad, 0o644); err != nil {

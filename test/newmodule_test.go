@@ -40,7 +40,7 @@ func ownJob(t *testing.T) string {
 	return script
 }
 
-// The steps in README.md work in an empty folder beside the checkout.
+// The steps in README.md work in an empty folder next to the checkout.
 func TestOwnModule(t *testing.T) {
 	tier.Full(t)
 	root, err := filepath.Abs("..")

@@ -112,7 +112,7 @@ func (d *diary) windows(_ context.Context, rows []hourly) error {
 	return nil
 }
 
-// want compares the entries with the expected ones, in any order.
+// want checks the entries, ignoring their order.
 func (d *diary) want(t *testing.T, want ...string) {
 	t.Helper()
 	slices.Sort(d.entries)

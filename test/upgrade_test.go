@@ -55,7 +55,8 @@ func TestEarlierBuckets(t *testing.T) {
 	}
 }
 
-// resumed matches the message of a job that resumes. The group is empty if its graph is that of the archive.
+// resumed matches the message of a job that resumes. The group is empty if the graph is unchanged
+// from the archive.
 var resumed = regexp.MustCompile(`from checkpoint \d+( with a changed graph)?:`)
 
 // changed lists the jobs whose graph has changed since the archives were written. They resume without any

@@ -30,8 +30,8 @@ func (s *IdleDetector) RecordEmpty(now time.Time, timeout time.Duration) {
 	s.lastPoll, s.unknown = now, false
 }
 
-// RecordUnknown records a poll that could not tell whether there are rows, for example because the
-// server is unreachable. It restarts the idle timeout.
+// RecordUnknown records a poll that could not determine whether there are rows, for example because
+// the server is unreachable. It restarts the idle timeout.
 func (s *IdleDetector) RecordUnknown(now time.Time) { s.lastPoll, s.unknown, s.elapsed = now, true, 0 }
 
 // Quiet reports whether the last poll returned no rows.

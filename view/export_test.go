@@ -9,18 +9,18 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// LowOf returns the lowest watermark of a table's partitions. All partitions have the same one if a
+// WatermarkOf returns the lowest watermark of a table's partitions. All partitions have the same one if a
 // single group has run the job and is stopped.
-func LowOf(v *View, table string) base.Time {
+func WatermarkOf(v *View, table string) base.Time {
 	t, err := v.snap.table(table)
 	if err != nil {
 		panic(err)
 	}
-	low := base.EndOfTime
+	watermark := base.EndOfTime
 	for _, p := range v.snap.partitions(t) {
-		low = min(low, v.snap.instant(t, p).Watermark)
+		watermark = min(watermark, v.snap.instant(t, p).Watermark)
 	}
-	return low
+	return watermark
 }
 
 // HashOf returns the hash of a key, by which the rows of a table are ordered.

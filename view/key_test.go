@@ -28,7 +28,7 @@ func TestKeys(t *testing.T) {
 	for _, c := range []struct {
 		typ    arrow.DataType
 		values []any // equal keys
-		texts  []string
+		inputs []string
 		json   string // of the column
 	}{
 		{arrow.PrimitiveTypes.Int8, []any{int64(-5), int8(-5), -5}, []string{"-5"}, `[-5]`},
@@ -72,7 +72,7 @@ func TestKeys(t *testing.T) {
 		for _, v := range c.values {
 			check(v)
 		}
-		for _, text := range c.texts {
+		for _, text := range c.inputs {
 			key, err := table.ParseKey(text)
 			if err != nil {
 				t.Errorf("%s: %q: %v", c.typ, text, err)

@@ -40,15 +40,15 @@ func model(all []reading, v *View) map[string][]string {
 	for _, e := range rows {
 		keys[keyText(e)] = append(keys[keyText(e)], e)
 	}
-	low := LowOf(v, "all")
-	aged := low // state that ends before this time has expired
-	if low == base.EndOfTime {
+	watermark := WatermarkOf(v, "all")
+	aged := watermark // state that ends before this time has expired
+	if watermark == base.EndOfTime {
 		aged = checkpoint.LastTime(v.Manifest())
 	}
 	for key, of := range keys {
-		processModel(key, of, low, aged, out)
+		processModel(key, of, watermark, aged, out)
 	}
-	windowModel(rows, LowOf(v, "hops"), out)
+	windowModel(rows, WatermarkOf(v, "hops"), out)
 	for _, lines := range out {
 		slices.Sort(lines)
 	}
@@ -66,7 +66,7 @@ func expired(used time.Time, aged base.Time) bool {
 	return aged != base.NoTime && aged-base.TimeOf(used) >= base.Time(shortLife.Microseconds())
 }
 
-func processModel(key string, rows []reading, low, aged base.Time, out map[string][]string) {
+func processModel(key string, rows []reading, watermark, aged base.Time, out map[string][]string) {
 	say := func(table, format string, args ...any) {
 		out[table] = append(out[table], key+fmt.Sprintf(format, args...))
 	}
@@ -111,19 +111,19 @@ func processModel(key string, rows []reading, low, aged base.Time, out map[strin
 	}
 	for name, set := range map[string]map[time.Time]bool{"due": due, "last": last} {
 		for at, is := range set {
-			if is && base.TimeOf(at) >= low {
+			if is && base.TimeOf(at) >= watermark {
 				say("all.timers", "at=%s timer=%s ", at.Format(time.RFC3339), name)
 			}
 		}
 	}
 	for at := range far {
-		if low != base.EndOfTime {
+		if watermark != base.EndOfTime {
 			say("all.ticks", "at=%s timer=far ", at.Format(time.RFC3339))
 		}
 	}
 }
 
-// latelyLeft returns the elements of a list with a TTL, by number. The list starts anew if all
+// latelyLeft returns the elements of a list with a TTL, by number. The list is reset if all
 // elements had expired by the time of a row, even if the watermark has not reached that time.
 func latelyLeft(rows []reading) []reading {
 	from, newest := 0, rows[0].At
@@ -138,7 +138,7 @@ func latelyLeft(rows []reading) []reading {
 	return rows[from:]
 }
 
-func windowModel(rows []reading, low base.Time, out map[string][]string) {
+func windowModel(rows []reading, watermark base.Time, out map[string][]string) {
 	type window struct {
 		user string
 		end  time.Time
@@ -150,7 +150,7 @@ func windowModel(rows []reading, low base.Time, out map[string][]string) {
 		}
 	}
 	for w, in := range of {
-		if low == base.EndOfTime || low != base.NoTime && base.TimeOf(w.end.Add(lateness)) <= low {
+		if watermark == base.EndOfTime || watermark != base.NoTime && base.TimeOf(w.end.Add(lateness)) <= watermark {
 			continue
 		}
 		sum, xs, up, least, latest := int64(0), 0.0, false, in[0].Word, in[0].At
@@ -163,7 +163,7 @@ func windowModel(rows []reading, low base.Time, out map[string][]string) {
 			}
 		}
 		pane := 0
-		if low != base.NoTime && base.TimeOf(w.end) <= low {
+		if watermark != base.NoTime && base.TimeOf(w.end) <= watermark {
 			pane = 1
 		}
 		out["hops"] = append(out["hops"], fmt.Sprintf(

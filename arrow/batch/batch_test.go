@@ -218,13 +218,13 @@ func TestNormalize(t *testing.T) {
 	}
 	rec := b.NewRecordBatch()
 	defer rec.Release()
-	cut := rec.NewSlice(1, 3) // a slice, so that the offset of the columns is not 0
-	defer cut.Release()
+	sliced := rec.NewSlice(1, 3) // a slice, so that the offset of the columns is not 0
+	defer sliced.Release()
 	for _, c := range []struct {
 		rec  arrow.RecordBatch
 		want [4]string
 	}{{rec, [4]string{`["a" (null) "ccc"]`, "[1000 -1000 5000]", "[1 -1 -1]", `["x" (null) "y"]`}},
-		{cut, [4]string{`[(null) "ccc"]`, "[-1000 5000]", "[-1 -1]", `[(null) "y"]`}}} {
+		{sliced, [4]string{`[(null) "ccc"]`, "[-1000 5000]", "[-1 -1]", `[(null) "y"]`}}} {
 		got, err := Normalize(c.rec)
 		if err != nil {
 			t.Fatal(err)

@@ -34,15 +34,15 @@ func stringPredicate(of func(a, b string) bool) function {
 
 // trimFunction defines a trim function. Its optional second argument lists the characters to
 // remove.
-func trimFunction(of func(s, cut string) string) function {
+func trimFunction(of func(s, chars string) string) function {
 	return function{1, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
 			materialize(f, out, func(i int) string {
-				cut := " "
+				chars := " "
 				if len(a) == 2 {
-					cut = a[1].str(i)
+					chars = a[1].str(i)
 				}
-				return of(a[0].str(i), cut)
+				return of(a[0].str(i), chars)
 			})
 		}}, types.String, checkArgs(argTypes, aString)
 	}}
@@ -105,7 +105,8 @@ func substring(s string, from, n int) string {
 	return s[lo:hi]
 }
 
-// endOf compiles left or right: n characters from one end, or all but -n if n is negative.
+// endOf compiles left or right, which take n characters from one end. A negative n drops -n
+// characters from the other end instead.
 func endOf(of func(s string, n int) string) binder {
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
@@ -237,12 +238,12 @@ func (p *pattern) at(v *result, i int) (*regexp.Regexp, error) {
 	return p.compiled, p.err
 }
 
-// likeOf compiles LIKE, or ILIKE if fold is set, to a regular expression.
-func likeOf(fold bool) binder {
+// likeOf compiles LIKE, or ILIKE if ignoreCase is set, to a regular expression.
+func likeOf(ignoreCase bool) binder {
 	return matches(func(text string) (*regexp.Regexp, error) {
 		expr := regexp.QuoteMeta(text)
 		expr = strings.ReplaceAll(strings.ReplaceAll(expr, "%", ".*"), "_", ".")
-		if fold {
+		if ignoreCase {
 			expr = "(?i)" + expr
 		}
 		return regexp.Compile("(?s)^(?:" + expr + ")$")

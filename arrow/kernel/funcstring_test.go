@@ -59,7 +59,7 @@ func TestGroupsInReplacements(t *testing.T) {
 	}
 }
 
-// BenchmarkText computes functions of urls, each beside the plain function.
+// BenchmarkText compares string kernels on URLs with the plain Go functions.
 func BenchmarkText(b *testing.B) {
 	const n = 8192
 	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}}, nil)

@@ -162,8 +162,8 @@ func TestAgainstPlainEvaluator(t *testing.T) {
 	}
 }
 
-// checkAmong selects among every step-th row. selected has the rows of all for which the expression is true, and
-// bad those for which it fails.
+// checkAmong checks selection from a vector of every step-th row. For the whole batch, selected
+// lists the rows that pass and bad lists the rows that raise an error.
 func checkAmong(t *testing.T, p *Program, cols []arrow.Array, n int, step int32, selected []int32, bad map[int32]bool) {
 	t.Helper()
 	var among, want []int32

@@ -66,14 +66,14 @@ func hashAll(c Column, dst []uint64) {
 		switch n := len(key); {
 		case n > 8 && n <= 16:
 			lo, hi := binary.LittleEndian.Uint64(key)^flipLo, binary.LittleEndian.Uint64(key[n-8:])^flipHi
-			h := uint64(n) + bits.ReverseBytes64(lo) + hi + mulFold(lo, hi)
+			h := uint64(n) + bits.ReverseBytes64(lo) + hi + mulMix(lo, hi)
 			h = (h ^ h>>37) * mix16
 			dst[i] = h ^ h>>32
 		case n > 16 && n <= 32:
 			end := key[n-16:]
 			h := uint64(n)*mixLength +
-				mulFold(binary.LittleEndian.Uint64(key)^secret0, binary.LittleEndian.Uint64(key[8:])^secret1) +
-				mulFold(binary.LittleEndian.Uint64(end)^secret2, binary.LittleEndian.Uint64(end[8:])^secret3)
+				mulMix(binary.LittleEndian.Uint64(key)^secret0, binary.LittleEndian.Uint64(key[8:])^secret1) +
+				mulMix(binary.LittleEndian.Uint64(end)^secret2, binary.LittleEndian.Uint64(end[8:])^secret3)
 			h = (h ^ h>>37) * mix16
 			dst[i] = h ^ h>>32
 		case n >= 4 && n <= 8:
@@ -88,8 +88,8 @@ func hashAll(c Column, dst []uint64) {
 	}
 }
 
-// mulFold returns the XOR of the two halves of a 128-bit product.
-func mulFold(a, b uint64) uint64 {
+// mulMix returns the XOR of the two halves of a 128-bit product.
+func mulMix(a, b uint64) uint64 {
 	hi, lo := bits.Mul64(a, b)
 	return hi ^ lo
 }

@@ -76,9 +76,9 @@ func TestCodecRoundTrip(t *testing.T) {
 		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.EquateNaNs()); diff != "" {
 			t.Fatalf("seed %d (-want +got):\n%s", seed, diff)
 		}
-		for cut := range len(b) {
-			if err := c.Decode(b[:cut], reflect.ValueOf(&got).Elem()); err == nil {
-				t.Fatalf("seed %d: the first %d of %d bytes were taken for a value", seed, cut, len(b))
+		for length := range len(b) {
+			if err := c.Decode(b[:length], reflect.ValueOf(&got).Elem()); err == nil {
+				t.Fatalf("seed %d: the first %d of %d bytes were taken for a value", seed, length, len(b))
 			}
 		}
 		if err := c.Decode(append(b, 0), reflect.ValueOf(&got).Elem()); err == nil ||
@@ -124,10 +124,10 @@ func TestCodecRefuses(t *testing.T) {
 	type tree struct{ Left, Right *tree }
 	for want, v := range map[string]any{
 		"structs.tree cannot be kept in state: it is nested too deeply":                                             tree{},
-		"chan int cannot be kept in state: chan int is neither scalar, struct, slice nor pointer":             make(chan int),
-		"map[string]int cannot be kept in state: map[string]int is neither scalar, struct, slice nor pointer": map[string]int{},
-		"structs.onlyHidden cannot be kept in state: field a of structs.onlyHidden is not exported":                   onlyHidden{},
-		"[]structs.empty cannot be kept in state: []structs.empty has zero-size elements: store its length instead":      []empty{},
+		"chan int cannot be kept in state: chan int is neither scalar, struct, slice nor pointer":                   make(chan int),
+		"map[string]int cannot be kept in state: map[string]int is neither scalar, struct, slice nor pointer":       map[string]int{},
+		"structs.onlyHidden cannot be kept in state: field a of structs.onlyHidden is not exported":                 onlyHidden{},
+		"[]structs.empty cannot be kept in state: []structs.empty has zero-size elements: store its length instead": []empty{},
 	} {
 		if _, err := NewCodec(reflect.TypeOf(v)); err == nil || err.Error() != want {
 			t.Errorf("error %v, want %q", err, want)

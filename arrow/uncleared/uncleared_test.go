@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
-// Slices keep their content, whatever is allocated and collected beside them.
+// Slices keep their content across other allocations and garbage collections.
 func TestMake(t *testing.T) {
 	var all [][]byte
 	for i := range 2000 {

@@ -61,7 +61,9 @@ func (b *Bench) rate(ctx context.Context, name string, workers int) (float64, er
 		return 0, err
 	}
 	if _, err := w.until(ctx, "a checkpoint",
-		func(manifest *pb.Manifest) bool { return checkpoint.RowsRead(manifest) > checkpoint.RowsRead(first) }); err != nil {
+		func(manifest *pb.Manifest) bool {
+			return checkpoint.RowsRead(manifest) > checkpoint.RowsRead(first)
+		}); err != nil {
 		return 0, err
 	}
 	last := w.last()

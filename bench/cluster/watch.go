@@ -135,7 +135,7 @@ func (w *watch) until(ctx context.Context, what string, ok func(*pb.Manifest) bo
 		if manifest != nil && ok(manifest) {
 			return now, nil
 		}
-		if err := w.c.alive(); err != nil { // processes also exit when the job finishes, so check once more
+		if err := w.c.alive(); err != nil { // processes also exit when the job finishes, so check again
 			if err := clock.Real().Sleep(ctx, 5*pollInterval); err != nil {
 				return now, err
 			}

@@ -119,7 +119,8 @@ func compareLines(name, ours, theirs string) (string, error) {
 
 func verdict(name string, rows int, difference string) string {
 	if difference != "" {
-		fmt.Fprintf(os.Stderr, "%s: the results differ; \"missing\" rows are only in Sabot's output:\n%s\n", name, difference)
+		fmt.Fprintf(os.Stderr, "%s: the results differ; \"missing\" rows are only in Sabot's output:\n%s\n",
+			name, difference)
 		return "differ"
 	}
 	return fmt.Sprintf("%d rows, equal", rows)

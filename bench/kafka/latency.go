@@ -33,7 +33,9 @@ func (b *bench) latency(name string, copies func(*sabot.Stream, string)) micro.B
 		Open: func(bool) (*micro.Comparison, error) {
 			return &micro.Comparison{
 				Sabot: func(ctx context.Context) ([]float64, error) {
-					return b.roundTrip(ctx, func(ctx context.Context, in, out string) error { return b.copy(ctx, in, out, copies) })
+					return b.roundTrip(ctx, func(ctx context.Context, in, out string) error {
+						return b.copy(ctx, in, out, copies)
+					})
 				},
 				Baseline: func(ctx context.Context) ([]float64, error) { return b.roundTrip(ctx, nil) },
 			}, nil

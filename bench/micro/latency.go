@@ -19,7 +19,7 @@ type dueRow struct {
 	Created time.Time
 }
 
-type counted struct {
+type keyTotal struct {
 	Key, Sum int64
 	Created  time.Time
 }
@@ -63,12 +63,12 @@ func benchLatency(quick bool, sink func(*sabot.Stream, *samples)) (*Comparison, 
 
 func sumJob(source datagen.Source, sink func(*sabot.Stream, *samples), to *samples) *sabot.Job {
 	job := sabot.NewJob("sums")
-	sink(sabot.Process(job.Source("rows", source).KeyBy("key"), "sums", func(p *sabot.Proc[int64, dueRow, counted]) {
+	sink(sabot.Process(job.Source("rows", source).KeyBy("key"), "sums", func(p *sabot.Proc[int64, dueRow, keyTotal]) {
 		sum := sabot.NewValue[int64](p, "sum")
 		p.OnRow(func(r dueRow) error {
 			s, _ := sum.Get()
 			sum.Put(s + r.Value)
-			p.Emit(counted{p.Key(), s + r.Value, r.Created})
+			p.Emit(keyTotal{p.Key(), s + r.Value, r.Created})
 			return nil
 		})
 	}), to)

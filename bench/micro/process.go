@@ -40,13 +40,15 @@ func handleBenchmarks() []Benchmark {
 		})
 	}
 	return []Benchmark{
-		nsPer("handle.value.300", "row", func(bool) (*Comparison, error) { return benchHandles(300, value, sumsByKey) }),
-		nsPer("handle.value.100k", "row", func(bool) (*Comparison, error) { return benchHandles(100_000, value, sumsByKey) }),
-		nsPer("handle.map.300", "row", func(bool) (*Comparison, error) { return benchHandles(300, entries, sumsByEntry) }),
+		nsPer("handle.value.300", "row", func(bool) (*Comparison, error) { return benchHandles(300, value, sumByKey) }),
+		nsPer("handle.value.100k", "row", func(bool) (*Comparison, error) {
+			return benchHandles(100_000, value, sumByKey)
+		}),
+		nsPer("handle.map.300", "row", func(bool) (*Comparison, error) { return benchHandles(300, entries, sumByEntry) }),
 	}
 }
 
-func sumsByKey(in *input) func() error {
+func sumByKey(in *input) func() error {
 	m := map[int64]int64{}
 	return func() error {
 		for i, k := range in.keys {
@@ -57,7 +59,7 @@ func sumsByKey(in *input) func() error {
 	}
 }
 
-func sumsByEntry(in *input) func() error {
+func sumByEntry(in *input) func() error {
 	m := map[int64]map[int64]int64{}
 	return func() error {
 		for i, k := range in.keys {

@@ -15,7 +15,11 @@ import (
 
 func storeBenchmarks() []Benchmark {
 	return []Benchmark{
-		{Name: "cut.1M", Units: []Unit{{Suffix: ".stall", Name: "ms"}, {Suffix: ".total", Name: "ms"}}, Open: benchSnapshot},
+		{
+			Name:  "cut.1M",
+			Units: []Unit{{Suffix: ".stall", Name: "ms"}, {Suffix: ".total", Name: "ms"}},
+			Open:  benchSnapshot,
+		},
 		{Name: "compaction", Units: []Unit{{Name: "MB/s", HigherIsBetter: true}}, Open: benchCompaction},
 		{Name: "resume.first-lookup", Units: []Unit{{Name: "ms"}}, Open: benchResume},
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// request tells a child process which query to run.
+// request specifies the query that a child process runs.
 type request struct {
 	queries.Params
 	Bucket     string

@@ -134,16 +134,16 @@ func (o opened) OpenObject(ctx context.Context, key string) (objstore.ObjectRead
 	if err != nil {
 		return nil, err
 	}
-	return countedFile{f, o.log}, nil
+	return meteredFile{f, o.log}, nil
 }
 
-type countedFile struct {
+type meteredFile struct {
 	objstore.ObjectReader
 	log *requests
 }
 
 // ReadAt implements io.ReaderAt.
-func (f countedFile) ReadAt(b []byte, off int64) (int, error) {
+func (f meteredFile) ReadAt(b []byte, off int64) (int, error) {
 	n, err := f.ObjectReader.ReadAt(b, off)
 	f.log.reads.Add(1)
 	f.log.readBytes.Add(int64(n))

@@ -1,4 +1,4 @@
-// The messages that Sabot stores in the bucket, and those that workers and coordinators exchange.
+// Messages that are stored in the bucket or exchanged between workers and coordinators.
 //
 // Times whose names end in _us are microseconds since the Unix epoch. A watermark counts only if
 // has_watermark is set. Messages are stored for years: never change the number or the meaning of a
@@ -135,7 +135,7 @@ type PinKind int32
 
 const (
 	PinKind_SAVEPOINT PinKind = 0 // created and removed by users
-	PinKind_RETAINED  PinKind = 1 // created every few minutes; only the newest ones are kept
+	PinKind_RETAINED  PinKind = 1 // created every few minutes and rotated
 	PinKind_CLONE     PinKind = 2 // keeps objects for another job that was started from this one
 )
 
@@ -837,16 +837,15 @@ func (x *Sample) GetOperatorsOut() []int64 {
 
 // SnapshotTimes holds the durations of a snapshot's phases.
 type SnapshotTimes struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Snapshot uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // snapshot and worker are set only in a Sample
-	Worker   string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
-	AlignUs  int64                  `protobuf:"varint,3,opt,name=align_us,json=alignUs,proto3" json:"align_us,omitempty"`
-	FreezeUs int64                  `protobuf:"varint,4,opt,name=freeze_us,json=freezeUs,proto3" json:"freeze_us,omitempty"` // the longest pause of a single lane, a part of align_us
-	EncodeUs int64                  `protobuf:"varint,5,opt,name=encode_us,json=encodeUs,proto3" json:"encode_us,omitempty"`
-	// bytes uploaded
-	UploadUs      int64 `protobuf:"varint,6,opt,name=upload_us,json=uploadUs,proto3" json:"upload_us,omitempty"`
-	Bytes         int64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // that were uploaded
-	UploadedUs    int64 `protobuf:"varint,8,opt,name=uploaded_us,json=uploadedUs,proto3" json:"uploaded_us,omitempty"` // when the upload had ended, by the worker's clock
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // snapshot and worker are set only in a Sample
+	Worker        string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
+	AlignUs       int64                  `protobuf:"varint,3,opt,name=align_us,json=alignUs,proto3" json:"align_us,omitempty"`
+	FreezeUs      int64                  `protobuf:"varint,4,opt,name=freeze_us,json=freezeUs,proto3" json:"freeze_us,omitempty"` // the longest pause of a single lane, a part of align_us
+	EncodeUs      int64                  `protobuf:"varint,5,opt,name=encode_us,json=encodeUs,proto3" json:"encode_us,omitempty"`
+	UploadUs      int64                  `protobuf:"varint,6,opt,name=upload_us,json=uploadUs,proto3" json:"upload_us,omitempty"`
+	Bytes         int64                  `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // bytes uploaded
+	UploadedUs    int64                  `protobuf:"varint,8,opt,name=uploaded_us,json=uploadedUs,proto3" json:"uploaded_us,omitempty"` // when the upload had ended, by the worker's clock
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1842,7 +1841,7 @@ type Source struct {
 	FinishedUs    int64    `protobuf:"varint,14,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`       // when the last open split ended; 0: one is open, or no idle timeout
 	Idle          bool     `protobuf:"varint,15,opt,name=idle,proto3" json:"idle,omitempty"`                                     // no split has been open for the idle timeout
 	Warnings      []string `protobuf:"bytes,45,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // the most recent warnings about its splits, oldest first
-	WarningCount  int64    `protobuf:"varint,46,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"` // all warnings of the run, including those no longer listed
+	WarningCount  int64    `protobuf:"varint,46,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"` // total for the run, including warnings that are no longer listed
 	Sequential    bool     `protobuf:"varint,47,opt,name=sequential,proto3" json:"sequential,omitempty"`                         // one lane reads the splits one at a time, in the order listed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3177,7 +3176,7 @@ func (x *UnknownField) GetRecords() int64 {
 	return 0
 }
 
-// Report describes one snapshot of a group. It is applied into the manifest as a whole or not at all.
+// Report describes one snapshot of a group. It is applied to the manifest as a whole or not at all.
 type Report struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Group        uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -3204,7 +3203,7 @@ type Report struct {
 	Swept         bool           `protobuf:"varint,21,opt,name=swept,proto3" json:"swept,omitempty"`
 	TimersDropped int64          `protobuf:"varint,22,opt,name=timers_dropped,json=timersDropped,proto3" json:"timers_dropped,omitempty"`
 	Exchanges     []*Exchange    `protobuf:"bytes,23,rep,name=exchanges,proto3" json:"exchanges,omitempty"`                   // object is an index into Report.objects
-	SweptLast     bool           `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"` // ... and once more after the end of the input
+	SweptLast     bool           `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"` // the removal was repeated after the end of the input
 	Lost          int64          `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                            // since the base snapshot
 	Times         *SnapshotTimes `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                           // informational
 	unknownFields protoimpl.UnknownFields
@@ -3581,7 +3580,7 @@ type ReportPartition struct {
 	Hi                uint64                 `protobuf:"varint,3,opt,name=hi,proto3" json:"hi,omitempty"`
 	WatermarkUs       int64                  `protobuf:"varint,4,opt,name=watermark_us,json=watermarkUs,proto3" json:"watermark_us,omitempty"`
 	HasWatermark      bool                   `protobuf:"varint,5,opt,name=has_watermark,json=hasWatermark,proto3" json:"has_watermark,omitempty"`
-	Refs              []*Reference           `protobuf:"bytes,6,rep,name=refs,proto3" json:"refs,omitempty"` // new references, newer than all existing ones
+	Refs              []*Reference           `protobuf:"bytes,6,rep,name=refs,proto3" json:"refs,omitempty"` // appended to the partition's references
 	Expired           []*Expiry              `protobuf:"bytes,7,rep,name=expired,proto3" json:"expired,omitempty"`
 	Inputs            []*Input               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`
 	InputWatermarksUs []int64                `protobuf:"varint,50,rep,packed,name=input_watermarks_us,json=inputWatermarksUs,proto3" json:"input_watermarks_us,omitempty"` // as in Partition
@@ -3740,7 +3739,7 @@ type ReportOutput struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *OutputKey             `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Schema        []byte                 `protobuf:"bytes,2,opt,name=schema,proto3" json:"schema,omitempty"`     // Arrow IPC schema message; only if the snapshot opens the output
-	Sections      []*Section             `protobuf:"bytes,3,rep,name=sections,proto3" json:"sections,omitempty"` // added to the existing ones
+	Sections      []*Section             `protobuf:"bytes,3,rep,name=sections,proto3" json:"sections,omitempty"` // appended to the output's sections
 	Close         bool                   `protobuf:"varint,4,opt,name=close,proto3" json:"close,omitempty"`
 	OpenedUs      int64                  `protobuf:"varint,5,opt,name=opened_us,json=openedUs,proto3" json:"opened_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5138,9 +5137,9 @@ type Load struct {
 	// Progress of the open snapshot: align, encode or upload; empty: no snapshot is open.
 	SnapshotPhase string `protobuf:"bytes,3,opt,name=snapshot_phase,json=snapshotPhase,proto3" json:"snapshot_phase,omitempty"`
 	// A storage request that is being retried, and its last error; empty: none.
-	Trouble       string     `protobuf:"bytes,4,opt,name=trouble,proto3" json:"trouble,omitempty"`
-	TroubleUs     int64      `protobuf:"varint,5,opt,name=trouble_us,json=troubleUs,proto3" json:"trouble_us,omitempty"` // for how long it has been retried
-	Troubles      []*Trouble `protobuf:"bytes,6,rep,name=troubles,proto3" json:"troubles,omitempty"`                     // of sources and sinks
+	Outage        string    `protobuf:"bytes,4,opt,name=outage,proto3" json:"outage,omitempty"`
+	OutageUs      int64     `protobuf:"varint,5,opt,name=outage_us,json=outageUs,proto3" json:"outage_us,omitempty"` // time since the first failure
+	Outages       []*Outage `protobuf:"bytes,6,rep,name=outages,proto3" json:"outages,omitempty"`                    // of sources and sinks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5196,52 +5195,52 @@ func (x *Load) GetSnapshotPhase() string {
 	return ""
 }
 
-func (x *Load) GetTrouble() string {
+func (x *Load) GetOutage() string {
 	if x != nil {
-		return x.Trouble
+		return x.Outage
 	}
 	return ""
 }
 
-func (x *Load) GetTroubleUs() int64 {
+func (x *Load) GetOutageUs() int64 {
 	if x != nil {
-		return x.TroubleUs
+		return x.OutageUs
 	}
 	return 0
 }
 
-func (x *Load) GetTroubles() []*Trouble {
+func (x *Load) GetOutages() []*Outage {
 	if x != nil {
-		return x.Troubles
+		return x.Outages
 	}
 	return nil
 }
 
-// Trouble describes requests of a source or sink that fail and are repeated.
-type Trouble struct {
+// Outage describes failing requests of a source or sink that are being retried.
+type Outage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // of the source or sink
 	Sink          bool                   `protobuf:"varint,2,opt,name=sink,proto3" json:"sink,omitempty"`
 	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"` // the last one
-	Us            int64                  `protobuf:"varint,4,opt,name=us,proto3" json:"us,omitempty"`      // for how long they have failed
+	Us            int64                  `protobuf:"varint,4,opt,name=us,proto3" json:"us,omitempty"`      // time since the first failure
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Trouble) Reset() {
-	*x = Trouble{}
+func (x *Outage) Reset() {
+	*x = Outage{}
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Trouble) String() string {
+func (x *Outage) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Trouble) ProtoMessage() {}
+func (*Outage) ProtoMessage() {}
 
-func (x *Trouble) ProtoReflect() protoreflect.Message {
+func (x *Outage) ProtoReflect() protoreflect.Message {
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -5253,33 +5252,33 @@ func (x *Trouble) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Trouble.ProtoReflect.Descriptor instead.
-func (*Trouble) Descriptor() ([]byte, []int) {
+// Deprecated: Use Outage.ProtoReflect.Descriptor instead.
+func (*Outage) Descriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
 }
 
-func (x *Trouble) GetName() string {
+func (x *Outage) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *Trouble) GetSink() bool {
+func (x *Outage) GetSink() bool {
 	if x != nil {
 		return x.Sink
 	}
 	return false
 }
 
-func (x *Trouble) GetError() string {
+func (x *Outage) GetError() string {
 	if x != nil {
 		return x.Error
 	}
 	return ""
 }
 
-func (x *Trouble) GetUs() int64 {
+func (x *Outage) GetUs() int64 {
 	if x != nil {
 		return x.Us
 	}
@@ -6109,16 +6108,15 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06urgent\x18\a \x01(\bR\x06urgent\x12\x1b\n" +
 	"\tcaught_up\x18\b \x01(\x04R\bcaughtUp\x12\x1c\n" +
 	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
-	"\x06spills\x187 \x01(\x04R\x06spills\"\x8d\x02\n" +
+	"\x06spills\x187 \x01(\x04R\x06spills\"\x86\x02\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +
-	"\x0esnapshot_phase\x18\x03 \x01(\tR\rsnapshotPhase\x12\x18\n" +
-	"\atrouble\x18\x04 \x01(\tR\atrouble\x12\x1d\n" +
-	"\n" +
-	"trouble_us\x18\x05 \x01(\x03R\ttroubleUs\x128\n" +
-	"\btroubles\x18\x06 \x03(\v2\x1c.sabot.checkpoint.v1.TroubleR\btroubles\"W\n" +
-	"\aTrouble\x12\x12\n" +
+	"\x0esnapshot_phase\x18\x03 \x01(\tR\rsnapshotPhase\x12\x16\n" +
+	"\x06outage\x18\x04 \x01(\tR\x06outage\x12\x1b\n" +
+	"\toutage_us\x18\x05 \x01(\x03R\boutageUs\x125\n" +
+	"\aoutages\x18\x06 \x03(\v2\x1b.sabot.checkpoint.v1.OutageR\aoutages\"V\n" +
+	"\x06Outage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04sink\x18\x02 \x01(\bR\x04sink\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x0e\n" +
@@ -6234,7 +6232,7 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Claim)(nil),           // 49: sabot.checkpoint.v1.Claim
 	(*Progress)(nil),        // 50: sabot.checkpoint.v1.Progress
 	(*Load)(nil),            // 51: sabot.checkpoint.v1.Load
-	(*Trouble)(nil),         // 52: sabot.checkpoint.v1.Trouble
+	(*Outage)(nil),          // 52: sabot.checkpoint.v1.Outage
 	(*SplitLoad)(nil),       // 53: sabot.checkpoint.v1.SplitLoad
 	(*LaneLoad)(nil),        // 54: sabot.checkpoint.v1.LaneLoad
 	(*OperatorLoad)(nil),    // 55: sabot.checkpoint.v1.OperatorLoad
@@ -6313,7 +6311,7 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	51, // 69: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
 	53, // 70: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
 	54, // 71: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	52, // 72: sabot.checkpoint.v1.Load.troubles:type_name -> sabot.checkpoint.v1.Trouble
+	52, // 72: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
 	55, // 73: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
 	74, // [74:74] is the sub-list for method output_type
 	74, // [74:74] is the sub-list for method input_type

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The flags of a job are those of its own parser, also where help is the only argument.
+// The job's own parser handles its flags, even if the only argument asks for help.
 func TestHelpOfRun(t *testing.T) {
 	if os.Getenv("SABOT_TEST_HELP") != "" {
 		os.Exit(run(t.Context(), []string{"run", "--help"}, os.Stdout, os.Stderr))

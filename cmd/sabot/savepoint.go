@@ -176,7 +176,7 @@ func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	fmt.Fprintf(w, "Job %s will resume from %s, with %d rows read, when it is started.\n", manifest.Job, c.Name,
 		checkpoint.RowsRead(manifest))
-	// A restore does not withdraw published outputs, so tell the user which will be duplicated.
+	// A restore does not withdraw published outputs, so warn about the duplicates.
 	fmt.Fprintf(w, "Output that run %s has published since will be published again: numbers above %d", rep.Run,
 		rep.Above)
 	if len(rep.Snapshots) > 0 {

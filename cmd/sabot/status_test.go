@@ -54,7 +54,7 @@ func reply() *controlpb.StatusReply {
 		r.Workers = append(r.Workers, w)
 	}
 	r.Workers[0].OpenSnapshot, r.Workers[0].OpenUs, r.Workers[0].Load.SnapshotPhase = 121, 12_000_000, "upload"
-	r.Workers[1].Load.Trouble, r.Workers[1].Load.TroubleUs = "put of flights/packs/x is not answered", 12_000_000
+	r.Workers[1].Load.Outage, r.Workers[1].Load.OutageUs = "put of flights/packs/x is not answered", 12_000_000
 	r.Workers[2].Leaving = true
 	r.Workers = append(r.Workers, &controlpb.WorkerStatus{Id: "0000000000000007", Name: "worker-1",
 		SilentUs: 4_000_000}, &controlpb.WorkerStatus{Id: "0000000000000008", Name: "new"})

@@ -104,8 +104,8 @@ func activity(x status.Worker) string {
 		return "silent " + formatSeconds(x.HeartbeatAge)
 	case !x.HasGroup:
 		return "unassigned"
-	case x.Trouble != "":
-		return "bucket " + formatSeconds(x.TroubleFor)
+	case x.Outage != "":
+		return "bucket " + formatSeconds(x.OutageFor)
 	case x.Leaving:
 		return "draining"
 	case x.Snapshot != 0 && x.SnapshotPhase == "":

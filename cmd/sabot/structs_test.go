@@ -26,25 +26,25 @@ type booking struct {
 // State of a struct type is shown with its fields, although this program does not have the type.
 func TestStructsInState(t *testing.T) {
 	bucket := filepath.Join(t.TempDir(), "bucket")
-	in := channel.New[visit]()
+	in := channel.New[pageView]()
 	go func() {
 		defer in.Close()
-		if _, err := in.Send(context.Background(), visit{time.Unix(1_700_000_000, 0), "a"}); err != nil {
+		if _, err := in.Send(context.Background(), pageView{time.Unix(1_700_000_000, 0), "a"}); err != nil {
 			panic(err)
 		}
 	}()
 	job := sabot.NewJob("bookings")
 	sabot.Process(job.Source("visits", in, sabot.EventTime("at")).KeyBy("page"), "book",
-		func(p *sabot.Proc[string, visit, visits]) {
+		func(p *sabot.Proc[string, pageView, viewCount]) {
 			last := sabot.NewValue[booking](p, "last")
 			seats := sabot.NewMap[place, []string](p, "seats")
-			p.OnRow(func(v visit) error {
+			p.OnRow(func(v pageView) error {
 				seat := place{3, 14}
 				last.Put(booking{v.At, []string{"Ada", "Bob"}, &seat})
 				seats.Put(seat, []string{"Ada"})
 				return nil
 			})
-		}).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []visits) error { return nil }))
+		}).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []viewCount) error { return nil }))
 	if _, err := jobs.Run(t.Context(), job, jobs.Options{Bucket: bucket, Lanes: 1, Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}

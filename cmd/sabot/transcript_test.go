@@ -31,12 +31,12 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-type visit struct {
+type pageView struct {
 	At   time.Time
 	Page string
 }
 
-type visits struct {
+type viewCount struct {
 	Page                   string
 	WindowStart, WindowEnd time.Time
 	Count                  int64
@@ -45,11 +45,11 @@ type visits struct {
 // runJob runs a small job in a bucket until it ends. Its last window stays open until then.
 func runJob(t *testing.T, bucket, name string) {
 	t.Helper()
-	in := channel.New[visit]()
+	in := channel.New[pageView]()
 	go func() {
 		defer in.Close()
 		for i := range 100 {
-			v := visit{time.Unix(1_700_000_000, 0).Add(time.Duration(i) * time.Minute), fmt.Sprint("page ", i%7)}
+			v := pageView{time.Unix(1_700_000_000, 0).Add(time.Duration(i) * time.Minute), fmt.Sprint("page ", i%7)}
 			if _, err := in.Send(context.Background(), v); err != nil {
 				panic(err)
 			}
@@ -57,14 +57,14 @@ func runJob(t *testing.T, bucket, name string) {
 	}()
 	job := sabot.NewJob(name)
 	rows := job.Source("visits", in, sabot.EventTime("at"))
-	sabot.Process(rows.KeyBy("page"), "last", func(p *sabot.Proc[string, visit, visits]) {
+	sabot.Process(rows.KeyBy("page"), "last", func(p *sabot.Proc[string, pageView, viewCount]) {
 		last := sabot.NewValue[int64](p, "last")
-		p.OnRow(func(v visit) error {
+		p.OnRow(func(v pageView) error {
 			last.Put(v.At.UnixMicro())
-			p.Emit(visits{v.Page, v.At, v.At, 1})
+			p.Emit(viewCount{v.Page, v.At, v.At, 1})
 			return nil
 		})
-	}).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []visits) error { return nil }))
+	}).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []viewCount) error { return nil }))
 	if _, err := jobs.Run(t.Context(), job, jobs.Options{Bucket: bucket, Lanes: 1, Partitions: 2}); err != nil {
 		t.Fatal(err)
 	}
@@ -310,9 +310,9 @@ func TestNewerFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := sabot.NewJob("visits")
-	in := channel.New[visit]()
+	in := channel.New[pageView]()
 	in.Close()
-	job.Source("visits", in).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []visit) error {
+	job.Source("visits", in).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []pageView) error {
 		return nil
 	}))
 	for _, fresh := range []bool{false, true} {

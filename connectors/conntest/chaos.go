@@ -19,8 +19,8 @@ var (
 	freezes = flag.Int("freezes", 1, "how often a test freezes a job while another process takes over")
 )
 
-// JobVariable is the environment variable that tells a test binary to run the named job instead of
-// its tests. The caller's TestMain must check it.
+// JobVariable is the environment variable that makes a test binary run the named job instead of its
+// tests. The caller's TestMain must check it.
 const JobVariable = "SABOT_TEST_JOB"
 
 // ChaosJob is a job whose processes are killed and frozen at random moments. Each process

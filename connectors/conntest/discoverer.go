@@ -36,7 +36,7 @@ func Discoverer(t *testing.T, open func() connectors.Discoverer, grow func(t *te
 			return len(added) > 0
 		})
 		if len(added) != 1 {
-			t.Fatalf("one split was added, but Discover returned %v besides the known ones", idsOf(added))
+			t.Fatalf("one split was added, but Discover returned %v besides the known splits", idsOf(added))
 		}
 		// A new split is read from its beginning, regardless of the job's configured starting
 		// point.

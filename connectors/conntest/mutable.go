@@ -125,7 +125,7 @@ type modelJob struct {
 	warnings string
 }
 
-// list returns all splits that the source wants to keep or add, including archived ones.
+// list returns all splits that the source wants to keep or add, including archived splits.
 func (j *modelJob) list() ([]connectors.Split, error) {
 	source, ok := j.store.Source().(connectors.Accumulating)
 	if !ok || !j.archives {

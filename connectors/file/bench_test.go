@@ -95,8 +95,8 @@ func (c *columnsOf) add(id, name, value, at []byte) error {
 	return errors.Join(err1, err2, err3)
 }
 
-// handLoop reads lines with a parser written for their columns. Cut splits a line into fields.
-func handLoop(b *testing.B, path string, skip int, cut func(line []byte) [4][]byte) int {
+// handLoop reads lines with a parser written for their columns. parse splits a line into fields.
+func handLoop(b *testing.B, path string, skip int, parse func(line []byte) [4][]byte) int {
 	f, err := os.Open(path)
 	if err != nil {
 		b.Fatal(err)
@@ -114,7 +114,7 @@ func handLoop(b *testing.B, path string, skip int, cut func(line []byte) [4][]by
 		if n%8192 == 0 {
 			c = columnsOf{}
 		}
-		p := cut(s.Bytes())
+		p := parse(s.Bytes())
 		if err := c.add(p[0], p[1], p[2], p[3]); err != nil {
 			b.Fatal(err)
 		}

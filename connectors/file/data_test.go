@@ -39,8 +39,8 @@ func schemaOf(nullable bool, types ...arrow.DataType) *arrow.Schema {
 	return arrow.NewSchema(fields, nil)
 }
 
-// texts are values that are difficult for text formats.
-var texts = []string{"", "a", "true", "12", "null", `"`, `""`, `a"b`, "a,b", "a\nb", "a\r\nb", "\n", "\r",
+// awkwardStrings are edge cases for text formats.
+var awkwardStrings = []string{"", "a", "true", "12", "null", `"`, `""`, `a"b`, "a,b", "a\nb", "a\r\nb", "\n", "\r",
 	" lead and trail ", "ä\u2028😀", `\N`, `\`, "\t", "{}", "<&>", "\x00"}
 
 // random returns n rows. In a nullable column, about every fourth value is null.
@@ -85,7 +85,7 @@ func appendRandom(rng *rand.Rand, b array.Builder) {
 	case *array.Float64Builder:
 		b.Append(rng.NormFloat64() * float64(u))
 	case *array.StringBuilder:
-		b.Append(texts[rng.IntN(len(texts))])
+		b.Append(awkwardStrings[rng.IntN(len(awkwardStrings))])
 	case *array.BinaryBuilder:
 		raw := []byte{0, '"', ',', '\n', '\r', 0xff, 0xc3, 'x'}
 		rng.Shuffle(len(raw), func(i, j int) { raw[i], raw[j] = raw[j], raw[i] })

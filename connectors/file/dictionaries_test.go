@@ -30,7 +30,8 @@ func (m *mixed) Next() bool                     { m.at++; return m.at <= len(m.r
 func (m *mixed) RecordBatch() arrow.RecordBatch { return m.recs[m.at-1] }
 func (m *mixed) Err() error                     { return nil }
 
-// growing returns records whose dictionaries begin with those of the records before, until another one begins.
+// growing returns records in which each dictionary extends the previous dictionary, until it is
+// replaced.
 func growing() (recs []arrow.RecordBatch) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}}, nil)
 	for range 2 {
@@ -47,7 +48,7 @@ func growing() (recs []arrow.RecordBatch) {
 	return recs
 }
 
-// A file of Parquet has plain texts, whether or not they come as dictionaries.
+// Dictionary-encoded input is written to Parquet with a plain string type.
 func TestDictionariesBecomeStrings(t *testing.T) {
 	if !connectors.TakesDictionaries(file.Sink{}) || connectors.TakesDictionaries(file.Sink{Format: file.CSV}) ||
 		connectors.TakesDictionaries(file.Sink{PartitionBy: []string{"s"}}) {
@@ -96,7 +97,7 @@ func TestDictionariesBecomeStrings(t *testing.T) {
 	}
 }
 
-// Texts that repeat in a Parquet file may be read as dictionaries, and have the same values.
+// Low-cardinality Parquet strings may be read as dictionaries, with the same values.
 func TestReadDictionaries(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{
 		{Name: "few", Type: arrow.BinaryTypes.String, Nullable: true},

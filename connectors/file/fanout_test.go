@@ -41,7 +41,7 @@ func TestDividedSinkConforms(t *testing.T) {
 	}, rows, bad)
 }
 
-// A source reads the same rows back from the folders, whatever their values are.
+// A source reads the same rows back from partition folders, for arbitrary partition values.
 func TestDividedRoundTrip(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	for i, typ := range canonical {

@@ -104,7 +104,7 @@ func checkRecords(t *testing.T, path string, text []byte, comma byte) (recs []st
 	}
 }
 
-// checkAgainstStandard compares the fields with those of encoding/csv, if that accepts the record.
+// checkAgainstStandard uses encoding/csv as an oracle for the fields, if it accepts the record.
 func checkAgainstStandard(t *testing.T, recs []string, raw []byte) {
 	t.Helper()
 	r := csv.NewReader(bytes.NewReader(bytes.TrimPrefix(raw, []byte("\xef\xbb\xbf"))))
@@ -119,11 +119,11 @@ func checkAgainstStandard(t *testing.T, recs []string, raw []byte) {
 		if err != nil {
 			t.Fatalf("record %q: %v; encoding/csv reads it", rec, err)
 		}
-		texts := make([]string, len(fields))
+		values := make([]string, len(fields))
 		for i, f := range fields {
-			texts[i] = string(f.Text)
+			values[i] = string(f.Text)
 		}
-		got = append(got, texts)
+		got = append(got, values)
 	}
 	if !slices.EqualFunc(got, want, slices.Equal) {
 		t.Fatalf("fields are %q, encoding/csv says %q", got, want)

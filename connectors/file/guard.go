@@ -140,8 +140,8 @@ func (r *guardedReader) Lag() connectors.Lag {
 	return connectors.Lag{Rows: rowsLeft(r.Reader), Bytes: -1, Behind: -1}
 }
 
-// cutSum splits a position into the reader's position and the content checksum, which may be empty.
-func cutSum(at connectors.Position) (connectors.Position, string) {
+// splitChecksum splits a position into the reader's position and the content checksum, which may be empty.
+func splitChecksum(at connectors.Position) (connectors.Position, string) {
 	row, sum, _ := strings.Cut(string(at), sumSeparator)
 	return connectors.Position(row), sum
 }

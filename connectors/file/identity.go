@@ -197,7 +197,7 @@ func extends(in input, was version) bool {
 
 // continuesRows is continues for Parquet and Arrow files.
 func continuesRows(in input, e *entry, c *candidate) (*continuation, error) {
-	at, content := cutSum(e.Position)
+	at, content := splitChecksum(e.Position)
 	content = cmp.Or(content, e.v.content)
 	grown := e.v.size != c.v.size // only an Arrow stream can be appended to
 	if grown && !extends(in, e.v) {
@@ -226,7 +226,7 @@ func continuesRows(in input, e *entry, c *candidate) (*continuation, error) {
 // continuesText is continues for CSV and JSON lines, whose positions have a checksum of the
 // decompressed text before them.
 func (p *poll) continuesText(in input, e *entry, c *candidate) (*continuation, error) {
-	at, _ := cutSum(e.Position)
+	at, _ := splitChecksum(e.Position)
 	m, err := parseCursor(c.path, at)
 	if err != nil {
 		return nil, err

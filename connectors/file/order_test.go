@@ -88,7 +88,7 @@ func (r *reading) look() connectors.Discovery {
 	return d
 }
 
-// read ends some of the files, and sometimes moves the ended ones to the archive.
+// read ends some of the files, and sometimes archives the finished files.
 func (r *reading) read(rng *rand.Rand) {
 	for i := range r.known {
 		r.known[i].Ended = r.known[i].Ended || rng.IntN(3) > 0
@@ -104,8 +104,8 @@ func (r *reading) read(rng *rand.Rand) {
 	})
 }
 
-// Each file is found once, in both orders, on disks and in buckets, while others are deleted. The
-// names of folders sort before and after those of files.
+// Each file is found once, in both orders, on disks and in buckets, while others are deleted.
+// Folder names and file names interleave in sort order.
 func TestOrders(t *testing.T) {
 	for _, order := range []file.Order{file.ByTime, file.ByName} {
 		for _, remote := range []bool{false, true} {
@@ -155,7 +155,7 @@ func TestOrders(t *testing.T) {
 	}
 }
 
-// Files are read in the order in which they were written, or in that of their names.
+// Files are read in write order or in name order.
 func TestOrderOfNewFiles(t *testing.T) {
 	dir := t.TempDir()
 	for i, name := range []string{"c.csv", "a.csv", "b.csv"} {

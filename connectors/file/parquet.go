@@ -41,12 +41,12 @@ func openParquet(
 		return nil, err
 	}
 	o := parquet.ScanOptions{StartRow: row, MaxRows: env.MaxRows, Remote: remote(path)}
-	o.Dictionaries = env.Dictionaries && env.Needed == nil
+	o.Dictionaries = env.Dictionaries && env.Predicate == nil
 	for _, c := range schema.Fields() {
 		o.Columns = append(o.Columns, f.Schema().FieldIndices(c.Name)[0])
 	}
-	if env.Needed != nil {
-		pushDownFilter(&o, env.Needed, schema)
+	if env.Predicate != nil {
+		pushDownFilter(&o, env.Predicate, schema)
 	}
 	s, err := f.Scan(o)
 	return &parquetReader{path: path, in: in, scanner: s, schema: schema, opts: o, row: row, total: f.NumRows()}, err
@@ -54,7 +54,7 @@ func openParquet(
 
 // pushDownFilter adds the job's filter to a scan, unless it reads a column that is not stored in
 // the file, such as a partition column.
-func pushDownFilter(o *parquet.ScanOptions, filter *connectors.Needed, schema *arrow.Schema) {
+func pushDownFilter(o *parquet.ScanOptions, filter *connectors.Predicate, schema *arrow.Schema) {
 	var fields []arrow.Field
 	for i, f := range schema.Fields() {
 		if slices.Contains(filter.Columns, f.Name) {
@@ -99,7 +99,7 @@ func (r *parquetReader) Read(ctx context.Context) (c connectors.Chunk, err error
 	part := takeRows(&r.rec, r.opts.MaxRows, 2*batch.MaxBytes)
 	r.row += part.NumRows()
 	c.After, c.Done = connectors.Position(fmt.Sprintf("row %d", r.row)), float64(r.row)/float64(max(1, r.total))
-	c.Needed, r.selection = batch.SplitSelection(r.selection, int(part.NumRows()))
+	c.Selection, r.selection = batch.SplitSelection(r.selection, int(part.NumRows()))
 	c.Rows, err = project(part, r.schema, r.opts.Dictionaries)
 	return c, err
 }

@@ -244,7 +244,7 @@ func (t *streamText) Read(b []byte) (int, error) {
 	}
 }
 
-// waiting tells the user, once, that the job is waiting for data.
+// waiting notifies the user, once, that the job is waiting for data.
 func (s *stream) waiting() {
 	if s.notice != nil {
 		s.notice(fmt.Sprintf("Waiting for the first rows on %s, to infer its columns.", s))

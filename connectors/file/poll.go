@@ -85,7 +85,7 @@ func (p *poll) mergeJoin(ctx context.Context, emit func(*entry, listedFile) erro
 	next, stop := iter.Pull2(p.pattern().list(ctx, p.from))
 	defer stop()
 	f, listErr, more := next()
-	visitNew := func(before func() bool) error {
+	emitNew := func(before func() bool) error {
 		for ; more && listErr == nil && before(); f, listErr, more = next() {
 			if err := emit(nil, f); err != nil {
 				return err
@@ -95,7 +95,7 @@ func (p *poll) mergeJoin(ctx context.Context, emit func(*entry, listedFile) erro
 	}
 	for e, err := range p.ledger.entries {
 		if err == nil {
-			err = visitNew(func() bool { return f.path < string(e.ID) })
+			err = emitNew(func() bool { return f.path < string(e.ID) })
 		}
 		if err != nil {
 			return err
@@ -111,7 +111,7 @@ func (p *poll) mergeJoin(ctx context.Context, emit func(*entry, listedFile) erro
 			return err
 		}
 	}
-	return visitNew(func() bool { return true })
+	return emitNew(func() bool { return true })
 }
 
 func (p *poll) scan(ctx context.Context) (err error) {

@@ -21,9 +21,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// BenchmarkPoll looks for new files among 100,000 old ones. It reports the objects listed by a look, of
-// which S3 returns 1,000 for each request, the size of the archive, and how much the heap grows during
-// a look.
+// BenchmarkPoll polls a folder of 100,000 known files. It reports the objects listed per poll (S3
+// returns 1,000 per request), the archive size, and the heap growth during a poll.
 func BenchmarkPoll(b *testing.B) {
 	const old = 100_000
 	for _, order := range []file.Order{file.ByTime, file.ByName} {
@@ -105,7 +104,7 @@ func (r *rack) ListFrom(_ context.Context, _, from string) iter.Seq2[objstore.Ob
 	}
 }
 
-// archived returns a root whose source has read all files.
+// archived returns a manifest whose source has read all files.
 func archived(ctx context.Context, b *testing.B, store checkpoint.Store, source file.Source, ids []string) *pb.Manifest {
 	src := &pb.Source{Name: "in", Live: true}
 	root := &pb.Manifest{Job: "job", Run: "r", Term: 1, Sources: []*pb.Source{src}}

@@ -16,10 +16,10 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
-// wanted is the column that decides which rows are needed: those that have 1.
+// wanted is the predicate's column. A row passes if the value is 1.
 const wanted = "c0_int64"
 
-var onlyWanted = &connectors.Needed{Columns: []string{wanted}, Rows: func(columns []arrow.Array, n int) (rows []int32) {
+var onlyWanted = &connectors.Predicate{Columns: []string{wanted}, Rows: func(columns []arrow.Array, n int) (rows []int32) {
 	for i := range n {
 		if columns[0].(*array.Int64).Value(i) == 1 {
 			rows = append(rows, int32(i))
@@ -29,7 +29,7 @@ var onlyWanted = &connectors.Needed{Columns: []string{wanted}, Rows: func(column
 }}
 
 // rowsFrom reads a file from a position on, and returns its rows as text and the positions between chunks.
-func rowsFrom(t *testing.T, path string, at connectors.Position, needed *connectors.Needed) (rows [][]string, after []connectors.Position,
+func rowsFrom(t *testing.T, path string, at connectors.Position, predicate *connectors.Predicate) (rows [][]string, after []connectors.Position,
 	err error) {
 	t.Helper()
 	src, env := file.Source{URL: path}, connectors.Env{MaxRows: 50}
@@ -37,7 +37,7 @@ func rowsFrom(t *testing.T, path string, at connectors.Position, needed *connect
 	if err != nil {
 		t.Fatal(err)
 	}
-	env.Needed = needed
+	env.Predicate = predicate
 	r, err := src.Open(t.Context(), env, schema, splits[0], at)
 	if err != nil {
 		return nil, nil, err
@@ -51,8 +51,8 @@ func rowsFrom(t *testing.T, path string, at connectors.Position, needed *connect
 		if err != nil {
 			return nil, nil, err
 		}
-		if needed != nil && !slices.Equal(c.Needed, needed.Rows(c.Rows.Columns(), int(c.Rows.NumRows()))) {
-			t.Fatalf("the chunk before %q says that rows %v are needed", c.After, c.Needed)
+		if predicate != nil && !slices.Equal(c.Selection, predicate.Rows(c.Rows.Columns(), int(c.Rows.NumRows()))) {
+			t.Fatalf("the chunk before %q says that rows %v are needed", c.After, c.Selection)
 		}
 		for i := range int(c.Rows.NumRows()) {
 			row := make([]string, c.Rows.NumCols())
@@ -66,19 +66,19 @@ func rowsFrom(t *testing.T, path string, at connectors.Position, needed *connect
 	}
 }
 
-// Needed rows are complete, also if the reader starts in the middle. The other rows are complete in the column that
+// Selected rows are complete, even if the reader starts in the middle. The other rows are complete in the column that
 // decides.
-func TestParquetReadsNeededRows(t *testing.T) {
+func TestParquetPredicatePushdown(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
 	for round := range 10 {
 		schema := schemaOf(round%2 == 0, append([]arrow.DataType{arrow.PrimitiveTypes.Int64}, canonical...)...)
 		var recs []arrow.RecordBatch
 		for range 1 + rng.IntN(4) {
 			rec, flags := random(rng, schema, rng.IntN(300)), array.NewInt64Builder(memory.DefaultAllocator)
-			share := rng.Float64() * rng.Float64()
+			selectivity := rng.Float64() * rng.Float64()
 			for range rec.NumRows() {
 				flag := int64(0)
-				if rng.Float64() < share {
+				if rng.Float64() < selectivity {
 					flag = 1
 				}
 				flags.Append(flag)

@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
-// Later files may have more columns. Rows of files without them have nulls, as in CSV files. A column that has no value
-// in a file, and no type therefore, has that of the other files.
+// Later files may have more columns. Rows of files without them have nulls, as in CSV files. A
+// column that is all null in one file takes its type from the other files.
 func TestColumnsOfLaterFiles(t *testing.T) {
 	field := func(name string, of arrow.DataType) arrow.Field {
 		return arrow.Field{Name: name, Type: of, Nullable: true}

@@ -23,8 +23,8 @@ func outputID(number uint64) connectors.OutputID {
 	return connectors.OutputID{Job: "job", Run: "r1", Sink: "out", Range: "s000", Number: number}
 }
 
-// visible returns the files in a folder that data tools read: all except those that begin with a
-// dot or an underscore.
+// visible returns the files in a folder that data tools read. They skip names that begin with a dot
+// or an underscore.
 func visible(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -98,7 +98,7 @@ func TestRoundTrip(t *testing.T) {
 		recs[fmt.Sprintf("%s alone", typ)] = random(rng, schemaOf(true, typ), 8)
 	}
 	var rows []row
-	for _, s := range texts {
+	for _, s := range awkwardStrings {
 		rows = append(rows, row{nil, s}, row{s, s}, row{s, nil})
 	}
 	recs["texts"] = table(t, cols(`a,"b":text`, "c\nd:text"), rows...)

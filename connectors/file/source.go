@@ -227,7 +227,7 @@ func (s Source) openColumns(ctx context.Context, env connectors.Env, schema *arr
 		return r, err
 	}
 	in = s.pinned(path, in, was)
-	at, known := cutSum(at)
+	at, known := splitChecksum(at)
 	was.content = cmp.Or(was.content, known)
 	opened, err := s.openFile(ctx, env, path, in, schema, was, at)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
-// Other programs must not take the times of a Parquet file for local ones.
+// Other programs must not interpret Parquet timestamps as local time.
 func TestTimesAreUTC(t *testing.T) {
 	mem := memory.NewCheckedAllocator(memory.NewGoAllocator())
 	defer mem.AssertSize(t, 0)

@@ -99,7 +99,7 @@ func parseVersion(s string) (version, error) {
 			}
 		}
 	}
-	if sums := len(v.content) + len(v.ends); err != nil || v.String() != s || sums != 0 && sums != sumDigits {
+	if digits := len(v.content) + len(v.ends); err != nil || v.String() != s || digits != 0 && digits != sumDigits {
 		return v, invalidf("%q is not the version of a file", s)
 	}
 	return v, nil
@@ -177,7 +177,7 @@ func (was version) changes(in input) (how, err error) {
 	return nil, nil
 }
 
-// changedError reports a changed file and tells the user how to recover.
+// changedError reports a changed file with recovery instructions.
 func changedError(path string, was version, why error) error {
 	help := "put the old file back or keep the new file, and start the job again"
 	if errors.Is(why, errTouched) {

@@ -41,7 +41,7 @@ type handler struct {
 }
 
 // ServeHTTP implements http.Handler. Every path must write a status: the default is 200, which
-// would tell the sender that its rows are safe.
+// would acknowledge rows that are not durable.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	err := h.authorize(w, r)
 	if err == nil {

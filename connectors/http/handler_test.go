@@ -72,7 +72,7 @@ func TestTruncatedBodyIsNotAcknowledged(t *testing.T) {
 	}
 }
 
-func TestBodiesShareTheBudget(t *testing.T) {
+func TestBudgetCoversAllBodies(t *testing.T) {
 	i := open(t, sabothttp.Source{Like: order{}})
 	huge := oneOrder + strings.Repeat(" ", bufferBytes)
 	const tooLarge = "413 the body has more than 65536 bytes: send smaller requests, or raise --memory"

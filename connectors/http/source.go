@@ -74,7 +74,8 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	if event := connectors.InboxFrom(ctx); event != nil {
 		event.Subscribe()
 	} else if _, _, err := net.SplitHostPort(s.Listen); err != nil {
-		bad = append(bad, invalid("the address to listen on is %q, but must be host:port, such as 127.0.0.1:8080", s.Listen))
+		bad = append(bad,
+			invalid("the address to listen on is %q, but must be host:port, such as 127.0.0.1:8080", s.Listen))
 	}
 	if !strings.HasPrefix(s.path(), "/") {
 		bad = append(bad, invalid("the path %q does not begin with /", s.Path))

@@ -100,7 +100,8 @@ func checkCompacted(ctx context.Context, admin *kadm.Client, topic string) error
 	}
 	for _, c := range configs[0].Configs {
 		if c.Key == "cleanup.policy" && c.Value != nil && !strings.Contains(*c.Value, "compact") {
-			return fmt.Errorf("topic %q is not compacted, but the sink has the option compacted: remove the option, or run\n"+
+			return fmt.Errorf("topic %q is not compacted, but the sink has the option compacted: "+
+				"remove the option, or run\n"+
 				"  kafka-configs.sh --bootstrap-server ... --alter --topic %s --add-config cleanup.policy=compact", topic, topic)
 		}
 	}

@@ -29,7 +29,7 @@ const (
 // with one request in flight.
 //
 // We cannot use franz-go's consumer: it does not report the offset after an aborted transaction, so
-// a reader could not tell that it has caught up.
+// a reader could not detect that it has caught up.
 type fetcher struct {
 	client    *kgo.Client
 	committed bool // read_committed isolation
@@ -230,8 +230,8 @@ func (f *fetcher) resolveLeaders(ctx context.Context) {
 	}
 }
 
-// trouble returns the time of the last response and the cause, if a partition is unreachable.
-func (f *fetcher) trouble(p *partition) (since time.Time, err error) {
+// outage returns the time of the last response and the cause, if a partition is unreachable.
+func (f *fetcher) outage(p *partition) (since time.Time, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(p.queue) > 0 || p.err != nil || f.now().Sub(p.lastResponse) < responseExpiry {

@@ -36,7 +36,7 @@ func (g *group) commit(topic string, partition int32, offset int64) {
 	signal(g.changed)
 }
 
-// run commits offsets until ctx is done, and then flushes once more.
+// run commits offsets until ctx is done, and then does a final flush.
 func (g *group) run(ctx context.Context) {
 	logged := ""
 	for ended := false; !ended; pause(ctx, commitInterval, nil) {

@@ -64,7 +64,7 @@ func relay(p relayParams) *sabot.Job {
 type disturb func(t *testing.T, v *conntest.ChaosJob, grow func()) []*exec.Cmd
 
 // Processes are killed and frozen at random moments while rows arrive, and a partition is added. In
-// the end the topic has every row once, and those of each writer in order.
+// the end the topic has every row once, and each writer's rows in order.
 func TestExactlyOnce(t *testing.T) {
 	tier.Integration(t)
 	t.Run("kfake", func(t *testing.T) {
@@ -270,8 +270,7 @@ func relayed(t *testing.T, brokers []string, disturb disturb, args ...string) (g
 	return got, sent
 }
 
-// logTransactions logs how far the consumers of committed records can read a topic, and what holds them
-// up.
+// logTransactions logs a topic's last stable offsets and the open transactions that hold them back.
 func logTransactions(t *testing.T, admin *kadm.Client, topic string) {
 	t.Helper()
 	committed, err := admin.ListCommittedOffsets(t.Context(), topic)

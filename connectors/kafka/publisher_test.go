@@ -263,7 +263,7 @@ func consumeAll(t testing.TB, brokers []string, topic string) []string {
 	return rows
 }
 
-// check compares the rows with the published ones. The keys of a range must be in order.
+// check compares rows with the published rows. The keys of a range must be in order.
 func (c *crashes) check(rows []string) {
 	c.t.Helper()
 	type key struct {

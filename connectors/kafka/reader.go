@@ -164,7 +164,7 @@ func (r *reader) Lag() connectors.Lag {
 }
 
 // Outage implements connectors.OutageReporter.
-func (r *reader) Outage() (since time.Time, err error) { return r.fetcher.trouble(r.partition) }
+func (r *reader) Outage() (since time.Time, err error) { return r.fetcher.outage(r.partition) }
 
 // Committed implements connectors.CommitListener.
 func (r *reader) Committed(at connectors.Position) {

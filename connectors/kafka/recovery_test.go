@@ -85,7 +85,8 @@ func TestHangingTransactionOfLivePublisher(t *testing.T) {
 	}
 }
 
-// If nobody knows the outcome of a forgotten transaction, its rows are aborted, and the output is published again.
+// If the outcome of a hanging transaction is unknown, its rows are aborted, and the output is
+// published again.
 func TestHangingTransactionWithoutOutcome(t *testing.T) {
 	f := newHanging(t)
 	f.publish()
@@ -143,8 +144,9 @@ func (f *hangingTransaction) publish() {
 	}
 }
 
-// forget writes a row and the number of the output in the name of the last producer, but does not tell the coordinator. Only
-// brokers before version 4 allow that, so a check is switched off for it.
+// forget writes a row and the number of the output as the last producer, without registering them
+// with the transaction coordinator. Only brokers before version 4 allow that, so a check is
+// switched off for it.
 func (f *hangingTransaction) forget() {
 	f.t.Helper()
 	f.verify("false")

@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// sized returns rows whose texts have the given lengths. A negative one is a null.
+// sized returns rows with strings of the given lengths. A negative length yields a null.
 func sized(char string, lengths ...int) arrow.RecordBatch {
 	b := array.NewRecordBuilder(memory.DefaultAllocator, totals)
 	defer b.Release()
@@ -33,7 +33,7 @@ func sized(char string, lengths ...int) arrow.RecordBatch {
 	return b.NewRecordBatch()
 }
 
-// The sink refuses exactly those rows that the brokers would refuse: all others can be published.
+// The sink refuses a row if and only if the brokers would reject it.
 func TestRefused(t *testing.T) {
 	t.Run("kfake", func(t *testing.T) { isDenied(t, cluster(t, 1).ListenAddrs()) })
 	t.Run("Apache Kafka", func(t *testing.T) { isDenied(t, []string{apacheKafka(t).Addr}) })

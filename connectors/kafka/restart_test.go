@@ -21,7 +21,7 @@ import (
 var restarts = flag.Int("kafka.restarts", 1, "how often a test kills the broker while outputs are published")
 
 // The broker is killed while several ranges are published, and many of their publishers with it. A
-// consumer sees each row once, and no range waits for a transaction that nobody ends.
+// consumer sees each row once, and no range waits for a hanging transaction.
 func TestBrokerThatRestarts(t *testing.T) {
 	k := Broker.Get(t)
 	const topic = "restarts"
@@ -33,7 +33,7 @@ func TestBrokerThatRestarts(t *testing.T) {
 	if _, err := admin.CreateTopic(t.Context(), testParts, 1, nil, topic); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _, _ = admin.DeleteTopic(context.Background(), topic) }) // nobody else uses it
+	t.Cleanup(func() { _, _ = admin.DeleteTopic(context.Background(), topic) }) // private to this test
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

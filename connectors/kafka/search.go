@@ -15,8 +15,8 @@ import (
 // number proves that the range has published nothing.
 const searchAge = time.Hour
 
-// needsSearch reports whether the stored output number may have expired or been lost, so that only
-// the topic can tell whether the output was published.
+// needsSearch reports whether the stored output number may have expired or been lost, so that the
+// topic must be searched for the output.
 func (p *publisher) needsSearch(id connectors.OutputID) bool {
 	if p.test != nil && p.test.ignoreNumber {
 		return false

@@ -243,7 +243,8 @@ func (s *Sink) validate(rows *arrow.Schema) (problems []string) {
 		problems = append(problems, "the topic is empty")
 	}
 	if _, ok := codecs[s.Compression]; !ok {
-		problems = append(problems, fmt.Sprintf("unknown compression %q: use none, gzip, snappy, lz4 or zstd", s.Compression))
+		problems = append(problems,
+			fmt.Sprintf("unknown compression %q: use none, gzip, snappy, lz4 or zstd", s.Compression))
 	}
 	if s.Compacted && len(s.Key) == 0 {
 		problems = append(problems, "a compacted topic needs a key")

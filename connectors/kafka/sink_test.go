@@ -41,8 +41,7 @@ func totalRows(n int) arrow.RecordBatch {
 	return b.NewRecordBatch()
 }
 
-// records returns all committed records of a topic, as text. Those of aborted transactions are left
-// out.
+// records returns all committed records of a topic, skipping aborted transactions.
 func records(t testing.TB, brokers []string, topic string) (out []*kgo.Record) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics(topic),
@@ -215,14 +214,14 @@ func TestUnreachableBrokers(t *testing.T) {
 }
 
 // Each missing right is named, with the command that grants it.
-func TestMissingRights(t *testing.T) {
+func TestMissingPermissions(t *testing.T) {
 	allow := func(r kmsg.ACLResourceType, name string, op kmsg.ACLOperation) kfake.ACL {
 		return kfake.ACL{Resource: r, Name: name, Pattern: kmsg.ACLResourcePatternTypePrefixed, Operation: op, Allow: true}
 	}
 	topic, txn, group := kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeTransactionalId, kmsg.ACLResourceTypeGroup
 	describe := allow(topic, "orders", kmsg.ACLOperationDescribe)
 	write := allow(topic, "orders", kmsg.ACLOperationWrite)
-	for user, rights := range map[string][]kfake.ACL{
+	for user, acls := range map[string][]kfake.ACL{
 		"nothing":   nil,
 		"describes": {describe},
 		"writes":    {write},
@@ -231,7 +230,7 @@ func TestMissingRights(t *testing.T) {
 	} {
 		t.Run(user, func(t *testing.T) {
 			c := cluster(t, 1, kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "admin", "admin"),
-				kfake.User("SCRAM-SHA-512", user, "secret", rights...))
+				kfake.User("SCRAM-SHA-512", user, "secret", acls...))
 			sasl := &kafka.SASL{User: user, Password: "secret"}
 			err := (&kafka.Sink{Brokers: c.ListenAddrs(), Topic: "orders", SASL: sasl}).Check(t.Context(), env, totals)
 			source := kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", SASL: sasl, Schema: orders}

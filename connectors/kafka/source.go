@@ -247,7 +247,9 @@ func (s Source) Discover(ctx context.Context, env connectors.Env, known []connec
 		}
 		splits := splitsOf(topics)
 		gone := slices.ContainsFunc(known, func(k connectors.Split) bool {
-			return !slices.ContainsFunc(splits, func(s connectors.Split) bool { return s.ID == k.ID && s.Version == k.Version })
+			return !slices.ContainsFunc(splits, func(s connectors.Split) bool {
+				return s.ID == k.ID && s.Version == k.Version
+			})
 		})
 		if !gone || attempt == 5 {
 			return splits, nil

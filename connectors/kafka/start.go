@@ -61,7 +61,8 @@ func (s Start) resolve(ctx context.Context, admin *kadm.Client, committed bool, 
 		first, ok := found.Lookup(topics[0], number)
 		end, _ := ends.Lookup(topics[0], number)
 		if !ok {
-			problems = append(problems, fmt.Sprintf("start names partition %d, which topic %q does not have", number, topics[0]))
+			problems = append(problems,
+				fmt.Sprintf("start names partition %d, which topic %q does not have", number, topics[0]))
 		} else if offset < first.Offset || offset > end.Offset {
 			problems = append(problems,
 				fmt.Sprintf("start names offset %d of partition %d, but the valid range is %d to %d", offset,

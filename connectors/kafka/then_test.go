@@ -44,8 +44,8 @@ func backfill(p backfillParams) *sabot.Job {
 }
 
 // A job reads files and then a topic, which also has the last hours of the files. Its processes are
-// killed and frozen all the time, and rows arrive meanwhile. In the end every row is there once, and
-// those of each writer cross the seam in order.
+// killed and frozen all the time, and rows arrive meanwhile. In the end every row is there once,
+// and each writer's rows stay in order across the switch.
 func TestThen(t *testing.T) {
 	const writers, files, past, overlap = 3, 30, 6000, 200
 	c := cluster(t, 1)

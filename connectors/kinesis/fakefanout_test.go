@@ -14,8 +14,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream/eventstreamapi"
 )
 
-// fakeStream is a server with one stream that pushes its records. It answers what a source with enhanced
-// fan-out asks for. kinesis-mock leaves out the first message of a subscription, which the SDK waits for.
+// fakeStream is a server with one stream that pushes its records. It implements the calls that
+// enhanced fan-out needs. kinesis-mock leaves out the first message of a subscription, which the
+// SDK waits for.
 type fakeStream struct {
 	t        *testing.T
 	endpoint string
@@ -24,7 +25,7 @@ type fakeStream struct {
 	shards     []*fakeShard
 	consumers  map[string]int // name to how often it was looked up; it is ready at the second time
 	life       time.Duration  // how long a subscription lasts
-	reserved   time.Duration  // how long nobody else can subscribe to a shard
+	reserved   time.Duration  // how long a subscription blocks other subscribers to its shard
 	subscribed int            // number of subscriptions
 }
 
@@ -159,8 +160,8 @@ func (f *fakeStream) list() (shards []map[string]any) {
 	return shards
 }
 
-// push sends the records of a shard from next on until the subscription expires, somebody else subscribes,
-// or the shard ends. It is called with the lock held.
+// push sends the records of a shard from next on until the subscription expires, another client
+// subscribes, or the shard ends. It is called with the lock held.
 func (f *fakeStream) push(w http.ResponseWriter, r *http.Request, s *fakeShard, next int) {
 	f.subscribed++
 	me, began := f.subscribed, time.Now()

@@ -167,7 +167,7 @@ func (p plainSource) Describe(ctx context.Context, env connectors.Env) (*arrow.S
 	return arrow.NewSchema(schema.Fields()[:1], nil), splits, nil
 }
 
-// While shards are divided and merged, each row is read once, and those of a key in order.
+// While shards are split and merged, each row is read once, in order per key.
 func TestResharding(t *testing.T) {
 	s := newStream(t, "resharding", 2)
 	src := s.source()

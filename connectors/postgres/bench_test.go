@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 )
 
-// Rows as the text of a COPY, beside the copying of as many bytes.
+// BenchmarkCopyText compares encoding rows for COPY with a plain copy of as many bytes.
 func BenchmarkCopyText(b *testing.B) {
 	const n = 8192
 	schema := arrow.NewSchema([]arrow.Field{{Name: "id", Type: arrow.PrimitiveTypes.Int64}, {Name: "name", Type: arrow.BinaryTypes.String},

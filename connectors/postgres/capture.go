@@ -26,7 +26,7 @@ type capture struct {
 	op      int              // index of connectors.OpColumn in the schema, or -1
 
 	at      position // after the rows decoded so far
-	step    int64    // changes of the table in the current transaction, including skipped ones
+	step    int64    // changes of the table in the current transaction, including skipped changes
 	catalog *catalog
 	order   keyOrder
 

@@ -58,7 +58,7 @@ func (s *shop) write(rows *sabot.Stream, key ...string) {
 	rows.Sink("out", &postgres.Sink{URL: s.URL, Table: "result", Key: key, Create: true})
 }
 
-const sums = "select bank, count(*), sum(cents) from accounts group by 1"
+const totalsQuery = "select bank, count(*), sum(cents) from accounts group by 1"
 
 func (s *shop) sum(j *sabot.Job) {
 	s.write(s.table(j, "accounts").KeyBy("bank").Aggregate("sums", sabot.Count().As("n"), sabot.Sum("cents").As("cents")), "bank")
@@ -140,7 +140,7 @@ func TestMigrations(t *testing.T) {
 		"partition came and went": {partitioned,
 			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); drop table x", ""},
 	} {
-		for job, query := range map[string]string{"copy": "table accounts", "sum": sums} {
+		for job, query := range map[string]string{"copy": "table accounts", "sum": totalsQuery} {
 			t.Run(name+"/"+job, func(t *testing.T) {
 				t.Parallel()
 				s := newShop(t, c.setup)
@@ -230,7 +230,7 @@ func TestInitialSnapshotIsAtomic(t *testing.T) {
 	s := newShop(t, accounts+`insert into accounts select i, 'c', 1 from generate_series(4, 103) i;
 		create table result (bank text primary key, n bigint, cents bigint);`+recordTotals)
 	s.build, s.opt.Memory, s.opt.Rate, s.opt.Checkpoint = s.sum, 2, 400, 10*time.Millisecond
-	s.expect(sums)
+	s.expect(totalsQuery)
 	s.same("select distinct total from seen", "select 700")
 }
 
@@ -381,13 +381,13 @@ func TestUnionOfTablesWithDifferentKeys(t *testing.T) {
 func TestResnapshotRewritesSink(t *testing.T) {
 	s := newShop(t, accounts)
 	s.build = s.sum
-	s.expect(sums)
+	s.expect(totalsQuery)
 	s.Exec("update result set bank = 'z' where bank = 'a'; alter table result add unique (n)")
-	s.expect(sums, "accounts")
+	s.expect(totalsQuery, "accounts")
 	s.Exec("delete from accounts where id = 1")
 	s.stops("result_n_key")
 	s.Exec("insert into accounts values (4, 'b', 1)")
-	s.expect(sums, "accounts")
+	s.expect(totalsQuery, "accounts")
 }
 
 // Values that are read as strings are compared as PostgreSQL compares them, or only after a cast.
@@ -410,11 +410,11 @@ func TestTextualTypes(t *testing.T) {
 func TestOverflowStops(t *testing.T) {
 	s := newShop(t, accounts+"alter table accounts alter cents type bigint")
 	s.build = s.sum
-	s.expect(sums)
+	s.expect(totalsQuery)
 	s.Exec("insert into accounts values (4, 'a', 9223372036854775807)")
 	s.stops("overflows", "--resnapshot")
 	s.Exec("delete from accounts where id = 4")
-	s.expect(sums, "accounts")
+	s.expect(totalsQuery, "accounts")
 }
 
 // The engine fences the previous run after --fresh, even in a table without a key.

@@ -261,11 +261,11 @@ func TestCheckNamesTheRemedy(t *testing.T) {
 
 	s.URL = strings.Replace(db.URL, "postgres@", "writer@", 1)
 	if text = problem(s); !strings.Contains(text, "user writer lacks permission to select, insert, update on table sales.sabot_outputs") {
-		t.Errorf("missing rights: %s", text)
+		t.Errorf("missing permissions: %s", text)
 	}
 	db.Exec(strings.Split(strings.TrimSuffix(sql(text), ";\n"), ";")...)
 	if text := problem(s); text != "" {
-		t.Errorf("after granting the rights: %s", text)
+		t.Errorf("after granting the permissions: %s", text)
 	}
 
 	db.Exec("create table old (shop text, cents timestamptz, at date not null)", createOutputs("public"))

@@ -116,8 +116,8 @@ func (f *feed) acquireSlot(ctx context.Context) (*pgconn.PgConn, error) {
 			return nil, fmt.Errorf("read replication slot %s: %v", f.slot, err) // the next attempt checks the slot
 		}
 		// The slot is in use. If a previous owner of the tables holds it, terminate that
-		// connection, which also fences the owner. A connection of this process closes by itself,
-		// unless it belongs to another reader.
+		// connection, which also fences the owner. A connection of this process closes without
+		// intervention, unless it belongs to another reader.
 		var own bool
 		err = f.queries.QueryRow(ctx, `select coalesce(bool_or(a.application_name = $2), false)
 			from pg_replication_slots s join pg_stat_activity a on a.pid = s.active_pid where s.slot_name = $1`,

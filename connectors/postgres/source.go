@@ -9,8 +9,8 @@ import (
 )
 
 // Source captures a table: it reads a snapshot of the rows, and then each committed change. To the
-// job, the table is a changelog with the table's columns, except generated ones. Updates, deletes
-// and TRUNCATE retract rows, so every result equals the same query over the table's current rows.
+// job, the table is a changelog of its non-generated columns. Updates, deletes and TRUNCATE retract
+// rows, so every result equals the same query over the table's current rows.
 //
 // The sources of a job that read one database share a replication slot, and checkpoints fall
 // between the database's transactions. The server retains its write-ahead log until the job has
@@ -122,7 +122,7 @@ func (s Source) Resnapshot(at connectors.Position) connectors.Position {
 	return p.encode()
 }
 
-// Open implements connectors.Source, for a table that is read by itself.
+// Open implements connectors.Source. It reads a single table.
 func (s Source) Open(_ context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
 	table := connectors.CapturedTable{Name: string(split.ID), Source: s, Schema: schema, Position: at}

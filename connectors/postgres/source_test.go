@@ -204,8 +204,8 @@ func TestReplicaIdentities(t *testing.T) {
 		"1|(null)|delete", "1|(null)|delete")
 }
 
-// While the table is copied, its rows change and the copy begins anew from time to time. In the end
-// the changes add up to the table, and each row of it came once.
+// Rows change during the snapshot, which restarts from time to time. In the end, replaying the
+// changes yields the table, and each row was delivered once.
 func TestCopyWhileRowsChange(t *testing.T) {
 	db := server.Get(t).Database(t)
 	for _, key := range []string{"bigint", "text", "char(8)"} {
@@ -303,7 +303,7 @@ func TestLargeValues(t *testing.T) {
 	f.want("1|"+body+"|3|update", "1|"+body+"|3|delete")
 }
 
-// A reader goes on after a restart of the server, and another owner takes the slot from it.
+// A reader resumes after a restart of the server, and another owner takes the slot from it.
 func TestServerRestart(t *testing.T) {
 	p := servertest.StartPostgres(t)
 	db := p.Database(t)
@@ -337,7 +337,8 @@ func TestServerRestart(t *testing.T) {
 	})
 }
 
-// Postgres begins with the oldest change that it still has, whatever position is asked for.
+// Postgres begins with the oldest change that it still has, even if an earlier position is
+// requested.
 func TestLostChanges(t *testing.T) {
 	db, s := customers(t)
 	f := follow(t, s)

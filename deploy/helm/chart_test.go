@@ -24,7 +24,7 @@ var update = flag.Bool("update", false, "rewrite the rendered charts")
 // that they run.
 var cases = map[string]string{"program": "./examples/flights", "jobfile": "./cmd/sabot"}
 
-// secret matches the token, which each rendering draws anew.
+// secret matches the token, which is random in each rendering.
 var secret = regexp.MustCompile(`(?m)^  token: .*$`)
 
 func TestRenderedChart(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 const maxSize = 50 << 20
 
 // The image of an example runs the whole job in a container, as its unprivileged user and with a
-// read-only root. The results equal those of a run outside.
+// read-only root. A run on the host gives the same results.
 func TestFlightsInContainer(t *testing.T) {
 	runc, err := exec.LookPath("runc")
 	if err != nil || os.Getuid() != 0 {

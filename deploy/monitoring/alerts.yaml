@@ -24,7 +24,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The bucket of job {{ $labels.job_name }} has been failing for {{ $value | humanizeDuration }}
-          description: The job waits and goes on when the bucket answers. sabot status shows the call that fails.
+          description: The job waits and resumes when the bucket responds. sabot status shows the call that fails.
 
       - alert: SabotRowsLost
         expr: max by (job_name) (increase(sabot_rows_lost_total[10m])) > 0

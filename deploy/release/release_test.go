@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/program"
 )
 
-// compiled returns a small program for all platforms. It takes the programs for Linux as those for Apple's
-// system too, which saves compiling.
+// compiled returns a small program for all platforms. It reuses the Linux binaries for macOS to
+// save compile time.
 func compiled(t *testing.T) (programs []program.Program) {
 	t.Helper()
 	dir := t.TempDir()
@@ -127,7 +127,7 @@ func TestNotes(t *testing.T) {
 	}
 }
 
-// systemd understands every line of the unit, and the process has few rights.
+// systemd understands every line of the unit, and the process has few privileges.
 func TestUnit(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Fatal("checking the unit needs systemd-analyze")

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-var counted = regexp.MustCompile(`(\d+) orders in (\d+) windows?, each counted exactly once\.`)
+var verdictLine = regexp.MustCompile(`(\d+) orders in (\d+) windows?, each counted exactly once\.`)
 
 // The example continues after a kill, and counts every order once.
 func TestKilledLive(t *testing.T) {
@@ -47,7 +47,7 @@ func TestKilledLive(t *testing.T) {
 			if err != nil || bytes.Contains(out, []byte("error")) {
 				t.Fatalf("run %d: %v\n%s", run, err, out)
 			}
-			for i, m := range counted.FindAllSubmatch(out, -1) {
+			for i, m := range verdictLine.FindAllSubmatch(out, -1) {
 				if orders, _ = strconv.Atoi(string(m[1])); i == 0 { // may still be the earlier run's count
 					before = max(before, orders)
 				}

@@ -26,10 +26,10 @@ type total struct {
 
 // ledger compares the totals with the orders.
 type ledger struct {
-	orders  map[time.Time]int64 // by window, as in the topic orders
-	counted map[time.Time]int64 // by window, as in the topic totals
-	last    map[string]total    // by shop
-	sales   map[string]int64    // cumulative cents by shop
+	orders   map[time.Time]int64 // by window, as in the topic orders
+	reported map[time.Time]int64 // by window, as in the topic totals
+	last     map[string]total    // by shop
+	sales    map[string]int64    // cumulative cents by shop
 }
 
 func newLedger() *ledger {
@@ -49,7 +49,7 @@ func (l *ledger) add(r *kgo.Record) error {
 	if err := json.Unmarshal(r.Value, &t); err != nil {
 		return err
 	}
-	l.counted[t.WindowStart.UTC()] += t.Orders
+	l.reported[t.WindowStart.UTC()] += t.Orders
 	l.sales[t.Shop] += t.Cents
 	if !t.WindowStart.Before(l.last[t.Shop].WindowStart) {
 		l.last[t.Shop] = t
@@ -61,13 +61,13 @@ func (l *ledger) add(r *kgo.Record) error {
 func (l *ledger) verdict(now time.Time) string {
 	var windows, right, missing, twice int64
 	for start, n := range l.orders {
-		switch counted := l.counted[start]; {
-		case counted == n:
+		switch reported := l.reported[start]; {
+		case reported == n:
 			windows, right = windows+1, right+n
-		case counted > n:
-			twice += counted - n
+		case reported > n:
+			twice += reported - n
 		case now.Sub(start) > 6*window:
-			missing += n - counted
+			missing += n - reported
 		}
 	}
 	plural := "s"

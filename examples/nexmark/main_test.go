@@ -167,7 +167,7 @@ func (r *trial) kill(checkpoints, rate int) bool {
 	return !cmd.ProcessState.Exited()
 }
 
-// committed returns the root of the job's state, which every checkpoint replaces.
+// committed returns the job's manifest, which every checkpoint replaces.
 func (r *trial) committed() []byte {
 	body, err := os.ReadFile(filepath.Join(r.dir, "bucket", "nexmark-"+r.query, "CURRENT"))
 	if err != nil {

@@ -62,7 +62,7 @@ func want(t *testing.T, got []string, want ...string) {
 	}
 }
 
-// The examples are those of the specification.
+// The examples come from the Avro specification.
 func TestSpecification(t *testing.T) {
 	f := avro.Format{Schema: `{"type":"record","name":"test",
 		"fields":[{"name":"a","type":"long"},{"name":"b","type":"string"}]}`}
@@ -292,7 +292,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// FuzzSchema accepts any schema without a panic, and decodes messages with those that are valid.
+// FuzzSchema checks that no schema causes a panic, and decodes messages with each valid schema.
 func FuzzSchema(f *testing.F) {
 	for _, s := range []string{orderV1, orderV2, nested, `"string"`, `{"type":{"type":"long"}}`, `["null",["int"]]`,
 		`{"type":"record","name":"r","fields":[{"name":"a","type":"r","default":{}},{"name":"b","type":"int"}]}`,

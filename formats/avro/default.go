@@ -33,7 +33,7 @@ func parseLeniently(cache *avro.SchemaCache, definition string) (*avro.Schema, e
 const deferredDefault = "sabot.default"
 
 // relax moves each default to a custom property, which the parser does not validate. It also drops
-// invalid decimal annotations, which the specification tells readers to ignore.
+// invalid decimal annotations, which the specification requires readers to ignore.
 func relax(node any) {
 	switch n := node.(type) {
 	case []any:

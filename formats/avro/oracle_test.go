@@ -25,9 +25,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Random messages are written with one version of a random schema and read with the next one. The rows
-// are those that another library reads. The encoder then writes the rows, and the library reads the same
-// values from its messages.
+// Random messages are written with one version of a random schema and read with the next one. A
+// reference library must decode the same rows. The encoder then writes the rows, and the library
+// reads the same values from its messages.
 func TestOracle(t *testing.T) {
 	encoded := 0
 	for seed := range uint64(400) {
@@ -95,8 +95,8 @@ func parsed(t *testing.T, n *node) *oracle.Schema {
 
 func header(id int) []byte { return binary.BigEndian.AppendUint32([]byte{0}, uint32(id)) }
 
-// encode writes the columns that are not JSON, and compares what the other library reads. It returns the
-// number of these columns.
+// encode writes the columns that are not JSON, and checks that the reference library decodes the
+// same values. It returns the number of these columns.
 func encode(t *testing.T, seed uint64, n *node, rows arrow.RecordBatch) int {
 	t.Helper()
 	flat := &node{kind: "record"}

@@ -68,7 +68,7 @@ func fileOf(t testing.TB, text string) *descriptorpb.FileDescriptorProto {
 	return &file
 }
 
-// encoded returns the message that Protobuf makes of a text.
+// encoded parses a message with the Protobuf library and returns its wire encoding.
 func encoded(t testing.TB, text string) []byte {
 	t.Helper()
 	m := dynamicpb.NewMessage(orderType(t))

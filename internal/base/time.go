@@ -1,5 +1,5 @@
 // Package base defines the types that every layer shares: error kinds and the engine's timestamps.
-// Package sabot aliases the public ones, so that the engine does not depend on the job builder.
+// Package sabot aliases the public types, so that the engine does not depend on the job builder.
 package base
 
 import (

@@ -13,21 +13,21 @@ import (
 
 // StandbyState is the state of a coordinator process that does not lead its job.
 type StandbyState struct {
-	Job     string
-	Leader  string        // human-readable; empty if unknown
-	Addrs   []string      // known addresses of the leader
-	Silent  time.Duration // time since the leader's last heartbeat
-	Lease   time.Duration // how long the leader may be silent before this process takes over
-	Trouble string        // the current bucket error, if any
+	Job    string
+	Leader string        // human-readable; empty if unknown
+	Addrs  []string      // known addresses of the leader
+	Silent time.Duration // time since the leader's last heartbeat
+	Lease  time.Duration // how long the leader may be silent before this process takes over
+	Outage string        // the current bucket error, if any
 }
 
 // String names the leader, or explains when this process will take over.
 func (s StandbyState) String() string {
 	job := fmt.Sprintf("job %q", s.Job)
 	switch {
-	case s.Trouble != "":
+	case s.Outage != "":
 		return fmt.Sprintf("this coordinator of %s stands by and cannot take over at the moment: %s; "+
-			"it tries again until the bucket answers", job, s.Trouble)
+			"it tries again until the bucket answers", job, s.Outage)
 	case s.Leader == "":
 		return fmt.Sprintf("this coordinator is about to lead %s", job)
 	case s.Silent > s.Lease/3:
@@ -61,7 +61,7 @@ func (s *Server) standbyError() error {
 		Addrs:    now.Addrs,
 		SilentUs: now.Silent.Microseconds(),
 		LeaseUs:  now.Lease.Microseconds(),
-		Trouble:  now.Trouble,
+		Outage:   now.Outage,
 	})
 	if err != nil {
 		return st.Err()
@@ -74,12 +74,12 @@ func standbyIn(s *status.Status) error {
 	for _, d := range s.Details() {
 		if x, ok := d.(*controlpb.Standing); ok {
 			return &StandbyError{StandbyState{
-				Job:     x.Job,
-				Leader:  x.Leader,
-				Addrs:   x.Addrs,
-				Silent:  time.Duration(x.SilentUs) * time.Microsecond,
-				Lease:   time.Duration(x.LeaseUs) * time.Microsecond,
-				Trouble: x.Trouble,
+				Job:    x.Job,
+				Leader: x.Leader,
+				Addrs:  x.Addrs,
+				Silent: time.Duration(x.SilentUs) * time.Microsecond,
+				Lease:  time.Duration(x.LeaseUs) * time.Microsecond,
+				Outage: x.Outage,
 			}}
 		}
 	}

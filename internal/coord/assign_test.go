@@ -40,7 +40,7 @@ func ownersOf(manifest *pb.Manifest) (who []string, splits, parts map[uint32]int
 	return who, splits, parts
 }
 
-// Each group gets its share of the splits that can be read now, and of those that follow them.
+// Readable splits and their waiting successors are each spread evenly over the groups.
 func TestAssignDividesSplitsThatWait(t *testing.T) {
 	manifest := clusterManifest(200, 1)
 	for _, sp := range manifest.Sources[0].Splits[100:] {

@@ -38,8 +38,8 @@ func (l *loop) confirm(ctx context.Context, r *Ready) {
 	}
 }
 
-// leads returns a Fenced error if another process leads the job. If it cannot tell, it returns nil
-// so as not to mask the original error.
+// leads returns a Fenced error if another process leads the job. If the check is inconclusive, it
+// returns nil so as not to mask the original error.
 func (l *loop) leads(ctx context.Context) error {
 	for began := l.opt.Clock.Now(); ; {
 		manifest, _, err := l.store.Read(ctx)

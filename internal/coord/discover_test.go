@@ -40,7 +40,7 @@ func TestMachineDiscovery(t *testing.T) {
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
 	r.want("snapshot 1 gen=1 final=false")
-	// The worker learns of the new split after it has been asked for the snapshot, and goes on.
+	// The worker learns of the new split after it has been asked for the snapshot, and continues.
 	r.discover("a", "b")
 	r.want("commit epoch=0 floor=1 gen=1", "committed epoch=0")
 	r.report(r.fit(1, 10))

@@ -43,10 +43,10 @@ type Options struct {
 	Invocation bool
 	// Discoveries find the splits of live sources.
 	Discoveries []Discovery
-	// Trouble returns the current bucket error and its duration, for Status. It may be nil.
-	Trouble func(now time.Time) (trouble string, lasts time.Duration)
-	Clock   clock.Clock  // nil: the system clock
-	Log     *slog.Logger // may be nil
+	// Outage returns the current bucket error and its duration, for Status. It may be nil.
+	Outage func(now time.Time) (cause string, lasts time.Duration)
+	Clock  clock.Clock  // nil: the system clock
+	Log    *slog.Logger // may be nil
 }
 
 func (o Options) withDefaults() Options {

@@ -411,8 +411,8 @@ func TestPipeKeepsTheLastProgress(t *testing.T) {
 	}
 }
 
-// A process that was frozen wakes up when another one has long taken over, and read and deleted the input.
-// Whatever it then concludes from the missing input is wrong.
+// A process that was frozen wakes up when another one has long taken over, and read and deleted the
+// input. The former leader must not report the missing input as a failure.
 func TestFormerLeaderReportsNoFailure(t *testing.T) {
 	lose := func(h *hand) {
 		err := h.driver.Do(h.ctx, func(m *Machine, now time.Time) {

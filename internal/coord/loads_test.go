@@ -8,7 +8,7 @@ import (
 )
 
 // A busy partition gets a worker of its own, and a new worker takes partitions from the busiest
-// ones.
+// workers.
 func TestDivideByLoad(t *testing.T) {
 	for name, c := range map[string]struct {
 		owners []uint32

@@ -167,7 +167,7 @@ func (m *Machine) pin(body *pb.Manifest, c *commitInFlight, now time.Time) (chan
 }
 
 // addPin adds a pin to body. It records the unapplied snapshots below the epoch, so that a restore
-// can tell which outputs were committed after the pin.
+// can determine which outputs were committed after the pin.
 func (m *Machine) addPin(body *pb.Manifest, r pinRequest, now time.Time) (*pb.Pin, error) {
 	if r.kind == pb.PinKind_CLONE {
 		return checkpoint.AddClone(body, r.of, r.id, r.name, now)

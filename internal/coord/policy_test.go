@@ -258,8 +258,8 @@ func TestPolicyTakesTilesTogether(t *testing.T) {
 	}
 }
 
-// Compactions are limited to a share of the state at a time, because their inputs and outputs are
-// both stored meanwhile. Short ones do not wait for long ones.
+// Only a fraction of the state is compacted at a time, because inputs and outputs coexist in the
+// bucket. Small compactions do not queue behind large compactions.
 func TestPolicyBudget(t *testing.T) {
 	const mb = int64(1 << 20)
 	manifest := sized()
@@ -321,8 +321,7 @@ func TestPolicyMergesOverlappingBuckets(t *testing.T) {
 	}
 }
 
-// Whatever is written, the number of references stays small, and each byte is rewritten only a few
-// times.
+// Read and write amplification stay bounded for any write pattern.
 func TestPolicyBoundsFanIn(t *testing.T) {
 	for seed := range int64(20) {
 		r := rand.New(rand.NewSource(seed))

@@ -9,9 +9,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// BenchmarkCommit measures the processor time that a coordinator of many workers needs for a
-// checkpoint: for their progress, snapshots and reports, the next manifest and its encoding, the workers'
-// shares of it, and compactions.
+// BenchmarkCommit measures a coordinator's CPU time per checkpoint with many workers. It covers
+// progress, snapshots and reports, building, encoding and projecting the manifest, and scheduling
+// compactions.
 func BenchmarkCommit(b *testing.B) {
 	for _, x := range []struct{ workers, splits, partitions int }{
 		{3, 6, 8},

@@ -55,7 +55,7 @@ func (m *Machine) inOneSnapshot() bool {
 }
 
 // watermarksNeedCommit reports whether some watermarks propagate only through the manifest: between
-// groups, or from active sources to idle ones.
+// groups, or from active sources to idle sources.
 func (m *Machine) watermarksNeedCommit() bool {
 	return checkpoint.Distributed(m.manifest) ||
 		slices.ContainsFunc(m.manifest.Sources, func(s *pb.Source) bool { return s.Component != "" })

@@ -21,9 +21,9 @@ type Status struct {
 	Moving                  bool
 	Reassign                string
 	ReassignFor, ReassignIn time.Duration
-	// Trouble is the coordinator's current bucket error, if any, and TroubleFor its duration.
-	Trouble    string
-	TroubleFor time.Duration
+	// BucketError is the coordinator's current bucket error, if any, and OutageFor its duration.
+	BucketError string
+	OutageFor   time.Duration
 }
 
 // WorkerStatus describes a worker.
@@ -97,8 +97,8 @@ func (w *member) status(now time.Time) WorkerStatus {
 func (d *Driver) Status(ctx context.Context) (s Status, err error) {
 	err = d.Do(ctx, func(m *Machine, now time.Time) {
 		s = m.Status(now)
-		if d.opt.Trouble != nil {
-			s.Trouble, s.TroubleFor = d.opt.Trouble(now)
+		if d.opt.Outage != nil {
+			s.BucketError, s.OutageFor = d.opt.Outage(now)
 		}
 	})
 	return s, err

@@ -14,7 +14,7 @@ import (
 const (
 	slowCommit   = 5 * time.Second
 	slowSnapshot = 10 * time.Second
-	slowTrouble  = 2 * time.Second
+	minOutage    = 2 * time.Second
 	slowAnswer   = 3 * time.Second
 	stuckAfter   = 10 * time.Second // a watermark that does not rise
 	fullQueue    = 0.9
@@ -57,33 +57,33 @@ func (s Status) Why() Why {
 // BucketFails reports whether requests to the bucket fail or take too long. The throughput of the
 // workers then says nothing about their capacity.
 func (s Status) BucketFails() bool {
-	return s.Trouble != "" && s.TroubleFor >= slowTrouble || s.CommitFor >= slowCommit ||
+	return s.BucketError != "" && s.OutageFor >= minOutage || s.CommitFor >= slowCommit ||
 		slices.ContainsFunc(s.Workers, WorkerStatus.bucketFails)
 }
 
-// troubleFor returns how long the worker has had trouble with the bucket.
-func (w WorkerStatus) troubleFor() time.Duration {
-	if w.Load.GetTrouble() == "" {
+// outageFor returns how long the worker's bucket requests have been failing.
+func (w WorkerStatus) outageFor() time.Duration {
+	if w.Load.GetOutage() == "" {
 		return 0
 	}
-	return time.Duration(w.Load.TroubleUs)*time.Microsecond + w.LoadAge
+	return time.Duration(w.Load.OutageUs)*time.Microsecond + w.LoadAge
 }
 
 // Outage returns a problem with the bucket that affects the coordinator or all workers, and how
 // long it has lasted. If only one worker cannot reach the bucket, that is not an outage.
-func (s Status) Outage() (trouble string, lasts time.Duration) {
+func (s Status) Outage() (cause string, lasts time.Duration) {
 	for i, w := range s.Workers {
-		if d := w.troubleFor(); i == 0 || d < lasts {
-			trouble, lasts = w.Load.GetTrouble(), d
+		if d := w.outageFor(); i == 0 || d < lasts {
+			cause, lasts = w.Load.GetOutage(), d
 		}
 	}
-	if s.TroubleFor > lasts {
-		return s.Trouble, s.TroubleFor
+	if s.OutageFor > lasts {
+		return s.BucketError, s.OutageFor
 	}
-	return trouble, lasts
+	return cause, lasts
 }
 
-func (w WorkerStatus) bucketFails() bool { return w.troubleFor() >= slowTrouble }
+func (w WorkerStatus) bucketFails() bool { return w.outageFor() >= minOutage }
 
 // explanation collects the findings of Why.
 type explanation struct {
@@ -138,9 +138,9 @@ func (e *explanation) workers() {
 
 // bucket finds requests to the bucket that fail.
 func (e *explanation) bucket() {
-	if e.Trouble != "" && e.TroubleFor >= slowTrouble {
+	if e.BucketError != "" && e.OutageFor >= minOutage {
 		e.why.Stuck = append(e.why.Stuck, fmt.Sprintf(
-			"bucket, as the coordinator sees it: %s, for %s", e.Trouble, seconds(e.TroubleFor)))
+			"bucket, as the coordinator sees it: %s, for %s", e.BucketError, seconds(e.OutageFor)))
 	} else if e.CommitFor >= slowCommit {
 		e.why.Stuck = append(e.why.Stuck, fmt.Sprintf("a commit has been in progress for %s", seconds(e.CommitFor)))
 	}
@@ -148,7 +148,7 @@ func (e *explanation) bucket() {
 	for _, w := range e.Workers {
 		if w.bucketFails() {
 			found = append(found, fmt.Sprintf(
-				"bucket, as %s sees it: %s, for %s", w.Name, w.Load.Trouble, seconds(w.troubleFor())))
+				"bucket, as %s sees it: %s, for %s", w.Name, w.Load.Outage, seconds(w.outageFor())))
 		}
 	}
 	addFindings(&e.why.Stuck, found)
@@ -158,9 +158,9 @@ func (e *explanation) bucket() {
 func (e *explanation) connectors() {
 	var found []string
 	for _, w := range e.Workers {
-		for _, t := range w.Load.GetTroubles() {
+		for _, t := range w.Load.GetOutages() {
 			lasts := time.Duration(t.Us)*time.Microsecond + w.LoadAge
-			if lasts < slowTrouble {
+			if lasts < minOutage {
 				continue
 			}
 			kind := "sink"

@@ -78,22 +78,22 @@ func TestWhy(t *testing.T) {
 		}, []string{"a commit has been in progress for 7s"}, nil},
 		"a commit is young": {change: func(s *Status) { s.CommitFor = sec }},
 		"the coordinator's bucket fails": {func(s *Status) {
-			s.CommitFor, s.Trouble, s.TroubleFor = 7*sec, "put_if of job/CURRENT is not answered", 7*sec
+			s.CommitFor, s.BucketError, s.OutageFor = 7*sec, "put_if of job/CURRENT is not answered", 7*sec
 		},
 			[]string{"bucket, as the coordinator sees it: put_if of job/CURRENT is not answered, for 7s"}, nil},
 		"a worker's bucket fails": {func(s *Status) {
-			s.Workers[0].Load.Trouble, s.Workers[0].Load.TroubleUs, s.Workers[0].LoadAge =
+			s.Workers[0].Load.Outage, s.Workers[0].Load.OutageUs, s.Workers[0].LoadAge =
 				"put of job/packs/x fails: refused", 8e6, sec
 		}, []string{"bucket, as w0 sees it: put of job/packs/x fails: refused, for 9s"}, nil},
 		"a worker's bucket has just begun to fail": {change: func(s *Status) {
-			s.Workers[0].Load.Trouble, s.Workers[0].Load.TroubleUs = "refused", 1e6
+			s.Workers[0].Load.Outage, s.Workers[0].Load.OutageUs = "refused", 1e6
 		}},
 		"a sink cannot be reached": {func(s *Status) {
-			s.Workers[1].Load.Troubles = []*pb.Trouble{{Name: "out", Sink: true, Error: "connection refused", Us: 8e6}}
+			s.Workers[1].Load.Outages = []*pb.Outage{{Name: "out", Sink: true, Error: "connection refused", Us: 8e6}}
 			s.Workers[1].LoadAge = sec
 		}, []string{`sink "out", as w1 sees it: connection refused, for 9s`}, nil},
 		"a source cannot be reached": {func(s *Status) {
-			s.Workers[1].Load.Troubles = []*pb.Trouble{{Name: "src", Error: "connection refused", Us: 15e6}}
+			s.Workers[1].Load.Outages = []*pb.Outage{{Name: "src", Error: "connection refused", Us: 15e6}}
 			s.Splits[1].Started, s.Splits[1].Rows, s.Splits[1].Still = false, 0, 15*sec
 		}, []string{`source "src", as w1 sees it: connection refused, for 15s`}, nil},
 		"a live source has been read": {change: func(s *Status) {
@@ -105,7 +105,7 @@ func TestWhy(t *testing.T) {
 			}
 		}},
 		"a sink has just begun to fail": {change: func(s *Status) {
-			s.Workers[1].Load.Troubles = []*pb.Trouble{{Name: "out", Sink: true, Error: "connection refused", Us: 1e6}}
+			s.Workers[1].Load.Outages = []*pb.Outage{{Name: "out", Sink: true, Error: "connection refused", Us: 1e6}}
 		}},
 		"a snapshot is open in a phase": {func(s *Status) {
 			s.Workers[1].Open, s.Workers[1].OpenFor, s.Workers[1].Load.SnapshotPhase = 7, 12*sec, "upload"
@@ -114,7 +114,7 @@ func TestWhy(t *testing.T) {
 				"upload)"}, nil},
 		"a snapshot waits for a failing bucket": {func(s *Status) {
 			w := &s.Workers[1]
-			w.Open, w.OpenFor, w.Load.SnapshotPhase, w.Load.Trouble, w.Load.TroubleUs, w.LaneStill[1] =
+			w.Open, w.OpenFor, w.Load.SnapshotPhase, w.Load.Outage, w.Load.OutageUs, w.LaneStill[1] =
 				7, 12*sec, "upload", "put of k is not answered", 12e6, 11*sec
 		}, []string{"bucket, as w1 sees it: put of k is not answered, for 12s"}, nil},
 		"a snapshot is not aligned": {func(s *Status) {
@@ -203,7 +203,7 @@ func TestWhyIsShort(t *testing.T) {
 	s := healthyStatus()
 	for i := range 100 {
 		w := s.Workers[0]
-		w.Name, w.Load = fmt.Sprint("x", i), &pb.Load{Trouble: "put of k is not answered", TroubleUs: 9e6}
+		w.Name, w.Load = fmt.Sprint("x", i), &pb.Load{Outage: "put of k is not answered", OutageUs: 9e6}
 		s.Workers = append(s.Workers, w)
 	}
 	if got := s.Why().Stuck; len(got) != 4 || got[3] != "... and 97 more like that" {

@@ -35,7 +35,7 @@ type Receiver interface {
 	NewSender(input int, p Producer) (Sender, error)
 	// Inboxes returns the inbox of each lane of the stage.
 	Inboxes() []*Inbox
-	// Recover delivers committed rows that must precede any new ones. The lanes of the stage must
+	// Recover delivers committed rows that must precede any new rows. The lanes of the stage must
 	// be running, and upstream lanes must not start before it returns.
 	Recover(context.Context) error
 	// Run delivers rows from other processes. It returns at the latest when the context ends.

@@ -29,7 +29,7 @@ func NewReceiver(cfg Config, manifest *pb.Manifest) (Receiver, error) {
 			return nil, err
 		}
 		r.inputs = append(r.inputs, readerInput{d, queues, base.NoTime})
-		producers[i] = 1 // the reader stands in for all senders
+		producers[i] = 1 // the reader is the only producer
 		if local {
 			producers[i] = in.Producers
 		}

@@ -113,8 +113,8 @@ func (g *Guard) above(fraction float64, reserve int64) *ExceededError {
 	resident, anonymous := g.measure()
 	resident, anonymous = resident+reserve, anonymous+reserve
 	// The kernel decides how much of the binary is resident, so cap its contribution.
-	counted := min(resident, anonymous+g.limit/2)
-	if g.limit >= MinEnforced && float64(counted) > fraction*overLimit*float64(g.limit) ||
+	charged := min(resident, anonymous+g.limit/2)
+	if g.limit >= MinEnforced && float64(charged) > fraction*overLimit*float64(g.limit) ||
 		g.available > 0 && float64(anonymous) > fraction*ofAvailable*float64(g.available) {
 		return &ExceededError{resident, g.limit, g.available}
 	}

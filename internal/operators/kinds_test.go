@@ -21,21 +21,21 @@ import (
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
-// The tables that a kind describes are those that its operator opens: a checkpoint names state that
-// nobody reads, or omits some, if they differ.
-func TestTablesAreThoseOpened(t *testing.T) {
+// A kind must describe exactly the tables that its operator opens. Otherwise a checkpoint would
+// list unused state or omit live state.
+func TestDescribedTablesAreOpened(t *testing.T) {
 	rows, err := structs.Schema(reflect.TypeFor[kindtest.Row]())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range operators.StatefulKinds() {
 		for _, sample := range kindtest.Of(t, name) {
-			t.Run(string(name)+sample.Name, func(t *testing.T) { tablesAreThoseOpened(t, name, sample, rows) })
+			t.Run(string(name)+sample.Name, func(t *testing.T) { describedTablesAreOpened(t, name, sample, rows) })
 		}
 	}
 }
 
-func tablesAreThoseOpened(t *testing.T, name plan.NodeKind, sample kindtest.Sample, rows *arrow.Schema) {
+func describedTablesAreOpened(t *testing.T, name plan.NodeKind, sample kindtest.Sample, rows *arrow.Schema) {
 	job := sabot.NewJob("sample")
 	sample.Add(job.Source("rows", sabottest.Source[kindtest.Row](), sabot.EventTime("at"))).Sink("out", sample.Sink(nil))
 	p, err := job.Plan()

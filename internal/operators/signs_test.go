@@ -173,8 +173,8 @@ func signedLine(signs []int8, i int, row optest.Row) string {
 	return fmt.Sprintf("%+d", signs[i])[:1] + row.String()
 }
 
-// checkSigns passes a random batch through an operator, and compares the output with that of a loop
-// over its rows.
+// checkSigns passes a random batch through an operator, and checks the output against a
+// row-at-a-time model.
 func checkSigns(t *testing.T, seed uint64, f *optest.Feed, op operator.Operator, want func(int64, string) [][]any) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(seed, 0))

@@ -71,7 +71,7 @@ func (b *binder) bind(n *Node) bool {
 		n.In = append(n.In, b.nodes[in].Out)
 		b.nodes[in].Consumers = append(b.nodes[in].Consumers, n)
 	}
-	// Sources and lookup tables have no upstream node, so their schemas stand in for an input.
+	// Sources and lookup tables have no upstream node, so their schemas serve as the input.
 	if spec.Source != nil {
 		columns, ok := b.schemas[spec.Name]
 		if !ok {

@@ -56,8 +56,7 @@ func read(j *sabot.Job, name string) *sabot.Stream {
 	return j.Source(name, place("here"), sabot.EventTime("t"))
 }
 
-// bound binds a job. All of its sources have the columns of events, except for those named lists
-// and unknown.
+// bound binds a job. All of its sources have the columns of events, except "lists" and "unknown".
 func bound(t *testing.T, j *sabot.Job) (*Graph, error) {
 	t.Helper()
 	p, err := j.Plan()

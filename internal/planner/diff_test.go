@@ -66,7 +66,7 @@ func (d design) plan(t *testing.T) (*plan.Plan, *Graph) {
 	return g.Plan, g
 }
 
-// stored returns the plan in the form that a root stores.
+// stored returns the plan in the form that a manifest stores.
 func stored(t *testing.T, p *plan.Plan) *plan.Plan {
 	t.Helper()
 	b, err := json.Marshal(p)
@@ -176,8 +176,8 @@ func TestDiffOfKind(t *testing.T) {
 	}
 }
 
-// fingerprint is that of base. If it changes, this version cannot resume any stored job, so a
-// change must be intended.
+// fingerprint is the expected hash of the base plan. If it changes, this version cannot resume any
+// stored job, so a change must be intended.
 const fingerprint = "7a2a9cb9f26e43c98ca79c85d3880c5b"
 
 func TestFingerprintIsStable(t *testing.T) {
@@ -216,7 +216,7 @@ func TestDurationInStoredPlan(t *testing.T) {
 }
 
 // Names of Go types belong to the program, not to the job. Earlier versions stored them in the plan
-// and its fingerprint, which still matches, whatever the types are called now.
+// and its fingerprint, which still matches after the types are renamed.
 func TestRenamedGoTypes(t *testing.T) {
 	_, graph := baseline().plan(t)
 	manifest := &pb.Manifest{

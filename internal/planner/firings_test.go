@@ -8,9 +8,9 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// A window with lateness may give several results. An operator that would count each of them is refused, unless it
-// or one before it tells them apart.
-func TestPanesAreCountedOnce(t *testing.T) {
+// A window with lateness may fire several times. An operator that would count every firing is
+// refused, unless it or an upstream operator reads the firing number.
+func TestRepeatedFiringsAreRefused(t *testing.T) {
 	col, sum := sabot.Col, sabot.Sum("n")
 	hour := sabot.Tumbling(time.Hour)
 	type pane struct{ N, Pane int64 }

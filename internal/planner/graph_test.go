@@ -166,9 +166,9 @@ func keyed[K any](s *stream, name, column string) *stream {
 	})
 }
 
-// Streams that have passed different KeyBys meet in one stage if the types of their keys are equal.
-// A stage has a higher number than those that feed it.
-func TestStreamsThatMeet(t *testing.T) {
+// Streams from different KeyBys enter one stage if their key types are equal. Stages are numbered
+// in topological order.
+func TestCoPartitionedStreams(t *testing.T) {
 	for name, c := range map[string]struct {
 		build func(s *stream) *stream
 		want  string // by stage: its inputs, and the stages that they come from

@@ -140,7 +140,8 @@ func (in textual) through(n *Node, selected []plan.Expr) textual {
 		from := []string{name}
 		if i := slices.IndexFunc(selected, func(e plan.Expr) bool { return e.Name == name }); i >= 0 {
 			from = returned(selected[i])
-		} else if i := slices.IndexFunc(n.Out.Copies, func(c operator.Copy) bool { return c.Name == name }); i >= 0 && n.Spec.Join != nil {
+		} else if i := slices.IndexFunc(n.Out.Copies, func(c operator.Copy) bool { return c.Name == name }); i >= 0 &&
+			n.Spec.Join != nil {
 			from = []string{n.Spec.Join.Names[n.Out.Copies[i].Input] + "." + n.Out.Copies[i].Column}
 		}
 		for _, column := range from {

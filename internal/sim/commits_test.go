@@ -233,7 +233,7 @@ func (s *script) savepointOfStillJob() (*coordinator, func()) {
 		s.must("the coordinator accepts a savepoint", c.m.Savepoint(s.name(), name, c.now()) == nil)
 		c.act()
 	}
-	ask("first") // commits whatever is left, so that the second savepoint is the only change
+	ask("first") // commits pending changes, so that the second savepoint is the only change
 	s.removeSavepoint(c)
 	s.overrides.holdLate = true
 	s.commitsOf(c, late)

@@ -11,7 +11,7 @@ const (
 	responseLost                 // it takes effect, but the response is lost
 	late                         // it takes effect some time later
 	conflict                     // it is refused with a 409
-	duplicated                   // it is delivered, and once more later
+	duplicated                   // it is delivered now and again later
 )
 
 // overrides holds a scenario's scripted decisions. A nil function keeps the default behavior.

@@ -103,7 +103,7 @@ func newGroup(k *worker, manifest *pb.Manifest, id uint32) *group {
 	for _, p := range g.parts[2] {
 		g.openWindows(p)
 	}
-	if !g.shared { // rows in the bucket must be read before newer ones arrive in memory
+	if !g.shared { // rows in the bucket must be read before newer rows arrive in memory
 		stages := []uint32{2, 1} // last stage first, to preserve per-key order
 		if g.j.rules[StagesForward] {
 			stages = []uint32{1, 2}

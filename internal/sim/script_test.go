@@ -143,7 +143,7 @@ func (s *script) commits(n int) {
 	s.until(fmt.Sprint(n, " more commits"), func() bool { return s.stats["commits"] >= to })
 }
 
-// sees runs the job until an event is counted once more.
+// sees runs the job until the counter stat increases.
 func (s *script) sees(stat string) {
 	was := s.stats[stat]
 	s.until(stat, func() bool { return s.stats[stat] > was })

@@ -80,7 +80,7 @@ func TestInvocations(t *testing.T) {
 	runSeeds(t, n, Invocations, wantedInvocations)
 }
 
-// runSeeds runs n random histories, or those that the flags ask for.
+// runSeeds runs n random histories, unless flags select the seeds.
 func runSeeds(t *testing.T, n int, kind Kind, wanted []string) {
 	if *seedFlag >= 0 {
 		o := Seed(*seedFlag, *stepsFlag, nil, kind)

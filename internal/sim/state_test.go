@@ -185,7 +185,7 @@ func stateScenarios() []scenario {
 }
 
 // giveAllToOneGroup commits the assignment of a job with one split and one partition. The simulated
-// job has too many splits to get there by itself.
+// job has too many splits to reach that assignment naturally.
 func (s *script) giveAllToOneGroup() {
 	s.depth += 99 // no other actor runs meanwhile
 	defer func() { s.depth -= 99 }()

@@ -16,7 +16,7 @@ type State struct {
 	Manifest    *pb.Manifest  // newest committed manifest that the process knows; nil: none
 	Coordinator *Coordinator  // nil: this process does not lead the job
 	Worker      *Worker       // nil: the process runs no worker
-	Trouble     time.Duration // duration of the current bucket outage, or 0
+	Outage      time.Duration // duration of the current bucket outage, or 0
 }
 
 // Coordinator is the leader's view of all workers.
@@ -63,7 +63,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 
 func (g scrape) state(s State) {
 	g.emit(gauge, "storage_trouble_seconds",
-		"Seconds for which calls to the bucket have been failing; 0 if they succeed.", s.Trouble.Seconds())
+		"Seconds for which calls to the bucket have been failing; 0 if they succeed.", s.Outage.Seconds())
 	if s.Coordinator != nil {
 		g.coordinator(s.Coordinator)
 	}

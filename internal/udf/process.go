@@ -76,7 +76,7 @@ type MapCell[K, V any] interface {
 	Get(K) (V, bool)
 	Put(K, V) // copies the bytes of its arguments
 	Remove(K)
-	Clear() // removes all entries, including expired ones
+	Clear() // removes both live and expired entries
 	Len() int
 	All(yield func(K, V) bool) // in no particular order; yield may remove the current entry
 }

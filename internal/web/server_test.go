@@ -44,13 +44,13 @@ func jobBucket(t *testing.T) objstore.Bucket {
 	if err := os.WriteFile(in, []byte(lines), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	type visit struct {
+	type pageView struct {
 		At   time.Time
 		User string
 		ID   int64
 	}
 	job := sabot.NewJob("visits")
-	job.Source("log", file.Source{URL: filepath.Join(dir, "*.jsonl"), Watch: time.Second, Like: visit{}}, sabot.EventTime("at")).
+	job.Source("log", file.Source{URL: filepath.Join(dir, "*.jsonl"), Watch: time.Second, Like: pageView{}}, sabot.EventTime("at")).
 		KeyBy("user").
 		Window(sabot.Tumbling(time.Hour)).
 		Aggregate("hourly", sabot.Count().As("visits"), sabot.Max("id").As("last")).
@@ -264,7 +264,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// The newest checkpoint has a number like the kept ones.
+// The newest checkpoint can be addressed by number, like a retained checkpoint.
 func TestNewestByNumber(t *testing.T) {
 	s := serve(t, web.Options{Bucket: jobBucket(t)})
 	var now, numbered web.Job

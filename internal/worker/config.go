@@ -46,20 +46,20 @@ type Config struct {
 	Hold bool
 	// Observe receives the duration of each snapshot phase, on any goroutine. May be nil.
 	Observe func(SnapshotPhase, time.Duration)
-	// Trouble returns the current problem with the bucket and its duration, or "". May be nil.
-	Trouble func(now time.Time) (what string, lasts time.Duration)
+	// Outage returns the current problem with the bucket and its duration, or "". May be nil.
+	Outage func(now time.Time) (what string, lasts time.Duration)
 	// Drain is closed to make the worker leave gracefully, after a last snapshot. May be nil.
 	Drain <-chan struct{}
 }
 
 // resources holds the parts of a worker that survive group restarts.
 type resources struct {
-	cfg      Config
-	memory   *objstate.Memory // nil: unbounded
-	storage  *storage
-	sinks    map[string]connectors.Sink // committed sinks, by node name
-	in, out  map[string]*lane.Counter   // by source and by committed sink
-	troubles retryTracker
+	cfg     Config
+	memory  *objstate.Memory // nil: unbounded
+	storage *storage
+	sinks   map[string]connectors.Sink // committed sinks, by node name
+	in, out map[string]*lane.Counter   // by source and by committed sink
+	retries retryTracker
 	// notify triggers an early heartbeat, because there is something new to commit.
 	notify func()
 	// send sends a report to the coordinator, if there is one.
@@ -80,12 +80,12 @@ func newResources(cfg Config) *resources {
 		out:   map[string]*lane.Counter{},
 	}
 	r.storage = &storage{
-		bucket:   cfg.Bucket,
-		fetcher:  cfg.Fetch,
-		paths:    cfg.Paths,
-		clock:    cfg.Clock,
-		log:      cfg.Log,
-		troubles: &r.troubles,
+		bucket:  cfg.Bucket,
+		fetcher: cfg.Fetch,
+		paths:   cfg.Paths,
+		clock:   cfg.Clock,
+		log:     cfg.Log,
+		retries: &r.retries,
 	}
 	if cfg.Memory > 0 {
 		r.memory = objstate.NewMemory(cfg.Memory)
@@ -125,11 +125,11 @@ func (r *resources) lanes(ledger *checkpoint.Ledger) lane.Options {
 	}
 }
 
-// trouble returns the longest-lasting bucket error and its duration in microseconds.
-func (r *resources) trouble(now time.Time) (text string, us int64) {
-	text, us = r.troubles.bucket(now)
-	if r.cfg.Trouble != nil {
-		if what, lasts := r.cfg.Trouble(now); what != "" && lasts.Microseconds() > us {
+// outage returns the longest-lasting bucket error and its duration in microseconds.
+func (r *resources) outage(now time.Time) (text string, us int64) {
+	text, us = r.retries.bucket(now)
+	if r.cfg.Outage != nil {
+		if what, lasts := r.cfg.Outage(now); what != "" && lasts.Microseconds() > us {
 			return what, lasts.Microseconds()
 		}
 	}

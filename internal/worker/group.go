@@ -288,8 +288,8 @@ func (g *group) load(now time.Time) *pb.Load {
 	}
 	l := g.loads.Measure(now)
 	l.SnapshotPhase = g.phases.current()
-	l.Trouble, l.TroubleUs = g.res.trouble(now)
-	l.Troubles = append(l.Troubles, g.res.troubles.sinks(now)...)
+	l.Outage, l.OutageUs = g.res.outage(now)
+	l.Outages = append(l.Outages, g.res.retries.sinks(now)...)
 	return l
 }
 

@@ -36,4 +36,4 @@ func (w *Worker) Flows() (in, out map[string]Flow) {
 func (w *Worker) Load() *pb.Load { return w.lastLoad.Load() }
 
 // Retries returns the number of retried uploads and publications.
-func (w *Worker) Retries() int64 { return w.troubles.retries.Load() }
+func (w *Worker) Retries() int64 { return w.retries.count.Load() }

@@ -170,7 +170,7 @@ func (p *publisher) work(ctx context.Context, yield bool, do func() error, note 
 // the destination may be waiting for another sink's rows. Only ordered outputs yield, since their
 // number is bounded.
 func (p *publisher) retry(ctx context.Context, yield bool, do func() error) error {
-	t := retryState{of: p.storage.troubles}
+	t := retryState{of: p.storage.retries}
 	defer t.over()
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 10*time.Second) {
 		err := guarded(do)
@@ -228,7 +228,7 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		// The planner rejects retractions for such a sink, but reopening a finished job can cause
 		// them.
 		err := fmt.Errorf("publish %s: new input after the job finished has changed rows that were final, but "+
-			"this sink can only add rows: start again with --fresh, or publish the changes (Changes, or changes: true)",
+			"this sink is append-only: start again with --fresh, or publish the changes (Changes, or changes: true)",
 			id)
 		return refused, base.WithKind(base.Invalid, err)
 	}

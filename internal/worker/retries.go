@@ -13,7 +13,7 @@ import (
 
 // retryTracker tracks failing bucket and sink operations for status. It is safe for concurrent use.
 type retryTracker struct {
-	retries atomic.Int64
+	count atomic.Int64
 
 	mu     sync.Mutex
 	active map[*retryState]bool
@@ -39,7 +39,7 @@ func (e *sinkError) Unwrap() error { return e.err }
 
 // failed records a failure that will be retried.
 func (t *retryState) failed(now time.Time, err error) {
-	t.of.retries.Add(1)
+	t.of.count.Add(1)
 	t.of.mu.Lock()
 	defer t.of.mu.Unlock()
 	if t.err == nil {
@@ -69,7 +69,7 @@ func (t *retryTracker) bucket(now time.Time) (text string, us int64) {
 }
 
 // sinks returns the longest-lasting error of each sink.
-func (t *retryTracker) sinks(now time.Time) (all []*pb.Trouble) {
+func (t *retryTracker) sinks(now time.Time) (all []*pb.Outage) {
 	found := t.longest(now)
 	delete(found, "")
 	for _, name := range slices.Sorted(maps.Keys(found)) {
@@ -79,13 +79,13 @@ func (t *retryTracker) sinks(now time.Time) (all []*pb.Trouble) {
 }
 
 // longest returns the longest-lasting error by sink name.
-func (t *retryTracker) longest(now time.Time) map[string]*pb.Trouble {
+func (t *retryTracker) longest(now time.Time) map[string]*pb.Outage {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	found := map[string]*pb.Trouble{}
+	found := map[string]*pb.Outage{}
 	for x := range t.active {
 		if us := now.Sub(x.since).Microseconds(); found[x.sink] == nil || us > found[x.sink].Us {
-			found[x.sink] = &pb.Trouble{Name: x.sink, Sink: true, Error: x.err.Error(), Us: us}
+			found[x.sink] = &pb.Outage{Name: x.sink, Sink: true, Error: x.err.Error(), Us: us}
 		}
 	}
 	return found

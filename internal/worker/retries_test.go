@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestTroubles(t *testing.T) {
+func TestOutages(t *testing.T) {
 	var all retryTracker
 	older, newer := retryState{of: &all}, retryState{of: &all}
 	if text, _ := all.bucket(time.Unix(9, 0)); text != "" {
@@ -23,7 +23,7 @@ func TestTroubles(t *testing.T) {
 		t.Errorf("longest is %q for %d us, want the operation that still fails", text, us)
 	}
 	newer.over()
-	if text, _ := all.bucket(time.Unix(22, 0)); text != "" || all.retries.Load() != 3 {
-		t.Errorf("at the end: %q and %d retries, want nothing and 3", text, all.retries.Load())
+	if text, _ := all.bucket(time.Unix(22, 0)); text != "" || all.count.Load() != 3 {
+		t.Errorf("at the end: %q and %d retries, want nothing and 3", text, all.count.Load())
 	}
 }

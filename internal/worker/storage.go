@@ -22,12 +22,12 @@ import (
 
 // storage reads and writes the objects of a job. Any goroutine may use it.
 type storage struct {
-	bucket   objstore.Bucket
-	fetcher  *fetch.Fetcher // reads state; nil: one request for each range
-	paths    checkpoint.Paths
-	clock    clock.Clock
-	log      *slog.Logger
-	troubles *retryTracker
+	bucket  objstore.Bucket
+	fetcher *fetch.Fetcher // reads state; nil: one request for each range
+	paths   checkpoint.Paths
+	clock   clock.Clock
+	log     *slog.Logger
+	retries *retryTracker
 }
 
 // put writes an object and retries until it succeeds, the context ends, or the request is invalid.
@@ -37,7 +37,7 @@ func (s *storage) put(ctx context.Context, key string, body []byte) error {
 
 // putPieces is put for a body in pieces.
 func (s *storage) putPieces(ctx context.Context, key string, body objstore.Pieces) error {
-	t := retryState{of: s.troubles}
+	t := retryState{of: s.retries}
 	defer t.over()
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
 		err := objstore.PutPieces(ctx, s.bucket, key, body)

@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// benchRows returns a table as a cut freezes it: 100,000 counts and sums with keys of 8 bytes, in
+// benchRows returns a table as a snapshot freezes it: 100,000 counts and sums with keys of 8 bytes, in
 // the order of their slots.
 func benchRows() (Schema, *Rows) {
 	schema := Schema{{Name: "n", Type: arrow.PrimitiveTypes.Int64}, {Name: "sum", Type: arrow.PrimitiveTypes.Float64}}

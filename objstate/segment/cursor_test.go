@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// versions returns cursors over clips of n segments with common keys, and the expected result of
+// versions returns cursors over hash ranges of n segments with common keys, and the expected result of
 // their merge.
 func versions(t *testing.T, r *rand.Rand, n int) (cursors []*Cursor, want map[string]string) {
 	t.Helper()

@@ -326,7 +326,7 @@ func FuzzReader(f *testing.F) {
 }
 
 // TestTail checks that a single request of Info.Tail bytes opens a segment and its filter, and that
-// smaller ones work too.
+// smaller requests work too.
 func TestTail(t *testing.T) {
 	for _, rows := range []int{1, 2000, 200_000} {
 		r := sample(rows, 3, true)

@@ -58,8 +58,8 @@ func answering(t *testing.T, answers ...answer) (b *azure.Bucket, requests *atom
 	return open(t, azure.Options{Container: "container", Endpoint: srv.URL + "/" + account}), requests
 }
 
-// A conditional write is sent once, whatever the answer. A blind retry could fail because of its
-// own first attempt and take it for a conflict.
+// A conditional write is sent once, regardless of the response. A blind retry could fail because of
+// its own first attempt and mistake it for a conflict.
 func TestConditionalWritesAreSentOnce(t *testing.T) {
 	for _, c := range []struct {
 		answer
@@ -148,7 +148,7 @@ func TestOtherRequestsAreRepeated(t *testing.T) {
 	}
 }
 
-// Errors that retries cannot fix are not retried, and tell the user how to fix them.
+// Permanent errors are not retried, and include a remedy.
 func TestPermanentErrorsGiveAdvice(t *testing.T) {
 	for a, says := range map[answer]string{{403, "AuthenticationFailed"}: "credentials are not valid",
 		{403, "AuthorizationPermissionMismatch"}: "lack a permission",

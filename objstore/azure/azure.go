@@ -103,7 +103,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 func (o Options) service() (azureblob.ServiceURL, error) {
 	env := azureblob.NewDefaultServiceURLOptions()
 	// A SAS token or a connection string must not be combined with an account in the URL: a token
-	// would be sent to whatever host the URL names, and a connection string already names its own.
+	// would be sent to any host that the URL names, and a connection string already names its own.
 	byKey := os.Getenv("AZURE_STORAGE_ACCOUNT") != "" && os.Getenv("AZURE_STORAGE_KEY") != ""
 	if !byKey && o.Account+o.Endpoint != "" {
 		for _, name := range []string{"AZURE_STORAGE_SAS_TOKEN", "AZURE_STORAGE_CONNECTION_STRING",

@@ -18,7 +18,7 @@ import (
 
 const small = 4096
 
-// page returns the content of page n of an object, which differs from that of every other page.
+// page returns unique content for page n of an object.
 func page(key string, n int64, size int) []byte {
 	b := make([]byte, size)
 	r := rand.New(rand.NewPCG(uint64(n), uint64(len(key))<<32+uint64(key[len(key)-1])))
@@ -218,8 +218,8 @@ func TestExpiredFolders(t *testing.T) {
 	}
 }
 
-// No wrong byte is read, whatever happens to the files while the cache is open or between two
-// processes.
+// The cache never returns wrong bytes, even if its files are damaged while it is open or between
+// two processes.
 func TestSpoiledFiles(t *testing.T) {
 	damage := map[string]func(f string) error{
 		"bits flip": func(f string) error { return flip(f, 40) },
@@ -438,6 +438,6 @@ func TestDefaultSize(t *testing.T) {
 		t.Fatalf("%d, %v", before, err)
 	}
 	if _, err := os.Stat(dir); err == nil {
-		t.Error("Room created the folder")
+		t.Error("DefaultSize created the folder")
 	}
 }

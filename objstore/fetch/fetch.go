@@ -169,7 +169,7 @@ func (f *Fetcher) fetch(ctx context.Context, ranges []Range, keep bool) ([][]byt
 }
 
 // Forget evicts ranges from the disk cache. Call it after a checksum failure, because the cache
-// stores whatever the bucket returned.
+// stores the bucket's responses unverified.
 func (f *Fetcher) Forget(ranges ...Range) {
 	if f.cache == nil {
 		return

@@ -197,7 +197,7 @@ func TestPagesComeFromDisk(t *testing.T) {
 }
 
 // Of several callers that miss the same bytes at the same time, only one sends a GET.
-func TestConcurrentMissesShareAGet(t *testing.T) {
+func TestConcurrentMissesAreCoalesced(t *testing.T) {
 	for _, withCache := range []bool{false, true} {
 		hold := make(chan struct{})
 		s := newStore(t, func(fault.Call) fault.Fault { return fault.Fault{Wait: hold} }, 20*page)

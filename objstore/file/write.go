@@ -100,8 +100,8 @@ func (b *Bucket) PutPiecesIf(
 	return versionOf(body), nil
 }
 
-// lockFile locks a file, which it creates if necessary. Every call opens the file anew, so the lock
-// also excludes other goroutines of this process.
+// lockFile locks a file, which it creates if necessary. Every call opens a new file descriptor, so
+// the lock also excludes other goroutines of this process.
 func lockFile(path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, fileMode)
 	if err != nil {

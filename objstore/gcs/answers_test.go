@@ -64,8 +64,8 @@ const (
 	unpacked
 )
 
-// A conditional write is sent once, whatever the answer. A blind retry could fail because of its
-// own first attempt and take it for a conflict.
+// A conditional write is sent once, regardless of the response. A blind retry could fail because of
+// its own first attempt and mistake it for a conflict.
 func TestConditionalWritesAreSentOnce(t *testing.T) {
 	for _, c := range []struct {
 		status int
@@ -135,7 +135,7 @@ func TestDecompressedObjects(t *testing.T) {
 	}
 }
 
-// Errors that retries cannot fix are not retried, and tell the user how to fix them.
+// Permanent errors are not retried, and include a remedy.
 func TestPermanentErrorsGiveAdvice(t *testing.T) {
 	for status, says := range map[int]string{401: "credentials are not valid", 403: "lack a permission",
 		404: "create the bucket first", 400: "does not support the request"} {

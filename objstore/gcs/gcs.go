@@ -78,7 +78,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	if err != nil {
 		return failed(err)
 	}
-	client.CheckRedirect = redirect.Check // the transport adds the token to every request, whatever its host
+	client.CheckRedirect = redirect.Check // the transport sends the token to any host
 	blobs, err := gcsblob.OpenBucket(ctx, client, o.Bucket, &gcsblob.Options{ClientOptions: options})
 	if err != nil {
 		return failed(err)

@@ -117,8 +117,8 @@ func (h *Holder) run() {
 			}
 			waiting, _ = h.standbys()
 		}
-		// Renew while a standby waits, and once more when the last one has gone, so that LEASE
-		// shows the long interval again.
+		// Renew while a standby waits, and one final time after the last standby has left, so that
+		// LEASE shows the long interval again.
 		was := next
 		if next = idlePoll; waiting {
 			next = h.every

@@ -140,7 +140,7 @@ func (c *gaps) Sleep(ctx context.Context, d time.Duration) error {
 	return c.Clock.Sleep(ctx, d)
 }
 
-func TestLeaseIsCheapWhileNobodyWaits(t *testing.T) {
+func TestLeaseIsCheapWithoutStandby(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := fault.Wrap(mem.New(), nil)
 		l := mustLead(t, b, false)

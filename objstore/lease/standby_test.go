@@ -76,7 +76,7 @@ func until(t *testing.T, l *lease.Locker, d time.Duration) objstore.Leadership {
 	return nil
 }
 
-// requests counts the calls after the first since ones.
+// requests counts the calls from index since onward.
 func requests(b *fault.Bucket, since int) (writes, reads int) {
 	for _, c := range b.Calls()[since:] {
 		if c.Op.Writes() {
@@ -361,14 +361,14 @@ func TestLateEffectOfAnAttempt(t *testing.T) {
 func TestLeaderWithoutItsBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, l := mem.New(), new(line)
-		cut := fault.Wrap(b, nil)
-		first := mustLead(t, cut, false)
+		partitioned := fault.Wrap(b, nil)
+		first := mustLead(t, partitioned, false)
 		l.listens(first)
 		waits := standby(b, l)
 		if until(t, waits, time.Minute) != nil {
 			t.Fatal("it took over from a leader that answers")
 		}
-		cut.Kill(errors.New("no route to host"))
+		partitioned.Kill(errors.New("no route to host"))
 		began := time.Now()
 		second := until(t, waits, 10*time.Minute)
 		if second == nil || time.Since(began) > time.Minute {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Thresholds of Watch.Trouble.
+// Thresholds of Watch.Outage.
 const (
 	// slow is how long a call may take before it is reported.
 	slow = 2 * time.Second
@@ -71,9 +71,9 @@ func (w *Watch) end(ctx context.Context, c *pendingCall, now time.Time, err erro
 	}
 }
 
-// Trouble returns a description and the duration of the oldest ongoing problem, or "" if there is
+// Outage returns a description and the duration of the oldest ongoing problem, or "" if there is
 // none.
-func (w *Watch) Trouble(now time.Time) (what string, lasts time.Duration) {
+func (w *Watch) Outage(now time.Time) (what string, lasts time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for c := range w.inFlight {

@@ -33,14 +33,14 @@ func (s *sick) Put(ctx context.Context, key string, body []byte) error {
 	return s.Bucket.Put(ctx, key, body)
 }
 
-func TestWatchReportsTrouble(t *testing.T) {
+func TestWatchReportsOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		below, watch := &sick{Bucket: mem.New()}, &metered.Watch{}
 		b := metered.Wrap(below, clock.Real(), nil, watch)
 		put := func() { _ = b.Put(t.Context(), "a/pack", nil) } // the watch sees the outcome
 		says := func(when, want string, lasts time.Duration) {
 			t.Helper()
-			if what, d := watch.Trouble(time.Now()); what != want || d != lasts {
+			if what, d := watch.Outage(time.Now()); what != want || d != lasts {
 				t.Errorf("%s: %q for %v, want %q for %v", when, what, d, want, lasts)
 			}
 		}
@@ -74,7 +74,7 @@ func TestWatchReportsTrouble(t *testing.T) {
 			go func() { _ = b.Put(ctx, "a/pack", nil) }()
 		}
 		time.Sleep(3 * time.Second)
-		if what, _ := watch.Trouble(time.Now()); !strings.Contains(what, "is not answered") {
+		if what, _ := watch.Outage(time.Now()); !strings.Contains(what, "is not answered") {
 			t.Errorf("three calls are open for three seconds, and the watch says %q", what)
 		}
 		cancel()

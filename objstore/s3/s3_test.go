@@ -108,8 +108,8 @@ func store(t *testing.T, answers ...int) (b *s3.Bucket, requests *atomic.Int64) 
 	return b, requests
 }
 
-// A conditional write is sent once, whatever the answer. A blind retry could fail because of its
-// own first attempt and take it for a conflict.
+// A conditional write is sent once, regardless of the response. A blind retry could fail because of
+// its own first attempt and mistake it for a conflict.
 func TestConditionalWritesAreSentOnce(t *testing.T) {
 	for _, c := range []struct {
 		status int

@@ -26,7 +26,7 @@ type sample struct {
 }
 
 // TestFunctionsAgainstDuckDB evaluates every function on random rows and compares the values with
-// those of DuckDB, which testdata/functions.py has recorded.
+// DuckDB's results, which testdata/functions.py has recorded.
 func TestFunctionsAgainstDuckDB(t *testing.T) {
 	file, err := os.Open("testdata/functions.jsonl")
 	if err != nil {

@@ -37,7 +37,8 @@ func intervalOf(length string) (sum time.Duration, err error) {
 		}
 		unit := unitOf(m[2])
 		if unit == 0 {
-			return 0, fmt.Errorf("%q is not an interval unit: use days, hours, minutes, seconds, milliseconds or microseconds",
+			return 0, fmt.Errorf(
+				"%q is not an interval unit: use days, hours, minutes, seconds, milliseconds or microseconds",
 				m[2])
 		}
 		n, _ := strconv.ParseInt(m[1], 10, 64) // has up to nine digits

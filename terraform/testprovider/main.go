@@ -1,7 +1,7 @@
-// Command testprovider stands in for a Terraform provider where the real one cannot be installed, such as in
-// offline tests. It serves the schema of the real provider and applies resources to Terraform's state only.
-// Terraform therefore reports unknown and missing arguments and wrong types. It does not notice invalid values
-// and conflicting arguments.
+// Command testprovider is a fake Terraform provider for use where the real one cannot be installed,
+// such as in offline tests. It serves the schema of the real provider and applies resources to
+// Terraform's state only. Terraform therefore reports unknown and missing arguments and wrong
+// types. It does not notice invalid values and conflicting arguments.
 //
 // The name of the program selects the provider: terraform-provider-aws or terraform-provider-helm, followed by
 // anything. The folder schema holds their schemas, in the format of "terraform providers schema -json".

@@ -39,7 +39,7 @@ func (h *History) Create() string {
 
 func (h *History) number() string { return pick(h.Rand, "0", "1", "2", "3", "4", "5", "7", "null") }
 
-// text returns a string. The long ones are TOASTed, so that the log omits them from updates.
+// text returns a string. Long strings are TOASTed, so that the log omits them from updates.
 func (h *History) text() string {
 	return pick(h.Rand, "''", "'a'", "'Köln'", "null", "repeat('x', 2100)", "repeat('y', 2100)")
 }

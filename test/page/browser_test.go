@@ -117,7 +117,7 @@ func eval[T any](b tab, expression string, options ...chromedp.EvaluateOption) T
 	return x
 }
 
-// wait waits until the page shows all of some texts.
+// wait waits until the page shows all of the given strings.
 func (b tab) wait(wanted ...string) {
 	b.t.Helper()
 	list, err := json.Marshal(wanted)

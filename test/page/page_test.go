@@ -25,7 +25,7 @@ var looks = []struct {
 	{"narrow-dark", 400, 860, true},
 }
 
-// states lists what the page shows, by the address after #, with texts that make it recognisable.
+// states lists the page's states by URL fragment, with strings that identify each.
 var states = []struct {
 	name, path string
 	wanted     []string
@@ -33,7 +33,7 @@ var states = []struct {
 	{"jobs", "", []string{"7 jobs", "Stuck", "invoices"}},
 	{"flights", "flights", []string{"Running", "hourly", "rows/s"}},
 	{"orders", "orders", []string{"Running", "It keeps up with its input.", "paid-orders"}},
-	{"operator", "orders?operator=paid-orders", []string{"What it keeps", "orders without a payment, for 24 hours"}},
+	{"operator", "orders?operator=paid-orders", []string{"Retained state", "orders without a payment, for 24 hours"}},
 	{"lost-workers", "clicks", []string{"Stuck", "(last run by worker-3) wait for a worker", "silent for 7 s"}},
 	{"broken-store", "invoices", []string{"Stuck", "put_if of invoices/CURRENT is not answered"}},
 	{"stopped", "returns", []string{"Stopped", "No process runs it."}},

@@ -46,7 +46,7 @@ func wave(t float64) float64 {
 	return 1 + 0.09*math.Sin(t/310) + 0.05*math.Sin(t/47) + 0.035*math.Sin(t*1.7) + 0.03*math.Sin(t*0.61)
 }
 
-// at returns the job as of now.
+// at returns the job's state at the given time.
 func (s scenario) at(now time.Time) web.Job {
 	end := now.Add(-s.stopped)
 	commit := end.Add(-time.Duration(s.age * float64(time.Second))).Truncate(time.Second)

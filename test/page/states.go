@@ -203,7 +203,7 @@ func lostWorkers() *job {
 // brokenStore cannot write to its bucket.
 func brokenStore() *job {
 	fails := func(w *status.Worker) {
-		w.Trouble, w.TroubleFor, w.Busy, w.Blocked = "put of clicks/packs/8c41f02e is not answered", 187, new(0.0), new(1.0)
+		w.Outage, w.OutageFor, w.Busy, w.Blocked = "put of clicks/packs/8c41f02e is not answered", 187, new(0.0), new(1.0)
 		w.Snapshot, w.SnapshotPhase, w.SnapshotFor, w.Queue = 1, "upload", 186, new(1.0)
 	}
 	return scenario{

@@ -35,7 +35,8 @@ func TestToken(t *testing.T) {
 	b.wait("7 jobs")
 }
 
-// While the process restarts, the page says so and keeps the last state. Then it goes on by itself.
+// While the process restarts, the page says so and keeps the last state. Then it reconnects
+// automatically.
 func TestRestart(t *testing.T) {
 	pages := bucket{jobs: everyState()}.handler()
 	listen := func(address string) (*http.Server, string) {
@@ -63,7 +64,7 @@ func TestRestart(t *testing.T) {
 	b.wait("It keeps up with its input.")
 }
 
-// An action needs a confirmation that says what will happen, and the control token.
+// An action needs the control token and a confirmation that describes its effect.
 func TestActions(t *testing.T) {
 	b := open(t, serve(t, bucket{jobs: everyState(), control: "secret"})+"/#/orders/actions", 1400, 900, false)
 	b.wait("Create a savepoint")
@@ -123,8 +124,8 @@ func TestLookup(t *testing.T) {
 	b.wait("1 row at checkpoint 812", "porto-1")
 }
 
-// The browser needs less than a second to show the numbers. It is measured in time on the processor, which does not
-// depend on what else the machine does.
+// The browser needs less than a second to show the numbers. The test measures CPU time, which is
+// independent of background load.
 func TestFirstPaint(t *testing.T) {
 	b := open(t, "about:blank", 1400, 900, false)
 	if _, err := chromedp.Call(b.ctx, performance.Enable, performance.EnableParams{}); err != nil {

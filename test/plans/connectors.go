@@ -65,7 +65,8 @@ var sourceSchema = arrow.NewSchema([]arrow.Field{
 var (
 	sourceTypes = []string{"bigint", "bigint", "bigint", "bigint", "varchar", "double", "decimal(9,2)", "boolean", "date",
 		"blob", "bigint", "bigint", "bigint"}
-	sourceKinds = []kind{intKind, intKind, intKind, intKind, stringKind, floatKind, decimalKind, boolKind, dateKind, binaryKind, timestampKind, timestampKind, intKind}
+	sourceKinds = []kind{intKind, intKind, intKind, intKind, stringKind, floatKind, decimalKind, boolKind,
+		dateKind, binaryKind, timestampKind, timestampKind, intKind}
 )
 
 // values returns the columns of the row in the order of sourceSchema, with nil for null.
@@ -195,23 +196,23 @@ func (r *reader) Read(context.Context) (connectors.Chunk, error) {
 		r.until = end
 	}
 	chunk := connectors.Chunk{After: connectors.Position(fmt.Sprint(end))}
-	chunk.Rows, chunk.Needed = r.optimized(rows)
+	chunk.Rows, chunk.Selection = r.optimized(rows)
 	return chunk, nil
 }
 
 // optimized builds a batch with the liberties that the planner allows, as a Parquet reader does. Rows
 // that fail the pushed-down predicate get zero values, and some strings are dictionary-encoded.
-func (r *reader) optimized(rows []row) (_ arrow.RecordBatch, needed []int32) {
+func (r *reader) optimized(rows []row) (_ arrow.RecordBatch, selection []int32) {
 	cols := record(r.schema, rows).Columns()
-	if predicate := r.env.Needed; predicate != nil {
+	if predicate := r.env.Predicate; predicate != nil {
 		var read []arrow.Array
 		at := operator.ColumnsAt(r.schema, predicate.Columns)
 		for _, c := range at {
 			read = append(read, cols[c])
 		}
-		needed = append([]int32{}, predicate.Rows(read, len(rows))...)
+		selection = append([]int32{}, predicate.Rows(read, len(rows))...)
 		blanked := make([]row, len(rows))
-		for _, i := range needed {
+		for _, i := range selection {
 			blanked[i] = rows[i]
 		}
 		cols = record(r.schema, blanked).Columns()
@@ -224,13 +225,13 @@ func (r *reader) optimized(rows []row) (_ arrow.RecordBatch, needed []int32) {
 			cols[i] = operator.DictionaryOf(c, operator.Iota(len(rows)))
 		}
 	}
-	return array.NewRecordBatch(batch.SchemaOf(r.schema, cols), cols, int64(len(rows))), needed
+	return array.NewRecordBatch(batch.SchemaOf(r.schema, cols), cols, int64(len(rows))), selection
 }
 
 // Close implements connectors.Reader.
 func (r *reader) Close() error { return nil }
 
-// record returns rows with those of their columns that are in the schema.
+// record projects rows onto the schema and returns them as a record batch.
 func record(schema *arrow.Schema, rows []row) arrow.RecordBatch {
 	b := vector.NewBuilder(schema)
 	for _, x := range rows {

@@ -13,17 +13,17 @@ import (
 type howJoin struct {
 	method func(*sabot.Keyed, string, *sabot.Keyed, ...sabot.JoinOption) *sabot.Stream
 	sql    string
-	alone  [2]bool // rows of this input come without a match, too
+	outer  [2]bool // rows of this input come without a match, too
 	exists bool    // the result has only rows of the first input
 }
 
 var joins = []howJoin{
 	{method: (*sabot.Keyed).Join, sql: "join"},
-	{method: (*sabot.Keyed).LeftJoin, sql: "left join", alone: [2]bool{true, false}},
-	{method: (*sabot.Keyed).RightJoin, sql: "right join", alone: [2]bool{false, true}},
-	{method: (*sabot.Keyed).FullJoin, sql: "full join", alone: [2]bool{true, true}},
+	{method: (*sabot.Keyed).LeftJoin, sql: "left join", outer: [2]bool{true, false}},
+	{method: (*sabot.Keyed).RightJoin, sql: "right join", outer: [2]bool{false, true}},
+	{method: (*sabot.Keyed).FullJoin, sql: "full join", outer: [2]bool{true, true}},
 	{method: (*sabot.Keyed).SemiJoin, sql: "exists", exists: true},
-	{method: (*sabot.Keyed).AntiJoin, sql: "not exists", alone: [2]bool{true, false}, exists: true},
+	{method: (*sabot.Keyed).AntiJoin, sql: "not exists", outer: [2]bool{true, false}, exists: true},
 }
 
 // largest is the number of rows above which results are not joined any more.
@@ -78,7 +78,7 @@ func (b *builder) joinOf(how howJoin, x, y relation) (relation, bool) {
 		return x, false
 	}
 	b.bound(j)
-	b.semi = b.semi || how.exists && !how.alone[0]
+	b.semi = b.semi || how.exists && !how.outer[0]
 	var both []column
 	for i, in := range j.in {
 		for _, c := range in.cols {
@@ -91,7 +91,8 @@ func (b *builder) joinOf(how howJoin, x, y relation) (relation, bool) {
 		e, sql := b.condition(both)
 		j.options, j.on = append(j.options, sabot.Where(e)), append(j.on, sql)
 	}
-	if p, q := x.of(timestampKind), y.of(timestampKind); len(p) > 0 && len(q) > 0 && !j.alone[0] && !j.alone[1] && b.chance(3) {
+	if p, q := x.of(timestampKind), y.of(timestampKind); len(p) > 0 && len(q) > 0 &&
+		!j.outer[0] && !j.outer[1] && b.chance(3) {
 		// Rows may be dropped when the watermark has passed such a time.
 		first, second := "x."+pick(b, p).name, "y."+pick(b, q).name
 		j.options = append(j.options, sabot.Where(sabot.Col(second).Le(sabot.Col(first))))
@@ -212,14 +213,14 @@ func (b *builder) pairs(j *joined, keys [2][]string, both []column) relation {
 		exprs, sql = append(exprs, sabot.Col("window_"+bound).As(name)), append(sql, fmt.Sprintf(side, bound, name))
 		cols = append(cols, column{name: name, kind: timestampKind, dated: true})
 	}
-	waits := j.bounded && (j.alone[0] || j.alone[1])
+	waits := j.bounded && (j.outer[0] || j.outer[1])
 	out := relation{
 		cols:      cols,
 		placed:    j.key,
 		key:       key,
 		timed:     x.timed && y.timed,
 		vague:     x.vague || y.vague,
-		changes:   x.changes || y.changes || !j.bounded && (j.alone[0] || j.alone[1]),
+		changes:   x.changes || y.changes || !j.bounded && (j.outer[0] || j.outer[1]),
 		waits:     x.waits || y.waits || waits,
 		watermark: lowest(x, y),
 		size:      max(x.size, x.size*y.size/4),
@@ -253,7 +254,7 @@ func (j *joined) time() string {
 		return "x.end_ - 1"
 	case j.window[0] != "":
 		return "coalesce(x.end_, y.end_) - 1"
-	case j.exists && j.alone[0]:
+	case j.exists && j.outer[0]:
 		return fmt.Sprintf("x.t_ + %d", j.wait[0])
 	case j.exists:
 		return "x.t_"

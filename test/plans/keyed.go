@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// key returns one or two columns by which rows can be grouped. Often they are those by which the rows are divided
-// among lanes already, so that the rows stay where they are.
+// key returns one or two grouping columns. It often picks the current partitioning key, so that no
+// shuffle is needed.
 func (b *builder) key(x relation) []column {
 	at := slices.DeleteFunc(slices.Clone(x.cols), func(c column) bool { return !slices.Contains(x.key, c.name) })
 	if len(at) == len(x.key) && len(at) > 0 && b.chance(2) {
@@ -144,8 +144,8 @@ func (b *builder) aggregate(x relation, _ int) (relation, bool) {
 	}, true
 }
 
-// order returns a random order in which no two different rows are equal, and the same one in SQL. Without a
-// total order, it is only by some columns. The given ones come first.
+// order returns a random sort order that starts with the columns in first, and its SQL form. If
+// total is set, no two different rows tie. Otherwise it uses a subset of the columns.
 func (b *builder) order(x relation, total bool, first ...column) (by []sabot.Order, sql string) {
 	cols := first
 	for _, c := range some(b, x.of(exact...), 2) {
@@ -312,8 +312,8 @@ func (b *builder) over(x relation, _ int) (relation, bool) {
 	return out, true
 }
 
-// lateWindow aggregates rows of which some come too late for their windows. Which ones depends on how the input is
-// divided, so the job says it.
+// lateWindow adds a window aggregation with late rows. Lateness depends on how the input is
+// batched, so the oracle takes the set of late rows from the job.
 func (b *builder) lateWindow(other relation, _ int) (relation, bool) {
 	if b.growing != nil { // rows in a late output are not counted
 		return other, false

@@ -20,7 +20,7 @@ const (
 	intKind kind = iota
 	stringKind
 	timestampKind // a timestamp, in SQL its microseconds
-	floatKind     // a float, also NaN and the infinities; sums of those in sources are exact
+	floatKind     // includes NaN and the infinities; sums of source values are exact
 	decimalKind   // a decimal
 	total         // the sum of decimals, which has more digits
 	boolKind
@@ -119,7 +119,7 @@ type builder struct {
 // maxDelay is how long rows may be late.
 const maxDelay = 5 * time.Second
 
-// long is a text that does not fit into small buffers.
+// long is a string that does not fit into small buffers.
 var long = strings.Repeat("long", 200)
 
 const second = int64(time.Second / time.Microsecond)
@@ -250,7 +250,8 @@ func (b *builder) others(x *row) {
 	}
 }
 
-// table returns the rows of a source as those of a table: a row replaces or deletes an earlier one with its id.
+// table returns a source read as a changelog: each row replaces or deletes the previous row with
+// its id.
 func (b *builder) table() relation {
 	x := b.source()
 	if !x.timed || b.growing != nil && !b.chance(4) { // tables have no event time
@@ -309,8 +310,8 @@ func (b *builder) relation(depth int) relation {
 	}
 }
 
-// script returns the statements that compute the results after each of the cuts. Cut returns the number of the
-// cut that has read a row.
+// script returns the statements that compute the results after each snapshot. The function
+// snapshot returns the number of the snapshot that read a row.
 func (b *builder) script(snapshots []uint64, snapshot func(source string, n int64) uint64) string {
 	var s strings.Builder
 	s.WriteString("set threads = 1;\npragma disable_optimizer;\n")
@@ -355,7 +356,9 @@ func (b *builder) script(snapshots []uint64, snapshot func(source string, n int6
 			fmt.Fprintf(&s, "set variable low_%s = %d::bigint;\n", name, watermark)
 		}
 		for i, x := range b.results {
-			if x.waits && slices.ContainsFunc(ending, func(watermark string) bool { return strings.Contains(x.watermark, watermark) }) {
+			if x.waits && slices.ContainsFunc(ending, func(watermark string) bool {
+				return strings.Contains(x.watermark, watermark)
+			}) {
 				continue
 			}
 			fmt.Fprintf(&s, ".print =%d/%d\nwith %s\nselect %s from %s;\n", i, at, strings.Join(b.with, ",\n"), x.text(), x.sql)

@@ -102,7 +102,8 @@ func (j Job) ECS() []Item {
 	hours := month.Hours()
 	return []Item{
 		{"Fargate: two coordinators", 2 * hours * (0.25*fargateCPU + 0.5*fargateMemory)},
-		{fmt.Sprintf("Fargate Spot: %.0f workers", j.workers()), j.workers() * hours * (fargateCPU + 2*fargateMemory) * spot},
+		{fmt.Sprintf("Fargate Spot: %.0f workers", j.workers()),
+			j.workers() * hours * (fargateCPU + 2*fargateMemory) * spot},
 		j.checkpoints(),
 	}
 }

@@ -10,7 +10,7 @@ func job(rate float64) Job {
 	return Job{Rate: rate, PerCPU: 200_000, Interval: time.Minute, Checkpoint: 5 * time.Second}
 }
 
-// The totals are those of docs/cost.md. They were computed by hand from the price lists.
+// The totals match docs/cost.md. They were computed by hand from the price lists.
 func TestTotals(t *testing.T) {
 	for _, c := range []struct{ rate, lambda, ecs, kubernetes float64 }{
 		{0, 0.28, 23.4, 112.8},

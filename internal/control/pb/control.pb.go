@@ -69,7 +69,7 @@ type StatusReply struct {
 	NowUs         int64                  `protobuf:"varint,3,opt,name=now_us,json=nowUs,proto3" json:"now_us,omitempty"` // the coordinator's clock
 	Stuck         []string               `protobuf:"bytes,4,rep,name=stuck,proto3" json:"stuck,omitempty"`               // why part of the job makes no progress
 	Splits        []*SplitStatus         `protobuf:"bytes,5,rep,name=splits,proto3" json:"splits,omitempty"`
-	Slow          []string               `protobuf:"bytes,6,rep,name=slow,proto3" json:"slow,omitempty"`                          // what limits the speed of the job
+	Slow          []string               `protobuf:"bytes,6,rep,name=slow,proto3" json:"slow,omitempty"`                          // the job's bottlenecks
 	CommitUs      int64                  `protobuf:"varint,7,opt,name=commit_us,json=commitUs,proto3" json:"commit_us,omitempty"` // duration of the commit in flight; 0: none
 	Moving        bool                   `protobuf:"varint,8,opt,name=moving,proto3" json:"moving,omitempty"`                     // splits and partitions are being reassigned or have no worker
 	unknownFields protoimpl.UnknownFields
@@ -1112,7 +1112,7 @@ type Standing struct {
 	Addrs         []string               `protobuf:"bytes,3,rep,name=addrs,proto3" json:"addrs,omitempty"`                        // known addresses of the leader
 	SilentUs      int64                  `protobuf:"varint,4,opt,name=silent_us,json=silentUs,proto3" json:"silent_us,omitempty"` // since the leader's last sign of life
 	LeaseUs       int64                  `protobuf:"varint,5,opt,name=lease_us,json=leaseUs,proto3" json:"lease_us,omitempty"`    // how long the leader may be silent
-	Trouble       string                 `protobuf:"bytes,6,opt,name=trouble,proto3" json:"trouble,omitempty"`                    // a problem with the bucket; empty: none
+	Outage        string                 `protobuf:"bytes,6,opt,name=outage,proto3" json:"outage,omitempty"`                      // a problem with the bucket; empty: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1182,9 +1182,9 @@ func (x *Standing) GetLeaseUs() int64 {
 	return 0
 }
 
-func (x *Standing) GetTrouble() string {
+func (x *Standing) GetOutage() string {
 	if x != nil {
-		return x.Trouble
+		return x.Outage
 	}
 	return ""
 }
@@ -1266,14 +1266,14 @@ const file_internal_control_pb_control_proto_rawDesc = "" +
 	"\n" +
 	"LeadsReply\"\r\n" +
 	"\vPingRequest\"\v\n" +
-	"\tPingReply\"\x9c\x01\n" +
+	"\tPingReply\"\x9a\x01\n" +
 	"\bStanding\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x14\n" +
 	"\x05addrs\x18\x03 \x03(\tR\x05addrs\x12\x1b\n" +
 	"\tsilent_us\x18\x04 \x01(\x03R\bsilentUs\x12\x19\n" +
-	"\blease_us\x18\x05 \x01(\x03R\aleaseUs\x12\x18\n" +
-	"\atrouble\x18\x06 \x01(\tR\atrouble2\x81\x06\n" +
+	"\blease_us\x18\x05 \x01(\x03R\aleaseUs\x12\x16\n" +
+	"\x06outage\x18\x06 \x01(\tR\x06outage2\x81\x06\n" +
 	"\aControl\x12J\n" +
 	"\x04Work\x12\x1f.sabot.checkpoint.v1.FromWorker\x1a\x1d.sabot.checkpoint.v1.ToWorker(\x010\x01\x12H\n" +
 	"\x06Status\x12\x1f.sabot.control.v1.StatusRequest\x1a\x1d.sabot.control.v1.StatusReply\x12B\n" +

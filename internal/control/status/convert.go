@@ -163,8 +163,8 @@ func workerOf(w *controlpb.WorkerStatus) Worker {
 	if l == nil {
 		return s
 	}
-	s.LoadAge, s.SnapshotPhase, s.Trouble, s.TroubleFor = knownSeconds(w.LoadUs), l.SnapshotPhase, l.Trouble,
-		inSeconds(l.TroubleUs)
+	s.LoadAge, s.SnapshotPhase, s.Outage, s.OutageFor = knownSeconds(w.LoadUs), l.SnapshotPhase, l.Outage,
+		inSeconds(l.OutageUs)
 	for _, x := range l.Lanes {
 		operators := map[string]float64{}
 		for _, o := range x.Operators {

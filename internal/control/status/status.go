@@ -48,8 +48,8 @@ type Worker struct {
 	Snapshot      uint64   `json:"cut"` // open snapshot; 0: none
 	SnapshotPhase string   `json:"cut_phase"`
 	SnapshotFor   float64  `json:"cut_seconds"`
-	Trouble       string   `json:"trouble"`
-	TroubleFor    float64  `json:"trouble_seconds"`
+	Outage        string   `json:"trouble"`
+	OutageFor     float64  `json:"trouble_seconds"`
 	Ended         bool     `json:"ended"` // all its input is read
 	Lanes         []Lane   `json:"lanes"`
 }

@@ -66,7 +66,7 @@ func twoSlots(f arrow.Field, x, y objstate.Column) objstate.Column {
 	return c
 }
 
-// The deviation of many close values is that of the textbook, also after others were taken back.
+// The standard deviation of many close values matches the textbook formula, even after retractions.
 func TestDeviation(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 50 {
@@ -133,11 +133,11 @@ func TestSketches(t *testing.T) {
 		}
 	}
 	schema := arrow.NewSchema([]arrow.Field{{Name: "v", Type: types.Float64}}, nil)
-	codes, err := rowstore.NewKeyEncoder(schema, false, 0)
+	encoder, err := rowstore.NewKeyEncoder(schema, false, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &approxDistinct{codes}
+	f := &approxDistinct{encoder}
 	in := batch.NewBuilder(schema)
 	for _, v := range values {
 		in.AppendFloat(0, v)

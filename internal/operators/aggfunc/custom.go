@@ -110,8 +110,8 @@ func (r customResult) Float(v float64) { r.out.AppendFloat(r.col, v) }
 func (r customResult) Bool(v bool)     { r.out.AppendBool(r.col, v) }
 func (r customResult) Bytes(v []byte)  { r.out.AppendBytes(r.col, v) }
 
-// storedCustom stands in for a user-defined function in a Reader. Without the user's code it cannot
-// compute results, so it emits the accumulator itself.
+// storedCustom is the placeholder for a user-defined function in a Reader. Without the user's code
+// it cannot compute results, so it emits the accumulator itself.
 type storedCustom struct{ layout types.Layout }
 
 // newStoredCustom also returns the output column. Its type is the first word of the shape.

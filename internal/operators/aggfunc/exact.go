@@ -20,7 +20,7 @@ type exactAgg struct {
 	arg     *argument // the inner aggregate's input
 	stddev  bool
 	count   int       // index of the inner accumulator that counts values
-	exact   int       // index of the accumulator with the exactSums
+	exact   int       // index of the accumulator with the exactTotals
 	x, y, z big.Float // scratch
 }
 
@@ -51,7 +51,7 @@ func (a *exactAgg) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	}
 	a.aggregate.update(acc, rows, slots)
 	for _, slot := range slots {
-		if exact, _ := acc[a.exact].Object(slot).(*exactSums); exact != nil && exact.stale {
+		if exact, _ := acc[a.exact].Object(slot).(*exactTotals); exact != nil && exact.stale {
 			a.round(acc, slot, exact)
 		}
 	}
@@ -79,12 +79,12 @@ func (a *exactAgg) add(sum, v *big.Float) {
 
 // at returns the exact sums of a slot. State from earlier versions has none, so they are seeded
 // from the rounded sums. If the rounded sums have overflowed, at returns nil.
-func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactSums {
+func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactTotals {
 	c := &acc[a.exact]
 	if o := c.Object(slot); o != nil {
-		return o.(*exactSums)
+		return o.(*exactTotals)
 	}
-	exact := &exactSums{}
+	exact := &exactTotals{}
 	switch first, n := acc[0].Floats[slot], acc[a.count].Ints[slot]; {
 	case c.Strings[slot] != "":
 		exact.decode([]byte(c.Strings[slot]))
@@ -107,11 +107,11 @@ func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactSums {
 }
 
 // round sets the floats of the inner aggregate from the exact sums.
-func (a *exactAgg) round(acc []objstate.Column, slot uint32, exact *exactSums) {
+func (a *exactAgg) round(acc []objstate.Column, slot uint32, exact *exactTotals) {
 	exact.stale = false
 	n := acc[a.count].Ints[slot]
 	if n == 0 {
-		*exact = exactSums{} // drops any rounding error inherited from an earlier version
+		*exact = exactTotals{} // drops any rounding error inherited from an earlier version
 		return
 	}
 	if acc[0].Floats[slot], _ = exact.sum.Float64(); !a.stddev {
@@ -124,14 +124,14 @@ func (a *exactAgg) round(acc []objstate.Column, slot uint32, exact *exactSums) {
 	acc[1].Floats[slot], _ = a.x.SetPrec(53).Quo(&a.z, a.y.SetInt64(n)).Float64()
 }
 
-// exactSums holds the sum of a group's finite values and, for stddev, the sum of their squares.
-type exactSums struct {
+// exactTotals holds the sum of a group's finite values and, for stddev, the sum of their squares.
+type exactTotals struct {
 	sum, squares big.Float
 	stale        bool // the rounded values are out of date
 }
 
 // Append implements objstate.Object. It writes each sum in gob encoding, after its length.
-func (s *exactSums) Append(dst []byte) []byte {
+func (s *exactTotals) Append(dst []byte) []byte {
 	for _, f := range []*big.Float{&s.sum, &s.squares} {
 		code, _ := f.GobEncode() // never fails
 		dst = append(binary.AppendUvarint(dst, uint64(len(code))), code...)
@@ -139,7 +139,7 @@ func (s *exactSums) Append(dst []byte) []byte {
 	return dst
 }
 
-func (s *exactSums) decode(b []byte) {
+func (s *exactTotals) decode(b []byte) {
 	for _, f := range []*big.Float{&s.sum, &s.squares} {
 		size, n := binary.Uvarint(b)
 		if err := f.GobDecode(b[n:][:size]); err != nil { // impossible in a segment with a valid checksum
@@ -150,4 +150,4 @@ func (s *exactSums) decode(b []byte) {
 }
 
 // Size implements objstate.Object.
-func (s *exactSums) Size() int { return 160 + int(s.sum.MinPrec()+s.squares.MinPrec())/8 }
+func (s *exactTotals) Size() int { return 160 + int(s.sum.MinPrec()+s.squares.MinPrec())/8 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Rows have the bits of the conditions that they pass, whatever the number of rows and conditions.
+// A row's mask has a bit for each condition that it passes, for any number of rows and conditions.
 func TestFilterMasks(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var got []uint64

@@ -37,17 +37,17 @@ func (a *floatSum) update(acc []objstate.Column, rows []int32, slots []uint32) {
 		a.updateSigned(acc, rows, slots)
 		return
 	}
-	sums, n := acc[0].Floats, acc[1].Ints
+	totals, n := acc[0].Floats, acc[1].Ints
 	for k, s := range slots {
 		if !a.IsNull(int(rows[k])) {
-			sums[s] += a.Floats[rows[k]]
+			totals[s] += a.Floats[rows[k]]
 			n[s]++
 		}
 	}
 }
 
 func (a *floatSum) updateSigned(acc []objstate.Column, rows []int32, slots []uint32) {
-	sums, n := acc[0].Floats, acc[1].Ints
+	totals, n := acc[0].Floats, acc[1].Ints
 	for k, s := range slots {
 		if a.IsNull(int(rows[k])) {
 			continue
@@ -62,10 +62,10 @@ func (a *floatSum) updateSigned(acc []objstate.Column, rows []int32, slots []uin
 		case v < -math.MaxFloat64:
 			acc[4].Ints[s] += sign
 		default:
-			sums[s] += float64(sign) * v
+			totals[s] += float64(sign) * v
 		}
 		if n[s] == 0 {
-			sums[s] = 0 // discard accumulated rounding errors
+			totals[s] = 0 // discard accumulated rounding errors
 		}
 	}
 }

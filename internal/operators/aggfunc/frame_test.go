@@ -16,8 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// An aggregate with distinct has the same result over a frame as over a window with the same rows, to the last bit: the
-// results of frames are retracted by jobs that have been started anew.
+// An aggregate with distinct has the same result over a frame as over a window with the same rows,
+// to the last bit: a restarted job must be able to retract the results of frames.
 func TestDistinctInFrames(t *testing.T) {
 	in := arrow.NewSchema([]arrow.Field{
 		{Name: "i", Type: types.Int64, Nullable: true},

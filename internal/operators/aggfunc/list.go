@@ -178,8 +178,8 @@ func (g *List) UpdateChecked(cols []objstate.Column, rows []int32, slots []uint3
 		if a == nil {
 			continue
 		}
-		counted, in := g.filtered(k, rows, slots)
-		if a.update(g.acc(k, cols), counted, in); !a.inRange() {
+		passing, in := g.filtered(k, rows, slots)
+		if a.update(g.acc(k, cols), passing, in); !a.inRange() {
 			g.undo(k+1, cols, rows, slots)
 			return false
 		}

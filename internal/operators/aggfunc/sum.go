@@ -97,18 +97,18 @@ func (a *intSum) accumulators() []arrow.Field {
 }
 
 func (a *intSum) update(acc []objstate.Column, rows []int32, slots []uint32) {
-	sums, n := acc[0].Ints, acc[1].Ints
+	totals, n := acc[0].Ints, acc[1].Ints
 	over, large := int64(0), int64(0)
 	for k, s := range slots {
 		if a.IsNull(int(rows[k])) {
 			continue
 		}
-		v, old := a.Ints[rows[k]], sums[s]
+		v, old := a.Ints[rows[k]], totals[s]
 		large |= v
 		if a.signs != nil && a.signs[rows[k]] < 0 {
 			diff := old - v
 			over |= (old ^ v) & (old ^ diff)
-			sums[s] = diff
+			totals[s] = diff
 			n[s]--
 			continue
 		}
@@ -116,7 +116,7 @@ func (a *intSum) update(acc []objstate.Column, rows []int32, slots []uint32) {
 		// sign bits keeps branches out of the loop.
 		sum := old + v
 		over |= (sum ^ old) & (sum ^ v)
-		sums[s] = sum
+		totals[s] = sum
 		n[s]++
 	}
 	if a.unsigned {

@@ -41,7 +41,7 @@ func newValueSet(f arrow.Field, col int, changelog bool) (valueSet, error) {
 	encoder, err := rowkey.NewEncoder([]arrow.Field{f})
 	set := entrySet{col: col, encoder: encoder}
 	if changelog {
-		return &countedSet{set}, err
+		return &refCountSet{set}, err
 	}
 	return &flagSet{set}, err
 }
@@ -96,17 +96,17 @@ func (s *flagSet) apply(rows []int32, slots []uint32, masks []uint64, dst []setC
 	return dst
 }
 
-// countedSet is the valueSet for changelogs. It keeps a reference count per value and filter.
-type countedSet struct{ entrySet }
+// refCountSet is the valueSet for changelogs. It keeps a reference count per value and filter.
+type refCountSet struct{ entrySet }
 
-func (*countedSet) schema(filters int) (out segment.Schema) {
+func (*refCountSet) schema(filters int) (out segment.Schema) {
 	for i := range filters {
 		out = append(out, arrow.Field{Name: fmt.Sprintf("%d.rows", i), Type: types.Int64})
 	}
 	return out
 }
 
-func (s *countedSet) apply(rows []int32, slots []uint32, masks []uint64, dst []setChange) []setChange {
+func (s *refCountSet) apply(rows []int32, slots []uint32, masks []uint64, dst []setChange) []setChange {
 	if s.table.Paged() { // load all entries at once, rather than one per Put
 		s.entries = s.table.EnsureAll(slots, s.keys, rows, s.entries)
 	}

@@ -17,10 +17,10 @@ import (
 
 // valueRows is the state view of a value table.
 type valueRows struct {
-	decoder *rowkey.Decoder // decodes entry suffixes
-	fields  int             // number of fields in a suffix
-	counted bool            // column 0 is a row count
-	changes int             // column index of the integer runs; 0 if there is none
+	decoder  *rowkey.Decoder // decodes entry suffixes
+	fields   int             // number of fields in a suffix
+	hasCount bool            // column 0 is a row count
+	changes  int             // column index of the integer runs; 0 if there is none
 }
 
 // ViewValues returns the state view of a RankedTable or a DistinctTable.
@@ -43,13 +43,13 @@ func ViewValues(t *operator.StoredTable) (*operator.View, error) {
 		v.Stored = t.Schema
 	}
 	k := valueRows{
-		decoder: d,
-		fields:  len(fields),
-		counted: t.Schema[0].Name != seenColumn,
-		changes: max(0, t.ColumnIndex(changesColumn)),
+		decoder:  d,
+		fields:   len(fields),
+		hasCount: t.Schema[0].Name != seenColumn,
+		changes:  max(0, t.ColumnIndex(changesColumn)),
 	}
 	v.Rows = k
-	if k.counted {
+	if k.hasCount {
 		v.Values = append(v.Values, arrow.Field{Name: RowsColumn, Type: types.Int64})
 	}
 	return v, nil
@@ -102,7 +102,7 @@ func (k valueRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.
 	if err := k.decoder.AppendTo(suffix, &operator.KeyFields{Out: b, At: col}); err != nil {
 		return err
 	}
-	if k.counted {
+	if k.hasCount {
 		b.AppendInt(col+k.fields, rows.Cols[0].Ints[i])
 	}
 	return nil

@@ -108,8 +108,8 @@ func (g *finalRig) Step(name string) {
 	}
 }
 
-// Final returns the rows that are present at the end of the input. If the input goes on, the next end
-// returns the changes since then.
+// Final returns the rows that are present at the end of the input. If the input resumes, the next
+// end returns the changes since then.
 func TestFinal(t *testing.T) {
 	in := operator.RowType{Columns: optest.ChangeSchema, Traits: operator.Traits{Changelog: true}}
 	spec := &plan.Node{Name: "f", Kind: plan.KindFinal}

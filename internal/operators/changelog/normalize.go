@@ -153,8 +153,8 @@ func (x *normalize) retract(slot uint32, out operator.Collector) error {
 	return err
 }
 
-// truncate retracts the next truncateStep rows, and tells the source whether more may remain. The
-// scan is not checkpointed: after a restart, the source repeats the truncation.
+// truncate retracts the next truncateStep rows, and reports to the source whether more may remain.
+// The scan is not checkpointed: after a restart, the source repeats the truncation.
 func (x *normalize) truncate(more chan<- bool, out operator.Collector) error {
 	if x.scan == nil {
 		x.scan = x.keys.Scan()

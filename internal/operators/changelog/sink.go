@@ -19,7 +19,7 @@ type SinkKind struct{ operator.Boundary }
 func (SinkKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	out := operator.RowType{Reads: [][]string{in[0].Names()}}
 	if in[0].Changelog {
-		return out, fmt.Errorf("the result %q changes while rows arrive, and this sink can only add rows: write its "+
+		return out, fmt.Errorf("the result %q changes while rows arrive, and this sink is append-only: write its "+
 			"changes with Changes (changes: true), or the rows at the end of the input with Final (final: true), or "+
 			"use a table or a compacted topic with a key", in[0].From)
 	}

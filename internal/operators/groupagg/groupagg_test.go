@@ -16,8 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// runningRun runs an aggregation without windows and compares its result after each flush with that of
-// brute force over all rows that are present.
+// runningRun drives a group aggregation. After each flush, it checks the result by brute force over
+// all live rows.
 type runningRun struct {
 	optest.RowGenerator
 	disk    *optest.Disk
@@ -25,7 +25,7 @@ type runningRun struct {
 	op      *hashAggregate
 	filters []optest.TestFilter // by aggregate
 	present []optest.Row
-	result  map[any]string // by key: what the operator has emitted
+	result  map[any]string // the emitted result, by key
 	round   int            // size of the rounds in which changes are emitted; 0: as usual, so that there is only one
 }
 
@@ -216,8 +216,8 @@ func (r *runningRun) Mark() (back func()) {
 // CurrentWatermark implements optest.Rig.
 func (r *runningRun) CurrentWatermark() base.Time { return base.NoTime }
 
-// The result of a running aggregation is that of all rows that are present, whatever the batches and
-// snapshots were, and also after restarts from stored state. Only results that have changed are emitted.
+// A running aggregation reflects all live rows, regardless of batch boundaries, snapshots and
+// restarts. It emits only changed results.
 func TestRunningAggregates(t *testing.T) {
 	for _, changelog := range []bool{false, true} {
 		t.Run(fmt.Sprint("changelog ", changelog), func(t *testing.T) {

@@ -18,7 +18,7 @@ type Kind struct{}
 func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	rows := in[0]
 	fields, reads, err := aggfunc.ResultFields(n.Aggregate.Aggs, rows)
-	err = errors.Join(err, rows.Firings.CountedOnce(append(reads, rows.Key...)))
+	err = errors.Join(err, rows.Firings.CheckDoubleCounting(append(reads, rows.Key...)))
 	fields = append(rows.KeyFields(), fields...)
 	return operator.RowType{
 		Columns: arrow.NewSchema(fields, nil),

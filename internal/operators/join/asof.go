@@ -205,7 +205,8 @@ func (a *asOf) keepLatest(slot, e uint32) {
 	from, to := &a.inputs[1], &a.latest
 	at := from.timed.Time(e) - 1
 	if was := to.entries.First(slot); was != objstate.NoSlot {
-		if a.timeOfLatest(was) == at && a.later(rowstore.Ref{Cols: to.entries.Cols[1:], At: was}, rowstore.Ref{Cols: from.entries.Cols, At: e}) {
+		if a.timeOfLatest(was) == at &&
+			a.later(rowstore.Ref{Cols: to.entries.Cols[1:], At: was}, rowstore.Ref{Cols: from.entries.Cols, At: e}) {
 			return
 		}
 		if to.timed != nil {
@@ -299,7 +300,8 @@ func (a *asOf) match(out operator.Collector) error {
 }
 
 // emit emits due rows with their matches in one table. A match of NoSlot yields nulls.
-func (a *asOf) emit(cols []arrow.Array, meta batch.Rows, rows []int32, from *asOfState, matches []uint32, out operator.Collector) error {
+func (a *asOf) emit(cols []arrow.Array, meta batch.Rows, rows []int32, from *asOfState, matches []uint32,
+	out operator.Collector) error {
 	if len(rows) == 0 {
 		return nil
 	}

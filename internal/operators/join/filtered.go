@@ -11,12 +11,12 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// sideFilter holds the conjuncts of an inner join's condition that read only one side. A row that fails
-// them can never match, so it is not stored. On a unique side it leaves a marker instead: an entry
-// without values, which detects duplicates and tells the other side's rows to stop waiting.
+// sideFilter holds the conjuncts of an inner join's condition that read only one side. A row that
+// fails them can never match, so it is not stored. On a unique side it leaves a marker instead: an
+// entry without values, which detects duplicates and lets the other side's rows stop waiting.
 //
-// The filter always applies, whatever the column types. If a later version of the job widens the
-// condition, filtered rows therefore still match nothing.
+// The filter always applies, regardless of the column types. If a later version of the job widens
+// the condition, filtered rows therefore still match nothing.
 type sideFilter struct {
 	columns   pairColumns
 	predicate *kernel.Program

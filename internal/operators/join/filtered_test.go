@@ -12,8 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// A filtered row matches nothing after the condition is widened, whatever the types of the columns and
-// whether it was dropped or left a marker.
+// A filtered row matches nothing after the condition is widened, for all column types and whether
+// it was dropped or left a marker.
 func TestFilteredRows(t *testing.T) {
 	for column, value := range map[string]any{"a.note": "a note", "a.k": int64(2)} {
 		for _, unique := range []bool{false, true} {

@@ -207,7 +207,8 @@ func (Kind) Retention(n *operator.Node) ([]string, error) {
 	}
 	var out []string
 	for i := range j.sides {
-		out = append(out, fmt.Sprintf("%s: %s; %s", j.names.names[i], j.describeRetention(i), operator.SizeOfRow(j.sides[i].fields)))
+		out = append(out, fmt.Sprintf("%s: %s; %s",
+			j.names.names[i], j.describeRetention(i), operator.SizeOfRow(j.sides[i].fields)))
 	}
 	return out, nil
 }

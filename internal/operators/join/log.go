@@ -134,7 +134,9 @@ func (l *batchLog) replay(j *join, out operator.Collector) error {
 
 // live returns the rows of a batch that have not expired.
 func (l *batchLog) live(x *loggedBatch, watermark base.Time) []int32 {
-	return slices.DeleteFunc(slices.Clone(x.rows), func(r int32) bool { return l.until(x, r) <= objstate.ExpiredAt(watermark, 0) })
+	return slices.DeleteFunc(slices.Clone(x.rows), func(r int32) bool {
+		return l.until(x, r) <= objstate.ExpiredAt(watermark, 0)
+	})
 }
 
 // promote moves rows from the log to the table. A row that a snapshot has written keeps its

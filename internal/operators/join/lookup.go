@@ -223,7 +223,8 @@ func isIdentity(rows []int32, n int) bool {
 
 // applyCondition returns the indices of the pairs that satisfy the condition. If it cannot be
 // evaluated, the row becomes a dead letter.
-func (l *lookup) applyCondition(b *batch.Batch, table *foundRows, rows, found []int32, out operator.Collector) ([]int32, error) {
+func (l *lookup) applyCondition(b *batch.Batch, table *foundRows, rows, found []int32,
+	out operator.Collector) ([]int32, error) {
 	cols := l.take(b, table, rows, found)
 	defer release(cols)
 	passed, err := l.condition.Select(cols, len(rows), nil, nil)

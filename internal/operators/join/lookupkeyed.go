@@ -98,7 +98,8 @@ func (f *keyedFinder) query(l *lookup, b *batch.Batch) (found connectors.Found, 
 	}
 	for _, k := range found.Of {
 		if k < 0 || int(k) >= len(f.rows) {
-			return found, base.WithKind(base.Invalid, fmt.Errorf("the table returned a row of key %d of %d", k, len(f.rows)))
+			return found, base.WithKind(base.Invalid,
+				fmt.Errorf("the table returned a row of key %d of %d", k, len(f.rows)))
 		}
 	}
 	return found, err
@@ -122,7 +123,8 @@ func columnsOfTable(schema *arrow.Schema, rec arrow.RecordBatch) ([]arrow.Array,
 			continue
 		}
 		if got := rec.Column(i).DataType(); !arrow.TypeEqual(got, f.Type) {
-			return nil, base.WithKind(base.Invalid, fmt.Errorf("the table returned column %q of type %s, but had declared %s",
+			return nil, base.WithKind(base.Invalid, fmt.Errorf(
+				"the table returned column %q of type %s, but had declared %s",
 				f.Name, got, f.Type))
 		}
 		var err error

@@ -112,7 +112,8 @@ func (LookupKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 		return operator.RowType{}, err
 	}
 	if in[0].Changelog && l.spec.Version == "" {
-		return operator.RowType{}, fmt.Errorf("the rows of %q may be retracted, and its table may then have other rows for them: "+
+		return operator.RowType{}, fmt.Errorf("the rows of %q may be retracted, "+
+			"and its table may then have other rows for them: "+
 			"look them up before %q, or in a table that is read whole", in[0].From, in[0].From)
 	}
 	out := operator.RowType{

@@ -143,7 +143,8 @@ func (r *tableReader) add(rec arrow.RecordBatch) error {
 	defer rows.Release()
 	r.rows += int(rows.NumRows())
 	if r.size += batch.Bytes(rows.Columns()); r.size > r.limit {
-		return base.WithKind(base.Invalid, fmt.Errorf("the table needs more than %d MiB of memory in each process, which is "+
+		return base.WithKind(base.Invalid, fmt.Errorf("the table needs more than %d MiB of memory "+
+			"in each process, which is "+
 			"its limit: raise it with TableLimit, or join the table as a stream", r.limit>>20))
 	}
 	for i, c := range rows.Columns() {

@@ -139,7 +139,7 @@ func (g *joinRig) Step(name string) {
 	}
 }
 
-// Batch sends some rows to an input. If it is a changelog, they may take earlier ones back.
+// Batch sends some rows to an input. If it is a changelog, they may retract earlier rows.
 func (g *joinRig) Batch(in int) {
 	var rows []joinRow
 	var signs []int8
@@ -270,7 +270,7 @@ func rowsMatch(where plan.Expr, a, b joinRow) bool {
 	})
 }
 
-// outer calls yield if the output has a row by itself, with the event time of that row.
+// outer calls yield, with the output's event time, if the join emits x without a partner.
 func (g *joinRig) outer(j *joinPlan, in int, x joinRow, end int64, found bool, yield func(at int64)) {
 	if j.spec.How == plan.SemiJoin && in == 0 && found {
 		yield(x.t)
@@ -369,7 +369,7 @@ func randomJoin(r *rand.Rand) (*plan.Node, [2]operator.RowType) {
 	}
 	if s.Window == nil && s.Within == nil && r.IntN(2) == 0 {
 		e := plan.Col("b.t").Ge(plan.Col("a.t")).And(plan.Col("b.t").Le(plan.Col("a.until"))).And(plan.Col("b.v").Le(plan.Col("a.v")))
-		switch r.IntN(4) { // rows of the first input may have no match, whatever the other one has
+		switch r.IntN(4) { // left rows may fail to match regardless of the right input
 		case 0:
 			e = plan.Col("a.v").Ge(1)
 		case 1:
@@ -409,8 +409,8 @@ func TestJoinHistories(t *testing.T) {
 	}
 }
 
-// Rows of a unique key, whose texts repeat in the output as dictionaries, meet those of another input.
-func TestJoinRepeatsTexts(t *testing.T) {
+// A join emits the strings of its unique side as dictionaries.
+func TestJoinEmitsDictionaries(t *testing.T) {
 	for seed := range optest.Seeds(30) {
 		r := rand.New(rand.NewPCG(seed, 8))
 		spec, in := randomJoin(r)

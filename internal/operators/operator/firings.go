@@ -36,9 +36,9 @@ func (p Firings) In(columns []string) bool {
 	return slices.ContainsFunc(p.Columns, func(c string) bool { return slices.Contains(columns, c) })
 }
 
-// CountedOnce returns an error if an operator that reads the given columns would count a window
+// CheckDoubleCounting returns an error if an operator that reads the given columns would count a window
 // twice.
-func (p Firings) CountedOnce(reads []string) error {
+func (p Firings) CheckDoubleCounting(reads []string) error {
 	if p.Window == "" || p.In(reads) {
 		return nil
 	}

@@ -11,14 +11,14 @@ import (
 // stored state. A Kind declares which it supports, and the planner's rules choose among them.
 type Features uint16
 
-// What an operator offers to the operators upstream.
+// Capabilities that upstream operators can use.
 const (
 	ConsumesDictionaries Features = 1 << iota // accepts dictionary-encoded strings
 	ForwardsDictionaries                      // accepts them, and may pass them to its output
 	Prefilters                                // implements RuntimeFilter
 )
 
-// What a rule may enable in Hints.
+// Optimizations that a rule may enable in Hints.
 const (
 	EmitDictionaries Features = 1 << (iota + 8) // dictionary-encode strings in the output
 	MaterializeLate                             // apply Lane.Filter before building output rows

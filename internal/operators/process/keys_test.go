@@ -72,9 +72,8 @@ func (c *countRun) Step(name string) {
 	}
 }
 
-// A key may be deleted and written again at any time, in one batch too, and whatever happens
-// between two batches.
-func TestKeysHoldSums(t *testing.T) {
+// A key may be deleted and rewritten at any time, both within a batch and across batches.
+func TestKeysSurviveDeleteAndRewrite(t *testing.T) {
 	for seed := range optest.Seeds(100) {
 		r := rand.New(rand.NewPCG(seed, 37))
 		f := optest.NewFeed(t, arrow.NewSchema([]arrow.Field{{Name: "key", Type: types.Int64}}, nil), 0)

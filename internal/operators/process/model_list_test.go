@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// modelList is a list: its elements, including expired ones that were not swept, and the times of
-// their last use.
+// modelList is a list: its elements, including expired elements that have not been swept, and the
+// times of their last use.
 type modelList struct {
 	live     bool // with a TTL: an element was appended and has not expired
 	used     base.Time
@@ -52,7 +52,7 @@ func (m *processModel) list(k *modelKey, name string, now base.Time) listOps {
 				l.used = max(l.used, now)
 			}
 			for _, n := range ns {
-				l.elements = append(l.elements, modelValue{text: modelTexts[name](n), used: now})
+				l.elements = append(l.elements, modelValue{text: modelFormatters[name](n), used: now})
 			}
 			k.lists[name] = l
 		},
@@ -81,8 +81,8 @@ func (m *processModel) list(k *modelKey, name string, now base.Time) listOps {
 	}
 }
 
-// fold is a handle that folds numbers into an accumulator. Its state is a value of the same name.
-func (m *processModel) fold(k *modelKey, name string, now base.Time, overflow *error) foldOps {
+// accumulator models a handle that aggregates numbers. Its state is a value of the same name.
+func (m *processModel) accumulator(k *modelKey, name string, now base.Time, overflow *error) accumulatorOps {
 	text := map[string]func(modelValue) string{
 		"sum":   func(v modelValue) string { return fmt.Sprint(v.n) },
 		"count": func(v modelValue) string { return fmt.Sprint(v.n) },
@@ -95,7 +95,7 @@ func (m *processModel) fold(k *modelKey, name string, now base.Time, overflow *e
 		}
 		return v, ok
 	}
-	return foldOps{
+	return accumulatorOps{
 		add: func(n int64) {
 			v, had := get()
 			if name == "count" && (n > 0 && v.n > math.MaxInt64-n || n < 0 && v.n < math.MinInt64-n) {

@@ -15,7 +15,7 @@ import (
 // state, which is discarded if the call fails.
 type processModel struct {
 	unit  int64
-	low   base.Time
+	wm    base.Time
 	swept base.Time
 	last  base.Time // latest event time of the rows since the start
 	wall  base.Time
@@ -33,7 +33,7 @@ type modelKey struct {
 
 type modelValue struct {
 	text string
-	n, m int64 // of folds
+	n, m int64 // accumulator state
 	used base.Time
 }
 
@@ -43,7 +43,7 @@ type modelTimer struct {
 }
 
 func newProcessModel(unit int64) *processModel {
-	return &processModel{unit: unit, low: base.NoTime, swept: base.NoTime, last: base.NoTime, keys: map[any]*modelKey{}}
+	return &processModel{unit: unit, wm: base.NoTime, swept: base.NoTime, last: base.NoTime, keys: map[any]*modelKey{}}
 }
 
 func (k *modelKey) clone() *modelKey {
@@ -104,7 +104,7 @@ func stamp(old modelValue, had bool, now base.Time) base.Time {
 	return now
 }
 
-var modelTexts = map[string]func(int64) string{
+var modelFormatters = map[string]func(int64) string{
 	"n": textBy(intOf), "text": textBy(textOf), "float": textBy(floatOf), "raw": textBy(rawOf), "rec": textBy(recOf), "yes": textBy(yesOf),
 	"wall": textBy(intOf), "def": textBy(textOf),
 	"m": textBy(intOf), "mtext": textBy(textOf), "mrec": textBy(recOf), "mwall": textBy(recOf), "l": textBy(recOf), "lttl": textBy(intOf),
@@ -129,8 +129,8 @@ func (m *processModel) call(key any, now, age base.Time, f func(h *handles) erro
 	var emitted []optest.Row
 	var overflow error
 	h := &handles{values: map[string]valueOps{}, maps: map[string]mapOps{}, lists: map[string]listOps{},
-		folds:  map[string]foldOps{},
-		timers: map[string]timerOps{}, now: func() base.Time { return now }, low: func() base.Time { return m.low },
+		accumulators: map[string]accumulatorOps{},
+		timers:       map[string]timerOps{}, now: func() base.Time { return now }, wm: func() base.Time { return m.wm },
 		emit: func(text string) {
 			emitted = append(emitted, optest.Row{int64(now), []any{keyText(key), text}})
 		}}
@@ -143,8 +143,8 @@ func (m *processModel) call(key any, now, age base.Time, f func(h *handles) erro
 	for _, name := range listNames {
 		h.lists[name] = m.list(k, name, m.clock(name, age))
 	}
-	for _, name := range foldNames {
-		h.folds[name] = m.fold(k, name, m.clock(name, age), &overflow)
+	for _, name := range accumulatorNames {
+		h.accumulators[name] = m.accumulator(k, name, m.clock(name, age), &overflow)
 	}
 	for _, name := range timerNames {
 		h.timers[name] = timerOps{func(at int64) { k.timers[modelTimer{at, name}] = true },
@@ -182,7 +182,7 @@ func (m *processModel) value(k *modelKey, name string, now base.Time) valueOps {
 		},
 		put: func(n int64) {
 			old, had := k.values[name]
-			k.values[name] = modelValue{text: modelTexts[name](n), used: stamp(old, had, now)}
+			k.values[name] = modelValue{text: modelFormatters[name](n), used: stamp(old, had, now)}
 		},
 		clear: func() { delete(k.values, name) },
 	}
@@ -206,7 +206,7 @@ func (m *processModel) entries(k *modelKey, name string, now base.Time) mapOps {
 		},
 		put: func(i, n int64) {
 			old, had := e[i]
-			e[i] = modelValue{text: modelTexts[name](n), used: stamp(old, had, now)}
+			e[i] = modelValue{text: modelFormatters[name](n), used: stamp(old, had, now)}
 		},
 		clear:  func() { clear(e) },
 		remove: func(i int64) { delete(e, i) },
@@ -218,10 +218,10 @@ func (m *processModel) entries(k *modelKey, name string, now base.Time) mapOps {
 			}
 			return n
 		},
-		all: func(visit func(int64, string)) {
+		all: func(yield func(int64, string)) {
 			for i, v := range maps.Clone(e) {
 				if !m.expired(name, v.used, now) {
-					visit(i, v.text)
+					yield(i, v.text)
 				}
 			}
 		},
@@ -235,7 +235,7 @@ func (m *processModel) Batch(rows []optest.Row) {
 			func(h *handles) error { return h.run(parseScript(r.Vals[1].(string))) }); err != nil {
 			m.out.Dead = append(m.out.Dead, r)
 		}
-		m.fire('e', m.low)
+		m.fire('e', m.wm)
 	}
 	m.sweep(true)
 }
@@ -273,7 +273,7 @@ func (m *processModel) batchByKey(rows []optest.Row) {
 		}); err != nil {
 			m.out.Dead = append(m.out.Dead, byKey[key]...)
 		}
-		m.fire('e', m.low)
+		m.fire('e', m.wm)
 	}
 	m.sweep(true)
 }
@@ -306,7 +306,7 @@ func (m *processModel) fire(clock byte, w base.Time) {
 		m.keep(key, k)
 		age := base.Time(t.at)
 		if clock == 't' {
-			if age = m.low; age == base.NoTime {
+			if age = m.wm; age == base.NoTime {
 				age = m.last
 			}
 		}
@@ -315,13 +315,13 @@ func (m *processModel) fire(clock byte, w base.Time) {
 			m.died = append(m.died, fmt.Sprintf("%s %d %s", keyText(key), t.at, err))
 		}
 		if clock == 't' {
-			m.fire('e', m.low)
+			m.fire('e', m.wm)
 		}
 	}
 }
 
 func (m *processModel) watermark(w base.Time) (dropped int) {
-	m.low = w
+	m.wm = w
 	m.fire('e', w)
 	for key, k := range maps.Clone(m.keys) {
 		k = k.clone()
@@ -346,7 +346,7 @@ func (m *processModel) sweep(wall bool) {
 	for key, k := range maps.Clone(m.keys) {
 		k = k.clone()
 		gone := func(name string, used base.Time) bool {
-			return modelTTLs[name].wall == wall && m.expired(name, used, m.clock(name, m.low))
+			return modelTTLs[name].wall == wall && m.expired(name, used, m.clock(name, m.wm))
 		}
 		maps.DeleteFunc(k.values, func(name string, v modelValue) bool { return gone(name, v.used) })
 		for name, e := range k.maps {

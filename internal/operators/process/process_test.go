@@ -134,9 +134,9 @@ func (p *processRun) Step(name string) {
 			})
 	case x < 8:
 		p.at += p.r.Int64N(15) * p.unit
-		low := max(base.Time(p.at-p.r.Int64N(15)*p.unit), p.model.low)
-		p.both(fmt.Sprintf("%s, watermark %d", name, low), func(c operator.Collector) error { return p.op.Watermark(low, c) },
-			func(m *processModel) { m.watermark(low) })
+		wm := max(base.Time(p.at-p.r.Int64N(15)*p.unit), p.model.wm)
+		p.both(fmt.Sprintf("%s, watermark %d", name, wm), func(c operator.Collector) error { return p.op.Watermark(wm, c) },
+			func(m *processModel) { m.watermark(wm) })
 	default:
 		p.tick(name + ", tick")
 	}
@@ -263,7 +263,7 @@ func (p *processRun) Mark() (back func()) {
 }
 
 // Low implements rig.
-func (p *processRun) CurrentWatermark() base.Time { return p.model.low }
+func (p *processRun) CurrentWatermark() base.Time { return p.model.wm }
 
 // An operator that is opened from a committed snapshot continues exactly like the one that was frozen,
 // and later changes are gone. This holds for every memory limit, and if the stored state

@@ -11,23 +11,24 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
 )
 
-// remembers keeps an entry for each row, and emits the number of live ones for each row and at the end.
+// remembers keeps an entry for each row, and emits the number of live entries for each row and at
+// the end.
 func remembers(p *sabot.Proc[int64, keyed, scriptOut]) {
 	seen := sabot.NewMap[time.Time, int64](p, "seen", sabot.TTL(100*time.Microsecond))
 	last := sabot.NewValue[int64](p, "last", sabot.TTL(100*time.Microsecond))
-	tell := func(when string) error {
+	logCalls := func(when string) error {
 		_, ok := last.Get()
 		p.Emit(scriptOut{fmt.Sprint(p.Key()), fmt.Sprint(when, seen.Len(), ok)})
 		return nil
 	}
-	end := p.Timer("end", sabot.ByEventTime, func(time.Time) error { return tell("end ") })
+	end := p.Timer("end", sabot.ByEventTime, func(time.Time) error { return logCalls("end ") })
 	p.OnRow(func(keyed) error {
 		seen.Put(p.Now(), 1)
 		if p.Now().UnixMicro() < 1000 {
 			last.Put(1)
 		}
 		end.Set(sabot.EndOfTime)
-		return tell("row ")
+		return logCalls("row ")
 	})
 }
 

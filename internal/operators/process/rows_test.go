@@ -196,7 +196,7 @@ func TestListDuringIteration(t *testing.T) {
 // A timer may be cancelled, and set again before the stored one has been read. It must then be set,
 // regardless of the order of rows in the segments, and of whether a snapshot has the new one.
 func TestTimerSetAgainBeforeLoad(t *testing.T) {
-	for _, cut := range []bool{false, true} {
+	for _, inSnapshot := range []bool{false, true} {
 		f := optest.NewFeed(t, arrow.NewSchema([]arrow.Field{{Name: "key", Type: types.Int64},
 			{Name: "set", Type: arrow.FixedWidthTypes.Boolean}}, nil), 0)
 		d := optest.NewDisk(t, f.KeyFields())
@@ -229,12 +229,12 @@ func TestTimerSetAgainBeforeLoad(t *testing.T) {
 		}
 		op = newProcessOp(t, fn, f, d)
 		give(true)
-		if cut {
+		if inSnapshot {
 			d.Freeze(base.NoTime)
 		}
 		if err := op.Watermark(200, out); err != nil {
 			t.Fatal(err)
 		}
-		optest.Same(t, fmt.Sprintf("in a cut: %t: fired timers", cut), optest.Lines(out.Rows, false), []string{"100 [7 100]"})
+		optest.Same(t, fmt.Sprintf("in a snapshot: %t: fired timers", inSnapshot), optest.Lines(out.Rows, false), []string{"100 [7 100]"})
 	}
 }

@@ -34,7 +34,7 @@ type mapOps struct {
 	remove func(k int64)
 	clear  func()
 	len    func() int
-	all    func(visit func(k int64, v string))
+	all    func(yield func(k int64, v string))
 }
 
 type listOps struct {
@@ -45,7 +45,7 @@ type listOps struct {
 	clear func()
 }
 
-type foldOps struct {
+type accumulatorOps struct {
 	add   func(n int64)
 	get   func() (string, bool)
 	clear func()
@@ -55,20 +55,20 @@ type timerOps struct{ set, cancel func(at int64) }
 
 // handles are all handles that a script can use.
 type handles struct {
-	values map[string]valueOps
-	maps   map[string]mapOps
-	lists  map[string]listOps
-	folds  map[string]foldOps
-	timers map[string]timerOps
-	emit   func(text string)
-	now    func() base.Time
-	low    func() base.Time
+	values       map[string]valueOps
+	maps         map[string]mapOps
+	lists        map[string]listOps
+	accumulators map[string]accumulatorOps
+	timers       map[string]timerOps
+	emit         func(text string)
+	now          func() base.Time
+	wm           func() base.Time
 }
 
 // run runs a script.
 func (h *handles) run(script []scriptOp) error {
 	for _, op := range script {
-		v, m, l, f, t := h.values[op.On], h.maps[op.On], h.lists[op.On], h.folds[op.On], h.timers[op.On]
+		v, m, l, f, t := h.values[op.On], h.maps[op.On], h.lists[op.On], h.accumulators[op.On], h.timers[op.On]
 		switch op.Do {
 		case "get":
 			got, ok := v.get()
@@ -125,7 +125,7 @@ func (h *handles) run(script []scriptOp) error {
 		case "cancel":
 			t.cancel(op.N)
 		case "clock":
-			h.emit(fmt.Sprintf("now %d, watermark %d", h.now(), h.low()))
+			h.emit(fmt.Sprintf("now %d, watermark %d", h.now(), h.wm()))
 		case "fail":
 			return errors.New("asked to fail")
 		}
@@ -154,11 +154,11 @@ func (h *handles) fire(name string, at int64, unit int64) error {
 }
 
 var (
-	valueNames = []string{"n", "text", "float", "raw", "rec", "yes", "wall", "def"}
-	mapNames   = []string{"m", "mtext", "mrec", "mwall"}
-	listNames  = []string{"l", "lttl"}
-	foldNames  = []string{"sum", "mean", "count"}
-	timerNames = []string{"event1", "event2", "tick1", "tick2"}
+	valueNames       = []string{"n", "text", "float", "raw", "rec", "yes", "wall", "def"}
+	mapNames         = []string{"m", "mtext", "mrec", "mwall"}
+	listNames        = []string{"l", "lttl"}
+	accumulatorNames = []string{"sum", "mean", "count"}
+	timerNames       = []string{"event1", "event2", "tick1", "tick2"}
 )
 
 // randomScript returns up to n operations for a row or timer at the given time.
@@ -172,7 +172,7 @@ func randomScript(r *rand.Rand, at, unit int64, n int) (script []scriptOp) {
 			op.On = listNames[r.IntN(len(listNames))]
 		case x < 0:
 			op.Do, op.On = []string{"add", "add", "add", "sum", "sum",
-				"zero"}[r.IntN(6)], foldNames[r.IntN(len(foldNames))]
+				"zero"}[r.IntN(6)], accumulatorNames[r.IntN(len(accumulatorNames))]
 			if op.N -= 2; op.On == "count" && r.IntN(6) == 0 {
 				op.N = math.MaxInt64 - op.K
 			}
@@ -225,8 +225,8 @@ func scripted[K any](unit int64, byKey bool) func(p *sabot.Proc[K, scriptIn, scr
 		ttl := func(n int64) sabot.StateOption { return sabot.TTL(time.Duration(n*unit) * time.Microsecond) }
 		h := &handles{emit: func(text string) { p.Emit(scriptOut{keyText(p.Key()), text}) },
 			values: map[string]valueOps{}, maps: map[string]mapOps{},
-			lists: map[string]listOps{}, folds: map[string]foldOps{}, timers: map[string]timerOps{}, now: func() base.Time { return base.TimeOf(p.Now()) },
-			low: func() base.Time { return base.TimeOf(p.Watermark()) }}
+			lists: map[string]listOps{}, accumulators: map[string]accumulatorOps{}, timers: map[string]timerOps{}, now: func() base.Time { return base.TimeOf(p.Now()) },
+			wm: func() base.Time { return base.TimeOf(p.Watermark()) }}
 		h.values["n"] = opsOfValue(sabot.NewValue[int64](p, "n"), intOf)
 		h.values["text"] = opsOfValue(sabot.NewValue[string](p, "text", ttl(textTTL)), textOf)
 		h.values["float"] = opsOfValue(sabot.NewValue[float64](p, "float", ttl(floatTTL), sabot.TTLOnRead()), floatOf)
@@ -241,21 +241,21 @@ func scripted[K any](unit int64, byKey bool) func(p *sabot.Proc[K, scriptIn, scr
 		h.lists["l"] = opsOfList(sabot.NewList[scriptRec](p, "l"), recOf)
 		h.lists["lttl"] = opsOfList(sabot.NewList[int64](p, "lttl", ttl(lttlTTL), sabot.TTLOnRead()), intOf)
 		sum := sabot.NewReducing[int64](p, "sum", func(a, b int64) int64 { return a + b }, ttl(sumTTL))
-		h.folds["sum"] = foldOps{sum.Add, textOfGet(sum.Get), sum.Clear}
+		h.accumulators["sum"] = accumulatorOps{sum.Add, textOfGet(sum.Get), sum.Clear}
 		mean := sabot.NewAggregating(p, "mean", sabot.Aggregator[int64, meanAcc, string]{
 			Add:    func(a meanAcc, n int64) meanAcc { return meanAcc{a.Sum + n, a.N + 1} },
 			Result: func(a meanAcc) string { return fmt.Sprintf("%d/%d", a.Sum, a.N) }}, ttl(meanTTL), wall)
-		h.folds["mean"] = foldOps{mean.Add, textOfGet(mean.Get), mean.Clear}
+		h.accumulators["mean"] = accumulatorOps{mean.Add, textOfGet(mean.Get), mean.Clear}
 		count := sabot.NewCounter(p, "count")
-		h.folds["count"] = foldOps{count.Add, func() (string, bool) { return fmt.Sprint(count.Get()), true },
+		h.accumulators["count"] = accumulatorOps{count.Add, func() (string, bool) { return fmt.Sprint(count.Get()), true },
 			count.Clear}
 		h.maps["m"] = opsOfMap(sabot.NewMap[int64, int64](p, "m"), intOf, intOf, intOf)
-		texts := map[string]int64{}
+		byString := map[string]int64{}
 		for k := range int64(4) {
-			texts[textOf(k)] = k
+			byString[textOf(k)] = k
 		}
 		h.maps["mtext"] = opsOfMap(sabot.NewMap[string, string](p, "mtext", ttl(mtextTTL)), textOf,
-			func(k string) int64 { return texts[k] }, textOf)
+			func(k string) int64 { return byString[k] }, textOf)
 		h.maps["mrec"] = opsOfMap(sabot.NewMap[int64, scriptRec](p, "mrec", ttl(mrecTTL), sabot.TTLOnRead()), intOf,
 			intOf, recOf)
 		for i, name := range timerNames {
@@ -359,9 +359,9 @@ func opsOfMap[K, V any](m *sabot.MapHandle[K, V], key func(int64) K, number func
 		remove: func(k int64) { m.Remove(key(k)) },
 		clear:  m.Clear,
 		len:    m.Len,
-		all: func(visit func(int64, string)) {
+		all: func(yield func(int64, string)) {
 			for k, v := range m.All() {
-				visit(number(k), fmt.Sprint(v))
+				yield(number(k), fmt.Sprint(v))
 			}
 		},
 	}

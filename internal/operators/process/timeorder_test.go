@@ -34,9 +34,9 @@ type orderedRow struct {
 
 type orderedLine struct{ Line string }
 
-// tell emits a line for each row and timer, with the number of lines of the key so far. Each row sets a
-// timer, some of them in the past.
-func tell(together bool) func(p *sabot.Proc[*string, orderedRow, orderedLine]) {
+// logCalls emits a line for each row and timer, with the number of lines of the key so far. Each
+// row sets a timer, some of them in the past.
+func logCalls(together bool) func(p *sabot.Proc[*string, orderedRow, orderedLine]) {
 	return func(p *sabot.Proc[*string, orderedRow, orderedLine]) {
 		n := sabot.NewCounter(p, "n")
 		emit := func(text string) {
@@ -95,7 +95,7 @@ func randomOrdered(r *rand.Rand, at int64) optest.Row {
 func TestTimeOrder(t *testing.T) {
 	for seed := range uint64(100) {
 		together := seed%3 == 0
-		fn := processFuncOf(tell(together))
+		fn := processFuncOf(logCalls(together))
 		r := rand.New(rand.NewPCG(seed, 3))
 		f := optest.NewFeed(t, orderedIn, 0)
 		// The rows in the order of their arrival. From one mark to the next, their times rise by at least 4.
@@ -149,7 +149,7 @@ func TestTimeOrder(t *testing.T) {
 // keep all columns.
 func TestTimeOrderLate(t *testing.T) {
 	row := func(at int64) optest.Row { return optest.Row{at, []any{"k", decimal128.FromI64(at), nil, at}} }
-	o := newOrderedRun(t, optest.NewFeed(t, orderedIn, 0), processFuncOf(tell(false)))
+	o := newOrderedRun(t, optest.NewFeed(t, orderedIn, 0), processFuncOf(logCalls(false)))
 	o.Add([]optest.Row{row(20), row(9)})
 	o.watermark(10)
 	o.Add([]optest.Row{row(9), row(10), row(21)})
@@ -174,12 +174,12 @@ type orderedRun struct {
 	disk   *optest.Disk
 	op     *process
 	out    *optest.Recorder
-	low    base.Time
+	wm     base.Time
 	closed *base.Time
 }
 
 func newOrderedRun(t testing.TB, f *optest.Feed, fn udf.ProcessFunc) *orderedRun {
-	o := &orderedRun{t: t, feed: f, fn: fn, disk: optest.NewDisk(t, f.KeyFields()), out: &optest.Recorder{T: t}, low: base.NoTime}
+	o := &orderedRun{t: t, feed: f, fn: fn, disk: optest.NewDisk(t, f.KeyFields()), out: &optest.Recorder{T: t}, wm: base.NoTime}
 	o.Open()
 	return o
 }
@@ -216,19 +216,19 @@ func (o *orderedRun) Add(rows []optest.Row) {
 	o.disk.Store.Trim()
 }
 
-func (o *orderedRun) watermark(low base.Time) {
+func (o *orderedRun) watermark(wm base.Time) {
 	o.t.Helper()
-	if err := o.op.Watermark(low, o.out); err != nil {
+	if err := o.op.Watermark(wm, o.out); err != nil {
 		o.t.Fatal(err)
 	}
-	o.low = low
+	o.wm = wm
 	o.disk.Store.Trim()
 	if err := o.op.keys.Check(); err != nil {
 		o.t.Fatal(err)
 	}
 }
 
-func (o *orderedRun) commit() { o.disk.Freeze(o.low)() }
+func (o *orderedRun) commit() { o.disk.Freeze(o.wm)() }
 
 // byKey returns the emitted lines, sorted by key.
 func (o *orderedRun) byKey() []string {

@@ -39,7 +39,7 @@ func (OverKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 		errs = append(errs, errors.New("a time range needs rows in order of event time: remove the sort columns"))
 	}
 	reads = append(reads, rows.Key...)
-	errs = append(errs, rows.Firings.CountedOnce(reads))
+	errs = append(errs, rows.Firings.CheckDoubleCounting(reads))
 	fields := append(slices.Clone(rows.Columns.Fields()), results...)
 	return operator.RowType{
 		Columns: arrow.NewSchema(fields, nil),

@@ -53,7 +53,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 		out.Changelog = true
 	}
 	if strategyOf(spec, rows) != keepFirstStrategy {
-		errs = append(errs, rows.Firings.CountedOnce(reads))
+		errs = append(errs, rows.Firings.CheckDoubleCounting(reads))
 	}
 	if !rows.Timed && (spec.Latest || spec.By == nil && strategyOf(spec, rows) != keepFirstStrategy) {
 		errs = append(errs, errors.New("the first or latest row depends on the event time, but the input has none: "+

@@ -21,8 +21,8 @@ func (s *Rows) Equal(a, b int32) bool {
 	return true
 }
 
-// Unchanged reports, for each row i of now, whether it equals row was[i] of old. The columns must
-// have the same types. If was[i] is negative, the row counts as changed.
+// Unchanged reports whether each row i in now equals row was[i] in old. The columns must have the
+// same types. If was[i] is negative, the row counts as changed.
 func Unchanged(was []int32, old, now []arrow.Array) []bool {
 	equal := make([]bool, len(was))
 	for i, row := range was {

@@ -138,7 +138,8 @@ func (p *project) sparse(b *batch.Batch, out operator.Collector) error {
 
 // columns evaluates the expressions over from, which holds b's columns or their rows sel. It also
 // returns the rows of b that failed.
-func (p *project) columns(b *batch.Batch, from []arrow.Array, sel []int32, out operator.Collector) (cols []arrow.Array, bad []int32, err error) {
+func (p *project) columns(b *batch.Batch, from []arrow.Array, sel []int32,
+	out operator.Collector) (cols []arrow.Array, bad []int32, err error) {
 	n := b.N
 	if sel != nil {
 		n = len(sel)

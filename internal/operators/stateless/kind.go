@@ -24,7 +24,13 @@ func (FilterKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 	if err == nil && t.ID() != arrow.BOOL && t.ID() != arrow.NULL {
 		err = fmt.Errorf("the expression has type %s, but must be bool", types.Name(t))
 	}
-	out := operator.RowType{Columns: in[0].Columns, Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{reads}, Passes: true}
+	out := operator.RowType{
+		Columns: in[0].Columns,
+		Timed:   in[0].Timed,
+		Traits:  in[0].Traits,
+		Reads:   [][]string{reads},
+		Passes:  true,
+	}
 	out.Firings = out.Firings.After(reads)
 	return out, err
 }
@@ -157,7 +163,9 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 	// Column pruning may leave an input with extra columns that only operators before the union read.
 	shared := func(of operator.RowType) []arrow.Field {
 		return slices.DeleteFunc(of.Columns.Fields(), func(f arrow.Field) bool {
-			return slices.ContainsFunc(in, func(t operator.RowType) bool { return !t.Columns.HasField(f.Name) && slices.Contains(t.All, f.Name) })
+			return slices.ContainsFunc(in, func(t operator.RowType) bool {
+				return !t.Columns.HasField(f.Name) && slices.Contains(t.All, f.Name)
+			})
 		})
 	}
 	fields := shared(in[0])
@@ -196,7 +204,8 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 
 // Open implements Kind.
 func (UnionKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
-	if slices.ContainsFunc(n.In, func(t operator.RowType) bool { return t.Columns.NumFields() > n.Out.Columns.NumFields() }) {
+	wider := func(t operator.RowType) bool { return t.Columns.NumFields() > n.Out.Columns.NumFields() }
+	if slices.ContainsFunc(n.In, wider) {
 		return pruningUnion{node: n}, nil
 	}
 	return operator.PassThrough{}, nil

@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
 )
 
-// A projection returns the selected rows and refuses those for which an expression fails, whether it computes
-// all rows or picks the selected ones first.
+// A projection returns the selected rows and rejects a row if an expression fails on it. This holds
+// whether it applies the selection before or after evaluation.
 func TestProjectOfSelectedRows(t *testing.T) {
 	in := arrow.NewSchema([]arrow.Field{{Name: "text", Type: arrow.BinaryTypes.String}, {Name: "n", Type: types.Int64}}, nil)
 	out := arrow.NewSchema([]arrow.Field{{Name: "q", Type: types.Int64}, {Name: "n", Type: types.Int64}}, nil)

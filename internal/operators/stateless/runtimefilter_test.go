@@ -12,8 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
 )
 
-// A filter chooses the rows that it keeps and those for which it fails.
-func TestFilterChooses(t *testing.T) {
+// As a runtime filter, a filter selects the rows that pass and the rows that raise an error.
+func TestFilterAsRuntimeFilter(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "text", Type: arrow.BinaryTypes.String}, {Name: "n", Type: types.Int64}}, nil)
 	rows := []optest.Row{{Vals: []any{"a", int64(1)}}, {Vals: []any{"b", int64(5)}}, {Vals: []any{"c", int64(9)}}}
 	for _, c := range []struct {

@@ -35,7 +35,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 			err = errors.Join(err, fmt.Errorf("aggregate %q: sessions can merge: set Aggregator.Merge", a.Name))
 		}
 	}
-	err = errors.Join(err, rows.Firings.CountedOnce(append(reads, rows.Key...)))
+	err = errors.Join(err, rows.Firings.CheckDoubleCounting(append(reads, rows.Key...)))
 	fields := slices.Concat(rows.KeyFields(), boundsFields(), results)
 	if n.Window.Lateness > 0 {
 		fields = append(fields, arrow.Field{Name: "pane", Type: arrow.PrimitiveTypes.Int64})

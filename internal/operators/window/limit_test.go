@@ -61,7 +61,7 @@ func TestLimitPushdown(t *testing.T) {
 				}
 			}
 			at := fmt.Sprintf("seed %d, step %d: %d by %s, descending %t", seed, step, limit.N, limit.By, limit.Descending)
-			optest.Same(t, at, bestRows(got.Rows, limit, 3+by), bestRows(want.Rows, limit, 3+by))
+			optest.Same(t, at, topRows(got.Rows, limit, 3+by), topRows(want.Rows, limit, 3+by))
 			all, returned = all+len(want.Rows), returned+len(got.Rows)
 		}
 	}
@@ -70,8 +70,8 @@ func TestLimitPushdown(t *testing.T) {
 	}
 }
 
-// bestRows returns the first n rows of each window by a column, and those equal to the last of them.
-func bestRows(rows []optest.Row, limit *operator.Limit, column int) (out []string) {
+// topRows returns the top n rows of each window by a column, with ties.
+func topRows(rows []optest.Row, limit *operator.Limit, column int) (out []string) {
 	value := func(r optest.Row) rowstore.Value {
 		switch v := r.Vals[column].(type) {
 		case int64:

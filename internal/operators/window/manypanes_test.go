@@ -23,7 +23,7 @@ func TestSparsePanesAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sums := NewPreAggregator(&operator.Node{
+	partials := NewPreAggregator(&operator.Node{
 		In:   []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}},
 		Spec: &plan.Node{Name: "w", Kind: plan.KindWindow, Window: &spec},
 	})
@@ -42,7 +42,7 @@ func TestSparsePanesAreBounded(t *testing.T) {
 		if err := op.Batch(0, feed.Batch(rows, nil), &optest.Recorder{T: t}); err != nil {
 			t.Fatal(err)
 		}
-		if b := feed.Batch(rows, nil); !sums.Add(b) {
+		if b := feed.Batch(rows, nil); !partials.Add(b) {
 			refused += b.N
 			b.Release()
 		}
@@ -50,7 +50,7 @@ func TestSparsePanesAreBounded(t *testing.T) {
 	if n := len(op.(*window).panes.all); n > maxPanes+200 {
 		t.Errorf("the window has %d panes", n)
 	}
-	if n := len(sums.Take()); n > maxPanes+200 || n+refused != 4000 {
+	if n := len(partials.Take()); n > maxPanes+200 || n+refused != 4000 {
 		t.Errorf("%d panes were pre-aggregated, and %d rows were not", n, refused)
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// An operator returns the same results for rows as for their sums.
+// An operator returns the same results for rows as for their partial aggregates.
 func TestPartialsMatchRows(t *testing.T) {
 	in := optest.WindowInput(types.Int64)
 	for _, kind := range []plan.NodeKind{plan.KindWindow, plan.KindAggregate} {
@@ -53,7 +53,7 @@ func TestPartialsMatchRows(t *testing.T) {
 			}
 			partials := NewPreAggregator(n)
 			if partials == nil {
-				t.Fatalf("seed %d: no sums for %v", seed, aggs)
+				t.Fatalf("seed %d: no pre-aggregator for %v", seed, aggs)
 			}
 			for step := range 20 {
 				w.At += 15
@@ -82,17 +82,17 @@ func TestPartialsMatchRows(t *testing.T) {
 				}
 				at := fmt.Sprintf("%s, seed %d, step %d, %v", kind, seed, step, aggs)
 				optest.Same(t, at, optest.Lines(got.Rows, true), optest.Lines(want.Rows, true))
-				if want.CountedLate+int64(len(want.LateRows)) != got.CountedLate+int64(len(got.LateRows)) {
-					t.Fatalf("%s: %d and %d late rows, want %d", at, got.CountedLate, len(got.LateRows), len(want.LateRows))
+				if want.LateCount+int64(len(want.LateRows)) != got.LateCount+int64(len(got.LateRows)) {
+					t.Fatalf("%s: %d and %d late rows, want %d", at, got.LateCount, len(got.LateRows), len(want.LateRows))
 				}
-				late += got.CountedLate
+				late += got.LateCount
 			}
 			if w.Feed.Open != 0 {
 				t.Fatalf("%s, seed %d: %d batches were not released", kind, seed, w.Feed.Open)
 			}
 		}
 		if merged == 0 || kind == plan.KindWindow && late == 0 {
-			t.Errorf("%s: %d sums were merged and %d late rows counted, so the test proves nothing", kind, merged, late)
+			t.Errorf("%s: %d partials were merged and %d late rows counted, so the test proves nothing", kind, merged, late)
 		}
 	}
 }
@@ -184,7 +184,7 @@ func TestPartialsThatOverflowInOneWindow(t *testing.T) {
 		results[summed] = fmt.Sprint(optest.Lines(got.Rows, true))
 	}
 	if results[true] != results[false] {
-		t.Errorf("the results are %s, and with sums %s", results[false], results[true])
+		t.Errorf("the results are %s, and with pre-aggregation %s", results[false], results[true])
 	}
 }
 
@@ -203,7 +203,7 @@ func TestSizeOfPartials(t *testing.T) {
 		t.Errorf("10 strings of 100 kB are said to take %d bytes", n)
 	}
 	if partials.Take(); partials.Bytes() != 0 {
-		t.Errorf("no sums are said to take %d bytes", partials.Bytes())
+		t.Errorf("an empty pre-aggregator reports %d bytes", partials.Bytes())
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
 )
 
-// sessionModel computes sessions by brute force: it keeps the rows of each key until their session is
-// closed, and finds the sessions among them anew each time.
+// sessionModel computes sessions by brute force: it keeps the rows of each key until their session
+// is closed, and recomputes the sessions each time.
 type sessionModel struct {
 	*optest.WindowModel
 	rows    map[any][]optest.Row    // by key, in order of arrival

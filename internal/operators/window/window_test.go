@@ -21,9 +21,9 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// paneAggs returns the aggregates for which overlapping windows use panes, or only those whose panes can be
-// subtracted from a window.
-func paneAggs(all []sabot.Agg, divisible bool) []sabot.Agg {
+// paneAggs returns the aggregates for which overlapping windows use panes, optionally restricted to
+// invertible aggregates.
+func paneAggs(all []sabot.Agg, invertible bool) []sabot.Agg {
 	return slices.DeleteFunc(all, func(a sabot.Agg) bool {
 		switch a.Func {
 		case plan.CountAgg:
@@ -31,7 +31,7 @@ func paneAggs(all []sabot.Agg, divisible bool) []sabot.Agg {
 		case plan.SumAgg, plan.AvgAgg:
 			return a.Column == "f" || a.Column == "u"
 		case plan.MinAgg, plan.MaxAgg, plan.FirstAgg, plan.LastAgg:
-			return divisible
+			return invertible
 		}
 		return true
 	})
@@ -245,7 +245,8 @@ func windowResumes(t *testing.T, kind plan.WindowKind, n int) {
 	}
 }
 
-// Results with much text come in batches of about a megabyte, although those of several keys are built together.
+// Results with long strings are emitted in batches of about a megabyte, even if a batch spans
+// several keys.
 func TestWindowEmitsByTheMegabyte(t *testing.T) {
 	in := optest.WindowInput(types.Int64)
 	spec := plan.WindowSpec{Kind: plan.TumblingWindow, Size: time.Minute, Slide: time.Minute,

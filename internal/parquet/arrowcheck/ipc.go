@@ -1,8 +1,8 @@
 // Package arrowcheck hardens arrow-go against malformed Arrow IPC and Parquet files. Parquet files
 // may embed an IPC schema, so both formats need the same checks.
 //
-// arrow-go allocates whatever lengths the metadata claims, and Go cannot recover from running out
-// of memory. This package bounds the lengths first. Like arrow-go, it panics on out-of-bounds
+// arrow-go trusts the lengths in the metadata when it allocates, and Go cannot recover from running
+// out of memory. This package bounds the lengths first. Like arrow-go, it panics on out-of-bounds
 // metadata, so callers must defer Recover.
 package arrowcheck
 

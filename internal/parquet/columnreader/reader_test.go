@@ -56,7 +56,7 @@ func random(rng *rand.Rand, t arrow.DataType, n, different, nulls int) arrow.Arr
 	return b.NewArray()
 }
 
-// The reader returns the values that were written, whatever the layout of the pages and of the reads.
+// The reader returns the values that were written, for any page layout and read size.
 func TestReader(t *testing.T) {
 	const rows = 5000
 	rng := rand.New(rand.NewPCG(1, 2))

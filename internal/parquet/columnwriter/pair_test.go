@@ -14,7 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/parquet/columnreader"
 )
 
-// FuzzPair writes texts and numbers made of the input, and reads them by package column.
+// FuzzPair writes strings and numbers derived from the input, and reads them back with package
+// columnreader.
 func FuzzPair(f *testing.F) {
 	f.Add(uint64(0), uint16(1), []byte("a text, another one, and one more"))
 	f.Add(uint64(7), uint16(500), []byte{0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 0xff})

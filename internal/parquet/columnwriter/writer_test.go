@@ -110,8 +110,8 @@ func appendValue(b array.Builder, v uint64, long int) {
 	}
 }
 
-// write writes batches of a column, of which it ends row groups at random. Batches are parts of larger arrays, and some of
-// those with texts are dictionaries.
+// write writes a column in batches and ends row groups at random. The batches are slices of larger
+// arrays, and some string batches are dictionary-encoded.
 func write(t testing.TB, rng *rand.Rand, nullable bool, all arrow.Array, maximum int) []byte {
 	t.Helper()
 	schema := arrow.NewSchema([]arrow.Field{{Name: "c", Type: all.DataType(), Nullable: nullable}}, nil)
@@ -142,7 +142,7 @@ func write(t testing.TB, rng *rand.Rand, nullable bool, all arrow.Array, maximum
 	return b.Bytes()
 }
 
-// coded returns a column of texts as a dictionary.
+// coded dictionary-encodes a string column.
 func coded(t testing.TB, strs arrow.Array) arrow.Array {
 	t.Helper()
 	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: strs.DataType()}
@@ -154,7 +154,7 @@ func coded(t testing.TB, strs arrow.Array) arrow.Array {
 	return b.NewArray()
 }
 
-// Arrow-go reads the values that were written, whatever they are and however they are divided.
+// Arrow-go reads back arbitrary values, regardless of batch and row group boundaries.
 func TestArrowReads(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range *columns {
@@ -211,7 +211,8 @@ func TestNullInDictionary(t *testing.T) {
 	compare(t, "a null in the dictionary", b.Bytes(), strs.NewArray())
 }
 
-// The encodings in the footer are those of the pages. Readers that skip row groups by their dictionary rely on it.
+// The footer lists the encodings that the pages use. Readers that skip row groups by their
+// dictionary rely on it.
 func TestFullDictionary(t *testing.T) {
 	b := array.NewInt64Builder(memory.DefaultAllocator)
 	for i := range int64(400_000) {
@@ -245,8 +246,8 @@ func TestFullDictionary(t *testing.T) {
 	}
 }
 
-// compare compares a file, as arrow-go reads it, with the rows it should have. It also compares the limits in the
-// footer with those that arrow-go computes.
+// compare compares a file, as arrow-go reads it, with the rows it should have. It also checks the
+// footer's min/max statistics against arrow-go.
 func compare(t *testing.T, name string, body []byte, want arrow.Array) {
 	t.Helper()
 	f, err := file.NewParquetReader(bytes.NewReader(body))
@@ -294,7 +295,7 @@ func equal(t *testing.T, name string, got *arrow.Chunked, want arrow.Array) {
 	}
 }
 
-// sameLimits compares the statistics of a row group with those that arrow-go's writer gives the same rows.
+// sameLimits checks that arrow-go's writer computes the same statistics for a row group.
 func sameLimits(t *testing.T, name string, f *file.Reader, group int, rows arrow.Array) {
 	t.Helper()
 	var b bytes.Buffer

@@ -118,7 +118,13 @@ func (d Decision) Manifest(manifest *pb.Manifest, plan []byte, fingerprint strin
 // Decide compares a committed manifest with the new plan. It modifies neither. It returns an error only
 // if the manifest's plan cannot be decoded.
 func Decide(manifest *pb.Manifest, now Job) (Decision, error) {
-	d := &decider{manifest: manifest, now: now, kept: map[string]*pb.Table{}, stored: storedRows(manifest), emptied: map[string]bool{}}
+	d := &decider{
+		manifest: manifest,
+		now:      now,
+		kept:     map[string]*pb.Table{},
+		stored:   storedRows(manifest),
+		emptied:  map[string]bool{},
+	}
 	if err := json.Unmarshal(manifest.Plan, &d.was); err != nil {
 		return Decision{}, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
 	}

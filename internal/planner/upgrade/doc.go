@@ -16,7 +16,7 @@
 // it commits the new manifest:
 //
 //	d, err := upgrade.Decide(manifest, job)
-//	if d.Verdict() <= upgrade.Dropped { // and the user accepts what d.Of(upgrade.Dropped) lists
+//	if d.Verdict() <= upgrade.Dropped { // and the user accepts losing d.Of(upgrade.Dropped)
 //		manifest = d.Manifest(manifest, plan, fingerprint)
 //	}
 //

@@ -73,7 +73,8 @@ func (d *decider) retractsUnseen(n *plan.Node) {
 	}
 	for _, in := range n.Inputs {
 		if before := d.retainer(d.now.Plan.Nodes[in]); before != "" {
-			d.report(n.Name, "", Refused, "it would start empty, but %q may retract rows that it emitted earlier: rename %[1]q, too, "+
+			d.report(n.Name, "", Refused, "it would start empty, but %q may retract rows that it emitted earlier: "+
+				"rename %[1]q, too, "+
 				"so that both start empty, or add the operator to a new job", before)
 			return
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// State that was made of rows which can no longer be taken back is dropped, but not that of rows that are final.
+// State derived from changelog rows that can no longer be retracted is dropped. State derived from
+// append-only rows is kept.
 func TestRetractionsOfEarlierRows(t *testing.T) {
 	filtered := func(limit int) *plan.Plan {
 		p, cond := graph(), plan.Col("n").Gt(limit)

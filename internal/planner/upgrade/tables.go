@@ -212,7 +212,7 @@ func (d *decider) aggregates(was, t *pb.Table) string {
 	old, now := accumulators(was.Columns), accumulators(t.Columns)
 	n := len(now)
 	if n > len(old) || !sameColumns(old[:n], now) {
-		return fmt.Sprintf("its aggregates were %s and are %s, and the new ones would lack the rows that open %s "+
+		return fmt.Sprintf("its aggregates were %s and are %s, and the new aggregates would miss the rows that open %s "+
 			"have already seen", aggregateList(old), aggregateList(now), t.Label)
 	}
 	if n < len(old) && d.stored[t.Name] > 0 {

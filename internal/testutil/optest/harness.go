@@ -152,7 +152,7 @@ type Recorder struct {
 	Reasons       []string
 	DeadKeys      []string // key bytes, time and reason
 	DroppedTimers int
-	CountedLate   int64
+	LateCount     int64
 }
 
 func (r *Recorder) read(b *batch.Batch) (out []Row) {
@@ -206,7 +206,7 @@ func (r *Recorder) DeadKey(key []byte, at base.Time, reason string) error {
 	return nil
 }
 
-func (r *Recorder) CountLate(rows int64) { r.CountedLate += rows }
+func (r *Recorder) CountLate(rows int64) { r.LateCount += rows }
 
 func (r *Recorder) Dropped(timers int) { r.DroppedTimers += timers }
 

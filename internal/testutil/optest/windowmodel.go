@@ -212,7 +212,7 @@ func (m *WindowModel) Aggregate(a sabot.Agg, rows []Row) any {
 		rows = distinctRows(rows, col)
 	}
 	if a.Func == plan.ArgMinAgg || a.Func == plan.ArgMaxAgg {
-		return argBest(rows, col, m.in.FieldIndices(a.By)[0], a.Func == plan.ArgMaxAgg)
+		return argExtreme(rows, col, m.in.FieldIndices(a.By)[0], a.Func == plan.ArgMaxAgg)
 	}
 	floats, decimals := m.in.Field(col).Type.ID() == arrow.FLOAT64, m.in.Field(col).Type.ID() == arrow.DECIMAL128
 	n, sum := int64(0), 0.0
@@ -315,8 +315,8 @@ func distinctRows(rows []Row, col int) (out []Row) {
 	return out
 }
 
-// argBest returns the value of a column in the first or last row in order of the column by.
-func argBest(rows []Row, col, by int, last bool) (best any) {
+// argExtreme returns the value of a column in the first or last row in order of the column by.
+func argExtreme(rows []Row, col, by int, last bool) (best any) {
 	var at any
 	for _, r := range rows {
 		if r.Vals[col] == nil || r.Vals[by] == nil {

@@ -1,4 +1,4 @@
-// Loaded into a Node server before its own code: whatever address the server asks for, it gets 127.0.0.1.
+// Preloaded into a Node server to force every listener onto 127.0.0.1.
 const { Server } = require('net');
 const original = Server.prototype.listen;
 

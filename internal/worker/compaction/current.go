@@ -40,7 +40,7 @@ func Obsolete(t *pb.CompactionTask) *Result {
 	}, Inputs: t.Objects}
 }
 
-// Failed is like Obsolete, but also tells the coordinator to back off.
+// Failed is like Obsolete, but also makes the coordinator back off.
 func Failed(t *pb.CompactionTask) *Result {
 	d := Obsolete(t)
 	d.Task.Failed = true

@@ -107,8 +107,8 @@ func (b *fixture) task(at ...int) *pb.CompactionTask {
 	return &pb.CompactionTask{Compaction: k, Objects: b.manifest.Objects}
 }
 
-// The outputs of a task cover adjoining hash ranges and contain each row once. All but the last,
-// small one have objects of their own.
+// The outputs of a task cover adjoining hash ranges and contain each row once. Each gets its own
+// object, except the small final output.
 func TestOutputsOfASize(t *testing.T) {
 	b := newFixture(t, 60_000, 60_000)
 	b.runner.Output = 300 << 10

@@ -23,7 +23,7 @@ func stringRow(text []byte) *batch.Batch {
 	return batch.New(stringSchema, b.Build(), 1, nil)
 }
 
-// Rows between groups are refused if their columns are not those of the stage.
+// An exchange block is refused if its schema does not match the stage.
 func TestBlockOfOtherColumns(t *testing.T) {
 	plain, err := pack.Encode(nil, stringSchema, []*batch.Batch{stringRow([]byte("a"))})
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 )
 
-// A dead letter shows each value of its row's key, also those that JSON has no form for.
+// A dead letter shows each value of its row's key, even if JSON cannot represent it.
 func TestDeadLetterShowsKey(t *testing.T) {
 	float, day := rowkey.AppendFloat64, rowkey.AppendInt64
 	for _, c := range []struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 )
 
-// A section has a growing dictionary once, and none if it would be larger than the texts.
+// A section stores a growing dictionary once, and stores plain strings if they are smaller.
 func TestUnifyDictionaries(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}}, nil)
 	build := batch.NewBuilder(schema)

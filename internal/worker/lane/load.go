@@ -41,14 +41,14 @@ func (l *Loads) Since() time.Time { return l.at }
 // Measure returns the load of the splits and lanes since the previous call.
 func (l *Loads) Measure(now time.Time) *pb.Load {
 	load := &pb.Load{}
-	troubles := map[string]*pb.Trouble{} // by source: the longest one
+	outages := map[string]*pb.Outage{} // by source: the longest one
 	maps.DeleteFunc(l.lags, func(s *activeSplit, _ *splitLag) bool { return s.status.Load().ended })
 	for _, src := range l.set.sources {
 		for _, s := range src.shownSplits() {
 			if x := l.split(s, now); x != nil {
 				load.Splits = append(load.Splits, x)
 			}
-			recordOutage(troubles, s, now)
+			recordOutage(outages, s, now)
 		}
 		load.Lanes = append(load.Lanes, l.lane(&src.lane, now))
 	}
@@ -58,15 +58,15 @@ func (l *Loads) Measure(now time.Time) *pb.Load {
 		x.Lo, x.Hi = k.ranges[0].Lo, k.ranges[len(k.ranges)-1].Hi
 		load.Lanes = append(load.Lanes, x)
 	}
-	for _, source := range slices.Sorted(maps.Keys(troubles)) {
-		load.Troubles = append(load.Troubles, troubles[source])
+	for _, source := range slices.Sorted(maps.Keys(outages)) {
+		load.Outages = append(load.Outages, outages[source])
 	}
 	l.at = now
 	return load
 }
 
 // recordOutage keeps the longest reader outage of each source.
-func recordOutage(longest map[string]*pb.Trouble, s *activeSplit, now time.Time) {
+func recordOutage(longest map[string]*pb.Outage, s *activeSplit, now time.Time) {
 	lagger := s.lagger.Load()
 	if lagger == nil {
 		return
@@ -80,7 +80,7 @@ func recordOutage(longest map[string]*pb.Trouble, s *activeSplit, now time.Time)
 		return
 	}
 	if us := now.Sub(since).Microseconds(); longest[s.source] == nil || us > longest[s.source].Us {
-		longest[s.source] = &pb.Trouble{Name: s.source, Error: err.Error(), Us: us}
+		longest[s.source] = &pb.Outage{Name: s.source, Error: err.Error(), Us: us}
 	}
 }
 

@@ -18,9 +18,9 @@ import (
 // earliest is the minimum event time. Window sizes and delays can be subtracted without overflow.
 const earliest = -1 << 61
 
-// needed builds the predicate that is pushed down to the reader for late materialization, or nil if
+// predicate builds the filter that is pushed down to the reader for late materialization, or nil if
 // it would read every column anyway. It keeps rows that would become dead letters.
-func (in *sourceInput) needed(now time.Time) (*connectors.Needed, error) {
+func (in *sourceInput) predicate(now time.Time) (*connectors.Predicate, error) {
 	if in.where == nil {
 		return nil, nil
 	}
@@ -57,7 +57,7 @@ func (in *sourceInput) needed(now time.Time) (*connectors.Needed, error) {
 		return nil, fmt.Errorf("compile the pushed-down filter: %w", err)
 	}
 	var rows []int32
-	return &connectors.Needed{Columns: names, Rows: func(columns []arrow.Array, n int) []int32 {
+	return &connectors.Predicate{Columns: names, Rows: func(columns []arrow.Array, n int) []int32 {
 		p := filter
 		if timed && !usable(times, columns, n, base.TimeOf(limit)) {
 			p = all

@@ -15,7 +15,7 @@ import (
 
 // Rows that become dead letters are needed, although the filter behind the source would drop them: their event time
 // is null or too far ahead, or the filter's expression fails.
-func TestNeededRows(t *testing.T) {
+func TestPredicateSelectsDeadLetters(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{
 		{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond}, Nullable: true},
 		{Name: "n", Type: arrow.PrimitiveTypes.Int64},
@@ -24,12 +24,12 @@ func TestNeededRows(t *testing.T) {
 	now := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
 	where := plan.Lit(100).Div(plan.Col("n")).Gt(20)
 	in := &sourceInput{schema: schema, where: &where, spec: &plan.SourceSpec{TimeCol: "at", MaxFuture: time.Hour}}
-	needed, err := in.needed(now)
+	predicate, err := in.predicate(now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := []string{"at", "n"}; !slices.Equal(needed.Columns, want) {
-		t.Errorf("the columns %q decide, want %q", needed.Columns, want)
+	if want := []string{"at", "n"}; !slices.Equal(predicate.Columns, want) {
+		t.Errorf("the columns %q decide, want %q", predicate.Columns, want)
 	}
 	times := array.NewTimestampBuilder(memory.DefaultAllocator, schema.Field(0).Type.(*arrow.TimestampType))
 	numbers := array.NewInt64Builder(memory.DefaultAllocator)
@@ -51,7 +51,7 @@ func TestNeededRows(t *testing.T) {
 		}
 		numbers.Append(r.n)
 	}
-	got := needed.Rows([]arrow.Array{times.NewArray(), numbers.NewArray()}, 6)
+	got := predicate.Rows([]arrow.Array{times.NewArray(), numbers.NewArray()}, 6)
 	if want := []int32{1, 2, 3, 4}; !slices.Equal(got, want) {
 		t.Errorf("the rows %v are needed, want %v", got, want)
 	}

@@ -61,7 +61,7 @@ func TestOpenSplitLimit(t *testing.T) {
 	}
 }
 
-// A reopened split is read for a whole turn. Any other one is read again only to see its end.
+// A reopened split is read for a whole quantum. Any other split is read again only to see its end.
 func TestSplitQuantum(t *testing.T) {
 	s := &activeSplit{in: &sourceInput{}, split: connectors.Split{Bounded: true}, parked: true}
 	scheduler := splitScheduler{maxOpen: 1}

@@ -90,8 +90,8 @@ func TestSignsOnEveryWay(t *testing.T) {
 	})
 }
 
-// checkSigns passes random batches through some steps, and compares the output with that of a plain
-// loop over their rows.
+// checkSigns passes random batches through some steps, and checks the output against a
+// row-at-a-time model.
 func checkSigns(t *testing.T, seed uint64, steps ...signStep) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -159,7 +159,7 @@ func randomSigned(r *rand.Rand) *batch.Batch {
 	return out
 }
 
-// signedRows returns the selected rows of b. If they have keys, these must be the right ones.
+// signedRows returns the selected rows of b, and verifies their keys if they have any.
 func signedRows(t *testing.T, b *batch.Batch) (rows []signedRow) {
 	t.Helper()
 	b.Retain()

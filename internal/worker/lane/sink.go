@@ -94,7 +94,7 @@ func (s *immediateNode) batch(b *batch.Batch) error {
 	defer c.Release()
 	if c.Retracts() {
 		return base.WithKind(base.Invalid, fmt.Errorf(
-			"write to sink %q: some rows retract earlier ones, but the sink can only append",
+			"write to sink %q: the batch has retractions, but the sink is append-only",
 			s.name))
 	}
 	rec := batch.ToRecord(c)

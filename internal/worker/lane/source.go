@@ -163,7 +163,7 @@ func (l *sourceLane) unknown(in *sourceInput, fields map[string]int64) {
 
 // take slices an oversized chunk into batches, processes them and releases the chunk.
 func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time) error {
-	rec, needed := chunk.Rows, chunk.Needed
+	rec, sel := chunk.Rows, chunk.Selection
 	defer rec.Release()
 	for from := int64(0); from < rec.NumRows(); {
 		rest := rec.NewSlice(from, rec.NumRows())
@@ -171,7 +171,7 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time)
 		part := rest.NewSlice(0, n)
 		rest.Release()
 		var here []int32
-		here, needed = batch.SplitSelection(needed, int(n))
+		here, sel = batch.SplitSelection(sel, int(n))
 		if err := l.process(s, part, here, s.rows+from, now); err != nil {
 			return err
 		}
@@ -181,8 +181,8 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time)
 }
 
 // process turns a record into a batch with event times and pushes it through the operator chain. It
-// releases rec. needed is the reader's selection, or nil, and first is the number of the first row.
-func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, needed []int32, first int64, now time.Time) error {
+// releases rec. sel is the reader's selection, or nil, and first is the number of the first row.
+func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32, first int64, now time.Time) error {
 	normalize := batch.Normalize
 	if s.in.dictionaries {
 		normalize = batch.NormalizeKeepDictionaries
@@ -218,9 +218,9 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, needed []int
 		}
 	}
 	s.in.counts.out += int64(b.Len())
-	if b.Sel == nil && needed != nil {
-		s.in.dropped(b.N - len(needed))
-		b.Sel = needed
+	if b.Sel == nil && sel != nil {
+		s.in.dropped(b.N - len(sel))
+		b.Sel = sel
 	}
 	if b.Len() == 0 {
 		b.Release()

@@ -166,8 +166,8 @@ func (l *sourceLane) caught(s *activeSplit) {
 	l.behind--
 }
 
-// noteCaughtUp tells the worker if all splits have caught up, once their watermark has been passed
-// on.
+// noteCaughtUp notifies the worker if all splits have caught up, once their watermark has been
+// passed on.
 func (l *sourceLane) noteCaughtUp() {
 	if l.behind == 0 && l.caughtUp.Swap(l.found+1) != l.found+1 {
 		l.progress.notify()

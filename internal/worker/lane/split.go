@@ -119,11 +119,11 @@ func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 // open opens the split at its position.
 func (s *activeSplit) open(ctx context.Context, env connectors.Env, wake chan struct{}) error {
 	env.Columns, env.SharedClient = s.in.columns, s.in.sharedClient
-	needed, err := s.in.needed(env.Now())
+	predicate, err := s.in.predicate(env.Now())
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
 	}
-	env.Needed, env.Dictionaries = needed, s.in.dictionaries
+	env.Predicate, env.Dictionaries = predicate, s.in.dictionaries
 	r, err := s.in.impl.Open(ctx, env, s.in.schema, s.split, s.position)
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 )
 
-// Each batch may have a dictionary of its own, also where small ones are joined.
+// Each batch may have its own dictionary, even when small batches are coalesced.
 func TestDictionariesInSection(t *testing.T) {
 	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: arrow.BinaryTypes.String}
 	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: typ, Nullable: true}}, nil)

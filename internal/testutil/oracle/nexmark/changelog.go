@@ -15,7 +15,8 @@ func (l *changelog) final() ([]Row, error) {
 			return nil, fmt.Errorf("some files have a column op or seq, and others do not")
 		}
 		if l.query.Key == "" && c.op != "" && c.op != "insert" {
-			return nil, fmt.Errorf("the query only appends rows, but there is a %s of %s", c.op, c.row.format(l.query.columns()))
+			return nil, fmt.Errorf("the query only appends rows, but there is a %s of %s",
+				c.op, c.row.format(l.query.columns()))
 		}
 	}
 	switch {

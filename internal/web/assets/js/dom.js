@@ -2,10 +2,10 @@
 // elements keep their focus, selection and scroll position.
 
 /**
- * @typedef {{tag: string, props: Object<string, any>, children: Child[]}} Element_ what h() returns
+ * @typedef {{tag: string, props: Object<string, any>, children: Child[]}} Element_ the result of h()
  * @typedef {Element_ | string | number | null | undefined | false | Child[]} Child
  *
- * A widget draws by itself, such as a plot. It is mounted once, and updated when its data change.
+ * A widget renders its own DOM, such as a plot. It is mounted once, and updated when its data change.
  * @typedef {{mount: (el: Element, data: any) => {update: (data: any) => void, remove: () => void}}} Widget
  */
 

@@ -63,7 +63,7 @@ function silence(failing, shown) {
       failing / 1000,
     )} UTC. `,
     shown && "Below is the last known state. ",
-    "The page reconnects by itself.",
+    "The page reconnects automatically.",
   );
 }
 

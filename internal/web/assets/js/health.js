@@ -42,7 +42,7 @@ export function verdict(job) {
       };
     case "unknown":
       return {
-        sentence: `The bucket cannot tell whether a process runs it. It has not finished, and last committed ${age(
+        sentence: `The bucket does not show whether the job is running. It has not finished, and last committed ${age(
           status.commit_age_seconds,
         )} ago.`,
         reasons: [],

@@ -16,7 +16,7 @@ import { bytes, clock, duration } from "./format.js";
  *   stacked?: boolean,
  *   marks?: {at: number, label: string}[],
  *   onhover?: (index: number | null) => void,
- * }} PlotData bare plots have no axes; stacked ones have bars, one on top of the other
+ * }} PlotData bare plots have no axes; stacked plots are stacked bar charts
  */
 
 const dark = matchMedia("(prefers-color-scheme: dark)");

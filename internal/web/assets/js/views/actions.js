@@ -1,4 +1,5 @@
-// Changes to a running job. Each is confirmed in a dialog that says what will happen, with the control token.
+// Actions on a running job. A dialog describes the effect and asks for confirmation and the control
+// token.
 
 import { h } from "../dom.js";
 import { count, plural } from "../format.js";
@@ -7,7 +8,7 @@ import { act, Refused } from "../server.js";
 export const title = "Actions";
 
 /**
- * An action has fields, whose values become the body of the request, and says what will happen.
+ * An action has fields, whose values become the body of the request, and a description of its effect.
  * @typedef {{
  *   name: string, title: string, about: string, fields: (job: any) => any[],
  *   body: (form: FormData) => Object, effect: (body: any, job: any) => string, danger?: boolean,
@@ -24,7 +25,7 @@ const actions = [
     fields: () => [text("name", "Name", "before-upgrade")],
     body: (form) => ({ name: form.get("name").trim() }),
     effect: ({ name }) =>
-      `The latest checkpoint is kept${name ? ` as "${name}"` : ""} until someone removes it. The job goes on, and no state is copied.`,
+      `The latest checkpoint is kept${name ? ` as "${name}"` : ""} until someone removes it. The job keeps running, and no state is copied.`,
   },
   {
     name: "rescale",

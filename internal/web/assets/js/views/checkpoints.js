@@ -77,7 +77,7 @@ function timeline({ job, redraw }) {
     ),
     h(
       "dl",
-      { class: "cut" },
+      { class: "snapshot" },
       h(
         "div",
         null,

@@ -39,7 +39,7 @@ export function operator({ job, address }, node) {
         h("p", null, h("code", null, node.columns)),
       ],
       node.keeps?.length > 0 && [
-        h("h3", null, "What it keeps"),
+        h("h3", null, "Retained state"),
         h(
           "ul",
           null,

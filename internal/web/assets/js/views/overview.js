@@ -31,7 +31,7 @@ export function draw(page) {
 const longAgo = 30 * 86400; // seconds; older data is a replay, so its delay is meaningless
 
 /**
- * tiles returns the five numbers: `value` and `more` say what they are now, `of` reads them from a sample, and
+ * tiles returns the five numbers: `value` and `more` give their current values, `of` reads them from a sample, and
  * `present` is the number at the end of the plot.
  */
 function tiles({ job, rates }) {

@@ -13,7 +13,7 @@ export function workers(job) {
       "section",
       { class: "panel", "aria-label": "Workers" },
       h("h2", { class: "bad" }, "■ No worker"),
-      h("p", null, "The state is safe in the bucket. The first worker that starts goes on from the last commit."),
+      h("p", null, "The state is safe in the bucket. The first worker that starts resumes from the last commit."),
     );
   }
   const names = new Set(list.map((w) => w.name));

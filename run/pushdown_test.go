@@ -132,7 +132,7 @@ func TestFilterCountsAllRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, o := range manifest.Operators {
-		want := [2]int64{150_000, 150_000} // those of the source
+		want := [2]int64{150_000, 150_000} // the source's counts
 		switch o.Name {
 		case "out":
 			want = [2]int64{int64(rows), 0}
