@@ -151,7 +151,7 @@ func (s Source) describeWatched(ctx context.Context, env connectors.Env) (*arrow
 func (s Source) readable(ctx context.Context, splits []connectors.Split) (files []connectors.Split, unreadable error) {
 	for _, split := range splits {
 		if split.Problem != "" && unreadable == nil { // the poll could not open it
-			unreadable = invalidf(split.Problem)
+			unreadable = invalidf("%s", split.Problem)
 		}
 		if split.Ended || len(files) == maxSchemaFiles {
 			continue
