@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -429,7 +430,14 @@ func committedSchemas(manifest *pb.Manifest) (map[string]*arrow.Schema, error) {
 		if err != nil {
 			return nil, fmt.Errorf("source %q: %w", s.Name, err)
 		}
-		out[s.Name] = schema
+		// Versions without the type time stored unused time columns in their file's unit.
+		fields, metadata := schema.Fields(), schema.Metadata()
+		for i, f := range fields {
+			if batch.Canonical(f.Type) == types.Time {
+				fields[i].Type = types.Time
+			}
+		}
+		out[s.Name] = arrow.NewSchema(fields, &metadata)
 	}
 	return out, nil
 }
