@@ -165,7 +165,7 @@ func (a *asOf) behindEnd(in int, slot uint32, at base.Time) bool {
 	return at < kept || mayHaveExpired
 }
 
-// Latest implements Closer.
+// Latest implements operator.Finalizer.
 func (a *asOf) Latest() base.Time { return a.reached }
 
 // Watermark implements Operator.

@@ -8,16 +8,21 @@
 // in keyed state. The input that a batch arrives on is the probe side, and the other is the build side.
 // join.process takes a batch through these steps:
 //
-//  1. prepareProbes computes each row's expiry time and drops the late rows.
+//  1. prepareProbes computes each row's expiry time, and drops rows that have already expired as late.
 //  2. probe collects the build entries with the same key and compatible times.
 //  3. emitMatches applies the residual predicate to these pairs and emits the matches.
-//  4. build inserts the rows into their own side's table. A retraction deletes its row instead.
+//  4. handleMissedPartners finds rows whose partners may have expired. They have joined the remaining
+//     partners, but count as late and are never emitted as unmatched.
+//  5. emitAndStore emits the batch's outer rows, and inserts its rows into their own side's table. A
+//     retraction deletes its row instead.
 //
-// Outer, semi and anti joins store each row's degree: its number of matches. The row's padded or
-// semi-join result is emitted or retracted when the degree changes between zero and one. If outer rows
-// expire, they are emitted on expiry instead, which keeps the output append-only.
+// Outer, semi and anti joins store each row's degree: its number of matches, which stops growing once
+// positive if the other input is append-only. The row's padded or semi-join result is emitted or
+// retracted when the degree changes between zero and one. If every outer side expires, and not because
+// of KeepFor, outer rows are deferred: they are emitted on expiry, which keeps the output append-only.
 //
-// plan.go derives which rows must be stored, and for how long, from time bounds and unique keys.
+// join.Watermark expires rows at the end of their window, a fixed time after their event time, or at a
+// time in one of their columns. plan.go derives which applies, and which rows must be stored at all.
 // filtered.go drops rows that can never match. log.go and runtimefilter.go are optimizations that
 // planner rules enable; skip them on a first reading.
 //

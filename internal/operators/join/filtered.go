@@ -88,7 +88,8 @@ func (s *joinState) withoutMarkers(pairs []pair) []pair {
 	if s.rows.StringColumn() < 0 {
 		return pairs
 	}
-	// Earlier versions stored a filtered row with an empty string column, which no real row has.
+	// Earlier versions stored a filtered row without its packed strings. A real row always has some
+	// bytes there, even if all of its strings are empty.
 	strs := s.table.Cols[s.rows.StringColumn()].Strings
 	return slices.DeleteFunc(pairs, func(p pair) bool { return strs[p.stored] == "" })
 }

@@ -161,8 +161,8 @@ func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	if err := j.probe(out); err != nil {
 		return err
 	}
-	j.countMissed(out)
-	if err := j.build(out); err != nil || len(j.late) == 0 {
+	j.handleMissedPartners(out)
+	if err := j.emitAndStore(out); err != nil || len(j.late) == 0 {
 		return err
 	}
 	b.Retain()
@@ -194,7 +194,7 @@ func (j *join) sign(row int32) int8 {
 }
 
 // prepareProbes fills j.probes with the selected rows and their expiry times. Rows that have
-// already expired go to j.late; for other late rows, see countMissed.
+// already expired go to j.late; for other late rows, see handleMissedPartners.
 func (j *join) prepareProbes(out operator.Collector) error {
 	j.probes, j.late = j.probes[:0], nil
 	me, b := j.state[j.in], j.b

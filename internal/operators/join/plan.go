@@ -128,6 +128,10 @@ func (j *joinPlan) bound() error {
 	if s.Within != nil {
 		after, before = s.Within.After, s.Within.Before
 	}
+	if longest := max(after, before); s.Keep > 0 && s.Keep < longest {
+		return fmt.Errorf("within matches rows that are %s apart, but keep drops them after %s: remove keep (KeepFor in Go), "+
+			"or narrow within", longest, s.Keep)
+	}
 	j.bounded = s.Within != nil || s.Keep > 0
 	j.reach = [2]base.Time{base.Time(after.Microseconds()), base.Time(before.Microseconds())}
 	return nil

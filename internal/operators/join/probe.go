@@ -122,9 +122,9 @@ func (j *join) updateDegree(s *joinState, p pair) {
 	}
 }
 
-// build runs after the probe. It emits the batch's outer and semi-join rows, and inserts the rows
+// emitAndStore runs after the probe. It emits the batch's outer and semi-join rows, and inserts the rows
 // that may still match into their own table.
-func (j *join) build(out operator.Collector) error {
+func (j *join) emitAndStore(out operator.Collector) error {
 	me, other := j.state[j.in], j.state[1-j.in]
 	me.bind(j.b)
 	for v := range j.probes {
@@ -223,81 +223,3 @@ func (j *join) remove(me *joinState, x *probeRow) {
 		}
 	}
 }
-
-// Watermark implements Operator. It deletes expired entries, and emits the deferred outer rows
-// among them.
-func (j *join) Watermark(watermark base.Time, out operator.Collector) error {
-	j.watermark = watermark
-	for i, s := range j.state {
-		if s.expires == nil {
-			continue
-		}
-		if s.log != nil {
-			s.log.advance(watermark)
-		}
-		err := s.expires.Advance(watermark, func(slot, e uint32) error {
-			if !j.defersOuter || !s.outer || s.table.Cols[s.degree].Ints[e] > 0 {
-				return nil
-			}
-			s.unmatched.add(s, e, j.keys.Hash(slot), j.keys.Key(slot))
-			if operator.BatchFull(len(s.unmatched.ends), s.unmatched.columns.StringBytes()) {
-				return j.emitter.emitUnmatched(j, i, out)
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-		if err := j.emitter.emitUnmatched(j, i, out); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// horizon returns the event time before which a row of the current input may have lost a partner.
-// Stored rows expire with the watermark, and all of them expire at the end of the input.
-func (j *join) horizon() base.Time {
-	other := j.sides[1-j.in].expiry
-	if !other.ends() {
-		return base.NoTime
-	}
-	closed := operator.AddSaturating(j.closed, other.after+1)
-	if other.window && j.closed != base.NoTime {
-		slide := base.Time(j.spec.Window.Slide.Microseconds())
-		closed = operator.AddSaturating(j.closed-(j.closed%slide+slide)%slide, base.Time(j.spec.Window.Size.Microseconds()))
-	}
-	return max(closed, objstate.ExpiredAt(j.watermark, 0))
-}
-
-// countMissed counts the rows of the batch that may have missed a match as late. It runs after the
-// probe. These rows still join the partners that remain, but are never emitted as unmatched.
-func (j *join) countMissed(out operator.Collector) {
-	me, horizon := j.state[j.in], j.horizon()
-	if j.replaying || me.expires == nil && horizon == base.NoTime {
-		return
-	}
-	latest, until, missed := j.latest, me.expiry.until != "", int64(0)
-	for v := range j.probes {
-		x := &j.probes[v]
-		at := base.Time(j.b.Times[x.row])
-		if latest = max(latest, at); until {
-			latest = max(latest, x.at-1)
-		}
-		switch {
-		case at >= horizon || x.null:
-		case me.expiry.window: // addWindowProbes has skipped the closed windows
-		case me.uniquePartner && x.keyFound, me.dropOnMatch && x.degree > 0: // no other partner could change the result
-		default:
-			missed++
-			if me.outer {
-				x.degree = max(x.degree, 1)
-			}
-		}
-	}
-	j.latest = latest
-	out.CountLate(missed)
-}
-
-// Latest implements Closer.
-func (j *join) Latest() base.Time { return j.latest }
