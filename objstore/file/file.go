@@ -5,13 +5,14 @@
 // which no element of a key may:
 //
 //	.tmp/           files being written, one folder per bucket
-//	x/.CAS          lock for conditional writes to objects of folder x; never renamed or removed
+//	x/.CAS          lock for conditional writes to objects of folder x
+//	x/.CAS-*        body of a conditional write in progress
 //	x/.LEADER       leader of the job in folder x, see Lead
 //
 // Writes are atomic and durable: write to .tmp, fsync, rename to the key (or link, to create
 // exclusively), and fsync the folder and the parents of any new folders.
 //
-// A conditional write compares and renames under the folder's .CAS lock. An object's version is a
+// A conditional write compares and renames; see replace for its fencing. An object's version is a
 // hash of its content. Network file systems do not guarantee the flock, rename and sync semantics
 // that this needs, so Open refuses them unless Options.Force is set.
 //

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -70,26 +68,18 @@ func (b *Bucket) PutPiecesIf(
 		return "", b.explain("lock for writing "+key, err)
 	}
 	defer unlock()
-	// Under the lock, no other PutIf can change the object between the comparison and the rename. A
-	// concurrent Put does not lock, so a creation uses link, which fails if the object exists.
-	now, err := os.ReadFile(p)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		if expected != objstore.Absent {
-			return "", fmt.Errorf("write %s: it does not exist: %w", key, objstore.ErrPrecondition)
-		}
-		err = os.Link(tmp, p)
-		if errors.Is(err, fs.ErrExist) { // created by a concurrent Put, which does not lock
-			return "", fmt.Errorf("write %s: %w", key, objstore.ErrPrecondition)
-		}
-	case err != nil:
-		return "", b.explain("read "+key, err)
-	case versionOf(objstore.Pieces{now}) != expected:
-		return "", fmt.Errorf("write %s: %w", key, objstore.ErrPrecondition)
-	default:
-		err = os.Rename(tmp, p)
+	if expected == objstore.Absent {
+		err = os.Link(tmp, p) // fails if the object exists
+	} else {
+		err = replace(p, tmp, expected, os.Rename)
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, errRevoked):
+		unlock()
+		return b.PutPiecesIf(ctx, key, body, expected)
+	case errors.Is(err, fs.ErrExist), errors.Is(err, objstore.ErrPrecondition):
+		return "", fmt.Errorf("write %s: %w", key, objstore.ErrPrecondition)
+	case err != nil:
 		return "", b.explain("write "+key, err)
 	}
 	// The new object is visible now, but may not survive a crash until the folder is synced. If
@@ -98,26 +88,6 @@ func (b *Bucket) PutPiecesIf(
 		return "", fmt.Errorf("write %s: %w: %w", key, objstore.ErrAmbiguous, err)
 	}
 	return versionOf(body), nil
-}
-
-// lockFile locks a file, which it creates if necessary. Every call opens a new file descriptor, so
-// the lock also excludes other goroutines of this process.
-func lockFile(path string) (unlock func(), err error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, fileMode)
-	if err != nil {
-		return nil, err
-	}
-	for {
-		err = unix.Flock(int(f.Fd()), unix.LOCK_EX)
-		if !errors.Is(err, unix.EINTR) {
-			break
-		}
-	}
-	if err != nil {
-		f.Close()
-		return nil, err
-	}
-	return func() { f.Close() }, nil
 }
 
 // temp writes body to a synced temporary file and returns its path. It avoids os.CreateTemp, whose
