@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/program"
 )
 
-// compiled returns a small program for all platforms. It reuses the Linux binaries for macOS to
+// compiled returns a small program for all platforms. It reuses the Linux binaries for Darwin to
 // save compile time.
 func compiled(t *testing.T) (programs []program.Program) {
 	t.Helper()
