@@ -10,7 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -72,7 +75,15 @@ func TestFilesInPairs(t *testing.T) {
 		}
 		time.Sleep(150 * time.Millisecond)
 	}
-	time.Sleep(500 * time.Millisecond)
+	bucket, err := file.Open(opt.Bucket, file.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	store := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("j")}
+	tier.Wait(t, "all rows to be committed", func() bool {
+		manifest, _, err := store.Read(ctx)
+		return len(ended) > 0 || err == nil && checkpoint.RowsRead(manifest) >= 31
+	})
 	stop()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Fatal(err)

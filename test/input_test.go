@@ -166,24 +166,41 @@ func TestSignalAtPipe(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJob(t, "flights", path)
-			var out bytes.Buffer
+			log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer log.Close()
+			output := func() string {
+				text, err := os.ReadFile(log.Name())
+				if err != nil {
+					t.Fatal(err)
+				}
+				return string(text)
+			}
 			cmd := j.command(t.Context())
-			cmd.Stdout, cmd.Stderr = &out, &out
+			cmd.Stdout, cmd.Stderr = log, log
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}
 			defer write().Close()
-			time.Sleep(2 * time.Second)
+			tier.Wait(t, "the job to block on the pipe", func() bool {
+				if name == "no writer" {
+					return strings.Contains(output(), "Waiting for the first rows")
+				}
+				s, ok := j.inspect()
+				return ok && s.RowsRead == 1
+			}, output)
 			if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 				t.Fatal(err)
 			}
 			late := time.AfterFunc(20*time.Second, func() { _ = cmd.Process.Kill() })
 			_ = cmd.Wait() // the exit code is checked by the caller
 			if !late.Stop() {
-				t.Fatalf("the job did not exit within 20 seconds of SIGTERM:\n%s", &out)
+				t.Fatalf("the job did not exit within 20 seconds of SIGTERM:\n%s", output())
 			}
 			if code := cmd.ProcessState.ExitCode(); code != 128+int(syscall.SIGTERM) {
-				t.Errorf("the job exited with %d, want %d:\n%s", code, 128+int(syscall.SIGTERM), &out)
+				t.Errorf("the job exited with %d, want %d:\n%s", code, 128+int(syscall.SIGTERM), output())
 			}
 		})
 	}

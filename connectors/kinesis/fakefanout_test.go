@@ -1,6 +1,7 @@
 package kinesis
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream"
 	"github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream/eventstreamapi"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // fakeStream is a server with one stream that pushes its records. It implements the calls that
@@ -27,6 +30,7 @@ type fakeStream struct {
 	life       time.Duration  // how long a subscription lasts
 	reserved   time.Duration  // how long a subscription blocks other subscribers to its shard
 	subscribed int            // number of subscriptions
+	changed    chan struct{}  // closed and replaced when a shard changes
 }
 
 type fakeShard struct {
@@ -36,6 +40,7 @@ type fakeShard struct {
 	ended    bool
 	reader   int       // number of the latest subscription
 	since    time.Time // when it began
+	expired  int       // number of the latest subscription that has expired
 }
 
 const fakeARN = "arn:aws:kinesis:eu-central-1:000000000000:stream/clicks"
@@ -45,6 +50,7 @@ func newFakeStream(t *testing.T) *fakeStream {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
 	t.Setenv("AWS_REGION", "eu-central-1")
 	f := &fakeStream{t: t, consumers: map[string]int{}, life: time.Minute, shards: []*fakeShard{{}}}
+	f.changed = make(chan struct{})
 	s := httptest.NewServer(f)
 	t.Cleanup(s.Close)
 	f.endpoint = s.URL
@@ -67,6 +73,26 @@ func (f *fakeStream) fill(shard, a, b int) {
 			"ApproximateArrivalTimestamp": time.Now().Unix(),
 		})
 	}
+	f.notify()
+}
+
+// notify wakes all subscriptions. The caller holds the lock.
+func (f *fakeStream) notify() {
+	close(f.changed)
+	f.changed = make(chan struct{})
+}
+
+// awaitExpiry waits until a shard's latest subscription has expired.
+func (f *fakeStream) awaitExpiry(shard int) {
+	f.mu.Lock()
+	s := f.shards[shard]
+	latest := s.reader
+	f.mu.Unlock()
+	tier.Wait(f.t, "the subscription to expire", func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return s.expired >= latest
+	})
 }
 
 // end ends a shard, which another one continues.
@@ -76,6 +102,7 @@ func (f *fakeStream) end(shard int) {
 	f.shards[shard].ended = true
 	f.shards[shard].children = []int{len(f.shards)}
 	f.shards = append(f.shards, &fakeShard{parents: []int{shard}})
+	f.notify()
 }
 
 func shardName(n int) string { return fmt.Sprintf("shardId-%012d", n) }
@@ -166,13 +193,16 @@ func (f *fakeStream) push(w http.ResponseWriter, r *http.Request, s *fakeShard, 
 	f.subscribed++
 	me, began := f.subscribed, time.Now()
 	s.reader, s.since = me, began
+	f.notify()
+	ctx, cancel := context.WithTimeout(r.Context(), f.life)
+	defer cancel()
 	// The SDK closes the body of its request as soon as an answer begins. If Go's client has not quite sent
 	// it by then, it closes the connection, which cannot happen over a network.
 	f.mu.Unlock()
 	time.Sleep(2 * time.Millisecond)
 	f.mu.Lock()
 	f.send(w, "event", "initial-response", map[string]any{})
-	for heard := -1; time.Since(began) < f.life && r.Context().Err() == nil; {
+	for heard := -1; ctx.Err() == nil; {
 		if s.reader != me {
 			f.send(w, "exception", "ResourceInUseException", map[string]any{"message": "another reader has subscribed"})
 			return
@@ -194,10 +224,17 @@ func (f *fakeStream) push(w http.ResponseWriter, r *http.Request, s *fakeShard, 
 		if ended {
 			return
 		}
+		changed, caughtUp := f.changed, next == len(s.records)
 		f.mu.Unlock()
-		time.Sleep(time.Millisecond)
+		if caughtUp {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
 		f.mu.Lock()
 	}
+	s.expired = max(s.expired, me)
 }
 
 // send writes a message as the SDK's own encoder does.

@@ -77,7 +77,7 @@ func TestFanOutRenewal(t *testing.T) {
 	f.fill(0, 0, 5)
 	got := numbersOf(t, first, 5)
 	for n := 5; n < 20; n += 5 {
-		time.Sleep(500 * time.Millisecond) // so that rows arrive between two subscriptions
+		f.awaitExpiry(0) // so that the next rows need a new subscription
 		f.fill(0, n, n+5)
 		got = append(got, numbersOf(t, first, 5)...)
 	}

@@ -182,10 +182,8 @@ func TestResharding(t *testing.T) {
 	states := map[connectors.SplitID]*state{}
 	last, total := map[string]int64{}, 0
 	const rows = 200
-	for step, end := 0, time.Now().Add(60*time.Second); total < rows; step++ {
-		if time.Now().After(end) {
-			t.Fatalf("%d rows, want %d", total, rows)
-		}
+	step := 0
+	tier.Wait(t, "all rows to be read", func() bool {
 		if step%10 == 0 && step/10 < 4 {
 			s.fill(step/10*50, step/10*50+50)
 			if step/10%2 == 0 {
@@ -213,7 +211,7 @@ func TestResharding(t *testing.T) {
 				if st.reader, err = src.Open(t.Context(), connectors.Env{}, schema, sp, ""); err != nil {
 					t.Fatal(err)
 				}
-				defer st.reader.Close()
+				t.Cleanup(func() { st.reader.Close() })
 			}
 			c, err := st.reader.Read(t.Context())
 			if errors.Is(err, io.EOF) {
@@ -237,8 +235,9 @@ func TestResharding(t *testing.T) {
 			}
 			c.Rows.Release()
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
+		step++
+		return total >= rows
+	}, func() string { return fmt.Sprintf("%d rows, want %d", total, rows) })
 	if len(states) < 7 {
 		t.Errorf("only %d shards were read", len(states))
 	}

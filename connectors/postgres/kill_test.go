@@ -178,12 +178,13 @@ func TestMirror(t *testing.T) {
 	defer v.Kill(last)
 	const differences = `select count(*) from (select * from original except select * from mirror) a
 		full join (select * from mirror except select * from original) b on a.id = b.id`
-	differ, timeout := int64(1), 30*time.Second+time.Duration(v.Kills+v.Freezes)*3*time.Second // the more kills, the more is left
-	for end := time.Now().Add(timeout); differ > 0 && time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
-		differ = db.Int(differences)
-	}
-	if differ > 0 {
-		t.Errorf("the tables differ in %d rows", differ)
+	// The backlog grows with the number of faults, so the timeout restarts on progress.
+	for differ := db.Int(differences); differ > 0; {
+		before := differ
+		tier.Wait(t, fmt.Sprintf("the tables to differ in fewer than %d rows", before), func() bool {
+			differ = db.Int(differences)
+			return differ < before
+		})
 	}
 	if n := db.Int("select count(*) from mirror where id > 100000"); n < 10 {
 		t.Errorf("only %d rows have changed", n)

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -336,7 +337,10 @@ func TestDenseObjects(t *testing.T) {
 }
 
 // GETs and bytes in flight stay within the budget, no matter how many callers there are.
-func TestBudget(t *testing.T) {
+// In virtual time, a GET completes only after every other caller has started or blocked.
+func TestBudget(t *testing.T) { synctest.Test(t, testBudget) }
+
+func testBudget(t *testing.T) {
 	var mu sync.Mutex
 	var now, most, bytesNow, bytesMost int64
 	s := newStore(t, nil, 400*page)
