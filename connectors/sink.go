@@ -190,7 +190,7 @@ type Sweeper interface {
 // Fencer is a Sink that can lock out the publishers of earlier runs, which may be frozen rather
 // than dead. After --fresh, the engine calls Fence before the new run's first Publish.
 type Fencer interface {
-	// Fence makes all current and future calls of Publish for the given runs fail without an
+	// Fence makes all current and future calls of Publish for the given runs fail without a lasting
 	// effect. It must be idempotent, and may be called concurrently.
 	Fence(ctx context.Context, job string, runs []string) error
 }
@@ -209,6 +209,9 @@ type Owner struct {
 	Run   string    `json:"run"`
 	State string    `json:"state,omitempty"` // the job's bucket, for messages; empty if unknown
 	Since time.Time `json:"since,omitzero"`
+	// Fenced means that the run may no longer publish. It stays on record so that its remaining
+	// outputs can be found.
+	Fenced bool `json:"fenced,omitempty"`
 }
 
 // Published lists the outputs that one sink of a run has at a destination.

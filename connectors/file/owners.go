@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -83,18 +84,81 @@ func (s Sink) ownersIn(ctx context.Context, b objstore.Bucket) ([]connectors.Own
 	return r.Owners, string(version), nil
 }
 
-// mayPublish fences a zombie: it returns an Invalid error if another run has taken over the folder.
+// errTakenOver means that a publisher's run no longer owns the folder.
+var errTakenOver = errors.New("has been taken over")
+
+// mayPublish returns a permanent errTakenOver if another run has taken over the folder.
 func (s Sink) mayPublish(ctx context.Context, b objstore.Bucket, id connectors.OutputID) error {
 	owners, _, err := s.ownersIn(ctx, b)
 	if err != nil || len(owners) == 0 {
 		return err
 	}
-	if slices.ContainsFunc(owners, func(o connectors.Owner) bool { return o.Job == id.Job && o.Run == id.Run }) {
-		return nil
+	advice := "start this job again to see your options"
+	for _, o := range owners {
+		if o.Job == id.Job && o.Run == id.Run {
+			if !o.Fenced {
+				return nil
+			}
+			advice = "this run was ended by --fresh"
+		}
 	}
 	now := owners[len(owners)-1]
-	return sabot.Permanent(fmt.Errorf("%s has been taken over by run %s of job %q, which replaces this run's outputs; "+
-		"start this job again to see your options", s.URL, now.Run, now.Job))
+	return sabot.Permanent(fmt.Errorf("%s %w by run %s of job %q, which replaces this run's outputs; %s",
+		s.URL, errTakenOver, now.Run, now.Job, advice))
+}
+
+// Time limits for the steps of withdrawIfFenced that ignore cancellation.
+const (
+	recheckTimeout  = 2 * time.Second
+	withdrawTimeout = time.Minute
+)
+
+// withdrawIfFenced repeats mayPublish after a write, and deletes the output's files if the folder
+// has been taken over. It outlives ctx, because a zombie is canceled as soon as it wakes up.
+func (s Sink) withdrawIfFenced(ctx context.Context, b objstore.Bucket, id connectors.OutputID) error {
+	verdict := s.mayPublish(ctx, b, id)
+	if verdict != nil && ctx.Err() != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recheckTimeout)
+		defer cancel()
+		verdict = s.mayPublish(ctx, b, id)
+	}
+	if !errors.Is(verdict, errTakenOver) {
+		return verdict
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
+	defer cancel()
+	name := s.fileName(id)
+	for o, err := range b.List(ctx, "") { // an earlier attempt may have written to any partition
+		if base, ok := inPartition(o.Key); err == nil && ok && base == name {
+			err = b.Delete(ctx, o.Key)
+		}
+		if err != nil {
+			return fmt.Errorf("withdraw %s from %s, which another run has taken over: %w", name, s.URL, err)
+		}
+	}
+	return verdict
+}
+
+// Fence implements connectors.Fencer. The engine lists the runs' files afterwards, so a late file
+// is either found by that listing or withdrawn by its publisher.
+func (s Sink) Fence(ctx context.Context, job string, runs []string) error {
+	var failed error
+	for range 3 { // the new run's publishers race to make the same change
+		owners, version, err := s.Owners(ctx)
+		changed := false
+		for i, o := range owners {
+			if o.Job == job && slices.Contains(runs, o.Run) && !o.Fenced {
+				owners[i].Fenced, changed = true, true
+			}
+		}
+		if !changed {
+			return err
+		}
+		if failed = s.SetOwners(ctx, owners, version); failed == nil {
+			break
+		}
+	}
+	return failed
 }
 
 // SetOwners implements connectors.OwnedSink.

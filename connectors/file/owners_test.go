@@ -1,12 +1,17 @@
 package file_test
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
@@ -128,5 +133,54 @@ func TestPublishedInFolderOfEarlierVersion(t *testing.T) {
 	}
 	if found, err := filepath.Glob(filepath.Join(dir, "*.csv")); err != nil || len(found) != 0 {
 		t.Errorf("published %v, error %v, although the output is there", found, err)
+	}
+}
+
+// freezingReader calls frozen before it returns its first batch.
+type freezingReader struct {
+	array.RecordReader
+	frozen func()
+}
+
+func (r freezingReader) Next() bool {
+	r.frozen()
+	return r.RecordReader.Next()
+}
+
+// A publisher that is fenced after its check of the owners withdraws its files. So does the retry
+// of an attempt that has written them, even if it is canceled.
+func TestFencedPublisherWithdraws(t *testing.T) {
+	for _, retry := range []bool{false, true} {
+		must := func(err error) {
+			if t.Helper(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		batch, old, next := small(t), outputID(1), outputID(1)
+		next.Run = "0000000f"
+		sink := file.Sink{URL: t.TempDir(), Format: file.JSONL, PartitionBy: []string{batch.ColumnName(0)}}
+		owners := []connectors.Owner{{Job: old.Job, Run: old.Run}, {Job: next.Job, Run: next.Run}}
+		must(sink.SetOwners(t.Context(), owners, ""))
+		fresh := sync.OnceFunc(func() {
+			must(sink.Fence(t.Context(), old.Job, []string{old.Run}))
+			must(sink.Publish(t.Context(), next, batch))
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		if retry {
+			must(sink.Publish(ctx, old, batch))
+			fresh()
+			cancel()
+		}
+		rows, err := array.NewRecordReader(batch.Schema(), []arrow.RecordBatch{batch})
+		must(err)
+		defer rows.Release()
+		if err := sink.PublishAll(ctx, old, freezingReader{rows, fresh}); sabot.KindOf(err) != sabot.Invalid {
+			t.Errorf("retry %t: error %v, want a permanent one", retry, err)
+		}
+		left, err := sink.Published(t.Context(), owners)
+		if must(err); len(left) != 1 || left[0].Owner.Run != next.Run {
+			t.Errorf("retry %t: the folder has %+v, want only the new run's files", retry, left)
+		}
 	}
 }

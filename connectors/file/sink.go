@@ -115,6 +115,14 @@ func (s Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array
 		return err
 	}
 	defer b.Close()
+	// A bucket cannot make a write conditional on another object, so the run may be fenced between
+	// mayPublish and the write. Even a failed write may have taken effect.
+	err = s.write(ctx, b, id, rows)
+	return cmp.Or(s.withdrawIfFenced(ctx, b, id), err)
+}
+
+// write creates the files of an output.
+func (s Sink) write(ctx context.Context, b objstore.Bucket, id connectors.OutputID, rows array.RecordReader) error {
 	if len(s.PartitionBy) > 0 {
 		return s.publishPartitioned(ctx, b, id, rows)
 	}

@@ -22,6 +22,7 @@
 //	open        InitProducerID("sabot.JOB/SINK/RANGE")    fences earlier publishers
 //	            OffsetFetch("sabot.JOB/RUN/SINK/RANGE")   reads the last published number
 //	publish(n)  Produce(rows), TxnOffsetCommit(n)         skipped if n was already published
+//	            OffsetFetch("sabot.JOB/RUN")              aborts if a later run has fenced this one
 //
 // The rows and the number commit atomically, so a successor knows whether to skip the output, and
 // the brokers fence zombies. An [Immediate] sink uses no transactions and delivers at least once.

@@ -78,7 +78,7 @@ func transactionalID(o connectors.OutputID) string {
 // numberGroup names the consumer group that stores the last published output number. It includes
 // the run id, because numbering may restart in a new run.
 func numberGroup(o connectors.OutputID) string {
-	return "sabot." + o.Job + "/" + o.Run + "/" + o.Sink + "/" + o.Range
+	return fenceGroup(o.Job, o.Run) + "/" + o.Sink + "/" + o.Range
 }
 
 func (s *Sink) openPublisher(ctx context.Context, id connectors.OutputID, timeout time.Duration) (*publisher, error) {
@@ -102,7 +102,7 @@ func (s *Sink) openPublisher(ctx context.Context, id connectors.OutputID, timeou
 	if err != nil {
 		return nil, err
 	}
-	if err := p.open(ctx); err != nil {
+	if err := p.open(ctx, id); err != nil {
 		p.client.Close()
 		return nil, err
 	}
@@ -111,12 +111,16 @@ func (s *Sink) openPublisher(ctx context.Context, id connectors.OutputID, timeou
 
 // open fences earlier publishers and then reads the last output number. In the other order, a
 // zombie could still advance the number.
-func (p *publisher) open(ctx context.Context) error {
+func (p *publisher) open(ctx context.Context, id connectors.OutputID) error {
 	t, err := lookUp(ctx, p.client, p.topic)
 	if err != nil {
 		return err
 	}
 	p.topicID = t.ID // zero if the brokers are older than version 2.8
+	// A fenced run must not take the transactional id away from its successor.
+	if err := p.checkFence(ctx, id); err != nil {
+		return err
+	}
 	if err := p.recoverTransaction(ctx, t.Partitions.Numbers()); err != nil {
 		return fmt.Errorf("end the last transaction of transactional id %q: %w", p.txn, err)
 	}
@@ -142,7 +146,7 @@ func lookUp(ctx context.Context, client *kgo.Client, topic string) (kadm.TopicDe
 // readLast reads the number of the last published output.
 func (p *publisher) readLast(ctx context.Context) error {
 	err := retry(ctx, func() (err error) {
-		p.last, err = p.readNumber(ctx)
+		p.last, err = p.readOffset(ctx, p.group)
 		return err
 	}, kerr.UnstableOffsetCommit)
 	if err != nil {
@@ -151,21 +155,21 @@ func (p *publisher) readLast(ctx context.Context) error {
 	return nil
 }
 
-// readNumber returns the committed offset of the group, or -1.
-func (p *publisher) readNumber(ctx context.Context) (int64, error) {
+// readOffset returns the committed offset of a group, or -1.
+func (p *publisher) readOffset(ctx context.Context, group string) (int64, error) {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.RequireStable = true // fail while a transaction on the offset is pending
 
 	// Versions up to 7 of the request use these fields.
 	t := kmsg.NewOffsetFetchRequestTopic()
 	t.Topic, t.Partitions = p.topic, []int32{0}
-	req.Group, req.Topics = p.group, append(req.Topics, t)
+	req.Group, req.Topics = group, append(req.Topics, t)
 
 	// Later versions use these.
 	gt := kmsg.NewOffsetFetchRequestGroupTopic()
 	gt.Topic, gt.TopicID, gt.Partitions = p.topic, p.topicID, []int32{0}
 	g := kmsg.NewOffsetFetchRequestGroup()
-	g.Group, g.Topics = p.group, append(g.Topics, gt)
+	g.Group, g.Topics = group, append(g.Topics, gt)
 	req.Groups = append(req.Groups, g)
 
 	resp, err := req.RequestWith(ctx, p.client)
@@ -218,6 +222,9 @@ func (p *publisher) publish(ctx context.Context, id connectors.OutputID, produce
 	}
 	if err := p.writeNumber(ctx, number); err != nil {
 		return fmt.Errorf("add the output's number to the transaction: %w", err)
+	}
+	if err := p.checkFence(ctx, id); err != nil { // must follow writeNumber; see Sink.Fence
+		return err
 	}
 	if n == 0 {
 		return p.commitEmpty(ctx)

@@ -141,7 +141,7 @@ func (p *publisher) hanging(ctx context.Context, producer int64, partitions []in
 // pending reports whether an open transaction holds the output number.
 func (p *publisher) pending(ctx context.Context) (bool, error) {
 	err := retry(ctx, func() error {
-		_, err := p.readNumber(ctx)
+		_, err := p.readOffset(ctx, p.group)
 		return err
 	})
 	if errors.Is(err, kerr.UnstableOffsetCommit) {

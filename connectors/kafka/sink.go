@@ -53,6 +53,9 @@ type Sink struct {
 	ranges map[string]*rangePublisher // by numberGroup
 	client *kgo.Client                // used only by Immediate
 	known  limits                     // cached
+
+	fencing sync.Mutex
+	fenced  []string // the fenceGroup of each run that Fence has completed
 }
 
 // NewTopic describes a topic that a sink creates.

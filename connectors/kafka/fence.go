@@ -1,0 +1,90 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// fenceGroup names the consumer group in which any offset marks a run as fenced.
+func fenceGroup(job, run string) string { return "sabot." + job + "/" + run }
+
+// Fence implements connectors.Fencer.
+//
+// Fence marks the runs and then looks for pending output numbers. A publisher makes its number
+// pending and then looks for the mark. As in Dekker's algorithm, at least one sees the other.
+func (s *Sink) Fence(ctx context.Context, job string, runs []string) error {
+	s.fencing.Lock()
+	defer s.fencing.Unlock()
+	for _, run := range runs {
+		if slices.Contains(s.fenced, fenceGroup(job, run)) {
+			continue
+		}
+		if err := s.fenceRun(ctx, job, run); err != nil {
+			return fmt.Errorf("fence run %s in topic %q: %w", run, s.Topic, err)
+		}
+		s.fenced = append(s.fenced, fenceGroup(job, run))
+	}
+	return nil
+}
+
+func (s *Sink) fenceRun(ctx context.Context, job, run string) error {
+	client, err := s.connection().dial(s.log.Load())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	t, err := lookUp(ctx, client, s.Topic)
+	if err != nil {
+		return err
+	}
+	admin, fence, mark := kadm.NewClient(client), fenceGroup(job, run), kadm.Offsets{}
+	mark.AddOffset(s.Topic, 0, 0, -1)
+	var groups kadm.ListedGroups
+	err = retry(ctx, func() (err error) {
+		if err = admin.CommitAllOffsets(ctx, fence, mark); err == nil {
+			groups, err = admin.ListGroups(ctx)
+		}
+		return err
+	})
+	if err != nil {
+		return explain(err, permGroup, fence)
+	}
+	// End only the transactions with a pending number. The new run shares the transactional ids,
+	// and may already be using the others.
+	for group := range groups {
+		sinkAndRange, ok := strings.CutPrefix(group, fence+"/")
+		if !ok {
+			continue
+		}
+		txn := "sabot." + job + "/" + sinkAndRange
+		p := &publisher{client: client, txn: txn, group: group, topic: s.Topic, topicID: t.ID}
+		pending, err := p.pending(ctx)
+		if pending {
+			err = p.recoverTransaction(ctx, t.Partitions.Numbers())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkFence returns a permanent error if the output's run has been fenced.
+func (p *publisher) checkFence(ctx context.Context, id connectors.OutputID) error {
+	fence := fenceGroup(id.Job, id.Run)
+	return retry(ctx, func() error {
+		mark, err := p.readOffset(ctx, fence)
+		if err == nil && mark >= 0 {
+			return sabot.Permanent(fmt.Errorf(
+				"run %s of job %s was replaced with --fresh, and may no longer write", id.Run, id.Job))
+		}
+		return explain(err, permGroup, fence)
+	})
+}
