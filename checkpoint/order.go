@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
@@ -49,3 +50,18 @@ func Publishable(
 
 // GroupRange returns the range of the outputs that all lanes of a group share.
 func GroupRange(group uint32) string { return fmt.Sprintf("g%d", group) }
+
+// IsGroupRange reports whether an output's range is the GroupRange of any group.
+func IsGroupRange(rng string) bool { return strings.HasPrefix(rng, "g") }
+
+// CanHandOver reports whether the next owner of a single-group job may append to an open output of
+// a transactional sink. To keep each key's rows in order, the output must be its sink's last.
+func CanHandOver(manifest *pb.Manifest, o *pb.Output) bool {
+	for _, x := range manifest.Outputs {
+		precedes := x.Closed && (x.Layout < o.Layout || x.Range == o.Range && x.Number < o.Number)
+		if x.Sink == o.Sink && x != o && !precedes {
+			return false
+		}
+	}
+	return manifest.SingleGroup && IsGroupRange(o.Range)
+}

@@ -91,7 +91,7 @@ func (c *capturedTrial) play() {
 		digest("select "+c.query.Columns+" from result")))
 	// Each commit of the result must be the answer after some source transaction. DDL that changes rows
 	// outside the log is noticed only later, so the check ends with the first that can.
-	atomic := !c.query.Folder && c.mode != "cluster"
+	atomic := !c.query.Folder
 	c.exec("select")
 	for round := range 3 {
 		for range 1 + c.r.IntN(4) {

@@ -55,9 +55,10 @@ func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32
 	}
 	for _, o := range manifest.Outputs {
 		if !slices.Contains(live, o.Group) {
-			// The new owner does not restart, and so does not learn that the output is open.
-			// Nothing would ever close it.
-			o.Group, o.Closed = live[0], true
+			// An output may end inside a source transaction, so it stays open if the new owner
+			// restarts with all of the old owner's work. Any other owner would never close it.
+			open := !o.Closed && len(before[o.Group]) > 0 && checkpoint.CanHandOver(manifest, o)
+			o.Group, o.Closed = live[0], !open
 		}
 	}
 	for _, d := range manifest.DeadSections {

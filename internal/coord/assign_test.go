@@ -181,3 +181,25 @@ func TestAssignTogether(t *testing.T) {
 	}
 	owner((first+1)%3, (first+2)%3)
 }
+
+// A single-group job keeps a transactional output open for its next owner, unless new rows could
+// then overtake another output.
+func TestAssignHandsOverOutput(t *testing.T) {
+	for _, c := range []struct {
+		other *pb.Output
+		open  bool
+	}{
+		{&pb.Output{Range: "g0", Number: 4, Layout: 2, Closed: true}, true},
+		{&pb.Output{Range: "g1", Number: 4, Layout: 1, Closed: true}, true},
+		{&pb.Output{Range: "g1", Number: 4, Layout: 2, Closed: true}, false},
+		{&pb.Output{Range: "g1", Number: 4, Layout: 1, Group: 1}, false},
+	} {
+		manifest, o := clusterManifest(1, 1), &pb.Output{Range: "g0", Number: 5, Layout: 2}
+		manifest.SingleGroup, manifest.Outputs = true, []*pb.Output{c.other, o}
+		next := newGroup(manifest)
+		restarts := assign(manifest, []uint32{next}, nil)
+		if o.Closed == c.open || o.Group != next || !slices.Contains(restarts, next) {
+			t.Errorf("beside %v: output %v and restarts %v, want open: %t", c.other, o, restarts, c.open)
+		}
+	}
+}

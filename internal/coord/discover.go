@@ -258,7 +258,7 @@ func (m *Machine) groupForSplit(body *pb.Manifest, now time.Time) uint32 {
 	for _, w := range m.members {
 		switch {
 		case !w.hasGroup || w.leaving:
-		case slices.Contains(owners, w.group), w.assigned && len(body.Stages) == 0:
+		case slices.Contains(owners, w.group), w.assigned && len(body.Stages) == 0 && !body.SingleGroup:
 			live = append(live, w.group)
 		case m.reassign == nil && len(owners) > 0 && !body.SingleGroup: // otherwise it stands by
 			m.scheduleReassignment(now, true)

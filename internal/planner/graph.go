@@ -94,12 +94,13 @@ type Input struct {
 
 // NeedsSingleGroup reports whether one group must run the whole job, because rows that may be retracted pass
 // between stages. Several groups commit independently, so a commit could have the retraction of a row
-// without the row that replaces it. Captured tables that share a change log need one group too.
+// without the row that replaces it. Captured tables that share a change log need one group too, and so
+// does a captured table that feeds a transactional sink, to keep each source transaction in one output.
 func (g *Graph) NeedsSingleGroup() bool {
 	logs := map[string]bool{}
 	for _, n := range g.Stages[0].Sources {
 		if s, ok := n.Spec.Impl.(connectors.CaptureSource); ok {
-			if logs[s.Capture().Log] {
+			if logs[s.Capture().Log] || n.feedsTransactionalSink() {
 				return true
 			}
 			logs[s.Capture().Log] = true
@@ -108,6 +109,10 @@ func (g *Graph) NeedsSingleGroup() bool {
 	return slices.ContainsFunc(g.Nodes, func(n *Node) bool {
 		return n.Shuffles() && n.In[0].Changelog || n.Spec.Normalize != nil
 	})
+}
+
+func (n *Node) feedsTransactionalSink() bool {
+	return connectors.IsTransactional(n.Spec.Impl) || slices.ContainsFunc(n.Consumers, (*Node).feedsTransactionalSink)
 }
 
 // Tables returns the tables of keyed state of all operators.

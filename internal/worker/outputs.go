@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
@@ -37,6 +38,7 @@ type outputs struct {
 }
 
 type openOutput struct {
+	rng    string // differs from the slot's range if another group opened the output
 	number uint64
 	bytes  int64
 	part   int64 // value of bytes at the start of the last part
@@ -77,11 +79,15 @@ func newOutputs(
 		if out.Closed || out.Group != group {
 			continue
 		}
-		x := &openOutput{number: out.Number, opened: time.UnixMicro(out.OpenedUs), layout: out.Layout}
+		x := &openOutput{rng: out.Range, number: out.Number, opened: time.UnixMicro(out.OpenedUs), layout: out.Layout}
 		for _, s := range out.Sections {
 			x.bytes += s.Length
 		}
-		o.open[lane.OutputSlot{Sink: out.Sink, Range: out.Range}] = x
+		at := lane.OutputSlot{Sink: out.Sink, Range: out.Range}
+		if checkpoint.IsGroupRange(at.Range) {
+			at.Range = checkpoint.GroupRange(group) // see checkpoint.CanHandOver
+		}
+		o.open[at] = x
 	}
 	o.noteDue()
 	return o
@@ -98,11 +104,11 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 			reported[s.Slot] = ro
 		}
 		if x == nil {
-			x = &openOutput{number: r.Snapshot, opened: now, layout: o.layout.Load()}
+			x = &openOutput{rng: s.Slot.Range, number: r.Snapshot, opened: now, layout: o.layout.Load()}
 			o.open[s.Slot] = x
 			ro.Schema = pack.EncodeSchema(s.Schema)
 		}
-		ro.Key = &pb.OutputKey{Sink: s.Slot.Sink, Range: s.Slot.Range, Number: x.number}
+		ro.Key = &pb.OutputKey{Sink: s.Slot.Sink, Range: x.rng, Number: x.number}
 		ro.OpenedUs = x.opened.UnixMicro()
 		sec := s.Section(p)
 		sec.Signs = s.Signs
@@ -125,7 +131,7 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 		}
 		if reported[at] == nil {
 			reported[at] = &pb.ReportOutput{
-				Key:      &pb.OutputKey{Sink: at.Sink, Range: at.Range, Number: x.number},
+				Key:      &pb.OutputKey{Sink: at.Sink, Range: x.rng, Number: x.number},
 				OpenedUs: x.opened.UnixMicro(),
 			}
 		}

@@ -1,0 +1,99 @@
+package run
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// tripleLog is a captured table with transactions of three rows. Its position has a byte per row.
+type tripleLog struct {
+	connectors.CaptureSource
+	available *atomic.Int64
+	at        connectors.Position
+}
+
+var tripleSchema = arrow.NewSchema([]arrow.Field{{Name: "id", Type: arrow.PrimitiveTypes.Int64}}, nil)
+
+func (tripleLog) Identity() string            { return "triples" }
+func (tripleLog) Capture() connectors.Capture { return connectors.Capture{InsertsOnly: true} }
+func (tripleLog) Close() error                { return nil }
+func (l tripleLog) InTransaction() bool       { return len(l.at)%3 != 0 }
+
+func (tripleLog) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	return tripleSchema, []connectors.Split{{ID: "log"}}, nil
+}
+
+func (l tripleLog) OpenLog(_ connectors.Env, tables []connectors.CapturedTable) (connectors.LogReader, error) {
+	l.at = tables[0].Position
+	return &l, nil
+}
+
+func (l *tripleLog) Read(context.Context) (_ []connectors.Chunk, err error) {
+	var rows arrow.RecordBatch
+	if int64(len(l.at)) < l.available.Load() {
+		l.at += "x"
+		text := fmt.Sprintf(`[{"id": %d}]`, len(l.at))
+		rows, _, err = array.RecordFromJSON(memory.DefaultAllocator, tripleSchema, strings.NewReader(text))
+	}
+	return []connectors.Chunk{{Rows: rows, After: l.at}}, err
+}
+
+// commitLog is a transactional sink that records the rows of each output.
+type commitLog struct {
+	mu      sync.Mutex
+	commits []string
+}
+
+func (*commitLog) Ordered()                     {}
+func (*commitLog) Transactional() bool          { return true }
+func (*commitLog) Identity() string             { return "commits" }
+func (*commitLog) Roll() (int64, time.Duration) { return 1, 0 }
+
+func (s *commitLog) Publish(_ context.Context, _ connectors.OutputID, rows arrow.RecordBatch) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.commits = append(s.commits, rows.Column(0).String())
+	return nil
+}
+
+// A transaction that spans checkpoints reaches the sink whole, although it loses two workers.
+func TestWorkerLostInsideTransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // a barrier waits ten seconds for the transaction
+		source, sink := tripleLog{available: new(atomic.Int64)}, &commitLog{}
+		c := newCluster(t, func() *sabot.Job {
+			job := sabot.NewJob("meters")
+			job.Source("in", source).Sink("out", sink)
+			return job
+		})
+		leader := c.coordinator()
+		workers := map[string]*process{"a": c.worker("a"), "b": c.worker("b"), "c": c.worker("c")}
+		c.wait(leader, "the standbys", func(m *pb.Manifest) bool { return len(m.Groups) == 3 })
+		for _, n := range []int64{1, 2, 3, 6} {
+			source.available.Store(n)
+			c.wait(leader, "a checkpoint", func(m *pb.Manifest) bool { return checkpoint.RowsInto(m, "out") == n })
+			if m := c.manifest(); n < 3 {
+				workers[checkpoint.GroupOf(m, checkpoint.Owners(m)[0]).Worker].kill()
+			}
+		}
+		c.wait(leader, "the publication", func(m *pb.Manifest) bool { return len(m.Outputs) == 0 })
+		if want := []string{"[1 2 3]", "[4 5 6]"}; !slices.Equal(sink.commits, want) {
+			t.Errorf("the sink committed %q, want %q", sink.commits, want)
+		}
+	})
+}
