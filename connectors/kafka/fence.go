@@ -7,13 +7,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connectors"
 )
-
-// fenceGroup names the consumer group in which any offset marks a run as fenced.
-func fenceGroup(job, run string) string { return "sabot." + job + "/" + run }
 
 // Fence implements connectors.Fencer.
 //
@@ -74,17 +68,4 @@ func (s *Sink) fenceRun(ctx context.Context, job, run string) error {
 		}
 	}
 	return nil
-}
-
-// checkFence returns a permanent error if the output's run has been fenced.
-func (p *publisher) checkFence(ctx context.Context, id connectors.OutputID) error {
-	fence := fenceGroup(id.Job, id.Run)
-	return retry(ctx, func() error {
-		mark, err := p.readOffset(ctx, fence)
-		if err == nil && mark >= 0 {
-			return sabot.Permanent(fmt.Errorf(
-				"run %s of job %s was replaced with --fresh, and may no longer write", id.Run, id.Job))
-		}
-		return explain(err, permGroup, fence)
-	})
 }
