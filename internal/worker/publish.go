@@ -330,6 +330,11 @@ func publishTo(ctx context.Context, sink connectors.Sink, id connectors.OutputID
 	if len(recs) == 1 {
 		return sink.Publish(ctx, id, recs[0])
 	}
+	// Batches may encode a column differently, and only plain columns can always be concatenated.
+	recs, err := pack.WithoutDictionaries(recs)
+	if err != nil {
+		return err
+	}
 	one, err := pack.Concatenate(recs)
 	if err != nil {
 		return err
