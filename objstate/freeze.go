@@ -52,7 +52,7 @@ func (s *Store) freeze(w base.Time, snapshot uint64, expire bool) *Frozen {
 		if !p.active {
 			continue // nothing has changed
 		}
-		fr := s.frames.get(p)
+		fr := newFrame(p)
 		fr.snapshot, fr.committed = snapshot, committed
 		if p.Freeze(fr); !fr.empty() {
 			f.frames[i] = fr
@@ -126,7 +126,6 @@ func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
 			return fmt.Errorf("encode table %q: %w", f.s.parts[i].Name, err)
 		}
 		f.frames[i] = nil
-		f.s.frames.put(f.s.parts[i], fr)
 	}
 	return nil
 }

@@ -79,11 +79,6 @@ func (s *Store) Trim() {
 	before := s.reported.live
 	s.measure()
 	s.adapt(s.reported.live - before)
-	// Release pooled frames first, because they hold no state.
-	if m.used.Load() > m.limit && s.frames.bytes() > 0 {
-		s.frames.drop()
-		s.measure()
-	}
 	if m.used.Load() <= m.limit {
 		return
 	}
@@ -114,7 +109,7 @@ func (s *Store) onCommit(committed uint64) {
 }
 
 func (s *Store) usage() usage {
-	total := usage{allocated: s.indexBytes() + s.frames.bytes()}
+	total := usage{allocated: s.indexBytes()}
 	for _, m := range s.evictors {
 		total = total.add(m.memory())
 	}

@@ -118,7 +118,6 @@ type Store struct {
 	numbers  []int32 // cached identity selection
 	reported usage   // last usage published to Options.Memory
 	query    query
-	frames   framePool
 	before   []func() // called by Freeze
 	files    int      // number of open files
 	stats    Stats

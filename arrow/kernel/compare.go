@@ -193,7 +193,7 @@ func (o *logic) eval(f *frame) *result {
 		combine(o.or, a.Bools, b.Bools, out.Bools)
 		return out
 	}
-	out.Nulls = f.newBools()
+	out.Nulls = make([]bool, f.n)
 	for i := range out.Bools {
 		an, bn := a.IsNull(i), b.IsNull(i)
 		decided := !an && a.Bools[i] == o.or || !bn && b.Bools[i] == o.or

@@ -18,7 +18,6 @@ type Program struct {
 	typ         arrow.DataType
 	reads       []int // indices of the input columns
 	passthrough bool  // root is a column that already has the result type
-	scratch     scratch
 }
 
 // RowErrors lists the rows for which an expression failed, with one reason per row.

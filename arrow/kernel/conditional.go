@@ -64,7 +64,7 @@ func (f *frame) gather(s types.Layout, vs []*result, from []int) *result {
 	for i, k := range from {
 		if vs[k].IsNull(i) {
 			if out.Nulls == nil {
-				out.Nulls = f.newBools()
+				out.Nulls = make([]bool, f.n)
 			}
 			out.Nulls[i] = true
 		}

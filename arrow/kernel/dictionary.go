@@ -57,7 +57,7 @@ func (o *dictionaryCache) eval(f *frame) *result {
 			f.fail(i, why)
 		}
 	}
-	return o.values.at(f, rows)
+	return o.values.at(rows)
 }
 
 // prepare accounts for n more rows of d, and reports whether cached results are available. It fills
@@ -96,19 +96,19 @@ func withNull(entries arrow.Array) arrow.Array {
 }
 
 // at gathers the given rows of v.
-func (v *result) at(f *frame, rows []int32) *result {
-	out := lazyStrings(pick(f.newBools, v.Nulls, rows), func(i int) string { return v.str(int(rows[i])) })
+func (v *result) at(rows []int32) *result {
+	out := lazyStrings(pick(v.Nulls, rows), func(i int) string { return v.str(int(rows[i])) })
 	out.Layout = v.Layout
-	out.Ints, out.Floats = pick(f.newInts, v.Ints, rows), pick(f.newFloats, v.Floats, rows)
-	out.Bools, out.Decimals = pick(f.newBools, v.Bools, rows), pick(f.newDecs, v.Decimals, rows)
+	out.Ints, out.Floats = pick(v.Ints, rows), pick(v.Floats, rows)
+	out.Bools, out.Decimals = pick(v.Bools, rows), pick(v.Decimals, rows)
 	return out
 }
 
-func pick[T any](alloc func() []T, from []T, rows []int32) []T {
+func pick[T any](from []T, rows []int32) []T {
 	if from == nil {
 		return nil
 	}
-	out := alloc()
+	out := make([]T, len(rows))
 	for i, x := range rows {
 		out[i] = from[x]
 	}

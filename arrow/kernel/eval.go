@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
@@ -30,8 +31,7 @@ type frame struct {
 	failed map[int32]string   // the reason for each failed row
 	needed []func(i int) bool // masks of the enclosing conditionals
 
-	scratch *scratch
-	cache   map[*commonExpr]cachedResult
+	cache map[*commonExpr]cachedResult
 }
 
 // needs reports whether the value of row i is needed.
@@ -159,14 +159,12 @@ func (p *Program) Test(cols []arrow.Array, n int, dst []bool) ([]bool, error) {
 	return dst, err
 }
 
-// test evaluates a predicate into scratch memory, which is valid until the next call. pass is
-// undefined for null rows, and may be nil if all rows are null.
+// test evaluates a predicate. pass is undefined for null rows, and may be nil if all rows are null.
 func (p *Program) test(cols []arrow.Array, n int) (pass, null []bool, err error) {
-	p.scratch.reset()
-	f := &frame{cols: cols, n: n, scratch: &p.scratch}
+	f := &frame{cols: cols, n: n}
 	v := p.root.eval(f)
 	if pass = v.Bools; pass != nil && f.failed != nil {
-		pass = f.newBools()
+		pass = make([]bool, f.n)
 		copy(pass, v.Bools)
 		for i := range f.failed {
 			pass[i] = false
@@ -227,18 +225,9 @@ func toArray(v *result, t arrow.DataType, n int) arrow.Array {
 }
 
 // column reads an input column.
-type column struct {
-	i    int
-	view vector.Vector // reused by evaluations whose result does not outlive the call
-}
+type column struct{ i int }
 
-func (c *column) read(f *frame) *result {
-	if f.scratch == nil {
-		return &result{Vector: vector.Of(f.cols[c.i])}
-	}
-	c.view.Reset(f.cols[c.i])
-	return &result{Vector: c.view}
-}
+func (c *column) read(f *frame) *result { return &result{Vector: vector.Of(f.cols[c.i])} }
 
 func (c *column) eval(f *frame) *result {
 	v := c.read(f)
@@ -295,8 +284,25 @@ func (c *constString) eval(*frame) *result { return lazyStrings(nil, func(int) s
 
 // eval sets the slices of every layout, because a null literal can be an operand of any type.
 func (*allNull) eval(f *frame) *result {
-	out := lazyStrings(f.newBools(), func(int) string { return "" })
-	out.Ints, out.Floats, out.Bools, out.Decimals = f.newInts(), f.newFloats(), f.newBools(), f.newDecs()
+	out := lazyStrings(make([]bool, f.n), func(int) string { return "" })
+	out.Ints, out.Floats, out.Bools, out.Decimals = make([]int64, f.n), make([]float64, f.n), make([]bool, f.n), make([]decimal.Num, f.n)
 	fill(out.Nulls, true)
+	return out
+}
+
+// newResult returns a result with the given nulls and zeroed values. For the layout Bytes, the
+// caller must set str.
+func (f *frame) newResult(layout types.Layout, nulls []bool) *result {
+	out := &result{Vector: vector.Vector{Layout: layout, Len: f.n, Nulls: nulls}}
+	switch layout {
+	case types.Int, types.Uint:
+		out.Ints = make([]int64, f.n)
+	case types.Float:
+		out.Floats = make([]float64, f.n)
+	case types.Bool:
+		out.Bools = make([]bool, f.n)
+	case types.Decimal:
+		out.Decimals = make([]decimal.Num, f.n)
+	}
 	return out
 }

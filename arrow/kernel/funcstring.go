@@ -336,7 +336,7 @@ func jsonTextOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, e
 	keys, err := jsonPath(path.v)
 	var parser fastjson.Parser
 	return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
-		all, null := make([]string, f.n), f.newBools()
+		all, null := make([]string, f.n), make([]bool, f.n)
 		copy(null, out.Nulls)
 		for i := range all {
 			if null[i] {

@@ -203,7 +203,7 @@ func (f *frame) eitherNull(a, b []bool) []bool {
 	case b == nil:
 		return a
 	}
-	out := f.newBools()
+	out := make([]bool, f.n)
 	combine(true, a, b, out)
 	return out
 }

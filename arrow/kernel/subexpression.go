@@ -24,7 +24,7 @@ func (o *commonExpr) eval(f *frame) *result {
 		if f.cache == nil {
 			f.cache = map[*commonExpr]cachedResult{}
 		}
-		unmasked := &frame{cols: f.cols, n: f.n, scratch: f.scratch, cache: f.cache}
+		unmasked := &frame{cols: f.cols, n: f.n, cache: f.cache}
 		k.v = o.of.eval(unmasked)
 		k.failed = unmasked.failed
 		f.cache[o] = k

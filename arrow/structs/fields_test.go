@@ -109,25 +109,25 @@ func TestUnsupported(t *testing.T) {
 		return fmt.Sprintf("field %s of structs.%s has type %s, which cannot be a column", field, of, typ)
 	}
 	for want, check := range map[string]func() (error, error){
-		noColumn("C", "chan int", "withChan"):                                               both[withChan],
-		noColumn("M", "map[string]int", "withMap"):                                          both[withMap],
-		noColumn("S", "[]int64", "withSlice"):                                               both[withSlice],
-		noColumn("A", "[4]uint8", "withArray"):                                              both[withArray],
+		noColumn("C", "chan int", "withChan"):                                                   both[withChan],
+		noColumn("M", "map[string]int", "withMap"):                                              both[withMap],
+		noColumn("S", "[]int64", "withSlice"):                                                   both[withSlice],
+		noColumn("A", "[4]uint8", "withArray"):                                                  both[withArray],
 		noColumn("In", "structs.inner", "withStruct"):                                           both[withStruct],
-		noColumn("P", "**int64", "withTwice"):                                               both[withTwice],
-		noColumn("F", "func()", "withFunc"):                                                 both[withFunc],
-		noColumn("V", "interface {}", "withAny"):                                            both[withAny],
-		noColumn("C", "complex128", "withComplex"):                                          both[withComplex],
+		noColumn("P", "**int64", "withTwice"):                                                   both[withTwice],
+		noColumn("F", "func()", "withFunc"):                                                     both[withFunc],
+		noColumn("V", "interface {}", "withAny"):                                                both[withAny],
+		noColumn("C", "complex128", "withComplex"):                                              both[withComplex],
 		noColumn("Inner", "*structs.Inner", "embedsPointer"):                                    both[embedsPointer],
 		"structs.empty has no exported fields: the type of a row must have one per column":      both[empty],
 		"structs.onlyHidden has no exported fields: the type of a row must have one per column": both[onlyHidden],
 		"structs.onlyLeft has no exported fields: the type of a row must have one per column":   both[onlyLeft],
 		`fields UserID and User of structs.clash are both column "user_id"`:                     both[clash],
 		"the tag of field A of structs.noName has no column name":                               both[noName],
-		"int64 is not a struct: the type of a row must have one field per column":           both[int64],
+		"int64 is not a struct: the type of a row must have one field per column":               both[int64],
 		"*structs.inner is not a struct: the type of a row must have one field per column":      both[*inner],
-		"time.Time is not a struct: the type of a row must have one field per column":       both[time.Time],
-		"interface {} is not a struct: the type of a row must have one field per column":    both[any],
+		"time.Time is not a struct: the type of a row must have one field per column":           both[time.Time],
+		"interface {} is not a struct: the type of a row must have one field per column":        both[any],
 	} {
 		encode, decode := check()
 		for what, err := range map[string]error{"NewEncoder": encode, "NewDecoder": decode} {
