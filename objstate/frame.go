@@ -48,12 +48,6 @@ func (f *Frame) empty() bool {
 	return f.rows.Len() == 0 && f.expected == 0 && len(f.deleted) == 0 && f.external == nil
 }
 
-// reset removes all content but keeps the memory.
-func (f *Frame) reset() {
-	f.rows.Reset()
-	f.times, f.pending, f.expected, f.deleted, f.external = f.times[:0], nil, 0, nil, nil
-}
-
 // addTombstones appends a tombstone for each deleted key, and reports whether there were any. The
 // frame may then have duplicate keys; see dedupe.
 func (f *Frame) addTombstones() bool {

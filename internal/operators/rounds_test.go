@@ -53,7 +53,7 @@ func changesOf(t *testing.T, spec *plan.Node, early bool) int {
 		for from := range 10 { // few keys at a time, so that there are many rounds
 			var rows []optest.Row
 			for i := range keys / 10 {
-				rows = append(rows, optest.Row{int64(k), []any{int64(from*keys/10 + i), int64(k), 0.0, ""}})
+				rows = append(rows, optest.Row{Time: int64(k), Vals: []any{int64(from*keys/10 + i), int64(k), 0.0, ""}})
 			}
 			if err := op.Batch(0, f.Batch(rows, nil), got); err != nil {
 				t.Fatal(err)

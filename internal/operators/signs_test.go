@@ -203,7 +203,7 @@ func checkSigns(t *testing.T, seed uint64, f *optest.Feed, op operator.Operator,
 	b.Retain()
 	_ = operator.Each(b, func(i int32) error {
 		for _, vals := range want(rows[i].Vals[0].(int64), rows[i].Vals[1].(string)) {
-			lines = append(lines, signedLine(signs, int(i), optest.Row{rows[i].Time, vals}))
+			lines = append(lines, signedLine(signs, int(i), optest.Row{Time: rows[i].Time, Vals: vals}))
 		}
 		return nil
 	})

@@ -82,7 +82,7 @@ func TestKeyChanges(t *testing.T) {
 				}
 			}
 		}
-		twice := f.Batch([]optest.Row{{0, []any{int64(1), nil, 1.0, nil}}, {0, []any{int64(1), nil, 2.0, nil}}}, nil)
+		twice := f.Batch([]optest.Row{{Time: 0, Vals: []any{int64(1), nil, 1.0, nil}}, {Time: 0, Vals: []any{int64(1), nil, 2.0, nil}}}, nil)
 		if err := op.Batch(0, twice, nil); err != nil {
 			t.Fatal(err)
 		}

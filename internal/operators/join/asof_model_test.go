@@ -112,7 +112,7 @@ func TestAsOfWithoutColumns(t *testing.T) {
 		t.Fatal(err)
 	}
 	f, out := optest.NewFeed(t, in.Columns, 0), &optest.Recorder{T: t}
-	row := func(k, v, at int64) optest.Row { return optest.Row{at, []any{k, v, at, at, nil}} }
+	row := func(k, v, at int64) optest.Row { return optest.Row{Time: at, Vals: []any{k, v, at, at, nil}} }
 	for side, rows := range [][]optest.Row{{row(1, 10, 5), row(2, 20, 5)}, {row(1, 0, 3), row(1, 0, 3), row(2, 0, 6)}} {
 		if err := op.Batch(side, f.Batch(rows, nil), out); err != nil {
 			t.Fatal(err)
@@ -121,5 +121,5 @@ func TestAsOfWithoutColumns(t *testing.T) {
 	if err := op.Watermark(100, out); err != nil {
 		t.Fatal(err)
 	}
-	optest.Same(t, "rows", optest.Lines(out.Rows, true), []string{optest.Row{5, []any{int64(10)}}.String()})
+	optest.Same(t, "rows", optest.Lines(out.Rows, true), []string{optest.Row{Time: 5, Vals: []any{int64(10)}}.String()})
 }

@@ -54,9 +54,11 @@ func testFilteredRows(t *testing.T, column string, value any, unique bool) {
 		d.Freeze(0)()
 		return optest.Lines(out.Rows, true)
 	}
-	row := func(k, v int64) optest.Row { return optest.Row{1, []any{k, v, int64(1), int64(1), "a note"}} }
+	row := func(k, v int64) optest.Row {
+		return optest.Row{Time: 1, Vals: []any{k, v, int64(1), int64(1), "a note"}}
+	}
 	send(node(2), 0, row(1, 1), row(2, 2))
-	one := optest.Row{1, []any{value}}.String()
+	one := optest.Row{Time: 1, Vals: []any{value}}.String()
 	optest.Same(t, "the condition is the same", send(node(2), 1, row(1, 0), row(2, 0)), []string{one})
 	optest.Same(t, "the condition has changed", send(node(0), 1, row(1, 0), row(2, 0)), []string{one})
 	send(node(0), 0, row(3, 1))

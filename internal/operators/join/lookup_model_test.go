@@ -146,11 +146,11 @@ func wantLookup(s *plan.LookupSpec, x optest.Row, table []optest.Row) (out []opt
 	for _, r := range table {
 		same := x.Vals[1] != nil && x.Vals[1] == r.Vals[0] && (len(s.On) < 2 || x.Vals[3] != nil && x.Vals[3] == r.Vals[1])
 		if same && (s.Where == nil || r.Vals[3].(int64) <= x.Vals[0].(int64)) {
-			out = append(out, optest.Row{x.Time, []any{x.Vals[0], x.Vals[1], x.Vals[3], r.Vals[2], r.Vals[3].(int64) + x.Vals[0].(int64)}})
+			out = append(out, optest.Row{Time: x.Time, Vals: []any{x.Vals[0], x.Vals[1], x.Vals[3], r.Vals[2], r.Vals[3].(int64) + x.Vals[0].(int64)}})
 		}
 	}
 	if out == nil && s.How == plan.LeftJoin {
-		out = []optest.Row{{x.Time, []any{x.Vals[0], x.Vals[1], x.Vals[3], nil, nil}}}
+		out = []optest.Row{{Time: x.Time, Vals: []any{x.Vals[0], x.Vals[1], x.Vals[3], nil, nil}}}
 	}
 	return out
 }
@@ -235,7 +235,7 @@ func TestLookupRefusals(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		b := optest.NewFeed(t, optest.ChangeSchema, 0).Batch([]optest.Row{{0, []any{int64(1), int64(1), 1.0, ""}}}, nil)
+		b := optest.NewFeed(t, optest.ChangeSchema, 0).Batch([]optest.Row{{Time: 0, Vals: []any{int64(1), int64(1), 1.0, ""}}}, nil)
 		return op.Batch(0, b, optest.NewTally(t, true))
 	}
 	volatile := spec(keyedRows{table, t})

@@ -170,7 +170,7 @@ func (g *joinRig) Batch(in int) {
 	}
 	plain := make([]optest.Row, len(rows))
 	for i, x := range rows {
-		plain[i] = optest.Row{x.t, []any{x.key(), x.v, x.t, x.until, g.noteOf(&x)}}
+		plain[i] = optest.Row{Time: x.t, Vals: []any{x.key(), x.v, x.t, x.until, g.noteOf(&x)}}
 	}
 	b := g.feeds[in].Batch(plain, nil)
 	if slices.Contains(signs, -1) {

@@ -31,7 +31,7 @@ func TestProcessKey(t *testing.T) {
 	for range 5 {
 		in := make([]optest.Row, 15_000)
 		for i := range in {
-			in[i] = optest.Row{0, []any{strings.Repeat("x", r.IntN(100)) + string(rune('a'+r.IntN(500)))}}
+			in[i] = optest.Row{Time: 0, Vals: []any{strings.Repeat("x", r.IntN(100)) + string(rune('a'+r.IntN(500)))}}
 		}
 		out := &optest.Recorder{T: t}
 		if err := op.Batch(0, f.Batch(in, nil), out); err != nil {
@@ -80,7 +80,7 @@ func TestProcessEmitsLocalVariables(t *testing.T) {
 	var want []string
 	for key := range int64(rows) {
 		for n := range key%200 + 1 {
-			want = append(want, optest.Row{0, []any{fmt.Sprint(key, " at ", n), n}}.String())
+			want = append(want, optest.Row{Time: 0, Vals: []any{fmt.Sprint(key, " at ", n), n}}.String())
 		}
 	}
 	optest.Same(t, "output", optest.Lines(out.Rows, false), want)

@@ -42,7 +42,7 @@ func (c *countRun) Step(name string) {
 	t := c.feed.T
 	rows := make([]optest.Row, c.r.IntN(40))
 	for i := range rows {
-		rows[i] = optest.Row{0, []any{c.r.Int64N(30)}}
+		rows[i] = optest.Row{Time: 0, Vals: []any{c.r.Int64N(30)}}
 	}
 	b := c.feed.Batch(rows, optest.RandomSelection(c.r, len(rows)))
 	defer b.Release()

@@ -132,7 +132,7 @@ func (m *processModel) call(key any, now, age base.Time, f func(h *handles) erro
 		accumulators: map[string]accumulatorOps{},
 		timers:       map[string]timerOps{}, now: func() base.Time { return now }, wm: func() base.Time { return m.wm },
 		emit: func(text string) {
-			emitted = append(emitted, optest.Row{int64(now), []any{keyText(key), text}})
+			emitted = append(emitted, optest.Row{Time: int64(now), Vals: []any{keyText(key), text}})
 		}}
 	for _, name := range valueNames {
 		h.values[name] = m.value(k, name, m.clock(name, age))

@@ -283,7 +283,7 @@ func TestProcessResumes(t *testing.T) {
 func stamped(n int, at int64) []optest.Row {
 	rows := make([]optest.Row, n)
 	for i := range rows {
-		rows[i] = optest.Row{at, []any{int64(i)}}
+		rows[i] = optest.Row{Time: at, Vals: []any{int64(i)}}
 	}
 	return rows
 }
@@ -372,7 +372,7 @@ func TestProcessEmitsSeveralBatches(t *testing.T) {
 	for i := range in {
 		in[i].Time = int64(7 * i)
 		for range 3 {
-			want = append(want, optest.Row{in[i].Time, []any{fmt.Sprint(i), ""}}.String())
+			want = append(want, optest.Row{Time: in[i].Time, Vals: []any{fmt.Sprint(i), ""}}.String())
 		}
 	}
 	out := &optest.Recorder{T: t}

@@ -91,7 +91,7 @@ func repeated(b *testing.B, times int) *optest.BenchInput {
 		rows := make([]optest.Row, optest.BenchBatch)
 		for i, k := range r.Perm(optest.BenchBatch) {
 			v := r.Int64N(1_000_000)
-			rows[i] = optest.Row{0, []any{int64(k / times), v}}
+			rows[i] = optest.Row{Time: 0, Vals: []any{int64(k / times), v}}
 			in.Values = append(in.Values, v)
 		}
 		in.Batches = append(in.Batches, in.Feed.Batch(rows, nil))

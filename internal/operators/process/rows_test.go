@@ -41,7 +41,7 @@ func TestRowsOfAKey(t *testing.T) {
 		})
 	}), f, optest.NewDisk(t, f.KeyFields())).(*process)
 	out := &optest.Recorder{T: t}
-	row := func(at, key int64, note any) optest.Row { return optest.Row{at, []any{key, note}} }
+	row := func(at, key int64, note any) optest.Row { return optest.Row{Time: at, Vals: []any{key, note}} }
 	const unread = `column "note" is null, but field Note of process.noted is not a pointer`
 	for _, step := range []struct {
 		rows       []optest.Row
@@ -219,7 +219,7 @@ func TestTimerSetAgainBeforeLoad(t *testing.T) {
 		op := newProcessOp(t, fn, f, d)
 		give := func(set bool) {
 			t.Helper()
-			if err := op.Batch(0, f.Batch([]optest.Row{{10, []any{int64(7), set}}}, nil), out); err != nil {
+			if err := op.Batch(0, f.Batch([]optest.Row{{Time: 10, Vals: []any{int64(7), set}}}, nil), out); err != nil {
 				t.Fatal(err)
 			}
 		}

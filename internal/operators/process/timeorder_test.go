@@ -87,7 +87,7 @@ func randomOrdered(r *rand.Rand, at int64) optest.Row {
 	if k := r.IntN(5); k > 0 {
 		key = fmt.Sprint("key ", k)
 	}
-	return optest.Row{at + r.Int64N(12), []any{key, decimal128.FromI64(r.Int64N(4) * 99_00), ratio, r.Int64()}}
+	return optest.Row{Time: at + r.Int64N(12), Vals: []any{key, decimal128.FromI64(r.Int64N(4) * 99_00), ratio, r.Int64()}}
 }
 
 // A function in time order gives the same results however its input is divided, and wherever it stops
@@ -148,7 +148,9 @@ func TestTimeOrder(t *testing.T) {
 // Rows that come after the watermark has passed them, or after the end of earlier input, are late. They
 // keep all columns.
 func TestTimeOrderLate(t *testing.T) {
-	row := func(at int64) optest.Row { return optest.Row{at, []any{"k", decimal128.FromI64(at), nil, at}} }
+	row := func(at int64) optest.Row {
+		return optest.Row{Time: at, Vals: []any{"k", decimal128.FromI64(at), nil, at}}
+	}
 	o := newOrderedRun(t, optest.NewFeed(t, orderedIn, 0), processFuncOf(logCalls(false)))
 	o.Add([]optest.Row{row(20), row(9)})
 	o.watermark(10)

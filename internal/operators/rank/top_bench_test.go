@@ -34,7 +34,7 @@ func offers(b *testing.B, times int) (*optest.Feed, []*batch.Batch) {
 		rows := make([]optest.Row, optest.BenchBatch)
 		for i := range rows {
 			at := int64(k*optest.BenchBatch + i)
-			rows[i] = optest.Row{at, []any{r.Int64N(int64(optest.BenchRows / times)), r.Int64N(1000), r.Int64N(1e6), at, url, extra}}
+			rows[i] = optest.Row{Time: at, Vals: []any{r.Int64N(int64(optest.BenchRows / times)), r.Int64N(1000), r.Int64N(1e6), at, url, extra}}
 		}
 		out = append(out, f.Batch(rows, nil))
 	}
