@@ -79,12 +79,6 @@ type probeRow struct {
 	filtered bool      // see sideFilter
 }
 
-// The state columns that precede a side's own columns.
-const (
-	timeColumn   = ":time"
-	degreeColumn = ":matches"
-)
-
 func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	p, err := planJoin(n.Spec, n.In)
 	if err != nil {

@@ -7,8 +7,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -92,47 +90,6 @@ func (j *joinPlan) traits() operator.Traits {
 		}
 	}
 	return t
-}
-
-// The table kinds. In a timed table, each key suffix starts with the row's expiry time.
-const (
-	joinTableKind  = "join"
-	timedJoinTable = "timed join"
-)
-
-// joinTable describes the state table of one side.
-type joinTable struct {
-	*pb.Table
-	rows         *rowstore.Rows
-	time, degree int // column indices; -1 if absent
-}
-
-// tables returns the tables of both inputs.
-func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
-	for i, part := range []string{"left", "right"} {
-		s := &j.sides[i]
-		kind := joinTableKind
-		if s.expiry.ends() {
-			kind = timedJoinTable
-		}
-		t := joinTable{Table: operator.TableOf(n, kind, part, "rows of "+j.names.names[i]), time: -1, degree: -1}
-		t.Key = operator.ColumnsOf(rowkey.Common(n.In[0].KeyFields(), n.In[1].KeyFields()))
-		own := func(name string) int {
-			t.Columns = append(t.Columns, operator.ColumnOf(arrow.Field{Name: name, Type: types.Int64}))
-			return len(t.Columns) - 1
-		}
-		if j.names.in[0].Timed && j.names.in[1].Timed && !s.expiry.timed {
-			t.time = own(timeColumn)
-		}
-		if s.tracksDegree {
-			t.degree = own(degreeColumn)
-		}
-		t.rows = rowstore.NewColumnar(s.fields, len(t.Columns))
-		t.Columns = append(t.Columns, t.rows.Columns()...)
-		t.Terms = []*pb.Term{{Name: "join", Value: string(j.spec.How)}, {Name: "rule", Value: j.describeRetention(i)}}
-		out[i] = t
-	}
-	return out
 }
 
 // Tables implements Kind.
