@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -36,7 +35,7 @@ func TestPackageForJobFiles(t *testing.T) {
 	if got, err := b.invoke(); err != nil || got.Rows != 150_000 {
 		t.Fatalf("the invocation ended with %+v, %v", got, err)
 	}
-	j.published(j.output(), oracle.Closed(mustFlights(t, slice)))
+	j.exact(mustFlights(t, slice)) // a single file ends its source, so the last windows close too
 }
 
 // unzip extracts a zip file with the permissions that it sets.
