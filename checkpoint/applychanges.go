@@ -107,6 +107,8 @@ func (f *applier) applyPartitions() {
 }
 
 func (f *applier) applyOutputs() {
+	// A closed output stays in the manifest until a report acknowledges its publication. Until then
+	// its sections are safe from garbage collection, and a restarted group can publish it again.
 	published := map[outputID]bool{}
 	for _, k := range f.r.Published {
 		published[outputID{k.Sink, k.Range, k.Number}] = true
@@ -117,6 +119,8 @@ func (f *applier) applyOutputs() {
 		open[id] = o
 		return published[id]
 	})
+	// An output can span many snapshots. It keeps the layout in which it was opened, because
+	// Publishable orders the outputs of an ordered sink by layout.
 	for _, ro := range f.r.Outputs {
 		o := open[outputID{ro.Key.Sink, ro.Key.Range, ro.Key.Number}]
 		if o == nil {

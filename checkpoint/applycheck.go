@@ -86,11 +86,15 @@ func (f *applier) checkOutputs() error {
 	for _, o := range f.manifest.Outputs {
 		closed[outputID{o.Sink, o.Range, o.Number}] = o.Closed
 	}
+	// applyOutputs removes published outputs. Removing an open output would lose its rows, whereas
+	// acknowledging an output that is already gone is harmless.
 	for _, k := range f.r.Published {
 		if isClosed, ok := closed[outputID{k.Sink, k.Range, k.Number}]; ok && !isClosed {
 			return fmt.Errorf("output %s/%s/%d was published while open", k.Sink, k.Range, k.Number)
 		}
 	}
+	// A closed output may be in the sink already, so rows appended to it could be lost. A new
+	// output that is listed twice would be added twice by applyOutputs.
 	seen := map[outputID]bool{}
 	for _, o := range f.r.Outputs {
 		if o.Key == nil {

@@ -114,6 +114,8 @@ func archivable(src *pb.Source, l Listing) (splits []*pb.Split) {
 func (s Store) WriteArchive(ctx context.Context, manifest *pb.Manifest, l Listing, n uint64) (*NewArchive, error) {
 	src := SourceOf(manifest, l.Source)
 	add := archivable(src, l)
+	// The manifest may change during the upload. Record exactly which splits are archived, so that
+	// applyArchive does not remove a later split with the same id.
 	a := &NewArchive{splits: map[archivedSplit]bool{}}
 	for _, x := range add {
 		a.splits[archivedSplit{x.Id, x.Added}] = true
@@ -136,6 +138,7 @@ func (s Store) WriteArchive(ctx context.Context, manifest *pb.Manifest, l Listin
 			w.add(add[0])
 			add = add[1:]
 		}
+		// If the ids are equal, the addition is the newer version and supersedes the old entry.
 		if len(add) == 0 || add[0].Id != id {
 			w.add(split)
 		}
@@ -147,6 +150,7 @@ func (s Store) WriteArchive(ctx context.Context, manifest *pb.Manifest, l Listin
 	if err != nil {
 		return nil, err
 	}
+	// The old archive must stay readable until the new one is committed, so use a fresh key.
 	a.object = &pb.Object{Key: s.Paths.Pack(manifest.Term, n, s.Clock.Random(8)), Size: int64(len(body))}
 	a.ids = &pb.Section{Length: int64(len(body)), Crc: crc32.Checksum(body, castagnoli), Rows: w.n}
 	if err := s.Bucket.Put(ctx, a.object.Key, body); err != nil {

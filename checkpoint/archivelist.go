@@ -71,6 +71,7 @@ func (w *archiveWriter) close() ([]byte, error) {
 // readArchive iterates over the splits of an archive.
 func readArchive(in io.Reader, versions bool) iter.Seq2[*pb.Split, error] {
 	return func(yield func(*pb.Split, error) bool) {
+		// The archive grows with the number of files, so it is streamed with bounded memory.
 		zip, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
 			zstd.WithDecoderMaxWindow(archiveWindow))
 		if err != nil {
@@ -79,6 +80,8 @@ func readArchive(in io.Reader, versions bool) iter.Seq2[*pb.Split, error] {
 		}
 		defer zip.Close()
 		r := bufio.NewReader(zip)
+		// Each field keeps its own buffer, which holds the prefix for the next split. EOF is a
+		// clean end only before an id; anywhere else it means a truncated entry.
 		for id, version, position := []byte(nil), []byte(nil), []byte(nil); ; {
 			if id, err = nextField(r, id); errors.Is(err, io.EOF) {
 				return

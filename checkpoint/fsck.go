@@ -57,9 +57,13 @@ func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport,
 		named:    map[string]int64{},
 		seen:     map[span]bool{},
 	}
+	// List after reading the manifest. Packs are uploaded before they are committed, so the listing
+	// cannot miss a referenced pack for being too new.
 	if err := f.list(ctx, store.Paths.Packs()); err != nil {
 		return nil, err
 	}
+	// A range counts for the first manifest that references it. The current manifest must precede
+	// the pins, or shared ranges would count as retained instead of live.
 	if f.rep.LiveBytes, err = f.check(ctx, manifest); err != nil {
 		return nil, err
 	}
@@ -122,17 +126,20 @@ func (f *fsck) check(ctx context.Context, manifest *pb.Manifest) (bytes int64, e
 		if f.seen[s] {
 			continue
 		}
+		// Count the range even if its object is damaged, or Fsck would report it as garbage.
 		f.seen[s] = true
 		bytes += s.length
 		f.named[s.key] += s.length
 		if f.bad[s.key] {
 			continue
 		}
+		// An unlisted object is not necessarily missing: a clone references another job's packs.
 		if size, ok := f.sizes[s.key]; ok && size != want[s.key] {
 			f.markBad(s.key, "has %d bytes, want %d", size, want[s.key])
 			continue
 		}
 		got, err := f.checksum(ctx, s)
+		// Test for cancellation before other read errors, so that it is not reported as damage.
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
 			f.markBad(s.key, "is missing")

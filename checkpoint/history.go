@@ -67,6 +67,7 @@ func sampleOf(next, before *pb.Manifest, o Observed, since, now time.Time) *pb.S
 		Slowest:  o.Slowest,
 		CommitUs: o.Commit.Microseconds(),
 	}
+	// Unknown measurements must stay -1, which the unit conversions would not preserve.
 	if o.Lag >= 0 {
 		s.LagUs = o.Lag.Microseconds()
 	}
@@ -81,6 +82,7 @@ func sampleOf(next, before *pb.Manifest, o Observed, since, now time.Time) *pb.S
 	for _, c := range before.Operators {
 		was[c.Name] = c
 	}
+	// Sinks emit nothing, so the job's output is measured at the inputs of its committed sinks.
 	publishes := map[string]bool{}
 	for _, d := range next.Described {
 		publishes[d.Name] = d.Publishes

@@ -110,6 +110,7 @@ func Summarize(manifest *pb.Manifest) *Summary {
 			sp.Problem,
 		})
 	}
+	// One manifest entry can cover several partitions, so the entries cannot simply be counted.
 	for _, st := range manifest.Stages {
 		s.Partitions += CountOf(st)
 	}
@@ -123,6 +124,7 @@ func Summarize(manifest *pb.Manifest) *Summary {
 			s.OutputsOpen++
 		}
 	}
+	// Partitions share segments. Summing the references would count a shared segment repeatedly.
 	for _, x := range spansOf(manifest) {
 		s.Bytes += x.length
 	}

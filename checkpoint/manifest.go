@@ -92,6 +92,7 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	if string(b[:8]) != magic {
 		return corrupt("wrong magic number")
 	}
+	// The checksum would also catch a wrong length, but could not identify it as a truncation.
 	switch n, have := binary.LittleEndian.Uint64(b[12:]), uint64(len(b)-headerSize); {
 	case have < n:
 		return corrupt("truncated: %d of %d bytes", have, n)
@@ -101,6 +102,8 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	if got, want := manifestChecksum(b), binary.LittleEndian.Uint32(b[20:]); got != want {
 		return corrupt("checksum %08x, want %08x", got, want)
 	}
+	// The checksum covers the format, so a flipped bit cannot pass for a newer version. Check the
+	// format before decoding, because protobuf silently accepts fields that it does not know.
 	if f := binary.LittleEndian.Uint32(b[8:]); f > Format {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf(
 			"it was written by a newer Sabot (format %d; this one reads up to %d): upgrade",
@@ -110,6 +113,7 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	if err := proto.Unmarshal(b[headerSize:], manifest); err != nil {
 		return corrupt("%v", err)
 	}
+	// Callers follow object indexes without checking them, so an intact encoding is not enough.
 	if err := Validate(manifest); err != nil {
 		return corrupt("%v", err)
 	}

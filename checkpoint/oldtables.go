@@ -10,9 +10,11 @@ import (
 // upgradeTables converts the free-text table descriptions of old manifests to structured fields.
 func upgradeTables(manifest *pb.Manifest) {
 	for _, t := range manifest.Tables {
+		// This runs on every decode. A label marks a table that already has structured fields.
 		if t.Label != "" {
 			continue
 		}
+		// Set the default role first, because the cases below override it for bookkeeping columns.
 		for _, c := range t.Columns {
 			c.Role = pb.Role_CONTENT
 		}

@@ -68,6 +68,9 @@ func (s *projection) sources() {
 	for _, src := range s.manifest.Sources {
 		c := shallow(src)
 		c.Splits, c.Unread, c.Archive, c.Warnings = nil, nil, nil, nil
+		// A summary keeps only the minimum watermark, so its splits must affect the source
+		// watermark in the same way. Otherwise an idle or ended split could hold back active
+		// splits.
 		summaries := map[state]*pb.Split{}
 		for _, sp := range src.Splits {
 			if sp.Group == s.group {
@@ -176,6 +179,8 @@ func (s *projection) sections() {
 		return x
 	}
 	s.out.Outputs, s.out.DeadSections = nil, nil
+	// Publishable must see other groups' outputs of earlier layouts, or newer rows of a key that
+	// has moved could overtake them. It does not read their sections.
 	for _, o := range s.manifest.Outputs {
 		if o.Group != s.group {
 			if o.Layout < s.manifest.Layout {
@@ -197,6 +202,7 @@ func (s *projection) sections() {
 		}
 		s.out.Outputs = append(s.out.Outputs, c)
 	}
+	// A worker writes only its own dead letters and waits for no others, so they need no stubs.
 	for _, d := range s.manifest.DeadSections {
 		if d.Group == s.group {
 			c := shallow(d)

@@ -43,6 +43,8 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 		Layout:   manifest.Layout + 1,
 		Truncate: truncate,
 	}
+	// The output gets its own references, so that every attempt publishes the same rows even if the
+	// table is updated or compacted meanwhile.
 	table := ResultOf(manifest, sink)
 	for _, r := range References(manifest) {
 		if table != nil && r.Table == table.Name {
@@ -62,6 +64,8 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 		o.Closed = o.Closed || o.Sink == sink // newer rows must not precede the result
 	}
 	manifest.Outputs = append(manifest.Outputs, out)
+	// Consume the number so that no snapshot opens an output with the same name, and move past the
+	// layout so that future outputs wait for this one.
 	manifest.Epoch, manifest.Layout = out.Number, out.Layout+1
 	dropUnreferenced(manifest)
 }

@@ -270,6 +270,7 @@ func (e *Entries) link(row, slot uint32) {
 		e.head[slot] = link(row + 1)
 	}
 	e.count[slot]++
+	// The row stores only the slot of its key, so freeEmpty must not release the slot for reuse.
 	e.k.ref(slot)
 	if e.timed != nil {
 		e.timed.linked(row, slot)

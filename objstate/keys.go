@@ -350,6 +350,7 @@ func (k *Keys) evictKey(slot uint32) {
 // Check verifies the entry lists and reference counts, and that no slot has leaked. It is for
 // tests, and must not be called while an operator holds a slot.
 func (k *Keys) Check() error {
+	// Empty slots are freed lazily and would otherwise look like leaks.
 	k.freeEmpty()
 	// Recount the references from scratch, then compare them with the maintained counts.
 	refs := make([]uint32, k.limit())

@@ -182,6 +182,7 @@ func (s *Store) fetchAll(p *part, levels []level) error {
 	}
 	limit := min(lookupBytes, max(1<<20, 4*s.preloadBytes()))
 	for from := 0; from < len(q.reads); {
+		// Always take at least one block, or a block above the limit would stall the loop.
 		to, total := from, int64(0)
 		for to < len(q.reads) && (to == from || total+q.spans[to].N <= limit) {
 			total += q.spans[to].N
@@ -191,6 +192,7 @@ func (s *Store) fetchAll(p *part, levels []level) error {
 		if err != nil {
 			return err
 		}
+		// Load in plan order, which determines the version of a row that wins.
 		for k, n := range q.reads[from:to] {
 			if err := s.loadFound(p, &levels[n.level], n, data[k]); err != nil {
 				return err
@@ -228,6 +230,7 @@ func (s *Store) readEach(p *part, l *level) error {
 		if err != nil {
 			return err
 		}
+		// Part.Load copies the rows, so one buffer serves all reads.
 		q.buf = slices.Grow(q.buf[:0], int(end-first.Offset))[:end-first.Offset]
 		if _, err := f.ReadAt(q.buf, l.Offset+first.Offset); err != nil {
 			return fmt.Errorf("read %s at offset %d: %w", l.Object, l.Offset+first.Offset, err)
@@ -269,6 +272,8 @@ func (q *query) pick(p *part, l *level, n blockRead, block []byte) (*segment.Row
 	}
 	at := 0
 	for j := n.from; j < n.to; j++ {
+		// fetchAll reads blocks that were planned before any key was found. Without this check, an
+		// older version would overwrite the row from a newer level.
 		if q.found[j] {
 			continue
 		}

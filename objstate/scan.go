@@ -30,7 +30,8 @@ func (h handle) scanFrom(hash uint64, first, last base.Time, yield rowFunc) (fai
 		if rng.Lo = max(rng.Lo, hash); rng.Lo >= rng.Hi {
 			continue
 		}
-		// If a compaction replaces the segments meanwhile, the scan resumes after this key.
+		// If a compaction replaces the segments meanwhile, the scan resumes after this key. Cursors
+		// seek only by hash, so rows up to the key must be skipped or they would be yielded twice.
 		var done []byte
 		h.retryRead(func() error {
 			resumed := done != nil
@@ -59,6 +60,7 @@ func (h handle) scanFrom(hash uint64, first, last base.Time, yield rowFunc) (fai
 			}
 			return err
 		})
+		// An error from yield bypasses retryRead, which would treat it as a storage failure.
 		if failed != nil {
 			return failed
 		}
@@ -73,7 +75,9 @@ func (h handle) slice(lo, hi uint64, at base.Time) (end uint64, out *segment.Row
 		if err != nil {
 			return err
 		}
+		// Reset the result on each attempt, because a retry reads the range from its start.
 		end, out = hi, segment.New(h.p.Schema)
+		// The caller resumes by hash, so a full slice must still take all rows of its last hash.
 		err = segment.Merge(cursors, func(rows *segment.Rows, i int) error {
 			hash := uint64(binary.BigEndian.Uint32(rows.Key(i)))
 			if hash >= end {

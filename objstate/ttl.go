@@ -38,9 +38,11 @@ func newTTLFilter(schema segment.Schema, ttls []TTL, p Clocks) *ttlFilter {
 	}
 	e, active := &ttlFilter{}, false
 	for c, f := range schema {
+		// A timestamp of last use is not a value and must not keep its row alive.
 		if slices.ContainsFunc(ttls, func(t TTL) bool { return t.LastUsed == f.Name }) {
 			continue
 		}
+		// Columns without a usable TTL are listed too, because any value in them must keep the row.
 		e.values, e.used, e.dead = append(e.values, c), append(e.used, -1), append(e.dead, 0)
 		for _, t := range ttls {
 			now := p.Event

@@ -113,6 +113,8 @@ func divide(items []owned, live []uint32) {
 			quota[g]++
 		}
 	}
+	// Let owners keep their items before moving any, because a move restarts both groups. A group
+	// that is not live has no quota and loses all of its items.
 	var left []owned
 	for _, g := range items {
 		if quota[*g] > 0 {
@@ -121,6 +123,7 @@ func divide(items []owned, live []uint32) {
 			left = append(left, g)
 		}
 	}
+	// Fill one group at a time. Round-robin would scatter adjacent items.
 	takers := slices.DeleteFunc(slices.Clone(live), func(g uint32) bool { return quota[g] == 0 })
 	for _, g := range left {
 		for quota[takers[0]] == 0 {

@@ -317,12 +317,15 @@ func (m *Machine) CommitDone(now time.Time) {
 	old := m.manifest
 	m.manifest, m.commit, m.lastCommit, m.commitTook = c.body, nil, now, now.Sub(c.since)
 	m.ready.Committed = c.snapshots
+	// Until now, recovery could have started from the old manifest and needed its objects.
+	// Likewise, a pin protects the objects of its copy only once the pin is committed.
 	m.collect(old)
 	m.copies(c.pins)
 	if m.manifest.FinishedUs != 0 {
 		m.finish(&End{Finished: true}, "the job has finished")
 		return
 	}
+	// Groups restart only now, because their new generation must be durable before they use it.
 	for _, w := range m.members {
 		switch {
 		case !w.hasGroup:
@@ -332,6 +335,8 @@ func (m *Machine) CommitDone(now time.Time) {
 			m.sendCommitted(w)
 		}
 	}
+	// Schedule after the broadcast, so that a worker checks each task against a manifest that
+	// already lists the task's inputs.
 	if c.applied {
 		m.scheduleCompactions(now)
 	}

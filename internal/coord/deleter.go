@@ -102,6 +102,8 @@ func (d *deleter) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		// Take the queue and unlock before any I/O, because the coordinator's loop calls add.
+		// Failed keys wait for the next wakeup, so a bucket outage does not cause a busy loop.
 		d.mu.Lock()
 		b := batch{deleter: d, keys: append(d.keys, failed...), alive: d.queued}
 		list := d.list
@@ -133,6 +135,8 @@ type batch struct {
 
 // work deletes the batch and returns the keys that it could not delete.
 func (b *batch) work(ctx context.Context, list bool) (failed []string, err error) {
+	// Objects that a crashed process never committed appear in no manifest. Only a listing finds
+	// them.
 	if list {
 		if err := b.leads(ctx); err != nil {
 			return b.keys, err
@@ -168,6 +172,7 @@ func (b *batch) work(ctx context.Context, list bool) (failed []string, err error
 			return nil
 		})
 	}
+	// Wait even after a failed leadership check, because running deletes still append to failed.
 	err = errors.Join(err, g.Wait())
 	return failed, err
 }

@@ -55,6 +55,7 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 		if d.giveUp(ctx, x.Source, err, &fatalSince) {
 			return
 		}
+		// The known splits remain readable, so a failed listing only delays new splits.
 		if err != nil {
 			if ctx.Err() != nil {
 				return
@@ -66,9 +67,11 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 			continue
 		}
 		wait, failing, more = x.Every, 0, 0
+		// The listing was truncated. List again when half of it is read, before the lanes run dry.
 		if l.More {
 			more = len(l.Now) / 2
 		}
+		// Upload here, because the machine does no I/O and may only commit an archive that exists.
 		if checkpoint.ArchiveDue(manifest, l) {
 			if l.Archive = d.archive(ctx, manifest, l); l.Archive == nil {
 				l.Gone = nil // may be too many for the manifest; the next poll finds them again
@@ -190,6 +193,7 @@ func (m *Machine) releaseArchive(l checkpoint.Listing) {
 // handleMissing tracks unfinished splits that no longer exist. After missingTimeout it fails the
 // job, or abandons them if the source may lose rows.
 func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Time) {
+	// Rebuild this source's entries, so that a split that has reappeared loses its timer.
 	since := map[splitKey]time.Time{}
 	for k, at := range m.missing {
 		if k.source != src.Name {

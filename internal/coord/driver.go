@@ -173,6 +173,8 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 	var goroutines sync.WaitGroup
 	del := newDeleter(d.store, d.opt.Clock, d.opt.Log, d.manifest.Load)
 	goroutines.Go(func() { del.run(inner) })
+	// A process may delete only after it has committed its term. If begin has deferred that commit,
+	// the first checkpoint starts the sweep instead.
 	d.sweep = del.sweep
 	if d.claimed {
 		d.sweepOnce()
@@ -188,6 +190,7 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 		found:   make(chan checkpoint.Listing),
 		conns:   map[WorkerID]Conn{},
 	}
+	// At most one commit is in flight, so the buffered send cannot block after the loop has ended.
 	l.begin = func(manifest *pb.Manifest) {
 		goroutines.Go(func() { l.commits <- d.commit(inner, manifest) })
 	}
@@ -206,10 +209,12 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 	for _, x := range d.opt.Discoveries {
 		goroutines.Go(func() { d.discover(inner, x, l.found) })
 	}
+	// Drain before cancel, which aborts deletes. A finished job has no next term to sweep for it.
 	if err = l.run(ctx); err == nil {
 		del.drain(ctx)
 	}
 	cancel()
+	// A commit in flight may still succeed, so wait for it before reading the last manifest.
 	goroutines.Wait()
 	return d.Manifest(), err
 }
@@ -222,10 +227,14 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 			"interval", d.opt.Interval, "every", gap)
 	}
 	now := d.opt.Clock.Now()
+	// The previous coordinator may have died with nothing left to do but mark the job finished.
 	ends := checkpoint.Finish(body, now)
 	// Only earlier terms can have left garbage behind.
 	d.list = body.Term > 1 && !(d.opt.Invocation && now.Sub(time.UnixMicro(body.ListedUs)) < listEvery)
 	d.version = expected
+	// This commit fences the previous coordinator, whose version of CURRENT becomes stale. An
+	// invocation saves the write: its first checkpoint is conditional on the same version. A
+	// finished job takes no further checkpoint, so it must commit now.
 	if d.opt.Invocation && !ends {
 		d.manifest.Store(body)
 	} else if err := d.commit(ctx, body); err != nil {
@@ -332,6 +341,7 @@ func (l *loop) receive(ctx context.Context, c connection) {
 func (l *loop) run(ctx context.Context) error {
 	stop := l.stop
 	for {
+		// Act before waiting, because the next input may be the result of one of these actions.
 		if end := l.act(ctx, l.m.Ready()); end != nil {
 			return end.Err
 		}
@@ -367,6 +377,7 @@ func (l *loop) run(ctx context.Context) error {
 		case <-due:
 			l.m.Tick(l.opt.Clock.Now())
 		case <-stop:
+			// A closed channel is always ready, so disable this case while the stop proceeds.
 			stop = nil
 			now := l.opt.Clock.Now()
 			if l.drain.Load() {

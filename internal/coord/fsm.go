@@ -174,6 +174,8 @@ func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 		lastCommit:   now,
 		pins:         pinning{copying: map[string]bool{}, retained: lastRetained(manifest, now)},
 	}
+	// Workers may have survived the failover. Give them time to claim their groups, because a
+	// reassignment would discard their in-memory state.
 	if set.Settle > 0 && slices.ContainsFunc(manifest.Groups, func(g *pb.Group) bool { return g.Previous >= 0 }) {
 		m.claimBy = now.Add(claimWindow)
 	}
@@ -209,6 +211,7 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 	case *pb.FromWorker_Register:
 		m.register(from, w, in.Register, now)
 	case *pb.FromWorker_Progress:
+		// Progress of an earlier generation describes work that a restart has discarded.
 		if w != nil && w.assigned && !m.restarts[w.group] && in.Progress.Generation == m.group(w.group).Generation {
 			m.updateProgress(w, in.Progress, now)
 		}
@@ -263,6 +266,7 @@ func (m *Machine) Tick(now time.Time) {
 	if m.end != nil {
 		return
 	}
+	// Iterate over a copy, because leave removes members.
 	for _, w := range slices.Clone(m.members) {
 		if m.set.Silence > 0 && now.Sub(w.seen) >= m.set.Silence {
 			m.log(true, "worker is silent, reassigning its work", "worker", w.name, "after", now.Sub(w.seen))
@@ -273,12 +277,14 @@ func (m *Machine) Tick(now time.Time) {
 			}}})
 			continue
 		}
+		// An open snapshot holds back the floor, so a lost report would block garbage collection.
 		if o := w.open; o != nil && now.Sub(o.at) >= m.set.SnapshotTimeout {
 			m.log(true, "snapshot open for too long, restarting the group",
 				"snapshot", o.n, "worker", w.name, "after", now.Sub(o.at))
 			m.restart(w)
 		}
 	}
+	// Giving up is safe, because a task's inputs stay referenced until its result is applied.
 	m.tasks = slices.DeleteFunc(m.tasks, func(t task) bool {
 		late := now.Sub(t.since) >= m.set.CompactionTimeout
 		if late {
@@ -318,6 +324,7 @@ func (m *Machine) Next(now time.Time) time.Time {
 	if m.end != nil {
 		return at
 	}
+	// Timeouts apply even during a commit, so that a slow bucket cannot suspend them.
 	for _, w := range m.members {
 		if w.open != nil {
 			until(w.open.at.Add(m.set.SnapshotTimeout))
@@ -332,7 +339,8 @@ func (m *Machine) Next(now time.Time) time.Time {
 	if m.stopping {
 		until(m.stopBy)
 	}
-	// The steps below wait for the result of the commit in flight.
+	// The steps below wait for the result of the commit in flight. Tick could not act on their
+	// deadlines, so an overdue deadline would make the driver spin.
 	if m.commit != nil {
 		return at
 	}
@@ -342,6 +350,8 @@ func (m *Machine) Next(now time.Time) time.Time {
 			until(m.claimBy)
 		}
 	}
+	// This must agree with commitDue. An earlier time would spin, and a later time delay the
+	// commit.
 	if len(m.reports) > 0 || len(m.restarts) > 0 || len(m.listings) > 0 || m.pinsDue() ||
 		m.stopping && !m.anyOpen() && !m.leftToDo() && len(m.pins.copying) == 0 {
 		t := m.lastCommit.Add(m.set.CommitGap)

@@ -106,11 +106,13 @@ func splitStatus(source string, s *pb.Split, t observation, now time.Time) Split
 		Ended:       s.Ended,
 		Idle:        s.Idle,
 	}
+	// Estimate the lag from the committed progress, in case the reader reports none.
 	if s.Bounded && s.Bytes > 0 {
 		x.Bytes, x.LagBytes = s.Bytes, int64(float64(s.Bytes)*max(0, 1-s.Done))
 	}
 	k := splitKey{source, s.Id}
 	l := t.splits[k]
+	// A committed end is final, so it overrides a load report that may predate it.
 	switch {
 	case s.Ended:
 		x.LagRows, x.LagBytes, x.Lag = 0, 0, 0

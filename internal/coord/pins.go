@@ -69,6 +69,7 @@ func (m *Machine) requestPin(r pinRequest, now time.Time) error {
 	if err := checkpoint.CheckPinName(r.name); err != nil {
 		return err
 	}
+	// Check the id before the name, or a retried request would conflict with itself.
 	if checkpoint.PinOf(m.manifest, r.id) != nil ||
 		slices.ContainsFunc(m.pins.wanted, func(x pinRequest) bool { return x.id == r.id }) {
 		return nil
@@ -139,6 +140,7 @@ func (m *Machine) pin(body *pb.Manifest, c *commitInFlight, now time.Time) (chan
 		changed = checkpoint.MarkWritten(body, id) || changed
 	}
 	m.pins.written = nil
+	// Remove pins before adding any, so that a clone cannot start from a pin that is being removed.
 	changed = checkpoint.DropPins(body, func(p *pb.Pin) bool {
 		return slices.Contains(m.pins.unwanted, p.Id)
 	}) || changed
@@ -160,6 +162,7 @@ func (m *Machine) pin(body *pb.Manifest, c *commitInFlight, now time.Time) (chan
 		}
 	}
 	m.pins.wanted = later
+	// Without a new report, retaining would displace an older checkpoint but capture no progress.
 	if c.applied {
 		changed = m.retain(body, c, now) || changed
 	}

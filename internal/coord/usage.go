@@ -42,7 +42,10 @@ func measure(manifest *pb.Manifest) usage {
 	for _, r := range checkpoint.References(manifest) {
 		add(r.Object, r.Offset, r.Length)
 	}
+	// Take the sum before sections and pins are added. markSparse scales its limit by state alone.
 	u.state = sum(u.live)
+	// Compaction moves only state. Rewriting an object's segments frees nothing while a section, an
+	// exchange or a pin still references the object.
 	section := func(object uint32, offset, length int64) {
 		add(object, offset, length)
 		u.pinned[object] = true

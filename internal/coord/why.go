@@ -328,6 +328,8 @@ func (e *explanation) flow() {
 				maxBlocked, maxThrottled = max(maxBlocked, l.Blocked), max(maxThrottled, l.Throttled)
 			}
 		}
+		// Report one cause per worker. Backpressure propagates upstream, so blocked sources are
+		// only a symptom if a queue is full.
 		switch {
 		case behind != nil:
 			text := fmt.Sprintf(

@@ -38,6 +38,7 @@ func planCaptures(p *plan.Plan, schemas map[string]*arrow.Schema) (*plan.Plan, e
 		before:    map[int][]*plan.Node{},
 		removed:   map[int]bool{},
 	}
+	// Index all consumers first, because the plan of a source depends on everything downstream.
 	for _, original := range p.Nodes {
 		n := *original
 		c.nodes = append(c.nodes, &n)
@@ -53,9 +54,12 @@ func planCaptures(p *plan.Plan, schemas map[string]*arrow.Schema) (*plan.Plan, e
 			}
 		}
 	}
+	// This needs to know which sources are normalized. It must precede rebuild, because the edits
+	// are indexed by the original ids.
 	c.adaptConsumers()
 	out := *p
 	out.Nodes = c.rebuild()
+	// State is identified by operator name, so a generated name must not collide with a user's.
 	for _, n := range out.Nodes {
 		if out.Node(n.Name) != n {
 			bad = append(bad, fmt.Errorf("%s: the name %q is reserved for a captured table: choose another", n.At, n.Name))

@@ -86,6 +86,9 @@ func usesOf(n *Node) (c comparisons) {
 	for _, a := range aggs {
 		c.expr(a.Filter)
 		c.ordered = append(c.ordered, a.By)
+		// An aggregate that returns one of its input values passes the textual type on. Any other
+		// gets an empty expression, so that it is not mistaken for an input column with the same
+		// name.
 		result := plan.Expr{Name: a.Name}
 		switch {
 		case a.Func == plan.MinAgg || a.Func == plan.MaxAgg:

@@ -30,6 +30,8 @@ func (g *group) compact() {
 		if err != nil {
 			return
 		}
+		// A segment can hold rows outside the reference's bounds after a repartitioning. They
+		// belong to another reference, and merging them would duplicate them.
 		for _, x := range decode(b) {
 			if within(x.hash(k.Stage), r.Lo, r.Hi) || g.j.rules[IgnoreBounds] {
 				rows = append(rows, x)
@@ -51,10 +53,12 @@ func (g *group) compact() {
 	if table == "last" {
 		rows = merged(rows, k.Bottom || g.j.rules[AlwaysBottom])
 	}
+	// Only a bottom-level merge drops tombstones, so no other merge may have an empty result.
 	if len(rows) == 0 && !k.Bottom && !g.j.rules[AlwaysBottom] {
 		return
 	}
 	done := &pb.CompactionTask{Compaction: c, Objects: slices.Clone(t.Objects)}
+	// Upload before queuing the result, or a manifest could reference a missing object.
 	if len(rows) > 0 && !g.writeOutputs(done, table, rows) {
 		return
 	}
@@ -69,6 +73,7 @@ func (g *group) writeOutputs(done *pb.CompactionTask, table string, rows []row) 
 	for _, r := range c.Inputs {
 		lo, hi = min(lo, r.Lo), max(hi, r.Hi)
 	}
+	// The task's number holds back the floor, which protects the object until it is committed.
 	key := g.j.paths.Pack(c.Term, c.Snapshot, g.random())
 	var body []byte
 	add := func(from, to uint64, all bool) {

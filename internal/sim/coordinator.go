@@ -311,6 +311,7 @@ func (c *coordinator) deliver() {
 	}
 	at := j.intn(len(c.conns))
 	x := c.conns[at]
+	// A broken connection is noticed only once it is drained, so a dead worker's report can arrive.
 	if len(x.toCoord) == 0 {
 		if x.broken {
 			c.conns = slices.Delete(c.conns, at, at+1)
@@ -321,6 +322,8 @@ func (c *coordinator) deliver() {
 	}
 	m := x.toCoord[0]
 	x.toCoord = x.toCoord[1:]
+	// Reports carry the changes to commit, so their faults test the fencing and deduplication
+	// rules. Delayed reports are kept outside the connection in order to outlive it.
 	if r := m.GetReport(); r != nil {
 		switch c.reportDelivery(r) {
 		case lost:

@@ -245,6 +245,7 @@ func (g *group) readRows() {
 	if g.hold || len(g.pos) == 0 || g.j.overrides.rows != nil && !g.j.overrides.rows(g.k) {
 		return
 	}
+	// Sort the splits, because map order would keep a seed from replaying the same history.
 	mine := slices.Sorted(maps.Keys(g.pos))
 	i := g.j.intn(len(mine))
 	s, lane := mine[i], &g.raw[i%len(g.raw)]
@@ -270,6 +271,8 @@ func (g *group) readRows() {
 			g.process(1, r)
 		}
 	}
+	// Without exchanges, the rows have already reached their partitions, so the watermark can
+	// follow them at once.
 	if !g.shared {
 		g.advanceWatermarks()
 	}
@@ -329,6 +332,8 @@ func (g *group) readExchange(stage uint32) bool {
 			}
 		}
 	}
+	// The read position must be committed even if no row was taken, or the exchange is never
+	// dropped.
 	rd.Done(e.Group, e.Snapshot)
 	g.dirty = true
 	return true

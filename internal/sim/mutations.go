@@ -21,6 +21,7 @@ func (c *coordinator) apply(manifest *pb.Manifest, r *pb.Report) checkpoint.Appl
 	if g == nil {
 		return checkpoint.Apply(manifest, r)
 	}
+	// A duplicated report is delivered again as the same pointer, so the original must not change.
 	x := proto.Clone(r).(*pb.Report)
 	term, floor, since := manifest.Term, manifest.Floor, g.Since
 	if off[NoBase] && x.Snapshot > g.Snapshot {
@@ -65,6 +66,7 @@ func (c *coordinator) apply(manifest *pb.Manifest, r *pb.Report) checkpoint.Appl
 		return out
 	}
 	c.j.tracef("applied snapshot %d of group %d", r.Snapshot, r.Group)
+	// Count the rare interleavings, because a passing run proves little unless it has reached them.
 	if len(r.Compactions) > 0 && len(manifest.Objects) != before {
 		c.j.stats["compactions applied"]++
 	}

@@ -64,6 +64,8 @@ func (g *group) outputs(r *pb.Report, x *pack, object uint32) {
 				Rows: int64(len(rows))}}
 			x.body = append(x.body, b...)
 		}
+		// Closing at random replaces the rolling policy, so that outputs span snapshots and
+		// restarts. At the end of input all outputs must close, or the job could not finish.
 		ro.Close = open && (r.Ended || g.j.intn(3) == 2)
 		if g.j.rules[EarlyPublish] && ro.Close && ro.Schema != nil {
 			g.j.publish(g.manifest.Run, ro.Key, rows)
@@ -104,6 +106,7 @@ func (g *group) publish() {
 	for _, o := range g.manifest.Outputs {
 		key := &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number}
 		id := g.j.outputName(g.manifest.Run, key)
+		// Skip outputs at random, to leave room for crashes between commit and publication.
 		if !o.Closed || o.Group != g.id || g.done[id] || g.j.intn(3) == 2 {
 			continue
 		}
@@ -124,6 +127,8 @@ func (g *group) publish() {
 		g.j.publish(g.manifest.Run, key, rows)
 		g.published = append(g.published, key)
 	}
+	// Sweep again at the end of input, because a zombie of an earlier run may have published since
+	// the first sweep.
 	last := g.manifest.Ended && !g.j.rules[SweepOnce]
 	sweep := fmt.Sprint("sweep/", last)
 	if owners := checkpoint.Owners(g.manifest); checkpoint.SweepDue(g.manifest) && len(owners) > 0 &&

@@ -62,6 +62,8 @@ func (g *group) packPart(x *pack, p *partition, n uint64) {
 		})
 		x.body = append(x.body, b...)
 	}
+	// Table "all" keeps every row, which exposes losses and duplicates. Table "last" overwrites by
+	// key, which exposes segments in the wrong order.
 	add("all", 0, 0, p.unflushed)
 	if p.stage == 1 {
 		add("last", 0, 0, p.unflushed)

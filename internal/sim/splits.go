@@ -78,6 +78,9 @@ func (j *job) list(manifest *pb.Manifest) (now []*pb.Split) {
 		if sp != nil && sp.Ended && (j.healed || j.intn(3) > 0) {
 			j.gone.expired[s] = true
 		}
+		// The manifest has forgotten a departed split, so listing it again would read it twice. A
+		// successor appears as soon as its predecessor has ended, regardless of the schedule, or
+		// the watermark could pass its rows.
 		_, left := j.gone.rows[s]
 		switch {
 		case j.vanished(s), sp != nil && sp.Ended && j.gone.expired[s]:
@@ -176,6 +179,7 @@ func (j *job) depart(old, manifest *pb.Manifest) {
 	if j.splitSchedule == nil || old == nil {
 		return
 	}
+	// A fresh run reads all splits again, so the departures of the old run no longer count.
 	if old.Run != manifest.Run {
 		j.gone.rows = map[int]int{}
 		return

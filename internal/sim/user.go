@@ -146,6 +146,7 @@ func (j *job) mutateRestore(body, copied *pb.Manifest) {
 // step pins the objects that still exist.
 func (p *user) pinAfterCopy() {
 	j, s := p.j, newStore(p.j)
+	// Returning between the two steps lets garbage collection delete objects that the copy needs.
 	if p.copied == nil {
 		c := proto.Clone(j.current).(*pb.Manifest)
 		if _, err := checkpoint.AddPin(c, pb.PinKind_SAVEPOINT, j.name(), "late", j.now); err != nil {
@@ -163,6 +164,7 @@ func (p *user) pinAfterCopy() {
 	}
 	body := checkpoint.TakeOver(manifest)
 	pin := proto.Clone(p.copied.Pins[len(p.copied.Pins)-1]).(*pb.Pin)
+	// Object indexes change between manifests, so the pin's objects are matched by key.
 	held := map[string]bool{}
 	for _, i := range pin.Objects {
 		held[p.copied.Objects[i].Key] = true

@@ -28,6 +28,7 @@ func (k *worker) runStep() {
 	if k.busy || k.frozen > j.step || k.home != nil && (k.home.over() || k.home.frozen > j.step) {
 		return
 	}
+	// Other actors run during bucket calls. busy keeps this worker from being reentered.
 	k.busy = true
 	defer func() { k.busy = false }()
 	switch {
@@ -67,6 +68,8 @@ func (k *worker) runStep() {
 		j.stats["drains"]++
 		k.conn.send(&pb.FromWorker{Message: &pb.FromWorker_Leave{Leave: &pb.Leave{}}})
 	}
+	// Until its claim is answered, a group reads no input, like the detached lanes of a real
+	// worker.
 	if k.g != nil && k.claims {
 		k.g.stepOffline()
 	} else if k.g != nil {
@@ -102,6 +105,7 @@ func (k *worker) connect() {
 		k.g.stepOffline() // usually it finishes the snapshot in progress first
 		return
 	}
+	// Deposed coordinators are deliberately included. Safety must not depend on finding the leader.
 	var up []*coordinator
 	for _, c := range j.coords {
 		if !c.over() && !c.busy && c.frozen <= j.step && (k.home == nil || k.home == c) {
@@ -155,6 +159,8 @@ func (k *worker) handle(m *pb.ToWorker) {
 			k.begin(a.Manifest, a.Group)
 			return
 		}
+		// If the claim no longer holds, register again, since the coordinator believes the group
+		// runs.
 		if g == nil || g.id != a.Group || !g.ledger.Resume(a.Manifest, g.start) && !j.rules[AnyClaim] {
 			k.register()
 			return
@@ -164,9 +170,11 @@ func (k *worker) handle(m *pb.ToWorker) {
 		}
 		j.stats["groups that continue"]++
 		j.tracef("%s continues with group %d", k.name, g.id)
+		// The new coordinator knows nothing of a pause that its predecessor requested.
 		g.hold = g.hold && j.rules[StalePause]
 		g.committed(a.Manifest)
 	case *pb.ToWorker_Refused:
+		// A refusal can arrive after the group has restarted, and must not restart it again.
 		if g == nil || !g.ledger.Last(m.Refused.SnapshotId) {
 			return
 		}

@@ -90,6 +90,7 @@ func newResources(cfg Config) *resources {
 	if cfg.Memory > 0 {
 		r.memory = objstate.NewMemory(cfg.Memory)
 	}
+	// Create all counters now. The maps have no lock, so they must not change once a group runs.
 	for _, n := range cfg.Graph.Nodes {
 		switch name := n.Spec.Name; {
 		case n.Spec.Source != nil:

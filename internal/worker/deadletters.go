@@ -40,6 +40,7 @@ func (p *publisher) nextDead(ctx context.Context) {
 		if written || ordered && busy[id.Range] {
 			continue
 		}
+		// A section in flight must block its range too, or the next section could overtake it.
 		if busy[id.Range] = true; begun {
 			continue
 		}
@@ -52,6 +53,8 @@ func (p *publisher) nextDead(ctx context.Context) {
 			}
 		})
 	}
+	// Remember a written section for as long as the manifest lists it, or it would be written
+	// again.
 	maps.DeleteFunc(p.letters, func(k deadKey, _ bool) bool { return !listed[k] })
 }
 
@@ -92,6 +95,8 @@ func (p *publisher) writeLetters(ctx context.Context, id connectors.OutputID, ke
 		return err
 	}
 	defer rec.Release()
+	// A refused dead letter cannot become another dead letter for the same sink, so it goes to the
+	// bucket. The key is the same on every attempt, which makes the write safe to repeat.
 	var refused []connectors.Refusal
 	if r, ok := p.dead.(connectors.Refuser); ok {
 		if refused, err = r.Refused(ctx, rec); err != nil {

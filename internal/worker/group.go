@@ -51,6 +51,7 @@ func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id u
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	ledger := checkpoint.NewLedger(manifest, id)
+	// This is the last step that can fail. No goroutine runs yet, so there is none to join.
 	lanes, err := lane.New(ctx, res.lanes(ledger), manifest, id)
 	if err != nil {
 		cancel()
@@ -75,6 +76,8 @@ func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id u
 	g.manifest.Store(manifest)
 	g.initReporting(manifest)
 	lanes.Start(ctx, g.fail)
+	// Uploads and connector calls can block, so they stay off the goroutine that sends heartbeats.
+	// Compactions have two queues, so that a long merge does not delay the quick tasks.
 	g.goroutines.Go(func() { g.serveSnapshots(ctx) })
 	g.goroutines.Go(func() { g.serveManifests(ctx) })
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.quick) })
@@ -88,10 +91,13 @@ func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id u
 // initReporting creates the components that contribute to the group's reports.
 func (g *group) initReporting(manifest *pb.Manifest) {
 	cfg, storage, memory := &g.res.cfg, g.res.storage, g.res.memory
+	// Cached sections and outputs being published use memory too, so they scale with the budget.
 	kept, largest := int64(sectionBudget), int64(0)
 	if memory != nil {
 		kept, largest = min(kept, memory.Limit()/4), memory.Limit()/2
 	}
+	// outputs fills the cache and the publisher reads it, which saves downloading the rows that
+	// this worker has just uploaded.
 	cache := newSectionCache(kept)
 	g.outputs = newOutputs(manifest, g.id, g.res.sinks, cache, largest)
 	g.publisher = &publisher{

@@ -75,6 +75,8 @@ func newOutputs(
 			o.rolls[name] = roll{most, r.age}
 		}
 	}
+	// An output closes only when a report says so. The group must adopt its open outputs, with
+	// their size and age, or their committed rows would never be published.
 	for _, out := range manifest.Outputs {
 		if out.Closed || out.Group != group {
 			continue
@@ -89,6 +91,7 @@ func newOutputs(
 		}
 		o.open[at] = x
 	}
+	// A restored output must be able to trigger a snapshot even if no further row arrives.
 	o.noteDue()
 	return o
 }
@@ -96,6 +99,8 @@ func newOutputs(
 // report appends a snapshot's sink rows to the open outputs, and closes the outputs that are due.
 // With closing, or at the end of input, all of them are due.
 func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time.Time, closing bool) {
+	// A slot can have several sections, but checkpoint.Apply refuses an output that is listed
+	// twice.
 	reported := map[lane.OutputSlot]*pb.ReportOutput{}
 	for _, s := range c.Outputs {
 		x, ro := o.open[s.Slot], reported[s.Slot]
@@ -103,6 +108,7 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 			ro = &pb.ReportOutput{}
 			reported[s.Slot] = ro
 		}
+		// No two committed snapshots share a number, so the number makes the output's name unique.
 		if x == nil {
 			x = &openOutput{rng: s.Slot.Range, number: r.Snapshot, opened: now, layout: o.layout.Load()}
 			o.open[s.Slot] = x
@@ -142,6 +148,7 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 		r.Outputs = append(r.Outputs, ro)
 	}
 	o.noteDue()
+	// Map iteration is random. Sort to keep the report deterministic.
 	slices.SortFunc(r.Outputs, func(a, b *pb.ReportOutput) int {
 		return cmp.Or(cmp.Compare(a.Key.Sink, b.Key.Sink), cmp.Compare(a.Key.Range, b.Key.Range))
 	})

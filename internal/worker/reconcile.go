@@ -24,6 +24,8 @@ func (p *publisher) reconciliation(ctx context.Context, manifest *pb.Manifest, o
 	if err != nil {
 		return nil, err
 	}
+	// Read the references captured in the output, not the live table, so that a retry publishes the
+	// same rows. The store merges their versions and drops deleted rows.
 	refs := make([]objstate.Ref, len(o.Result))
 	for i, r := range o.Result {
 		refs[i] = compaction.Ref(r, manifest.Objects)
@@ -43,6 +45,7 @@ func (p *publisher) reconciliation(ctx context.Context, manifest *pb.Manifest, o
 	if len(refs) > 0 {
 		result = changelog.NewResultReader(store, o.Sink, schema)
 	}
+	// The truncate must come first, or it would delete the republished rows.
 	truncate := o.Truncate
 	return func() (recs []arrow.RecordBatch, more bool, err error) {
 		if truncate {

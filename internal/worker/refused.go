@@ -66,11 +66,14 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 		accepted = append(accepted, connectors.Accepted(rec, refused)...)
 		s.rows += int(rec.NumRows())
 	}
+	// Count sections without refusals too, so that the key of a section's dead letters does not
+	// depend on which earlier rows this attempt has refused.
 	index := s.sections
 	s.sections++
 	if len(letters) == 0 {
 		return accepted, nil
 	}
+	// Write the letters first. Once the output is acknowledged, its rows are never read again.
 	if err := s.write(ctx, s.id.Range, index, letters); err != nil {
 		pack.Release(accepted)
 		return nil, err

@@ -274,6 +274,8 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 		if g == nil || !g.ledger.Last(m.Refused.SnapshotId) {
 			return false, nil // refers to a group that is gone
 		}
+		// Snapshots are incremental. The lanes have already handed over the refused changes, so
+		// continuing would leave a gap in the committed state.
 		w.cfg.Log.Warn("snapshot refused, restarting from the last commit",
 			"snapshot", m.Refused.Snapshot, "reason", m.Refused.Reason)
 		return false, w.restart(ctx, m.Refused.Manifest, g.id)
@@ -290,6 +292,7 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 			g.compactor.offer(m.Compaction)
 		}
 	case *pb.ToWorker_Stop:
+		// ErrLost makes Serve keep the group, which the worker can then claim when it reconnects.
 		if m.Stop.Reconnect {
 			return true, lost(errors.New(m.Stop.Reason))
 		}

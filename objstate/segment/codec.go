@@ -203,6 +203,7 @@ func decompress(codec Codec, b []byte, tmp *[]byte) ([]byte, error) {
 }
 
 func decompressLZ4(out, b []byte) error {
+	// The loop assumes independent blocks without checksums, so no other header is acceptable.
 	if len(b) < len(lz4Frame) || string(b[:len(lz4Frame)]) != string(lz4Frame[:]) {
 		return errBuffer
 	}
@@ -235,6 +236,7 @@ func decompressLZ4(out, b []byte) error {
 		}
 		out, b = out[k:], b[n:]
 	}
+	// out is reused memory. A short frame would leave stale bytes at its end.
 	if len(out) > 0 || len(b) > 0 {
 		return errBuffer
 	}
@@ -272,6 +274,7 @@ func decompressLZ4Range(b []byte, size, from, to int, tmp *[]byte) (divisor []by
 		return nil, false
 	}
 	b = b[len(lz4Frame):]
+	// A block can only be decompressed whole, so the buffer extends to block boundaries.
 	first := from - from%lz4Block
 	out := reuse(*tmp, min(to-first+lz4Block, size-first))
 	*tmp = out

@@ -168,6 +168,7 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 		{"sabot.columns", w.columns},
 		{"sabot.key", fmt.Sprint(w.keyWidth)},
 	}
+	// Readers fetch ranges and cannot verify the segment's checksum, so each region has its own.
 	region := func(name string, from int) {
 		sum := crc32.Checksum(dst[from:], castagnoli)
 		meta = append(meta, [2]string{name, fmt.Sprintf("%d,%d,%d", from-w.base, len(dst)-from, sum)})
@@ -187,6 +188,7 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 		dst = b.append(dst)
 	}
 	region("sabot.index", at)
+	// This entry must be last, because it protects the offsets and checksums recorded above.
 	meta = append(meta, [2]string{"sabot.check", fmt.Sprint(footerChecksum(meta))})
 	w.fb.Reset()
 	foot := footer(w.fb, w.schema, w.keyWidth, w.blocks, meta)

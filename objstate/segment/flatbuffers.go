@@ -193,6 +193,8 @@ func batchTable(b *flatbuffers.Builder, rows int, nulls []int, buffers [][2]int,
 
 // footer returns the Footer.
 func footer(b *flatbuffers.Builder, s Schema, keyWidth int, blocks []BlockInfo, metadata [][2]string) []byte {
+	// FlatBuffers are built back to front, and objects cannot nest during construction. All
+	// children therefore precede the Footer table, and vectors are filled in reverse.
 	schema := schemaTable(b, s, keyWidth)
 	b.StartVector(blockSize, 0, 8)
 	dictionaries := b.EndVector(0)

@@ -116,6 +116,8 @@ func (w *Writer) packed(p *Packing, from []string, rows []uint32, add addBuffer)
 	}
 	for c, k := range p.layouts {
 		n := 0
+		// Buffers are identified by position, so a column without nulls still needs an empty
+		// bitmap.
 		if all[c/8]>>(c%8)&1 != 0 {
 			add(nil, divisor)
 		} else {

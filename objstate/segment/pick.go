@@ -105,6 +105,7 @@ func (d *Decoder) Pick(rows []int) (out *Rows, err error) {
 	for i, f := range d.schema {
 		x.pick(types.LayoutOf(f.Type), &r.Cols[i], rows)
 	}
+	// Buffer errors are sticky and yield placeholder values, so one check covers all columns.
 	if x.err != nil {
 		return nil, corrupt("a block: %w", x.err)
 	}

@@ -211,6 +211,7 @@ const maxInsertionSort = 64
 // sortAbbreviated sorts stably by abbreviated key. The slice must have a capacity of twice its
 // length, and the result aliases either half.
 func sortAbbreviated(heads []sortable) []sortable {
+	// Each radix pass clears and sums 256 counters, which does not pay off for a few rows.
 	if len(heads) <= maxInsertionSort {
 		for i := 1; i < len(heads); i++ {
 			x, k := heads[i], i

@@ -79,6 +79,7 @@ func (s *intSet) add(v int64, flags uint64) (was uint64) {
 	if s.wide {
 		return s.addWide(uint64(v), flags)
 	}
+	// A narrow cell would drop the high bits of the value, so distinct values would compare equal.
 	if v<<narrowFlags>>narrowFlags != v || flags>>narrowFlags != 0 {
 		s.widen()
 		return s.addWide(uint64(v), flags)
@@ -91,6 +92,7 @@ func (s *intSet) add(v int64, flags uint64) (was uint64) {
 		}
 		s.resize(cells)
 	}
+	// The probe terminates: an odd stride visits every cell, and the load factor leaves some empty.
 	t, key := s.table, uint64(v)<<narrowFlags
 	for i, step := home(uint64(v), len(t)); ; i = (i + step) & (len(t) - 1) {
 		e := t[i]

@@ -73,6 +73,7 @@ type ValueTable struct {
 // ValueTables returns the value tables. Dropping aggregates from the end of the list does not
 // rename the remaining tables.
 func (g *List) ValueTables() (out []ValueTable) {
+	// Only a changelog needs all values, because a retraction can remove the current result.
 	for k, a := range g.aggs {
 		if r, ok := a.(*ranked); ok && r.changelog {
 			out = append(out, ValueTable{
@@ -94,6 +95,8 @@ func (g *List) ValueTables() (out []ValueTable) {
 			Schema: d.set.schema(len(d.filters)),
 			Open:   func(k *objstate.Keys, e *objstate.Entries) { d.set.open(k, e, len(d.filters)) },
 		}
+		// Record the aggregate of each column, so that a changed job cannot reuse it for another
+		// filter.
 		for k, c := range t.Schema {
 			if c.Name != changesColumn {
 				t.Aggregates = append(t.Aggregates, g.describe(d.users[k]))

@@ -43,6 +43,7 @@ func CheckUniqueNames(fields []arrow.Field) error {
 
 // aggregateType type-checks a and returns its result type.
 func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
+	// Check the filter first, because a row count has no column and returns early.
 	if a.Filter != nil {
 		t, _, err := in.TypeOf(*a.Filter)
 		if err == nil && t.ID() != arrow.BOOL && t.ID() != arrow.NULL {
@@ -73,6 +74,7 @@ func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 		return nil, fmt.Errorf("%s does not support retractions, but %q emits a changelog: use an exact function, such as "+
 			"count(distinct), or aggregate the rows before %q", a.Func, in.From, in.From)
 	}
+	// ResultType knows only the built-in functions. A user-defined aggregate declares its own type.
 	if custom, ok := a.Impl.(udf.AggregateFunc); ok {
 		return customType(a, custom, f, in)
 	}

@@ -56,6 +56,7 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	}
 	ops := b.Cols[len(b.Cols)-1].(*array.String)
 	x.sel = operator.Selected(b, x.sel)
+	// Resolve all keys at once, so that evicted rows are loaded in one batched lookup.
 	x.slots = x.keys.Slots(b.Hashes, b.Keys, b.Sel, x.slots)
 	x.rows.Bind(b.Cols)
 	for k, row := range x.sel {
@@ -64,6 +65,8 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 			time = b.Times[row]
 		}
 		var err error
+		// Deletes come first. They need no valid event time, because a retraction uses the stored
+		// time.
 		switch {
 		case op == connectors.OpDelete:
 			err = x.retract(slot, out)

@@ -49,6 +49,7 @@ func (p *pairColumns) stored(side int) (out []int) {
 // gather materializes the columns for pairs of the current batch. The caller releases them.
 func (p *pairColumns) gather(j *join, pairs []pair) []arrow.Array {
 	rows, slots, ends := j.rows[:0], j.stored[:0], []int64(nil)
+	// takeOrNull copies the whole column, so it is used only if some pair has no probe row.
 	missing := false
 	for _, x := range pairs {
 		rows, slots = append(rows, x.row), append(slots, x.stored)

@@ -86,6 +86,8 @@ func (f *keyedFinder) query(l *lookup, b *batch.Batch) (found connectors.Found, 
 	// The table is user code, so validate its answer before indexing with it.
 	n := int64(0)
 	if found.Rows != nil {
+		// The deferred call binds the table's record. columnsOfTable releases the normalized
+		// record.
 		defer found.Rows.Release()
 		found.Rows, err = batch.Normalize(found.Rows)
 		if err != nil {

@@ -61,8 +61,10 @@ func planLookup(n *plan.Node, in []operator.RowType) (*lookupPlan, error) {
 	if s.Names[0] == s.Names[1] {
 		return nil, fmt.Errorf("the rows and the table are both called %q: give them different names with Names", s.Names[0])
 	}
+	// Padding makes the table's columns nullable, which must be known before they are resolved.
 	l.names.optional[1] = s.How == plan.LeftJoin
 	var bad []error
+	// A lookup joins on the columns in On, regardless of how the stream is keyed.
 	for i := range in {
 		l.names.in[i].Key = nil
 	}

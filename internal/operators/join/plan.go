@@ -103,6 +103,8 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	if err := errors.Join(append(bad, err)...); err != nil {
 		return nil, err
 	}
+	// A side stores only the columns that the condition and the output read, so both are resolved
+	// first.
 	for i := range j.sides {
 		j.side(i, outer[i])
 	}

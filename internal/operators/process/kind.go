@@ -37,6 +37,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 				operator.EventTimeHint+", or give the state the option TTLClock(ByProcessingTime)", d.Name))
 		}
 	}
+	// Tables and View read the declarations from the node, without calling the function.
 	n.Process.State = state
 	reads, err := f.Columns(rows.Columns)
 	if err != nil {
@@ -47,6 +48,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		Timed:   rows.Timed,
 		Reads:   [][]string{append(reads, rows.Key...)},
 	}
+	// This comes last, because the reorder buffer needs both the state names and the columns read.
 	if n.Process.InTimeOrder {
 		out.LateRows = &rows
 		bad = append(bad, bindTimeOrder(n.Process, rows, out.Reads[0]))
@@ -113,6 +115,8 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	}
 	if n.Spec.Process.InTimeOrder {
 		t := operator.TableOf(n, waitingTable, waitingTable, "waiting rows")
+		// waitingSchema is the same for all inputs. The terms let an upgrade detect changed
+		// columns.
 		for _, c := range n.Spec.Process.Waiting {
 			t.Terms = append(t.Terms, &pb.Term{Name: "column " + c.Name, Value: c.Type})
 		}

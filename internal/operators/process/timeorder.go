@@ -237,6 +237,8 @@ func (o *timeOrder) merge(parts []recentRows) ([]recentRows, error) {
 			latest = max(latest, r.last)
 		}
 	}
+	// The batches are sorted separately, so the tail must be strictly later than all other parts.
+	// Rows with equal times must share a batch for tie-breaking.
 	early, late := parts[at].divide(latest + 1)
 	var batches []*batch.Batch
 	for i, r := range parts {

@@ -22,6 +22,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	spec, rows := n.Top, in[0]
 	out := operator.RowType{Columns: rows.Columns, Passes: true}
 	out.Traits = operator.Traits{Partitioning: operator.PartitionedBy(rows.Key), Unique: rows.Unique}
+	// The key and sort columns must survive column pruning even if nothing downstream reads them.
 	reads := slices.Clone(rows.Key)
 	var errs []error
 	for _, o := range spec.By {

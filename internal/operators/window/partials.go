@@ -36,6 +36,7 @@ func (w *window) mergePartials(b *batch.Batch, out operator.Collector) error {
 // mergeChecked merges the aggregates that can overflow. If a partial aggregate overflows in any
 // target, it is rolled back in the earlier targets and becomes a dead letter.
 func (w *window) mergeChecked(b *batch.Batch, from []objstate.Column, out operator.Collector) error {
+	// Each target lists its rows in batch order, so a cursor finds a row's slot without a search.
 	kept := make([]int, len(w.targets))
 	for i := range w.targets {
 		w.targets[i].cursor = 0
@@ -56,7 +57,8 @@ func (w *window) mergeChecked(b *batch.Batch, from []objstate.Column, out operat
 			}
 			break
 		}
-		// Compact each target's rows in place, leaving out a rejected row.
+		// Remove a rejected row from each target, or mergePartials would still merge its other
+		// aggregates.
 		for _, i := range in {
 			x := &w.targets[i]
 			if overflowing == "" {

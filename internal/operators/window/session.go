@@ -84,6 +84,7 @@ func newSessions(cfg Config, lane operator.Lane) (operator.Operator, error) {
 		refired:     map[uint32]uint32{},
 		canOverflow: aggs.CanOverflow(),
 	}
+	// An earlier end of input fired all sessions up to this time. They must not reopen.
 	if lane.Closed != nil {
 		s.closed = *lane.Closed
 	}
@@ -91,6 +92,7 @@ func newSessions(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	if s.results, err = newResultBuilder(cfg, aggs); err != nil {
 		return nil, err
 	}
+	// Only allowed lateness lets a session fire again, so only then is a firing count stored.
 	if s.lateness > 0 {
 		s.firing = s.last + 1
 	}

@@ -89,6 +89,8 @@ func New(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	}
 	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema}, base.Time(w.slide),
 		base.Time(cfg.Spec.Lateness.Microseconds()))
+	// Panes are not part of the stored state. Unless they are flushed into their windows first, a
+	// snapshot would commit the positions of their rows without the aggregates.
 	if w.panes = newPanes(w, lane.Store); w.panes.enabled {
 		lane.Store.BeforeFreeze(func() { w.panes.flush() })
 	}

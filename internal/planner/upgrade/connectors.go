@@ -41,6 +41,8 @@ func (d *decider) source(was, n *plan.Node) {
 			"the old expression: use --fresh to start again from the beginning")
 		return
 	default:
+		// A position is valid only for the content that was read. Without discovery, nothing would
+		// handle a split that has changed or disappeared.
 		var differs []string
 		if !d.now.Discovers[n.Name] {
 			differs, _ = Splits(old, now)

@@ -129,10 +129,12 @@ func Decide(manifest *pb.Manifest, now Job) (Decision, error) {
 		return Decision{}, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
 	}
 	d.job()
+	// Rebuilds are planned first, because they override the decisions on individual operators.
 	d.planRebuild()
 	for _, n := range now.Plan.Nodes {
 		d.node(n)
 	}
+	// Removed operators may leave state or unpublished outputs, which must not be lost silently.
 	for _, n := range d.was.Nodes {
 		if now.Plan.Node(n.Name) == nil {
 			d.removed(n)

@@ -83,6 +83,7 @@ func (d *decider) emptyPartitions(w base.Time) (count uint32, out []*pb.Partitio
 // keptPartitions returns the partitions of a stage that keeps tables, with the references to these
 // tables from all old stages.
 func (d *decider) keptPartitions(st Stage, from []*pb.Stage) []*pb.Partition {
+	// An old stage may have been split, so a kept table can now belong to another stage.
 	mine := func(table string) bool {
 		t := tableOf(d.tables, table)
 		return d.kept[table] != nil && t.Stage == st.ID
@@ -114,6 +115,7 @@ func (d *decider) keptPartitions(st Stage, from []*pb.Stage) []*pb.Partition {
 			}
 		}
 	}
+	// The partition's watermark is not enough: each operator follows only the inputs that it reads.
 	for i, p := range out {
 		if operator := d.keepWatermarks(st, i, p); operator != "" {
 			d.report(operator, "", Refused, "its new inputs are ahead of its state in event time: rename the "+

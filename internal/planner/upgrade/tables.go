@@ -54,6 +54,7 @@ func (d *decider) tablesRemoved(n *plan.Node) {
 // table decides on a table of the new plan. It keeps the rows of the old table with the same name,
 // or starts empty.
 func (d *decider) table(t *pb.Table) {
+	// The column check records dropped columns in t, and Decide must not modify its arguments.
 	t = proto.Clone(t).(*pb.Table)
 	d.tables = append(d.tables, t)
 	was := tableOf(d.manifest.Tables, t.Name)
@@ -79,6 +80,7 @@ func (d *decider) table(t *pb.Table) {
 		if why == "" {
 			why = d.cannotRetract(d.now.Plan.Node(t.Operator))
 		}
+		// Columns come last, because their check reports changes that apply only to a kept table.
 		if why == "" {
 			why = d.columns(was, t)
 		}

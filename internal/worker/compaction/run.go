@@ -56,6 +56,8 @@ func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.Com
 	var reads []span
 	// Collect the reads of all tasks first, so that nearby ranges can share a request.
 	for _, t := range tasks {
+		// The inputs of an obsolete task may be deleted already. The task still needs a result, or
+		// the coordinator would hold the floor for it until it times out.
 		if !Current(manifest, t) {
 			done = append(done, Obsolete(t))
 			continue
@@ -74,6 +76,8 @@ func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.Com
 		fetch:    newSpanReader(reads, x.Fetch).fetchAll,
 		shared:   map[lifetime]*sharedObject{},
 	}
+	// A task that succeeds here can still fail in finish. Its result must not be reported before
+	// the shared object with its small output is uploaded.
 	for _, t := range current {
 		d, err := b.run(t)
 		if err != nil {
@@ -109,6 +113,7 @@ type sharedObject struct {
 }
 
 func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
+	// Work on a copy, because outputs are appended here and AddTo renumbers the references.
 	d := &Result{Task: proto.CloneOf(t.Compaction), Inputs: t.Objects, asked: t}
 	m := objstate.Compaction{
 		Inputs: Inputs(t),
@@ -117,6 +122,8 @@ func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
 		Limit:  b.Limit,
 	}
 	wide := widest(d.Task.Inputs)
+	// Expire by the committed watermark. The lanes may be ahead of it, but a restart rewinds them,
+	// and the replayed rows must still find their state.
 	if b.TTLs != nil {
 		m.TTLs = b.TTLs(wide.Table)
 		stage := checkpoint.StageOf(b.manifest, d.Task.Stage)
@@ -137,7 +144,8 @@ func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
 			Snapshot: d.Task.Snapshot,
 		}
 		d.Task.Outputs = append(d.Task.Outputs, ref)
-		// Small outputs are buffered in a shared object, which finish uploads.
+		// Small outputs are buffered in a shared object, which finish uploads. finish patches only
+		// one reference per task, so a second small output gets its own object.
 		if len(seg) < sharedBytes && d.sharedIn == nil {
 			d.small, d.sharedIn = len(d.Task.Outputs)-1,
 				b.sharedObjectFor(lifetime{wide.PeriodLo, wide.PeriodHi, d.Task.Bottom})

@@ -61,6 +61,7 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 			}
 		}
 	}
+	// This must come last, because the assigner records the lane on which each split was placed.
 	s.splitAssigner = newSplitAssigner(manifest, group, s.sources)
 	return s, nil
 }
@@ -273,6 +274,8 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	}
 	b.set.keyed = append(b.set.keyed, l)
 	l.ranges = s.ranges[i]
+	// Restore the watermarks before wire opens the operators. An operator that started from an
+	// earlier watermark would accept late rows and fire windows again.
 	l.watermarks = checkpoint.InputWatermarks(partitionsIn(b.manifest, st.ID, l.ranges)[0], len(st.Inputs))
 	l.watermark = slices.Min(l.watermarks)
 	l.copyState = l.copySome
@@ -295,6 +298,8 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 // splits creates a lane's source inputs and assigns the group's splits round-robin. Ended splits
 // need a lane too, because every report must cover them.
 func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]target) error {
+	// Each lane repeats this walk in the same order, so all lanes agree on the owner of a split.
+	// Ended splits do not advance k, because they would skew the balance of the remaining work.
 	k := 0
 	for _, src := range st.Sources {
 		impl, ok := src.Spec.Impl.(connectors.Source)
@@ -319,6 +324,8 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 		if in.time, err = stateless.EventTime(src.Spec.Source, src.Out.Columns); err != nil {
 			return fmt.Errorf("source %q: %w", src.Spec.Name, err)
 		}
+		// The source has its own committed watermark, because the splits that raised it may be
+		// gone.
 		committed := checkpoint.SourceOf(b.manifest, src.Spec.Name)
 		in.live, in.high = committed.GetLive(), checkpoint.WatermarkOf(committed)
 		in.sequential = committed.GetSequential()

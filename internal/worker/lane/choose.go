@@ -25,6 +25,7 @@ func (l *sourceLane) next(now time.Time) (*activeSplit, base.Time) {
 // watermark, and breaks ties round-robin. If none is readable, it picks the next one due for a
 // poll.
 func (l *sourceLane) choose(now time.Time) *activeSplit {
+	// Apply notifications first, so that a split with new rows competes now, not at its next poll.
 	for _, s := range l.splits {
 		if s.notified.Swap(false) {
 			s.retry = time.Time{}
@@ -52,6 +53,8 @@ func (l *sourceLane) choose(now time.Time) *activeSplit {
 			best = s
 			continue
 		}
+		// Readiness takes precedence, or an empty split with the lowest watermark would starve the
+		// rest.
 		order := 0
 		if s.retry.After(now) || best.retry.After(now) {
 			order = s.retry.Compare(best.retry)

@@ -81,7 +81,8 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 			}
 		}
 	}
-	// New splits go to the lane with the fewest open splits.
+	// New splits go to the lane with the fewest open splits, which is known only after the pass
+	// above. A sequential source stays on one lane, because queueSplits orders splits per lane.
 	for _, k := range added {
 		i := slices.Index(reading, slices.Min(reading))
 		if checkpoint.SourceOf(manifest, k.source).Sequential {
@@ -90,6 +91,8 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 		d.lane[k], update[i].splits[k] = i, listed[k]
 		reading[i]++
 	}
+	// Each update is complete, so it can safely replace an update that the lane has not yet
+	// adopted.
 	for i, l := range d.lanes {
 		l.update.Store(update[i])
 	}

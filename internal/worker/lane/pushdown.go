@@ -27,10 +27,13 @@ func (in *sourceInput) predicate(now time.Time) (*connectors.Predicate, error) {
 	var at plan.Expr
 	limit, where := now.Add(in.spec.MaxFuture), *in.where
 	t, timed := in.spec.EventTime()
+	// Event times are validated before the filter runs. A row with an invalid time must be decoded
+	// for its dead letter, even if the filter would drop it.
 	if timed {
 		at = plan.Cast(t, &arrow.TimestampType{Unit: arrow.Microsecond})
 		where = at.IsNull().Or(at.Gt(limit)).Or(at.Lt(base.Time(earliest).UTC())).Or(where)
 	}
+	// The reader passes only the predicate's columns, so compile against that narrower schema.
 	var fields []arrow.Field
 	var names []string
 	for _, f := range in.schema.Fields() {
@@ -64,6 +67,7 @@ func (in *sourceInput) predicate(now time.Time) (*connectors.Predicate, error) {
 		}
 		var err error
 		rows, err = p.Select(columns, n, nil, rows[:0])
+		// Keep rows on which the filter fails. The filter operator turns them into dead letters.
 		if failed, ok := errors.AsType[*kernel.RowErrors](err); ok {
 			rows = append(rows, failed.Rows...)
 			slices.Sort(rows)

@@ -85,6 +85,8 @@ func (s *Set) Start(ctx context.Context, fail func(error)) {
 	s.snapshots.lanes = len(s.lanes)
 	s.progress.lanes = int64(s.snapshots.lanes)
 	s.goroutines.Go(func() {
+		// A stage's lanes must run before Recover, which would otherwise block on their full
+		// inboxes.
 		for _, r := range slices.Backward(s.receivers) {
 			for _, l := range s.keyed {
 				if l.receiver == r {

@@ -254,6 +254,8 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 
 // addTo adds the splits, partitions, state and dead letters of a lane to a report.
 func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
+	// Positions are committed in the same report as the state and output of their rows. Otherwise
+	// recovery would skip rows or apply them twice.
 	for _, s := range e.splits {
 		r.Splits = append(r.Splits, &pb.ReportSplit{
 			Source:       s.source,
@@ -304,6 +306,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 		})
 	}
 	r.TimersDropped += e.dropped
+	// The index runs across all lanes, because snapshot and index together identify the section.
 	addDead := func(s *pb.Section) {
 		d := &pb.DeadSection{Section: s, Snapshot: r.Snapshot, Index: uint32(len(r.DeadSections))}
 		r.DeadSections = append(r.DeadSections, d)

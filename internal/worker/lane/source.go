@@ -192,6 +192,7 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	if err != nil {
 		return fmt.Errorf("rows of source %q: %w", s.in.name, err)
 	}
+	// Operators access columns by position and type, so a connector's mistake must be caught here.
 	if !norm.Schema().Equal(s.in.schema) &&
 		!slices.EqualFunc(batch.NormalizeSchema(norm.Schema()).Fields(), s.in.schema.Fields(), pack.SameField) {
 		norm.Release()
@@ -218,6 +219,8 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 		}
 	}
 	s.in.counts.out += int64(b.Len())
+	// The reader's selection must not bring back rows that times has removed. Ignoring it is safe,
+	// because the filter operator still runs.
 	if b.Sel == nil && sel != nil {
 		s.in.dropped(b.N - len(sel))
 		b.Sel = sel

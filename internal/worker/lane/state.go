@@ -89,11 +89,14 @@ func (s *operatorState) feed(in int, b *batch.Batch) error {
 // spill uploads the operator's changed state as part of the lane's next snapshot.
 func (s *operatorState) spill() error {
 	l := s.lane
+	// The pack needs the number of an open snapshot, which protects it from garbage collection.
 	n, err := l.openSnapshot()
 	if err != nil {
 		return err
 	}
+	// Pause the sources until the snapshot is written, since more input would force more spills.
 	l.spiller.backpressure.spilled.Store(true)
+	// Buffered changes point into the state, so they must be emitted before it can be evicted.
 	if f, ok := s.node.op.(operator.EarlyFlusher); ok {
 		leave := l.enter(s.node.call(nil))
 		err := f.FlushEarly(s.node)
@@ -113,6 +116,8 @@ func (s *operatorState) spill() error {
 	if err != nil {
 		return err
 	}
+	// Earlier spills are committed by now and are read through the manifest. The new segments are
+	// recorded twice: for refs, which serves evicted rows, and for the lane's next report.
 	if s.spilledFor != n {
 		s.spilled, s.spilledFor = nil, n
 	}
