@@ -155,6 +155,8 @@ func encodeFound[K comparable, Row any](ks []K, results [][]Row, bad map[int32]s
 	if err != nil {
 		return out, err
 	}
+	// Encoders need a struct, so a scalar key is wrapped. For a struct key, the wrapper is unused
+	// and its error is discarded.
 	plain, err := structs.NewEncoder[plainKey[K]]()
 	var encoder *structs.Encoder[K]
 	if !isPlain[K]() {
@@ -163,6 +165,7 @@ func encodeFound[K comparable, Row any](ks []K, results [][]Row, bad map[int32]s
 	if err != nil {
 		return out, err
 	}
+	// A key may have any number of matches. It is repeated for each, to keep the columns aligned.
 	for k, matches := range results {
 		for i := range matches {
 			rows.Append(&matches[i])

@@ -209,6 +209,8 @@ func (d *jsonDecoder) lookup(m []byte, at int) (k, end int) {
 		k, ok = d.index[string(name)]
 	}
 	if !ok {
+		// Input may have unboundedly many names. Once the cache is full, new names map to the
+		// sentinel.
 		if len(d.members) >= maxMembers+len(d.columns) {
 			return 0, end + 1
 		}
@@ -220,6 +222,7 @@ func (d *jsonDecoder) lookup(m []byte, at int) (k, end int) {
 		d.members = append(d.members, f)
 		d.index[string(name)] = k
 	}
+	// Keep the raw spelling, so that a predicted member can be matched without unescaping.
 	if f := &d.members[k]; f.name == "" {
 		f.name = string(quoted) + ":"
 	}

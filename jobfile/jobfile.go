@@ -89,12 +89,16 @@ func (r *reader) substitute(doc *yaml.Node, top []entry, given map[string]string
 			values[e.key] = r.scalar(e.value, "a parameter")
 		}
 	}
+	// An override must be declared, or a misspelled name would silently leave the default in
+	// effect.
 	for k, v := range given {
 		if _, ok := values[k]; !ok {
 			r.problem(doc, "the job has no parameter %q; add it to params, or omit it", k)
 		}
 		values[k] = v
 	}
+	// Substituting in parsed scalars keeps a value from altering the YAML structure. Each node is
+	// visited once, so that substituted text is never expanded again.
 	seen := map[*yaml.Node]bool{}
 	var walk func(*yaml.Node)
 	walk = func(n *yaml.Node) {

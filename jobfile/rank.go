@@ -78,6 +78,7 @@ func (r *reader) top(of ordered, name string, n *yaml.Node) *sabot.Stream {
 			var err error
 			if rows, err = strconv.Atoi(r.scalar(e.value, "n")); err != nil || rows < 1 {
 				r.problem(e.value, "n must be a positive number of rows")
+				// A valid placeholder keeps Top from reporting the same mistake again.
 				rows = 1
 			}
 		case "by":

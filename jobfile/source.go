@@ -88,6 +88,7 @@ func (r *reader) eventTime(n *yaml.Node) sabot.SourceOption {
 			opts = append(opts, sabot.IdleAfter(r.duration(e.value)))
 		}
 	}
+	// Keys may come in any order, so the option can be built only after all of them are collected.
 	column, expr := find(es, "column"), find(es, "expr")
 	switch {
 	case (column == nil) == (expr == nil):

@@ -23,6 +23,8 @@ func (r *reader) window(n *yaml.Node) sabot.Window {
 			names = append(names, e.key)
 		}
 	}
+	// Matching the whole sorted key set rejects missing and conflicting keys alike. Lateness is
+	// left out, because it does not determine the kind of window.
 	slices.Sort(names)
 	var w sabot.Window
 	switch strings.Join(names, " ") {

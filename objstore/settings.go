@@ -46,13 +46,17 @@ func InspectorOf(b Bucket) Inspector { return as[Inspector](b) }
 // Check returns an Invalid error if a lifecycle rule would delete objects under the prefix job,
 // other than under expendable. It returns warnings for settings that retain deleted objects.
 func (s Settings) Check(job, expendable string) (warnings []string, err error) {
+	// Lifecycle rules match full object names, which include the prefix from the bucket's URL.
 	job, expendable = s.Prefix+job, s.Prefix+expendable
 	old := false
 	for _, r := range s.Rules {
 		switch {
+		// Expiring old versions is safe, but bounds storage only if the rule covers the whole job.
 		case r.Old:
 			old = old || strings.HasPrefix(job, r.Prefix)
 		case strings.HasPrefix(r.Prefix, expendable):
+		// An overlap in either direction is fatal, because a checkpoint may reference objects of
+		// any age.
 		case strings.HasPrefix(job, r.Prefix), strings.HasPrefix(r.Prefix, job):
 			which := "all objects"
 			if r.Prefix != "" {

@@ -36,6 +36,7 @@ func (r *jobProcess) openFetcher() (done func()) {
 // so errors are logged and nil is returned.
 func (r *jobProcess) openCache() *diskcache.Cache {
 	dir, size := r.opt.CacheDir, r.opt.CacheSize
+	// A local bucket is already on disk, so by default a cache would only duplicate it.
 	if size < 0 || dir == "" && !r.bucket.Limits().Remote {
 		return nil
 	}
@@ -58,6 +59,8 @@ func (r *jobProcess) openCache() *diskcache.Cache {
 		}
 		size = min(maxCache, free)
 	}
+	// Cached pages outlive the process. The bucket's identity keeps them apart from the pages of
+	// other buckets, whose objects may have the same names.
 	c, err := diskcache.Open(dir, diskcache.Options{
 		Bytes:    size,
 		Bucket:   r.bucketIdentity(),

@@ -104,11 +104,14 @@ func (r *jobProcess) recheckSinks(ctx context.Context, env connectors.Env, graph
 		return nil
 	}
 	env.Notice = r.sinkNotice
+	// All sinks share one deadline, so an outage delays startup by at most recheckTimeout.
 	within, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
 	var errs []error
 	for _, c := range r.sinkChecks(graph, manifest, nil) {
 		err := c.run(within, env)
+		// Confirm an Invalid error, because a restarting server may not have loaded its catalog
+		// yet.
 		for range rechecks - 1 {
 			if sabot.KindOf(err) != sabot.Invalid || r.opt.Clock.Sleep(within, recheckPause) != nil {
 				break
@@ -119,6 +122,8 @@ func (r *jobProcess) recheckSinks(ctx context.Context, env connectors.Env, graph
 		case err == nil:
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		// After the deadline, any error may be a side effect of the cancellation, so it is not
+		// fatal.
 		case within.Err() == nil && sabot.KindOf(err) != sabot.Retry:
 			errs = append(errs, err)
 		default:

@@ -63,6 +63,7 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*jobProcess, func(), 
 	}
 	plan.Job = cmp.Or(o.As, plan.Job)
 	o.MaxBad = cmp.Or(o.MaxBad, job.MaxBadFraction(), defaultMaxBad)
+	// The name becomes part of every object path, so check it after Options.As has replaced it.
 	if err := checkpoint.CheckName(plan.Job); err != nil {
 		return nil, nil, err
 	}
@@ -80,6 +81,7 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*jobProcess, func(), 
 		done()
 		return nil, nil, err
 	}
+	// The store must be created after observe, which may wrap r.bucket with instrumentation.
 	r.store = &checkpoint.Store{Bucket: r.bucket, Paths: r.paths, Clock: o.Clock, Log: o.Log, Timeout: -1}
 	return r, func() {
 		if err := r.shared.Close(); err != nil {

@@ -114,11 +114,13 @@ func (r *jobProcess) serve(ctx context.Context, token secret.Token) (stop func()
 	if err != nil {
 		return nil, err
 	}
+	// A wildcard listen address is not usable as a link.
 	if host, port, err := net.SplitHostPort(at); err == nil && net.ParseIP(host).IsUnspecified() {
 		at = net.JoinHostPort("localhost", port)
 	}
 	r.opt.Notice(fmt.Sprintf("The job's page is at http://%s/.", at))
 	return func() {
+		// Stop the server first, because requests use the state views that the page closes.
 		end()
 		page.Close()
 	}, nil

@@ -94,6 +94,7 @@ func resultOf(manifest *pb.Manifest) Result {
 		RowsRead: checkpoint.RowsRead(manifest), Late: manifest.Late,
 		Dead: manifest.Dead, Lost: manifest.Lost, Started: time.UnixMicro(manifest.StartedUs)}
 	r.InputWarnings = checkpoint.InputWarnings(manifest)
+	// Zero means unset, and must map to the zero time rather than to 1970.
 	if manifest.CommittedUs != 0 {
 		r.Committed = time.UnixMicro(manifest.CommittedUs)
 	}
@@ -107,6 +108,7 @@ func resultOf(manifest *pb.Manifest) Result {
 		}
 	}
 	for _, s := range manifest.Sources {
+		// Finished splits may have left the manifest, so start from their totals.
 		sr := SourceResult{Name: s.Name, Splits: len(s.Splits) + int(s.PastSplits), Rows: s.PastRows}
 		for _, sp := range s.Splits {
 			sr.Rows += sp.Rows

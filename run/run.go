@@ -164,6 +164,7 @@ func (o *Options) defaults() error {
 		errs = append(errs, errors.New("--min-workers and --max-workers cannot be negative, "+
 			"and --min-workers cannot exceed --max-workers"))
 	}
+	// The negated form also rejects NaN.
 	if !(o.MaxBad >= 0 && o.MaxBad <= 1) {
 		errs = append(errs, fmt.Errorf("Options.MaxBad is %v: it must be from 0 to 1", o.MaxBad))
 	}
@@ -180,6 +181,7 @@ func (o *Options) defaults() error {
 	if o.Clock == nil {
 		o.Clock = clock.Real()
 	}
+	// Notices come from several goroutines, and the caller's function need not be safe for that.
 	o.Notice = serialized(o.Notice)
 	return sabot.WithKind(sabot.Invalid, errors.Join(errs...))
 }
@@ -318,10 +320,14 @@ func (r *jobProcess) supervise(ctx, work context.Context, leader objstore.Leader
 				stop(context.Cause(ctx))
 				return
 			}
+			// Work must stay alive for the final checkpoint, so ask the driver to stop instead of
+			// canceling.
 			driver.RequestStop()
 			timeout = r.finalCheckpointTimeout()
 			timer := r.opt.Clock.NewTimer(timeout)
 			defer timer.Stop()
+			// Disable this case, since a closed channel is always ready. The loop continues, so
+			// that an abort or a lost lease can still interrupt the final checkpoint.
 			shutdown, expired = nil, timer.C
 		case <-expired:
 			stop(fmt.Errorf("the last checkpoint did not complete within %s; "+

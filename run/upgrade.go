@@ -29,6 +29,8 @@ func (r *jobProcess) upgradeJob(ctx context.Context, env connectors.Env, old *pb
 	if err != nil {
 		return nil, nil, err
 	}
+	// A drain must finish the old graph's state. Reject it before checkUpgrade, whose advice may be
+	// to use --drain.
 	if r.opt.Drain {
 		all := changes(d, upgrade.Refused, upgrade.Drain, upgrade.Dropped, upgrade.Changed, upgrade.New, upgrade.Removed)
 		return nil, nil, r.cannotResume(all, "Run the previous program with --drain: this program has a different graph")
@@ -48,6 +50,7 @@ func (r *jobProcess) upgradeJob(ctx context.Context, env connectors.Env, old *pb
 		return nil, nil, err
 	}
 	manifest := d.Manifest(old, plan, graph.Fingerprint())
+	// Checking a sink may create its destination, so it comes after all compatibility checks.
 	if err := r.checkSinks(ctx, env, graph, manifest, fresh); err != nil {
 		return nil, nil, err
 	}

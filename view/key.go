@@ -19,6 +19,8 @@ import (
 // wantsOf returns the lookups for keys. Each key has a value for each column of Table.Key, and
 // optionally one for Table.More.
 func (t *table) wantsOf(keys [][]any) ([]objstate.LookupKey, error) {
+	// State is addressed by encoded key and hash. The values go through Arrow columns and the job's
+	// own key encoder, because any difference in the bytes would miss the row.
 	b := batch.NewBuilder(arrow.NewSchema(t.Key, nil))
 	wants := make([]objstate.LookupKey, len(keys))
 	for n, key := range keys {
@@ -48,6 +50,7 @@ func (t *table) wantsOf(keys [][]any) ([]objstate.LookupKey, error) {
 			return nil, err
 		}
 		v := suffix.Physical(types.LayoutOf(f.Type))
+		// Suffix accepts integers only as int64.
 		if u, ok := v.(uint64); ok {
 			v = int64(u)
 		}

@@ -14,6 +14,7 @@ func Concat(batches []*Batch) (*Batch, error) {
 	if len(batches) == 1 {
 		return Compact(batches[0]), nil
 	}
+	// Arrow concatenates whole arrays, so the selections must be applied first.
 	parts := make([]*Batch, len(batches))
 	n := 0
 	for i, b := range batches {
@@ -40,6 +41,7 @@ func Concat(batches []*Batch) (*Batch, error) {
 		}
 	}
 	out := New(parts[0].Schema, cols, n, nil)
+	// Per-row metadata such as keys lives outside the columns, and must follow in the same order.
 	for _, b := range parts {
 		out.Rows.appendRows(&b.Rows, b.N)
 	}

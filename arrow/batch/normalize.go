@@ -96,6 +96,7 @@ func normalize(rec arrow.RecordBatch, keepDictionaries bool) (arrow.RecordBatch,
 	}
 	schema := NormalizeSchema(rec.Schema())
 	cols := make([]arrow.Array, rec.NumCols())
+	// The new batch retains its columns, so these references are dropped on success as well.
 	defer func() {
 		for _, c := range cols {
 			if c != nil {

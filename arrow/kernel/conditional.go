@@ -61,6 +61,8 @@ func (f *frame) gather(s types.Layout, vs []*result, from []int) *result {
 		return (&allNull{}).eval(f)
 	}
 	out := f.newResult(s, nil)
+	// Nulls get their own pass, so that the copy loops need no branch. A result without nulls
+	// allocates no mask.
 	for i, k := range from {
 		if vs[k].IsNull(i) {
 			if out.Nulls == nil {
@@ -83,6 +85,7 @@ func (f *frame) gather(s types.Layout, vs []*result, from []int) *result {
 			out.Bools[i] = vs[k].Bools[i]
 		}
 	case types.Bytes:
+		// Strings are resolved on access, which avoids copying their bytes.
 		out.str = func(i int) string { return vs[from[i]].str(i) }
 	case types.Int, types.Uint:
 		for i, k := range from {

@@ -69,6 +69,7 @@ func roundOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, erro
 	digits := 0
 	if len(args) == 2 {
 		d, ok := constantInt(args[1])
+		// 10^18 is the largest power of ten that fits an int64.
 		if !ok || d < -18 || d > 18 {
 			return nil, nil, errors.New("the number of digits must be a constant from -18 to 18")
 		}
@@ -81,6 +82,7 @@ func roundOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, erro
 	if !isInt(argTypes[0]) {
 		scale := math.Pow(10, float64(digits))
 		return floatOf(func(x float64) float64 {
+			// Scaling can overflow, but a value that large has no fractional digits to round.
 			if r := math.Round(x*scale) / scale; !math.IsInf(r, 0) && !math.IsNaN(r) {
 				return r
 			}

@@ -40,6 +40,7 @@ func mix(h *uint32, s string) {
 
 // describe mixes t into the fingerprint, or returns an error if t is not supported.
 func describe(t reflect.Type, h *uint32, depth int) error {
+	// The limit also stops the recursion on self-referential types.
 	if depth > 8 {
 		return errors.New("it is nested too deeply")
 	}
@@ -97,6 +98,7 @@ func (c *Codec) Decode(b []byte, v reflect.Value) error {
 }
 
 func appendValue(dst []byte, v reflect.Value) []byte {
+	// time.Time must bypass the struct case, because its fields are unexported.
 	if v.Type() == timeType {
 		return binary.AppendVarint(dst, v.Interface().(time.Time).UnixMicro())
 	}
@@ -129,6 +131,8 @@ func appendValue(dst []byte, v reflect.Value) []byte {
 		}
 		return appendValue(append(dst, 1), v.Elem())
 	}
+	// Only structs remain, since describe rejects other kinds. Field names are not stored, because
+	// the fingerprint covers their names and order.
 	for i := range v.NumField() {
 		dst = appendValue(dst, v.Field(i))
 	}
@@ -178,6 +182,7 @@ func decodeValue(b []byte, v reflect.Value) (rest []byte, err error) {
 			return nil, errShort
 		}
 		if b[0] == 0 {
+			// The destination may still hold an earlier value.
 			v.SetZero()
 			return b[1:], nil
 		}

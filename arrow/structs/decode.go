@@ -48,6 +48,7 @@ func NewDecoder[T any](in *arrow.Schema) (*Decoder[T], error) {
 	for i, f := range in.Fields() {
 		names[i] = f.Name
 	}
+	// Resolve names and types once, so that a mismatch fails before the first row is decoded.
 	var bad []string
 	for i, f := range fs {
 		at := in.FieldIndices(f.name)

@@ -50,6 +50,8 @@ func appendFields(out []field, row, t reflect.Type, offset uintptr) ([]field, er
 		if name == "-" {
 			continue
 		}
+		// This precedes the export check, because an unexported embedded type may have exported
+		// fields. Structs that are column types, such as time.Time, stay whole.
 		if f.Anonymous && !tagged && f.Type.Kind() == reflect.Struct && TypeOf(f.Type) == nil {
 			var err error
 			if out, err = appendFields(out, row, f.Type, offset+f.Offset); err != nil {
@@ -66,6 +68,7 @@ func appendFields(out []field, row, t reflect.Type, offset uintptr) ([]field, er
 		if name == "" {
 			return nil, fmt.Errorf("the tag of field %s of %s has no column name", f.Name, row)
 		}
+		// Go lets an outer field shadow an embedded one, but flattened columns share one namespace.
 		if k := slices.IndexFunc(out, func(o field) bool { return o.name == name }); k >= 0 {
 			return nil, fmt.Errorf("fields %s and %s of %s are both column %q", out[k].goName, f.Name, row, name)
 		}

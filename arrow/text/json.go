@@ -128,6 +128,7 @@ func Unescape(dst, s []byte) []byte {
 		if n == len(s) {
 			return dst
 		}
+		// SkipString has validated every escape, so these indexes are in range.
 		c := s[n+1]
 		s = s[n+2:]
 		switch c {
@@ -149,6 +150,8 @@ func Unescape(dst, s []byte) []byte {
 				if len(s) >= 6 && s[0] == '\\' && s[1] == 'u' {
 					second, ok = hex4(s, 2)
 				}
+				// Consume the second escape only if it completes the pair. Otherwise it is a
+				// separate character.
 				if r = utf16.DecodeRune(r, second); ok && r != utf8.RuneError {
 					s = s[6:]
 				}

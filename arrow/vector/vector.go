@@ -66,7 +66,9 @@ func Of(c arrow.Array) (v Vector) {
 // dictionary with int32 indices; the planner rejects all other types.
 func (v *Vector) Reset(c arrow.Array) {
 	data, d := c.Data(), types.Describe(c.DataType())
+	// Only the scratch buffers survive, so that a reused vector does not reallocate them.
 	*v = Vector{Type: c.DataType(), Layout: d.Layout, Len: c.Len(), scratch: v.scratch}
+	// A null array has no validity bitmap to unpack.
 	if d.Layout == types.Null {
 		v.Nulls = slices.Repeat([]bool{true}, v.Len)
 		return
@@ -74,6 +76,8 @@ func (v *Vector) Reset(c arrow.Array) {
 	if c.NullN() > 0 {
 		v.Nulls = unpackBits(&v.buffers().nulls, data, 0, true)
 	}
+	// Row validity belongs to the indices, so switch to the dictionary only after reading the
+	// nulls.
 	if dict, ok := c.(*array.Dictionary); ok {
 		v.Indices, data = Values[int32](data), dict.Data().Dictionary()
 		v.Type = data.DataType()

@@ -37,6 +37,7 @@ func (c costCmd) Run(w io.Writer) error {
 	job := cost.Job{Rate: float64(c.Rate), PerCPU: float64(c.PerCPU), Interval: c.Every, Checkpoint: c.Checkpoint}
 	all := []estimate{{On: "lambda"}, {On: "ecs", Items: job.ECS()}, {On: "kubernetes", Items: job.Kubernetes()}}
 	var err error
+	// A job that does not fit Lambda is not an error, because the other estimates still apply.
 	if all[0].Items, err = job.Lambda(); err != nil {
 		all[0].Cannot = err.Error()
 	}

@@ -24,6 +24,7 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer bucket.Close()
+	// Only the bucket is read, so the command also works while the job is stopped.
 	s, err := checkpoint.Inspect(ctx, bucket, job)
 	if err != nil {
 		return err
@@ -33,6 +34,7 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	t := newTable(w)
 	state := "input remains"
+	// A finished job has also ended its input, so Finished must be tested first.
 	switch {
 	case s.Finished:
 		state = "finished at " + *s.FinishedAt

@@ -102,6 +102,7 @@ func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	// A nil slice would be printed as null in JSON.
 	rows := []pinRow{}
 	for _, p := range manifest.Pins {
 		r := pinRow{p.Id, checkpoint.KindName(p.Kind), p.Name, p.Epoch, checkpoint.Instant(p.CreatedUs), 0, p.Written}
@@ -117,6 +118,8 @@ func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
 	t.AppendHeader(table.Row{"id", "kind", "name", "checkpoint", "created", "bytes", "usable"})
 	for _, r := range rows {
 		usable := "yes"
+		// A clone's pin only protects objects, although it is marked as written. Other pins can be
+		// restored once their copy of the manifest exists.
 		switch {
 		case r.Kind == checkpoint.KindName(pb.PinKind_CLONE):
 			usable = "-"
@@ -162,6 +165,7 @@ func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer s.Bucket.Close()
+	// A clone does not rewind the original job, so it is allowed while that job runs.
 	if c.As != "" {
 		return createClone(ctx, w, k, s, c.Name, c.As)
 	}

@@ -75,6 +75,8 @@ func tables(manifest *pb.Manifest) []*tableRow {
 				byPeriod[key] = row
 			}
 			row.References++
+			// A manifest entry may cover several partitions and hold many references for one
+			// period. Its partitions must be counted only once.
 			if !seen[key] {
 				seen[key] = true
 				row.Partitions += partitions

@@ -191,11 +191,14 @@ func (c stateExportCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	// Go structs and slices are stored in an internal encoding that other tools cannot read.
 	schema, err := view.Readable(t.Schema())
 	if err != nil {
 		return err
 	}
 	var written int64
+	// The writer pulls one batch at a time, so the table is not collected in memory first. A read
+	// error fails WriteFile, which then leaves an existing file untouched.
 	rows := array.ReaderFromIter(schema, func(yield func(arrow.RecordBatch, error) bool) {
 		for rec, err := range v.Batches(ctx, c.Table) {
 			if err == nil {

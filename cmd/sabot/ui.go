@@ -45,6 +45,7 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	// A mistyped path must fail instead of creating an empty bucket.
 	bucket, err := bucketurl.OpenExisting(ctx, c.Bucket, jobs.Buckets()...)
 	if err != nil {
 		return err
@@ -60,6 +61,8 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 		Clock:        clock.Real(),
 	})
 	defer page.Close()
+	// Listen before printing the address or opening a browser, so that the port is known and an
+	// early request is queued rather than refused.
 	l, err := net.Listen("tcp", c.Listen)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		err = fmt.Errorf("%w: choose another address with --listen", err)
@@ -70,6 +73,7 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	srv := &http.Server{Handler: page, ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 16 << 10}
+	// Serve takes no context, so only closing the server ends it.
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
 	address := "http://" + l.Addr().String() + "/"
 	fmt.Fprintf(w, "The jobs of %s are at %s\nPress Ctrl-C to stop.\n", c.Bucket, address)

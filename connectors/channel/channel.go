@@ -140,6 +140,7 @@ func (s *Source[T]) Open(
 		s.first, s.known = next, true // rows that were sent earlier are numbered from here
 		close(s.started)
 	}
+	// The source can replay only its buffer. Resuming outside it would lose or misnumber rows.
 	if next < s.first || next > s.first+int64(len(s.rows)) {
 		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf(
 			"channel source: the job resumes after row %d, but the source holds rows %d to %d; "+

@@ -89,6 +89,7 @@ type captureTrial struct {
 // step opens a reader, reads until it returns rows or completes a transaction, and reports whether
 // it is inside one then.
 func (c *captureTrial) step() bool {
+	// A new reader for every step simulates a restart, so the positions must carry all the state.
 	r, err := c.tables[0].Source.OpenLog(c.env, c.tables)
 	if err != nil {
 		c.t.Fatal(err)
@@ -102,6 +103,8 @@ func (c *captureTrial) step() bool {
 		if err != nil {
 			c.t.Fatal(err)
 		}
+		// The end of a snapshot may come without rows. It must count as progress, or the wait could
+		// hang.
 		if chunks[0].After != "" {
 			was := c.snapshot
 			c.snapshot = chunks[0].Unordered || chunks[1].Unordered

@@ -153,6 +153,7 @@ func (s *suite) readAll(t *testing.T) {
 		got += len(s.contents[i].rows)
 		checkLag(t, sp.ID, s.contents[i])
 	}
+	// An unbounded split never returns io.EOF, so only the expected row count can end the read.
 	if len(unbounded) == 0 {
 		return
 	}
@@ -164,6 +165,7 @@ func (s *suite) readAll(t *testing.T) {
 		readers[k] = s.begin(t, s.schema, i, "", 8192)
 		defer readers[k].close(t)
 	}
+	// The timeout restarts with each new row, so it fails a stalled source but not a slow one.
 	for last := time.Now(); got < *s.total; {
 		for _, r := range readers {
 			n := len(r.content.rows)
@@ -368,6 +370,7 @@ func (r *readerRun) step(t *testing.T, ctx context.Context) bool {
 			r.done, c.Done)
 	}
 	r.done, r.at = c.Done, c.After
+	// A checkpoint may follow any chunk, so record each position as a point to resume from.
 	r.content.marks = append(r.content.marks, mark{c.After, len(r.content.rows), len(r.content.bad), r.lag()})
 	return true
 }

@@ -24,11 +24,14 @@ func Upserts(t *testing.T, sink connectors.UpsertSink, content func() map[string
 		changes string
 		want    map[string]string
 	}
+	// Keys change several times within one output, to catch sinks that reorder writes and deletes.
 	steps := []step{
 		{2, "insert a 1, insert b 2, update a 3, insert c 4, delete c", map[string]string{"a": "3", "b": "2"}},
 		{3, "delete a, delete x, delete b, insert b 5, insert d 6", map[string]string{"b": "5", "d": "6"}},
 	}
 	if connectors.CanTruncate(sink) {
+		// Without a transaction, consumers would see an empty destination until the new rows
+		// arrive.
 		if !connectors.IsTransactional(sink) {
 			t.Error("a sink that can truncate must be transactional")
 		}

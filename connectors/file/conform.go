@@ -125,6 +125,7 @@ func allNullable(schema *arrow.Schema) *arrow.Schema {
 // must release the result.
 func project(rec arrow.RecordBatch, schema *arrow.Schema, dictionaries bool) (arrow.RecordBatch, error) {
 	defer rec.Release()
+	// Select before normalizing, so that an unused column of an unsupported type causes no error.
 	fields, cols := make([]arrow.Field, schema.NumFields()), make([]arrow.Array, schema.NumFields())
 	for i, f := range schema.Fields() {
 		at := rec.Schema().FieldIndices(f.Name)
@@ -144,6 +145,7 @@ func project(rec arrow.RecordBatch, schema *arrow.Schema, dictionaries bool) (ar
 		return nil, err
 	}
 	defer norm.Release()
+	// The job's types are fixed, but each file has its own, so canonical types may still differ.
 	out := make([]arrow.Array, len(cols))
 	for i, f := range schema.Fields() {
 		if out[i], err = conform(norm.Column(i), f); err != nil {

@@ -84,6 +84,8 @@ func (l ledger) entries(yield func(*entry, error) bool) {
 		}
 		return yield(e, err)
 	}
+	// Both inputs are sorted, so the archive can be streamed instead of loaded. A shadowing entry
+	// stays in known, and is emitted with the next archived entry or by the final loop.
 	known := l.known
 	if l.archive != nil {
 		for s, err := range l.archive {

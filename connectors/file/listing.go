@@ -150,6 +150,7 @@ func (w filePattern) objects(ctx context.Context, from string, yield func(listed
 		if err != nil {
 			return fmt.Errorf("list %s: %w", base+"/"+prefix, err)
 		}
+		// A table format's log rarely matches the glob, so look for it before filtering.
 		if err := tables.see(o.Key); err != nil {
 			return err
 		}

@@ -84,6 +84,7 @@ func (p *poll) match(ctx context.Context) error {
 	if len(p.candidates) == 0 {
 		return nil
 	}
+	// The index avoids comparing every candidate with every stale entry.
 	stale := index[*entry]{}
 	for _, e := range p.stale {
 		if e.v.role != roleLink {
@@ -102,6 +103,8 @@ func (p *poll) match(ctx context.Context) error {
 				continue
 			}
 			suspects := stale.find(c.v, func(e *entry) bool { return e.successor != nil })
+			// The previous entry at the same path is a suspect even if the index finds no
+			// similarity.
 			if c.previous != nil && c.previous.v.role != roleLink {
 				suspects = slices.Insert(suspects, 0, c.previous)
 			}

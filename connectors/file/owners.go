@@ -187,6 +187,7 @@ var outputName = regexp.MustCompile(
 // Published implements connectors.OwnedSink. It lists the whole folder, because earlier runs may
 // have used another format or partitioning.
 func (s Sink) Published(ctx context.Context, owners []connectors.Owner) ([]connectors.Published, error) {
+	// This is only a query, so it must not create a missing folder.
 	b, err := s.existing(ctx)
 	if b == nil || err != nil {
 		return nil, err
@@ -202,6 +203,8 @@ func (s Sink) Published(ctx context.Context, owners []connectors.Owner) ([]conne
 		if err != nil {
 			return nil, fmt.Errorf("list %s: %w", s.URL, err)
 		}
+		// Callers may delete the returned names, so skip every file that a sink cannot have
+		// written: its folders must be partitions, and its name must be an output name.
 		name, ok := inPartition(o.Key)
 		if !ok {
 			continue

@@ -302,6 +302,7 @@ func (s Source) describeStream(
 				in, columns(schema)))
 		}
 	}
+	// The version records the format, so that a resumed run need not detect it again.
 	split := connectors.Split{ID: connectors.SplitID(path), Version: streamVersion + string(f), Bounded: true}
 	return schema, []connectors.Split{split}, nil
 }

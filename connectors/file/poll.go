@@ -85,6 +85,8 @@ func (p *poll) mergeJoin(ctx context.Context, emit func(*entry, listedFile) erro
 	next, stop := iter.Pull2(p.pattern().list(ctx, p.from))
 	defer stop()
 	f, listErr, more := next()
+	// A listing error must end the join. If it passed for the end of the listing, all remaining
+	// entries would look like deleted files.
 	emitNew := func(before func() bool) error {
 		for ; more && listErr == nil && before(); f, listErr, more = next() {
 			if err := emit(nil, f); err != nil {
@@ -101,6 +103,7 @@ func (p *poll) mergeJoin(ctx context.Context, emit func(*entry, listedFile) erro
 			return err
 		}
 		p.entries++
+		// Only a running job that watches for files has readers that race with the poll.
 		e.busy = !e.Ended && !p.env.Starting && p.Watch > 0
 		var here listedFile
 		if more && f.path == string(e.ID) {
@@ -116,11 +119,15 @@ func (p *poll) mergeJoin(ctx context.Context, emit func(*entry, listedFile) erro
 
 func (p *poll) scan(ctx context.Context) (err error) {
 	legacyEnd, adopted := "", false
+	// Early releases kept only the last name read. The files before it have no entry, and would be
+	// read again unless they are adopted.
 	if p.Order == ByName {
 		if legacyEnd, err = p.ledger.legacyEnd(); err != nil {
 			return err
 		}
 	}
+	// The listing is in path order, which may differ from the reading order, so new files can be
+	// chosen only after the whole listing.
 	fresh := backlog{compare: p.readingOrder, quota: p.quota()}
 	err = p.mergeJoin(ctx, func(e *entry, f listedFile) error {
 		switch {
@@ -141,6 +148,8 @@ func (p *poll) scan(ctx context.Context) (err error) {
 	})
 	p.candidates = append(p.candidates, fresh.first()...)
 	slices.SortFunc(p.candidates, p.readingOrder)
+	// A file beyond the quota may be a missing file under a new name, so missing files cannot be
+	// declared deleted yet.
 	p.found.More, p.undecided = fresh.more, fresh.more
 	return err
 }

@@ -90,6 +90,7 @@ func mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Sch
 			k := slices.IndexFunc(fields, func(x arrow.Field) bool { return x.Name == f.Name })
 			switch {
 			case k < 0:
+				// The earlier files lack this column, so their rows need nulls.
 				f.Nullable = f.Nullable || i > 0
 				fields, from[f.Name] = append(fields, f), file
 			case fields[k].Type.ID() == arrow.NULL:
@@ -97,6 +98,8 @@ func mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Sch
 				fields[k], from[f.Name] = f, file
 			case f.Type.ID() == arrow.NULL:
 				fields[k].Nullable = true
+			// A conflict with an unsupported type is tolerated, because the job may never read the
+			// column.
 			case batch.Supported(f.Type) && commonType(fields[k].Type, f.Type) == nil:
 				return nil, invalidf("column %q is %s in %s and %s in %s; "+
 					"if the files are CSV or JSON lines, give the source a Schema",

@@ -87,6 +87,7 @@ func (s Source) checkLocal() (pipe string, err error) {
 	case isStream(path):
 		return filepath.Clean(path), nil
 	}
+	// Try the literal path first, because a file's name may contain glob characters.
 	switch _, err := os.Stat(path); {
 	case err == nil:
 		return "", nil

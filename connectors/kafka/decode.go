@@ -86,6 +86,8 @@ func newDecoder(ctx context.Context, format formats.Format, topic formats.Topic,
 		topicName: topic.Name,
 		number:    number,
 	}
+	// Key and metadata columns are hidden from the format, which would otherwise look for them in
+	// the message and append to them a second time.
 	var value, key []formats.Column
 	for _, c := range formats.Columns(schema) {
 		if c.Name == KeyColumn {
@@ -94,6 +96,7 @@ func newDecoder(ctx context.Context, format formats.Format, topic formats.Topic,
 			value = append(value, c)
 		}
 	}
+	// A part of the record that feeds no column gets no decoder, so it is never parsed.
 	var err error
 	if len(key) > 0 {
 		if d.key, err = (formats.Raw{}).NewDecoder(ctx, formats.Topic{Name: topic.Name, Key: true}, key); err != nil {

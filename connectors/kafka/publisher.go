@@ -309,9 +309,13 @@ func (p *publisher) writeNumber(ctx context.Context, number int64) error {
 	if err != nil {
 		return err
 	}
+	// The group must join the transaction first, so that its offset commits or aborts with the
+	// rows.
 	if err := p.addGroup(ctx, producer, epoch); err != nil {
 		return err
 	}
+	// The offset is not a position in the topic. Partition 0 serves as the slot because every topic
+	// has it, and readOffset looks there.
 	part := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 	part.Partition, part.Offset, part.LeaderEpoch = 0, number, -1
 	part.Metadata = kmsg.StringPtr("output " + strconv.FormatInt(number, 10))
@@ -319,11 +323,14 @@ func (p *publisher) writeNumber(ctx context.Context, number int64) error {
 	topic.Topic, topic.TopicID, topic.Partitions = p.topic, p.topicID, append(topic.Partitions, part)
 	commit := kmsg.NewPtrTxnOffsetCommitRequest()
 	commit.TransactionalID, commit.ProducerID, commit.ProducerEpoch = p.txn, producer, epoch
+	// The group has no members and thus no generation. The producer epoch fences zombies instead.
 	commit.Group, commit.Generation, commit.Topics = p.group, -1, append(commit.Topics, topic)
 	committed, err := commit.RequestWith(ctx, p.client)
 	if err != nil {
 		return err
 	}
+	// A rejection is reported per partition, not as a request error. Missing it could commit the
+	// rows without their number, and a retry would then duplicate them.
 	for _, t := range committed.Topics {
 		for _, part := range t.Partitions {
 			if err := kerr.ErrorForCode(part.ErrorCode); err != nil {

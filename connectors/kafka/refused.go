@@ -37,6 +37,8 @@ func (l limits) record() int { return l.batch - batchOverhead }
 
 // limits returns the topic's limits. Without the DescribeConfigs permission, it trusts the options.
 func (s *Sink) limits(ctx context.Context) (limits, error) {
+	// Refused needs the limits for every batch, so they are cached. They expire so that a change to
+	// the topic takes effect without a restart.
 	s.mu.Lock()
 	known := s.known
 	s.mu.Unlock()
@@ -52,6 +54,8 @@ func (s *Sink) limits(ctx context.Context) (limits, error) {
 	if err != nil && !isDenied(err) {
 		return limits{}, fmt.Errorf("look up the limits of topic %q: %w", s.Topic, explain(err, permDescribe, s.Topic))
 	}
+	// The topic can only tighten the options. The lower bound on the batch size keeps the record
+	// limit positive after batchOverhead is subtracted.
 	known = limits{batch: s.maxBytes() + batchOverhead, needsKey: s.Compacted, at: time.Now()}
 	for _, topic := range configs {
 		for _, c := range topic.Configs {

@@ -323,6 +323,7 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	if err != nil {
 		return nil, errors.Join(err, release())
 	}
+	// Register the partition last, so that no error path has to remove it from the fetcher.
 	r.partition = &partition{topic: topic, id: t.ID, number: number, next: offset, epoch: epoch}
 	f.add(r.partition, t)
 	return r, nil

@@ -36,6 +36,8 @@ func (s Start) resolve(ctx context.Context, admin *kadm.Client, committed bool, 
 	var found kadm.ListedOffsets
 	var err error
 	switch {
+	// A read-committed reader starts at the last stable offset. The end offset would skip the
+	// earlier records of transactions that are still open.
 	case s.latest && committed:
 		found, err = admin.ListCommittedOffsets(ctx, topics...)
 	case s.latest:

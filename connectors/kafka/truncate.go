@@ -48,6 +48,7 @@ const maxSeenBytes = 8 << 20
 // transaction of an output, and reads uncommitted records to include that output's earlier rows.
 // It cannot rely on the tombstones that it reads, because they may have been aborted.
 func (s *Sink) truncate(ctx context.Context, client *kgo.Client, send func(*kgo.Record)) error {
+	// The scan stops at the current end offsets, so it would miss rows that are still buffered.
 	if err := client.Flush(ctx); err != nil {
 		return err
 	}
@@ -56,6 +57,8 @@ func (s *Sink) truncate(ctx context.Context, client *kgo.Client, send func(*kgo.
 		bytes     string
 	}
 	seen, size := map[key]bool{}, 0
+	// Compaction works per partition, so a tombstone must go to the partition of the old record,
+	// even if the key now hashes to another one.
 	pinned := context.WithValue(ctx, keepPartition{}, true)
 	err := scanTopic(ctx, client, s.Topic, func(r *kgo.Record) {
 		k := key{r.Partition, string(r.Key)}
@@ -69,6 +72,8 @@ func (s *Sink) truncate(ctx context.Context, client *kgo.Client, send func(*kgo.
 		emit := func(value []byte) {
 			send(&kgo.Record{Key: []byte(k.bytes), Value: value, Partition: k.partition, Context: pinned})
 		}
+		// The delete event must precede the tombstone, or compaction would keep it as the key's
+		// value.
 		var event struct{ After *json.RawMessage }
 		if s.Debezium && json.Unmarshal(r.Value, &event) == nil && event.After != nil {
 			emit(debeziumEvent(OpDelete, *event.After))

@@ -150,6 +150,7 @@ func (f *fetcher) subscribe(ctx context.Context, at position) error {
 func (f *fetcher) receive(ctx context.Context, arn string, at *position) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	// Kinesis sends events even for an idle shard, so silence means a dead connection.
 	broken := time.AfterFunc(heartbeatTimeout, func() { cancel(errSilent) })
 	defer broken.Stop()
 	from := &types.StartingPosition{}
@@ -166,6 +167,8 @@ func (f *fetcher) receive(ctx context.Context, arn string, at *position) error {
 		if !ok {
 			continue
 		}
+		// Queue the records before checking for the end, because the last event may carry records
+		// too.
 		f.put(m.Value.Records, wall.Now(), aws.ToInt64(m.Value.MillisBehindLatest))
 		if len(m.Value.ChildShards) > 0 || m.Value.ContinuationSequenceNumber == nil {
 			return io.EOF

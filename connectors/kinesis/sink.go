@@ -83,6 +83,7 @@ func (s *Sink) Check(ctx context.Context, _ connectors.Env, rows *arrow.Schema) 
 	if !s.NoID && rows.HasField(IDColumn) {
 		bad = append(bad, fmt.Errorf("the rows already have a column %q: set no_id (NoID in Go)", IDColumn))
 	}
+	// A trial encoder reveals columns that the format cannot write before any output is committed.
 	if err := s.format().Validate(); err != nil {
 		bad = append(bad, err)
 	} else if _, err := s.format().NewEncoder(ctx, formats.Topic{Name: s.Stream}, s.schema(rows)); err != nil {
@@ -91,6 +92,7 @@ func (s *Sink) Check(ctx context.Context, _ connectors.Env, rows *arrow.Schema) 
 	if err := errors.Join(bad...); err != nil {
 		return sabot.WithKind(sabot.Invalid, err)
 	}
+	// Connect only after validation, so that an invalid sink does not create a stream.
 	c, err := s.connect(ctx)
 	if err != nil {
 		return err

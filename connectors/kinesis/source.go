@@ -123,6 +123,8 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	if err != nil {
 		return nil, nil, err
 	}
+	// Latest is resolved to a timestamp here. If each reader resolved it, records that arrive
+	// before the shard is opened would be skipped.
 	start, err := s.start(retention)
 	if err != nil {
 		return nil, nil, err
@@ -165,6 +167,7 @@ func (s Source) shards(ctx context.Context) (splits []connectors.Split, retentio
 		if out.NextToken == nil {
 			break
 		}
+		// ListShards rejects a request that has both a token and a stream name.
 		in = &kinesis.ListShardsInput{NextToken: out.NextToken}
 	}
 	created := aws.ToTime(summary.StreamCreationTimestamp).Unix()
@@ -207,6 +210,7 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	if err != nil {
 		return nil, err
 	}
+	// The readers of all shards share the client, so it must outlive this call's context.
 	open := func() (io.Closer, error) {
 		c, err := s.stream().client(context.WithoutCancel(ctx))
 		if s.FanOut {
@@ -246,6 +250,7 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	if r.decoder, r.metadata, err = s.input().NewDecoder(ctx, env, schema); err != nil {
 		return nil, err
 	}
+	// Start the goroutine last: after an error, the caller has no reader to close.
 	f.start(from)
 	return r, nil
 }

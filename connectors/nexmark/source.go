@@ -132,6 +132,8 @@ func (s Source) Open(
 		r.columns = append(r.columns, columnsOf[s.Table][i])
 		rowBytes += columnsOf[s.Table][i].bytes
 	}
+	// Row width depends on the table and the projection, so a row limit alone does not bound
+	// memory.
 	r.maxRows = min(r.maxRows, max(1, chunkBytes/max(1, rowBytes)))
 	if at != "" {
 		if r.next, err = strconv.ParseInt(string(at), 10, 64); err != nil || r.next < 0 {

@@ -178,6 +178,7 @@ func appendValue(b []byte, col arrow.Array, i int) []byte {
 	case *array.Binary:
 		return hex.AppendEncode(append(b, `\\x`...), c.Value(i))
 	case *array.Timestamp:
+		// The extreme values stand for PostgreSQL's infinities, which are spelled as for floats.
 		if v := int64(c.Value(i)); v == infinity || v == -infinity {
 			return appendFloat(b, math.Inf(int(v>>63|1)), 64)
 		}

@@ -66,10 +66,12 @@ func (s *Sink) probeRows(ctx context.Context, w *writer, rows arrow.RecordBatch,
 	refused map[int]connectors.Refusal) error {
 	columns, op := s.bind(w.table, rows.Schema())
 	writes := probe{table: w.table, columns: columns}
+	// A delete uses only its key, so its other columns must not cause a refusal.
 	deletes := probe{table: &destination{tableName: w.table.tableName}}
 	deletes.columns = slices.DeleteFunc(slices.Clone(columns), func(c boundColumn) bool { return !c.key })
 	for row := range int(rows.NumRows()) {
 		switch kind, null := connectors.OpAt(rows, op, row), nullKey(columns, rows, row); {
+		// A truncation has no values to check, and a delete with a null key matches no row.
 		case kind == connectors.OpTruncate, kind == connectors.OpDelete && null != "":
 		case kind == connectors.OpDelete:
 			deletes.rows = append(deletes.rows, row)

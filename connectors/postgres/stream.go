@@ -81,17 +81,22 @@ func (f *feed) follow(ctx context.Context, stopAt lsn) (err error) {
 // receive decodes messages until an error. A read deadline interrupts it for periodic work: soon
 // after a message, and otherwise for the next status.
 func (s *logStream) receive(ctx context.Context) error {
+	// Each status requests a keepalive, so even an idle server responds. Prolonged silence
+	// therefore means a broken connection.
 	for silent := time.Duration(0); silent < serverTimeout; silent += statusInterval {
 		if err := s.tick(ctx); err != nil {
 			return err
 		}
 		for n := 0; ; n++ {
+			// Only the first message moves the deadline. If every message did, a steady stream
+			// would starve tick, which confirms positions and verifies the tables.
 			if n < 2 {
 				timeout := []time.Duration{statusInterval, linger}[n]
 				if err := s.stream.Conn().SetReadDeadline(wall.Now().Add(timeout)); err != nil {
 					return err
 				}
 			}
+			// Cancellation needs no context here, because follow closes the connection.
 			message, err := s.stream.ReceiveMessage(context.Background())
 			if errors.Is(err, os.ErrDeadlineExceeded) {
 				break

@@ -45,6 +45,7 @@ func columnType(s *schema) arrow.DataType {
 			return arrow.BinaryTypes.Binary
 		}
 	case union:
+		// A column has one type, so a union stays typed only if all of its non-null branches agree.
 		var t arrow.DataType
 		for _, b := range s.branches {
 			if b.kind == null {

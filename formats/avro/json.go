@@ -14,6 +14,7 @@ import (
 
 // appendJSON transcodes a value to JSON, with the same conventions as JSON Lines output.
 func (in *input) appendJSON(dst []byte, s *schema) []byte {
+	// Logical types come first, or they would be written as their underlying integers and bytes.
 	switch {
 	case s.logical == "decimal":
 		v, ok := in.decimal(s)

@@ -161,6 +161,8 @@ func blobWriter(s *schema, c arrow.Array) write {
 			value = func(i int) ([]byte, error) { return parseUUID(c.Value(i)) }
 		}
 	}
+	// Raw bytes are refused for a logical type, because they need not be a valid value of that
+	// type.
 	if value == nil || s.logical != "" && c.DataType().ID() == arrow.BINARY {
 		return nil
 	}
@@ -172,6 +174,8 @@ func blobWriter(s *schema, c arrow.Array) write {
 		if s.kind == octets {
 			return append(binary.AppendVarint(dst, int64(len(b))), b...), nil
 		}
+		// Decimals are big-endian two's complement, so padding to a fixed size must extend the
+		// sign.
 		if c.DataType().ID() == arrow.DECIMAL128 && len(b) < s.size {
 			sign := bytes.Repeat([]byte{byte(int8(b[0]) >> 7)}, s.size-len(b))
 			b = append(sign, b...)

@@ -84,6 +84,8 @@ func (f Format) load(ctx context.Context, id int, name string, files *protoregis
 		if _, err := files.FindFileByPath(ref.Name); err == nil {
 			continue
 		}
+		// A file is registered only after its imports, so the check above cannot stop an import
+		// cycle.
 		if depth > maxDepth {
 			return nil, &formats.Bad{Reason: fmt.Sprintf("schema %d has too many levels of references", id)}
 		}
@@ -95,6 +97,7 @@ func (f Format) load(ctx context.Context, id int, name string, files *protoregis
 			return nil, err
 		}
 	}
+	// Importers find the file by the name in their reference, which may differ from its own.
 	file.Name = &name
 	d, err := newFile(&file, files)
 	if err != nil {

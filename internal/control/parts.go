@@ -59,6 +59,7 @@ func recvParts(recv func() (*pb.FromWorker, error)) (*pb.FromWorker, error) {
 			return m, nil
 		case part == nil:
 			return nil, status.Error(codes.InvalidArgument, "received a message between the parts of another one")
+		// gRPC limits only the size of each part, so the total needs its own bound.
 		case len(body)+len(part.Body) > maxMessage:
 			return nil, status.Errorf(
 				codes.ResourceExhausted, "the parts of a message exceed %d bytes in total", maxMessage)

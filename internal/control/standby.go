@@ -84,6 +84,7 @@ func (a *LeaderProbe) Probe(ctx context.Context, addrs []string, leadership, sta
 // search probes all addresses concurrently and keeps one successful connection.
 func (a *LeaderProbe) search(ctx context.Context, addrs []string, r *controlpb.LeadsRequest) error {
 	clients, errs := make([]*Client, len(addrs)), make([]error, len(addrs))
+	// The probes share a deadline, so in sequence one unreachable address could use all of it.
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
@@ -96,6 +97,7 @@ func (a *LeaderProbe) search(ctx context.Context, addrs []string, r *controlpb.L
 		})
 	}
 	wg.Wait()
+	// Several addresses may reach the leader. All other connections must be closed, or they leak.
 	for i, c := range clients {
 		switch {
 		case c == nil:

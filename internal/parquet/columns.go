@@ -34,6 +34,8 @@ func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error
 	flat := of.MaxRepetitionLevel() == 0 && of.MaxDefinitionLevel() <= 1
 	if t := columnreader.TypeOf(of.PhysicalType(), f.Type); t != nil && flat && !g.fallback[leaf] {
 		f.Type = batch.Canonical(t)
+		// Verification reads the pages, so it is part of the deferred work. A column without
+		// selected rows is then never fetched.
 		open := func() (columnReader, error) {
 			if err := g.verify(leaf); err != nil {
 				return nil, err

@@ -64,6 +64,8 @@ func (g *rowGroup) open() error {
 	}
 	for i, c := range g.cols {
 		err := c.skip(g.at)
+		// An unsupported encoding shows only when its page is reached. Earlier columns have
+		// advanced by then, so all columns are reopened.
 		if errors.Is(err, columnreader.ErrUnsupported) {
 			g.fallback[g.leaves[i]] = true
 			return g.open()

@@ -36,6 +36,7 @@ func historyOf(manifest *pb.Manifest, p *plan.Plan) []Sample {
 			Workers:     int(x.Workers),
 			Operators:   map[string][]int64{},
 		}
+		// A negative lag means unknown, and must not be plotted as a value.
 		if x.LagRows >= 0 {
 			s.LagRows = &x.LagRows
 		}
@@ -51,6 +52,8 @@ func historyOf(manifest *pb.Manifest, p *plan.Plan) []Sample {
 				Bytes:      c.Bytes,
 			}
 		}
+		// Samples store counts by position, but the UI needs them by name and for every node of the
+		// plan.
 		for i := range min(len(x.OperatorsIn), len(x.OperatorsOut), len(manifest.Operators)) {
 			s.Operators[manifest.Operators[i].Name] = []int64{x.OperatorsIn[i], x.OperatorsOut[i]}
 		}

@@ -104,6 +104,7 @@ func (s *Server) rows(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The header must describe the decoded Go values, not the bytes that the table stores.
 	schema, err := view.Readable(t.Schema())
 	if err != nil {
 		return nil, err
@@ -126,6 +127,7 @@ func (s *Server) rows(r *http.Request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		// A scan cannot seek to a row number, so earlier pages are read and discarded.
 		n := min(skip, rec.NumRows())
 		skip, rec = skip-n, rec.NewSlice(n, rec.NumRows())
 		if rec.NumRows() == 0 {

@@ -87,6 +87,7 @@ func Open(dir string, o Options) (*Cache, error) {
 	if o.OpenFile == nil {
 		o.OpenFile = func(path string) (File, error) { return os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600) }
 	}
+	// The budget covers the index too, so each page also costs one header.
 	fits := (o.Bytes - superSize) / int64(o.PageSize+headerSize)
 	switch {
 	case o.PageSize < 4096 || o.PageSize%4096 != 0 || o.PageSize > 1<<30:
@@ -99,6 +100,7 @@ func Open(dir string, o Options) (*Cache, error) {
 				dir, o.Bytes, o.PageSize, int64(1<<31)))
 	}
 	began := o.Clock.Now()
+	// Sweep before claiming, because sweep skips locked folders and load marks the folder as used.
 	sweep(dir, began)
 	f, err := claim(dir, o.Bucket)
 	if err != nil {
@@ -109,6 +111,7 @@ func Open(dir string, o Options) (*Cache, error) {
 		folder: f,
 		slots:  slots{all: make([]slot, fits), index: map[pageID]uint32{}, free: int(fits) - 1, hand: int(fits) - 1},
 	}
+	// Loading may truncate the files, which is safe only while the folder is locked.
 	if err := c.load(began); err != nil {
 		return nil, errors.Join(fmt.Errorf("open disk cache %s: %w", f.path, err), f.lock.Close())
 	}

@@ -81,6 +81,7 @@ func New(b objstore.Bucket, o Options) *Fetcher {
 	if o.Clock == nil {
 		o.Clock = clock.Real()
 	}
+	// A remote request costs more than a few unused bytes, so coalesce across wider gaps.
 	gap, most := int64(localGap), int64(localMaxBytes)
 	if b.Limits().Remote {
 		gap, most = remoteGap, remoteMaxBytes
@@ -101,6 +102,7 @@ func New(b objstore.Bucket, o Options) *Fetcher {
 	}
 	f.more = sync.NewCond(&f.mu)
 	if f.cache != nil {
+		// The cache stores pages, so a long range must be split at page boundaries.
 		f.rules.page = int64(f.cache.PageSize())
 		f.rules.maxBytes = max(1, f.rules.maxBytes/f.rules.page) * f.rules.page
 		f.whole = min(o.Whole, f.cache.Bytes()/4)
@@ -140,6 +142,7 @@ func (f *Fetcher) fetch(ctx context.Context, ranges []Range, keep bool) ([][]byt
 	}
 	asked := int64(0)
 	for _, r := range ranges {
+		// The bound leaves headroom, so that rounding a range up to a page cannot overflow.
 		if r.Off < 0 || r.N < 0 || r.Off > math.MaxInt64/2-r.N {
 			return nil, base.WithKind(base.Internal,
 				fmt.Errorf("read %s at %d: a range of %d bytes", r.Object, r.Off, r.N))
@@ -152,10 +155,12 @@ func (f *Fetcher) fetch(ctx context.Context, ranges []Range, keep bool) ([][]byt
 	if len(missing) == 0 {
 		return out, nil
 	}
+	// All GETs are started before the first wait, so their latencies overlap.
 	uses, err := f.join(ctx, missing, out, keep)
 	if err != nil {
 		return nil, err
 	}
+	// Other callers may share these flights. Leaving cancels only the GETs that no caller needs.
 	defer f.leave(uses)
 	for _, u := range uses {
 		if err := u.flight.wait(ctx); err != nil {

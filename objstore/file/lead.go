@@ -49,6 +49,8 @@ func (b *Bucket) Lead(
 		f.Close()
 		return nil, err
 	}
+	// The first heartbeat is synchronous, because it deposes a frozen leader that still has the
+	// lock.
 	if err := l.writeHeartbeat(); err != nil {
 		f.Close()
 		return nil, b.explain("lead "+prefix, err)

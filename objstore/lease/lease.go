@@ -111,6 +111,8 @@ func (l *Locker) Lead(
 	if l.name == "" {
 		l.name = l.Clock.Random(8)
 	}
+	// Keep the nonce of a failed attempt. If its write succeeded after all, acquire recognizes the
+	// lease as its own instead of waiting for it to expire.
 	if l.nonce == "" {
 		l.nonce = l.Clock.Random(8)
 	}
@@ -139,6 +141,7 @@ func (l *Locker) Lead(
 		}
 		return nil, err
 	}
+	// The next leadership needs a new nonce, or it could take this lease without waiting.
 	l.nonce = ""
 	h.wg.Go(h.run)
 	return h, nil

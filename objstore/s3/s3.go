@@ -86,6 +86,7 @@ func Open(o Options) (*Bucket, error) {
 	}
 	b := &Bucket{client: client{name: o.Bucket}, idle: func() {}}
 	b.Bucket = httpstore.New("S3 bucket "+o.Bucket, o.Prefix, &b.client)
+	// A caller's transport may be shared, so the bucket closes idle connections only on its own.
 	if o.Transport == nil {
 		t, err := transport(secure)
 		if err != nil {

@@ -343,6 +343,8 @@ func (s *suite) rangesIf() {
 	if got, err := s.b.GetRangeIf(s.ctx, "k", 9, 2, v1); !errors.Is(err, io.ErrUnexpectedEOF) {
 		s.Errorf("2 bytes at 9 of 10: %q, %v, want %v", got, err, io.ErrUnexpectedEOF)
 	}
+	// A replacement of equal length catches backends that compare only sizes. A shorter one checks
+	// that a version mismatch takes precedence over an out-of-range error.
 	for _, body := range []string{"abcdefghij", "short"} {
 		_, v, err := s.b.Get(s.ctx, "k")
 		if err != nil {
@@ -362,6 +364,7 @@ func (s *suite) rangesIf() {
 	if got, err := s.b.GetRangeIf(s.ctx, "k", 0, 1, objstore.Absent); !errors.Is(err, objstore.ErrPrecondition) {
 		s.Errorf("a range of an object that should be absent: %q, %v, want %v", got, err, objstore.ErrPrecondition)
 	}
+	// Callers must be able to tell a deleted object from a replaced one.
 	if err := s.b.Delete(s.ctx, "k"); err != nil {
 		s.Fatal(err)
 	}
@@ -374,6 +377,8 @@ func (s *suite) rangesIf() {
 }
 
 func (s *suite) list() {
+	// '-' and '.' sort before '/', and '0' after it, so a naive directory walk gets the order
+	// wrong.
 	keys := []string{"a-b", "a.b", "a/b", "a/c/c", "a0", "b/x-y", "b/x/y", "b/x0", "c/d/e/f", "c/ä/ö"}
 	for i, k := range keys {
 		s.put(k, strings.Repeat("x", i))

@@ -37,6 +37,8 @@ func ParseAggregate(text string) (a Aggregate, err error) {
 	if err := p.arguments(&a, text); err != nil {
 		return a, err
 	}
+	// The standard FILTER clause and the bare WHERE share condition, which consumes the keyword, so
+	// the second branch only peeks.
 	if p.take("filter") {
 		if err := p.expect("("); err != nil {
 			return a, err
@@ -52,6 +54,7 @@ func ParseAggregate(text string) (a Aggregate, err error) {
 			return a, err
 		}
 	}
+	// Without this check, sum(a) + 1 would silently be parsed as sum(a).
 	if t := p.peek(); t.kind != end {
 		return a, t.errorf(`expected "where" or the end, not %s; to compute with the result, add another operator`, t)
 	}

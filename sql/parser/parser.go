@@ -201,6 +201,8 @@ func (p *parser) membership(value *plan.Expr) (found bool, err error) {
 		}
 		*value, err = plan.Call("in", args...), p.expect(")")
 	case p.take("between"):
+		// The bounds are parsed at comparison precedence, or the AND would be taken for a
+		// conjunction.
 		if e, err = p.expr(precCompare); err != nil {
 			return false, err
 		}
@@ -212,6 +214,7 @@ func (p *parser) membership(value *plan.Expr) (found bool, err error) {
 			return false, err
 		}
 		*value = plan.Call("between", append(args, e)...)
+	// A plain LIKE is an ordinary binary operator. Only its negation needs handling here.
 	case not && (p.take("like") || p.take("ilike")):
 		e, err = p.expr(precCompare)
 		*value = plan.Call(strings.ToLower(t.text), *value, e)
@@ -257,6 +260,7 @@ func (p *parser) prefix() (plan.Expr, error) {
 		case "null":
 			return plan.Lit(nil), nil
 		case "not":
+			// NOT binds more loosely than a comparison, so NOT a = b negates the whole comparison.
 			e, err := p.expr(precNot)
 			return e.Not(), err
 		case "and", "or", "is":

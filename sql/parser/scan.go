@@ -65,12 +65,15 @@ func scan(s string) ([]token, error) {
 			if !ok {
 				return nil, t.errorf("the quote is not closed")
 			}
+			// Unlike in standard SQL, double quotes delimit a string. Only backticks quote a column
+			// name.
 			if t.kind, t.text = text, body; r == '`' {
 				t.kind = quoted
 			}
 			i += n
 		default:
 			t.kind, t.text = symbol, s[i:i+size]
+			// The longest match wins, or <= would be split into two tokens.
 			for _, n := range []int{2, 3} {
 				if i+n <= len(s) && symbols[s[i:i+n]] {
 					t.text = s[i : i+n]

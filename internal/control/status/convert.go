@@ -62,6 +62,7 @@ func Committed(manifest *pb.Manifest, now time.Time) *Job {
 // Of converts a coordinator's reply to a status.
 func Of(r *controlpb.StatusReply) *Job {
 	sum := checkpoint.Summarize(r.Manifest)
+	// The lists start empty rather than nil, so that JSON clients see [] instead of null.
 	s := &Job{
 		Job:            r.Manifest.Job,
 		Run:            r.Manifest.Run,
@@ -159,6 +160,7 @@ func workerOf(w *controlpb.WorkerStatus) Worker {
 		Ended:        w.Progress.GetEnded(),
 		Lanes:        []Lane{},
 	}
+	// A worker that has not reported its load yet is still listed, without measurements.
 	l := w.Load
 	if l == nil {
 		return s
@@ -180,7 +182,9 @@ func workerOf(w *controlpb.WorkerStatus) Worker {
 			checkpoint.WatermarkText(checkpoint.WatermarkOf(x)),
 			operators,
 		})
+		// Take the maximum, because an average would hide a single saturated lane.
 		s.Busy, s.Blocked = greater(s.Busy, x.Busy), greater(s.Blocked, x.Blocked)
+		// Only keyed lanes, which have a hash range, report how full their input queues are.
 		if x.Hi > 0 {
 			s.Queue = greater(s.Queue, x.Full)
 		}
