@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/jobfile"
 )
 
@@ -22,6 +23,7 @@ var header = map[string]string{
 // TestPlans runs the files in testdata. Each input is a job file without its name and sources.
 //
 //	plan [disable=RULE]   prints the whole plan
+//	plan numeric          declares that the column list holds numbers as strings
 //	rule RULE             prints where one rule applies
 //
 // To update the expected output, run go test ./internal/planner -run TestPlans -rewrite.
@@ -32,10 +34,14 @@ func TestPlans(t *testing.T) {
 }
 
 func runCommand(t *testing.T, d *datadriven.TestData) string {
+	columns := events
+	if d.HasArg("numeric") {
+		columns = connectors.WithTextualColumns(events, map[string]connectors.TextualType{"list": {Name: "numeric"}})
+	}
 	yaml, schemas := "job: test\nsources:\n", map[string]*arrow.Schema{}
 	for _, name := range []string{"events", "users"} {
 		if strings.Contains(d.Input, name) {
-			yaml, schemas[name] = yaml+"  "+name+": "+header[name]+"\n", events
+			yaml, schemas[name] = yaml+"  "+name+": "+header[name]+"\n", columns
 		}
 	}
 	p, err := jobfile.Parse("job.yaml", []byte(yaml+d.Input), nil).Plan()

@@ -1,8 +1,10 @@
 package planner
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -63,6 +65,9 @@ func usesOf(n *Node) (c comparisons) {
 	case spec.Lookup != nil:
 		c.selected = spec.Lookup.Select
 		c.expr(spec.Lookup.Where)
+		for _, on := range spec.Lookup.On {
+			c.equated = append(c.equated, on.Column)
+		}
 	case spec.Aggregate != nil:
 		aggs = spec.Aggregate.Aggs
 	case spec.Window != nil:
@@ -111,21 +116,24 @@ func (c *comparisons) expr(e *plan.Expr) {
 		return
 	}
 	for _, arg := range e.Args {
-		switch c.expr(&arg); {
-		case e.Op == plan.OpLt, e.Op == plan.OpLe, e.Op == plan.OpGt, e.Op == plan.OpGe, e.Func == "greatest", e.Func == "least":
+		switch c.expr(&arg); operation(*e) {
+		case plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, "between", "greatest", "least":
 			c.ordered = append(c.ordered, returned(arg)...)
-		case e.Op == plan.OpEq, e.Op == plan.OpNe, e.Func == "nullif":
+		case plan.OpEq, plan.OpNe, "in", "nullif":
 			c.equated = append(c.equated, returned(arg)...)
 		}
 	}
 }
 
+// operation returns the operator of an expression, or the lower-case name of the function that it calls.
+func operation(e plan.Expr) plan.ExprOp { return cmp.Or(plan.ExprOp(strings.ToLower(e.Func)), e.Op) }
+
 // returned lists the columns whose values an expression may return unchanged.
 func returned(e plan.Expr) (columns []string) {
-	switch e.Op {
+	switch operation(e) {
 	case plan.OpCol:
 		return []string{e.Column}
-	case plan.OpCoalesce, plan.OpIf:
+	case plan.OpCoalesce, plan.OpIf, "nullif":
 		for _, arg := range e.Args {
 			columns = append(columns, returned(arg)...)
 		}
