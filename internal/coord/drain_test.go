@@ -43,6 +43,7 @@ func TestMachineDrains(t *testing.T) {
 	if c := r.snapshotAsked(); !c.Hold || !c.Close || c.Final || c.Snapshot != 2 {
 		t.Fatalf("the snapshot does not close the output: %v", c)
 	}
+	r.m.RequestDrain(r.now, r.now.Add(time.Minute)) // a second request must not turn it into a plain stop
 	x := r.fit(2, 10)
 	x.Outputs = []*pb.ReportOutput{{Key: &pb.OutputKey{Sink: "s", Number: 1}, Close: true}}
 	r.report(x)

@@ -298,7 +298,7 @@ func (m *Machine) Tick(now time.Time) {
 // RequestDrain is like RequestStop, but first closes and publishes all outputs, so that a job with
 // a changed plan can continue.
 func (m *Machine) RequestDrain(now, deadline time.Time) {
-	m.draining = m.end == nil && !m.stopping
+	m.draining = m.draining || m.end == nil && !m.stopping
 	m.RequestStop(now, deadline)
 }
 
