@@ -146,14 +146,14 @@ func (c *compressor) compress(raw []byte, divisor int) bool {
 func appendLZ4(dst, raw []byte) []byte {
 	dst = append(dst, lz4Frame[:]...)
 	for len(raw) > 0 {
-		divisor := raw[:min(len(raw), lz4Block)]
-		raw = raw[len(divisor):]
+		block := raw[:min(len(raw), lz4Block)]
+		raw = raw[len(block):]
 		at := len(dst)
-		dst = appendLZ4Block(append(dst, 0, 0, 0, 0), divisor)
+		dst = appendLZ4Block(append(dst, 0, 0, 0, 0), block)
 		head := uint32(len(dst) - at - 4)
-		if int(head) >= len(divisor) {
-			dst = append(dst[:at+4], divisor...)
-			head = uint32(len(divisor)) | 1<<31 // uncompressed
+		if int(head) >= len(block) {
+			dst = append(dst[:at+4], block...)
+			head = uint32(len(block)) | 1<<31 // uncompressed
 		}
 		binary.LittleEndian.PutUint32(dst[at:], head)
 	}
