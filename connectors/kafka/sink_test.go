@@ -282,3 +282,31 @@ func TestExpiredNumber(t *testing.T) {
 		}
 	}
 }
+
+// A truncation's delete event has the key's last row, even if the topic starts with a delete of that key.
+func TestTruncateDeletesLastRow(t *testing.T) {
+	c := cluster(t, 1)
+	s := &kafka.Sink{Brokers: c.ListenAddrs(), Topic: "totals", Key: []string{"shop"}, Debezium: true,
+		Compacted: true, Create: &kafka.NewTopic{Partitions: 1}}
+	defer s.Close()
+	if err := s.Check(t.Context(), env, totals); err != nil {
+		t.Fatal(err)
+	}
+	for i, op := range []string{"delete", "insert", "update", "truncate"} {
+		row := fmt.Sprintf(`[{"shop": "a", "cents": %d, %q: %q}]`, i, connectors.OpColumn, op)
+		rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, totals, strings.NewReader(row))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rows.Release()
+		id := connectors.OutputID{Job: "job", Run: "run", Sink: "totals", Range: "g1", Number: uint64(i + 1)}
+		if err := s.Publish(t.Context(), id, rows); err != nil {
+			t.Fatal(err)
+		}
+	}
+	all := records(t, c.ListenAddrs(), "totals")
+	event, tombstone := all[len(all)-2].Value, all[len(all)-1].Value
+	if want := `{"before":{"shop":"a","cents":2},"after":null,"op":"d"}`; string(event) != want || tombstone != nil {
+		t.Errorf("the topic ends with %s and %q, want %s and a tombstone", event, tombstone, want)
+	}
+}

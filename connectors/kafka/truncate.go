@@ -40,8 +40,8 @@ func (s *Sink) Empty(ctx context.Context) (bool, error) {
 	return err == nil, explain(err, permDescribe, s.Topic)
 }
 
-// maxSeenBytes bounds the set of keys that a truncation has deleted. A key that is evicted from
-// the set may get a second tombstone, which is harmless.
+// maxSeenBytes bounds the keys that a truncation collects before it deletes them. A key that occurs
+// again afterwards is deleted twice, which is harmless.
 const maxSeenBytes = 8 << 20
 
 // truncate sends a tombstone for every key that has a value in the topic. It runs inside the
@@ -56,33 +56,45 @@ func (s *Sink) truncate(ctx context.Context, client *kgo.Client, send func(*kgo.
 		partition int32
 		bytes     string
 	}
-	seen, size := map[key]bool{}, 0
+	seen, size := map[key]json.RawMessage{}, 0 // with Debezium: the last row of each key
 	// Compaction works per partition, so a tombstone must go to the partition of the old record,
 	// even if the key now hashes to another one.
 	pinned := context.WithValue(ctx, keepPartition{}, true)
+	deleteSeen := func() {
+		for k, row := range seen {
+			emit := func(value []byte) {
+				send(&kgo.Record{Key: []byte(k.bytes), Value: value, Partition: k.partition, Context: pinned})
+			}
+			// The delete event must precede the tombstone, or compaction would keep it as the key's
+			// value.
+			if row != nil {
+				emit(debeziumEvent(OpDelete, row))
+			}
+			emit(nil)
+		}
+		seen, size = map[key]json.RawMessage{}, 0
+	}
 	err := scanTopic(ctx, client, s.Topic, func(r *kgo.Record) {
-		k := key{r.Partition, string(r.Key)}
-		if r.Key == nil || r.Value == nil || seen[k] {
+		if r.Key == nil || r.Value == nil {
 			return
 		}
-		if size += len(r.Key) + 64; size > maxSeenBytes {
-			seen, size = map[key]bool{}, 0
+		k := key{r.Partition, string(r.Key)}
+		row, known := seen[k]
+		if !known {
+			size += len(r.Key) + 64
 		}
-		seen[k] = true
-		emit := func(value []byte) {
-			send(&kgo.Record{Key: []byte(k.bytes), Value: value, Partition: k.partition, Context: pinned})
-		}
-		// The delete event must precede the tombstone, or compaction would keep it as the key's
-		// value.
 		var event struct{ After *json.RawMessage }
 		if s.Debezium && json.Unmarshal(r.Value, &event) == nil && event.After != nil {
-			emit(debeziumEvent(OpDelete, *event.After))
+			size, row = size+len(*event.After)-len(row), *event.After
 		}
-		emit(nil)
+		if seen[k] = row; size > maxSeenBytes {
+			deleteSeen()
+		}
 	})
 	if err != nil {
 		return fmt.Errorf("read the keys to delete: %w", explain(err, permRead, s.Topic))
 	}
+	deleteSeen()
 	return nil
 }
 
