@@ -48,6 +48,9 @@ func function(name string, args []plan.Expr) (plan.Expr, error) {
 			return plan.Expr{}, err
 		}
 		t, err := time.Parse(time.RFC3339Nano, s)
+		if err != nil {
+			err = fmt.Errorf("time() takes a timestamp such as '2024-01-02T09:30:00Z': for a time of day, write cast('%s' as time)", s)
+		}
 		return plan.Lit(t), err
 	}
 	return plan.Call(name, all...), nil // package kernel checks the name and the arguments

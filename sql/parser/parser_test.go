@@ -83,7 +83,7 @@ func TestParseErrors(t *testing.T) {
 		"interval '2 months'":     `"months" is not an interval unit: use days`,
 		"interval 'an hour'":      "is not a valid interval, such as '7 days'",
 		"interval '999999 weeks'": "is too long",
-		"time('yesterday')":       "cannot parse",
+		"time('yesterday')":       "takes a timestamp",
 		"extract(hour from t)":    "write the part in quotes, as in extract('hour', t)",
 		"a::int64":                "at 2: write cast(a as TYPE)",
 		"coalesce()":              "one argument or more",
