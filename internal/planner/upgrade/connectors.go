@@ -150,9 +150,9 @@ func (d *decider) sink(was, n *plan.Node) {
 	case moved:
 		d.report(n.Name, "", Changed, "it published to %s and publishes to %s", was.Sink.Identity, n.Sink.Identity)
 	default:
-		if changed := d.published(n); changed != "" {
-			d.report(n.Name, "", Changed, "rows that %q returned before may stay where they are published: it has changed, "+
-				"and can no longer retract them", changed)
+		if changed := d.published(was, n); changed != "" {
+			d.report(n.Name, "", Dropped, "rows that %q returned before may stay where they are published, and deletes may not "+
+				"match them: it has changed, and can no longer retract them", changed)
 			return
 		}
 		d.stateless(was, n)

@@ -24,7 +24,7 @@ func (d *decider) results() {
 		if was == nil || !sameColumns(was.Key, t.Key) || !sameColumns(was.Columns, t.Columns) {
 			continue
 		}
-		if d.published(d.now.Plan.Node(t.Name)) != "" { // its rows will not be retracted, and would look like duplicates
+		if d.published(d.was.Node(t.Name), d.now.Plan.Node(t.Name)) != "" { // its rows will not be retracted, and would look like duplicates
 			continue
 		}
 		d.kept[t.Name] = was

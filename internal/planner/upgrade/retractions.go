@@ -16,6 +16,9 @@ func (d *decider) cannotRetract(n *plan.Node) string {
 		return ""
 	}
 	for i, in := range n.Inputs {
+		if n.Join != nil && d.now.Changelogs[d.now.Plan.Nodes[in].Name] && !sameOptions(was, n) {
+			return "its options have changed, so a retraction would not undo the matches of its row"
+		}
 		if changed := d.breaksRetractions(d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[in]); changed != "" {
 			return fmt.Sprintf("its input has changed, and rows that came from %q before could not be retracted", changed)
 		}
@@ -44,11 +47,16 @@ func (d *decider) breaksRetractions(was, n *plan.Node) string {
 
 // published returns an operator that can no longer retract the rows that a sink has published, or
 // "".
-func (d *decider) published(sink *plan.Node) string {
-	for _, in := range sink.Inputs {
+func (d *decider) published(old, sink *plan.Node) string {
+	for i, in := range sink.Inputs {
+		// Match nodes by position where possible, because generated names shift.
 		n := d.now.Plan.Nodes[in]
+		was := d.was.Node(n.Name)
+		if old != nil && i < len(old.Inputs) && (d.was.Nodes[old.Inputs[i]].Kind == n.Kind || d.now.Changelogs[n.Name]) {
+			was = d.was.Nodes[old.Inputs[i]]
+		}
 		stores := slices.ContainsFunc(d.now.Tables, func(t *pb.Table) bool { return t.Operator == n.Name })
-		switch was := d.was.Node(n.Name); {
+		switch {
 		case d.now.Changelogs[n.Name] && was == nil:
 			return n.Name
 		case d.now.Changelogs[n.Name]:
@@ -56,7 +64,7 @@ func (d *decider) published(sink *plan.Node) string {
 				return changed
 			}
 		case !stores: // append-only output of a stateful operator is final
-			if changed := d.published(n); changed != "" {
+			if changed := d.published(was, n); changed != "" {
 				return changed
 			}
 		}

@@ -93,11 +93,31 @@ func TestPublishedRowsThatStay(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.now.Plan, w.now.Changelogs = described(c.lateness), map[string]bool{"w2": c.result}
-		warned := slices.ContainsFunc(w.decide(t).Of(Changed), func(i Item) bool {
+		warned := slices.ContainsFunc(w.decide(t).Of(Dropped), func(i Item) bool {
 			return i.Operator == "out" && strings.Contains(i.Reason, `rows that "w2" returned before may stay`)
 		})
 		if warned != c.want {
 			t.Errorf("%s: warned: %t, want %t", name, warned, c.want)
+		}
+	}
+}
+
+// A join's condition may change only if its inputs never retract rows.
+func TestChangedJoinCondition(t *testing.T) {
+	joined := func(limit int) *plan.Plan {
+		p, where := graph(), plan.Col("n").Gt(limit)
+		p.Nodes[4].Join = &plan.JoinSpec{Where: &where}
+		return p
+	}
+	for _, changelog := range []bool{false, true} {
+		w := newWorld(t)
+		var err error
+		if w.manifest.Plan, err = json.Marshal(joined(5)); err != nil {
+			t.Fatal(err)
+		}
+		w.now.Plan, w.now.Changelogs = joined(0), map[string]bool{"w1": changelog, "key-by-2": changelog}
+		if d := w.decide(t); (d.Verdict() == Refused) != changelog {
+			t.Errorf("with changelog=%t, the decision is %v", changelog, d.Items)
 		}
 	}
 }
