@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -55,7 +56,9 @@ func untracked(seed uint64) *Trial {
 
 func appliedRules(t *testing.T, p *Trial) map[string]bool {
 	logical, err := p.Job().Plan()
-	if err != nil {
+	if err != nil && strings.Contains(err.Error(), "are not used") {
+		return nil // the generator has abandoned a source, which only the tracking sink would read
+	} else if err != nil {
 		t.Fatal(err)
 	}
 	schemas := map[string]*arrow.Schema{}
