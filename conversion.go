@@ -195,10 +195,11 @@ func (r *recorder) Timer(d plan.StateDecl, _ func(time.Time) error) udf.TimerCel
 	return nil
 }
 
-func (r *recorder) Key(int) any          { return nil }
-func (r *recorder) KeyString(int) string { return "" }
-func (r *recorder) KeyInt(int) int64     { return 0 }
-
-func (r *recorder) Emitted(int)          {}
-func (r *recorder) Now() base.Time       { return base.NoTime }
-func (r *recorder) Watermark() base.Time { return base.NoTime }
+func (r *recorder) Key(int) any               { return nil }
+func (r *recorder) KeyString(int) string      { return "" }
+func (r *recorder) KeyInt(int) int64          { return 0 }
+func (r *recorder) KeyNumber() (uint32, bool) { return 0, false }
+func (r *recorder) KeyLength() int            { return 0 }
+func (r *recorder) Emitted(int)               {}
+func (r *recorder) Now() base.Time            { return base.NoTime }
+func (r *recorder) Watermark() base.Time      { return base.NoTime }

@@ -13,6 +13,15 @@ import (
 
 // keyReader type-checks K against the key columns and returns a getter for the current key.
 func keyReader[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, error) {
+	read, err := keyDecoder[K](in, key, h)
+	if err != nil || !immutable(reflect.TypeFor[K]()) {
+		return read, err
+	}
+	return (&keyCache[K]{host: h, read: read}).key, nil
+}
+
+// keyDecoder is keyReader without a cache.
+func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, error) {
 	t := reflect.TypeFor[K]()
 	types := make([]arrow.DataType, len(key))
 	for i, name := range key {

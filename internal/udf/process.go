@@ -50,6 +50,10 @@ type Host interface {
 	Key(i int) any
 	KeyString(i int) string // Key for a string field, without boxing; null is empty
 	KeyInt(i int) int64     // Key for a signed integer field, without boxing; null is 0
+	// KeyNumber returns a small index under which the caller may cache the decoded key. Indexes are
+	// reused. If same is false, the cache entry is stale and the caller must refill it.
+	KeyNumber() (number uint32, same bool)
+	KeyLength() int // length of the encoded key
 	// Emitted must be called for each emitted row, with the total size in bytes of the string and
 	// binary values emitted since the last Flush.
 	Emitted(text int)

@@ -52,6 +52,19 @@ func (h host) KeyString(i int) string { return rowkey.String(h.field(i)) }
 // KeyInt implements udf.Host.
 func (h host) KeyInt(i int) int64 { return rowkey.Int(h.field(i)) }
 
+// KeyNumber implements udf.Host. The number is the slot of the key.
+func (h host) KeyNumber() (number uint32, same bool) {
+	slot, keys := h.p.slot, h.p.keys
+	if keys.Cached(slot) {
+		return slot, true
+	}
+	keys.MarkCached(slot)
+	return slot, false
+}
+
+// KeyLength implements udf.Host.
+func (h host) KeyLength() int { return len(h.p.keys.Key(h.p.slot)) }
+
 // Emitted implements udf.Host.
 func (h host) Emitted(text int) {
 	h.p.emitted.bytes = text
