@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -61,9 +62,12 @@ func TestFolder(t *testing.T) {
 				}
 			}
 			f.publishedOnce()
-			for name := range f.procs {
-				f.observe(name)
-			}
+			tier.Wait(t, "the backlog to be archived", func() bool {
+				for name := range f.procs {
+					f.observe(name)
+				}
+				return f.manifest > 0
+			})
 			t.Logf("%d files, %d kills; most memory: %d MiB; largest manifest: %d KiB", f.files, f.kills, f.memory>>20, f.manifest>>10)
 			if f.memory > folderMemory || f.manifest > folderManifest {
 				t.Errorf("a process took %d MiB, and a manifest %d KiB; the bounds are %d and %d", f.memory>>20, f.manifest>>10,
@@ -172,8 +176,10 @@ func (f *folder) observe(name string) {
 		_, _ = fmt.Sscan(rest, &kib)
 		f.memory = max(f.memory, kib<<10)
 	}
-	if st, err := os.Stat(filepath.Join(f.dir, "bucket", "folder", "CURRENT")); err == nil {
-		f.manifest = max(f.manifest, st.Size())
+	// Until the first files are archived, the manifest lists the whole initial backlog.
+	body, _ := os.ReadFile(filepath.Join(f.dir, "bucket", "folder", "CURRENT")) // it may not exist yet
+	if m, err := checkpoint.DecodeManifest(body); err == nil && len(m.Sources) > 0 && m.Sources[0].Archive != nil {
+		f.manifest = max(f.manifest, int64(len(body)))
 	}
 }
 
