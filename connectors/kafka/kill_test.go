@@ -139,6 +139,7 @@ func killed(brokers []string, restart func()) disturb {
 			}
 			if kill%4 == 3 {
 				restart()
+				kafka.AwaitTopic(t, admin, "in")
 			}
 		})
 		return []*exec.Cmd{v.Start()}
@@ -207,6 +208,7 @@ func relayed(t *testing.T, brokers []string, disturb disturb, args ...string) (g
 		if _, err := admin.CreateTopic(t.Context(), n, 1, nil, topic); err != nil {
 			t.Fatal(err)
 		}
+		kafka.AwaitTopic(t, admin, topic)
 	}
 	t.Cleanup(func() { deleteTopics(t, brokers, "in", "out") })
 

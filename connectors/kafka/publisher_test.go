@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var (
@@ -74,6 +75,7 @@ func each(t *testing.T, test func(*testing.T, []string)) {
 		if _, err := admin.CreateTopic(t.Context(), testParts, 1, nil, testTopic); err != nil {
 			t.Fatal(err)
 		}
+		AwaitTopic(t, admin, testTopic)
 		t.Cleanup(func() { // the next test begins with an empty topic
 			admin, err := kadm.NewOptClient(kgo.SeedBrokers(brokers...))
 			if err == nil {
@@ -291,4 +293,13 @@ func (c *crashes) check(rows []string) {
 	if len(seen) != c.want() {
 		c.t.Errorf("a consumer sees %d rows, want %d", len(seen), c.want())
 	}
+}
+
+// AwaitTopic waits until the broker knows a topic. Kafka acknowledges its creation before that.
+func AwaitTopic(t *testing.T, admin *kadm.Client, topic string) {
+	t.Helper()
+	tier.Wait(t, "topic "+topic, func() bool {
+		ends, err := admin.ListEndOffsets(t.Context(), topic)
+		return err == nil && ends.Error() == nil && len(ends[topic]) > 0
+	})
 }

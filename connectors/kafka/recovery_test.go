@@ -128,6 +128,7 @@ func newHanging(t *testing.T) *hangingTransaction {
 	if _, err := f.admin.CreateTopic(t.Context(), testParts, 1, nil, f.sink.Topic); err != nil {
 		t.Fatal(err)
 	}
+	AwaitTopic(t, f.admin, f.sink.Topic)
 	return f
 }
 

@@ -49,6 +49,7 @@ func isDenied(t *testing.T, brokers []string) {
 		if _, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{option: &value}, name); err != nil {
 			t.Fatal(err)
 		}
+		kafka.AwaitTopic(t, admin, name)
 		t.Cleanup(func() { deleteTopics(t, brokers, name) })
 	}
 	topic("small", "max.message.bytes", "50000")
