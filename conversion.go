@@ -13,6 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
@@ -172,10 +173,10 @@ type recorder struct{ decls []plan.StateDecl }
 
 func (r *recorder) add(d plan.StateDecl) {
 	if d.Key != nil {
-		d.KeyType = d.Key.String()
+		d.KeyType = types.ArrowName(d.Key)
 	}
 	if d.Value != nil {
-		d.Type = d.Value.String()
+		d.Type = types.ArrowName(d.Value)
 	}
 	r.decls = append(r.decls, d)
 }

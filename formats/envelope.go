@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
 )
 
@@ -53,7 +54,7 @@ func (d *jsonDecoder) connectParts(m []byte) (schema, payload []byte) {
 		return nil, nil
 	}
 	others := false
-	text.Members(m, func(name []byte, first byte, value []byte) {
+	jsontext.Members(m, func(name []byte, first byte, value []byte) {
 		switch object := first == '{' || first == 'n'; {
 		case object && string(name) == "schema":
 			schema = value
@@ -75,7 +76,7 @@ func (d *jsonDecoder) checkDecimals(schema, payload []byte) (err error) {
 	if !bytes.Contains(schema, []byte("org.apache.kafka.connect.data.Decimal")) {
 		return nil
 	}
-	text.Members(payload, func(name []byte, first byte, _ []byte) {
+	jsontext.Members(payload, func(name []byte, first byte, _ []byte) {
 		c := d.members[d.index[string(name)]].column
 		if c >= 0 && first == '"' && arrow.IsDecimal(d.columns[c].Type.ID()) {
 			err = &Bad{
@@ -91,7 +92,7 @@ func (d *jsonDecoder) checkDecimals(schema, payload []byte) (err error) {
 // findColumns reports whether an object has a declared column within depth levels of nesting.
 // Parent is the member that contains the column, or empty if the object itself has one.
 func (d *jsonDecoder) findColumns(m []byte, depth int) (parent string, ok bool) {
-	text.Members(m, func(name []byte, first byte, value []byte) {
+	jsontext.Members(m, func(name []byte, first byte, value []byte) {
 		if d.declared.HasField(text.UnsafeString(name)) {
 			parent, ok = "", true
 		} else if !ok && first == '{' && depth > 0 {

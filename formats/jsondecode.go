@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -133,37 +134,37 @@ func (d *jsonDecoder) Decode(_ context.Context, to *batch.Builder, m []byte) err
 
 // object appends the members of the message. It returns the number of columns that it has filled.
 func (d *jsonDecoder) object(to *batch.Builder, m []byte) (found int, err error) {
-	at := text.SkipSpace(m, 0)
+	at := jsontext.SkipSpace(m, 0)
 	if at >= len(m) || m[at] != '{' {
 		return 0, notObject(m, at)
 	}
-	at = text.SkipSpace(m, at+1)
+	at = jsontext.SkipSpace(m, at+1)
 	if at < len(m) && m[at] == '}' {
 		return 0, expectEnd(m, at+1)
 	}
 	for before := 0; ; {
 		// Try the predicted member first, and update the prediction.
 		k := d.members[before].next
-		if f := &d.members[k]; k > 0 && text.HasWord(m, at, f.name) {
+		if f := &d.members[k]; k > 0 && jsontext.HasWord(m, at, f.name) {
 			at += len(f.name)
 		} else if k, at = d.lookup(m, at); at < 0 {
 			return 0, invalidJSON(m, at)
 		}
 		f := &d.members[k]
 		d.members[before].next, before = k, k
-		at = text.SkipSpace(m, at)
+		at = jsontext.SkipSpace(m, at)
 		if f.unknown != "" {
 			f.count++
 		}
 		if f.column < 0 || d.filled[f.column] == d.message { // the first duplicate wins
-			at = text.SkipValue(m, at, 1)
+			at = jsontext.SkipValue(m, at, 1)
 		} else {
 			d.filled[f.column] = d.message
 			found++
 			at, err = d.value(to, f, m, at)
 		}
 		if err != nil {
-			if end := text.SkipValue(m, text.SkipSpace(m, 0), 0); end < 0 {
+			if end := jsontext.SkipValue(m, jsontext.SkipSpace(m, 0), 0); end < 0 {
 				return 0, invalidJSON(m, end) // the syntax error is the more likely cause
 			}
 			return 0, err
@@ -171,10 +172,10 @@ func (d *jsonDecoder) object(to *batch.Builder, m []byte) (found int, err error)
 		if at < 0 {
 			return 0, invalidJSON(m, at)
 		}
-		at = text.SkipSpace(m, at)
+		at = jsontext.SkipSpace(m, at)
 		switch {
 		case at < len(m) && m[at] == ',':
-			at = text.SkipSpace(m, at+1)
+			at = jsontext.SkipSpace(m, at+1)
 		case at < len(m) && m[at] == '}':
 			return found, expectEnd(m, at+1)
 		default:
@@ -188,24 +189,24 @@ func (d *jsonDecoder) lookup(m []byte, at int) (k, end int) {
 	if at >= len(m) || m[at] != '"' {
 		return 0, ^at
 	}
-	end, escaped := text.SkipString(m, at)
+	end, escaped := jsontext.SkipString(m, at)
 	if end < 0 {
 		return 0, end
 	}
 	quoted := m[at:end]
-	if end = text.SkipSpace(m, end); end >= len(m) || m[end] != ':' {
+	if end = jsontext.SkipSpace(m, end); end >= len(m) || m[end] != ':' {
 		return 0, ^end
 	}
 	name := quoted[1 : len(quoted)-1]
 	if escaped {
-		d.scratch = text.Unescape(d.scratch[:0], name)
+		d.scratch = jsontext.Unescape(d.scratch[:0], name)
 		name = d.scratch
 	}
 	k, ok := d.index[string(name)]
 	// Truncate long unknown names, so that input cannot exhaust memory through the cache.
 	if !ok && len(name) > maxName && !d.known[string(name)] {
 		name = append(bytes.ToValidUTF8(name[:maxName], nil), "..."...)
-		quoted = text.AppendJSONString(nil, string(name))
+		quoted = jsontext.AppendJSONString(nil, string(name))
 		k, ok = d.index[string(name)]
 	}
 	if !ok {
@@ -234,13 +235,13 @@ func (d *jsonDecoder) lookup(m []byte, at int) (k, end int) {
 func (d *jsonDecoder) value(to *batch.Builder, f *member, m []byte, at int) (int, error) {
 	switch f.kind {
 	case int64Value:
-		if v, end := text.ShortInteger(m, at); end > 0 {
+		if v, end := jsontext.ShortInteger(m, at); end > 0 {
 			to.AppendInt(f.at, v)
 			return end, nil
 		}
 	case stringValue:
 		if at < len(m) && m[at] == '"' {
-			if end := text.StringStop(m, at+1); end < len(m) && m[end] == '"' {
+			if end := jsontext.StringStop(m, at+1); end < len(m) && m[end] == '"' {
 				to.AppendBytes(f.at, m[at+1:end])
 				return end + 1, nil
 			}
@@ -253,13 +254,13 @@ func (d *jsonDecoder) value(to *batch.Builder, f *member, m []byte, at int) (int
 // parsing to the type table.
 func (d *jsonDecoder) anyValue(to *batch.Builder, c *Column, m []byte, at int) (int, error) {
 	if at < len(m) && m[at] == '"' {
-		end, escaped := text.SkipString(m, at)
+		end, escaped := jsontext.SkipString(m, at)
 		if end < 0 {
 			return end, nil
 		}
 		raw := m[at+1 : end-1]
 		if escaped {
-			d.scratch = text.Unescape(d.scratch[:0], raw)
+			d.scratch = jsontext.Unescape(d.scratch[:0], raw)
 			raw = d.scratch
 		}
 		// Decimals may be quoted, which protects their digits from readers that use floats.
@@ -268,7 +269,7 @@ func (d *jsonDecoder) anyValue(to *batch.Builder, c *Column, m []byte, at int) (
 		}
 		return end, AppendText(to, c, raw)
 	}
-	end := text.SkipValue(m, at, 1)
+	end := jsontext.SkipValue(m, at, 1)
 	if end < 0 {
 		return end, nil
 	}
@@ -295,12 +296,12 @@ func appendCompact(dst, value []byte) []byte {
 	for at := 0; at < len(value); {
 		switch c := value[at]; {
 		case c == '"':
-			end, _ := text.SkipString(value, at)
+			end, _ := jsontext.SkipString(value, at)
 			raw := value[at+1 : end-1]
 			if bytes.IndexByte(raw, '\\') >= 0 {
-				raw = text.Unescape(nil, raw)
+				raw = jsontext.Unescape(nil, raw)
 			}
-			dst = text.AppendJSONString(dst, text.UnsafeString(raw))
+			dst = jsontext.AppendJSONString(dst, text.UnsafeString(raw))
 			at = end
 		case c > ' ':
 			dst = append(dst, c)
@@ -323,14 +324,14 @@ func appendNulls(to *batch.Builder, columns []Column) error {
 
 // expectEnd returns an error if anything but white space follows.
 func expectEnd(m []byte, at int) error {
-	if at = text.SkipSpace(m, at); at < len(m) {
+	if at = jsontext.SkipSpace(m, at); at < len(m) {
 		return invalidJSON(m, ^at)
 	}
 	return nil
 }
 
 func notObject(m []byte, at int) error {
-	end := text.SkipValue(m, at, 0)
+	end := jsontext.SkipValue(m, at, 0)
 	if end < 0 {
 		return invalidJSON(m, end)
 	}

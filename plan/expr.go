@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -156,7 +157,7 @@ func Cast(v any, to arrow.DataType) Expr {
 	if to == nil {
 		return Expr{Op: OpCast, Args: []Expr{operand(v)}} // without a type, which binding reports
 	}
-	return Expr{Op: OpCast, Args: []Expr{operand(v)}, Type: to.String()}
+	return Expr{Op: OpCast, Args: []Expr{operand(v)}, Type: types.ArrowName(to)}
 }
 
 // TruncateTime rounds a time down to a multiple of d since 1970-01-01 UTC.

@@ -77,11 +77,11 @@ func (t Table) badKey(format string, args ...any) error {
 func (t Table) keyText() string {
 	var all []string
 	for _, f := range t.Key {
-		all = append(all, f.Name+" "+f.Type.String())
+		all = append(all, f.Name+" "+types.ArrowName(f.Type))
 	}
 	text := strings.Join(all, ", ")
 	for _, f := range t.More {
-		text += ", and optionally " + f.Name + " " + f.Type.String()
+		text += ", and optionally " + f.Name + " " + types.ArrowName(f.Type)
 	}
 	return text
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
@@ -29,7 +30,7 @@ func Text(c arrow.Array, i int) string {
 	case t.ID() == arrow.BINARY:
 		return "0x" + hex.EncodeToString([]byte(v.Bytes))
 	case v.Bytes == "null" || isQuoted(v.Bytes): // ParseKey would misread these without quotes
-		return string(text.AppendJSONString(nil, v.Bytes))
+		return string(jsontext.AppendJSONString(nil, v.Bytes))
 	default:
 		return types.Format(t, v)
 	}

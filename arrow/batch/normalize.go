@@ -38,9 +38,14 @@ func Canonical(t arrow.DataType) arrow.DataType {
 		return &arrow.Decimal128Type{Precision: t.Precision, Scale: t.Scale}
 	case *arrow.DictionaryType:
 		return Canonical(t.ValueType)
+	case *arrow.StructType, arrow.ListLikeType:
+		return canonicalNested(t)
 	case arrow.ExtensionType:
-		if t.ExtensionName() == "arrow.uuid" || t.ExtensionName() == "arrow.json" {
-			return arrow.BinaryTypes.String
+		switch t.ExtensionName() {
+		case "arrow.uuid":
+			return types.String
+		case "arrow.json":
+			return types.JSON
 		}
 	default:
 		if types.LayoutOf(t) != types.Unknown && types.Scale(t) >= 0 {
@@ -88,7 +93,7 @@ func normalize(rec arrow.RecordBatch, keepDictionaries bool) (arrow.RecordBatch,
 			return nil, base.WithKind(base.Invalid,
 				fmt.Errorf("column %q has type %s, which jobs do not support", f.Name, f.Type))
 		}
-		same = same && arrow.TypeEqual(t, f.Type)
+		same = same && arrow.TypeEqual(t, f.Type) && !types.IsNested(t) && !isForeignJSON(rec.Column(i).DataType())
 	}
 	if same {
 		rec.Retain()
@@ -97,13 +102,7 @@ func normalize(rec arrow.RecordBatch, keepDictionaries bool) (arrow.RecordBatch,
 	schema := NormalizeSchema(rec.Schema())
 	cols := make([]arrow.Array, rec.NumCols())
 	// The new batch retains its columns, so these references are dropped on success as well.
-	defer func() {
-		for _, c := range cols {
-			if c != nil {
-				c.Release()
-			}
-		}
-	}()
+	defer vector.Release(cols)
 	for i, f := range schema.Fields() {
 		if c := rec.Column(i); keepDictionaries && isStringDictionary(c) {
 			c.Retain()
@@ -130,7 +129,11 @@ func isStringDictionary(c arrow.Array) bool {
 }
 
 func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
-	if arrow.TypeEqual(c.DataType(), to) {
+	// Arrow's type equality ignores the names and metadata of children, so always rebuild these.
+	if types.IsNested(c.DataType()) {
+		return MapLeaves(c, to, convert)
+	}
+	if arrow.TypeEqual(c.DataType(), to) && !isForeignJSON(c.DataType()) {
 		c.Retain()
 		return c, nil
 	}
@@ -149,11 +152,13 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return convertUnit(c, Int64s(c), to), nil
 	case *array.Dictionary:
 		return convertDictionary(c, to)
+	case array.ListLike:
+		return convertList(c, to)
 	case *array.Null:
-		return array.MakeArrayOfNull(memory.DefaultAllocator, to, c.Len()), nil
+		return Nulls(to, c.Len()), nil
 	case array.ExtensionArray:
 		if c.ExtensionType().ExtensionName() == "arrow.json" {
-			return convert(c.Storage(), to)
+			return convertJSON(c.Storage())
 		}
 		return convertUUIDs(c)
 	}
@@ -312,27 +317,13 @@ func convertDictionary(c *array.Dictionary, to arrow.DataType) (arrow.Array, err
 	}
 	defer values.Release()
 	if values.Len() == 0 {
-		return array.MakeArrayOfNull(memory.DefaultAllocator, to, c.Len()), nil
+		return Nulls(to, c.Len()), nil
 	}
 	idx := make([]int32, c.Len())
-	valid, nulls := make([]byte, (c.Len()+7)/8), 0
 	for i := range idx {
 		if !c.IsNull(i) {
 			idx[i] = int32(c.GetValueIndex(i))
 		}
-		if c.IsNull(i) || values.IsNull(int(idx[i])) {
-			nulls++
-		} else {
-			bitutil.SetBit(valid, i)
-		}
 	}
-	out := Take(values, idx)
-	if nulls == 0 {
-		return out, nil
-	}
-	defer out.Release()
-	buffers := append([]*memory.Buffer{memory.NewBufferBytes(valid)}, out.Data().Buffers()[1:]...)
-	d := array.NewData(to, c.Len(), buffers, nil, nulls, 0)
-	defer d.Release()
-	return array.MakeFromData(d), nil
+	return vector.WithNulls(Take(values, idx), vector.Nulls(c)), nil
 }

@@ -57,7 +57,7 @@ const maxZeroCopyLanes = 4
 // Each result pins all of b, so it should be processed promptly.
 func (s *Scatter) SplitZeroCopy(b *Batch) []*Batch {
 	for _, c := range b.Cols {
-		c.NullN() // Arrow caches the count lazily, which would be a data race between lanes
+		countNulls(c)
 	}
 	if n := len(s.bounds); n == 0 || n >= maxZeroCopyLanes {
 		return s.Split(b)

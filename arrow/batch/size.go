@@ -61,6 +61,10 @@ func sizeOf(c arrow.Array) func(rows int) int64 {
 		return func(int) int64 { return 0 }
 	}
 	switch c := c.(type) {
+	case *array.Struct, *array.List, *array.Map:
+		return nestedSizes(c)
+	case array.ExtensionArray:
+		return sizeOf(c.Storage())
 	case *array.String:
 		return stringSizes(c.ValueOffsets())
 	case *array.Binary:

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/bitutil"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
@@ -72,6 +73,9 @@ func alloc[T any](m *arena, n int) []T {
 
 // gather returns the rows idx of a column, in buffers from m.
 func gather(c arrow.Array, idx []int32, m *arena) arrow.Array {
+	if types.IsNested(c.DataType()) {
+		return gatherNested(c, idx, m)
+	}
 	d := c.Data()
 	n := len(idx)
 	var buffers []*memory.Buffer
@@ -85,7 +89,7 @@ func gather(c arrow.Array, idx []int32, m *arena) arrow.Array {
 		return array.NewNull(n)
 	case *arrow.BooleanType:
 		buffers = []*memory.Buffer{valid, gatherBits(c.(*array.Boolean), idx, m)}
-	case *arrow.StringType, *arrow.BinaryType:
+	case *arrow.StringType, *arrow.BinaryType, arrow.ExtensionType:
 		offs, bytes := gatherVar(d, idx, m)
 		buffers = []*memory.Buffer{valid, offs, bytes}
 	case *arrow.DictionaryType:

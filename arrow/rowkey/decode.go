@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -164,7 +163,7 @@ func decodeField(f field, b []byte) any {
 	case types.Uint:
 		return binary.BigEndian.Uint64(b[1:])
 	case types.Float:
-		return floatOf(binary.BigEndian.Uint64(b[1:]))
+		return types.FloatOfOrdered(binary.BigEndian.Uint64(b[1:]))
 	case types.Bytes:
 		if f.binary {
 			return bytes.Clone(unescape(b[1 : len(b)-2]))
@@ -180,17 +179,6 @@ func decodeField(f field, b []byte) any {
 
 func decodeDecimal(b []byte) decimal128.Num {
 	return decimal128.New(int64(binary.BigEndian.Uint64(b[1:])^sign), binary.BigEndian.Uint64(b[9:]))
-}
-
-// floatOf is the inverse of orderedFloat.
-func floatOf(u uint64) float64 {
-	switch {
-	case u == math.MaxUint64:
-		return math.NaN()
-	case u&sign != 0:
-		return math.Float64frombits(u &^ sign)
-	}
-	return math.Float64frombits(^u)
 }
 
 // unescape replaces each 0x00 0xff with 0x00. The result may alias b.
@@ -237,7 +225,7 @@ func appendField(layout types.Layout, b []byte, a Appender, col int) {
 	case types.Uint:
 		a.AppendInt(col, int64(binary.BigEndian.Uint64(b[1:])))
 	case types.Float:
-		a.AppendFloat(col, floatOf(binary.BigEndian.Uint64(b[1:])))
+		a.AppendFloat(col, types.FloatOfOrdered(binary.BigEndian.Uint64(b[1:])))
 	case types.Bytes:
 		a.AppendBytes(col, unescape(b[1:len(b)-2]))
 	case types.Decimal:

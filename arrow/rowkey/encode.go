@@ -3,7 +3,6 @@ package rowkey
 import (
 	"encoding/binary"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -35,7 +34,7 @@ func AppendUint64(dst []byte, v uint64) []byte {
 
 // AppendFloat64 appends a float.
 func AppendFloat64(dst []byte, v float64) []byte {
-	return binary.BigEndian.AppendUint64(append(dst, value), orderedFloat(v))
+	return binary.BigEndian.AppendUint64(append(dst, value), types.OrderedFloat(v))
 }
 
 // AppendBool appends a bool.
@@ -57,21 +56,6 @@ func AppendString[T string | []byte](dst []byte, v T) []byte {
 		}
 	}
 	return append(append(dst, v[from:]...), 0, 1)
-}
-
-// orderedFloat maps a float to an integer with the same sort order.
-func orderedFloat(v float64) uint64 {
-	if v == 0 {
-		v = 0 // turns -0 into +0
-	}
-	if v != v {
-		return math.MaxUint64
-	}
-	b := math.Float64bits(v)
-	if b&sign != 0 {
-		return ^b
-	}
-	return b | sign
 }
 
 // Encoder encodes the key columns of batches. It is not safe for concurrent use.
@@ -96,7 +80,7 @@ const sampleKeys = 64
 // buffers.
 func (e *Encoder) Encode(cols []arrow.Array, n int, dst *Column) {
 	for i := range e.cols {
-		e.cols[i].Reset(cols[i])
+		e.cols[i].ResetKey(cols[i])
 	}
 	if e.encodeInts(n, dst) || e.encodeUniform(n, dst) {
 		return

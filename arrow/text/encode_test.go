@@ -13,6 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -28,8 +29,8 @@ func FuzzString(f *testing.F) {
 			t.Fatal(err)
 		}
 		var got, expected string
-		if err := json.Unmarshal(AppendJSONString(nil, s), &got); err != nil {
-			t.Fatalf("%q is encoded as %s: %v", s, AppendJSONString(nil, s), err)
+		if err := json.Unmarshal(jsontext.AppendJSONString(nil, s), &got); err != nil {
+			t.Fatalf("%q is encoded as %s: %v", s, jsontext.AppendJSONString(nil, s), err)
 		}
 		if err := json.Unmarshal(want, &expected); err != nil {
 			t.Fatal(err)

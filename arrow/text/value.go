@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
@@ -32,9 +33,11 @@ func JSONFormatter(c arrow.Array) Formatter {
 func nonNullJSON(c arrow.Array) Formatter {
 	switch c := c.(type) {
 	case *array.String:
-		return func(dst []byte, i int) ([]byte, error) { return AppendJSONString(dst, c.Value(i)), nil }
+		return func(dst []byte, i int) ([]byte, error) { return jsontext.AppendJSONString(dst, c.Value(i)), nil }
 	case *array.Struct:
 		return object(c)
+	case *array.Map:
+		return entries(c)
 	case *array.List:
 		return list(c)
 	case *array.Dictionary:
@@ -47,7 +50,7 @@ func nonNullJSON(c arrow.Array) Formatter {
 		return func(dst []byte, i int) ([]byte, error) { return appendFloat(dst, d, floats[i]), nil }
 	}
 	plain := PlainFormatter(c)
-	if d.Numeric || d.Layout == types.Bool || !hasTextForm(d) {
+	if d.Numeric || d.Layout == types.Bool || d.Type == types.JSON || !hasTextForm(d) {
 		return plain
 	}
 	// The text forms of the remaining types need quotes, but no escapes.
@@ -76,7 +79,7 @@ func PlainFormatter(c arrow.Array) Formatter {
 	switch {
 	case d.Layout == types.Int && d.Numeric:
 		return func(dst []byte, i int) ([]byte, error) { return strconv.AppendInt(dst, v.Ints[i], 10), nil }
-	case d.Type == types.String:
+	case d.Type == types.String, d.Type == types.JSON:
 		return func(dst []byte, i int) ([]byte, error) { return append(dst, v.Bytes(i)...), nil }
 	}
 	return func(dst []byte, i int) ([]byte, error) { return d.Format(dst, v.Type, v.Value(i)), nil }
@@ -121,6 +124,26 @@ func list(c *array.List) Formatter {
 			}
 		}
 		return append(dst, ']'), nil
+	}
+}
+
+// entries appends a map as an object, whose member names are the text forms of the keys.
+func entries(c *array.Map) Formatter {
+	offsets, sorted := vector.Elements(c) // on the Go heap, so it needs no release
+	keys, values := PlainFormatter(vector.Field(sorted, 0)), JSONFormatter(vector.Field(sorted, 1))
+	var key []byte
+	return func(dst []byte, i int) (_ []byte, err error) {
+		dst = append(dst, '{')
+		for j := int(offsets[i]); j < int(offsets[i+1]); j++ {
+			if key, err = keys(key[:0], j); err != nil {
+				return dst, err
+			}
+			if dst, err = values(append(jsontext.AppendJSONString(dst, UnsafeString(key)), ':'), j); err != nil {
+				return dst, err
+			}
+			dst = append(dst, ',')
+		}
+		return jsontext.Close(dst, '}'), nil
 	}
 }
 

@@ -13,8 +13,12 @@ import (
 )
 
 // ToGo returns a value of type t as a bool, int64, uint64, float64, decimal.Num, string or []byte.
-// Timestamps and dates become a time.Time in UTC, and times a TimeOfDay.
+// Timestamps and dates become a time.Time in UTC, and times a TimeOfDay. JSON becomes a
+// json.RawMessage, a list []any, and a struct or map map[string]any.
 func ToGo(t arrow.DataType, v Value) any {
+	if IsNested(t) {
+		return nestedToGo(t, v)
+	}
 	if d := Describe(t); d.toGo != nil {
 		return d.toGo(v)
 	}
@@ -44,6 +48,9 @@ func (v Value) Physical(l Layout) any {
 // FromGo is the inverse of ToGo. It also accepts any Go value that converts to the physical value,
 // such as an int for a date, and reports whether x is valid for t.
 func FromGo(t arrow.DataType, x any) (Value, bool) {
+	if IsNested(t) || IsJSON(t) {
+		return nestedFromGo(t, x)
+	}
 	d, r := Describe(t), reflect.ValueOf(x)
 	if d.fromGo != nil {
 		if v, ok := d.fromGo(x); ok {

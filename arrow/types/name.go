@@ -2,6 +2,7 @@ package types
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,11 +14,32 @@ import (
 
 // Name returns the name of t in job files and messages, such as "string" for Arrow's utf8.
 func Name(t arrow.DataType) string {
-	if d := byID[t.ID()]; d != nil && d.instantiate == nil {
+	switch t := t.(type) {
+	case *arrow.StructType:
+		fields := make([]string, t.NumFields())
+		for i, f := range t.Fields() {
+			if !plainName.MatchString(f.Name) {
+				f.Name = `"` + strings.ReplaceAll(f.Name, `"`, `""`) + `"`
+			}
+			fields[i] = f.Name + " " + Name(f.Type)
+		}
+		return "struct(" + strings.Join(fields, ", ") + ")"
+	case *arrow.MapType:
+		return "map(" + Name(t.KeyType()) + ", " + Name(t.ItemType()) + ")"
+	case *arrow.ListType:
+		return Name(t.Elem()) + "[]"
+	}
+	if d := Describe(t); d.Name != "" && d.instantiate == nil && t.ID() != arrow.DICTIONARY {
 		return d.Name
 	}
 	return t.String()
 }
+
+var (
+	plainName   = regexp.MustCompile(`^\w+$`)
+	fieldName   = regexp.MustCompile(`^\s*(?:"((?:[^"]|"")*)"|([^\s:"]+))\s*:?`)
+	constructor = regexp.MustCompile(`(?is)^(struct|row|map|list|array)\s*[(<](.*)[)>]$`)
+)
 
 // Names joins the names of types for a message, as in "int64 and string".
 func Names(list []arrow.DataType) string {
@@ -37,11 +59,73 @@ func AllNames() string {
 	return strings.Join(names, ", ")
 }
 
-// Named returns the type with the given name, alias or Arrow name, ignoring case. It returns nil
-// if there is no such type.
-func Named(name string) arrow.DataType {
+// Named returns the type with the given name, alias or Arrow name, ignoring case except in field
+// names. Besides the spellings of Name, it accepts Hive's: struct<a: int>, array<int> and
+// map<string, int>. It returns nil if there is no such type.
+func Named(name string) arrow.DataType { return named(name, 0) }
+
+func named(name string, depth int) arrow.DataType {
+	name = strings.TrimSpace(name)
+	if element, ok := strings.CutSuffix(name, "[]"); ok {
+		name = "list(" + element + ")"
+	}
+	m := constructor.FindStringSubmatch(name)
+	if m == nil || depth == MaxDepth {
+		return scalarNamed(name)
+	}
+	kind := strings.ToLower(m[1])
+	isStruct := kind == "struct" || kind == "row"
+	var fields []arrow.Field
+	for _, argument := range splitArguments(m[2]) {
+		var f arrow.Field
+		if n := fieldName.FindStringSubmatch(argument); isStruct && n != nil {
+			f.Name, argument = strings.ReplaceAll(n[1], `""`, `"`)+n[2], argument[len(n[0]):]
+		}
+		f.Type = named(argument, depth+1)
+		if f.Type == nil || isStruct && slices.ContainsFunc(fields, func(g arrow.Field) bool { return g.Name == f.Name }) {
+			return nil
+		}
+		fields = append(fields, f)
+	}
+	switch {
+	case isStruct:
+		return StructOf(fields...)
+	case kind == "map" && len(fields) == 2:
+		return MapOf(fields[0].Type, fields[1].Type)
+	case kind != "map" && len(fields) == 1:
+		return ListOf(fields[0].Type)
+	}
+	return nil
+}
+
+// splitArguments splits s at the commas that are outside quotes and brackets.
+func splitArguments(s string) (arguments []string) {
+	from, depth, quoted := 0, 0, false
+	for i, c := range s {
+		switch {
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '(' || c == '<':
+			depth++
+		case c == ')' || c == '>':
+			depth--
+		case c == ',' && depth == 0:
+			arguments, from = append(arguments, s[from:i]), i+1
+		}
+	}
+	if strings.TrimSpace(s) == "" {
+		return nil
+	}
+	return append(arguments, s[from:])
+}
+
+func scalarNamed(name string) arrow.DataType {
 	name = strings.ToLower(name)
 	for _, d := range table {
+		if IsNested(d.Type) {
+			continue
+		}
 		if d.instantiate != nil {
 			if t := d.instantiate(name); t != nil {
 				return t
@@ -53,13 +137,21 @@ func Named(name string) arrow.DataType {
 	return nil
 }
 
-// FromArrowName is the inverse of a type's String method, whose result manifests store. An unknown
-// name is an error of kind Invalid.
+// ArrowName returns the name under which manifests and plans store t. It is Arrow's name, except
+// for nested types, whose Arrow names do not quote their fields.
+func ArrowName(t arrow.DataType) string {
+	if IsNested(t) || IsJSON(t) {
+		return Name(t)
+	}
+	return t.String()
+}
+
+// FromArrowName is the inverse of ArrowName. An unknown name is an error of kind Invalid.
 func FromArrowName(name string) (arrow.DataType, error) {
 	if name == arrow.Null.String() {
 		return arrow.Null, nil
 	}
-	if t := Named(name); t != nil && t.String() == name {
+	if t := Named(name); t != nil && ArrowName(t) == name {
 		return t, nil
 	}
 	// Arrow files may have decimals that users cannot declare, with a scale above the precision.

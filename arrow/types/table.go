@@ -41,6 +41,7 @@ type Descriptor struct {
 	format      func(dst []byte, t arrow.DataType, v Value) []byte
 	toGo        func(Value) any // nil if the Go value is the physical value
 	fromGo      func(any) (Value, bool)
+	keyForm     func(dst []byte, v string) []byte // nil if equal values have equal bytes; see AppendKeyForm
 }
 
 // Value is a non-null scalar. Only the field for the layout of its type is meaningful.
@@ -113,6 +114,15 @@ var table = []*Descriptor{
 		Samples: []string{"00:00:00", "00:00:00.000001", "12:34:56.789", "23:59:59.999999", "24:00:00"},
 		parse:   parseTimeOfDay, format: formatTimeOfDay, toGo: timeOfDayToGo, fromGo: timeOfDayFromGo,
 	},
+	{
+		Name: "json", Aliases: []string{"jsonb"}, Type: JSON, Layout: Bytes,
+		Samples: []string{`""`, `"a"`, `1.5`, `[1,null,{}]`, `true`, `{"b":[],"aa":{"c":"\""}}`},
+		parse:   parseJSON, format: formatString, toGo: jsonToGo, keyForm: jsonKeyForm,
+	},
+	nested("type[]", ListOf(Int64), `[]`, `[-9223372036854775808]`, `[-1,256]`, `[0]`, `[0,1]`, `[0,null]`, `[null]`),
+	nested("map(key, value)", MapOf(String, Float64), `{}`, `{"":-1.5}`, `{"a":0,"b":null}`, `{"a":null}`),
+	nested("struct(name type, ...)", StructOf(arrow.Field{Name: "a", Type: Int64}, arrow.Field{Name: "b", Type: ListOf(String)}),
+		`{"a":1,"b":[]}`, `{"a":1,"b":["",null]}`, `{"a":1,"b":["x"]}`, `{"a":1,"b":null}`, `{"a":null,"b":null}`),
 }
 
 // The type of the null literal is not in the table, because no column can be declared with it.
@@ -139,13 +149,19 @@ func unsigned(t arrow.DataType, bits int) *Descriptor {
 	}
 }
 
-var byID = func() (index [256]*Descriptor) {
-	index[arrow.NULL] = nullDescriptor
+func nested(name string, t arrow.DataType, samples ...string) *Descriptor {
+	return &Descriptor{Name: name, Type: t, Layout: Bytes, Samples: samples, parse: parseNested, format: AppendJSON}
+}
+
+// byID is filled by init, because the functions of nested entries call Describe.
+var byID [256]*Descriptor
+
+func init() {
+	byID[arrow.NULL] = nullDescriptor
 	for _, d := range table {
-		index[d.Type.ID()] = d
+		byID[d.Type.ID()] = d
 	}
-	return index
-}()
+}
 
 // All returns the entries of the type table.
 func All() []*Descriptor { return slices.Clone(table) }
@@ -153,8 +169,8 @@ func All() []*Descriptor { return slices.Clone(table) }
 // Describe returns the table entry for t, or for the values of a dictionary. It ignores the
 // parameters of t, such as a unit. If there is no entry, the result has the layout Unknown.
 func Describe(t arrow.DataType) *Descriptor {
-	if d := byID[t.ID()]; d != nil {
-		return d
+	if id := t.ID(); byID[id] != nil && (id != arrow.EXTENSION || IsJSON(t)) {
+		return byID[id]
 	}
 	if dict, ok := t.(*arrow.DictionaryType); ok {
 		return Describe(dict.ValueType)

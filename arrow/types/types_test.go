@@ -13,7 +13,7 @@ import (
 func TestTypeNames(t *testing.T) {
 	for _, want := range append(allTypes(),
 		&arrow.Decimal128Type{Precision: 12, Scale: 3}) {
-		if got, err := FromArrowName(want.String()); err != nil || !arrow.TypeEqual(got, want) {
+		if got, err := FromArrowName(ArrowName(want)); err != nil || !arrow.TypeEqual(got, want) {
 			t.Errorf("%s is read as %v, %v", want, got, err)
 		}
 	}
@@ -35,7 +35,7 @@ func allTypes() []arrow.DataType {
 // A job file can use every name that messages and plans print.
 func TestNamed(t *testing.T) {
 	for _, d := range table {
-		for _, name := range append([]string{Name(d.Type), strings.ToUpper(d.Type.String())}, d.Aliases...) {
+		for _, name := range append([]string{Name(d.Type), strings.ToUpper(ArrowName(d.Type))}, d.Aliases...) {
 			if got := Named(name); !arrow.TypeEqual(got, d.Type) {
 				t.Errorf("%s is %v, want %s", name, got, d.Type)
 			}

@@ -14,7 +14,8 @@ import (
 // Builder builds the columns of a batch one value at a time. For each row, the caller must append
 // one value to every column, with the method for the column's layout.
 type Builder struct {
-	cols        []column
+	cols        []column // the columns of the schema, followed by the children of nested columns
+	fields      int      // number of columns in the schema
 	stringBytes int
 }
 
@@ -22,14 +23,27 @@ type Builder struct {
 type column struct {
 	Vector
 	dict *dictionary // nil unless dictionary encoding is enabled
+
+	// A nested column keeps its values in adjacent child columns, into which the Offsets of a list
+	// or map point. firstChild is 0 for other columns.
+	firstChild, children int
 }
 
 // NewBuilder returns an empty builder for the columns of a schema.
 func NewBuilder(schema *arrow.Schema) *Builder {
-	b := &Builder{cols: make([]column, schema.NumFields())}
+	b := &Builder{cols: make([]column, schema.NumFields()), fields: schema.NumFields()}
 	for i, f := range schema.Fields() {
-		b.cols[i].Type, b.cols[i].Layout = f.Type, types.LayoutOf(f.Type)
-		b.cols[i].startBatch()
+		b.cols[i].Type = f.Type
+	}
+	for i := 0; i < len(b.cols); i++ { // the loop appends the children that it has yet to visit
+		c, children := &b.cols[i], types.Children(b.cols[i].Type)
+		if c.Layout = types.LayoutOf(c.Type); types.IsNested(c.Type) {
+			c.firstChild, c.children = len(b.cols), len(children)
+		}
+		c.startBatch()
+		for _, t := range children {
+			b.cols = append(b.cols, column{Vector: Vector{Type: t}})
+		}
 	}
 	return b
 }
@@ -51,7 +65,7 @@ func (c *column) startBatch() {
 	case types.Bytes:
 		if c.dict != nil && c.dict.startBatch() {
 			c.Indices = uncleared.WithCap[int32](n + 1)
-		} else {
+		} else if c.Type.ID() != arrow.STRUCT {
 			c.Offsets, c.Data = append(uncleared.WithCap[int32](n+1), 0), uncleared.Make(size)[:0]
 		}
 	}
@@ -68,7 +82,7 @@ func (b *Builder) Len() int {
 // ColumnLen returns the length of one column. It may differ from Len while a row is incomplete.
 func (b *Builder) ColumnLen(col int) int { return b.cols[col].Len }
 
-// StringBytes returns the total size of all string and binary values.
+// StringBytes returns the total size of all string, binary and nested values.
 func (b *Builder) StringBytes() int { return b.stringBytes }
 
 func (c *column) markValid() {
@@ -131,6 +145,10 @@ func (b *Builder) AppendBytes(col int, v []byte) {
 // AppendString copies v to a column with the layout Bytes.
 func (b *Builder) AppendString(col int, v string) {
 	c := &b.cols[col]
+	if c.firstChild > 0 {
+		b.appendNested(col, v)
+		return
+	}
 	if c.Indices == nil || !c.appendIndex(v) {
 		c.Data = append(c.Data, v...)
 		c.Offsets = append(c.Offsets, int32(len(c.Data)))
@@ -142,7 +160,7 @@ func (b *Builder) AppendString(col int, v string) {
 // AppendStrings appends the n strings values[0], values[stride], values[2*stride] and so on.
 func (b *Builder) AppendStrings(col, n int, values []string, stride int) {
 	c := &b.cols[col]
-	if c.Indices != nil {
+	if c.Indices != nil || c.firstChild > 0 {
 		for k := range n {
 			b.AppendString(col, values[k*stride])
 		}
@@ -198,7 +216,7 @@ func (b *Builder) AppendNull(col int) {
 
 // Truncate keeps only the first n rows.
 func (b *Builder) Truncate(n int) {
-	for i := range b.cols {
+	for i := range b.fields {
 		b.TruncateColumn(i, n)
 	}
 }
@@ -206,6 +224,9 @@ func (b *Builder) Truncate(n int) {
 // TruncateColumn keeps only the first n values of a column.
 func (b *Builder) TruncateColumn(col, n int) {
 	c := &b.cols[col]
+	if c.firstChild > 0 {
+		b.truncateNested(c, min(n, c.Len))
+	}
 	if c.Len <= n {
 		return
 	}
@@ -227,18 +248,31 @@ func prefix[T any](v []T, n int) []T { return v[:min(n, len(v))] }
 // Build returns the columns and empties the builder. The caller must release them.
 func (b *Builder) Build() []arrow.Array {
 	b.stringBytes = 0
-	out := make([]arrow.Array, len(b.cols))
+	out := b.arrays(0, b.fields)
 	for i := range b.cols {
-		c := &b.cols[i]
-		if c.Indices != nil && len(c.dict.index) == 0 { // only nulls, whose index 0 would dangle
-			c.abandonDictionary()
-		}
-		if c.Indices != nil {
-			out[i] = c.dictionaryArray()
-		} else {
-			out[i] = c.Array()
-		}
-		c.startBatch()
+		b.cols[i].startBatch()
 	}
 	return out
+}
+
+func (b *Builder) arrays(first, n int) []arrow.Array {
+	out := make([]arrow.Array, n)
+	for i := range out {
+		out[i] = b.array(first + i)
+	}
+	return out
+}
+
+func (b *Builder) array(col int) arrow.Array {
+	c := &b.cols[col]
+	if c.Indices != nil && len(c.dict.index) == 0 { // only nulls, whose index 0 would dangle
+		c.abandonDictionary()
+	}
+	switch {
+	case c.firstChild > 0:
+		return Nest(c.Type, c.Len, c.Nulls, c.Offsets, b.arrays(c.firstChild, c.children))
+	case c.Indices != nil:
+		return c.dictionaryArray()
+	}
+	return c.Array()
 }

@@ -36,7 +36,7 @@ const (
 // EnableDictionaries lets Build return string and binary columns as dictionaries with int32
 // indices, for batches in which that pays off. It must be called before the first append.
 func (b *Builder) EnableDictionaries() {
-	for i := range b.cols {
+	for i := range b.fields {
 		if c := &b.cols[i]; types.IsString(c.Type) {
 			c.dict = &dictionary{}
 			c.startBatch()

@@ -62,8 +62,8 @@ func Of(c arrow.Array) (v Vector) {
 }
 
 // Reset makes v a view of c, and invalidates the slices of the previous view. It takes linear time
-// if c has nulls, bools or narrow numbers. It panics unless c has a column type, or is a string
-// dictionary with int32 indices; the planner rejects all other types.
+// if c has nulls, bools, narrow numbers or a nested type. It panics unless c has a column type, or
+// is a string dictionary with int32 indices; the planner rejects all other types.
 func (v *Vector) Reset(c arrow.Array) {
 	data, d := c.Data(), types.Describe(c.DataType())
 	// Only the scratch buffers survive, so that a reused vector does not reallocate them.
@@ -98,7 +98,11 @@ func (v *Vector) Reset(c arrow.Array) {
 	case types.Decimal:
 		v.Decimals = Values[decimal.Num](data)
 	case types.Bytes:
-		v.Offsets, v.Data = Strings(data)
+		if types.IsNested(v.Type) {
+			v.encodeNested(c)
+		} else {
+			v.Offsets, v.Data = Strings(data)
+		}
 	default:
 		panic("vector: unsupported column type " + v.Type.String())
 	}
@@ -210,6 +214,9 @@ func (v *Vector) Array() arrow.Array {
 	case types.Decimal:
 		return v.array(AsBytes(v.Decimals))
 	case types.Bytes:
+		if types.IsNested(v.Type) {
+			return v.decodeNested()
+		}
 		return v.array(AsBytes(v.Offsets), v.Data)
 	}
 	panic("vector: unsupported column type " + v.Type.String())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -174,7 +175,7 @@ func (s Source) observeCSV(rec []byte, g *guesses) bool {
 // observeJSON observes a record and reports whether it is a JSON object.
 func observeJSON(rec []byte, g *guesses) bool {
 	i := -1
-	return text.Members(rec, func(name []byte, first byte, value []byte) {
+	return jsontext.Members(rec, func(name []byte, first byte, value []byte) {
 		var c *guess
 		if i++; i < len(g.all) && g.all[i].name == string(name) { // fast path: same field order
 			c = g.all[i]

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 )
 
 const (
@@ -120,21 +120,21 @@ func splitJSON(body []byte, limit int) (values [][]byte, err error) {
 			values = append(values, value)
 		}
 	}
-	for at := text.SkipSpace(body, 0); at < len(body); {
-		end := text.SkipValue(body, at, 0)
+	for at := jsontext.SkipSpace(body, 0); at < len(body); {
+		end := jsontext.SkipValue(body, at, 0)
 		if end < 0 {
 			return nil, refusal(http.StatusBadRequest, "the body is not valid JSON at byte %d", ^end)
 		}
 		if body[at] != '[' {
 			add(body[at:end])
 		} else {
-			for at = text.SkipSpace(body, at+1); at < end-1; {
-				next := text.SkipValue(body, at, 1)
+			for at = jsontext.SkipSpace(body, at+1); at < end-1; {
+				next := jsontext.SkipValue(body, at, 1)
 				add(body[at:next])
-				at = text.SkipSpace(body, text.SkipSpace(body, next)+1) // past the comma or bracket
+				at = jsontext.SkipSpace(body, jsontext.SkipSpace(body, next)+1) // past the comma or bracket
 			}
 		}
-		at = text.SkipSpace(body, end)
+		at = jsontext.SkipSpace(body, end)
 	}
 	switch {
 	case count == 0:

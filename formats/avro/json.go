@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -39,9 +40,9 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 	case double:
 		return text.AppendFloat(dst, in.double())
 	case str:
-		return text.AppendJSONString(dst, text.UnsafeString(in.text()))
+		return jsontext.AppendJSONString(dst, text.UnsafeString(in.text()))
 	case enum:
-		return text.AppendJSONString(dst, in.symbol(s))
+		return jsontext.AppendJSONString(dst, in.symbol(s))
 	case octets, fixed:
 		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), in.blob(s)), '"')
 	case union:
@@ -54,7 +55,7 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 			if f != &s.fields[0] {
 				dst = append(dst, ',')
 			}
-			dst = append(text.AppendJSONString(dst, f.name), ':')
+			dst = append(jsontext.AppendJSONString(dst, f.name), ':')
 			dst = in.appendJSON(dst, f.t)
 		})
 		return append(dst, '}')
@@ -68,7 +69,7 @@ func (in *input) appendBranch(dst []byte, union, branch *schema) []byte {
 	if !union.ambiguous(branch) {
 		return in.appendJSON(dst, branch)
 	}
-	dst = text.AppendJSONString(append(dst, '{'), cmp.Or(branch.name, string(branch.kind)))
+	dst = jsontext.AppendJSONString(append(dst, '{'), cmp.Or(branch.name, string(branch.kind)))
 	return append(in.appendJSON(append(dst, ':'), branch), '}')
 }
 
@@ -94,7 +95,7 @@ func (in *input) appendItems(dst []byte, s *schema) []byte {
 		}
 		first = false
 		if s.kind == mapping {
-			dst = append(text.AppendJSONString(dst, text.UnsafeString(in.text())), ':')
+			dst = append(jsontext.AppendJSONString(dst, text.UnsafeString(in.text())), ':')
 		}
 		dst = in.appendJSON(dst, s.items)
 	})

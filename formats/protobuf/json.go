@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -43,7 +44,7 @@ func appendMap(dst []byte, f protoreflect.FieldDescriptor, m protoreflect.Map) [
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = append(text.AppendJSONString(dst, k), ':')
+		dst = append(jsontext.AppendJSONString(dst, k), ':')
 		dst = appendValue(dst, f.MapValue(), values[k])
 	}
 	return append(dst, '}')
@@ -54,12 +55,12 @@ func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Valu
 	case protoreflect.MessageKind, protoreflect.GroupKind:
 		return appendMessage(dst, v.Message())
 	case protoreflect.StringKind:
-		return text.AppendJSONString(dst, v.String())
+		return jsontext.AppendJSONString(dst, v.String())
 	case protoreflect.BytesKind:
 		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v.Bytes()), '"')
 	case protoreflect.EnumKind:
 		if d := f.Enum().Values().ByNumber(v.Enum()); d != nil {
-			return text.AppendJSONString(dst, string(d.Name()))
+			return jsontext.AppendJSONString(dst, string(d.Name()))
 		}
 	}
 	return appendScalar(dst, f, v)
@@ -101,7 +102,7 @@ func appendMessage(dst []byte, m protoreflect.Message) []byte {
 			dst = append(dst, ',')
 		}
 		first = false
-		dst = append(text.AppendJSONString(dst, string(f.Name())), ':')
+		dst = append(jsontext.AppendJSONString(dst, string(f.Name())), ':')
 		if s := scalarOf(f); s != nil && !f.IsList() && !f.IsMap() {
 			dst = appendValue(dst, s, m.Get(f).Message().Get(s))
 			continue

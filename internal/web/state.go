@@ -13,6 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/view"
@@ -81,7 +82,7 @@ func (s *Server) tables(r *http.Request) (any, error) {
 func columnsOf(fields []arrow.Field) []Column {
 	out := []Column{}
 	for _, f := range fields {
-		out = append(out, Column{f.Name, f.Type.String()})
+		out = append(out, Column{f.Name, types.ArrowName(f.Type)})
 	}
 	return out
 }

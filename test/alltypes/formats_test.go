@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/kernel"
-	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
@@ -169,7 +169,7 @@ func testParsersAgree(t *testing.T, d *types.Descriptor) {
 		}
 		got := map[string]string{"csv": csv(formats.CSV{}.AppendField(nil, s)), "raw": raw([]byte(s)), "key": rejected}
 		if !d.Numeric && d.Layout != types.Bool {
-			got["json"] = json(append(text.AppendJSONString([]byte(`{"v":`), s), '}'))
+			got["json"] = json(append(jsontext.AppendJSONString([]byte(`{"v":`), s), '}'))
 		}
 		if key, err := (view.Table{Key: schemaOf(d.Type).Fields()}).ParseKey(s); err == nil {
 			value, _ := types.FromGo(d.Type, key[0])

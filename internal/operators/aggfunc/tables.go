@@ -39,7 +39,7 @@ func (g *List) describe(k int) *pb.Aggregate {
 	a := g.specs[k]
 	typeOf := func(column string) string {
 		if f, ok := g.in.FieldsByName(column); ok {
-			return f[0].Type.String()
+			return types.ArrowName(f[0].Type)
 		}
 		return ""
 	}

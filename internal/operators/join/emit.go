@@ -137,7 +137,7 @@ func takeOrNull(c arrow.Array, rows []int32) arrow.Array {
 	c.Retain()
 	c = operator.Plain(c)
 	defer c.Release()
-	null := array.MakeArrayOfNull(memory.DefaultAllocator, c.DataType(), 1)
+	null := batch.Nulls(c.DataType(), 1)
 	defer null.Release()
 	all, err := array.Concatenate([]arrow.Array{c, null}, memory.DefaultAllocator)
 	if err != nil { // unreachable: the types are equal
@@ -278,7 +278,7 @@ func (e *pairEmitter) emitUnmatched(j *join, side int, out operator.Collector) e
 		case windowBound:
 			cols[i] = timesBefore(w.ends, s.before)
 		default:
-			cols[i] = array.MakeArrayOfNull(memory.DefaultAllocator, e.columns.schema.Field(i).Type, n)
+			cols[i] = batch.Nulls(e.columns.schema.Field(i).Type, n)
 		}
 	}
 	release(stored)

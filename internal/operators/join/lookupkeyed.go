@@ -119,7 +119,7 @@ func columnsOfTable(schema *arrow.Schema, rec arrow.RecordBatch) ([]arrow.Array,
 	}
 	out := make([]arrow.Array, schema.NumFields())
 	for i, f := range schema.Fields() {
-		null := array.MakeArrayOfNull(memory.DefaultAllocator, f.Type, 1)
+		null := batch.Nulls(f.Type, 1)
 		if rec == nil {
 			out[i] = null
 			continue

@@ -21,7 +21,7 @@ type LookupKind struct{ operator.Stateless }
 func TableColumns(s *arrow.Schema) (out []plan.Column) {
 	for _, f := range batch.NormalizeSchema(s).Fields() {
 		if batch.Supported(f.Type) {
-			out = append(out, plan.Column{Name: f.Name, Type: f.Type.String(), Nullable: f.Nullable})
+			out = append(out, plan.Column{Name: f.Name, Type: types.ArrowName(f.Type), Nullable: f.Nullable})
 		}
 	}
 	return out

@@ -158,7 +158,7 @@ func (r *tableReader) add(rec arrow.RecordBatch) error {
 func (r *tableReader) index(schema *arrow.Schema, key []arrow.Field) (*tableInMemory, error) {
 	t := &tableInMemory{}
 	for i, f := range schema.Fields() {
-		null := array.MakeArrayOfNull(memory.DefaultAllocator, f.Type, 1)
+		null := batch.Nulls(f.Type, 1)
 		c, err := array.Concatenate(append(slices.Clip(r.parts[i]), null), memory.DefaultAllocator)
 		null.Release()
 		if err != nil {

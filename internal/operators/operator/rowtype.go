@@ -75,7 +75,7 @@ func (t RowType) Names() []string {
 
 // String lists the columns with Arrow's type names. Fingerprints depend on the result.
 func (t RowType) String() string {
-	return t.ColumnsWith(func(t arrow.DataType) string { return t.String() })
+	return t.ColumnsWith(func(t arrow.DataType) string { return types.ArrowName(t) })
 }
 
 // ColumnsWith lists the columns, formatting their types with name.

@@ -34,7 +34,7 @@ func ColumnsOf(fields []arrow.Field) []*pb.Column {
 
 // ColumnOf converts one field; see ColumnsOf.
 func ColumnOf(f arrow.Field) *pb.Column {
-	return &pb.Column{Name: f.Name, Type: f.Type.String(), Nullable: f.Nullable, Role: pb.Role_CONTENT}
+	return &pb.Column{Name: f.Name, Type: types.ArrowName(f.Type), Nullable: f.Nullable, Role: pb.Role_CONTENT}
 }
 
 // ValueColumns describes the columns of a state declaration: the value and, with a TTL, the time of
@@ -67,8 +67,8 @@ func LastUse(clock plan.TimeDomain) string {
 func EntryTerms(d plan.StateDecl) []*pb.Term {
 	return []*pb.Term{
 		{Name: "kind", Value: string(d.Kind)},
-		{Name: "key type", Value: cmp.Or(d.KeyShape, d.Key.String())},
-		{Name: "value type", Value: cmp.Or(d.Shape, d.Value.String())},
+		{Name: "key type", Value: cmp.Or(d.KeyShape, types.ArrowName(d.Key))},
+		{Name: "value type", Value: cmp.Or(d.Shape, types.ArrowName(d.Value))},
 	}
 }
 

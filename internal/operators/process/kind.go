@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/udf"
@@ -70,7 +71,7 @@ func bindTimeOrder(p *plan.ProcessSpec, rows operator.RowType, reads []string) e
 	p.Waiting = nil
 	for _, f := range rows.Columns.Fields() {
 		if slices.Contains(reads, f.Name) {
-			p.Waiting = append(p.Waiting, plan.Column{Name: f.Name, Type: f.Type.String()})
+			p.Waiting = append(p.Waiting, plan.Column{Name: f.Name, Type: types.ArrowName(f.Type)})
 		}
 	}
 	return nil

@@ -42,7 +42,7 @@ func (s *Rows) Spec(name string, before ...arrow.Field) objstate.Spec {
 // the column has its physical type, and Shape records the logical type.
 func (s *Rows) Columns() (out []*pb.Column) {
 	add := func(name string, t arrow.DataType, shape string, nullable bool) {
-		c := &pb.Column{Name: name, Type: t.String(), Shape: shape, Nullable: nullable, Role: pb.Role_CONTENT}
+		c := &pb.Column{Name: name, Type: types.ArrowName(t), Shape: shape, Nullable: nullable, Role: pb.Role_CONTENT}
 		out = append(out, c)
 	}
 	var shapes []string
@@ -50,13 +50,13 @@ func (s *Rows) Columns() (out []*pb.Column) {
 		switch layout := types.LayoutOf(f.Type); {
 		case layout == types.Null:
 		case layout == types.Bytes:
-			shapes = append(shapes, strconv.Quote(f.Name)+" "+f.Type.String())
+			shapes = append(shapes, strconv.Quote(f.Name)+" "+types.ArrowName(f.Type))
 		case segment.Supports(f.Type):
 			add(f.Name, f.Type, "", f.Nullable)
 		case layout == types.Float:
-			add(f.Name, types.Float64, f.Type.String(), f.Nullable)
+			add(f.Name, types.Float64, types.ArrowName(f.Type), f.Nullable)
 		default:
-			add(f.Name, types.Int64, f.Type.String(), f.Nullable)
+			add(f.Name, types.Int64, types.ArrowName(f.Type), f.Nullable)
 			if layout == types.Decimal {
 				add(f.Name+lowerHalf, types.Int64, "", false)
 			}

@@ -1,4 +1,4 @@
-package text
+package jsontext
 
 import (
 	"encoding/binary"

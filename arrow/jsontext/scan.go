@@ -1,4 +1,4 @@
-package text
+package jsontext
 
 import (
 	"encoding/binary"
@@ -115,7 +115,7 @@ func hex4(m []byte, at int) (rune, bool) {
 	if at+4 > len(m) {
 		return 0, false
 	}
-	v, err := strconv.ParseUint(UnsafeString(m[at:at+4]), 16, 16)
+	v, err := strconv.ParseUint(string(m[at:at+4]), 16, 16)
 	return rune(v), err == nil && m[at] != '+'
 }
 

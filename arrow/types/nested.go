@@ -1,0 +1,119 @@
+package types
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/extensions"
+)
+
+// MaxDepth is the maximum nesting depth of a type. Deeper data belongs in a json column. A map
+// takes two of the 64 levels that Arrow IPC allows.
+const MaxDepth = 30
+
+// JSON is the type of schemaless values, with the semantics of PostgreSQL's jsonb. Its values must
+// be in the form of jsontext.AppendCanonical.
+var JSON arrow.DataType = &extensions.JSONType{ExtensionBase: arrow.ExtensionBase{Storage: String}}
+
+// StructOf returns a struct type. It makes all fields nullable, and drops their metadata.
+func StructOf(fields ...arrow.Field) *arrow.StructType {
+	plain := make([]arrow.Field, len(fields))
+	for i, f := range fields {
+		plain[i] = arrow.Field{Name: f.Name, Type: f.Type, Nullable: true}
+	}
+	return arrow.StructOf(plain...)
+}
+
+// ListOf returns a list type with nullable elements.
+func ListOf(element arrow.DataType) *arrow.ListType { return arrow.ListOf(element) }
+
+// MapOf returns a map type with non-null keys and nullable values.
+func MapOf(key, value arrow.DataType) *arrow.MapType { return arrow.MapOf(key, value) }
+
+// IsNested reports whether t is a struct, a list or a map.
+func IsNested(t arrow.DataType) bool {
+	id := t.ID()
+	return id == arrow.STRUCT || id == arrow.LIST || id == arrow.MAP
+}
+
+// IsJSON reports whether t is the type json.
+func IsJSON(t arrow.DataType) bool {
+	j, ok := t.(*extensions.JSONType)
+	return ok && j.Storage.ID() == arrow.STRING
+}
+
+// Children returns the types of a struct's fields, of a list's elements, or of a map's keys and
+// values. It returns nil for other types.
+func Children(t arrow.DataType) (children []arrow.DataType) {
+	switch t := t.(type) {
+	case *arrow.StructType:
+		for i := range t.NumFields() {
+			children = append(children, t.Field(i).Type)
+		}
+	case *arrow.MapType:
+		return []arrow.DataType{t.KeyType(), t.ItemType()}
+	case arrow.ListLikeType:
+		return []arrow.DataType{t.Elem()}
+	}
+	return children
+}
+
+// WithChildren returns the nested type t with other children; see Children.
+func WithChildren(t arrow.DataType, children []arrow.DataType) arrow.DataType {
+	switch t := t.(type) {
+	case *arrow.StructType:
+		fields := t.Fields()
+		for i := range fields {
+			fields[i].Type = children[i]
+		}
+		return StructOf(fields...)
+	case *arrow.MapType:
+		return MapOf(children[0], children[1])
+	}
+	return ListOf(children[0])
+}
+
+// Contains reports whether t, or a type nested in it at any depth, satisfies the predicate.
+func Contains(t arrow.DataType, predicate func(arrow.DataType) bool) bool {
+	return predicate(t) || slices.ContainsFunc(Children(t), func(c arrow.DataType) bool { return Contains(c, predicate) })
+}
+
+// Depth returns the nesting depth of t, which is 0 for a scalar.
+func Depth(t arrow.DataType) (depth int) {
+	for _, c := range Children(t) {
+		depth = max(depth, 1+Depth(c))
+	}
+	return depth
+}
+
+// Orderable reports whether the physical order of t is meaningful to users. JSON values compare as
+// text, which is good only for breaking ties.
+func Orderable(t arrow.DataType) bool { return !Contains(t, IsJSON) }
+
+// HasKeyForm reports whether equal values of t may differ in their bytes, as 1 and 1.0 do in JSON.
+// Such values must pass through AppendKeyForm before they are compared or hashed.
+func HasKeyForm(t arrow.DataType) bool {
+	return Contains(t, func(t arrow.DataType) bool { return Describe(t).keyForm != nil })
+}
+
+// AppendKeyForm appends the representative of all values of type t that equal v. The type must have
+// the layout Bytes.
+func AppendKeyForm(dst []byte, t arrow.DataType, v string) []byte {
+	if f := Describe(t).keyForm; f != nil {
+		return f(dst, v)
+	}
+	if !IsNested(t) {
+		return append(dst, v...)
+	}
+	for e := range Elements(t, v) {
+		switch {
+		case e.Null:
+			dst = AppendNullElement(dst)
+		case LayoutOf(e.Type) == Bytes:
+			dst = AppendElement(dst, e.Type, bytesValue(AppendKeyForm(nil, e.Type, e.Bytes)))
+		default:
+			dst = AppendElement(dst, e.Type, e.Value)
+		}
+	}
+	return dst
+}
