@@ -38,7 +38,7 @@ func Ties() TopOption { return topOption(func(s *plan.TopSpec) { s.Ties = true }
 //	best := sales.KeyBy("category").Top("best", 3, sabot.Desc("amount"), sabot.Rank("place"))
 //
 // Ties are broken by event time and then by all columns that the job reads, so the result does not
-// depend on arrival order.
+// depend on arrival order. With n = 1 and no sort column, they are broken as in [Keyed.KeepLast].
 //
 // The output is a changelog; see [Stream.Changes] and [Stream.Final]. If the key includes a
 // window's end, the output is instead append-only, and is emitted when the watermark passes the
@@ -64,6 +64,8 @@ func (k *Keyed) Top(name string, n int, options ...TopOption) *Stream {
 // KeepFirst deduplicates by key. It emits each key's earliest row once the watermark has passed it.
 // The name identifies the operator's state.
 //
+// Among rows with equal event times, the first in the input wins; see [Keyed.KeepLast].
+//
 // If within is positive, a key expires that long after its emitted row, and its next row is emitted
 // again. Without event time, the first row to arrive wins, and within must be 0.
 func (k *Keyed) KeepFirst(name string, within time.Duration) *Stream {
@@ -75,6 +77,9 @@ func (k *Keyed) KeepFirst(name string, within time.Duration) *Stream {
 
 // KeepLast keeps each key's latest row, and requires event time. The output is a changelog; see
 // [Stream.Changes] and [Stream.Final]. The name identifies the operator's state.
+//
+// Among rows with equal event times, the last in its split wins. Between splits, the one that was
+// discovered later wins. Rows from a join or an aggregation have no position, and compare by value.
 //
 // If within is positive, a row that follows the previous row by more than within does not replace
 // it: both stay in the result.

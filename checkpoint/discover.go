@@ -112,10 +112,21 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	})
 	src.Splits = append(src.Splits, f.Added...)
 	l.relink(src)
+	NumberSplits(src)
 	f.Changed = l.applyArchive(manifest, src) || f.Changed
 	f.Changed = l.noteFinished(src) || f.Changed
 	raiseIdle(manifest)
 	return f
+}
+
+// NumberSplits gives an ordinal to each split that has none.
+func NumberSplits(src *pb.Source) {
+	for _, s := range src.Splits {
+		if s.Ordinal == 0 {
+			src.LastOrdinal++
+			s.Ordinal = src.LastOrdinal
+		}
+	}
 }
 
 // admit returns a listed split as the manifest stores it.

@@ -109,7 +109,7 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 			return nil, nil, err
 		}
 		setComponents(manifest, r.plan) // older manifests lack this field
-		setSequential(manifest, r.plan)
+		orderSplits(manifest, r.plan)
 		r.resnapshot(manifest, now)
 		r.restoreIdleness(manifest)
 		err = r.discover(ctx, manifest, now)
@@ -128,7 +128,7 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 		return nil, nil, err
 	}
 	setComponents(manifest, r.plan)
-	setSequential(manifest, r.plan)
+	orderSplits(manifest, r.plan)
 	return graph, manifest, nil
 }
 

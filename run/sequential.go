@@ -9,9 +9,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// setSequential records which sources are read one split at a time. See connectors.OrderedSource.
-func setSequential(manifest *pb.Manifest, p *plan.Plan) {
+// orderSplits numbers the splits, and records which sources are read one split at a time. See
+// connectors.OrderedSource.
+func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 	for _, src := range manifest.Sources {
+		checkpoint.NumberSplits(src)
 		n := p.Node(src.Name)
 		ordered, ok := n.Impl.(connectors.OrderedSource)
 		_, timed := n.Source.EventTime()

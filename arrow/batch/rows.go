@@ -17,11 +17,24 @@ type Rows struct {
 	// earlier. It is nil if all rows are inserts, so append-only streams pay nothing for it.
 	Signs []int8
 
+	// Positions orders rows as they appear in the input: by source, split and row number. Rows with
+	// equal positions, such as the elements of one list, arrive in order. It is nil unless an
+	// operator downstream breaks ties by position.
+	Positions []int64
+
 	// The first exchange sets the keys and their hashes.
 	Hashes []uint64      // xxh3-64 of the encoded keys; nil before the first exchange
 	Keys   rowkey.Column // encoded keys, see package rowkey
 
 	Origin // set in the source stage; empty after an exchange
+}
+
+// Position returns the position of row i, or 0 if the rows have none.
+func (r *Rows) Position(i int) int64 {
+	if r.Positions == nil {
+		return 0
+	}
+	return r.Positions[i]
 }
 
 // Take returns the metadata of the rows idx, in that order. It may retain idx.
@@ -30,6 +43,7 @@ func (r *Rows) Take(idx []int32) Rows { return r.take(idx, nil) }
 // take is like Take, but allocates from m. It retains idx only if the rows have an origin.
 func (r *Rows) take(idx []int32, m *arena) Rows {
 	out := Rows{Times: pick(r.Times, idx, m), Signs: pick(r.Signs, idx, m), Origin: r.Origin.take(idx)}
+	out.Positions = pick(r.Positions, idx, m)
 	if r.Hashes != nil {
 		out.Hashes, out.Keys = pick(r.Hashes, idx, m), takeKeys(r.Keys, idx, m)
 	}

@@ -1837,12 +1837,15 @@ type Source struct {
 	Archive     *Archive `protobuf:"bytes,12,opt,name=archive,proto3" json:"archive,omitempty"`          // unset: the source lists all splits that it has read and that still exist
 	// Identifies the source's connected component of the plan; empty if it has no other source. An
 	// idle source follows the watermarks of the other sources in its component.
-	Component     string   `protobuf:"bytes,13,opt,name=component,proto3" json:"component,omitempty"`
-	FinishedUs    int64    `protobuf:"varint,14,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`       // when the last open split ended; 0: one is open, or no idle timeout
-	Idle          bool     `protobuf:"varint,15,opt,name=idle,proto3" json:"idle,omitempty"`                                     // no split has been open for the idle timeout
-	Warnings      []string `protobuf:"bytes,45,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // the most recent warnings about its splits, oldest first
-	WarningCount  int64    `protobuf:"varint,46,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"` // total for the run, including warnings that are no longer listed
-	Sequential    bool     `protobuf:"varint,47,opt,name=sequential,proto3" json:"sequential,omitempty"`                         // one lane reads the splits one at a time, in the order listed
+	Component    string   `protobuf:"bytes,13,opt,name=component,proto3" json:"component,omitempty"`
+	FinishedUs   int64    `protobuf:"varint,14,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`       // when the last open split ended; 0: one is open, or no idle timeout
+	Idle         bool     `protobuf:"varint,15,opt,name=idle,proto3" json:"idle,omitempty"`                                     // no split has been open for the idle timeout
+	Warnings     []string `protobuf:"bytes,45,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // the most recent warnings about its splits, oldest first
+	WarningCount int64    `protobuf:"varint,46,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"` // total for the run, including warnings that are no longer listed
+	Sequential   bool     `protobuf:"varint,47,opt,name=sequential,proto3" json:"sequential,omitempty"`                         // one lane reads the splits one at a time, in the order listed
+	LastOrdinal  uint64   `protobuf:"varint,48,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`    // the highest Split.ordinal so far
+	// The latest truncation of each table in a stream of change events, as connectors.ChangeVersion.
+	Truncations   [][]byte `protobuf:"bytes,49,rep,name=truncations,proto3" json:"truncations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2003,6 +2006,20 @@ func (x *Source) GetSequential() bool {
 	return false
 }
 
+func (x *Source) GetLastOrdinal() uint64 {
+	if x != nil {
+		return x.LastOrdinal
+	}
+	return 0
+}
+
+func (x *Source) GetTruncations() [][]byte {
+	if x != nil {
+		return x.Truncations
+	}
+	return nil
+}
+
 // Archive lists finished splits outside of the manifest, which would otherwise grow without bound.
 type Archive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2099,6 +2116,7 @@ type Split struct {
 	// Set in listings only, never stored. See connectors.Split.
 	Replaces      string `protobuf:"bytes,47,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	Warning       string `protobuf:"bytes,48,opt,name=warning,proto3" json:"warning,omitempty"`
+	Ordinal       uint64 `protobuf:"varint,49,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // numbers the splits of a source from 1, in the order of their discovery
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2292,6 +2310,13 @@ func (x *Split) GetWarning() string {
 		return x.Warning
 	}
 	return ""
+}
+
+func (x *Split) GetOrdinal() uint64 {
+	if x != nil {
+		return x.Ordinal
+	}
+	return 0
 }
 
 // Stage holds the partitions of a keyed stage.
@@ -3439,6 +3464,7 @@ type ReportSplit struct {
 	ReadUs        int64                  `protobuf:"varint,12,opt,name=read_us,json=readUs,proto3" json:"read_us,omitempty"` // as in Split
 	Problem       string                 `protobuf:"bytes,45,opt,name=problem,proto3" json:"problem,omitempty"`              // as in Split
 	Interrupted   bool                   `protobuf:"varint,46,opt,name=interrupted,proto3" json:"interrupted,omitempty"`     // as in Split
+	Truncations   [][]byte               `protobuf:"bytes,47,rep,name=truncations,proto3" json:"truncations,omitempty"`      // completed by this split; as in Source
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3569,6 +3595,13 @@ func (x *ReportSplit) GetInterrupted() bool {
 		return x.Interrupted
 	}
 	return false
+}
+
+func (x *ReportSplit) GetTruncations() [][]byte {
+	if x != nil {
+		return x.Truncations
+	}
+	return nil
 }
 
 // ReportPartition is the progress of a partition as of the snapshot, and the state that changed since
@@ -5789,7 +5822,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\".\n" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
-	"\x04size\x18\x02 \x01(\x03R\x04size\"\xc5\x04\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size\"\x8a\x05\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x122\n" +
@@ -5813,11 +5846,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\rwarning_count\x18. \x01(\x03R\fwarningCount\x12\x1e\n" +
 	"\n" +
 	"sequential\x18/ \x01(\bR\n" +
-	"sequential\"i\n" +
+	"sequential\x12!\n" +
+	"\flast_ordinal\x180 \x01(\x04R\vlastOrdinal\x12 \n" +
+	"\vtruncations\x181 \x03(\fR\vtruncations\"i\n" +
 	"\aArchive\x12.\n" +
 	"\x03ids\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x03ids\x12\x12\n" +
 	"\x04gone\x18\x02 \x03(\tR\x04gone\x12\x1a\n" +
-	"\bversions\x18- \x01(\bR\bversions\"\xc7\x04\n" +
+	"\bversions\x18- \x01(\bR\bversions\"\xe1\x04\n" +
 	"\x05Split\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -5842,7 +5877,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aproblem\x18- \x01(\tR\aproblem\x12 \n" +
 	"\vinterrupted\x18. \x01(\bR\vinterrupted\x12\x1a\n" +
 	"\breplaces\x18/ \x01(\tR\breplaces\x12\x18\n" +
-	"\awarning\x180 \x01(\tR\awarning\"m\n" +
+	"\awarning\x180 \x01(\tR\awarning\x12\x18\n" +
+	"\aordinal\x181 \x01(\x04R\aordinal\"m\n" +
 	"\x05Stage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12>\n" +
 	"\n" +
@@ -5964,7 +6000,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"swept_last\x18\x18 \x01(\bR\tsweptLast\x12\x12\n" +
 	"\x04lost\x18\x19 \x01(\x03R\x04lost\x128\n" +
-	"\x05times\x18\x1a \x01(\v2\".sabot.checkpoint.v1.SnapshotTimesR\x05times\"\xea\x02\n" +
+	"\x05times\x18\x1a \x01(\v2\".sabot.checkpoint.v1.SnapshotTimesR\x05times\"\x8c\x03\n" +
 	"\vReportSplit\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
@@ -5980,7 +6016,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05added\x18\v \x01(\x04R\x05added\x12\x17\n" +
 	"\aread_us\x18\f \x01(\x03R\x06readUs\x12\x18\n" +
 	"\aproblem\x18- \x01(\tR\aproblem\x12 \n" +
-	"\vinterrupted\x18. \x01(\bR\vinterrupted\"\xde\x02\n" +
+	"\vinterrupted\x18. \x01(\bR\vinterrupted\x12 \n" +
+	"\vtruncations\x18/ \x03(\fR\vtruncations\"\xde\x02\n" +
 	"\x0fReportPartition\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\rR\x05stage\x12\x0e\n" +
 	"\x02lo\x18\x02 \x01(\x04R\x02lo\x12\x0e\n" +

@@ -95,7 +95,11 @@ func (b Buffer) encode() (e *pb.Exchange, body []byte, err error) {
 		for _, rows := range batches {
 			block.Rows += int64(rows.N)
 		}
-		schema, signs := pack.WithMetadata(b.schema, batches, metadata(b.partial, b.timed)...)
+		fields := metadata(b.partial, b.timed)
+		if slices.ContainsFunc(batches, func(rows *batch.Batch) bool { return rows.Positions != nil }) {
+			fields = append(fields, pack.PositionField)
+		}
+		schema, signs := pack.WithMetadata(b.schema, batches, fields...)
 		if body, err = pack.Encode(body, schema, batches); err != nil {
 			return nil, nil, err
 		}

@@ -146,6 +146,7 @@ func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...st
 	if err := g.divide(); err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}
+	g.trackPositions()
 	if err := g.optimize(disabledRules); err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}

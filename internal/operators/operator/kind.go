@@ -25,6 +25,13 @@ type Kind interface {
 	View(n *plan.Node, t *pb.Table) (*View, error)
 }
 
+// Positional is a Kind whose operators can break ties by the positions of rows in the input.
+type Positional interface {
+	// Positions reports whether a bound node uses positions if Node.Positioned is set, and whether
+	// its output rows then keep them.
+	Positions(n *Node) (uses, forwards bool)
+}
+
 // Stateless is embedded by kinds without keyed state.
 type Stateless struct{}
 

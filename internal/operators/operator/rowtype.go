@@ -52,6 +52,9 @@ type Node struct {
 	// Key is the partitioning key of the inputs, named as in the first. It is nil before the first
 	// KeyBy.
 	Key []arrow.Field
+	// Positioned is set if the input has batch.Rows.Positions, and this node or one downstream uses
+	// them. A source must then assign them.
+	Positioned bool
 	Hints
 }
 

@@ -12,6 +12,10 @@ import (
 // TimeColumn holds the event time of a stored row; 0 if the rows have none.
 var TimeColumn = arrow.Field{Name: ":time", Type: types.Int64}
 
+// PositionColumn holds the position of a stored row; see batch.Rows. Table descriptions omit it,
+// because state remains valid if it is added or removed. Rows without it count as the earliest.
+var PositionColumn = arrow.Field{Name: ":position", Type: types.Int64, Nullable: true}
+
 // CopiesColumn counts how often a stored row occurs.
 var CopiesColumn = arrow.Field{Name: ":copies", Type: types.Int64}
 

@@ -16,8 +16,8 @@ import (
 // it also emits the next row that is more than the limit after the last emitted row.
 //
 // A row is buffered until the watermark passes it, because an earlier row may still arrive. The
-// output is therefore append-only and independent of arrival order. Ties go to the row with the
-// smaller values. Without event times, the first row to arrive wins.
+// output is therefore append-only and independent of arrival order. For ties, see
+// rowstore.Order. Without event times, the first row to arrive wins.
 type keepFirst struct {
 	within    base.Time // 0 means one row per key
 	timed     bool
@@ -80,11 +80,10 @@ func newKeepFirst(n *operator.Node, lane operator.Lane) *keepFirst {
 		values.TTLs = []objstate.TTL{ttl}
 	}
 	f.keys.Values(values)
-	f.rows = rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
+	order, table := orderedTable(n, n.Spec.Name+"."+waitingPart, operator.TimeColumn)
+	f.rows, f.order = order.Rows, order
 	if f.timed {
-		table := f.rows.Spec(n.Spec.Name+"."+waitingPart, operator.TimeColumn)
 		f.buffered = f.keys.TimedEntries(table, periodWidth, 0)
-		f.order = rowstore.NewOrder(nil, f.rows, timeOfRow, false)
 	}
 	return f
 }
@@ -175,6 +174,7 @@ func (f *keepFirst) buffer(slot uint32, row int32, at int64) {
 	}
 	entry := f.buffered.Put(slot, due, nil)
 	f.rows.PutRow(f.buffered.Cols, row, entry)
+	f.order.PutPosition(f.buffered.Cols, row, entry)
 	f.buffered.Cols[timeOfRow].Ints[entry] = at
 }
 
@@ -191,6 +191,9 @@ func (f *keepFirst) Watermark(watermark base.Time, out operator.Collector) error
 		}
 		f.markEmitted(slot, at)
 		f.rows.AppendRow(f.out.Builder, 0, f.buffered.Cols, entry)
+		if f.order.Position >= 0 {
+			f.out.AddPosition(f.order.PositionOf(rowstore.Ref{Cols: f.buffered.Cols, At: entry}))
+		}
 		return f.out.Add(1, at, f.keys.Hash(slot), f.keys.Key(slot), out)
 	})
 	if err != nil {

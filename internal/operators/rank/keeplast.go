@@ -51,16 +51,16 @@ type roundPosition struct{ round, at uint32 }
 const firstOfRun, lastOfRun = 0, 1
 
 func newKeepLast(n *operator.Node, lane operator.Lane) *keepLast {
+	order, table := orderedTable(n, n.Spec.Name, operator.RunColumn, operator.TimeColumn)
 	l := &keepLast{
 		within:    base.Time(n.Spec.Top.Within.Microseconds()),
 		keys:      lane.Store.Keys(),
-		rows:      rowstore.NewPacked(n.In[0].Columns.Fields(), 2),
+		rows:      order.Rows,
+		order:     order,
 		watermark: lane.Store.Watermark(),
 	}
 	l.closed, l.latest = operator.AddSaturating(lane.ClosedAt(), l.within), base.NoTime
-	table := l.rows.Spec(n.Spec.Name, operator.RunColumn, operator.TimeColumn)
 	l.runs = l.keys.TimedEntries(table, max(1, l.within/8), 0)
-	l.order = rowstore.NewOrder(nil, l.rows, lastOfRun, true)
 	l.init(n, func() *runsRound { return &runsRound{was: rowstore.NewBuffer(table.Columns())} }, l.emitRound)
 	return l
 }
@@ -133,6 +133,7 @@ func (l *keepLast) Latest() base.Time { return l.latest }
 // set stores the last row of a run.
 func (l *keepLast) set(run uint32, row int32, at int64) {
 	l.rows.PutRow(l.runs.Cols, row, run)
+	l.order.PutPosition(l.runs.Cols, row, run)
 	l.runs.Cols[lastOfRun].Ints[run] = at
 }
 

@@ -3,7 +3,11 @@ package rank
 import (
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -35,4 +39,20 @@ func strategyOf(s *plan.TopSpec, in operator.RowType) strategy {
 		return topOneStrategy
 	}
 	return generalStrategy
+}
+
+// orderedTable returns the order of a node's packed rows, and their table. The operator's own
+// columns come first, and the last of them must be the event time.
+func orderedTable(n *operator.Node, name string, own ...arrow.Field) (*rowstore.Order, objstate.Spec) {
+	time, position := len(own)-1, -1
+	if !n.In[0].Timed {
+		time = -1
+	}
+	if n.Positioned {
+		position, own = len(own), append(own, operator.PositionColumn)
+	}
+	rows := rowstore.NewPacked(n.In[0].Columns.Fields(), len(own))
+	order := rowstore.NewOrder(n.Spec.Top.By, rows, time, n.Spec.Top.Latest)
+	order.Position = position
+	return order, rows.Spec(name, own...)
 }

@@ -168,3 +168,10 @@ func (TopKind) Features(n *operator.Node) operator.Features {
 	}
 	return dictionaries | operator.Prefilters
 }
+
+// Positions implements operator.Positional. Only deduplication by event time uses positions.
+func (TopKind) Positions(n *operator.Node) (uses, forwards bool) {
+	chosen := strategyOf(n.Spec.Top, n.In[0])
+	uses = n.In[0].Timed && n.Spec.Top.By == nil && chosen != generalStrategy && chosen != windowStrategy
+	return uses, chosen == keepFirstStrategy
+}

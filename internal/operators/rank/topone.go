@@ -39,18 +39,14 @@ type replacedRows struct {
 func (r *replacedRows) ChangedKeys() int { return len(r.keys) }
 
 func newTopOne(n *operator.Node, lane operator.Lane) *topOne {
+	order, table := orderedTable(n, n.Spec.Name, operator.TimeColumn)
 	t := &topOne{
 		keys:   lane.Store.Keys(),
-		rows:   rowstore.NewPacked(n.In[0].Columns.Fields(), 1),
+		rows:   order.Rows,
+		order:  order,
 		ranked: n.Spec.Top.Rank != "",
 	}
-	time := 0
-	if !n.In[0].Timed {
-		time = -1
-	}
-	t.order = rowstore.NewOrder(n.Spec.Top.By, t.rows, time, n.Spec.Top.Latest)
 	t.abbreviator = newAbbreviator(n.Spec.Top, n.In[0])
-	table := t.rows.Spec(n.Spec.Name, operator.TimeColumn)
 	t.keys.Values(table)
 	t.init(n, func() *replacedRows { return &replacedRows{rows: rowstore.NewBuffer(table.Columns())} }, t.emitRound)
 	return t
@@ -145,6 +141,7 @@ func (t *topOne) store(b *batch.Batch) {
 		times := t.keys.Cols[t.order.Time].Ints
 		for k, slot := range t.picked {
 			times[slot] = b.Times[t.pick[k]]
+			t.order.PutPosition(t.keys.Cols, t.pick[k], slot)
 		}
 	}
 	t.rows.Put(t.keys.Cols, t.pick, t.picked)

@@ -36,6 +36,11 @@ func (r *ChangeBuilder) AddMetadata(sign int8, time int64, hash uint64, key []by
 	r.hasRetractions = r.hasRetractions || sign < 0
 }
 
+// AddPosition sets the position of the next row. It must be called for all rows or for none.
+func (r *ChangeBuilder) AddPosition(position int64) {
+	r.data.Positions = append(r.data.Positions, position)
+}
+
 // AddAll completes one row without an event time for each key slot.
 func (r *ChangeBuilder) AddAll(keys *objstate.Keys, slots []uint32, sign int8, out operator.Collector) error {
 	for _, slot := range slots {

@@ -13,20 +13,22 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Order is a total order on rows: by the sort columns, then by event time, then by all fields. The
-// tie-breakers make results independent of arrival order. Nulls sort last in both directions.
+// Order is a total order on rows: by the sort columns, then by event time, then by position or
+// else by all fields. The tie-breakers make results independent of arrival order. Nulls sort last
+// in both directions.
 //
 // Each row has an abbreviated key, an int64 derived from its leading sort value. A row with a lower
 // key sorts first, so Compare is needed only if the keys are equal.
 type Order struct {
 	Rows            *Rows
 	Time            int     // table column with the event time, or -1
+	Position        int     // table column that is operator.PositionColumn, or -1
 	AbbreviatedKeys []int64 // parallel to the rows passed to Bind
 
 	by       []sortColumn
 	leading  sortColumn // source of abbreviated keys; field is -1 for the event time
 	timeMask int64      // see reverseMask
-	times    []int64    // event times of the bound batch
+	bound    batch.Rows // event times and positions of the bound batch
 }
 
 type sortColumn struct {
@@ -43,7 +45,7 @@ type Ref struct {
 // NewOrder returns an order by the given columns, which must exist. time is the table column with
 // the event time, or -1. If latest is set, event time sorts in descending order.
 func NewOrder(by []plan.Order, rows *Rows, time int, latest bool) *Order {
-	o := &Order{Rows: rows, Time: time, timeMask: reverseMask(latest)}
+	o := &Order{Rows: rows, Time: time, Position: -1, timeMask: reverseMask(latest)}
 	for _, c := range by {
 		i := slices.IndexFunc(rows.Fields, func(f arrow.Field) bool { return f.Name == c.Column })
 		o.by = append(o.by, sortColumn{i, c.Descending})
@@ -67,7 +69,7 @@ func reverseMask(reverse bool) int64 {
 // Bind sets the batch, which must already be bound to o.Rows, and computes o.AbbreviatedKeys.
 func (o *Order) Bind(b *batch.Batch, rows []int32) {
 	keys := slices.Grow(o.AbbreviatedKeys[:0], len(rows))[:len(rows)]
-	o.times, o.AbbreviatedKeys = b.Times, keys
+	o.bound.Times, o.bound.Positions, o.AbbreviatedKeys = b.Times, b.Positions, keys
 	ints, mask := b.Times, o.timeMask
 	if c := o.leading; c.field >= 0 {
 		v := o.Rows.Input(c.field)
@@ -96,7 +98,7 @@ func (o *Order) AbbreviatedKey(r Ref) int64 {
 
 func (o *Order) timeKey(r Ref) int64 {
 	if r.Cols == nil {
-		return o.times[r.At] ^ o.timeMask
+		return o.bound.Times[r.At] ^ o.timeMask
 	}
 	return r.Cols[o.Time].Ints[r.At] ^ o.timeMask
 }
@@ -121,10 +123,40 @@ func (o *Order) Compare(a, b Ref) int {
 			return d
 		}
 	}
+	if o.Position >= 0 {
+		return cmp.Or(cmp.Compare(o.PositionOf(a)^o.timeMask, o.PositionOf(b)^o.timeMask),
+			cmp.Compare(a.arrival()^o.timeMask, b.arrival()^o.timeMask))
+	}
 	for i := range o.Rows.Fields {
 		if d := CompareValues(o.Rows.Value(a, i), o.Rows.Value(b, i), false); d != 0 {
 			return d
 		}
 	}
 	return 0
+}
+
+// arrival orders the rows of the bound batch after all stored rows.
+func (r Ref) arrival() int64 {
+	if r.Cols != nil {
+		return -1
+	}
+	return int64(r.At)
+}
+
+// PositionOf returns the position of a row, or 0 if it has none.
+func (o *Order) PositionOf(r Ref) int64 {
+	switch {
+	case r.Cols == nil:
+		return o.bound.Position(int(r.At))
+	case o.Position < 0 || !r.Cols[o.Position].Valid[r.At]:
+		return 0
+	}
+	return r.Cols[o.Position].Ints[r.At]
+}
+
+// PutPosition stores the position of a row of the bound batch in a slot, if the order uses it.
+func (o *Order) PutPosition(cols []objstate.Column, row int32, slot uint32) {
+	if o.Position >= 0 {
+		cols[o.Position].Ints[slot], cols[o.Position].Valid[slot] = o.bound.Position(int(row)), true
+	}
 }

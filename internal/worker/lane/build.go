@@ -301,7 +301,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 	// Each lane repeats this walk in the same order, so all lanes agree on the owner of a split.
 	// Ended splits do not advance k, because they would skew the balance of the remaining work.
 	k := 0
-	for _, src := range st.Sources {
+	for index, src := range st.Sources {
 		impl, ok := src.Spec.Impl.(connectors.Source)
 		if !ok {
 			return fmt.Errorf("source %q: %T does not implement connectors.Source",
@@ -309,6 +309,8 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 		}
 		in := &sourceInput{
 			name:         src.Spec.Name,
+			index:        index,
+			positioned:   src.Positioned,
 			spec:         src.Spec.Source,
 			impl:         impl,
 			sharedClient: b.set.clients.Of(src.Spec.Name),

@@ -202,6 +202,9 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	b := batch.FromRecord(norm)
 	norm.Release()
 	b.Source, b.Split, b.FirstRow = s.in.name, string(s.id), first
+	if s.in.positioned {
+		b.Positions = s.positions(first, b.N)
+	}
 	s.in.counts.in += int64(b.N)
 	s.in.flow.Add(int64(b.N), b.Bytes())
 	// The watermark uses bounded out-of-orderness: the highest event time minus MaxDelay. Filtered

@@ -24,6 +24,7 @@ import (
 // sourceInput is one source as read by one lane.
 type sourceInput struct {
 	name         string
+	index        int // among the sources of the job
 	spec         *plan.SourceSpec
 	impl         connectors.Source
 	schema       *arrow.Schema // of the columns that are read
@@ -40,6 +41,7 @@ type sourceInput struct {
 	counts       counts
 	unknown      []*pb.UnknownField // since the lane started
 
+	positioned   bool // its rows need positions
 	sequential   bool // as in pb.Source
 	dictionaries bool // readers may return dictionary-encoded strings
 }
@@ -67,6 +69,7 @@ func (in *sourceInput) setColumns(schema []byte) error {
 type activeSplit struct {
 	in       *sourceInput
 	split    connectors.Split
+	ordinal  uint64 // as in pb.Split
 	reader   connectors.Reader
 	log      *changeLog // reads a captured table in place of reader
 	deferred base.Time  // watermark of unordered rows, which applies once they end
@@ -91,6 +94,21 @@ type activeSplit struct {
 func (s *activeSplit) idle() bool { return s.silence.Idle(s.in.spec.Idle) }
 
 func (s *activeSplit) key() splitKey { return splitKey{s.source, string(s.id), s.added} }
+
+// positions returns batch.Rows.Positions for n rows, starting at row number first. Numbers that
+// exceed their bits saturate, which leaves the rows in their order of arrival.
+func (s *activeSplit) positions(first int64, n int) []int64 {
+	const sourceBits, splitBits, rowBits = 4, 24, 35
+	if s.ordinal >= 1<<splitBits-1 {
+		first = 1 << rowBits
+	}
+	split := int64(min(s.in.index, 1<<sourceBits-1))<<splitBits | int64(min(s.ordinal, 1<<splitBits-1))
+	positions := make([]int64, n)
+	for i := range positions {
+		positions[i] = split<<rowBits | min(first+int64(i), 1<<rowBits-1)
+	}
+	return positions
+}
 
 // noteEmpty records an empty poll and schedules the next. It reports whether the lag is known to be
 // 0.
@@ -184,6 +202,7 @@ func (s *activeSplit) parkable() bool {
 func resumed(in *sourceInput, s *pb.Split) *activeSplit {
 	r := &activeSplit{
 		in:       in,
+		ordinal:  s.Ordinal,
 		deferred: base.NoTime,
 		waits:    len(s.After) > 0,
 		settled:  s.Settled,

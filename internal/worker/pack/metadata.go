@@ -19,6 +19,8 @@ var (
 	KeyField  = arrow.Field{Name: "sabot.key", Type: arrow.BinaryTypes.Binary}
 	TimeField = arrow.Field{Name: "sabot.time", Type: arrow.PrimitiveTypes.Int64}
 	signField = arrow.Field{Name: "sabot.sign", Type: arrow.PrimitiveTypes.Int8}
+
+	PositionField = arrow.Field{Name: "sabot.position", Type: arrow.PrimitiveTypes.Int64}
 )
 
 // WithMetadata replaces each batch with one that has the given metadata columns, followed by a sign
@@ -55,6 +57,10 @@ func metadataColumn(f arrow.Field, b *batch.Batch) arrow.Array {
 		add(b.Keys.Bytes)
 	case f.Name == TimeField.Name:
 		add(arrow.GetBytes(b.Times))
+	case f.Name == PositionField.Name && b.Positions == nil:
+		add(make([]byte, b.N*arrow.Int64SizeBytes))
+	case f.Name == PositionField.Name:
+		add(arrow.GetBytes(b.Positions))
 	case b.Signs != nil:
 		add(arrow.GetBytes(b.Signs))
 	default:
@@ -69,6 +75,9 @@ func metadataColumn(f arrow.Field, b *batch.Batch) arrow.Array {
 // Corrupt error if rec has other columns than expected. The caller releases both rec and the batch.
 func ToBatch(rec arrow.RecordBatch, schema *arrow.Schema, fields ...arrow.Field) (*batch.Batch, error) {
 	got, want := rec.Schema().Fields(), append(schema.Fields(), fields...)
+	if len(got) > len(want) && got[len(want)].Name == PositionField.Name {
+		want = append(want, PositionField)
+	}
 	if len(got) > len(want) {
 		want = append(want, signField)
 	}
@@ -86,6 +95,8 @@ func ToBatch(rec arrow.RecordBatch, schema *arrow.Schema, fields ...arrow.Field)
 			b.Hashes = rowkey.Hash(b.Keys, nil)
 		case TimeField.Name:
 			b.Times = arrow.GetValues[int64](c.Data(), 1)
+		case PositionField.Name:
+			b.Positions = arrow.GetValues[int64](c.Data(), 1)
 		case signField.Name:
 			b.Signs = arrow.GetValues[int8](c.Data(), 1)
 		}
