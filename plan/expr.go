@@ -10,7 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Col returns the value of a column.
+// Col returns the value of a column. If no column has exactly this name, it may differ in case, or
+// be the path of a nested field, such as "customer.address.country".
 func Col(name string) Expr { return Expr{Op: OpCol, Column: name} }
 
 // Lit returns a constant: nil, a bool, an integer, a float, a string, a time.Time or a

@@ -296,7 +296,16 @@ type Expr struct {
 	Part   string        `json:"part,omitempty"`   // OpExtract: see Extract
 	Func   string        `json:"func,omitempty"`   // OpCall: the function's name
 	Name   string        `json:"name,omitempty"`   // output name in a projection
+	Try    bool          `json:"try,omitempty"`    // OpCast: a value that cannot be converted becomes null
+	Path   []Identifier  `json:"-"`                // OpCol: the parts of Column if any is quoted; nil after binding
 }
+
+// AnyDecimal is the Type of a cast to a decimal without a declared scale. The result keeps the
+// scale of an integer, a decimal or a literal, and otherwise has DefaultScale.
+const AnyDecimal = "numeric"
+
+// DefaultScale is the number of decimal places of a value whose exact scale is unknown.
+const DefaultScale = 12
 
 // Literal is a constant. Kind determines which of the other fields holds the value. An empty Kind
 // or "null" is null.

@@ -56,6 +56,9 @@ type Bounds struct {
 type Order struct {
 	Column     string `json:"column"`
 	Descending bool   `json:"descending,omitempty"`
+	NullsFirst bool   `json:"nulls_first,omitempty"` // in either direction
+	// Expr computes the sort key if the input has no such column. It may be nil.
+	Expr *Expr `json:"-"`
 }
 
 // TopSpec selects the first rows of each key.

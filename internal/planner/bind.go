@@ -21,6 +21,7 @@ type binder struct {
 	before  []*Node // the result of the first pass, with all columns; nil during that pass
 	bound   []bool  // by node: binding succeeded
 	bad     []error
+	names   *resolver // nil after the first pass
 }
 
 func (b *binder) problem(n *plan.Node, format string, args ...any) {
@@ -52,6 +53,9 @@ func (b *binder) run() {
 		n := &Node{Node: operator.Node{Spec: spec}}
 		b.nodes = append(b.nodes, n)
 		b.bound = append(b.bound, b.bind(n))
+		if b.names != nil && b.names.edited {
+			return
+		}
 	}
 }
 
@@ -98,6 +102,14 @@ func (b *binder) bind(n *Node) bool {
 		}
 		n.In = append(n.In, table)
 	}
+	if b.names != nil {
+		if err = b.names.before(n); err != nil {
+			b.problems(spec, err)
+		}
+		if spec = n.Spec; err != nil || b.names.edited {
+			return false
+		}
+	}
 	if n.Out, err = kind.Bind(spec, n.In); err != nil {
 		b.problems(spec, err)
 		return false
@@ -114,19 +126,33 @@ func (b *binder) bind(n *Node) bool {
 			n.Out.All = b.before[spec.ID].Out.All
 		}
 	}
+	if b.names != nil {
+		b.names.after(n)
+	}
 	return true
+}
+
+// firstPass resolves the names in a copy of p, and binds that copy to all columns of its sources.
+func firstPass(p *plan.Plan, schemas map[string]*arrow.Schema) *binder {
+	for names := newResolver(p); ; names.edited = false {
+		b := &binder{plan: names.plan, schemas: schemas, names: names}
+		if b.run(); !names.edited {
+			return b
+		}
+	}
 }
 
 // Bind turns a logical plan into an executable graph. schemas holds all columns of each source, by
 // name. The rules in disabledRules are skipped. An error of kind Invalid lists every mistake in the
-// plan. The graph's Plan may have extra nodes for captured tables.
+// plan. The graph's Plan is a copy with resolved names, and may have extra nodes for captured tables
+// and nested keys.
 func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...string) (*Graph, error) {
 	plan, err := planCaptures(plan, schemas)
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}
-	first := &binder{plan: plan, schemas: schemas}
-	first.run()
+	first := firstPass(plan, schemas)
+	plan = first.plan
 	if len(first.bad) > 0 {
 		return nil, base.WithKind(base.Invalid, errors.Join(first.bad...))
 	}

@@ -3,15 +3,15 @@ package parser
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // function builds a call. Special forms take literal arguments or have their own plan operation.
 func function(name string, args []plan.Expr) (plan.Expr, error) {
-	want := map[string]int{"cast": 2, "truncate": 2, "extract": 2, "time": 1}
+	want := map[string]int{"truncate": 2, "extract": 2, "time": 1}
 	if n, ok := want[name]; ok && len(args) != n {
 		return plan.Expr{}, fmt.Errorf("%s takes %d arguments, not %d", name, n, len(args))
 	}
@@ -25,13 +25,6 @@ func function(name string, args []plan.Expr) (plan.Expr, error) {
 			return plan.Expr{}, errors.New("coalesce takes one argument or more")
 		}
 		return plan.Coalesce(all...), nil
-	case "cast":
-		s, err := literal(args[1])
-		t := types.Named(s)
-		if err == nil && t == nil {
-			err = fmt.Errorf("unknown type %q: use one of %s", s, types.AllNames())
-		}
-		return plan.Cast(args[0], t), err
 	case "truncate":
 		s, err := literal(args[1])
 		if err != nil {
@@ -41,7 +34,7 @@ func function(name string, args []plan.Expr) (plan.Expr, error) {
 		return plan.TruncateTime(args[0], d), err
 	case "extract":
 		s, err := literal(args[0])
-		return plan.Extract(s, args[1]), err
+		return plan.Extract(strings.ToLower(s), args[1]), err
 	case "time":
 		s, err := literal(args[0])
 		if err != nil {

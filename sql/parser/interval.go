@@ -6,23 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/sabot-stream/sabot/plan"
 )
-
-// interval parses an interval literal after its keyword: '1 day 12 hours', 3 hours or '1h30m'.
-func (p *parser) interval() (plan.Expr, error) {
-	t := p.next()
-	length := t.text
-	if u := p.peek(); u.kind == word && unitOf(u.text) > 0 {
-		length += " " + p.next().text
-	}
-	d, err := intervalOf(length)
-	if err != nil {
-		return plan.Expr{}, t.errorf("%v", err)
-	}
-	return plan.Lit(d), nil
-}
 
 var intervalPart = regexp.MustCompile(`^\s*(-?\d{1,9})\s*([A-Za-z]+)\s*`)
 

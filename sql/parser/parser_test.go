@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 func TestParse(t *testing.T) {
@@ -17,9 +18,9 @@ func TestParse(t *testing.T) {
 	for text, want := range map[string]sabot.Expr{
 		"delay":                       col("delay"),
 		"a.b_1":                       col("a.b_1"),
-		"`a b``c`":                    col("a b`c"),
+		"`a b``c`":                    plan.ColumnPath(plan.Identifier{Name: "a b`c", Quoted: true}),
 		"'it''s'":                     lit("it's"),
-		`"x"`:                         lit("x"),
+		`"x"`:                         plan.ColumnPath(plan.Identifier{Name: "x", Quoted: true}),
 		"12":                          lit(int64(12)),
 		"1.5e-3":                      lit(1.5e-3),
 		"true":                        lit(true),
@@ -43,7 +44,7 @@ func TestParse(t *testing.T) {
 		"a not in ('x')":              call("in", col("a"), "x").Not(),
 		"a between b + 1 and c and d": call("between", col("a"), col("b").Add(lit(int64(1))), col("c")).And(col("d")),
 		"a || '-' || b = c":           concat(concat(col("a"), lit("-")), col("b")).Eq(col("c")),
-		"body ->> '$.user' = 'x'":     call("json_text", col("body"), "$.user").Eq(lit("x")),
+		"body ->> '$.user' = 'x'":     call("->>", col("body"), "$.user").Eq(lit("x")),
 		"case when a > 0 then b when c then 2 else d end + 1": sabot.If(col("a").Gt(lit(int64(0))), col("b"),
 			sabot.If(col("c"), lit(int64(2)), col("d"))).Add(lit(int64(1))),
 		"CASE a WHEN 1 THEN 'x' END":          sabot.If(col("a").Eq(lit(int64(1))), "x", nil),
@@ -71,21 +72,17 @@ func TestParseErrors(t *testing.T) {
 		"'abc":                    "at 1: the quote is not closed",
 		"a ! b":                   `at 3: unexpected character "!"`,
 		"a < b < c":               "comparisons do not chain",
-		"99999999999999999999":    "does not fit into int64",
-		"1.2.3":                   "is not a valid float64",
+		"1.2.3":                   "expected an operator",
 		"a in ()":                 "expected a value",
 		"a between 1":             `expected "and"`,
-		"a not b":                 `expected "like", "in" or "between" after "not"`,
-		"cast(a)":                 "cast takes 2 arguments, not 1",
-		"cast(a, 'decimal')":      `unknown type "decimal"`,
+		"a not b":                 `expected "like", "similar to", "in" or "between"`,
+		"cast(a)":                 `expected "as"`,
 		"cast(a, b)":              "a string literal",
 		"truncate(a, 'an hour')":  "is not a valid duration",
 		"interval '2 months'":     `"months" is not an interval unit: use days`,
 		"interval 'an hour'":      "is not a valid interval, such as '7 days'",
 		"interval '999999 weeks'": "is too long",
 		"time('yesterday')":       "takes a timestamp",
-		"extract(hour from t)":    "write the part in quotes, as in extract('hour', t)",
-		"a::int64":                "at 2: write cast(a as TYPE)",
 		"coalesce()":              "one argument or more",
 		"a is 5":                  `expected "null"`,
 		"and":                     `expected a value, not "and"`,

@@ -2,8 +2,11 @@ package parser
 
 import (
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -12,120 +15,208 @@ type kind uint8
 const (
 	end    kind = iota
 	word        // a name or a keyword
-	quoted      // a name in backquotes
+	quoted      // a name in double quotes or backquotes
 	number
 	text
 	symbol
 )
 
 type token struct {
+	Span
 	kind kind
-	text string
-	at   int // offset in bytes
+	text string // without quotes and escapes
+	key  string // a symbol, or a word in lower case; empty for other kinds
 }
 
 func (t token) String() string {
 	if t.kind == end {
 		return "the end"
 	}
-	return fmt.Sprintf("%q", t.text)
+	return fmt.Sprintf("%.40q", t.text)
 }
 
-func (t token) errorf(format string, args ...any) error {
-	return fmt.Errorf("at %d: %s", t.at+1, fmt.Sprintf(format, args...))
+// symbols lists longer symbols first, so that the longest match wins.
+var symbols = strings.Fields(`!~~* ->> #>> !~* !~~ ~~* ||/ == != <> <= >= || -> #> #- ?| ?& @> <@ && << >> !~ ~* ~~
+	|/ ^@ :: := => = < > + - * / % ^ & | # ~ @ ? ( ) [ ] { } , . : ;`)
+
+var (
+	numeral     = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?`)
+	dollarQuote = regexp.MustCompile(`^\$([\pL_][\pL\d_]*)?\$`)
+	escapeCode  = regexp.MustCompile(`^([0-7]{1,3}|x[[:xdigit:]]{1,2}|u[[:xdigit:]]{4}|U[[:xdigit:]]{8})`)
+	lineBreak   = regexp.MustCompile(`^[ \t]*[\r\n]\s*'`)
+)
+
+type scanner struct {
+	source string
+	at     int
 }
 
-var symbols = map[string]bool{
-	"==": true, "!=": true, "<>": true, "<=": true, ">=": true, "=": true, "<": true, ">": true,
-	"+": true, "-": true, "*": true, "/": true, "%": true, "||": true, "->>": true,
-	"(": true, ")": true, ",": true,
+// scan tokenizes the source. The last token always has the kind end.
+func scan(source string) (out []token) {
+	s := scanner{source: source}
+	var last token
+	for s.skipSpace(); s.at < len(source); s.skipSpace() {
+		t := token{Span: Span{Start: s.at}}
+		t.kind, t.text = s.token(last)
+		if t.End = s.at; t.kind == word || t.kind == symbol {
+			t.key = strings.ToLower(t.text)
+		}
+		if t.kind == quoted && t.text == "" {
+			failAt(source, t.Start, "a quoted name cannot be empty: write '' for an empty string")
+		}
+		if !utf8.ValidString(t.text) {
+			failAt(source, t.Start, "the text is not valid UTF-8")
+		}
+		out, last = append(out, t), t
+	}
+	return append(out, token{Span: Span{len(source), len(source)}})
 }
 
-// scan tokenizes an expression. The last token always has the kind end.
-func scan(s string) ([]token, error) {
-	var out []token
-	for i := 0; i < len(s); {
-		r, size := utf8.DecodeRuneInString(s[i:])
-		t := token{at: i}
+func (s *scanner) rest() string { return s.source[s.at:] }
+
+func (s *scanner) advance(n int) string {
+	s.at += n
+	return s.source[s.at-n : s.at]
+}
+
+func (s *scanner) take(prefix string) bool {
+	found := strings.HasPrefix(s.rest(), prefix)
+	if found {
+		s.at += len(prefix)
+	}
+	return found
+}
+
+func (s *scanner) takeWhile(ok func(rune) bool) string {
+	return s.advance(len(s.rest()) - len(strings.TrimLeftFunc(s.rest(), ok)))
+}
+
+// skipSpace skips white space and comments. Block comments nest.
+func (s *scanner) skipSpace() {
+	for {
+		s.takeWhile(unicode.IsSpace)
+		if s.take("--") {
+			s.takeWhile(func(r rune) bool { return r != '\n' })
+			continue
+		}
+		start := s.at
+		if !s.take("/*") {
+			return
+		}
+		for depth := 1; depth > 0; {
+			switch {
+			case s.take("/*"):
+				depth++
+			case s.take("*/"):
+				depth--
+			case s.rest() == "":
+				failAt(s.source, start, "the comment is not closed")
+			default:
+				s.at++
+			}
+		}
+	}
+}
+
+func inWord(r rune) bool {
+	return r == '_' || r == '$' || unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark)
+}
+
+// token consumes the token that follows last.
+func (s *scanner) token(last token) (kind, string) {
+	r, _ := utf8.DecodeRuneInString(s.rest())
+	start, adjacent := s.at, last.End == s.at
+	switch {
+	case s.take("e'"), s.take("E'"):
+		return text, s.quotation(start, "'", true)
+	case s.take("'"):
+		return text, s.quotation(start, "'", false)
+	case r == '"' || r == '`':
+		return quoted, s.quotation(start, s.advance(1), false)
+	// Flattened columns may have names such as tags.0, in which .0 is not a number.
+	case r == '.' && adjacent && last.kind == word:
+		return symbol, s.advance(1)
+	case r == '_' || unicode.IsLetter(r) || adjacent && last.key == "." && inWord(r):
+		return word, s.takeWhile(inWord)
+	}
+	if digits := numeral.FindString(s.rest()); digits != "" {
+		return number, s.advance(len(digits))
+	}
+	if tag := dollarQuote.FindString(s.rest()); tag != "" {
+		body, _, closed := strings.Cut(s.rest()[len(tag):], tag)
+		if !closed {
+			failAt(s.source, start, "the quote is not closed")
+		}
+		s.at += len(body) + 2*len(tag)
+		return text, body
+	}
+	for _, candidate := range symbols {
+		if s.take(candidate) {
+			return symbol, candidate
+		}
+	}
+	failAt(s.source, start, "unexpected character %q", string(r))
+	return end, ""
+}
+
+// quotation consumes the rest of a quoted token that began at start, and returns its value.
+func (s *scanner) quotation(start int, quote string, escapes bool) string {
+	var b []byte
+	for {
 		switch {
-		case unicode.IsSpace(r):
-			i += size
-			continue
-		case r == '_' || unicode.IsLetter(r):
-			t.kind = word
-			t.text = leading(s[i:], func(r rune) bool {
-				return r == '_' || r == '.' || unicode.IsLetter(r) || unicode.IsDigit(r)
-			})
-			i += len(t.text)
-		case r >= '0' && r <= '9' || r == '.':
-			t.kind, t.text = number, numeral(s[i:])
-			i += len(t.text)
-		case r == '\'' || r == '"' || r == '`':
-			body, n, ok := quotation(s[i:], byte(r))
-			if !ok {
-				return nil, t.errorf("the quote is not closed")
+		case s.rest() == "":
+			failAt(s.source, start, "the quote is not closed")
+		case s.take(quote + quote):
+			b = append(b, quote...)
+		case s.take(quote):
+			// SQL concatenates string literals that are separated by a line break.
+			gap := lineBreak.FindString(s.rest())
+			if gap == "" || quote != "'" {
+				return string(b)
 			}
-			// Unlike in standard SQL, double quotes delimit a string. Only backticks quote a column
-			// name.
-			if t.kind, t.text = text, body; r == '`' {
-				t.kind = quoted
-			}
-			i += n
+			s.at += len(gap)
+		case escapes && len(s.rest()) > 1 && s.take(`\`):
+			b = s.appendEscape(b)
 		default:
-			t.kind, t.text = symbol, s[i:i+size]
-			// The longest match wins, or <= would be split into two tokens.
-			for _, n := range []int{2, 3} {
-				if i+n <= len(s) && symbols[s[i:i+n]] {
-					t.text = s[i : i+n]
-				}
-			}
-			if strings.HasPrefix(s[i:], "::") {
-				return nil, t.errorf("write cast(a as TYPE) instead of a::TYPE")
-			}
-			if !symbols[t.text] {
-				return nil, t.errorf("unexpected character %q", t.text)
-			}
-			i += len(t.text)
+			b = append(b, s.advance(1)...)
 		}
-		out = append(out, t)
 	}
-	return append(out, token{at: len(s)}), nil
 }
 
-// leading returns the longest prefix of characters for which ok returns true.
-func leading(s string, ok func(rune) bool) string {
-	if i := strings.IndexFunc(s, func(r rune) bool { return !ok(r) }); i >= 0 {
-		return s[:i]
+// appendEscape decodes the escape sequence after a backslash.
+func (s *scanner) appendEscape(b []byte) []byte {
+	start, c := s.at-1, s.rest()[0]
+	code := s.code()
+	switch {
+	case c == 'u' || c == 'U':
+		if utf16.IsSurrogate(code) && s.take(`\`) {
+			if pair := utf16.DecodeRune(code, s.code()); pair != utf8.RuneError {
+				code = pair
+			}
+		}
+		if !utf8.ValidRune(code) {
+			failAt(s.source, start, `invalid Unicode escape: write \uXXXX or \UXXXXXXXX`)
+		}
+		return utf8.AppendRune(b, code)
+	case code >= 0:
+		return append(b, byte(code))
 	}
-	return s
+	if i := strings.IndexByte("bfnrt", c); i >= 0 {
+		c = "\b\f\n\r\t"[i]
+	}
+	s.at++
+	return append(b, c)
 }
 
-// numeral returns the number at the start of s: digits, a decimal point and an exponent.
-func numeral(s string) string {
-	for i := range len(s) {
-		c := s[i]
-		sign := (c == '+' || c == '-') && i > 0 && (s[i-1] == 'e' || s[i-1] == 'E')
-		if !sign && (c < '0' || c > '9') && c != '.' && c != 'e' && c != 'E' {
-			return s[:i]
-		}
+// code consumes an octal or hexadecimal character code. It returns -1 if there is none.
+func (s *scanner) code() rune {
+	digits, base := s.advance(len(escapeCode.FindString(s.rest()))), 8
+	if digits != "" && digits[0] > '7' {
+		digits, base = digits[1:], 16
 	}
-	return s
-}
-
-// quotation returns the quoted text at the start of s, and its length including the quotes.
-func quotation(s string, quote byte) (body string, n int, ok bool) {
-	var b strings.Builder
-	for i := 1; i < len(s); i++ {
-		if s[i] != quote {
-			b.WriteByte(s[i])
-			continue
-		}
-		if i+1 < len(s) && s[i+1] == quote {
-			b.WriteByte(quote)
-			i++
-			continue
-		}
-		return b.String(), i + 1, true
+	n, err := strconv.ParseInt(digits, base, 32)
+	if err != nil {
+		return -1
 	}
-	return "", 0, false
+	return rune(n)
 }

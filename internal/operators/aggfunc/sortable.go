@@ -28,7 +28,8 @@ func (g *List) Sortable(name string) bool {
 
 // SortKeys returns a normalized key for the named aggregate's result in each slot. Smaller keys
 // sort first, and nulls last. It reuses dst.
-func (g *List) SortKeys(name string, descending bool, cols []objstate.Column, slots []uint32, dst []int64) []int64 {
+func (g *List) SortKeys(name string, descending, nullsFirst bool, cols []objstate.Column, slots []uint32,
+	dst []int64) []int64 {
 	i := g.index(name)
 	a, acc := g.aggs[i].(sortable), g.acc(i, cols)
 	dst = slices.Grow(dst[:0], len(slots))[:len(slots)]
@@ -43,7 +44,7 @@ func (g *List) SortKeys(name string, descending bool, cols []objstate.Column, sl
 		return dst
 	}
 	for k, s := range slots {
-		dst[k] = rowstore.AbbreviatedKey(a.result(acc, s), descending)
+		dst[k] = rowstore.AbbreviatedKey(a.result(acc, s), descending, nullsFirst)
 	}
 	return dst
 }

@@ -49,6 +49,7 @@ type Limit struct {
 	N          int
 	By         string // an aggregate of the window
 	Descending bool
+	NullsFirst bool
 }
 
 func (l *Limit) String() string {

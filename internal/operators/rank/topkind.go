@@ -100,6 +100,9 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		if o.Descending {
 			order += " desc"
 		}
+		if o.NullsFirst {
+			order += " nulls first"
+		}
 		order += ", "
 	}
 	if order += "time"; spec.Latest {

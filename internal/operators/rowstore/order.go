@@ -34,6 +34,7 @@ type Order struct {
 type sortColumn struct {
 	field      int
 	descending bool
+	nullsFirst bool
 }
 
 // Ref refers to slot At of a table or, if Cols is nil, to row At of the bound batch.
@@ -48,7 +49,7 @@ func NewOrder(by []plan.Order, rows *Rows, time int, latest bool) *Order {
 	o := &Order{Rows: rows, Time: time, Position: -1, timeMask: reverseMask(latest)}
 	for _, c := range by {
 		i := slices.IndexFunc(rows.Fields, func(f arrow.Field) bool { return f.Name == c.Column })
-		o.by = append(o.by, sortColumn{i, c.Descending})
+		o.by = append(o.by, sortColumn{i, c.Descending, c.NullsFirst})
 	}
 	if len(by) > 0 {
 		o.leading = o.by[0]
@@ -93,7 +94,7 @@ func (o *Order) AbbreviatedKey(r Ref) int64 {
 	if o.leading.field < 0 {
 		return o.timeKey(r)
 	}
-	return AbbreviatedKey(o.Rows.Value(r, o.leading.field), o.leading.descending)
+	return AbbreviatedKey(o.Rows.Value(r, o.leading.field), o.leading.descending, o.leading.nullsFirst)
 }
 
 func (o *Order) timeKey(r Ref) int64 {
@@ -106,7 +107,11 @@ func (o *Order) timeKey(r Ref) int64 {
 // CompareBy compares two rows by the sort columns only. It returns 0 for ties.
 func (o *Order) CompareBy(a, b Ref) int {
 	for _, c := range o.by {
-		if d := CompareValues(o.Rows.Value(a, c.field), o.Rows.Value(b, c.field), c.descending); d != 0 {
+		x, y := o.Rows.Value(a, c.field), o.Rows.Value(b, c.field)
+		if d := CompareValues(x, y, c.descending); d != 0 {
+			if c.nullsFirst && (x.Kind == nullValue || y.Kind == nullValue) {
+				return -d
+			}
 			return d
 		}
 	}

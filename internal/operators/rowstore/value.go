@@ -101,11 +101,11 @@ func CompareValues(a, b Value, descending bool) int {
 }
 
 // AbbreviatedKey maps a value to an int64 such that a lower key implies an earlier value.
-func AbbreviatedKey(c Value, descending bool) int64 {
+func AbbreviatedKey(c Value, descending, nullsFirst bool) int64 {
 	key := c.I
 	switch c.Kind {
 	case nullValue:
-		return math.MaxInt64
+		return math.MaxInt64 ^ reverseMask(nullsFirst)
 	case FloatValue:
 		key = int64(floatBits(c.F))
 		if key < 0 { // floats are sign-magnitude

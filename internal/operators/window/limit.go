@@ -30,7 +30,7 @@ func LimitOf(window *operator.Node, key []string, top *plan.TopSpec) *operator.L
 	if err != nil || !aggs.Sortable(by.Column) {
 		return nil
 	}
-	return &operator.Limit{N: top.N, By: by.Column, Descending: by.Descending}
+	return &operator.Limit{N: top.N, By: by.Column, Descending: by.Descending, NullsFirst: by.NullsFirst}
 }
 
 // topFilter discards results that cannot be in the top N of their window.
@@ -48,7 +48,7 @@ func (b *topFilter) keep(end base.Time, cols []objstate.Column, slots []uint32) 
 	if end != b.end {
 		b.end, b.top = end, b.top[:0]
 	}
-	b.all = b.aggs.SortKeys(b.limit.By, b.limit.Descending, cols, slots, b.all)
+	b.all = b.aggs.SortKeys(b.limit.By, b.limit.Descending, b.limit.NullsFirst, cols, slots, b.all)
 	for _, key := range b.all {
 		if n := len(b.top); n == b.limit.N {
 			if key >= b.top[n-1] {

@@ -1,0 +1,75 @@
+package parser
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// typeName parses a type, such as double precision, numeric(10, 2) or struct(a int, b text[]).
+func (p *parser) typeName() *TypeName {
+	defer p.descend()()
+	start := p.peek(0).Start
+	t := &TypeName{Name: p.takeAny("double precision", "character varying")}
+	if t.Name == "" && p.peek(0).kind == text {
+		t.Name = strings.ToLower(p.next().text)
+	} else if t.Name == "" {
+		t.Name = strings.ToLower(p.identifier().Name)
+	}
+	if p.take("(") {
+		p.until(")", func() { p.typeArgument(t) })
+	}
+	if zone := p.takeAny("with time zone", "without time zone"); zone != "" {
+		t.Name += " " + zone
+	}
+	// As in Postgres, the declared length of an array is ignored.
+	for t.Span = p.spanFrom(start); p.sees("[") || p.take("array"); {
+		if p.take("[") {
+			if p.peek(0).kind == number {
+				p.next()
+			}
+			p.expect("]")
+		}
+		t = &TypeName{Span: p.spanFrom(start), Name: "array", Children: []*TypeName{t}}
+	}
+	return t
+}
+
+func (p *parser) typeArgument(t *TypeName) {
+	switch t.Name {
+	case "struct":
+		t.Fields = append(t.Fields, p.identifier().Name)
+		t.Children = append(t.Children, p.typeName())
+	case "map":
+		t.Children = append(t.Children, p.typeName())
+	default:
+		n, err := strconv.Atoi(p.peek(0).text)
+		if err != nil || p.peek(0).kind != number {
+			p.expected("an integer")
+		}
+		p.next()
+		t.Modifiers = append(t.Modifiers, n)
+	}
+}
+
+// seesTypedLiteral reports whether a type and a string follow, as in date '2024-02-29'.
+func (p *parser) seesTypedLiteral() bool {
+	next := p.peek(1)
+	return next.kind == text || p.sees("interval") && next.kind == number || p.sees("double", "precision") ||
+		(next.key == "with" || next.key == "without") && p.peek(2).key == "time"
+}
+
+var intervalUnits = strings.Fields("year quarter month week day hour minute second millisecond microsecond")
+
+// typedLiteral parses a type and a string. A unit after an interval becomes part of the string.
+func (p *parser) typedLiteral() Expr {
+	t := p.typeName()
+	if k := p.peek(0).kind; k != text && k != number {
+		p.expected("a string")
+	}
+	value := p.next()
+	if t.Name == "interval" && slices.Contains(intervalUnits, strings.TrimSuffix(p.peek(0).key, "s")) {
+		value.text += " " + p.next().key
+	}
+	return &Cast{Of: &Literal{value.Span, StringLiteral, value.text}, Type: t}
+}
