@@ -70,17 +70,23 @@ func TextualColumns(s *arrow.Schema) map[string]TextualType {
 	return types
 }
 
-// KeepTypes changes each time column in fields back to the type that the run has recorded for it,
-// unless the user has declared the column. Earlier versions read times of day as strings or
-// integers, and a run's state and outputs must keep their types. Both k and declared may be nil.
+// KeepTypes changes each time, nested or json column in fields back to the type that the run has
+// recorded for it, unless the user has declared the column. Earlier versions read such values as
+// strings or integers, and a run's state and outputs must keep their types. A struct also
+// keeps its recorded fields when its schema evolves. Both k and declared may be nil.
 func (k *Known) KeepTypes(fields []arrow.Field, declared *arrow.Schema) []arrow.Field {
 	if k == nil || k.Schema == nil {
 		return fields
 	}
 	for i, f := range fields {
 		was, ok := k.Schema.FieldsByName(f.Name)
-		if ok && f.Type.ID() == arrow.TIME64 && (types.IsString(was[0].Type) || types.IsInteger(was[0].Type)) &&
-			(declared == nil || !declared.HasField(f.Name)) {
+		if !ok || declared != nil && declared.HasField(f.Name) {
+			continue
+		}
+		composite := types.IsNested(f.Type) || types.IsJSON(f.Type)
+		isStruct := func(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }
+		if old := was[0].Type; f.Type.ID() == arrow.TIME64 && (types.IsString(old) || types.IsInteger(old)) ||
+			composite && (old.ID() == arrow.STRING || types.Contains(old, isStruct)) {
 			fields[i].Type = was[0].Type
 		}
 	}

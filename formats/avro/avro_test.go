@@ -12,6 +12,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/registry"
@@ -47,7 +49,7 @@ func decode(t *testing.T, d formats.Decoder, schema *arrow.Schema, messages ...[
 		}
 		values := make([]string, schema.NumFields())
 		for i, c := range to.Build() {
-			values[i] = schema.Field(i).Name + "=" + c.ValueStr(0)
+			values[i] = schema.Field(i).Name + "=" + firstValue(c)
 			c.Release()
 		}
 		lines = append(lines, strings.Join(values, " "))
@@ -359,7 +361,7 @@ func TestDefaults(t *testing.T) {
 		message := append(registry.AppendHeader(nil, old), "\x02a"...)
 		for range 10 { // map order must not vary between replays
 			want(t, rowsOf(t, avro.Format{Registry: server.Client()}, formats.Topic{Name: "t"}, message),
-				`a=a order-id=9007199254740993 m={"a":3,"default":2,"z":1} r={"id":1,"store":"s"} u=x d=-0.01 n=5`)
+				`a=a order-id=9007199254740993 m={"a":3,"default":2,"z":1} r={"id":1,"store":"s"} u="x" d=-0.01 n=5`)
 		}
 	}
 }
@@ -376,4 +378,14 @@ func TestSinkRefusesNullOnlyUnion(t *testing.T) {
 	if _, err := (avro.Format{Schema: `["null"]`}).NewEncoder(t.Context(), formats.Topic{}, rows); err == nil {
 		t.Error("the encoder accepts a column that it cannot write")
 	}
+}
+
+func firstValue(c arrow.Array) string {
+	if c.IsNull(0) {
+		return "(null)"
+	}
+	if t := c.DataType(); types.IsNested(t) || types.IsJSON(t) {
+		return types.Format(t, vector.ValueAt(c, 0))
+	}
+	return c.ValueStr(0)
 }

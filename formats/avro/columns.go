@@ -15,7 +15,7 @@ import (
 
 var timestamp = &arrow.TimestampType{Unit: arrow.Microsecond}
 
-// columnType returns the lossless column type for a schema. Complex types become JSON strings.
+// columnType returns the lossless column type for a scalar schema.
 func columnType(s *schema) arrow.DataType {
 	if s.timeUnit != 0 {
 		return types.Time
@@ -44,22 +44,6 @@ func columnType(s *schema) arrow.DataType {
 		if s.logical == "" {
 			return arrow.BinaryTypes.Binary
 		}
-	case union:
-		// A column has one type, so a union stays typed only if all of its non-null branches agree.
-		var t arrow.DataType
-		for _, b := range s.branches {
-			if b.kind == null {
-				continue
-			}
-			if bt := columnType(b); t == nil || arrow.TypeEqual(t, bt) {
-				t = bt
-			} else {
-				return arrow.BinaryTypes.String
-			}
-		}
-		if t != nil {
-			return t
-		}
 	}
 	return arrow.BinaryTypes.String
 }
@@ -67,22 +51,20 @@ func columnType(s *schema) arrow.DataType {
 // read appends the next value of a message to a column.
 type read func(to *batch.Builder, in *input)
 
-// reader compiles the conversion from an Avro type to a column, or fails if they are incompatible.
-func reader(s *schema, c formats.Column) (read, error) {
+// scalarReader compiles the conversion of a scalar, or of any value to a string column.
+func scalarReader(s *schema, c *formats.Column) (read, error) {
 	id := c.Type.ID()
 	switch {
-	case s.kind == union:
-		return unionReader(s, c)
 	case s.kind == null:
-		return func(to *batch.Builder, in *input) { appendNull(to, in, &c) }, nil
+		return func(to *batch.Builder, in *input) { appendNull(to, in, c) }, nil
 	case id == arrow.STRING:
-		return stringReader(s, c.At), nil
+		return stringReader(s, c), nil
 	case s.kind == str && id == arrow.BINARY: // Avro widens strings to bytes
 		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, in.bytes()) }, nil
 	case s.kind == str: // as in JSON, parse the string as the column's type
 		return func(to *batch.Builder, in *input) {
 			if b := in.text(); in.err == nil {
-				if err := formats.AppendText(to, &c, b); err != nil {
+				if err := formats.AppendText(to, c, b); err != nil {
 					in.fail(err)
 				}
 			}
@@ -101,6 +83,13 @@ func reader(s *schema, c formats.Column) (read, error) {
 		return decimalReader(s, c), nil
 	case arrow.IsInteger(id) && (s.kind == integer || s.kind == long):
 		return integerReader(c), nil
+	case arrow.IsInteger(id) && s.logical == "decimal": // as generated for uint64
+		return func(to *batch.Builder, in *input) {
+			in.buf = in.appendJSON(in.buf[:0], s, jsonStyle)
+			if err := formats.AppendText(to, c, in.buf); err != nil {
+				in.fail(err)
+			}
+		}, nil
 	case arrow.IsFloating(id) && s.kind == integer, arrow.IsFloating(id) && s.kind == long:
 		return func(to *batch.Builder, in *input) { to.AppendFloat(c.At, float64(in.long())) }, nil
 	case arrow.IsFloating(id) && s.kind == float:
@@ -108,7 +97,8 @@ func reader(s *schema, c formats.Column) (read, error) {
 	case arrow.IsFloating(id) && s.kind == double:
 		return func(to *batch.Builder, in *input) { to.AppendFloat(c.At, in.double()) }, nil
 	}
-	return nil, formats.BadValue(c.Name, "column %q is %s, but its values are of the Avro type %s", c.Name, c.Type, s)
+	return nil, formats.BadValue(c.Name, "column %q is %s, but its values are of the Avro type %s", c.Name,
+		types.Name(c.Type), s)
 }
 
 // String returns the type for messages.
@@ -128,29 +118,7 @@ func appendNull(to *batch.Builder, in *input, c *formats.Column) {
 	}
 }
 
-func unionReader(s *schema, c formats.Column) (read, error) {
-	branches := make([]read, len(s.branches))
-	for i, b := range s.branches {
-		var err error
-		if branches[i], err = reader(b, c); err != nil {
-			return nil, err
-		}
-		if s.ambiguous(b) { // only a string column can hold such a branch
-			var scratch []byte
-			branches[i] = func(to *batch.Builder, in *input) {
-				scratch = in.appendBranch(scratch[:0], s, b)
-				to.AppendBytes(c.At, scratch)
-			}
-		}
-	}
-	return func(to *batch.Builder, in *input) {
-		if k := in.branch(s); in.err == nil {
-			branches[k](to, in)
-		}
-	}, nil
-}
-
-func integerReader(c formats.Column) read {
+func integerReader(c *formats.Column) read {
 	lo, hi := int64(math.MinInt64), int64(math.MaxInt64)
 	bits, unsigned := c.Type.(arrow.FixedWidthDataType).BitWidth(), arrow.IsUnsignedInteger(c.Type.ID())
 	switch {
@@ -170,7 +138,7 @@ func integerReader(c formats.Column) read {
 	}
 }
 
-func timeOfDayReader(s *schema, c formats.Column) read {
+func timeOfDayReader(s *schema, c *formats.Column) read {
 	return func(to *batch.Builder, in *input) {
 		v := in.long()
 		if v < 0 || v > types.MicrosPerDay/s.timeUnit {
@@ -180,7 +148,7 @@ func timeOfDayReader(s *schema, c formats.Column) read {
 	}
 }
 
-func decimalReader(s *schema, c formats.Column) read {
+func decimalReader(s *schema, c *formats.Column) read {
 	t := c.Type.(*arrow.Decimal128Type)
 	return func(to *batch.Builder, in *input) {
 		v, ok := in.decimal(s)
@@ -198,22 +166,22 @@ func decimalReader(s *schema, c formats.Column) read {
 
 // stringReader reads any type into a string column: strings and symbols verbatim, timestamps as RFC
 // 3339, and other values as JSON.
-func stringReader(s *schema, at int) read {
+func stringReader(s *schema, c *formats.Column) read {
 	switch {
 	case s.kind == str:
-		return func(to *batch.Builder, in *input) { to.AppendBytes(at, in.text()) }
+		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, in.text()) }
 	case s.kind == enum:
-		return func(to *batch.Builder, in *input) { to.AppendString(at, in.symbol(s)) }
+		return func(to *batch.Builder, in *input) { to.AppendString(c.At, in.symbol(s)) }
 	case s.kind == octets && s.logical == "":
-		return func(to *batch.Builder, in *input) { to.AppendBytes(at, in.text()) }
+		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, in.text()) }
 	}
 	return func(to *batch.Builder, in *input) {
-		in.buf = in.appendJSON(in.buf[:0], s)
+		in.buf = in.appendJSON(in.buf[:0], s, stringStyle)
 		b := in.buf
 		if len(b) > 1 && b[0] == '"' { // a time or a UUID, which has no escapes
 			b = b[1 : len(b)-1]
 		}
-		to.AppendBytes(at, b)
+		to.AppendBytes(c.At, b)
 	}
 }
 

@@ -6,27 +6,68 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// schemaText generates a record schema. By convention, a single-column key is a bare value instead.
-func schemaText(t formats.Topic, rows *arrow.Schema) string {
-	var s any
-	if t.Key && rows.NumFields() == 1 {
+// generator derives a schema from columns.
+type generator struct {
+	// wide makes top-level uint64 columns decimals, like nested ones. Messages use long instead,
+	// because running jobs have registered that type.
+	wide  bool
+	names map[string]bool // of the records defined so far
+}
+
+// schemaText generates a record schema. By convention, a single scalar key is a bare value instead.
+func (g *generator) schemaText(t formats.Topic, rows *arrow.Schema) string {
+	g.names = map[string]bool{}
+	s := g.record(nameOf(t), rows.Fields(), g.wide)
+	if t.Key && rows.NumFields() == 1 && !types.IsNested(rows.Field(0).Type) {
 		s = typeOf(rows.Field(0).Type)
-	} else {
-		fields := []any{}
-		for _, f := range rows.Fields() {
-			field := map[string]any{"name": f.Name, "type": typeOf(f.Type)}
-			if f.Nullable {
-				field["type"], field["default"] = []any{"null", field["type"]}, nil
-			}
-			fields = append(fields, field)
-		}
-		s = map[string]any{"type": "record", "name": nameOf(t), "fields": fields}
 	}
 	text, _ := json.Marshal(s) // maps and strings always have a JSON form
 	return string(text)
+}
+
+// record defines a record. Its name derives from its path, and so survives the addition of fields.
+func (g *generator) record(name string, columns []arrow.Field, wide bool) any {
+	for g.names[name] {
+		name += "_"
+	}
+	g.names[name] = true
+	fields := []any{}
+	for _, f := range columns {
+		path := nameOf(formats.Topic{Name: name + "_" + f.Name})
+		field := map[string]any{"name": f.Name, "type": g.typeOf(path, f.Type, wide)}
+		if f.Nullable {
+			field["type"], field["default"] = []any{null, field["type"]}, nil
+		}
+		fields = append(fields, field)
+	}
+	return map[string]any{"type": record, "name": name, "fields": fields}
+}
+
+// typeOf maps any column type to an Avro type. With wide, uint64 becomes a decimal.
+func (g *generator) typeOf(path string, t arrow.DataType, wide bool) any {
+	switch t := t.(type) {
+	case *arrow.StructType:
+		return g.record(path, t.Fields(), true)
+	case *arrow.ListType:
+		return map[string]any{"type": list, "items": []any{null, g.typeOf(path, t.Elem(), true)}}
+	case *arrow.MapType:
+		if t.KeyType().ID() == arrow.STRING {
+			return map[string]any{"type": mapping, "values": []any{null, g.typeOf(path, t.ItemType(), true)}}
+		}
+		pair := []arrow.Field{{Name: "key", Type: t.KeyType()}, {Name: "value", Type: t.ItemType(), Nullable: true}}
+		return map[string]any{"type": list, "logicalType": "map", "items": g.record(path, pair, true)}
+	}
+	if types.IsJSON(t) {
+		return map[string]any{"type": str, "sqlType": "JSON"}
+	}
+	if wide && t.ID() == arrow.UINT64 {
+		t = &arrow.Decimal128Type{Precision: 20}
+	}
+	return typeOf(t)
 }
 
 // nameOf converts a topic name to a valid Avro name.
@@ -43,7 +84,7 @@ func nameOf(t formats.Topic) string {
 	return name
 }
 
-// typeOf maps a column type to an Avro type.
+// typeOf maps a scalar type to an Avro type.
 func typeOf(t arrow.DataType) any {
 	switch t := t.(type) {
 	case *arrow.BooleanType:

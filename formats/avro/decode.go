@@ -46,7 +46,11 @@ func (d *decoder) Decode(ctx context.Context, to *batch.Builder, message []byte)
 		p, message = d.plan, rest
 	}
 	d.in = input{m: message, buf: d.in.buf}
-	return p.decode(to, &d.in)
+	// Trailing bytes usually mean that the message has a different schema.
+	if p.decode(to, &d.in) == nil && d.in.at < len(message) {
+		d.in.invalid("trailing data: %d bytes remain", len(message)-d.in.at)
+	}
+	return d.in.err
 }
 
 func (d *decoder) resolve(ctx context.Context, id int) (*plan, error) {
@@ -58,20 +62,12 @@ func (d *decoder) resolve(ctx context.Context, id int) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.planFor(s, func(name string) (*field, error) { return d.firstField(ctx, name) })
-}
-
-func (d *decoder) planFor(s *schema, wanted func(string) (*field, error)) (*plan, error) {
-	name := "value"
-	if c := d.topic.Columns; c != nil && c.NumFields() == 1 {
-		name = c.Field(0).Name
-	}
-	return newPlan(s.asRecord(name), d.columns, d.topic.Known, wanted)
+	return rootPlan(s, d.topic, d.columns, func(path []string) (*field, error) { return d.firstField(ctx, path) })
 }
 
 // firstField returns a field from the oldest version of the subject that has it. Versions are
 // immutable, so a replay uses the same default.
-func (d *decoder) firstField(ctx context.Context, name string) (*field, error) {
+func (d *decoder) firstField(ctx context.Context, path []string) (*field, error) {
 	subject := d.format.subject(d.topic)
 	versions, err := d.format.Registry.Versions(ctx, subject)
 	if err != nil && !errors.Is(err, registry.ErrNotFound) {
@@ -86,7 +82,7 @@ func (d *decoder) firstField(ctx context.Context, name string) (*field, error) {
 		if err != nil {
 			return nil, err
 		}
-		if f := s.field(name); f != nil {
+		if f := s.asRecord(path[0]).find(path); f != nil {
 			return f, nil
 		}
 	}

@@ -5,6 +5,6 @@
 // schema. Each writer schema is compiled once into a plan that appends straight to the columns.
 // Unknown fields are skipped and counted, and missing fields get their default or null.
 //
-// Temporal and decimal logical types map to column types. Arrays, maps, records and mixed unions
-// become JSON strings.
+// Records, arrays and maps become structs, lists and maps, and are resolved at every depth. Mixed
+// unions and recursive records become json.
 package avro

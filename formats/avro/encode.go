@@ -8,8 +8,11 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -22,7 +25,7 @@ type encoder struct {
 
 // Encode implements formats.Encoder.
 func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.RecordBatch) error {
-	fields, err := writersOf(e.s, rows)
+	fields, err := writersOf(e.s, rows.Schema().Fields(), rows.Columns())
 	if err != nil {
 		return base.WithKind(base.Invalid, err)
 	}
@@ -44,8 +47,8 @@ func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.Rec
 type write func(dst []byte, i int) ([]byte, error)
 
 // writersOf returns one writer per record field. A field without a column gets its default.
-func writersOf(s *schema, rows arrow.RecordBatch) ([]write, error) {
-	for _, f := range rows.Schema().Fields() {
+func writersOf(s *schema, fields []arrow.Field, columns []arrow.Array) ([]write, error) {
+	for _, f := range fields {
 		if s.field(f.Name) == nil {
 			return nil, fmt.Errorf("the Avro schema %s has no field for column %q: "+
 				"add one to the schema, or drop the column", s.name, f.Name)
@@ -53,8 +56,8 @@ func writersOf(s *schema, rows arrow.RecordBatch) ([]write, error) {
 	}
 	out := make([]write, len(s.fields))
 	for k, f := range s.fields {
-		at := rows.Schema().FieldIndices(f.name)
-		if len(at) == 0 {
+		at := slices.IndexFunc(fields, func(c arrow.Field) bool { return c.Name == f.name })
+		if at < 0 {
 			initial, err := defaultOrNull(&f)
 			if err != nil {
 				return nil, err
@@ -63,7 +66,7 @@ func writersOf(s *schema, rows arrow.RecordBatch) ([]write, error) {
 			continue
 		}
 		var err error
-		if out[k], err = writer(f.t, rows.Column(at[0])); err != nil {
+		if out[k], err = writer(f.t, columns[at]); err != nil {
 			return nil, fmt.Errorf("column %q: %w", f.name, err)
 		}
 	}
@@ -74,7 +77,7 @@ func defaultOrNull(f *field) ([]byte, error) {
 	if f.def.HasDefault {
 		return f.encodeDefault()
 	}
-	if k := slices.IndexFunc(f.t.branches, func(b *schema) bool { return b.kind == null }); k >= 0 {
+	if k := slices.IndexFunc(f.t.branches, (*schema).isNull); k >= 0 {
 		return binary.AppendVarint(nil, int64(k)), nil
 	}
 	return nil, fmt.Errorf("the rows have no column %q, which the Avro schema requires", f.name)
@@ -82,10 +85,13 @@ func defaultOrNull(f *field) ([]byte, error) {
 
 // writer compiles the conversion from a column to an Avro type.
 func writer(s *schema, c arrow.Array) (write, error) {
+	if b := s.nonNull(); types.IsJSON(c.DataType()) && s.kind != str && (len(b) != 1 || b[0].kind != str) {
+		return jsonWriter(s, c), nil
+	}
 	if s.kind == union {
 		return unionWriter(s, c)
 	}
-	value, err := valueWriter(s, c)
+	value, err := nonNullWriter(s, c)
 	if err != nil || c.NullN() == 0 {
 		return value, err
 	}
@@ -98,15 +104,16 @@ func writer(s *schema, c arrow.Array) (write, error) {
 }
 
 func unionWriter(s *schema, c arrow.Array) (write, error) {
-	nulls := slices.IndexFunc(s.branches, func(b *schema) bool { return b.kind == null })
+	nulls := slices.IndexFunc(s.branches, (*schema).isNull)
 	var value write
 	err := errors.New("the Avro schema allows only null")
 	branch := 0
 	for k, b := range s.branches {
-		if k == nulls {
+		// A string accepts any value as text, so it must not shadow the branch for a nested value.
+		if k == nulls || b.kind == str && types.IsNested(c.DataType()) && slices.ContainsFunc(s.branches, (*schema).nested) {
 			continue
 		}
-		if value, err = valueWriter(b, c); err == nil {
+		if value, err = nonNullWriter(b, c); err == nil {
 			branch = k
 			break
 		}
@@ -122,5 +129,71 @@ func unionWriter(s *schema, c arrow.Array) (write, error) {
 			return dst, fmt.Errorf("it is null, which the union does not allow")
 		}
 		return binary.AppendVarint(dst, int64(nulls)), nil
+	}, nil
+}
+
+// nonNullWriter compiles a writer for the non-null values of a type that is not a union.
+func nonNullWriter(s *schema, c arrow.Array) (write, error) {
+	switch c := c.(type) {
+	case *array.Struct:
+		if s.kind == record {
+			return recordWriter(s, c)
+		}
+	case *array.List:
+		if s.kind == list {
+			return itemsWriter(c, []*schema{s.items}, c.ListValues())
+		}
+	case *array.Map:
+		if s.kind == mapping {
+			return itemsWriter(c, []*schema{{kind: str}, s.items}, c.Keys(), c.Items())
+		}
+		if s.holdsPairs() {
+			return itemsWriter(c, []*schema{s.items.fields[0].t, s.items.fields[1].t}, c.Keys(), c.Items())
+		}
+	}
+	return valueWriter(s, c)
+}
+
+func recordWriter(s *schema, c *array.Struct) (write, error) {
+	columns := make([]arrow.Array, c.NumField())
+	for i := range columns {
+		columns[i] = c.Field(i)
+	}
+	fields, err := writersOf(s, c.DataType().(*arrow.StructType).Fields(), columns)
+	if err != nil {
+		return nil, err
+	}
+	return func(dst []byte, i int) (_ []byte, err error) {
+		for k, write := range fields {
+			if dst, err = write(dst, i); err != nil {
+				return dst, fmt.Errorf("field %q: %w", s.fields[k].name, err)
+			}
+		}
+		return dst, nil
+	}, nil
+}
+
+// itemsWriter writes a list or map as one block. An item is one value of each child.
+func itemsWriter(c array.ListLike, of []*schema, children ...arrow.Array) (_ write, err error) {
+	parts := make([]write, len(children))
+	for k, child := range children {
+		if parts[k], err = writer(of[k], child); err != nil {
+			return nil, fmt.Errorf("an element: %w", err)
+		}
+	}
+	items := schemas.Items(c)
+	return func(dst []byte, i int) (_ []byte, err error) {
+		rows := items(i)
+		if len(rows) > 0 {
+			dst = binary.AppendVarint(dst, int64(len(rows)))
+		}
+		for n, row := range rows {
+			for _, write := range parts {
+				if dst, err = write(dst, row); err != nil {
+					return dst, fmt.Errorf("element %d: %w", n+1, err)
+				}
+			}
+		}
+		return append(dst, 0), nil
 	}, nil
 }

@@ -134,11 +134,7 @@ func (f Format) Describe(ctx context.Context, t formats.Topic) (*arrow.Schema, e
 	if err != nil {
 		return nil, err
 	}
-	var fields []arrow.Field
-	for _, field := range s.asRecord("value").fields {
-		fields = append(fields, arrow.Field{Name: field.name, Type: columnType(field.t), Nullable: true})
-	}
-	return arrow.NewSchema(fields, nil), nil
+	return columnsOf(s), nil
 }
 
 // NewDecoder implements formats.Format.
@@ -152,7 +148,7 @@ func (f Format) NewDecoder(_ context.Context, t formats.Topic, columns []formats
 		return nil, err
 	}
 	d.only, err = d.Get(nil, func(int) (*plan, error) {
-		return d.planFor(s, func(name string) (*field, error) { return s.field(name), nil })
+		return rootPlan(s, t, columns, noDefaults)
 	})
 	return d, base.WithKind(base.Invalid, err)
 }
@@ -162,7 +158,7 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 	var err error
 	e := &encoder{header: f.Registry != nil}
 	if f.Create {
-		text := schemaText(t, rows)
+		text := (&generator{}).schemaText(t, rows)
 		if e.s, err = parse(text); err == nil {
 			e.id, err = f.Registry.Register(ctx, f.subject(t), registry.Schema{Type: registry.Avro, Text: text})
 		}
@@ -186,6 +182,6 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 	defer none.Release()
 	empty := none.NewRecordBatch()
 	defer empty.Release()
-	_, err = writersOf(e.s, empty) // find type mismatches before the job starts
+	_, err = writersOf(e.s, rows.Fields(), empty.Columns()) // find type mismatches before the job starts
 	return e, base.WithKind(base.Invalid, err)
 }

@@ -7,18 +7,25 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
 
-// maxDepth limits nesting, to protect the stack.
-const maxDepth = 300
+const (
+	// maxDepth limits the nesting of decoded values.
+	maxDepth = 300
+	// maxSkipDepth protects the stack. It is far above maxDepth, so that a file's reader can get
+	// past a record that is too deep to decode.
+	maxSkipDepth = 50_000
+)
 
 // input is a cursor over a message. Errors are sticky: later reads return zero values.
 type input struct {
-	m     []byte
-	at    int
-	depth int
-	err   error
-	buf   []byte // scratch for JSON
+	m      []byte
+	at     int
+	depth  int
+	before int // the builder's StringBytes before this message
+	err    error
+	buf    []byte // scratch for JSON
 }
 
 func (in *input) fail(err error) {
@@ -122,24 +129,40 @@ func (in *input) symbol(s *schema) string {
 	return s.symbols[k]
 }
 
-// each calls read for each item of an array or map. Items can be zero bytes long, so we cap a
-// block's count at the message length to bound the work.
-func (in *input) each(read func()) {
-	if in.depth++; in.depth > maxDepth {
-		in.invalid("its values are nested deeper than %d levels", maxDepth)
+// checkSize fails if a decoded size is out of proportion to the bytes read so far.
+func (in *input) checkSize(decoded int) {
+	if decoded > schemas.SizeLimit(in.at) {
+		in.fail(schemas.ErrTooLarge)
 	}
-	for in.err == nil {
-		n := in.long()
-		if n < 0 { // the block's byte size follows
-			n = -n
-			in.long()
-		}
-		if n == 0 {
-			break
-		}
-		if n < 0 || n > int64(len(in.m)) {
-			in.invalid("a list of %d items in %d bytes", n, len(in.m))
-		}
+}
+
+func (in *input) checkDepth(limit int) {
+	if in.depth > limit && in.err == nil {
+		in.fail(&formats.Bad{Reason: fmt.Sprintf("its values are nested deeper than %d levels", maxDepth)})
+	}
+}
+
+// block returns the number of items in the next block of an array or map, or 0 at the end.
+func (in *input) block() int64 {
+	n := in.long()
+	if n < 0 { // the block's byte size follows
+		n = -n
+		in.long()
+	}
+	if n < 0 {
+		in.invalid("a list has %d items", n)
+	}
+	if in.err != nil {
+		return 0
+	}
+	return n
+}
+
+// each calls read for each item of an array or map. If items can be zero bytes long, read must
+// bound the work with checkSize.
+func (in *input) each(read func()) {
+	in.depth++
+	for n := in.block(); n > 0; n = in.block() {
 		for ; n > 0 && in.err == nil; n-- {
 			read()
 		}
@@ -147,9 +170,12 @@ func (in *input) each(read func()) {
 	in.depth--
 }
 
+// skip moves past a value. It does not visit empty values, so the message length bounds the work.
 func (in *input) skip(s *schema) {
+	if s.empty {
+		return
+	}
 	switch s.kind {
-	case null:
 	case boolean:
 		in.take(1)
 	case integer, long, enum:
@@ -165,7 +191,12 @@ func (in *input) skip(s *schema) {
 	case union:
 		in.skip(s.branches[in.branch(s)])
 	case list:
-		in.each(func() { in.skip(s.items) })
+		if !s.items.empty {
+			in.each(func() { in.skip(s.items) })
+			return
+		}
+		for in.block() > 0 {
+		}
 	case mapping:
 		in.each(func() {
 			in.bytes()
@@ -178,9 +209,8 @@ func (in *input) skip(s *schema) {
 
 // record calls read for each field of a record.
 func (in *input) record(s *schema, read func(*field)) {
-	if in.depth++; in.depth > maxDepth {
-		in.invalid("its values are nested deeper than %d levels", maxDepth)
-	}
+	in.depth++
+	in.checkDepth(maxSkipDepth)
 	for i := range s.fields {
 		if in.err != nil {
 			break

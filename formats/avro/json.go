@@ -13,8 +13,21 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
+// style is a convention for transcoding to JSON.
+type style uint8
+
+const (
+	// stringStyle is for string columns, and must not change, because running jobs depend on it.
+	// Times of day are integers, and floats that are not finite are null.
+	stringStyle style = iota
+	// jsonStyle is for json columns. It keeps all values apart, so that fromJSON can restore them.
+	jsonStyle
+)
+
 // appendJSON transcodes a value to JSON, with the same conventions as JSON Lines output.
-func (in *input) appendJSON(dst []byte, s *schema) []byte {
+func (in *input) appendJSON(dst []byte, s *schema, how style) []byte {
+	in.checkDepth(maxDepth)
+	in.checkSize(len(dst))
 	// Logical types come first, or they would be written as their underlying integers and bytes.
 	switch {
 	case s.logical == "decimal":
@@ -23,6 +36,12 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 			in.invalid("a decimal has more than %d digits", decimal.MaxDigits)
 		}
 		return append(dst, decimal.Format(v, s.scale)...)
+	case how == jsonStyle && s.timeUnit != 0:
+		return types.AppendJSON(dst, types.Time, types.Value{Int: in.long() * s.timeUnit})
+	case how == jsonStyle && s.kind == float:
+		return types.AppendJSON(dst, columnType(s), types.Value{Float: in.float()})
+	case how == jsonStyle && s.kind == double:
+		return types.AppendJSON(dst, columnType(s), types.Value{Float: in.double()})
 	case s.logical == "date":
 		return append(types.AppendDate(append(dst, '"'), in.long()), '"')
 	case s.kind == long && s.logical != "":
@@ -46,9 +65,9 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 	case octets, fixed:
 		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), in.blob(s)), '"')
 	case union:
-		return in.appendBranch(dst, s, s.branches[in.branch(s)])
+		return in.appendBranch(dst, s, s.branches[in.branch(s)], how)
 	case list, mapping:
-		return in.appendItems(dst, s)
+		return in.appendItems(dst, s, how)
 	case record:
 		dst = append(dst, '{')
 		in.record(s, func(f *field) {
@@ -56,7 +75,7 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 				dst = append(dst, ',')
 			}
 			dst = append(jsontext.AppendJSONString(dst, f.name), ':')
-			dst = in.appendJSON(dst, f.t)
+			dst = in.appendJSON(dst, f.t, how)
 		})
 		return append(dst, '}')
 	}
@@ -65,24 +84,33 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 
 // appendBranch reads a value of one branch of a union and appends it as JSON. An ambiguous branch
 // is wrapped in an object that names its type, as in Avro's own JSON encoding.
-func (in *input) appendBranch(dst []byte, union, branch *schema) []byte {
-	if !union.ambiguous(branch) {
-		return in.appendJSON(dst, branch)
+func (in *input) appendBranch(dst []byte, union, branch *schema, how style) []byte {
+	if !union.ambiguous(branch, how) {
+		return in.appendJSON(dst, branch, how)
 	}
-	dst = jsontext.AppendJSONString(append(dst, '{'), cmp.Or(branch.name, string(branch.kind)))
-	return append(in.appendJSON(append(dst, ':'), branch), '}')
+	dst = jsontext.AppendJSONString(append(dst, '{'), branch.branchName())
+	return append(in.appendJSON(append(dst, ':'), branch, how), '}')
 }
 
-// ambiguous reports whether a branch of a union is one of several records, maps or enums whose
-// values look alike in JSON.
-func (s *schema) ambiguous(branch *schema) bool {
+func (s *schema) branchName() string { return cmp.Or(s.name, string(s.kind)) }
+
+// ambiguous reports whether a branch of a union must be named, because the values of another branch
+// look alike in JSON.
+func (s *schema) ambiguous(branch *schema, how style) bool {
 	object := func(t *schema) bool { return t.kind == record || t.kind == mapping }
-	return slices.ContainsFunc(s.branches, func(other *schema) bool {
-		return other != branch && (object(other) && object(branch) || other.kind == enum && branch.kind == enum)
-	})
+	quoted := func(t *schema) bool { return t.kind == enum || how == jsonStyle && t.quoted() }
+	another := func(like func(*schema) bool) bool {
+		return like(branch) && slices.ContainsFunc(s.branches, func(t *schema) bool { return t != branch && like(t) })
+	}
+	return another(object) || another(quoted) && branch.kind != str
 }
 
-func (in *input) appendItems(dst []byte, s *schema) []byte {
+// quoted reports whether values are strings in a json column.
+func (s *schema) quoted() bool {
+	return !s.nested() && s.kind != null && s.kind != boolean && !types.IsNumeric(columnType(s))
+}
+
+func (in *input) appendItems(dst []byte, s *schema, how style) []byte {
 	brackets := "[]"
 	if s.kind == mapping {
 		brackets = "{}"
@@ -97,7 +125,7 @@ func (in *input) appendItems(dst []byte, s *schema) []byte {
 		if s.kind == mapping {
 			dst = append(jsontext.AppendJSONString(dst, text.UnsafeString(in.text())), ':')
 		}
-		dst = in.appendJSON(dst, s.items)
+		dst = in.appendJSON(dst, s.items, how)
 	})
 	return append(dst, brackets[1])
 }

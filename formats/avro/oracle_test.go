@@ -18,6 +18,9 @@ import (
 	oracle "github.com/twmb/avro"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/registry"
@@ -46,6 +49,14 @@ func TestOracle(t *testing.T) {
 		columns, err := format.Describe(t.Context(), topic)
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
+		}
+		if seed%4 == 0 { // as runs that began before nested types read them
+			fields := columns.Fields()
+			for i := range fields {
+				fields[i].Type = types.String
+			}
+			known := &connectors.Known{Schema: arrow.NewSchema(fields, nil)}
+			columns = arrow.NewSchema(known.KeepTypes(columns.Fields(), nil), nil)
 		}
 		d, err := format.NewDecoder(t.Context(), topic, formats.Columns(columns))
 		if err != nil {
@@ -95,7 +106,7 @@ func parsed(t *testing.T, n *node) *oracle.Schema {
 
 func header(id int) []byte { return binary.BigEndian.AppendUint32([]byte{0}, uint32(id)) }
 
-// encode writes the columns that are not JSON, and checks that the reference library decodes the
+// encode writes the columns that are not JSON strings, and checks that the reference library decodes the
 // same values. It returns the number of these columns.
 func encode(t *testing.T, seed uint64, n *node, rows arrow.RecordBatch) int {
 	t.Helper()
@@ -103,7 +114,7 @@ func encode(t *testing.T, seed uint64, n *node, rows arrow.RecordBatch) int {
 	var fields []arrow.Field
 	var cols []arrow.Array
 	for i, f := range n.fields {
-		if kind := innermost(f.t).kind; kind == "array" || kind == "map" || kind == "record" {
+		if kind := innermost(f.t).kind; seed%4 == 0 && (kind == "array" || kind == "map" || kind == "record") {
 			continue
 		}
 		flat.fields = append(flat.fields, f)
@@ -188,10 +199,12 @@ func sameCell(n *node, want any, col arrow.Array, i int) bool {
 		one := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)
 		return want.(*big.Rat).Cmp(new(big.Rat).SetFrac(c.Value(i).BigInt(), one)) == 0
 	}
-	text := col.(*array.String).Value(i)
+	text := types.Format(col.DataType(), vector.ValueAt(col, i))
 	switch want := want.(type) {
 	case string:
-		return text == want
+		if !types.IsJSON(col.DataType()) {
+			return text == want
+		}
 	case [16]byte:
 		return text == uuidText(want)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
 
-// plan is a compiled decoder for one writer schema.
+// plan is a compiled decoder for one record of a writer schema.
 type plan struct {
 	schemas.Usage
 	steps   []step
@@ -23,7 +23,7 @@ type step struct {
 	op       opcode
 	optional bool // a union of null and one other type
 	null     byte // the null branch's encoded index
-	at       int  // position of the column in the builder
+	column   *formats.Column
 	s        *schema
 	read     read // for opCall
 }
@@ -39,34 +39,58 @@ const (
 
 // constant is a column with the same value in every row.
 type constant struct {
-	column formats.Column
+	column *formats.Column
 	read   read // nil: null
 	value  []byte
 }
 
-// newPlan resolves a writer schema against the columns. The function wanted returns the reader's
-// field for a column, or nil, and supplies aliases and defaults.
-func newPlan(s *schema, columns []formats.Column, known []string, wanted func(name string) (*field, error)) (
+// rootPlan resolves a writer schema against the columns of a topic.
+func rootPlan(s *schema, t formats.Topic, columns []formats.Column, wanted func([]string) (*field, error)) (
 	*plan, error) {
+	r, name := resolver{wanted: wanted, declared: t.Columns != nil}, "value"
+	if r.declared && t.Columns.NumFields() == 1 {
+		name = t.Columns.Field(0).Name
+	}
+	s = s.asRecord(name)
+	p, err := r.newPlan(s, columns, func(i int) string { return columns[i].Name })
+	if err != nil {
+		return nil, err
+	}
+	for i, f := range s.fields {
+		if p.steps[i].op == opSkip && t.Known != nil && !slices.Contains(t.Known, f.name) {
+			p.Unknown = append(p.Unknown, f.name)
+		}
+	}
+	return p, nil
+}
+
+// newPlan resolves a record against columns, whose field names nameOf returns. It retains columns.
+func (r resolver) newPlan(s *schema, columns []formats.Column, nameOf func(int) string) (*plan, error) {
 	p := &plan{}
 	// Match each column by name, then by alias. Unmatched columns become constants.
-	columnOf := map[*field]formats.Column{}
-	for _, c := range columns {
-		if f := s.field(c.Name); f != nil {
-			columnOf[f] = c
-			continue
+	columnOf := map[*field]int{}
+	var unmatched []int
+	for i := range columns {
+		if f := s.field(nameOf(i)); f != nil {
+			columnOf[f] = i
+		} else {
+			unmatched = append(unmatched, i)
 		}
-		f, err := wanted(c.Name)
+	}
+	for _, i := range unmatched {
+		r := r.enter(nameOf(i))
+		f, err := r.wanted(r.path)
 		if err != nil {
 			return nil, err
 		}
 		if f != nil {
-			if renamed := s.field(c.Name, f.def.Aliases...); renamed != nil {
-				columnOf[renamed] = c
+			renamed := s.field(f.name, f.def.Aliases...)
+			if _, taken := columnOf[renamed]; renamed != nil && !taken {
+				columnOf[renamed] = i
 				continue
 			}
 		}
-		missing, err := constantOf(c, f)
+		missing, err := r.constantOf(&columns[i], f)
 		if err != nil {
 			return nil, err
 		}
@@ -78,12 +102,9 @@ func newPlan(s *schema, columns []formats.Column, known []string, wanted func(na
 		c, ok := columnOf[f]
 		if !ok {
 			p.steps = append(p.steps, step{op: opSkip, s: f.t})
-			if known != nil && !slices.Contains(known, f.name) {
-				p.Unknown = append(p.Unknown, f.name)
-			}
 			continue
 		}
-		st, err := stepOf(f.t, c)
+		st, err := r.enter(nameOf(c)).stepOf(f.t, &columns[c])
 		if err != nil {
 			return nil, err
 		}
@@ -92,18 +113,18 @@ func newPlan(s *schema, columns []formats.Column, known []string, wanted func(na
 	return p, nil
 }
 
-func stepOf(s *schema, c formats.Column) (step, error) {
+func (r resolver) stepOf(s *schema, c *formats.Column) (step, error) {
 	if s.kind == union && len(s.branches) == 2 && c.Nullable {
 		for i, b := range s.branches {
 			if b.kind != null || s.branches[1-i].kind == null {
 				continue
 			}
-			st, err := stepOf(s.branches[1-i], c)
+			st, err := r.stepOf(s.branches[1-i], c)
 			st.optional, st.null = true, byte(2*i) // zigzag encoding
 			return st, err
 		}
 	}
-	st := step{at: c.At, s: s}
+	st := step{column: c, s: s}
 	switch {
 	case s.kind == long && c.Type.ID() == arrow.INT64:
 		st.op = opInt64
@@ -111,14 +132,14 @@ func stepOf(s *schema, c formats.Column) (step, error) {
 		st.op = opString
 	default:
 		var err error
-		if st.read, err = reader(s, c); err != nil {
+		if st.read, err = r.reader(s, c); err != nil {
 			return st, err
 		}
 	}
 	return st, nil
 }
 
-func constantOf(c formats.Column, f *field) (constant, error) {
+func (r resolver) constantOf(c *formats.Column, f *field) (constant, error) {
 	if f == nil || !f.def.HasDefault {
 		return constant{column: c}, nil
 	}
@@ -126,13 +147,19 @@ func constantOf(c formats.Column, f *field) (constant, error) {
 	if err != nil {
 		return constant{}, formats.BadValue(c.Name, "column %q has an invalid default in the Avro schema: %v", c.Name, err)
 	}
-	r, err := reader(f.t, c)
-	return constant{c, r, value}, err
+	read, err := r.reader(f.t, c)
+	return constant{c, read, value}, err
 }
 
-// decode appends the values of a message.
+// decode appends the values of a top-level record.
 func (p *plan) decode(to *batch.Builder, in *input) error {
 	p.Messages++
+	in.before = to.StringBytes()
+	p.read(to, in)
+	return in.err
+}
+
+func (p *plan) read(to *batch.Builder, in *input) {
 	for i := range p.steps {
 		st := &p.steps[i]
 		if st.optional {
@@ -142,43 +169,38 @@ func (p *plan) decode(to *batch.Builder, in *input) error {
 				break
 			}
 			if branch[0] == st.null {
-				to.AppendNull(st.at)
+				to.AppendNull(st.column.At)
 				continue
 			}
 		}
 		switch st.op {
 		case opInt64:
-			to.AppendInt(st.at, in.long())
+			to.AppendInt(st.column.At, in.long())
 		case opString:
 			b := in.bytes()
 			if !text.ValidUTF8(b) {
 				in.invalid("the string that ends at byte %d is not valid UTF-8", in.at)
 			}
-			to.AppendBytes(st.at, b)
+			to.AppendBytes(st.column.At, b)
 		case opSkip:
 			in.skip(st.s)
 		default:
 			st.read(to, in)
 		}
 		if in.err != nil {
-			return in.err
+			return
 		}
-	}
-	// Trailing bytes usually mean that the message has a different schema.
-	if in.err == nil && in.at < len(in.m) {
-		in.invalid("trailing data: %d bytes remain", len(in.m)-in.at)
 	}
 	// Defaults are stored encoded, so they take the same conversions as real values.
 	for i := range p.missing {
 		m := &p.missing[i]
 		if m.read == nil {
-			appendNull(to, in, &m.column)
+			appendNull(to, in, m.column)
 			continue
 		}
-		value := input{m: m.value}
+		value := input{m: m.value, before: to.StringBytes()}
 		if m.read(to, &value); value.err != nil {
 			in.fail(value.err)
 		}
 	}
-	return in.err
 }

@@ -42,6 +42,9 @@ type schema struct {
 	items    *schema   // array, map
 	branches []*schema // union
 	size     int       // fixed: the length in bytes
+	jsonText bool      // string: it is annotated as a JSON document
+	entries  bool      // array: it is annotated as a map
+	empty    bool      // values take no bytes
 }
 
 type field struct {
@@ -82,6 +85,9 @@ func (named namedTypes) link(n *avro.SchemaNode, namespace string) (s *schema, e
 	if n.Props["logicalType"] != nil && n.OkLogicalType() {
 		s.timeUnit = map[string]int64{"time-millis": 1000, "time-micros": 1}[n.LogicalType]
 	}
+	s.jsonText = s.kind == str && n.Props["sqlType"] == "JSON" // BigQuery's annotation
+	s.entries = n.Props["logicalType"] == "map"
+	s.empty = s.kind == null
 	switch {
 	case slices.Contains([]kind{null, boolean, integer, long, float, double, octets, str}, s.kind):
 	case s.kind == list && n.Items != nil:
@@ -121,6 +127,8 @@ func (named namedTypes) define(s *schema, n *avro.SchemaNode) error {
 		}
 		s.fields = append(s.fields, field{name: f.Name, t: t, def: f})
 	}
+	s.empty = s.kind == fixed && s.size == 0 ||
+		s.kind == record && !slices.ContainsFunc(s.fields, func(f field) bool { return !f.t.empty })
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/text"
@@ -19,9 +20,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// valueWriter compiles a writer for non-null values of a non-union type.
+// valueWriter compiles a writer for non-null scalars, or for any value as a string.
 func valueWriter(s *schema, c arrow.Array) (write, error) {
-	mismatch := fmt.Errorf("its type is %s, but the Avro schema has %s", c.DataType(), s)
+	mismatch := fmt.Errorf("its type is %s, but the Avro schema has %s", types.Name(c.DataType()), s)
 	switch s.kind {
 	case null:
 		return nil, mismatch
@@ -152,7 +153,7 @@ func blobWriter(s *schema, c arrow.Array) write {
 	switch c := c.(type) {
 	case *array.Binary:
 		value = func(i int) ([]byte, error) { return c.Value(i), nil }
-	case *array.Decimal128:
+	case *array.Decimal128, *array.Uint64:
 		if s.logical == "decimal" {
 			value = decimalBytes(s, c)
 		}
@@ -176,7 +177,7 @@ func blobWriter(s *schema, c arrow.Array) write {
 		}
 		// Decimals are big-endian two's complement, so padding to a fixed size must extend the
 		// sign.
-		if c.DataType().ID() == arrow.DECIMAL128 && len(b) < s.size {
+		if s.logical == "decimal" && len(b) < s.size {
 			sign := bytes.Repeat([]byte{byte(int8(b[0]) >> 7)}, s.size-len(b))
 			b = append(sign, b...)
 		}
@@ -196,12 +197,16 @@ func parseUUID(text string) ([]byte, error) {
 	return id, nil
 }
 
-func decimalBytes(s *schema, c *array.Decimal128) func(i int) ([]byte, error) {
-	scale := c.DataType().(*arrow.Decimal128Type).Scale
+func decimalBytes(s *schema, c arrow.Array) func(i int) ([]byte, error) {
+	scale, values := types.Scale(c.DataType()), vector.Of(c)
 	return func(i int) ([]byte, error) {
-		v, exact, ok := decimal.Rescale(c.Value(i), scale, s.scale)
+		unscaled := values.Value(i).Decimal
+		if values.Layout == types.Uint {
+			unscaled = decimal128.FromU64(uint64(values.Ints[i]))
+		}
+		v, exact, ok := decimal.Rescale(unscaled, scale, s.scale)
 		if !ok || !exact || !decimal.Fits(v, s.digits) {
-			return nil, errors.New(decimal.Format(c.Value(i), scale) + " does not fit the decimal of the schema")
+			return nil, errors.New(decimal.Format(unscaled, scale) + " does not fit the decimal of the schema")
 		}
 		b := binary.BigEndian.AppendUint64(nil, uint64(v.HighBits()))
 		b = binary.BigEndian.AppendUint64(b, v.LowBits())
