@@ -203,7 +203,7 @@ func EventTimeOf(e Expr, opts ...TimeOption) SourceOption {
 }
 
 func (j *Job) eventTime(n *plan.Node, opts []TimeOption) {
-	n.Source.MaxFuture = 24 * time.Hour
+	n.TimeSpec().MaxFuture = 24 * time.Hour
 	for _, o := range opts {
 		o(j, n)
 	}
@@ -235,7 +235,7 @@ func TimeFormat(format string) TimeOption {
 
 // readTime wraps a source's event time in a function that converts it to a timestamp.
 func (j *Job) readTime(n *plan.Node, function, how string) {
-	s := n.Source
+	s := n.TimeSpec()
 	if s.TimeExpr != nil && s.TimeExpr.Op == plan.OpCall &&
 		(s.TimeExpr.Func == "to_timestamp" || s.TimeExpr.Func == "parse_time") && s.TimeCol == "" {
 		j.problem(n.At, "the event time of %q has more than one format: use one TimeUnit or one TimeFormat", n.Name)
@@ -248,21 +248,21 @@ func (j *Job) readTime(n *plan.Node, function, how string) {
 // MaxDelay bounds how far out of order rows may arrive. A split's watermark is its highest event
 // time minus d. The default is 0.
 func MaxDelay(d time.Duration) TimeOption {
-	return func(j *Job, n *plan.Node) { n.Source.MaxDelay = j.nonNegative(n, "MaxDelay", d) }
+	return func(j *Job, n *plan.Node) { n.TimeSpec().MaxDelay = j.nonNegative(n, "MaxDelay", d) }
 }
 
 // MaxFuture limits how far an event time may be ahead of the wall clock. Rows beyond the limit
 // become dead letters, because one wrong year would otherwise make all later rows late. The default
 // is 24 hours.
 func MaxFuture(d time.Duration) TimeOption {
-	return func(j *Job, n *plan.Node) { n.Source.MaxFuture = j.nonNegative(n, "MaxFuture", d) }
+	return func(j *Job, n *plan.Node) { n.TimeSpec().MaxFuture = j.nonNegative(n, "MaxFuture", d) }
 }
 
 // IdleAfter excludes a split from the watermark once it has returned no rows for d. If all splits
 // are idle, unions and joins stop waiting for the source. Time spent in backpressure or under a
 // rate limit does not count. By default, splits never become idle.
 func IdleAfter(d time.Duration) TimeOption {
-	return func(j *Job, n *plan.Node) { n.Source.Idle = j.nonNegative(n, "IdleAfter", d) }
+	return func(j *Job, n *plan.Node) { n.TimeSpec().Idle = j.nonNegative(n, "IdleAfter", d) }
 }
 
 // SkipLost lets the job continue if unread rows have been deleted, for example by a topic's

@@ -1,6 +1,7 @@
 package jobfile
 
 import (
+	"cmp"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -53,7 +54,7 @@ func (r *reader) operator(e entry) {
 		return
 	}
 	es := r.entries(e.value, "operator "+e.key, slices.Concat([]string{"from", "filter", "select", "add", "drop", "key_by",
-		"window", "aggregate", "map", "process"}, rankKeys, []string{"join"})...)
+		"unnest", "position", "keep_empty", "event_time", "window", "aggregate", "map", "process"}, rankKeys, []string{"join"})...)
 	for _, key := range []string{"map", "process"} {
 		if n := find(es, key); n != nil {
 			r.problem(n, "%s needs a Go function: write the job as a Go program instead, see the README", key)
@@ -181,8 +182,36 @@ func (r *reader) column(n *yaml.Node, key string) plan.Expr {
 	return e
 }
 
-// stateless applies filter, select, add and drop, in that order.
+// unnest applies "unnest" with its options.
+func (r *reader) unnest(s *sabot.Stream, es []entry) *sabot.Stream {
+	lists, position, keep := find(es, "unnest"), find(es, "position"), find(es, "keep_empty")
+	if lists == nil {
+		if n := cmp.Or(position, keep); n != nil {
+			r.problem(n, "position and keep_empty are options of unnest: add unnest: {item: items}")
+		}
+		return s
+	}
+	var opts []sabot.UnnestOption
+	if position != nil {
+		opts = append(opts, sabot.Position(r.scalar(position, "position")))
+	}
+	if keep != nil && r.value(keep, "keep_empty").Bool() {
+		opts = append(opts, sabot.KeepEmpty())
+	}
+	all := r.selected(lists, "unnest")
+	if len(all) == 0 {
+		r.problem(lists, "unnest is empty: write unnest: {item: items}")
+		return s
+	}
+	for _, e := range all[1:] {
+		opts = append(opts, sabot.Zip(e))
+	}
+	return s.Unnest(all[0], opts...)
+}
+
+// stateless applies unnest, filter, select, add, event_time and drop, in that order.
 func (r *reader) stateless(s *sabot.Stream, es []entry) *sabot.Stream {
+	s = r.unnest(s, es)
 	if n := find(es, "filter"); n != nil {
 		s = s.Filter(r.expr(n))
 	}
@@ -191,6 +220,10 @@ func (r *reader) stateless(s *sabot.Stream, es []entry) *sabot.Stream {
 	}
 	if n := find(es, "add"); n != nil {
 		s = s.Add(r.added(n)...)
+	}
+	if n := find(es, "event_time"); n != nil {
+		e, _, opts := r.timeOptions(n)
+		s = s.EventTime(e, opts...)
 	}
 	if n := find(es, "drop"); n != nil {
 		s = s.Drop(r.list(n, "drop")...)

@@ -66,9 +66,17 @@ func (r *reader) input(e entry, es []entry) (in connectors.Source) {
 }
 
 func (r *reader) eventTime(n *yaml.Node) sabot.SourceOption {
+	e, column, opts := r.timeOptions(n)
+	if column {
+		return sabot.EventTime(e.Column, opts...)
+	}
+	return sabot.EventTimeOf(e, opts...)
+}
+
+// timeOptions parses event_time. isColumn is set if it names a column instead of an expression.
+func (r *reader) timeOptions(n *yaml.Node) (_ plan.Expr, isColumn bool, opts []sabot.TimeOption) {
 	es := r.entries(shorthand(n, "column"), "event_time",
 		"column", "unit", "format", "expr", "max_delay", "max_future", "idle")
-	var opts []sabot.TimeOption
 	for _, e := range es {
 		switch e.key {
 		case "unit":
@@ -94,11 +102,11 @@ func (r *reader) eventTime(n *yaml.Node) sabot.SourceOption {
 	case (column == nil) == (expr == nil):
 		r.problem(n, "event_time needs either a column or an expr: {column: at}, {column: ts, unit: ms}, "+
 			"{column: at, format: \"%%Y-%%m-%%d\"} or {expr: \"coalesce(a, b)\"}")
-		return func(*sabot.Job, *plan.Node) {}
+		return plan.Lit(nil), false, nil
 	case expr != nil:
-		return sabot.EventTimeOf(r.expr(expr), opts...)
+		return r.expr(expr), false, opts
 	}
-	return sabot.EventTime(r.scalar(column, "column"), opts...)
+	return plan.Col(r.scalar(column, "column")), true, opts
 }
 
 // timeUnits are the units of numeric event times, which count from 1970.

@@ -63,6 +63,12 @@ func (n *Node) Editable() (*Node, References) {
 	if detach(&n.Source) {
 		r.optional(&n.Source.TimeExpr)
 	}
+	if detach(&n.Time) {
+		r.optional(&n.Time.TimeExpr)
+	}
+	if detach(&n.Unnest) {
+		r.Exprs = append(r.Exprs, detachAll(&n.Unnest.Lists)...)
+	}
 	if detach(&n.Join) {
 		r.optional(&n.Join.Where)
 		r.Exprs = append(r.Exprs, detachAll(&n.Join.Select)...)

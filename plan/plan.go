@@ -118,6 +118,9 @@ const (
 	KindSink     NodeKind = "sink"         // Sink: a committed sink
 	KindSinkNow  NodeKind = "immediate"    // Sink: an immediate sink
 	KindLateRows NodeKind = "late"         // the late rows of its input: a window, or a process function in time order
+
+	KindUnnest    NodeKind = "unnest"     // Unnest: one row per element of a list
+	KindEventTime NodeKind = "event-time" // Time: assigns the event time
 )
 
 // Node is one operator of a plan.
@@ -135,6 +138,8 @@ type Node struct {
 	Key     []string     `json:"key,omitempty"` // column names
 	Window  *WindowSpec  `json:"window,omitempty"`
 	Process *ProcessSpec `json:"process,omitempty"`
+	Unnest  *UnnestSpec  `json:"unnest,omitempty"`
+	Time    *TimeSpec    `json:"event_time,omitempty"`
 	Sink    *SinkSpec    `json:"sink,omitempty"`
 
 	Join      *JoinSpec      `json:"join,omitempty"`
@@ -157,22 +162,16 @@ func (n *Node) Publishes() bool { return n.Kind == KindSink }
 type SourceSpec struct {
 	Identity string   `json:"identity,omitempty"`
 	Unique   []string `json:"unique,omitempty"` // a unique key; nil: unknown
-	TimeCol  string   `json:"time,omitempty"`   // event-time column, a timestamp
-	// TimeExpr is the event time as an expression. If TimeCol is empty too, there is none.
-	TimeExpr  *Expr         `json:"time_expr,omitempty"`
-	MaxDelay  time.Duration `json:"max_delay,omitempty"`
-	MaxFuture time.Duration `json:"max_future,omitempty"`
-	Idle      time.Duration `json:"idle,omitempty"`      // idle timeout; 0: never idle
-	SkipLost  bool          `json:"skip_lost,omitempty"` // continue if unread rows have been deleted
-	Capture   *CaptureSpec  `json:"capture,omitempty"`   // nil: the source is append-only
+	TimeSpec
+	SkipLost bool         `json:"skip_lost,omitempty"` // continue if unread rows have been deleted
+	Capture  *CaptureSpec `json:"capture,omitempty"`   // nil: the source is append-only
 }
 
-// EventTime returns the expression of the event time; ok is false if the rows have none.
-func (s *SourceSpec) EventTime() (e Expr, ok bool) {
-	if s.TimeExpr != nil {
-		return *s.TimeExpr, true
-	}
-	return Col(s.TimeCol), s.TimeCol != ""
+// UnnestSpec describes the expansion of lists into rows.
+type UnnestSpec struct {
+	Lists     []Expr `json:"lists"`                // each with the Name of its element; they advance in step
+	Position  string `json:"position,omitempty"`   // name of a column with the position, from 1; empty: none
+	KeepEmpty bool   `json:"keep_empty,omitempty"` // a row without elements yields one row, with nulls
 }
 
 // OthersSpec describes the columns that a project node does not compute.

@@ -54,7 +54,7 @@ func (r *jobProcess) discoveries() (all []coord.Discovery) {
 // listingOf returns an empty listing for src, stamped with the current time.
 func (r *jobProcess) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.Listing {
 	l := checkpoint.ListingOf(manifest, src)
-	l.At, l.IdleAfter = r.opt.Clock.Now(), r.plan.Node(src.Name).Source.Idle
+	l.At, l.IdleAfter = r.opt.Clock.Now(), r.plan.WatermarksOf(r.plan.Node(src.Name)).Idle
 	return l
 }
 

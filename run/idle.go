@@ -15,7 +15,7 @@ func (r *jobProcess) restoreIdleness(manifest *pb.Manifest) {
 		if !r.opt.UntilIdle {
 			src.FinishedUs, src.Idle = 0, false
 		}
-		timeout, last := r.plan.Node(src.Name).Source.Idle, int64(0)
+		timeout, last := r.plan.WatermarksOf(r.plan.Node(src.Name)).Idle, int64(0)
 		for _, s := range src.Splits {
 			s.SilentUs = 0
 			switch {
@@ -50,10 +50,8 @@ func setComponents(manifest *pb.Manifest, p *plan.Plan) {
 	}
 	for i, n := range p.Nodes { // in topological order
 		component[i] = -1
-		if n.Source != nil {
-			if _, timed := n.Source.EventTime(); timed {
-				component[i] = i
-			}
+		if n.Source != nil && p.WatermarksOf(n).Timed() {
+			component[i] = i
 		}
 		for _, in := range n.Inputs {
 			component[i] = join(component[i], component[in])
@@ -64,7 +62,7 @@ func setComponents(manifest *pb.Manifest, p *plan.Plan) {
 	for i, n := range p.Nodes {
 		if n.Source != nil {
 			sources[component[i]]++
-			idle[component[i]] = idle[component[i]] || n.Source.Idle > 0
+			idle[component[i]] = idle[component[i]] || p.WatermarksOf(n).Idle > 0
 		}
 	}
 	for _, src := range manifest.Sources {

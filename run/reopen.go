@@ -36,7 +36,7 @@ func reopened(old *pb.Manifest) (*pb.Manifest, error) {
 		}
 		for _, s := range checkpoint.SourceOf(old, n.Name).GetSplits() {
 			if watermark := checkpoint.WatermarkOf(s); watermark != base.NoTime {
-				latest = max(latest, watermark+base.Time(n.Source.MaxDelay.Microseconds()))
+				latest = max(latest, watermark+base.Time(was.WatermarksOf(n).MaxDelay.Microseconds()))
 			}
 		}
 	}

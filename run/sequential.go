@@ -16,7 +16,7 @@ func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 		checkpoint.NumberSplits(src)
 		n := p.Node(src.Name)
 		ordered, ok := n.Impl.(connectors.OrderedSource)
-		_, timed := n.Source.EventTime()
+		timed := p.WatermarksOf(n).Timed()
 		checkpoint.SetSequential(manifest, src, ok && (ordered.StrictOrder() && !timed || feedsUpserts(p, n)))
 	}
 }
@@ -30,7 +30,7 @@ func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
 		}
 		switch n.Kind {
 		case plan.KindFilter, plan.KindProject, plan.KindFunc, plan.KindUnion, plan.KindKeyBy, plan.KindLookup,
-			plan.KindChanges:
+			plan.KindChanges, plan.KindUnnest, plan.KindEventTime:
 			return feedsUpserts(p, n)
 		}
 		sink, ok := n.Impl.(connectors.UpsertSink)

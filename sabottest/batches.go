@@ -102,7 +102,7 @@ func formatRow(row reflect.Value) string {
 // start a batch, so that it is late under every batching.
 func lateRows(spec *plan.SourceSpec, schema *arrow.Schema, cols []arrow.Array, n int) ([]bool, error) {
 	out := make([]bool, n)
-	program, err := stateless.EventTime(spec, schema)
+	program, err := stateless.EventTime(&spec.TimeSpec, schema)
 	if program == nil || err != nil || n == 0 {
 		return out, err
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -18,7 +19,7 @@ func Text(c arrow.Array, i int) string {
 		return "null"
 	}
 	t := c.DataType()
-	if l := types.LayoutOf(t); l == types.Unknown || l == types.Null { // nested state values
+	if !batch.Supported(t) || t.ID() == arrow.NULL { // Go state may have other types
 		if s, err := text.Format(c, i); err == nil {
 			return s
 		}
@@ -29,7 +30,7 @@ func Text(c arrow.Array, i int) string {
 		return "end of time"
 	case t.ID() == arrow.BINARY:
 		return "0x" + hex.EncodeToString([]byte(v.Bytes))
-	case v.Bytes == "null" || isQuoted(v.Bytes): // ParseKey would misread these without quotes
+	case !types.IsNested(t) && (v.Bytes == "null" || isQuoted(v.Bytes)): // ParseKey would misread these without quotes
 		return string(jsontext.AppendJSONString(nil, v.Bytes))
 	default:
 		return types.Format(t, v)

@@ -240,8 +240,8 @@ func TestNormalize(t *testing.T) {
 		}
 		got.Release()
 	}
-	if list := arrow.ListOf(arrow.PrimitiveTypes.Int64); Supported(list) || !Supported(arrow.BinaryTypes.LargeString) {
-		t.Error("a list is carried, or long text is not")
+	if list := arrow.ListOf(arrow.SparseUnionOf(nil, nil)); Supported(list) || !Supported(arrow.BinaryTypes.LargeString) {
+		t.Error("a list of unions is supported, or large strings are not")
 	}
 }
 

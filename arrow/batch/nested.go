@@ -36,6 +36,32 @@ func Project(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	})
 }
 
+// ProjectRecord applies Project to the nested columns of rec, which must have the columns of schema
+// in the same order. The caller must release the result.
+func ProjectRecord(rec arrow.RecordBatch, schema *arrow.Schema) (arrow.RecordBatch, error) {
+	if int(rec.NumCols()) != schema.NumFields() {
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("%d columns instead of %d", rec.NumCols(), schema.NumFields()))
+	}
+	cols := make([]arrow.Array, rec.NumCols())
+	defer vector.Release(cols)
+	for i, f := range schema.Fields() {
+		var err error
+		switch c := rec.Column(i); {
+		case rec.ColumnName(i) != f.Name:
+			err = base.WithKind(base.Invalid, fmt.Errorf("it is named %q", rec.ColumnName(i)))
+		case isStringDictionary(c) && arrow.TypeEqual(Canonical(c.DataType()), f.Type):
+			c.Retain()
+			cols[i] = c
+		default:
+			cols[i], err = Project(c, f.Type)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("column %q: %w", f.Name, err)
+		}
+	}
+	return array.NewRecordBatch(SchemaOf(schema, cols), cols, rec.NumRows()), nil
+}
+
 // MapLeaves is like Project, but calls leaf for each part of c where the two types are not the
 // same kind of nested type. leaf returns a new reference, and does not consume its argument.
 func MapLeaves(
@@ -160,13 +186,13 @@ func gatherNested(c arrow.Array, idx []int32, m *arena) arrow.Array {
 	return vector.Nest(c.DataType(), len(idx), nulls, gathered, out)
 }
 
-// nestedSizes implements sizeOf for nested columns.
+// nestedSizes implements PrefixSizes for nested columns.
 func nestedSizes(c arrow.Array) func(rows int) int64 {
 	offsets, children := vector.Children(c)
 	defer vector.Release(children) // c keeps their buffers alive
 	sizes := make([]func(int) int64, len(children))
 	for i, child := range children {
-		sizes[i] = sizeOf(child)
+		sizes[i] = PrefixSizes(child)
 	}
 	return func(rows int) (sum int64) {
 		if offsets != nil {

@@ -29,7 +29,7 @@ func (b *Batch) Bytes() int64 {
 // Bytes returns the size of the values in cols, without unused parts of their buffers.
 func Bytes(cols []arrow.Array) (n int64) {
 	for _, c := range cols {
-		n += sizeOf(c)(c.Len())
+		n += PrefixSizes(c)(c.Len())
 	}
 	return n
 }
@@ -39,7 +39,7 @@ func Bytes(cols []arrow.Array) (n int64) {
 func Fit(cols []arrow.Array, n int, bytes int64) int {
 	sizes := make([]func(int) int64, len(cols))
 	for i, c := range cols {
-		sizes[i] = sizeOf(c)
+		sizes[i] = PrefixSizes(c)
 	}
 	tooMany := func(rows int) bool {
 		sum := int64(0)
@@ -55,8 +55,8 @@ func Fit(cols []arrow.Array, n int, bytes int64) int {
 	return 1 + sort.Search(n-1, func(i int) bool { return tooMany(i + 2) })
 }
 
-// sizeOf returns a function that computes the size of the first rows of a column.
-func sizeOf(c arrow.Array) func(rows int) int64 {
+// PrefixSizes returns a function that computes the size of the first rows of a column.
+func PrefixSizes(c arrow.Array) func(rows int) int64 {
 	if c.Len() == 0 {
 		return func(int) int64 { return 0 }
 	}
@@ -64,7 +64,7 @@ func sizeOf(c arrow.Array) func(rows int) int64 {
 	case *array.Struct, *array.List, *array.Map:
 		return nestedSizes(c)
 	case array.ExtensionArray:
-		return sizeOf(c.Storage())
+		return PrefixSizes(c.Storage())
 	case *array.String:
 		return stringSizes(c.ValueOffsets())
 	case *array.Binary:
@@ -74,22 +74,22 @@ func sizeOf(c arrow.Array) func(rows int) int64 {
 	case *array.LargeBinary:
 		return stringSizes(c.ValueOffsets())
 	case *array.StringView:
-		return prefixSizes(c.Len(), func(i int) int { return c.ValueLen(i) })
+		return prefixSums(c.Len(), func(i int) int { return c.ValueLen(i) })
 	case *array.BinaryView:
-		return prefixSizes(c.Len(), func(i int) int { return c.ValueLen(i) })
+		return prefixSums(c.Len(), func(i int) int { return c.ValueLen(i) })
 	case *array.Dictionary: // count the decoded size
 		values := c.Dictionary()
 		if size, ok := sizeOfDictionary(c, values); ok {
 			return size
 		}
 		if _, fixed := values.DataType().(arrow.FixedWidthDataType); !fixed {
-			return prefixSizes(c.Len(), func(i int) int {
+			return prefixSums(c.Len(), func(i int) int {
 				if c.IsNull(i) || values.Len() == 0 {
 					return 0
 				}
 				v := array.NewSlice(values, int64(c.GetValueIndex(i)), int64(c.GetValueIndex(i)+1))
 				defer v.Release()
-				return int(sizeOf(v)(1))
+				return int(PrefixSizes(v)(1))
 			})
 		}
 	}
@@ -100,7 +100,7 @@ func sizeOf(c arrow.Array) func(rows int) int64 {
 	return func(n int) int64 { return all * int64(n) / int64(max(1, c.Len())) }
 }
 
-// sizeOfDictionary is the fast path of sizeOf for string dictionaries with int32 indices.
+// sizeOfDictionary is the fast path of PrefixSizes for string dictionaries with int32 indices.
 func sizeOfDictionary(c *array.Dictionary, values arrow.Array) (size func(rows int) int64, ok bool) {
 	indexes, ok := c.Indices().(*array.Int32)
 	entries, isString := values.(interface{ ValueOffsets() []int32 })
@@ -109,7 +109,7 @@ func sizeOfDictionary(c *array.Dictionary, values arrow.Array) (size func(rows i
 	}
 	of, offsets := indexes.Int32Values(), entries.ValueOffsets()
 	if c.NullN() > 0 {
-		return prefixSizes(c.Len(), func(i int) int {
+		return prefixSums(c.Len(), func(i int) int {
 			if c.IsNull(i) {
 				return 0
 			}
@@ -142,14 +142,14 @@ func sameLength(offsets []int32, limit int) int64 {
 	return int64(width)
 }
 
-// stringSizes implements sizeOf for strings, including their offsets.
+// stringSizes implements PrefixSizes for strings, including their offsets.
 func stringSizes[T int32 | int64](offsets []T) func(int) int64 {
 	width := int64(unsafe.Sizeof(offsets[0]))
 	return func(n int) int64 { return width*int64(n) + int64(offsets[n]-offsets[0]) }
 }
 
-// prefixSizes implements sizeOf with prefix sums of the row sizes.
-func prefixSizes(rows int, size func(i int) int) func(int) int64 {
+// prefixSums implements PrefixSizes with prefix sums of the row sizes.
+func prefixSums(rows int, size func(i int) int) func(int) int64 {
 	prefix := make([]int64, rows+1)
 	for i := range rows {
 		prefix[i+1] = prefix[i] + int64(size(i))

@@ -19,6 +19,24 @@ func Take(c arrow.Array, idx []int32) arrow.Array {
 	return gather(c, idx, nil)
 }
 
+// TakeOrNull is like Take, but returns null for a negative index. c must not be a dictionary.
+func TakeOrNull(c arrow.Array, rows []int32) arrow.Array {
+	null := Nulls(c.DataType(), 1)
+	defer null.Release()
+	all, err := array.Concatenate([]arrow.Array{c, null}, memory.DefaultAllocator)
+	if err != nil { // unreachable: the types are equal
+		panic(err)
+	}
+	defer all.Release()
+	idx := slices.Clone(rows)
+	for i, r := range idx {
+		if r < 0 {
+			idx[i] = int32(c.Len())
+		}
+	}
+	return Take(all, idx)
+}
+
 // SplitSelection splits a selection vector before row n, and rebases rest to n in place.
 func SplitSelection(rows []int32, n int) (first, rest []int32) {
 	k, _ := slices.BinarySearch(rows, int32(n))

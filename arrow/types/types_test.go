@@ -35,7 +35,7 @@ func allTypes() []arrow.DataType {
 // A job file can use every name that messages and plans print.
 func TestNamed(t *testing.T) {
 	for _, d := range table {
-		for _, name := range append([]string{Name(d.Type), strings.ToUpper(ArrowName(d.Type))}, d.Aliases...) {
+		for _, name := range append([]string{Name(d.Type), strings.ToUpper(ArrowName(d.Type)[:3]) + ArrowName(d.Type)[3:]}, d.Aliases...) {
 			if got := Named(name); !arrow.TypeEqual(got, d.Type) {
 				t.Errorf("%s is %v, want %s", name, got, d.Type)
 			}

@@ -22,6 +22,8 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindFilter:    stateless.FilterKind{},
 	plan.KindProject:   stateless.ProjectKind{},
 	plan.KindFunc:      stateless.FuncKind{},
+	plan.KindUnnest:    stateless.UnnestKind{},
+	plan.KindEventTime: stateless.EventTimeKind{},
 	plan.KindUnion:     stateless.UnionKind{},
 	plan.KindKeyBy:     stateless.KeyByKind{},
 	plan.KindWindow:    window.Kind{},

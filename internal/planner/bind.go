@@ -19,6 +19,7 @@ type binder struct {
 	schemas map[string]*arrow.Schema
 	nodes   []*Node
 	before  []*Node // the result of the first pass, with all columns; nil during that pass
+	live    []uses  // by node, from the first pass; nil during that pass
 	bound   []bool  // by node: binding succeeded
 	bad     []error
 	names   *resolver // nil after the first pass
@@ -86,7 +87,7 @@ func (b *binder) bind(n *Node) bool {
 		if in.All = in.Names(); b.before != nil {
 			in.All = b.before[spec.ID].In[0].All
 		}
-		n.In = []operator.RowType{in}
+		n.In, n.Watermarks = []operator.RowType{in}, b.plan.WatermarksOf(spec)
 	}
 	if spec.Kind == plan.KindKeyBy && spec.Key == nil { // before a union, any column will do
 		spec.Key = n.In[0].Names()[:1]
@@ -110,7 +111,7 @@ func (b *binder) bind(n *Node) bool {
 			return false
 		}
 	}
-	if n.Out, err = kind.Bind(spec, n.In); err != nil {
+	if n.Out, err = b.bindPruned(kind, n); err != nil {
 		b.problems(spec, err)
 		return false
 	}
@@ -158,12 +159,13 @@ func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...st
 	}
 	first.checkTextual()
 	// Bind again with only the columns in use. An error in this pass is a bug in the planner.
-	projected := first.projected()
+	live := first.used()
+	projected := first.projected(live)
 	if len(first.bad) > 0 {
 		return nil, base.WithKind(base.Invalid, errors.Join(first.bad...))
 	}
 	keyByWholeRows(plan, schemas, projected)
-	again := &binder{plan: plan, schemas: projected, before: first.nodes}
+	again := &binder{plan: plan, schemas: projected, before: first.nodes, live: live}
 	again.run()
 	if len(again.bad) > 0 {
 		return nil, base.WithKind(base.Internal, fmt.Errorf("bind the columns in use: %w", errors.Join(again.bad...)))

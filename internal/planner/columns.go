@@ -1,31 +1,91 @@
 package planner
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/join"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// uses maps each column in use to a node that reads it, for error messages.
-type uses map[string]*Node
+// uses holds the columns in use, by name.
+type uses map[string]use
 
-func (u uses) add(by *Node, columns ...string) {
-	for _, c := range columns {
-		if u[c] == nil {
-			u[c] = by
-		}
-	}
+type use struct {
+	by     *Node // a node that reads the column, for error messages; nil if it is unused
+	fields fieldMask
+}
+
+func (u uses) add(column string, x use) {
+	u[column] = use{cmp.Or(u[column].by, x.by), u[column].fields.union(x.fields)}
 }
 
 // addAll adds the columns of another set.
 func (u uses) addAll(others uses) {
-	for c, by := range others {
-		u.add(by, c)
+	for c, x := range others {
+		u.add(c, x)
 	}
+}
+
+// addInput adds the columns of one input that n reads, or copies to its live output columns.
+func (u uses) addInput(n *Node, input int, live uses) {
+	if n.Out.Reads != nil {
+		for _, c := range n.Out.Reads[input] {
+			u.add(c, use{n, n.readMask(input, c, live)})
+		}
+	}
+	for _, c := range n.Out.Copies {
+		if x := live[c.Name]; x.by != nil && c.Input == input {
+			u.add(c.Column, x)
+		}
+	}
+}
+
+// pruneFields returns the columns of s without unused struct fields.
+func (u uses) pruneFields(s *arrow.Schema) []arrow.Field {
+	fields := s.Fields()
+	for i, f := range fields {
+		fields[i].Type = u[f.Name].fields.prune(f.Type)
+	}
+	return fields
+}
+
+// prune also removes unused columns.
+func (u uses) prune(s *arrow.Schema) []arrow.Field {
+	return slices.DeleteFunc(u.pruneFields(s), func(f arrow.Field) bool { return u[f.Name].by == nil })
+}
+
+// bindPruned binds n. In the second pass, it removes from unions and unnests the data that is read
+// only upstream.
+func (b *binder) bindPruned(kind operator.Kind, n *Node) (operator.RowType, error) {
+	if b.live == nil {
+		return kind.Bind(n.Spec, n.In)
+	}
+	live, in := b.live[n.Spec.ID], slices.Clone(n.In)
+	if n.Spec.Kind == plan.KindUnion { // its inputs must agree, whichever fields each has kept
+		common := arrow.NewSchema(live.pruneFields(b.before[n.Spec.ID].Out.Columns), nil)
+		for i := range in {
+			fields := in[i].Columns.Fields()
+			for k, f := range fields {
+				if types.IsNested(f.Type) && common.HasField(f.Name) && !slices.Contains(in[i].Key, f.Name) {
+					fields[k].Type = common.Field(common.FieldIndices(f.Name)[0]).Type
+				}
+			}
+			in[i].Columns = arrow.NewSchema(fields, nil)
+		}
+	}
+	out, err := kind.Bind(n.Spec, in)
+	if err == nil && n.Spec.Unnest != nil { // repeating a list for each of its elements is quadratic
+		live.add(n.Spec.Unnest.Lists[0].Name, use{by: n}) // a batch needs a column
+		out.Columns = arrow.NewSchema(live.prune(out.Columns), nil)
+		out.Time = slices.DeleteFunc(out.Time, func(c string) bool { return !out.Columns.HasField(c) })
+	}
+	return out, err
 }
 
 // used returns, for each node, the output columns that are read downstream. This is a backward
@@ -42,14 +102,7 @@ func (b *binder) used() []uses {
 			if n.Out.Late {
 				of = late[in]
 			}
-			if n.Out.Reads != nil {
-				of.add(n, n.Out.Reads[i]...)
-			}
-			for _, c := range n.Out.Copies {
-				if by := used[id][c.Name]; by != nil && c.Input == i {
-					of.add(by, c.Column)
-				}
-			}
+			of.addInput(n, i, used[id])
 			if n.Out.Passes {
 				of.addAll(used[id])
 			}
@@ -62,19 +115,9 @@ func (b *binder) used() []uses {
 // ofTable returns the table columns that a lookup needs, given its live output columns.
 func (n *Node) ofTable(used uses) *arrow.Schema {
 	read := uses{}
-	read.add(n, n.Out.Reads[1]...)
-	for _, c := range n.Out.Copies {
-		if used[c.Name] != nil && c.Input == 1 {
-			read.add(n, c.Column)
-		}
-	}
-	var fields []arrow.Field
-	for _, f := range n.In[1].Columns.Fields() {
-		if read[f.Name] != nil {
-			fields = append(fields, f)
-		}
-	}
-	return arrow.NewSchema(fields, nil)
+	read.addInput(n, 1, used)
+	unused := func(f arrow.Field) bool { return read[f.Name].by == nil }
+	return arrow.NewSchema(slices.DeleteFunc(n.In[1].Columns.Fields(), unused), nil)
 }
 
 // TableColumns returns a lookup table's columns of supported types, in the form that a plan stores.
@@ -90,8 +133,7 @@ func WithTable(n *plan.Node, columns []plan.Column, version string) *plan.Node {
 
 // projected returns the live columns of each source and lookup table, by name. A live column of an
 // unsupported type is reported as an error of the node that reads it.
-func (b *binder) projected() map[string]*arrow.Schema {
-	used := b.used()
+func (b *binder) projected(used []uses) map[string]*arrow.Schema {
 	out := map[string]*arrow.Schema{}
 	for _, n := range b.nodes {
 		if n.Spec.Lookup != nil {
@@ -102,19 +144,13 @@ func (b *binder) projected() map[string]*arrow.Schema {
 		}
 		in := used[n.Spec.ID]
 		// The source itself reads the columns of the event time.
-		for _, time := range n.Out.Reads {
-			in.add(n, time...)
-		}
-		var fields []arrow.Field
-		for _, f := range n.Out.Columns.Fields() {
-			by := in[f.Name]
-			if by != nil && !batch.Supported(f.Type) {
+		in.addInput(n, 0, nil)
+		fields := in.prune(n.Out.Columns)
+		for _, f := range fields {
+			if by := in[f.Name].by; !batch.Supported(f.Type) {
 				b.problem(by.Spec, "it reads all columns, but column %q of source %q has type %s, "+
 					"which jobs do not support: remove it with drop, or select the columns that are needed, before it",
 					f.Name, n.Spec.Name, f.Type)
-			}
-			if by != nil {
-				fields = append(fields, f)
 			}
 		}
 		if len(fields) == 0 { // the job only counts rows, and a batch needs at least one column
@@ -123,7 +159,7 @@ func (b *binder) projected() map[string]*arrow.Schema {
 				b.problem(n.Spec, "jobs do not support the type of any of its columns: %s", n.Out)
 				continue
 			}
-			fields = n.Out.Columns.Fields()[i : i+1]
+			fields = in.pruneFields(n.Out.Columns)[i : i+1]
 		}
 		out[n.Spec.Name] = arrow.NewSchema(fields, nil)
 	}

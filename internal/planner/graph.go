@@ -30,6 +30,8 @@ type Node struct {
 	Inputs    []uint32
 	Consumers []*Node // the nodes that read its output, once per input
 	Applied   []AppliedRule
+
+	Watermarks plan.Watermarks // of a source
 }
 
 // AppliedRule records an optimization for Graph.Describe.

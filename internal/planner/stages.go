@@ -35,6 +35,10 @@ func (g *Graph) divide() error {
 		if err != nil && s.forceShuffle(n) {
 			return g.divide()
 		}
+		if n.Spec.Time != nil && s.keyedBy[n.Spec.ID] != unkeyed {
+			bad = append(bad, fmt.Errorf("%s: the event time cannot be assigned to %q, because watermarks are tracked per "+
+				"split: assign it before the first stateful operator, and for a changelog in its source", n.Spec.At, n.In[0].From))
+		}
 		if err != nil {
 			verb, remedy := "unites", "give each a sink of its own, or unite them before KeyBy"
 			if n.Spec.Join != nil {

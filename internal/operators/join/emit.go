@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
@@ -137,20 +135,7 @@ func takeOrNull(c arrow.Array, rows []int32) arrow.Array {
 	c.Retain()
 	c = operator.Plain(c)
 	defer c.Release()
-	null := batch.Nulls(c.DataType(), 1)
-	defer null.Release()
-	all, err := array.Concatenate([]arrow.Array{c, null}, memory.DefaultAllocator)
-	if err != nil { // unreachable: the types are equal
-		panic(err)
-	}
-	defer all.Release()
-	idx := slices.Clone(rows)
-	for i, r := range idx {
-		if r < 0 {
-			idx[i] = int32(c.Len())
-		}
-	}
-	return batch.Take(all, idx)
+	return batch.TakeOrNull(c, rows)
 }
 
 // applyCondition filters pairs in place by the residual predicate. If it cannot be evaluated for a

@@ -50,7 +50,11 @@ func (s *Rows) Columns() (out []*pb.Column) {
 		switch layout := types.LayoutOf(f.Type); {
 		case layout == types.Null:
 		case layout == types.Bytes:
-			shapes = append(shapes, strconv.Quote(f.Name)+" "+types.ArrowName(f.Type))
+			typ := types.ArrowName(f.Type)
+			if strings.Contains(typ, ",") {
+				typ = strconv.Quote(typ)
+			}
+			shapes = append(shapes, strconv.Quote(f.Name)+" "+typ)
 		case segment.Supports(f.Type):
 			add(f.Name, f.Type, "", f.Nullable)
 		case layout == types.Float:
@@ -99,7 +103,12 @@ func FromColumns(columns []*pb.Column, first int) (*Rows, error) {
 				return nil, base.WithKind(base.Corrupt, fmt.Errorf("parse stored string fields %s: %w", c.Shape, err))
 			}
 			name, _ := strconv.Unquote(quoted)
-			typ, more, _ := strings.Cut(rest[len(quoted)+1:], ", ")
+			rest = strings.TrimPrefix(rest[len(quoted):], " ")
+			typ, more, _ := strings.Cut(rest, ", ")
+			if quoted, err := strconv.QuotedPrefix(rest); err == nil { // the type contains commas
+				typ, _ = strconv.Unquote(quoted)
+				more = strings.TrimPrefix(rest[len(quoted):], ", ")
+			}
 			t, err := types.FromArrowName(typ)
 			if err != nil {
 				return nil, err

@@ -31,26 +31,12 @@ func (SourceKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 	if n.Source.Unique != nil {
 		out.Unique = [][]string{n.Source.Unique}
 	}
-	e, ok := n.Source.EventTime()
-	if !ok {
-		return out, nil
-	}
-	out.Timed, out.Reads = true, [][]string{e.Columns()}
-	for _, c := range e.Columns() {
-		if _, err := out.Field(c); err != nil {
-			return out, err
-		}
-	}
-	if f, err := out.Field(e.Column); e.Op == plan.OpCol && err == nil && f.Type.ID() == arrow.TIMESTAMP {
-		out.Time = []string{e.Column}
-	}
-	_, err := EventTime(n.Source, out.Columns)
-	return out, err
+	return bindTime(n.TimeSpec(), out)
 }
 
-// EventTime returns the program that computes the event time of a source's rows, as a timestamp, or
+// EventTime returns the program that computes the event time of rows, as a timestamp, or
 // nil if they have none.
-func EventTime(spec *plan.SourceSpec, columns *arrow.Schema) (*kernel.Program, error) {
+func EventTime(spec *plan.TimeSpec, columns *arrow.Schema) (*kernel.Program, error) {
 	e, ok := spec.EventTime()
 	if !ok {
 		return nil, nil
@@ -76,7 +62,7 @@ func EventTime(spec *plan.SourceSpec, columns *arrow.Schema) (*kernel.Program, e
 }
 
 // TimeName returns the names of the columns that the event time is computed from, for messages.
-func TimeName(spec *plan.SourceSpec) string {
+func TimeName(spec *plan.TimeSpec) string {
 	e, _ := spec.EventTime()
 	var names []string
 	for _, c := range e.Columns() {

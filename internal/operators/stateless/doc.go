@@ -1,5 +1,5 @@
-// Package stateless implements selection, projection and union, Go row functions, and the binding
-// of sources and KeyBys.
+// Package stateless implements selection, projection, unnest and union, Go row functions, the
+// assignment of event times, and the binding of sources and KeyBys.
 //
 // Expressions are evaluated column by column. A filter copies nothing: it narrows the batch's
 // selection vector, as in MonetDB/X100 (Boncz et al., 2005).

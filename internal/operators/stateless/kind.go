@@ -204,14 +204,14 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 
 // Open implements Kind.
 func (UnionKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
-	wider := func(t operator.RowType) bool { return t.Columns.NumFields() > n.Out.Columns.NumFields() }
+	wider := func(t operator.RowType) bool { return t.String() != n.Out.String() }
 	if slices.ContainsFunc(n.In, wider) {
 		return pruningUnion{node: n}, nil
 	}
 	return operator.PassThrough{}, nil
 }
 
-// pruningUnion is a union whose inputs have more columns than its output.
+// pruningUnion is a union whose inputs have more columns or fields than its output.
 type pruningUnion struct {
 	operator.Forward
 	node *operator.Node
@@ -220,9 +220,12 @@ type pruningUnion struct {
 // Batch implements Operator.
 func (u pruningUnion) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	var cols []arrow.Array
-	for _, c := range operator.ColumnsAt(u.node.In[in].Columns, u.node.Out.Names()) {
-		b.Cols[c].Retain()
-		cols = append(cols, b.Cols[c])
+	for _, f := range u.node.Out.Columns.Fields() {
+		c, err := batch.Project(b.Cols[u.node.In[in].Columns.FieldIndices(f.Name)[0]], f.Type)
+		if err != nil {
+			return err
+		}
+		cols = append(cols, c)
 	}
 	return out.Emit(batch.Derive(b, u.node.Out.Columns, cols))
 }

@@ -31,12 +31,12 @@ func (d *decider) source(was, n *plan.Node) {
 		d.report(n.Name, "", Dropped,
 			"its input was %s and is %s: the old positions are dropped, and the new input is read from the beginning",
 			was.Source.Identity, n.Source.Identity)
-	case timeChanged(was.Source, n.Source) && was.Source.TimeCol != "" && n.Source.TimeExpr == nil:
+	case d.timeChanged(was, n) && was.Source.TimeCol != "" && was.Source.TimeCol != n.Source.TimeCol && n.Source.TimeExpr == nil:
 		d.report(n.Name, "", Refused,
 			"its event time was column %q and is %q, but the committed state used the old column: use --fresh to "+
 				"start again from the beginning", was.Source.TimeCol, n.Source.TimeCol)
 		return
-	case timeChanged(was.Source, n.Source):
+	case d.timeChanged(was, n):
 		d.report(n.Name, "", Refused, "its event time is computed differently, but the committed state used "+
 			"the old expression: use --fresh to start again from the beginning")
 		return
@@ -64,13 +64,20 @@ func (d *decider) source(was, n *plan.Node) {
 	d.edit.Sources = append(d.edit.Sources, fresh)
 }
 
-// timeChanged reports whether a source had an event time and now has none or a different one.
-func timeChanged(was, now *plan.SourceSpec) bool {
-	old, timed := was.EventTime()
-	e, still := now.EventTime()
-	before, err1 := json.Marshal(old)
-	after, err2 := json.Marshal(e)
-	return timed && (!still || err1 != nil || err2 != nil || !bytes.Equal(before, after))
+// timeChanged reports whether the committed watermarks of a source stem from event times that it no
+// longer has.
+func (d *decider) timeChanged(was, now *plan.Node) bool {
+	before, after := d.was.WatermarksOf(was), d.now.Plan.WatermarksOf(now)
+	return before.Timed() && !slices.ContainsFunc(before.Assigners, func(a *plan.Node) bool {
+		return slices.ContainsFunc(after.Assigners, func(b *plan.Node) bool { return timeText(a) == timeText(b) })
+	})
+}
+
+// timeText identifies the event time that a node assigns.
+func timeText(n *plan.Node) string {
+	e, _ := n.TimeSpec().EventTime()
+	text, _ := json.Marshal(e) // plans always have a JSON form
+	return string(text)
 }
 
 func (d *decider) sourceRemoved(n *plan.Node) {

@@ -20,7 +20,7 @@ import (
 // it.
 func graph() *plan.Plan {
 	return &plan.Plan{Job: "job", Nodes: []*plan.Node{
-		{ID: 0, Name: "in", Kind: plan.KindSource, Source: &plan.SourceSpec{Identity: "here", TimeCol: "at"}},
+		{ID: 0, Name: "in", Kind: plan.KindSource, Source: &plan.SourceSpec{Identity: "here", TimeSpec: plan.TimeSpec{TimeCol: "at"}}},
 		{ID: 1, Name: "key-by-1", Kind: plan.KindKeyBy, Inputs: []int{0}, Key: []string{"user"}},
 		{ID: 2, Name: "w1", Kind: plan.KindWindow, Inputs: []int{1},
 			Window: &plan.WindowSpec{Size: time.Hour, Slide: time.Hour}},
@@ -347,7 +347,7 @@ func TestWatermarkBehindNewSource(t *testing.T) {
 		ID:     6,
 		Name:   "more",
 		Kind:   plan.KindSource,
-		Source: &plan.SourceSpec{TimeCol: "at"},
+		Source: &plan.SourceSpec{TimeSpec: plan.TimeSpec{TimeCol: "at"}},
 	})
 	w.now.Sources = append(w.now.Sources, &pb.Source{Name: "more", Splits: []*pb.Split{{Id: "x"}}})
 	w.now.Tables = []*pb.Table{window("w1", 1), window("new", 2)}

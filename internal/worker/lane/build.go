@@ -88,7 +88,7 @@ func (b *builder) latest() base.Time {
 	for _, src := range b.opt.Graph.Stages[0].Sources {
 		top := b.peers[src.Spec.Name].highest()
 		if top != base.NoTime { // convert the watermark back to an event time
-			top += base.Time(src.Spec.Source.MaxDelay.Microseconds())
+			top += base.Time(src.Watermarks.MaxDelay.Microseconds())
 		}
 		first = min(first, top)
 	}
@@ -323,9 +323,10 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			peers:        b.peers[src.Spec.Name],
 		}
 		var err error
-		if in.time, err = stateless.EventTime(src.Spec.Source, src.Out.Columns); err != nil {
+		if in.time, err = stateless.NewTimeAssigner(src.Spec.TimeSpec(), src.Out.Columns); err != nil {
 			return fmt.Errorf("source %q: %w", src.Spec.Name, err)
 		}
+		l.connectAssigners(in, src.Watermarks)
 		// The source has its own committed watermark, because the splits that raised it may be
 		// gone.
 		committed := checkpoint.SourceOf(b.manifest, src.Spec.Name)

@@ -34,12 +34,12 @@ func (l *sourceLane) choose(now time.Time) *activeSplit {
 	// Splits without event time tie with the lowest watermark, so that neither kind starves.
 	lowest := base.EndOfTime
 	for _, s := range l.splits {
-		if !s.ended && !s.waits && s.in.time != nil && !s.retry.After(now) {
+		if !s.ended && !s.waits && s.in.assigners != nil && !s.retry.After(now) {
 			lowest = min(lowest, s.watermark)
 		}
 	}
 	watermark := func(s *activeSplit) base.Time {
-		if s.in.time == nil {
+		if s.in.assigners == nil {
 			return lowest
 		}
 		return s.watermark

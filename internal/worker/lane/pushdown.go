@@ -10,13 +10,13 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/plan"
 )
-
-// earliest is the minimum event time. Window sizes and delays can be subtracted without overflow.
-const earliest = -1 << 61
 
 // predicate builds the filter that is pushed down to the reader for late materialization, or nil if
 // it would read every column anyway. It keeps rows that would become dead letters.
@@ -31,7 +31,7 @@ func (in *sourceInput) predicate(now time.Time) (*connectors.Predicate, error) {
 	// for its dead letter, even if the filter would drop it.
 	if timed {
 		at = plan.Cast(t, &arrow.TimestampType{Unit: arrow.Microsecond})
-		where = at.IsNull().Or(at.Gt(limit)).Or(at.Lt(base.Time(earliest).UTC())).Or(where)
+		where = at.IsNull().Or(at.Gt(limit)).Or(at.Lt(base.Time(stateless.Earliest).UTC())).Or(where)
 	}
 	// The reader passes only the predicate's columns, so compile against that narrower schema.
 	var fields []arrow.Field
@@ -61,6 +61,12 @@ func (in *sourceInput) predicate(now time.Time) (*connectors.Predicate, error) {
 	}
 	var rows []int32
 	return &connectors.Predicate{Columns: names, Rows: func(columns []arrow.Array, n int) []int32 {
+		// A reader may ignore field pruning. If it has returned other types, keep all rows.
+		if !slices.EqualFunc(columns, fields, func(c arrow.Array, f arrow.Field) bool {
+			return !types.IsNested(f.Type) && !types.IsJSON(f.Type) || arrow.TypeEqual(c.DataType(), f.Type)
+		}) {
+			return operator.Iota(n)
+		}
 		p := filter
 		if timed && !usable(times, columns, n, base.TimeOf(limit)) {
 			p = all
@@ -88,7 +94,7 @@ func usable(times *kernel.Program, columns []arrow.Array, n int, limit base.Time
 	for _, t := range batch.Int64s(col) {
 		top, bottom = max(top, t), min(bottom, t)
 	}
-	return col.NullN() == 0 && top <= int64(limit) && bottom >= earliest
+	return col.NullN() == 0 && top <= int64(limit) && bottom >= stateless.Earliest
 }
 
 // dropped credits rows that the reader filtered out to the input counts of the filters.

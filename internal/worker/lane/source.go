@@ -13,13 +13,11 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
-	"github.com/sabot-stream/sabot/timers"
 )
 
 // read reads one chunk of a split and passes its rows to the operators.
@@ -76,10 +74,7 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 		return nil
 	}
 	if n > 0 {
-		s.silence = timers.IdleDetector{}
-		if s.in.spec.Idle > 0 {
-			s.readUs = now.UnixMicro()
-		}
+		s.noteRecords(now, s.in.time != nil || s.readUs == 0)
 	} else {
 		// The reader skipped records, such as an aborted transaction. Commit the position so that
 		// the source can discard them.
@@ -195,9 +190,11 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	// Operators access columns by position and type, so a connector's mistake must be caught here.
 	if !norm.Schema().Equal(s.in.schema) &&
 		!slices.EqualFunc(batch.NormalizeSchema(norm.Schema()).Fields(), s.in.schema.Fields(), pack.SameField) {
-		norm.Release()
-		return base.WithKind(base.Invalid, fmt.Errorf(
-			"source %q returned columns %v, want %v", s.in.name, norm.Schema(), s.in.schema))
+		wide := norm // a reader may ignore field pruning
+		defer wide.Release()
+		if norm, err = batch.ProjectRecord(wide, s.in.schema); err != nil {
+			return fmt.Errorf("source %q returned columns %v, want %v: %w", s.in.name, wide.Schema(), s.in.schema, err)
+		}
 	}
 	b := batch.FromRecord(norm)
 	norm.Release()
@@ -207,19 +204,10 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	}
 	s.in.counts.in += int64(b.N)
 	s.in.flow.Add(int64(b.N), b.Bytes())
-	// The watermark uses bounded out-of-orderness: the highest event time minus MaxDelay. Filtered
-	// rows count too.
-	watermark := s.watermark
-	if s.in.time != nil {
-		top, sel, err := l.times(s, b, now)
-		if err != nil {
-			b.Release()
-			return err
-		}
-		b.Sel = sel
-		if top != base.NoTime {
-			watermark = max(watermark, top-base.Time(s.in.spec.MaxDelay.Microseconds()))
-		}
+	// Rows that the reader has filtered out advance the watermark too.
+	if err := l.times(s, b, now); err != nil {
+		b.Release()
+		return err
 	}
 	s.in.counts.out += int64(b.Len())
 	// The reader's selection must not bring back rows that times has removed. Ignoring it is safe,
@@ -233,75 +221,27 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	} else if err := send(s.in.to, b); err != nil {
 		return err
 	}
-	s.watermark = watermark
+	s.collectWatermark(now)
 	return nil
 }
 
-// times assigns event times, and returns their maximum and the rows to keep (nil for all). It
-// dead-letters rows with invalid times and drops rows outside the split's time bounds.
-func (l *sourceLane) times(s *activeSplit, b *batch.Batch, now time.Time) (base.Time, []int32, error) {
-	col, err := s.in.time.Eval(b.Cols, b.N)
-	var failed *kernel.RowErrors
-	if err != nil && !errors.As(err, &failed) {
-		return 0, nil, fmt.Errorf("event time of source %q: %w", s.in.name, err)
+// times assigns the source's own event times, if it has any. It dead-letters rows with invalid times
+// and drops rows outside the split's time bounds.
+func (l *sourceLane) times(s *activeSplit, b *batch.Batch, now time.Time) error {
+	if s.in.time == nil {
+		return nil
 	}
-	defer col.Release()
-	b.Times = batch.Int64s(col)
-	limit := int64(base.TimeOf(now.Add(s.in.spec.MaxFuture)))
-	top, bottom := int64(base.NoTime), int64(base.EndOfTime)
-	if col.NullN() == 0 {
-		for _, t := range b.Times {
-			top, bottom = max(top, t), min(bottom, t)
-		}
-	}
-	// Fast path: all rows are valid.
-	if col.NullN() == 0 && top <= limit && bottom >= max(earliest, s.from) && top < s.until {
-		return base.Time(top), nil, nil
-	}
-	// Check each row. b.Times is cleared for rows without a time, so that their dead letters show
-	// none.
-	top = int64(base.NoTime)
-	sel := make([]int32, 0, b.N)
-	times := slices.Clone(b.Times)
-	for i, t := range times {
-		reason, remedy := "", ""
-		b.Times = times
-		switch {
-		case failed != nil && len(failed.Rows) > 0 && failed.Rows[0] == int32(i):
-			reason = fmt.Sprintf("event time %s: %s", stateless.TimeName(s.in.spec), failed.Reasons[0])
-			remedy = "correct the unit, format or expression of the event time (event_time in a job file)"
-			failed.Rows, failed.Reasons = failed.Rows[1:], failed.Reasons[1:]
-			b.Times = nil // the dead letter has no event time
-		case col.IsNull(i):
-			reason = fmt.Sprintf("event time %s is null", stateless.TimeName(s.in.spec))
-			b.Times = nil
-		case t > limit:
-			reason = fmt.Sprintf("event time %s is more than %s ahead of the clock",
-				base.Time(t).UTC().Format(time.RFC3339), s.in.spec.MaxFuture)
-			remedy = "allow event times further ahead (max_future in a job file, MaxFuture in Go)"
-		case t < earliest:
-			reason = fmt.Sprintf("event time %d us is earlier than the engine supports", t)
-		case t < s.from || t >= s.until:
-			continue
-		default:
-			top = max(top, t)
-			sel = append(sel, int32(i))
-			continue
-		}
+	s.in.time.From, s.in.time.Until = s.from, s.until
+	return s.in.time.Assign(b, now, func(i int, reason, remedy string) (keep bool, err error) {
 		// The change of a captured row must retract its previous version even without a usable
 		// time. A delete needs none, because the retraction has the stored time.
-		if s.in.normalized() {
-			sel, times[i], b.Times = append(sel, int32(i)), int64(base.NoTime), nil
-			if opOf(b.Cols, i) == connectors.OpDelete {
-				continue
+		if keep = s.in.normalized(); keep {
+			if b.Times = nil; opOf(b.Cols, i) == connectors.OpDelete {
+				return true, nil
 			}
 		}
 		s.in.counts.dead++
 		s.dead++
-		if err := l.dead.value(s.in.name, b, i, reason, stateless.TimeName(s.in.spec), remedy); err != nil {
-			return 0, nil, err
-		}
-	}
-	b.Times = times
-	return base.Time(top), sel, nil
+		return keep, l.dead.value(s.in.name, b, i, reason, stateless.TimeName(&s.in.spec.TimeSpec), remedy)
+	})
 }

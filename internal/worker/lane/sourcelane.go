@@ -219,7 +219,7 @@ func (l *sourceLane) advance() error {
 	l.meter.watermark.Store(int64(l.watermark))
 	next := base.EndOfTime // empty splits do not hold other lanes back
 	for _, s := range l.splits {
-		if !s.ended && !s.waits && s.in.time != nil && !s.silence.Quiet() {
+		if !s.ended && !s.waits && s.in.assigners != nil && !s.silence.Quiet() {
 			next = min(next, s.watermark)
 		}
 		if s.idle() != s.idling {

@@ -5,17 +5,18 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/timers"
@@ -30,10 +31,12 @@ type sourceInput struct {
 	schema       *arrow.Schema // of the columns that are read
 	columns      []string      // all columns of the source
 	sharedClient sharedClientFunc
-	live         bool            // splits may be added, so the source does not end
-	high         base.Time       // the watermark that the manifest records
-	time         *kernel.Program // computes the event time; nil: the rows have none
-	where        *plan.Expr      // pushed-down predicate; may be nil
+	live         bool                      // splits may be added, so the source does not end
+	high         base.Time                 // the watermark that the manifest records
+	time         *stateless.TimeAssigner   // nil if the source itself assigns no event time
+	assigners    []*stateless.TimeAssigner // as in plan.Watermarks
+	idle         time.Duration             // idle timeout
+	where        *plan.Expr                // pushed-down predicate; may be nil
 	flow         *Counter
 	to           []target
 	sent         base.Time // watermark sent last
@@ -71,8 +74,9 @@ type activeSplit struct {
 	split    connectors.Split
 	ordinal  uint64 // as in pb.Split
 	reader   connectors.Reader
-	log      *changeLog // reads a captured table in place of reader
-	deferred base.Time  // watermark of unordered rows, which applies once they end
+	log      *changeLog  // reads a captured table in place of reader
+	deferred base.Time   // watermark of unordered rows, which applies once they end
+	assigned []base.Time // the watermark of each assigner since the lane started
 	splitState
 	waits    bool                // blocked until its predecessors end
 	settled  bool                // it has ended, and its successors are known
@@ -91,7 +95,7 @@ type activeSplit struct {
 }
 
 // idle reports whether polls have been empty for the source's idle timeout.
-func (s *activeSplit) idle() bool { return s.silence.Idle(s.in.spec.Idle) }
+func (s *activeSplit) idle() bool { return s.silence.Idle(s.in.idle) }
 
 func (s *activeSplit) key() splitKey { return splitKey{s.source, string(s.id), s.added} }
 
@@ -110,10 +114,31 @@ func (s *activeSplit) positions(first int64, n int) []int64 {
 	return positions
 }
 
+// collectWatermark advances the watermark after a batch of the split has passed through the stage.
+func (s *activeSplit) collectWatermark(now time.Time) {
+	for i, a := range s.in.assigners {
+		if w := a.TakeWatermark(); w != base.NoTime {
+			s.assigned[i] = max(s.assigned[i], w)
+			s.watermark = max(s.watermark, slices.Min(s.assigned))
+			s.noteRecords(now, true)
+		}
+	}
+}
+
+// noteRecords records a poll that returned records. They restart the idle timeout only if they are
+// timed: records that are filtered out before their event time is assigned cannot advance the
+// watermark, so they must not hold it back either.
+func (s *activeSplit) noteRecords(now time.Time, timed bool) {
+	if timed && s.in.idle > 0 {
+		s.readUs = now.UnixMicro()
+	}
+	s.silence = timers.ResumeIdleDetector(time.Duration(now.UnixMicro()-s.readUs) * time.Microsecond)
+}
+
 // noteEmpty records an empty poll and schedules the next. It reports whether the lag is known to be
 // 0.
 func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
-	idle := s.in.spec.Idle
+	idle := s.in.idle
 	var lag connectors.Lag
 	if l := s.lagger.Load(); l != nil {
 		lag = (*l).Lag()
@@ -204,6 +229,7 @@ func resumed(in *sourceInput, s *pb.Split) *activeSplit {
 		in:       in,
 		ordinal:  s.Ordinal,
 		deferred: base.NoTime,
+		assigned: slices.Repeat([]base.Time{base.NoTime}, len(in.assigners)),
 		waits:    len(s.After) > 0,
 		settled:  s.Settled,
 		split: connectors.Split{
@@ -233,7 +259,7 @@ func resumed(in *sourceInput, s *pb.Split) *activeSplit {
 
 // timeBounds returns the event times that a split provides, see connectors.TimeBounded.
 func timeBounds(impl connectors.Source, id connectors.SplitID) (from, until int64) {
-	from, until = earliest, math.MaxInt64
+	from, until = stateless.Earliest, math.MaxInt64
 	if c, ok := impl.(connectors.TimeBounded); ok {
 		a, b := c.TimeBounds(id)
 		if !a.IsZero() {

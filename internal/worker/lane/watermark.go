@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
+	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -55,4 +57,16 @@ func (l *lane) committedWatermark(inputs []uint32) base.Time {
 		watermark = min(watermark, l.watermarks[i])
 	}
 	return watermark
+}
+
+// connectAssigners finds the lane's instances of the nodes that generate a source's watermarks.
+func (l *sourceLane) connectAssigners(in *sourceInput, w plan.Watermarks) {
+	in.idle = w.Idle
+	for _, spec := range w.Assigners {
+		a := in.time
+		if i := slices.IndexFunc(l.nodes, func(n *node) bool { return n.name == spec.Name }); i >= 0 {
+			a = l.nodes[i].op.(*stateless.TimeOperator).Assigner
+		}
+		in.assigners = append(in.assigners, a)
+	}
 }

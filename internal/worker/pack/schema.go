@@ -8,6 +8,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -27,5 +29,12 @@ func DecodeSchema(b []byte) (*arrow.Schema, error) {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode columns: %w", err))
 	}
 	defer r.Release()
-	return r.Schema(), nil
+	// Restore types.JSON, which tells batch.Normalize that a reader's values are already canonical.
+	fields, metadata := r.Schema().Fields(), r.Schema().Metadata()
+	for i, f := range fields {
+		if types.Contains(f.Type, types.IsJSON) && batch.Supported(f.Type) {
+			fields[i].Type = batch.Canonical(f.Type)
+		}
+	}
+	return arrow.NewSchema(fields, &metadata), nil
 }

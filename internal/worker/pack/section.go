@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
@@ -48,6 +49,9 @@ func Decode(b []byte) (recs []arrow.RecordBatch, err error) {
 // WithoutDictionaries replaces each record with one that has no dictionary columns.
 func WithoutDictionaries(recs []arrow.RecordBatch) ([]arrow.RecordBatch, error) {
 	for i, r := range recs {
+		if !slices.ContainsFunc(r.Columns(), func(c arrow.Array) bool { return c.DataType().ID() == arrow.DICTIONARY }) {
+			continue
+		}
 		plain, err := batch.Normalize(r)
 		if err != nil {
 			return nil, err

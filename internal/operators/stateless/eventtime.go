@@ -1,0 +1,165 @@
+package stateless
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Earliest is the minimum event time. Window sizes and delays can be subtracted without overflow.
+const Earliest = -1 << 61
+
+// TimeAssigner computes and validates event times, and generates watermarks with bounded
+// out-of-orderness: the highest event time minus the maximum delay.
+type TimeAssigner struct {
+	// Rows with a valid time outside [From, Until) are dropped.
+	From, Until int64
+
+	spec    *plan.TimeSpec
+	program *kernel.Program
+	highest int64 // since the last call to TakeWatermark
+}
+
+// NewTimeAssigner returns an assigner for rows with the given columns, or nil if spec has no event
+// time.
+func NewTimeAssigner(spec *plan.TimeSpec, columns *arrow.Schema) (*TimeAssigner, error) {
+	p, err := EventTime(spec, columns)
+	if p == nil {
+		return nil, err
+	}
+	return &TimeAssigner{From: Earliest, Until: math.MaxInt64, spec: spec, program: p, highest: int64(base.NoTime)}, nil
+}
+
+// TakeWatermark returns the watermark of the rows since its last call, or base.NoTime if there were
+// none. A source lane calls it after each batch, and thereby attributes it to the batch's split.
+func (a *TimeAssigner) TakeWatermark() base.Time {
+	w := base.Time(a.highest)
+	if a.highest = int64(base.NoTime); w == base.NoTime {
+		return w
+	}
+	return w - base.Time(a.spec.MaxDelay.Microseconds())
+}
+
+// Assign sets the event times of b, which the caller must own exclusively. It calls invalid for
+// each selected row without a valid time. That row is deselected, unless invalid keeps it, with the
+// time base.NoTime.
+func (a *TimeAssigner) Assign(
+	b *batch.Batch, now time.Time, invalid func(row int, reason, remedy string) (keep bool, err error),
+) error {
+	col, err := a.program.Eval(b.Cols, b.N)
+	failed := &kernel.RowErrors{}
+	if err != nil && !errors.As(err, &failed) {
+		return fmt.Errorf("compute the event time: %w", err)
+	}
+	defer col.Release()
+	b.Times = batch.Int64s(col)
+	limit := int64(base.TimeOf(now.Add(a.spec.MaxFuture)))
+	if col.NullN() == 0 && b.Sel == nil {
+		top, bottom := int64(base.NoTime), int64(base.EndOfTime)
+		for _, t := range b.Times {
+			top, bottom = max(top, t), min(bottom, t)
+		}
+		if top <= limit && bottom >= max(Earliest, a.From) && top < a.Until {
+			a.highest = max(a.highest, top)
+			return nil
+		}
+	}
+	// Check each row. b.Times is cleared for rows without a time, so that their dead letters show
+	// none.
+	sel, times := make([]int32, 0, b.Len()), slices.Clone(b.Times)
+	err = operator.Each(b, func(i int32) error {
+		t, reason, remedy := times[i], "", ""
+		b.Times = times
+		switch k, hasFailed := slices.BinarySearch(failed.Rows, i); {
+		case hasFailed:
+			b.Times, reason = nil, fmt.Sprintf("event time %s: %s", TimeName(a.spec), failed.Reasons[k])
+			remedy = "correct the unit, format or expression of the event time (event_time in a job file)"
+		case col.IsNull(int(i)):
+			b.Times, reason = nil, fmt.Sprintf("event time %s is null", TimeName(a.spec))
+		case t > limit:
+			reason = fmt.Sprintf("event time %s is more than %s ahead of the clock",
+				base.Time(t).UTC().Format(time.RFC3339), a.spec.MaxFuture)
+			remedy = "allow event times further ahead (max_future in a job file, MaxFuture in Go)"
+		case t < Earliest:
+			reason = fmt.Sprintf("event time %d us is earlier than the engine supports", t)
+		default:
+			if t >= a.From && t < a.Until {
+				a.highest, sel = max(a.highest, t), append(sel, i)
+			}
+			return nil
+		}
+		keep, err := invalid(int(i), reason, remedy)
+		if keep {
+			sel, times[i] = append(sel, i), int64(base.NoTime)
+		}
+		return err
+	})
+	b.Times, b.Sel = times, sel
+	return err
+}
+
+// bindTime gives the rows of out the event time of spec.
+func bindTime(spec *plan.TimeSpec, out operator.RowType) (operator.RowType, error) {
+	e, ok := spec.EventTime()
+	if !ok {
+		return out, nil
+	}
+	out.Timed, out.Reads, out.Time, out.TimeKeys = true, [][]string{e.Columns()}, nil, nil
+	for _, c := range e.Columns() {
+		if _, err := out.Field(c); err != nil {
+			return out, err
+		}
+	}
+	if f, err := out.Field(e.Column); e.Op == plan.OpCol && err == nil && f.Type.ID() == arrow.TIMESTAMP {
+		out.Time = []string{e.Column}
+	}
+	_, err := EventTime(spec, out.Columns)
+	return out, err
+}
+
+// EventTimeKind assigns event times between a source and its first shuffle.
+type EventTimeKind struct{ operator.Stateless }
+
+// Bind implements Kind.
+func (EventTimeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	return bindTime(n.Time, operator.RowType{Columns: in[0].Columns, Traits: in[0].Traits, Passes: true})
+}
+
+// Open implements Kind. It returns a *TimeOperator.
+func (EventTimeKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	a, err := NewTimeAssigner(n.Spec.Time, n.In[0].Columns)
+	return &TimeOperator{Assigner: a, now: lane.Now}, err
+}
+
+// TimeOperator is the operator of EventTimeKind. The source lane collects its watermarks.
+type TimeOperator struct {
+	operator.Forward
+	Assigner *TimeAssigner
+	now      func() time.Time
+}
+
+// Batch implements Operator.
+func (o *TimeOperator) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	b = batch.Select(b, b.Sel) // other consumers share the input
+	err := o.Assigner.Assign(b, o.now(), func(row int, reason, remedy string) (bool, error) {
+		if remedy != "" {
+			reason += ": " + remedy
+		}
+		return false, out.Dead(b, row, reason)
+	})
+	if err != nil {
+		b.Release()
+		return err
+	}
+	return emitSome(b, out)
+}

@@ -1,0 +1,143 @@
+package planner
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// fieldMask selects parts of a value, for nested schema pruning. It applies to the elements of a
+// list. The zero mask needs no field, only nulls and list lengths. Masks are immutable.
+type fieldMask struct {
+	whole  bool
+	fields map[string]fieldMask // by lower-case name, because unquoted names ignore case
+}
+
+var wholeValue = fieldMask{whole: true}
+
+// under returns the mask of a struct from the mask of one field.
+func (m fieldMask) under(name string) fieldMask {
+	return fieldMask{fields: map[string]fieldMask{strings.ToLower(name): m}}
+}
+
+func (m fieldMask) union(other fieldMask) fieldMask {
+	if m.whole || other.whole {
+		return wholeValue
+	}
+	out := fieldMask{fields: map[string]fieldMask{}}
+	for _, of := range []fieldMask{m, other} {
+		for name, field := range of.fields {
+			out.fields[name] = out.fields[name].union(field)
+		}
+	}
+	return out
+}
+
+// prune returns t without the struct fields that m does not select. It keeps maps whole.
+func (m fieldMask) prune(t arrow.DataType) arrow.DataType {
+	if m.whole {
+		return t
+	}
+	switch t := t.(type) {
+	case *arrow.ListType:
+		return types.ListOf(m.prune(t.Elem()))
+	case *arrow.StructType:
+		fields := slices.DeleteFunc(t.Fields(), func(f arrow.Field) bool {
+			_, selected := m.fields[strings.ToLower(f.Name)]
+			return !selected
+		})
+		if len(fields) == 0 { // Parquet stores the nulls of a struct only in its leaves
+			fields = t.Fields()[:min(1, t.NumFields())]
+		}
+		for i, f := range fields {
+			fields[i].Type = m.fields[strings.ToLower(f.Name)].prune(f.Type)
+		}
+		return types.StructOf(fields...)
+	}
+	return t
+}
+
+// fieldMasks holds the masks of columns, by name.
+type fieldMasks map[string]fieldMask
+
+// add records the fields that e reads, if only the parts m of its result are needed.
+func (masks fieldMasks) add(e plan.Expr, m fieldMask) {
+	if e.Op == plan.OpCol {
+		masks[e.Column] = masks[e.Column].union(m)
+	}
+	for i, arg := range e.Args {
+		if i == 0 {
+			masks.add(arg, firstOperandMask(e, m))
+		} else {
+			masks.add(arg, wholeValue)
+		}
+	}
+}
+
+// firstOperandMask returns the parts of e's first operand that determine the parts m of its result.
+func firstOperandMask(e plan.Expr, m fieldMask) fieldMask {
+	var key plan.Literal
+	if len(e.Args) > 1 {
+		key = e.Args[1].Lit
+	}
+	switch e.Func {
+	case "cardinality", "array_length":
+		return fieldMask{}
+	case "slice":
+		return m
+	case "field", "subscript", "->", "->>", "json_text":
+		if e.Func == "->>" || e.Func == "json_text" {
+			m = wholeValue
+		}
+		// A string of digits may be an index, and any other expression may be a name.
+		switch {
+		case key.Kind == "int64":
+			return m
+		case strings.HasPrefix(key.Str, "$") && e.Func != "field":
+			return pathMask(key.Str)
+		case key.Kind == "string" && strings.Trim(key.Str, " +-0123456789") != "" && e.Func != "json_text":
+			return m.under(key.Str)
+		}
+	}
+	return wholeValue
+}
+
+func pathMask(path string) fieldMask {
+	return wholeValue
+}
+
+// readMask returns the parts of a column of the given input that n itself reads. used holds the
+// live parts of n's output.
+func (n *Node) readMask(input int, column string, used uses) fieldMask {
+	spec, masks := n.Spec, fieldMasks{}
+	results := spec.Project
+	switch {
+	case spec.Filter != nil:
+		masks.add(*spec.Filter, wholeValue)
+	case spec.TimeSpec() != nil:
+		e, _ := spec.TimeSpec().EventTime()
+		masks.add(e, wholeValue)
+	case spec.Unnest != nil:
+		results = spec.Unnest.Lists
+	case spec.Join != nil: // the shuffles upstream read the keys
+		if results = spec.Join.Select; spec.Join.Where != nil {
+			masks.add(*spec.Join.Where, wholeValue)
+		}
+	}
+	for _, e := range results {
+		masks.add(e, used[e.Name].fields)
+	}
+	if spec.Join != nil {
+		if m, ok := masks[spec.Join.Names[input]+"."+column]; ok {
+			return m.union(masks[column])
+		}
+	}
+	if m, ok := masks[column]; ok {
+		return m
+	}
+	return wholeValue
+}

@@ -1,0 +1,68 @@
+package plan
+
+import (
+	"slices"
+	"time"
+)
+
+// TimeSpec describes how a source or an event-time node assigns event times and watermarks.
+type TimeSpec struct {
+	TimeCol string `json:"time,omitempty"` // event-time column, a timestamp
+	// TimeExpr is the event time as an expression. If TimeCol is empty too, there is none.
+	TimeExpr  *Expr         `json:"time_expr,omitempty"`
+	MaxDelay  time.Duration `json:"max_delay,omitempty"`
+	MaxFuture time.Duration `json:"max_future,omitempty"`
+	Idle      time.Duration `json:"idle,omitempty"` // idle timeout; 0: never idle
+}
+
+// EventTime returns the expression of the event time; ok is false if the rows have none.
+func (s *TimeSpec) EventTime() (e Expr, ok bool) {
+	if s.TimeExpr != nil {
+		return *s.TimeExpr, true
+	}
+	return Col(s.TimeCol), s.TimeCol != ""
+}
+
+// TimeSpec returns the event-time options of a source or an event-time node, and nil otherwise.
+func (n *Node) TimeSpec() *TimeSpec {
+	if n.Source != nil {
+		return &n.Source.TimeSpec
+	}
+	return n.Time
+}
+
+// Watermarks describes how the watermarks of a source's splits are generated.
+type Watermarks struct {
+	// Assigners lists the nodes whose event times the source's rows end up with: the source
+	// itself, or event-time nodes downstream. A split's watermark is the minimum over all of them.
+	Assigners []*Node
+	MaxDelay  time.Duration // the lowest of their delays
+	Idle      time.Duration // the highest of their idle timeouts
+}
+
+// Timed reports whether the source has watermarks.
+func (w Watermarks) Timed() bool { return len(w.Assigners) > 0 }
+
+// WatermarksOf returns the watermark strategy of a source.
+func (p *Plan) WatermarksOf(source *Node) (w Watermarks) {
+	// An event time does not count if every path to a sink replaces it.
+	survives := make([]bool, len(p.Nodes))
+	for _, n := range slices.Backward(p.Nodes) {
+		for _, in := range n.Inputs {
+			survives[in] = survives[in] || n.Time == nil && (n.Sink != nil || n.Key != nil || survives[n.ID])
+		}
+	}
+	for _, n := range p.Nodes {
+		spec := n.TimeSpec()
+		if spec == nil || !survives[n.ID] || !slices.Contains(p.SourcesOf(n), p.Node(source.Name)) {
+			continue
+		}
+		if _, timed := spec.EventTime(); timed {
+			if !w.Timed() || spec.MaxDelay < w.MaxDelay {
+				w.MaxDelay = spec.MaxDelay
+			}
+			w.Assigners, w.Idle = append(w.Assigners, n), max(w.Idle, spec.Idle)
+		}
+	}
+	return w
+}
