@@ -137,7 +137,7 @@ func Between(before, after time.Duration) JoinOption {
 func InWindow(w Window) JoinOption {
 	return func(j *Job, n *plan.Node) {
 		why := w.check()
-		if why == "" && (w.spec.Kind == plan.SessionWindow || w.spec.Lateness > 0) {
+		if why == "" && (w.node != plan.KindWindow || w.spec.Kind == plan.CumulatingWindow || w.spec.Lateness > 0) {
 			why = "must be tumbling or hopping, without a lateness"
 		}
 		if why != "" {

@@ -3,8 +3,10 @@ package sabot
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -22,19 +24,91 @@ type Window struct {
 // Tumbling returns consecutive windows without gaps or overlaps. They start at multiples of their
 // size since 1970-01-01 UTC.
 func Tumbling(size time.Duration) Window {
-	return Window{node: plan.KindWindow, spec: plan.WindowSpec{Kind: plan.TumblingWindow, Size: size, Slide: size}}
+	return CalendarTumbling(PeriodOf(size))
 }
 
 // Hopping returns overlapping windows, which Flink also calls sliding. A window starts at every
 // multiple of slide since 1970-01-01 UTC. size must be a multiple of slide.
 func Hopping(size, slide time.Duration) Window {
-	return Window{node: plan.KindWindow, spec: plan.WindowSpec{Kind: plan.HoppingWindow, Size: size, Slide: slide}}
+	return CalendarHopping(PeriodOf(size), PeriodOf(slide))
 }
 
 // Cumulating returns growing windows. They start at every multiple of size since 1970-01-01 UTC,
 // and emit a result after each step until they reach size, which must be a multiple of step.
 func Cumulating(size, step time.Duration) Window {
-	return Window{node: plan.KindWindow, spec: plan.WindowSpec{Kind: plan.CumulatingWindow, Size: size, Slide: step}}
+	return CalendarCumulating(PeriodOf(size), PeriodOf(step))
+}
+
+// Period is a window length on the calendar; see [Days], [Weeks], [Months] and [PeriodOf].
+type Period struct {
+	months   int
+	duration time.Duration
+	weeks    bool
+}
+
+// maxPeriodDays limits a Period to 200 years, which a time.Duration can hold.
+const maxPeriodDays = 73_050
+
+// PeriodOf returns a period of d on the local clock. Such periods count from 1970-01-01.
+func PeriodOf(d time.Duration) Period { return Period{duration: d} }
+
+// Days returns a period of n days, which count from 1970-01-01.
+func Days(n int) Period {
+	return PeriodOf(time.Duration(max(0, min(n, maxPeriodDays+1))) * 24 * time.Hour)
+}
+
+// Weeks returns a period of n weeks, which count from Monday, 2000-01-03.
+func Weeks(n int) Period { return Period{duration: Days(7 * n).duration, weeks: true} }
+
+// Months returns a period of n months, which count from January 2000. Months(3) are therefore
+// quarters, and Months(12) are years.
+func Months(n int) Period { return Period{months: n} }
+
+// CalendarTumbling is [Tumbling] for a calendar period:
+//
+//	sabot.CalendarTumbling(sabot.Months(1)).TimeZone("America/New_York")
+func CalendarTumbling(size Period) Window { return fixedWindow(plan.TumblingWindow, size, size) }
+
+// CalendarHopping is [Hopping] for calendar periods. If one of them is in months, both must be.
+func CalendarHopping(size, slide Period) Window { return fixedWindow(plan.HoppingWindow, size, slide) }
+
+// CalendarCumulating is [Cumulating] for calendar periods. A size in months also allows any step
+// that divides a day.
+func CalendarCumulating(size, step Period) Window {
+	return fixedWindow(plan.CumulatingWindow, size, step)
+}
+
+func fixedWindow(kind plan.WindowKind, size, slide Period) Window {
+	return Window{node: plan.KindWindow, spec: plan.WindowSpec{
+		Kind:        kind,
+		Size:        size.duration,
+		Slide:       slide.duration,
+		SizeMonths:  size.months,
+		SlideMonths: slide.months,
+		FromMonday:  size.weeks || slide.weeks,
+	}}
+}
+
+// TimeZone aligns windows to the clock of an IANA zone, such as America/New_York. A window of 24
+// hours is then a local day, which may last 23 or 25 hours. The bounds remain instants. An unknown
+// name is reported when the job starts.
+func (w Window) TimeZone(name string) Window {
+	switch zone, err := calendar.LoadZone(name); {
+	case err != nil:
+		w.invalid = "have an " + err.Error()
+	case strings.EqualFold(name, "UTC"): // spelling out the default must not discard state
+		w.spec.TimeZone, w.spec.ZoneRules = "", 0
+	default:
+		w.spec.TimeZone, w.spec.ZoneRules = name, zone.Checksum()
+	}
+	return w
+}
+
+// Offset shifts all window bounds by d on the local clock; d may be negative. Daily windows with an
+// offset of six hours start at 06:00, also on the days when the clock changes.
+func (w Window) Offset(d time.Duration) Window {
+	w.spec.Offset = d
+	return w
 }
 
 // CountWindow groups each key's rows into windows of n rows, in arrival order. An incomplete window
@@ -76,18 +150,41 @@ func (w Window) check() string {
 		return w.invalid
 	case s.Lateness > 0 && (s.Kind == plan.CountWindow || s.Kind == plan.ClockWindow):
 		return "have a lateness, which applies only to event-time windows"
+	case (s.TimeZone != "" || s.Offset != 0) && (s.Kind == plan.CountWindow || s.Kind == plan.SessionWindow):
+		return "have a time zone or an offset, which do not apply to sessions and count windows"
 	case s.Kind == plan.CountWindow && s.Rows <= 0:
 		return fmt.Sprintf("have %d rows, which must be positive", s.Rows)
 	case s.Kind == plan.CountWindow:
 		return ""
 	case s.Kind == plan.SessionWindow && s.Gap <= 0:
 		return fmt.Sprintf("have gap %s, which must be positive", s.Gap)
-	case s.Kind != plan.SessionWindow && (s.Size <= 0 || s.Slide <= 0):
-		return fmt.Sprintf("have size %s and slide %s; both must be positive", s.Size, s.Slide)
-	case s.Kind != plan.SessionWindow && s.Size%s.Slide != 0:
-		return fmt.Sprintf("have size %s, which is not a multiple of their slide %s", s.Size, s.Slide)
-	case s.Size%time.Microsecond != 0 || s.Slide%time.Microsecond != 0 || s.Gap%time.Microsecond != 0:
+	case s.Size%time.Microsecond != 0 || s.Slide%time.Microsecond != 0 || s.Gap%time.Microsecond != 0 ||
+		s.Offset%time.Microsecond != 0:
 		return "are not multiples of a microsecond"
+	case s.Kind == plan.SessionWindow:
+		return ""
+	}
+	return w.checkLengths()
+}
+
+// checkLengths is the part of check for windows with a size and a slide.
+func (w Window) checkLengths() string {
+	size, slide := w.spec.Lengths()
+	sizeName, slideName := w.spec.LengthNames()
+	switch {
+	case max(size.Months, slide.Months) > 200*12 || size.Micros > maxPeriodDays*calendar.Day:
+		return "are longer than 200 years"
+	case max(size.Months, size.Micros) <= 0 || max(slide.Months, slide.Micros) <= 0:
+		return fmt.Sprintf("have size %s and slide %s; both must be positive", sizeName, slideName)
+	case size.Months > 0 && slide.Months == 0 && w.spec.Kind == plan.CumulatingWindow:
+		if calendar.Day%slide.Micros != 0 {
+			return fmt.Sprintf("have size %s and step %s; the step must be in months or divide a day", sizeName, slideName)
+		}
+	case (size.Months > 0) != (slide.Months > 0):
+		return fmt.Sprintf("have size %s and slide %s; months vary in length, so use them for both or neither",
+			sizeName, slideName)
+	case size.Nominal()%slide.Nominal() != 0:
+		return fmt.Sprintf("have size %s, which is not a multiple of their slide %s", sizeName, slideName)
 	}
 	return ""
 }

@@ -59,6 +59,7 @@ var parentKeys = map[string]string{
 	"settle": "file", "final": "file", "changes": "file",
 	"column": "event_time", "max_delay": "event_time", "max_future": "event_time", "idle": "event_time",
 	"tumbling": "window", "hopping": "window", "session": "window", "every": "window", "lateness": "window",
+	"time_zone": "window",
 }
 
 // entries returns a mapping's entries in file order. It reports duplicate keys, keys outside a

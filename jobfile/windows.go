@@ -1,6 +1,7 @@
 package jobfile
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,35 +10,37 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 const windowForms = "a window must be {tumbling: SIZE}, {hopping: SIZE, every: SLIDE}, " +
 	"{cumulating: SIZE, every: STEP}, {session: GAP}, {count: ROWS} or {clock: SIZE}"
 
 func (r *reader) window(n *yaml.Node) sabot.Window {
-	es := r.entries(n, "window", "tumbling", "hopping", "cumulating", "every", "session", "count", "clock", "lateness")
+	es := r.entries(n, "window", "tumbling", "hopping", "cumulating", "every", "session", "count", "clock", "lateness",
+		"time_zone", "offset")
 	has := map[string]*yaml.Node{}
 	var names []string
 	for _, e := range es {
-		if has[e.key] = e.value; e.key != "lateness" {
+		if has[e.key] = e.value; e.key != "lateness" && e.key != "time_zone" && e.key != "offset" {
 			names = append(names, e.key)
 		}
 	}
-	// Matching the whole sorted key set rejects missing and conflicting keys alike. Lateness is
-	// left out, because it does not determine the kind of window.
+	// Matching the whole sorted key set rejects missing and conflicting keys alike. Options that
+	// do not determine the kind of window are left out.
 	slices.Sort(names)
 	var w sabot.Window
 	switch strings.Join(names, " ") {
 	case "tumbling":
-		w = sabot.Tumbling(r.duration(has["tumbling"]))
+		w = sabot.CalendarTumbling(r.period(has["tumbling"]))
 	case "every hopping":
-		w = sabot.Hopping(r.duration(has["hopping"]), r.duration(has["every"]))
+		w = sabot.CalendarHopping(r.period(has["hopping"]), r.period(has["every"]))
 	case "cumulating every":
-		w = sabot.Cumulating(r.duration(has["cumulating"]), r.duration(has["every"]))
+		w = sabot.CalendarCumulating(r.period(has["cumulating"]), r.period(has["every"]))
 	case "session":
 		w = sabot.Session(r.duration(has["session"]))
 	case "clock":
-		w = sabot.Tumbling(r.duration(has["clock"])).ByClock()
+		w = sabot.CalendarTumbling(r.period(has["clock"])).ByClock()
 	case "count":
 		rows, err := strconv.Atoi(r.scalar(has["count"], "a number of rows"))
 		if err != nil || rows <= 0 {
@@ -52,5 +55,48 @@ func (r *reader) window(n *yaml.Node) sabot.Window {
 	if l := has["lateness"]; l != nil {
 		w = w.Lateness(r.duration(l))
 	}
+	if zone := has["time_zone"]; zone != nil {
+		w = w.TimeZone(r.scalar(zone, "time_zone"))
+	}
+	if offset := has["offset"]; offset != nil {
+		w = w.Offset(r.windowOffset(offset))
+	}
 	return w
+}
+
+var calendarPeriod = regexp.MustCompile(`^(\d{1,6})(w|mo|y)$`)
+
+// period reads a duration, or a number of weeks, months or years.
+func (r *reader) period(n *yaml.Node) sabot.Period {
+	text := r.scalar(n, "a duration")
+	m := calendarPeriod.FindStringSubmatch(text)
+	if m == nil {
+		d, err := parser.Duration(text)
+		if err != nil {
+			r.problem(n, "%w, or a calendar period, such as 1w, 1mo or 1y", err)
+			d = time.Second // a placeholder avoids follow-up errors
+		}
+		return sabot.PeriodOf(d)
+	}
+	count, _ := strconv.Atoi(m[1]) // has up to six digits
+	switch m[2] {
+	case "w":
+		return sabot.Weeks(count)
+	case "y":
+		count *= 12
+	}
+	return sabot.Months(count)
+}
+
+// windowOffset reads a duration that may be negative, such as -1d.
+func (r *reader) windowOffset(n *yaml.Node) time.Duration {
+	text, negative := strings.CutPrefix(r.scalar(n, "offset"), "-")
+	d, err := parser.Duration(text)
+	if err != nil {
+		r.problem(n, "offset: %w", err)
+	}
+	if negative {
+		return -d
+	}
+	return d
 }

@@ -19,6 +19,7 @@ type Windows struct {
 	lateness  base.Time
 	watermark base.Time
 	begun     bool
+	anyEnd    bool // see AllowAnyEnd
 
 	open    map[base.Time]*Table
 	ends    []base.Time      // of open windows, ascending
@@ -55,6 +56,10 @@ func (s *Store) Windows(spec Spec, slide, lateness base.Time) *Windows {
 	w.h = s.register(spec, (*windowPart)(w))
 	return w
 }
+
+// AllowAnyEnd declares that windows may end at other times than multiples of the slide, as calendar
+// windows do. It must be called before any other method.
+func (w *Windows) AllowAnyEnd() { w.anyEnd = true }
 
 // TimeSuffix encodes a time as the first 8 bytes of a suffix. The encoding preserves order.
 func TimeSuffix(t base.Time) []byte { return appendTime(nil, t) }
@@ -181,7 +186,7 @@ const fewWindows = 64
 // endsOf returns the ends of a cluster's unexpired windows in ascending order.
 func (w *Windows) endsOf(c *storedWindows) (ends []base.Time) {
 	closed := w.closed(w.watermark)
-	if (c.Hi-c.Lo)/w.slide <= fewWindows {
+	if !w.anyEnd && (c.Hi-c.Lo)/w.slide <= fewWindows {
 		for end := c.Lo - c.Lo%w.slide; end < c.Hi; end += w.slide {
 			if end >= c.Lo && end > closed {
 				ends = append(ends, end)

@@ -206,6 +206,15 @@ type WindowSpec struct {
 	Rows     int64         `json:"rows,omitempty"`
 	Lateness time.Duration `json:"lateness,omitempty"`
 	Aggs     []Agg         `json:"aggs"`
+
+	SizeMonths  int           `json:"size_months,omitempty"`  // set instead of Size
+	SlideMonths int           `json:"slide_months,omitempty"` // set instead of Slide
+	FromMonday  bool          `json:"from_monday,omitempty"`  // align to a Monday instead of 1970-01-01
+	Offset      time.Duration `json:"offset,omitempty"`       // shifts all bounds, in local time
+	TimeZone    string        `json:"time_zone,omitempty"`    // an IANA name; empty for UTC
+	// ZoneRules is the checksum of the zone's rules. It is part of the fingerprint, so a worker
+	// that was built with other rules cannot join the job.
+	ZoneRules uint32 `json:"zone_rules,omitempty"`
 }
 
 // ProcessSpec describes a process function. Binding runs the set-up once to fill in State.

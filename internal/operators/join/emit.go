@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -26,7 +27,7 @@ func (j *joinPlan) columnsFor(exprs ...plan.Expr) pairColumns {
 			s.column = j.names.in[c.side].Columns.FieldIndices(c.name)[0]
 			s.stored = slices.IndexFunc(j.sides[c.side].fields, func(f arrow.Field) bool { return f.Name == c.name })
 		case c.name == startColumn:
-			s.before = j.spec.Window.Size.Microseconds()
+			s.startOf = j.windows
 		}
 		p.from = append(p.from, s)
 	}
@@ -65,7 +66,7 @@ func (p *pairColumns) gather(j *join, pairs []pair) []arrow.Array {
 					ends = append(ends, x.end)
 				}
 			}
-			cols[i] = timesBefore(ends, s.before)
+			cols[i] = windowBounds(ends, s.startOf)
 		case s.side != j.in:
 			cols[i], kept = kept[0], kept[1:]
 		case missing:
@@ -121,11 +122,18 @@ func (p *pairColumns) encodeStrings(side int) {
 	p.schema = arrow.NewSchema(fields, nil)
 }
 
-// timesBefore returns a timestamp column of times[i] - distance, in microseconds.
-func timesBefore(times []int64, distance int64) arrow.Array {
+// windowBounds returns the ends of windows as a timestamp column, or their starts if startOf is not
+// nil.
+func windowBounds(ends []int64, startOf *calendar.Windows) arrow.Array {
 	b := batch.NewBuilder(arrow.NewSchema([]arrow.Field{{Name: "time", Type: types.Timestamp}}, nil))
-	for _, t := range times {
-		b.AppendInt(0, t-distance)
+	var bound int64
+	for i, end := range ends {
+		if startOf == nil {
+			bound = end
+		} else if i == 0 || end != ends[i-1] {
+			bound = startOf.Start(end)
+		}
+		b.AppendInt(0, bound)
 	}
 	return b.Build()[0]
 }
@@ -261,7 +269,7 @@ func (e *pairEmitter) emitUnmatched(j *join, side int, out operator.Collector) e
 			stored[s.stored].Retain()
 			cols[i] = stored[s.stored]
 		case windowBound:
-			cols[i] = timesBefore(w.ends, s.before)
+			cols[i] = windowBounds(w.ends, s.startOf)
 		default:
 			cols[i] = batch.Nulls(e.columns.schema.Field(i).Type, n)
 		}

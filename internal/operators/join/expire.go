@@ -1,6 +1,7 @@
 package join
 
 import (
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
@@ -45,9 +46,8 @@ func (j *join) horizon() base.Time {
 		return base.NoTime
 	}
 	closed := operator.AddSaturating(j.closed, other.after+1)
-	if other.window && j.closed != base.NoTime {
-		slide := base.Time(j.spec.Window.Slide.Microseconds())
-		closed = operator.AddSaturating(j.closed-(j.closed%slide+slide)%slide, base.Time(j.spec.Window.Size.Microseconds()))
+	if other.window && calendar.InRange(int64(j.closed)) {
+		closed = base.Time(j.windows.LastEnd(int64(j.closed)))
 	}
 	return max(closed, objstate.ExpiredAt(j.watermark, 0))
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -47,6 +48,9 @@ type join struct {
 	rows, passed []int32 // scratch
 	stored       []uint32
 	distinct     operator.DistinctRows
+
+	sliceStart int64   // in a window join, the slice of the previous row
+	windowEnds []int64 // the windows of that slice
 }
 
 // joinState is the hash table of one side.
@@ -241,17 +245,27 @@ func (j *join) addProbe(row int32, slot uint32, at base.Time, null bool) {
 
 // addWindowProbes adds a probe for each of the row's windows that ends after the horizon.
 func (j *join) addWindowProbes(row int32, slot uint32, null bool, horizon base.Time, out operator.Collector) {
-	size, slide := j.spec.Window.Size.Microseconds(), j.spec.Window.Slide.Microseconds()
 	n, t := len(j.probes), j.b.Times[row]
-	start := t - (t%slide+slide)%slide // of the last window
-	for end := start + slide; end <= start+size; end += slide {
+	if !calendar.InRange(t) { // the bounds of its windows could overflow
+		j.late = append(j.late, row)
+		return
+	}
+	// Consecutive rows usually share a slice, and therefore their windows.
+	if len(j.windowEnds) == 0 || t < j.sliceStart || t >= j.windowEnds[0] {
+		start, end := j.windows.Slice(t)
+		j.sliceStart, j.windowEnds = start, j.windowEnds[:0]
+		for last := j.windows.LastEnd(t); end <= last; end = j.windows.Next(end) {
+			j.windowEnds = append(j.windowEnds, end)
+		}
+	}
+	for _, end := range j.windowEnds {
 		if base.Time(end) > horizon {
 			j.addProbe(row, slot, base.Time(end), null)
 		}
 	}
 	if len(j.probes) == n {
 		j.late = append(j.late, row)
-	} else if base.Time(start+slide) <= horizon {
+	} else if base.Time(j.windowEnds[0]) <= horizon {
 		out.CountLate(1)
 	}
 }
@@ -311,7 +325,7 @@ func (j *join) open(t joinTable, i int, n *operator.Node) (*joinState, error) {
 func (j *join) periodWidth(e expiry) base.Time {
 	switch {
 	case e.window:
-		return base.Time(j.spec.Window.Slide.Microseconds())
+		return base.Time(j.windows.Slide())
 	case e.timed && e.after > 0:
 		return max(1, e.after/8)
 	}

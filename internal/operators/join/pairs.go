@@ -1,6 +1,10 @@
 package join
 
-import "github.com/apache/arrow-go/v18/arrow"
+import (
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/calendar"
+)
 
 // pair is a probe row and a build entry. In an outer row, one of them is missing.
 type pair struct {
@@ -23,10 +27,10 @@ type pairColumns struct {
 
 // pairSource locates one column.
 type pairSource struct {
-	side   int   // 0, 1 or windowBound
-	column int   // index in the side's batches
-	stored int   // index among the side's stored columns
-	before int64 // for a window bound: microseconds before the window's end
+	side    int               // 0, 1 or windowBound
+	column  int               // index in the side's batches
+	stored  int               // index among the side's stored columns
+	startOf *calendar.Windows // set for window_start
 }
 
 func release(cols []arrow.Array) {

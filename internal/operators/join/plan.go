@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
@@ -31,6 +32,7 @@ type joinPlan struct {
 	// partner may be.
 	bounded bool
 	reach   [2]base.Time
+	windows *calendar.Windows // nil unless this is a window join
 }
 
 // joinSide is the retention policy of one input.
@@ -68,6 +70,12 @@ func (e expiry) ends() bool { return e.window || e.timed || e.until != "" }
 func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	s := n.Join
 	j := &joinPlan{spec: s, names: scope{names: s.Names, in: [2]operator.RowType(in), bounds: s.Window != nil}}
+	if s.Window != nil {
+		var err error
+		if j.windows, err = s.Window.Bounds(); err != nil {
+			return nil, err
+		}
+	}
 	if s.Names[0] == s.Names[1] {
 		return nil, fmt.Errorf("both inputs are called %q: give them different names", s.Names[0])
 	}

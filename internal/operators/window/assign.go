@@ -2,14 +2,13 @@ package window
 
 import (
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/plan"
 )
 
 // assignment maps the rows of the current batch to their windows.
@@ -52,24 +51,22 @@ func (w *window) assign(b *batch.Batch) {
 	w.ends.reset()
 	w.rows, w.sliceOf, w.late, w.targets = w.rows[:0], w.sliceOf[:0], w.late[:0], w.targets[:0]
 	w.single, w.partlyLate = true, w.partlyLate[:0]
-	last := math.MaxInt64 - w.size - w.slide // for later rows, the window end would overflow
 	rows := w.all.Of(b)
-	if w.dense = w.assignDense(b.Times, rows, last); w.dense {
+	if w.dense = w.assignDense(b.Times, rows); w.dense {
 		return
 	}
 	// The slices are far apart. Cache the current slice, since consecutive rows usually share it.
 	slice, from, to := 0, int64(0), int64(0)
 	for _, r := range rows {
 		if t := b.Times[r]; t < from || t >= to {
-			if t > last {
+			if !calendar.InRange(t) { // the bounds of its windows could overflow
 				w.late = append(w.late, r)
 				continue
 			}
-			from = w.sliceStart(t)
-			to = from + w.slide
+			from, to = w.bounds.Slice(t)
 			fresh := false
 			if slice, fresh = w.starts.intern(from); fresh {
-				w.openSlice(slice, from)
+				w.openSlice(slice, from, to)
 			}
 		}
 		if len(w.windows[slice]) == 0 {
@@ -81,18 +78,18 @@ func (w *window) assign(b *batch.Batch) {
 	}
 }
 
-// openSlice finds the targets of the slice that starts at from: its pane if it can have one, and
+// openSlice finds the targets of the slice [from, to): its pane if it can have one, and
 // otherwise all open windows that contain it.
-func (w *window) openSlice(slice int, from int64) {
+func (w *window) openSlice(slice int, from, to int64) {
 	if slice == len(w.windows) {
 		w.windows = append(w.windows, nil)
 	}
 	of := w.windows[slice][:0]
-	if p := w.panes.paneAt(from); p != nil {
-		w.windows[slice], w.latest = append(of, w.target(from+w.slide, p.t, p)), max(w.latest, base.Time(from))
+	if p := w.panes.paneAt(from, to); p != nil {
+		w.windows[slice], w.latest = append(of, w.target(to, p.t, p)), max(w.latest, base.Time(from))
 		return
 	}
-	for end, last := from+w.slide, w.lastEnd(from); end <= last; end += w.slide {
+	for end, last := to, w.bounds.LastEnd(from); end <= last; end = w.bounds.Next(end) {
 		if base.Time(end) <= w.closed {
 			continue
 		}
@@ -103,7 +100,7 @@ func (w *window) openSlice(slice int, from int64) {
 	w.windows[slice] = of
 	if len(of) > 0 {
 		w.latest = max(w.latest, base.Time(from))
-		if w.targets[of[0]].end > base.Time(from+w.slide) {
+		if w.targets[of[0]].end > base.Time(to) {
 			w.partlyLate = append(w.partlyLate, int32(slice))
 		}
 	}
@@ -126,14 +123,6 @@ func (w *window) countPartlyLate(weights []int64, out operator.Collector) {
 		}
 	}
 	out.CountLate(late)
-}
-
-// lastEnd returns the end of the last window that contains the slice starting at from.
-func (w *window) lastEnd(from int64) int64 {
-	if w.cfg.Spec.Kind == plan.CumulatingWindow {
-		return w.start(from) + w.size
-	}
-	return from + w.size
 }
 
 // target returns the index of a window or pane in w.targets, adding it if necessary.

@@ -3,14 +3,16 @@ package window
 import (
 	"slices"
 	"sort"
+
+	"github.com/sabot-stream/sabot/arrow/calendar"
 )
 
 // maxDenseSlices is the widest range of slices that assignDense handles.
 const maxDenseSlices = 256
 
-// assignDense is the fast path of assign for batches that span few adjacent slices. It returns
-// false, without assigning any row, for other batches.
-func (w *window) assignDense(times []int64, rows []int32, last int64) bool {
+// assignDense is the fast path of assign for batches that span few adjacent slices of one length.
+// It returns false, without assigning any row, for other batches.
+func (w *window) assignDense(times []int64, rows []int32) bool {
 	if w.ordered = false; len(rows) == 0 {
 		return true
 	}
@@ -21,9 +23,12 @@ func (w *window) assignDense(times []int64, rows []int32, last int64) bool {
 		disorder |= t - before
 		lo, hi, before = min(lo, t), max(hi, t), t
 	}
-	first := w.sliceStart(lo)
+	if !calendar.InRange(lo) || !calendar.InRange(hi) || !w.bounds.Uniform(lo, hi) {
+		return false
+	}
+	first, _ := w.bounds.Slice(lo)
 	// assignUnordered divides in floating point, which matches integer division below 2^52.
-	if span := uint64(hi) - uint64(first); hi > last || span >= 1<<52 || span/uint64(w.slide) >= maxDenseSlices {
+	if span := uint64(hi) - uint64(first); span >= 1<<52 || span/uint64(w.bounds.Slide()) >= maxDenseSlices {
 		return false
 	}
 	w.rows = append(w.rows, rows...)
@@ -45,10 +50,10 @@ func (w *window) assignDense(times []int64, rows []int32, last int64) bool {
 // any slice has no open window.
 func (w *window) assignOrdered(times []int64) (late bool) {
 	for from, slice := 0, 0; from < len(w.rows); slice++ {
-		start := w.sliceStart(times[w.rows[from]])
+		start, end := w.bounds.Slice(times[w.rows[from]])
 		rest := w.rows[from:]
-		n := sort.Search(len(rest), func(k int) bool { return times[rest[k]] >= start+w.slide })
-		w.openSlice(slice, start)
+		n := sort.Search(len(rest), func(k int) bool { return times[rest[k]] >= end })
+		w.openSlice(slice, start, end)
 		late = late || len(w.windows[slice]) == 0
 		for k := range n {
 			w.sliceOf[from+k] = int32(slice)
@@ -63,11 +68,12 @@ func (w *window) assignOrdered(times []int64) (late bool) {
 // be mispredicted.
 func (w *window) assignUnordered(times []int64, first int64) (late bool) {
 	var numbers [maxDenseSlices]int32 // slice number plus one; 0 until the slice is opened
-	opened, slide, in := int32(0), float64(w.slide), w.sliceOf
+	width := w.bounds.Slide()
+	opened, slide, in := int32(0), float64(width), w.sliceOf
 	for k, r := range w.rows {
 		at := int64(float64(times[r]-first)/slide) & (maxDenseSlices - 1)
 		if numbers[at] == 0 {
-			w.openSlice(int(opened), first+at*w.slide)
+			w.openSlice(int(opened), first+at*width, first+(at+1)*width)
 			late = late || len(w.windows[opened]) == 0
 			opened++
 			numbers[at] = opened

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
@@ -16,23 +17,23 @@ import (
 type clockWindows struct {
 	singleWindow
 	now    func() time.Time
-	size   int64
+	bounds *calendar.Windows
 	minEnd int64 // lower bound for the end of new windows
 	latest base.Time
 }
 
 func newClockWindows(cfg Config, lane operator.Lane) (operator.Operator, error) {
-	w := &clockWindows{now: lane.Now, size: cfg.Spec.Size.Microseconds(), latest: base.NoTime}
-	if lane.Closed != nil {
-		w.minEnd = w.endOf(int64(*lane.Closed)) + w.size
+	bounds, err := cfg.Spec.Bounds()
+	if err != nil {
+		return nil, err
 	}
-	var err error
+	w := &clockWindows{now: lane.Now, bounds: bounds, latest: base.NoTime}
+	if lane.Closed != nil {
+		w.minEnd = bounds.Next(bounds.LastEnd(int64(*lane.Closed)))
+	}
 	w.singleWindow, err = newSingleWindow(cfg, lane, true)
 	return w, err
 }
-
-// endOf returns the end of the window that contains t.
-func (w *clockWindows) endOf(t int64) int64 { return floorTo(t, w.size) + w.size }
 
 // Batch implements Operator.
 func (w *clockWindows) Batch(_ int, b *batch.Batch, out operator.Collector) error {
@@ -47,12 +48,13 @@ func (w *clockWindows) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 	if err != nil {
 		return err
 	}
-	w.minEnd = max(w.minEnd, w.endOf(int64(now)))
+	w.minEnd = max(w.minEnd, w.bounds.LastEnd(int64(now)))
 	w.latest = base.Time(w.minEnd - 1)
+	start := w.bounds.Start(w.minEnd)
 	from, to, begun := w.column(w.from), w.column(w.to), w.keys.Cols[w.from].Valid
 	for _, s := range w.slots {
 		if !begun[s] {
-			from[s], to[s], begun[s] = w.minEnd-w.size, w.minEnd, true
+			from[s], to[s], begun[s] = start, w.minEnd, true
 			w.ends.Set(timerOf(s, base.Time(w.minEnd-1)))
 		}
 	}

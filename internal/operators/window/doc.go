@@ -8,7 +8,8 @@
 // and all rows of a slice belong to the same windows, so windows are assigned per slice rather than
 // per row. A window fires when the watermark reaches its end. Within the allowed lateness, each
 // batch that changes a result fires it again. The firing number is the column "pane", in state and
-// in the output. Everywhere else, a pane is the partial aggregates of one slice.
+// in the output. Everywhere else, a pane is the partial aggregates of one slice. Package
+// calendar computes all bounds; with months or a time zone, slices differ in length.
 //
 // Four optimizations reduce the work:
 //

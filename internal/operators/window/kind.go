@@ -81,7 +81,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		extra = append(extra, firingColumn)
 	}
 	t, err := windowTable(n, "window", "windows", extra)
-	t.Terms = []*pb.Term{{Name: "size", Value: w.Size.String()}, {Name: "slide", Value: w.Slide.String()}}
+	t.Terms = operator.WindowTerms(w)
 	if w.Kind == plan.CumulatingWindow {
 		t.Terms = append(t.Terms, &pb.Term{Name: "kind", Value: string(w.Kind)})
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -24,12 +23,12 @@ type pane struct {
 	t     *objstate.Table // accumulators only; the keys are in paneKeys
 	slots []uint32        // paneKeys slot of each row of t
 	row   []uint32        // inverse of slots, plus one; 0 if the key is absent
-	// merged is the end of the last window that includes this pane. After its first merge, a pane
-	// receives no more rows.
-	merged    base.Time
-	hashes    []uint64 // hashes and keys are materialized at the first merge into state
-	keys      rowkey.Column
-	inSliding bool // slidingWindow currently includes this pane
+	// next and last are the ends of the first and last window that still need this pane; next is
+	// greater if none does. After its first merge, a pane receives no more rows.
+	next, last int64
+	hashes     []uint64 // hashes and keys are materialized at the first merge into state
+	keys       rowkey.Column
+	inSliding  bool // slidingWindow currently includes this pane
 }
 
 // lookup returns the accumulator row in x for each of the given batch rows, adding rows for new

@@ -41,7 +41,8 @@ const maxPaneRows = 4 << 20
 // canSlice reports whether windows overlap, and their aggregates allow rows to be combined in any
 // order.
 func canSlice(w plan.WindowSpec, aggs *aggfunc.List) bool {
-	return w.Slide.Microseconds() > 1 && w.Slide < w.Size && aggs.Commutative()
+	size, slide := w.Lengths()
+	return slide.Nominal() > 1 && slide != size && aggs.Commutative()
 }
 
 func newPanes(w *window, store *objstate.Store) *panes {
@@ -80,10 +81,10 @@ func (p *panes) beginPartials() {
 	}
 }
 
-// paneAt returns the pane of the slice that starts at from, or nil if the slice's rows must update
+// paneAt returns the pane of the slice [from, to), or nil if the slice's rows must update
 // their windows directly.
-func (p *panes) paneAt(from int64) *pane {
-	first := base.Time(from + p.w.slide) // the end of the first window
+func (p *panes) paneAt(from, to int64) *pane {
+	first := base.Time(to) // the end of the first window
 	if !p.buffering || first <= p.w.watermark || first <= p.w.closed || first <= p.directUntil {
 		return nil
 	}
@@ -98,7 +99,7 @@ func (p *panes) paneAt(from int64) *pane {
 	} else {
 		x.t = objstate.NewTable(p.w.aggs.Schema)
 	}
-	x.from, x.merged = from, base.NoTime
+	x.from, x.next, x.last = from, to, p.w.bounds.LastEnd(from)
 	p.all = append(p.all, x)
 	return x
 }
@@ -109,7 +110,7 @@ func (p *panes) end(targets []target) {
 	for _, x := range p.all {
 		keys += len(x.slots)
 	}
-	if len(p.all) > maxPanes || int64(keys)*(p.w.size/p.w.slide) > min(maxPaneMerges, p.budget()) ||
+	if len(p.all) > maxPanes || int64(keys)*p.w.bounds.Overlap() > min(maxPaneMerges, p.budget()) ||
 		p.enabled && len(p.all)*p.keys.t.Limit() > maxPaneRows {
 		p.flush()
 	}
@@ -123,20 +124,11 @@ func (p *panes) end(targets []target) {
 // flush merges every pane into its remaining windows and drops it.
 func (p *panes) flush() {
 	for _, x := range p.all {
-		for end := p.next(x); end <= p.w.lastEnd(x.from); end = p.next(x) {
-			p.merge(x, base.Time(end))
+		for ; x.next <= x.last; x.next = p.w.bounds.Next(x.next) {
+			p.merge(x, base.Time(x.next))
 		}
 	}
 	p.drop()
-}
-
-// next returns the end of the next window to merge x into. The result is greater than lastEnd if no
-// window remains.
-func (p *panes) next(x *pane) int64 {
-	if x.merged == base.NoTime {
-		return x.from + p.w.slide
-	}
-	return int64(x.merged) + p.w.slide
 }
 
 // fire handles the windows that the watermark has reached, in order. A window with no rows in state
@@ -146,8 +138,8 @@ func (p *panes) fire(watermark base.Time, out operator.Collector) error {
 	for {
 		first := int64(math.MaxInt64)
 		for _, x := range p.all {
-			if end := p.next(x); end <= p.w.lastEnd(x.from) {
-				first = min(first, end)
+			if x.next <= x.last {
+				first = min(first, x.next)
 			}
 		}
 		end := base.Time(first)
@@ -160,11 +152,12 @@ func (p *panes) fire(watermark base.Time, out operator.Collector) error {
 				return err
 			}
 		}
+		following := p.w.bounds.Next(first)
 		for _, x := range p.all {
-			if p.next(x) != first || first > p.w.lastEnd(x.from) {
+			if x.next != first || first > x.last {
 				continue
 			}
-			if x.merged = end; !onlyPanes {
+			if x.next = following; !onlyPanes {
 				p.merge(x, end)
 			}
 		}
@@ -182,7 +175,7 @@ func (p *panes) emit(end base.Time, out operator.Collector) error {
 // drop recycles the panes that have no window left.
 func (p *panes) drop() {
 	p.all = slices.DeleteFunc(p.all, func(x *pane) bool {
-		if p.next(x) <= p.w.lastEnd(x.from) {
+		if x.next <= x.last {
 			return false
 		}
 		if x.inSliding {
@@ -197,7 +190,6 @@ func (p *panes) drop() {
 
 // merge merges x into the state of the window with the given end.
 func (p *panes) merge(x *pane, end base.Time) {
-	x.merged = end
 	if len(x.hashes) == 0 {
 		for _, slot := range x.slots {
 			x.hashes, x.keys = p.keys.t.AppendKey(slot, x.hashes, x.keys)

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -18,8 +19,8 @@ import (
 // shuffle between workers, it reduces a lane's rows to one row of accumulators per key and pane.
 // The downstream window or group aggregation merges these partial aggregates.
 type PreAggregator struct {
-	aggs   *aggfunc.List // the operator's aggregates, followed by a row count
-	slide  int64         // pane width in microseconds; 0 without windows
+	aggs   *aggfunc.List     // the operator's aggregates, followed by a row count
+	bounds *calendar.Windows // nil without windows
 	schema *arrow.Schema
 	panes  []*partialPane
 	starts timeIndex // maps a start time to an index into panes
@@ -50,11 +51,14 @@ func NewPreAggregator(n *operator.Node) *PreAggregator {
 		return nil
 	}
 	of := aggfunc.Context{Timed: n.In[0].Timed}
+	var err error
 	if w := n.Spec.Window; w != nil {
-		of, p.slide = aggfunc.InWindows, w.Slide.Microseconds()
+		of = aggfunc.InWindows
+		if p.bounds, err = w.Bounds(); err != nil {
+			return nil // opening the window operator reports the error
+		}
 	}
 	specs = append(slices.Clone(specs), plan.Agg{Func: plan.CountAgg, Name: aggfunc.RowsColumn})
-	var err error
 	p.aggs, err = aggfunc.NewList(specs, n.In[0].Columns, of)
 	if err != nil || !p.aggs.Commutative() {
 		return nil
@@ -129,14 +133,19 @@ func (p *PreAggregator) assign(b *batch.Batch) {
 	for _, s := range p.panes {
 		s.rows = s.rows[:0]
 	}
-	if p.slide == 0 {
+	if p.bounds == nil {
 		p.pane(0).rows = p.all.First(b.N)
 		return
 	}
 	var s *partialPane
+	var from, to int64
 	for i, t := range b.Times {
-		if s == nil || t < s.from || t-s.from >= p.slide {
-			s = p.pane(floorTo(t, p.slide))
+		if t < from || t >= to {
+			// A time that is out of range has no slice. The window operator counts it as late.
+			if from, to = t, t; calendar.InRange(t) {
+				from, to = p.bounds.Slice(t)
+			}
+			s = p.pane(from)
 		}
 		s.rows = append(s.rows, int32(i))
 	}

@@ -26,7 +26,8 @@ func (k SingleKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	t.Terms = []*pb.Term{{Name: "rows", Value: fmt.Sprint(w.Rows)}}
 	part, label := operator.EventTimers, "ends of windows"
 	if k.Clock {
-		t.Terms = []*pb.Term{{Name: "size", Value: w.Size.String()}}
+		size, _ := w.LengthNames()
+		t.Terms = append([]*pb.Term{{Name: "size", Value: size}}, operator.AlignmentTerms(w)...)
 		part = operator.ClockTimers
 	}
 	ends := operator.TableOf(n, operator.TimersTable, part, label)

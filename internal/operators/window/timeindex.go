@@ -34,12 +34,3 @@ func (n *timeIndex) intern(t int64) (i int, fresh bool) {
 	}
 	return i, true
 }
-
-// floorTo rounds t down to a multiple of step, also if t is negative.
-func floorTo[T ~int64](t, step T) T {
-	m := t % step
-	if m < 0 {
-		m += step
-	}
-	return t - m
-}

@@ -4,6 +4,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
@@ -15,24 +16,27 @@ import (
 
 // windowRows is the state view of open fixed windows.
 type windowRows struct {
-	size, lateness base.Time
-	cumulating     bool
-	aggs           *aggfunc.Reader
-	firing         int // column index of the firing number; -1 without lateness
+	bounds   *calendar.Windows // nil for sessions
+	lateness base.Time
+	aggs     *aggfunc.Reader
+	firing   int // column index of the firing number; -1 without lateness
 }
 
 func viewWindows(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, error) {
 	k := windowRows{
-		size:       base.Time(w.Size.Microseconds()),
-		lateness:   base.Time(w.Lateness.Microseconds()),
-		cumulating: w.Kind == plan.CumulatingWindow,
-		firing:     t.ColumnIndex("pane"),
+		lateness: base.Time(w.Lateness.Microseconds()),
+		firing:   t.ColumnIndex("pane"),
 	}
 	v := &operator.View{
 		Subkey: []arrow.Field{{Name: "window_end", Type: types.Timestamp}},
 		Values: []arrow.Field{{Name: "window_start", Type: types.Timestamp}},
 	}
 	var err error
+	if w.Kind != plan.SessionWindow {
+		if k.bounds, err = w.Bounds(); err != nil {
+			return nil, err
+		}
+	}
 	if k.aggs, err = aggfunc.NewReader(t, w.Aggs); err != nil {
 		return nil, err
 	}
@@ -61,11 +65,7 @@ func (k windowRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment
 	at operator.Instant) error {
 	end := objstate.SuffixTime(suffix)
 	b.AppendInt(col, int64(end))
-	start := end - k.size
-	if k.cumulating {
-		start = floorTo(end-1, k.size)
-	}
-	b.AppendInt(col+1, int64(start))
+	b.AppendInt(col+1, k.bounds.Start(int64(end)))
 	k.aggs.Show(b, col+2, rows, i)
 	if k.firing >= 0 {
 		b.AppendInt(col+2+len(k.aggs.Fields), k.nextFiring(&rows.Cols[k.firing], i, end, at))

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
@@ -29,8 +30,7 @@ type Config struct {
 // window aggregates by key in tumbling, hopping or cumulating windows.
 type window struct {
 	cfg       Config
-	size      int64
-	slide     int64
+	bounds    *calendar.Windows
 	aggs      *aggfunc.List
 	firingCol int // column index of the firing count; -1 without lateness
 	state     *objstate.Windows
@@ -50,18 +50,21 @@ type window struct {
 // job allowed lateness.
 var firingColumn = arrow.Field{Name: "pane", Type: types.Int64, Nullable: true}
 
-// New returns an operator for fixed event-time windows. Windows are [start, end), aligned to the
-// Unix epoch. A window fires when the watermark reaches its end, and closes when the watermark
-// reaches end + lateness. A row is late if all of its windows are closed.
+// New returns an operator for fixed event-time windows. A window [start, end) fires when the
+// watermark reaches its end, and closes when the watermark reaches end + lateness. A row is late if
+// all of its windows are closed.
 func New(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	aggs, err := aggfunc.NewList(cfg.Spec.Aggs, cfg.In, aggfunc.InWindows)
 	if err != nil {
 		return nil, err
 	}
+	bounds, err := cfg.Spec.Bounds()
+	if err != nil {
+		return nil, err
+	}
 	w := &window{
 		cfg:       cfg,
-		size:      cfg.Spec.Size.Microseconds(),
-		slide:     cfg.Spec.Slide.Microseconds(),
+		bounds:    bounds,
 		aggs:      aggs,
 		firingCol: -1,
 		watermark: lane.Store.Watermark(),
@@ -70,10 +73,7 @@ func New(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	}
 	// An earlier end of input fired every window that could contain a row. They must not reopen.
 	if lane.Closed != nil {
-		w.closed = base.Time(w.sliceStart(int64(*lane.Closed)) + w.size)
-		if cfg.Spec.Kind == plan.CumulatingWindow {
-			w.closed = base.Time(w.start(int64(*lane.Closed)) + w.size)
-		}
+		w.closed = base.Time(bounds.LastEnd(int64(*lane.Closed)))
 	}
 	schema := slices.Clone(aggs.Schema)
 	if cfg.Spec.Lateness > 0 {
@@ -87,8 +87,11 @@ func New(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	if cfg.Limit != nil {
 		w.top = &topFilter{limit: cfg.Limit, aggs: aggs}
 	}
-	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema}, base.Time(w.slide),
+	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema}, base.Time(bounds.Slide()),
 		base.Time(cfg.Spec.Lateness.Microseconds()))
+	if !bounds.EpochAligned() {
+		w.state.AllowAnyEnd()
+	}
 	// Panes are not part of the stored state. Unless they are flushed into their windows first, a
 	// snapshot would commit the positions of their rows without the aggregates.
 	if w.panes = newPanes(w, lane.Store); w.panes.enabled {
@@ -126,12 +129,6 @@ func (w *window) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	b.Retain()
 	return out.Late(batch.Select(b, slices.Clone(w.late)))
 }
-
-// sliceStart rounds t down to a multiple of the slide.
-func (w *window) sliceStart(t int64) int64 { return floorTo(t, w.slide) }
-
-// start returns the start of the cumulating windows that contain t.
-func (w *window) start(t int64) int64 { return floorTo(t, w.size) }
 
 // Latest implements Closer.
 func (w *window) Latest() base.Time { return w.latest }
@@ -209,8 +206,5 @@ func (w *window) emit(end base.Time, t *objstate.Table, slots []uint32, out oper
 
 // startOf returns the start of the window with the given end.
 func (w *window) startOf(end base.Time) base.Time {
-	if w.cfg.Spec.Kind == plan.CumulatingWindow {
-		return base.Time(w.start(int64(end - 1)))
-	}
-	return end - base.Time(w.size)
+	return base.Time(w.bounds.Start(int64(end)))
 }

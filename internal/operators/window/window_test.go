@@ -82,11 +82,17 @@ func newWindowRun(t *testing.T, seed uint64, kind plan.WindowKind) *windowRun {
 	if kind == plan.SessionWindow {
 		spec.Slide, spec.Size, spec.Gap = 0, 0, slide
 	}
+	if kind == plan.ClockWindow {
+		spec.Slide = spec.Size
+	}
 	if kind == plan.CountWindow {
 		spec.Rows = int64(1 + r.IntN(20))
 	}
 	if kind != plan.CountWindow && kind != plan.ClockWindow && r.IntN(2) == 0 {
 		spec.Lateness = time.Duration(1+r.IntN(60)) * time.Microsecond
+	}
+	if seed%5 == 4 && (kind == plan.HoppingWindow || kind == plan.CumulatingWindow) {
+		spec.Offset = time.Duration(seed%13) * time.Microsecond
 	}
 	spec.Aggs = optest.EveryAgg(in)
 	if only := r.IntN(4); only < 2 {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -80,6 +81,9 @@ func (d *decider) table(t *pb.Table) {
 		if why == "" {
 			why = d.cannotRetract(d.now.Plan.Node(t.Operator))
 		}
+		if why == "" {
+			why = joinWindowsDiffer(d.was.Node(t.Operator), d.now.Plan.Node(t.Operator))
+		}
 		// Columns come last, because their check reports changes that apply only to a kept table.
 		if why == "" {
 			why = d.columns(was, t)
@@ -125,6 +129,15 @@ func termsDiffer(was, now []*pb.Term) string {
 		}
 	}
 	return strings.Join(all, ", ")
+}
+
+// joinWindowsDiffer is termsDiffer for the windows of a join, which only its plan records. Stored
+// rows carry the end of their window, so they would not match rows in other windows.
+func joinWindowsDiffer(was, now *plan.Node) string {
+	if was == nil || was.Join == nil || was.Join.Window == nil || now.Join == nil || now.Join.Window == nil {
+		return ""
+	}
+	return termsDiffer(operator.WindowTerms(was.Join.Window), operator.WindowTerms(now.Join.Window))
 }
 
 // timersDiffer describes why stored timers cannot be matched with the new plan's, or returns "" if

@@ -50,7 +50,8 @@ func (m *WindowModel) Reached() base.Time { return m.CurrentWatermark }
 // around it.
 func (m *WindowModel) Ends(t int64) (ends []int64) {
 	size, slide := m.Spec.Size.Microseconds(), m.Spec.Slide.Microseconds()
-	for start := (t/slide - size/slide - 2) * slide; start <= t+size; start += slide {
+	offset := m.Spec.Offset.Microseconds()
+	for start := ((t-offset)/slide-size/slide-2)*slide + offset; start <= t+size; start += slide {
 		if start <= t && t < start+size && m.Spec.Kind != plan.CumulatingWindow {
 			ends = append(ends, start+size)
 		}
@@ -67,7 +68,8 @@ func (m *WindowModel) start(end int64) int64 {
 	if m.Spec.Kind != plan.CumulatingWindow {
 		return end - size
 	}
-	start := (end/size - 2) * size
+	offset := m.Spec.Offset.Microseconds()
+	start := ((end-offset)/size-2)*size + offset
 	for start+size < end {
 		start += size
 	}

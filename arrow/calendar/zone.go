@@ -1,0 +1,114 @@
+package calendar
+
+import (
+	"math"
+	"time"
+)
+
+// Zone is a time zone. It is immutable and safe for concurrent use.
+type Zone struct {
+	spans    []span // consecutive, and covering all of time
+	periodic bool   // the zone still has transitions after tableEnd
+	checksum uint32
+}
+
+// span is a range of instants [from, until) with one offset.
+type span struct {
+	from, until  int64
+	offset       int64 // local time minus UTC
+	abbreviation string
+}
+
+// UTC is the zone without an offset.
+var UTC = fixedZone("UTC", 0)
+
+// The Gregorian calendar repeats every 400 years, and so do a zone's final rules. Later instants
+// are looked up in the last cycle before tableEnd, in the year 2517.
+const (
+	gregorianCycle = 146_097 * Day
+	tableEnd       = 200_000 * Day
+)
+
+// maxShift exceeds every offset and every change of an offset.
+const maxShift = 2 * Day
+
+func fixedZone(name string, offset int64) *Zone {
+	return &Zone{spans: []span{{math.MinInt64, math.MaxInt64, offset, name}}}
+}
+
+// tabulate lists the transitions of a location. Package time would parse the zone's rule again for
+// every recent instant.
+func tabulate(l *time.Location) *Zone {
+	z := &Zone{}
+	for t := -tableEnd; t < tableEnd+1000*Day; {
+		at := time.UnixMicro(t).In(l)
+		name, seconds := at.Zone()
+		s := span{math.MinInt64, math.MaxInt64, int64(seconds) * Second, name}
+		if n := len(z.spans); n == 0 {
+			z.spans = append(z.spans, s)
+		} else if last := &z.spans[n-1]; last.offset != s.offset || last.abbreviation != name {
+			last.until, s.from = t, t
+			z.spans, z.periodic = append(z.spans, s), t > tableEnd
+		}
+		_, end := at.ZoneBounds()
+		if end.IsZero() {
+			break
+		}
+		if next := end.UnixMicro(); next > t {
+			t = next
+		} else { // ZoneBounds ends a leap year one day early
+			t += Day
+		}
+	}
+	return z
+}
+
+// spanAt returns the span that contains the instant t.
+func (z *Zone) spanAt(t int64) span {
+	shift := int64(0)
+	if t >= tableEnd && z.periodic {
+		shift = FloorTo(t-tableEnd, gregorianCycle) + gregorianCycle
+	}
+	lo, hi := 0, len(z.spans)-1
+	for lo < hi {
+		if mid := (lo + hi) / 2; t-shift < z.spans[mid].until {
+			hi = mid
+		} else {
+			lo = mid + 1
+		}
+	}
+	s := z.spans[lo]
+	s.from, s.until = s.from+shift, s.until+shift
+	return s
+}
+
+// Checksum identifies the zone's rules, which may differ between versions of the database.
+func (z *Zone) Checksum() uint32 { return z.checksum }
+
+// Local returns the local time at the instant t.
+func (z *Zone) Local(t int64) int64 { return t + z.spanAt(t).offset }
+
+// Time returns the instant t with the offset and abbreviation that apply to it.
+func (z *Zone) Time(t int64) time.Time {
+	s := z.spanAt(t)
+	return time.UnixMicro(t).In(time.FixedZone(s.abbreviation, int(s.offset/Second)))
+}
+
+// Instant returns the instant of a local time. As in PostgreSQL, a skipped time has the offset from
+// before the transition, and a repeated time has the offset from after it.
+func (z *Zone) Instant(local int64) int64 {
+	s := z.spanAt(local + maxShift)
+	for local-s.offset < s.from {
+		s = z.spanAt(s.from - 1)
+	}
+	return local - s.offset
+}
+
+// reaches returns the first instant at which the clock shows the local time or a later one.
+func (z *Zone) reaches(local int64) int64 {
+	s := z.spanAt(local - maxShift)
+	for local-s.offset >= s.until {
+		s = z.spanAt(s.until)
+	}
+	return max(s.from, local-s.offset)
+}
