@@ -25,7 +25,9 @@ func Canonical(t arrow.DataType) arrow.DataType {
 	case *arrow.LargeBinaryType, *arrow.BinaryViewType, *arrow.FixedSizeBinaryType:
 		return arrow.BinaryTypes.Binary
 	case *arrow.TimestampType:
-		return types.Timestamp
+		return types.CanonicalTimestamp(t)
+	case *arrow.DurationType, *arrow.MonthIntervalType, *arrow.DayTimeIntervalType, *arrow.MonthDayNanoIntervalType:
+		return types.Interval
 	case *arrow.Time32Type, *arrow.Time64Type:
 		return types.Time
 	case *arrow.Date64Type:
@@ -46,6 +48,8 @@ func Canonical(t arrow.DataType) arrow.DataType {
 			return types.String
 		case "arrow.json":
 			return types.JSON
+		case "sabot.interval":
+			return types.Interval
 		}
 	default:
 		if types.LayoutOf(t) != types.Unknown && types.Scale(t) >= 0 {
@@ -150,6 +154,8 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return convertUnit(c, values, to), nil
 	case *array.Timestamp, *array.Time64:
 		return convertUnit(c, Int64s(c), to), nil
+	case *array.Duration, *array.MonthInterval, *array.DayTimeInterval, *array.MonthDayNanoInterval:
+		return convertIntervals(c)
 	case *array.Dictionary:
 		return convertDictionary(c, to)
 	case array.ListLike:

@@ -53,8 +53,8 @@ func FromGo(t arrow.DataType, x any) (Value, bool) {
 	}
 	d, r := Describe(t), reflect.ValueOf(x)
 	if d.fromGo != nil {
-		if v, ok := d.fromGo(x); ok {
-			return v, true
+		if v, ok := d.fromGo(x); ok || IsInterval(t) { // arbitrary bytes are not an interval
+			return v, ok
 		}
 	}
 	bits := 8 * d.Width

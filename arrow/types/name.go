@@ -122,6 +122,9 @@ func splitArguments(s string) (arguments []string) {
 
 func scalarNamed(name string) arrow.DataType {
 	name = strings.ToLower(name)
+	if name == "timestamptz" || name == "timestamp with time zone" {
+		return TimestampTZ
+	}
 	for _, d := range table {
 		if IsNested(d.Type) {
 			continue

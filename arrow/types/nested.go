@@ -117,3 +117,15 @@ func AppendKeyForm(dst []byte, t arrow.DataType, v string) []byte {
 	}
 	return dst
 }
+
+// MapLeaves returns t with each type that is not nested replaced by the result of leaf.
+func MapLeaves(t arrow.DataType, leaf func(arrow.DataType) arrow.DataType) arrow.DataType {
+	if !IsNested(t) {
+		return leaf(t)
+	}
+	children := Children(t)
+	for i := range children {
+		children[i] = MapLeaves(children[i], leaf)
+	}
+	return WithChildren(t, children)
+}

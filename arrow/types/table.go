@@ -102,6 +102,8 @@ var table = []*Descriptor{
 		},
 		parse: parseTimestamp, format: formatTimestamp, toGo: timestampToGo, fromGo: timestampFromGo,
 	},
+	localTimestampDescriptor,
+	intervalDescriptor,
 	{
 		Name: "date", Type: Date, Layout: Int, Width: 4, Example: "2024-02-29",
 		Samples: []string{
@@ -124,6 +126,27 @@ var table = []*Descriptor{
 	nested("struct(name type, ...)", StructOf(arrow.Field{Name: "a", Type: Int64}, arrow.Field{Name: "b", Type: ListOf(String)}),
 		`{"a":1,"b":[]}`, `{"a":1,"b":["",null]}`, `{"a":1,"b":["x"]}`, `{"a":1,"b":null}`, `{"a":null,"b":null}`),
 }
+
+// These entries share their Arrow type ids with timestamp and json.
+var (
+	localTimestampDescriptor = &Descriptor{
+		Name: "timestamp_ntz", Aliases: []string{"timestamp without time zone"},
+		Type: LocalTimestamp, Layout: Int, Width: 8, Example: "2024-02-29 12:34:56",
+		Samples: []string{
+			"-infinity", "0001-01-01T00:00:00", "1969-12-31T23:59:59.999999", "2024-02-29T12:34:56.789", "infinity",
+		},
+		parse: parseLocalTimestamp, format: formatLocalTimestamp, toGo: timestampToGo, fromGo: timestampFromGo,
+	}
+	intervalDescriptor = &Descriptor{
+		Name: "interval", Type: Interval, Layout: Bytes, Example: "1 day 02:30:00",
+		Samples: []string{
+			"-2147483648 days", "-1 days -00:00:00.000001", "-00:00:01", "00:00:00", "1 day 02:03:04.5",
+			"2147483647 days 23:59:59.999999",
+		},
+		parse: parseInterval, format: formatInterval, toGo: intervalToGo, fromGo: intervalFromGo,
+		keyForm: intervalKeyForm,
+	}
+)
 
 // The type of the null literal is not in the table, because no column can be declared with it.
 var (
@@ -159,7 +182,9 @@ var byID [256]*Descriptor
 func init() {
 	byID[arrow.NULL] = nullDescriptor
 	for _, d := range table {
-		byID[d.Type.ID()] = d
+		if d != localTimestampDescriptor && d != intervalDescriptor {
+			byID[d.Type.ID()] = d
+		}
 	}
 }
 
@@ -169,6 +194,12 @@ func All() []*Descriptor { return slices.Clone(table) }
 // Describe returns the table entry for t, or for the values of a dictionary. It ignores the
 // parameters of t, such as a unit. If there is no entry, the result has the layout Unknown.
 func Describe(t arrow.DataType) *Descriptor {
+	switch {
+	case IsLocalTimestamp(t):
+		return localTimestampDescriptor
+	case IsInterval(t):
+		return intervalDescriptor
+	}
 	if id := t.ID(); byID[id] != nil && (id != arrow.EXTENSION || IsJSON(t)) {
 		return byID[id]
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 )
 
@@ -115,12 +116,17 @@ const MicrosPerDay = 24 * 3600 * 1_000_000
 // parseTimestamp also accepts a date, which means midnight UTC.
 func parseTimestamp(_ arrow.DataType, s string) (Value, bool) {
 	if len(s) == len(time.DateOnly) {
-		t, err := time.Parse(time.DateOnly, s)
-		return Value{Int: t.UnixMicro()}, err == nil
+		if t, err := time.Parse(time.DateOnly, s); err == nil {
+			return Value{Int: t.UnixMicro()}, true
+		}
 	}
 	us, ok := ParseMicros(s)
 	if !ok {
 		us, ok = ParseInfinity(s, InfiniteTime)
+	}
+	if !ok {
+		local, zone, valid := calendar.ParseTimestamp(s)
+		us, ok = zone.Instant(local), valid
 	}
 	return Value{Int: us}, ok
 }

@@ -1,0 +1,99 @@
+package calendar
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// abbreviations holds the offsets of common abbreviations, in minutes. As in
+// PostgreSQL, they take precedence over zones of the same name, so CET has no summer time.
+var abbreviations = map[string]int64{
+	"UTC": 0, "GMT": 0, "Z": 0, "WET": 0, "BST": 60, "CET": 60, "MET": 60, "CEST": 120, "EET": 120, "EEST": 180,
+	"SAST": 120, "HKT": 480, "AWST": 480, "JST": 540, "KST": 540, "ACST": 570, "ACDT": 630, "AEST": 600, "AEDT": 660,
+	"NZST": 720, "NZDT": 780, "EST": -300, "EDT": -240, "CST": -360, "CDT": -300, "MST": -420, "MDT": -360,
+	"PST": -480, "PDT": -420, "AKST": -540, "AKDT": -480, "HST": -600,
+}
+
+var (
+	posixOffset = regexp.MustCompile(`^(?:UTC|GMT)?([+-]?)(\d\d?)(?::([0-5]\d))?(?::([0-5]\d))?$`)
+	isoOffset   = regexp.MustCompile(`^([+-])(1[0-5]|0?\d)(?::?([0-5]\d))?(?::?([0-5]\d))?$`)
+	dateLiteral = regexp.MustCompile(`^(\d{4})[-/](\d\d?)[-/](\d\d?)(?:[Tt]|\s+|$)`)
+	timeLiteral = regexp.MustCompile(`^(?i)(\d\d?):([0-5]?\d)(?::([0-5]?\d)(?:\.(\d+))?)?\s*(?:([ap])m\b\s*)?`)
+)
+
+// number converts digits that a regular expression has matched. It returns 0 for an empty string,
+// and saturates on overflow.
+func number(digits string) int64 {
+	n, _ := strconv.ParseInt(digits, 10, 64)
+	return n
+}
+
+// offsetOf converts a match of posixOffset or isoOffset.
+func offsetOf(m []string) int64 {
+	return number(m[1]+"1") * (number(m[2])*Hour + number(m[3])*Minute + number(m[4])*Second)
+}
+
+// SQLZone returns the zone that a name means in PostgreSQL's AT TIME ZONE: an abbreviation, an IANA
+// name, or a POSIX offset such as UTC+5, which is positive west of Greenwich.
+func SQLZone(name string) (*Zone, error) {
+	upper := strings.ToUpper(name)
+	if minutes, ok := abbreviations[upper]; ok {
+		return fixedZone(upper, minutes*Minute), nil
+	}
+	if m := posixOffset.FindStringSubmatch(upper); m != nil {
+		return fixedZone("", -offsetOf(m)), nil
+	}
+	return LoadZone(name)
+}
+
+// LiteralZone is like SQLZone for the zone at the end of a timestamp, where a bare offset follows
+// ISO 8601 and is positive east of Greenwich.
+func LiteralZone(name string) (*Zone, error) {
+	if m := isoOffset.FindStringSubmatch(name); m != nil {
+		return fixedZone("", offsetOf(m)), nil
+	}
+	if name == "" || name[0] < 'A' { // a malformed offset must not pass for a POSIX one
+		return LoadZone(name)
+	}
+	return SQLZone(name)
+}
+
+// CutClock parses a time of day such as 9:30, 09:30:15.5 or 9:30 PM at the start of s. It drops
+// digits beyond microseconds.
+func CutClock(s string) (micros int64, rest string, ok bool) {
+	m := timeLiteral.FindStringSubmatch(s)
+	if m == nil {
+		return 0, s, false
+	}
+	hour := number(m[1])
+	ok = hour < 24
+	if m[5] != "" {
+		if ok, hour = hour <= 12, hour%12; strings.EqualFold(m[5], "p") {
+			hour += 12
+		}
+	}
+	return hour*Hour + number(m[2])*Minute + number(m[3])*Second + number((m[4] + "000000")[:6]), s[len(m[0]):], ok
+}
+
+// ParseTimestamp parses a date with its year first, an optional time of day, and an optional zone,
+// as in 2024-1-2 10:00 America/New_York. The zone defaults to UTC.
+func ParseTimestamp(s string) (local int64, zone *Zone, ok bool) {
+	m := dateLiteral.FindStringSubmatch(s)
+	if m == nil {
+		return 0, UTC, s == "epoch"
+	}
+	local, ok = Date(number(m[1]), number(m[2]), number(m[3]))
+	rest := s[len(m[0]):]
+	if clock, after, found := CutClock(rest); found {
+		local, rest = local+clock, after
+	}
+	if rest == "" || !ok {
+		return local, UTC, ok
+	}
+	zone, err := LiteralZone(rest)
+	if err != nil {
+		return 0, UTC, false
+	}
+	return local, zone, true
+}

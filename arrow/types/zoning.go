@@ -1,0 +1,74 @@
+package types
+
+import (
+	"bytes"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/calendar"
+)
+
+// AT TIME ZONE converts in opposite directions for instants and for local times, and a Timestamp
+// may have been read from either. These two variants record which it was. They differ from
+// Timestamp only by their addresses, so state, fingerprints and outputs are the same for all three.
+// Code that loses the variant makes AT TIME ZONE ask for a cast; it cannot reverse the direction.
+var (
+	TimestampTZ      = &arrow.TimestampType{Unit: arrow.Microsecond} // known to be an instant
+	TimestampUnzoned = &arrow.TimestampType{Unit: arrow.Microsecond} // had no offset, and counts as UTC
+)
+
+// LocalTimestamp is SQL's timestamp without time zone, in microseconds since 1970 on an unnamed
+// clock. Unlike TimestampUnzoned it is a type of its own, which is written without an offset. Its
+// zone is a marker that writers of Arrow and Parquet files must remove.
+var LocalTimestamp = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "local"}
+
+// IsLocalTimestamp reports whether t equals LocalTimestamp.
+func IsLocalTimestamp(t arrow.DataType) bool {
+	s, ok := t.(*arrow.TimestampType)
+	return ok && s.TimeZone == LocalTimestamp.TimeZone
+}
+
+// CanonicalTimestamp returns the column type for an Arrow timestamp of any unit and zone.
+func CanonicalTimestamp(t *arrow.TimestampType) *arrow.TimestampType {
+	switch {
+	case t == TimestampTZ || t == TimestampUnzoned:
+		return t
+	case IsLocalTimestamp(t):
+		return LocalTimestamp
+	case t.TimeZone != "":
+		return TimestampTZ
+	}
+	return Timestamp
+}
+
+// MergeVariants returns the type of a column that has the values of two equal types. At any depth,
+// timestamps of different variants become a plain Timestamp.
+func MergeVariants(a, b arrow.DataType) arrow.DataType {
+	if IsNested(a) {
+		children := Children(a)
+		for i, other := range Children(b) {
+			children[i] = MergeVariants(children[i], other)
+		}
+		return WithChildren(a, children)
+	}
+	if a != b && (a == TimestampTZ || a == TimestampUnzoned) {
+		return Timestamp
+	}
+	return a
+}
+
+// parseLocalTimestamp ignores an offset, as PostgreSQL does.
+func parseLocalTimestamp(_ arrow.DataType, s string) (Value, bool) {
+	us, ok := parseUTC(s)
+	if !ok {
+		us, _, ok = calendar.ParseTimestamp(s)
+	}
+	if !ok {
+		us, ok = ParseInfinity(s, InfiniteTime)
+	}
+	return Value{Int: us}, ok
+}
+
+func formatLocalTimestamp(dst []byte, _ arrow.DataType, v Value) []byte {
+	return bytes.TrimSuffix(AppendTime(dst, v.Int), []byte("Z"))
+}
