@@ -132,6 +132,8 @@ type Env struct {
 	Published bool
 	// Columns gives Open all columns of the source, including unread columns. It is nil if unknown.
 	Columns []string
+	// Described gives Open the types of Columns, including unread fields. It is nil if unknown.
+	Described *arrow.Schema
 	// BufferBytes gives Open the memory budget for pushed input, such as HTTP requests. Zero means
 	// no limit.
 	BufferBytes int64

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -71,6 +72,36 @@ func BadValue(column, format string, args ...any) *Bad {
 	}
 }
 
-func mismatch(f arrow.Field, text string) *Bad {
-	return BadValue(f.Name, "column %q: %.60q is not a valid %s", f.Name, text, f.Type)
+// invalidText says that a value cannot be parsed as type t.
+func invalidText(t arrow.DataType, value []byte) string {
+	switch {
+	case t.ID() == arrow.BINARY:
+		return fmt.Sprintf("%.60q is not valid base64, the format of binary values", value)
+	case types.IsNested(t) || t.ID() == arrow.EXTENSION:
+		return fmt.Sprintf("%.60q is not a valid %.200s", value, types.Name(t))
+	}
+	return fmt.Sprintf("%.60q is not a valid %s", value, t)
+}
+
+// valueError is a bad value in a JSON record. It collects its path while the decoder unwinds, so
+// that good values pay nothing for it.
+type valueError struct {
+	problem string // follows the path
+	path    string // such as ".items[2].sku"
+	outer   string // the first step of the path
+}
+
+func (e *valueError) Error() string { return fmt.Sprintf("column %q%s", e.path[1:], e.problem) }
+
+func (e *valueError) bad() *Bad { return BadValue(e.outer[1:], "%v", e) }
+
+// inside prepends a step to the path of a *valueError.
+func inside(err error, step string) *valueError {
+	e := err.(*valueError)
+	e.path, e.outer = step+e.path, step
+	return e
+}
+
+func tooManyCells() error {
+	return &valueError{problem: fmt.Sprintf(" is too large: a row may have %d nested values, including nulls", maxCells)}
 }

@@ -15,6 +15,6 @@
 //		return err // transient, such as a schema registry outage
 //	}
 //
-// This package has the formats that need no schema: [JSON], [CSV] and [Raw]. They decode directly
-// into columns, and parse values with package types.
+// This package has the formats that need no schema: [JSON], [CSV], [Lines] and [Raw]. They decode
+// directly into columns, and parse values with package types.
 package formats

@@ -19,12 +19,8 @@ const envelopeDepth = 3
 // bad record, because it would otherwise become a row of nulls.
 func (d *jsonDecoder) envelope(to *batch.Builder, m []byte) (found int, err error) {
 	if schema, payload := d.connectParts(m); payload != nil {
-		for _, name := range []string{"schema", "payload"} {
-			if f := &d.members[d.index[name]]; f.count > 0 {
-				f.count-- // not an unknown field after all
-			}
-		}
-		if payload[0] == 'n' { // null, like a tombstone
+		d.extras = d.extras[:0] // the envelope's members are not unknown fields
+		if payload[0] == 'n' {  // null, like a tombstone
 			return 0, nil
 		}
 		if err := d.checkDecimals(schema, payload); err != nil {
@@ -41,7 +37,7 @@ func (d *jsonDecoder) envelope(to *batch.Builder, m []byte) (found int, err erro
 	if parent, ok := d.findColumns(m, envelopeDepth); ok && parent != "" {
 		return 0, &Bad{
 			Reason: fmt.Sprintf("its payload is nested in the field %.60q, and no column is at the top level", parent),
-			Remedy: fmt.Sprintf("declare %.60q as a string column and extract its fields with ->>", parent),
+			Remedy: fmt.Sprintf("declare %.60q as a struct or json column", parent),
 		}
 	}
 	return 0, nil

@@ -30,6 +30,9 @@ type Topic struct {
 	// Known lists all columns of the source, including unused columns. If it is not nil, decoders
 	// count all other fields; see UnknownFields.
 	Known []string
+	// Described has the types of the known columns before field pruning. If it is not nil, decoders
+	// also count the fields that its structs lack, by paths such as "items[].color".
+	Described *arrow.Schema
 }
 
 // Column is a column that a Decoder fills.

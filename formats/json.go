@@ -14,7 +14,8 @@ import (
 // JSON is the format with one JSON object per message, whose members map to columns by name. A
 // string column accepts any value, and receives numbers, arrays and objects as JSON. Timestamps are
 // RFC 3339 strings with an optional zone, and binary values are base64. A schema registry header is
-// skipped.
+// skipped. Structs and maps are objects, and lists are arrays. Sources split a message with several
+// objects before they decode it; see package jsonstream.
 type JSON struct{}
 
 // Validate implements Format.

@@ -1,7 +1,10 @@
 package jsontext
 
 import (
+	"bytes"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"math/bits"
 	"strconv"
 	"unicode/utf16"
@@ -291,4 +294,17 @@ func Members(m []byte, each func(name []byte, first byte, value []byte)) bool {
 		}
 	}
 	return true
+}
+
+// SyntaxError describes the error at a position in m, which starts with the invalid value.
+func SyntaxError(m []byte, at int) error {
+	if at >= len(m) {
+		return errors.New("it is not valid JSON: unexpected end of input")
+	}
+	// A value that gets further with one more level has hit the limit.
+	if start := SkipSpace(m, 0); SkipValue(m, start, 0) == ^at && SkipValue(m, start, -1) != ^at {
+		return fmt.Errorf("it is nested more than %d levels deep at byte %d", maxDepth, at)
+	}
+	excerpt, _, _ := bytes.Cut(m[at:min(len(m), at+20)], []byte("\n"))
+	return fmt.Errorf("it is not valid JSON: unexpected %q at byte %d", excerpt, at)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats/jsonstream"
 )
 
 // place is the byte offset and line number of a record in the decompressed text.
@@ -16,8 +17,9 @@ type place struct{ offset, line int64 }
 // cursor has the state needed to resume a text file. Its string form is the split's position.
 type cursor struct {
 	place
-	sum int64 // running CRC-32C of the preceding bytes, or unknownSum
-	end byte  // line terminator, LF or CR; 0 if not detected yet
+	sum  int64 // running CRC-32C of the preceding bytes, or unknownSum
+	end  byte  // line terminator, LF or CR; 0 if not detected yet
+	json jsonstream.State
 }
 
 // unknownSum marks a cursor without a checksum, as written by early releases.
@@ -34,6 +36,9 @@ func (m cursor) String() string {
 	}
 	if m.end == '\r' {
 		s += " end cr"
+	}
+	if m.json != jsonstream.Outside {
+		s += fmt.Sprintf(" json %d", m.json)
 	}
 	return s
 }
@@ -54,6 +59,8 @@ func parseCursor(path string, at connectors.Position) (cursor, error) {
 			m.line, err = strconv.ParseInt(value, 10, 64)
 		case "sum":
 			m.sum, err = strconv.ParseInt(value, 16, 64)
+		case "json":
+			_, err = fmt.Sscan(value, &m.json)
 		case "end":
 			m.end = '\r'
 		}

@@ -1,7 +1,6 @@
 package file
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
+	"github.com/sabot-stream/sabot/formats/compression"
 )
 
 // textStream is the decompressed content of a CSV or JSON lines input.
@@ -46,42 +44,23 @@ func openText(ctx context.Context, location string) (textStream, error) {
 
 // newText decompresses an input if necessary. Closing the result closes the input.
 func newText(path string, in input) (textStream, error) {
-	var magic [4]byte
+	var magic [compression.MagicBytes]byte
 	n, err := in.ReadAt(magic[:], 0)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
-	t := &compressedText{path: path, in: in, compressed: errReader{r: in}}
-	if t.decompressed, err = decompress(magic[:n], &t.compressed); err != nil {
-		return nil, t.damaged(err)
-	}
-	if t.decompressed == nil {
+	if compression.Detect(magic[:n]) == compression.None {
 		return &plainText{in}, nil
+	}
+	t := &compressedText{path: path, in: in, compressed: errReader{r: in}}
+	if t.decompressed, err = compression.Auto.NewReader(&t.compressed, maxWindow); err != nil {
+		return nil, t.damaged(err)
 	}
 	return t, nil
 }
 
 // maxWindow limits the memory for zstd decompression. It matches the zstd command's default.
 const maxWindow = 128 << 20
-
-// decompress returns a decompressor for r, or nil if magic, the first bytes of r, is not gzip or
-// zstd.
-func decompress(magic []byte, r io.Reader) (io.ReadCloser, error) {
-	switch m := string(magic); {
-	case strings.HasPrefix(m, "\x1f\x8b"):
-		return gzip.NewReader(bufio.NewReaderSize(r, readAhead))
-	case m == "\x28\xb5\x2f\xfd", len(m) == 4 && m[0]&0xf0 == 0x50 && m[1:] == "\x2a\x4d\x18": // or a skippable frame
-		d, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
-		if err != nil {
-			return nil, err
-		}
-		return d.IOReadCloser(), nil
-	}
-	return nil, nil
-}
-
-// mayBeCompressed reports whether compressed data may begin with b.
-func mayBeCompressed(b byte) bool { return b == 0x1f || b == 0x28 || b&0xf0 == 0x50 }
 
 // errReader records the underlying reader's error, which a decompressor may mask.
 type errReader struct {
@@ -110,12 +89,12 @@ func (t *plainText) progress(offset int64) float64 {
 	return float64(offset) / float64(max(1, t.Size()))
 }
 
-// compressedText is a gzip or zstd file. It cannot seek.
+// compressedText is a compressed file. It cannot seek.
 type compressedText struct {
 	path         string
 	in           input
 	compressed   errReader // reads from in
-	decompressed io.ReadCloser
+	decompressed io.Reader
 }
 
 // Read implements io.Reader.
@@ -135,10 +114,7 @@ func (t *compressedText) damaged(err error) error {
 	return invalidf("decompress %s: the file is damaged or truncated: %w", t.path, err)
 }
 
-func (t *compressedText) Close() error {
-	_ = t.decompressed.Close() // it only repeats an error of Read
-	return t.in.Close()
-}
+func (t *compressedText) Close() error { return t.in.Close() }
 
 func (t *compressedText) seek(int64) bool { return false }
 
@@ -157,7 +133,7 @@ type unseekableText struct{ textStream }
 
 func (t unseekableText) seek(int64) bool { return false }
 
-var compressedExtensions = []string{".gz", ".gzip", ".zst", ".zstd"}
+var compressedExtensions = []string{".gz", ".gzip", ".zst", ".zstd", ".lz4"}
 
 // trimCompression removes a compression extension and reports whether there was one.
 func trimCompression(path string) (string, bool) {

@@ -19,8 +19,7 @@
 // # Types
 //
 // The schema of CSV and JSON lines is declared, or inferred once at the run's first start. Inputs
-// above 16 MiB are sampled. A column is int64, float64, bool or timestamp only if every value
-// round-trips through that type, so zip codes (02134) and phone numbers (+49...) stay strings.
+// above 16 MiB are sampled. Package infer has the rules.
 // Fields that appear only later are not read, but are counted and reported.
 //
 // Parquet and Arrow files may contain unsupported types, such as lists and structs, if the job does
@@ -28,13 +27,15 @@
 //
 // # Text formats
 //
-// gzip and zstd are detected by their magic numbers. Resuming a compressed file decompresses it
+// Compression is detected by its magic number. Resuming a compressed file decompresses it
 // again up to the position.
 //
 // Lines end with LF or CRLF, or with a bare CR if the first line does. In JSON lines, a string
 // column accepts any value as its JSON text. In CSV, an empty field is null, and "" is an empty
 // string in a string column. Empty lines are skipped, except in a single-column CSV file, where
 // they are nulls. Binary values are base64, and timestamps without a zone are UTC.
+//
+// Package jsonstream splits the format JSON. Its position also records whether it is in an array.
 //
 // # Pipes
 //

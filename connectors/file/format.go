@@ -13,8 +13,16 @@ const (
 	Parquet Format = "parquet" // .parquet, .pq
 	Arrow   Format = "arrow"   // .arrow, .feather, .ipc: the Arrow IPC file format; .arrows: the stream format
 	CSV     Format = "csv"     // .csv
-	JSONL   Format = "jsonl"   // .jsonl, .ndjson, .json: one object per line
+	JSONL   Format = "jsonl"   // .jsonl, .ndjson: one object per line
+	// JSON, for .json, also reads arrays, and pretty-printed or concatenated documents. Sinks write
+	// JSON lines.
+	JSON  Format = "json"
+	Lines Format = "lines" // plain text, as one string column named line; for sources only
 )
+
+func (f Format) isJSON() bool { return f == JSON || f == JSONL }
+
+func (f Format) isText() bool { return f.isJSON() || f == CSV || f == Lines }
 
 var byExtension = map[string]Format{
 	".parquet": Parquet,
@@ -26,25 +34,25 @@ var byExtension = map[string]Format{
 	".csv":     CSV,
 	".jsonl":   JSONL,
 	".ndjson":  JSONL,
-	".json":    JSONL,
+	".json":    JSON,
 }
 
 // formatOf returns the configured format or, if it is empty, the format for the path's extension.
 func formatOf(path string, configured Format) (Format, error) {
 	switch configured {
-	case Parquet, Arrow, CSV, JSONL:
+	case Parquet, Arrow, CSV, JSONL, JSON, Lines:
 		return configured, nil
 	case "":
 	default:
-		return "", invalidf("unknown file format %q; use one of %s, %s, %s or %s",
-			configured, Parquet, Arrow, CSV, JSONL)
+		return "", invalidf("unknown file format %q; use one of %s, %s, %s, %s, %s or %s",
+			configured, Parquet, Arrow, CSV, JSON, JSONL, Lines)
 	}
 	if remote(path) {
 		path, _, _ = strings.Cut(path, "?")
 	}
 	name, packed := trimCompression(path)
 	f, ok := byExtension[strings.ToLower(filepath.Ext(name))]
-	if packed && ok && f != CSV && f != JSONL {
+	if packed && ok && !f.isText() {
 		return "", invalidf(
 			"%s: only CSV and JSON lines can be read from compressed files, not %s; decompress it first",
 			path, f)
@@ -53,6 +61,6 @@ func formatOf(path string, configured Format) (Format, error) {
 		return f, nil
 	}
 	return "", invalidf("%s: the extension %q does not name a format; "+
-		"name the file .parquet, .arrow, .csv or .jsonl, or set Format (format in a job file)",
+		"name the file .parquet, .arrow, .csv or .jsonl, or set Format (format in a job file), such as json or lines",
 		path, filepath.Ext(path))
 }

@@ -60,7 +60,7 @@ var fuzzSchema = arrow.NewSchema([]arrow.Field{{Name: "a", Type: arrow.BinaryTyp
 // empty.
 func checkRecords(t *testing.T, path string, text []byte, comma byte) (recs []string) {
 	t.Helper()
-	in, err := openRecords(t.Context(), path, comma, 0, 1)
+	in, err := Source{}.openRecords(t.Context(), path, map[byte]Format{',': CSV, 0: JSONL}[comma], 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -14,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/jsonstream"
 )
 
 const (
@@ -61,8 +62,8 @@ func (s Source) identify(ctx context.Context, f listedFile) (version, error) {
 func (s Source) headSum(path string, in input, v version) string {
 	var head io.Reader
 	switch f, _ := formatOf(path, s.Format); f { // the reader reports an unknown format
-	case CSV, JSONL:
-		head = firstRow(in, f == CSV && !s.CSV.NoHeader)
+	case CSV, JSONL, JSON, Lines:
+		head = firstRow(in, f, f == CSV && !s.CSV.NoHeader)
 	case Parquet:
 		var end [8]byte
 		if _, err := in.ReadAt(end[:], max(0, v.size-8)); err == nil && string(end[4:]) == "PAR1" {
@@ -82,7 +83,7 @@ func (s Source) headSum(path string, in input, v version) string {
 }
 
 // firstRow returns a text file up to the end of its first row, or nil if it has no complete row.
-func firstRow(in input, header bool) io.Reader {
+func firstRow(in input, f Format, header bool) io.Reader {
 	t, err := newText("", borrowed{in})
 	if err != nil {
 		return nil
@@ -92,6 +93,12 @@ func firstRow(in input, header bool) io.Reader {
 	from := 0
 	if header {
 		from = bytes.IndexByte(b, '\n') + 1
+	}
+	if line, _, _ := bytes.Cut(b, []byte("\n")); f == JSON && !bytes.Contains(line, []byte("}")) {
+		// All pretty-printed files have the same first line.
+		if from = bytes.IndexByte(b, '}'); from < 0 {
+			from = len(b)
+		}
 	}
 	if end := bytes.IndexByte(b[from:], '\n'); end >= 0 {
 		return bytes.NewReader(b[:from+end])
@@ -146,7 +153,7 @@ type continuation struct {
 func (p *poll) continues(ctx context.Context, e *entry, c *candidate) (*continuation, error) {
 	was, now, renamed := e.v, c.v, e.path() != c.path
 	before, _ := formatOf(e.path(), p.Format) // the reader reports an unknown format
-	if f, _ := formatOf(c.path, p.Format); f != before {
+	if f, _ := formatOf(c.path, p.Format); f != before && !(f.isJSON() && before.isJSON()) {
 		return nil, nil
 	}
 	// Only the ETag, the ctime or a checksum of every byte proves that the content is unchanged.
@@ -235,7 +242,7 @@ func (p *poll) continuesText(in input, e *entry, c *candidate) (*continuation, e
 	largeAppend := e.v.size > eagerVerifyBytes && e == c.previous && e.v.sameInode(c.v) && extends(in, e.v)
 	// Postpone the verification of a large log. Later positions extend the same running checksum,
 	// so one pass at the deadline covers all appends until then.
-	if largeAppend && p.appendable(c.path) && !p.verificationDue(e) && byteAt(in, m.offset-1) == m.end {
+	if largeAppend && p.appendable(c.path) && !p.verificationDue(e) && p.aligned(c.path, m, byteAt(in, m.offset-1)) {
 		deadline := strconv.FormatInt(p.now().Unix()+e.v.size/verifyRate, 10)
 		return &continuation{start: at, verifyAt: cmp.Or(e.v.verifyAt, deadline)}, nil
 	}
@@ -246,11 +253,18 @@ func (p *poll) continuesText(in input, e *entry, c *candidate) (*continuation, e
 	if err != nil || sum != m.sum {
 		return nil, ignoreEOF(err)
 	}
-	if !next.same && last != m.end {
+	if !next.same && !p.aligned(c.path, m, last) {
 		return p.realign(in, c.path, m)
 	}
 	next.start = connectors.Position(m.String())
 	return next, nil
+}
+
+// aligned reports whether a cursor, which follows the byte last, is certainly between two records.
+func (s Source) aligned(path string, m cursor, last byte) bool {
+	f, _ := formatOf(path, s.Format) // it is known to be text
+	between := m.json != jsonstream.Outside || last == '}' || last == ']'
+	return m.json != jsonstream.Cut && (last == m.end || between && s.splitsDocuments(f))
 }
 
 // verificationDue reports whether the verification of an entry's consumed prefix can no longer be
@@ -297,7 +311,7 @@ func (s Source) realign(in input, path string, m cursor) (*continuation, error) 
 		return nil, err
 	}
 	f, _ := formatOf(path, s.Format) // it is known to be text
-	r := &recordScanner{path: path, text: t, comma: s.commaOf(f), cursor: startOfText}
+	r := s.newScanner(path, t, f)
 	defer r.close()
 	if err := r.begin(); err != nil {
 		return nil, err
@@ -306,10 +320,12 @@ func (s Source) realign(in input, path string, m cursor) (*continuation, error) 
 		before := r.here()
 		rec, line, err := r.next()
 		switch {
-		case err != nil && !errors.Is(err, errTooLong):
+		case r.documents != nil && (err == io.EOF || r.began.offset >= m.offset): // no record was cut
+			return &continuation{start: connectors.Position(before.String())}, nil
+		case err != nil && formats.AsBad(err) == nil:
 			return nil, ignoreEOF(err)
 		case r.offset < m.offset:
-		case before.offset+int64(len(rec)) <= m.offset: // only the line end was missing
+		case max(before.offset, r.began.offset)+int64(len(rec)) <= m.offset: // only the line end was missing
 			return &continuation{start: connectors.Position(r.here().String())}, nil
 		default:
 			warning := fmt.Sprintf("line %d of %s was read before its writer had finished it. "+

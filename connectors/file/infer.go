@@ -13,6 +13,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/infer"
 )
 
 // Inputs of up to fullScanBytes in total are scanned completely. Larger inputs are sampled in
@@ -22,7 +25,7 @@ const (
 	sampleRanges     = 48
 	sampleRangeBytes = 256 << 10
 	rangesPerFile    = 3
-	maxInferred      = 2000 // maximum number of columns
+	concurrentRanges = 8
 	streamRows       = 1000 // rows read from a stream, which may be slow
 )
 
@@ -33,7 +36,7 @@ type textFile struct {
 	size   int64
 	names  []string // columns of a CSV file
 	rows   place    // start of the first row
-	// forward is set for compressed files and pipes, which cannot seek.
+	// forward is set for compressed files, pipes and JSON documents, which are read from the start.
 	forward bool
 	growing bool // its header may be incomplete
 }
@@ -51,46 +54,49 @@ func (s Source) infer(ctx context.Context, files []*textFile) (*arrow.Schema, er
 			return nil, err
 		}
 	}
-	pieces := sample(files)
-	seen := make([]*guesses, len(pieces))
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(8)
-	for i, p := range pieces {
-		all.Go(func() (err error) {
-			seen[i], err = s.inferRange(ctx, p)
-			return err
-		})
-	}
-	if err := all.Wait(); err != nil {
-		return nil, err
-	}
-	// Merge in file order, so that the column order does not depend on goroutine scheduling.
-	columns := newGuesses()
+	columns := infer.New()
 	for _, f := range files { // later files may have more columns
-		columns.add(newGuesses(f.names...))
+		columns.Merge(infer.New(f.names...))
 	}
-	for _, s := range seen {
-		columns.add(s)
+	for pieces := range slices.Chunk(sample(files), concurrentRanges) {
+		seen := make([]*infer.Sample, len(pieces))
+		all, ctx := errgroup.WithContext(ctx)
+		for i, p := range pieces {
+			all.Go(func() (err error) {
+				seen[i], err = s.inferRange(ctx, p)
+				return err
+			})
+		}
+		if err := all.Wait(); err != nil {
+			return nil, err
+		}
+		// Merge in file order, so that the column order does not depend on goroutine scheduling.
+		for _, s := range seen {
+			columns.Merge(s)
+		}
 	}
-	switch n := len(columns.all); {
+	fields := columns.Fields()
+	const declare = "if there are no rows yet, give the source a Schema (columns in a job file)"
+	switch n, first := len(fields), files[0]; {
+	case n == 0 && s.Records != "":
+		return nil, invalidf("read %s: no document has objects in an array %q: check records, which is "+
+			"case-sensitive, or, %s", first.path, s.Records, declare)
+	case n == 0 && first.format == JSON:
+		return nil, invalidf("read %s: it has no non-empty JSON object of up to 16 MiB: set records if the rows are "+
+			"in an array inside a larger document, or, %s", first.path, declare)
 	case n == 0:
-		return nil, invalidf("read %s: none of its lines is a non-empty JSON object: write one object per line, as "+
-			"jq -c does, or, if there are no rows yet, give the source a Schema (columns in a job file)", files[0].path)
-	case n > maxInferred && files[0].format == JSONL: // the keys are data rather than names
+		return nil, invalidf("read %s: none of its lines is a non-empty JSON object: use the format json for arrays "+
+			"and pretty-printed documents, or, %s", first.path, declare)
+	case n > infer.MaxColumns && first.format != CSV: // the keys are data rather than names
 		return nil, invalidf("read %s: its records have more than %d different fields, such as %q; "+
-			"give the source a Schema of the columns that the job needs", files[0].path, maxInferred,
-			columns.all[n-1].name)
-	}
-	fields := make([]arrow.Field, len(columns.all))
-	for i, c := range columns.all {
-		fields[i] = c.field()
+			"give the source a Schema of the columns that the job needs", first.path, infer.MaxColumns, fields[n-1].Name)
 	}
 	return arrow.NewSchema(fields, nil), nil
 }
 
 // inspectHeader fills in f from the start of the file. A CSV file must have all columns of first.
 func (s Source) inspectHeader(ctx context.Context, f, first *textFile) error {
-	in, err := openRecords(ctx, f.path, s.commaOf(f.format), 0, 1)
+	in, err := s.openRecords(ctx, f.path, f.format, 0)
 	if err != nil {
 		return err
 	}
@@ -103,7 +109,12 @@ func (s Source) inspectHeader(ctx context.Context, f, first *textFile) error {
 		}
 		f.names, f.rows = h.names, h.rows.place
 	}
-	f.forward = !in.text.seek(0)
+	// Records can be found from the middle of a file only if they are lines.
+	if in.documents != nil && f.size > sampleRangeBytes {
+		_, _, err := in.next()
+		f.forward = err != nil || !in.documents.Lines()
+	}
+	f.forward = f.forward || !in.text.seek(0)
 	for i, n := range f.names {
 		if slices.Contains(f.names[:i], n) {
 			return duplicateColumnError(f.path, n)
@@ -136,7 +147,7 @@ func sample(files []*textFile) (out []sampleRange) {
 		for _, f := range files {
 			to := f.size
 			if f.forward { // the decompressed size is unknown
-				to = f.rows.offset + fair
+				to = max(to, f.rows.offset+fair)
 			}
 			out = append(out, sampleRange{f, f.rows.offset, to})
 		}
@@ -164,9 +175,13 @@ func sample(files []*textFile) (out []sampleRange) {
 
 // inferRange observes the records in a range. It skips malformed records, which become dead
 // letters.
-func (s Source) inferRange(ctx context.Context, p sampleRange) (*guesses, error) {
+func (s Source) inferRange(ctx context.Context, p sampleRange) (*infer.Sample, error) {
 	comma := s.commaOf(p.format)
-	in, err := openRecords(ctx, p.path, 0, p.from, 1)
+	format := JSONL // lines, until the first record has been found
+	if p.from == 0 && comma == 0 {
+		format = p.format
+	}
+	in, err := s.openRecords(ctx, p.path, format, p.from)
 	if err != nil {
 		return nil, err
 	}
@@ -174,31 +189,49 @@ func (s Source) inferRange(ctx context.Context, p sampleRange) (*guesses, error)
 	inside := p.from > p.rows.offset // the range starts mid-record, so skip to the next line
 	if inside {
 		if _, _, err = in.next(); err != nil && !errors.Is(err, errTooLong) {
-			return newGuesses(p.names...), ignoreEOF(err)
+			return infer.New(p.names...), ignoreEOF(err)
 		}
 	}
 	in.comma = comma
-	seen := newGuesses(p.names...)
+	seen := infer.New(p.names...)
 	for n := 0; in.offset < p.to && (n < streamRows || !isStream(p.path)); n++ {
+		from := in.offset
 		rec, _, err := in.next()
+		if skipped := in.offset - from - int64(len(rec)); p.forward && skipped > maxRecord/2 {
+			p.to += skipped // or one oversized value would use up the sample
+		}
 		if errors.Is(err, io.EOF) || n > 0 && sabot.KindOf(err) == sabot.Invalid {
 			break // the job's reader reports corruption when it gets there
 		}
-		if err != nil && !errors.Is(err, errTooLong) {
+		if err != nil && formats.AsBad(err) == nil {
 			return nil, err
 		}
 		if err != nil || len(rec) == 0 || !utf8.Valid(rec) {
 			continue
 		}
 		if comma == 0 {
-			observeJSON(rec, seen)
-		} else if !s.observeCSV(rec, seen) && inside {
+			seen.JSON(rec)
+		} else if !s.observeCSV(rec, len(p.names), seen) && inside {
 			// The range may have started inside a quoted field, whose lines were mistaken for
 			// records. Discard the evidence so far.
-			seen, inside = newGuesses(p.names...), false
+			seen, inside = infer.New(p.names...), false
 		}
 	}
 	return seen, nil
+}
+
+// observeCSV observes a record and reports whether it has the expected number of fields.
+func (s Source) observeCSV(rec []byte, width int, seen *infer.Sample) bool {
+	fields, err := text.SplitCSV(rec, s.comma(), nil)
+	if err != nil || len(fields) != width {
+		return false
+	}
+	for i, f := range fields {
+		if len(f.Text) > 0 && !slices.Contains(s.CSV.Null, string(f.Text)) {
+			seen.Text(i, f.Text)
+		}
+	}
+	return true
 }
 
 func ignoreEOF(err error) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
@@ -22,7 +23,7 @@ func typesOf(t *testing.T, s file.Source) string {
 	}
 	var out []string
 	for _, f := range schema.Fields() {
-		out = append(out, f.Name+" "+f.Type.String())
+		out = append(out, f.Name+" "+strings.ReplaceAll(f.Type.String(), types.JSON.String(), "json"))
 	}
 	return strings.Join(out, ", ")
 }
@@ -78,9 +79,9 @@ func TestInferenceLosesNothing(t *testing.T) {
 		"12e5":                 "float64",
 		"1E-400":               "utf8",
 		"18446744073709551615": "utf8",
-		`"1",2`:                "utf8",
-		`{"x":1},2`:            "utf8",
-		"1,true":               "utf8",
+		`"1",2`:                "json",
+		`{"x":1},2`:            "json",
+		"1,true":               "json",
 		"0.5,null":             "float64",
 	} {
 		text := `{"a":` + strings.ReplaceAll(values, ",", "}\n"+`{"a":`) + "}\n"
@@ -122,7 +123,7 @@ func TestInferenceLooksEverywhere(t *testing.T) {
 				}
 				want := "i int64, v float64, text utf8"
 				if name == "in.jsonl" {
-					want = "i int64, v utf8, late int64, text utf8"
+					want = "i int64, v json, late int64, text utf8"
 				}
 				if got := typesOf(t, file.Source{URL: write(t, name, []byte(b.String()))}); got != want {
 					t.Errorf("the columns are %s, want %s", got, want)

@@ -17,6 +17,7 @@ func decodeSource(v option.Value) connectors.Source {
 	v.Shorthand("url").Decode(option.Fields{
 		"url":        &s.URL,
 		"format":     (*string)(&s.Format),
+		"records":    &s.Records,
 		"columns":    &s.Schema,
 		"partitions": &s.Partitions,
 		"watch":      positiveDuration(&s.Watch),

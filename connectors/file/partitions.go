@@ -144,7 +144,7 @@ func (s Source) anyColumn(ctx context.Context, path string, among []string) (*ar
 	if err != nil {
 		return nil, err
 	}
-	if f == CSV || f == JSONL {
+	if f.isText() {
 		return arrow.NewSchema([]arrow.Field{{Name: "\x00", Type: arrow.BinaryTypes.String, Nullable: true}}, nil), nil
 	}
 	for _, c := range batch.NormalizeSchema(schema).Fields() {

@@ -1,7 +1,6 @@
 package file
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats/compression"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -105,20 +105,9 @@ func (s *stream) pump() {
 			}
 			defer f.Close()
 		}
-		in := bufio.NewReaderSize(f, readAhead)
-		magic, _ := in.Peek(1) // the next read returns the error
-		// Wait for more bytes only if necessary, because a slow writer may have sent just one.
-		if len(magic) > 0 && mayBeCompressed(magic[0]) {
-			magic, _ = in.Peek(4)
-		}
-		r := io.Reader(in)
-		decompressed, err := decompress(magic, in)
+		r, err := compression.Auto.NewReader(f, maxWindow)
 		if err != nil {
 			return err
-		}
-		if decompressed != nil {
-			defer decompressed.Close()
-			r = decompressed
 		}
 		buf := make([]byte, readAhead)
 		for {
@@ -225,7 +214,7 @@ func (t *streamText) Read(b []byte) (int, error) {
 	for {
 		n, changed, err := t.s.read(b, t.at)
 		t.at += int64(n)
-		t.lines += bytes.Count(b[:n], []byte{'\n'})
+		t.lines += bytes.Count(b[:n], []byte{'\n'}) + bytes.Count(b[:n], []byte("}{"))
 		if t.sample == nil || !errors.Is(err, errNotYet) {
 			return n, err
 		}
@@ -324,13 +313,13 @@ func (s Source) streamFormat(ctx context.Context, in *stream) (Format, error) {
 			f = Parquet
 		case bytes.HasPrefix(begin, []byte("ARROW1")):
 			f = Arrow
-		case bytes.HasPrefix(begin, []byte("{")):
-			f = JSONL
+		case bytes.HasPrefix(begin, []byte("{")), bytes.HasPrefix(bytes.Join(bytes.Fields(begin), nil), []byte("[{")):
+			f = JSON
 		default:
 			f = CSV
 		}
 	}
-	if f != CSV && f != JSONL {
+	if !f.isText() {
 		return "", invalidf("%s has the format %s, which can only be read from files; "+
 			"pipe CSV or JSON lines, or name a file", in, f)
 	}
@@ -350,7 +339,7 @@ func (s Source) openStream(
 	begin := in.begin()
 	t := &streamText{s: in, at: begin.offset}
 	f := Format(strings.TrimPrefix(split.Version, streamVersion))
-	if f != CSV && f != JSONL {
+	if !f.isText() {
 		err := fmt.Errorf("open %s: %q is not the version of a stream", in, split.Version)
 		return nil, sabot.WithKind(sabot.Invalid, err)
 	}

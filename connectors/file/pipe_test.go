@@ -163,8 +163,8 @@ func sumOf(s string) string {
 
 // If neither Format nor the name determines the format, the first character of a stream does.
 func TestFormatOfPipe(t *testing.T) {
-	for text, want := range map[string]string{"{\"a\":1}\n": "jsonl", "a\n1\n": "csv",
-		string(packed(t, ".zst", "\n {\"a\":1}\n")): "jsonl"} {
+	for text, want := range map[string]string{"{\"a\":1}\n": "json", "a\n1\n": "csv",
+		string(packed(t, ".zst", "\n {\"a\":1}\n")): "json"} {
 		path, write, end := pipe(t, "pipe")
 		go func() {
 			write(text)

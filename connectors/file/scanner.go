@@ -11,15 +11,17 @@ import (
 	"math"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/jsonstream"
 )
 
 const (
-	maxRecord = 16 << 20 // a longer record becomes a dead letter
-	keepRaw   = 64 << 10 // prefix of a bad record that its dead letter keeps
+	maxRecord = jsonstream.MaxRecord // a longer record becomes a dead letter
+	keepRaw   = 64 << 10             // prefix of a bad record that its dead letter keeps
 	readAhead = 256 << 10
 )
 
-var errTooLong = errors.New("the record is longer than 16 MiB")
+var errTooLong = &formats.Bad{Reason: jsonstream.ErrTooLong.Error()}
 
 // recordScanner splits text into lines or, if comma is set, into CSV records, whose quoted fields
 // may span lines. Lines end with LF or CRLF, or with a bare CR if the first line does. A leading
@@ -27,7 +29,8 @@ var errTooLong = errors.New("the record is longer than 16 MiB")
 type recordScanner struct {
 	path    string
 	text    textStream
-	comma   byte // 0 for JSON lines
+	format  Format
+	comma   byte // 0 unless the format is CSV
 	growing bool // an unterminated last record may be incomplete
 
 	cursor // position of buf[from]; the checksum lags until here is called
@@ -36,16 +39,32 @@ type recordScanner struct {
 	summed int  // number of bytes in buf that the checksum covers
 	keep   bool // retain consumed bytes, for rewind
 	eof    bool
+
+	documents *jsonstream.Splitter // if not nil, it splits the text instead
+	began     place                // of the last record that documents returned
+	skipping  *cursor              // the start of a partly skipped record, or nil
+	head      []byte               // the first bytes of a partly skipped line
 }
 
+// newScanner returns a scanner at the start of a text.
+func (s Source) newScanner(path string, t textStream, f Format) *recordScanner {
+	r := &recordScanner{path: path, text: t, format: f, comma: s.commaOf(f), cursor: startOfText}
+	if s.splitsDocuments(f) {
+		r.documents = new(jsonstream.New(s.Records))
+	}
+	return r
+}
+
+func (s Source) splitsDocuments(f Format) bool { return f == JSON || f == JSONL && s.Records != "" }
+
 // openRecords returns a scanner that starts at a byte offset.
-func openRecords(ctx context.Context, path string, comma byte, offset, line int64) (*recordScanner, error) {
+func (s Source) openRecords(ctx context.Context, path string, f Format, offset int64) (*recordScanner, error) {
 	t, err := openText(ctx, path)
 	if err != nil {
 		return nil, err
 	}
-	r := &recordScanner{path: displayName(path), text: t, comma: comma, cursor: startOfText}
-	err = r.seek(ctx, cursor{place: place{offset, line}, sum: unknownSum})
+	r := s.newScanner(displayName(path), t, f)
+	err = r.seek(ctx, cursor{place: place{offset, 1}, sum: unknownSum})
 	if err == nil {
 		err = r.begin()
 	}
@@ -69,6 +88,10 @@ func (r *recordScanner) begin() error {
 		if r.offset == 0 && bytes.HasPrefix(have, byteOrderMark) {
 			r.consume(len(byteOrderMark))
 			continue
+		}
+		if r.documents != nil || r.format == Lines { // a CR in these formats is often not a line end
+			r.end = '\n'
+			break
 		}
 		// The first unquoted LF or CR decides. A CR followed by LF counts as LF.
 		lf, cr := lineEnd{end: '\n', comma: r.comma, fresh: true}, lineEnd{end: '\r', comma: r.comma, fresh: true}
@@ -128,11 +151,17 @@ func (r *recordScanner) seek(ctx context.Context, to cursor) error {
 type prefixMismatchError struct{ error }
 
 // next returns the next record, without its terminator, and its first line number, or io.EOF. The
-// record is valid until the next call. With errTooLong, the record is truncated.
+// record is valid until the next call. If the error is a *formats.Bad, the record is truncated.
 func (r *recordScanner) next() (rec []byte, line int64, err error) {
 	line = r.line
 	if err := r.begin(); err != nil {
 		return nil, line, err
+	}
+	if r.documents != nil {
+		return r.nextDocument()
+	}
+	if r.skipping != nil {
+		return r.skipLine()
 	}
 	scanned, search := 0, lineEnd{end: r.end, comma: r.comma, fresh: true}
 	for {
@@ -150,8 +179,8 @@ func (r *recordScanner) next() (rec []byte, line int64, err error) {
 			if scanned == 0 {
 				return nil, line, io.EOF
 			}
-			// A JSON object is self-delimiting. An unterminated CSV record may still be incomplete.
-			if rest := r.buf[r.from:]; r.growing && (r.comma != 0 || !json.Valid(rest)) {
+			// A JSON object is self-delimiting. Any other unterminated record may still be incomplete.
+			if rest := r.buf[r.from:]; r.growing && (r.format != JSONL || !json.Valid(rest)) {
 				return nil, line, errUnfinished
 			}
 			// After an unclosed quote, reject only the first line, so that later rows are not lost.
@@ -166,6 +195,73 @@ func (r *recordScanner) next() (rec []byte, line int64, err error) {
 			return nil, line, err
 		}
 	}
+}
+
+// nextDocument is next for a stream of JSON documents.
+func (r *recordScanner) nextDocument() (rec []byte, line int64, err error) {
+	for s := r.documents; ; {
+		data := r.buf[r.from:]
+		s.State = r.json
+		step := s.Next(data, r.eof && !r.growing)
+		if step.Stalled() && r.eof && r.growing {
+			// The end of a growing file may complete a record, but must not make one bad.
+			final := *s
+			if step = final.Next(data, true); step.Err != nil || final.State == jsonstream.Cut && !step.Stalled() {
+				return nil, r.line, errUnfinished
+			}
+			*s = final
+		}
+		if step.Stalled() {
+			if err := r.fillDouble(); err != nil {
+				return nil, r.line, err
+			}
+			continue
+		}
+		if r.skipping == nil {
+			r.began = place{r.offset + int64(step.Start), r.line + countLines(data[:step.Start])}
+		}
+		if !s.Pending() {
+			r.skipping = nil
+		} else if r.skipping == nil {
+			r.skipping = new(r.here())
+		}
+		r.line, r.json = r.line+countLines(data[:step.N]), s.State
+		r.consume(step.N)
+		if step.Err != nil {
+			return step.Record, r.began.line, &formats.Bad{Reason: step.Err.Error()}
+		}
+		if step.Record != nil {
+			return step.Record, r.began.line, nil
+		}
+	}
+}
+
+func countLines(b []byte) int64 { return int64(bytes.Count(b, []byte{'\n'})) }
+
+// fillDouble tries to double the buffered data, so that rescanning a record takes linear time in
+// total. It returns io.EOF if the input had already ended.
+func (r *recordScanner) fillDouble() (err error) {
+	if r.eof {
+		return io.EOF
+	}
+	had := len(r.buf) - r.from
+	for err == nil && !r.eof && len(r.buf)-r.from <= max(had, min(2*had, maxRecord)) {
+		err = r.fill()
+	}
+	if len(r.buf)-r.from > had && errors.Is(err, errNotYet) {
+		return nil
+	}
+	return err
+}
+
+// likelyDocument returns the next buffered line with its line feed, if it is probably one JSON
+// document. It consumes nothing.
+func (r *recordScanner) likelyDocument() []byte {
+	if r.documents == nil || !r.documents.Lines() || r.from == len(r.buf) || r.buf[r.from] != '{' {
+		return nil
+	}
+	data := r.buf[r.from:min(len(r.buf), r.from+maxRecord)]
+	return data[:bytes.IndexByte(data, '\n')+1]
 }
 
 // lineEnd is an incremental, quote-aware search for the end of a record.
@@ -219,6 +315,14 @@ func (r *recordScanner) here() cursor {
 	return r.cursor
 }
 
+// position returns the last cursor from which a new scanner can resume.
+func (r *recordScanner) position() cursor {
+	if r.skipping != nil {
+		return *r.skipping
+	}
+	return r.here()
+}
+
 // progress returns the consumed fraction. It is 1 only after the last record, even if a
 // decompressor has already read the whole file.
 func (r *recordScanner) progress() float64 {
@@ -260,20 +364,29 @@ func (r *recordScanner) tooLong() ([]byte, int64, error) {
 	if i := bytes.IndexByte(r.buf[r.from:r.from+maxRecord], r.end); i >= 0 {
 		return r.take(r.from + i + 1), line, nil
 	}
-	head := bytes.Clone(r.buf[r.from : r.from+keepRaw])
+	r.head, r.skipping = bytes.Clone(r.buf[r.from:r.from+keepRaw]), new(r.here())
+	return r.skipLine()
+}
+
+// skipLine consumes the rest of an oversized line. After errNotYet it must be called again.
+func (r *recordScanner) skipLine() ([]byte, int64, error) {
+	line := r.line
 	for {
 		if i := bytes.IndexByte(r.buf[r.from:], r.end); i >= 0 {
 			r.take(r.from + i + 1)
-			return head, line, errTooLong
+			break
 		}
-		r.consume(len(r.buf) - r.from)
-		if r.eof {
-			return head, line, errTooLong
+		if r.consume(len(r.buf) - r.from); r.eof && r.growing {
+			return nil, line, errUnfinished
+		} else if r.eof {
+			break
 		}
 		if err := r.fill(); err != nil {
 			return nil, line, err
 		}
 	}
+	r.skipping = nil
+	return r.head, line, errTooLong
 }
 
 // fill reads more data into the buffer.
@@ -284,7 +397,8 @@ func (r *recordScanner) fill() error {
 		r.buf, r.from, r.summed = r.buf[:n], 0, 0
 	}
 	if left := r.left(); cap(r.buf)-len(r.buf) < min(readAhead, left) {
-		r.buf = append(make([]byte, 0, min(2*cap(r.buf)+2*readAhead, len(r.buf)+left)), r.buf...)
+		r.buf = append(make([]byte, 0, min(2*cap(r.buf)+2*readAhead, max(maxRecord, len(r.buf))+4*readAhead,
+			len(r.buf)+left)), r.buf...)
 	}
 	n, err := r.text.Read(r.buf[len(r.buf):cap(r.buf)])
 	r.buf = r.buf[:len(r.buf)+n]

@@ -79,7 +79,7 @@ func (s Source) appendable(path string) bool {
 
 func (s Source) isText(path string) bool {
 	f, _ := formatOf(path, s.Format) // the reader reports an unknown format
-	return f == CSV || f == JSONL
+	return f.isText()
 }
 
 // mayGrow reports whether a watched local file may still be being written.

@@ -52,11 +52,12 @@ func (Sink) TakesParts() {}
 func (s Sink) Roll() (int64, time.Duration) { return s.RollBytes, s.RollAge }
 
 func (s Sink) format() Format {
-	if s.Format != "" {
-		return s.Format
-	}
 	folder, _, _ := strings.Cut(s.URL, "?")
-	return cmp.Or(byExtension[strings.ToLower(path.Ext(strings.TrimRight(folder, "/")))], Parquet)
+	f := cmp.Or(s.Format, byExtension[strings.ToLower(path.Ext(strings.TrimRight(folder, "/")))], Parquet)
+	if f == JSON {
+		return JSONL
+	}
+	return f
 }
 
 func (s Sink) open(ctx context.Context) (objstore.Bucket, error) {
@@ -68,6 +69,9 @@ func (s Sink) open(ctx context.Context) (objstore.Bucket, error) {
 
 // Check implements connectors.Checker.
 func (s Sink) Check(ctx context.Context, _ connectors.Env, schema *arrow.Schema) error {
+	if s.Format == Lines {
+		return invalidf("the format lines is for sources only: write csv or jsonl")
+	}
 	if _, err := formatOf("", s.format()); err != nil {
 		return err
 	}

@@ -16,16 +16,21 @@ import (
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/jsonstream"
 	"github.com/sabot-stream/sabot/internal/parquet"
 )
 
-// Source reads Parquet, Arrow IPC, CSV or JSON lines files. Only URL is required.
+// Source reads Parquet, Arrow IPC, CSV, JSON or plain text files. Only URL is required.
 type Source struct {
 	URL    string        // a file, a folder or a glob: path, file:// or bucket URL
 	Format Format        // defaults to the format of each file's extension
 	Schema *arrow.Schema // columns of CSV and JSON lines; if nil, taken from Like or inferred
 	Like   any           // a struct or struct pointer whose fields define the columns
 	CSV    CSVOptions
+	// Records is the dotted path of the array in each JSON document whose elements are the rows,
+	// such as "Records" for CloudTrail. A document may be larger than memory.
+	Records string
 	// Partitions declares Hive-style partition columns, such as dt in in/dt=2026-01-01/a.parquet.
 	// Every path must have a value for each column.
 	Partitions *arrow.Schema
@@ -37,7 +42,8 @@ type Source struct {
 	// line is read. It must exceed the writer's longest pause, and defaults to 20 seconds.
 	Settle time.Duration
 
-	known []string // all columns of the run if they were inferred; set by Open
+	known     []string      // all columns of the run if they were inferred; set by Open
+	described *arrow.Schema // their types
 }
 
 // CSVOptions describe the format of CSV files.
@@ -52,6 +58,9 @@ const defaultRows = 8192
 
 // Identity implements connectors.Identifier.
 func (s Source) Identity() string {
+	if s.Records != "" {
+		s.URL += " with records " + s.Records
+	}
 	if s.Partitions == nil {
 		return s.URL
 	}
@@ -60,6 +69,9 @@ func (s Source) Identity() string {
 
 // Describe implements connectors.Source.
 func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	if err := jsonstream.CheckPath(s.Records); err != nil {
+		return nil, nil, invalidf("%w", err)
+	}
 	if s.Watch > 0 && !isStream(s.URL) {
 		return s.describeWatched(ctx, env)
 	}
@@ -127,6 +139,14 @@ func lacksColumn(first, name, other string) error {
 // declared returns the file schema set by Schema or Like, or nil. Partition fields of Like are
 // omitted.
 func (s Source) declared() (*arrow.Schema, error) {
+	if s.Format == Lines {
+		s.Format = ""
+		columns, err := s.declared()
+		if err != nil {
+			return nil, err
+		}
+		return formats.Lines{}.Describe(context.Background(), formats.Topic{Columns: columns})
+	}
 	if s.Schema != nil {
 		for _, f := range s.Schema.Fields() {
 			if !batch.Supported(f.Type) {
@@ -148,7 +168,10 @@ func (s Source) declared() (*arrow.Schema, error) {
 
 // schemaOf returns the columns of a file, or nil if they must be inferred.
 func (s Source) schemaOf(ctx context.Context, path string, f Format) (*arrow.Schema, error) {
-	if f == CSV || f == JSONL {
+	if s.Records != "" && !f.isJSON() {
+		return nil, invalidf("%s has the format %s, but records applies only to JSON: remove it, and use unnest", path, f)
+	}
+	if f.isText() {
 		return s.declared()
 	}
 	in, err := openInput(ctx, path)
@@ -197,7 +220,7 @@ func (s Source) Open(
 		env.MaxRows = defaultRows
 	}
 	if s.Schema == nil && s.Like == nil { // with a declared schema, extra fields are not reported
-		s.known = env.Columns
+		s.known, s.described = env.Columns, env.Described
 	}
 	if strings.HasPrefix(split.Version, streamVersion) {
 		return s.openStream(schema, env.MaxRows, split, at)
@@ -253,7 +276,7 @@ func (s Source) openFile(
 	if at == "" && errors.Is(changed, errTouched) {
 		changed = nil // no row has been consumed yet
 	}
-	text := f == CSV || f == JSONL
+	text := f.isText()
 	// A text position has a checksum of the consumed prefix, so the text reader can verify a
 	// touched file.
 	if changed != nil && !(text && errors.Is(changed, errTouched)) {

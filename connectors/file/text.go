@@ -15,10 +15,11 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/jsonstream"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// textReader reads CSV or JSON lines. Its position is a cursor.
+// textReader reads CSV, JSON or plain lines. Its position is a cursor.
 type textReader struct {
 	source       Source
 	in           *recordScanner
@@ -27,7 +28,7 @@ type textReader struct {
 	maxRows      int
 	columns      *header         // CSV only; read once
 	from         *cursor         // resume position; nil at the first row or once reading has begun
-	blank        bool            // single-column CSV: an empty line is a null
+	blank        bool            // an empty line is a row, as in single-column CSV
 	decode       formats.Decoder // nil until reading has begun
 	extraColumns []string        // CSV columns that are not in the source's schema
 }
@@ -42,14 +43,11 @@ func (s Source) newTextReader(path string, t textStream, f Format, schema *arrow
 	at connectors.Position, columns *header) (*textReader, error) {
 	r := &textReader{
 		source:  s,
-		in:      &recordScanner{path: path, text: t, cursor: startOfText},
+		in:      s.newScanner(path, t, f),
 		schema:  schema,
 		build:   vector.NewBuilder(schema),
 		maxRows: rows,
 		columns: columns,
-	}
-	if f == CSV {
-		r.in.comma = s.comma()
 	}
 	if at == "" {
 		return r, nil
@@ -76,9 +74,14 @@ func (r *textReader) begin(ctx context.Context) error {
 		}
 		r.from = nil
 	}
-	topic := formats.Topic{Known: r.source.known}
+	topic := formats.Topic{Known: r.source.known, Described: r.source.described}
 	all := formats.Columns(r.schema)
 	var err error
+	if r.in.format == Lines {
+		r.blank = true
+		r.decode, err = formats.Lines{}.NewDecoder(ctx, topic, all)
+		return err
+	}
 	if r.in.comma == 0 {
 		r.decode, err = formats.JSON{}.NewDecoder(ctx, topic, all)
 		return err
@@ -117,16 +120,21 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 		}
 	}
 	// Bad records count toward the chunk size, because they use memory too.
+	from := r.in.position().offset
 	read, raw := 0, 0 // number of records; bytes of bad records
 	for ; read < r.maxRows && r.build.StringBytes()+raw < batch.MaxBytes; read++ {
+		if r.in.documents != nil && r.speculate(ctx) {
+			continue
+		}
 		rec, line, err := r.in.next()
 		if errors.Is(err, io.EOF) || errors.Is(err, errNotYet) || errors.Is(err, errUnfinished) {
-			if read == 0 {
+			// The position must cover a document's closing brackets, although they yield no record.
+			if read == 0 && r.in.position().offset == from {
 				return c, ignoreNotYet(err)
 			}
 			break
 		}
-		if err != nil && !errors.Is(err, errTooLong) {
+		if err != nil && formats.AsBad(err) == nil {
 			return c, err
 		}
 		if err == nil && len(rec) == 0 && !r.blank {
@@ -140,10 +148,10 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 		if err != nil {
 			r.build.Truncate(n)
 			raw += min(len(rec), keepRaw)
-			c.Bad = append(c.Bad, badRecord(rec, line, err))
+			c.Bad = append(c.Bad, r.badRecord(rec, line, err))
 		}
 	}
-	c.After = connectors.Position(r.in.here().String())
+	c.After = connectors.Position(r.in.position().String())
 	c.Done = r.in.progress()
 	c.Unknown = r.unknown(int64(read))
 	if n := r.build.Len(); n > 0 {
@@ -154,6 +162,19 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 		}
 	}
 	return c, nil
+}
+
+// speculate decodes the next line as one JSON document, which saves the splitter's pass over it. It
+// reports whether that worked.
+func (r *textReader) speculate(ctx context.Context) bool {
+	line, n := r.in.likelyDocument(), r.build.Len()
+	if len(line) == 0 || r.decode.Decode(ctx, r.build, line) != nil {
+		r.build.Truncate(n)
+		return false
+	}
+	r.in.line++
+	r.in.consume(len(line))
+	return true
 }
 
 // unknown counts, per field outside the schema, the records that had it since the last call.
@@ -270,12 +291,15 @@ func (s Source) checkHeader(path string, schema *arrow.Schema, header []string) 
 }
 
 // badRecord describes an undecodable record and suggests the source option that may fix it.
-func badRecord(rec []byte, line int64, err error) connectors.BadRecord {
+func (r *textReader) badRecord(rec []byte, line int64, err error) connectors.BadRecord {
 	bad := connectors.BadRecord{
 		Raw:      slices.Clone(rec[:min(len(rec), keepRaw)]),
 		Position: fmt.Sprintf("line %d", line),
 		Reason:   err.Error(),
 		Remedy:   "describe the format of the files (format and csv in a job file, Format and CSV in Go)",
+	}
+	if r.in.documents != nil && (r.source.Records != "" || r.in.json != jsonstream.Outside) { // often all on one line
+		bad.Position += fmt.Sprintf(", byte %d", r.in.began.offset)
 	}
 	if b := formats.AsBad(err); b != nil && b.Column != "" {
 		bad.Column, bad.Remedy = b.Column, b.Remedy

@@ -183,7 +183,7 @@ func (s Source) resumedSchema(known *connectors.Known) (*arrow.Schema, error) {
 	if len(known.Splits) > 0 {
 		path = withQuery((&entry{Split: known.Splits[0]}).path(), s.URL)
 	}
-	if f, err := formatOf(path, s.Format); err == nil && f != CSV && f != JSONL {
+	if f, err := formatOf(path, s.Format); err == nil && !f.isText() {
 		return known.Schema, nil
 	}
 	schema, err := s.declared()

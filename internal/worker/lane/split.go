@@ -30,6 +30,7 @@ type sourceInput struct {
 	impl         connectors.Source
 	schema       *arrow.Schema // of the columns that are read
 	columns      []string      // all columns of the source
+	described    *arrow.Schema // their types, before field pruning
 	sharedClient sharedClientFunc
 	live         bool                      // splits may be added, so the source does not end
 	high         base.Time                 // the watermark that the manifest records
@@ -61,7 +62,7 @@ func (in *sourceInput) setColumns(schema []byte) error {
 	if err != nil {
 		return fmt.Errorf("source %q: %w", in.name, err)
 	}
-	in.columns = make([]string, all.NumFields())
+	in.described, in.columns = all, make([]string, all.NumFields())
 	for i, f := range all.Fields() {
 		in.columns[i] = f.Name
 	}
@@ -161,7 +162,7 @@ func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 
 // open opens the split at its position.
 func (s *activeSplit) open(ctx context.Context, env connectors.Env, wake chan struct{}) error {
-	env.Columns, env.SharedClient = s.in.columns, s.in.sharedClient
+	env.Columns, env.Described, env.SharedClient = s.in.columns, s.in.described, s.in.sharedClient
 	predicate, err := s.in.predicate(env.Now())
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)

@@ -1,4 +1,4 @@
-package file
+package infer
 
 import (
 	"bytes"
@@ -10,8 +10,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/jsontext"
-	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -25,45 +23,10 @@ const (
 	timestampType
 )
 
-// guess infers a column's type by elimination.
+// guess infers a scalar type by elimination.
 type guess struct {
-	name     string
 	seen     bool    // some value is not null
 	excluded typeSet // types that cannot represent every value exactly
-}
-
-// guesses holds the columns seen so far, in order of appearance.
-type guesses struct {
-	all []*guess
-	at  map[string]int
-	buf []byte // scratch space for jsonNumber
-}
-
-func newGuesses(names ...string) *guesses {
-	g := &guesses{at: map[string]int{}}
-	for _, n := range names {
-		g.column(n)
-	}
-	return g
-}
-
-// column returns the guess for a column, and adds one if necessary.
-func (g *guesses) column(name string) *guess {
-	i, ok := g.at[name]
-	if !ok {
-		i = len(g.all)
-		g.at[name] = i
-		g.all = append(g.all, &guess{name: name})
-	}
-	return g.all[i]
-}
-
-// add merges other into g.
-func (g *guesses) add(other *guesses) {
-	for _, o := range other.all {
-		c := g.column(o.name)
-		c.seen, c.excluded = c.seen || o.seen, c.excluded|o.excluded
-	}
 }
 
 // observe eliminates the types that cannot represent s. Most types are eliminated within a few rows
@@ -85,21 +48,20 @@ func (c *guess) observe(s string) {
 	}
 }
 
-// field returns the narrowest remaining type, falling back to string.
-func (c *guess) field() arrow.Field {
-	f := arrow.Field{Name: c.name, Type: arrow.BinaryTypes.String, Nullable: true}
+// scalar returns the narrowest remaining type, falling back to string.
+func (c *guess) scalar() arrow.DataType {
 	switch {
 	case !c.seen:
 	case c.excluded&intType == 0:
-		f.Type = arrow.PrimitiveTypes.Int64
+		return arrow.PrimitiveTypes.Int64
 	case c.excluded&floatType == 0:
-		f.Type = arrow.PrimitiveTypes.Float64
+		return arrow.PrimitiveTypes.Float64
 	case c.excluded&boolType == 0:
-		f.Type = arrow.FixedWidthTypes.Boolean
+		return arrow.FixedWidthTypes.Boolean
 	case c.excluded&timestampType == 0:
-		f.Type = &arrow.TimestampType{Unit: arrow.Microsecond}
+		return &arrow.TimestampType{Unit: arrow.Microsecond}
 	}
-	return f
+	return types.String
 }
 
 // exactInt reports whether s round-trips through int64. 02134 and +49 do not.
@@ -156,49 +118,6 @@ func allDigits(s string) bool { return strings.Trim(s, "0123456789") == "" }
 func exactTime(s string) bool {
 	t, ok := types.ParseTime(s)
 	return ok && t.Nanosecond()%int(time.Microsecond) == 0
-}
-
-// observeCSV observes a record and reports whether it has the expected number of fields.
-func (s Source) observeCSV(rec []byte, g *guesses) bool {
-	fields, err := text.SplitCSV(rec, s.comma(), nil)
-	if err != nil || len(fields) != len(g.all) {
-		return false
-	}
-	for i, f := range fields {
-		if len(f.Text) > 0 && !slices.Contains(s.CSV.Null, string(f.Text)) {
-			g.all[i].observe(text.UnsafeString(f.Text))
-		}
-	}
-	return true
-}
-
-// observeJSON observes a record and reports whether it is a JSON object.
-func observeJSON(rec []byte, g *guesses) bool {
-	i := -1
-	return jsontext.Members(rec, func(name []byte, first byte, value []byte) {
-		var c *guess
-		if i++; i < len(g.all) && g.all[i].name == string(name) { // fast path: same field order
-			c = g.all[i]
-		} else {
-			c = g.column(string(name))
-		}
-		switch first {
-		case 'n':
-		case '"':
-			c.excluded |= intType | floatType | boolType // a quoted number is a string
-			c.observe(text.UnsafeString(value))
-		case 't', 'f':
-			c.seen = true
-			c.excluded |= intType | floatType | timestampType
-		case '{', '[': // kept as JSON
-			c.seen = true
-			c.excluded |= intType | floatType | boolType | timestampType
-		default:
-			c.excluded |= boolType | timestampType
-			g.buf = jsonNumber(value, g.buf[:0])
-			c.observe(text.UnsafeString(g.buf))
-		}
-	})
 }
 
 // jsonNumber appends v with an explicit exponent sign, so that exactFloat accepts it. In JSON, an
