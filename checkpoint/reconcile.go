@@ -37,7 +37,6 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 		Range:    GroupRange(group),
 		Number:   manifest.Epoch + 1,
 		Schema:   schema,
-		Closed:   true,
 		OpenedUs: max(manifest.StartedUs, manifest.CommittedUs),
 		Group:    group,
 		Layout:   manifest.Layout + 1,
@@ -57,8 +56,17 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 	if table != nil {
 		table.Exclusive, table.Complete = truncate, table.Complete || truncate
 	}
+	// An open output of a transactional sink may end inside a source transaction, and the result
+	// then does too. The new output takes its place and stays open until the transaction ends. The
+	// sections are still needed for their deletes; their last write of a key equals the result.
+	open := find(manifest.Outputs, func(o *pb.Output) bool {
+		return o.Sink == sink && !o.Closed && CanHandOver(manifest, o) && slices.Equal(o.Schema, schema)
+	})
+	if out.Closed = open == nil; open != nil && !truncate {
+		out.Sections, out.Truncate = open.Sections, open.Truncate
+	}
 	manifest.Outputs = slices.DeleteFunc(manifest.Outputs, func(o *pb.Output) bool {
-		return truncate && o.Sink == sink
+		return o == open || truncate && o.Sink == sink
 	})
 	for _, o := range manifest.Outputs {
 		o.Closed = o.Closed || o.Sink == sink // newer rows must not precede the result
