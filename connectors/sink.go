@@ -195,6 +195,23 @@ type Fencer interface {
 	Fence(ctx context.Context, job string, runs []string) error
 }
 
+type runCheckKey struct{}
+
+// WithRunCheck returns a context for Publish in which RunReplaced calls replaced.
+func WithRunCheck(ctx context.Context, replaced func(context.Context) (bool, error)) context.Context {
+	return context.WithValue(ctx, runCheckKey{}, replaced)
+}
+
+// RunReplaced reads the job's manifest, and reports whether another run has replaced the one that
+// is publishing. A Fencer calls it with the context of Publish if its own fence may have expired.
+// Outside the engine it returns false.
+func RunReplaced(ctx context.Context) (bool, error) {
+	if replaced, ok := ctx.Value(runCheckKey{}).(func(context.Context) (bool, error)); ok {
+		return replaced(ctx)
+	}
+	return false, nil
+}
+
 // ImmediateSink receives rows as soon as they are produced, before their checkpoint commits. After
 // a failure it may receive duplicates, and rows that it has received may never be committed.
 type ImmediateSink interface {

@@ -1,9 +1,11 @@
 package kafka
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
@@ -57,6 +59,25 @@ func TestFence(t *testing.T) {
 		}
 		if got := len(consumeAll(t, brokers, testTopic)); got != want+rowsOfEach {
 			t.Errorf("a consumer sees %d rows, want %d", got, want+rowsOfEach)
+		}
+	})
+}
+
+// A publisher that was frozen for longer than the offsets' retention finds no mark.
+func TestExpiredFence(t *testing.T) {
+	each(t, func(t *testing.T, brokers []string) {
+		replaced := false
+		ctx := connectors.WithRunCheck(t.Context(), func(context.Context) (bool, error) { return replaced, nil })
+		id := connectors.OutputID{Job: "expired", Run: "old", Sink: "out", Range: "a", Opened: time.Now().AddDate(0, 0, -8)}
+		p, err := (&Sink{Brokers: brokers, Topic: testTopic}).openPublisher(ctx, id, transactionTimeout)
+		if err != nil {
+			t.Fatal(err)
+		}
+		replaced = true
+		err = p.publish(ctx, id, rowsOf(id))
+		p.abandon()
+		if sabot.KindOf(err) != sabot.Invalid {
+			t.Errorf("error %v, want a permanent one", err)
 		}
 	})
 }

@@ -360,7 +360,13 @@ func (p *publisher) checkFence(ctx context.Context, id connectors.OutputID) erro
 	fence := fenceGroup(id.Job, id.Run)
 	return retry(ctx, func() error {
 		mark, err := p.readOffset(ctx, fence)
-		if err == nil && mark >= 0 {
+		// The mark expires like any offset, but it is younger than every output of the fenced run.
+		// For an old output, only the bucket can prove that there never was a mark.
+		replaced := mark >= 0
+		if err == nil && !replaced && time.Since(id.Opened) > searchAge/2 {
+			replaced, err = connectors.RunReplaced(ctx)
+		}
+		if err == nil && replaced {
 			return sabot.Permanent(fmt.Errorf(
 				"run %s of job %s was replaced with --fresh, and may no longer write", id.Run, id.Job))
 		}

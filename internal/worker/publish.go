@@ -84,7 +84,7 @@ func publications(lanes int, memory *objstate.Memory) int {
 func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.manifest = manifest
+	p.manifest, ctx = manifest, connectors.WithRunCheck(ctx, p.replaced)
 	listed := make(map[outputKey]bool, len(manifest.Outputs))
 	for _, o := range manifest.Outputs {
 		listed[keyOf(o)] = true
@@ -431,6 +431,12 @@ func (p *publisher) pending() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.done) > 0 || len(p.written) > 0 || p.swept
+}
+
+// replaced reports whether the manifest in the bucket belongs to another run.
+func (p *publisher) replaced(ctx context.Context) (bool, error) {
+	current, _, err := checkpoint.Store{Bucket: p.storage.bucket, Paths: p.storage.paths}.Read(ctx)
+	return err == nil && current.Run != p.run, err
 }
 
 // fenceOldRuns locks earlier runs out of a sink, unless a committed sweep has already done so.
