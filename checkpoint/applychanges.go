@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // apply changes the manifest. It cannot fail, because everything has been checked before.
@@ -77,6 +78,10 @@ func (f *applier) applySplits() {
 		sp.Position, sp.Rows, sp.Ended, sp.Done, sp.Dead = s.Position, s.Rows, s.Ended, s.Done, s.Dead
 		sp.Idle, sp.Joined, sp.ReadUs = s.Idle, sp.Added != 0, s.ReadUs
 		sp.Problem, sp.Interrupted = s.Problem, s.Interrupted
+		for _, t := range s.Truncations {
+			src := SourceOf(f.manifest, s.Source)
+			src.Truncations, _ = connectors.Truncations(src.Truncations).With(t)
+		}
 		// An unread split may have inherited a higher watermark since the worker saw it.
 		if s.HasWatermark && (!sp.HasWatermark || s.WatermarkUs > sp.WatermarkUs) {
 			sp.WatermarkUs, sp.HasWatermark = s.WatermarkUs, true

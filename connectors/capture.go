@@ -65,8 +65,8 @@ type LogReader interface {
 	Close() error
 }
 
-// IsChangelog reports whether a source is a CaptureSource whose rows can be updated and deleted.
+// IsChangelog reports whether a source has rows that can be updated and deleted.
 func IsChangelog(source any) bool {
 	s, ok := source.(CaptureSource)
-	return ok && !s.Capture().InsertsOnly
+	return ok && !s.Capture().InsertsOnly || ReadsChanges(source)
 }

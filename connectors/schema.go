@@ -11,8 +11,9 @@ import (
 
 // Schema metadata keys. Their values are JSON, and are checkpointed with the source's schema.
 const (
-	keyMetadata     = "sabot.change_key"
-	textualMetadata = "sabot.textual"
+	keyMetadata      = "sabot.change_key"
+	textualMetadata  = "sabot.textual"
+	encodingMetadata = "sabot.encodings"
 )
 
 func annotate(s *arrow.Schema, key string, value any) *arrow.Schema {
@@ -28,10 +29,10 @@ func annotation[T any](s *arrow.Schema, key string) (value T, ok bool) {
 	return value, ok
 }
 
-// KeepAnnotations returns s with the change key and textual column types copied from another
-// schema.
+// KeepAnnotations returns s with the change key, textual column types and encodings copied from
+// another schema.
 func KeepAnnotations(s, from *arrow.Schema) *arrow.Schema {
-	for _, key := range []string{keyMetadata, textualMetadata} {
+	for _, key := range []string{keyMetadata, textualMetadata, encodingMetadata} {
 		if value, ok := annotation[json.RawMessage](from, key); ok {
 			s = annotate(s, key, value)
 		}
@@ -68,6 +69,18 @@ func WithTextualColumns(s *arrow.Schema, types map[string]TextualType) *arrow.Sc
 func TextualColumns(s *arrow.Schema) map[string]TextualType {
 	types, _ := annotation[map[string]TextualType](s, textualMetadata)
 	return types
+}
+
+// WithEncodings returns s with the encodings that a source has inferred for its columns, by name.
+// The engine passes them to Open in Env.Described.
+func WithEncodings(s *arrow.Schema, encodings map[string]string) *arrow.Schema {
+	return annotate(s, encodingMetadata, encodings)
+}
+
+// Encodings returns the encodings that were passed to WithEncodings, or nil.
+func Encodings(s *arrow.Schema) map[string]string {
+	encodings, _ := annotation[map[string]string](s, encodingMetadata)
+	return encodings
 }
 
 // KeepTypes changes each time, nested or json column in fields back to the type that the run has

@@ -25,7 +25,8 @@ func changedColumnTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) (di
 		if was[source] == nil {
 			continue // a new source is reported as a change of the job
 		}
-		if _, captured := connectors.ChangeKey(now[source]); captured && checkpoint.Begun(manifest) {
+		_, captured := connectors.ChangeKey(now[source])
+		if captured && checkpoint.Begun(manifest) && !now[source].HasField(connectors.VersionColumn) {
 			continue // a CDC reader detects type changes itself
 		}
 		for _, f := range was[source].Fields() {

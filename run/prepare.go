@@ -148,7 +148,7 @@ func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Man
 			return nil, nil, err
 		}
 	}
-	if bindErr != nil || !graph.Matches(old) || r.newLookup {
+	if bindErr != nil || !graph.Matches(old) || r.newLookup || slices.ContainsFunc(r.plan.Nodes, r.rereads) {
 		return r.upgradeJob(ctx, env, old, now)
 	}
 	if joinsKeepLonger(old, graph) {
@@ -207,7 +207,7 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 		}
 		// The committed description applies only if the source still reads the same input.
 		env.Known = nil
-		if w := was.Node(n.Name); w != nil && w.Source != nil && w.Source.Identity == n.Source.Identity {
+		if w := was.Node(n.Name); w != nil && w.Source != nil && w.Source.Identity == n.Source.Identity && !r.rereads(n) {
 			env.Known = knownOf(known, n.Name)
 		}
 		if env.Known != nil {

@@ -19,7 +19,7 @@ import (
 func (r *jobProcess) checkResnapshot() error {
 	var names []string
 	for _, n := range r.plan.Nodes {
-		if _, ok := n.Impl.(connectors.CaptureSource); ok && n.Source != nil {
+		if _, ok := n.Impl.(connectors.CaptureSource); (ok || connectors.ReadsChanges(n.Impl)) && n.Source != nil {
 			names = append(names, n.Name)
 		}
 	}
@@ -36,7 +36,11 @@ func (r *jobProcess) checkResnapshot() error {
 // current schema. The request is part of the manifest, so it survives a crash.
 func (r *jobProcess) resnapshot(manifest *pb.Manifest, now map[string]sourceInfo) {
 	for _, name := range r.opt.Resnapshot {
-		source, impl := checkpoint.SourceOf(manifest, name), r.plan.Node(name).Impl.(connectors.CaptureSource)
+		impl, ok := r.plan.Node(name).Impl.(connectors.CaptureSource)
+		if !ok {
+			continue // upgradeJob has rewound it
+		}
+		source := checkpoint.SourceOf(manifest, name)
 		source.Schema = pack.EncodeSchema(now[name].schema)
 		split := source.Splits[0]
 		if split.Position == "" { // the first snapshot has yet to begin
@@ -53,11 +57,16 @@ func (r *jobProcess) resnapshot(manifest *pb.Manifest, now map[string]sourceInfo
 	}
 }
 
+// rereads reports whether n is a source of change events that is read again from the beginning.
+func (r *jobProcess) rereads(n *plan.Node) bool {
+	return connectors.ReadsChanges(n.Impl) && slices.Contains(r.opt.Resnapshot, n.Name)
+}
+
 // resnapshots reports whether n is downstream of a table that is being resnapshotted.
 func (r *jobProcess) resnapshots(p *plan.Plan, n *plan.Node) bool {
 	return slices.ContainsFunc(p.SourcesOf(n), func(s *plan.Node) bool {
-		return slices.Contains(r.opt.Resnapshot, s.Name) && connectors.IsChangelog(s.Impl) &&
-			!s.Impl.(connectors.CaptureSource).Capture().ChangesOnly
+		c := s.Source.Capture
+		return slices.Contains(r.opt.Resnapshot, s.Name) && c != nil && !c.ChangesOnly && !c.Events
 	})
 }
 

@@ -17,7 +17,8 @@ func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 		n := p.Node(src.Name)
 		ordered, ok := n.Impl.(connectors.OrderedSource)
 		timed := p.WatermarksOf(n).Timed()
-		checkpoint.SetSequential(manifest, src, ok && (ordered.StrictOrder() && !timed || feedsUpserts(p, n)))
+		lastWins := connectors.ReadsChanges(n.Impl) || feedsUpserts(p, n)
+		checkpoint.SetSequential(manifest, src, ok && (ordered.StrictOrder() && !timed || lastWins))
 	}
 }
 

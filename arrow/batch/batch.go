@@ -22,6 +22,8 @@ type Batch struct {
 	// stored rows. The operator replies once, with true if rows may remain. The channel is
 	// buffered.
 	Truncate chan<- bool
+	// TruncateAt is the encoded version of a truncate event. Only its first step has it.
+	TruncateAt []byte
 
 	refs    atomic.Int32
 	release func()

@@ -129,7 +129,7 @@ type bucketSender struct {
 func (s *bucketSender) Watermark(base.Time) error { return nil }
 func (s *bucketSender) Barrier(Snapshot) error    { return nil }
 
-func (s *bucketSender) Truncate() (bool, error) {
+func (s *bucketSender) Truncate([]byte) (bool, error) {
 	return false, errors.New("cannot send a truncation to other workers")
 }
 

@@ -22,7 +22,7 @@ type Sender interface {
 	Barrier(Snapshot) error
 	// Truncate asks every downstream lane to retract some of its stored rows, and reports whether
 	// any may remain. It requires that one group owns the job.
-	Truncate() (more bool, err error)
+	Truncate(at []byte) (more bool, err error)
 	// Buffered returns the size in bytes of the rows that Take would return.
 	Buffered() int64
 	// Take removes the rows that must be uploaded with the lane's next snapshot; see Encode.

@@ -79,11 +79,11 @@ func (s *memorySender) Barrier(n Snapshot) error {
 	return s.broadcast(Message{Watermark: s.watermark, Barrier: n})
 }
 
-func (s *memorySender) Truncate() (more bool, err error) {
+func (s *memorySender) Truncate(at []byte) (more bool, err error) {
 	replies := make(chan bool, len(s.inboxes))
 	for _, inbox := range s.inboxes {
 		b := batch.New(nil, nil, 0, nil)
-		b.Truncate = replies
+		b.Truncate, b.TruncateAt = replies, at
 		if err := s.put(inbox, Message{Batch: b, Watermark: s.watermark}); err != nil {
 			return false, err
 		}

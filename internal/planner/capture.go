@@ -17,6 +17,8 @@ import (
 //
 //	plain copy:  source -> column selections -> sink with the table's key      no state, no shuffle
 //	otherwise:   source -> key-by(table key) -> normalize -> the job's operators
+//
+// Change events may be redelivered, so a connectors.ChangeSource is never a plain copy.
 type capturePlanner struct {
 	plan      *plan.Plan
 	nodes     []*plan.Node // copies of the user's nodes, by their original id
@@ -77,13 +79,14 @@ func (c *capturePlanner) source(n *plan.Node, schema *arrow.Schema) error {
 		return errors.New("the key of its table is unknown")
 	}
 	spec := *n.Source
-	path := copyPath{key: key, changesOnly: n.Impl.(connectors.CaptureSource).Capture().ChangesOnly}
-	n.Source, spec.Capture = &spec, &plan.CaptureSpec{Key: key, ChangesOnly: path.changesOnly}
+	events := connectors.ReadsChanges(n.Impl)
+	path := copyPath{key: key, changesOnly: !events && n.Impl.(connectors.CaptureSource).Capture().ChangesOnly}
+	n.Source, spec.Capture = &spec, &plan.CaptureSpec{Key: key, ChangesOnly: path.changesOnly, Events: events}
 	columns := map[string]string{}
 	for _, f := range schema.Fields()[:schema.NumFields()-1] {
 		columns[f.Name] = f.Name
 	}
-	if c.copies(n, columns, &path) {
+	if !events && c.copies(n, columns, &path) {
 		c.passUpserts(n)
 		if !path.logs { // a copy has no use for event time, and deletes have none
 			spec = plan.SourceSpec{Identity: spec.Identity, SkipLost: spec.SkipLost, Capture: spec.Capture}
@@ -103,7 +106,7 @@ func (c *capturePlanner) source(n *plan.Node, schema *arrow.Schema) error {
 	c.after[n.ID] = []*plan.Node{keyBy, {
 		Name:      n.Name + ".rows",
 		Kind:      plan.KindNormalize,
-		Normalize: &plan.NormalizeSpec{Source: n.Name, Duplicates: len(key) == 0},
+		Normalize: &plan.NormalizeSpec{Source: n.Name, Duplicates: len(key) == 0, Versioned: events},
 		At:        n.At,
 	}}
 	return nil

@@ -2,7 +2,7 @@
 // and append-only streams. The terms come from Flink's dynamic tables.
 //
 //	operator      converts                           state
-//	normalize     upserts to retractions             key -> event time, count, row
+//	normalize     upserts to retractions             key -> event time, version, count, row
 //	upsertBuffer  retractions to upserts             none; buffers until the barrier
 //	changes       retractions to an append-only log  none
 //	final         retractions to the final rows      key, row -> count

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // normalize is changelog normalization, as Flink calls it. A change log identifies the old row of
@@ -25,26 +26,39 @@ type normalize struct {
 	patched    *rowstore.Rows // like rows, but bound to the row that patch has completed
 	out        *rowstore.ChangeBuilder
 	scan       *objstate.KeyScan // of a truncation in progress
+	versions   *versions         // nil if changes arrive exactly once
 
 	sel   []int32
 	slots []uint32
 }
 
-// The columns of the operator's table.
-const normalizedTime, normalizedCopies, normalizedRow = 0, 1, 2
+// normalizedTime is the table column with the event time.
+const normalizedTime = 0
+
+// normalizedColumns returns the table columns that precede the row.
+func normalizedColumns(n *plan.Node) []arrow.Field {
+	if n.Normalize != nil && n.Normalize.Versioned {
+		return []arrow.Field{operator.TimeColumn, versionColumn, operator.CopiesColumn}
+	}
+	return []arrow.Field{operator.TimeColumn, operator.CopiesColumn}
+}
 
 // truncateStep is the number of rows that a truncation retracts before it yields to checkpoints.
 const truncateStep = 4096
 
 func newNormalize(n *operator.Node, lane operator.Lane) *normalize {
+	own := normalizedColumns(n.Spec)
 	x := &normalize{
 		duplicates: n.Spec.Normalize.Duplicates,
 		keys:       lane.Store.Keys(),
-		rows:       rowstore.NewPacked(n.Out.Columns.Fields(), normalizedRow),
-		patched:    rowstore.NewPacked(n.Out.Columns.Fields(), normalizedRow),
+		rows:       rowstore.NewPacked(n.Out.Columns.Fields(), len(own)),
+		patched:    rowstore.NewPacked(n.Out.Columns.Fields(), len(own)),
 		out:        rowstore.NewChangeBuilder(n.Out),
 	}
-	x.keys.Values(x.rows.Spec(n.Spec.Name, operator.TimeColumn, operator.CopiesColumn))
+	x.keys.Values(x.rows.Spec(n.Spec.Name, own...))
+	if n.Spec.Normalize.Versioned {
+		x.versions = &versions{keys: x.keys, truncated: lane.Truncations}
+	}
 	return x
 }
 
@@ -52,7 +66,7 @@ func newNormalize(n *operator.Node, lane operator.Lane) *normalize {
 func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
 	if b.Truncate != nil {
-		return x.truncate(b.Truncate, out)
+		return x.truncate(b, out)
 	}
 	ops := b.Cols[len(b.Cols)-1].(*array.String)
 	x.sel = operator.Selected(b, x.sel)
@@ -63,6 +77,9 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		slot, op, time := x.slots[k], ops.Value(int(row)), int64(0)
 		if b.Times != nil {
 			time = b.Times[row]
+		}
+		if x.versions != nil && !x.versions.admit(slot, op, b.Cols[len(b.Cols)-2].(*array.Binary).Value(int(row))) {
+			continue
 		}
 		var err error
 		// Deletes come first. They need no valid event time, because a retraction uses the stored
@@ -82,11 +99,24 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		if err != nil {
 			return err
 		}
+		if *x.copies(slot) == 0 {
+			x.remove(slot, row)
+		}
 	}
 	return x.out.Flush(out)
 }
 
-func (x *normalize) copies(slot uint32) *int64 { return &x.keys.Cols[normalizedCopies].Ints[slot] }
+// remove frees the state of a key without a row, except for a version that is still needed.
+func (x *normalize) remove(slot uint32, row int32) {
+	if x.versions != nil && x.versions.stored(slot).HasPosition() {
+		x.keys.TouchOne(slot)
+		x.rows.PutRow(x.keys.Cols, row, slot) // a delete has nulls outside its key
+	} else if x.keys.Has(slot) {
+		x.keys.Delete(slot)
+	}
+}
+
+func (x *normalize) copies(slot uint32) *int64 { return &x.keys.Cols[x.rows.First-1].Ints[slot] }
 
 // upsert stores and emits a row of the bound columns.
 func (x *normalize) upsert(in *rowstore.Rows, slot uint32, row int32, time int64, out operator.Collector) error {
@@ -109,6 +139,9 @@ func (x *normalize) upsert(in *rowstore.Rows, slot uint32, row int32, time int64
 }
 
 func (x *normalize) unchanged(column int, row int32) bool {
+	if x.versions != nil {
+		return x.versions.omits(column)
+	}
 	v := x.rows.Input(column)
 	return v.Layout == types.Bytes && v.String(int(row)) == connectors.Unchanged
 }
@@ -126,7 +159,7 @@ func (x *normalize) omitsValues(row int32) bool {
 func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, out operator.Collector) error {
 	if *x.copies(slot) == 0 {
 		return out.Dead(b, int(row), "the update omits an unchanged large value, and the previous version of the row "+
-			"was a dead letter: write the value again, or take a new snapshot with --resnapshot")
+			"is missing or was a dead letter: write the value again, or take a new snapshot with --resnapshot")
 	}
 	stored := x.rows.Take(x.keys.Cols, []uint32{slot})
 	patched := make([]arrow.Array, len(stored))
@@ -147,33 +180,43 @@ func (x *normalize) retract(slot uint32, out operator.Collector) error {
 	if *copies == 0 {
 		return nil
 	}
-	err := x.emit(slot, -1, out)
-	if *copies--; *copies == 0 {
-		x.keys.Delete(slot)
-	} else {
-		x.keys.TouchOne(slot)
-	}
-	return err
+	x.keys.TouchOne(slot)
+	*copies--
+	return x.emit(slot, -1, out)
 }
 
 // truncate retracts the next truncateStep rows, and reports to the source whether more may remain.
 // The scan is not checkpointed: after a restart, the source repeats the truncation.
-func (x *normalize) truncate(more chan<- bool, out operator.Collector) error {
-	if x.scan == nil {
+func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
+	switch {
+	case b.TruncateAt != nil:
+		x.versions.beginTruncation(b.TruncateAt)
 		x.scan = x.keys.Scan()
+	case x.scan != nil:
+	case x.versions == nil:
+		x.scan = x.keys.Scan()
+	default: // this lane has finished before the others
+		b.Truncate <- false
+		return nil
 	}
 	slots := x.scan.Next(truncateStep)
 	if len(slots) == 0 {
-		x.scan = nil
+		if x.scan = nil; x.versions != nil {
+			x.versions.truncating = nil
+		}
 	}
 	for _, slot := range slots {
+		if !x.keys.Has(slot) || x.versions != nil && x.versions.survives(slot) {
+			continue
+		}
 		for *x.copies(slot) > 0 {
 			if err := x.retract(slot, out); err != nil {
 				return err
 			}
 		}
+		x.keys.Delete(slot)
 	}
-	more <- x.scan != nil
+	b.Truncate <- x.scan != nil
 	return x.out.Flush(out)
 }
 

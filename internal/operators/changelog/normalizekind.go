@@ -19,14 +19,17 @@ import (
 type NormalizeKind struct{}
 
 // Bind implements Kind. The last column of the input is connectors.OpColumn, which the output
-// lacks.
+// lacks, as it does connectors.VersionColumn.
 func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
-	fields := in[0].Columns.Fields()
+	fields, hidden := in[0].Columns.Fields(), []string{connectors.OpColumn}
+	if n.Normalize.Versioned {
+		hidden = append(hidden, connectors.VersionColumn)
+	}
 	out := operator.RowType{
-		Columns: arrow.NewSchema(fields[:len(fields)-1], nil),
+		Columns: arrow.NewSchema(fields[:len(fields)-len(hidden)], nil),
 		Timed:   in[0].Timed,
 		Traits:  operator.Traits{Changelog: true, Time: in[0].Time, Partitioning: operator.PartitionedBy(in[0].Key)},
-		Reads:   [][]string{{connectors.OpColumn}},
+		Reads:   [][]string{hidden},
 		Passes:  true,
 	}
 	if !n.Normalize.Duplicates {
@@ -38,8 +41,9 @@ func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType
 // Tables implements Kind.
 func (NormalizeKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	t := operator.TableOf(n, string(plan.KindNormalize), "", "rows")
-	rows := rowstore.NewColumnar(n.Out.Columns.Fields(), normalizedRow)
-	t.Columns = append(operator.ColumnsOf([]arrow.Field{operator.TimeColumn, operator.CopiesColumn}), rows.Columns()...)
+	own := normalizedColumns(n.Spec)
+	rows := rowstore.NewColumnar(n.Out.Columns.Fields(), len(own))
+	t.Columns = append(operator.ColumnsOf(own), rows.Columns()...)
 	return []*pb.Table{t}, nil
 }
 
@@ -53,12 +57,15 @@ func (NormalizeKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	if t.Kind != string(plan.KindNormalize) {
 		return nil, operator.UnknownTable(n, t)
 	}
-	return rowstore.ViewRows(t, normalizedRow, false)
+	return rowstore.ViewRows(t, len(normalizedColumns(n)), false)
 }
 
 // Retention implements operator.Retainer.
 func (NormalizeKind) Retention(n *operator.Node) ([]string, error) {
 	size := operator.SizeOfRow(n.Out.Columns.Fields())
+	if n.Spec.Normalize.Versioned {
+		size += "; also deleted keys with a log position, to recognize redelivered changes"
+	}
 	return []string{"the current rows of the table, to retract them; " + size}, nil
 }
 

@@ -24,6 +24,8 @@ type Lane struct {
 	External func(f func(context.Context, connectors.Env) error) error
 	// Filter is the runtime filter of the operator downstream. It is nil unless MaterializeLate is enabled.
 	Filter RuntimeFilter
+	// Truncations gives a normalize operator the committed truncations of its source.
+	Truncations connectors.Truncations
 }
 
 // ClosedAt returns Closed, or base.NoTime if the input has never ended.

@@ -27,6 +27,11 @@ func mirrors(n *plan.Node) bool {
 // is combined with.
 func (d *decider) planRebuild() {
 	d.rebuilt = map[string]bool{}
+	for _, name := range d.now.Resnapshot { // change events have no snapshot, and can only be read again
+		if n := d.now.Plan.Node(name); n != nil && mirrors(n) && n.Source.Capture.Events {
+			d.rebuilt[name] = true
+		}
+	}
 	for before := -1; len(d.rebuilt) > before; {
 		before = len(d.rebuilt)
 		for _, n := range d.now.Plan.Nodes {
@@ -112,19 +117,45 @@ func (d *decider) rebuild(was, n *plan.Node) {
 
 func (d *decider) rebuildSource(was, n *plan.Node) {
 	source := proto.Clone(sourceOf(d.now.Sources, n.Name)).(*pb.Source)
-	split := source.Splits[0]
-	split.Group = d.owner()
+	for _, split := range source.Splits {
+		split.Group = d.owner()
+	}
 	d.edit.Sources = append(d.edit.Sources, source)
-	switch {
+	switch events := n.Source.Capture.Events; {
 	case was == nil:
 		d.report(n.Name, "", New, "it is read from the beginning")
-	case slices.ContainsFunc(d.now.Resnapshot, func(name string) bool { return d.rebuilt[name] }):
-		split.Position = string(n.Impl.(connectors.CaptureSource).Resnapshot(""))
+	case events && slices.Contains(d.now.Resnapshot, n.Name):
+		if gap := missingEvents(sourceOf(d.manifest.Sources, n.Name), source); gap != "" {
+			d.report(n.Name, "", Dropped, "the results are rebuilt from the changes that still exist: %s", gap)
+		} else {
+			d.report(n.Name, "", Changed, "its changes are read again, and the results are rebuilt")
+		}
+	case !events && slices.ContainsFunc(d.now.Resnapshot, func(name string) bool { return d.rebuilt[name] }):
+		source.Splits[0].Position = string(n.Impl.(connectors.CaptureSource).Resnapshot(""))
 		d.report(n.Name, "", Changed, "its table is read again, and the results are rebuilt")
 	default:
 		d.report(n.Name, "", Refused, "its columns or the operators that read it have changed, so their results must be "+
 			"rebuilt: start the job with --resnapshot %s", n.Name)
 	}
+}
+
+// missingEvents explains why a source may no longer have all changes that it had, or returns "".
+func missingEvents(was, now *pb.Source) string {
+	listed := map[string]bool{}
+	for _, s := range now.Splits {
+		if listed[s.Id] = true; s.Warning != "" {
+			return s.Warning
+		}
+	}
+	for _, s := range was.GetSplits() {
+		if !listed[s.Id] {
+			return s.Id + " no longer exists"
+		}
+	}
+	if was.GetPastSplits() > 0 {
+		return "make sure that no input has been deleted since it was read"
+	}
+	return ""
 }
 
 // rebuildSink decides on a sink whose input starts over. Its old rows can no longer be retracted one by one.

@@ -9,7 +9,13 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // A barrier waits this long for the end of a source transaction, or less if the job is stopping.
@@ -101,7 +107,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 			continue
 		}
 		l.dirty.Store(true)
-		if more, err := s.in.to[0].(shuffleNode).Truncate(); more || err != nil {
+		if more, err := s.in.to[0].(shuffleNode).Truncate(nil); more || err != nil {
 			return err
 		}
 		rows.Release()
@@ -116,6 +122,70 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		s.publishStatus()
 	}
 	return nil
+}
+
+// truncationsOf returns the committed truncations that concern a node.
+func truncationsOf(manifest *pb.Manifest, n *plan.Node) connectors.Truncations {
+	if n.Normalize == nil {
+		return nil
+	}
+	return checkpoint.SourceOf(manifest, n.Normalize.Source).GetTruncations()
+}
+
+// consumeChanges is consume for a connectors.ChangeSource. The truncations of a chunk come first,
+// in steps as in readLog, while the chunk waits in s.truncating.
+func (l *sourceLane) consumeChanges(s *activeSplit, chunk connectors.Chunk) error {
+	continued := s.truncating != nil
+	s.truncating = nil
+	for row := 0; chunk.Rows != nil && row < int(chunk.Rows.NumRows()); row++ {
+		if opOf(chunk.Rows.Columns(), row) != connectors.OpTruncate {
+			continue
+		}
+		version := versionOf(chunk.Rows, row)
+		if s.in.parallel && !version.HasPosition() {
+			return base.WithKind(base.Invalid, fmt.Errorf("split %q of source %q has a truncate event without a log "+
+				"position, so its order relative to the other splits is unknown: read a topic that has one partition, "+
+				"or whose events keep their source field", s.id, s.in.name))
+		}
+		at := version.Append(nil)
+		truncations, isNew := s.in.truncations.With(at)
+		if continued {
+			at = nil
+		}
+		if isNew {
+			l.dirty.Store(true)
+			if more, err := s.in.to[0].(shuffleNode).Truncate(at); more || err != nil {
+				s.truncating = &chunk
+				return err
+			}
+		}
+		s.in.truncations, s.truncations = truncations, truncations
+		chunk.Rows, row, continued = withoutTruncation(chunk.Rows, row, isNew), -1, false
+	}
+	return l.consume(s, chunk)
+}
+
+func versionOf(changes arrow.RecordBatch, row int) connectors.ChangeVersion {
+	v, _ := connectors.ParseChangeVersion(changes.Column(int(changes.NumCols()) - 2).(*array.Binary).Value(row))
+	return v
+}
+
+// withoutTruncation removes a truncate event and, if it was applied, the preceding changes that it
+// has superseded. It releases changes.
+func withoutTruncation(changes arrow.RecordBatch, at int, applied bool) arrow.RecordBatch {
+	defer changes.Release()
+	truncation, keep := versionOf(changes, at), []int32{}
+	for row := range int(changes.NumRows()) {
+		if row > at || row < at && (!applied || versionOf(changes, row).Survives(truncation)) {
+			keep = append(keep, int32(row))
+		}
+	}
+	columns := make([]arrow.Array, changes.NumCols())
+	for i, c := range changes.Columns() {
+		columns[i] = batch.Take(c, keep)
+	}
+	defer pack.Release(columns)
+	return array.NewRecordBatch(changes.Schema(), columns, int64(len(keep)))
 }
 
 // openTransaction returns a change log that is inside a transaction, or nil.

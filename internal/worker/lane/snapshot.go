@@ -77,6 +77,8 @@ type splitState struct {
 
 	problem     string // why it was set aside
 	interrupted bool   // as in pb.Split
+
+	truncations connectors.Truncations // as in pb.ReportSplit
 }
 
 // Pause returns the longest time that the snapshot stalled a lane.
@@ -272,6 +274,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 			ReadUs:       s.readUs,
 			Problem:      s.problem,
 			Interrupted:  s.interrupted,
+			Truncations:  s.truncations,
 		})
 	}
 	// A lane's partitions share its segments. Each gets a reference bounded by its hash range.

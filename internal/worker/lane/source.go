@@ -25,6 +25,9 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	if s.log != nil {
 		return l.readLog(ctx, s.log)
 	}
+	if s.truncating != nil {
+		return l.consumeChanges(s, *s.truncating)
+	}
 	if err := l.scheduler.admit(s, l.splits); err != nil {
 		return err
 	}
@@ -45,6 +48,9 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	if err != nil {
 		return l.lost(s, fmt.Errorf(
 			"read split %q of source %q after position %q: %w", s.id, s.in.name, s.position, err))
+	}
+	if s.in.normalized() {
+		return l.consumeChanges(s, chunk)
 	}
 	return l.consume(s, chunk)
 }

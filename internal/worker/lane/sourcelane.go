@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -262,7 +263,8 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 		s.idling = s.idle()
 		p.splits = append(p.splits, s.splitState)
 	}
-	p.partial = l.openTransaction() != nil
+	p.partial = l.openTransaction() != nil ||
+		slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.truncating != nil })
 	l.snapshots.add(n, p)
 	return nil
 }

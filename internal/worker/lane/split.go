@@ -43,8 +43,10 @@ type sourceInput struct {
 	sent         base.Time // watermark sent last
 	peers        *sourcePeers
 	counts       counts
-	unknown      []*pb.UnknownField // since the lane started
+	unknown      []*pb.UnknownField     // since the lane started
+	truncations  connectors.Truncations // committed, or completed by this lane
 
+	parallel     bool // it has several splits, and is not sequential
 	positioned   bool // its rows need positions
 	sequential   bool // as in pb.Source
 	dictionaries bool // readers may return dictionary-encoded strings
@@ -93,6 +95,8 @@ type activeSplit struct {
 	listener atomic.Pointer[connectors.CommitListener]
 	lagger   atomic.Pointer[connectors.Lagger]
 	status   atomic.Pointer[splitStatus] // nil: not read since the group started
+
+	truncating *connectors.Chunk // read, but waiting for the end of its truncation
 }
 
 // idle reports whether polls have been empty for the source's idle timeout.

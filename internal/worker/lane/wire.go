@@ -95,11 +95,12 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	node := &node{scope: &l.scope, name: spec.Name, key: n.Key, watermark: watermark, throttle: l.throttle}
 	node.to, node.late = b.splitLate(to[spec.ID])
 	op, err := kind.Open(&n.Node, operator.Lane{
-		Filter: newRuntimeFilter(n, node),
-		Store:  state.Store,
-		Now:    b.opt.Clock.Now,
-		Closed: checkpoint.ClosedOf(b.manifest, spec.Name),
-		Latest: b.latest,
+		Filter:      newRuntimeFilter(n, node),
+		Store:       state.Store,
+		Now:         b.opt.Clock.Now,
+		Closed:      checkpoint.ClosedOf(b.manifest, spec.Name),
+		Latest:      b.latest,
+		Truncations: truncationsOf(b.manifest, spec),
 		External: func(f func(context.Context, connectors.Env) error) error {
 			env := b.env()
 			env.SharedClient = b.set.clients.Of(spec.Name)

@@ -1,0 +1,136 @@
+package connectors
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+)
+
+// ChangeSource is a Source whose ordinary splits may hold the changes of a table, such as Debezium
+// events or a compacted topic.
+//
+// If it does, Describe returns a [ChangeSchema] with a key, and with VersionColumn as the last
+// column before OpColumn. The operations mean the same as for a [CaptureSource], except that a
+// truncation may be any row of a chunk. The changes of a key apply in the order of their split,
+// unless their versions show that they are redelivered.
+type ChangeSource interface {
+	Source
+	// ReadsChanges reports whether the source is configured to read changes. It does no I/O.
+	ReadsChanges() bool
+}
+
+// ReadsChanges reports whether source is a ChangeSource that is configured to read changes.
+func ReadsChanges(source any) bool {
+	s, ok := source.(ChangeSource)
+	return ok && s.ReadsChanges()
+}
+
+// VersionColumn is the binary column in which a ChangeSource describes each change. It holds an
+// encoded ChangeVersion, followed by the indices of any columns whose unchanged values the change
+// omits, as little-endian uint16. Jobs never see it.
+const VersionColumn = "_change_version"
+
+// ChangeVersion locates a change in its database's log. Unknown fields are zero.
+type ChangeVersion struct {
+	Flags    ChangeFlags
+	Table    uint32    // hash of the table's qualified name
+	Server   uint32    // hash of the server, if each server has its own positions
+	Position [2]uint64 // log sequence number, with the most significant word first
+	Millis   int64     // when the database made the change, since 1970
+}
+
+// ChangeFlags are properties of a change. Their values are stored.
+type ChangeFlags uint8
+
+// The flags of a change.
+const (
+	// FromSnapshot marks a row that was read from the table rather than from the log.
+	FromSnapshot ChangeFlags = 1 << iota
+	// Redundant marks a delete without a position that normally repeats the preceding delete. It is
+	// ignored for keys that have had a delete with a position.
+	Redundant
+	// WasDeleted marks the stored version of such a key. Only the engine sets it.
+	WasDeleted
+)
+
+// HasPosition reports whether the position is known.
+func (v ChangeVersion) HasPosition() bool { return v.Position != [2]uint64{} }
+
+// Precedes reports whether v is certainly older than w. If in doubt, it returns false: a replay
+// ends with the newest change anyway, whereas a skipped change is lost.
+func (v ChangeVersion) Precedes(w ChangeVersion) bool {
+	if !v.HasPosition() || v.Table != w.Table || v.Server != w.Server && v.Server != 0 && w.Server != 0 {
+		return false
+	}
+	// Positions start over if a database is restored or migrated, which shows as a lower position
+	// at a later time. So does a transaction that began before a snapshot and committed after it.
+	tolerance := time.Minute.Milliseconds()
+	if v.Flags&FromSnapshot != 0 {
+		tolerance = 0
+	} else if w.Flags&FromSnapshot != 0 {
+		tolerance = -tolerance
+	}
+	return slices.Compare(v.Position[:], w.Position[:]) < 0 && v.Millis <= w.Millis+tolerance
+}
+
+// Survives reports whether a row that was written at v is unaffected by a truncation.
+func (v ChangeVersion) Survives(truncation ChangeVersion) bool {
+	switch {
+	case v.Table != truncation.Table:
+		return v.Table != 0 && truncation.Table != 0
+	case !v.HasPosition():
+		return truncation.HasPosition() && v.Millis > truncation.Millis
+	}
+	v.Flags = 0 // a truncation locks the table, so it cannot overlap a snapshot
+	return truncation.Precedes(v)
+}
+
+// Append appends the encoding of v, which is one uvarint per field.
+func (v ChangeVersion) Append(dst []byte) []byte {
+	for _, x := range [...]uint64{
+		uint64(v.Flags), uint64(v.Table), uint64(v.Server), v.Position[0], v.Position[1], uint64(v.Millis),
+	} {
+		dst = binary.AppendUvarint(dst, x)
+	}
+	return dst
+}
+
+// ParseChangeVersion decodes the version at the start of b. Missing fields are zero.
+func ParseChangeVersion(b []byte) (v ChangeVersion, rest []byte) {
+	next := func() uint64 {
+		x, n := binary.Uvarint(b)
+		b = b[max(n, 0):]
+		return x
+	}
+	v = ChangeVersion{ChangeFlags(next()), uint32(next()), uint32(next()), [2]uint64{next(), next()}, int64(next())}
+	return v, b
+}
+
+// Truncations holds the encoded version of the latest truncation of each table. It is immutable.
+type Truncations [][]byte
+
+// Follow reports whether a truncation has already removed the change v.
+func (t Truncations) Follow(v ChangeVersion) bool {
+	return slices.ContainsFunc(t, func(encoded []byte) bool {
+		truncation, _ := ParseChangeVersion(encoded)
+		return v.Precedes(truncation)
+	})
+}
+
+// With adds an encoded truncation, and reports whether it is new. A truncation without a position
+// is always new, and is not recorded.
+func (t Truncations) With(encoded []byte) (_ Truncations, isNew bool) {
+	v, _ := ParseChangeVersion(encoded)
+	if !v.HasPosition() {
+		return t, true
+	}
+	var out Truncations
+	for _, other := range t {
+		if w, _ := ParseChangeVersion(other); v == w || v.Precedes(w) {
+			return t, false
+		} else if v.Table != w.Table {
+			out = append(out, other)
+		}
+	}
+	return append(out, slices.Clone(encoded)), true
+}
