@@ -99,6 +99,9 @@ func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 			p.swept, p.last = true, p.last || last
 		})
 	}
+	if manifest.Swept && !last && firstOwner(manifest) == p.group && p.begin("strays") {
+		p.wg.Go(func() { p.removeStrays(ctx, manifest.Job, manifest.OldRuns) })
+	}
 }
 
 // next launches the outputs that are publishable now. The caller holds the lock.
@@ -373,7 +376,7 @@ func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name s
 		return err
 	}
 	if s, ok := sink.(connectors.OwnedSink); ok {
-		if err := removeRuns(ctx, s, manifest.Job, manifest.OldRuns); err != nil {
+		if _, err := removeRuns(ctx, s, manifest.Job, manifest.OldRuns); err != nil {
 			return fmt.Errorf("remove the outputs of earlier runs from sink %q: %w", name, err)
 		}
 		return nil
@@ -395,23 +398,49 @@ func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name s
 	return nil
 }
 
+// removeStrays repeats the sweep of folders until ctx ends, with exponential backoff. A zombie of
+// an earlier run may write a file at any time, and die before it can withdraw the file.
+func (p *publisher) removeStrays(ctx context.Context, job string, runs []string) {
+	sinks := append(slices.Collect(maps.Values(p.sinks)), p.dead)
+	for wait := 10 * time.Second; ; wait = min(2*wait, time.Hour) {
+		for _, sink := range sinks {
+			s, ok := sink.(connectors.OwnedSink)
+			if !ok {
+				continue
+			}
+			removed, err := removeRuns(ctx, s, job, runs)
+			if len(removed) > 0 {
+				p.log.Warn("removed files that an earlier run wrote after --fresh; consumers may have read them",
+					"files", removed)
+			}
+			if err != nil && ctx.Err() == nil {
+				p.log.Warn("checking for files of earlier runs failed, retrying", "wait", wait, "error", err)
+			}
+		}
+		if p.clock.Sleep(ctx, wait) != nil {
+			return
+		}
+	}
+}
+
 // removeRuns deletes all outputs of the given runs from a destination, even outputs of removed
-// sinks.
-func removeRuns(ctx context.Context, s connectors.OwnedSink, job string, runs []string) error {
+// sinks, and returns their names.
+func removeRuns(ctx context.Context, s connectors.OwnedSink, job string, runs []string) (names []string, err error) {
 	owners := make([]connectors.Owner, len(runs))
 	for i, run := range runs {
 		owners[i] = connectors.Owner{Job: job, Run: run}
 	}
 	outputs, err := s.Published(ctx, owners)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, o := range outputs {
 		if err := s.Remove(ctx, o.Names); err != nil {
-			return err
+			return names, err
 		}
+		names = append(names, o.Names...)
 	}
-	return nil
+	return names, nil
 }
 
 // report moves the finished work into r.
