@@ -189,6 +189,10 @@ func (p *poll) decideMissing(e *entry) error {
 	case !e.consumed() && !e.pending():
 		p.forget(e)
 		return nil
+	case e.finished() && e.v.verifyAt != "":
+		s.Warning = e.path() + " disappeared right after it had grown, before its earlier rows were verified. " +
+			"If they were edited, the results have the old values. Keep large logs for a minute per GiB " +
+			"after the last write"
 	case e.finished() || e.v.rest == restAbandoned:
 	case p.undecided || e.awaited:
 		p.keep(e)

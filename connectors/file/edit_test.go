@@ -181,4 +181,7 @@ func TestEditOfLargeGrowingLog(t *testing.T) {
 	f.expect("at the deadline, while growing", false, rows+4, true)
 	f.append(line)
 	f.expect("afterwards", false, 1, false)
+	f.must(os.Remove(f.path))
+	f.expect("deleted before the deadline", false, 0, true)
+	f.expect("one poll later", false, 0, false)
 }
