@@ -43,3 +43,9 @@ func Extract(part string, v any) Expr { return plan.Extract(part, v) }
 // Call calls a scalar function by name, as in Call("lower", Col("city")). docs/functions.md lists
 // the functions.
 func Call(name string, args ...any) Expr { return plan.Call(name, args...) }
+
+// Array builds a list from elements that have a common type.
+func Array(elements ...any) Expr { return plan.Call("array", elements...) }
+
+// Struct builds a struct from alternating field names and values, as in Struct("id", Col("n")).
+func Struct(namesAndValues ...any) Expr { return plan.Call("named_struct", namesAndValues...) }

@@ -134,7 +134,6 @@ func TestHeavyImports(t *testing.T) {
 		"github.com/aws/aws-sdk-go-v2":  {"connectors/kinesis"},
 		"github.com/aws/aws-lambda-go":  {"lambda"},
 		"github.com/google/flatbuffers": {"objstate/segment", "internal/parquet"},
-		"github.com/valyala/fastjson":   {"arrow/kernel"},
 		"github.com/minio/minio-go":     {"objstore/s3", "internal/testutil/miniotest"},
 		"gocloud.dev":                   {"objstore/gcs", "objstore/azure", "objstore/internal/gocloud"},
 		"cloud.google.com":              {"objstore/gcs"},

@@ -119,6 +119,10 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 	if u == nil || u.ID() == arrow.BINARY {
 		return nil, nil, fmt.Errorf("cannot cast to %q", to)
 	}
+	if isComposite(t) || isComposite(u) {
+		n, err := convert(n, t, u)
+		return n, u, err
+	}
 	if isNumber(u) && u != types.Int64 && u != types.Float64 {
 		return nil, nil, fmt.Errorf("cannot cast to %q: expressions compute in int64, float64 or decimal(p, s)", to)
 	}

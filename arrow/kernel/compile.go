@@ -42,6 +42,10 @@ func (p *Program) Type() arrow.DataType { return p.typ }
 func Compile(e plan.Expr, in *arrow.Schema) (*Program, error) {
 	c := compiler{in, findSubexpressions(e)}
 	n, t, err := c.compile(e)
+	if err == nil && e.Op != plan.OpCol {
+		n, err = convert(n, t, withoutNullTypes(t))
+		t = withoutNullTypes(t)
+	}
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}
@@ -148,6 +152,9 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	// A case that does not return has operands of the wrong types.
 	switch e.Op {
 	case plan.OpAdd, plan.OpSub, plan.OpMul, plan.OpDiv, plan.OpMod:
+		if e.Op == plan.OpSub && isComposite(argTypes[0]) && !isList(argTypes[0]) {
+			return jsonMinusOf(args, argTypes)
+		}
 		if anyDecimal(argTypes) {
 			return decimalOperation(e.Op, args, argTypes)
 		}
@@ -185,6 +192,9 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 			return &not{args[0]}, types.Boolean, nil
 		}
 	case plan.OpIsNull:
+		if types.IsNested(argTypes[0]) {
+			return nestedIsNull(args[0], argTypes[0]), types.Boolean, nil
+		}
 		n, _ := unsignedOf(args[0], argTypes[0])
 		return &isNullNode{n}, types.Boolean, nil
 	case plan.OpCoalesce:
@@ -247,6 +257,9 @@ func arithmeticType(op plan.ExprOp, a, b arrow.DataType) arrow.DataType {
 }
 
 func (c compiler) comparison(op plan.ExprOp, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if slices.ContainsFunc(argTypes, isComposite) {
+		return compareComposite(op, args, argTypes)
+	}
 	t := types.Boolean
 	x, a, err := coerceLiteral(args[0], argTypes[0], argTypes[1])
 	if err != nil {
@@ -301,6 +314,10 @@ func literal(l plan.Literal) (node, arrow.DataType, error) {
 
 // unify returns the common type of the branches of a conditional, and casts args to it in place.
 func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.DataType, s types.Layout, err error) {
+	if slices.ContainsFunc(argTypes, isComposite) {
+		t, err = unifyValues(args, argTypes)
+		return t, types.Bytes, err
+	}
 	if anyDecimal(argTypes) {
 		if t = unifyDecimals(args, argTypes); t != nil {
 			argTypes = []arrow.DataType{t}

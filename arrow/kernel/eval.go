@@ -57,6 +57,17 @@ func (f *frame) fail(i int, reason string) {
 	}
 }
 
+// failures returns true for each failed row, or nil if there is none.
+func (f *frame) failures() (failed []bool) {
+	if len(f.failed) > 0 {
+		failed = make([]bool, f.n)
+	}
+	for i := range f.failed {
+		failed[i] = true
+	}
+	return failed
+}
+
 func (f *frame) errors() error {
 	if len(f.failed) == 0 {
 		return nil
@@ -85,6 +96,10 @@ func (p *Program) Eval(cols []arrow.Array, n int) (arrow.Array, error) {
 		}
 	}
 	f := &frame{cols: cols, n: n}
+	if _, ok := p.root.(*columnar); ok {
+		c := f.array(p.root, p.typ)
+		return vector.WithNulls(c, f.failures()), f.errors()
+	}
 	v := p.root.eval(f)
 	for i := range f.failed {
 		if v.Nulls == nil {
@@ -229,8 +244,13 @@ type column struct{ i int }
 
 func (c *column) read(f *frame) *result { return &result{Vector: vector.Of(f.cols[c.i])} }
 
-func (c *column) eval(f *frame) *result {
-	v := c.read(f)
+func (c *column) eval(f *frame) *result { return f.operand(c.read(f)) }
+
+// reader is a node that can return its values as they are stored, without range checks.
+type reader interface{ read(*frame) *result }
+
+// operand prepares the result of a reader for computation.
+func (f *frame) operand(v *result) *result {
 	switch v.Layout {
 	case types.Null:
 		return (&allNull{}).eval(f)

@@ -74,6 +74,9 @@ func inStrings(args []node, argTypes []arrow.DataType) node {
 func extremeOf(op plan.ExprOp) binder {
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		t, s, err := unify("the function", args, argTypes)
+		if err == nil {
+			err = checkOrderable(t)
+		}
 		return &extreme{args, s, op == plan.OpLt}, t, err
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/valyala/fastjson"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -324,58 +323,4 @@ func withPattern(args []node, wrong error, of func(re *regexp.Regexp, a []*resul
 			return s
 		})
 	}}, types.String, errors.Join(wrong, err)
-}
-
-// jsonTextOf compiles json_text, which extracts a value from a JSON document as a string. The path
-// is a field name or has the form $.a.b[0]. A missing value is null.
-func jsonTextOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	path, ok := args[1].(*constString)
-	if !ok {
-		return nil, nil, errors.New("the path must be a string literal")
-	}
-	keys, err := jsonPath(path.v)
-	var parser fastjson.Parser
-	return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
-		all, null := make([]string, f.n), make([]bool, f.n)
-		copy(null, out.Nulls)
-		for i := range all {
-			if null[i] {
-				continue
-			}
-			v, err := parser.Parse(a[0].str(i))
-			if err != nil {
-				f.fail(i, fmt.Sprintf("invalid JSON: %v", err))
-				continue
-			}
-			switch v = v.Get(keys...); {
-			case v == nil || v.Type() == fastjson.TypeNull:
-				null[i] = true
-			case v.Type() == fastjson.TypeString:
-				all[i] = string(v.GetStringBytes())
-			default:
-				all[i] = v.String()
-			}
-		}
-		out.Nulls, out.str = null, func(i int) string { return all[i] }
-	}}, types.String, errors.Join(checkArgs(argTypes, aString), err)
-}
-
-var jsonStep = regexp.MustCompile(`^(?:\.([^.\[\]"]+)|\."([^"]*)"|\[(\d+)\])`)
-
-// jsonPath splits a path into keys and indices.
-func jsonPath(path string) ([]string, error) {
-	rest, ok := strings.CutPrefix(path, "$")
-	if !ok {
-		return []string{path}, nil
-	}
-	var keys []string
-	for rest != "" {
-		m := jsonStep.FindStringSubmatch(rest)
-		if m == nil {
-			return nil, fmt.Errorf("invalid path %q at %q; an example is $.user.emails[0]", path, rest)
-		}
-		keys = append(keys, m[1]+m[2]+m[3])
-		rest = rest[len(m[0]):]
-	}
-	return keys, nil
 }

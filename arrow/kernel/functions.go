@@ -51,7 +51,6 @@ var functions = map[string]function{
 	"regexp_matches": {2, 2, regexpMatchesOf},
 	"regexp_extract": {2, 3, regexpExtractOf},
 	"regexp_replace": {3, 3, regexpReplaceOf},
-	"json_text":      {2, 2, jsonTextOf},
 
 	"abs":   {1, 1, absOf},
 	"round": {1, 2, roundOf},
@@ -122,12 +121,14 @@ const aggregateInstead = "an aggregate, because expressions see one row at a tim
 
 // call compiles a call of the function with the given name.
 func call(name string, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	f, ok := functions[name]
+	f, ok := findFunction(name, argTypes)
 	if other := functionHints[name]; !ok && other != "" {
 		return nil, nil, fmt.Errorf("unknown function %q: use %s", name, other)
 	}
 	if !ok {
-		names := slices.Sorted(maps.Keys(functions))
+		names := slices.AppendSeq(slices.Collect(maps.Keys(functions)), maps.Keys(nestedFunctions))
+		slices.Sort(names)
+		names = slices.Compact(names)
 		return nil, nil, fmt.Errorf("unknown function %q%s; the functions are %s", name, base.DidYouMean(name, names),
 			strings.Join(names, ", "))
 	}

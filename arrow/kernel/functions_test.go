@@ -10,6 +10,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -25,6 +27,11 @@ func TestDocumentedFunctions(t *testing.T) {
 	}
 	for name := range functions {
 		if name != "||" && name != "in" && name != "between" && !strings.Contains(string(doc), "`"+name+"(") {
+			t.Errorf("docs/functions.md lacks %s", name)
+		}
+	}
+	for name := range nestedFunctions { // the names without an underscore are mostly operators
+		if strings.Contains(name, "_") && !strings.Contains(string(doc), "`"+name+"(") {
 			t.Errorf("docs/functions.md lacks %s", name)
 		}
 	}
@@ -53,6 +60,9 @@ func constant(t *testing.T, text string) string {
 	got, err := p.Eval(nil, 1)
 	if err != nil {
 		t.Fatalf("%s: %v", text, err)
+	}
+	if isComposite(p.Type()) && got.IsValid(0) {
+		return types.Format(p.Type(), vector.ValueAt(got, 0))
 	}
 	switch v := value(got, 0).(type) {
 	case nil:

@@ -9,15 +9,15 @@ import (
 
 // unsigned reads a uint64 column as decimals. Comparisons and casts use it, because the upper half
 // of the range overflows the int64 in which integers are computed.
-type unsigned struct{ column }
+type unsigned struct{ reader }
 
 // unsignedType can hold every uint64.
 var unsignedType = &arrow.Decimal128Type{Precision: 20}
 
 // unsignedOf converts n to decimals if it is a uint64 column, and otherwise returns it unchanged.
 func unsignedOf(n node, t arrow.DataType) (node, arrow.DataType) {
-	if c, ok := n.(*column); ok && t.ID() == arrow.UINT64 {
-		return &unsigned{*c}, unsignedType
+	if c, ok := uncached(n).(reader); ok && t.ID() == arrow.UINT64 {
+		return &unsigned{c}, unsignedType
 	}
 	return n, t
 }

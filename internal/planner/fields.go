@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -97,7 +98,7 @@ func firstOperandMask(e plan.Expr, m fieldMask) fieldMask {
 		switch {
 		case key.Kind == "int64":
 			return m
-		case strings.HasPrefix(key.Str, "$") && e.Func != "field":
+		case strings.HasPrefix(key.Str, "$") && e.Func != "field" && e.Func != "subscript":
 			return pathMask(key.Str)
 		case key.Kind == "string" && strings.Trim(key.Str, " +-0123456789") != "" && e.Func != "json_text":
 			return m.under(key.Str)
@@ -106,8 +107,15 @@ func firstOperandMask(e plan.Expr, m fieldMask) fieldMask {
 	return wholeValue
 }
 
+// pathMask returns the parts of a value that a path such as $.a[0].b reads.
 func pathMask(path string) fieldMask {
-	return wholeValue
+	m := wholeValue
+	if names, ok := kernel.PathFields(path); ok {
+		for _, name := range slices.Backward(names) {
+			m = m.under(name)
+		}
+	}
+	return m
 }
 
 // readMask returns the parts of a column of the given input that n itself reads. used holds the

@@ -1,0 +1,340 @@
+package kernel
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/jsonb"
+	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// document converts an operand of a JSON function to json.
+func document(n node, t arrow.DataType) (node, error) {
+	if !isNull(t) && !aDocument.has(t) {
+		return nil, fmt.Errorf("an argument has type %s, but must be %s: use to_jsonb(x)", types.Name(t), aDocument.name)
+	}
+	return coerce(n, t, types.JSON)
+}
+
+// extraction returns the format and type of a value that is extracted from type t. Only json has
+// PostgreSQL's spaces, so that a string and the nested value that it spells give the same text.
+func extraction(t arrow.DataType, asText bool) (jsonFormat, arrow.DataType) {
+	switch {
+	case !asText:
+		return nil, types.JSON
+	case types.IsJSON(t):
+		return jsonb.AppendText, types.String
+	}
+	return jsonb.AppendCompact, types.String
+}
+
+// jsonTextOf compiles json_text, whose path is a member name or has the form $.a.b[0].
+func jsonTextOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	c, ok := args[1].(*constString)
+	if !ok {
+		return nil, nil, errors.New("the path must be a string literal")
+	}
+	path, err := jsonb.ParsePath(c.v)
+	return jsonAt(args[0], argTypes[0], path, jsonb.AppendCompact), types.String,
+		cmp.Or(checkArgs(argTypes, aDocument), err)
+}
+
+// jsonChildOf compiles -> or ->>. The right operand is a name, an index or a literal $.path.
+func jsonChildOf(asText bool) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		if err := checkArgs(argTypes, aDocument, aJSONKey); err != nil {
+			return nil, nil, err
+		}
+		n, t := args[0], argTypes[0]
+		format, u := extraction(t, asText)
+		switch c := args[1].(type) {
+		case *constInt:
+			return jsonAt(n, t, []jsonb.Step{jsonb.Element(clampInt(c.v))}, format), u, nil
+		case *constString:
+			if asText && (jsonb.IsPath(c.v) || !types.IsJSON(t)) {
+				return jsonTextOf(args, argTypes)
+			}
+			path, err := jsonb.ParsePath(c.v)
+			if !jsonb.IsPath(c.v) {
+				path[0] = jsonb.Member(c.v)
+			}
+			return jsonAt(n, t, path, format), u, err
+		}
+		byIndex := isInt(argTypes[1])
+		n, err := document(n, t)
+		return bytesFunc(func(r *rowCall) error {
+			if byIndex {
+				return r.setJSON(jsonb.Get(r.bytes(0), jsonb.Element(r.int(1))), format)
+			}
+			return r.setJSON(jsonb.Get(r.bytes(0), jsonb.Member(r.str(1))), format)
+		}, n, args[1]), u, err
+	}
+}
+
+// pathSteps appends the steps of an encoded string[] to dst, and reports whether none is null.
+func pathSteps(dst []jsonb.Step, list string) ([]jsonb.Step, bool) {
+	for e := range types.Elements(stringList, list) {
+		if e.Null {
+			return dst, false
+		}
+		dst = append(dst, jsonb.Key(e.Bytes))
+	}
+	return dst, true
+}
+
+// documentAndKeys converts the first two arguments to json and string[].
+func documentAndKeys(args []node, argTypes []arrow.DataType) (doc, keys node, err error) {
+	doc, docErr := document(args[0], argTypes[0])
+	keys, err = coerce(args[1], argTypes[1], stringList)
+	return doc, keys, cmp.Or(docErr, err)
+}
+
+// jsonPathOf compiles #> or #>>, whose path is a string[].
+func jsonPathOf(asText bool) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		format, u := extraction(argTypes[0], asText)
+		doc, keys, err := documentAndKeys(args, argTypes)
+		if c, ok := keys.(*constEncoded); ok {
+			if path, ok := pathSteps(nil, c.v); ok {
+				return jsonAt(args[0], argTypes[0], path, format), u, err
+			}
+		}
+		var path []jsonb.Step
+		return bytesFunc(func(r *rowCall) error {
+			var ok bool
+			if path, ok = pathSteps(path[:0], r.str(1)); !ok {
+				return errNull
+			}
+			return r.setJSON(jsonb.Get(r.bytes(0), path...), format)
+		}, doc, keys), u, err
+	}
+}
+
+// variadicKeys adapts a function of a document and a string[], so that it takes separate strings.
+func variadicKeys(bind binder) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		keys, t, err := arrayOf(args[1:], argTypes[1:])
+		if err = cmp.Or(checkArgs(argTypes, aDocument, aString), err); err != nil {
+			return nil, nil, err
+		}
+		return bind([]node{args[0], keys}, []arrow.DataType{argTypes[0], t})
+	}
+}
+
+// presentMembers drops the null members of doc if it was converted from a struct, which cannot
+// tell a null field from one that the input lacked.
+func presentMembers(doc node, t arrow.DataType) node {
+	if isStruct(t) {
+		return stripNulls(doc)
+	}
+	return doc
+}
+
+// jsonHasOf compiles the operator ?.
+func jsonHasOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	doc, err := document(args[0], argTypes[0])
+	has := func(r *rowCall) bool { return jsonb.Has(r.bytes(0), r.str(1)) }
+	return boolFunc(has, presentMembers(doc, argTypes[0]), args[1]), types.Boolean,
+		cmp.Or(err, checkArgs(argTypes, aDocument, aString))
+}
+
+// jsonHasKeysOf compiles ?& if all is set, and otherwise ?|. Both ignore null keys.
+func jsonHasKeysOf(all bool) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		doc, keys, err := documentAndKeys(args, argTypes)
+		return boolFunc(func(r *rowCall) bool {
+			for e := range types.Elements(stringList, r.str(1)) {
+				if !e.Null && jsonb.Has(r.bytes(0), e.Bytes) != all {
+					return !all
+				}
+			}
+			return all
+		}, presentMembers(doc, argTypes[0]), keys), types.Boolean, err
+	}
+}
+
+func jsonContainsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	doc, docErr := document(args[0], argTypes[0])
+	part, err := document(args[1], argTypes[1])
+	return boolFunc(func(r *rowCall) bool { return jsonb.Contains(r.bytes(0), r.bytes(1)) },
+		keysOf(doc, types.JSON), keysOf(part, types.JSON)), types.Boolean, cmp.Or(docErr, err)
+}
+
+func jsonConcatOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	a, aErr := document(args[0], argTypes[0])
+	b, err := document(args[1], argTypes[1])
+	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
+		return jsonb.AppendConcat(dst, r.bytes(0), r.bytes(1)), nil
+	}, a, b), types.JSON, cmp.Or(aErr, err)
+}
+
+// expectJSON returns an error unless m has one of the given JSON types.
+func expectJSON(m []byte, want ...string) error {
+	if !slices.Contains(want, jsonb.TypeOf(m)) {
+		return fmt.Errorf("%.40s is not a JSON %s: test the value with jsonb_typeof", m, strings.Join(want, " or "))
+	}
+	return nil
+}
+
+// jsonMinusOf compiles json - x, which deletes an index, a key or a list of keys.
+func jsonMinusOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	doc, err := document(args[0], argTypes[0])
+	t := argTypes[1]
+	switch {
+	case isInt(t):
+		return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
+			dst, err := jsonb.AppendSet(dst, r.bytes(0), []jsonb.Step{jsonb.Element(r.int(1))}, nil, false)
+			return dst, cmp.Or(expectJSON(r.bytes(0), "array"), err)
+		}, doc, args[1]), types.JSON, err
+	case !isNull(t) && !types.IsString(t) && !arrow.TypeEqual(withoutNullTypes(t), stringList):
+		return nil, nil, operandTypeError(plan.OpSub, argTypes)
+	}
+	var keys []string
+	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
+		if err := expectJSON(r.bytes(0), "object", "array"); err != nil {
+			return dst, err
+		}
+		if keys = keys[:0]; !isList(t) {
+			return jsonb.AppendWithout(dst, r.bytes(0), []string{r.str(1)}), nil
+		}
+		for e := range types.Elements(t, r.str(1)) {
+			if !e.Null {
+				keys = append(keys, e.Bytes)
+			}
+		}
+		return jsonb.AppendWithout(dst, r.bytes(0), keys), nil
+	}, doc, args[1]), types.JSON, err
+}
+
+// jsonSetOf compiles jsonb_set(j, path, value, create), or j #- path if there is no value.
+func jsonSetOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
+	if args[0], args[1], err = documentAndKeys(args, argTypes); err == nil && len(args) > 2 {
+		args[2], err = document(args[2], argTypes[2])
+	}
+	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
+		var value []byte
+		if len(args) > 2 {
+			value = r.bytes(2)
+		}
+		m, create := r.bytes(0), len(args) == 3 || len(args) == 4 && r.args[3].Bools[r.i]
+		path, ok := pathSteps(nil, r.str(1))
+		switch {
+		case jsonb.IsScalar(m):
+			return dst, expectJSON(m, "object", "array")
+		case !create && len(m) == len("[]"): // PostgreSQL does not check the path for an empty value
+			return append(dst, m...), nil
+		case !ok && jsonb.Get(m, path...) != nil:
+			return dst, errors.New("an element of the path is null")
+		}
+		return jsonb.AppendSet(dst, m, path, value, create && ok)
+	}, args...), types.JSON, cmp.Or(err, checkArgs(argTypes, aDocument, aDocument, aDocument, aFlag))
+}
+
+// ofDocument defines a function of one document with the result type t.
+func ofDocument(t arrow.DataType, of func(doc node) node) function {
+	return function{1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		doc, err := document(args[0], argTypes[0])
+		return of(doc), t, err
+	}}
+}
+
+func stripNulls(doc node) node {
+	return bytesFunc(func(r *rowCall) error {
+		r.dst = jsonb.AppendWithoutNulls(r.dst, r.bytes(0))
+		return nil
+	}, doc)
+}
+
+func jsonTypeName(doc node) node {
+	return bytesFunc(func(r *rowCall) error {
+		r.dst = append(r.dst, jsonb.TypeOf(r.bytes(0))...)
+		return nil
+	}, doc)
+}
+
+func jsonArrayLength(doc node) node {
+	return &rowwise{[]node{doc}, 1, types.Int, func(r *rowCall) error {
+		err := expectJSON(r.bytes(0), "array")
+		if err == nil {
+			r.out.Ints[r.i] = int64(jsonb.Len(r.bytes(0)))
+		}
+		return err
+	}}
+}
+
+// jsonChildren defines a function that returns a list with one element for each child of a JSON
+// object or array. add appends that element.
+func jsonChildren(container string, element arrow.DataType, add func(r *rowCall, name, value []byte)) function {
+	return ofDocument(types.ListOf(element), func(doc node) node {
+		return bytesFunc(func(r *rowCall) error {
+			if err := expectJSON(r.bytes(0), container); err != nil {
+				return err
+			}
+			for name, value := range jsontext.Children(r.bytes(0)) {
+				add(r, name, value)
+			}
+			return nil
+		}, doc)
+	})
+}
+
+func addMemberName(r *rowCall, name, _ []byte) { r.addString(text.UnsafeString(name), false) }
+func addJSONValue(r *rowCall, _, value []byte) { r.addString(text.UnsafeString(value), false) }
+
+func addJSONText(r *rowCall, _, value []byte) {
+	s := rowCall{dst: make([]byte, 0, len(value))}
+	null := s.setJSON(value, jsonb.AppendText) != nil
+	r.addString(text.UnsafeString(s.dst), null)
+}
+
+// jsonEach defines jsonb_each or jsonb_each_text, whose values have type t.
+func jsonEach(t arrow.DataType, addValue func(r *rowCall, name, value []byte)) function {
+	entry := types.StructOf(arrow.Field{Name: "key", Type: types.String}, arrow.Field{Name: "value", Type: t})
+	return jsonChildren("object", entry, func(r *rowCall, name, value []byte) {
+		fields := &rowCall{}
+		addMemberName(fields, name, value)
+		addValue(fields, name, value)
+		r.dst = types.AppendElement(r.dst, entry, types.Value{Bytes: text.UnsafeString(fields.dst)})
+	})
+}
+
+func toJSONOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return toJSON(args[0], argTypes[0]), types.JSON, nil
+}
+
+// jsonBuildOf compiles jsonb_build_object or jsonb_build_array, given the brackets.
+func jsonBuildOf(brackets string) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		object := brackets == "{}"
+		if object && len(args)%2 != 0 {
+			return nil, nil, errOddArguments
+		}
+		for k, t := range argTypes {
+			args[k] = &coalesce{[]node{toJSON(args[k], t), &constString{"null"}}, types.Bytes}
+		}
+		return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
+			dst = append(dst, brackets[0])
+			for k := range args {
+				switch m := r.bytes(k); {
+				case !object || k%2 == 1:
+					dst = append(append(dst, m...), ',')
+				case m[0] == '"':
+					dst = append(append(dst, m...), ':')
+				case m[0] == 'n' || !jsonb.IsScalar(m):
+					return dst, fmt.Errorf("%.40s cannot be the key of a JSON object", m)
+				default:
+					dst = fmt.Appendf(dst, `"%s":`, m)
+				}
+			}
+			return jsontext.Close(dst, brackets[1]), nil
+		}, args...), types.JSON, nil
+	}
+}

@@ -1,0 +1,154 @@
+package kernel
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// nestedFunctions lists the functions of structs, arrays, maps and JSON. Those that return a set in
+// PostgreSQL return a list.
+var nestedFunctions = map[string]function{
+	"field":        {2, 3, fieldOf},
+	"subscript":    {2, 2, subscriptOf},
+	"slice":        {3, 3, sliceOf},
+	"array":        {0, many, arrayOf},
+	"row":          {1, many, rowOf},
+	"named_struct": {2, many, namedStructOf},
+	"map":          {0, many, mapOf},
+
+	"any":             {3, 3, quantifierOf(false)},
+	"all":             {3, 3, quantifierOf(true)},
+	"||":              {2, 2, concatCompositeOf},
+	"@>":              {2, 2, containmentOf(0)},
+	"<@":              {2, 2, containmentOf(1)},
+	"&&":              {2, 2, overlapOf(false)},
+	"length":          {1, 1, cardinalityOf},
+	"cardinality":     {1, 1, cardinalityOf},
+	"array_length":    {1, 2, arrayLengthOf},
+	"array_position":  {2, 3, withElement(1, arrayPositionOf)},
+	"array_contains":  {2, 2, withElement(1, arrayContainsOf)},
+	"contains":        {2, 2, withElement(1, arrayContainsOf)},
+	"array_append":    {2, 2, withElement(1, arrayCatOf)},
+	"array_prepend":   {2, 2, withElement(0, arrayCatOf)},
+	"array_cat":       {2, 2, arrayCatOf},
+	"array_remove":    {2, 2, withElement(1, arrayRemoveOf)},
+	"array_distinct":  {1, 1, arrayDistinctOf},
+	"array_sort":      {1, 2, arraySortOf},
+	"array_min":       {1, 1, arrayExtremeOf(slices.Min)},
+	"array_max":       {1, 1, arrayExtremeOf(slices.Max)},
+	"array_sum":       {1, 1, arraySumOf},
+	"array_to_string": {2, 3, arrayToStringOf},
+	"string_to_array": {2, 3, stringToArrayOf},
+	"generate_series": {2, 3, seriesOf},
+	"map_keys":        {1, 1, mapChildOf(0)},
+	"map_values":      {1, 1, mapChildOf(1)},
+	"map_entries":     {1, 1, mapEntriesOf},
+
+	"->":                        {2, 2, jsonChildOf(false)},
+	"->>":                       {2, 2, jsonChildOf(true)},
+	"#>":                        {2, 2, jsonPathOf(false)},
+	"#>>":                       {2, 2, jsonPathOf(true)},
+	"#-":                        {2, 2, jsonSetOf},
+	"?":                         {2, 2, jsonHasOf},
+	"?|":                        {2, 2, jsonHasKeysOf(false)},
+	"?&":                        {2, 2, jsonHasKeysOf(true)},
+	"json_text":                 {2, 2, jsonTextOf},
+	"to_jsonb":                  {1, 1, toJSONOf},
+	"jsonb_build_object":        {0, many, jsonBuildOf("{}")},
+	"jsonb_build_array":         {0, many, jsonBuildOf("[]")},
+	"jsonb_extract_path":        {2, many, variadicKeys(jsonPathOf(false))},
+	"jsonb_extract_path_text":   {2, many, variadicKeys(jsonPathOf(true))},
+	"jsonb_set":                 {3, 4, jsonSetOf},
+	"jsonb_strip_nulls":         ofDocument(types.JSON, stripNulls),
+	"jsonb_typeof":              ofDocument(types.String, jsonTypeName),
+	"jsonb_array_length":        ofDocument(types.Int64, jsonArrayLength),
+	"jsonb_array_elements":      jsonChildren("array", types.JSON, addJSONValue),
+	"jsonb_array_elements_text": jsonChildren("array", types.String, addJSONText),
+	"jsonb_object_keys":         jsonChildren("object", types.String, addMemberName),
+	"jsonb_each":                jsonEach(types.JSON, addJSONValue),
+	"jsonb_each_text":           jsonEach(types.String, addJSONText),
+}
+
+// findFunction resolves a name. If both tables have it, the types of the arguments decide. In names,
+// json is an alias of jsonb.
+func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
+	f, scalar := functions[name]
+	if !scalar || slices.ContainsFunc(argTypes, isComposite) {
+		for _, name := range []string{name, strings.Replace(name, "json", "jsonb", 1)} {
+			if f, ok := nestedFunctions[name]; ok {
+				return f, true
+			}
+		}
+	}
+	return f, scalar
+}
+
+// quantifierOf compiles all(op, x, a) or any(op, x, a), where op is the symbol of a predicate.
+func quantifierOf(all bool) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		op, err := named(args[0], "operator", map[string]binder{
+			"=": comparing(plan.OpEq), "!=": comparing(plan.OpNe), "<>": comparing(plan.OpNe),
+			"<": comparing(plan.OpLt), "<=": comparing(plan.OpLe),
+			">": comparing(plan.OpGt), ">=": comparing(plan.OpGe),
+			"like": functions["like"].bind, "ilike": functions["ilike"].bind,
+			"~": regexpMatchesOf,
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+		n, err := quantified(all, op, args[1:], argTypes[1:])
+		return n, types.Boolean, err
+	}
+}
+
+// containmentOf compiles @> or <@, given the index of the operand that contains the other. Two
+// arrays are compared by their elements, and anything else as JSON.
+func containmentOf(outer int) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		if outer == 1 {
+			slices.Reverse(args)
+			slices.Reverse(argTypes)
+		}
+		isArray := func(k int) bool {
+			c, literal := args[k].(*constString)
+			return isList(argTypes[k]) || literal && strings.HasPrefix(strings.TrimSpace(c.v), "{")
+		}
+		if slices.ContainsFunc(argTypes, isList) && isArray(0) && isArray(1) {
+			return overlapOf(true)(args, argTypes)
+		}
+		return jsonContainsOf(args, argTypes)
+	}
+}
+
+// concatCompositeOf compiles || with a composite operand. As in PostgreSQL, a string literal or
+// null takes the type of the other operand.
+func concatCompositeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	a, b := argTypes[0], argTypes[1]
+	if _, literal := args[0].(*constString); literal || isNull(a) {
+		a = b
+	} else if _, literal := args[1].(*constString); literal || isNull(b) {
+		b = a
+	}
+	switch {
+	case isList(a) && (!isList(b) || isList(elementType(a)) && types.Depth(a) > types.Depth(b)):
+		return withElement(1, arrayCatOf)(args, argTypes)
+	case isList(b) && (!isList(a) || isList(elementType(b)) && types.Depth(b) > types.Depth(a)):
+		return withElement(0, arrayCatOf)(args, argTypes)
+	case isList(a):
+		return arrayCatOf(args, argTypes)
+	case isMap(a) && isMap(b):
+		t, err := unifyValues(args, argTypes)
+		return bytesFunc(func(r *rowCall) error {
+			r.dst = types.SortMap(append(append(r.dst, r.str(0)...), r.str(1)...), 0)
+			return nil
+		}, args...), t, err
+	case isComposite(a) && isComposite(b):
+		return jsonConcatOf(args, argTypes)
+	}
+	return functions["||"].bind(args, argTypes)
+}

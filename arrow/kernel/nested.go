@@ -1,0 +1,318 @@
+package kernel
+
+import (
+	"errors"
+	"fmt"
+	"unsafe"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+)
+
+// A nested value has two forms. Columnar nodes exchange Arrow arrays, so that navigation touches
+// only the children that it needs. All other nodes see the order-preserving encoding of package
+// types, and handle it like a string. A value is converted only where the two kinds of node meet.
+
+func isList(t arrow.DataType) bool   { return t.ID() == arrow.LIST }
+func isMap(t arrow.DataType) bool    { return t.ID() == arrow.MAP }
+func isStruct(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }
+
+// isComposite reports whether t is a nested type or json.
+func isComposite(t arrow.DataType) bool { return types.IsNested(t) || types.IsJSON(t) }
+
+var stringList = types.ListOf(types.String)
+
+// elementType returns the type of a list's elements. A null literal counts as a list of nulls.
+func elementType(t arrow.DataType) arrow.DataType {
+	if isList(t) {
+		return vector.ElementType(t)
+	}
+	return arrow.Null
+}
+
+// columnar is a node that computes an Arrow array, which the caller of array must release. The
+// array's memory belongs to the input columns or to the Go heap, so views of it outlive the release.
+type columnar struct {
+	array func(*frame) arrow.Array
+}
+
+func (o *columnar) read(f *frame) *result {
+	c := o.array(f)
+	defer c.Release()
+	return &result{Vector: vector.Of(c)}
+}
+
+func (o *columnar) eval(f *frame) *result { return f.operand(o.read(f)) }
+
+// uncached returns the node behind the caches, which hold only encoded values.
+func uncached(n node) node {
+	switch n := n.(type) {
+	case *commonExpr:
+		return uncached(n.of)
+	case *dictionaryCache:
+		return uncached(n.node)
+	}
+	return n
+}
+
+// array evaluates n to a plain column of type t, which the caller must release.
+func (f *frame) array(n node, t arrow.DataType) arrow.Array {
+	switch n := uncached(n).(type) {
+	case *columnar:
+		c := n.array(f)
+		if arrow.TypeEqual(c.DataType(), t) { // a widening cast changes the type without adding a node
+			return c
+		}
+		defer c.Release()
+		return toArray(f.operand(&result{Vector: vector.Of(c)}), t, f.n)
+	case *column:
+		if c := f.cols[n.i]; arrow.TypeEqual(c.DataType(), t) {
+			c.Retain()
+			return c
+		}
+	}
+	return toArray(n.eval(f), t, f.n)
+}
+
+// unpacked is a nested column, taken apart as by vector.Children.
+type unpacked struct {
+	nulls    []bool
+	offsets  []int32
+	children []arrow.Array
+}
+
+// unpack evaluates n, of the nested type t. The caller must release the children.
+func (f *frame) unpack(n node, t arrow.DataType) (u unpacked) {
+	c := f.array(n, t)
+	defer c.Release()
+	u.nulls = vector.Nulls(c)
+	u.offsets, u.children = vector.Children(c)
+	return u
+}
+
+// span returns the range of child rows that belong to row i. It is empty for a null row.
+func (u unpacked) span(i int) (from, to int) {
+	switch {
+	case u.nulls != nil && u.nulls[i]:
+		return 0, 0
+	case u.offsets == nil:
+		return i, i + 1
+	}
+	return int(u.offsets[i]), int(u.offsets[i+1])
+}
+
+// withChildren calls eval with a frame whose columns are the children of u, so that scalar kernels
+// apply to elements. parents maps its rows to the rows of f, which inherit their errors.
+func (f *frame) withChildren(u unpacked, eval func(inner *frame, parents []int32)) {
+	n := f.n
+	if u.offsets != nil {
+		n = int(u.offsets[f.n])
+	}
+	parents, needed := make([]int32, n), make([]bool, n)
+	for i := range f.n {
+		needs := f.needs(i)
+		for j, to := u.span(i); j < to; j++ {
+			parents[j], needed[j] = int32(i), needs
+		}
+	}
+	inner := &frame{cols: u.children, n: n, needed: []func(int) bool{func(j int) bool { return needed[j] }}}
+	eval(inner, parents)
+	for j := 0; j < n && inner.failed != nil; j++ {
+		if why, ok := inner.failed[int32(j)]; ok {
+			f.fail(int(parents[j]), why)
+		}
+	}
+}
+
+// nodeFunc adapts a function to the interface node.
+type nodeFunc func(*frame) *result
+
+func (o nodeFunc) eval(f *frame) *result { return o(f) }
+
+// verbatim returns n for a consumer that only copies values, and thus accepts every uint64.
+func verbatim(n node, t arrow.DataType) node {
+	if r, ok := uncached(n).(reader); ok && t.ID() == arrow.UINT64 {
+		return nodeFunc(r.read)
+	}
+	return n
+}
+
+// rowwise is a function that is evaluated one row at a time. Failed and masked rows are null, so
+// that no other node sees a malformed value.
+type rowwise struct {
+	args     []node
+	required int // the result is null if one of this many leading arguments is
+	layout   types.Layout
+	of       func(r *rowCall) error
+}
+
+// errNull is returned by a rowwise function whose result is null.
+var errNull = errors.New("null")
+
+// rowCall holds the arguments and the result of a rowwise function for row i.
+type rowCall struct {
+	args []*result
+	i    int
+	out  *result // receives a fixed-width result
+	dst  []byte  // receives a result of the layout Bytes; initially empty
+}
+
+func (r *rowCall) null(k int) bool  { return r.args[k].IsNull(r.i) }
+func (r *rowCall) str(k int) string { return r.args[k].str(r.i) }
+func (r *rowCall) int(k int) int    { return clampInt(r.args[k].Ints[r.i]) }
+
+func (r *rowCall) bytes(k int) []byte {
+	s := r.str(k)
+	return unsafe.Slice(unsafe.StringData(s), len(s))
+}
+
+// value returns argument k, which has type t and is not null.
+func (r *rowCall) value(k int, t arrow.DataType) types.Value {
+	if layoutOf(t) == types.Bytes {
+		return types.Value{Bytes: r.str(k)}
+	}
+	return r.args[k].Value(r.i)
+}
+
+// addString appends a string or json element to a nested result.
+func (r *rowCall) addString(s string, null bool) {
+	if null {
+		r.dst = types.AppendNullElement(r.dst)
+	} else {
+		r.dst = types.AppendElement(r.dst, types.String, types.Value{Bytes: s})
+	}
+}
+
+func (o *rowwise) eval(f *frame) *result {
+	r := &rowCall{args: make([]*result, len(o.args)), out: f.newResult(o.layout, make([]bool, f.n))}
+	var nulls []bool
+	for k, a := range o.args {
+		if r.args[k] = a.eval(f); k < o.required {
+			nulls = f.eitherNull(nulls, r.args[k].Nulls)
+		}
+	}
+	var values []string
+	if o.layout == types.Bytes {
+		values = make([]string, f.n)
+		r.out.str = func(i int) string { return values[i] }
+	}
+	for r.i = range f.n {
+		// Results are carved from shared chunks, which saves an allocation per row.
+		if r.dst = r.dst[len(r.dst):]; values != nil && cap(r.dst) < 64 {
+			r.dst = make([]byte, 0, 64*min(f.n, 256))
+		}
+		err := errNull
+		if (nulls == nil || !nulls[r.i]) && f.needs(r.i) {
+			err = o.of(r)
+		}
+		switch r.out.Nulls[r.i] = err != nil; {
+		case err == nil && values != nil:
+			values[r.i] = text.UnsafeString(r.dst)
+		case err != nil && err != errNull:
+			f.fail(r.i, err.Error())
+		}
+	}
+	return r.out
+}
+
+// bytesFunc returns a rowwise function of the layout Bytes that is null if any argument is.
+func bytesFunc(of func(r *rowCall) error, args ...node) node {
+	return &rowwise{args, len(args), types.Bytes, of}
+}
+
+// boolFunc is like bytesFunc for a predicate that cannot fail.
+func boolFunc(of func(r *rowCall) bool, args ...node) node {
+	return &rowwise{args, len(args), types.Bool, func(r *rowCall) error {
+		r.out.Bools[r.i] = of(r)
+		return nil
+	}}
+}
+
+// stringLists returns a function of type string[] that is null if any argument is, or if of
+// returns false.
+func stringLists(args []node, of func(f *frame, a []*result, i int, add func(s string, null bool)) bool) node {
+	return nodeFunc(func(f *frame) *result {
+		return bytesFunc(func(r *rowCall) error {
+			if !of(f, r.args, r.i, r.addString) {
+				return errNull
+			}
+			return nil
+		}, args...).eval(f)
+	})
+}
+
+// constEncoded is a constant of a composite type. Unlike a string literal, its type is fixed.
+type constEncoded struct{ constString }
+
+// isLiteral reports whether n is a constant whose value the compiler can inspect.
+func isLiteral(n node) bool {
+	switch n.(type) {
+	case *constString, *constInt, *constFloat, *constDecimal, *constBool, *constEncoded, *allNull:
+		return true
+	}
+	return false
+}
+
+// precompute evaluates n, which has type t and reads no column, and returns a constant if t is
+// composite. If the evaluation fails, it returns n and the error.
+func precompute(n node, t arrow.DataType) (node, error) {
+	f := &frame{n: 1}
+	switch v := n.eval(f); {
+	case len(f.failed) > 0:
+		return n, errors.New(f.failed[0])
+	case isComposite(t) && !v.IsNull(0):
+		return &constEncoded{constString{v.str(0)}}, nil
+	}
+	return n, nil
+}
+
+// splitElements appends the encoded elements of a list to dst. Each is also a list of one element.
+func splitElements(dst []string, list string) []string {
+	for list != "" {
+		_, _, rest := types.NextElement(list)
+		dst, list = append(dst, list[:len(list)-len(rest)]), rest
+	}
+	return dst
+}
+
+var nullElement = string(types.AppendNullElement(nil))
+
+// keyFunc returns a function that maps equal values of type t to equal strings.
+func keyFunc(t arrow.DataType) func(string) string {
+	if !types.HasKeyForm(t) {
+		return func(v string) string { return v }
+	}
+	return func(v string) string { return text.UnsafeString(types.AppendKeyForm(nil, t, v)) }
+}
+
+// keysOf converts n, of the composite type t, to a form in which equal values have equal bytes.
+func keysOf(n node, t arrow.DataType) node {
+	if !types.HasKeyForm(t) {
+		return n
+	}
+	return bytesFunc(func(r *rowCall) error {
+		r.dst = types.AppendKeyForm(r.dst, t, r.str(0))
+		return nil
+	}, n)
+}
+
+// checkOrderable returns an error if values of type t have no order.
+func checkOrderable(t arrow.DataType) error {
+	if !types.Orderable(t) {
+		return fmt.Errorf("%s has no order: extract a value and cast it, as in cast(j ->> 'n' as int64)", types.Name(t))
+	}
+	return nil
+}
+
+var (
+	aList     = kind{"an array", isList}
+	aMap      = kind{"a map", isMap}
+	aFlag     = kind{"a bool", isBool}
+	aJSONKey  = kind{"a string or an integer", func(t arrow.DataType) bool { return types.IsString(t) || isInt(t) }}
+	aDocument = kind{"json, a nested value or a string", func(t arrow.DataType) bool {
+		return isComposite(t) || types.IsString(t)
+	}}
+)

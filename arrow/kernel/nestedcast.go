@@ -1,0 +1,272 @@
+package kernel
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/jsonb"
+	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+)
+
+// convert casts n from type t to type u.
+func convert(n node, t, u arrow.DataType) (node, error) {
+	switch {
+	case arrow.TypeEqual(t, u), isNull(t):
+		return n, nil
+	case isComposite(t) || isComposite(u):
+		return castComposite(n, t, u)
+	}
+	n, _, err := castOf(n, t, types.ArrowName(u))
+	return n, err
+}
+
+// castComposite implements convert if at least one of the types is composite.
+func castComposite(n node, t, u arrow.DataType) (out node, err error) {
+	switch {
+	case types.IsJSON(u):
+		out = asJSON(n, t)
+	case types.IsJSON(t):
+		out, err = castFromJSON(n, u)
+	case isList(t) && u.ID() == arrow.STRING:
+		out, err = formatArray(n, t)
+	case u.ID() == arrow.STRING:
+		out = textForm(n, t)
+	case t.ID() == arrow.STRING && isList(u):
+		out, err = parseArray(n, u)
+	case t.ID() == arrow.STRING:
+		out = parseNested(n, u)
+	case t.ID() == u.ID():
+		out, err = castChildren(n, t, u)
+	case isStruct(t) && isMap(u), isMap(t) && isStruct(u):
+		out = parseNested(textForm(n, t), u)
+	default:
+		err = fmt.Errorf("%s cannot be cast to %s", types.Name(t), types.Name(u))
+	}
+	if err == nil && isLiteral(n) {
+		out, _ = precompute(out, u) // an error recurs at run time, where try_cast or CASE may mask it
+	}
+	return out, err
+}
+
+// castChildren casts between two structs, lists or maps by casting their child columns.
+func castChildren(n node, t, u arrow.DataType) (node, error) {
+	from, to := types.Children(t), types.Children(u)
+	sources, ok := matchChildren(t, u)
+	if !ok {
+		return nil, fmt.Errorf("%s cannot be cast to %s: their fields differ in name and number",
+			types.Name(t), types.Name(u))
+	}
+	casts := make([]node, len(to))
+	for k, i := range sources {
+		var err error
+		if i < 0 {
+			casts[k] = &allNull{}
+		} else if casts[k], err = convert(&column{i}, from[i], to[k]); err != nil {
+			return nil, err
+		}
+	}
+	if isMap(t) && !arrow.TypeEqual(from[0], to[0]) {
+		// Keys may collide after the cast. Encoding sorts them, which makes the winner deterministic.
+		n, casts[0] = nodeFunc(n.eval), requireKeys(casts[0])
+	}
+	return &columnar{array: func(f *frame) arrow.Array {
+		in, out := f.unpack(n, t), make([]arrow.Array, len(to))
+		defer vector.Release(in.children)
+		f.withChildren(in, func(inner *frame, _ []int32) {
+			for k := range out {
+				out[k] = inner.array(casts[k], to[k])
+			}
+		})
+		return vector.Nest(u, f.n, in.nulls, slices.Clone(in.offsets), out)
+	}}, nil
+}
+
+// requireKeys fails the rows in which a map key is null. Arrow forbids null keys even in these rows.
+func requireKeys(n node) node {
+	return nodeFunc(func(f *frame) *result {
+		v := *n.eval(f)
+		for i, null := range v.Nulls {
+			if null {
+				f.fail(i, "a map key is null")
+			}
+		}
+		v.Nulls = nil
+		return &v
+	})
+}
+
+// matchChildren returns, for each child of u, the index of its source in t, or -1. Fields match by
+// name, or by position if no name matches.
+func matchChildren(t, u arrow.DataType) (sources []int, ok bool) {
+	byName := isStruct(t) && shareField(t, u)
+	for i := range types.Children(u) {
+		if byName {
+			if i, ok = t.(*arrow.StructType).FieldIdx(u.(*arrow.StructType).Field(i).Name); !ok {
+				i = -1
+			}
+		}
+		sources = append(sources, i)
+	}
+	return sources, byName || len(sources) == len(types.Children(t))
+}
+
+// shareField reports whether two struct types have a field name in common.
+func shareField(t, u arrow.DataType) bool {
+	return slices.ContainsFunc(t.(*arrow.StructType).Fields(), func(f arrow.Field) bool {
+		_, ok := u.(*arrow.StructType).FieldIdx(f.Name)
+		return ok
+	})
+}
+
+// castFromJSON casts json to another type. A scalar is cast like its text, and JSON's null is null.
+func castFromJSON(n node, u arrow.DataType) (node, error) {
+	switch {
+	case u.ID() == arrow.STRING:
+		return bytesFunc(func(r *rowCall) error {
+			r.dst = jsonb.AppendText(r.dst, r.bytes(0))
+			return nil
+		}, n), nil
+	case types.IsNested(u):
+		return parseNested(n, u), nil
+	}
+	s := bytesFunc(func(r *rowCall) error { return r.setJSON(r.bytes(0), jsonb.AppendCompact) }, n)
+	if whole := decimal.Computed(0); types.IsInteger(u) { // unlike a string, a number is rounded
+		return convert(&parseString{s, whole}, whole, u)
+	}
+	return convert(s, types.String, u)
+}
+
+// parseNested parses JSON text as a value of the nested type u.
+func parseNested(n node, u arrow.DataType) node {
+	name := types.Name(u)
+	return bytesFunc(func(r *rowCall) error {
+		if r.str(0) == "null" {
+			return errNull
+		}
+		v, ok := types.Parse(u, r.str(0))
+		if r.dst = append(r.dst, v.Bytes...); !ok {
+			return fmt.Errorf("%.40q is not a valid %s", r.str(0), name)
+		}
+		return nil
+	}, n)
+}
+
+// parseArray casts a string in PostgreSQL's form {1,2} or in JSON's form [1,2] to the list type u.
+func parseArray(n node, u arrow.DataType) (node, error) {
+	n, subarrays := &commonExpr{n}, isList(elementType(u))
+	elements, err := convert(bytesFunc(func(r *rowCall) error {
+		if !text.ParseArray(r.str(0), subarrays, r.addString) {
+			return errNull
+		}
+		return nil
+	}, n), stringList, u)
+	return &coalesce{[]node{elements, parseNested(n, u)}, types.Bytes}, err
+}
+
+// elementTexts casts a list to string[], with bools as t and f like PostgreSQL's output function.
+func elementTexts(n node, t arrow.DataType) (node, error) {
+	if !isBool(elementType(t)) {
+		return convert(n, t, stringList)
+	}
+	return bytesFunc(func(r *rowCall) error {
+		for e := range types.Elements(t, r.str(0)) {
+			r.addString("ft"[e.Int:e.Int+1], e.Null)
+		}
+		return nil
+	}, n), nil
+}
+
+// formatArray casts a list to PostgreSQL's text form.
+func formatArray(n node, t arrow.DataType) (node, error) {
+	n, err := elementTexts(n, t)
+	subarrays := isList(elementType(t))
+	return bytesFunc(func(r *rowCall) error {
+		r.dst = append(r.dst, '{')
+		for e := range types.Elements(stringList, r.str(0)) {
+			switch {
+			case e.Null:
+				r.dst = append(r.dst, "NULL"...)
+			case subarrays:
+				r.dst = append(r.dst, e.Bytes...)
+			default:
+				r.dst = text.AppendArrayElement(r.dst, e.Bytes)
+			}
+			r.dst = append(r.dst, ',')
+		}
+		r.dst = jsontext.Close(r.dst, '}')
+		return nil
+	}, n), err
+}
+
+// textForm converts n to the text that sinks write, which is compact JSON for a nested type.
+func textForm(n node, t arrow.DataType) node {
+	if t.ID() == arrow.STRING {
+		return n
+	}
+	d := types.Describe(t)
+	return bytesFunc(func(r *rowCall) error {
+		r.dst = d.Format(r.dst, t, r.value(0, t))
+		return nil
+	}, verbatim(n, t))
+}
+
+// toJSON converts a value of any type to json. A string becomes a JSON string.
+func toJSON(n node, t arrow.DataType) node {
+	if types.IsJSON(t) {
+		return n
+	}
+	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
+		return types.AppendJSON(dst, t, r.value(0, t)), nil
+	}, verbatim(n, t))
+}
+
+// asJSON is like toJSON, but parses a string.
+func asJSON(n node, t arrow.DataType) node {
+	if !types.IsString(t) {
+		return toJSON(n, t)
+	}
+	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) { return append(dst, r.str(0)...), nil }, n)
+}
+
+// jsonFunc returns a function of type json that is null if any argument is. It validates and
+// canonicalizes the text that of appends.
+func jsonFunc(of func(dst []byte, r *rowCall) ([]byte, error), args ...node) node {
+	var buf []byte
+	return bytesFunc(func(r *rowCall) (err error) {
+		if buf, err = of(buf[:0], r); err != nil {
+			return err
+		}
+		var ok bool
+		if r.dst, ok = jsontext.AppendCanonical(r.dst, buf); !ok {
+			return invalidJSON(text.UnsafeString(buf))
+		}
+		return nil
+	}, args...)
+}
+
+func invalidJSON(s string) error { return fmt.Errorf("invalid JSON, or too deeply nested: %.40q", s) }
+
+// jsonFormat appends the text of a JSON value.
+type jsonFormat func(dst, m []byte) []byte
+
+// setJSON sets the result to m, or to null if m is nil. If format is not nil, the result is a string
+// as for ->>: a JSON string is unquoted, and JSON's null is null.
+func (r *rowCall) setJSON(m []byte, format jsonFormat) error {
+	switch {
+	case m == nil, format != nil && m[0] == 'n':
+		return errNull
+	case format == nil:
+		r.dst = append(r.dst, m...)
+	case m[0] == '"':
+		r.dst = jsontext.Unescape(r.dst, m[1:len(m)-1])
+	default:
+		r.dst = format(r.dst, m)
+	}
+	return nil
+}
