@@ -31,6 +31,14 @@ type jsonDecoder struct {
 // never starts with a zero byte.
 const schemaHeader = 5
 
+// TrimSchemaHeader returns a JSON message without its schema registry header, if it has one.
+func TrimSchemaHeader(m []byte) []byte {
+	if len(m) > schemaHeader && m[0] == 0 {
+		return m[schemaHeader:]
+	}
+	return m
+}
+
 func newJSONDecoder(t Topic, columns []Column) *jsonDecoder {
 	var described []arrow.Field
 	if t.Known != nil && t.Described != nil {
@@ -51,10 +59,7 @@ func (d *jsonDecoder) Decode(_ context.Context, to *batch.Builder, m []byte) err
 	if m == nil {
 		return appendNulls(to, d.columns)
 	}
-	if len(m) > schemaHeader && m[0] == 0 {
-		m = m[schemaHeader:]
-	}
-	if !text.ValidUTF8(m) {
+	if m = TrimSchemaHeader(m); !text.ValidUTF8(m) {
 		return errInvalidUTF8
 	}
 	d.message, d.cells, d.extras = d.message+1, 0, d.extras[:0]

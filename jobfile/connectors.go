@@ -27,8 +27,9 @@ var allConnectors = []option.Connector{
 // messageFormats lists the formats by name. Connectors must not import the list, or every Go job
 // would link Avro and Protobuf.
 var messageFormats = map[string]func(option.Value) formats.Format{
-	"json": withoutOptions(formats.JSON{}),
-	"raw":  withoutOptions(formats.Raw{}),
+	"json":  withoutOptions(formats.JSON{}),
+	"lines": withoutOptions(formats.Lines{}),
+	"raw":   withoutOptions(formats.Raw{}),
 	"csv": func(v option.Value) formats.Format {
 		var f formats.CSV
 		v.Decode(option.Fields{"comma": &f.Comma, "null": &f.Null})

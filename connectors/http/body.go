@@ -2,7 +2,6 @@ package http
 
 import (
 	"bytes"
-	"compress/gzip"
 	"errors"
 	"io"
 	"net/http"
@@ -10,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/formats/compression"
 )
 
 const (
@@ -18,14 +17,23 @@ const (
 	bodyTimeout  = time.Minute      // for the rest of a body, once it has memory
 	stallTimeout = 10 * time.Second // for each read of a body
 	drainTimeout = 2 * time.Second  // for discarding the body of a refused request
+	maxWindow    = 8 << 20          // of zstd, as in RFC 9659
 )
+
+var contentEncodings = map[string]compression.Codec{
+	"gzip":    compression.Gzip,
+	"x-gzip":  compression.Gzip,
+	"zstd":    compression.Zstd,
+	"deflate": compression.Zlib,
+}
 
 // readBody returns the decompressed body of a request, and leaves its size reserved.
 func (h *handler) readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]byte, error) {
 	encoding := strings.ToLower(r.Header.Get("Content-Encoding"))
-	compressed := encoding == "gzip" || encoding == "x-gzip"
+	codec, compressed := contentEncodings[encoding]
 	if !compressed && encoding != "" && encoding != "identity" {
-		return nil, refusal(http.StatusUnsupportedMediaType, "Content-Encoding %.40q is not supported: use gzip", encoding)
+		return nil, refusal(http.StatusUnsupportedMediaType,
+			"Content-Encoding %.40q is not supported: use gzip, zstd or deflate", encoding)
 	}
 	limit := min(h.maxBody, h.budget.limit)
 	if r.ContentLength > limit {
@@ -55,7 +63,7 @@ func (h *handler) readBody(w http.ResponseWriter, r *http.Request, memory *reser
 	in.deadline = wall.Now().Add(bodyTimeout)
 	content := io.MultiReader(bytes.NewReader(head), in)
 	if compressed {
-		if content, err = gzip.NewReader(content); err != nil {
+		if content, err = codec.NewReader(content, maxWindow); err != nil {
 			return nil, unreadable(err)
 		}
 	}
@@ -109,38 +117,4 @@ func (u *upload) Read(p []byte) (int, error) {
 		_ = u.control.SetReadDeadline(time.Time{})
 	}
 	return n, err
-}
-
-// splitJSON returns the values of a body, which are in arrays or follow one another, as slices of
-// the body. Values beyond the limit are only counted.
-func splitJSON(body []byte, limit int) (values [][]byte, err error) {
-	count := 0
-	add := func(value []byte) {
-		if count++; count <= limit {
-			values = append(values, value)
-		}
-	}
-	for at := jsontext.SkipSpace(body, 0); at < len(body); {
-		end := jsontext.SkipValue(body, at, 0)
-		if end < 0 {
-			return nil, refusal(http.StatusBadRequest, "the body is not valid JSON at byte %d", ^end)
-		}
-		if body[at] != '[' {
-			add(body[at:end])
-		} else {
-			for at = jsontext.SkipSpace(body, at+1); at < end-1; {
-				next := jsontext.SkipValue(body, at, 1)
-				add(body[at:next])
-				at = jsontext.SkipSpace(body, jsontext.SkipSpace(body, next)+1) // past the comma or bracket
-			}
-		}
-		at = jsontext.SkipSpace(body, end)
-	}
-	switch {
-	case count == 0:
-		return nil, refusal(http.StatusBadRequest, "the body is empty: send a JSON object, or several")
-	case count > limit:
-		return nil, refusal(http.StatusRequestEntityTooLarge, "the body has %d objects, and the limit is %d", count, limit)
-	}
-	return values, nil
 }

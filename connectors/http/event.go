@@ -19,7 +19,7 @@ type eventReader struct {
 // openEvent queues an event's messages, skipping committed duplicates.
 func openEvent(ctx context.Context, h *handler, event *connectors.Inbox) (connectors.Reader, error) {
 	for _, m := range event.Messages {
-		_, err := h.inbox.accept(ctx, m.ID, m.Body, nil)
+		_, err := h.inbox.accept(ctx, m.ID, h.inbox.payloadOf(m.Body), nil)
 		if err == nil {
 			continue
 		}

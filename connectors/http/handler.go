@@ -47,6 +47,11 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = h.ingest(w, r)
 	}
+	delivery := r.Header.Get(firehoseID)
+	if err == nil && delivery != "" {
+		replyToFirehose(w, delivery, http.StatusOK, "")
+		return
+	}
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
 		return
@@ -65,6 +70,10 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if refused.status != http.StatusRequestTimeout && r.Header.Get("Expect") == "" {
 		_, _ = io.Copy(io.Discard, &upload{r.Body, http.NewResponseController(w), wall.Now().Add(drainTimeout)})
 	}
+	if delivery != "" {
+		replyToFirehose(w, delivery, refused.status, refused.reason)
+		return
+	}
 	http.Error(w, refused.reason, refused.status)
 }
 
@@ -72,7 +81,7 @@ func (h *handler) authorize(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case r.URL.Path != h.path:
 		return refusal(http.StatusNotFound, "send requests to %s", h.path)
-	case h.token.Set() && !h.token.In(r.Header.Values("Authorization")):
+	case h.token.Set() && !h.token.In(r.Header.Values("Authorization")) && !h.token.In(r.Header.Values(firehoseKey)):
 		return refusal(http.StatusUnauthorized, "the request needs the header Authorization: Bearer TOKEN")
 	case r.Method != http.MethodPost:
 		w.Header().Set("Allow", http.MethodPost)
@@ -96,7 +105,7 @@ func crossSite(r *http.Request) bool {
 
 // ingest passes the rows of a request to the job, and returns nil once they are committed.
 func (h *handler) ingest(w http.ResponseWriter, r *http.Request) error {
-	id := ""
+	id := r.Header.Get(firehoseID)
 	for _, name := range h.idHeaders {
 		id = cmp.Or(id, r.Header.Get(name))
 	}
@@ -106,7 +115,14 @@ func (h *handler) ingest(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	accepted, err := h.inbox.accept(r.Context(), id, body, memory)
+	p := h.inbox.payloadOf(body)
+	if r.Header.Get(firehoseID) != "" {
+		p.batch = true
+		if p.messages, err = firehoseMessages(body); err != nil {
+			return err
+		}
+	}
+	accepted, err := h.inbox.accept(r.Context(), id, p, memory)
 	if accepted == nil {
 		return err
 	}

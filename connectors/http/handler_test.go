@@ -3,10 +3,13 @@ package http_test
 import (
 	"bufio"
 	"compress/gzip"
+	"encoding/base64"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -106,4 +109,29 @@ func TestUnknownFieldsAreNamed(t *testing.T) {
 	if len(i.unknown) != 2 || i.unknown["coupon"] != 1 || i.unknown[long[:256]+"..."] != 1 {
 		t.Errorf("unknown fields: %v", i.unknown)
 	}
+}
+
+func TestFirehose(t *testing.T) {
+	const key = "0123456789abcdef"
+	tokenFile := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(tokenFile, []byte(key), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	i := open(t, sabothttp.Source{Like: order{}, TokenFile: tokenFile, MaxBody: 2000})
+	var records []string
+	for _, data := range []string{gzipped(oneOrder + oneOrder), "text", gzipped(strings.Repeat(" ", 9999)), oneOrder} {
+		records = append(records, `{"data":"`+base64.StdEncoding.EncodeToString([]byte(data))+`"}`)
+	}
+	body := `{"requestId":"r1","timestamp":1,"records":[` + strings.Join(records, ",") + `]}`
+	headers := []string{"X-Amz-Firehose-Request-Id", "r1", "X-Amz-Firehose-Access-Key", key}
+	const reply = ` {"requestId":"r1","timestamp":`
+	i.want(i.post(body, headers[:2]...), "401"+reply)
+	i.want(i.post(oneOrder, headers...), "400"+reply)
+	answer := i.post(body, headers...)
+	if rows := i.read(3); len(rows) != 3 || len(i.bad) != 2 {
+		t.Errorf("rows %q and dead letters %q, want 3 and 2", rows, i.bad)
+	}
+	i.commit()
+	i.want(answer, "200"+reply)
+	i.want(i.post(body, headers...), "200"+reply) // a duplicate needs no commit
 }

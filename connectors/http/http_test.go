@@ -40,7 +40,8 @@ type inbox struct {
 	reader  connectors.Reader
 	schema  *arrow.Schema
 	at      connectors.Position
-	unknown map[string]int64 // of the last chunk
+	unknown map[string]int64       // of the last chunk
+	bad     []connectors.BadRecord // likewise
 }
 
 func open(t *testing.T, s sabothttp.Source) *inbox {
@@ -90,7 +91,7 @@ func (i *inbox) read(n int) (rows []string) {
 			rows = append(rows, c.Rows.Column(0).ValueStr(r)+" "+c.Rows.Column(1).ValueStr(r)+" "+c.Rows.Column(2).ValueStr(r))
 		}
 		c.Rows.Release()
-		i.at, i.unknown = c.After, c.Unknown
+		i.at, i.unknown, i.bad = c.After, c.Unknown, c.Bad
 	}
 	return rows
 }
@@ -184,9 +185,9 @@ func TestRefusals(t *testing.T) {
 	i.want(i.post(`{}`), "401")
 	i.want(i.post(`{"shop":"a","cents":"many"}`, auth...), `400 object 1: column "cents": "many" is not a valid int64`)
 	i.want(i.post(`[{"shop":"a","cents":1},7]`, auth...), "400 object 2: it is not a JSON object")
-	i.want(i.post(`{"shop":`, auth...), "400 the body is not valid JSON")
+	i.want(i.post(`{"shop":`, auth...), "400 object 1: it is not valid JSON")
 	i.want(i.post(``, auth...), "400 the body is empty")
-	i.want(i.post(strings.Repeat(`{"shop":"a"}`, 11), auth...), "413 the body has 11 objects")
+	i.want(i.post(strings.Repeat(oneOrder, 11), auth...), "413 the body has more than 10 objects")
 	i.want(i.post(strings.Repeat(" ", 501), auth...), "413 the body has more than 500 bytes")
 	answer := i.post(`{"shop":"b","cents":2}`, auth...)
 	if got := i.read(1); got[0] != "b 2 (null)" {

@@ -54,7 +54,7 @@ func TestTooManyIDsCauseBackpressure(t *testing.T) {
 	b := Source{}.newInbox(connectors.Env{}, arrow.NewSchema(nil, nil))
 	fill(b.ids, maxIDs)
 	for id, want := range map[string]error{"0": nil, "new": errIDs} {
-		if r, err := b.accept(t.Context(), id, []byte("{}"), &reservation{}); r != nil || !errors.Is(err, want) {
+		if r, err := b.accept(t.Context(), id, b.payloadOf([]byte("{}")), &reservation{}); r != nil || !errors.Is(err, want) {
 			t.Errorf("id %q: got %v, %v, want no request and the error %v", id, r, err, want)
 		}
 	}

@@ -1,6 +1,7 @@
 package http
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -25,14 +26,15 @@ var wall = clock.Real()
 // inbox holds requests from arrival until commit. It implements connectors.Reader, except Close.
 type inbox struct {
 	schema   *arrow.Schema
-	maxRows  int // per chunk, and so per request
+	maxRows  int // per chunk, and so per request unless it is a batch
 	metadata []formats.Column
-	json     bool // a body may have several objects
+	batches  bool // every payload is a batch
 	log      *slog.Logger
 
 	mu       sync.Mutex
 	wake     func()
 	closed   bool
+	unpack   *messaging.Unpacker
 	decoder  formats.Decoder
 	build    *batch.Builder // rows of the buffered requests
 	count    int            // rows in build
@@ -52,7 +54,7 @@ type request struct {
 	number int64
 	id     digest // zero if the request has none
 	rows   int
-	bad    []connectors.BadRecord // instead of rows
+	bad    []connectors.BadRecord
 	since  time.Time
 	done   chan struct{} // closed when the outcome is known
 	ok     bool          // the rows are committed
@@ -67,10 +69,25 @@ type chunk struct {
 	last    int64
 }
 
+// payload is the content of a request.
+type payload struct {
+	messages [][]byte
+	// In a batch, the records are unrelated and the sender cannot repair them. A bad record becomes
+	// a dead letter instead of failing the request, and only memory limits the number of rows.
+	batch bool
+}
+
+func (b *inbox) payloadOf(body []byte) payload {
+	if body == nil {
+		body = []byte{} // not a tombstone
+	}
+	return payload{[][]byte{body}, b.batches}
+}
+
 // accept adds a request's rows atomically, and resizes the reservation to fit them. For a duplicate
 // id it returns the original request, or nil if that is committed. Lambda events pass a nil
 // reservation, because they are already in memory.
-func (b *inbox) accept(ctx context.Context, id string, body []byte, memory *reservation) (*request, error) {
+func (b *inbox) accept(ctx context.Context, id string, p payload, memory *reservation) (*request, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -90,7 +107,8 @@ func (b *inbox) accept(ctx context.Context, id string, body []byte, memory *rese
 		b.warned = true
 		return nil, errIDs
 	}
-	rows, err := b.decode(ctx, id, body, now, memory)
+	r := &request{since: now}
+	err := b.decode(ctx, id, p, r, memory)
 	unknown := formats.TakeUnknown(b.decoder)
 	if err != nil {
 		b.build.Truncate(b.count)
@@ -99,46 +117,67 @@ func (b *inbox) accept(ctx context.Context, id string, body []byte, memory *rese
 	for name, n := range unknown {
 		b.unknown[name] += n
 	}
-	b.count += rows
-	return b.add(id, &request{rows: rows, since: now}), nil
+	b.count += r.rows
+	return b.add(id, r), nil
 }
 
-// decode appends the rows of a body to the builder and returns their number. The caller holds the
+// decode appends the rows of a payload to the builder, and counts them in r. The caller holds the
 // lock, and truncates the builder after an error.
-func (b *inbox) decode(ctx context.Context, id string, body []byte, now time.Time, memory *reservation) (int, error) {
-	messages := [][]byte{body}
-	if b.json {
-		var err error
-		if messages, err = splitJSON(body, b.maxRows); err != nil {
-			return 0, err
-		}
+func (b *inbox) decode(ctx context.Context, id string, p payload, r *request, memory *reservation) error {
+	defer b.unpack.Reset(nil, 0) // releases the message
+	limit := int64(maxBudget)
+	if memory != nil {
+		limit = memory.budget.limit
 	}
-	before, size := b.build.StringBytes(), int64(0)
-	for i, m := range messages {
-		if err := b.decoder.Decode(ctx, b.build, m); err != nil {
-			return 0, fmt.Errorf("object %d: %w", i+1, err)
-		}
-		for _, c := range b.metadata {
-			switch {
-			case c.Name == ReceivedColumn:
-				b.build.AppendInt(c.At, now.UnixMicro())
-			case id != "":
-				b.build.AppendString(c.At, id)
+	before, raw, size := b.build.StringBytes(), 0, int64(0)
+	appendRow := func(record []byte) error { return b.appendRow(ctx, record, id, r.since) }
+	for i, m := range p.messages {
+		for b.unpack.Reset(m, 0); b.unpack.More(); {
+			record, err := b.unpack.Next(b.build, appendRow)
+			switch bad := formats.AsBad(err); {
+			case bad != nil && p.batch:
+				letter := bad.Record(record, b.unpack.Locate(fmt.Sprintf("request %.100q, message %d", id, i+1)))
+				r.bad, raw = append(r.bad, letter), raw+len(letter.Raw)+badRecordBytes
+			case bad != nil && len(bytes.TrimSpace(m)) == 0:
+				return refusal(http.StatusBadRequest, "the body is empty: send one row, or several")
+			case err != nil:
+				return fmt.Errorf("object %d: %w", r.rows+1, err)
+			case r.rows == b.maxRows && !p.batch:
+				return refusal(http.StatusRequestEntityTooLarge, "the body has more than %d objects", b.maxRows)
 			default:
-				b.build.AppendNull(c.At)
+				r.rows++
 			}
-		}
-		// Rows can be far larger than the body: even {} fills every column and repeats the id.
-		size = int64(b.build.StringBytes() - before + 8*(i+1)*b.schema.NumFields())
-		if memory != nil && size > memory.budget.limit {
-			return 0, refusal(http.StatusRequestEntityTooLarge,
-				"the rows need more than %d bytes: send smaller requests, or raise --memory", memory.budget.limit)
+			// Rows can be far larger than the body: even {} fills every column and repeats the id.
+			if size = int64(b.build.StringBytes() - before + raw + 8*r.rows*b.schema.NumFields()); size > limit {
+				return refusal(http.StatusRequestEntityTooLarge,
+					"the rows need more than %d bytes: send smaller requests, or raise --memory", limit)
+			}
 		}
 	}
 	if memory != nil && !memory.resize(size) {
-		return 0, errFull
+		return errFull
 	}
-	return len(messages), nil
+	return nil
+}
+
+// badRecordBytes estimates the size of a dead letter without its raw data.
+const badRecordBytes = 512
+
+func (b *inbox) appendRow(ctx context.Context, record []byte, id string, received time.Time) error {
+	if err := b.decoder.Decode(ctx, b.build, record); err != nil {
+		return err
+	}
+	for _, c := range b.metadata {
+		switch {
+		case c.Name == ReceivedColumn:
+			b.build.AppendInt(c.At, received.UnixMicro())
+		case id != "":
+			b.build.AppendString(c.At, id)
+		default:
+			b.build.AppendNull(c.At)
+		}
+	}
+	return nil
 }
 
 // duplicate reports whether an id was already accepted, and returns its request if that is still

@@ -16,6 +16,8 @@ func decodeSource(v option.Value) connectors.Source {
 		"listen":       &s.Listen,
 		"path":         &s.Path,
 		"format":       &s.Format,
+		"records":      &s.Records,
+		"compression":  (*string)(&s.Compression),
 		"columns":      &s.Schema,
 		"token_file":   &s.TokenFile,
 		"cert_file":    &s.CertFile,

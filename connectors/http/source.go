@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/compression"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
@@ -29,14 +30,18 @@ const (
 
 // Source receives rows from POST requests. It has one split, so only one worker listens.
 type Source struct {
-	Listen    string         // such as 127.0.0.1:8080 or :8080; ignored on Lambda
-	Path      string         // defaults to /
-	Format    formats.Format // body format; defaults to JSON
-	Schema    *arrow.Schema  // defaults to the fields of Like, then to the format's schema
-	Like      any            // a struct, or a pointer to one, whose fields are the columns
-	TokenFile string         // optional; holds the bearer token that requests must carry
-	CertFile  string         // PEM certificate chain; enables TLS
-	KeyFile   string         // the certificate's key
+	Listen string         // such as 127.0.0.1:8080 or :8080; ignored on Lambda
+	Path   string         // defaults to /
+	Format formats.Format // body format; defaults to JSON
+	Schema *arrow.Schema  // defaults to the fields of Like, then to the format's schema
+	Like   any            // a struct, or a pointer to one, whose fields are the columns
+	// Records is the dotted path of the array in each JSON document whose elements are the rows.
+	Records string
+	// Compression is the codec of each message. By default, it is detected for text formats only.
+	Compression compression.Codec
+	TokenFile   string // optional; holds the bearer token that requests must carry
+	CertFile    string // PEM certificate chain; enables TLS
+	KeyFile     string // the certificate's key
 	// IDHeader names the request id header. It defaults to Idempotency-Key, then Webhook-Id.
 	IDHeader string
 	// IDRetention is the deduplication window, 15 minutes by default. The source accepts at most
@@ -53,6 +58,10 @@ func (s Source) Identity() string { return "http inbox " + s.path() }
 func (s Source) path() string { return cmp.Or(s.Path, "/") }
 
 func (s Source) format() formats.Format { return messaging.OrJSON(s.Format) }
+
+func (s Source) framing() messaging.Framing {
+	return messaging.Framing{Format: s.format(), Records: s.Records, Compression: s.Compression}
+}
 
 func invalid(format string, args ...any) error {
 	return sabot.WithKind(sabot.Invalid, fmt.Errorf(format, args...))
@@ -87,7 +96,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 		bad = append(bad, invalid("TLS needs both a certificate and its key"))
 	}
 	_, err := secret.Read(s.TokenFile)
-	if err := errors.Join(append(bad, err, s.format().Validate())...); err != nil {
+	if err := errors.Join(append(bad, err, s.format().Validate(), s.framing().Validate())...); err != nil {
 		return nil, nil, sabot.WithKind(sabot.Invalid, err)
 	}
 	schema, err := s.input().Describe(ctx, env.Known)
@@ -132,11 +141,13 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 }
 
 func (s Source) newInbox(env connectors.Env, schema *arrow.Schema) *inbox {
-	_, isJSON := s.format().(formats.JSON)
+	framing := s.framing()
+	framing.Limit = int(cmp.Or(s.MaxBody, defaultBody))
 	return &inbox{
 		schema:  schema,
 		maxRows: cmp.Or(env.MaxRows, 8192),
-		json:    isJSON,
+		unpack:  framing.NewUnpacker(),
+		batches: s.Records != "",
 		log:     cmp.Or(env.Log, slog.New(slog.DiscardHandler)),
 		build:   batch.NewBuilder(schema),
 		ids:     newIDLog(cmp.Or(s.IDRetention, defaultRetention), wall.Now()),

@@ -103,7 +103,7 @@ func newDecoder(ctx context.Context, format formats.Format, topic formats.Topic,
 			return nil, err
 		}
 	}
-	if len(value) > 0 {
+	if _, counts := format.(formats.JSON); len(value) > 0 || counts { // a JSON value may hold several rows
 		d.value, err = format.NewDecoder(ctx, topic, value)
 	}
 	return d, err

@@ -16,17 +16,19 @@ func Connector() option.Connector {
 func decodeSource(v option.Value) connectors.Source {
 	var s Source
 	v.Decode(option.Fields{
-		"brokers":    &s.Brokers,
-		"tls":        func(v option.Value) { s.TLS = decodeTLS(v) },
-		"sasl":       func(v option.Value) { s.SASL = decodeSASL(v) },
-		"topic":      &s.Topic,
-		"pattern":    &s.Pattern,
-		"format":     &s.Format,
-		"columns":    &s.Schema,
-		"group":      &s.Group,
-		"discover":   &s.DiscoverEvery,
-		"start":      func(v option.Value) { s.Start = decodeStart(v) },
-		"tombstones": func(v option.Value) { s.SkipTombstones = v.OneOf("rows", "skip") == "skip" },
+		"brokers":     &s.Brokers,
+		"tls":         func(v option.Value) { s.TLS = decodeTLS(v) },
+		"sasl":        func(v option.Value) { s.SASL = decodeSASL(v) },
+		"topic":       &s.Topic,
+		"pattern":     &s.Pattern,
+		"format":      &s.Format,
+		"records":     &s.Records,
+		"compression": (*string)(&s.Compression),
+		"columns":     &s.Schema,
+		"group":       &s.Group,
+		"discover":    &s.DiscoverEvery,
+		"start":       func(v option.Value) { s.Start = decodeStart(v) },
+		"tombstones":  func(v option.Value) { s.SkipTombstones = v.OneOf("rows", "skip") == "skip" },
 		"isolation": func(v option.Value) {
 			s.Uncommitted = v.OneOf("read_committed", "read_uncommitted") == "read_uncommitted"
 		},

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -30,17 +29,20 @@ func position(offset int64, epoch int32) connectors.Position {
 	return connectors.Position(strconv.FormatInt(offset, 10) + "/" + strconv.FormatInt(int64(epoch), 10))
 }
 
-func parsePosition(at connectors.Position) (offset int64, epoch int32, err error) {
+// parsePosition is the inverse of position. If the next record is partly read, a third number counts
+// the rows and dead letters that were taken from it.
+func parsePosition(at connectors.Position) (offset int64, epoch int32, taken int, err error) {
 	if at == "" {
-		return 0, -1, nil
+		return 0, -1, 0, nil
 	}
-	first, second, _ := strings.Cut(string(at), "/")
-	offset, err = strconv.ParseInt(first, 10, 64)
-	e, err2 := strconv.ParseInt(second, 10, 32)
-	if err = errors.Join(err, err2); err != nil || offset < 0 {
-		return 0, 0, sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid position %q of a Kafka partition", at))
+	text := string(at)
+	if strings.Count(text, "/") == 1 {
+		text += "/0"
 	}
-	return offset, int32(e), nil
+	if _, err := fmt.Sscanf(text, "%d/%d/%d\n", &offset, &epoch, &taken); err != nil || offset < 0 {
+		return 0, 0, 0, sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid position %q of a Kafka partition", at))
+	}
+	return offset, epoch, taken, nil
 }
 
 // reader reads one partition. Decompression and decoding happen in Read, on the lane's goroutine.
@@ -52,13 +54,16 @@ type reader struct {
 
 	schema     *arrow.Schema
 	build      *batch.Builder
+	unpack     *messaging.Unpacker
 	decode     *decoder
 	decompress *decompressor
 	maxRows    int
 	skipNull   bool // skip tombstones
 
 	records *records     // data taken from the fetcher; nil: none
+	current record       // the record in unpack
 	offset  atomic.Int64 // of the next record
+	taken   int          // rows and dead letters already read from it
 	epoch   int32        // leader epoch of the record before it
 	ms      atomic.Int64 // timestamp of the last record; 0: none has been read
 }
@@ -77,9 +82,12 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	}
 	var chunk connectors.Chunk
 	rows, raw := 0, 0 // raw counts the bytes of bad records
-	var rec record
+	decode := func(value []byte) error {
+		r.current.value = value
+		return r.decode.append(ctx, r.build, &r.current)
+	}
 	for rows+len(chunk.Bad) < r.maxRows && r.build.StringBytes()+raw < batch.MaxBytes {
-		ok, err := r.next(&rec)
+		ok, err := r.next()
 		if err != nil && rows+len(chunk.Bad) > 0 {
 			break // the next call returns the error again
 		}
@@ -89,36 +97,37 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		if !ok {
 			break
 		}
-		if rec.value == nil && r.skipNull {
-			continue
-		}
-		// A record that fails to decode becomes a dead letter. Roll back its partial row.
-		err = r.decode.append(ctx, r.build, &rec)
-		if bad := formats.AsBad(err); bad != nil {
-			r.build.Truncate(rows)
-			where := fmt.Sprintf("partition %d, offset %d", r.partition.number, rec.offset)
-			chunk.Bad = append(chunk.Bad, bad.Record(rec.value, where))
-			raw += len(rec.value)
-			continue
-		}
-		if err != nil {
+		if value, err := r.unpack.Next(r.build, decode); err == nil {
+			rows++
+		} else if bad := formats.AsBad(err); bad != nil {
+			where := fmt.Sprintf("partition %d, offset %d", r.partition.number, r.current.offset)
+			chunk.Bad = append(chunk.Bad, bad.Record(value, r.unpack.Locate(where)))
+			raw += len(value)
+		} else {
 			return connectors.Chunk{}, r.wrap(err)
 		}
-		r.ms.Store(rec.ms)
-		rows++
+		if r.unpack.More() {
+			r.offset.Store(r.current.offset)
+			r.taken = r.unpack.Taken
+		} else {
+			r.advance()
+		}
 	}
 	// The position advances even without rows, for example past transaction markers.
-	chunk.After = position(r.offset.Load(), r.epoch)
+	if chunk.After = position(r.offset.Load(), r.epoch); r.taken > 0 {
+		chunk.After += connectors.Position("/" + strconv.Itoa(r.taken))
+	}
 	chunk.Unknown = formats.TakeUnknown(r.decode.value)
 	if rows > 0 {
+		r.ms.Store(r.current.ms)
 		chunk.Rows = messaging.Record(r.schema, r.build, rows)
 	}
 	return chunk, nil
 }
 
-// next reads a record, or returns false if none is queued.
-func (r *reader) next(rec *record) (bool, error) {
-	for {
+// next makes sure that the unpacker has a row, or returns false if no record is queued.
+func (r *reader) next() (bool, error) {
+	for !r.unpack.More() {
 		if r.records == nil {
 			data, ok, err := r.fetcher.take(r.partition)
 			if !ok {
@@ -126,18 +135,33 @@ func (r *reader) next(rec *record) (bool, error) {
 			}
 			r.records = newRecords(data, r.decompress)
 		}
-		ok, err := r.records.next(rec)
+		ok, err := r.records.next(&r.current)
 		if err != nil {
 			return false, err
 		}
-		if r.records.at != r.offset.Load() {
-			r.offset.Store(r.records.at)
-			r.epoch = r.records.epoch
+		if ok && (r.current.value != nil || !r.skipNull) {
+			// After a gap, the earlier epoch may not reach this offset, and a partly read record has
+			// been compacted away.
+			if r.current.offset != r.offset.Load() {
+				r.epoch, r.taken = r.records.epoch, 0
+			}
+			r.unpack.Reset(r.current.value, r.taken)
 		}
-		if ok {
-			return true, nil
+		if !r.unpack.More() {
+			r.advance()
 		}
-		r.records = nil
+		if !ok {
+			r.records = nil
+		}
+	}
+	return true, nil
+}
+
+// advance moves the position past the records that the iterator has returned or skipped.
+func (r *reader) advance() {
+	if r.records.at != r.offset.Load() {
+		r.offset.Store(r.records.at)
+		r.epoch, r.taken = r.records.epoch, 0
 	}
 }
 
@@ -168,7 +192,7 @@ func (r *reader) Outage() (since time.Time, err error) { return r.fetcher.outage
 
 // Committed implements connectors.CommitListener.
 func (r *reader) Committed(at connectors.Position) {
-	if offset, _, err := parsePosition(at); err == nil && at != "" {
+	if offset, _, _, err := parsePosition(at); err == nil && at != "" {
 		r.fetcher.group.commit(r.partition.topic, r.partition.number, offset)
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/compression"
 )
 
 // Source reads the records of one or more topics. Each partition is a split.
@@ -38,6 +39,10 @@ type Source struct {
 	Format formats.Format // value format; defaults to JSON
 	Schema *arrow.Schema  // defaults to the fields of Like, then to the format's schema
 	Like   any            // a struct, or a pointer to one, whose fields are the columns
+	// Records is the dotted path of the array in each JSON document whose elements are the rows.
+	Records string
+	// Compression is the codec of each message. By default, it is detected for text formats only.
+	Compression compression.Codec
 
 	Start          Start         // where a new run begins; the zero value is Earliest
 	Uncommitted    bool          // also read open and aborted transactions
@@ -52,6 +57,10 @@ const startTimeout = 15 * time.Second
 func (s Source) connection() connection { return connection{s.Brokers, s.TLS, s.SASL} }
 
 func (s Source) format() formats.Format { return messaging.OrJSON(s.Format) }
+
+func (s Source) framing() messaging.Framing {
+	return messaging.Framing{Format: s.format(), Records: s.Records, Compression: s.Compression}
+}
 
 // Identity implements connectors.Identifier. Brokers may change: topic ids identify the cluster.
 func (s Source) Identity() string { return "kafka " + cmp.Or(s.Topic, "/"+s.Pattern+"/") }
@@ -76,7 +85,7 @@ func (s Source) validate() (problems []string) {
 	}
 	_, _, columns := splitColumns(schema)
 	problems = append(problems, columns...)
-	if err := s.format().Validate(); err != nil {
+	if err := errors.Join(s.format().Validate(), s.framing().Validate()); err != nil {
 		problems = append(problems, err.Error())
 	}
 	return problems
@@ -289,7 +298,7 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	if err != nil {
 		return nil, err
 	}
-	offset, epoch, err := parsePosition(cmp.Or(at, split.Start))
+	offset, epoch, taken, err := parsePosition(cmp.Or(at, split.Start))
 	if err != nil {
 		return nil, err
 	}
@@ -307,6 +316,8 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 		maxRows:    cmp.Or(env.MaxRows, defaultRows),
 		skipNull:   s.SkipTombstones,
 		epoch:      epoch,
+		taken:      taken,
+		unpack:     s.framing().NewUnpacker(),
 	}
 	r.offset.Store(offset)
 	// Offsets are meaningless in a recreated topic.
@@ -317,7 +328,7 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	}
 	if err == nil {
 		value, _, _ := splitColumns(schema)
-		messages := formats.Topic{Name: topic, Columns: value, Known: env.Columns}
+		messages := formats.Topic{Name: topic, Columns: value, Known: env.Columns, Described: env.Described}
 		r.decode, err = newDecoder(ctx, s.format(), messages, number, schema)
 	}
 	if err != nil {

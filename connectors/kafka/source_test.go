@@ -1,6 +1,8 @@
 package kafka_test
 
 import (
+	"bytes"
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -333,5 +335,42 @@ func TestCommittedOffsetsAreVisible(t *testing.T) {
 		return g != nil && g.Commits["orders"][0].Offset == 10
 	}); err != nil {
 		t.Errorf("group sabot-job has %+v: %v", c.GroupInfo("sabot-job"), err)
+	}
+}
+
+// A reader resumes between any two rows of a record.
+func TestBatchedMessages(t *testing.T) {
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	w.Write([]byte(`[{"id":3},{"id":"bad"},{"id":4}]`))
+	w.Close()
+	c := cluster(t, 1)
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.DefaultProduceTopic("orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for _, value := range []string{`{"id":1}{"id":2}`, `[]`, packed.String(), packed.String()[:20], `{"id":5}`} {
+		if err := client.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Schema: numbers}
+	schema, splits, err := s.Describe(t.Context(), env)
+	if err != nil {
+		t.Fatal(err)
+	}
+	one, at := env, connectors.Position("")
+	one.MaxRows = 1
+	for want := int64(1); want <= 5; want++ {
+		r, err := s.Open(t.Context(), one, schema, splits[0], at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []int64
+		if got, at = ids(t, r, 1); len(got) != 1 || got[0] != want {
+			t.Errorf("rows %v before %q, want %d", got, at, want)
+		}
+		r.Close()
 	}
 }

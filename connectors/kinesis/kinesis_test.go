@@ -1,6 +1,8 @@
 package kinesis
 
 import (
+	"bytes"
+	"compress/gzip"
 	"context"
 	"crypto/md5"
 	"encoding/json"
@@ -439,4 +441,24 @@ func TestUnknownFieldsAreNamed(t *testing.T) {
 		t.Fatalf("unknown fields: %v, %v", c.Unknown, err)
 	}
 	c.Rows.Release()
+}
+
+func TestCloudWatchLogs(t *testing.T) {
+	s := newStream(t, "cloudwatch", 1)
+	for _, kind := range []string{"DATA", "CONTROL", "DATA"} {
+		var packed bytes.Buffer
+		w := gzip.NewWriter(&packed)
+		fmt.Fprintf(w, `{"messageType":"%s_MESSAGE","logEvents":[{"n":1},{"n":2}]}`, kind)
+		w.Close()
+		s.put("k", packed.Bytes())
+	}
+	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
+	b := array.NewRecordBuilder(memory.DefaultAllocator, schema)
+	defer b.Release()
+	b.Field(0).(*array.Int64Builder).AppendValues([]int64{1, 2, 1, 2}, nil)
+	want := b.NewRecordBatch()
+	defer want.Release()
+	source := s.source()
+	source.Records = "logEvents"
+	conntest.Source(t, func() connectors.Source { return plainSource{source} }, want)
 }

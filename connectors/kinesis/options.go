@@ -15,15 +15,17 @@ func Connector() option.Connector {
 func decodeSource(v option.Value) connectors.Source {
 	var s Source
 	v.Decode(option.Fields{
-		"stream":   &s.Stream,
-		"region":   &s.Region,
-		"endpoint": &s.Endpoint,
-		"format":   &s.Format,
-		"columns":  &s.Schema,
-		"start":    &s.Start,
-		"poll":     &s.Poll,
-		"fan_out":  &s.Consumer, // true, false or the consumer's name
-		"create":   &s.Create,
+		"stream":      &s.Stream,
+		"region":      &s.Region,
+		"endpoint":    &s.Endpoint,
+		"format":      &s.Format,
+		"records":     &s.Records,
+		"compression": (*string)(&s.Compression),
+		"columns":     &s.Schema,
+		"start":       &s.Start,
+		"poll":        &s.Poll,
+		"fan_out":     &s.Consumer, // true, false or the consumer's name
+		"create":      &s.Create,
 	})
 	s.FanOut = s.Consumer != ""
 	if on, err := strconv.ParseBool(s.Consumer); err == nil {

@@ -11,10 +11,11 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// position is encoded as "SEQUENCE/PART/START/UNTIL", with times in Unix milliseconds.
+// position is encoded as "SEQUENCE/PART/START/UNTIL[/TAKEN]", with times in Unix milliseconds.
 type position struct {
 	sequence string // the last fully read record, or ""
 	part     int    // messages already read from the next record
+	taken    int    // rows and dead letters already read from the next message
 	start    int64  // start time if there is no sequence; 0 is the trim horizon
 	// until is the arrival time up to which all records were read, or 0. Comparing it with the
 	// retention period detects data loss.
@@ -22,7 +23,11 @@ type position struct {
 }
 
 func (p position) encode() connectors.Position {
-	return connectors.Position(fmt.Sprintf("%s/%d/%d/%d", p.sequence, p.part, p.start, p.until))
+	at := fmt.Sprintf("%s/%d/%d/%d", p.sequence, p.part, p.start, p.until)
+	if p.taken > 0 {
+		at += fmt.Sprintf("/%d", p.taken)
+	}
+	return connectors.Position(at)
 }
 
 func decodePosition(at connectors.Position) (p position, err error) {
@@ -30,8 +35,10 @@ func decodePosition(at connectors.Position) (p position, err error) {
 		return p, nil
 	}
 	sequence, numbers, _ := strings.Cut(string(at), "/")
-	p.sequence = sequence
-	if _, err := fmt.Sscanf(numbers, "%d/%d/%d\n", &p.part, &p.start, &p.until); err != nil {
+	if p.sequence = sequence; strings.Count(numbers, "/") == 2 {
+		numbers += "/0"
+	}
+	if _, err := fmt.Sscanf(numbers, "%d/%d/%d/%d\n", &p.part, &p.start, &p.until, &p.taken); err != nil {
 		return p, sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid position %q of a Kinesis shard", at))
 	}
 	return p, nil

@@ -27,6 +27,7 @@ type reader struct {
 	hashes   hashRange
 	schema   *arrow.Schema
 	build    *batch.Builder
+	unpack   *messaging.Unpacker
 	decoder  formats.Decoder
 	metadata []formats.Column // columns that the reader fills itself
 	maxRows  int
@@ -59,9 +60,9 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		return connectors.Chunk{}, err
 	}
 	var c connectors.Chunk
-	rows, moved := 0, false
+	rows, raw, moved := 0, 0, false // raw counts the bytes of bad records
 	// Once the position has moved, errors are deferred to the next call so that no rows are lost.
-	for rows+len(c.Bad) < r.maxRows && r.build.StringBytes() < maxChunkBytes {
+	for rows+len(c.Bad) < r.maxRows && r.build.StringBytes()+raw < maxChunkBytes {
 		if r.record == nil {
 			record, err := r.fetcher.next()
 			if err != nil && !moved {
@@ -73,24 +74,24 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 			r.record, r.messages = record, deaggregate(r.messages[:0], aws.ToString(record.PartitionKey), record.Data,
 				r.hashes)
 		}
-		if r.at.part < len(r.messages) {
-			m := r.messages[r.at.part]
-			err := r.decode(ctx, m)
-			bad := formats.AsBad(err)
-			if err != nil {
-				r.build.Truncate(rows)
-			}
-			switch {
+		if !r.unpack.More() && r.at.part < len(r.messages) {
+			r.unpack.Reset(r.messages[r.at.part].data, r.at.taken)
+		}
+		if r.unpack.More() {
+			data, err := r.unpack.Next(r.build, func(data []byte) error { return r.decode(ctx, data) })
+			switch bad := formats.AsBad(err); {
 			case err == nil:
 				rows++
 			case bad != nil:
-				c.Bad = append(c.Bad, bad.Record(m.data, r.place()))
+				c.Bad, raw = append(c.Bad, bad.Record(data, r.unpack.Locate(r.place()))), raw+len(data)
 			case !moved:
 				return connectors.Chunk{}, fmt.Errorf("decode %s: %w", r.place(), err)
 			default: // the next call decodes it again
 				return r.chunk(c, rows), nil
 			}
-			r.at.part++
+		}
+		if r.at.taken = r.unpack.Taken; !r.unpack.More() {
+			r.at.part, r.at.taken = r.at.part+1, 0
 		}
 		moved = true
 		if r.at.part >= len(r.messages) {
@@ -126,14 +127,14 @@ func (r *reader) place() string {
 		r.fetcher.shard)
 }
 
-func (r *reader) decode(ctx context.Context, m message) error {
-	if err := r.decoder.Decode(ctx, r.build, m.data); err != nil {
+func (r *reader) decode(ctx context.Context, data []byte) error {
+	if err := r.decoder.Decode(ctx, r.build, data); err != nil {
 		return err
 	}
 	for _, c := range r.metadata {
 		switch c.Name {
 		case KeyColumn:
-			r.build.AppendString(c.At, m.key)
+			r.build.AppendString(c.At, r.messages[r.at.part].key)
 		case TimestampColumn:
 			r.build.AppendInt(c.At, aws.ToTime(r.record.ApproximateArrivalTimestamp).UnixMicro())
 		case ShardColumn:

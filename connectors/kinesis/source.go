@@ -3,6 +3,7 @@ package kinesis
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/compression"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -37,6 +39,10 @@ type Source struct {
 	Format   formats.Format // defaults to JSON
 	Schema   *arrow.Schema  // defaults to the fields of Like, then to the format's schema
 	Like     any            // a struct, or a pointer to one, whose fields are the columns
+	// Records is the dotted path of the array in each JSON document whose elements are the rows.
+	Records string
+	// Compression is the codec of each message. By default, it is detected for text formats only.
+	Compression compression.Codec
 	// Start is where a new run begins: Earliest (the default), Latest or an RFC 3339 time.
 	Start string
 	Poll  time.Duration // poll interval of an idle shard; defaults to 500 ms
@@ -61,6 +67,10 @@ func (s Source) stream() stream { return stream{s.Stream, s.Region, s.Endpoint} 
 func (s Source) Identity() string { return "kinesis " + s.Stream }
 
 func (s Source) format() formats.Format { return messaging.OrJSON(s.Format) }
+
+func (s Source) framing() messaging.Framing {
+	return messaging.Framing{Format: s.format(), Records: s.Records, Compression: s.Compression}
+}
 
 func (s Source) input() messaging.Input {
 	return messaging.Input{
@@ -113,7 +123,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 			"a consumer is only used with fan_out (FanOut in Go): enable it, or remove the consumer options")
 	}
 	schema, err := s.input().Describe(ctx, env.Known)
-	if err != nil {
+	if err = errors.Join(err, s.framing().Validate()); err != nil {
 		return nil, nil, err
 	}
 	splits, retention, err := s.shards(ctx)
@@ -241,6 +251,7 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	r := &reader{
 		fetcher:  f,
 		hashes:   hashes,
+		unpack:   s.framing().NewUnpacker(),
 		schema:   schema,
 		build:    batch.NewBuilder(schema),
 		maxRows:  cmp.Or(env.MaxRows, 8192),

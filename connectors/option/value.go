@@ -133,17 +133,35 @@ func (v Value) character() rune {
 	return c
 }
 
-// Columns parses a mapping from column name to type name. All columns are nullable.
-func (v Value) Columns() *arrow.Schema {
-	var fields []arrow.Field
+// Columns parses a mapping from column name to type. A type is a name, a mapping for a struct, or a
+// list of one type for a list. All columns are nullable.
+func (v Value) Columns() *arrow.Schema { return arrow.NewSchema(v.fields(""), nil) }
+
+func (v Value) fields(prefix string) (fields []arrow.Field) {
 	for _, c := range v.Entries() {
-		if t := types.Named(c.Text()); t != nil {
-			fields = append(fields, arrow.Field{Name: c.Name, Type: t, Nullable: true})
-			continue
+		t := c.dataType(prefix + c.Name)
+		if prefix == "" && types.Depth(t) > types.MaxDepth {
+			c.Errorf("column %q is nested more than %d levels deep: declare its inner part as json", c.Name, types.MaxDepth)
 		}
-		c.Errorf("column %q: unknown type %q: use one of %s", c.Name, c.node.Text, types.AllNames())
+		fields = append(fields, arrow.Field{Name: c.Name, Type: t, Nullable: true})
 	}
-	return arrow.NewSchema(fields, nil)
+	return fields
+}
+
+func (v Value) dataType(path string) arrow.DataType {
+	switch n := v.node; {
+	case len(n.Entries) > 0:
+		return types.StructOf(v.fields(path + ".")...)
+	case len(n.Items) == 1:
+		return types.ListOf(v.decoder.Value(v.Name, n.Items[0]).dataType(path + "[]"))
+	case n.Kind == List || n.Kind == Mapping:
+		v.Errorf("column %q: write a list with one type, as in [string], and a struct as in {id: int64}", path)
+	case types.Named(n.Text) != nil:
+		return types.Named(n.Text)
+	default:
+		v.Errorf("column %q: unknown type %q: use one of %s", path, n.Text, types.AllNames())
+	}
+	return types.String
 }
 
 // Format decodes and validates a message format, such as json or {csv: {comma: ";"}}. It returns

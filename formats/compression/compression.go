@@ -84,7 +84,7 @@ func (c Codec) NewReader(r io.Reader, maxWindow int) (io.Reader, error) {
 	case Zstd:
 		return zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(uint64(maxWindow)))
 	case Zlib:
-		return zlib.NewReader(r)
+		return &zlibStreams{in: bufio.NewReader(r)}, nil
 	case LZ4:
 		return lz4.NewReader(r), nil
 	case Snappy:
@@ -165,4 +165,24 @@ func (d *Decompressor) layer(c Codec, message []byte) (out []byte, err error) {
 		return nil, fmt.Errorf("it is not valid %s data: %w", c, err)
 	}
 	return out, nil
+}
+
+// zlibStreams reads concatenated streams. Package zlib alone would ignore all but the first.
+type zlibStreams struct {
+	in      *bufio.Reader
+	current io.Reader
+}
+
+func (z *zlibStreams) Read(p []byte) (n int, err error) {
+	if z.current == nil {
+		if z.current, err = zlib.NewReader(z.in); err != nil {
+			return 0, err
+		}
+	}
+	if n, err = z.current.Read(p); err == io.EOF {
+		if _, err = z.in.Peek(1); err == nil {
+			z.current = nil
+		}
+	}
+	return n, err
 }

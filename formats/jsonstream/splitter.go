@@ -166,9 +166,15 @@ func (s *Splitter) element(in window, at int) Step {
 		return s.pass(in, at, at+1)
 	}
 	v := in.value(at, space, ",]{[")
+	// After a bad element, a document in the first column is the next line of JSON lines, even if it
+	// is bad as well.
+	nextLine := s.State == AfterBad && s.path != nil && at == 1 && in.data[0] == '\n' &&
+		jsontext.HasWord(in.data, at, `{"`+s.path[0]+`":`)
 	switch {
 	case v.incomplete:
 		return Step{}
+	case nextLine:
+		return s.truncated(at, Outside)
 	case v.err != nil:
 		s.State = AfterBad
 		return s.startSkip(in, at, skipper{err: v.err, nested: true})

@@ -1,4 +1,4 @@
-// Package messaging holds the code common to connectors that carry one row per message: Kafka,
+// Package messaging holds the code common to connectors that carry rows in messages: Kafka,
 // Kinesis and HTTP.
 package messaging
 
@@ -79,7 +79,7 @@ func (in Input) NewDecoder(ctx context.Context, env connectors.Env, schema *arro
 			columns = append(columns, c)
 		}
 	}
-	t.Known = env.Columns
+	t.Known, t.Described = env.Columns, env.Described
 	d, err = in.Format.NewDecoder(ctx, t, columns)
 	return d, metadata, err
 }
