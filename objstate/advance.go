@@ -17,6 +17,14 @@ func (t *TimedEntries) Advance(watermark base.Time, due func(slot, row uint32) e
 	return t.AdvanceHolding(watermark, due, func() error { return nil })
 }
 
+// Expire is Advance for a table whose rows only expire. It never reads the rows that are not in
+// memory. A table must use only one of the two methods.
+func (t *TimedEntries) Expire(watermark base.Time) {
+	t.k.begin()
+	t.discovered = base.NoTime                                    // evicted rows need no load
+	_ = t.fire(watermark, func(_, _ uint32) error { return nil }) // fails only if its callback does
+}
+
 // AdvanceHolding is like Advance, for an operator that keeps using key slots until release is
 // called. If release is nil, rows always arrive in time order, so all due keys must fit in memory.
 func (t *TimedEntries) AdvanceHolding(
@@ -35,7 +43,7 @@ func (t *TimedEntries) AdvanceHolding(
 	return t.fire(watermark, due)
 }
 
-// discover scans the periods that the watermark has entered, and schedules a keyDue event for each
+// discover scans the periods that the watermark has entered, and schedules a load for each
 // row of an unloaded key. If the due rows alone exceed the row budget, it falls back to sweep.
 func (t *TimedEntries) discover(watermark base.Time, due func(slot, row uint32) error, release func() error) error {
 	from, next := max(t.discovered, min(t.passed, base.EndOfTime-1)+1), min(watermark, base.EndOfTime-1)+1
@@ -149,10 +157,13 @@ func (t *TimedEntries) sweep(from, watermark base.Time, due func(slot, row uint3
 // keys are set aside meanwhile.
 func (t *TimedEntries) fireMissing(watermark base.Time, due func(slot, row uint32) error) error {
 	others := t.events
-	t.events = timers.NewSet()
+	t.events = newSchedule(timers.NewSet())
+	t.events.partial = true
 	t.k.read()
 	err := t.fire(watermark, due)
-	t.events.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { others.Add(x) })
+	t.events.loads.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { others.loads.Add(x) })
+	others.rows[rowDue].AddAll(t.events.rows[rowDue])
+	others.rows[rowExpired].AddAll(t.events.rows[rowExpired])
 	t.events = others
 	return err
 }

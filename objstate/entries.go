@@ -63,8 +63,26 @@ func slotOf(local []byte) uint32 { return binary.LittleEndian.Uint32(local) }
 // have just read, so a repeated lookup skips the index.
 func (e *Entries) seek(slot uint32, suffix []byte) {
 	if e.setProbe(slot, suffix) {
-		e.last = e.t.lookup(e.hash, e.local)
+		if !e.walk(slot) {
+			e.last = e.t.lookup(e.hash, e.local)
+		}
 	}
+}
+
+// maxWalk is the number of rows per key up to which a table needs no index.
+const maxWalk = 16
+
+// walk looks for the local key in the list of its key, and leaves the result in e.last. It reports
+// false if the index must be used instead. Timed rows come and go quickly and most keys have few,
+// so the index is built only once a lookup meets a long list.
+func (e *Entries) walk(slot uint32) bool {
+	if e.t.built || e.timed == nil || e.t.partial || e.Count(slot) > maxWalk {
+		return false
+	}
+	for e.last = e.First(slot); e.last != NoSlot && !e.t.keys.equal(e.last, e.local); {
+		e.last = e.Next(e.last)
+	}
+	return true
 }
 
 // setProbe sets the local key to look up, and reports whether it differs from the previous one.
@@ -114,7 +132,12 @@ func (e *Entries) Put(slot uint32, suffix []byte) (row uint32) {
 // the row dirty, so the caller must call Touch on a new row.
 func (e *Entries) Ensure(slot uint32, suffix []byte) (row uint32, fresh bool) {
 	if e.setProbe(slot, suffix) || e.last == NoSlot {
-		if e.last, fresh = e.t.upsert(e.hash, e.local); fresh {
+		if !e.walk(slot) {
+			e.last, fresh = e.t.upsert(e.hash, e.local)
+		} else if fresh = e.last == NoSlot; fresh {
+			e.last = e.t.insert(e.hash, e.local)
+		}
+		if fresh {
 			if e.link(e.last, slot); e.t.partial {
 				e.readRows()
 			}
@@ -243,18 +266,17 @@ func (e *Entries) Sweep(n int, expired func(row uint32) bool) {
 
 // link inserts a row into the list of its key, and takes a reference to the key.
 func (e *Entries) link(row, slot uint32) {
-	for int(slot) >= len(e.head) {
-		e.head, e.count = append(e.head, 0), append(e.count, 0)
+	if int(slot) >= len(e.head) {
+		e.head, e.count = extend(e.head, len(e.k.flags)), extend(e.count, len(e.k.flags))
 	}
-	for int(row) >= len(e.next) {
-		e.next, e.prev = append(e.next, 0), append(e.prev, 0)
+	if n := len(e.t.flags); int(row) >= len(e.next) {
+		if e.next, e.prev = extend(e.next, n), extend(e.prev, n); e.timed != nil {
+			e.timed.times, e.timed.pending = extend(e.timed.times, n), extend(e.timed.pending, n)
+		}
 	}
 	// Insert at the head. Timed rows are instead kept in descending time order.
 	before, after := link(0), e.head[slot]
 	if e.timed != nil {
-		for int(row) >= len(e.timed.times) {
-			e.timed.times = append(e.timed.times, 0)
-		}
 		e.timed.times[row] = SuffixTime(e.Suffix(row))
 		for at := e.timed.Time(row); after != 0 && e.timed.Time(uint32(after-1)) > at; {
 			before, after = after, e.next[after-1]
@@ -376,8 +398,14 @@ func (e *Entries) load(slot, row uint32, rows *segment.Rows, i int) {
 		e.unlink(row, slot)
 		e.t.drop(row)
 	case !deleted:
-		if e.last = e.t.loadRow(e.hash, e.local, rows, i); row == NoSlot {
+		if e.timed == nil && !e.t.built { // Add takes an unbuilt index to mean that no row was loaded
+			e.t.build()
+		}
+		if e.last = row; row == NoSlot {
+			e.last = e.t.insert(e.hash, e.local)
+			e.t.flags[e.last] = 0 // clear flagUnloaded
 			e.link(e.last, slot)
 		}
+		e.t.loadValues(e.last, rows, i)
 	}
 }

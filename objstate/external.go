@@ -62,13 +62,20 @@ func externalSuffix(dst []byte, at base.Time, number uint64) []byte {
 
 // addExternal copies the external rows into the frame. It runs on the encoding goroutine.
 func (f *Frame) addExternal() {
-	for _, get := range f.external {
-		r, before := get(), f.rows.Len()
+	// Reserve once, because each reservation copies the frame.
+	all, rows, keyBytes := make([]ExternalRows, len(f.external)), 0, 0
+	for i, get := range f.external {
+		if all[i] = get(); len(all[i].Rows) > 0 {
+			rows, keyBytes = rows+len(all[i].Rows), len(all[i].Keys.Bytes)/all[i].Keys.Len()
+		}
+	}
+	f.reserve(rows, 4+keyBytes+16)
+	for _, r := range all {
+		before := f.rows.Len()
 		if len(r.Rows) == 0 {
 			r.Release()
 			continue
 		}
-		f.reserve(len(r.Rows), 4+len(r.Keys.At(int(r.Rows[0])))+16)
 		slots, suffix := make([]uint32, len(r.Rows)), []byte(nil)
 		for i, k := range r.Rows {
 			slots[i] = uint32(i)

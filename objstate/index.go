@@ -16,7 +16,7 @@ type index struct {
 	built bool    // whether the pages are populated; see insert
 	keys  slotKeys
 	live  int
-	free  []uint32 // deleted slots, to be reused
+	free  freeSlots
 
 	prefetched entry // written by prefetch and never read
 }
@@ -92,9 +92,7 @@ func (x *index) upsert(hash uint64, key []byte) (slot uint32, fresh bool) {
 // allocSlot stores a key in a free slot. It does not update the pages.
 func (x *index) allocSlot(hash uint64, key []byte) (slot uint32) {
 	x.live++
-	if n := len(x.free); n > 0 {
-		slot = x.free[n-1]
-		x.free = x.free[:n-1]
+	if slot = x.free.take(); slot != NoSlot {
 		x.keys.set(slot, hash, key)
 		return slot
 	}
@@ -271,7 +269,7 @@ func (x *index) delete(slot uint32) {
 		x.page(hash).remove(entryOf(hash, slot))
 	}
 	x.live--
-	x.free = append(x.free, slot)
+	x.free.add(slot)
 	x.keys.drop(slot)
 }
 
@@ -295,7 +293,7 @@ func (x *index) bytes() (fixed, slots int64) {
 			fixed += 8 * int64(len(p.entries))
 		}
 	}
-	return fixed + 8*int64(len(x.dir)), x.keys.bytes() + 4*int64(cap(x.free))
+	return fixed + 8*int64(len(x.dir)), x.keys.bytes() + 12*int64(cap(x.free.words))
 }
 
 // reset removes all keys but keeps the memory for reuse.
@@ -307,5 +305,5 @@ func (x *index) reset() {
 		}
 	}
 	x.keys.reset()
-	x.free, x.live = x.free[:0], 0
+	x.free, x.live = freeSlots{}, 0
 }

@@ -210,7 +210,7 @@ func (k *Keys) Len() int {
 // ref records that an entry or timer refers to a key.
 func (k *Keys) ref(slot uint32) {
 	if int(slot) >= len(k.refs) {
-		k.refs = append(k.refs, make([]uint32, len(k.flags)-len(k.refs))...)
+		k.refs = extend(k.refs, len(k.flags))
 	}
 	k.refs[slot]++
 }
@@ -364,11 +364,7 @@ func (k *Keys) Check() error {
 			}
 		}
 		if e.timed != nil {
-			e.timed.events.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) {
-				if x.ID == keyDue {
-					refs[x.Slot]++
-				}
-			})
+			e.timed.events.loads.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { refs[x.Slot]++ })
 		}
 	}
 	for _, t := range k.timers {

@@ -293,6 +293,12 @@ func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slo
 		t.add(slot)
 		t.flags[slot] = 0 // clear flagUnloaded
 	}
+	t.loadValues(slot, rows, i)
+	return slot
+}
+
+// loadValues copies row i of a segment into a slot.
+func (t *Table) loadValues(slot uint32, rows *segment.Rows, i int) {
 	t.flags[slot] |= flagStored
 	for c := range t.Cols {
 		if t.packing != nil && c == len(t.Cols)-1 {
@@ -303,7 +309,6 @@ func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slo
 		}
 		t.Cols[c].Set(slot, &rows.Cols[c], i)
 	}
-	return slot
 }
 
 // applyTombstone discards the older version of a row that has just been loaded.

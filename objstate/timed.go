@@ -18,24 +18,80 @@ type TimedEntries struct {
 	// Stored rows before discovered have an event. Later rows get one when the watermark enters
 	// their period.
 	discovered base.Time
-	events     *timers.Set
+	events     *schedule
+	pending    []event     // by row
 	times      []base.Time // by row
 	postponed  []uint32    // rows with a stale suffix; may include deleted rows; see Postpone
 	external   ExternalLog // may be nil
 	suffix     []byte      // scratch
 }
 
-// Event kinds, used as timer IDs. Events with equal times fire in this order.
+// event is the next thing that happens to a row.
+type event uint8
+
 const (
-	rowDue     = iota // the row is due
-	keyDue            // the key is unloaded and has a due row
-	rowExpired        // the row has expired
+	noEvent event = iota
+	rowDue
+	rowExpired
 )
+
+// schedule orders the events of a table. At equal times, rows fire before keys are loaded, and
+// expire last.
+//
+// The wheels may hold canceled events. An event applies only if it agrees with the row's time and
+// with TimedEntries.pending, so canceling one takes no lookup.
+type schedule struct {
+	rows    [rowExpired + 1]*timers.Wheel // by event
+	loads   *timers.Set                   // unloaded keys that have a due row
+	partial bool                          // it covers only some keys; see fireMissing
+}
+
+func newSchedule(loads *timers.Set) *schedule {
+	return &schedule{rows: [...]*timers.Wheel{rowDue: {}, rowExpired: {}}, loads: loads}
+}
+
+// eventTime returns the time of a row's pending event.
+func (t *TimedEntries) eventTime(row uint32) base.Time {
+	if t.pending[row] == rowExpired {
+		return t.expiryTime(t.times[row])
+	}
+	return t.times[row]
+}
+
+// setEvent replaces the pending event of a row. It rebuilds the wheels once most of their events are
+// canceled.
+func (t *TimedEntries) setEvent(row uint32, e event) {
+	t.pending[row] = e
+	if w := t.events.rows[e]; w.Len() < 2*len(t.pending)+growSlots || t.events.partial {
+		w.Add(t.eventTime(row), row)
+		return
+	}
+	t.events = newSchedule(t.events.loads)
+	for row, e := range t.pending {
+		if e != noEvent {
+			t.events.rows[e].Add(t.eventTime(uint32(row)), uint32(row))
+		}
+	}
+}
+
+// popEvent returns the row with the earliest event of a kind up to a time, or NoSlot.
+func (t *TimedEntries) popEvent(e event, until base.Time) uint32 {
+	for {
+		at, row, ok := t.events.rows[e].Pop(until)
+		if !ok {
+			return NoSlot
+		}
+		if t.pending[row] == e && t.eventTime(row) == at {
+			t.pending[row] = noEvent
+			return row
+		}
+	}
+}
 
 // TimedEntries adds a table of timed rows. The minimum period width should be a fraction of a row's
 // lifetime, such as an eighth of the session gap.
 func (k *Keys) TimedEntries(spec Spec, width, lateness base.Time) *TimedEntries {
-	t := &TimedEntries{lateness: lateness, passed: k.s.Watermark(), events: timers.NewSet()}
+	t := &TimedEntries{lateness: lateness, passed: k.s.Watermark(), events: newSchedule(timers.NewSet())}
 	spec.PeriodWidth, spec.Time = int64(width), SuffixTime
 	spec.ExpiredBefore = func(watermark base.Time) base.Time { return ExpiredAt(watermark, lateness) + 1 }
 	t.Entries = k.Entries(spec)
@@ -151,11 +207,8 @@ func (t *TimedEntries) Postpone(row uint32, at base.Time) {
 	if SuffixTime(t.Suffix(row)) == t.times[row] {
 		t.postponed = append(t.postponed, row)
 	}
-	if t.lateness > 0 {
-		t.events.Remove(timers.Timer{At: t.expiryTime(t.times[row]), Slot: row, ID: rowExpired})
-	}
 	t.times[row] = at
-	t.events.Add(timers.Timer{At: at, Slot: row, ID: rowDue})
+	t.setEvent(row, rowDue)
 	if len(t.postponed) >= maxPostponed {
 		t.flushPostponed()
 	}
@@ -175,40 +228,55 @@ func (t *TimedEntries) isExpired(at base.Time) bool { return at <= ExpiredAt(t.p
 
 // fire processes the events up to the watermark in time order.
 func (t *TimedEntries) fire(watermark base.Time, due func(slot, row uint32) error) error {
-	until := watermark // the bound of Pop is exclusive
-	if watermark != base.EndOfTime {
-		until++
-	}
 	for {
-		x, _, ok := t.events.Pop(until)
-		if !ok {
-			break
+		// Loading a key adds events, so rows may fire only up to the next load.
+		at, load := t.events.loads.Next()
+		if load = load && at <= watermark; !load {
+			at = watermark
 		}
-		t.passed = x.At - 1
-		switch x.ID {
-		case rowDue:
-			if t.lateness > 0 {
-				t.events.Add(timers.Timer{At: t.expiryTime(x.At), Slot: x.Slot, ID: rowExpired})
-			}
-			slot := slotOf(t.t.Key(x.Slot))
-			t.k.beforeWrite(slot) // due may modify the key's values and the entry
-			t.t.beforeWrite(x.Slot)
-			if err := due(slot, x.Slot); err != nil {
-				return err
-			}
-			// Without allowed lateness, the row expires now, unless due has moved it. In that case,
-			// its row number may have been reused for a row that has not fired yet.
-			if t.lateness == 0 && t.t.inUse(x.Slot) && t.Time(x.Slot) == x.At && !t.events.Has(x) {
-				t.drop(x.Slot)
-			}
-		case keyDue:
+		row := t.popEvent(rowDue, at)
+		if row != NoSlot {
+			at = t.times[row]
+		} else if !load {
+			t.pass(watermark)
+			return nil
+		}
+		if t.pass(at - 1); row == NoSlot {
+			x, _, _ := t.events.loads.Pop(base.EndOfTime)
 			t.k.unref(x.Slot)
 			t.readDue(x, watermark)
-		case rowExpired:
-			t.drop(x.Slot)
+		} else if err := t.fireRow(row, due); err != nil {
+			return err
 		}
 	}
-	t.passed = watermark
+}
+
+// pass drops the rows that have expired by a time, up to which all rows have fired.
+func (t *TimedEntries) pass(at base.Time) {
+	for t.passed = at; t.events.rows[rowExpired].Len() > 0; {
+		row := t.popEvent(rowExpired, at)
+		if row == NoSlot {
+			return
+		}
+		t.drop(row)
+	}
+}
+
+func (t *TimedEntries) fireRow(row uint32, due func(slot, row uint32) error) error {
+	if t.lateness > 0 {
+		t.setEvent(row, rowExpired)
+	}
+	slot := t.Owner(row)
+	t.k.beforeWrite(slot) // due may modify the key's values and the entry
+	t.t.beforeWrite(row)
+	if err := due(slot, row); err != nil {
+		return err
+	}
+	// Without allowed lateness, the row expires now, unless due has moved or deleted it. Its number
+	// may then belong to a row that has not fired yet.
+	if t.pending[row] == noEvent && t.t.inUse(row) {
+		t.drop(row)
+	}
 	return nil
 }
 
@@ -229,7 +297,7 @@ func (t *TimedEntries) expiryTime(at base.Time) base.Time {
 // scheduleLoad arranges for an unloaded key to be loaded when the watermark reaches at.
 func (t *TimedEntries) scheduleLoad(hash uint64, key []byte, at base.Time) {
 	slot, fresh := t.k.addUnloaded(hash, key)
-	if (fresh || t.k.isUnloaded(slot)) && t.events.Add(timers.Timer{At: at, Slot: slot, ID: keyDue}) {
+	if (fresh || t.k.isUnloaded(slot)) && t.events.loads.Add(timers.Timer{At: at, Slot: slot}) {
 		t.k.ref(slot)
 	}
 }
@@ -237,10 +305,8 @@ func (t *TimedEntries) scheduleLoad(hash uint64, key []byte, at base.Time) {
 // readDue loads a due key, and reads ahead other keys that are due soon.
 func (t *TimedEntries) readDue(x timers.Timer, watermark base.Time) {
 	t.k.readAhead(x.Slot, func(want func(slot uint32)) {
-		t.events.Within(x.At, readAheadEnd(x.At, watermark), func(y timers.Timer, _ bool) {
-			if y.ID == keyDue {
-				want(y.Slot)
-			}
+		t.events.loads.Within(x.At, readAheadEnd(x.At, watermark), func(y timers.Timer, _ bool) {
+			want(y.Slot)
 		})
 	})
 }
@@ -249,28 +315,23 @@ func (t *TimedEntries) readDue(x timers.Timer, watermark base.Time) {
 func (t *TimedEntries) linked(row, slot uint32) {
 	at := t.Time(row)
 	if t.k.partial {
-		if was, _ := t.events.Remove(timers.Timer{At: at, Slot: slot, ID: keyDue}); was {
+		if was, _ := t.events.loads.Remove(timers.Timer{At: at, Slot: slot}); was {
 			t.k.unref(slot)
 		}
 	}
 	if at > t.passed {
-		t.events.Add(timers.Timer{At: at, Slot: row, ID: rowDue})
+		t.setEvent(row, rowDue)
 	} else {
-		t.events.Add(timers.Timer{At: t.expiryTime(at), Slot: row, ID: rowExpired})
+		t.setEvent(row, rowExpired)
 	}
 }
 
 // unlinked cancels the event of a row that is leaving memory.
-func (t *TimedEntries) unlinked(row uint32) {
-	at := t.Time(row)
-	if was, _ := t.events.Remove(timers.Timer{At: at, Slot: row, ID: rowDue}); !was {
-		t.events.Remove(timers.Timer{At: t.expiryTime(at), Slot: row, ID: rowExpired})
-	}
-}
+func (t *TimedEntries) unlinked(row uint32) { t.pending[row] = noEvent }
 
 // evicted schedules a reload for an evicted row that has yet to fire, unless discover will find it.
 func (t *TimedEntries) evicted(slot uint32, at base.Time) {
-	if at > t.passed && at < t.discovered && t.events.Add(timers.Timer{At: at, Slot: slot, ID: keyDue}) {
+	if at > t.passed && at < t.discovered && t.events.loads.Add(timers.Timer{At: at, Slot: slot}) {
 		t.k.ref(slot)
 	}
 }

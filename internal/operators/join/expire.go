@@ -18,8 +18,12 @@ func (j *join) Watermark(watermark base.Time, out operator.Collector) error {
 		if s.log != nil {
 			s.log.advance(watermark)
 		}
+		if !j.defersOuter || !s.outer {
+			s.expires.Expire(watermark)
+			continue
+		}
 		err := s.expires.Advance(watermark, func(slot, e uint32) error {
-			if !j.defersOuter || !s.outer || s.table.Cols[s.degree].Ints[e] > 0 {
+			if s.table.Cols[s.degree].Ints[e] > 0 {
 				return nil
 			}
 			s.unmatched.add(s, e, j.keys.Hash(slot), j.keys.Key(slot))
