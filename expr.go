@@ -49,3 +49,6 @@ func Array(elements ...any) Expr { return plan.Call("array", elements...) }
 
 // Struct builds a struct from alternating field names and values, as in Struct("id", Col("n")).
 func Struct(namesAndValues ...any) Expr { return plan.Call("named_struct", namesAndValues...) }
+
+// Decimal returns an exact constant, such as "0.908", with the scale in which it is written.
+func Decimal(digits string) Expr { return plan.Decimal(digits) }

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -54,6 +55,13 @@ func Lit(v any) Expr {
 		e.Lit = Literal{Kind: fmt.Sprintf("unknown type %T", v)}
 	}
 	return e
+}
+
+// Decimal returns an exact constant, such as "9.90", with the scale in which it is written. Invalid
+// digits are reported when the job starts.
+func Decimal(digits string) Expr {
+	f, _ := strconv.ParseFloat(digits, 64)
+	return Expr{Op: OpLit, Lit: Literal{Kind: "decimal", Str: digits, Float: f}}
 }
 
 // operand converts a Go value to a constant and returns an Expr unchanged.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"math/big"
 	"slices"
 	"strconv"
 	"time"
@@ -318,7 +319,7 @@ const DefaultScale = 12
 // Literal is a constant. Kind determines which of the other fields holds the value. An empty Kind
 // or "null" is null.
 type Literal struct {
-	Kind  string  `json:"kind,omitempty"` // null, bool, int64, float64, string, time (Int: Micros)
+	Kind  string  `json:"kind,omitempty"` // null, bool, int64, float64, decimal (Str), string, time (Int: Micros)
 	Bool  bool    `json:"bool,omitempty"`
 	Int   int64   `json:"int,omitempty"`
 	Float float64 `json:"float,omitempty"`
@@ -331,6 +332,15 @@ type literalJSON Literal
 // MarshalJSON encodes floats that JSON cannot represent as text: NaN, the infinities, and -0,
 // which omitempty would drop.
 func (l Literal) MarshalJSON() ([]byte, error) {
+	// A decimal is stored as the float that identifies it, if there is one. Earlier versions had only
+	// floats, and fingerprints depend on this encoding.
+	if l.Kind == "decimal" {
+		written, _ := new(big.Rat).SetString(l.Str)
+		shortest, _ := new(big.Rat).SetString(strconv.FormatFloat(l.Float, 'g', -1, 64))
+		if written != nil && shortest != nil && written.Cmp(shortest) == 0 {
+			l.Kind, l.Str = "float64", ""
+		}
+	}
 	if f := l.Float; math.IsNaN(f) || math.IsInf(f, 0) || f == 0 && math.Signbit(f) {
 		l.Float, l.Str = 0, strconv.FormatFloat(f, 'g', -1, 64)
 	}

@@ -10,6 +10,8 @@ import (
 	"math"
 	"math/big"
 	"math/bits"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -60,9 +62,8 @@ func Add(a, b Num) (sum Num, ok bool) {
 // Mul returns a * b, whose scale is the sum of both scales. ok reports whether the product fits.
 func Mul(a, b Num) (product Num, ok bool) {
 	if x, ok := int64Of(a); ok {
-		if y, ok := int64Of(b); ok { // the product is at most 2^126, which has 38 digits
-			hi, lo := bits.Mul64(uint64(x), uint64(y))
-			return decimal128.New(int64(hi)-(x>>63&y)-(y>>63&x), lo), true
+		if y, ok := int64Of(b); ok {
+			return MulInts(x, y), true
 		}
 	}
 	negative := a.Sign()*b.Sign() < 0
@@ -87,6 +88,54 @@ func Mul(a, b Num) (product Num, ok bool) {
 	return product, Fits(product, MaxDigits)
 }
 
+// MulInts returns x * y. The product is at most 2^126, which has 38 digits.
+func MulInts(x, y int64) Num {
+	hi, lo := bits.Mul64(uint64(x), uint64(y))
+	return decimal128.New(int64(hi)-(x>>63&y)-(y>>63&x), lo)
+}
+
+// QuoRem returns a / b, truncated toward zero, and the remainder. b must not be zero. It allocates
+// only if b exceeds 64 bits.
+func QuoRem(a, b Num) (quotient, rest Num) {
+	x, y := a.Abs(), b.Abs()
+	if y.HighBits() != 0 {
+		return a.Div(b)
+	}
+	hi, r := uint64(0), uint64(x.HighBits())
+	if r >= y.LowBits() {
+		hi, r = bits.Div64(0, r, y.LowBits())
+	}
+	lo, r := bits.Div64(r, x.LowBits(), y.LowBits())
+	quotient, rest = decimal128.New(int64(hi), lo), decimal128.FromU64(r)
+	if a.HighBits()^b.HighBits() < 0 {
+		quotient = quotient.Negate()
+	}
+	if a.HighBits() < 0 {
+		rest = rest.Negate()
+	}
+	return quotient, rest
+}
+
+// Div returns a * 10^shift / b, rounded half away from zero. b must not be zero, and shift not
+// negative. ok reports whether the quotient fits.
+func Div(a, b Num, shift int32) (quotient Num, ok bool) {
+	scaled, _, ok := Rescale(a, 0, shift)
+	if !ok {
+		return fromRatio(new(big.Rat).SetFrac(a.BigInt(), b.BigInt()), shift)
+	}
+	quotient, rest := QuoRem(scaled, b)
+	if rest = rest.Abs(); !rest.Less(b.Abs().Sub(rest)) {
+		quotient = quotient.Add(decimal128.FromI64(int64(a.Sign() * b.Sign())))
+	}
+	return quotient, true
+}
+
+// fromRatio rounds r to a scale, half away from zero, and reports whether the result fits.
+func fromRatio(r *big.Rat, scale int32) (Num, bool) {
+	v, _, ok := Parse(strings.Replace(r.FloatString(int(scale)), ".", "", 1))
+	return v, ok
+}
+
 // Rescale converts v to another scale and rounds half away from zero. exact reports whether no
 // digits were lost, and ok whether the result fits.
 func Rescale(v Num, from, to int32) (r Num, exact, ok bool) {
@@ -102,7 +151,7 @@ func Rescale(v Num, from, to int32) (r Num, exact, ok bool) {
 		return Num{}, false, true
 	}
 	unit := pow(from - to)
-	r, rest := v.Div(unit)
+	r, rest := QuoRem(v, unit)
 	if rest == (Num{}) {
 		return r, true, true
 	}
@@ -133,12 +182,43 @@ func Float(v Num, scale int32) float64 {
 		lo < 1<<53 {
 		return float64(lo) / math.Pow10(int(scale))
 	}
-	f, _ := strconv.ParseFloat(v.BigInt().String()+"e"+strconv.Itoa(-int(scale)), 64) // digits always parse
+	f, _ := strconv.ParseFloat(Format(v, scale), 64) // digits always parse
 	return f
 }
 
 // Format formats a decimal with all digits of its scale.
-func Format(v Num, scale int32) string { return v.ToString(scale) }
+func Format(v Num, scale int32) string { return string(Append(make([]byte, 0, 48), v, scale)) }
+
+// Append appends the result of Format to dst.
+func Append(dst []byte, v Num, scale int32) []byte {
+	if scale < 0 {
+		return append(dst, v.ToString(scale)...)
+	}
+	if v.HighBits() < 0 {
+		dst, v = append(dst, '-'), v.Negate()
+	}
+	start := len(dst)
+	if v.HighBits() == 0 {
+		dst = strconv.AppendUint(dst, v.LowBits(), 10)
+	} else {
+		upper, lower := bits.Div64(uint64(v.HighBits()), v.LowBits(), 1e19)
+		dst = strconv.AppendUint(dst, upper, 10)
+		dst = zeroPad(strconv.AppendUint(dst, lower, 10), len(dst), 19)
+	}
+	if scale == 0 {
+		return dst
+	}
+	dst = zeroPad(dst, start, int(scale)+1)
+	return slices.Insert(dst, len(dst)-int(scale), '.')
+}
+
+// zeroPad inserts zeros before the digits in b[from:] until there are width digits.
+func zeroPad(b []byte, from, width int) []byte {
+	for len(b)-from < width {
+		b = slices.Insert(b, from, '0')
+	}
+	return b
+}
 
 // Parse parses a number with or without a decimal point and an exponent. The result has the
 // smallest scale that holds all digits, but not less than 0. ok reports whether s is a number that
@@ -191,6 +271,24 @@ func Parse(s string) (v Num, scale int32, ok bool) {
 		v = v.Negate()
 	}
 	return v, int32(places), true
+}
+
+// numeral matches the numbers that ParseRounded accepts. The bounds limit its work.
+var numeral = regexp.MustCompile(`^[+-]?\d*\.?\d*([eE][+-]?\d{1,3})?$`)
+
+// ParseRounded parses a number of up to 1,000 characters, and rounds it to a scale, half away from
+// zero. ok reports whether s is a number whose rounded value fits.
+func ParseRounded(s string, scale int32) (v Num, ok bool) {
+	if v, from, ok := Parse(s); ok {
+		v, _, ok = Rescale(v, from, scale)
+		return v, ok
+	}
+	if len(s) <= 1000 && numeral.MatchString(s) {
+		if r, ok := new(big.Rat).SetString(s); ok {
+			return fromRatio(r, scale)
+		}
+	}
+	return v, false
 }
 
 // ParseAs parses a number as a decimal of type t. ok reports whether t holds it without rounding.

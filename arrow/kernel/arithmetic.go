@@ -3,6 +3,8 @@ package kernel
 import (
 	"math"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -52,7 +54,7 @@ func (o *intArithmetic) eval(f *frame) *result {
 			switch {
 			case y == 0:
 				bad = "division by zero"
-			case x == math.MinInt64 && y == -1:
+			case x == math.MinInt64 && y == -1 && o.op == plan.OpDiv:
 				bad = overflow
 			case o.op == plan.OpDiv:
 				r = x / y
@@ -113,37 +115,83 @@ func (o *intArithmetic) overConst(f *frame, c int64) *result {
 
 func abs(x int64) int64 { return max(x, -x) }
 
-// floatArithmetic is +, -, *, / or % on float64, according to IEEE 754.
+// commonFloat returns float32 if that is the only float type in the list, and otherwise float64.
+func commonFloat(list []arrow.DataType) arrow.DataType {
+	common := types.Float64
+	for _, t := range list {
+		if t.ID() == arrow.FLOAT64 {
+			return t
+		} else if isFloat(t) {
+			common = t
+		}
+	}
+	return common
+}
+
+// floatOperation compiles arithmetic on floats. The result is a float32 only if both operands are.
+func floatOperation(op plan.ExprOp, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	t := types.Float64
+	if isFloat(argTypes[0]) && isFloat(argTypes[1]) {
+		t = commonFloat(argTypes)
+	}
+	return narrow(&floatArithmetic{op, toFloat(args[0], argTypes[0]), toFloat(args[1], argTypes[1])}, t), t, nil
+}
+
+// floatArithmetic is +, -, *, / or % on float64. As in Postgres, a division by zero, an overflow
+// or an underflow to zero fails the row, but infinite operands and NaN propagate.
 type floatArithmetic struct {
 	op   plan.ExprOp
 	a, b node
 }
 
 func (o *floatArithmetic) eval(f *frame) *result {
-	a, b := o.a.eval(f), o.b.eval(f)
+	// A constant right operand is not broadcast: the mask maps every row to its only element.
+	a, b, mask := o.a.eval(f), &result{}, 0
+	if c, ok := o.b.(*constFloat); ok {
+		b.Floats = []float64{c.v}
+	} else {
+		b, mask = o.b.eval(f), -1
+	}
 	out := f.newResult(types.Float, f.either(a, b))
-	x, y := a.Floats, b.Floats
+	x, y, r := a.Floats[:f.n], b.Floats, out.Floats[:f.n]
 	switch o.op {
 	case plan.OpAdd:
-		for i := range out.Floats {
-			out.Floats[i] = x[i] + y[i]
+		for i := range r {
+			r[i] = x[i] + y[i&mask]
 		}
 	case plan.OpSub:
-		for i := range out.Floats {
-			out.Floats[i] = x[i] - y[i]
+		for i := range r {
+			r[i] = x[i] - y[i&mask]
 		}
 	case plan.OpMul:
-		for i := range out.Floats {
-			out.Floats[i] = x[i] * y[i]
+		for i := range r {
+			r[i] = x[i] * y[i&mask]
 		}
 	case plan.OpDiv:
-		for i := range out.Floats {
-			out.Floats[i] = x[i] / y[i]
+		for i := range r {
+			r[i] = x[i] / y[i&mask]
 		}
 	default:
-		for i := range out.Floats {
-			out.Floats[i] = math.Mod(x[i], y[i])
+		for i := range r {
+			r[i] = math.Mod(x[i], y[i&mask])
+		}
+	}
+	// Only zeros, infinities and NaN can be errors. One unsigned comparison finds all three.
+	for i, v := range r {
+		if math.Float64bits(v)<<1-1 >= 0x7ff<<53-1 && !out.IsNull(i) {
+			o.check(f, i, x[i], y[i&mask], v)
 		}
 	}
 	return out
+}
+
+// check fails row i if r is not a valid result for the operands x and y.
+func (o *floatArithmetic) check(f *frame, i int, x, y, r float64) {
+	switch {
+	case y == 0 && !math.IsNaN(x) && (o.op == plan.OpDiv || o.op == plan.OpMod):
+		f.fail(i, "division by zero")
+	case x == 0 || y == 0 || !isFinite(x) || !isFinite(y):
+	case r != 0 || o.op == plan.OpMul || o.op == plan.OpDiv:
+		f.fail(i, "the result is out of range for float64")
+	}
 }

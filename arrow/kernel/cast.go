@@ -2,9 +2,11 @@ package kernel
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -22,6 +24,9 @@ type (
 func toFloat(n node, t arrow.DataType) node {
 	if c, ok := n.(*constInt); ok {
 		return &constFloat{float64(c.v)}
+	}
+	if c, ok := n.(*constDecimal); ok {
+		return &constFloat{decimal.Float(c.v, types.Scale(t))}
 	}
 	switch {
 	case isFloat(t):
@@ -104,27 +109,34 @@ func (o *floatToInt) eval(f *frame) *result {
 		if out.IsNull(i) {
 			continue
 		}
-		if !(x > -(1<<63) && x < 1<<63) {
+		if !(x >= -(1<<63) && x < 1<<63) {
 			f.fail(i, fmt.Sprintf("%v does not fit into int64", x))
 			continue
 		}
-		out.Ints[i] = int64(x)
+		out.Ints[i] = int64(math.RoundToEven(x))
 	}
 	return out
 }
 
 // castOf converts n, of type t, to the type with the given name.
 func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
+	if to == plan.AnyDecimal {
+		return castToAnyDecimal(n, t)
+	}
 	u := types.Named(to)
-	if u == nil || u.ID() == arrow.BINARY {
+	if u == nil {
 		return nil, nil, fmt.Errorf("cannot cast to %q", to)
 	}
 	if isComposite(t) || isComposite(u) {
 		n, err := convert(n, t, u)
 		return n, u, err
 	}
-	if isNumber(u) && u != types.Int64 && u != types.Float64 {
+	if u.ID() == arrow.UINT64 && !arrow.TypeEqual(t, u) {
 		return nil, nil, fmt.Errorf("cannot cast to %q: expressions compute in int64, float64 or decimal(p, s)", to)
+	}
+	if types.IsInteger(u) && types.Describe(u).Width < 8 {
+		n, _, err := castOf(n, t, "int64")
+		return narrow(n, u), u, err
 	}
 	// These targets can hold a uint64 that overflows int64.
 	if isDecimal(u) || isFloat(u) || types.IsString(u) {
@@ -137,13 +149,15 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 		if c := castToDecimal(n, t, u.(*arrow.Decimal128Type)); c != nil {
 			return c, u, nil
 		}
-	case arrow.TypeEqual(t, u), types.IsString(u) && types.IsString(t):
+	case isFloat(u) && (isNumber(t) || isDecimal(t)):
+		return &typedConstant{narrow(toFloat(n, t), u)}, u, nil
+	case arrow.TypeEqual(t, u), types.IsString(u) && types.IsString(t) && isBinary(u) == isBinary(t):
 		return n, u, nil
+	case isBinary(t) && types.IsString(u):
+		return &formatString{n, t}, u, nil
 	case isInt(u) && isInt(t), isInt(u) && t.ID() == arrow.TIMESTAMP, u.ID() == arrow.TIMESTAMP && isInt(t),
-		isFloat(u) && isFloat(t), isInt(u) && isTimeOfDay(t):
+		isInt(u) && isTimeOfDay(t):
 		return n, u, nil
-	case isFloat(u) && (isInt(t) || isDecimal(t)):
-		return toFloat(n, t), u, nil
 	case isInt(u) && isDecimal(t):
 		return &decimalToInt{n, types.Scale(t)}, u, nil
 	case isInt(u) && isFloat(t):
@@ -151,7 +165,7 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 	case isInt(u) && isBool(t):
 		return &boolToInt{n}, u, nil
 	case types.IsString(t):
-		return &parseString{n, u}, u, nil
+		return castFromString(n, u), u, nil
 	case isTimeOfDay(u) && (isInt(t) || t.ID() == arrow.TIMESTAMP):
 		return castToTimeOfDay(n, t), u, nil
 	case isBool(u) && isInt(t):
@@ -160,8 +174,72 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 		return &dateToTimestamp{n}, u, nil
 	case u.ID() == arrow.DATE32 && t.ID() == arrow.TIMESTAMP:
 		return &timestampToDate{n}, u, nil
-	case types.IsString(u):
+	case types.IsString(u) && !isBinary(u):
 		return &formatString{n, t}, u, nil
 	}
 	return nil, nil, fmt.Errorf("%s cannot be cast to %s", types.Name(t), types.Name(u))
+}
+
+// narrow converts an int64 or a float64 to a type of the same kind that may have fewer bits. A
+// value outside of its range fails the row.
+func narrow(n node, to arrow.DataType) node {
+	bits := 8 * types.Describe(to).Width
+	if bits == 64 {
+		return n
+	}
+	if isFloat(to) {
+		return rowByRow([]node{n}, to, func(a arguments) (float64, error) {
+			x := a.float(0)
+			if r := float64(float32(x)); isFinite(r) == isFinite(x) && (r == 0) == (x == 0) {
+				return r, nil
+			}
+			return 0, fmt.Errorf("%v does not fit into float32", x)
+		})
+	}
+	lowest := int64(-1) << (bits - 1)
+	if arrow.IsUnsignedInteger(to.ID()) {
+		lowest = 0
+	}
+	return &strict{[]node{n}, types.Null, func(f *frame, a []*result, out *result) {
+		out.Layout, out.Ints = layoutOf(to), a[0].Ints
+		for i, x := range out.Ints {
+			if uint64(x-lowest)>>bits != 0 && !out.IsNull(i) {
+				f.fail(i, fmt.Sprintf("%d does not fit into %s: cast it to bigint", x, types.Name(to)))
+			}
+		}
+	}}
+}
+
+// tryCast is a cast that returns null where it would fail. Errors of its operand still fail the row.
+type tryCast struct {
+	operand, cast node
+	layout        types.Layout
+}
+
+func tryCastOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
+	n = shared(n, t)
+	if _, ok := n.(*constString); ok && to != plan.AnyDecimal {
+		n = &typedConstant{n} // some casts reject an invalid literal at compile time
+	}
+	cast, u, err := castOf(n, t, to)
+	if err != nil {
+		return nil, nil, err
+	}
+	operand, _ := unsignedOf(n, t)
+	return &tryCast{operand, cast, layoutOf(u)}, u, nil
+}
+
+func (o *tryCast) eval(f *frame) *result {
+	o.operand.eval(f)
+	attempt := *f
+	attempt.failed = nil
+	out := o.cast.eval(&attempt)
+	if attempt.failed == nil {
+		return out
+	}
+	from := make([]int, f.n)
+	for i := range attempt.failed {
+		from[i] = 1
+	}
+	return f.gather(o.layout, []*result{out, (&allNull{}).eval(f)}, from)
 }

@@ -2,6 +2,8 @@ package kernel
 
 import (
 	"fmt"
+	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,6 +12,13 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
+
+func castFromString(n node, to arrow.DataType) node {
+	if isBinary(to) {
+		return rowByRow([]node{n}, to, codec(parseBytea).apply)
+	}
+	return &parseString{n, to}
+}
 
 // parseString casts strings to another type.
 type parseString struct {
@@ -25,7 +34,9 @@ func (o *parseString) eval(f *frame) *result {
 			continue
 		}
 		v, ok := types.Parse(o.to, a.str(i))
-		if !ok {
+		if !ok && out.Layout == types.Bool {
+			v, ok = parseBoolWord(a.str(i))
+		} else if !ok {
 			v, ok = parseRounded(o.to, a.str(i))
 		}
 		if !ok {
@@ -53,13 +64,40 @@ func parseRounded(t arrow.DataType, s string) (types.Value, bool) {
 		v, ok := types.Parse(types.Timestamp, s)
 		return types.Value{Int: dateOf(v.Int)}, ok
 	case *arrow.Decimal128Type:
-		v, scale, ok := decimal.Parse(strings.TrimSpace(s))
-		if ok {
-			v, _, ok = decimal.Rescale(v, scale, t.Scale)
-		}
+		v, ok := decimal.ParseRounded(strings.TrimSpace(s), t.Scale)
 		return types.Value{Decimal: v}, ok && decimal.Fits(v, t.Precision)
 	}
 	return types.Value{}, false
+}
+
+// parseBoolWord accepts the unique prefixes of the words that Postgres has for booleans.
+func parseBoolWord(s string) (types.Value, bool) {
+	s = strings.ToLower(strings.TrimSpace(s))
+	i := slices.IndexFunc([]string{"false", "true", "no", "yes", "off", "on"},
+		func(word string) bool { return strings.HasPrefix(word, s) })
+	return types.Value{Int: int64(i & 1)}, i >= 0 && s != "" && s != "o"
+}
+
+// reliableDigits returns the number of decimal digits that a float type always preserves.
+func reliableDigits(t arrow.DataType) int {
+	if t.ID() == arrow.FLOAT32 {
+		return 6
+	}
+	return 15
+}
+
+// floatText returns Postgres' text form of a float: the shortest digits that round-trip.
+func floatText(x float64, t arrow.DataType) string {
+	if math.IsInf(x, 0) {
+		return strings.TrimPrefix(fmt.Sprint(x), "+") + "inity"
+	}
+	format := byte('g') // has an exponent below 1e-4
+	if size := math.Abs(x); size >= math.Pow10(reliableDigits(t)) {
+		format = 'e'
+	} else if size >= 1 {
+		format = 'f'
+	}
+	return strconv.FormatFloat(x, format, -1, 8*types.Describe(t).Width)
 }
 
 // formatString casts values of another type to strings.
@@ -69,14 +107,16 @@ type formatString struct {
 }
 
 func (o *formatString) eval(f *frame) *result {
-	a, t := o.a.eval(f).Vector, o.from
+	v := o.a.eval(f)
+	a, t := v.Vector, o.from
 	if a.Layout = layoutOf(t); isDuration(t) {
 		t = types.Int64
 	}
-	// Floats keep the %g form, which differs from their text form in when it uses an exponent.
-	// Existing jobs have such strings in their keys.
-	if isFloat(t) {
-		return lazyStrings(a.Nulls, func(i int) string { return strconv.FormatFloat(a.Floats[i], 'g', -1, 64) })
+	switch {
+	case isFloat(t):
+		return lazyStrings(a.Nulls, func(i int) string { return floatText(a.Floats[i], t) })
+	case isBinary(t):
+		return lazyStrings(a.Nulls, func(i int) string { return fmt.Sprintf(`\x%x`, v.str(i)) })
 	}
 	d, buf := types.Describe(t), []byte(nil)
 	return lazyStrings(a.Nulls, func(i int) string {

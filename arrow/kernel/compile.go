@@ -100,26 +100,42 @@ func (c compiler) compile(e plan.Expr) (node, arrow.DataType, error) {
 		if err != nil {
 			return nil, nil, err
 		}
+		if len(e.Columns()) == 0 {
+			return fold(n, t), t, nil
+		}
 		return c.withDictionaryCache(e, n, t), t, nil
 	})
 }
 
 // function compiles the operands of e, and then e itself.
 func (c compiler) function(e plan.Expr) (node, arrow.DataType, error) {
-	args := make([]node, len(e.Args))
-	argTypes := make([]arrow.DataType, len(e.Args))
-	for i, a := range e.Args {
+	if isCase(e) {
+		return c.caseOf(e)
+	}
+	args, argTypes, err := c.operands(e.Op, e.Args)
+	if err != nil {
+		return nil, nil, err
+	}
+	if e.Try && len(args) == 1 {
+		return tryCastOf(args[0], argTypes[0], e.Type)
+	}
+	return c.operation(e, args, argTypes)
+}
+
+func (c compiler) operands(op plan.ExprOp, exprs []plan.Expr) ([]node, []arrow.DataType, error) {
+	args := make([]node, len(exprs))
+	argTypes := make([]arrow.DataType, len(exprs))
+	for i, a := range exprs {
 		n, t, err := c.compile(a)
 		if err != nil {
 			return nil, nil, err
 		}
 		if _, isColumn := n.(*column); isColumn && types.LayoutOf(t) == types.Unknown {
-			return nil, nil, fmt.Errorf("%s: a column of type %s can only be selected, not used in expressions", e.Op,
-				t)
+			return nil, nil, fmt.Errorf("%s: a column of type %s can only be selected, not used in expressions", op, t)
 		}
 		args[i], argTypes[i] = n, t
 	}
-	return c.operation(e, args, argTypes)
+	return args, argTypes, nil
 }
 
 // operation selects the node for e from the types of its compiled operands.
@@ -149,6 +165,9 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	if n >= 0 && len(args) != n || len(args) == 0 {
 		return nil, nil, fmt.Errorf("%s takes %d arguments, not %d", e.Op, n, len(args))
 	}
+	if err := adoptOperands(e.Op, args, argTypes); err != nil {
+		return nil, nil, err
+	}
 	// A case that does not return has operands of the wrong types.
 	switch e.Op {
 	case plan.OpAdd, plan.OpSub, plan.OpMul, plan.OpDiv, plan.OpMod:
@@ -163,7 +182,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 			return bad()
 		}
 		if isFloat(t) {
-			return &floatArithmetic{e.Op, toFloat(args[0], argTypes[0]), toFloat(args[1], argTypes[1])}, t, nil
+			return floatOperation(e.Op, args, argTypes)
 		}
 		if t.ID() == arrow.DATE32 {
 			return &checkDateRange{&intArithmetic{e.Op, args[0], args[1]}}, t, nil
@@ -175,7 +194,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 			return &decimalArithmetic{plan.OpSub, &constDecimal{}, args[0]}, argTypes[0], nil
 		}
 		if isFloat(argTypes[0]) {
-			return &floatArithmetic{plan.OpSub, &constFloat{0}, args[0]}, types.Float64, nil
+			return &floatArithmetic{plan.OpMul, args[0], &constFloat{-1}}, argTypes[0], nil // 0 becomes -0
 		}
 		if isInt(argTypes[0]) || isNull(argTypes[0]) {
 			t := arithmeticType(e.Op, argTypes[0], argTypes[0])
@@ -200,11 +219,6 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	case plan.OpCoalesce:
 		t, s, err := unify(e.Op, args, argTypes)
 		return &coalesce{args, s}, t, err
-	case plan.OpIf:
-		if isBool(argTypes[0]) || isNull(argTypes[0]) {
-			t, s, err := unify(e.Op, args[1:], argTypes[1:])
-			return &ifElse{args[0], args[1], args[2], s}, t, err
-		}
 	case plan.OpCast:
 		return castOf(args[0], argTypes[0], e.Type)
 	case plan.OpTruncate:
@@ -261,6 +275,10 @@ func (c compiler) comparison(op plan.ExprOp, args []node, argTypes []arrow.DataT
 		return compareComposite(op, args, argTypes)
 	}
 	t := types.Boolean
+	args, argTypes = slices.Clone(args), slices.Clone(argTypes) // callers compare one operand repeatedly
+	if err := adoptTypes(args, argTypes); err != nil {
+		return nil, nil, err
+	}
 	x, a, err := coerceLiteral(args[0], argTypes[0], argTypes[1])
 	if err != nil {
 		return nil, nil, err
@@ -301,6 +319,8 @@ func literal(l plan.Literal) (node, arrow.DataType, error) {
 		return &constInt{l.Int}, types.Int64, nil
 	case "float64":
 		return &constFloat{l.Float}, types.Float64, nil
+	case "decimal":
+		return decimalLiteral(l.Str)
 	case "duration":
 		return &constInt{l.Int}, durationUS, nil
 	case "string":
@@ -317,6 +337,15 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 	if slices.ContainsFunc(argTypes, isComposite) {
 		t, err = unifyValues(args, argTypes)
 		return t, types.Bytes, err
+	}
+	if err := adoptTypes(args, argTypes); err != nil {
+		return nil, 0, err
+	}
+	if t := commonFloat(argTypes); t.ID() == arrow.FLOAT32 && checkArgs(argTypes, aNumber) == nil {
+		for i, u := range argTypes {
+			args[i] = narrow(toFloat(args[i], u), t)
+		}
+		return t, types.Float, nil
 	}
 	if anyDecimal(argTypes) {
 		if t = unifyDecimals(args, argTypes); t != nil {
@@ -337,7 +366,7 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 			t = types.Timestamp
 		case !arrow.TypeEqual(t, u):
 			return nil, 0, fmt.Errorf("%s cannot return %s in one row and %s in another",
-				op, types.Name(t), types.Name(u))
+				symbolOf(op), types.Name(t), types.Name(u))
 		}
 	}
 	if t == nil {

@@ -1,7 +1,9 @@
 package kernel
 
 import (
+	"cmp"
 	"fmt"
+	"math/bits"
 	"slices"
 	"strconv"
 
@@ -14,8 +16,10 @@ import (
 )
 
 // Arithmetic on decimals, integers and literals is exact. Results have a precision of 38, and the
-// scale that the operation requires. Division, and any operation with a float column, returns
-// float64.
+// scale that the operation requires. Quotients are rounded to at least plan.DefaultScale places. An
+// operation with a float column returns float64.
+
+const decimalOverflow = "the result has more than 38 digits: round an operand, or cast it to float64"
 
 func isDecimal(t arrow.DataType) bool { return t.ID() == arrow.DECIMAL128 }
 
@@ -45,7 +49,7 @@ func toDecimal(n node, t arrow.DataType) (d node, scale int32, ok bool) {
 	switch c := n.(type) {
 	case *constInt:
 		return &constDecimal{decimal128.FromI64(c.v)}, 0, isInt(t)
-	case *constFloat: // a literal such as 9.99 means its decimal digits, not the nearest float
+	case *constFloat: // a Go literal such as 9.99 means its decimal digits, not the nearest float
 		v, scale, ok := decimal.Parse(strconv.FormatFloat(c.v, 'g', -1, 64))
 		return &constDecimal{v}, scale, ok
 	}
@@ -70,6 +74,11 @@ func withScale(n node, from, to int32) node {
 			return &constDecimal{v}
 		}
 	}
+	if to > from {
+		if scaled := scaledIntOf(n, &constDecimal{decimal128.GetScaleMultiplier(int(to - from))}); scaled != nil {
+			return scaled
+		}
+	}
 	return &rescale{n, from, decimal.Computed(to)}
 }
 
@@ -83,11 +92,11 @@ func decimalOperation(op plan.ExprOp, args []node, argTypes []arrow.DataType) (n
 	a, scaleA, okA := toDecimal(args[0], argTypes[0])
 	b, scaleB, okB := toDecimal(args[1], argTypes[1])
 	if op == plan.OpDiv && okA && okB {
-		return &quotient{&decimalToFloat{a, scaleA}, &decimalToFloat{b, scaleB}}, types.Float64, nil
+		scale := max(scaleA, scaleB, plan.DefaultScale)
+		return &quotient{a, b, scale + scaleB - scaleA}, decimal.Computed(scale), nil
 	}
 	if !okA || !okB {
-		return &floatArithmetic{op, toFloat(args[0], argTypes[0]),
-			toFloat(args[1], argTypes[1])}, types.Float64, nil
+		return floatOperation(op, args, argTypes)
 	}
 	scale := max(scaleA, scaleB)
 	if op == plan.OpMul {
@@ -99,6 +108,9 @@ func decimalOperation(op plan.ExprOp, args []node, argTypes []arrow.DataType) (n
 		return nil, nil, fmt.Errorf("%s of %s and %s has %d digits after the decimal point, "+
 			"and a decimal has at most %d: cast one of them to fewer",
 			op, argTypes[0], argTypes[1], scale, decimal.MaxDigits)
+	}
+	if n := cmp.Or(scaledIntOf(a, b), scaledIntOf(b, a)); n != nil && op == plan.OpMul {
+		return n, decimal.Computed(scale), nil
 	}
 	return &decimalArithmetic{op, a, b}, decimal.Computed(scale), nil
 }
@@ -115,8 +127,49 @@ func decimalComparison(op plan.ExprOp, args []node, argTypes []arrow.DataType) n
 			b, scaleB = &constDecimal{v}, scaleA
 		}
 	}
+	if _, ok := a.(*intToDecimal); ok && scaleB <= 18 { // cannot overflow
+		a, scaleA = withScale(a, 0, scaleB), scaleB
+	}
+	if c, ok := b.(*constDecimal); ok && scaleA == scaleB {
+		return compareDecimalsWith(op, a, c.v)
+	}
 	// decimalOrder returns -1, 0 or 1, which compares with 0 as a compares with b.
 	return &intCompare{op, &decimalOrder{a, b, scaleA, scaleB}, &constInt{0}}
+}
+
+// compareDecimalsWith compares decimals with a constant of the same scale, without branches.
+func compareDecimalsWith(op plan.ExprOp, n node, c decimal.Num) node {
+	var outcomes [4]bool // for equal, less and greater values
+	compareConst(op, []int64{0, -1, 1}, 0, outcomes[:])
+	return &strict{[]node{n}, types.Bool, func(_ *frame, a []*result, out *result) {
+		pass := out.Bools[:len(a[0].Decimals)]
+		for i, x := range a[0].Decimals {
+			pass[i] = outcomes[(lessBit(x, c)|lessBit(c, x)<<1)&3]
+		}
+	}}
+}
+
+// lessBit returns 1 if a < b, and otherwise 0.
+func lessBit(a, b decimal.Num) uint64 {
+	_, borrow := bits.Sub64(a.LowBits(), b.LowBits(), 0)
+	_, borrow = bits.Sub64(uint64(a.HighBits())^1<<63, uint64(b.HighBits())^1<<63, borrow)
+	return borrow
+}
+
+// scaledIntOf fuses the conversion of integers with a multiplication by a 64-bit constant, as in
+// price * 0.908, which cannot overflow. It returns nil for other operands.
+func scaledIntOf(a, b node) node {
+	ints, _ := a.(*intToDecimal)
+	c, _ := b.(*constDecimal)
+	if ints == nil || c == nil || !decimal.Fits(c.v, 18) {
+		return nil
+	}
+	return &strict{[]node{ints.a}, types.Decimal, func(_ *frame, a []*result, out *result) {
+		factor, products := int64(c.v.LowBits()), out.Decimals[:len(a[0].Ints)]
+		for i, x := range a[0].Ints {
+			products[i] = decimal.MulInts(x, factor)
+		}
+	}}
 }
 
 // unifyDecimals converts arguments, at least one of which is a decimal, to their common type. It
@@ -161,12 +214,30 @@ func castToDecimal(n node, t arrow.DataType, to *arrow.Decimal128Type) node {
 	case types.IsString(t):
 		return &parseString{n, to}
 	case isFloat(t):
-		return &parseString{&formatString{n, t}, to}
+		return &parseString{rowByRow([]node{n}, types.String, func(a arguments) (string, error) {
+			return strconv.FormatFloat(a.float(0), 'g', reliableDigits(t), 64), nil
+		}), to}
 	}
 	if d, scale, ok := toDecimal(n, t); ok {
 		return &rescale{d, scale, to}
 	}
 	return nil
+}
+
+// castToAnyDecimal compiles a cast to plan.AnyDecimal.
+func castToAnyDecimal(n node, t arrow.DataType) (node, arrow.DataType, error) {
+	if c, ok := n.(*constString); ok {
+		if n, t, err := decimalLiteral(c.v); err == nil && isDecimal(t) {
+			return n, t, nil
+		}
+	}
+	scale := int32(plan.DefaultScale)
+	if isDecimal(t) {
+		scale = types.Scale(t)
+	} else if isInt(t) || isNull(t) {
+		scale = 0
+	}
+	return castOf(n, t, types.ArrowName(decimal.Computed(scale)))
 }
 
 func (c *constDecimal) eval(f *frame) *result {
@@ -206,12 +277,12 @@ func (o *decimalToFloat) eval(f *frame) *result {
 	return out
 }
 
-// eval truncates the fraction, like a cast from float.
+// eval rounds half away from zero.
 func (o *decimalToInt) eval(f *frame) *result {
 	a := o.a.eval(f)
 	out := f.newResult(types.Int, a.Nulls)
 	for i, x := range a.Decimals {
-		whole, _ := x.Div(decimal128.GetScaleMultiplier(int(o.scale)))
+		whole, _, _ := decimal.Rescale(x, o.scale, 0)
 		if v := int64(whole.LowBits()); whole == decimal128.FromI64(v) {
 			out.Ints[i] = v
 		} else if !out.IsNull(i) {
@@ -248,61 +319,35 @@ func (o *decimalArithmetic) eval(f *frame) *result {
 				f.fail(i, "division by zero")
 				continue
 			}
-			_, x = x.Div(y)
+			_, x = decimal.QuoRem(x, y)
 		}
 		if !ok {
-			f.fail(i, "the result has more than 38 digits")
+			f.fail(i, decimalOverflow)
 		}
 		out.Decimals[i] = x
 	}
 	return out
 }
 
-// roundDecimal rounds to a number of fractional digits, or to a power of ten if digits is negative.
-// It never increases the scale.
-func roundDecimal(n node, scale, digits int32) (node, arrow.DataType) {
-	to := min(scale, max(digits, 0))
-	if digits < 0 {
-		n = &rescale{n, scale, &arrow.Decimal128Type{Precision: decimal.MaxDigits, Scale: digits}}
-		scale = digits
-	}
-	return withScale(n, scale, to), decimal.Computed(to)
+// quotient divides decimals, after multiplying the dividend by 10^shift.
+type quotient struct {
+	a, b  node
+	shift int32
 }
-
-// decimalRounding rounds to an integer, in the direction of a float function such as math.Floor.
-type decimalRounding struct {
-	a     node
-	scale int32
-	of    func(float64) float64
-}
-
-func (o *decimalRounding) eval(f *frame) *result {
-	a := o.a.eval(f)
-	out := f.newResult(types.Decimal, a.Nulls)
-	unit := decimal128.GetScaleMultiplier(int(o.scale))
-	for i, x := range a.Decimals {
-		whole, rest := x.Div(unit)
-		// Rounding -0.5, 0 or 0.5 gives the correction to the truncated value.
-		out.Decimals[i] = whole.Add(decimal128.FromI64(int64(o.of(float64(rest.Sign()) / 2))))
-	}
-	return out
-}
-
-// quotient divides decimals as floats. Division by zero fails the row, as it does for integers.
-type quotient struct{ a, b node }
 
 func (o *quotient) eval(f *frame) *result {
 	a, b := o.a.eval(f), o.b.eval(f)
-	out := f.newResult(types.Float, f.either(a, b))
-	for i := range out.Floats {
+	out := f.newResult(types.Decimal, f.either(a, b))
+	for i := range out.Decimals {
 		if out.IsNull(i) {
 			continue
 		}
-		if b.Floats[i] == 0 {
+		ok := false
+		if b.Decimals[i] == (decimal.Num{}) {
 			f.fail(i, "division by zero")
-			continue
+		} else if out.Decimals[i], ok = decimal.Div(a.Decimals[i], b.Decimals[i], o.shift); !ok {
+			f.fail(i, decimalOverflow)
 		}
-		out.Floats[i] = a.Floats[i] / b.Floats[i]
 	}
 	return out
 }

@@ -112,7 +112,7 @@ func TestDecimalsAgainstRationals(t *testing.T) {
 		"p is null": {p.IsNull(), "bool", "", func(v row) *big.Rat { return truth(v["p"] == nil) }},
 		"p % 0.7": {p.Mod(0.7), "decimal(38, 2)", "p",
 			func(v row) *big.Rat { return remainder(v["p"], rat("0.7")) }},
-		"p / 8": {p.Div(8), "float64", "p", func(v row) *big.Rat { return new(big.Rat).Quo(v["p"], rat("8")) }},
+		"p / 8": {p.Div(8), "decimal(38, 12)", "p", func(v row) *big.Rat { return new(big.Rat).Quo(v["p"], rat("8")) }},
 		"as decimal": {sabot.Cast(s, &arrow.Decimal128Type{Precision: 9, Scale: 1}), "decimal(9, 1)", "s",
 			func(v row) *big.Rat { return rounded(v["s"], 1) }},
 		"fewer digits": {sabot.Cast(p, &arrow.Decimal128Type{Precision: 9, Scale: 1}), "decimal(9, 1)", "p",
@@ -120,7 +120,7 @@ func TestDecimalsAgainstRationals(t *testing.T) {
 		"of float": {sabot.Cast(x, &arrow.Decimal128Type{Precision: 9, Scale: 1}), "decimal(9, 1)", "x",
 			func(v row) *big.Rat { return rounded(v["x"], 1) }},
 		"as int64": {sabot.Cast(p, arrow.PrimitiveTypes.Int64), "int64", "p", func(v row) *big.Rat {
-			return new(big.Rat).SetInt(new(big.Int).Quo(v["p"].Num(), v["p"].Denom()))
+			return rounded(v["p"], 0)
 		}},
 		"coalesce": {sabot.Coalesce(p, n, 0.125), "decimal(38, 3)", "", func(v row) *big.Rat {
 			if v["p"] != nil {
@@ -246,11 +246,11 @@ func TestDecimalErrors(t *testing.T) {
 	wide := sabot.Cast(p, &arrow.Decimal128Type{Precision: 38, Scale: 30})
 	for want, e := range map[string]sabot.Expr{
 		"mul of decimal(38, 30) and decimal(38, 30) has 60 digits after the decimal point, and a decimal has at most 38: cast one of them to fewer": wide.Mul(wide),
-		"> does not compare decimal(10, 2) with string":                               p.Gt("x"),
+		"> does not compare decimal(10, 2) with string":                               p.Gt(sabot.Col("s")),
 		"+ does not take decimal(10, 2) and string: cast(a as TYPE) converts a value": p.Add(sabot.Col("s")),
 		"bool cannot be cast to decimal(10, 2)":                                       sabot.Cast(true, moneySchema.Field(0).Type),
 		"decimal(38, 5) cannot be cast to timestamp":                                  sabot.Cast(r, types.Timestamp),
-		"coalesce cannot return decimal(10, 2) in one row and string in another":      sabot.Coalesce(p, "x"),
+		"coalesce cannot return decimal(10, 2) in one row and string in another":      sabot.Coalesce(p, sabot.Col("s")),
 	} {
 		if _, err := Compile(e, moneySchema); err == nil || err.Error() != want {
 			t.Errorf("error %v, want %s", err, want)

@@ -7,12 +7,26 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // nullifOf returns null if both arguments are equal, and otherwise the first.
 func nullifOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if err := adoptTypes(args, argTypes); err != nil {
+		return nil, nil, err
+	}
+	// The result has the type in which the arguments are compared.
+	switch a, b := argTypes[0], argTypes[1]; {
+	case isNull(a):
+		return args[0], b, nil
+	case types.IsInteger(a) && isDecimal(b):
+		args[0], argTypes[0] = &intToDecimal{args[0]}, decimal.Computed(0)
+	case (types.IsInteger(a) || isDecimal(a)) && isFloat(b) && !isFloatLiteral(args[1]):
+		args[0], argTypes[0] = toFloat(args[0], a), types.Float64
+	}
+	args[0] = shared(args[0], argTypes[0])
 	equal, _, err := compiler{}.comparison(plan.OpEq, args, argTypes)
 	if err != nil {
 		return nil, nil, err
@@ -20,8 +34,21 @@ func nullifOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 	return &ifElse{equal, &allNull{}, args[0], layoutOf(argTypes[0])}, argTypes[0], nil
 }
 
+// distinctOf compiles IS DISTINCT FROM, for which null is an ordinary value.
+func distinctOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	var missing [2]node
+	for i := range missing {
+		args[i] = shared(args[i], argTypes[i])
+		n, _ := unsignedOf(args[i], argTypes[i])
+		missing[i] = &boolToInt{&isNullNode{n}}
+	}
+	differ, t, err := compiler{}.comparison(plan.OpNe, args, argTypes)
+	return &coalesce{[]node{differ, &intCompare{plan.OpNe, missing[0], missing[1]}}, types.Bool}, t, err
+}
+
 // betweenOf compiles BETWEEN, whose bounds are inclusive.
 func betweenOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	args[0] = shared(args[0], argTypes[0])
 	lower, _, err := compiler{}.comparison(plan.OpGe, args[:2], argTypes[:2])
 	if err != nil {
 		return nil, nil, err
@@ -36,6 +63,10 @@ func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) 
 	if n := inStrings(args, argTypes); n != nil {
 		return n, types.Boolean, nil
 	}
+	if err := adoptTypes(args, argTypes); err != nil {
+		return nil, nil, err
+	}
+	args[0] = shared(args[0], argTypes[0])
 	var any node
 	for i := 1; i < len(args); i++ {
 		equal, _, err := compiler{}.comparison(plan.OpEq, []node{args[0], args[i]},

@@ -96,7 +96,7 @@ func quantifierOf(all bool) binder {
 			"<": comparing(plan.OpLt), "<=": comparing(plan.OpLe),
 			">": comparing(plan.OpGt), ">=": comparing(plan.OpGe),
 			"like": functions["like"].bind, "ilike": functions["ilike"].bind,
-			"~": regexpMatchesOf,
+			"~": functions["~"].bind, "~*": functions["~*"].bind,
 		})
 		if err != nil {
 			return nil, nil, err

@@ -2,134 +2,198 @@ package kernel
 
 import (
 	"errors"
+	"fmt"
 	"math"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// floatOf lifts a float function to a scalar function on any numeric type.
-func floatOf(of func(float64) float64) binder {
-	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		if err := checkArgs(argTypes, aNumber); err != nil {
-			return nil, nil, err
-		}
-		return &strict{[]node{toFloat(args[0], argTypes[0])}, types.Float, func(f *frame, a []*result, out *result) {
+// floatFunction lifts a float function to any numeric type. A row fails if the function turns a
+// number into NaN, or a finite number into an infinite one.
+func floatFunction(name string, of func(float64) float64) function {
+	return function{1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		args, err := bindParameters(args, argTypes, []parameter{floatParam})
+		return &strict{args, types.Float, func(f *frame, a []*result, out *result) {
 			for i, x := range a[0].Floats {
-				out.Floats[i] = of(x)
+				r := of(x)
+				if out.Floats[i] = r; !isFinite(r) && (isFinite(x) || math.IsNaN(r) && !math.IsNaN(x)) && !out.IsNull(i) {
+					f.fail(i, fmt.Sprintf("%s(%v) is undefined or out of range", name, x))
+				}
 			}
-		}}, types.Float64, nil
-	}
+		}}, types.Float64, err
+	}}
 }
 
-// roundingOf compiles floor, ceil or trunc. Integers are unchanged.
-func roundingOf(of func(float64) float64) binder {
-	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		if isInt(argTypes[0]) {
-			return args[0], types.Int64, nil
-		}
-		if isDecimal(argTypes[0]) {
-			return &decimalRounding{args[0], types.Scale(argTypes[0]), of}, decimal.Computed(0), nil
-		}
-		return floatOf(of)(args, argTypes)
+func isFinite(x float64) bool { return math.Abs(x) <= math.MaxFloat64 }
+
+// exponential is math.Exp, but reports underflow as NaN.
+func exponential(x float64) float64 {
+	if r := math.Exp(x); r != 0 || !isFinite(x) {
+		return r
 	}
+	return math.NaN()
 }
 
-func powerOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	if err := checkArgs(argTypes, aNumber); err != nil {
-		return nil, nil, err
+// logarithm is exact for whole powers of the base, so that floor(log(1000)) is 3.
+func logarithm(base, x float64) float64 {
+	r := math.Log(x) / math.Log(base)
+	if whole := math.Round(r); math.Abs(r-whole) < 1e-12 && pow(base, whole) == x {
+		return float64(int64(whole)) // never -0
 	}
-	return &strict{[]node{toFloat(args[0], argTypes[0]), toFloat(args[1], argTypes[1])}, types.Float,
-		func(f *frame, a []*result, out *result) {
-			for i, x := range a[0].Floats {
-				out.Floats[i] = math.Pow(x, a[1].Floats[i])
-			}
-		}}, types.Float64, nil
+	return r
+}
+
+// pow is math.Pow, whose powers of ten may be off by a few units in the last place.
+func pow(x, y float64) float64 {
+	if x == 10 && y == math.Trunc(y) && math.Abs(y) <= 308 {
+		return math.Pow10(int(y))
+	}
+	return math.Pow(x, y)
+}
+
+// logToBase implements log(x) and log(base, x).
+func logToBase(a arguments) (float64, error) {
+	base, x := 10.0, a.float(0)
+	if a.has(1) {
+		base, x = x, a.float(1)
+	}
+	if x <= 0 || base <= 0 || base == 1 {
+		return 0, fmt.Errorf("the logarithm of %v to base %v is undefined", x, base)
+	}
+	return logarithm(base, x), nil
+}
+
+func power(a arguments) (float64, error) {
+	x, y := a.float(0), a.float(1)
+	r := pow(x, y)
+	if x == 0 && y < 0 || x < 0 && math.Floor(y) < y || isFinite(x) && isFinite(y) && (!isFinite(r) || r == 0 && x != 0) {
+		return 0, fmt.Errorf("power(%v, %v) is undefined or out of range", x, y)
+	}
+	return r, nil
+}
+
+func arcTangent2(a arguments) (float64, error) { return math.Atan2(a.float(0), a.float(1)), nil }
+
+func floatSign(x float64) float64 {
+	if x == 0 || math.IsNaN(x) {
+		return 0
+	}
+	return math.Copysign(1, x)
+}
+
+// mapDecimals applies a function that cannot fail to each value of n.
+func mapDecimals(n node, of func(decimal.Num) decimal.Num) node {
+	return &strict{[]node{n}, types.Decimal, func(_ *frame, a []*result, out *result) {
+		for i, x := range a[0].Decimals {
+			out.Decimals[i] = of(x)
+		}
+	}}
+}
+
+func signOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if !isDecimal(argTypes[0]) {
+		return floatFunction("sign", floatSign).bind(args, argTypes)
+	}
+	sign := func(x decimal.Num) decimal.Num { return decimal128.FromI64(int64(x.Sign())) }
+	return mapDecimals(args[0], sign), decimal.Computed(0), nil
 }
 
 func absOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	if isDecimal(argTypes[0]) {
-		negative := &intCompare{plan.OpLt, &decimalOrder{args[0], &constDecimal{}, 0, 0}, &constInt{0}}
-		return &ifElse{negative, &decimalArithmetic{plan.OpSub, &constDecimal{}, args[0]}, args[0],
-			types.Decimal}, argTypes[0], nil
+		return mapDecimals(args[0], decimal.Num.Abs), argTypes[0], nil
 	}
 	if !isInt(argTypes[0]) {
-		return floatOf(math.Abs)(args, argTypes)
+		n, _, err := floatFunction("abs", math.Abs).bind(args, argTypes)
+		return n, commonFloat(argTypes), err
 	}
-	return &ifElse{&intCompare{plan.OpLt, args[0], &constInt{0}}, &intArithmetic{plan.OpSub, &constInt{0}, args[0]},
-		args[0], types.Int}, types.Int64, nil
+	x := shared(args[0], argTypes[0])
+	negative := &intCompare{plan.OpLt, x, &constInt{0}}
+	return &ifElse{negative, &intArithmetic{plan.OpSub, &constInt{0}, x}, x, types.Int}, types.Int64, nil
 }
 
-// roundOf rounds half away from zero, to the given number of digits after the decimal point, or
-// before it if the number is negative.
-func roundOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	digits := 0
-	if len(args) == 2 {
-		d, ok := constantInt(args[1])
-		// 10^18 is the largest power of ten that fits an int64.
-		if !ok || d < -18 || d > 18 {
-			return nil, nil, errors.New("the number of digits must be a constant from -18 to 18")
+func modOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if err := adoptTypes(args, argTypes); err != nil {
+		return nil, nil, err
+	}
+	switch err := checkArgs(argTypes, aNumber); {
+	case anyDecimal(argTypes):
+		return decimalOperation(plan.OpMod, args, argTypes)
+	case err == nil && (isFloat(argTypes[0]) || isFloat(argTypes[1])):
+		return floatOperation(plan.OpMod, args, argTypes)
+	default:
+		return &intArithmetic{plan.OpMod, args[0], args[1]}, types.Int64, err
+	}
+}
+
+// bitOperator defines an operator on two integers, which are widened to 64 bits.
+func bitOperator(of func(a, b int64) int64) function {
+	apply := func(a arguments) (int64, error) { return of(a.int64(0), a.int64(1)), nil }
+	return rowFunction(types.Int64, apply, intParam, intParam)
+}
+
+// roundingOf compiles round, trunc, floor or ceil. As in Postgres, a lone integer or float argument
+// is rounded as a float, by whole. Decimals, and calls with a number of digits, use direction.
+func roundingOf(whole, direction func(float64) float64) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		switch t := argTypes[0]; {
+		case len(args) == 1 && isDecimal(t):
+			args = []node{args[0], &constInt{0}}
+		case len(args) == 1:
+			return floatFunction("round", whole).bind(args, argTypes)
+		case !isInt(t) && !isDecimal(t):
+			return rowFunction(types.Float64, func(a arguments) (float64, error) {
+				// Scaling can overflow, but a value that large has no such digits to round.
+				scale := math.Pow10(max(a.int(1), -308))
+				if r := direction(a.float(0)*scale) / scale; isFinite(r) {
+					return r, nil
+				}
+				return a.float(0), nil
+			}, floatParam, intParam).bind(args, argTypes)
 		}
-		digits = int(d)
-	}
-	if isDecimal(argTypes[0]) {
-		n, t := roundDecimal(args[0], types.Scale(argTypes[0]), int32(digits))
-		return n, t, nil
-	}
-	if !isInt(argTypes[0]) {
-		scale := math.Pow(10, float64(digits))
-		return floatOf(func(x float64) float64 {
-			// Scaling can overflow, but a value that large has no fractional digits to round.
-			if r := math.Round(x*scale) / scale; !math.IsInf(r, 0) && !math.IsNaN(r) {
-				return r
+		// A column has one scale, so only a constant number of digits can change it.
+		x, from, _ := toDecimal(args[0], argTypes[0])
+		to := from
+		if digits, ok := constantInt(args[1]); ok {
+			if to = int32(max(digits, 0)); digits > decimal.MaxDigits {
+				return nil, nil, errors.New("a decimal has at most 38 digits")
 			}
-			return x
-		})(args[:1], argTypes[:1])
-	}
-	if digits >= 0 {
-		return args[0], types.Int64, nil
-	}
-	// Round integers in integer arithmetic, because floats lose digits above 2^53.
-	unit := int64(1)
-	for range -digits {
-		unit *= 10
-	}
-	return &strict{args[:1], types.Int, func(f *frame, a []*result, out *result) {
-		out.each(f.n, func(i int) {
-			x := a[0].Ints[i]
-			rest := x % unit
-			r := x - rest
-			if abs(rest) >= unit-abs(rest) {
-				up := unit
-				if x < 0 {
-					up = -unit
+		}
+		return &strict{[]node{x, args[1]}, types.Decimal, func(f *frame, a []*result, out *result) {
+			out.each(f.n, func(i int) {
+				digits, ok := int32(max(-2*decimal.MaxDigits, min(a[1].Ints[i], int64(from)))), false
+				v := dropDigits(a[0].Decimals[i], from-digits, direction)
+				if out.Decimals[i], _, ok = decimal.Rescale(v, digits, to); !ok {
+					f.fail(i, decimalOverflow)
 				}
-				if r > 0 && r > math.MaxInt64-up || r < 0 && r < math.MinInt64-up {
-					f.fail(i, "the result does not fit into int64")
-					return
-				}
-				r += up
-			}
-			out.Ints[i] = r
-		})
-	}}, types.Int64, nil
+			})
+		}}, decimal.Computed(to), checkArgs(argTypes, aNumber, anInt)
+	}
 }
 
-// constantInt returns the value of an integer literal, including a negated literal, which compiles
-// to a subtraction from 0.
+// dropDigits divides x by 10^n, and rounds in the direction of a function such as math.Floor.
+func dropDigits(x decimal.Num, n int32, direction func(float64) float64) decimal.Num {
+	if n > decimal.MaxDigits {
+		return decimal.Num{}
+	}
+	unit := decimal128.GetScaleMultiplier(int(n))
+	whole, rest := decimal.QuoRem(x, unit)
+	// Only the sign of the remainder and its side of one half matter, so a float can stand in for it.
+	fraction := 0.75
+	if rest.Abs().Less(unit.Sub(rest.Abs())) {
+		fraction = 0.25
+	}
+	return whole.Add(decimal128.FromI64(int64(direction(fraction * float64(rest.Sign())))))
+}
+
+// constantInt returns the value of a constant integer expression.
 func constantInt(n node) (int64, bool) {
-	switch n := n.(type) {
-	case *constInt:
-		return n.v, true
-	case *intArithmetic:
-		a, ok := n.a.(*constInt)
-		b, too := n.b.(*constInt)
-		if ok && too && n.op == plan.OpSub {
-			return a.v - b.v, true
-		}
+	if c, ok := n.(*constInt); ok {
+		return c.v, true
 	}
 	return 0, false
 }

@@ -3,9 +3,9 @@ package kernel
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -15,36 +15,20 @@ import (
 
 // stringFunction lifts a string transformation to a scalar function.
 func stringFunction(of func(string) string) function {
-	return function{1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
-			materialize(f, out, func(i int) string { return of(a[0].str(i)) })
-		}}, types.String, checkArgs(argTypes, aString)
-	}}
+	return rowFunction(types.String, func(a arguments) (string, error) { return of(a.str(0)), nil }, textParam)
 }
 
 // stringPredicate lifts a predicate on two strings to a scalar function.
 func stringPredicate(of func(a, b string) bool) function {
-	return function{2, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		return &strict{args, types.Bool, func(f *frame, a []*result, out *result) {
-			out.each(f.n, func(i int) { out.Bools[i] = of(a[0].str(i), a[1].str(i)) })
-		}}, types.Boolean, checkArgs(argTypes, aString)
-	}}
+	test := func(a arguments) (bool, error) { return of(a.str(0), a.str(1)), nil }
+	return rowFunction(types.Boolean, test, textParam, textParam)
 }
 
 // trimFunction defines a trim function. Its optional second argument lists the characters to
 // remove.
 func trimFunction(of func(s, chars string) string) function {
-	return function{1, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
-			materialize(f, out, func(i int) string {
-				chars := " "
-				if len(a) == 2 {
-					chars = a[1].str(i)
-				}
-				return of(a[0].str(i), chars)
-			})
-		}}, types.String, checkArgs(argTypes, aString)
-	}}
+	trim := func(a arguments) (string, error) { return of(a.str(0), a.strOr(1, " ")), nil }
+	return rowFunction(types.String, trim, textParam, textParam).optional(1)
 }
 
 func reversed(s string) string {
@@ -53,133 +37,233 @@ func reversed(s string) string {
 	return string(r)
 }
 
-func lengthOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	return &strict{args, types.Int, func(f *frame, a []*result, out *result) {
-		out.each(f.n, func(i int) { out.Ints[i] = int64(utf8.RuneCountInString(a[0].str(i))) })
-	}}, types.Int64, checkArgs(argTypes, aString)
+// capitalized converts the first character of each alphanumeric run to upper case, and the others
+// to lower case.
+func capitalized(s string) string {
+	inWord := false
+	return strings.Map(func(r rune) rune {
+		convert := unicode.ToUpper
+		if inWord {
+			convert = unicode.ToLower
+		}
+		inWord = unicode.IsLetter(r) || unicode.IsDigit(r)
+		return convert(r)
+	}, s)
 }
 
-func substringOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
-		materialize(f, out, func(i int) string {
-			s, from := a[0].str(i), clampInt(a[1].Ints[i])
-			n := utf8.RuneCountInString(s)
-			if from < 0 {
-				from += n + 1
-			}
-			if len(a) == 3 {
-				n = clampInt(a[2].Ints[i])
-			} else {
-				n = max(0, n-from+1)
-			}
-			return substring(s, from, n)
-		})
-	}}, types.String, checkArgs(argTypes, aString, anInt)
-}
+var (
+	octetLength = rowFunction(types.Int64, func(a arguments) (int64, error) { return int64(len(a.str(0))), nil }, textParam)
+	charLength  = rowFunction(types.Int64, func(a arguments) (int64, error) {
+		return int64(utf8.RuneCountInString(a.str(0))), nil
+	}, textParam)
 
-// clampInt clamps x to a range that covers all string lengths and cannot overflow in a sum.
-func clampInt(x int64) int { return int(max(-1<<40, min(x, 1<<40))) }
+	substrFunction = overloaded(
+		rowFunction(types.String, substringBy(charOffset), textParam, intParam, intParam).optional(1), 0, isBinary,
+		rowFunction(types.Binary, substringBy(byteOffset), binaryParam, intParam, intParam).optional(1))
+)
 
-// substring returns n characters of s from the one-based position from, or the -n characters before
-// it if n is negative. The range is clipped to the string.
-func substring(s string, from, n int) string {
-	to := from + n
-	if n < 0 {
-		from, to = to, from
-	}
-	if to <= 1 || from >= to {
-		return ""
-	}
-	lo, hi, at := len(s), len(s), 1
+// charOffset returns the size in bytes of the first n characters of s, or of all if it has fewer.
+func charOffset(s string, n int) int {
 	for i := range s {
-		if at == max(from, 1) {
-			lo = i
+		if n--; n < 0 {
+			return i
 		}
-		if at == to {
-			hi = i
-			break
-		}
-		at++
 	}
-	return s[lo:hi]
+	return len(s)
 }
 
-// endOf compiles left or right, which take n characters from one end. A negative n drops -n
-// characters from the other end instead.
-func endOf(of func(s string, n int) string) binder {
-	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
-			materialize(f, out, func(i int) string {
-				s, n := a[0].str(i), clampInt(a[1].Ints[i])
-				if n < 0 {
-					n += utf8.RuneCountInString(s)
-				}
-				return of(s, max(0, min(n, utf8.RuneCountInString(s))))
-			})
-		}}, types.String, checkArgs(argTypes, aString, anInt)
-	}
-}
+func byteOffset(s string, n int) int { return max(0, min(n, len(s))) }
 
-func lastChars(s string, n int) string { return substring(s, utf8.RuneCountInString(s)-n+1, n) }
-
-func replaceOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
-		materialize(f, out, func(i int) string {
-			s, old := a[0].str(i), a[1].str(i)
-			if old == "" {
-				return s
+// substringBy implements substring(s, from, count). Positions before the first count towards the
+// length, but select nothing.
+func substringBy(offset func(s string, n int) int) func(arguments) (string, error) {
+	return func(a arguments) (string, error) {
+		s, skip := a.str(0), a.int(1)-1
+		if a.has(2) {
+			if a.int(2) < 0 {
+				return "", errors.New("the length of a substring cannot be negative")
 			}
-			return strings.ReplaceAll(s, old, a[2].str(i))
-		})
-	}}, types.String, checkArgs(argTypes, aString)
-}
-
-func splitPartOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
-		materialize(f, out, func(i int) string { return splitPart(a[0].str(i), a[1].str(i), clampInt(a[2].Ints[i])) })
-	}}, types.String, checkArgs(argTypes, aString, aString, anInt)
-}
-
-// splitPart returns field n of s, counting from 1, or from the end if n is negative. An empty
-// separator splits s into characters.
-func splitPart(s, separator string, n int) string {
-	if n < 0 {
-		parts := strings.Count(s, separator) + 1
-		if separator == "" {
-			parts = utf8.RuneCountInString(s)
+			s = s[:offset(s, skip+a.int(2))]
 		}
-		n += parts + 1
+		return s[offset(s, skip):], nil
 	}
-	if n < 1 {
-		return ""
+}
+
+func leftChars(a arguments) (string, error) {
+	s, n := a.str(0), a.int(1)
+	if n < 0 {
+		n += utf8.RuneCountInString(s)
 	}
-	if separator == "" {
-		return substring(s, n, 1)
+	return s[:charOffset(s, n)], nil
+}
+
+func rightChars(a arguments) (string, error) {
+	s, skip := a.str(0), -a.int(1)
+	if skip <= 0 {
+		skip += utf8.RuneCountInString(s)
+	}
+	return s[charOffset(s, skip):], nil
+}
+
+// overlay implements overlay(s, new, from, count).
+func overlay(a arguments) (string, error) {
+	s, keep, count := a.str(0), a.int(2)-1, utf8.RuneCountInString(a.str(1))
+	if keep < 0 {
+		return "", errors.New("the position of overlay must be at least 1")
+	}
+	if a.has(3) {
+		count = a.int(3)
+	}
+	return s[:charOffset(s, keep)] + a.str(1) + s[charOffset(s, keep+count):], nil
+}
+
+// searchFunction defines a search of one argument for the other. Positions count from 1, and 0
+// means not found.
+func searchFunction(haystack, needle int) function {
+	return rowFunction(types.Int64, func(a arguments) (int64, error) {
+		before, _, found := strings.Cut(a.str(haystack), a.str(needle))
+		if !found {
+			return 0, nil
+		}
+		return int64(utf8.RuneCountInString(before) + 1), nil
+	}, textParam, textParam)
+}
+
+func replaceAll(a arguments) (string, error) {
+	s, old, with := a.str(0), a.str(1), a.str(2)
+	if old == "" {
+		return s, nil
+	}
+	if more := len(with) - len(old); more*len(s) > maxGrowth && more*strings.Count(s, old) > maxGrowth {
+		return "", errTooLong
+	}
+	return strings.ReplaceAll(s, old, with), nil
+}
+
+// translate maps the characters of its second argument to those of the third, or deletes them.
+func translate(a arguments) (string, error) {
+	from, to := []rune(a.str(1)), []rune(a.str(2))
+	return strings.Map(func(r rune) rune {
+		switch i := slices.Index(from, r); {
+		case i < 0:
+			return r
+		case i < len(to):
+			return to[i]
+		}
+		return -1
+	}, a.str(0)), nil
+}
+
+func repeatString(a arguments) (string, error) { return repeatWithinLimit(a.str(0), a.int(1)) }
+
+func repeatWithinLimit(s string, n int) (string, error) {
+	if s != "" && n-1 > maxGrowth/len(s) {
+		return "", errTooLong
+	}
+	return strings.Repeat(s, max(n, 0)), nil
+}
+
+// padFunction defines lpad or rpad. Both truncate a longer string on the right.
+func padFunction(left bool) function {
+	return rowFunction(types.String, func(a arguments) (string, error) {
+		s, filler := a.str(0), a.strOr(2, " ")
+		missing, unit := a.int(1)-utf8.RuneCountInString(s), utf8.RuneCountInString(filler)
+		if missing <= 0 || unit == 0 {
+			return s[:charOffset(s, a.int(1))], nil
+		}
+		padding, err := repeatWithinLimit(filler, missing/unit)
+		if padding += filler[:charOffset(filler, missing%unit)]; left {
+			return padding + s, err
+		}
+		return s + padding, err
+	}, textParam, intParam, textParam).optional(1)
+}
+
+func firstCodePoint(a arguments) (int64, error) {
+	for _, r := range a.str(0) {
+		return int64(r), nil
+	}
+	return 0, nil
+}
+
+func fromCodePoint(a arguments) (string, error) {
+	if n := a.int(0); n <= 0 || n > unicode.MaxRune || !utf8.ValidRune(rune(n)) {
+		return "", fmt.Errorf("%d is not the code of a character", a.int64(0))
+	}
+	return string(rune(a.int(0))), nil
+}
+
+// splitPart returns field n of a string, counting from 1, or from the end if n is negative.
+func splitPart(a arguments) (string, error) {
+	s, separator, n := a.str(0), a.str(1), a.int(2)
+	switch {
+	case n == 0:
+		return "", errors.New("the position of split_part cannot be 0: the first field is 1")
+	case separator == "" && (n == 1 || n == -1):
+		return s, nil
+	case n < 0:
+		n += strings.Count(s, separator) + 2
+	}
+	if n < 1 || separator == "" {
+		return "", nil
 	}
 	for range n - 1 {
 		_, rest, found := strings.Cut(s, separator)
 		if !found {
-			return ""
+			return "", nil
 		}
 		s = rest
 	}
 	part, _, _ := strings.Cut(s, separator)
-	return part
+	return part, nil
 }
 
 // concatOf compiles concat, which casts its arguments to strings and skips nulls.
 func concatOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return concatSeparatedOf(append([]node{&constString{}}, args...), append([]arrow.DataType{types.String}, argTypes...))
+}
+
+// concatSeparatedOf compiles concat_ws, whose first argument is the separator.
+func concatSeparatedOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	parts, err := castToStrings(args, argTypes)
 	for i := range parts {
-		parts[i] = &coalesce{[]node{parts[i], &constString{""}}, types.Bytes}
+		if isBool(argTypes[i]) { // unlike a cast, these functions abbreviate true and false
+			parts[i] = rowByRow([]node{parts[i], &constInt{1}}, types.String, leftChars)
+		}
 	}
-	return joined(parts), types.String, err
+	return &concatenation{parts}, types.String, errors.Join(err, checkArgs(argTypes[:1], aString))
+}
+
+// concatenation joins the non-null values of its arguments, separated by the first argument.
+type concatenation struct{ args []node }
+
+func (o *concatenation) eval(f *frame) *result {
+	var values []*result
+	for _, arg := range o.args[1:] {
+		values = append(values, arg.eval(f))
+	}
+	parts := make([]string, 0, len(values))
+	return rowByRow(o.args[:1], types.String, func(a arguments) (string, error) {
+		parts = parts[:0]
+		for _, v := range values {
+			if !v.IsNull(a.row) {
+				parts = append(parts, v.str(a.row))
+			}
+		}
+		return strings.Join(parts, a.str(0)), nil
+	}).eval(f)
 }
 
 // joinOf compiles ||, which returns null if an operand is null.
 func joinOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	join := func(a arguments) (string, error) { return a.str(0) + a.str(1), nil }
+	if slices.ContainsFunc(argTypes, isBinary) {
+		if err := adoptTypes(args, argTypes); err != nil || checkArgs(argTypes, kind{has: isBinary}) == nil {
+			return rowByRow(args, types.Binary, join), types.Binary, err
+		}
+	}
 	parts, err := castToStrings(args, argTypes)
-	return joined(parts), types.String, err
+	return rowByRow(parts, types.String, join), types.String, err
 }
 
 func castToStrings(args []node, argTypes []arrow.DataType) (out []node, err error) {
@@ -190,137 +274,4 @@ func castToStrings(args []node, argTypes []arrow.DataType) (out []node, err erro
 		}
 	}
 	return out, nil
-}
-
-func joined(args []node) node {
-	return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
-		materialize(f, out, func(i int) string {
-			var b strings.Builder
-			for _, v := range a {
-				b.WriteString(v.str(i))
-			}
-			return b.String()
-		})
-	}}
-}
-
-// pattern caches a compiled regular expression. A non-constant pattern is recompiled whenever it
-// differs from the previous row's.
-type pattern struct {
-	constant *regexp.Regexp
-	compile  func(string) (*regexp.Regexp, error)
-	last     string
-	compiled *regexp.Regexp
-	err      error
-}
-
-func newPattern(n node, compile func(string) (*regexp.Regexp, error)) (*pattern, error) {
-	p := &pattern{compile: compile}
-	if c, ok := n.(*constString); ok {
-		var err error
-		if p.constant, err = compile(c.v); err != nil {
-			return nil, err
-		}
-	}
-	return p, nil
-}
-
-// at returns the regular expression of row i.
-func (p *pattern) at(v *result, i int) (*regexp.Regexp, error) {
-	if p.constant != nil {
-		return p.constant, nil
-	}
-	if text := v.str(i); p.compiled == nil && p.err == nil || text != p.last {
-		p.last = strings.Clone(text) // the batch's memory may be reused
-		p.compiled, p.err = p.compile(p.last)
-	}
-	return p.compiled, p.err
-}
-
-// likeOf compiles LIKE, or ILIKE if ignoreCase is set, to a regular expression.
-func likeOf(ignoreCase bool) binder {
-	return matches(func(text string) (*regexp.Regexp, error) {
-		expr := regexp.QuoteMeta(text)
-		expr = strings.ReplaceAll(strings.ReplaceAll(expr, "%", ".*"), "_", ".")
-		if ignoreCase {
-			expr = "(?i)" + expr
-		}
-		return regexp.Compile("(?s)^(?:" + expr + ")$")
-	})
-}
-
-var regexpMatchesOf = matches(regexp.Compile)
-
-func matches(compile func(string) (*regexp.Regexp, error)) binder {
-	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		p, err := newPattern(args[1], compile)
-		return &strict{args, types.Bool, func(f *frame, a []*result, out *result) {
-			out.each(f.n, func(i int) {
-				re, err := p.at(a[1], i)
-				if err != nil {
-					f.fail(i, err.Error())
-					return
-				}
-				out.Bools[i] = re.MatchString(a[0].str(i))
-			})
-		}}, types.Boolean, errors.Join(checkArgs(argTypes, aString), err)
-	}
-}
-
-func regexpExtractOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	return withPattern(args, errors.Join(checkArgs(argTypes, aString, aString, anInt)),
-		func(re *regexp.Regexp, a []*result, i int) (string, error) {
-			group := 0
-			if len(a) == 3 {
-				group = clampInt(a[2].Ints[i])
-			}
-			if group < 0 || group > re.NumSubexp() {
-				return "", fmt.Errorf("the pattern has no group %d", group)
-			}
-			if m := re.FindStringSubmatch(a[0].str(i)); m != nil {
-				return m[group], nil
-			}
-			return "", nil
-		})
-}
-
-// regexpReplaceOf replaces all matches. In the replacement, $1 stands for the first group.
-func regexpReplaceOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	var last, braced string // the previous row's replacement, before and after translation
-	return withPattern(args, checkArgs(argTypes, aString), func(re *regexp.Regexp, a []*result, i int) (string, error) {
-		if text := a[2].str(i); text != last {
-			last = strings.Clone(text)
-			braced = groupNumber.ReplaceAllStringFunc(last, func(s string) string {
-				if s == "$$" {
-					return s
-				}
-				return "${" + s[1:] + "}"
-			})
-		}
-		return re.ReplaceAllString(a[0].str(i), braced), nil
-	})
-}
-
-// groupNumber matches $$ and group references. References need braces, because package regexp would
-// read $1st as a group named "1st".
-var groupNumber = regexp.MustCompile(`\$(\$|[0-9]+)`)
-
-// withPattern compiles a string function whose second argument is a regular expression.
-func withPattern(args []node, wrong error, of func(re *regexp.Regexp, a []*result, i int) (string, error)) (node,
-	arrow.DataType, error) {
-	p, err := newPattern(args[1], regexp.Compile)
-	return &strict{args, types.Bytes, func(f *frame, a []*result, out *result) {
-		materialize(f, out, func(i int) string {
-			re, err := p.at(a[1], i)
-			if err != nil {
-				f.fail(i, err.Error())
-				return ""
-			}
-			s, err := of(re, a, i)
-			if err != nil {
-				f.fail(i, err.Error())
-			}
-			return s
-		})
-	}}, types.String, errors.Join(wrong, err)
 }

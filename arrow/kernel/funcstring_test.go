@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -10,51 +9,58 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// splitPart returns the same as cutting the whole text.
-func TestSplitPart(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 1))
-	text := func(limit int) string {
-		var b strings.Builder
-		for range r.IntN(limit) {
-			b.WriteRune([]rune("aä,")[r.IntN(3)])
-		}
-		return b.String()
-	}
-	for range 20_000 {
-		s, separator, n := text(8), text(3), r.IntN(11)-5
-		parts, want := strings.Split(s, separator), ""
-		if n > 0 && n <= len(parts) {
-			want = parts[n-1]
-		} else if n < 0 && -n <= len(parts) {
-			want = parts[len(parts)+n]
-		}
-		if got := splitPart(s, separator, n); got != want {
-			t.Fatalf("splitPart(%q, %q, %d) = %q, want %q", s, separator, n, got, want)
+// These functions have no counterpart in Postgres, or differ from it.
+func TestLogFunctions(t *testing.T) {
+	for text, want := range map[string]string{
+		"try_cast('1x' as int)":                    "null",
+		"try_cast(' 12 ' as smallint)":             "12",
+		"try_cast(40000 as smallint)":              "null",
+		"try_cast('NaN'::float8 as bigint)":        "null",
+		"try_cast('x' as numeric)":                 "null",
+		"try_cast('{' || 'a' as json)":             "null",
+		"try_cast(array['1', 'x'] as int[])":       "null",
+		"try_cast('2024-02-30' || '' as date)":     "null",
+		"try_cast('2024-02-30' as timestamp)":      "null",
+		"try_cast('{' as json)":                    "null",
+		"url_host('http://u:p@w@[::1]:80/a?b#c')":  "::1",
+		"url_host('/a?next=http://b/')":            "null",
+		"url_port('http://[::1]/')":                "null",
+		"url_path('/a:b/%zz c#d?e')":               "/a:b/%zz c",
+		"url_parameter('/?xa=1&a&a=3', 'a')":       "",
+		"url_parameter('/?a%5B%5D=%C3%A4', 'a[]')": "ä",
+		"url_decode('100%+%ff%4')":                 "100% \uFFFD%4",
+		"encode(from_base64('-_8'), 'hex')":        "fbff",
+		"regexp_groups('b', '(?P<x>a)?(b)').x":     "null",
+		"regexp_groups('b', '(?<x>a)') is null":    "true",
+		"length(lpad('', 1000000, 'abc'))":         "1000000",
+	} {
+		if got := constant(t, text); got != want {
+			t.Errorf("%s is %q, want %q", text, got, want)
 		}
 	}
 }
 
-// In a replacement, the number of a group ends with its digits.
-func TestGroupsInReplacements(t *testing.T) {
-	for replacement, want := range map[string]string{
-		"$2$1": "12ab", "$1x": "abx", "$1_$2": "ab_12", "${1}0": "ab0", "$0s": "ab12s", "$$1": "$1", "$$$1x": "$abx", "$letters-": "ab-",
+func TestRowsThatFail(t *testing.T) {
+	for text, want := range map[string]string{
+		"try_cast(1 / 0 as text)":                                      "division by zero",
+		"repeat('ab', 9223372036854775807)":                            "16 MiB",
+		"rpad('a', 2000000000)":                                        "16 MiB",
+		"replace(repeat('a', 9999), 'a', repeat('b', 9999))":           "16 MiB",
+		"regexp_replace(repeat('a', 9999), '.*', repeat('\\&', 9999))": "16 MiB",
 	} {
-		e := sabot.Call("regexp_replace", sabot.Col("s"), "(?P<letters>[a-z]+)([0-9]+)", replacement)
-		schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}}, nil)
-		b := batch.NewBuilder(schema)
-		b.AppendString(0, "ab12")
+		e, err := parser.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
 		p, err := Compile(e, schema)
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := p.Eval(b.Build(), 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got.ValueStr(0) != want {
-			t.Errorf("with %s, the result is %q, want %q", replacement, got.ValueStr(0), want)
+		if _, err := p.Eval(nil, 1); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error %v, want one with %q", text, err, want)
 		}
 	}
 }

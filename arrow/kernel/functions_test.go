@@ -26,7 +26,7 @@ func TestDocumentedFunctions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name := range functions {
-		if name != "||" && name != "in" && name != "between" && !strings.Contains(string(doc), "`"+name+"(") {
+		if !strings.ContainsAny(name, "|&#<>~ ") && name != "in" && name != "between" && !strings.Contains(string(doc), "`"+name+"(") {
 			t.Errorf("docs/functions.md lacks %s", name)
 		}
 	}
@@ -82,28 +82,32 @@ func constant(t *testing.T, text string) string {
 
 func TestFunctionErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"lowr(s)":                   `unknown function "lowr" (did you mean "lower"?); the functions are`,
-		"ifnull(a, 1)":              `unknown function "ifnull": use coalesce(a, b)`,
-		"SUM(a)":                    `unknown function "sum": use an aggregate`,
-		"lower()":                   "lower takes one argument, not 0",
-		"lower(a)":                  "lower: argument 1 has type int64, but must be a string",
-		"substring(s)":              "substring takes 2 to 3 arguments, not 1",
-		"round(x, a)":               "must be a constant",
-		"date_trunc('age', t)":      "the unit must be one of day, hour",
-		"regexp_extract(s, '(')":    "missing closing )",
-		"json_text(s, '$.a.')":      `at "."`,
-		"json_text(s, s)":           "must be a string literal",
-		"greatest(a, s)":            "cannot return int64 in one row and string in another",
-		"a in (1, 'x')":             "does not compare int64 with string",
-		"format_time(t, s)":         "must be a string literal",
-		"left(s, 'x')":              "argument 2 has type string, but must be an integer",
-		"to_timestamp(true)":        "must be a number",
-		"to_timestamp(a, 'h')":      "the unit must be one of ms, ns, s, us",
-		"parse_time(s, '%Q')":       "unsupported directive: %Q",
-		"parse_time(s, '%H:%M %Z')": "use %z",
-		"t > 'yesterday'":           `"yesterday" is not a valid timestamp, such as`,
-		"a > t":                     "> does not compare int64 with timestamp",
-		"parse_time(a, '%Y')":       "argument 1 has type int64, but must be a string",
+		"lowr(s)":                       `unknown function "lowr" (did you mean "lower"?); the functions are`,
+		"ifnull(a, 1)":                  `unknown function "ifnull": use coalesce(a, b)`,
+		"SUM(a)":                        `unknown function "sum": use an aggregate`,
+		"a = 'x'":                       `"x" is not a valid int64`,
+		"case when p then a else s end": "case cannot return int64 in one row and string in another",
+		"regexp_groups(s, '(a)')":       "needs a named group",
+		"encode(s, 'rot13')":            "must be one of base64, escape, hex",
+		"lower()":                       "lower takes one argument, not 0",
+		"lower(a)":                      "lower: argument 1 has type int64, but must be a string",
+		"substring(s)":                  "substring takes 2 to 3 arguments, not 1",
+		"round(a, 39)":                  "at most 38 digits",
+		"date_trunc('age', t)":          "the unit must be one of day, hour",
+		"regexp_extract(s, '(')":        "missing closing )",
+		"json_text(s, '$.a.')":          `at "."`,
+		"json_text(s, s)":               "must be a string literal",
+		"greatest(a, s)":                "cannot return int64 in one row and string in another",
+		"a in (1, s)":                   "does not compare int64 with string",
+		"format_time(t, s)":             "must be a string literal",
+		"left(s, s)":                    "argument 2 has type string, but must be an integer",
+		"to_timestamp(true)":            "must be a number",
+		"to_timestamp(a, 'h')":          "the unit must be one of ms, ns, s, us",
+		"parse_time(s, '%Q')":           "unsupported directive: %Q",
+		"parse_time(s, '%H:%M %Z')":     "use %z",
+		"t > 'yesterday'":               `"yesterday" is not a valid timestamp, such as`,
+		"a > t":                         "> does not compare int64 with timestamp",
+		"parse_time(a, '%Y')":           "argument 1 has type int64, but must be a string",
 	} {
 		e, err := parser.Parse(text)
 		if err != nil {

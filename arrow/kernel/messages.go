@@ -14,6 +14,7 @@ import (
 var symbols = map[plan.ExprOp]string{
 	plan.OpAdd: "+", plan.OpSub: "-", plan.OpMul: "*", plan.OpDiv: "/", plan.OpMod: "%", plan.OpNeg: "-",
 	plan.OpEq: "=", plan.OpNe: "!=", plan.OpLt: "<", plan.OpLe: "<=", plan.OpGt: ">", plan.OpGe: ">=",
+	plan.OpIf: "case",
 }
 
 func symbolOf(op plan.ExprOp) string { return cmp.Or(symbols[op], string(op)) }

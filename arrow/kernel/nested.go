@@ -231,19 +231,6 @@ func boolFunc(of func(r *rowCall) bool, args ...node) node {
 	}}
 }
 
-// stringLists returns a function of type string[] that is null if any argument is, or if of
-// returns false.
-func stringLists(args []node, of func(f *frame, a []*result, i int, add func(s string, null bool)) bool) node {
-	return nodeFunc(func(f *frame) *result {
-		return bytesFunc(func(r *rowCall) error {
-			if !of(f, r.args, r.i, r.addString) {
-				return errNull
-			}
-			return nil
-		}, args...).eval(f)
-	})
-}
-
 // constEncoded is a constant of a composite type. Unlike a string literal, its type is fixed.
 type constEncoded struct{ constString }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -94,7 +95,7 @@ func slowStrict(e sabot.Expr, args []any) (any, error) {
 	case plan.OpNot:
 		return !args[0].(bool), nil
 	case plan.OpNeg:
-		return slowStrict(sabot.Expr{Op: plan.OpSub}, []any{int64(0), args[0]})
+		return slowStrict(sabot.Expr{Op: plan.OpMul}, []any{int64(-1), args[0]})
 	case plan.OpTruncate:
 		w := e.Width.Microseconds()
 		v := args[0].(int64)
@@ -119,6 +120,9 @@ func slowStrict(e sabot.Expr, args []any) (any, error) {
 		return slowCompare(e.Op, fmt.Sprint(a), fmt.Sprint(args[1])), nil // false sorts before true
 	}
 	a, b := real(args[0]), real(args[1])
+	if b == 0 && !math.IsNaN(a) && (e.Op == plan.OpDiv || e.Op == plan.OpMod) {
+		return nil, errRow
+	}
 	switch e.Op {
 	case plan.OpAdd:
 		return a + b, nil
@@ -156,9 +160,6 @@ func slowInts(op plan.ExprOp, a, b int64) (any, error) {
 		}
 		if op == plan.OpDiv {
 			return x.Quo(x, y).check()
-		}
-		if a == math.MinInt64 && b == -1 {
-			return nil, errRow
 		}
 		return a % b, nil
 	}
@@ -203,7 +204,7 @@ func slowCast(to string, v any) (any, error) {
 			if math.IsNaN(v) || math.IsInf(v, 0) {
 				return nil, errRow
 			}
-			return int64(v), nil
+			return int64(math.RoundToEven(v)), nil
 		case bool:
 			if v {
 				return int64(1), nil
@@ -227,7 +228,7 @@ func slowCast(to string, v any) (any, error) {
 		return real(v), nil
 	case "utf8":
 		if x, ok := v.(float64); ok {
-			return strconv.FormatFloat(x, 'g', -1, 64), nil
+			return floatText(x, types.Float64), nil // package parser compares it with Postgres
 		}
 		return fmt.Sprint(v), nil
 	}

@@ -11,6 +11,19 @@ import (
 // commonExpr is a common subexpression, which is evaluated once per batch.
 type commonExpr struct{ of node }
 
+// shared wraps an operand that a node evaluates more than once. Nested calls would otherwise take
+// exponential time.
+func shared(n node, t arrow.DataType) node {
+	if t.ID() == arrow.UINT64 { // unsignedOf must still recognize it
+		return n
+	}
+	switch n.(type) {
+	case *column, *commonExpr, *allNull, *constInt, *constFloat, *constDecimal, *constString:
+		return n
+	}
+	return &commonExpr{n}
+}
+
 // cachedResult is the result of a common subexpression, with its unmasked errors.
 type cachedResult struct {
 	v      *result

@@ -15,7 +15,7 @@ func TestResultsHaveTheirDeclaredType(t *testing.T) {
 	x := plan.Col("x")
 	for _, d := range types.All() {
 		exprs := []plan.Expr{plan.Call("nullif", x, nil), plan.Coalesce(x, nil), plan.Call("greatest", x, x)}
-		if types.IsInteger(d.Type) || d.Layout == types.Decimal {
+		if d.Layout == types.Decimal {
 			exprs = append(exprs, plan.Call("round", x, 2))
 		}
 		schema := arrow.NewSchema([]arrow.Field{{Name: "x", Type: d.Type}}, nil)

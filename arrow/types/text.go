@@ -94,7 +94,7 @@ func parseDecimal(t arrow.DataType, s string) (Value, bool) {
 }
 
 func formatDecimal(dst []byte, t arrow.DataType, v Value) []byte {
-	return append(dst, decimal.Format(v.Decimal, Scale(t))...)
+	return decimal.Append(dst, v.Decimal, Scale(t))
 }
 
 func parseString(_ arrow.DataType, s string) (Value, bool) { return Value{Bytes: s}, true }

@@ -93,11 +93,10 @@ func (l *Lowering) literal(n *Literal) plan.Expr {
 	if i, err := strconv.ParseInt(n.Text, 10, 64); err == nil {
 		return plan.Lit(i)
 	}
-	f, err := strconv.ParseFloat(n.Text, 64)
-	if err != nil {
+	if _, err := strconv.ParseFloat(n.Text, 64); err != nil {
 		l.check(n, errors.New("the number is out of range"))
 	}
-	return plan.Lit(f)
+	return plan.Decimal(n.Text)
 }
 
 // conditional lowers the first branch of a CASE, with the other branches as its alternative.
@@ -174,6 +173,9 @@ func (l *Lowering) operation(o *Operation) plan.Expr {
 	case op == "is unknown":
 		return l.lower(a[0]).Not().IsNull() // the negation requires a boolean
 	case op == "-" && len(a) == 1:
+		if n, ok := a[0].(*Literal); ok && n.Kind == NumberLiteral && n.Text == "9223372036854775808" {
+			return plan.Lit(int64(math.MinInt64)) // without its sign, it would be a decimal
+		}
 		return l.lower(a[0]).Neg()
 	case op == "+" && len(a) == 1:
 		return l.lower(a[0]).Mul(1)

@@ -22,7 +22,7 @@ func TestParse(t *testing.T) {
 		"'it''s'":                     lit("it's"),
 		`"x"`:                         plan.ColumnPath(plan.Identifier{Name: "x", Quoted: true}),
 		"12":                          lit(int64(12)),
-		"1.5e-3":                      lit(1.5e-3),
+		"1.5e-3":                      plan.Decimal("1.5e-3"),
 		"true":                        lit(true),
 		"NULL":                        lit(nil),
 		"a + b * c":                   col("a").Add(col("b").Mul(col("c"))),

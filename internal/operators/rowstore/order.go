@@ -14,8 +14,7 @@ import (
 )
 
 // Order is a total order on rows: by the sort columns, then by event time, then by position or
-// else by all fields. The tie-breakers make results independent of arrival order. Nulls sort last
-// in both directions.
+// else by all fields. The tie-breakers make results independent of arrival order.
 //
 // Each row has an abbreviated key, an int64 derived from its leading sort value. A row with a lower
 // key sorts first, so Compare is needed only if the keys are equal.

@@ -1,0 +1,338 @@
+package kernel
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+)
+
+// dialect translates the second argument of a function to RE2's syntax.
+type dialect struct {
+	translate func(pattern, option string) (string, error)
+	optionAt  int    // index of the optional argument with flags or an escape character
+	option    string // its default
+}
+
+var (
+	likeDialect    = dialect{translateLike("(?s)"), 2, `\`}
+	ilikeDialect   = dialect{translateLike("(?is)"), 2, `\`}
+	similarDialect = dialect{translateSimilar, 2, `\`}
+	regexpDialect  = dialect{applyFlags, 2, ""}
+	foldedDialect  = dialect{applyFlags, 2, "i"}
+	re2Dialect     = dialect{applyFlags, many, "p"} // for DuckDB's functions: . excludes line breaks
+	replaceDialect = dialect{func(pattern, flags string) (string, error) {
+		return applyFlags(pattern, strings.ReplaceAll(flags, "g", ""))
+	}, 3, ""}
+)
+
+func (d dialect) compile(pattern, option string) (*regexp.Regexp, error) {
+	expr, err := d.translate(pattern, option)
+	if err != nil {
+		return nil, err
+	}
+	return regexp.Compile(expr)
+}
+
+// constant compiles the pattern if it and its option are literals, and otherwise returns nil.
+func (d dialect) constant(args []node) (*regexp.Regexp, error) {
+	pattern, _ := args[1].(*constString)
+	option := &constString{d.option}
+	if d.optionAt < len(args) {
+		option, _ = args[d.optionAt].(*constString)
+	}
+	if pattern == nil || option == nil {
+		return nil, nil
+	}
+	return d.compile(pattern.v, option.v)
+}
+
+// applyFlags translates Postgres' flags. By default, a dot also matches a line break.
+func applyFlags(pattern, flags string) (string, error) {
+	fold, lines := "", "(?s)"
+	for _, flag := range flags {
+		switch flag {
+		case 'i':
+			fold = "(?i)"
+		case 'c':
+			fold = ""
+		case 's', 'm', 'n', 'p', 'w':
+			lines = map[rune]string{'s': "(?s)", 'm': "(?m)", 'n': "(?m)", 'w': "(?ms)"}[flag]
+		case 'q':
+			pattern = regexp.QuoteMeta(pattern)
+		default:
+			return "", fmt.Errorf("unsupported flag %q: use i, c, s, m, n, p, w or q, or g in regexp_replace", flag)
+		}
+	}
+	return fold + lines + pattern, nil
+}
+
+// translateWildcards anchors a pattern and translates it character by character.
+func translateWildcards(pattern, escape string, of func(c string, escaped bool) string) (string, error) {
+	if utf8.RuneCountInString(escape) > 1 {
+		return "", fmt.Errorf("the escape %.40q must be one character or empty", escape)
+	}
+	var b strings.Builder
+	escaped := false
+	for c := range strings.SplitSeq(pattern, "") {
+		if c == escape && !escaped {
+			escaped = true
+			continue
+		}
+		b.WriteString(of(c, escaped))
+		escaped = false
+	}
+	if escaped {
+		return "", fmt.Errorf("the pattern ends with the escape character %s: double it, or add escape ''", escape)
+	}
+	return "^(?:" + b.String() + ")$", nil
+}
+
+func likeCharacter(c string, escaped bool) string {
+	switch {
+	case c == "%" && !escaped:
+		return ".*"
+	case c == "_" && !escaped:
+		return "."
+	}
+	return regexp.QuoteMeta(c)
+}
+
+func translateLike(flags string) func(pattern, escape string) (string, error) {
+	return func(pattern, escape string) (string, error) {
+		expr, err := translateWildcards(pattern, escape, likeCharacter)
+		return flags + expr, err
+	}
+}
+
+// translateSimilar translates SIMILAR TO, which adds groups, classes and repetition to LIKE.
+func translateSimilar(pattern, escape string) (string, error) {
+	brackets := 0
+	expr, err := translateWildcards(pattern, escape, func(c string, escaped bool) string {
+		switch {
+		case escaped && c == `"`: // marks the part that substring returns
+			return ""
+		case escaped && len(c) == 1, c == `\`:
+			return `\` + c
+		case c == "[":
+			brackets++
+		case c == "]":
+			brackets = max(0, brackets-1)
+		case brackets == 0 && strings.Contains("%_.^$", c):
+			return likeCharacter(c, false)
+		}
+		return c
+	})
+	return "(?s)" + expr, err
+}
+
+// patternFunction defines a function of a string, a pattern and more parameters, of which the last
+// is optional. A pattern that is not constant is recompiled whenever it differs from the last one.
+func patternFunction[T string | int64 | bool](returns arrow.DataType, d dialect,
+	of func(*regexp.Regexp, arguments) (T, error), more ...parameter) function {
+	params := append([]parameter{textParam, textParam}, more...)
+	bind := func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		re, err := d.constant(args)
+		if err != nil {
+			return nil, nil, err
+		}
+		varies, pattern, option := re == nil, "", ""
+		return rowFunction(returns, func(a arguments) (none T, err error) {
+			if varies && (re == nil || a.str(1) != pattern || a.strOr(d.optionAt, d.option) != option) {
+				// The batch's memory may be reused.
+				pattern, option = strings.Clone(a.str(1)), strings.Clone(a.strOr(d.optionAt, d.option))
+				if re, err = d.compile(pattern, option); err != nil {
+					return none, err
+				}
+			}
+			return of(re, a)
+		}, params...).bind(args, argTypes)
+	}
+	return function{max(2, len(params)-1), len(params), bind}
+}
+
+func matchesPattern(re *regexp.Regexp, a arguments) (bool, error) {
+	return re.MatchString(a.str(0)), nil
+}
+
+func countMatches(re *regexp.Regexp, a arguments) (int64, error) {
+	return int64(len(allMatches(re, a.str(0), -1))), nil
+}
+
+// extractGroup implements regexp_extract, which returns an empty string without a match.
+func extractGroup(re *regexp.Regexp, a arguments) (string, error) {
+	group := 0
+	if a.has(2) {
+		group = a.int(2)
+	}
+	if group < 0 || group > re.NumSubexp() {
+		return "", fmt.Errorf("the pattern has no group %d", group)
+	}
+	s := a.str(0)
+	text, _ := captured(s, re.FindStringSubmatchIndex(s), group)
+	return text, nil
+}
+
+// captured returns a group of a match in s, or errNullResult if it did not take part in the match.
+func captured(s string, match []int, group int) (string, error) {
+	if 2*group >= len(match) || match[2*group] < 0 {
+		return "", errNullResult
+	}
+	return s[match[2*group]:match[2*group+1]], nil
+}
+
+func wholeMatch(re *regexp.Regexp, a arguments) (string, error) {
+	return captured(a.str(0), re.FindStringIndex(a.str(0)), 0)
+}
+
+// firstGroup returns the first group, or the whole match if the pattern has no groups.
+func firstGroup(re *regexp.Regexp, a arguments) (string, error) {
+	return captured(a.str(0), re.FindStringSubmatchIndex(a.str(0)), min(1, re.NumSubexp()))
+}
+
+// capturedGroups returns the groups of the first match as the value of a list or, if only named
+// groups count, of a struct.
+func capturedGroups(onlyNamed bool) func(*regexp.Regexp, arguments) (string, error) {
+	return func(re *regexp.Regexp, a arguments) (string, error) {
+		s := a.str(0)
+		match := re.FindStringSubmatchIndex(s)
+		if match == nil {
+			return "", errNullResult
+		}
+		out := make([]byte, 0, 256)
+		for group := min(1, re.NumSubexp()); group <= re.NumSubexp(); group++ {
+			switch text, err := captured(s, match, group); {
+			case onlyNamed && re.SubexpNames()[group] == "":
+			case err != nil:
+				out = types.AppendNullElement(out)
+			default:
+				out = types.AppendElement(out, types.String, types.Value{Bytes: text})
+			}
+		}
+		return string(out), nil
+	}
+}
+
+// regexpGroupsOf compiles regexp_groups, whose result has one field for each named group.
+func regexpGroupsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	re, err := regexpDialect.constant(args)
+	if err != nil {
+		return nil, nil, err
+	}
+	if re == nil {
+		return nil, nil, errors.New("the pattern and its flags must be string literals")
+	}
+	var fields []arrow.Field
+	for i, name := range re.SubexpNames() {
+		if name == "" {
+			continue
+		}
+		if re.SubexpIndex(name) != i {
+			return nil, nil, fmt.Errorf("the pattern has two groups named %q", name)
+		}
+		fields = append(fields, arrow.Field{Name: name, Type: types.String})
+	}
+	if fields == nil {
+		return nil, nil, errors.New(`the pattern needs a named group, as in (?P<status>\d+)`)
+	}
+	return patternFunction(types.StructOf(fields...), regexpDialect, capturedGroups(true), textParam).bind(args, argTypes)
+}
+
+// splitByPattern ignores empty matches at either end and directly after another match.
+func splitByPattern(re *regexp.Regexp, a arguments) (string, error) {
+	s, from := a.str(0), 0
+	var out []byte
+	for _, m := range re.FindAllStringIndex(s, -1) {
+		if m[0] < len(s) && m[1] > from {
+			out, from = types.AppendElement(out, types.String, types.Value{Bytes: s[from:m[0]]}), m[1]
+		}
+	}
+	return string(types.AppendElement(out, types.String, types.Value{Bytes: s[from:]})), nil
+}
+
+// allMatches returns the first match if limit is 1, or all if it is -1. Postgres also counts an empty
+// match directly after another match, which package regexp skips, so we add those.
+func allMatches(re *regexp.Regexp, s string, limit int) (out [][]int) {
+	found := re.FindAllStringSubmatchIndex(s, limit)
+	if limit == 1 || len(found) == 0 || !re.MatchString("") {
+		return found
+	}
+	tree, _ := syntax.Parse(re.String(), syntax.Perl) // it has been compiled
+	for k, m := range found {
+		out = append(out, m)
+		if m[0] == m[1] || k+1 < len(found) && found[k+1][0] == m[1] {
+			continue
+		}
+		before, _ := utf8.DecodeLastRuneInString(s[:m[1]])
+		after, size := utf8.DecodeRuneInString(s[m[1]:])
+		if size == 0 {
+			after = -1
+		}
+		if matchesEmpty(tree, syntax.EmptyOpContext(before, after)) {
+			out = append(out, []int{m[1], m[1]})
+		}
+	}
+	return out
+}
+
+var assertions = map[syntax.Op]syntax.EmptyOp{
+	syntax.OpBeginLine: syntax.EmptyBeginLine, syntax.OpEndLine: syntax.EmptyEndLine,
+	syntax.OpBeginText: syntax.EmptyBeginText, syntax.OpEndText: syntax.EmptyEndText,
+	syntax.OpWordBoundary: syntax.EmptyWordBoundary, syntax.OpNoWordBoundary: syntax.EmptyNoWordBoundary,
+}
+
+// matchesEmpty reports whether re matches the empty string at a position where the given
+// assertions hold.
+func matchesEmpty(re *syntax.Regexp, holds syntax.EmptyOp) bool {
+	switch re.Op {
+	case syntax.OpEmptyMatch, syntax.OpStar, syntax.OpQuest:
+		return true
+	case syntax.OpRepeat:
+		return re.Min == 0 || matchesEmpty(re.Sub[0], holds)
+	case syntax.OpAlternate, syntax.OpCapture, syntax.OpPlus:
+		return slices.ContainsFunc(re.Sub, func(sub *syntax.Regexp) bool { return matchesEmpty(sub, holds) })
+	case syntax.OpConcat:
+		return !slices.ContainsFunc(re.Sub, func(sub *syntax.Regexp) bool { return !matchesEmpty(sub, holds) })
+	}
+	return assertions[re.Op]&holds != 0
+}
+
+// replaceMatches replaces the first match, or with the flag g all matches.
+func replaceMatches(re *regexp.Regexp, a arguments) (string, error) {
+	s, limit, from := a.str(0), 1, 0
+	if strings.Contains(a.strOr(3, ""), "g") {
+		limit = -1
+	}
+	var out []byte
+	for _, m := range allMatches(re, s, limit) {
+		if out = appendReplacement(append(out, s[from:m[0]]...), a.str(2), s, m); len(out) > len(s)+maxGrowth {
+			return "", errTooLong
+		}
+		from = m[1]
+	}
+	return string(out) + s[from:], nil
+}
+
+// appendReplacement expands \1 to \9, \& for the whole match, and \\. It stops at the size limit.
+func appendReplacement(out []byte, template, s string, match []int) []byte {
+	for i := 0; i < len(template) && len(out) <= len(s)+maxGrowth; i++ {
+		text := template[i : i+1]
+		if text == `\` && i+1 < len(template) {
+			if group := strings.IndexByte("&123456789", template[i+1]); group >= 0 {
+				text, _ = captured(s, match, group) // a missing group is empty
+				i++
+			} else if template[i+1] == '\\' {
+				i++
+			}
+		}
+		out = append(out, text...)
+	}
+	return out
+}

@@ -1,0 +1,127 @@
+package kernel
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// decimalLiteral compiles a number with the scale in which it is written. A number that needs more
+// than 38 digits, such as 1e300, becomes a float.
+func decimalLiteral(digits string) (node, arrow.DataType, error) {
+	digits = strings.TrimSpace(digits)
+	v, scale, ok := decimal.Parse(digits)
+	if !ok {
+		f, err := strconv.ParseFloat(digits, 64)
+		if err != nil {
+			return nil, nil, fmt.Errorf("%.40q is not a valid number", digits)
+		}
+		return &constFloat{f}, types.Float64, nil
+	}
+	// Parse has dropped trailing zeros.
+	mantissa, exponent, _ := strings.Cut(strings.ToLower(digits), "e")
+	_, fraction, _ := strings.Cut(mantissa, ".")
+	shift, _ := strconv.Atoi(exponent) // 0 if there is none
+	written := int32(min(max(len(fraction)-shift, 0), decimal.MaxDigits))
+	if padded, _, ok := decimal.Rescale(v, scale, written); ok {
+		v, scale = padded, written
+	}
+	return &constDecimal{v}, decimal.Computed(scale), nil
+}
+
+// fold replaces an integer or decimal expression without columns by its value. One that fails is
+// kept, because a conditional may never need it.
+func fold(n node, t arrow.DataType) node {
+	if !types.IsInteger(t) && !isDecimal(t) {
+		return n
+	}
+	f := &frame{n: 1}
+	switch v := n.eval(f); {
+	case f.failed != nil || v.IsNull(0):
+		return n
+	case isDecimal(t):
+		return &constDecimal{v.Decimals[0]}
+	default:
+		return &constInt{v.Ints[0]}
+	}
+}
+
+// isFloatLiteral reports whether n is a float constant of a Go job, which adapts to decimals.
+func isFloatLiteral(n node) bool {
+	_, ok := n.(*constFloat)
+	return ok
+}
+
+// typedConstant hides a constant from the rules by which literals adapt to other operands.
+type typedConstant struct{ node }
+
+// adoptType parses a string literal as a value of the other operand's type, if that is a number, a
+// bool or binary. It returns any other operand unchanged.
+func adoptType(n node, t, other arrow.DataType) (node, arrow.DataType, error) {
+	c, ok := n.(*constString)
+	switch {
+	case !ok || !types.IsString(t):
+		return n, t, nil
+	case isDecimal(other), other.ID() == arrow.UINT64:
+		return decimalLiteral(c.v)
+	case types.IsInteger(other):
+		other = types.Int64
+	case !isFloat(other) && !isBool(other) && !isBinary(other):
+		return n, t, nil
+	}
+	n = castFromString(n, other)
+	f := &frame{n: 1}
+	v := n.eval(f)
+	if f.failed != nil {
+		return nil, nil, errors.New(f.failed[0])
+	}
+	return &broadcast{v}, other, nil
+}
+
+// broadcast repeats the only row of a result.
+type broadcast struct{ v *result }
+
+func (o *broadcast) eval(f *frame) *result { return o.v.at(make([]int32, f.n)) }
+
+// adoptTypes applies adoptType to operands that need a common type, in place. Literals take the
+// widest type among the other operands.
+func adoptTypes(args []node, argTypes []arrow.DataType) (err error) {
+	var widest arrow.DataType = arrow.Null
+	for i, t := range argTypes {
+		if _, isLiteral := args[i].(*constString); !isLiteral &&
+			(isNull(widest) || t.ID() == arrow.FLOAT64 || !isFloat(widest) && (isFloat(t) || isDecimal(t))) {
+			widest = t
+		}
+	}
+	return adoptAll(args, argTypes, widest)
+}
+
+// adoptAll applies adoptType to each operand, in place.
+func adoptAll(args []node, argTypes []arrow.DataType, to arrow.DataType) error {
+	for i := range args {
+		n, t, err := adoptType(args[i], argTypes[i], to)
+		if err != nil {
+			return err
+		}
+		args[i], argTypes[i] = n, t
+	}
+	return nil
+}
+
+// adoptOperands gives the string literals among the operands of op their types, in place.
+func adoptOperands(op plan.ExprOp, args []node, argTypes []arrow.DataType) error {
+	switch op {
+	case plan.OpAdd, plan.OpSub, plan.OpMul, plan.OpDiv, plan.OpMod:
+		return adoptTypes(args, argTypes)
+	case plan.OpAnd, plan.OpOr, plan.OpNot:
+		return adoptAll(args, argTypes, types.Boolean)
+	}
+	return nil
+}
