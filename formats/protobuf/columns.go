@@ -2,7 +2,6 @@ package protobuf
 
 import (
 	"math"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -44,19 +43,13 @@ var scalarTypes = map[protoreflect.Kind]arrow.DataType{
 	protoreflect.BytesKind:    arrow.BinaryTypes.Binary,
 }
 
-// columnType returns the lossless column type for a field.
+// columnType returns the lossless column type for a scalar or temporal field.
 func columnType(f protoreflect.FieldDescriptor) arrow.DataType {
-	if f.IsList() || f.IsMap() {
-		return arrow.BinaryTypes.String
-	}
 	if isTimeOfDay(f) {
 		return types.Time
 	}
 	if isTimestamp(f) {
 		return &arrow.TimestampType{Unit: arrow.Microsecond}
-	}
-	if s := scalarOf(f); s != nil {
-		f = s
 	}
 	if t := scalarTypes[f.Kind()]; t != nil {
 		return t
@@ -68,26 +61,13 @@ func isTimestamp(f protoreflect.FieldDescriptor) bool {
 	return f.Message() != nil && f.Message().FullName() == "google.protobuf.Timestamp"
 }
 
-// scalarOf returns the field of a wrapper such as "google.protobuf.Int64Value", or nil.
-func scalarOf(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
-	if m := f.Message(); m != nil && strings.HasPrefix(string(m.FullName()), "google.protobuf.") &&
-		strings.HasSuffix(string(m.Name()), "Value") && m.Fields().Len() == 1 && m.Fields().Get(0).Name() == "value" {
-		return m.Fields().Get(0)
-	}
-	return nil
-}
-
-// reader compiles the conversion from a field to a column, or fails if they are incompatible.
-func reader(f protoreflect.FieldDescriptor, c formats.Column) (read, error) {
+// scalarReader compiles the conversion of a scalar or temporal value.
+func scalarReader(f protoreflect.FieldDescriptor, c *formats.Column) (read, error) {
 	if isTimeOfDay(f) && c.Type.ID() == arrow.TIME64 {
 		return timeOfDayReader(c), nil
 	}
 	if isTimestamp(f) && c.Type.ID() == arrow.TIMESTAMP {
 		return timestampReader(c), nil
-	}
-	if s := scalarOf(f); s != nil {
-		value, err := reader(s, c)
-		return func(to *batch.Builder, _ uint64, b []byte) error { return unwrap(to, s, value, b) }, err
 	}
 	id := c.Type.ID()
 	switch k := f.Kind(); {
@@ -96,7 +76,7 @@ func reader(f protoreflect.FieldDescriptor, c formats.Column) (read, error) {
 			if !text.ValidUTF8(b) {
 				return invalid("field %d is not valid UTF-8", f.Number())
 			}
-			return formats.AppendText(to, &c, b) // as in JSON, parse the string as the column's type
+			return formats.AppendText(to, c, b) // as in JSON, parse the string as the column's type
 		}, nil
 	case id == arrow.BINARY && k == protoreflect.BytesKind:
 		return func(to *batch.Builder, _ uint64, b []byte) error {
@@ -123,15 +103,19 @@ func reader(f protoreflect.FieldDescriptor, c formats.Column) (read, error) {
 			}, nil
 		}
 		return func(to *batch.Builder, v uint64, _ []byte) error { // parsing checks the range
-			return formats.AppendText(to, &c, appendScalar(nil, f, valueOf(f, v)))
+			return formats.AppendText(to, c, appendScalar(nil, f, valueOf(f, v)))
 		}, nil
 	}
-	return nil, formats.BadValue(c.Name, "column %q is %s, but its values are of the Protobuf type %s", c.Name, c.Type,
-		f.Kind())
+	return nil, incompatible(f, c)
+}
+
+func incompatible(f protoreflect.FieldDescriptor, c *formats.Column) error {
+	return formats.BadValue(c.Name, "column %q is %s, but its Protobuf field is %s", c.Name, types.Name(c.Type),
+		describe(f))
 }
 
 // timestampReader reads "google.protobuf.Timestamp".
-func timestampReader(c formats.Column) read {
+func timestampReader(c *formats.Column) read {
 	return func(to *batch.Builder, _ uint64, b []byte) error {
 		parts, ok := varintFields(b) // seconds and nanoseconds
 		if !ok {
@@ -166,30 +150,6 @@ func varintFields(b []byte) (byNumber [5]int64, ok bool) {
 		b = b[n:]
 	}
 	return byNumber, true
-}
-
-// unwrap reads the only field of a wrapper.
-func unwrap(to *batch.Builder, s protoreflect.FieldDescriptor, value read, b []byte) error {
-	var number uint64
-	var text []byte
-	for at := 0; at < len(b); {
-		n, wire, size := protowire.ConsumeTag(b[at:])
-		if size < 0 {
-			return invalid("a %s is not valid", s.Parent().Name())
-		}
-		at += size
-		if n != s.Number() || wire != wireTypes[s.Kind()] {
-			if size = protowire.ConsumeFieldValue(n, wire, b[at:]); size < 0 {
-				return invalid("a %s is not valid", s.Parent().Name())
-			}
-			at += size
-			continue
-		}
-		if number, text, at = scalar(b, at, wire); at < 0 {
-			return invalid("a %s is not valid", s.Parent().Name())
-		}
-	}
-	return value(to, number, text)
 }
 
 // integerOf decodes an integer's wire value.
@@ -230,7 +190,7 @@ func valueOf(f protoreflect.FieldDescriptor, v uint64) protoreflect.Value {
 	}
 }
 
-// constant returns a reader that appends a proto2 field's explicit default.
+// constant returns a reader that appends a field's default.
 func constant(f protoreflect.FieldDescriptor, value read) read {
 	v := f.Default()
 	var number uint64
@@ -258,7 +218,7 @@ func constant(f protoreflect.FieldDescriptor, value read) read {
 	return func(to *batch.Builder, _ uint64, _ []byte) error { return value(to, number, b) }
 }
 
-func timeOfDayReader(c formats.Column) read {
+func timeOfDayReader(c *formats.Column) read {
 	return func(to *batch.Builder, _ uint64, b []byte) error {
 		parts, wellFormed := varintFields(b)
 		t, ok := types.NewTimeOfDay(parts[1], parts[2], parts[3], parts[4])

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -17,41 +18,136 @@ import (
 // optional, to distinguish null from zero.
 func generate(t formats.Topic, rows *arrow.Schema) (protoreflect.MessageDescriptor, string, error) {
 	name := nameOf(t)
-	m := &descriptorpb.DescriptorProto{Name: &name}
-	text := "syntax = \"proto3\";\n\nimport \"google/protobuf/timestamp.proto\";\n\nmessage " + name + " {\n"
-	for i, c := range rows.Fields() {
-		if !protoreflect.Name(c.Name).IsValid() {
-			return nil, "", fmt.Errorf("column %q cannot be a Protobuf field: rename it with a select", c.Name)
-		}
-		// proto3 represents an optional field as a synthetic oneof.
-		f := &descriptorpb.FieldDescriptorProto{
-			Name:           &c.Name,
-			Number:         proto.Int32(int32(i + 1)),
-			Label:          descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum(),
-			Proto3Optional: proto.Bool(true),
-			OneofIndex:     proto.Int32(int32(i)),
-		}
-		kind := typeOf(c.Type)
-		word := strings.ToLower(strings.TrimPrefix(kind.String(), "TYPE_"))
-		if f.Type = kind.Enum(); kind == descriptorpb.FieldDescriptorProto_TYPE_MESSAGE {
-			f.TypeName = proto.String(".google.protobuf.Timestamp")
-			word = "google.protobuf.Timestamp"
-		}
-		m.Field = append(m.Field, f)
-		m.OneofDecl = append(m.OneofDecl, &descriptorpb.OneofDescriptorProto{Name: proto.String("_" + c.Name)})
-		text += fmt.Sprintf("  optional %s %s = %d;\n", word, c.Name, i+1)
+	g := &generator{root: &descriptorpb.DescriptorProto{Name: &name}}
+	if g.addFields(g.root, "", rows.Fields()); g.err != nil {
+		return nil, "", g.err
 	}
 	file := &descriptorpb.FileDescriptorProto{
 		Name:        proto.String(name + ".proto"),
 		Syntax:      proto.String("proto3"),
 		Dependency:  []string{"google/protobuf/timestamp.proto"},
-		MessageType: []*descriptorpb.DescriptorProto{m},
+		MessageType: []*descriptorpb.DescriptorProto{g.root},
 	}
 	d, err := newFile(file, &protoregistry.Files{})
 	if err != nil {
 		return nil, "", fmt.Errorf("make a Protobuf schema for the columns: %w", err)
 	}
-	return d.Messages().Get(0), text + "}\n", nil
+	const preamble = "syntax = \"proto3\";\n\nimport \"google/protobuf/timestamp.proto\";\n\n"
+	return d.Messages().Get(0), preamble + sourceOf(d.Messages().Get(0), ""), nil
+}
+
+// generator declares message types inside the row's type. Their names end with a path of field
+// numbers, and so survive the addition of fields.
+type generator struct {
+	root *descriptorpb.DescriptorProto
+	err  error
+}
+
+// declare adds an empty message type, and returns it with an unnamed field of that type.
+func (g *generator) declare(name string) (*descriptorpb.DescriptorProto, *descriptorpb.FieldDescriptorProto) {
+	m := &descriptorpb.DescriptorProto{Name: &name}
+	g.root.NestedType = append(g.root.NestedType, m)
+	return m, messageField("." + g.root.GetName() + "." + name)
+}
+
+func messageField(name string) *descriptorpb.FieldDescriptorProto {
+	return &descriptorpb.FieldDescriptorProto{Type: descriptorpb.FieldDescriptorProto_TYPE_MESSAGE.Enum(), TypeName: &name}
+}
+
+func addField(m *descriptorpb.DescriptorProto, name string, f *descriptorpb.FieldDescriptorProto, repeated bool) {
+	m.Field = append(m.Field, f)
+	f.Name, f.Number = &name, proto.Int32(int32(len(m.Field)))
+	if f.Label = descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum(); repeated {
+		f.Label = descriptorpb.FieldDescriptorProto_LABEL_REPEATED.Enum()
+	}
+}
+
+// addFields adds an optional field for each column.
+func (g *generator) addFields(m *descriptorpb.DescriptorProto, path string, columns []arrow.Field) {
+	for i, c := range columns {
+		if !protoreflect.Name(c.Name).IsValid() {
+			g.err = fmt.Errorf("%q cannot name a Protobuf field: rename it with a select", c.Name)
+		}
+		f := g.fieldOf(fmt.Sprintf("%s_%d", path, i+1), c.Type)
+		addField(m, c.Name, f, false)
+		// proto3 represents an optional field as a synthetic oneof.
+		f.Proto3Optional, f.OneofIndex = proto.Bool(true), proto.Int32(int32(i))
+		m.OneofDecl = append(m.OneofDecl, &descriptorpb.OneofDescriptorProto{Name: proto.String("_" + c.Name)})
+	}
+}
+
+// fieldOf returns an unnamed singular field for a type. Neither a repeated field nor its elements
+// can be null, so both are wrapped.
+func (g *generator) fieldOf(path string, t arrow.DataType) *descriptorpb.FieldDescriptorProto {
+	switch t := t.(type) {
+	case *arrow.StructType:
+		m, f := g.declare("SabotStruct" + path)
+		g.addFields(m, path, t.Fields())
+		return f
+	case *arrow.ListType:
+		m, f := g.declare(nullablePrefix + "List" + path)
+		addField(m, "value", g.wrap(nullablePrefix, path, t.Elem()), true)
+		return f
+	case *arrow.MapType:
+		return g.mapOf(path, t)
+	}
+	if types.IsJSON(t) { // the well-known types for JSON would round large numbers
+		return g.wrap(jsonPrefix, path, types.String)
+	}
+	if kind := typeOf(t); kind != descriptorpb.FieldDescriptorProto_TYPE_MESSAGE {
+		return &descriptorpb.FieldDescriptorProto{Type: &kind}
+	}
+	return messageField(".google.protobuf.Timestamp")
+}
+
+func (g *generator) wrap(prefix, path string, t arrow.DataType) *descriptorpb.FieldDescriptorProto {
+	m, f := g.declare(prefix + path)
+	g.addFields(m, path, []arrow.Field{{Name: "value", Type: t}})
+	return f
+}
+
+func (g *generator) mapOf(path string, t *arrow.MapType) *descriptorpb.FieldDescriptorProto {
+	key := t.KeyType()
+	if !types.IsInteger(key) && key.ID() != arrow.BOOL { // Protobuf allows no other keys
+		key = types.String
+	}
+	m, f := g.declare(nullablePrefix + "Map" + path)
+	entry := &descriptorpb.DescriptorProto{
+		Name:    proto.String("ValueEntry"),
+		Options: &descriptorpb.MessageOptions{MapEntry: proto.Bool(true)},
+	}
+	addField(entry, "key", g.fieldOf(path, key), false)
+	addField(entry, "value", g.wrap(nullablePrefix, path, t.ItemType()), false)
+	m.NestedType = append(m.NestedType, entry)
+	addField(m, "value", messageField(f.GetTypeName()+".ValueEntry"), true)
+	return f
+}
+
+// sourceOf returns the .proto source of a generated message type.
+func sourceOf(m protoreflect.MessageDescriptor, indent string) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%smessage %s {\n", indent, m.Name())
+	for i := range m.Fields().Len() {
+		f := m.Fields().Get(i)
+		kind := f.Cardinality().String() + " " + typeName(f)
+		if f.IsMap() {
+			kind = fmt.Sprintf("map<%s, %s>", typeName(f.MapKey()), typeName(f.MapValue()))
+		}
+		fmt.Fprintf(&b, "%s  %s %s = %d;\n", indent, kind, f.Name(), f.Number())
+	}
+	for i := range m.Messages().Len() {
+		if inner := m.Messages().Get(i); !inner.IsMapEntry() {
+			b.WriteString("\n" + sourceOf(inner, indent+"  "))
+		}
+	}
+	return b.String() + indent + "}\n"
+}
+
+func typeName(f protoreflect.FieldDescriptor) string {
+	if m := f.Message(); m != nil {
+		return string(m.FullName())
+	}
+	return f.Kind().String()
 }
 
 // nameOf returns a message name for a topic: "OrderTotals" for "order-totals".
@@ -68,7 +164,7 @@ func nameOf(t formats.Topic) string {
 	return name.String()
 }
 
-// typeOf maps a column type to a field type. Types without an equivalent become strings.
+// typeOf maps a scalar type to a field type. Types without an equivalent become strings.
 func typeOf(t arrow.DataType) descriptorpb.FieldDescriptorProto_Type {
 	switch t.ID() {
 	case arrow.BOOL:

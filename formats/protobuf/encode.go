@@ -34,7 +34,7 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 	defer none.Release()
 	empty := none.NewRecordBatch()
 	defer empty.Release()
-	_, err = writersOf(m, empty) // find type mismatches before the job starts
+	_, err = writersOf(m, rows.Fields(), empty.Columns(), false) // find type mismatches before the job starts
 	return e, base.WithKind(base.Invalid, err)
 }
 
@@ -67,16 +67,13 @@ type encoder struct {
 
 // Encode implements formats.Encoder.
 func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.RecordBatch) error {
-	fields, err := writersOf(e.message, rows)
+	fields, err := writersOf(e.message, rows.Schema().Fields(), rows.Columns(), false)
 	if err != nil {
 		return base.WithKind(base.Invalid, err)
 	}
 	for i := range int(rows.NumRows()) {
 		to.Data = append(to.Data, e.header...)
 		for k, write := range fields {
-			if rows.Column(k).IsNull(i) {
-				continue // a null is a missing field
-			}
 			if to.Data, err = write(to.Data, i); err != nil {
 				return formats.Unencodable("Protobuf", rows.ColumnName(k), err)
 			}
@@ -89,33 +86,12 @@ func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.Rec
 // write appends a field with the value of a row.
 type write func(dst []byte, i int) ([]byte, error)
 
-// writersOf returns a function for each column.
-func writersOf(m protoreflect.MessageDescriptor, rows arrow.RecordBatch) ([]write, error) {
-	out := make([]write, rows.NumCols())
-	for k, c := range rows.Columns() {
-		name := rows.ColumnName(k)
-		f := m.Fields().ByName(protoreflect.Name(name))
-		if f == nil {
-			f = m.Fields().ByJSONName(name)
-		}
-		if f == nil {
-			return nil, fmt.Errorf("the Protobuf message %s has no field for column %q: "+
-				"add one to the schema, or drop the column", m.FullName(), name)
-		}
-		if out[k] = writer(f, c); out[k] == nil {
-			return nil, fmt.Errorf("column %q is %s, but field %q of the Protobuf message %s is %s",
-				name, c.DataType(), f.Name(), m.FullName(), describe(f))
-		}
-	}
-	return out, nil
-}
-
 func describe(f protoreflect.FieldDescriptor) string {
 	switch {
 	case f.IsMap():
 		return "a map"
 	case f.IsList():
-		return "repeated"
+		return "repeated " + f.Kind().String()
 	case f.Message() != nil:
 		return string(f.Message().FullName())
 	}

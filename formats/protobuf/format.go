@@ -119,7 +119,7 @@ func (f Format) Describe(ctx context.Context, t formats.Topic) (*arrow.Schema, e
 	fields := make([]arrow.Field, d.Fields().Len())
 	for i := range fields {
 		field := d.Fields().Get(i)
-		fields[i] = arrow.Field{Name: string(field.Name()), Type: columnType(field), Nullable: true}
+		fields[i] = arrow.Field{Name: string(field.Name()), Type: new(typeMapper).fieldType(field, 0), Nullable: true}
 	}
 	return arrow.NewSchema(fields, nil), nil
 }

@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strconv"
@@ -13,27 +14,35 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
+// transcoder converts dynamic messages to JSON.
+type transcoder struct {
+	// plain is set for json columns. It unwraps the well-known types for JSON and all wrappers, and
+	// keeps floats that are not finite. String columns keep the form that running jobs depend on.
+	plain bool
+	limit int // the output is incomplete if it is longer than this
+}
+
 // appendField appends a field as JSON, with the conventions of JSON Lines output. Unlike protojson,
 // it writes 64-bit integers as numbers.
-func appendField(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
+func (t transcoder) appendField(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
 	switch {
 	case f.IsMap():
-		return appendMap(dst, f, v.Map())
+		return t.appendMap(dst, f, v.Map())
 	case f.IsList():
 		dst = append(dst, '[')
 		for i := range v.List().Len() {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			dst = appendValue(dst, f, v.List().Get(i))
+			dst = t.appendValue(dst, f, v.List().Get(i))
 		}
 		return append(dst, ']')
 	}
-	return appendValue(dst, f, v)
+	return t.appendValue(dst, f, v)
 }
 
 // appendMap appends a map in the order of its keys.
-func appendMap(dst []byte, f protoreflect.FieldDescriptor, m protoreflect.Map) []byte {
+func (t transcoder) appendMap(dst []byte, f protoreflect.FieldDescriptor, m protoreflect.Map) []byte {
 	values := map[string]protoreflect.Value{}
 	m.Range(func(k protoreflect.MapKey, v protoreflect.Value) bool {
 		values[k.String()] = v
@@ -45,16 +54,26 @@ func appendMap(dst []byte, f protoreflect.FieldDescriptor, m protoreflect.Map) [
 			dst = append(dst, ',')
 		}
 		dst = append(jsontext.AppendJSONString(dst, k), ':')
-		dst = appendValue(dst, f.MapValue(), values[k])
+		dst = t.appendValue(dst, f.MapValue(), values[k])
 	}
 	return append(dst, '}')
 }
 
-func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
+func (t transcoder) appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
+	if len(dst) > t.limit {
+		return dst
+	}
 	switch f.Kind() {
+	case protoreflect.FloatKind, protoreflect.DoubleKind:
+		if t.plain {
+			return types.AppendJSON(dst, columnType(f), types.Value{Float: v.Float()})
+		}
 	case protoreflect.MessageKind, protoreflect.GroupKind:
-		return appendMessage(dst, v.Message())
+		return t.appendMessage(dst, v.Message())
 	case protoreflect.StringKind:
+		if isJSONText(f) && json.Valid([]byte(v.String())) {
+			return append(dst, v.String()...)
+		}
 		return jsontext.AppendJSONString(dst, v.String())
 	case protoreflect.BytesKind:
 		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v.Bytes()), '"')
@@ -85,11 +104,15 @@ func appendScalar(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Val
 }
 
 // appendMessage appends a message's present fields. Timestamps and wrappers become scalars.
-func appendMessage(dst []byte, m protoreflect.Message) []byte {
+func (t transcoder) appendMessage(dst []byte, m protoreflect.Message) []byte {
 	fields := m.Descriptor().Fields()
 	if m.Descriptor().FullName() == "google.protobuf.Timestamp" {
 		us := m.Get(fields.ByNumber(1)).Int()*1_000_000 + m.Get(fields.ByNumber(2)).Int()/1000
 		return append(types.AppendTime(append(dst, '"'), us), '"')
+	}
+	if d := m.Descriptor(); t.plain && isDynamic(d) ||
+		(t.plain || d.Parent().FullName() != "google.protobuf") && wrapped(d) != nil {
+		return t.appendContent(dst, m)
 	}
 	dst = append(dst, '{')
 	first := true
@@ -103,11 +126,21 @@ func appendMessage(dst []byte, m protoreflect.Message) []byte {
 		}
 		first = false
 		dst = append(jsontext.AppendJSONString(dst, string(f.Name())), ':')
-		if s := scalarOf(f); s != nil && !f.IsList() && !f.IsMap() {
-			dst = appendValue(dst, s, m.Get(f).Message().Get(s))
+		if wrapped(f.Message()) != nil && !f.IsList() && !f.IsMap() {
+			dst = t.appendContent(dst, m.Get(f).Message())
 			continue
 		}
-		dst = appendField(dst, f, m.Get(f))
+		dst = t.appendField(dst, f, m.Get(f))
 	}
 	return append(dst, '}')
+}
+
+// appendContent appends the only value of a wrapper or of a well-known type for JSON.
+func (t transcoder) appendContent(dst []byte, m protoreflect.Message) []byte {
+	for i, fields := 0, m.Descriptor().Fields(); i < fields.Len(); i++ {
+		if f := fields.Get(i); (m.Has(f) || !f.HasPresence()) && f.Name() != "null_value" {
+			return t.appendField(dst, f, m.Get(f))
+		}
+	}
+	return append(dst, "null"...)
 }

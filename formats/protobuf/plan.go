@@ -7,12 +7,11 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
@@ -23,11 +22,10 @@ const maxDepth = 100
 // plan is a compiled decoder for one message type.
 type plan struct {
 	schemas.Usage
-	message protoreflect.MessageDescriptor
-	small   [64]*entry // fields by number
-	large   map[protowire.Number]*entry
-	entries []*entry // one per column
-	nested  bool     // some column needs dynamicpb
+	budget   *budget
+	small    [64]*entry // caches byNumber
+	byNumber map[protowire.Number]*entry
+	entries  []*entry // one per column
 }
 
 // entry binds a column to a field.
@@ -38,40 +36,34 @@ type entry struct {
 	op     opcode
 	read   read // for opCall
 	absent read // appends the default; nil appends null
+
+	packable bool         // a repeated scalar, whose elements may share one occurrence
+	clears   []*entry     // the other columns of the field's oneof
+	gather   gather       // for opGather
+	parts    []occurrence // for opGather: the field in the current message
 }
 
 type opcode uint8
 
 const (
-	opCall opcode = iota
+	opSkip   opcode = iota // an unused field of a oneof
+	opGather               // repeated fields and messages, which may occur in several parts
+	opCall
 	opInt64
 	opString
-	opJSON // repeated fields, maps and messages, which become JSON
 )
 
 // read appends a value, which is a number or bytes.
 type read func(to *batch.Builder, number uint64, b []byte) error
 
 func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, known []string) (*plan, error) {
-	p := &plan{message: m, large: map[protowire.Number]*entry{}}
+	var names []string
 	for _, c := range columns {
-		e := &entry{column: c, field: m.Fields().ByName(protoreflect.Name(c.Name))}
-		if e.field == nil {
-			e.field = m.Fields().ByJSONName(c.Name)
-		}
-		p.entries = append(p.entries, e)
-		if e.field == nil {
-			continue
-		}
-		if err := e.resolve(); err != nil {
-			return nil, err
-		}
-		p.nested = p.nested || e.op == opJSON
-		if n := e.field.Number(); int(n) < len(p.small) {
-			p.small[n] = e
-		} else {
-			p.large[n] = e
-		}
+		names = append(names, c.Name)
+	}
+	p, err := (&plan{budget: &budget{}}).nested(m, columns, names...)
+	if err != nil {
+		return nil, err
 	}
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
@@ -82,10 +74,49 @@ func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, known [
 	return p, nil
 }
 
-// resolve chooses how the field is decoded.
-func (e *entry) resolve() error {
+// nested returns a plan that shares p's budget and decodes the named fields into the columns.
+func (p *plan) nested(m protoreflect.MessageDescriptor, columns []formats.Column, names ...string) (*plan, error) {
+	p = &plan{budget: p.budget, byNumber: map[protowire.Number]*entry{}}
+	for i, c := range columns {
+		e := &entry{column: c}
+		if f := fieldNamed(m, names[i]); f != nil {
+			if e = p.entryFor(f); e.op != opSkip {
+				return nil, formats.BadValue(c.Name, "columns %q and %q name the same field", e.column.Name, c.Name)
+			}
+			e.column = c
+			if err := p.resolve(e); err != nil {
+				return nil, err
+			}
+			// The last field of a oneof wins, even if the job does not read that field.
+			for k, o := 0, oneofOf(f); o != nil && k < o.Fields().Len(); k++ {
+				if other := p.entryFor(o.Fields().Get(k)); other != e {
+					other.clears = append(other.clears, e)
+				}
+			}
+		}
+		p.entries = append(p.entries, e)
+	}
+	return p, nil
+}
+
+// entryFor returns the entry for a field, and adds it if necessary.
+func (p *plan) entryFor(f protoreflect.FieldDescriptor) *entry {
+	n := f.Number()
+	if p.byNumber[n] == nil {
+		e := &entry{field: f, wire: wireTypes[f.Kind()], packable: f.IsList() && f.Message() == nil}
+		if p.byNumber[n] = e; int(n) < len(p.small) {
+			p.small[n] = e
+		}
+	}
+	return p.byNumber[n]
+}
+
+// resolve chooses how a field is decoded.
+func (p *plan) resolve(e *entry) (err error) {
 	f, id := e.field, e.column.Type.ID()
-	if m := unresolved(f.Message(), map[protoreflect.FullName]bool{}); m != nil {
+	// The plan of a nested column checks the fields that it reads.
+	m := unresolved(f.Message(), map[protoreflect.FullName]bool{})
+	if m != nil && (m == f.Message() || !types.IsNested(e.column.Type)) {
 		return &formats.Bad{
 			Reason: fmt.Sprintf("column %q needs the message type %s, which the schema does not include",
 				e.column.Name, m.FullName()),
@@ -93,38 +124,54 @@ func (e *entry) resolve() error {
 			Remedy: "write the descriptors with protoc --include_imports",
 		}
 	}
-	e.wire = wireTypes[f.Kind()]
-	temporal := isTimestamp(f) && id == arrow.TIMESTAMP || isTimeOfDay(f) && id == arrow.TIME64
-	scalar := scalarOf(f) // the field of a wrapper
 	switch {
-	case f.IsList(), f.IsMap(), f.Message() != nil && scalar == nil && !temporal:
-		if id != arrow.STRING {
-			return formats.BadValue(e.column.Name, "column %q is %s, but its values are JSON; declare it as string",
-				e.column.Name, e.column.Type)
+	case f.IsList() || f.Message() != nil:
+		e.op = opGather
+		e.gather, err = p.gatherer(f, &e.column)
+		if f.Cardinality() == protoreflect.Repeated {
+			e.absent = func(to *batch.Builder, _ uint64, _ []byte) error { return e.gather(to, nil) }
+		} else if !nullable(f) { // a map's value defaults to an empty message
+			e.absent = func(to *batch.Builder, _ uint64, _ []byte) error { return e.gather(to, []occurrence{{}}) }
 		}
-		e.op = opJSON
-		return nil
+		return err
 	case id == arrow.INT64 && (f.Kind() == protoreflect.Int64Kind || f.Kind() == protoreflect.Int32Kind):
 		e.op = opInt64
 	case id == arrow.STRING && f.Kind() == protoreflect.StringKind:
 		e.op = opString
+	default:
+		e.op = opCall
 	}
-	var err error
-	if e.read, err = reader(f, e.column); err == nil && !f.HasPresence() {
-		e.absent = e.read // a zero wire value is every type's implicit default
-	} else if err == nil && f.HasDefault() {
+	if e.read, err = p.reader(f, &e.column); err == nil && !nullable(f) {
 		e.absent = constant(f, e.read)
 	}
 	return err
 }
 
-// decode appends the values of a message.
+// decode appends the values of a top-level message.
 func (p *plan) decode(to *batch.Builder, m []byte) error {
 	p.Messages++
+	p.budget.maxBytes = to.StringBytes() + schemas.SizeLimit(len(m))
+	return p.read(to, m)
+}
+
+// read appends one value to each column of the plan.
+func (p *plan) read(to *batch.Builder, m []byte) error {
 	if len(p.entries) == 0 {
 		return p.skim(m)
 	}
 	row := to.ColumnLen(p.entries[0].column.At)
+	err := p.scan(to, m, row)
+	if err == nil {
+		err = p.complete(to, row)
+	}
+	for i := 0; err != nil && i < len(p.entries); i++ {
+		p.entries[i].dropParts()
+	}
+	return err
+}
+
+// scan appends the scalars of a message, and collects the occurrences of its other fields.
+func (p *plan) scan(to *batch.Builder, m []byte, row int) error {
 	// Fields arrive in any order, and may repeat or be absent. A column's length shows whether it
 	// already has this row's value.
 	for at := 0; at < len(m); {
@@ -138,9 +185,9 @@ func (p *plan) decode(to *batch.Builder, m []byte) error {
 		if int(number) < len(p.small) {
 			e = p.small[number]
 		} else {
-			e = p.large[number]
+			e = p.byNumber[number]
 		}
-		if e == nil || e.wire != wire || e.op == opJSON {
+		if e == nil || e.wire != wire && !(e.packable && wire == protowire.BytesType) {
 			if n = protowire.ConsumeFieldValue(number, wire, m[at:]); n < 0 {
 				return invalid("field %d at byte %d of %d ends too early, or has an unknown type", number, at, len(m))
 			}
@@ -148,11 +195,18 @@ func (p *plan) decode(to *batch.Builder, m []byte) error {
 			continue
 		}
 		value, b, end := scalar(m, at, wire)
+		if wire == protowire.StartGroupType {
+			b, end = group(m, at, number)
+		}
 		if end < 0 {
 			return invalid("field %d at byte %d of %d ends too early", number, at, len(m))
 		}
 		at = end
-		if to.ColumnLen(e.column.At) > row { // the last value wins
+		for _, other := range e.clears {
+			to.TruncateColumn(other.column.At, row)
+			other.dropParts()
+		}
+		if e.op != opSkip && to.ColumnLen(e.column.At) > row { // the last value wins
 			to.TruncateColumn(e.column.At, row)
 		}
 		switch e.op {
@@ -163,13 +217,15 @@ func (p *plan) decode(to *batch.Builder, m []byte) error {
 				return invalid("field %d is not valid UTF-8", number)
 			}
 			to.AppendBytes(e.column.At, b)
-		default:
+		case opGather:
+			e.parts = append(e.parts, occurrence{wire, value, b})
+		case opCall:
 			if err := e.read(to, value, b); err != nil {
 				return err
 			}
 		}
 	}
-	return p.complete(to, m, row)
+	return nil
 }
 
 // scalar reads a numeric or length-delimited value. It returns a negative end if m is truncated.
@@ -212,27 +268,14 @@ func (p *plan) skim(m []byte) error {
 	return nil
 }
 
-// complete fills nested columns and the columns of absent fields.
-func (p *plan) complete(to *batch.Builder, m []byte, row int) error {
-	var whole *dynamicpb.Message
-	if p.nested {
-		whole = dynamicpb.NewMessage(p.message)
-		if err := (proto.UnmarshalOptions{AllowPartial: true, DiscardUnknown: true}).Unmarshal(m, whole); err != nil {
-			return invalid("%v", err)
-		}
-	}
+// complete fills the columns of gathered and absent fields.
+func (p *plan) complete(to *batch.Builder, row int) (err error) {
 	for _, e := range p.entries {
-		if to.ColumnLen(e.column.At) > row {
-			continue
-		}
-		var err error
 		switch {
-		case e.op == opJSON && (!e.field.HasPresence() || whole.Has(e.field)):
-			text := appendField(nil, e.field, whole.Get(e.field))
-			if text[0] == '"' { // a time, which has no escapes
-				text = text[1 : len(text)-1]
-			}
-			to.AppendBytes(e.column.At, text)
+		case to.ColumnLen(e.column.At) > row:
+		case len(e.parts) > 0:
+			err = e.gather(to, e.parts)
+			e.dropParts()
 		case e.absent != nil:
 			err = e.absent(to, 0, nil)
 		default:
@@ -242,7 +285,24 @@ func (p *plan) complete(to *batch.Builder, m []byte, row int) error {
 			return err
 		}
 	}
+	if p.budget.left(to) < 0 {
+		return schemas.ErrTooLarge
+	}
 	return nil
+}
+
+func (e *entry) dropParts() {
+	clear(e.parts) // do not retain the message
+	e.parts = e.parts[:0]
+}
+
+// group reads the fields of a group. It returns a negative end if m is malformed.
+func group(m []byte, at int, number protowire.Number) (b []byte, end int) {
+	b, n := protowire.ConsumeGroup(number, m[at:])
+	if n < 0 {
+		return nil, -1
+	}
+	return b, at + n
 }
 
 func invalid(format string, args ...any) error {

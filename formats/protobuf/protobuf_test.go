@@ -21,6 +21,8 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/protobuf"
 	"github.com/sabot-stream/sabot/formats/registry"
@@ -111,7 +113,14 @@ func rowsOf(t *testing.T, f formats.Format, topic formats.Topic, messages ...[]b
 func line(cols []arrow.Array) string {
 	values := make([]string, len(cols))
 	for i, c := range cols {
-		values[i] = c.ValueStr(0)
+		switch t := c.DataType(); {
+		case c.IsNull(0):
+			values[i] = "(null)"
+		case types.IsNested(t) || types.IsJSON(t):
+			values[i] = types.Format(t, vector.ValueAt(c, 0))
+		default:
+			values[i] = c.ValueStr(0)
+		}
 		c.Release()
 	}
 	return strings.Join(values, "|")
@@ -197,7 +206,8 @@ func TestRegistry(t *testing.T) {
 		append(registry.AppendHeader(nil, id), 2, 8, 0), registry.AppendHeader(nil, 99),
 		append(registry.AppendHeader(nil, 99), 0)),
 		"5|(null)",
-		`5|{"id":1,"shop":"","delta":0,"big":0,"price":0,"state":"OPEN","raw":"","gift":false,"lines":[],"codes":[]}`,
+		`5|{"id":1,"shop":"","delta":0,"big":0,"price":0,"state":"OPEN","at":null,"note":null,`+
+			`"raw":"","gift":false,"count":null,"lines":[],"codes":[]}`,
 		"bad: schema 2 is incompatible: the schema does not have the message type that the header names",
 		"bad: it does not begin with the id of a registered schema",
 		"bad: schema 99 is not in the registry")
@@ -228,14 +238,13 @@ func messagesOf(t *testing.T, f formats.Format, topic formats.Topic, rows arrow.
 	return out
 }
 
-// Rows that are decoded from messages can be encoded again, except for nested fields.
+// Rows that are decoded from messages can be encoded again.
 func TestRoundTrip(t *testing.T) {
 	f := protobuf.Format{Type: orderType(t)}
 	schema, err := f.Describe(t.Context(), formats.Topic{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	schema = arrow.NewSchema(schema.Fields()[:11], nil)
 	d, err := f.NewDecoder(t.Context(), formats.Topic{}, formats.Columns(schema))
 	if err != nil {
 		t.Fatal(err)
@@ -247,7 +256,7 @@ func TestRoundTrip(t *testing.T) {
 	rows := array.NewRecordBatch(schema, to.Build(), 1)
 	defer rows.Release()
 	got := rowsOf(t, f, formats.Topic{}, messagesOf(t, f, formats.Topic{}, rows)...)
-	want(t, got, strings.Replace(fullRow, `[{"sku":"s"},{"sku":""}]|[1,2]`, "[]|[]", 1))
+	want(t, got, fullRow)
 
 	for problem, field := range map[string]arrow.Field{
 		`no field for column "x"`: {Name: "x", Type: arrow.PrimitiveTypes.Int64},

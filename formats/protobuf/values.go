@@ -14,11 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// writer compiles a writer for a column's non-null values. It returns nil for incompatible types.
-func writer(f protoreflect.FieldDescriptor, c arrow.Array) write {
-	if f.IsList() || f.IsMap() {
-		return nil
-	}
+// scalarWriter writes non-null scalars with their tag. It returns nil for incompatible types.
+func scalarWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 	if t, ok := c.(*array.Time64); ok && isTimeOfDay(f) {
 		return timeOfDayWriter(f, t)
 	}
@@ -29,12 +26,6 @@ func writer(f protoreflect.FieldDescriptor, c arrow.Array) write {
 			dst = protowire.AppendVarint(protowire.AppendTag(dst, 1, protowire.VarintType), uint64((us-rest)/1_000_000))
 			return protowire.AppendVarint(protowire.AppendTag(dst, 2, protowire.VarintType), uint64(rest*1000)), nil
 		})
-	}
-	if s := scalarOf(f); s != nil {
-		if value := writer(s, c); value != nil {
-			return message(f, value)
-		}
-		return nil
 	}
 	value := valueWriter(f, c)
 	if value == nil {
@@ -50,8 +41,16 @@ func message(f protoreflect.FieldDescriptor, fields write) write {
 	return func(dst []byte, i int) ([]byte, error) {
 		var err error
 		buf, err = fields(buf[:0], i)
-		return protowire.AppendBytes(protowire.AppendTag(dst, f.Number(), protowire.BytesType), buf), err
+		return appendDelimited(dst, f, buf), err
 	}
+}
+
+// appendDelimited appends a length-delimited field or a group.
+func appendDelimited(dst []byte, f protoreflect.FieldDescriptor, body []byte) []byte {
+	if f.Kind() == protoreflect.GroupKind {
+		return protowire.AppendGroup(protowire.AppendTag(dst, f.Number(), protowire.StartGroupType), f.Number(), body)
+	}
+	return protowire.AppendBytes(protowire.AppendTag(dst, f.Number(), protowire.BytesType), body)
 }
 
 // valueWriter writes values without a tag.
