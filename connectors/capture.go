@@ -40,8 +40,8 @@ type CapturedTable struct {
 	Schema   *arrow.Schema // the columns to return, as for Source.Open
 	Key      []string      // as in the ChangeSchema that the job was planned with
 	Position Position
-	// Stored lists the string and binary columns whose previous value the job keeps by key. In an
-	// OpUpdate, they may hold Unchanged.
+	// Stored lists the string, binary and json columns whose previous value the job keeps by key.
+	// In an OpUpdate, they may hold Unchanged.
 	Stored   []string
 	SkipLost bool // if the log has a gap, take a new snapshot instead of failing
 	// AtomicSnapshot makes the initial snapshot count as one transaction. It is set unless the job

@@ -7,7 +7,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -30,12 +29,12 @@ type capture struct {
 	catalog *catalog
 	order   keyOrder
 
-	layout   []string // the columns of incoming tuples
-	columnAt []int    // by column: its index in a tuple
-	keyAt    []int    // by key column
-	padded   []bool   // by column: it has type character(n), whose trailing spaces are insignificant
-	enums    []int    // the columns with an enum type
-	mismatch string   // why the log's tuples cannot be decoded; empty if they can
+	layout   []string      // the columns of incoming tuples
+	columnAt []int         // by column: its index in a tuple
+	keyAt    []int         // by key column
+	parsers  []valueParser // by column
+	enums    []int         // the columns with an enum type
+	mismatch string        // why the log's tuples cannot be decoded; empty if they can
 
 	build *batch.Builder
 	bad   []connectors.BadRecord
@@ -69,10 +68,10 @@ func (t *capture) setLayout(layout []string) {
 		return at
 	}
 	t.layout, t.columnAt, t.keyAt = layout, find(t.columns), find(t.at.Table.Key)
-	t.padded, t.enums = nil, nil
+	t.parsers, t.enums = nil, nil
 	for c, name := range t.columns {
 		column := t.at.Table.column(name)
-		if t.padded = append(t.padded, column.Base == pgtype.BPCharOID); len(column.Enum) > 0 {
+		if t.parsers = append(t.parsers, column.parser(t.types[c])); len(column.Enum) > 0 {
 			t.enums = append(t.enums, c)
 		}
 	}
@@ -104,14 +103,13 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 	rows := t.build.Len()
 	for c, at := range t.columnAt {
 		value := row.values[at]
-		if f.bytes += len(value); t.padded[c] {
-			value = bytes.TrimRight(value, " ")
-		}
+		f.bytes += len(value)
 		switch {
-		case row.kinds[at] == textValue && appendParsed(t.build, t.fields[c], t.types[c], value):
+		case row.kinds[at] == textValue && t.parsers[c].append(t.build, t.fields[c], t.types[c], value):
 		case row.kinds[at] == unchangedValue && op == connectors.OpUpdate:
 			t.build.AppendString(t.fields[c], connectors.Unchanged)
 		case row.kinds[at] != textValue, op == connectors.OpDelete && len(t.keyAt) > 0 && !slices.Contains(t.keyAt, at):
+			t.build.TruncateColumn(t.fields[c], rows) // the parser may have left elements
 			t.build.AppendNull(t.fields[c])
 		default:
 			if t.build.Truncate(rows); op != connectors.OpDelete {
@@ -132,12 +130,16 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 // reject records a row as a bad record.
 func (f *feed) reject(t *capture, row *tuple, column, reason string) {
 	raw := bytes.Join(row.values, []byte{'\t'})
+	remedy := "correct the row in the table"
+	if c := slices.Index(t.columns, column); c >= 0 && nestedOrJSON(t.types[c]) {
+		remedy += fmt.Sprintf(", or read the column verbatim with columns: {%s: string} (Columns in Go)", column)
+	}
 	t.bad = append(t.bad, connectors.BadRecord{
 		Raw:      raw[:min(len(raw), 64<<10)],
 		Position: "LSN " + f.lsn.String(),
 		Reason:   reason,
 		Column:   column,
-		Remedy:   "correct the row in the table",
+		Remedy:   remedy,
 	})
 	f.rows, f.bytes = f.rows+1, f.bytes+len(raw)
 }

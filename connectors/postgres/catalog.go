@@ -44,23 +44,29 @@ func (s storage) maybeUnloggedSince(old storage) bool {
 }
 
 type sourceColumn struct {
-	Name     string   `json:"name"`
-	Number   int      `json:"n"`
-	Version  string   `json:"v"`
-	Type     uint32   `json:"type"`
-	Base     uint32   `json:"base"` // Type, or the underlying type of a domain
-	Modifier int32    `json:"mod"`  // of Base
-	BaseName string   `json:"basename"`
-	Enum     []string `json:"enum,omitempty"` // the labels of an enum, or of an array's elements
-	Array    bool     `json:"array,omitempty"`
-	Labels   []string `json:"labels,omitempty"` // versions of the labels of an enum, or the fields of a composite type
+	Name     string        `json:"name"`
+	Number   int           `json:"n"`
+	Version  string        `json:"v"`
+	Type     uint32        `json:"type"`
+	Base     uint32        `json:"base"` // Type, or the underlying type of a domain
+	Modifier int32         `json:"mod"`  // of Base
+	BaseName string        `json:"basename"`
+	Enum     []string      `json:"enum,omitempty"` // the labels of an enum, or of an array's elements
+	Array    bool          `json:"array,omitempty"`
+	Element  *arrayElement `json:"element,omitempty"` // nil unless it is an array; older positions lack it
+	Labels   []string      `json:"labels,omitempty"`  // versions of the labels of an enum, or the fields of a composite type
 }
 
+// arrowType returns the flat type of the column, in which arrays and JSON are strings.
 func (c *sourceColumn) arrowType() arrow.DataType { return arrowType(c.Base, c.Modifier) }
 
 // readableAs reports whether the column can be decoded as t; see connectors.Known.KeepTypes.
 func (c *sourceColumn) readableAs(t arrow.DataType) bool {
-	return arrow.TypeEqual(c.arrowType(), t) || c.Base == pgtype.TimeOID && t.ID() == arrow.STRING
+	if t.ID() == arrow.LIST {
+		return c.Element != nil && c.Element.column().readableAs(leafType(t))
+	}
+	return arrow.TypeEqual(c.defaultType(), t) || arrow.TypeEqual(c.arrowType(), t) ||
+		c.Base == pgtype.TimeOID && t.ID() == arrow.STRING
 }
 
 // hasLabels reports whether a value of an enum column, or each element of an array, is a current
@@ -75,8 +81,11 @@ func (c *sourceColumn) hasLabels(value []byte) bool {
 }
 
 // textual returns the column's type if it is read as strings that do not sort like its values.
-func (c *sourceColumn) textual() (t connectors.TextualType, ok bool) {
-	if c.arrowType().ID() != arrow.STRING {
+func (c *sourceColumn) textual(as arrow.DataType) (t connectors.TextualType, ok bool) {
+	if as.ID() == arrow.LIST {
+		return c.Element.column().textual(leafType(as))
+	}
+	if as.ID() != arrow.STRING || c.arrowType().ID() != arrow.STRING {
 		return t, false
 	}
 	switch c.BaseName {
@@ -170,6 +179,11 @@ with recursive children as (
 		where attrelid = $1::bigint::oid and attnum > 0
 	union all
 	select attnum, t.typbasetype, t.typtypmod from types join pg_type t using (oid) where t.typtype = 'd'
+), elements as (
+	select attnum, t.typelem as oid, modifier from types join pg_type t using (oid)
+		where t.typtype <> 'd' and t.typoutput = 'array_out'::regproc
+	union all
+	select attnum, t.typbasetype, t.typtypmod from elements join pg_type t using (oid) where t.typtype = 'd'
 ), ancestors as (select relid::oid as oid from pg_partition_ancestors($1::bigint::oid) where relid <> $1::bigint::oid)
 select json_build_object(
 	'oid', c.oid::bigint, 'file', c.relfilenode::bigint, 'toast', c.reltoastrelid::bigint,
@@ -178,6 +192,9 @@ select json_build_object(
 	'columns', (select json_agg(json_build_object(
 			'name', a.attname, 'n', a.attnum, 'v', a.xmin::text, 'type', a.atttypid::bigint,
 			'base', t.oid::bigint, 'basename', t.typname, 'mod', b.modifier,
+			'element', (select json_build_object('base', e.oid::bigint, 'basename', e.typname, 'mod', x.modifier,
+					'delim', e.typdelim::text, 'dims', a.attndims)
+				from elements x join pg_type e using (oid) where x.attnum = a.attnum and e.typtype <> 'd'),
 			'enum', array(select enumlabel from pg_enum where enumtypid in (t.oid, t.typelem) order by oid),
 			'array', t.typcategory = 'A', 'labels', array(
 				select e.oid || '.' || e.xmin::text from pg_enum e where e.enumtypid in (t.oid, t.typelem)

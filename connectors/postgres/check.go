@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -145,7 +146,7 @@ func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns [
 		case c.generated: // the table computes the value itself
 		case !c.accepts(field.Type):
 			f.add("", "column %q of table %s is %s, which cannot hold the rows' %s: convert it in a select",
-				field.Name, s.Table, c.sqlType, field.Type)
+				field.Name, s.Table, c.sqlType, types.Name(field.Type))
 		}
 	}
 	for _, c := range t.columns {

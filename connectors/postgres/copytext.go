@@ -113,16 +113,25 @@ func appendRow(b []byte, columns []boundColumn, rec arrow.RecordBatch, row int, 
 		if i > 0 {
 			b = append(b, '\t')
 		}
-		switch c := &columns[i]; {
-		case keyOnly && !c.key:
+		if c := &columns[i]; keyOnly && !c.key {
 			b = append(b, `\N`...)
-		case c.isInteger():
-			b = appendInteger(b, rec.Column(c.index), row)
-		default:
-			b = appendValue(b, rec.Column(c.index), row)
+		} else {
+			b = c.appendCell(b, rec.Column(c.index), row)
 		}
 	}
 	return b
+}
+
+// appendCell appends a value in the form that the column's type expects. Nested values are JSON,
+// except for a list in an array column.
+func (c *targetColumn) appendCell(b []byte, values arrow.Array, row int) []byte {
+	if list, ok := values.(*array.List); ok && c.isArray() && list.IsValid(row) {
+		return c.appendList(b, list, row)
+	}
+	if c.isInteger() {
+		return appendInteger(b, values, row)
+	}
+	return appendValue(b, values, row)
 }
 
 // appendInteger appends a value for an integer column, which accepts neither an exponent nor a

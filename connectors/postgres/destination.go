@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/fnv"
@@ -29,21 +30,27 @@ type destination struct {
 
 // targetColumn is a column of a destination.
 type targetColumn struct {
-	name      string
-	sqlType   string
-	baseType  string // sqlType, or the type on which that domain is defined
-	collated  bool   // its collation is nondeterministic
-	output    string // the type's output function, which identifies the base type of a domain
-	domain    bool
-	notNull   bool
-	identity  bool   // generated always as identity: it can be inserted, but not updated
-	generated string // the expression of a generated column
-	unique    bool   // a unique index or exclusion constraint reads it
+	name          string
+	sqlType       string
+	baseType      string // sqlType, or the type on which that domain is defined
+	collated      bool   // its collation is nondeterministic
+	output        string // the type's output function, which identifies the base type of a domain
+	elementOutput string // for an array, the output function of its elements
+	delimiter     string // for an array
+	domain        bool
+	notNull       bool
+	identity      bool   // generated always as identity: it can be inserted, but not updated
+	generated     string // the expression of a generated column
+	unique        bool   // a unique index or exclusion constraint reads it
 }
 
 func (c *targetColumn) isInteger() bool {
 	return c.output == "int2out" || c.output == "int4out" || c.output == "int8out"
 }
+
+func (c *targetColumn) isJSON() bool { return c.output == "json_out" || c.output == "jsonb_out" }
+
+func (c *targetColumn) isArray() bool { return c.output == "array_out" }
 
 func (c *targetColumn) isString() bool {
 	return c.output == "textout" || c.output == "varcharout" || c.output == "bpcharout" || c.output == "citextout"
@@ -52,7 +59,7 @@ func (c *targetColumn) isString() bool {
 // hasSpellings reports whether the column may store equal values in different forms, such as
 // 'ann' and 'ANN' in citext, or 1.0 and 1.00 in numeric.
 func (c *targetColumn) hasSpellings() bool {
-	switch c.output {
+	switch cmp.Or(c.elementOutput, c.output) {
 	case "textout", "varcharout", "bpcharout":
 		return c.collated
 	case "uuid_out", "enum_out", "byteaout", "boolout", "date_out", "timestamp_out", "timestamptz_out":
@@ -84,8 +91,10 @@ select a.attname, format_type(a.atttypid, a.atttypmod), t.typoutput::text, t.typ
 			where classid = 'pg_class'::regclass and objid = i.indexrelid
 				and refobjid = a.attrelid and refobjsubid = a.attnum))),
 	case t.typtype when 'd' then format_type(t.typbasetype, t.typtypmod) else format_type(t.oid, a.atttypmod) end,
-	exists (select from pg_collation c where c.oid = a.attcollation and not c.collisdeterministic)
+	exists (select from pg_collation c where c.oid = a.attcollation and not c.collisdeterministic),
+	coalesce(e.typoutput::text, ''), t.typdelim::text
 from pg_attribute a join pg_type t on t.oid = a.atttypid
+	left join pg_type e on e.typarray in (t.oid, t.typbasetype) and e.typarray <> 0
 	left join pg_attrdef d on d.adrelid = a.attrelid and d.adnum = a.attnum
 where a.attrelid = $1::bigint::oid and a.attnum > 0 and not a.attisdropped
 order by a.attnum`
@@ -130,7 +139,7 @@ func (d *destination) read(ctx context.Context, db *pgx.Conn, oid int64) error {
 	rows, _ := db.Query(ctx, findTargetColumns, oid) // rows carries the error
 	d.columns, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (c targetColumn, err error) {
 		err = r.Scan(&c.name, &c.sqlType, &c.output, &c.domain, &c.notNull, &c.identity, &c.generated, &c.unique,
-			&c.baseType, &c.collated)
+			&c.baseType, &c.collated, &c.elementOutput, &c.delimiter)
 		return c, err
 	})
 	if err != nil {
@@ -182,7 +191,7 @@ func (s *Sink) bind(d *destination, rows *arrow.Schema) (columns []boundColumn, 
 		c.name, c.sqlType = f.Name, typeFor(f.Type)
 		if k := slices.IndexFunc(d.columns, func(c targetColumn) bool { return c.name == f.Name }); k >= 0 {
 			c.targetColumn = d.columns[k]
-			c.spelled = c.key && c.generated == "" && f.Type.ID() == arrow.STRING && c.hasSpellings()
+			c.spelled = c.key && c.generated == "" && leafType(f.Type).ID() == arrow.STRING && c.hasSpellings()
 		}
 		if c.generated == "" || c.key {
 			columns = append(columns, c)

@@ -5,6 +5,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -55,4 +60,27 @@ func (t *tuple) append(b []byte) []byte {
 		}
 	}
 	return b
+}
+
+// An array that is read can be written and read again.
+func FuzzArray(f *testing.F) {
+	for _, s := range []string{`{a,NULL,"\"\\n",""}`, `{{a},{b}}`, `[0:0]={a}`, `{"a\`, `{}`} {
+		f.Add(s)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, typ := range []arrow.DataType{types.Named("string[]"), types.Named("string[][]")} {
+			p, to := valueParser{delimiter: ','}, batch.NewBuilder(arrow.NewSchema([]arrow.Field{{Type: typ}}, nil))
+			if !p.append(to, 0, typ, []byte(text)) {
+				continue
+			}
+			list := to.Build()[0].(*array.List)
+			if shapeOf(list, 0) == nil || replacesCharacters(list, 0) {
+				continue
+			}
+			written := unescapeCopy.Replace(string((&targetColumn{delimiter: ","}).appendList(nil, list, 0)))
+			if !p.append(to, 0, typ, []byte(written)) || !array.Equal(list, to.Build()[0]) {
+				t.Errorf("%q becomes %q", text, written)
+			}
+		}
+	})
 }

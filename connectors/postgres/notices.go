@@ -61,7 +61,7 @@ func (s *Sink) warnRounding(env connectors.Env, d *destination, rows *arrow.Sche
 		}
 		wider := typeFor(from)
 		if strings.HasPrefix(c.baseType, "numeric") {
-			wider = "numeric"
+			wider = "numeric" + strings.Repeat("[]", strings.Count(c.baseType, "[]"))
 		}
 		env.Notice(fmt.Sprintf("Warning: column %q of table %s is %s, so the job's %s values may lose precision. "+
 			"If that is intended, cast them in a select. Otherwise run: alter table %s alter column %s type %s;",
@@ -72,6 +72,9 @@ func (s *Sink) warnRounding(env connectors.Env, d *destination, rows *arrow.Sche
 // rounds reports whether a SQL type rounds or truncates some values of an Arrow type. Integer
 // types do not: they reject fractions.
 func rounds(from arrow.DataType, sqlType string) bool {
+	if element, ok := strings.CutSuffix(sqlType, "[]"); ok && from.ID() == arrow.LIST {
+		return rounds(leafType(from), element)
+	}
 	if from.ID() == arrow.STRING && roundsStrings.MatchString(sqlType) {
 		return true
 	}

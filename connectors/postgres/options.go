@@ -16,6 +16,7 @@ func decodeSource(v option.Value) connectors.Source {
 		"url":           &s.URL,
 		"password_file": &s.PasswordFile,
 		"table":         &s.Table,
+		"columns":       &s.Columns,
 		"changes_only":  &s.ChangesOnly,
 		"inserts_only":  &s.InsertsOnly,
 		"publication":   &s.Publication,

@@ -112,7 +112,7 @@ func (d *destination) holds(columns []boundColumn, rows arrow.RecordBatch) bool 
 
 func (d *destination) holdsValues(c boundColumn, values arrow.Array) bool {
 	const firstDay, lastDay, dayUs = -2_400_000, 100_000_000, 86_400_000_000 // within the server's range
-	if (c.notNull || c.key) && values.NullN() > 0 {
+	if (c.notNull || c.key) && values.NullN() > 0 || nestedOrJSON(values.DataType()) {
 		return false
 	}
 	switch v := values.(type) {
@@ -183,10 +183,16 @@ func (p probe) create() (name, sql string) {
 		long := columnNames(p.columns, func(c boundColumn) bool {
 			return slices.Contains(index, c.name) && (c.isString() || c.output == "byteaout")
 		})
-		if len(long) > 0 && !d.rewritten && !slices.ContainsFunc(index, lacks) {
-			sql += fmt.Sprintf("create index if not exists %s_%d on %s (%s) where %s > %d;",
-				strings.TrimPrefix(name, "pg_temp."), i, name, quoteList(index),
-				sqlList("coalesce(octet_length(%s), 0)", " + ", long), longValue)
+		where := fmt.Sprintf("%s > %d", sqlList("coalesce(octet_length(%s), 0)", " + ", long), longValue)
+		unsized := slices.ContainsFunc(p.columns, func(c boundColumn) bool {
+			return slices.Contains(index, c.name) && (c.isArray() || c.isJSON())
+		})
+		if unsized {
+			where = "true"
+		}
+		if (len(long) > 0 || unsized) && !d.rewritten && !slices.ContainsFunc(index, lacks) {
+			sql += fmt.Sprintf("create index if not exists %s_%d on %s (%s) where %s;",
+				strings.TrimPrefix(name, "pg_temp."), i, name, quoteList(index), where)
 		}
 	}
 	return name, sql

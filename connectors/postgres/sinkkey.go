@@ -26,6 +26,11 @@ import (
 
 // convertsKey reports whether c is a key column that may alter values of the given type.
 func (c *boundColumn) convertsKey(from arrow.DataType) bool {
+	if from.ID() == arrow.LIST && c.isArray() {
+		element := boundColumn{key: c.key}
+		element.output, element.baseType = c.elementOutput, strings.TrimSuffix(c.baseType, "[]")
+		return element.convertsKey(leafType(from))
+	}
 	if from.ID() == arrow.STRING {
 		return c.key && c.baseType != "character varying" &&
 			!slices.Contains([]string{"", "textout", "citextout", "enum_out"}, c.output)
@@ -40,6 +45,10 @@ func (c *boundColumn) roundTrip(from arrow.DataType) (stored, comparedAs string)
 	// character(n).
 	stored = "concat(v::" + c.baseType + ")"
 	switch {
+	case from.ID() == arrow.LIST && c.elementOutput == "bpcharout":
+		return "v::" + c.baseType + "::text[]::text", "text[]"
+	case from.ID() == arrow.LIST:
+		return stored, typeFor(leafType(from)) + "[]"
 	case c.isString():
 		return "v::" + c.baseType + "::text", "text"
 	case !types.IsNumeric(from):
@@ -52,8 +61,15 @@ func (c *boundColumn) roundTrip(from arrow.DataType) (stored, comparedAs string)
 	return stored, "numeric"
 }
 
-// replacesCharacters reports whether a value is a string in which appendEscaped substitutes U+FFFD.
+// replacesCharacters reports whether a value has a string in which appendEscaped substitutes U+FFFD.
 func replacesCharacters(values arrow.Array, row int) bool {
+	if list, ok := values.(*array.List); ok {
+		for from, to := list.ValueOffsets(row); from < to; from++ {
+			if v := list.ListValues(); v.IsValid(int(from)) && replacesCharacters(v, int(from)) {
+				return true
+			}
+		}
+	}
 	s, ok := values.(*array.String)
 	return ok && (strings.IndexByte(s.Value(row), 0) >= 0 || !utf8.ValidString(s.Value(row)))
 }
@@ -83,7 +99,7 @@ func (w *writer) refuseAlteredKeys(ctx context.Context, c boundColumn, all []bou
 		case converts && column.DataType().ID() == arrow.STRING:
 			rows, values = append(rows, row), append(values, column.ValueStr(row))
 		case converts:
-			rows, values = append(rows, row), append(values, string(appendValue(nil, column, row)))
+			rows, values = append(rows, row), append(values, unescapeCopy.Replace(string(c.appendCell(nil, column, row))))
 		}
 	}
 	if len(rows) == 0 {

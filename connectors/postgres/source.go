@@ -21,6 +21,9 @@ type Source struct {
 	// Table is the name of the table, with or without its schema. It needs a primary key, a unique
 	// index as its replica identity, or the replica identity full.
 	Table string
+	// Columns overrides the types of some columns. An array or JSON column may be a string, which
+	// holds any value verbatim, and a multidimensional array may be a list of lists.
+	Columns *arrow.Schema
 	// ChangesOnly skips the snapshot. Unless InsertsOnly is set too, the job can then only copy the
 	// changes or write them as a log.
 	ChangesOnly bool
@@ -84,15 +87,16 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 			return nil, nil, err
 		}
 	}
-	var fields []arrow.Field
+	fields, err := s.fields(ctx, db, env, c)
+	if err != nil {
+		return nil, nil, err
+	}
 	textual := map[string]connectors.TextualType{}
-	for _, column := range c.Columns {
-		if t, ok := column.textual(); ok {
+	for i, column := range c.Columns {
+		if t, ok := column.textual(fields[i].Type); ok {
 			textual[column.Name] = t
 		}
-		fields = append(fields, arrow.Field{Name: column.Name, Type: column.arrowType(), Nullable: true})
 	}
-	fields = env.Known.KeepTypes(fields, nil)
 	splits := []connectors.Split{{ID: connectors.SplitID(c.table.schema + "." + c.table.name)}}
 	if s.InsertsOnly {
 		return connectors.WithTextualColumns(arrow.NewSchema(fields, nil), textual), splits, nil

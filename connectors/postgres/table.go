@@ -32,6 +32,9 @@ type column struct {
 	notNull    bool
 	hasDefault bool
 	generated  bool // generated from other columns
+	json       bool // json, jsonb or a domain over them
+
+	elementCategory string // for an array
 }
 
 func (t *table) column(name string) *column {
@@ -73,7 +76,8 @@ where c.oid = to_regclass($1) and c.relkind in ('r', 'p', 'f', 'v')`
 
 const findColumns = `
 select a.attname, format_type(a.atttypid, a.atttypmod), t.typcategory::text, a.attnotnull,
-	a.atthasdef or a.attidentity <> '', a.attgenerated <> ''
+	a.atthasdef or a.attidentity <> '', a.attgenerated <> '', t.typoutput::text in ('json_out', 'jsonb_out'),
+	coalesce((select e.typcategory::text from pg_type e where e.oid = t.typelem), '')
 from pg_attribute a join pg_type t on t.oid = a.atttypid
 where a.attrelid = $1::bigint::oid and a.attnum > 0 and not a.attisdropped
 order by a.attnum`
@@ -99,7 +103,7 @@ func describe(ctx context.Context, db *pgx.Conn, name string) (*table, error) {
 	}
 	rows, _ := db.Query(ctx, findColumns, int64(t.oid)) // rows carries the error
 	t.columns, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (c column, err error) {
-		err = r.Scan(&c.name, &c.sqlType, &c.category, &c.notNull, &c.hasDefault, &c.generated)
+		err = r.Scan(&c.name, &c.sqlType, &c.category, &c.notNull, &c.hasDefault, &c.generated, &c.json, &c.elementCategory)
 		return c, err
 	})
 	if err != nil {
@@ -130,6 +134,12 @@ func describe(ctx context.Context, db *pgx.Conn, name string) (*table, error) {
 
 // typeFor returns the SQL type that holds all values of an Arrow type.
 func typeFor(t arrow.DataType) string {
+	if list, ok := t.(*arrow.ListType); ok && !types.IsNested(list.Elem()) {
+		return typeFor(list.Elem()) + "[]"
+	}
+	if nestedOrJSON(t) {
+		return "jsonb"
+	}
 	switch t.ID() {
 	case arrow.BOOL:
 		return "boolean"
@@ -165,6 +175,14 @@ func typeFor(t arrow.DataType) string {
 func (c *column) accepts(t arrow.DataType) bool {
 	if c.category == "S" { // text
 		return true
+	}
+	if t.ID() == arrow.LIST && c.category == "A" {
+		element := column{sqlType: strings.TrimSuffix(c.sqlType, "[]"), category: c.elementCategory}
+		// The elements of a domain over an array, and JSON elements, are checked value by value.
+		return element.category == "" || element.category == "U" || element.accepts(leafType(t))
+	}
+	if nestedOrJSON(t) {
+		return c.json
 	}
 	switch t.ID() {
 	case arrow.STRING, arrow.NULL:

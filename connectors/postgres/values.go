@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// arrowType returns the type of a column's values. Types without a counterpart, arrays among them,
+// arrowType returns the flat type of a column's values. Types without a flat counterpart
 // are strings as psql shows them.
 func arrowType(oid uint32, modifier int32) arrow.DataType {
 	switch oid {

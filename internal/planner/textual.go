@@ -74,6 +74,8 @@ func usesOf(n *Node) (c comparisons) {
 		aggs = spec.Window.Aggs
 	case spec.Over != nil:
 		aggs, by = spec.Over.Aggs, spec.Over.By
+	case spec.Unnest != nil:
+		c.selected = spec.Unnest.Lists
 	case spec.Top != nil:
 		by = spec.Top.By
 	default:
@@ -133,6 +135,8 @@ func returned(e plan.Expr) (columns []string) {
 	switch operation(e) {
 	case plan.OpCol:
 		return []string{e.Column}
+	case "subscript", "slice":
+		return returned(e.Args[0])
 	case plan.OpCoalesce, plan.OpIf, "nullif":
 		for _, arg := range e.Args {
 			columns = append(columns, returned(arg)...)

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -77,7 +78,8 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 	}
 	eventTime, _ := s.in.spec.EventTime() // is computed before the stored values are filled in
 	for _, f := range t.Schema.Fields() {
-		if s.in.normalized() && arrow.IsBinaryLike(f.Type.ID()) && !slices.Contains(eventTime.Columns(), f.Name) {
+		flat := types.IsString(f.Type) || types.IsJSON(f.Type)
+		if s.in.normalized() && flat && !slices.Contains(eventTime.Columns(), f.Name) {
 			t.Stored = append(t.Stored, f.Name)
 		}
 	}
