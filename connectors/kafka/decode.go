@@ -16,7 +16,7 @@ import (
 
 // Metadata columns. A source provides them only if its schema declares them.
 const (
-	KeyColumn       = "_key"       // any type; parsed from the key's text unless it is binary
+	KeyColumn       = "_key"       // any type; see Source.KeyFormat
 	HeadersColumn   = "_headers"   // string: a JSON object
 	TimestampColumn = "_timestamp" // timestamp: set by the producer or, for some topics, by the broker
 	TopicColumn     = "_topic"     // string
@@ -69,7 +69,7 @@ type decoder struct {
 	number    int32
 }
 
-func newDecoder(ctx context.Context, format formats.Format, topic formats.Topic, number int32, schema *arrow.Schema) (
+func newDecoder(ctx context.Context, s Source, topic formats.Topic, number int32, schema *arrow.Schema) (
 	*decoder, error) {
 	at := func(name string) int {
 		if i := schema.FieldIndices(name); len(i) > 0 {
@@ -99,12 +99,12 @@ func newDecoder(ctx context.Context, format formats.Format, topic formats.Topic,
 	// A part of the record that feeds no column gets no decoder, so it is never parsed.
 	var err error
 	if len(key) > 0 {
-		if d.key, err = (formats.Raw{}).NewDecoder(ctx, formats.Topic{Name: topic.Name, Key: true}, key); err != nil {
+		if d.key, err = s.keyDecoder(ctx, topic.Name, key[0]); err != nil {
 			return nil, err
 		}
 	}
-	if _, counts := format.(formats.JSON); len(value) > 0 || counts { // a JSON value may hold several rows
-		d.value, err = format.NewDecoder(ctx, topic, value)
+	if _, counts := s.format().(formats.JSON); len(value) > 0 || counts { // a JSON value may hold several rows
+		d.value, err = s.format().NewDecoder(ctx, topic, value)
 	}
 	return d, err
 }

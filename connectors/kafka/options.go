@@ -24,6 +24,7 @@ func decodeSource(v option.Value) connectors.Source {
 		"format":      &s.Format,
 		"records":     &s.Records,
 		"compression": (*string)(&s.Compression),
+		"key_format":  &s.KeyFormat,
 		"columns":     &s.Schema,
 		"group":       &s.Group,
 		"discover":    &s.DiscoverEvery,

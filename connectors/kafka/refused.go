@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
@@ -115,7 +116,7 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector
 // schemaless reports whether a format accepts every value.
 func schemaless(f formats.Format) bool {
 	switch f.(type) {
-	case formats.JSON, formats.CSV, formats.Raw:
+	case formats.JSON, formats.CSV, formats.Raw, formats.Binary:
 		return true
 	}
 	return false
@@ -141,6 +142,9 @@ func (s *Sink) mayReject(l limits, rows arrow.RecordBatch) bool {
 	size := 0
 	for i, f := range rows.Schema().Fields() {
 		if l.needsKey && len(s.Key) == 1 && f.Name == s.Key[0] && rows.Column(i).NullN() > 0 {
+			return true
+		}
+		if types.IsNested(f.Type) || types.IsJSON(f.Type) { // there is no cheap bound on its size
 			return true
 		}
 		longest := int32(0)

@@ -39,6 +39,9 @@ type Source struct {
 	Format formats.Format // value format; defaults to JSON
 	Schema *arrow.Schema  // defaults to the fields of Like, then to the format's schema
 	Like   any            // a struct, or a pointer to one, whose fields are the columns
+	// KeyFormat is formats.Raw or formats.Binary, and decodes KeyColumn. By default keys are raw,
+	// except for numbers that can only be binary.
+	KeyFormat formats.Format
 	// Records is the dotted path of the array in each JSON document whose elements are the rows.
 	Records string
 	// Compression is the codec of each message. By default, it is detected for text formats only.
@@ -83,7 +86,10 @@ func (s Source) validate() (problems []string) {
 	if err != nil {
 		problems = append(problems, err.Error())
 	}
-	_, _, columns := splitColumns(schema)
+	_, metadata, columns := splitColumns(schema)
+	if err := s.checkKeyFormat(metadata); err != nil {
+		problems = append(problems, err.Error())
+	}
 	problems = append(problems, columns...)
 	if err := errors.Join(s.format().Validate(), s.framing().Validate()); err != nil {
 		problems = append(problems, err.Error())
@@ -329,7 +335,7 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	if err == nil {
 		value, _, _ := splitColumns(schema)
 		messages := formats.Topic{Name: topic, Columns: value, Known: env.Columns, Described: env.Described}
-		r.decode, err = newDecoder(ctx, s.format(), messages, number, schema)
+		r.decode, err = newDecoder(ctx, s, messages, number, schema)
 	}
 	if err != nil {
 		return nil, errors.Join(err, release())
