@@ -121,11 +121,13 @@ func timestampReader(c *formats.Column) read {
 		if !ok {
 			return invalid("column %q has no valid timestamp", c.Name)
 		}
-		const limit = math.MaxInt64/1_000_000 - 1
-		if s, ns := parts[1], parts[2]; s > limit || s < -limit || ns < 0 || ns >= 1_000_000_000 {
+		// The sum may wrap around midway, but dividing it again shows whether the result is in range.
+		s, ns := parts[1], parts[2]
+		us := s*1_000_000 + ns/1000
+		if seconds, _ := splitMicros(us); seconds != s || ns < 0 || ns >= 1_000_000_000 {
 			return formats.BadValue(c.Name, "column %q: %d seconds and %d nanoseconds are not a valid timestamp", c.Name, s, ns)
 		}
-		to.AppendInt(c.At, parts[1]*1_000_000+parts[2]/1000)
+		to.AppendInt(c.At, us)
 		return nil
 	}
 }
@@ -234,4 +236,12 @@ func timeOfDayReader(c *formats.Column) read {
 // and nanoseconds.
 func isTimeOfDay(f protoreflect.FieldDescriptor) bool {
 	return f.Message() != nil && f.Message().FullName() == "google.type.TimeOfDay"
+}
+
+// splitMicros returns the whole seconds of a timestamp, and a non-negative remainder.
+func splitMicros(us int64) (seconds, rest int64) {
+	if seconds, rest = us/1_000_000, us%1_000_000; rest < 0 {
+		return seconds - 1, rest + 1_000_000
+	}
+	return seconds, rest
 }

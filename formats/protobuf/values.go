@@ -21,9 +21,8 @@ func scalarWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 	}
 	if t, ok := c.(*array.Timestamp); ok && isTimestamp(f) {
 		return message(f, func(dst []byte, i int) ([]byte, error) {
-			us := int64(t.Value(i))
-			rest := (us%1_000_000 + 1_000_000) % 1_000_000
-			dst = protowire.AppendVarint(protowire.AppendTag(dst, 1, protowire.VarintType), uint64((us-rest)/1_000_000))
+			seconds, rest := splitMicros(int64(t.Value(i)))
+			dst = protowire.AppendVarint(protowire.AppendTag(dst, 1, protowire.VarintType), uint64(seconds))
 			return protowire.AppendVarint(protowire.AppendTag(dst, 2, protowire.VarintType), uint64(rest*1000)), nil
 		})
 	}
