@@ -16,7 +16,7 @@ import (
 
 // allConnectors lists the connectors that a job file can name.
 var allConnectors = []option.Connector{
-	file.Connector(),
+	file.Connector(avro.Files{}),
 	kafka.Connector(),
 	postgres.Connector(),
 	http.Connector(),
@@ -27,9 +27,10 @@ var allConnectors = []option.Connector{
 // messageFormats lists the formats by name. Connectors must not import the list, or every Go job
 // would link Avro and Protobuf.
 var messageFormats = map[string]func(option.Value) formats.Format{
-	"json":  withoutOptions(formats.JSON{}),
-	"lines": withoutOptions(formats.Lines{}),
-	"raw":   withoutOptions(formats.Raw{}),
+	"json":   withoutOptions(formats.JSON{}),
+	"lines":  withoutOptions(formats.Lines{}),
+	"binary": withoutOptions(formats.Binary{}),
+	"raw":    withoutOptions(formats.Raw{}),
 	"csv": func(v option.Value) formats.Format {
 		var f formats.CSV
 		v.Decode(option.Fields{"comma": &f.Comma, "null": &f.Null})

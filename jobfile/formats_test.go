@@ -47,7 +47,7 @@ func TestFormats(t *testing.T) {
 
 func TestFormatProblems(t *testing.T) {
 	for text, want := range map[string]string{
-		"xml":                              `unknown format "xml"; use one of avro, csv, json, lines, protobuf, raw`,
+		"xml":                              `unknown format "xml"; use one of avro, binary, csv, json, lines, protobuf, raw`,
 		"avro":                             "avro needs either a schema registry, a schema or a schema file",
 		"{json: {}, csv: {}}":              "format needs one of",
 		"{csv: {coma: x}}":                 `csv cannot have the key "coma" (did you mean "comma"?); possible keys are comma, null`,

@@ -126,7 +126,7 @@ func TestHeavyImports(t *testing.T) {
 		"github.com/alecthomas/kong": {"run", "cmd/", "bench/cmd/", "internal/cli/"},
 		"github.com/apache/arrow-go/v18/parquet": {"connectors/file", "internal/testutil/oracle", "test/", "examples/", "bench/cmd/moreflights",
 			"internal/parquet"},
-		"github.com/klauspost/compress": {"objstate/segment", "formats/compression", "connectors/file", "internal/parquet", "checkpoint"},
+		"github.com/klauspost/compress": {"formats/avro", "objstate/segment", "formats/compression", "connectors/file", "internal/parquet", "checkpoint"},
 		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/planner/upgrade", "internal/coord",
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "internal/sim",
 			"cmd/sabot", "connectors/kinesis"},

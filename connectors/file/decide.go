@@ -144,7 +144,7 @@ func (p *poll) splitFor(c *candidate) connectors.Split {
 // re-uploaded file is temporarily empty, short or unreadable, and must not be treated as new yet.
 func (p *poll) rewriting(old *entry, c *candidate) error {
 	f, _ := formatOf(c.path, p.Format) // the reader reports an unknown format
-	similar := c.v.head == "" || c.v.head == old.v.head || f == Arrow
+	similar := c.v.head == "" || c.v.head == old.v.head || f == Arrow || f == Avro
 	switch {
 	case p.Watch <= 0 || c.err != nil:
 		return c.err

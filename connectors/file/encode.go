@@ -25,16 +25,20 @@ import (
 )
 
 // encode serializes rows deterministically.
-func encode(f Format, rows array.RecordReader) (objstore.Pieces, error) {
+func (s Sink) encode(rows array.RecordReader) (objstore.Pieces, error) {
 	var b uncleared.Chunks
-	err := Write(&b, f, rows)
+	err := s.encodeTo(&b, rows)
 	return b.List(), err
 }
 
 // Write encodes rows to w as a Sink would. It buffers at most one batch or one Parquet row group.
 // It neither closes w nor releases the reader.
 func Write(w io.Writer, f Format, rows array.RecordReader) error {
-	to, err := newWriter(w, f, rows.Schema())
+	return Sink{Format: f}.encodeTo(w, rows)
+}
+
+func (s Sink) encodeTo(w io.Writer, rows array.RecordReader) error {
+	to, err := s.newWriter(w, rows.Schema())
 	if err != nil {
 		return err
 	}
@@ -46,19 +50,20 @@ func Write(w io.Writer, f Format, rows array.RecordReader) error {
 	return errors.Join(rows.Err(), to.Close())
 }
 
-// writer encodes one file. Close finishes the file but does not close the destination.
-type writer interface {
-	Write(arrow.RecordBatch) error
-	Close() error
-}
+type writer = formats.FileWriter
 
 // rowGroupWriter is a writer that buffers rows until their row group ends.
 type rowGroupWriter interface {
 	EndRowGroup() error
 }
 
-func newWriter(w io.Writer, f Format, schema *arrow.Schema) (writer, error) {
-	switch f {
+func (s Sink) newWriter(w io.Writer, schema *arrow.Schema) (writer, error) {
+	switch s.format() {
+	case Avro:
+		if s.Avro == nil {
+			return nil, errNoAvro
+		}
+		return s.Avro.NewWriter(w, schema)
 	case Parquet:
 		to, err := parquet.NewWriter(w, inUTC(schema))
 		if err != nil {

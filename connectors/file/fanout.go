@@ -64,8 +64,8 @@ func withoutColumns(schema *arrow.Schema, without []int) (*arrow.Schema, []int) 
 // Memory use is therefore proportional to the encoded size and nearly independent of the number of
 // partitions.
 type fanoutWriter struct {
-	format Format
-	put    func(ctx context.Context, folder string, body objstore.Pieces) error
+	sink Sink
+	put  func(ctx context.Context, folder string, body objstore.Pieces) error
 
 	by, rest []int
 	schema   *arrow.Schema // without the partition columns
@@ -86,8 +86,8 @@ type partFile struct {
 	writer writer // nil until there are rows
 }
 
-func newFanoutWriter(f Format, schema *arrow.Schema, by []int) (*fanoutWriter, error) {
-	d := &fanoutWriter{format: f, by: by, known: map[string]int32{}}
+func newFanoutWriter(s Sink, schema *arrow.Schema, by []int) (*fanoutWriter, error) {
+	d := &fanoutWriter{sink: s, by: by, known: map[string]int32{}}
 	d.schema, d.rest = withoutColumns(schema, by)
 	fields := make([]arrow.Field, len(by))
 	for k, c := range by {
@@ -166,7 +166,7 @@ func (d *fanoutWriter) flush(ctx context.Context, end bool) error {
 			err := d.write(f, columns, rows[i], end)
 			<-encoders
 			if err != nil {
-				return invalidf("encode as %s: %w", d.format, err)
+				return invalidf("encode as %s: %w", d.sink.format(), err)
 			}
 			if !end {
 				return nil
@@ -222,7 +222,7 @@ func (d *fanoutWriter) rowsByFile() [][]int32 {
 // write appends the selected rows to a file. If end is set, it finishes the file.
 func (d *fanoutWriter) write(f *partFile, columns []arrow.Array, rows []int32, end bool) (err error) {
 	if f.writer == nil {
-		if f.writer, err = newWriter(&f.body, d.format, d.schema); err != nil {
+		if f.writer, err = d.sink.newWriter(&f.body, d.schema); err != nil {
 			return err
 		}
 	}

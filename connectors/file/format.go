@@ -12,6 +12,7 @@ type Format string
 const (
 	Parquet Format = "parquet" // .parquet, .pq
 	Arrow   Format = "arrow"   // .arrow, .feather, .ipc: the Arrow IPC file format; .arrows: the stream format
+	Avro    Format = "avro"    // .avro: object container files; see Source.Avro
 	CSV     Format = "csv"     // .csv
 	JSONL   Format = "jsonl"   // .jsonl, .ndjson: one object per line
 	// JSON, for .json, also reads arrays, and pretty-printed or concatenated documents. Sinks write
@@ -31,6 +32,7 @@ var byExtension = map[string]Format{
 	".arrows":  Arrow,
 	".feather": Arrow,
 	".ipc":     Arrow,
+	".avro":    Avro,
 	".csv":     CSV,
 	".jsonl":   JSONL,
 	".ndjson":  JSONL,
@@ -40,12 +42,12 @@ var byExtension = map[string]Format{
 // formatOf returns the configured format or, if it is empty, the format for the path's extension.
 func formatOf(path string, configured Format) (Format, error) {
 	switch configured {
-	case Parquet, Arrow, CSV, JSONL, JSON, Lines:
+	case Parquet, Arrow, Avro, CSV, JSONL, JSON, Lines:
 		return configured, nil
 	case "":
 	default:
-		return "", invalidf("unknown file format %q; use one of %s, %s, %s, %s, %s or %s",
-			configured, Parquet, Arrow, CSV, JSON, JSONL, Lines)
+		return "", invalidf("unknown file format %q; use one of %s, %s, %s, %s, %s, %s or %s",
+			configured, Parquet, Arrow, Avro, CSV, JSON, JSONL, Lines)
 	}
 	if remote(path) {
 		path, _, _ = strings.Cut(path, "?")
@@ -61,6 +63,6 @@ func formatOf(path string, configured Format) (Format, error) {
 		return f, nil
 	}
 	return "", invalidf("%s: the extension %q does not name a format; "+
-		"name the file .parquet, .arrow, .csv or .jsonl, or set Format (format in a job file), such as json or lines",
+		"name the file .parquet, .arrow, .avro, .csv or .jsonl, or set Format (format in a job file), such as json or lines",
 		path, filepath.Ext(path))
 }

@@ -70,6 +70,10 @@ func (s Source) headSum(path string, in input, v version) string {
 			n := min(v.size, endBytes, int64(binary.LittleEndian.Uint32(end[:]))+8)
 			head = io.NewSectionReader(in, v.size-n, n)
 		}
+	case Avro:
+		if _, err := s.avroSchema(path, in); err == nil {
+			return v.ends
+		}
 	case Arrow:
 		if a, err := newArrowFile(path, borrowed{in}); err == nil && a.close() == nil {
 			return v.ends
@@ -202,11 +206,11 @@ func extends(in input, was version) bool {
 	return err == nil && sum == was.ends
 }
 
-// continuesRows is continues for Parquet and Arrow files.
+// continuesRows is continues for binary files.
 func continuesRows(in input, e *entry, c *candidate) (*continuation, error) {
 	at, content := splitChecksum(e.Position)
 	content = cmp.Or(content, e.v.content)
-	grown := e.v.size != c.v.size // only an Arrow stream can be appended to
+	grown := e.v.size != c.v.size // only an Arrow stream or an Avro file can be appended to
 	if grown && !extends(in, e.v) {
 		return nil, nil
 	}

@@ -5,15 +5,15 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/formats"
 )
 
-// Connector declares the options of the file connector for job files.
-func Connector() option.Connector {
-	return option.Connector{Name: "file", Source: decodeSource, Sink: decodeSink}
+// Connector declares the options of the file connector for job files. See Source.Avro for avro.
+func Connector(avro formats.Container) option.Connector {
+	return option.Connector{Name: "file", Source: Source{Avro: avro}.decode, Sink: Sink{Avro: avro}.decode}
 }
 
-func decodeSource(v option.Value) connectors.Source {
-	var s Source
+func (s Source) decode(v option.Value) connectors.Source {
 	v.Shorthand("url").Decode(option.Fields{
 		"url":        &s.URL,
 		"format":     (*string)(&s.Format),
@@ -48,8 +48,7 @@ func positiveDuration(to *time.Duration) func(option.Value) {
 	}
 }
 
-func decodeSink(v option.Value) option.Sink {
-	var s Sink
+func (s Sink) decode(v option.Value) option.Sink {
 	v.Shorthand("url").Decode(option.Fields{
 		"url":          &s.URL,
 		"format":       (*string)(&s.Format),

@@ -247,7 +247,7 @@ func ownerOf(name string, owners []connectors.Owner) (owner connectors.Owner, si
 
 // sinkOf parses the sink from the part of an output's name after job and run.
 func sinkOf(rest string) (string, bool) {
-	for _, f := range []Format{Parquet, Arrow, CSV, JSONL} {
+	for _, f := range []Format{Parquet, Arrow, Avro, CSV, JSONL} {
 		name, ok := strings.CutSuffix(rest, "."+string(f))
 		if !ok {
 			continue

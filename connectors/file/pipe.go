@@ -313,6 +313,8 @@ func (s Source) streamFormat(ctx context.Context, in *stream) (Format, error) {
 			f = Parquet
 		case bytes.HasPrefix(begin, []byte("ARROW1")):
 			f = Arrow
+		case bytes.HasPrefix(begin, []byte("Obj\x01")):
+			f = Avro
 		case bytes.HasPrefix(begin, []byte("{")), bytes.HasPrefix(bytes.Join(bytes.Fields(begin), nil), []byte("[{")):
 			f = JSON
 		default:

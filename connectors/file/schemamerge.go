@@ -76,12 +76,12 @@ func nullColumns(fields []arrow.Field, n int) map[string]arrow.Array {
 
 // mergeSchemas unions the file schemas by column name. Every file must have all columns of the
 // first file. Numeric types are promoted, and the null type is compatible with any type.
-func mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Schema, error) {
+func (s Source) mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Schema, error) {
 	var fields []arrow.Field
 	from := map[string]string{} // the file that determined each column's type
 	for i, schema := range schemas {
 		file := string(files[i].ID)
-		if i > 0 {
+		if f, _ := formatOf(file, s.Format); i > 0 && f != Avro { // Avro schemas may drop fields
 			if err := hasAll(string(files[0].ID), schemas[0], file, schema); err != nil {
 				return nil, err
 			}

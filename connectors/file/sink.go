@@ -14,6 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -32,6 +33,8 @@ type Sink struct {
 	// PartitionBy lists the columns that are stored in folder names instead of in the files. Use
 	// Source.Partitions to read them back.
 	PartitionBy []string
+	// Avro must be avro.Files{} to write Avro files.
+	Avro formats.Container
 }
 
 // Identity implements connectors.Identifier.
@@ -96,7 +99,7 @@ func (s Sink) Check(ctx context.Context, _ connectors.Env, schema *arrow.Schema)
 		return err
 	}
 	defer empty.Release()
-	if _, err := encode(s.format(), empty); err != nil {
+	if _, err := s.encode(empty); err != nil {
 		return invalidf("the rows cannot be written as %s: %w", s.format(), err)
 	}
 	return nil
@@ -130,7 +133,7 @@ func (s Sink) write(ctx context.Context, b objstore.Bucket, id connectors.Output
 	if len(s.PartitionBy) > 0 {
 		return s.publishPartitioned(ctx, b, id, rows)
 	}
-	body, err := encode(s.format(), rows)
+	body, err := s.encode(rows)
 	if err != nil {
 		return invalidf("encode as %s: %w", s.format(), err)
 	}
@@ -173,7 +176,7 @@ func (s Sink) publishPartitioned(
 	if err := s.mayPublish(ctx, b, id); err != nil {
 		return err
 	}
-	files, err := newFanoutWriter(s.format(), rows.Schema(), by)
+	files, err := newFanoutWriter(s, rows.Schema(), by)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/parquet"
 )
 
-// Source reads Parquet, Arrow IPC, CSV, JSON or plain text files. Only URL is required.
+// Source reads Parquet, Arrow IPC, Avro, CSV, JSON or plain text files. Only URL is required.
 type Source struct {
 	URL    string        // a file, a folder or a glob: path, file:// or bucket URL
 	Format Format        // defaults to the format of each file's extension
@@ -31,6 +31,8 @@ type Source struct {
 	// Records is the dotted path of the array in each JSON document whose elements are the rows,
 	// such as "Records" for CloudTrail. A document may be larger than memory.
 	Records string
+	// Avro must be avro.Files{} to read Avro files. Other programs do not link that format.
+	Avro formats.Container
 	// Partitions declares Hive-style partition columns, such as dt in in/dt=2026-01-01/a.parquet.
 	// Every path must have a value for each column.
 	Partitions *arrow.Schema
@@ -121,7 +123,7 @@ func (s Source) columnsOf(ctx context.Context, env connectors.Env, files []conne
 			return nil, duplicateColumnError(string(split.ID), name)
 		}
 	}
-	schema, err := mergeSchemas(files, schemas)
+	schema, err := s.mergeSchemas(files, schemas)
 	if err != nil {
 		return nil, err
 	}
@@ -179,6 +181,9 @@ func (s Source) schemaOf(ctx context.Context, path string, f Format) (*arrow.Sch
 		return nil, err
 	}
 	defer in.Close()
+	if f == Avro {
+		return s.avroSchema(path, in)
+	}
 	if f == Parquet {
 		p, err := parquet.Open(path, in)
 		if err != nil {
@@ -285,6 +290,8 @@ func (s Source) openFile(
 	switch f {
 	case Parquet:
 		return openParquet(path, in, schema, env, at)
+	case Avro:
+		return s.openAvro(path, in, schema, env.MaxRows, at)
 	case Arrow:
 		return openArrow(path, in, schema, env.MaxRows, at)
 	}

@@ -176,14 +176,14 @@ func (s Source) readable(ctx context.Context, splits []connectors.Split) (files 
 	return files, unreadable
 }
 
-// resumedSchema returns the schema recorded at the run's first start. For text files, a declared
-// schema takes precedence, because the user may have changed it.
+// resumedSchema returns the schema recorded at the run's first start. For text and Avro files, a
+// declared schema takes precedence, because the user may have changed it.
 func (s Source) resumedSchema(known *connectors.Known) (*arrow.Schema, error) {
 	path := s.URL
 	if len(known.Splits) > 0 {
 		path = withQuery((&entry{Split: known.Splits[0]}).path(), s.URL)
 	}
-	if f, err := formatOf(path, s.Format); err == nil && !f.isText() {
+	if f, err := formatOf(path, s.Format); err == nil && !f.isText() && f != Avro {
 		return known.Schema, nil
 	}
 	schema, err := s.declared()

@@ -178,10 +178,15 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 		return nil, base.WithKind(base.Invalid,
 			fmt.Errorf("the Avro schema of %s is %s, which does not hold %d columns", f.subject(t), e.s, rows.NumFields()))
 	}
+	return e, checkWritable(e.s, rows)
+}
+
+// checkWritable finds type mismatches before the job starts.
+func checkWritable(s *schema, rows *arrow.Schema) error {
 	none := array.NewRecordBuilder(memory.DefaultAllocator, rows)
 	defer none.Release()
 	empty := none.NewRecordBatch()
 	defer empty.Release()
-	_, err = writersOf(e.s, rows.Fields(), empty.Columns()) // find type mismatches before the job starts
-	return e, base.WithKind(base.Invalid, err)
+	_, err := writersOf(s, rows.Fields(), empty.Columns())
+	return base.WithKind(base.Invalid, err)
 }

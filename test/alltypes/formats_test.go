@@ -39,8 +39,7 @@ var lostInJSON = strings.NewReplacer("NaN", null, "+Inf", null, "-Inf", null)
 
 // outOfRange lists the values that a format must reject, by format and type.
 var outOfRange = map[string][]string{
-	"avro uint64":        {"9223372036854775808", "18446744073709551615"},
-	"protobuf timestamp": {"-infinity", "infinity"},
+	"avro uint64": {"9223372036854775808", "18446744073709551615"},
 }
 
 // decoder returns a function that decodes a message with one column of type typ.
@@ -121,13 +120,13 @@ func testFileFormats(t *testing.T, d *types.Descriptor) {
 	rows, sinks := input(d, false), map[file.Format]*sink{}
 	write, read := sabot.NewJob("write"), sabot.NewJob("read")
 	in := write.Source("in", source{rows: rows})
-	for _, format := range []file.Format{file.Parquet, file.Arrow, file.CSV, file.JSONL} {
-		from := file.Source{URL: t.TempDir(), Format: format}
+	for _, format := range []file.Format{file.Parquet, file.Arrow, file.Avro, file.CSV, file.JSONL} {
+		from := file.Source{URL: t.TempDir(), Format: format, Avro: avro.Files{}}
 		if format == file.CSV || format == file.JSONL {
 			from.Schema = arrow.NewSchema(rows.Schema().Fields()[:2], nil)
 		}
 		sinks[format] = &sink{}
-		in.Select(k, v).Sink(string(format), file.Sink{URL: from.URL, Format: format})
+		in.Select(k, v).Sink(string(format), file.Sink{URL: from.URL, Format: format, Avro: avro.Files{}})
 		read.Source(string(format), from).Sink(string(format)+"-out", sinks[format])
 	}
 	for _, job := range []*sabot.Job{write, read} {

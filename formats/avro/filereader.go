@@ -1,0 +1,185 @@
+package avro
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// Files is the format of Avro object container files. It reads the codecs null, deflate, snappy,
+// zstandard and bzip2, and writes deflate.
+//
+//	file.Source{URL: "in/*.avro", Avro: avro.Files{}}
+type Files struct{}
+
+// positionFormat holds the offset of a block, and the number of its records that have been read.
+const positionFormat = "block %d record %d"
+
+// maxEmptyRecords limits a block whose records take no bytes.
+const maxEmptyRecords = 1 << 20
+
+// Describe implements formats.Container.
+func (Files) Describe(file *io.SectionReader) (*arrow.Schema, error) {
+	c, err := openContainer(file)
+	if err != nil {
+		return nil, err
+	}
+	return columnsOf(c.schema), nil
+}
+
+// NewReader implements formats.Container.
+func (Files) NewReader(file *io.SectionReader, t formats.Topic, columns *arrow.Schema, at connectors.Position,
+	maxRows int) (connectors.Reader, error) {
+	c, err := openContainer(file)
+	if err != nil {
+		return nil, err
+	}
+	if len(t.Known) > 0 && c.schema.kind == record && c.schema.field(t.Known[0], t.Known[1:]...) == nil {
+		return nil, damaged("it has none of the source's columns, such as %q", t.Known[0])
+	}
+	r := &fileReader{container: c, plans: schemas.Plans[*plan]{}, columns: columns, maxRows: maxRows}
+	r.plan, err = r.plans.Get(nil, func(int) (*plan, error) {
+		return rootPlan(c.schema, t, formats.Columns(columns), noDefaults)
+	})
+	if err != nil {
+		return nil, damaged("%v; %s", err, formats.AsBad(err).Remedy)
+	}
+	r.build, r.start = batch.NewBuilder(columns), c.next
+	if at != "" {
+		_, err := fmt.Sscanf(string(at), positionFormat, &r.start, &r.resume)
+		if err != nil || r.start < c.next || r.start > file.Size() || r.resume < 0 {
+			return nil, base.WithKind(base.Corrupt, fmt.Errorf("invalid position %q", at))
+		}
+	}
+	return r, c.seek(r.start)
+}
+
+type fileReader struct {
+	*container
+	plans   schemas.Plans[*plan] // counts the unknown fields of plan
+	plan    *plan
+	columns *arrow.Schema
+	maxRows int
+	build   *batch.Builder
+	cursor  input
+	err     error // sticky, and returned after the rows that precede it
+
+	start       int64  // offset of the current block
+	index, size int64  // its records that have been read, and all its records
+	data        []byte // its unread records
+	resume      int64  // records to skip in the first block
+
+	rows     int // in the current chunk
+	bad      []connectors.BadRecord
+	badBytes int
+}
+
+// Read implements connectors.Reader.
+func (r *fileReader) Read(ctx context.Context) (c connectors.Chunk, err error) {
+	if err := ctx.Err(); err != nil {
+		return c, err
+	}
+	r.rows, r.bad, r.badBytes = 0, nil, 0
+	for r.err == nil && r.rows+len(r.bad) < r.maxRows && r.build.StringBytes()+r.badBytes < batch.MaxBytes {
+		if r.index < r.size {
+			r.readRecord()
+		} else if r.err = ctx.Err(); r.err == nil {
+			r.err = r.readBlock()
+		}
+	}
+	if r.rows+len(r.bad) == 0 {
+		return c, r.err
+	}
+	partial := float64(r.next-r.start) * float64(r.index) / float64(max(1, r.size))
+	c = connectors.Chunk{
+		Bad:     r.bad,
+		After:   connectors.Position(fmt.Sprintf(positionFormat, r.start, r.index)),
+		Unknown: r.plans.UnknownFields(),
+		Done:    (float64(r.start) + partial) / float64(r.file.Size()),
+	}
+	if r.rows > 0 {
+		columns := r.build.Build()
+		defer vector.Release(columns)
+		c.Rows = array.NewRecordBatch(r.columns, columns, int64(r.rows))
+	}
+	return c, nil
+}
+
+func (r *fileReader) readBlock() error {
+	size, data, err := r.block()
+	if err != nil && err != errBlockTooLarge {
+		return err
+	}
+	r.size, r.data = size, data
+	switch {
+	case err != nil:
+		r.rejectRest(r.raw, err.Error())
+	case r.schema.empty && size > maxEmptyRecords:
+		r.rejectRest(r.raw, "the block has too many empty records")
+	default:
+		in := input{m: data}
+		for ; r.index < min(r.resume, size) && in.err == nil; r.index++ {
+			in.skip(r.schema)
+		}
+		r.data, r.resume = data[in.at:], 0
+		r.endBlock()
+	}
+	return nil
+}
+
+func (r *fileReader) readRecord() {
+	in := &r.cursor
+	*in = input{m: r.data, buf: in.buf}
+	if err := r.plan.decode(r.build, in); err == nil {
+		r.rows++
+	} else {
+		r.build.Truncate(r.rows)
+		// Records have no length, so the next one can only be found if this one is well-formed.
+		*in = input{m: r.data}
+		if in.skip(r.schema); in.err != nil {
+			r.rejectRest(r.data, in.err.Error())
+			return
+		}
+		r.reject(r.data[:in.at], formats.AsBad(err))
+	}
+	r.data, r.index = r.data[in.at:], r.index+1
+	r.endBlock()
+}
+
+// endBlock moves the position to the next block if all records have been read.
+func (r *fileReader) endBlock() {
+	if r.index < r.size {
+		return
+	}
+	if len(r.data) > 0 {
+		r.reject(r.data, &formats.Bad{Reason: fmt.Sprintf("%d bytes follow the last record of the block", len(r.data))})
+	}
+	r.start, r.index, r.size = r.next, 0, 0
+}
+
+// rejectRest makes one dead letter of the unread records in the block.
+func (r *fileReader) rejectRest(raw []byte, why string) {
+	r.reject(raw, &formats.Bad{Reason: fmt.Sprintf("%s, so the block's last %d records are skipped", why, r.size-r.index)})
+	r.start, r.index, r.size = r.next, 0, 0
+}
+
+func (r *fileReader) reject(raw []byte, why *formats.Bad) {
+	r.bad = append(r.bad, why.Record(raw, fmt.Sprintf("record %d of the block at byte %d", r.index+1, r.start)))
+	r.badBytes += len(raw)
+}
+
+// Close implements connectors.Reader.
+func (r *fileReader) Close() error {
+	*r = fileReader{err: io.ErrClosedPipe} // the engine may retain a closed reader
+	return nil
+}
