@@ -26,7 +26,7 @@ func (s Source) avroSchema(path string, in input) (*arrow.Schema, error) {
 	return schema, readError(path, err)
 }
 
-func (s Source) openAvro(path string, in input, schema *arrow.Schema, rows int, at connectors.Position) (
+func (s Source) openAvro(path string, in input, schema *arrow.Schema, env connectors.Env, at connectors.Position) (
 	connectors.Reader, error) {
 	if s.Avro == nil {
 		return nil, errNoAvro
@@ -36,7 +36,10 @@ func (s Source) openAvro(path string, in input, schema *arrow.Schema, rows int, 
 		return nil, err
 	}
 	topic := formats.Topic{Columns: declared, Known: s.known}
-	r, err := s.Avro.NewReader(io.NewSectionReader(in, 0, in.Size()), topic, schema, at, rows)
+	if declared == nil {
+		topic.Described = env.Described
+	}
+	r, err := s.Avro.NewReader(io.NewSectionReader(in, 0, in.Size()), topic, schema, at, env.MaxRows)
 	return &avroReader{r, path, in}, readError(path, err)
 }
 

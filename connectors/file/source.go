@@ -291,7 +291,7 @@ func (s Source) openFile(
 	case Parquet:
 		return openParquet(path, in, schema, env, at)
 	case Avro:
-		return s.openAvro(path, in, schema, env.MaxRows, at)
+		return s.openAvro(path, in, schema, env, at)
 	case Arrow:
 		return openArrow(path, in, schema, env.MaxRows, at)
 	}

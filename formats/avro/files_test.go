@@ -49,10 +49,11 @@ func readFile(body []byte, maxRows int) (lines []string, err error) {
 // The reference library reads our files and rewrites them with each of its codecs.
 func TestFilesRoundTrip(t *testing.T) {
 	for seed := range uint64(24) {
-		g := nestedtest.New(seed)
-		g.Samples = func(t arrow.DataType) []string { // the library converts through package time
+		g := generator(seed)
+		g.Samples = func(t arrow.DataType) []string {
+			// The library converts through package time, and mistakes the map key null for a union tag.
 			return slices.DeleteFunc(slices.Clone(types.Describe(t).Samples), func(s string) bool {
-				return strings.HasSuffix(s, "infinity") || s == "24:00:00"
+				return strings.HasSuffix(s, "infinity") || s == "24:00:00" || s == "null"
 			})
 		}
 		rows := g.Batch(g.Schema(3), 40)

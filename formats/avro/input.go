@@ -36,6 +36,9 @@ func (in *input) fail(err error) {
 }
 
 func (in *input) invalid(format string, args ...any) {
+	if in.err != nil {
+		return
+	}
 	in.fail(&formats.Bad{Reason: "it does not match its Avro schema: " + fmt.Sprintf(format, args...)})
 }
 

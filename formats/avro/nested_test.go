@@ -4,9 +4,13 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/registry"
@@ -17,7 +21,7 @@ import (
 func TestRandomNestedRoundTrip(t *testing.T) {
 	server := registrytest.New(t)
 	for seed := range uint64(60) {
-		g := nestedtest.New(seed)
+		g := generator(seed)
 		f := avro.Format{Registry: server.Client(), Subject: fmt.Sprint(seed), Create: true}
 		rows := g.Batch(g.Schema(3), 30).NewSlice(3, 30)
 		messages := nestedtest.Encode(t, f, rows)
@@ -93,4 +97,20 @@ func TestExcessiveValues(t *testing.T) {
 			t.Errorf("%.50s: got %.100s", schema, got)
 		}
 	}
+}
+
+// generator omits local timestamps, which an inferred schema reads as instants.
+func generator(seed uint64) *nestedtest.Generator {
+	g := nestedtest.New(seed)
+	g.Leaves = slices.DeleteFunc(g.Leaves, func(t arrow.DataType) bool { return arrow.TypeEqual(t, types.LocalTimestamp) })
+	return g
+}
+
+func TestUnknownNestedFields(t *testing.T) {
+	f := avro.Format{Schema: withField(`{"type":"array","items":` + orderV1 + `}`)}
+	schema := nestedtest.Row("v", "struct(id int32)[]", "").Schema()
+	d, err := f.NewDecoder(t.Context(), formats.Topic{Described: schema}, formats.Columns(schema))
+	must(t, err)
+	want(t, decode(t, d, schema, []byte{2, 2, 0, 0}), `v=[{"id":1}]`)
+	want(t, []string{fmt.Sprint(formats.TakeUnknown(d))}, "map[v[].store:1]")
 }

@@ -56,6 +56,7 @@ func rootPlan(s *schema, t formats.Topic, columns []formats.Column, wanted func(
 	if err != nil {
 		return nil, err
 	}
+	p.AddNested(t, columnsOf(s))
 	for i, f := range s.fields {
 		if p.steps[i].op == opSkip && t.Known != nil && !slices.Contains(t.Known, f.name) {
 			p.Unknown = append(p.Unknown, f.name)

@@ -93,5 +93,5 @@ func (d *decoder) resolve(ctx context.Context, id int, header []byte) (*plan, er
 	if m == nil {
 		return nil, &formats.Bad{Reason: "the schema does not have the message type that the header names"}
 	}
-	return newPlan(m, d.columns, d.topic.Known)
+	return newPlan(m, d.columns, d.topic)
 }

@@ -116,12 +116,16 @@ func (f Format) Describe(ctx context.Context, t formats.Topic) (*arrow.Schema, e
 	if err != nil {
 		return nil, err
 	}
+	return columnsOf(d), nil
+}
+
+func columnsOf(d protoreflect.MessageDescriptor) *arrow.Schema {
 	fields := make([]arrow.Field, d.Fields().Len())
 	for i := range fields {
 		field := d.Fields().Get(i)
 		fields[i] = arrow.Field{Name: string(field.Name()), Type: new(typeMapper).fieldType(field, 0), Nullable: true}
 	}
-	return arrow.NewSchema(fields, nil), nil
+	return arrow.NewSchema(fields, nil)
 }
 
 // NewDecoder implements formats.Format.
@@ -135,7 +139,7 @@ func (f Format) NewDecoder(ctx context.Context, t formats.Topic, columns []forma
 		return nil, err
 	}
 	d.only, err = d.Get(nil, func(int) (*plan, error) {
-		return newPlan(m, columns, t.Known)
+		return newPlan(m, columns, t)
 	})
 	return d, invalidIfBad(err)
 }

@@ -56,7 +56,7 @@ const (
 // read appends a value, which is a number or bytes.
 type read func(to *batch.Builder, number uint64, b []byte) error
 
-func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, known []string) (*plan, error) {
+func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, t formats.Topic) (*plan, error) {
 	var names []string
 	for _, c := range columns {
 		names = append(names, c.Name)
@@ -65,6 +65,8 @@ func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, known [
 	if err != nil {
 		return nil, err
 	}
+	p.AddNested(t, columnsOf(m))
+	known := t.Known
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
 		if known != nil && !slices.Contains(known, string(f.Name())) && !slices.Contains(known, f.JSONName()) {

@@ -24,7 +24,9 @@ const MaxTypes = 10_000
 func SizeLimit(encoded int) int { return min(4<<20+1024*encoded, 256<<20) }
 
 // ErrTooLarge reports a message that exceeds SizeLimit.
-var ErrTooLarge = &formats.Bad{Reason: "its nested values are too large: they expand more than 1024-fold, or beyond 256 MiB"}
+var ErrTooLarge = &formats.Bad{
+	Reason: "its nested values are too large: they expand more than 1024-fold, or beyond 256 MiB",
+}
 
 // Children describes the children of a nested column, in the order of types.Children. Their names
 // are paths for error messages. Their positions depend on the builder, and are left unset.
@@ -121,5 +123,34 @@ func Items(c array.ListLike) func(i int) []int {
 			})
 		}
 		return rows
+	}
+}
+
+// AddNested records the nested fields of a message type that the topic's columns lack.
+func (u *Usage) AddNested(t formats.Topic, message *arrow.Schema) {
+	for i := 0; t.Described != nil && i < message.NumFields(); i++ {
+		if known, ok := t.Described.FieldsByName(message.Field(i).Name); ok {
+			u.addMissing(known[0].Name, message.Field(i).Type, known[0].Type)
+		}
+	}
+}
+
+func (u *Usage) addMissing(path string, has, known arrow.DataType) {
+	if has.ID() != known.ID() || !types.IsNested(has) {
+		return
+	}
+	s, ok := has.(*arrow.StructType)
+	if !ok {
+		for i, child := range types.Children(has) {
+			u.addMissing(path+"[]", child, types.Children(known)[i])
+		}
+		return
+	}
+	for _, f := range s.Fields() {
+		if k, ok := known.(*arrow.StructType).FieldByName(f.Name); ok {
+			u.addMissing(path+"."+f.Name, f.Type, k.Type)
+		} else {
+			u.Unknown = append(u.Unknown, path+"."+f.Name)
+		}
 	}
 }
