@@ -9,7 +9,7 @@ import (
 // TopOption configures [Keyed.Top]. It is an [Order], [Latest], [Rank] or [Ties].
 type TopOption interface{ top(*plan.TopSpec) }
 
-// Order is a sort key. Nulls sort last in both directions.
+// Order is a sort key. As in Postgres, nulls sort last in ascending and first in descending order.
 type Order plan.Order
 
 func (o Order) top(s *plan.TopSpec) { s.By = append(s.By, plan.Order(o)) }
@@ -18,7 +18,19 @@ func (o Order) top(s *plan.TopSpec) { s.By = append(s.By, plan.Order(o)) }
 func Asc(column string) Order { return Order{Column: column} }
 
 // Desc sorts by a column in descending order.
-func Desc(column string) Order { return Order{Column: column, Descending: true} }
+func Desc(column string) Order { return Order{Column: column, Descending: true, NullsFirst: true} }
+
+// WithNullsFirst sorts nulls before all values.
+func (o Order) WithNullsFirst() Order {
+	o.NullsFirst = true
+	return o
+}
+
+// WithNullsLast sorts nulls after all values.
+func (o Order) WithNullsLast() Order {
+	o.NullsFirst = false
+	return o
+}
 
 type topOption func(*plan.TopSpec)
 

@@ -30,7 +30,6 @@ func Parse(name string, content []byte, params map[string]string) *sabot.Job {
 		r.job.Problem(place, err)
 		return r.job
 	}
-	rejoinCalls(doc)
 	r.read(doc.Content[0], params)
 	return r.job
 }

@@ -118,12 +118,12 @@ func (r *reader) on(n *yaml.Node, names [2]string) (first, second []string) {
 		return first, second
 	}
 	if n.Kind != yaml.MappingNode {
-		first = r.list(n, "on")
+		first = r.columnNames(n, "on")
 		return first, first
 	}
 	for _, e := range r.entries(n, "on") {
-		first = append(first, strings.TrimPrefix(e.key, names[0]+"."))
-		second = append(second, strings.TrimPrefix(r.scalar(e.value, "a column"), names[1]+"."))
+		first = append(first, strings.TrimPrefix(columnName(e.key), names[0]+"."))
+		second = append(second, strings.TrimPrefix(columnName(r.scalar(e.value, "a column")), names[1]+"."))
 	}
 	return first, second
 }

@@ -120,7 +120,7 @@ func (r *reader) operator(e entry) {
 // keyColumns parses key_by: a list of names, or {name: expression} for computed columns.
 func (r *reader) keyColumns(n *yaml.Node) (names []string, computed []plan.Expr) {
 	if target(n).Kind != yaml.MappingNode {
-		return r.list(n, "key_by"), nil
+		return r.columnNames(n, "key_by"), nil
 	}
 	for _, c := range r.selected(n, "key_by") {
 		if c.Op == plan.OpCol && (c.Name == "" || c.Name == c.Column) {

@@ -9,6 +9,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // rankKeys selects the operators that rank rows within a key. An entry may use only one.
@@ -133,15 +135,35 @@ func (r *reader) frame(n *yaml.Node) sabot.Frame {
 // orders parses sort keys such as "amount desc".
 func (r *reader) orders(n *yaml.Node) (out []sabot.Order) {
 	for _, text := range r.list(n, "by") {
-		column, direction, _ := strings.Cut(strings.TrimSpace(text), " ")
-		switch strings.ToLower(strings.TrimSpace(direction)) {
-		case "", "asc":
-			out = append(out, sabot.Asc(column))
-		case "desc":
-			out = append(out, sabot.Desc(column))
-		default:
-			r.problem(n, "%q is not a column with a direction, such as amount desc", text)
+		o, err := order(text)
+		if err != nil {
+			// The first word may be a name that is not an identifier, such as @timestamp.
+			column, direction, _ := strings.Cut(strings.TrimSpace(text), " ")
+			var invalid error
+			if o, invalid = order(`"` + column + `" ` + direction); invalid != nil {
+				r.problem(n, "%q is not a column with a direction, such as amount desc: %w", text, err)
+				continue
+			}
 		}
+		out = append(out, o)
 	}
 	return out
+}
+
+// order parses one sort key. Its text is the column's name, so a column unit-price wins over the
+// subtraction.
+func order(text string) (sabot.Order, error) {
+	key, err := parser.ParseSortKey(text)
+	if err != nil {
+		return sabot.Order{}, err
+	}
+	o := sabot.Order{Column: key.Expr.Pos().In(text), Descending: key.Descending, NullsFirst: key.NullsFirst}
+	e, err := (&parser.Lowering{Source: text}).Lower(key.Expr)
+	if e.Op == plan.OpCol {
+		o.Column = e.Column
+	}
+	if e.Op != plan.OpLit && (e.Op != plan.OpCol || e.Path != nil) {
+		o.Expr = &e
+	}
+	return o, err
 }

@@ -197,6 +197,22 @@ func (r *reader) expr(n *yaml.Node) plan.Expr {
 	return e
 }
 
+// columnName removes the SQL quotes from a name or a path. Any other text is itself the name.
+func columnName(text string) string {
+	if e, err := parser.Parse(text); err == nil && e.Path != nil {
+		return e.Column
+	}
+	return text
+}
+
+// columnNames parses a list of names or paths.
+func (r *reader) columnNames(n *yaml.Node, key string) (names []string) {
+	for _, text := range r.list(n, key) {
+		names = append(names, columnName(text))
+	}
+	return names
+}
+
 // stream resolves an input name. It returns nil if the input is undefined or invalid.
 func (r *reader) stream(n *yaml.Node, name string) *sabot.Stream {
 	s := r.streams[name]

@@ -9,12 +9,26 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
 
 // parse parses a single YAML document. On error, line is the error's line, or 0 if unknown.
 func parse(content []byte) (doc *yaml.Node, line int, err error) {
+	if !utf8.Valid(content) || bytes.ContainsFunc(content, isMask) {
+		return parseStandard(content)
+	}
+	if doc, line, err = parseStandard([]byte(maskExpressions(string(content)))); err == nil {
+		unmask(doc)
+	} else if standard, _, invalid := parseStandard(content); invalid == nil { // masking has hidden real syntax
+		return standard, 0, nil
+	}
+	return doc, line, err
+}
+
+// parseStandard is like parse, but makes no allowance for expressions.
+func parseStandard(content []byte) (doc *yaml.Node, line int, err error) {
 	doc = &yaml.Node{}
 	d := yaml.NewDecoder(bytes.NewReader(content))
 	if err := d.Decode(doc); errors.Is(err, io.EOF) {
@@ -76,11 +90,11 @@ func hintFor(text, line string) string {
 	case strings.Contains(line[:len(line)-len(strings.TrimLeft(line, " \t"))], "\t"):
 		return "indent lines with spaces instead of tabs"
 	case quoted.MatchString(line):
-		return `put quotes around the whole value, as in '"unit price" > 10'`
+		return `put quotes around the whole value, as in '"my struct".a > 10'`
 	case has("expected ',' or") && strings.Contains(line, "${"):
 		return `between { and }, a value with ${...} needs quotes, as in {url: "${input}"}`
 	case has("expected ',' or"):
-		return `close each { and [; a value with both commas and quotes needs quotes, as in {hour: "truncate(at, '1h')"}`
+		return `close each { and [; an expression with braces needs quotes, as in {point: "{x: 1, y: 2}"}`
 	case has("cannot start any token"):
 		return "put a value that begins with @, % or ` in quotes"
 	case has("alphabetic or numeric character"):

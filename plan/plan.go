@@ -21,7 +21,13 @@ type Plan struct {
 	// Layouts maps StateDecl.Shape to a description of the Go type. Programs without that type
 	// use it to show state that is stored as bytes.
 	Layouts map[string]string `json:"layouts,omitempty"`
+	// Language is the version of the expression language with which a stored plan ran. It is not
+	// part of the fingerprint, so that jobs without affected expressions resume unchanged.
+	Language int `json:"language,omitempty"`
 }
+
+// Language is the current version of the expression language. Version 1 follows Postgres.
+const Language = 1
 
 // Node returns the node with the given name, or nil.
 func (p *Plan) Node(name string) *Node {
@@ -62,6 +68,7 @@ func (p *Plan) SharesDestination(sink *Node) *Node {
 // Encode returns the plan as JSON, including the layouts of all declared state.
 func (p *Plan) Encode() ([]byte, error) {
 	full := *p
+	full.Language = Language
 	full.Layouts = maps.Clone(p.Layouts)
 	note := func(shape, layout string) {
 		if layout != "" {

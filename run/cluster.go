@@ -410,7 +410,7 @@ func (k *clusterWorker) ensureWorker(ctx context.Context, manifest *pb.Manifest)
 		return err
 	}
 	graph, err := planner.Bind(withTables(k.plan, was), schemas, k.opt.DisableRules...)
-	if err == nil && !graph.Matches(manifest) {
+	if err == nil && (!graph.Matches(manifest) || graph.ChangedMeanings(was) != nil) {
 		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("the graph of worker %q differs from the committed one: "+
 			"start it with the same program and parameters as the coordinator", k.name))
 	}

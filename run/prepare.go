@@ -136,6 +136,11 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 // job to old's schemas.
 func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Manifest, graph *planner.Graph,
 	bindErr error, now map[string]sourceInfo) (*planner.Graph, *pb.Manifest, error) {
+	if bindErr == nil && (old.FinishedUs == 0 || r.mustReconcile(old)) {
+		if err := r.checkMeanings(old, graph); err != nil {
+			return nil, nil, err
+		}
+	}
 	moved := bindErr == nil && old.Cloned && old.FinishedUs == 0
 	// After the end of input the graph can no longer change, but unpublished rows may still be
 	// redirected.

@@ -79,6 +79,20 @@ func joinsKeepLonger(old *pb.Manifest, graph *planner.Graph) bool {
 	return false
 }
 
+// checkMeanings fails if an earlier version of Sabot committed old, and evaluated some of the job's
+// expressions differently. The next manifest records the current language, so consent is needed once.
+func (r *jobProcess) checkMeanings(old *pb.Manifest, graph *planner.Graph) error {
+	was, err := committedPlan(old)
+	if err != nil || r.opt.AcceptNewMeanings {
+		return err
+	}
+	if changed := graph.ChangedMeanings(was); changed != nil {
+		return r.cannotResume(changed, "This version of Sabot evaluates expressions as Postgres does. "+
+			"To continue from the checkpoint, rewrite them as shown, or start once with --accept-new-meanings")
+	}
+	return nil
+}
+
 // checkStaleStandby fails if the job was upgraded while this process was a standby, because its
 // takeover would revert the upgrade.
 func (r *jobProcess) checkStaleStandby(old *pb.Manifest) error {
@@ -101,6 +115,9 @@ func (r *jobProcess) checkStaleStandby(old *pb.Manifest) error {
 func (r *jobProcess) planUpgrade(old *pb.Manifest,
 	now map[string]sourceInfo) (*planner.Graph, upgrade.Decision, error) {
 	graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...)
+	if err == nil {
+		err = r.checkMeanings(old, graph)
+	}
 	if err != nil {
 		return nil, upgrade.Decision{}, err
 	}

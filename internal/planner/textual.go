@@ -1,10 +1,8 @@
 package planner
 
 import (
-	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -118,21 +116,18 @@ func (c *comparisons) expr(e *plan.Expr) {
 		return
 	}
 	for _, arg := range e.Args {
-		switch c.expr(&arg); operation(*e) {
+		switch c.expr(&arg); e.Operation() {
 		case plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, "between", "greatest", "least":
 			c.ordered = append(c.ordered, returned(arg)...)
-		case plan.OpEq, plan.OpNe, "in", "nullif":
+		case plan.OpEq, plan.OpNe, "in", "nullif", "is distinct from":
 			c.equated = append(c.equated, returned(arg)...)
 		}
 	}
 }
 
-// operation returns the operator of an expression, or the lower-case name of the function that it calls.
-func operation(e plan.Expr) plan.ExprOp { return cmp.Or(plan.ExprOp(strings.ToLower(e.Func)), e.Op) }
-
 // returned lists the columns whose values an expression may return unchanged.
 func returned(e plan.Expr) (columns []string) {
-	switch operation(e) {
+	switch e.Operation() {
 	case plan.OpCol:
 		return []string{e.Column}
 	case "subscript", "slice":

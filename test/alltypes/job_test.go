@@ -95,10 +95,10 @@ func aggregations(in, table *sabot.Stream) []*sabot.Stream {
 func rankings(in, table *sabot.Stream) []*sabot.Stream {
 	keyed, halves := in.KeyBy("k"), in.KeyBy("g")
 	return []*sabot.Stream{
-		keyed.Top("best", 1, sabot.Desc("w"), sabot.Asc("id")),
+		keyed.Top("best", 1, sabot.Desc("w").WithNullsLast(), sabot.Asc("id")),
 		keyed.Top("tied", 1, sabot.Asc("v"), sabot.Ties()),
 		halves.Top("sorted", 100, sabot.Asc("v"), sabot.Asc("id"), sabot.Rank("rank")),
-		table.KeyBy("g").Top("changing", 2, sabot.Desc("w")),
+		table.KeyBy("g").Top("changing", 2, sabot.Desc("w").WithNullsLast()),
 		keyed.KeepFirst("first", 0),
 		keyed.KeepLast("last", 0),
 	}

@@ -111,7 +111,7 @@ func (b *builder) relation(depth int) relation {
 	}
 	x := b.relation(depth - 1)
 	from := " from (" + x.sql + ") x"
-	const order = " order by v desc nulls last, id nulls last, s nulls last"
+	const order = " order by v desc, id nulls last, s nulls last"
 	switch n := b.r.Int64N(6); b.r.IntN(11) {
 	case 0:
 		return relation{x.stream.Filter(v.Gt(n).Or(s.IsNull())),

@@ -163,7 +163,7 @@ func (b *builder) order(x relation, total bool, first ...column) (by []sabot.Ord
 	var parts []string
 	for _, c := range cols {
 		if b.chance(2) {
-			by, parts = append(by, sabot.Desc(c.name)), append(parts, c.name+" desc nulls last")
+			by, parts = append(by, sabot.Desc(c.name)), append(parts, c.name+" desc nulls first")
 		} else {
 			by, parts = append(by, sabot.Asc(c.name)), append(parts, c.name+" nulls last")
 		}

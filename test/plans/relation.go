@@ -262,7 +262,7 @@ func (b *builder) table() relation {
 	order, by := "t_ desc", []sabot.TopOption{sabot.Latest()}
 	if !x.apart {
 		order = "ts desc"
-		by = []sabot.TopOption{sabot.Desc("ts")}
+		by = []sabot.TopOption{sabot.Desc("ts").WithNullsLast()}
 		for _, c := range x.cols {
 			if c.name != "ts" {
 				order += ", " + c.name + " nulls last"

@@ -1,0 +1,136 @@
+package planner
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// ChangedMeanings describes the expressions and sort keys that g has in common with a committed plan
+// of an earlier language version, but that now mean something else. An expression that the user has
+// rewritten is an ordinary edit, and is not listed.
+func (g *Graph) ChangedMeanings(was *plan.Plan) (lines []string) {
+	if was.Language >= plan.Language {
+		return nil
+	}
+	// Expressions are matched across the whole plan, because edits renumber unnamed operators.
+	a := audit{stored: subexpressionsOf(was)}
+	current := subexpressionsOf(g.Plan)
+	for _, n := range was.Nodes {
+		_, refs := n.Editable()
+		for _, e := range refs.Exprs {
+			if !current[identity(*e)] || e.Op == plan.OpLit {
+				a.replaced = append(a.replaced, *e)
+			}
+		}
+	}
+	for _, n := range g.Nodes {
+		_, refs := n.Spec.Editable()
+		a.scope, a.found = scopeOf(n), nil
+		for _, e := range refs.Exprs {
+			a.syntax(*e)
+			a.semantics(*e, plan.Expr{})
+		}
+		a.orders(refs.Orders, was.Node(n.Spec.Name))
+		for _, text := range slices.Compact(a.found) {
+			lines = append(lines, fmt.Sprintf("%s: %s %q: %s", n.Spec.At, n.Spec.Kind, n.Spec.Name, text))
+		}
+	}
+	return lines
+}
+
+// identity returns the stored form of an expression, without its output name.
+func identity(e plan.Expr) string {
+	b, _ := json.Marshal(e.As("")) // expressions consist of strings, numbers and lists
+	return string(b)
+}
+
+func subexpressionsOf(p *plan.Plan) map[string]bool {
+	all := map[string]bool{}
+	var add func(plan.Expr)
+	add = func(e plan.Expr) {
+		all[identity(e)] = true
+		for _, a := range e.Args {
+			add(a)
+		}
+	}
+	for _, n := range p.Nodes {
+		_, refs := n.Editable()
+		for _, e := range refs.Exprs {
+			add(*e)
+		}
+	}
+	return all
+}
+
+// audit compares the expressions of one node after another with the committed plan.
+type audit struct {
+	stored   map[string]bool // the identities of all committed subexpressions
+	replaced []plan.Expr     // committed expressions that the new plan may lack
+	scope    scope
+	found    []string
+}
+
+func (a *audit) report(what, was, now, keep string) {
+	a.found = append(a.found, fmt.Sprintf("%s\n    before: %s\n    now: %s\n    to keep the old meaning: %s",
+		what, was, now, keep))
+}
+
+// semantics reports the parts of e that are stored as before, but are evaluated differently.
+func (a *audit) semantics(e, parent plan.Expr) {
+	u := usage{Expr: e, parent: parent, result: a.scope.typeOf(e)}
+	for _, arg := range e.Args {
+		a.semantics(arg, e)
+		u.operands = append(u.operands, a.scope.typeOf(arg))
+	}
+	// A new cast around the expression states the user's intent.
+	if !a.stored[identity(e)] || parent.Op == plan.OpCast && !a.stored[identity(parent)] {
+		return
+	}
+	for _, m := range changedMeanings {
+		if m.applies(u) {
+			a.report(e.Text(), m.was, m.now, m.keep)
+		}
+	}
+}
+
+// syntax reports e if it is another reading of the text of a committed expression. Plans do not
+// store that text, so we compare tokens.
+func (a *audit) syntax(e plan.Expr) {
+	spelling := func(e plan.Expr) string {
+		return strings.ReplaceAll(strings.Join(e.Tokens(), "\x00"), "castint32", "castint64")
+	}
+	for _, old := range a.replaced {
+		was, now := spelling(old), spelling(e)
+		commented := strings.HasPrefix(was, now+"\x00-\x00neg\x00") // a--1
+		if old.Name == e.Name && (was == now || commented) && old.Text() != storedForm(e).Text() {
+			a.report(e.Text(), "it was read as "+old.Text(),
+				"double quotes name a column, int has 32 bits, -- begins a comment, and precedence follows Postgres",
+				"write "+old.Text())
+		}
+	}
+}
+
+// storedForm returns e as it would be read from a manifest.
+func storedForm(e plan.Expr) (out plan.Expr) {
+	_ = json.Unmarshal([]byte(identity(e)), &out) // it has just been encoded
+	return out
+}
+
+// orders reports descending sort keys whose nulls have moved. was may be nil.
+func (a *audit) orders(now []*plan.Order, was *plan.Node) {
+	if was == nil {
+		return
+	}
+	_, old := was.Editable()
+	for _, o := range now {
+		same := func(x *plan.Order) bool { return x.Column == o.Column && x.Descending && !x.NullsFirst }
+		if o.Descending && o.NullsFirst && slices.ContainsFunc(old.Orders, same) {
+			a.report(o.Column+" desc", "nulls sorted last", "nulls sort first",
+				fmt.Sprintf("write %s desc nulls last, or sabot.Desc(%[1]q).WithNullsLast() in Go", o.Column))
+		}
+	}
+}
