@@ -21,6 +21,8 @@ type Bad struct {
 	Reason string
 	Column string // the column with the bad value; empty if the whole message is bad
 	Remedy string // a setting that may help; may be empty
+	// Keep means that the decoder has appended complete rows, which the caller must not roll back.
+	Keep bool
 }
 
 func (b *Bad) Error() string { return b.Reason }
@@ -32,6 +34,12 @@ func AsBad(err error) *Bad {
 		return nil
 	}
 	return b
+}
+
+// KeepsRows reports whether err is a *Bad with Keep.
+func KeepsRows(err error) bool {
+	b := AsBad(err)
+	return b != nil && b.Keep
 }
 
 // Record returns the dead letter for a message, which it copies. The position is human-readable, as

@@ -209,7 +209,9 @@ func (s Source) inferRange(ctx context.Context, p sampleRange) (*infer.Sample, e
 		if err != nil || len(rec) == 0 || !utf8.Valid(rec) {
 			continue
 		}
-		if comma == 0 {
+		if s.observe != nil {
+			s.observe(rec)
+		} else if comma == 0 {
 			seen.JSON(rec)
 		} else if !s.observeCSV(rec, len(p.names), seen) && inside {
 			// The range may have started inside a quoted field, whose lines were mistaken for

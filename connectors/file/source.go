@@ -44,8 +44,15 @@ type Source struct {
 	// line is read. It must exceed the writer's longest pause, and defaults to 20 seconds.
 	Settle time.Duration
 
-	known     []string      // all columns of the run if they were inferred; set by Open
-	described *arrow.Schema // their types
+	// Debezium reads JSON change events, one file at a time. The job sees the table's current rows,
+	// whose columns Schema and Like then describe.
+	Debezium  bool
+	Key       []string          // with Debezium: the table's primary key
+	Encodings map[string]string // with Debezium: see debezium.Options
+
+	known     []string            // all columns of the run if they were inferred; set by Open
+	described *arrow.Schema       // their types
+	observe   func(record []byte) // takes the sampled records in place of type inference
 }
 
 // CSVOptions describe the format of CSV files.
@@ -60,6 +67,9 @@ const defaultRows = 8192
 
 // Identity implements connectors.Identifier.
 func (s Source) Identity() string {
+	if s.Debezium {
+		s.URL += " as " + s.changes().String()
+	}
 	if s.Records != "" {
 		s.URL += " with records " + s.Records
 	}
@@ -73,6 +83,9 @@ func (s Source) Identity() string {
 func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if err := jsonstream.CheckPath(s.Records); err != nil {
 		return nil, nil, invalidf("%w", err)
+	}
+	if s.Debezium || len(s.Key)+len(s.Encodings) > 0 {
+		return s.describeChanges(ctx, env)
 	}
 	if s.Watch > 0 && !isStream(s.URL) {
 		return s.describeWatched(ctx, env)
@@ -226,6 +239,8 @@ func (s Source) Open(
 	}
 	if s.Schema == nil && s.Like == nil { // with a declared schema, extra fields are not reported
 		s.known, s.described = env.Columns, env.Described
+	} else if s.Debezium {
+		s.described = env.Described
 	}
 	if strings.HasPrefix(split.Version, streamVersion) {
 		return s.openStream(schema, env.MaxRows, split, at)
@@ -272,6 +287,9 @@ func (s Source) openFile(
 ) (connectors.Reader, error) {
 	f, err := formatOf(path, s.Format)
 	if err != nil {
+		return nil, err
+	}
+	if err := s.checkChanges(path, f); err != nil {
 		return nil, err
 	}
 	changed, err := was.changes(in)

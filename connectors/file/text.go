@@ -77,6 +77,10 @@ func (r *textReader) begin(ctx context.Context) error {
 	topic := formats.Topic{Known: r.source.known, Described: r.source.described}
 	all := formats.Columns(r.schema)
 	var err error
+	if r.source.Debezium {
+		r.decode, err = r.source.changes().NewDecoder(ctx, topic, all)
+		return err
+	}
 	if r.in.format == Lines {
 		r.blank = true
 		r.decode, err = formats.Lines{}.NewDecoder(ctx, topic, all)
@@ -146,7 +150,9 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 		}
 		// The decoder may have appended some columns of the row before it failed.
 		if err != nil {
-			r.build.Truncate(n)
+			if !formats.KeepsRows(err) {
+				r.build.Truncate(n)
+			}
 			raw += min(len(rec), keepRaw)
 			c.Bad = append(c.Bad, r.badRecord(rec, line, err))
 		}

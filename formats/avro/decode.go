@@ -54,11 +54,7 @@ func (d *decoder) Decode(ctx context.Context, to *batch.Builder, message []byte)
 }
 
 func (d *decoder) resolve(ctx context.Context, id int) (*plan, error) {
-	r, err := d.format.Registry.ByID(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	s, err := d.format.load(ctx, r)
+	s, err := d.format.byID(ctx, id)
 	if err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ type schema struct {
 	kind     kind
 	name     string    // record, enum, fixed: the full name
 	logical  string    // one of logicalTypes, or ""
+	semantic string    // Kafka Connect's name for the type, if any
 	timeUnit int64     // time of day: microseconds per unit; otherwise 0
 	digits   int32     // decimal: the precision
 	scale    int32     // decimal
@@ -87,6 +88,7 @@ func (named namedTypes) link(n *avro.SchemaNode, namespace string) (s *schema, e
 	}
 	s.jsonText = s.kind == str && n.Props["sqlType"] == "JSON" // BigQuery's annotation
 	s.entries = n.Props["logicalType"] == "map"
+	s.semantic, _ = n.Props["connect.name"].(string)
 	s.empty = s.kind == null
 	switch {
 	case slices.Contains([]kind{null, boolean, integer, long, float, double, octets, str}, s.kind):

@@ -1,0 +1,88 @@
+package file
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/debezium"
+)
+
+// ReadsChanges implements connectors.ChangeSource.
+func (s Source) ReadsChanges() bool { return s.Debezium }
+
+func (s Source) changes() debezium.Options {
+	return debezium.Options{Format: formats.JSON{}, Key: s.Key, Encodings: s.Encodings}
+}
+
+// describeChanges is Describe for Debezium events.
+func (s Source) describeChanges(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	declared, err := s.declared()
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case !s.Debezium:
+		return nil, nil, invalidf("key and encodings apply only to change events: add debezium: true, or remove them")
+	case s.Partitions != nil:
+		return nil, nil, invalidf("the rows of Debezium events cannot have partition columns: remove partitions")
+	}
+	// Any declared column makes the plain source list its files without inferring their types.
+	plain := s
+	plain.Debezium, plain.Key, plain.Encodings, plain.Schema = false, nil, nil, connectors.ChangeSchema(nil, nil)
+	_, splits, err := plain.Describe(ctx, env)
+	if err != nil {
+		return nil, nil, err
+	}
+	name := describeSample([]*textFile{{path: s.URL}})
+	schema, err := s.changes().Describe(ctx, env, formats.Topic{Name: name, Columns: declared}, nil,
+		func(observe func(debezium.Record)) error {
+			if declared != nil && isStream(s.URL) {
+				return nil // do not wait for a slow pipe
+			}
+			s.observe = func(record []byte) { observe(debezium.Record{Value: record}) }
+			return s.sampleChanges(ctx, splits)
+		})
+	return schema, splits, err
+}
+
+// sampleChanges passes records to s.observe. It skips watched files that cannot be read yet.
+func (s Source) sampleChanges(ctx context.Context, splits []connectors.Split) error {
+	var files []*textFile
+	for i, split := range splits {
+		if split.Ended || i%(1+len(splits)/maxSchemaFiles) != 0 && i < len(splits)-1 {
+			continue
+		}
+		f := &textFile{path: withQuery(string(split.ID), s.URL), format: JSON, size: split.Bytes}
+		if format, err := formatOf(f.path, s.Format); err == nil { // a pipe has no extension
+			f.format = format
+		}
+		err := s.checkChanges(f.path, f.format)
+		if err == nil {
+			err = s.inspectHeader(ctx, f, f)
+		}
+		if err == nil {
+			files = append(files, f)
+		} else if s.Watch <= 0 {
+			return err
+		}
+	}
+	if len(files) == 0 {
+		return nil
+	}
+	for _, part := range sample(files) {
+		if _, err := s.inferRange(ctx, part); err != nil && s.Watch <= 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkChanges refuses a file whose format cannot hold the source's events.
+func (s Source) checkChanges(path string, f Format) error {
+	if s.Debezium && !f.isJSON() {
+		return invalidf("%s has the format %s, but files of Debezium events must be JSON", path, f)
+	}
+	return nil
+}

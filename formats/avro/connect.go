@@ -1,0 +1,113 @@
+package avro
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/debezium"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
+	"github.com/sabot-stream/sabot/formats/registry"
+)
+
+// ConnectSchema implements debezium.BinaryFormat.
+func (f Format) ConnectSchema(ctx context.Context, t formats.Topic) (*debezium.Schema, error) {
+	s, _, err := f.latest(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	return connectSchemas{}.of(s), nil
+}
+
+// writerSchema is the schema of a message in both notations.
+type writerSchema struct {
+	schemas.Usage
+	avro    *schema
+	connect *debezium.Schema
+}
+
+// NewTranscoder implements debezium.BinaryFormat.
+func (f Format) NewTranscoder(t formats.Topic) debezium.Transcoder {
+	if t.Key && f.Registry == nil {
+		return nil
+	}
+	cache, buf := schemas.Plans[*writerSchema]{}, []byte(nil)
+	return func(ctx context.Context, message []byte) ([]byte, *debezium.Schema, error) {
+		var header []byte
+		if f.Registry != nil {
+			if _, _, ok := registry.Header(message); !ok {
+				return nil, nil, &formats.Bad{Reason: "it does not begin with the id of a registered schema"}
+			}
+			header = message[:registry.HeaderSize]
+		}
+		w, err := cache.Get(header, func(id int) (*writerSchema, error) {
+			s, err := f.byID(ctx, id)
+			if err != nil {
+				return nil, err
+			}
+			return &writerSchema{avro: s, connect: connectSchemas{}.of(s)}, nil
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+		in := input{m: message[len(header):]}
+		buf = in.appendJSON(buf[:0], w.avro, jsonStyle)
+		return buf, w.connect, in.err
+	}
+}
+
+// byID returns a registered schema, or the configured one if there is no registry.
+func (f Format) byID(ctx context.Context, id int) (*schema, error) {
+	if f.Registry == nil {
+		return f.configured()
+	}
+	r, err := f.Registry.ByID(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return f.load(ctx, r)
+}
+
+// connectSchemas reverses Confluent's AvroConverter, and memoizes the results.
+type connectSchemas map[*schema]*debezium.Schema
+
+func (done connectSchemas) of(s *schema) *debezium.Schema {
+	if c := done[s]; c != nil {
+		return c
+	}
+	done[s] = &debezium.Schema{} // a recursive reference has an unknown type
+	names := map[kind]string{integer: "int32", long: "int64", record: "struct", enum: "string", fixed: "bytes"}
+	c := &debezium.Schema{Type: cmp.Or(names[s.kind], string(s.kind)), Name: cmp.Or(s.semantic, s.name)}
+	switch {
+	case s.logical == "decimal":
+		c.Name, c.Parameters = debezium.DecimalName, map[string]string{
+			"scale":                     strconv.Itoa(int(s.scale)),
+			"connect.decimal.precision": strconv.Itoa(int(s.digits)),
+		}
+	case s.logical == "uuid":
+		c.Type = "string"
+	case s.logical == "date":
+		c.Name = debezium.DateName
+	case s.logical != "": // appendJSON formats logical times, so their units do not matter
+		c.Name = debezium.TimestampName
+	case s.timeUnit != 0:
+		c.Name = debezium.TimeName
+	case s.kind == list:
+		c.Items = done.of(s.items)
+	case s.kind == mapping:
+		c.Keys, c.Values = &debezium.Schema{Type: "string"}, done.of(s.items)
+	case s.kind == union:
+		if b := slices.DeleteFunc(slices.Clone(s.branches), func(b *schema) bool { return b.kind == null }); len(b) == 1 {
+			c = done.of(b[0])
+		}
+	}
+	for _, f := range s.fields {
+		field := *done.of(f.t)
+		field.Field = f.name
+		c.Fields = append(c.Fields, &field)
+	}
+	done[s] = c
+	return c
+}

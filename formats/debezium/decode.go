@@ -1,0 +1,347 @@
+package debezium
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/registry"
+)
+
+// Record is a message with its optional key.
+type Record struct {
+	Key, Value []byte
+	AfterGap   bool // compaction may have removed the preceding record
+}
+
+// Decoder decodes records into changes. It is not safe for concurrent use.
+type Decoder struct {
+	options            Options
+	keys, values       columnGroup
+	op, version, time  int            // builder columns; time is -1 if it is not read
+	index              map[string]int // builder column by name; -1 if the job does not read it
+	unknown            map[string]int64
+	countUnknown       bool
+	valueJSON, keyJSON Transcoder      // nil if the format has none
+	nativeValue        formats.Decoder // for upserts that are not JSON
+	nativeKey          formats.Decoder // for keys that keyJSON cannot read; created on first use
+	topic              formats.Topic
+
+	before, after, recordKey image
+	change                   connectors.ChangeVersion
+	omitted, scratch         []byte
+}
+
+// NewDecoder returns a decoder for some of the columns from Describe, which must include the key and
+// the last two. The Described schema of the topic supplies the inferred encodings.
+func (o Options) NewDecoder(ctx context.Context, t formats.Topic, columns []formats.Column) (_ *Decoder, err error) {
+	d := &Decoder{options: o, topic: t, time: -1, index: map[string]int{}, countUnknown: t.Known != nil}
+	for _, name := range t.Known {
+		d.index[name] = -1
+	}
+	var inferred map[string]string
+	if t.Described != nil {
+		inferred = connectors.Encodings(t.Described)
+	}
+	for _, c := range columns {
+		switch group := &d.values; c.Name {
+		case connectors.OpColumn:
+			d.op = c.At
+		case connectors.VersionColumn:
+			d.version = c.At
+		case TimeColumn:
+			d.time = c.At
+		default:
+			if d.index[c.Name] = c.At; slices.Contains(o.Key, c.Name) {
+				group = &d.keys
+			}
+			group.columns = append(group.columns, c)
+			group.converters = append(group.converters, converter{encoding: cmp.Or(o.Encodings[c.Name], inferred[c.Name])})
+		}
+	}
+	for _, m := range []*image{&d.before, &d.after, &d.recordKey} {
+		m.values = make([][]byte, d.op)
+	}
+	for _, g := range []*columnGroup{&d.keys, &d.values} {
+		if g.json, err = (formats.JSON{}).NewDecoder(ctx, formats.Topic{}, g.columns); err != nil {
+			return nil, err
+		}
+	}
+	d.keyJSON = newTranscoder(cmp.Or(o.KeyFormat, o.Format), formats.Topic{Name: t.Name, Key: true})
+	if d.valueJSON = newTranscoder(o.Format, t); o.Upserts && !o.isJSON() {
+		d.nativeValue, err = o.Format.NewDecoder(ctx, t, d.values.columns)
+	}
+	return d, err
+}
+
+// Decode implements formats.Decoder for messages without a key, with the results of DecodeRecord.
+func (d *Decoder) Decode(ctx context.Context, to *batch.Builder, message []byte) error {
+	return d.DecodeRecord(ctx, to, Record{Value: message})
+}
+
+// DecodeRecord appends up to two changes, and never a partial row. If a new row is a *formats.Bad,
+// it appends a delete instead, because the old row is no longer current. Other errors are transient.
+func (d *Decoder) DecodeRecord(ctx context.Context, to *batch.Builder, r Record) error {
+	d.change, d.omitted = connectors.ChangeVersion{}, d.omitted[:0]
+	decode := d.event
+	if d.options.Upserts {
+		decode = d.upsert
+	}
+	rows := to.ColumnLen(d.op)
+	err := decode(ctx, to, r)
+	if bad := formats.AsBad(err); bad != nil && to.ColumnLen(d.op) > rows {
+		kept := *bad
+		kept.Keep, err, rows = true, &kept, to.ColumnLen(d.op)
+	}
+	if err != nil {
+		to.Truncate(rows)
+	}
+	return err
+}
+
+// payload returns a value as JSON, or nil for a tombstone.
+func (d *Decoder) payload(ctx context.Context, value []byte) ([]byte, *Schema, error) {
+	if len(value) == 0 {
+		return nil, nil, nil
+	}
+	m, schema, err := d.valueJSON(ctx, value)
+	if string(m) == "null" {
+		m = nil
+	}
+	return m, schema, err
+}
+
+// upsert decodes a record of a compacted topic.
+func (d *Decoder) upsert(ctx context.Context, to *batch.Builder, r Record) error {
+	if err := d.appendRecordKey(ctx, to, r.Key); err != nil {
+		return err
+	}
+	if d.nativeValue != nil && r.Value != nil {
+		return d.finishUpsert(to, d.nativeValue.Decode(ctx, to, r.Value))
+	}
+	m, schema, err := d.payload(ctx, r.Value)
+	switch {
+	case err != nil:
+	case m == nil:
+		d.finish(to, connectors.OpDelete)
+		return nil
+	case !isObject(m):
+		err = &formats.Bad{Reason: "it is not a JSON object"}
+	default:
+		d.load(&d.after, m, schema, true)
+		err = d.appendAfter(ctx, to)
+	}
+	return d.finishUpsert(to, err)
+}
+
+// event decodes a change event.
+func (d *Decoder) event(ctx context.Context, to *batch.Builder, r Record) error {
+	m, schema, err := d.payload(ctx, r.Value)
+	if err != nil {
+		return err
+	}
+	if m == nil {
+		return d.tombstone(ctx, to, r)
+	}
+	e, err := parseEvent(m)
+	if err != nil || e.op == 0 {
+		return err
+	}
+	if d.change = e.version(); e.op == 't' {
+		d.keys.appendNulls(to)
+		d.finish(to, connectors.OpTruncate)
+		return nil
+	}
+	d.load(&d.before, e.before, cmp.Or(schema.child("before"), schema.child("after")), e.source == nil)
+	d.load(&d.after, e.after, schema.child("after"), e.source == nil)
+	if e.op == 'd' || d.keyChanged() {
+		if err := d.appendKey(ctx, to, &d.before, r.Key); err != nil {
+			return err
+		}
+		if d.finish(to, connectors.OpDelete); e.op == 'd' {
+			return nil
+		}
+	}
+	if err := d.appendKey(ctx, to, &d.after, r.Key); err != nil {
+		return err
+	}
+	return d.finishUpsert(to, d.appendAfter(ctx, to))
+}
+
+// tombstone decodes the empty record that follows a delete event. It matters only if compaction has
+// removed that event.
+func (d *Decoder) tombstone(ctx context.Context, to *batch.Builder, r Record) error {
+	if r.Key == nil {
+		return nil
+	}
+	err := d.appendRecordKey(ctx, to, r.Key)
+	if !r.AfterGap {
+		if d.change.Flags = connectors.Redundant; formats.AsBad(err) != nil {
+			to.Truncate(to.ColumnLen(d.op))
+			return nil
+		}
+	}
+	if err != nil {
+		return err
+	}
+	d.finish(to, connectors.OpDelete)
+	return nil
+}
+
+// maxUnknown bounds the number and the length of the names of unknown fields.
+const maxUnknown = 256
+
+// load distributes the members of an object to their columns. Any other value has no columns.
+func (d *Decoder) load(m *image, object []byte, schema *Schema, plain bool) {
+	clear(m.values)
+	if m.schema, m.plain = schema, plain; !isObject(object) {
+		return
+	}
+	for name, value := range jsontext.Children(object) {
+		at, known := d.index[string(name)]
+		if known && at >= 0 {
+			m.values[at] = value
+		} else if !known && d.countUnknown && m == &d.after && len(d.unknown) < maxUnknown {
+			if d.unknown == nil {
+				d.unknown = map[string]int64{}
+			}
+			d.unknown[strings.ToValidUTF8(string(name[:min(len(name), maxUnknown)]), "")]++
+		}
+	}
+}
+
+// UnknownFields implements formats.UnknownFields.
+func (d *Decoder) UnknownFields() (counts map[string]int64) {
+	if d.nativeValue != nil {
+		return formats.TakeUnknown(d.nativeValue)
+	}
+	counts, d.unknown = d.unknown, nil
+	return counts
+}
+
+// keyChanged reports whether an update moves its row to another key.
+func (d *Decoder) keyChanged() bool {
+	return d.hasKey(&d.before) && d.hasKey(&d.after) && slices.ContainsFunc(d.keys.columns, func(c formats.Column) bool {
+		return !bytes.Equal(d.before.values[c.At], d.after.values[c.At])
+	})
+}
+
+// hasKey reports whether an image identifies its row. A database has no null keys, but fills the
+// columns that it does not log with nulls.
+func (d *Decoder) hasKey(m *image) bool {
+	return !slices.ContainsFunc(d.keys.columns, func(c formats.Column) bool {
+		v := m.values[c.At]
+		return v == nil || v[0] == 'n' && !m.plain
+	})
+}
+
+// appendKey appends the key of an image, or else the record's key.
+func (d *Decoder) appendKey(ctx context.Context, to *batch.Builder, m *image, key []byte) error {
+	if d.hasKey(m) {
+		return d.keys.append(ctx, to, m)
+	}
+	if key == nil {
+		return d.missingKey("the Debezium event")
+	}
+	return d.appendRecordKey(ctx, to, key)
+}
+
+func (d *Decoder) missingKey(where string) error {
+	return &formats.Bad{
+		Reason: fmt.Sprintf("%s has no value for the key %s", where, strings.Join(d.options.Key, ", ")),
+		Column: d.options.Key[0],
+		Remedy: "set key to the columns of the table's primary key",
+	}
+}
+
+// appendRecordKey decodes a record's key. By default, a key is a row in the format of the values, or
+// the text of a single column.
+func (d *Decoder) appendRecordKey(ctx context.Context, to *batch.Builder, key []byte) (err error) {
+	o, single := &d.options, len(d.keys.columns) == 1
+	if key == nil {
+		return &formats.Bad{Reason: "the record has no key"}
+	}
+	_, _, registered := registry.Header(key)
+	if d.keyJSON != nil && (o.KeyFormat != nil || !single || registered || o.isJSON() && isObject(key)) {
+		m, schema, err := d.keyJSON(ctx, key)
+		if err != nil {
+			return err
+		}
+		d.load(&d.recordKey, m, schema, false)
+		if c := d.keys.columns[0]; single && d.recordKey.values[c.At] == nil && (!isObject(m) || holdsObjects(c)) {
+			d.recordKey.values[c.At], d.recordKey.schema = m, &Schema{Values: schema}
+		}
+		if !d.recordKey.has(d.keys.columns) {
+			return d.missingKey("the record's key")
+		}
+		return d.keys.append(ctx, to, &d.recordKey)
+	}
+	if d.nativeKey == nil {
+		format := cmp.Or(o.KeyFormat, o.Format)
+		if o.KeyFormat == nil && single {
+			format = formats.Raw{}
+		}
+		t := formats.Topic{Name: d.topic.Name, Key: true, Columns: o.keySchema(d.keys.columns)}
+		if d.nativeKey, err = format.NewDecoder(ctx, t, d.keys.columns); err != nil {
+			return err
+		}
+	}
+	return d.nativeKey.Decode(ctx, to, key)
+}
+
+func holdsObjects(c formats.Column) bool { return types.IsNested(c.Type) || types.IsJSON(c.Type) }
+
+// appendAfter appends the new values outside the key, and notes which of them are omitted.
+func (d *Decoder) appendAfter(ctx context.Context, to *batch.Builder) error {
+	for _, c := range d.values.columns {
+		if !isUnavailable(d.after.values[c.At]) {
+			continue
+		}
+		// An omitted value is large, so a small one in the old image is merely a default.
+		old := d.before.values[c.At]
+		if len(old) <= len("null") || isUnavailable(old) {
+			old, d.omitted = nil, binary.LittleEndian.AppendUint16(d.omitted, uint16(c.At))
+		}
+		d.after.values[c.At] = old
+	}
+	return d.values.append(ctx, to, &d.after)
+}
+
+// finishUpsert completes a row, given the result of decoding its values.
+func (d *Decoder) finishUpsert(to *batch.Builder, err error) error {
+	if err == nil {
+		d.finish(to, connectors.OpUpdate)
+		return nil
+	}
+	if formats.AsBad(err) != nil {
+		for _, c := range d.values.columns {
+			to.TruncateColumn(c.At, to.ColumnLen(d.op))
+		}
+		d.finish(to, connectors.OpDelete)
+	}
+	return err
+}
+
+// finish completes a row that has its key and, for an update, its values.
+func (d *Decoder) finish(to *batch.Builder, op string) {
+	if op != connectors.OpUpdate {
+		d.values.appendNulls(to)
+	}
+	if d.time >= 0 && d.change.Millis == 0 {
+		to.AppendNull(d.time)
+	} else if d.time >= 0 {
+		to.AppendInt(d.time, d.change.Millis*1000)
+	}
+	d.scratch = append(d.change.Append(d.scratch[:0]), d.omitted...)
+	to.AppendBytes(d.version, d.scratch)
+	to.AppendString(d.op, op)
+}

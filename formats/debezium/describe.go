@@ -1,0 +1,160 @@
+package debezium
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// TimeColumn is a timestamp with the time of the change in the database, from source.ts_ms. A source
+// has it only if it is declared.
+const TimeColumn = "_source_time"
+
+// Options describe the changes of one table.
+type Options struct {
+	Format    formats.Format // of the values: JSON or a BinaryFormat, or any format with Upserts
+	KeyFormat formats.Format // of the record keys; nil: detected
+	Key       []string       // the columns that identify a row
+	Upserts   bool           // values are rows instead of change events
+	// Encodings resolves ambiguous values in messages without a schema, by column. It has s, ms, us
+	// or ns for timestamps and times, and base64 or string for decimals.
+	Encodings map[string]string
+}
+
+// String describes the options that cannot change while a job keeps its state.
+func (o Options) String() string {
+	if o.Upserts {
+		return "upserts by " + strings.Join(o.Key, ", ")
+	}
+	return "Debezium events by " + strings.Join(o.Key, ", ")
+}
+
+func (o Options) isJSON() bool {
+	_, ok := o.Format.(formats.JSON)
+	return ok
+}
+
+// keySchema returns the key's columns in the order of Key.
+func (o Options) keySchema(columns []formats.Column) *arrow.Schema {
+	fields := make([]arrow.Field, len(o.Key))
+	for _, c := range columns {
+		fields[slices.Index(o.Key, c.Name)] = c.Field
+	}
+	return arrow.NewSchema(fields, nil)
+}
+
+func (o Options) validate(env connectors.Env) error {
+	var errs []error
+	if len(o.Key) == 0 || len(slices.Compact(slices.Sorted(slices.Values(o.Key)))) < len(o.Key) {
+		errs = append(errs, errors.New("the key must list each column of the table's primary key once, as in key: [id]"))
+	}
+	if _, binary := o.Format.(BinaryFormat); !o.Upserts && !binary && !o.isJSON() {
+		errs = append(errs, errors.New("debezium needs the format json or avro"))
+	}
+	if env.Lookup {
+		errs = append(errs, errors.New("a stream of changes cannot be a lookup table: use a join"))
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Encodings)) {
+		if e := o.Encodings[name]; units[e] == 0 && e != asBase64 && e != asString {
+			errs = append(errs, fmt.Errorf("column %q has the unknown encoding %q: use s, ms, us, ns, base64 or string", name, e))
+		}
+	}
+	return base.WithKind(base.Invalid, errors.Join(errs...))
+}
+
+// Sampler passes some of a source's records to observe, which does not retain them.
+type Sampler func(observe func(Record)) error
+
+// Describe returns the schema of a connectors.ChangeSource. The table's columns are t.Columns, or
+// else the run's columns, or else derived from the format's schema or from a sample. The connector's
+// metadata columns follow. If there is nothing to sample, the error wraps connectors.ErrNoInput.
+func (o Options) Describe(ctx context.Context, env connectors.Env, t formats.Topic, metadata []arrow.Field,
+	sampler Sampler) (*arrow.Schema, error) {
+	if err := o.validate(env); err != nil {
+		return nil, err
+	}
+	var fields []arrow.Field
+	if t.Columns != nil {
+		fields = batch.NormalizeSchema(t.Columns).Fields()
+	}
+	if i := indexOf(fields, TimeColumn); i >= 0 {
+		metadata = append(slices.Clip(metadata), arrow.Field{Name: TimeColumn, Type: types.Timestamp})
+		fields = slices.Delete(fields, i, i+1)
+	}
+	var encodings map[string]string
+	var err error
+	switch {
+	case env.Known != nil && env.Known.Schema != nil && env.Known.Schema.HasField(connectors.VersionColumn):
+		if encodings = connectors.Encodings(env.Known.Schema); len(fields) == 0 {
+			fields = env.Known.Schema.Fields()[:env.Known.Schema.NumFields()-2]
+		}
+	case o.isJSON():
+		fields, encodings, err = o.infer(ctx, env, t, fields, sampler)
+	case len(fields) == 0:
+		fields, err = o.registered(ctx, formats.Topic{Name: t.Name})
+	}
+	if err != nil {
+		return nil, err
+	}
+	fields = append(slices.DeleteFunc(fields, func(f arrow.Field) bool { return indexOf(metadata, f.Name) >= 0 }), metadata...)
+	if err := o.checkColumns(fields); err != nil {
+		return nil, base.WithKind(base.Invalid, err)
+	}
+	fields = append(fields, arrow.Field{Name: connectors.VersionColumn, Type: types.Binary})
+	for i := range fields {
+		fields[i].Nullable = true // deletes and truncations have no values
+	}
+	return connectors.WithEncodings(connectors.ChangeSchema(fields, o.Key), encodings), nil
+}
+
+// registered returns the columns from the format's own schema.
+func (o Options) registered(ctx context.Context, t formats.Topic) ([]arrow.Field, error) {
+	if o.Upserts {
+		schema, err := o.Format.Describe(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		return schema.Fields(), nil
+	}
+	schema, err := o.Format.(BinaryFormat).ConnectSchema(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	if schema.child("after") == nil || schema.child("op") == nil {
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("the schema of %s lacks the fields op and after of a "+
+			"Debezium event: if the events have been flattened, use compacted instead of debezium", t.Name))
+	}
+	return schema.child("after").columns(), nil
+}
+
+func (o Options) checkColumns(fields []arrow.Field) error {
+	var names []string
+	for _, f := range fields {
+		if names = append(names, f.Name); f.Name == connectors.OpColumn || f.Name == connectors.VersionColumn {
+			return fmt.Errorf("the column name %q is reserved: declare the other columns", f.Name)
+		}
+	}
+	for _, name := range slices.Concat(o.Key, slices.Sorted(maps.Keys(o.Encodings))) {
+		if !slices.Contains(names, name) || name == TimeColumn {
+			return fmt.Errorf("key or encodings names %q, but the table's columns are %s%s", name,
+				cmp.Or(strings.Join(names, ", "), "unknown"), base.DidYouMean(name, names))
+		}
+	}
+	return nil
+}
+
+func indexOf(fields []arrow.Field, name string) int {
+	return slices.IndexFunc(fields, func(f arrow.Field) bool { return f.Name == name })
+}

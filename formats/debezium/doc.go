@@ -1,0 +1,22 @@
+// Package debezium decodes messages into the rows of a connectors.ChangeSource. It reads Debezium's
+// change events, and the plain upserts of a compacted topic. Connectors use it; jobs set the options
+// of a connector instead:
+//
+//	kafka.Source{Brokers: brokers, Topic: "db.stock", Debezium: true, Key: []string{"id"}}
+//
+// # Decoding
+//
+// An event becomes JSON first, with an optional Kafka Connect [Schema]. The columns that the job
+// reads are then rewritten from Debezium's encodings to ordinary JSON, which formats.JSON decodes:
+//
+//	{"op":"u","after":{"id":7,"price":"BNI=","day":20454}}  ->  {"id":7} {"price":12.34,"day":"2026-01-01"}
+//
+// The field before supplies only the old key and omitted values, because databases often leave it
+// incomplete. The engine keeps the old row, and skips redelivered events by their log positions.
+//
+// # Invariants
+//
+// A message decodes the same way in every process and after every restart. Encodings that its
+// schema does not state are therefore inferred only once, by [Options.Describe]. A value whose
+// encoding remains ambiguous is a bad record.
+package debezium

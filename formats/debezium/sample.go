@@ -1,0 +1,195 @@
+package debezium
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/infer"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// sample accumulates evidence from JSON messages.
+type sample struct {
+	Options
+	declared         []arrow.Field
+	value, key       envelope
+	rows, keys       *infer.Sample
+	typed            map[string]arrow.DataType // from schemas, which take precedence
+	encodings        map[string]string
+	table, row       []byte // of the first event that names its table
+	conflict, reason error  // reason is why the last unusable message was skipped
+}
+
+// infer completes the declared columns, which may be empty, and returns their encodings.
+func (o Options) infer(ctx context.Context, env connectors.Env, t formats.Topic, declared []arrow.Field,
+	sampler Sampler) ([]arrow.Field, map[string]string, error) {
+	s := &sample{
+		Options:   o,
+		declared:  declared,
+		rows:      infer.New(),
+		keys:      infer.New(),
+		typed:     map[string]arrow.DataType{},
+		encodings: map[string]string{},
+	}
+	if err := sampler(func(r Record) { s.observe(ctx, r) }); err != nil {
+		return nil, nil, err
+	}
+	fields := declared
+	if len(declared) == 0 {
+		fields = s.fields()
+	}
+	const declare = "declare the columns (columns in a job file, Schema or Like in Go)"
+	switch {
+	case s.conflict != nil:
+	case len(fields) == 0 && s.reason != nil:
+		s.conflict = fmt.Errorf("infer the columns of %s from a message: %w", t.Name, s.reason)
+	case len(fields) == 0:
+		s.conflict = fmt.Errorf("infer the columns of %s: %w: %s", t.Name, connectors.ErrNoInput, declare)
+	case len(declared) == 0 && len(fields) > infer.MaxColumns:
+		s.conflict = fmt.Errorf("the rows of %s have more than %d fields: %s", t.Name, infer.MaxColumns, declare)
+	}
+	var inferred []string
+	for _, f := range fields {
+		if len(declared) == 0 {
+			inferred = append(inferred, f.Name+": "+types.Name(f.Type))
+		} else if e := s.encodings[f.Name]; e != "" && o.Encodings[f.Name] == "" {
+			inferred = append(inferred, f.Name+": encoded as "+e)
+		}
+	}
+	if env.Notice != nil && len(inferred) > 0 && s.conflict == nil {
+		env.Notice(fmt.Sprintf("Types inferred from %s, and kept for this run: %s.", t.Name, strings.Join(inferred, ", ")))
+	}
+	return fields, s.encodings, base.WithKind(base.Invalid, s.conflict)
+}
+
+func (s *sample) observe(ctx context.Context, r Record) {
+	if len(r.Value) == 0 || !text.ValidUTF8(r.Value) {
+		return
+	}
+	row, schema, err := s.value.unwrap(ctx, r.Value)
+	if err == nil && !s.Upserts && string(row) != "null" {
+		var e event
+		e, err = parseEvent(row)
+		row, schema = e.after, schema.child("after")
+		s.checkTable(member(e.source, "table"), row)
+	}
+	if err != nil {
+		s.reason = err
+	} else if isObject(row) {
+		s.observeRow(s.rows, row, schema)
+		s.observeKey(ctx, r.Key)
+	}
+}
+
+// checkTable detects a mix of tables, whose rows would overwrite each other. It allows the shards or
+// partitions of one table, even if some have more columns.
+func (s *sample) checkTable(table, row []byte) {
+	exceeds := func(a, b []byte) bool {
+		for name := range jsontext.Children(a) {
+			if member(b, string(name)) == nil {
+				return true
+			}
+		}
+		return false
+	}
+	switch {
+	case table == nil || !isObject(row):
+	case s.table == nil:
+		s.table, s.row = slices.Clone(table), slices.Clone(row)
+	case !slices.Equal(table, s.table) && exceeds(row, s.row) && exceeds(s.row, row):
+		s.conflict = fmt.Errorf("the events belong to the tables %.60s and %.60s, but a source reads one table: "+
+			"give each table its own topic or files", s.table, table)
+	}
+}
+
+// observeKey infers key columns, which the values of a compacted topic may lack.
+func (s *sample) observeKey(ctx context.Context, key []byte) {
+	if !s.Upserts || key == nil {
+		return
+	}
+	m, schema, err := s.key.unwrap(ctx, key)
+	if err != nil {
+		m = jsontext.AppendJSONString(nil, string(key))
+	}
+	if !isObject(m) {
+		m, schema = append(append(appendName([]byte("{"), s.Key[0]), m...), '}'), &Schema{Values: schema}
+	}
+	s.observeRow(s.keys, m, schema)
+}
+
+func (s *sample) observeRow(into *infer.Sample, row []byte, schema *Schema) {
+	object := []byte("{")
+	for rawName, value := range jsontext.Children(row) {
+		name := string(rawName)
+		if isUnavailable(value) {
+			value = []byte("null")
+		}
+		field := schema.child(name)
+		if field != nil {
+			s.widen(name, field.columnType())
+		}
+		if scale, _, ok := variableDecimal(value); ok && (field == nil && !s.Upserts || types.IsNumeric(field.columnType())) {
+			s.widen(name, decimalType(decimal.MaxDigits, max(scale, variableScale)))
+		}
+		if i := indexOf(s.declared, name); i >= 0 && (field == nil || field.Name == "") {
+			s.observeEncoding(name, value, s.declared[i].Type)
+		}
+		object = append(append(appendName(object, name), value...), ',')
+	}
+	if len(s.declared) == 0 {
+		into.JSON(jsontext.Close(object, '}'))
+	}
+}
+
+// widen records the type of a column. A later schema wins, but a decimal never loses digits.
+func (s *sample) widen(name string, t arrow.DataType) {
+	a, wasDecimal := s.typed[name].(*arrow.Decimal128Type)
+	if b, ok := t.(*arrow.Decimal128Type); ok && wasDecimal {
+		scale := max(a.Scale, b.Scale)
+		t = decimalType(max(a.Precision-a.Scale, b.Precision-b.Scale)+scale, scale)
+	}
+	s.typed[name] = t
+}
+
+// observeEncoding records the encoding that a value suggests. The finest unit wins, because small
+// values occur in any unit.
+func (s *sample) observeEncoding(name string, value []byte, t arrow.DataType) {
+	switch n, isInteger := integer(value); {
+	case value[0] == '[' && t.ID() == arrow.LIST:
+		for _, element := range jsontext.Children(value) {
+			s.observeEncoding(name, element, types.Children(t)[0])
+		}
+	case value[0] == '"' && types.IsNumeric(t):
+		content := jsontext.Unquote(value)
+		if e := decimalEncoding(content); e == asString && isNumber(content) || e == asBase64 && s.encodings[name] == "" {
+			s.encodings[name] = e
+		}
+	case isInteger && isTemporal(t) && !isDate(t):
+		if unit, was := likelyUnit(n, t), s.encodings[name]; unit != "" && (was == "" || units[unit] < units[was]) {
+			s.encodings[name] = unit
+		}
+	}
+}
+
+func (s *sample) fields() []arrow.Field {
+	values := s.rows.Fields()
+	fields := append(slices.DeleteFunc(s.keys.Fields(), func(f arrow.Field) bool {
+		return !slices.Contains(s.Key, f.Name) || indexOf(values, f.Name) >= 0
+	}), values...)
+	for i, f := range fields {
+		if t := s.typed[f.Name]; t != nil {
+			fields[i].Type = t
+		}
+	}
+	return fields
+}

@@ -1,0 +1,172 @@
+package debezium
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/formats"
+)
+
+// Schema is a Kafka Connect schema, with the field names of its JSON form. It must have no cycles.
+// A nil Schema is unknown.
+type Schema struct {
+	Type       string            // int64, double, string, bytes, struct, array, map and so on
+	Name       string            // the semantic type, such as io.debezium.time.MicroTimestamp
+	Parameters map[string]string // of a decimal: scale and connect.decimal.precision
+	Field      string            // its name in the enclosing struct
+	Fields     []*Schema         // of a struct
+	Items      *Schema           // of an array
+	Keys       *Schema           // of a map
+	Values     *Schema           // of a map
+
+	column arrow.DataType     // cached by columnType
+	byName map[string]*Schema // cached by child
+}
+
+// BinaryFormat is a format other than JSON that can carry change events.
+type BinaryFormat interface {
+	formats.Format
+	// ConnectSchema returns the newest schema of a topic's messages.
+	ConnectSchema(context.Context, formats.Topic) (*Schema, error)
+	// NewTranscoder returns a transcoder for one goroutine, or nil if the format has no schema for
+	// the topic's keys.
+	NewTranscoder(formats.Topic) Transcoder
+}
+
+// Transcoder converts a message to JSON, which is valid until its next call. Errors are as for
+// formats.Decoder.
+type Transcoder func(ctx context.Context, message []byte) ([]byte, *Schema, error)
+
+// The names of Kafka Connect's logical types.
+const (
+	DecimalName   = "org.apache.kafka.connect.data.Decimal"
+	DateName      = "org.apache.kafka.connect.data.Date"
+	TimeName      = "org.apache.kafka.connect.data.Time"
+	TimestampName = "org.apache.kafka.connect.data.Timestamp"
+)
+
+const jsonName = "io.debezium.data.Json"
+
+// variableScale is the minimum scale of a column whose values each have their own.
+const variableScale = 9
+
+// semanticTypes has the column type of each semantic type, and the unit of its numbers.
+var semanticTypes = map[string]struct {
+	column arrow.DataType
+	unit   string
+}{
+	DateName:                          {types.Date, ""},
+	TimeName:                          {types.Time, millis},
+	TimestampName:                     {types.TimestampUnzoned, millis},
+	"io.debezium.time.Date":           {types.Date, ""},
+	"io.debezium.time.IsoDate":        {types.Date, ""},
+	"io.debezium.time.Time":           {types.Time, millis},
+	"io.debezium.time.MicroTime":      {types.Time, micros},
+	"io.debezium.time.NanoTime":       {types.Time, nanos},
+	"io.debezium.time.IsoTime":        {types.Time, ""},
+	"io.debezium.time.Timestamp":      {types.TimestampUnzoned, millis},
+	"io.debezium.time.MicroTimestamp": {types.TimestampUnzoned, micros},
+	"io.debezium.time.NanoTimestamp":  {types.TimestampUnzoned, nanos},
+	"io.debezium.time.IsoTimestamp":   {types.TimestampUnzoned, ""},
+	"io.debezium.time.ZonedTimestamp": {types.TimestampTZ, ""},
+	"io.debezium.time.MicroDuration":  {types.Interval, micros},
+	"io.debezium.time.Interval":       {types.Interval, ""},
+	jsonName:                          {types.JSON, ""},
+
+	"io.debezium.data.VariableScaleDecimal": {decimal.Computed(variableScale), ""},
+}
+
+// primitiveTypes maps all integers to int64, so that a column can be widened in the database.
+var primitiveTypes = map[string]arrow.DataType{
+	"int8":    types.Int64,
+	"int16":   types.Int64,
+	"int32":   types.Int64,
+	"int64":   types.Int64,
+	"float":   arrow.PrimitiveTypes.Float32,
+	"float32": arrow.PrimitiveTypes.Float32,
+	"double":  types.Float64,
+	"float64": types.Float64,
+	"boolean": types.Boolean,
+	"string":  types.String,
+	"bytes":   types.Binary,
+}
+
+// child returns the schema of a struct's field, or of any element or map value. It may be nil.
+func (s *Schema) child(name string) *Schema {
+	switch {
+	case s == nil:
+		return nil
+	case s.Items != nil:
+		return s.Items
+	case s.Values != nil:
+		return s.Values
+	case s.byName == nil:
+		s.byName = map[string]*Schema{}
+		for _, f := range s.Fields {
+			if f != nil {
+				s.byName[f.Field] = f
+			}
+		}
+	}
+	return s.byName[name]
+}
+
+// columns returns the distinct fields of a struct.
+func (s *Schema) columns() (fields []arrow.Field) {
+	for _, f := range s.Fields {
+		if f != nil && s.child(f.Field) == f {
+			fields = append(fields, arrow.Field{Name: f.Field, Type: f.columnType(), Nullable: true})
+		}
+	}
+	return fields
+}
+
+// columnType returns the type of a column for values of s. Unknown types are read as JSON.
+func (s *Schema) columnType() arrow.DataType {
+	if s == nil {
+		return types.JSON
+	}
+	if s.column == nil {
+		if s.column = s.deriveType(); s.column == nil || types.Depth(s.column) >= types.MaxDepth {
+			s.column = types.JSON
+		}
+	}
+	return s.column
+}
+
+func (s *Schema) deriveType() arrow.DataType {
+	if t, ok := semanticTypes[s.Name]; ok {
+		return t.column
+	}
+	switch fields := s.columns(); {
+	case s.Name == DecimalName:
+		scale, precision := s.parameter("scale"), s.parameter("connect.decimal.precision")
+		if precision <= 0 || scale < 0 {
+			precision = decimal.MaxDigits
+		}
+		return decimalType(precision, scale)
+	case s.Type == "array":
+		return types.ListOf(s.Items.columnType())
+	case s.Type == "map" && types.IsString(s.Keys.columnType()):
+		return types.MapOf(types.String, s.Values.columnType())
+	case len(fields) > 0:
+		return types.StructOf(fields...)
+	}
+	return primitiveTypes[s.Type]
+}
+
+// parameter returns a numeric parameter, or 0.
+func (s *Schema) parameter(name string) int32 {
+	n, _ := strconv.ParseInt(s.Parameters[name], 10, 16)
+	return int32(n)
+}
+
+// decimalType returns the closest valid decimal type.
+func decimalType(precision, scale int32) arrow.DataType {
+	scale = min(max(scale, 0), decimal.MaxDigits)
+	return &arrow.Decimal128Type{Precision: min(max(precision, scale), decimal.MaxDigits), Scale: scale}
+}

@@ -1,0 +1,285 @@
+package debezium
+
+import (
+	"bytes"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"math"
+	"math/big"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+)
+
+// The values of Options.Encodings.
+const (
+	seconds, millis, micros, nanos = "s", "ms", "us", "ns"
+	asBase64, asString             = "base64", "string"
+)
+
+var units = map[string]time.Duration{
+	seconds: time.Second,
+	millis:  time.Millisecond,
+	micros:  time.Microsecond,
+	nanos:   time.Nanosecond,
+}
+
+// converter rewrites the values of one column to the JSON that formats.JSON expects. It passes on
+// values that it does not recognize, which that decoder then accepts or rejects.
+type converter struct {
+	encoding string // for values without a schema; may be empty
+	embedded bool   // without a schema, a string in a json column holds a document
+}
+
+// append converts v, which must be valid JSON, for a column of type t.
+func (c converter) append(dst, v []byte, t arrow.DataType, s *Schema) ([]byte, error) {
+	if s != nil && (types.IsJSON(t) || types.IsString(t) && s.Name != jsonName) && s.Type != "string" {
+		t = s.columnType() // show the logical value
+	}
+	switch {
+	case v[0] == 'n' || types.IsString(t):
+	case types.IsNumeric(t):
+		return c.appendNumber(dst, v, t, s)
+	case v[0] == '"' && (types.IsNested(t) || types.IsJSON(t) && (s == nil && c.embedded || s != nil && s.Type == "string")):
+		if document, ok := jsontext.Valid(jsontext.Unquote(v)); ok {
+			v = document
+		}
+	case types.IsNested(t) && (v[0] == '{' || v[0] == '['):
+		return c.appendChildren(dst, v, t, s)
+	case types.IsInterval(t) && isNumber(v):
+		return append(append(append(dst, '"'), v...), ` microseconds"`...), nil
+	case isTemporal(t):
+		return c.appendTime(dst, v, t, s)
+	case t.ID() == arrow.BOOL && (string(v) == "0" || string(v) == "1"): // MySQL's TINYINT(1)
+		return strconv.AppendBool(dst, v[0] == '1'), nil
+	}
+	return append(dst, v...), nil
+}
+
+func (c converter) appendChildren(dst, v []byte, t arrow.DataType, s *Schema) (_ []byte, err error) {
+	dst = append(dst, v[0])
+	children := types.Children(t)
+	for name, child := range jsontext.Children(v) {
+		i, ok := len(children)-1, true
+		if fields, isStruct := t.(*arrow.StructType); isStruct {
+			i, ok = fields.FieldIdx(text.UnsafeString(name))
+		}
+		if !ok {
+			continue
+		}
+		if v[0] == '{' {
+			dst = appendName(dst, text.UnsafeString(name))
+		}
+		if dst, err = c.append(dst, child, children[i], s.child(text.UnsafeString(name))); err != nil {
+			return dst, err
+		}
+		dst = append(dst, ',')
+	}
+	return jsontext.Close(dst, v[len(v)-1]), nil
+}
+
+func appendName(dst []byte, name string) []byte {
+	return append(jsontext.AppendJSONString(dst, name), ':')
+}
+
+var errDecimalEncoding = errors.New("may be a number or base64: set the column's encoding to string or base64")
+
+// appendNumber handles all values of decimal.handling.mode.
+func (c converter) appendNumber(dst, v []byte, t arrow.DataType, s *Schema) ([]byte, error) {
+	if scale, unscaled, ok := variableDecimal(v); ok {
+		return appendUnscaled(dst, unscaled, scale)
+	}
+	if v[0] != '"' {
+		return append(dst, v...), nil
+	}
+	content, encoding := jsontext.Unquote(v), c.encoding
+	if s != nil && s.Name == DecimalName {
+		return appendUnscaled(dst, content, s.parameter("scale"))
+	}
+	if s != nil {
+		encoding = asString
+	} else if certain := decimalEncoding(content); certain == asString || encoding == "" {
+		encoding = certain
+	}
+	switch declared, isDecimal := t.(*arrow.Decimal128Type); {
+	case encoding == "":
+		return dst, errDecimalEncoding
+	case encoding == asBase64 && isDecimal:
+		return appendUnscaled(dst, content, declared.Scale)
+	case encoding == asBase64:
+		return dst, errors.New("is not a number: if it is a decimal in base64, declare the column with its exact scale")
+	case isNumber(content):
+		v = content
+	}
+	return append(dst, v...), nil
+}
+
+func isNumber(v []byte) bool {
+	v, ok := jsontext.Valid(v)
+	return ok && strings.IndexByte(`"{[tfn`, v[0]) < 0
+}
+
+// decimalEncoding returns the encoding of a decimal in a string, or "" if both are possible.
+func decimalEncoding(content []byte) string {
+	var buf [32]byte
+	_, err := base64.StdEncoding.AppendDecode(buf[:0], content)
+	switch {
+	case err != nil || string(content) == "Infinity":
+		return asString
+	case len(bytes.Trim(content, "0123456789")) > 0: // Debezium writes no exponents
+		return asBase64
+	}
+	return ""
+}
+
+// variableDecimal recognizes a VariableScaleDecimal, such as {"scale":2,"value":"BNI="}.
+func variableDecimal(v []byte) (scale int32, unscaled []byte, ok bool) {
+	if v[0] != '{' {
+		return 0, nil, false
+	}
+	for name, value := range jsontext.Children(v) {
+		switch n, isInteger := integer(value); {
+		case string(name) == "scale" && isInteger && n == int64(int16(n)):
+			scale, ok = int32(n), true
+		case string(name) == "value" && value[0] == '"':
+			unscaled = jsontext.Unquote(value)
+		default:
+			return 0, nil, false
+		}
+	}
+	return scale, unscaled, ok && unscaled != nil
+}
+
+// maxUnscaled bounds the bytes and the scale of a decimal, and thus the cost of formatting it.
+const maxUnscaled = 1000
+
+// appendUnscaled appends a decimal whose digits are a big-endian two's complement integer in base64.
+func appendUnscaled(dst, encoded []byte, scale int32) ([]byte, error) {
+	b, err := base64.StdEncoding.AppendDecode(nil, encoded)
+	if err != nil || len(b) == 0 || max(len(b), int(scale), -int(scale)) > maxUnscaled {
+		return dst, errors.New("is not a decimal in base64")
+	}
+	n := new(big.Int).SetBytes(b)
+	if b[0] >= 0x80 {
+		n.Sub(new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))), n)
+		dst = append(dst, '-')
+	}
+	digits := n.String()
+	if scale <= 0 {
+		return append(append(dst, digits...), strings.Repeat("0", int(-scale)*n.Sign())...), nil
+	}
+	digits = strings.Repeat("0", max(0, int(scale)+1-len(digits))) + digits
+	point := len(digits) - int(scale)
+	return append(append(append(dst, digits[:point]...), '.'), digits[point:]...), nil
+}
+
+func isTemporal(t arrow.DataType) bool {
+	return isDate(t) || isTimeOfDay(t) || t.ID() == arrow.TIMESTAMP
+}
+func isDate(t arrow.DataType) bool      { return t.ID() == arrow.DATE32 }
+func isTimeOfDay(t arrow.DataType) bool { return t.ID() == arrow.TIME64 }
+
+// integer parses a JSON integer.
+func integer(v []byte) (int64, bool) {
+	if len(v) == 0 || v[0] != '-' && v[0]-'0' > 9 {
+		return 0, false
+	}
+	n, err := strconv.ParseInt(text.UnsafeString(v), 10, 64)
+	return n, err == nil
+}
+
+// infinity is the magnitude from which a timestamp in any unit stands for PostgreSQL's infinity.
+const infinity = 9223372036825200000
+
+// appendTime converts a number of days or of smaller units to a string.
+func (c converter) appendTime(dst, v []byte, t arrow.DataType, s *Schema) ([]byte, error) {
+	n, ok := integer(v)
+	if !ok {
+		if local, utc := bytes.CutSuffix(v, []byte(`Z"`)); utc && t.ID() != arrow.TIMESTAMP {
+			return append(append(dst, local...), '"'), nil
+		}
+		return append(dst, v...), nil
+	}
+	unit := c.encoding
+	if s != nil && isTemporal(s.columnType()) {
+		t, unit = s.columnType(), semanticTypes[s.Name].unit
+	} else if unit == "" && likelyUnit(n, t) != millis { // one such value may be microseconds in 1970
+		unit = likelyUnit(n, t)
+	}
+	switch factor := units[unit].Microseconds(); {
+	case isDate(t) && n <= -types.InfiniteDate/2, isDate(t) && n >= types.InfiniteDate/2:
+		return dst, errors.New("is out of range for days since 1970")
+	case isDate(t) || n == 0:
+	case n >= infinity || n <= -infinity:
+		n = types.InfiniteTime * (n / infinity)
+	case unit == nanos:
+		n = time.Unix(0, n).UnixMicro()
+	case factor == 0:
+		return dst, errors.New("has an unknown unit: set the column's encoding to s, ms, us or ns")
+	case max(n, -n) > math.MaxInt64/factor:
+		return dst, fmt.Errorf("is out of range for the unit %s", unit)
+	default:
+		n *= factor
+	}
+	if isTimeOfDay(t) && (n < 0 || n > (24*time.Hour).Microseconds()) {
+		return dst, errors.New("is not a time of day: declare the column as int64")
+	}
+	return types.AppendJSON(dst, t, types.Value{Int: n}), nil
+}
+
+// likelyUnit returns the unit in which a timestamp lies between 1980 and 2100, or "". These ranges
+// do not overlap. For a time of day, it returns the coarsest possible unit, unless all are possible.
+func likelyUnit(n int64, t arrow.DataType) string {
+	from, to := 10*365*24*time.Hour, 130*365*24*time.Hour
+	candidates := []string{nanos, micros, millis}
+	if isTimeOfDay(t) {
+		from, to, candidates = 24*time.Hour/1000, 24*time.Hour, candidates[:2]
+	}
+	for _, unit := range candidates {
+		if n > int64(from/units[unit]) && n <= int64(to/units[unit]) {
+			return unit
+		}
+	}
+	return ""
+}
+
+// placeholder stands for a large value that an update did not change (PostgreSQL's TOAST).
+const placeholder = "__debezium_unavailable_value"
+
+// placeholders holds its forms for strings, binary values, arrays and hstore, without white space.
+var placeholders = func() map[string]bool {
+	quoted := strconv.Quote(placeholder)
+	encoded := strconv.Quote(base64.StdEncoding.EncodeToString([]byte(placeholder)))
+	hstore := "{" + quoted + ":" + quoted + "}"
+	return map[string]bool{
+		quoted:                true,
+		encoded:               true,
+		"[" + quoted + "]":    true,
+		"[" + encoded + "]":   true,
+		hstore:                true,
+		strconv.Quote(hstore): true,
+
+		`["b68a35a7-17ad-35b3-af2a-ae46edb4545a"]`: true, // the name-based UUID
+
+		strings.ReplaceAll(fmt.Sprint([]byte(placeholder)), " ", ","): true, // an integer for each byte
+	}
+}()
+
+// isUnavailable reports whether v is a form of the placeholder.
+func isUnavailable(v []byte) bool {
+	const longest = 1024 // allows for indentation
+	if len(v) < len(placeholder) || len(v) > longest {
+		return false
+	}
+	if v[0] != '"' && bytes.ContainsAny(v, " \n") {
+		v = bytes.Join(bytes.Fields(v), nil)
+	}
+	return placeholders[string(v)]
+}
