@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/debezium"
 )
 
 // Metadata columns. A source provides them only if its schema declares them.
@@ -67,6 +68,10 @@ type decoder struct {
 
 	topicName string
 	number    int32
+
+	changes  *debezium.Decoder // nil unless the topic holds changes
+	op       int               // builder index of connectors.OpColumn
+	afterGap bool              // offsets are missing before the current record
 }
 
 func newDecoder(ctx context.Context, s Source, topic formats.Topic, number int32, schema *arrow.Schema) (
@@ -103,6 +108,9 @@ func newDecoder(ctx context.Context, s Source, topic formats.Topic, number int32
 			return nil, err
 		}
 	}
+	if s.ReadsChanges() {
+		return d, d.readChanges(ctx, s.changes(), topic, schema)
+	}
 	if _, counts := s.format().(formats.JSON); len(value) > 0 || counts { // a JSON value may hold several rows
 		d.value, err = s.format().NewDecoder(ctx, topic, value)
 	}
@@ -111,11 +119,18 @@ func newDecoder(ctx context.Context, s Source, topic formats.Topic, number int32
 
 // append appends one row. After an error, the caller truncates the builder.
 func (d *decoder) append(ctx context.Context, to *batch.Builder, rec *record) error {
+	if d.changes != nil {
+		return d.appendChanges(ctx, to, rec)
+	}
 	if d.value != nil {
 		if err := d.value.Decode(ctx, to, rec.value); err != nil {
 			return err
 		}
 	}
+	return d.appendMetadata(ctx, to, rec)
+}
+
+func (d *decoder) appendMetadata(ctx context.Context, to *batch.Builder, rec *record) error {
 	if d.key != nil {
 		if err := d.key.Decode(ctx, to, rec.key); err != nil {
 			return err

@@ -34,6 +34,9 @@ func (s Source) keyDecoder(ctx context.Context, topic string, c formats.Column) 
 
 // checkKeyFormat returns an error if the key format cannot fill the declared KeyColumn.
 func (s Source) checkKeyFormat(metadata []arrow.Field) error {
+	if s.KeyFormat != nil && len(s.Key) > 0 && !arrow.NewSchema(metadata, nil).HasField(KeyColumn) {
+		return s.KeyFormat.Validate()
+	}
 	switch s.KeyFormat.(type) {
 	case nil, formats.Raw:
 		return nil

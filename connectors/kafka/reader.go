@@ -97,13 +97,13 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		if !ok {
 			break
 		}
-		if value, err := r.unpack.Next(r.build, decode); err == nil {
-			rows++
-		} else if bad := formats.AsBad(err); bad != nil {
+		value, err := r.unpack.Next(r.build, decode)
+		rows = r.build.Len()
+		if bad := formats.AsBad(err); bad != nil {
 			where := fmt.Sprintf("partition %d, offset %d", r.partition.number, r.current.offset)
 			chunk.Bad = append(chunk.Bad, bad.Record(value, r.unpack.Locate(where)))
 			raw += len(value)
-		} else {
+		} else if err != nil {
 			return connectors.Chunk{}, r.wrap(err)
 		}
 		if r.unpack.More() {
@@ -142,7 +142,7 @@ func (r *reader) next() (bool, error) {
 		if ok && (r.current.value != nil || !r.skipNull) {
 			// After a gap, the earlier epoch may not reach this offset, and a partly read record has
 			// been compacted away.
-			if r.current.offset != r.offset.Load() {
+			if r.decode.afterGap = r.current.offset != r.offset.Load(); r.decode.afterGap {
 				r.epoch, r.taken = r.records.epoch, 0
 			}
 			r.unpack.Reset(r.current.value, r.taken)

@@ -25,6 +25,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/compression"
+	"github.com/sabot-stream/sabot/formats/debezium"
 )
 
 // Source reads the records of one or more topics. Each partition is a split.
@@ -40,12 +41,24 @@ type Source struct {
 	Schema *arrow.Schema  // defaults to the fields of Like, then to the format's schema
 	Like   any            // a struct, or a pointer to one, whose fields are the columns
 	// KeyFormat is formats.Raw or formats.Binary, and decodes KeyColumn. By default keys are raw,
-	// except for numbers that can only be binary.
+	// except for numbers that can only be binary. With Key, it decodes those columns instead,
+	// and may be any format.
 	KeyFormat formats.Format
 	// Records is the dotted path of the array in each JSON document whose elements are the rows.
 	Records string
 	// Compression is the codec of each message. By default, it is detected for text formats only.
 	Compression compression.Codec
+
+	// Debezium reads change events. The job sees the table's current rows, whose columns Schema and
+	// Like then describe. By default, they come from the events' schema or from a sample.
+	Debezium bool
+	// Compacted is like Debezium for plain rows: a record replaces the row of its key, and a
+	// tombstone deletes it.
+	Compacted bool
+	// Key is the table's primary key. With only Compacted, it names the columns in the record key,
+	// and defaults to KeyColumn.
+	Key       []string
+	Encodings map[string]string // see debezium.Options
 
 	Start          Start         // where a new run begins; the zero value is Earliest
 	Uncommitted    bool          // also read open and aborted transactions
@@ -66,13 +79,19 @@ func (s Source) framing() messaging.Framing {
 }
 
 // Identity implements connectors.Identifier. Brokers may change: topic ids identify the cluster.
-func (s Source) Identity() string { return "kafka " + cmp.Or(s.Topic, "/"+s.Pattern+"/") }
+func (s Source) Identity() string {
+	identity := "kafka " + cmp.Or(s.Topic, "/"+s.Pattern+"/")
+	if s.ReadsChanges() {
+		identity += " as " + s.changes().String()
+	}
+	return identity
+}
 
 // Every implements connectors.Discoverer.
 func (s Source) Every() time.Duration { return s.DiscoverEvery }
 
 func (s Source) validate() (problems []string) {
-	problems = s.connection().validate()
+	problems = append(s.connection().validate(), s.validateChanges()...)
 	if (s.Topic == "") == (s.Pattern == "") {
 		problems = append(problems, "set either a topic or a pattern")
 	}
@@ -116,7 +135,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	if err != nil {
 		return nil, nil, startupError(err)
 	}
-	schema, err := s.columns(ctx, env.Known, topics.Names()[0])
+	schema, err := s.columns(ctx, env, client, topics)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -141,21 +160,37 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 		at, _ := starts.Lookup(topic, number)
 		splits[i].Start = position(at.Offset, -1)
 	}
+	if s.ReadsChanges() {
+		warnOfLateStart(env, splits)
+	}
 	return schema, splits, nil
 }
 
 // columns returns the value columns followed by the declared metadata columns.
-func (s Source) columns(ctx context.Context, known *connectors.Known, topic string) (*arrow.Schema, error) {
+func (s Source) columns(ctx context.Context, env connectors.Env, client *kgo.Client, topics kadm.TopicDetails) (
+	*arrow.Schema, error) {
 	declared, err := messaging.Declared(s.Schema, s.Like)
 	if err != nil {
 		return nil, sabot.WithKind(sabot.Invalid, err)
 	}
 	value, record, _ := splitColumns(declared)
-	described, err := s.format().Describe(ctx, formats.Topic{Name: topic, Columns: value})
+	topic := formats.Topic{Name: topics.Names()[0], Columns: value}
+	if s.ReadsChanges() {
+		if slices.Contains(s.changes().Key, KeyColumn) && (declared == nil || !declared.HasField(KeyColumn)) {
+			record = append(record, arrow.Field{Name: KeyColumn, Type: arrow.BinaryTypes.String})
+		}
+		return s.changes().Describe(ctx, env, topic, record, func(observe func(debezium.Record)) error {
+			if err := sample(ctx, client, topics, s.framing(), observe); err != nil {
+				return startupError(fmt.Errorf("read a sample of the records: %w", explain(err, permRead, topic.Name)))
+			}
+			return nil
+		})
+	}
+	described, err := s.format().Describe(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
-	fields := slices.Concat(known.KeepTypes(described.Fields(), value), record)
+	fields := slices.Concat(env.Known.KeepTypes(described.Fields(), value), record)
 	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), nil
 }
 
@@ -344,4 +379,40 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	r.partition = &partition{topic: topic, id: t.ID, number: number, next: offset, epoch: epoch}
 	f.add(r.partition, t)
 	return r, nil
+}
+
+// ReadsChanges implements connectors.ChangeSource.
+func (s Source) ReadsChanges() bool { return s.Debezium || s.Compacted }
+
+func (s Source) changes() debezium.Options {
+	o := debezium.Options{
+		Format:    s.format(),
+		KeyFormat: s.KeyFormat,
+		Key:       s.Key,
+		Upserts:   !s.Debezium,
+		Encodings: s.Encodings,
+	}
+	if o.Upserts && len(o.Key) == 0 {
+		o.Key = []string{KeyColumn}
+	}
+	if o.KeyFormat == nil && slices.Equal(o.Key, []string{KeyColumn}) {
+		o.KeyFormat = formats.Raw{}
+	}
+	return o
+}
+
+func (s Source) validateChanges() (problems []string) {
+	if !s.ReadsChanges() && len(s.Key)+len(s.Encodings) > 0 {
+		problems = append(problems, "key and encodings apply only to changes: add debezium: true or compacted: true")
+	}
+	if s.Compacted && !s.Debezium && (s.SkipTombstones || s.Records != "") {
+		problems = append(problems, "each record of a compacted topic writes or deletes one row: "+
+			"remove tombstones and records")
+	}
+	for _, name := range s.Key {
+		if _, metadata := recordTypes[name]; metadata && (name != KeyColumn || len(s.Key) > 1) {
+			problems = append(problems, fmt.Sprintf("the metadata column %q cannot be a part of the key", name))
+		}
+	}
+	return problems
 }

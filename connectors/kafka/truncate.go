@@ -3,13 +3,11 @@ package kafka
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // CanTruncate implements connectors.Truncater. Only a compacted topic still has all of its keys.
@@ -96,76 +94,4 @@ func (s *Sink) truncate(ctx context.Context, client *kgo.Client, send func(*kgo.
 	}
 	deleteSeen()
 	return nil
-}
-
-// scanTopic yields every record currently in a topic, committed or not.
-func scanTopic(ctx context.Context, client *kgo.Client, topic string, yield func(*kgo.Record)) error {
-	t, err := lookUp(ctx, client, topic)
-	if err != nil {
-		return err
-	}
-	starts, ends, err := offsetRange(ctx, client, topic)
-	if err != nil {
-		return err
-	}
-	decompressor := kgo.DefaultDecompressor()
-	for number, end := range ends {
-		// A consumer could wait forever for a last record that compaction has removed. Fetch
-		// responses show the offsets of emptied batches too.
-		for next := starts[number].Offset; next < end.Offset; {
-			resp, err := fetchAt(ctx, client, t, number, next)
-			if err != nil {
-				return err
-			}
-			at := kgo.ProcessFetchPartitionOpts{Offset: next, Topic: topic, Partition: number}
-			part, after := kgo.ProcessFetchPartition(at, resp, decompressor, nil)
-			if part.Err != nil {
-				return part.Err
-			}
-			for _, r := range part.Records {
-				if r.Offset < end.Offset {
-					yield(r)
-				}
-			}
-			if after <= next && resp.HighWatermark >= end.Offset {
-				break // nothing is left between next and the end
-			}
-			next = after
-		}
-	}
-	return nil
-}
-
-// offsetRange returns the start and end offsets of a topic, by partition.
-func offsetRange(ctx context.Context, client *kgo.Client, topic string) (
-	starts, ends map[int32]kadm.ListedOffset, err error) {
-	admin := kadm.NewClient(client)
-	from, err := listed(admin.ListStartOffsets(ctx, topic))
-	if err != nil {
-		return nil, nil, err
-	}
-	to, err := listed(admin.ListEndOffsets(ctx, topic))
-	return from[topic], to[topic], err
-}
-
-// fetchAt fetches the records at an offset from the leader of a partition.
-func fetchAt(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, partition int32, offset int64) (
-	*kmsg.FetchResponseTopicPartition, error) {
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = partition, offset, 1<<20
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID, topic.Partitions = t.Topic, t.ID, append(topic.Partitions, part)
-	req := kmsg.NewPtrFetchRequest()
-	req.MinBytes, req.MaxWaitMillis, req.SessionEpoch, req.Topics = 1, 100, -1, append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, client.Broker(int(t.Partitions[partition].Leader)))
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return nil, errors.New("the broker's response lacks the partition")
-	}
-	return &resp.Topics[0].Partitions[0], nil
 }

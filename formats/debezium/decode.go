@@ -270,7 +270,8 @@ func (d *Decoder) appendRecordKey(ctx context.Context, to *batch.Builder, key []
 	if key == nil {
 		return &formats.Bad{Reason: "the record has no key"}
 	}
-	_, _, registered := registry.Header(key)
+	_, body, registered := registry.Header(key)
+	registered = registered && (!o.isJSON() || isObject(body)) // a binary number starts with zeros too
 	if d.keyJSON != nil && (o.KeyFormat != nil || !single || registered || o.isJSON() && isObject(key)) {
 		m, schema, err := d.keyJSON(ctx, key)
 		if err != nil {
@@ -295,7 +296,11 @@ func (d *Decoder) appendRecordKey(ctx context.Context, to *batch.Builder, key []
 			return err
 		}
 	}
-	return d.nativeKey.Decode(ctx, to, key)
+	err = d.nativeKey.Decode(ctx, to, key)
+	if bad := formats.AsBad(err); bad != nil {
+		err = &formats.Bad{Reason: "its key: " + bad.Reason, Remedy: "check key and key_format (KeyFormat in Go)"}
+	}
+	return err
 }
 
 func holdsObjects(c formats.Column) bool { return types.IsNested(c.Type) || types.IsJSON(c.Type) }

@@ -141,7 +141,7 @@ func (u *Unpacker) Next(to *batch.Builder, decode func(record []byte) error) (re
 	if record, err = u.record, u.err; err == nil {
 		err = decode(record)
 	}
-	if err != nil {
+	if err != nil && !formats.KeepsRows(err) {
 		if to.Truncate(rows); formats.AsBad(err) == nil {
 			return record, err
 		}
