@@ -179,13 +179,15 @@ func skipNumber(m []byte, at int) int {
 	}
 	// The integer part has no leading zeros.
 	switch {
+	case at < len(m) && m[at]-'1' < 9:
+		digits()
 	case HasWord(m, at, "Infinity"):
 		return at + len("Infinity")
 	case HasWord(m, at, "NaN"):
 		return at + len("NaN")
 	case at < len(m) && m[at] == '0':
 		at++
-	case !digits():
+	default:
 		return ^at
 	}
 	// The fraction and the exponent are optional, but each needs at least one digit.
@@ -221,13 +223,21 @@ func SkipValue(m []byte, at, depth int) int {
 		return end
 	case '{', '[':
 		return skipNested(m, at, depth)
-	}
-	for _, word := range [...]string{"null", "true", "false"} {
-		if HasWord(m, at, word) {
-			return at + len(word)
-		}
+	case 'n':
+		return skipWord(m, at, "null")
+	case 't':
+		return skipWord(m, at, "true")
+	case 'f':
+		return skipWord(m, at, "false")
 	}
 	return skipNumber(m, at)
+}
+
+func skipWord(m []byte, at int, word string) int {
+	if HasWord(m, at, word) {
+		return at + len(word)
+	}
+	return ^at
 }
 
 // skipNested skips an object or an array.
@@ -241,7 +251,9 @@ func skipNested(m []byte, at, depth int) int {
 			if at >= len(m) || m[at] != '"' {
 				return ^at
 			}
-			if at, _ = SkipString(m, at); at < 0 {
+			if end := StringStop(m, at+1); end < len(m) && m[end] == '"' { // no escapes
+				at = end + 1
+			} else if at, _ = SkipString(m, at); at < 0 {
 				return at
 			}
 			if at = SkipSpace(m, at); at >= len(m) || m[at] != ':' {
@@ -249,7 +261,12 @@ func skipNested(m []byte, at, depth int) int {
 			}
 			at = SkipSpace(m, at+1)
 		}
-		if at = SkipValue(m, at, depth+1); at < 0 {
+		if at < len(m) && m[at] == '"' && depth < maxDepth { // saves a call for the most common type
+			at, _ = SkipString(m, at)
+		} else {
+			at = SkipValue(m, at, depth+1)
+		}
+		if at < 0 {
 			return at
 		}
 		at = SkipSpace(m, at)

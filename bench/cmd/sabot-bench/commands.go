@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/kafka"
 	"github.com/sabot-stream/sabot/bench/merges"
 	"github.com/sabot-stream/sabot/bench/micro"
+	"github.com/sabot-stream/sabot/bench/nested"
 	"github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/bench/state"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
@@ -207,4 +208,20 @@ type queryCmd struct {
 
 func (c queryCmd) Run(ctx context.Context, w io.Writer) error {
 	return nexmark.RunMeasured(ctx, c.Query, w)
+}
+
+type nestedCmd struct {
+	nested.Options `embed:""`
+}
+
+func (c nestedCmd) Run(ctx context.Context, w io.Writer, self executable) error {
+	return nested.Bench(ctx, c.Options, self.command("unnest"), w)
+}
+
+type unnestCmd struct {
+	Request string `arg:"" help:"Paths of the job, as JSON."`
+}
+
+func (c unnestCmd) Run(ctx context.Context, w io.Writer) error {
+	return nested.RunMeasured(ctx, c.Request, w)
 }

@@ -22,6 +22,7 @@ type cli struct {
 	Compaction compactionCmd `cmd:"" help:"Simulate an hour of snapshots and compactions, and report space, write and read amplification."`
 	Kafka      kafkaCmd      `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`
 	Micro      microCmd      `cmd:"" help:"Measure the components of a job, each compared with a plain loop or map."`
+	Nested     nestedCmd     `cmd:"" help:"Measure a job over nested JSON, compared with DuckDB."`
 	Nexmark    nexmarkCmd    `cmd:"" help:"Measure the queries of the Nexmark benchmark, and check their results."`
 	Resume     resumeCmd     `cmd:"" help:"Measure the time from start to first output with a large state, and the cost of checkpoints."`
 	Setting    settingCmd    `cmd:"" name:"settings" help:"Measure the effect of the checkpoint interval, the partition count and TTLs."`
@@ -30,6 +31,7 @@ type cli struct {
 	Broker     brokerCmd     `cmd:"" hidden:"" help:"Run an in-memory Kafka broker until the standard input ends."`
 	Case       caseCmd       `cmd:"" hidden:"" help:"Run one measurement in this process."`
 	Query      queryCmd      `cmd:"" hidden:"" help:"Run one query of the Nexmark benchmark in this process."`
+	Unnest     unnestCmd     `cmd:"" hidden:"" help:"Run the job over nested JSON in this process."`
 	Job        jobCmd        `cmd:"" hidden:"" help:"Run a process of the measured job, in any role."`
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -219,5 +220,13 @@ func TestBenchNeedsAnEmptyBucket(t *testing.T) {
 		if err == nil || !strings.HasPrefix(string(out), "error: ") {
 			t.Errorf("sabot-bench %v: %v, want an error\n%s", args, err, out)
 		}
+	}
+}
+
+// The benchmark fails unless its results match DuckDB's.
+func TestBenchNested(t *testing.T) {
+	cmd := program("nested", "--events=500", "--runs=1", "--duckdb", servertest.DuckDB(t))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
 }
