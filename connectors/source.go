@@ -127,6 +127,9 @@ type Env struct {
 	SkipLost bool
 	// Lookup is set for Describe if the source is a lookup table, whose position is never stored.
 	Lookup bool
+	// Schemaless gives Describe the lowercase names of the columns and fields that the job reads
+	// only with JSON operators. An inferred struct would hide their members outside the sample.
+	Schemaless []string
 	// Published is set for Check if the run has already published rows to this sink, and will not
 	// rewrite them.
 	Published bool

@@ -199,6 +199,7 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 	out := map[string]sourceInfo{}
 	var errs []error
 	missing := 0 // errors of sources that have no input yet
+	env.Schemaless = r.plan.Schemaless()
 	was := &plan.Plan{}
 	if known != nil {
 		var err error

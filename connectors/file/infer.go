@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/infer"
 )
@@ -48,13 +49,14 @@ type sampleRange struct {
 }
 
 // infer returns a schema that can represent every sampled value.
-func (s Source) infer(ctx context.Context, files []*textFile) (*arrow.Schema, error) {
+func (s Source) infer(ctx context.Context, env connectors.Env, files []*textFile) (*arrow.Schema, error) {
 	for _, f := range files {
 		if err := s.inspectHeader(ctx, f, files[0]); err != nil {
 			return nil, err
 		}
 	}
 	columns := infer.New()
+	columns.Schemaless = env.Schemaless
 	for _, f := range files { // later files may have more columns
 		columns.Merge(infer.New(f.names...))
 	}

@@ -283,7 +283,7 @@ func (s Source) describeStream(
 		return nil, nil, err
 	}
 	if schema == nil {
-		if schema, err = s.infer(ctx, []*textFile{{path: path, format: f}}); err != nil {
+		if schema, err = s.infer(ctx, env, []*textFile{{path: path, format: f}}); err != nil {
 			return nil, nil, err
 		}
 		if env.Notice != nil {

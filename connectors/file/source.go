@@ -120,7 +120,7 @@ func (s Source) columnsOf(ctx context.Context, env connectors.Env, files []conne
 	}
 	if inferred == nil && len(textFiles) > 0 {
 		var err error
-		if inferred, err = s.infer(ctx, textFiles); err != nil {
+		if inferred, err = s.infer(ctx, env, textFiles); err != nil {
 			return nil, err
 		}
 		if env.Notice != nil {

@@ -9,7 +9,8 @@
 // # Reading
 //
 // Each partition of a [Source] is a split, and its position is "OFFSET/LEADER_EPOCH". The epoch
-// lets the broker detect log truncation (KIP-320). Positions live in checkpoints; the source never
+// lets the broker detect log truncation (KIP-320). Inside a record with several rows, "/ROWS" follows.
+// Positions live in checkpoints; the source never
 // joins a consumer group. One fetcher per process queues raw record batches (fetcher.go), and each
 // lane decodes its partitions straight into Arrow columns (reader.go).
 //

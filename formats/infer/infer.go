@@ -33,6 +33,9 @@ const (
 
 // Sample accumulates evidence about columns. It is not safe for concurrent use.
 type Sample struct {
+	// Schemaless lists lowercase names. Objects and arrays with these names are json, at any depth.
+	Schemaless []string
+
 	root   shape
 	shapes int
 	buf    []byte // scratch space for jsonNumber

@@ -3,6 +3,7 @@ package infer
 import (
 	"math/bits"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -130,6 +131,7 @@ func (s *Sample) merge(to, from *shape) {
 func (s *Sample) typeOf(c *shape) arrow.DataType {
 	switch {
 	case c.opaque():
+	case c.kinds&(objectKind|arrayKind) != 0 && slices.Contains(s.Schemaless, strings.ToLower(c.name)):
 	case c.kinds == arrayKind && c.element == nil:
 		return types.ListOf(types.JSON)
 	case c.kinds == arrayKind:

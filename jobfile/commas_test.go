@@ -1,0 +1,35 @@
+package jobfile_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/jobfile"
+)
+
+func TestNestedColumnsInFlowMappings(t *testing.T) {
+	const want = "struct(n int64, m map(string, int64), tags string[][])[]"
+	for _, declared := range []string{
+		want,
+		"[{n: int64, m: map(string, int64), tags: [[string]]}]",
+		"array<struct<n int64, m map<string, int64>, tags string[][]>>",
+	} {
+		p, err := jobfile.Parse("j.yaml", []byte(`
+job: j
+sources: {in: {file: {url: "in[12].json", columns: {a: `+declared+`, b: json}}}}
+operators: {s: {from: in, select: {b: b, x: a[1].n, y: a ->> 0, z: b ->> '$.c[0]'}}}
+sinks: {out: {from: s, stdout: {}}}`), nil).Plan()
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := p.Node("in").Impl.(file.Source)
+		if got := types.Name(s.Schema.Field(0).Type); got != want || s.URL != "in[12].json" {
+			t.Errorf("%s: type %s in %s", declared, got, s.URL)
+		}
+		if got := p.Schemaless(); !slices.Equal(got, []string{"b"}) {
+			t.Errorf("schemaless columns %q, want b", got)
+		}
+	}
+}
