@@ -28,15 +28,17 @@ func SkipSpace(m []byte, at int) int {
 	return at
 }
 
+// stops sets the top bit of each byte of w that is a quote or a backslash, using the zero-byte
+// test. False positives occur only above the first match.
+func stops(w uint64) uint64 {
+	const lowBits, highBits = 0x0101010101010101, 0x8080808080808080
+	return (((w ^ lowBits*'"') - lowBits) | ((w ^ lowBits*'\\') - lowBits)) &^ w & highBits
+}
+
 // StringStop returns the position of the next quote or backslash, or len(m).
 func StringStop(m []byte, at int) int {
-	const lowBits, highBits = 0x0101010101010101, 0x8080808080808080
 	for ; at+8 <= len(m); at += 8 {
-		w := binary.LittleEndian.Uint64(m[at:])
-		quote, backslash := w^(lowBits*'"'), w^(lowBits*'\\')
-		// The zero-byte test sets the top bit of each matching byte. False positives occur only
-		// above the first match.
-		if found := ((quote-lowBits)&^quote | (backslash-lowBits)&^backslash) & highBits; found != 0 {
+		if found := stops(binary.LittleEndian.Uint64(m[at : at+8 : at+8])); found != 0 {
 			return at + bits.TrailingZeros64(found)>>3
 		}
 	}
@@ -240,44 +242,45 @@ func skipWord(m []byte, at int, word string) int {
 	return ^at
 }
 
-// skipNested skips an object or an array.
+// skipNested skips an object or an array. Jobs that use few fields spend most of their time here,
+// so the loop handles names and strings without a call.
 func skipNested(m []byte, at, depth int) int {
 	object, closing := m[at] == '{', m[at]+2 // } or ]
 	if at = SkipSpace(m, at+1); at < len(m) && m[at] == closing {
 		return at + 1
 	}
-	for {
-		if object {
-			if at >= len(m) || m[at] != '"' {
-				return ^at
+	for name := object; ; {
+		if at < len(m) && m[at] == '"' && (name || depth < maxDepth) {
+			end := at + 1
+			for ; end+8 <= len(m); end += 8 {
+				if found := stops(binary.LittleEndian.Uint64(m[end : end+8 : end+8])); found != 0 {
+					end += bits.TrailingZeros64(found) >> 3
+					break
+				}
 			}
-			if end := StringStop(m, at+1); end < len(m) && m[end] == '"' { // no escapes
+			if end < len(m) && m[end] == '"' {
 				at = end + 1
-			} else if at, _ = SkipString(m, at); at < 0 {
+			} else if at, _ = SkipString(m, end-1); at < 0 { // an escape, or the end of the input
 				return at
 			}
-			if at = SkipSpace(m, at); at >= len(m) || m[at] != ':' {
-				return ^at
-			}
-			at = SkipSpace(m, at+1)
-		}
-		if at < len(m) && m[at] == '"' && depth < maxDepth { // saves a call for the most common type
-			at, _ = SkipString(m, at)
-		} else {
-			at = SkipValue(m, at, depth+1)
-		}
-		if at < 0 {
+		} else if name {
+			return ^at
+		} else if at = SkipValue(m, at, depth+1); at < 0 {
 			return at
 		}
-		at = SkipSpace(m, at)
-		switch {
-		case at < len(m) && m[at] == ',':
-			at = SkipSpace(m, at+1)
-		case at < len(m) && m[at] == closing:
+		switch at = SkipSpace(m, at); {
+		case at >= len(m):
+			return ^at
+		case name && m[at] == ':':
+			name = false
+		case !name && m[at] == ',':
+			name = object
+		case !name && m[at] == closing:
 			return at + 1
 		default:
 			return ^at
 		}
+		at = SkipSpace(m, at+1)
 	}
 }
 
