@@ -1,10 +1,6 @@
 package sabot
 
-import (
-	"slices"
-
-	"github.com/sabot-stream/sabot/plan"
-)
+import "github.com/sabot-stream/sabot/plan"
 
 // Aggregate computes running aggregates per key, like GROUP BY in SQL. The output has the key
 // columns followed by the aggregates. It is a changelog: when a key's result changes, the old row
@@ -12,48 +8,27 @@ import (
 //
 // The input may itself be a changelog. If all rows of a key are retracted, its result and state are
 // removed. The name identifies the operator's state across restarts.
-func (k *Keyed) Aggregate(name string, aggs ...Agg) *Stream {
-	out, n := k.stream.then(plan.KindAggregate, name, nil)
-	n.Aggregate = &plan.AggregateSpec{Aggs: out.job.aggregates(n, name, aggs)}
-	return out
-}
+func (k *Keyed) Aggregate(name string, aggs ...Agg) *Stream { return k.aggregate(name, aggs, false) }
 
-// aggregates validates a node's aggregates and assigns default names, such as sum_price.
-func (j *Job) aggregates(n *plan.Node, name string, aggs []Agg) []Agg {
-	aggs = slices.Clone(aggs) // the caller may reuse its slice
-	j.requireName(n, "Aggregate")
-	if len(aggs) == 0 {
-		j.problem(n.At, "%q has no aggregates", name)
-	}
-	names := map[string]bool{}
-	for i := range aggs {
-		a := &aggs[i]
-		if a.Column == "" && a.Func != plan.CountAgg {
-			j.problem(n.At, "the aggregate %s of %q has no column", a.Func, name)
-		}
-		if a.Name == "" {
-			a.Name = string(a.Func)
-			if a.Distinct {
-				a.Name += "_distinct"
-			}
-			if a.Column != "" {
-				a.Name += "_" + a.Column
-			}
-		}
-		if !(a.Quantile >= 0 && a.Quantile <= 1) {
-			j.problem(n.At, "the quantile %g of %q must be between 0 and 1; the median is 0.5", a.Quantile, name)
-		}
-		if names[a.Name] {
-			j.problem(n.At, "%q has two columns %q: rename one with .As(name)", name, a.Name)
-		}
-		names[a.Name] = true
-	}
-	return aggs
+func (k *Keyed) aggregate(name string, aggs []Agg, global bool) *Stream {
+	out, n := k.stream.then(plan.KindAggregate, name, nil)
+	list := out.job.aggregates(n, name, aggs)
+	n.Aggregate = &plan.AggregateSpec{Aggs: list.calls, Global: global}
+	return list.project(out)
 }
 
 // Agg is a call of an aggregate function. Use As to name its output column, and Where to filter its
 // input rows, like FILTER in SQL.
 type Agg = plan.Agg
+
+// Compute returns a result column that is an expression over aggregates. It must be named with As.
+//
+//	sabot.Compute(sabot.Sum("cents").Expr().Div(sabot.Sum("quantity").Expr())).As("mean")
+//
+// The expression may also read the key, the window bounds and, in [Keyed.Over], the current row.
+// Equal aggregates are computed once. If the expression fails, as in a division by zero, a final
+// result becomes a dead letter. A result that may still change is null for as long as it fails.
+func Compute(e Expr) Agg { return Agg{Result: &e, Name: e.Name} }
 
 // Count counts rows.
 func Count() Agg { return Agg{Func: plan.CountAgg} }
@@ -112,4 +87,56 @@ func ApproxDistinct(column string) Agg { return Agg{Func: plan.ApproxDistinctAgg
 // must be between 0 and 1; 0.5 is the median. NaN values are ignored.
 func Quantile(column string, q float64) Agg {
 	return Agg{Func: plan.QuantileAgg, Column: column, Quantile: q}
+}
+
+// StdDevPop returns the population standard deviation of the column as float64.
+func StdDevPop(column string) Agg { return Agg{Func: plan.StdDevPopAgg, Column: column} }
+
+// VarSamp returns the sample variance of the column as float64, or null for a single value.
+func VarSamp(column string) Agg { return Agg{Func: plan.VarSampAgg, Column: column} }
+
+// VarPop returns the population variance of the column as float64.
+func VarPop(column string) Agg { return Agg{Func: plan.VarPopAgg, Column: column} }
+
+// BoolAnd reports whether all non-null values of a bool column are true.
+func BoolAnd(column string) Agg { return Agg{Func: plan.BoolAndAgg, Column: column} }
+
+// BoolOr reports whether any value of a bool column is true.
+func BoolOr(column string) Agg { return Agg{Func: plan.BoolOrAgg, Column: column} }
+
+// PercentileCont returns the exact q-quantile of a numeric column as float64, interpolating between
+// neighboring values. Unlike [Quantile], it keeps all values, and accepts a changelog.
+func PercentileCont(column string, q float64) Agg {
+	return Agg{Func: plan.PercentileContAgg, Column: column, Quantile: q}
+}
+
+// PercentileDisc returns the smallest value of the column that a fraction q of the values do not
+// exceed. It keeps all values.
+func PercentileDisc(column string, q float64) Agg {
+	return Agg{Func: plan.PercentileDiscAgg, Column: column, Quantile: q}
+}
+
+// ArrayAgg returns the column's values as a list, including nulls. They are sorted by the given
+// order, then by event time and value. In [Keyed.Over], the default is the order of the frame. Set
+// Distinct in the result to remove duplicates.
+func ArrayAgg(column string, by ...Order) Agg {
+	a := Agg{Func: plan.ArrayAgg, Column: column}
+	for _, o := range by {
+		a.OrderBy = append(a.OrderBy, plan.Order(o))
+	}
+	return a
+}
+
+// JSONAgg is like ArrayAgg, but returns a column of type json.
+func JSONAgg(column string, by ...Order) Agg {
+	a := ArrayAgg(column, by...)
+	a.Func = plan.JSONAgg
+	return a
+}
+
+// StringAgg joins the column's non-null values with a separator, in the order of [ArrayAgg].
+func StringAgg(column, separator string, by ...Order) Agg {
+	a := ArrayAgg(column, by...)
+	a.Func, a.Separator = plan.StringAgg, separator
+	return a
 }

@@ -12,9 +12,7 @@ const globalKey = "_all"
 // Aggregate is [Keyed.Aggregate] over the whole stream. The result is a single, updating row. As in
 // SQL, the row exists even for empty input: counts are then 0, and sums are null.
 func (s *Stream) Aggregate(name string, aggs ...Agg) *Stream {
-	out := s.globalInputs(aggs).Aggregate(name, aggs...)
-	out.node.Aggregate.Global = true
-	return out.Select(resultsOf(out.node.Aggregate.Aggs)...)
+	return s.globalInputs(aggs).aggregate(name, aggs, true).Select(splitAggregates(aggs).columns()...)
 }
 
 // Top is [Keyed.Top] over the whole stream. It runs on a single lane.
@@ -24,7 +22,10 @@ func (s *Stream) Top(name string, n int, options ...TopOption) *Stream {
 
 // Over is [Keyed.Over] over the whole stream. It runs on a single lane.
 func (s *Stream) Over(name string, f Frame, aggs ...Agg) *Stream {
-	return s.global().Over(name, f, aggs...).Drop(globalKey)
+	keyed := s.global().Over(name, f, aggs...)
+	out := keyed.Drop(globalKey)
+	s.job.lateRows[out.node] = func() *Stream { return keyed.Late().Drop(globalKey) }
+	return out
 }
 
 func (s *Stream) global() *Keyed { return s.Add(Lit(0).As(globalKey)).KeyBy(globalKey) }
@@ -36,31 +37,25 @@ func (s *Stream) Window(w Window) *Windowed { return &Windowed{w: w, global: s} 
 func (w *Windowed) aggregateGlobal(name string, aggs []Agg) *Aggregated {
 	out := w.global.globalInputs(aggs).Window(w.w).Aggregate(name, aggs...)
 	columns := []Expr{Col("window_start"), Col("window_end")}
-	columns = append(columns, resultsOf(out.node.Window.Aggs)...)
+	columns = append(columns, splitAggregates(aggs).columns()...)
 	if w.w.spec.Lateness > 0 {
 		columns = append(columns, Col("pane"))
 	}
-	return &Aggregated{Stream: out.Select(columns...), windows: out.Stream}
+	results := out.Select(columns...)
+	out.job.lateRows[results.node] = out.Late
+	return &Aggregated{results}
 }
 
 // globalInputs projects the aggregates' input columns and keys them by globalKey.
 func (s *Stream) globalInputs(aggs []Agg) *Keyed {
 	var reads []string
-	for _, a := range aggs {
+	for _, a := range splitAggregates(aggs).calls {
 		reads = append(reads, a.Columns()...)
 	}
 	slices.Sort(reads)
 	columns := []Expr{Lit(0).As(globalKey)}
 	for _, c := range slices.Compact(reads) {
-		columns = append(columns, Col(c))
+		columns = append(columns, Expr{Op: plan.OpCol, Column: c, KeepName: true})
 	}
 	return s.Select(columns...).KeyBy(globalKey)
-}
-
-func resultsOf(aggs []plan.Agg) []Expr {
-	columns := make([]Expr, len(aggs))
-	for i, a := range aggs {
-		columns[i] = Col(a.Name)
-	}
-	return columns
 }

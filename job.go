@@ -29,12 +29,20 @@ type Job struct {
 	unnamed  map[plan.NodeKind]int
 	// automatic marks the nodes with generated names.
 	automatic map[*plan.Node]bool
+	// lateRows overrides Stream.Late for projections that are part of an operator.
+	lateRows map[*plan.Node]func() *Stream
 }
 
 // NewJob returns an empty job. Its name is the prefix of its objects in the bucket, and may
 // consist of lower-case letters, digits, '.', '_' and '-'.
 func NewJob(name string) *Job {
-	return &Job{name: name, at: caller(), unnamed: map[plan.NodeKind]int{}, automatic: map[*plan.Node]bool{}}
+	return &Job{
+		name:      name,
+		at:        caller(),
+		unnamed:   map[plan.NodeKind]int{},
+		automatic: map[*plan.Node]bool{},
+		lateRows:  map[*plan.Node]func() *Stream{},
+	}
 }
 
 // Name returns the job's name.

@@ -313,7 +313,7 @@ func TestJobCopiesSlices(t *testing.T) {
 	if got := p.Nodes[1].Key[0]; got != "k" {
 		t.Errorf("the key is %q, want %q", got, "k")
 	}
-	if got := p.Nodes[2].Window.Aggs[0]; got != (sabot.Agg{Func: plan.SumAgg, Column: "a", Name: "sum_a"}) {
+	if got := p.Nodes[2].Window.Aggs[0]; !reflect.DeepEqual(got, sabot.Agg{Func: plan.SumAgg, Column: "a", Name: "sum_a"}) {
 		t.Errorf("the aggregate is %+v, want the sum of a", got)
 	}
 }

@@ -147,9 +147,12 @@ func (k *Keyed) Union(others ...*Keyed) *Keyed {
 }
 
 // Late returns the side output of late rows of the operator that produces s: rows that missed all
-// their windows, or arrived behind the watermark at a process function with [InTimeOrder]. It has
-// the columns of the operator's input.
+// their windows, or arrived behind the watermark at [Keyed.Over] or at a process function with
+// [InTimeOrder]. It has the columns of the operator's input.
 func (s *Stream) Late() *Stream {
+	if late := s.job.lateRows[s.node]; late != nil {
+		return late()
+	}
 	out, _ := s.then(plan.KindLateRows, "", nil)
 	return out
 }

@@ -1,7 +1,6 @@
 package sabot
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -198,13 +197,7 @@ type Windowed struct {
 
 // Aggregated is a stream of window results. Its columns are the key columns, window_start and
 // window_end (timestamp[us]), the aggregates and, with [Window.Lateness], pane (int64).
-type Aggregated struct {
-	*Stream
-	windows *Stream // the window operator, if Stream is a projection of it
-}
-
-// Late returns the rows that missed all their windows. See [Stream.Late].
-func (a *Aggregated) Late() *Stream { return cmp.Or(a.windows, a.Stream).Late() }
+type Aggregated struct{ *Stream }
 
 // Aggregate computes aggregates per key and window, and emits them when the watermark reaches the
 // end of the window. The name identifies the operator's state.
@@ -218,7 +211,10 @@ func (w *Windowed) Aggregate(name string, aggs ...Agg) *Aggregated {
 	if why := w.w.check(); why != "" {
 		j.problem(n.At, "the windows of %q %s", name, why)
 	}
-	spec.Aggs = j.aggregates(n, name, aggs)
-	n.Window = &spec
-	return &Aggregated{Stream: out}
+	list := j.aggregates(n, name, aggs)
+	spec.Aggs, n.Window = list.calls, &spec
+	if spec.Lateness > 0 {
+		return &Aggregated{list.project(out, Col("pane").As("pane"))}
+	}
+	return &Aggregated{list.project(out)}
 }

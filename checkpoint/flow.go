@@ -8,14 +8,15 @@ import (
 // Feed identifies the origin of a stage's input: a keyed stage or, if Stage is 0, some sources.
 type Feed struct {
 	Stage   uint32
-	Inputs  []uint32 // the inputs of Stage from which the rows derive; empty: all
+	Inputs  []uint32  // the inputs of Stage from which the rows derive; empty: all
+	Delay   base.Time // by which operators of Stage hold the watermark back
 	Sources []string
 }
 
 // Watermark returns the feed's committed watermark, or false if its sources are idle without one.
 func (f Feed) Watermark(manifest *pb.Manifest) (watermark base.Time, ok bool) {
 	if f.Stage != 0 {
-		return StageWatermark(StageOf(manifest, f.Stage), f.Inputs...), true
+		return StageWatermark(StageOf(manifest, f.Stage), f.Inputs...).Delayed(f.Delay), true
 	}
 	sources := make([]*pb.Source, len(f.Sources))
 	for i, name := range f.Sources {

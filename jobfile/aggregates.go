@@ -1,8 +1,12 @@
 package jobfile
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -12,24 +16,81 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// aggregateFuncs lists the aggregates that take one column.
-var aggregateFuncs = map[string]func(string) plan.Agg{
-	"count":           sabot.CountOf,
-	"sum":             sabot.Sum,
-	"min":             sabot.Min,
-	"max":             sabot.Max,
-	"avg":             sabot.Avg,
-	"stddev":          sabot.StdDev,
-	"collect":         sabot.Collect,
-	"approx_distinct": sabot.ApproxDistinct,
-	"first":           sabot.First,
-	"last":            sabot.Last,
+// signature describes the arguments of an aggregate or window function.
+type signature struct {
+	params   []parameter
+	required int
+	usage    string // completes "NAME takes"
 }
 
-// rankedFuncs lists the aggregates that take a result column and an ordering column.
-var rankedFuncs = map[string]func(column, by string) plan.Agg{
-	"arg_min": sabot.ArgMin,
-	"arg_max": sabot.ArgMax,
+// parameter names the field of plan.Agg that an argument sets.
+type parameter uint8
+
+const (
+	valueParam parameter = iota
+	byParam
+	fractionParam
+	countParam
+	defaultParam
+	separatorParam
+)
+
+var (
+	noArguments = signature{usage: "no arguments"}
+	oneValue    = signature{[]parameter{valueParam}, 1, "one column or expression"}
+	valueAndBy  = signature{[]parameter{valueParam, byParam}, 2,
+		"two columns: the one to return, and the one that selects the row"}
+	valueAndFraction = signature{[]parameter{valueParam, fractionParam}, 2,
+		"a column and a number from 0 to 1: (ms, 0.99), or (0.99) within group (order by ms)"}
+	valueAndOffset = signature{[]parameter{valueParam, countParam, defaultParam}, 1,
+		"a column, and optionally a constant number of rows and a default: (price, 1, 0)"}
+)
+
+// signatures lists the aggregates and window functions of job files.
+var signatures = map[plan.AggFunc]signature{
+	plan.CountAgg:          {oneValue.params, 0, oneValue.usage},
+	plan.SumAgg:            oneValue,
+	plan.MinAgg:            oneValue,
+	plan.MaxAgg:            oneValue,
+	plan.AvgAgg:            oneValue,
+	plan.StdDevAgg:         oneValue,
+	plan.StdDevPopAgg:      oneValue,
+	plan.VarSampAgg:        oneValue,
+	plan.VarPopAgg:         oneValue,
+	plan.BoolAndAgg:        oneValue,
+	plan.BoolOrAgg:         oneValue,
+	plan.FirstAgg:          oneValue,
+	plan.LastAgg:           oneValue,
+	plan.ArgMinAgg:         valueAndBy,
+	plan.ArgMaxAgg:         valueAndBy,
+	plan.CollectAgg:        oneValue,
+	plan.ArrayAgg:          oneValue,
+	plan.JSONAgg:           oneValue,
+	plan.StringAgg:         {[]parameter{valueParam, separatorParam}, 2, "a column and a constant separator: (name, ', ')"},
+	plan.ApproxDistinctAgg: oneValue,
+	plan.QuantileAgg:       valueAndFraction,
+	plan.PercentileContAgg: valueAndFraction,
+	plan.PercentileDiscAgg: valueAndFraction,
+
+	plan.RowNumberFunc:   noArguments,
+	plan.RankFunc:        noArguments,
+	plan.DenseRankFunc:   noArguments,
+	plan.PercentRankFunc: noArguments,
+	plan.CumeDistFunc:    noArguments,
+	plan.NtileFunc:       {[]parameter{countParam}, 1, "a constant number of buckets"},
+	plan.LagFunc:         valueAndOffset,
+	plan.LeadFunc:        valueAndOffset,
+	plan.FirstValueFunc:  oneValue,
+	plan.LastValueFunc:   oneValue,
+	plan.NthValueFunc:    {[]parameter{valueParam, countParam}, 2, "a column and a constant row number: (price, 2)"},
+}
+
+// aggregateAliases maps other names that PostgreSQL has for the same functions.
+var aggregateAliases = map[string]plan.AggFunc{
+	"every":       plan.BoolAndAgg,
+	"json_agg":    plan.JSONAgg,
+	"stddev_samp": plan.StdDevAgg,
+	"variance":    plan.VarSampAgg,
 }
 
 // otherAggregates maps unsupported SQL aggregates to the replacement that the error suggests.
@@ -37,77 +98,164 @@ var otherAggregates = map[string]string{
 	"any_value":             "min(a)",
 	"approx_count_distinct": "approx_distinct(a)",
 	"approx_quantile":       "quantile(a, 0.99)",
-	"array_agg":             "collect(a)",
 	"count_if":              "count() where CONDITION",
 	"countif":               "count() where CONDITION",
-	"dense_rank":            "top with a rank",
-	"first_value":           "first(a)",
-	"group_concat":          "collect(a)",
-	"lag":                   "first(a) with over: {rows: 1}",
-	"last_value":            "last(a)",
-	"list":                  "collect(a)",
-	"listagg":               "collect(a)",
+	"group_concat":          "string_agg(a, ',')",
+	"list":                  "array_agg(a)",
+	"listagg":               "string_agg(a, ',')",
 	"max_by":                "arg_max(a, b)",
 	"mean":                  "avg(a)",
-	"median":                "quantile(a, 0.5)",
+	"median":                "quantile(a, 0.5), or percentile_cont(a, 0.5) for an exact result",
 	"min_by":                "arg_min(a, b)",
-	"percentile_cont":       "quantile(a, 0.99)",
-	"rank":                  "top with a rank",
-	"row_number":            "top with a rank",
-	"stddev_samp":           "stddev(a)",
-	"string_agg":            "collect(a)",
 }
 
+// aggregates parses the {name: expression} mapping of "aggregate".
 func (r *reader) aggregates(n *yaml.Node) (out aggregates) {
 	if n == nil {
 		return out
 	}
-	for _, e := range r.entries(n, "aggregate") {
-		c, err := parser.ParseAggregate(r.scalar(e.value, "an aggregate"))
+	l := &aggregateLowering{}
+	entries := r.entries(n, "aggregate")
+	for i, e := range entries {
+		a, err := l.result(r.scalar(e.value, "an aggregate"))
+		if err == nil && l.calls == 0 && i == len(entries)-1 {
+			err = fmt.Errorf("it calls no known aggregate: use one of %s",
+				strings.Trim(fmt.Sprint(slices.Sorted(maps.Keys(signatures))), "[]"))
+		}
 		if err != nil {
 			r.problem(e.value, "aggregate %q: %w", e.value.Value, err)
-			out.all = append(out.all, sabot.Count().As(e.key)) // a placeholder avoids follow-up errors
-			continue
-		}
-		a := r.aggregate(e.value, c)
-		if a.Distinct = c.Distinct; c.Where != nil {
-			a = a.Where(*c.Where)
+			a, l.calls = sabot.Count(), l.calls+1 // a placeholder avoids follow-up errors
 		}
 		out.all = append(out.all, a.As(e.key))
-		for _, x := range c.Computed {
-			if !slices.Contains(namesOf(out.computed), x.Name) {
-				out.computed = append(out.computed, x)
-			}
-		}
 	}
+	out.computed = l.computed
 	return out
 }
 
-// aggregate resolves a call, ignoring its filter. After an error it returns a placeholder, to avoid
-// follow-up errors.
-func (r *reader) aggregate(n *yaml.Node, c parser.Aggregate) plan.Agg {
-	one, two := aggregateFuncs[c.Name], rankedFuncs[c.Name]
-	switch {
-	case c.Name == "quantile" && len(c.Args) == 1 && len(c.Numbers) == 1:
-		return sabot.Quantile(c.Args[0], c.Numbers[0])
-	case c.Name == "quantile":
-		r.problem(n, "quantile takes a column and a number from 0 to 1, as in quantile(ms, 0.99)")
-	case otherAggregates[c.Name] != "":
-		r.problem(n, "unknown aggregate %q: use %s", c.Name, otherAggregates[c.Name])
-	case one == nil && two == nil:
-		names := slices.Sorted(maps.Keys(aggregateFuncs))
-		names = append(append(names, slices.Sorted(maps.Keys(rankedFuncs))...), "quantile")
-		r.problem(n, "unknown aggregate %q: use one of %s", c.Name, strings.Join(names, ", "))
-	case c.Name == "count" && len(c.Args) == 0 && !c.Distinct:
-		return sabot.Count()
-	case two != nil && (len(c.Args) != 2 || len(c.Numbers) > 0):
-		r.problem(n, "%s takes two columns: the one to return, and the one that selects the row", c.Name)
-	case two != nil:
-		return two(c.Args[0], c.Args[1])
-	case len(c.Args) != 1 || len(c.Numbers) > 0:
-		r.problem(n, "%s takes one column", c.Name)
-	default:
-		return one(c.Args[0])
+// aggregateLowering translates the result columns of one operator.
+type aggregateLowering struct {
+	computed []plan.Expr // arguments that are not columns, named by their source text
+	calls    int
+
+	inner, outer parser.Lowering // for the current column, inside and outside of aggregates
+}
+
+func (l *aggregateLowering) result(source string) (plan.Agg, error) {
+	tree, err := parser.ParseAggregate(source)
+	if err != nil {
+		return plan.Agg{}, err
 	}
-	return sabot.Count()
+	l.outer = parser.Lowering{Source: source, Intercept: l.intercept}
+	l.inner = parser.Lowering{Source: source, Intercept: refuseNested}
+	e, err := l.outer.Lower(tree)
+	if e.Agg != nil {
+		return *e.Agg, err
+	}
+	return sabot.Compute(e), err
+}
+
+func functionOf(c *parser.Call) (f plan.AggFunc, known bool) {
+	f = cmp.Or(aggregateAliases[c.Name], plan.AggFunc(c.Name))
+	_, known = signatures[f]
+	return f, known
+}
+
+func refuseNested(c *parser.Call) (e plan.Expr, replaced bool, err error) {
+	if _, known := functionOf(c); known {
+		err = fmt.Errorf("%s cannot be inside another aggregate: compute it in an operator before this one", c.Name)
+	}
+	return e, false, err
+}
+
+// intercept lowers a call if it is an aggregate or a window function.
+func (l *aggregateLowering) intercept(c *parser.Call) (e plan.Expr, replaced bool, err error) {
+	f, known := functionOf(c)
+	switch {
+	case otherAggregates[c.Name] != "":
+		return e, false, fmt.Errorf("unknown aggregate %q: use %s", c.Name, otherAggregates[c.Name])
+	case !known:
+		return e, false, nil
+	case c.Over != nil:
+		return e, false, errors.New("the window belongs to the operator: replace the OVER clause with " +
+			"key_by: [COLUMN] and over: {by: [COLUMN], rows: [2 preceding, current row]}")
+	}
+	l.calls++
+	a, err := l.call(f, c)
+	return a.Expr(), true, err
+}
+
+// errUsage stands for the usage message of the function at hand.
+var errUsage = errors.New("invalid arguments")
+
+func (l *aggregateLowering) call(f plan.AggFunc, c *parser.Call) (a plan.Agg, err error) {
+	a, s, args, order := plan.Agg{Func: f, Distinct: c.Distinct}, signatures[f], c.Args, c.OrderBy
+	if f == plan.LagFunc || f == plan.LeadFunc {
+		a.N = 1
+	}
+	// WITHIN GROUP supplies the value of a percentile, and possibly reverses its order.
+	if len(c.WithinGroup) == 1 && slices.Contains(s.params, fractionParam) {
+		if args = append([]parser.Expr{c.WithinGroup[0].Expr}, args...); c.WithinGroup[0].Descending {
+			order = c.WithinGroup
+		}
+	} else if c.WithinGroup != nil {
+		err = errUsage
+	}
+	if len(args) < s.required || len(args) > len(s.params) {
+		err = errUsage
+	}
+	for i := 0; err == nil && i < len(args); i++ {
+		err = l.argument(&a, s.params[i], args[i])
+	}
+	for i := 0; err == nil && i < len(order); i++ {
+		a.OrderBy = append(a.OrderBy, plan.Order{Descending: order[i].Descending, NullsFirst: order[i].NullsFirst})
+		a.OrderBy[i].Column, err = l.column(order[i].Expr)
+	}
+	if err == nil && c.Filter != nil {
+		a.Filter = &plan.Expr{}
+		*a.Filter, err = l.inner.Lower(c.Filter)
+	}
+	if errors.Is(err, errUsage) {
+		err = fmt.Errorf("%s takes %s", c.Name, s.usage)
+	}
+	return a, err
+}
+
+func (l *aggregateLowering) argument(a *plan.Agg, p parameter, arg parser.Expr) (err error) {
+	switch text := arg.Pos().In(l.inner.Source); p {
+	case valueParam:
+		a.Column, err = l.column(arg)
+	case byParam:
+		a.By, err = l.column(arg)
+	case defaultParam:
+		a.Default = &plan.Expr{}
+		*a.Default, err = l.outer.Lower(arg)
+	case fractionParam:
+		if a.Quantile, err = strconv.ParseFloat(text, 64); err != nil {
+			return errUsage
+		}
+	case countParam:
+		if a.N, err = strconv.Atoi(text); err != nil {
+			return errUsage
+		}
+	case separatorParam:
+		separator, ok := arg.(*parser.Literal)
+		if !ok || separator.Kind != parser.StringLiteral {
+			return errUsage
+		}
+		a.Separator = separator.Text
+	}
+	return err
+}
+
+// column returns the name of the column that holds an argument.
+func (l *aggregateLowering) column(arg parser.Expr) (string, error) {
+	e, err := l.inner.Lower(arg)
+	if err != nil || e.Op == plan.OpCol {
+		return e.Column, err
+	}
+	name := arg.Pos().In(l.inner.Source)
+	if !slices.Contains(namesOf(l.computed), name) {
+		l.computed = append(l.computed, e.As(name))
+	}
+	return name, nil
 }

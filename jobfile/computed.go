@@ -39,9 +39,9 @@ func namesOf(columns []plan.Expr) []string {
 	return names
 }
 
-// lateRows is a window's side output of late rows.
+// lateRows is an operator's side output of late rows.
 type lateRows struct {
-	of   *sabot.Aggregated
+	of   *sabot.Stream
 	aggs aggregates
 }
 

@@ -195,7 +195,6 @@ func TestMistakesNameTheirLine(t *testing.T) {
 	for _, f := range []string{
 		"{join: [a, b], on: k}",
 		"{from: a, key_by: k, aggregate: {n: mode(v)}}",
-		"{from: a, key_by: k, aggregate: {n: sum(v) + 1}}",
 		"{from: a, key_by: k, over: {rows: 1}}",
 	} {
 		text := head + "operators:\n  f: " + f + "\n  g: {from: f, filter: v}\nsinks:\n  s: {from: g, stdout: {}}"

@@ -114,7 +114,7 @@ func (r *reader) operator(e entry) {
 		return
 	}
 	w := k.Window(r.window(window)).Aggregate(e.key, aggs.all...)
-	s, stage, r.late[e.key] = w.Stream, e.key, lateRows{w, aggs}
+	s, stage, r.late[e.key] = w.Stream, e.key, lateRows{w.Stream, aggs}
 }
 
 // keyColumns parses key_by: a list of names, or {name: expression} for computed columns.
@@ -138,7 +138,7 @@ func (r *reader) globalAggregate(s *sabot.Stream, name string, window *yaml.Node
 		return s.Aggregate(name, aggs.all...)
 	}
 	w := s.Window(r.window(window)).Aggregate(name, aggs.all...)
-	r.late[name] = lateRows{w, aggs}
+	r.late[name] = lateRows{w.Stream, aggs}
 	return w.Stream
 }
 

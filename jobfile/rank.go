@@ -52,7 +52,9 @@ func (r *reader) topOrOver(rows ordered, name string, how entry, aggs aggregates
 	if how.key == "top" {
 		return r.top(rows, name, how.value)
 	}
-	return aggs.dropFrom(rows.Over(name, r.frame(how.value), aggs.all...))
+	s := rows.Over(name, r.frame(how.value), aggs.all...)
+	r.late[name] = lateRows{s, aggs}
+	return aggs.dropFrom(s)
 }
 
 // keyedRank adds a keyed top, dedupe or over operator.
@@ -104,32 +106,6 @@ func (r *reader) top(of ordered, name string, n *yaml.Node) *sabot.Stream {
 		rows = 1
 	}
 	return of.Top(name, rows, opts...)
-}
-
-// frame parses the window frame of "over".
-func (r *reader) frame(n *yaml.Node) sabot.Frame {
-	f := sabot.AllBefore()
-	es := r.entries(n, "over", "rows", "range", "by")
-	for _, e := range es {
-		switch e.key {
-		case "rows":
-			rows, err := strconv.Atoi(r.scalar(e.value, "rows"))
-			if err != nil || rows < 1 {
-				r.problem(e.value, "rows must be the number of rows before the current one, at least 1")
-				break
-			}
-			f = sabot.RowsBefore(rows)
-		case "range":
-			f = sabot.TimeBefore(r.duration(e.value))
-		}
-	}
-	if find(es, "rows") != nil && find(es, "range") != nil {
-		r.problem(n, "over can have either rows or a range")
-	}
-	if by := find(es, "by"); by != nil {
-		f = f.By(r.orders(by)...)
-	}
-	return f
 }
 
 // orders parses sort keys such as "amount desc".

@@ -19,7 +19,7 @@ func (r *reader) sink(e entry) {
 		from := r.scalar(find(es, "from"), "from")
 		w, ok := r.late[from]
 		if !ok {
-			r.problem(n, "%q is not a window, so it has no late rows", from)
+			r.problem(n, "%q is not a window or an over, so it has no late rows", from)
 			return
 		}
 		in = w.stream()

@@ -20,9 +20,22 @@ const (
 	ApproxDistinctAgg AggFunc = "approx_distinct" // approximate number of distinct values
 	CustomAgg         AggFunc = "custom"          // computed by Go code
 	QuantileAgg       AggFunc = "quantile"
+
+	StdDevPopAgg      AggFunc = "stddev_pop"
+	VarSampAgg        AggFunc = "var_samp"
+	VarPopAgg         AggFunc = "var_pop"
+	BoolAndAgg        AggFunc = "bool_and"
+	BoolOrAgg         AggFunc = "bool_or"
+	PercentileContAgg AggFunc = "percentile_cont" // exact, interpolated; float64
+	PercentileDiscAgg AggFunc = "percentile_disc" // exact; one of the values
+	ArrayAgg          AggFunc = "array_agg"       // a list, including nulls
+
+	// The job builder rewrites these to expressions over ArrayAgg.
+	StringAgg AggFunc = "string_agg"
+	JSONAgg   AggFunc = "jsonb_agg"
 )
 
-// Agg is one aggregate of rows with the same key.
+// Agg is one aggregate or window function over rows with the same key.
 type Agg struct {
 	Func     AggFunc `json:"func"`
 	Column   string  `json:"column,omitempty"`   // empty: count of rows
@@ -32,6 +45,13 @@ type Agg struct {
 	Filter   *Expr   `json:"where,omitempty"`    // only rows for which it is true count; nil: all
 	Shape    string  `json:"shape,omitempty"`    // type of a custom accumulator
 	Name     string  `json:"name"`               // output column
+	OrderBy  []Order `json:"order_by,omitempty"` // of array_agg and percentiles
+	N        int     `json:"n,omitempty"`        // of lag, lead, nth_value and ntile
+
+	// The job builder moves these to a projection, so plans never have them.
+	Result    *Expr  `json:"-"` // an expression over other aggregates, instead of Func
+	Default   *Expr  `json:"-"` // see Or
+	Separator string `json:"-"` // of string_agg
 
 	Impl   any    `json:"-"` // custom function; nil if the plan was read from a checkpoint
 	Layout string `json:"-"` // the Go type behind Shape, for Plan.Layouts
@@ -40,6 +60,20 @@ type Agg struct {
 // As names the aggregate's output column.
 func (a Agg) As(name string) Agg {
 	a.Name = name
+	return a
+}
+
+// Expr returns the result of the aggregate as an operand. It is valid only in Result and Default.
+func (a Agg) Expr() Expr { return Expr{Op: OpAggregate, Agg: &a} }
+
+// OpAggregate is the operation of Agg.Expr.
+const OpAggregate ExprOp = "aggregate"
+
+// Or sets a default, which is an Expr or a Go value as for Lit. Lag and lead return it if the other
+// row does not exist, and all other functions return it in place of null.
+func (a Agg) Or(v any) Agg {
+	e := operand(v)
+	a.Default = &e
 	return a
 }
 
@@ -62,6 +96,9 @@ func (a Agg) Columns() (out []string) {
 	}
 	if a.By != "" {
 		out = append(out, a.By)
+	}
+	for _, o := range a.OrderBy {
+		out = append(out, o.Column)
 	}
 	if a.Filter != nil {
 		out = append(out, a.Filter.Columns()...)

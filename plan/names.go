@@ -106,6 +106,7 @@ func (r *References) aggregates(aggs *[]Agg) {
 	for _, a := range detachAll(aggs) {
 		r.optional(&a.Filter)
 		r.Columns = append(r.Columns, &a.Column, &a.By)
+		r.Orders = append(r.Orders, detachAll(&a.OrderBy)...)
 	}
 }
 

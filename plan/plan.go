@@ -104,7 +104,7 @@ func (n *Node) aggregates() []Agg {
 	case n.Aggregate != nil:
 		return n.Aggregate.Aggs
 	}
-	return nil // Over stores no accumulators
+	return nil // views do not show the accumulators of Over
 }
 
 // NodeKind is the kind of an operator. It determines which of Node's specs is set.
@@ -125,7 +125,7 @@ const (
 	KindProcess  NodeKind = "process"      // Process: a process function
 	KindSink     NodeKind = "sink"         // Sink: a committed sink
 	KindSinkNow  NodeKind = "immediate"    // Sink: an immediate sink
-	KindLateRows NodeKind = "late"         // the late rows of its input: a window, or a process function in time order
+	KindLateRows NodeKind = "late"         // the late rows of its input: a window, over, or a process function in time order
 
 	KindUnnest    NodeKind = "unnest"     // Unnest: one row per element of a list
 	KindEventTime NodeKind = "event-time" // Time: assigns the event time
@@ -185,6 +185,9 @@ type UnnestSpec struct {
 // OthersSpec describes the columns that a project node does not compute.
 type OthersSpec struct {
 	Without []string `json:"without,omitempty"` // columns to drop
+	// Results marks a projection of expressions over aggregates. Its columns follow all others. Over
+	// a changelog, an expression that fails is null, because the row may be an intermediate result.
+	Results bool `json:"results,omitempty"`
 }
 
 // FuncSpec describes a Go function.
@@ -312,8 +315,11 @@ type Expr struct {
 	Part   string        `json:"part,omitempty"`   // OpExtract: see Extract
 	Func   string        `json:"func,omitempty"`   // OpCall: the function's name
 	Name   string        `json:"name,omitempty"`   // output name in a projection
-	Try    bool          `json:"try,omitempty"`    // OpCast: a value that cannot be converted becomes null
-	Path   []Identifier  `json:"-"`                // OpCol: the parts of Column if any is quoted; nil after binding
+	Agg    *Agg          `json:"-"`                // OpAggregate
+	// KeepName stops the planner from naming a selected path after its last field.
+	KeepName bool         `json:"-"`
+	Try      bool         `json:"try,omitempty"` // OpCast: a value that cannot be converted becomes null
+	Path     []Identifier `json:"-"`             // OpCol: the parts of Column if any is quoted; nil after binding
 }
 
 // AnyDecimal is the Type of a cast to a decimal without a declared scale. The result keeps the

@@ -10,7 +10,7 @@ const (
 	KindLookup    NodeKind = "lookup"    // Lookup: join with an external table
 	KindAggregate NodeKind = "aggregate" // Aggregate: grouped aggregation without windows
 	KindTop       NodeKind = "top"       // Top: the first rows of each key in an order
-	KindOver      NodeKind = "over"      // Over: aggregates over the preceding rows
+	KindOver      NodeKind = "over"      // Over: window functions and aggregates over frames
 	KindChanges   NodeKind = "changes"   // Changes: a changelog as rows that describe its changes
 	KindFinal     NodeKind = "final"     // the rows that remain of a changelog at the end of input
 
@@ -80,14 +80,6 @@ type AggregateSpec struct {
 	// Global states that the key is the int64 constant 0, and that its result exists even without rows.
 	// It does not affect the format of the state, so checkpoints and fingerprints leave it out.
 	Global bool `json:"-"`
-}
-
-// OverSpec adds aggregates over the rows of the same key up to each row.
-type OverSpec struct {
-	By    []Order       `json:"by,omitempty"`    // as in TopSpec
-	Rows  int           `json:"rows,omitempty"`  // preceding rows; 0: all
-	Range time.Duration `json:"range,omitempty"` // only rows that are earlier by at most this; 0: all
-	Aggs  []Agg         `json:"aggs"`
 }
 
 // ChangesSpec describes the conversion of a changelog to change events.

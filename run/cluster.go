@@ -409,7 +409,7 @@ func (k *clusterWorker) ensureWorker(ctx context.Context, manifest *pb.Manifest)
 	if err != nil {
 		return err
 	}
-	graph, err := planner.Bind(withTables(k.plan, was), schemas, k.opt.DisableRules...)
+	graph, err := planner.Bind(withTables(k.plan, was).KeepChangelogs(was), schemas, k.opt.DisableRules...)
 	if err == nil && (!graph.Matches(manifest) || graph.ChangedMeanings(was) != nil) {
 		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("the graph of worker %q differs from the committed one: "+
 			"start it with the same program and parameters as the coordinator", k.name))

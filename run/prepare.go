@@ -236,6 +236,7 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 		out[n.Name] = sourceInfo{connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), splits}
 	}
 	env.Known = nil
+	r.plan = r.plan.KeepChangelogs(was)
 	errs = append(errs, r.describeTables(ctx, env, was)...)
 	if len(errs) > 0 && ctx.Err() != nil { // interrupted while waiting for a source
 		return nil, context.Cause(ctx)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -22,6 +23,11 @@ func (r *jobProcess) warnUnbounded(graph *planner.Graph) {
 		}
 		for _, in := range n.Spec.Inputs {
 			unbounded[i] = cmp.Or(unbounded[i], unbounded[in])
+		}
+		if n.Out.Delay == base.EndOfTime && unbounded[i] != "" {
+			r.opt.Notice(fmt.Sprintf("Warning: the last row of each key waits in %q for the next row, and windows after it "+
+				"wait for the end of the input, but %s. To limit the wait, add lookahead: 1h to over (Lookahead in Go).",
+				n.Spec.Name, unbounded[i]))
 		}
 		if n.Spec.Kind == plan.KindFinal && n.In[0].Changelog && unbounded[i] != "" {
 			r.opt.Notice(fmt.Sprintf("Warning: the rows of %q are emitted only when the input ends, but %s. "+

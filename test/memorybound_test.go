@@ -33,7 +33,8 @@ func TestMemoryBound(t *testing.T) {
 		{"sessions", keyed + "window: {session: 24h}, " + count, "", million, million / 2, million / 2, ",2", false},
 		{"timers", keyed + "window: {count: 5}, " + count, "", million, million, million, ",1", false},
 		{"final", keyed + count, ", final: true", million / 2, million / 2, million / 2, ",1", false},
-		{"over", keyed + "over: {rows: 1}, " + count, changes, 800_000, 10, 800_000 - 10, ",2", false},
+		{"append-only over", keyed + "over: {rows: 1}, " + count, "", million, million / 2, million / 2, ",2", false},
+		{"over", keyed + "over: {rows: 1, changelog: true}, " + count, changes, 800_000, 10, 800_000 - 10, ",2", false},
 		{"distinct", keyed + distinct, changes, million, 1, 1, ",1000000", false},
 		{"distinct in a window", keyed + day + distinct, "", million, 1, 1, ",1000000", true},
 	} {

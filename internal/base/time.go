@@ -33,3 +33,15 @@ func TimeOf(t time.Time) Time {
 
 // UTC returns t as a time.Time in UTC.
 func (t Time) UTC() time.Time { return time.UnixMicro(int64(t)).UTC() }
+
+// Delayed returns the watermark t, held back by d >= 0. The end of time is never held back, and a
+// delay of EndOfTime holds back everything else.
+func (t Time) Delayed(d Time) Time {
+	switch {
+	case t == EndOfTime:
+		return t
+	case d == EndOfTime || t < NoTime+d:
+		return NoTime
+	}
+	return t - d
+}

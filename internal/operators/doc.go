@@ -5,7 +5,8 @@
 //	groupagg    hash aggregation
 //	window      windowed aggregation
 //	join        stream, as-of and lookup joins
-//	rank        top-N, deduplication, OVER
+//	rank        top-N, deduplication
+//	over        window functions
 //	changelog   conversions between retraction, upsert and append-only streams
 //	process     keyed process functions
 //

@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/groupagg"
 	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/over"
 	"github.com/sabot-stream/sabot/internal/operators/process"
 	"github.com/sabot-stream/sabot/internal/operators/rank"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
@@ -38,7 +39,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindSink:      changelog.SinkKind{},
 	plan.KindSinkNow:   changelog.SinkKind{},
 	plan.KindJoin:      join.Kind{},
-	plan.KindOver:      rank.OverKind{},
+	plan.KindOver:      over.Kind{},
 	plan.KindTop:       rank.TopKind{},
 	plan.KindAsOf:      join.AsOfKind{},
 	plan.KindLookup:    join.LookupKind{},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/window"
@@ -115,6 +116,17 @@ func (g *Graph) NeedsSingleGroup() bool {
 
 func (n *Node) feedsTransactionalSink() bool {
 	return connectors.IsTransactional(n.Spec.Impl) || slices.ContainsFunc(n.Consumers, (*Node).feedsTransactionalSink)
+}
+
+// WatermarkDelay returns the time by which the watermark at the input of n trails the watermark of
+// its stage.
+func (g *Graph) WatermarkDelay(n *Node) (delay base.Time) {
+	for _, id := range n.Spec.Inputs {
+		if in := g.Nodes[id]; !in.Shuffles() && !n.Out.Late {
+			delay = max(delay, in.Out.Delay, g.WatermarkDelay(in))
+		}
+	}
+	return delay
 }
 
 // Tables returns the tables of keyed state of all operators.

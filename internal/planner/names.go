@@ -153,7 +153,7 @@ func (s scope) resolveExprs(exprs []*plan.Expr) error {
 	var bad []error
 	for _, e := range exprs {
 		out, err := s.resolve(*e)
-		if e.Op == plan.OpCol && out.Op != plan.OpCol && (e.Name == "" || e.Name == e.Column) {
+		if e.Op == plan.OpCol && out.Op != plan.OpCol && !e.KeepName && (e.Name == "" || e.Name == e.Column) {
 			if out.Name = leafName(out); taken[strings.ToLower(out.Name)] > 1 {
 				out.Name = e.Column
 			}

@@ -91,16 +91,19 @@ func usesOf(n *Node) (c comparisons) {
 	for _, a := range aggs {
 		c.expr(a.Filter)
 		c.ordered = append(c.ordered, a.By)
+		for _, o := range a.OrderBy {
+			c.ordered = append(c.ordered, o.Column)
+		}
 		// An aggregate that returns one of its input values passes the textual type on. Any other
 		// gets an empty expression, so that it is not mistaken for an input column with the same
 		// name.
 		result := plan.Expr{Name: a.Name}
 		switch {
-		case a.Func == plan.MinAgg || a.Func == plan.MaxAgg:
+		case a.Func == plan.MinAgg || a.Func == plan.MaxAgg || a.Func == plan.PercentileDiscAgg:
 			c.ordered = append(c.ordered, a.Column)
 		case a.Distinct || a.Func == plan.ApproxDistinctAgg:
 			c.equated = append(c.equated, a.Column)
-		case a.By != "" || a.Func == plan.FirstAgg || a.Func == plan.LastAgg:
+		case a.By != "" || a.Func == plan.FirstAgg || a.Func == plan.LastAgg || a.Func.IsNavigation():
 			result = plan.Col(a.Column).As(a.Name)
 		}
 		c.selected = append(c.selected, result)

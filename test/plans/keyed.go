@@ -57,7 +57,9 @@ func (b *builder) aggregates(x relation, over string) (aggs []sabot.Agg, cols []
 		c := pick(b, x.of(exact...))
 		result := c.kind
 		a, s, filter := sabot.Count(), "count(*)", "true"
-		switch n := b.r.IntN(12); {
+		switch n := b.r.IntN(13); {
+		case n == 12:
+			a, s = sabot.PercentileDisc(c.name, 0.5), "quantile_disc("+c.name+", 0.5)"
 		case n == 0:
 			a, s, result = sabot.CountOf(c.name), "count("+c.name+")", intKind
 		case n == 1:
@@ -276,39 +278,6 @@ func (b *builder) dedupe(x relation, _ int) (relation, bool) {
 	}
 	out.sql = b.query("select * exclude (next_) from (select *, lead(t_) over (partition by %s order by t_) as next_ from %s) "+
 		"where (next_ is null or next_ - t_ > %s) and %s", by, x.sql, limit, out.passed())
-	return out, true
-}
-
-func (b *builder) over(x relation, _ int) (relation, bool) {
-	if len(x.of(exact...)) == 0 {
-		return x, false
-	}
-	key := b.keyOrNone(x)
-	var frame sabot.Frame
-	var order, rows string
-	switch n := b.r.IntN(4); {
-	case n == 0 && x.clock():
-		d := 1 + b.r.Int64N(9)
-		frame, order = sabot.TimeBefore(time.Duration(d)*time.Second), "t_"
-		rows = fmt.Sprintf("range between %d preceding and current row", d*second)
-	case n < 2:
-		frame, rows = sabot.AllBefore(), "rows between unbounded preceding and current row"
-	default:
-		frame, rows = sabot.RowsBefore(n), fmt.Sprintf("rows between %d preceding and current row", n)
-	}
-	if order == "" {
-		by, sql := b.order(x, true)
-		if order = sql; x.clock() {
-			order += ", t_"
-		}
-		frame = frame.By(by...)
-	}
-	of, partition := x.by(key)
-	aggs, cols, sql := b.aggregates(x, fmt.Sprintf(" over (%s order by %s %s)", partition, order, rows))
-	out := b.chosen(x, nil).placedBy(key)
-	out.stream = of.Over(b.name("over"), frame, aggs...)
-	out.sql = b.query("select * replace (null::bigint as t_), %s from %s", strings.Join(sql, ", "), x.sql)
-	out.cols = append(out.cols, cols...)
 	return out, true
 }
 

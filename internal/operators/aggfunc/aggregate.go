@@ -83,7 +83,7 @@ type Context struct {
 	InWindow  bool // slots are append-only windows, rather than groups
 	Changelog bool // rows may be retracted
 	Timed     bool // the rows have an event time
-	InFrames  bool // the windows are OVER frames, each aggregated in a single update
+	InFrames  bool // the windows are OVER frames; with Changelog, rows leave in the order of entry
 }
 
 // InWindows is the Context of event-time windows.
@@ -100,6 +100,8 @@ type function struct {
 	appendOnly bool // cannot process retractions
 	byTime     bool // orders rows by event time, and therefore requires one
 	greatest   bool // selects the last row in its order rather than the first
+	rounds     bool // see Rounds
+	compares   bool // the result depends on the order of the argument's type
 	list       bool // the result grows with the input, so emitting it must reserve memory
 }
 

@@ -20,14 +20,15 @@ func newDistinct(c call) (aggregate, error) {
 		return nil, err
 	}
 	c.Timed = false // a distinct value has no single event time
-	if c.InWindow && !c.InFrames {
+	// A frame that only grows sorts its floats like a window, so that both round alike.
+	inFrames := c.InFrames && (c.Changelog || !c.rounding())
+	if c.InWindow && !inFrames {
 		c.in, c.col = arrow.NewSchema(keys.Fields, nil), 0
 	}
 	inner, err := c.build(c)
 	switch {
-	case c.InFrames:
-		_, counts := inner.(*count)
-		return &distinctInFrames{aggregate: inner, keys: keys, ordered: !counts}, err
+	case inFrames:
+		return &distinctInFrames{inner: inner, keys: keys}, err
 	case c.InWindow:
 		return &objectAgg{f: &distinctInWindow{KeyEncoder: keys, inner: inner, schema: c.in}}, err
 	}

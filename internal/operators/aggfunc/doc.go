@@ -26,6 +26,7 @@
 //   - A slot of zeros and nulls is an empty accumulator.
 //   - A row counts in all aggregates of a List or in none. Checked aggregates therefore run first,
 //     and are reverted on overflow.
+//     Frames have no checked aggregates; see wideSum.
 //   - Accumulator names, types and encodings are a storage format. Changing them keeps existing
 //     jobs from resuming.
 package aggfunc

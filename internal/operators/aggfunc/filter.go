@@ -44,9 +44,9 @@ func (g *List) filterFor(e *plan.Expr, in *arrow.Schema) (*filter, error) {
 	return c, nil
 }
 
-// evaluateFilters evaluates all filters on b. Rows for which evaluation fails become dead letters
+// EvaluateFilters evaluates all filters on b. Rows for which evaluation fails become dead letters
 // and are deselected. Ownership is as for Bind.
-func (g *List) evaluateFilters(b *batch.Batch, out operator.Collector) (*batch.Batch, error) {
+func (g *List) EvaluateFilters(b *batch.Batch, out operator.Collector) (*batch.Batch, error) {
 	var bad []int32
 	for _, c := range g.filters {
 		var err error

@@ -1,80 +1,216 @@
 package aggfunc
 
 import (
-	"bytes"
-	"cmp"
+	"maps"
+	"math/bits"
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
+
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
 )
 
-// distinctInFrames implements DISTINCT over OVER frames, without state. It ranks the batch's values
-// once, and passes the first row of each rank in each frame to the inner aggregate. A batch must
-// have a single update, in which the rows of each frame are contiguous.
+// Removable reports whether an aggregate can remove the rows that leave a sliding frame.
+func Removable(a plan.Agg) bool {
+	if custom, ok := a.Impl.(udf.AggregateFunc); ok {
+		return custom.Removes()
+	}
+	return !functions[a.Func].appendOnly
+}
+
+// Rounds reports whether the last digits of a result may depend on the order of operations.
+func Rounds(a plan.Agg, in *arrow.Schema) bool {
+	return a.Column != "" && call{Agg: a, function: functions[a.Func], in: in, col: in.FieldIndices(a.Column)[0]}.rounding()
+}
+
+func (c call) rounding() bool {
+	return c.rounds || (c.Func == plan.SumAgg || c.Func == plan.AvgAgg) && types.LayoutOf(c.argType()) == types.Float
+}
+
+// EmitOne appends the results of one slot to out. Aggregate k goes to column at[k].
+func (g *List) EmitOne(cols []objstate.Column, slot uint32, out *batch.Builder, at []int) {
+	for k, a := range g.aggs {
+		a.emit(g.acc(k, cols), slot, out, at[k])
+	}
+}
+
+// unmerged is embedded by the aggregates that exist only in frames.
+type unmerged struct{}
+
+func (unmerged) merge([]objstate.Column, uint32, []objstate.Column, uint32) bool {
+	panic("aggfunc: frames are never merged")
+}
+
+// wideSum is sum or avg over the integers or decimals of a frame. It has 192 bits, so that an
+// overflow affects only the frames whose sum is out of range. Their result is null.
+type wideSum struct {
+	argument
+	unmerged
+	mean    bool
+	decimal bool
+	scale   int32
+}
+
+func newWideSum(c call) *wideSum {
+	a := &wideSum{argument: argument{col: c.col}, mean: c.Func == plan.AvgAgg}
+	if a.decimal = types.LayoutOf(c.argType()) == types.Decimal; a.decimal {
+		a.scale = types.Scale(c.argType())
+	}
+	return a
+}
+
+func (a *wideSum) accumulators() []arrow.Field {
+	return append(new(decimalSum).accumulators(), arrow.Field{Name: "carry", Type: types.Int64})
+}
+
+func (a *wideSum) update(acc []objstate.Column, rows []int32, slots []uint32) {
+	for k, s := range slots {
+		var v decimal.Num
+		switch row := rows[k]; {
+		case a.IsNull(int(row)):
+			continue
+		case a.decimal:
+			v = a.Decimals[row]
+		case a.Layout == types.Uint:
+			v = decimal128.FromU64(uint64(a.Ints[row]))
+		default:
+			v = decimal128.FromI64(a.Ints[row])
+		}
+		sign := operator.SignAt(a.signs, rows[k])
+		if sign < 0 {
+			v = v.Negate()
+		}
+		lower, carry := bits.Add64(uint64(acc[1].Ints[s]), v.LowBits(), 0)
+		upper, carry := bits.Add64(uint64(acc[0].Ints[s]), uint64(v.HighBits()), carry)
+		acc[0].Ints[s], acc[1].Ints[s] = int64(upper), int64(lower)
+		acc[2].Ints[s] += sign
+		acc[3].Ints[s] += v.HighBits()>>63 + int64(carry)
+	}
+}
+
+func (a *wideSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+	sum, lower, n := operator.DecimalAt(acc, slot), acc[1].Ints[slot], acc[2].Ints[slot]
+	switch isInt := !a.decimal && sum.HighBits() == lower>>63; {
+	case n == 0 || acc[3].Ints[slot] != sum.HighBits()>>63:
+		out.AppendNull(col)
+	case isInt && a.mean:
+		out.AppendFloat(col, float64(lower)/float64(n))
+	case isInt:
+		out.AppendInt(col, lower)
+	case a.mean:
+		out.AppendFloat(col, decimal.Float(sum, a.scale)/float64(n))
+	case a.decimal && sum.FitsInPrecision(decimal128.MaxPrecision):
+		out.AppendDecimal(col, sum)
+	default:
+		out.AppendNull(col)
+	}
+}
+
+// slidingExtreme is ranked for a sliding frame. Its accumulator is a monotonic queue: the keys that
+// no later row beats, best first.
+type slidingExtreme struct{ *ranked }
+
+func (slidingExtreme) decode(encoded string) accumulator { return decodeQueue(encoded) }
+
+func (a slidingExtreme) add(to accumulator, row int32, sign int64) {
+	switch queue, key := to.(*valueList), a.Of(row); {
+	case key == nil:
+	case sign > 0:
+		for n := len(queue.values) - 1; n >= 0 && a.better(key, queue.values[n]); n-- {
+			queue.size -= len(queue.values[n])
+			queue.values = queue.values[:n]
+		}
+		queue.add(string(key))
+	case queue.values[0] == string(key):
+		queue.remove(queue.values[0])
+	}
+}
+
+func (a slidingExtreme) result(of accumulator, out *batch.Builder, col int) {
+	if queue := of.(*valueList).values; len(queue) > 0 {
+		a.emitKey(queue[0], out, col)
+	} else {
+		out.AppendNull(col)
+	}
+}
+
+// distinctInFrames implements DISTINCT over a frame. The inner aggregate sees only the rows that
+// add a new value, or remove the last occurrence of a value.
 type distinctInFrames struct {
-	aggregate
-	ordered bool // sort by value, so that rounding and overflow match distinctInWindow
+	unmerged
+	inner   aggregate // its accumulators follow the valueCounts
 	keys    rowstore.KeyEncoder
-	encoded [][]byte // each row's key; nil for null
-	byValue []int32  // the batch's rows, sorted by value
-	ranks   []uint32 // dense rank of each row's value
-	last    []uint32 // for each rank, the last frame that contained it, plus one
-	rows    []int32  // the deduplicated update
-	slots   []uint32
+	signs   []int8
+	changes selection
+}
+
+func (d *distinctInFrames) accumulators() []arrow.Field {
+	return append([]arrow.Field{{Name: "values", Type: arrow.BinaryTypes.Binary}}, d.inner.accumulators()...)
 }
 
 func (d *distinctInFrames) Bind(b *batch.Batch) {
-	d.aggregate.Bind(b)
+	d.inner.Bind(b)
 	d.keys.Bind(b)
-	d.byValue, d.encoded = d.byValue[:0], d.encoded[:0]
-	for row := range int32(b.N) {
-		d.byValue, d.encoded = append(d.byValue, row), append(d.encoded, d.keys.Of(row))
-	}
-	compare := func(x, y int32) int { return bytes.Compare(d.encoded[x], d.encoded[y]) }
-	slices.SortFunc(d.byValue, compare)
-	d.ranks, d.last = slices.Grow(d.ranks[:0], b.N)[:b.N], d.last[:0]
-	for k, row := range d.byValue {
-		if k == 0 || compare(d.byValue[k-1], row) != 0 {
-			d.last = append(d.last, 0)
-		}
-		d.ranks[row] = uint32(len(d.last) - 1)
-	}
+	d.signs = b.Signs
 }
 
 func (d *distinctInFrames) update(acc []objstate.Column, rows []int32, slots []uint32) {
-	d.rows, d.slots = d.rows[:0], d.slots[:0]
+	d.changes.reset()
 	for k, row := range rows {
-		if last := &d.last[d.ranks[row]]; *last != slots[k]+1 {
-			*last = slots[k] + 1
-			d.rows, d.slots = append(d.rows, row), append(d.slots, slots[k])
+		if key := d.keys.Of(row); key != nil && countsAt(&acc[0], slots[k]).add(key, operator.SignAt(d.signs, row)) {
+			d.changes.add(row, slots[k])
 		}
 	}
-	if d.ordered {
-		d.eachFrame(func(rows []int32, _ []uint32) {
-			slices.SortFunc(rows, func(x, y int32) int { return cmp.Compare(d.ranks[x], d.ranks[y]) })
-		})
-	}
-	d.aggregate.update(acc, d.rows, d.slots)
-	c, ok := d.aggregate.(checked)
-	if !ok || c.inRange() {
-		return
-	}
-	// A sum has overflowed. Retry frame by frame to isolate it.
-	c.revert(acc, d.rows, d.slots)
-	d.eachFrame(func(rows []int32, slots []uint32) {
-		if c.update(acc, rows, slots); !c.inRange() { // leave the frame empty, so its result is null
-			c.revert(acc, rows, slots)
-		}
-	})
+	d.inner.update(acc[1:], d.changes.rows, d.changes.slots)
 }
 
-// eachFrame calls f for the rows of each frame of the update.
-func (d *distinctInFrames) eachFrame(f func(rows []int32, slots []uint32)) {
-	for from, to := 0, 0; from < len(d.slots); from = to {
-		for to = from + 1; to < len(d.slots) && d.slots[to] == d.slots[from]; to++ {
-		}
-		f(d.rows[from:to], d.slots[from:to])
-	}
+func (d *distinctInFrames) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+	d.inner.emit(acc[1:], slot, out, col)
 }
+
+// valueCounts is a multiset of keys. It is stored as a set, because only the accumulators of frames
+// that never lose a row are stored.
+type valueCounts struct {
+	counts map[string]int64
+	size   int
+}
+
+func countsAt(c *objstate.Column, slot uint32) *valueCounts {
+	if o := c.Object(slot); o != nil {
+		return o.(*valueCounts)
+	}
+	v := &valueCounts{counts: map[string]int64{}}
+	for _, key := range decodeQueue(c.Strings[slot]).values {
+		v.add([]byte(key), 1)
+	}
+	c.SetObject(slot, v)
+	return v
+}
+
+// add reports whether the key has appeared or disappeared.
+func (v *valueCounts) add(key []byte, sign int64) bool {
+	was := v.counts[string(key)]
+	if was+sign == 0 {
+		delete(v.counts, string(key))
+	} else if v.counts[string(key)] = was + sign; was != 0 {
+		return false
+	}
+	v.size += int(sign) * len(key)
+	return true
+}
+
+// Append implements objstate.Object.
+func (v *valueCounts) Append(dst []byte) []byte {
+	return (&valueList{values: slices.Collect(maps.Keys(v.counts))}).Append(dst)
+}
+
+// Size implements objstate.Object.
+func (v *valueCounts) Size() int { return 256 + v.size + 48*len(v.counts) }

@@ -15,17 +15,25 @@ var functions = map[plan.AggFunc]function{
 	plan.CountAgg:          {result: anyTo(types.Int64), build: newCount, distinct: true},
 	plan.SumAgg:            {result: sumType, build: newSum, distinct: true},
 	plan.AvgAgg:            {result: numberToFloat, build: newSum, distinct: true},
-	plan.StdDevAgg:         {result: numberToFloat, build: newStdDev, distinct: true},
-	plan.MinAgg:            {result: sameType, build: newExtreme},
-	plan.MaxAgg:            {result: sameType, build: newExtreme, greatest: true},
+	plan.StdDevAgg:         {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},
+	plan.StdDevPopAgg:      {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},
+	plan.VarSampAgg:        {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},
+	plan.VarPopAgg:         {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},
+	plan.BoolAndAgg:        {result: boolType, build: newExtreme},
+	plan.BoolOrAgg:         {result: boolType, build: newExtreme, greatest: true},
+	plan.MinAgg:            {result: sameType, build: newExtreme, compares: true},
+	plan.MaxAgg:            {result: sameType, build: newExtreme, compares: true, greatest: true},
 	plan.FirstAgg:          {result: sameType, build: newExtreme, byTime: true},
 	plan.LastAgg:           {result: sameType, build: newExtreme, byTime: true, greatest: true},
 	plan.ArgMinAgg:         {result: sameType, build: newRanked},
 	plan.ArgMaxAgg:         {result: sameType, build: newRanked, greatest: true},
 	plan.CollectAgg:        {result: anyTo(arrow.BinaryTypes.String), build: newCollect, distinct: true, list: true},
+	plan.ArrayAgg:          {result: listType, build: newArrayAgg, list: true}, // implements DISTINCT itself
+	plan.PercentileContAgg: {result: numberToFloat, build: newPercentile, distinct: true},
+	plan.PercentileDiscAgg: {result: sameType, build: newPercentile, distinct: true, compares: true},
 	plan.ApproxDistinctAgg: {result: anyTo(types.Int64), build: newApproxDistinct, appendOnly: true},
 	plan.QuantileAgg:       {result: numberToFloat, build: newQuantile, appendOnly: true},
-	plan.CustomAgg:         {build: newCustom}, // the user's code supplies the types
+	plan.CustomAgg:         {build: newCustom, rounds: true}, // the user's code supplies the types
 }
 
 func anyTo(t arrow.DataType) func(arrow.DataType) arrow.DataType {
@@ -38,6 +46,20 @@ func sameType(t arrow.DataType) arrow.DataType {
 		return nil
 	}
 	return t
+}
+
+func boolType(t arrow.DataType) arrow.DataType {
+	if t.ID() != arrow.BOOL {
+		return nil
+	}
+	return t
+}
+
+func listType(t arrow.DataType) arrow.DataType {
+	if sameType(t) == nil {
+		return nil
+	}
+	return types.ListOf(t)
 }
 
 func numberToFloat(t arrow.DataType) arrow.DataType {

@@ -39,7 +39,10 @@ type List struct {
 // Features returns ConsumesDictionaries unless an aggregate reads a string column.
 func Features(specs []plan.Agg, in *arrow.Schema) operator.Features {
 	for _, f := range in.Fields() {
-		reads := func(a plan.Agg) bool { return a.Column == f.Name || a.By == f.Name }
+		reads := func(a plan.Agg) bool {
+			a.Filter = nil // expressions accept dictionaries
+			return slices.Contains(a.Columns(), f.Name)
+		}
 		if types.IsString(f.Type) && slices.ContainsFunc(specs, reads) {
 			return 0
 		}
@@ -135,7 +138,7 @@ func (g *List) SmallValues() bool {
 // become dead letters and are deselected. Bind takes ownership of b. The caller must release the
 // returned batch, even after an error.
 func (g *List) Bind(b *batch.Batch, out operator.Collector) (*batch.Batch, error) {
-	b, err := g.evaluateFilters(b, out)
+	b, err := g.EvaluateFilters(b, out)
 	if err != nil {
 		return b, err
 	}

@@ -37,6 +37,7 @@ type batchResults interface {
 type objectAgg struct {
 	f     objectFunc
 	timed bool // the accumulators contain event times
+	set   bool // they have lost their duplicates, so they cannot process retractions
 	signs []int8
 	many  []accumulator // scratch for emitAll
 }
@@ -45,12 +46,15 @@ type objectAgg struct {
 const (
 	objectColumn      = "object"
 	timedObjectColumn = "timed object"
+	setObjectColumn   = "set object"
 )
 
 func (a *objectAgg) accumulators() []arrow.Field {
 	name := objectColumn
 	if a.timed {
 		name = timedObjectColumn
+	} else if a.set {
+		name = setObjectColumn
 	}
 	return []arrow.Field{{Name: name, Type: arrow.BinaryTypes.Binary}}
 }

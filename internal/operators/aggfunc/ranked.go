@@ -33,6 +33,9 @@ func newRanked(c call) (aggregate, error) {
 	keys, err := rowstore.NewKeyEncoder(c.in, c.byTime, cols...)
 	r := &ranked{KeyEncoder: keys, greatest: c.greatest, changelog: c.Changelog}
 	r.value.First = len(keys.Fields) - 1
+	if c.InFrames && c.Changelog {
+		return &objectAgg{f: slidingExtreme{r}}, err
+	}
 	return r, err
 }
 
@@ -106,8 +109,13 @@ func (a *ranked) emit(acc []objstate.Column, slot uint32, out *batch.Builder, co
 		out.AppendNull(col)
 		return
 	}
+	a.emitKey(acc[0].Strings[slot], out, col)
+}
+
+// emitKey appends the last field of a key.
+func (a *ranked) emitKey(key string, out *batch.Builder, col int) {
 	a.value.Out, a.value.At = out, col-a.value.First
-	if err := a.Decoder.AppendTo([]byte(acc[0].Strings[slot]), &a.value); err != nil {
+	if err := a.Decoder.AppendTo([]byte(key), &a.value); err != nil {
 		panic(err) // impossible in a segment with a valid checksum
 	}
 }

@@ -69,6 +69,9 @@ func (s *storedAggregate) open(t *operator.StoredTable, prefix string, spec plan
 	if len(args) > 0 {
 		field.Type = ResultType(spec.Func, args[len(args)-1].Type)
 	}
+	if spec.Func == plan.ArrayAgg {
+		spec.OrderBy = nil // the stored elements are sorted already
+	}
 	// The manifest does not record whether the input was a changelog or had event times, so try
 	// each context until the accumulators match. Changelogs go first, as their accumulators can be
 	// a superset.

@@ -9,15 +9,23 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
 )
 
-// stddev is the sample standard deviation. It uses Welford's online algorithm, because a plain sum
+// stddev is a variance or standard deviation. It uses Welford's algorithm, because a plain sum
 // of squares suffers catastrophic cancellation, and merges by the formula of Chan, Golub and
 // LeVeque. NaN and infinities are counted separately, because they cannot be subtracted.
-type stddev struct{ floatArgument }
+type stddev struct {
+	floatArgument
+	correction int64 // 1 for a sample, 0 for a population
+	variance   bool
+}
 
 func newStdDev(c call) (aggregate, error) {
-	a := &stddev{floatArgument{argument{col: c.col}}}
+	a := &stddev{variance: c.Func == plan.VarSampAgg || c.Func == plan.VarPopAgg}
+	if a.col = c.col; c.Func == plan.StdDevAgg || c.Func == plan.VarSampAgg {
+		a.correction = 1
+	}
 	if c.Changelog {
 		return &exactAgg{aggregate: a, arg: &a.argument, stddev: true, count: 2, exact: len(a.accumulators())}, nil
 	}
@@ -71,12 +79,15 @@ func (a *stddev) merge(acc []objstate.Column, i uint32, from []objstate.Column, 
 
 func (a *stddev) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
 	switch n, special := acc[2].Ints[slot], acc[3].Ints[slot]; {
-	case n+special < 2:
+	case n+special <= a.correction:
 		out.AppendNull(col)
 	case special > 0:
 		out.AppendFloat(col, math.NaN())
 	default:
-		squares := max(0, acc[1].Floats[slot]) // rounding may have made it negative
-		out.AppendFloat(col, math.Sqrt(squares/float64(n-1)))
+		v := max(0, acc[1].Floats[slot]) / float64(n-a.correction) // rounding may have made it negative
+		if !a.variance {
+			v = math.Sqrt(v)
+		}
+		out.AppendFloat(col, v)
 	}
 }

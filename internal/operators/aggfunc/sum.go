@@ -70,6 +70,9 @@ func (a *count) emitAll(acc []objstate.Column, slots []uint32, out *batch.Builde
 
 // newSum returns the implementation of sum or avg.
 func newSum(c call) (aggregate, error) {
+	if c.InFrames && types.IsNumeric(c.argType()) && !c.rounding() {
+		return newWideSum(c), nil
+	}
 	arg, mean := argument{col: c.col}, c.Func == plan.AvgAgg
 	switch types.LayoutOf(c.argType()) {
 	case types.Int, types.Uint:

@@ -58,6 +58,9 @@ func (g *List) describe(k int) *pb.Aggregate {
 		}
 		d.Condition = string(text)
 	}
+	for _, o := range a.OrderBy {
+		d.Condition += fmt.Sprintf(" order by %q %s %t %t", o.Column, typeOf(o.Column), o.Descending, o.NullsFirst)
+	}
 	return d
 }
 

@@ -1,6 +1,7 @@
 package aggfunc
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -43,6 +44,10 @@ func CheckUniqueNames(fields []arrow.Field) error {
 
 // aggregateType type-checks a and returns its result type.
 func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
+	if a.Func.IsRanking() || a.Func.IsNavigation() {
+		return nil, fmt.Errorf("%s is a window function, which returns a value for each row: "+
+			"compute it in an operator with over: {}, or with Over in Go", a.Func)
+	}
 	// Check the filter first, because a row count has no column and returns early.
 	if a.Filter != nil {
 		t, _, err := in.TypeOf(*a.Filter)
@@ -63,12 +68,8 @@ func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 	if functions[a.Func].byTime && !in.Timed {
 		return nil, fmt.Errorf("%s of column %q needs an event time, but the input has none", a.Func, a.Column)
 	}
-	if a.By != "" {
-		if by, err := in.Field(a.By); err != nil {
-			return nil, err
-		} else if sameType(by.Type) == nil {
-			return nil, fmt.Errorf("%s cannot order rows by column %q of type %s", a.Func, a.By, types.Name(by.Type))
-		}
+	if err := checkOrder(a, in); err != nil {
+		return nil, fmt.Errorf("%s: %w", a.Func, err)
 	}
 	if in.Changelog && functions[a.Func].appendOnly {
 		return nil, fmt.Errorf("%s does not support retractions, but %q emits a changelog: use an exact function, such as "+
@@ -82,6 +83,35 @@ func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 		return t, nil
 	}
 	return nil, fmt.Errorf("%s does not support column %q of type %s", a.Func, a.Column, types.Name(f.Type))
+}
+
+// checkOrder checks the columns that an aggregate sorts by.
+func checkOrder(a plan.Agg, in operator.RowType) error {
+	var errs []error
+	if a.By != "" || functions[a.Func].compares {
+		errs = append(errs, CheckOrderable(in, cmp.Or(a.By, a.Column)))
+	}
+	for _, o := range a.OrderBy {
+		percentile := a.Func == plan.PercentileContAgg || a.Func == plan.PercentileDiscAgg
+		switch {
+		case a.Func != plan.ArrayAgg && !percentile:
+			return errors.New("order by is not supported: remove it, or use array_agg, arg_min or arg_max")
+		case (a.Distinct || percentile) && o.Column != a.Column:
+			return fmt.Errorf("distinct values and percentiles can be ordered only by their argument, not by %q", o.Column)
+		}
+		errs = append(errs, CheckOrderable(in, o.Column))
+	}
+	return errors.Join(errs...)
+}
+
+// CheckOrderable returns an error unless rows can be sorted by a column.
+func CheckOrderable(in operator.RowType, column string) error {
+	f, err := in.Field(column)
+	if err == nil && (sameType(f.Type) == nil || !types.Orderable(f.Type)) {
+		return fmt.Errorf("cannot order rows by column %q of type %s: extract a value with ->> and cast it",
+			column, types.Name(f.Type))
+	}
+	return err
 }
 
 // customType returns the type of a user-defined aggregate.

@@ -16,6 +16,7 @@ import (
 // valueList is a lazily sorted multiset of order-preserving keys, or a set if distinct is true.
 type valueList struct {
 	distinct bool
+	queue    bool // values are not sorted, and leave in the order in which they were added
 	values   []string
 	// length of the sorted prefix of values
 	sorted int
@@ -37,9 +38,23 @@ func (l *valueList) add(v string) {
 	l.size += len(v)
 }
 
+// apply adds or removes a value, unless it is nil.
+func (l *valueList) apply(v []byte, sign int64) {
+	switch {
+	case v == nil:
+	case sign > 0:
+		l.add(string(v))
+	default:
+		l.remove(string(v))
+	}
+}
+
 // remove removes one copy of a value.
 func (l *valueList) remove(v string) {
-	if i, ok := slices.BinarySearch(l.all(), v); ok {
+	if l.queue {
+		l.values[0] = ""
+		l.values, l.size = l.values[1:], l.size-len(v)
+	} else if i, ok := slices.BinarySearch(l.all(), v); ok {
 		l.values = slices.Delete(l.values, i, i+1)
 		l.sorted--
 		l.size -= len(v)
@@ -48,10 +63,18 @@ func (l *valueList) remove(v string) {
 
 // all returns the values in order.
 func (l *valueList) all() []string {
-	if l.sorted < len(l.values) {
-		slices.Sort(l.values)
-		l.sorted = len(l.values)
+	if l.queue || l.sorted == len(l.values) {
+		return l.values
 	}
+	// Merge the new values in from the back. There are often few, so avoid sorting all again.
+	added := slices.Clone(l.values[l.sorted:])
+	slices.Sort(added)
+	for k, end := len(added)-1, l.sorted; k >= 0; k-- {
+		i, _ := slices.BinarySearch(l.values[:end], added[k])
+		copy(l.values[i+k+1:], l.values[i:end])
+		l.values[i+k], end = added[k], i
+	}
+	l.sorted = len(l.values)
 	return l.values
 }
 
@@ -89,6 +112,12 @@ func decodeList(encoded string, distinct bool) *valueList {
 	return l
 }
 
+func decodeQueue(encoded string) *valueList {
+	l := decodeList(encoded, false)
+	l.queue = true
+	return l
+}
+
 // collect returns a column's values as a JSON array, ordered by event time (if any) and then by
 // value.
 type collect struct {
@@ -104,15 +133,7 @@ func newCollect(c call) (aggregate, error) {
 
 func (c *collect) decode(encoded string) accumulator { return decodeList(encoded, false) }
 
-func (c *collect) add(to accumulator, row int32, sign int64) {
-	switch v := c.Of(row); {
-	case v == nil:
-	case sign > 0:
-		to.(*valueList).add(string(v))
-	default:
-		to.(*valueList).remove(string(v))
-	}
-}
+func (c *collect) add(to accumulator, row int32, sign int64) { to.(*valueList).apply(c.Of(row), sign) }
 
 func (c *collect) result(of accumulator, out *batch.Builder, col int) {
 	c.results([]accumulator{of}, out, col)

@@ -26,6 +26,11 @@ type RowType struct {
 	All     []string      // column names before pruning
 	Traits
 
+	// Delay is the time by which the operator's output watermark trails its input watermark; see
+	// base.Time.Delayed. Checkpoints record watermarks only at shuffles, so an operator with a delay
+	// must clear Partitioning. The next stateful operator then begins a new stage.
+	Delay base.Time
+
 	LateRows *RowType // the type of the late output; nil if there is none
 	Late     bool     // the operator reads its input's late output
 

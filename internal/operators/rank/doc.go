@@ -1,5 +1,4 @@
-// Package rank implements the operators that order the rows of a key: top-N, deduplication and OVER
-// aggregation.
+// Package rank implements the operators that order the rows of a key: top-N and deduplication.
 //
 // Top-N is incremental maintenance of a top-k view, like Flink's rank operators and RisingWave's
 // TopN executors. For a changelog, it caches more than N sorted rows, so that most retractions need
@@ -14,7 +13,6 @@
 //	top        changelog input           all rows, with counts
 //	keepFirst  deduplication             the last emitted time, and rows ahead of the watermark
 //	keepLast   latest row with a gap     the start time and latest row of each open run
-//	over       OVER aggregation          all rows, with counts
 //
 // Sorted lists and abbreviated keys are not stored. They are rebuilt after a restart or an
 // eviction.

@@ -54,7 +54,7 @@ func (g *keepRig) Mark() (back func()) {
 func (g *keepRig) Step(name string) {
 	got := g.output()
 	g.log.Since = max(0, int64(g.at)) // no row is late
-	if err := g.op.Batch(0, optest.WithDictionaries(g.log.R, features(g.node), g.log.Batch(g.feed, 40, true)), got); err != nil || got.N > 0 || len(got.LateRows) > 0 {
+	if err := g.op.Batch(0, optest.WithDictionaries(g.log.R, (TopKind{}).Features(g.node), g.log.Batch(g.feed, 40, true)), got); err != nil || got.N > 0 || len(got.LateRows) > 0 {
 		g.t.Fatalf("%s: %d rows before the watermark, %v", name, got.N, err)
 	}
 	if l, ok := g.op.(*keepLast); ok {

@@ -19,7 +19,6 @@ import (
 type topModel struct {
 	spec  plan.TopSpec
 	timed bool
-	over  *plan.OverSpec // nil for a top-N
 }
 
 // CompareBy compares two rows by the columns of the order.
@@ -69,10 +68,6 @@ func (m *topModel) Result(present []optest.Row) (out []optest.Row) {
 	}
 	for _, rows := range byKey {
 		slices.SortFunc(rows, m.compare)
-		if m.over != nil {
-			out = append(out, m.frames(rows)...)
-			continue
-		}
 		rank := 0
 		for i, r := range rows {
 			tie := m.spec.Ties && i > 0 && m.compareBy(rows[i-1], r) == 0
@@ -110,7 +105,7 @@ type topRig struct {
 func (g *topRig) CurrentWatermark() base.Time { return g.at }
 
 func (g *topRig) Open() {
-	kind := map[plan.NodeKind]operator.Kind{plan.KindTop: TopKind{}, plan.KindOver: OverKind{}}[g.node.Spec.Kind]
+	kind := TopKind{}
 	op, err := kind.Open(g.node, operator.Lane{Store: g.disk.Resume(), Now: time.Now})
 	if err != nil {
 		g.t.Fatal(err)
@@ -133,7 +128,7 @@ func (g *topRig) Mark() (back func()) {
 func (g *topRig) Step(name string) {
 	got := &optest.Tally{Recorder: optest.Recorder{T: g.t}, Rows: g.sink}
 	for range 1 + g.log.R.IntN(3) {
-		if err := g.op.Batch(0, optest.Prefiltered(g.log.R, features(g.node), g.op, optest.WithDictionaries(g.log.R, features(g.node), g.log.Batch(g.feed, 30, g.m.timed))), got); err != nil {
+		if err := g.op.Batch(0, optest.Prefiltered(g.log.R, (TopKind{}).Features(g.node), g.op, optest.WithDictionaries(g.log.R, (TopKind{}).Features(g.node), g.log.Batch(g.feed, 30, g.m.timed))), got); err != nil {
 			g.t.Fatalf("%s: %v", name, err)
 		}
 	}
@@ -165,7 +160,7 @@ func (g *topRig) flush(name string) {
 	for _, d := range least.Rows {
 		n += max(d, -d)
 	}
-	if got.N != n && g.round == 0 && !g.m.timed && g.m.over == nil { // rows that differ only in their event time replace one another
+	if got.N != n && g.round == 0 && !g.m.timed { // rows that differ only in their event time replace one another
 		g.t.Fatalf("%s: %d changes, want %d", name, got.N, n)
 	}
 }
@@ -279,7 +274,7 @@ func (g *windowRig) Mark() (back func()) {
 
 func (g *windowRig) Step(name string) {
 	got := optest.NewTally(g.t, true)
-	if err := g.op.Batch(0, optest.Prefiltered(g.log.R, features(g.node), g.op, optest.WithDictionaries(g.log.R, features(g.node), g.log.Batch(g.feed, 60, true))), got); err != nil || got.N > 0 {
+	if err := g.op.Batch(0, optest.Prefiltered(g.log.R, (TopKind{}).Features(g.node), g.op, optest.WithDictionaries(g.log.R, (TopKind{}).Features(g.node), g.log.Batch(g.feed, 60, true))), got); err != nil || got.N > 0 {
 		g.t.Fatalf("%s: %d rows before the watermark, %v", name, got.N, err)
 	}
 	late := 0
@@ -316,11 +311,4 @@ func (g *windowRig) pass(name string, watermark base.Time) {
 		g.t.Fatalf("%s: %v", name, err)
 	}
 	optest.Same(g.t, name, got.Text(), optest.TallyOf(g.t, g.m.Result(due), true).Text())
-}
-
-func features(n *operator.Node) operator.Features {
-	if n.Spec.Over != nil {
-		return OverKind{}.Features(n)
-	}
-	return TopKind{}.Features(n)
 }

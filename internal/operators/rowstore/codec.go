@@ -14,6 +14,7 @@ import (
 
 // Codec is a lossless, order-preserving encoding of whole rows. It is the encoding of package
 // rowkey, except for floats: keys normalize -0 and NaN, so Codec first converts floats to integers.
+// For the same reason, it treats values that have a key form as binary.
 type Codec struct {
 	encoder *rowkey.Encoder
 	decoder *rowkey.Decoder
@@ -47,6 +48,11 @@ func (c *Codec) Encode(columns []arrow.Array, rows []int32, dst *rowkey.Column) 
 			floats := c.cols[i]
 			c.cols[i] = ordered(floats)
 			floats.Release()
+		} else if types.HasKeyForm(col.DataType()) {
+			defer c.cols[i].Release() // the binary column may share its memory
+			v := vector.Of(c.cols[i])
+			v.Type = arrow.BinaryTypes.Binary
+			c.cols[i] = v.Array()
 		}
 	}
 	c.encoder.Encode(c.cols, len(rows), dst)

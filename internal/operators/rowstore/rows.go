@@ -72,6 +72,21 @@ func (s *Rows) AppendTo(out *batch.Builder, at int, cols []objstate.Column, slot
 	}
 }
 
+// AppendField is AppendTo for a single field, which goes to column col.
+func (s *Rows) AppendField(out *batch.Builder, col, field int, cols []objstate.Column, slots []uint32) {
+	f := &s.in.fields[field]
+	s.beginRead(cols, slots, f.Layout == types.Bytes)
+	defer s.endRead()
+	if f.Layout != types.Bytes {
+		s.appendFixed(out, col, f, s.readFixed(f, cols, slots, s.words))
+		return
+	}
+	for range f.index {
+		s.readStrings()
+	}
+	s.appendStrings(out, col)
+}
+
 // AppendRow is AppendTo for a single slot. Unlike the other methods, it may be called concurrently.
 // With the columnar layout, cols may also be the columns of a decoded segment.
 func (s *Rows) AppendRow(out *batch.Builder, at int, cols []objstate.Column, slot uint32) {

@@ -33,6 +33,17 @@ const (
 	StringValue
 )
 
+// IsNull reports whether v is null.
+func (v Value) IsNull() bool { return v.Kind == nullValue }
+
+// Int128 returns I, or the unscaled value of a decimal.
+func (v Value) Int128() decimal128.Num {
+	if v.Kind == decimalValue {
+		return v.d
+	}
+	return decimal128.FromI64(v.I)
+}
+
 // Value returns one field of a row. A string from the bound batch aliases its column.
 func (s *Rows) Value(r Ref, field int) Value {
 	f := &s.in.fields[field]

@@ -1,6 +1,7 @@
 package stateless
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -65,6 +66,7 @@ type project struct {
 	operator.Forward
 	out      *arrow.Schema
 	programs []*kernel.Program
+	lenient  bool  // a failed expression is null instead of a dead letter
 	reads    []int // columns
 }
 
@@ -146,6 +148,9 @@ func (p *project) columns(b *batch.Batch, from []arrow.Array, sel []int32,
 	}
 	for _, prog := range p.programs {
 		c, err := prog.Eval(from, n)
+		if p.lenient && errors.As(err, new(*kernel.RowErrors)) {
+			err = nil
+		}
 		if sel != nil {
 			kernel.Renumber(err, sel)
 		}

@@ -63,6 +63,9 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 			continue
 		}
 		t, cols, err := in[0].TypeOf(e)
+		if err != nil && n.Others != nil && n.Others.Results {
+			err = fmt.Errorf("result %q of %q, outside of its aggregates: %w", e.Name, in[0].From, err)
+		}
 		if err != nil {
 			bad = append(bad, err)
 		}
@@ -100,6 +103,15 @@ func columnsOfProject(n *plan.Node, in operator.RowType) (columns []plan.Expr) {
 	if n.Others == nil {
 		return n.Project
 	}
+	if n.Others.Results {
+		for _, name := range in.Names() {
+			computed := slices.ContainsFunc(n.Project, func(e plan.Expr) bool { return e.Name == name })
+			if !computed && !slices.Contains(n.Others.Without, name) {
+				columns = append(columns, plan.Col(name).As(name))
+			}
+		}
+		return append(columns, n.Project...)
+	}
 	rest := slices.DeleteFunc(slices.Clone(n.Project), func(e plan.Expr) bool { // passed through anyway
 		return e.Op == plan.OpCol && e.Name == e.Column && slices.Contains(in.All, e.Name)
 	})
@@ -123,7 +135,11 @@ func (ProjectKind) Features(*operator.Node) operator.Features { return operator.
 
 // Open implements Kind.
 func (ProjectKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
-	return NewProject(columnsOfProject(n.Spec, n.In[0]), n.In[0].Columns, n.Out.Columns)
+	op, err := NewProject(columnsOfProject(n.Spec, n.In[0]), n.In[0].Columns, n.Out.Columns)
+	if err == nil && n.Spec.Others != nil {
+		op.(*project).lenient = n.Spec.Others.Results && n.In[0].Changelog
+	}
+	return op, err
 }
 
 // FuncKind runs a Go function on rows or batches.
@@ -241,7 +257,8 @@ func (LateKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, err
 		out.Columns, out.Timed = of.Columns, of.Timed
 		return out, nil
 	}
-	return out, fmt.Errorf("%q has no late rows: only windows and process functions with InTimeOrder do", in[0].From)
+	return out, fmt.Errorf("%q has no late rows: only windows, over with append-only output, and "+
+		"process functions with InTimeOrder do", in[0].From)
 }
 
 // Open implements Kind.

@@ -22,32 +22,64 @@ const rowsBefore = 2
 // overSample computes a moving sum over three rows, which late rows revise.
 var overSample = withResults(Sample{
 	Add: func(rows *sabot.Stream) *sabot.Stream {
-		return rows.KeyBy("key").Over(Operator, sabot.RowsBefore(rowsBefore), sabot.Sum("value").As("sum")).Final("final")
+		return rows.KeyBy("key").
+			Over(Operator, sabot.RowsBefore(rowsBefore).Changelog(), sabot.Sum("value").As("sum")).Final("final")
 	},
 	Late:   true,
 	Table:  Operator,
 	Column: "value",
 	Stored: func(rows []Row, _ time.Time) (sum int64) {
-		seen := map[Row]bool{}
 		for _, r := range rows {
-			if !seen[r] { // duplicates are stored once, with a count
-				sum += r.Value
-			}
-			seen[r] = true
+			sum += r.Value
 		}
 		return sum
 	},
 }, func(rows []Row) (out []recent) {
-	rows = slices.Clone(rows)
-	slices.SortFunc(rows, func(a, b Row) int {
-		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Value, b.Value), cmp.Compare(a.Note, b.Note))
-	})
+	rows = inTotalOrder(rows)
 	for i, r := range rows {
 		x := recent{r.Key, r.At, r.Value, r.Note, 0}
 		for _, b := range rows[max(0, i-rowsBefore) : i+1] {
 			x.Sum += b.Value
 		}
 		out = append(out, x)
+	}
+	return out
+}, nil)
+
+func inTotalOrder(rows []Row) []Row {
+	return slices.SortedFunc(slices.Values(rows), func(a, b Row) int {
+		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Value, b.Value), cmp.Compare(a.Note, b.Note))
+	})
+}
+
+// neighbors is a row with the results of window functions.
+type neighbors struct {
+	Key, Note                        string
+	Number, Step, Next, First, Total int64
+}
+
+// appendOnlyOverSample has rows that wait for their successor, and a running total.
+var appendOnlyOverSample = withResults(Sample{
+	Name: " with append-only output",
+	Add: func(rows *sabot.Stream) *sabot.Stream {
+		return rows.KeyBy("key").Over(Operator, sabot.AllBefore(),
+			sabot.RowNumber().As("number"),
+			sabot.Compute(sabot.Col("value").Sub(sabot.Lag("value", 1).Or(0).Expr())).As("step"),
+			sabot.Lead("value", 1).Or(-1).As("next"),
+			sabot.FirstValue("value").As("first"),
+			sabot.Sum("value").As("total"))
+	},
+	Table:  Operator + ".keys",
+	Column: "received",
+	Stored: func(rows []Row, _ time.Time) int64 { return int64(len(rows)) },
+}, func(rows []Row) (out []neighbors) {
+	rows = inTotalOrder(rows)
+	var previous, total int64
+	for i, r := range rows {
+		if total += r.Value; i > 0 {
+			out[i-1].Next, previous = r.Value, rows[i-1].Value
+		}
+		out = append(out, neighbors{r.Key, r.Note, int64(i + 1), r.Value - previous, -1, rows[0].Value, total})
 	}
 	return out
 }, nil)

@@ -15,7 +15,7 @@ var samples = map[plan.NodeKind][]Sample{
 	plan.KindJoin:      {joinSample},
 	plan.KindAsOf:      {asOfSample},
 	plan.KindTop:       {topSample},
-	plan.KindOver:      {overSample},
+	plan.KindOver:      {overSample, appendOnlyOverSample},
 	plan.KindFinal:     {finalSample},
 	plan.KindClock:     {clockSample},
 	plan.KindCount:     {countSample},

@@ -202,7 +202,7 @@ func FlowOf(g *planner.Graph) checkpoint.Flow {
 
 func feedOf(g *planner.Graph, in *planner.Input) checkpoint.Feed {
 	if in.From.Stage != 0 {
-		return checkpoint.Feed{Stage: uint32(in.From.Stage), Inputs: in.From.Inputs}
+		return checkpoint.Feed{Stage: uint32(in.From.Stage), Inputs: in.From.Inputs, Delay: g.WatermarkDelay(in.From)}
 	}
 	return checkpoint.Feed{Sources: sourcesOf(g, in.From)}
 }

@@ -34,6 +34,7 @@ type node struct {
 	late      []target // for late rows; empty: they are counted and dropped
 	counts    counts
 	watermark base.Time    // the operator's watermark
+	delay     base.Time    // see operator.RowType.Delay
 	time      atomic.Int64 // see call
 
 	state    nodeState    // nil: the operator has none
@@ -73,7 +74,7 @@ func (n *node) advance(w base.Time) error {
 			return err
 		}
 	}
-	if err := advanceAll(n.to, w); err != nil {
+	if err := advanceAll(n.to, w.Delayed(n.delay)); err != nil {
 		return err
 	}
 	return advanceAll(n.late, w)

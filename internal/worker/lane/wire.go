@@ -110,7 +110,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	if err != nil {
 		return fail(err)
 	}
-	node.op = op
+	node.op, node.delay = op, n.Out.Delay
 	if state.Store != nil && state.InUse() {
 		state.attach(node)
 	}

@@ -1,0 +1,164 @@
+package over
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// aggregates evaluates either the incremental or the recomputed aggregates of an operator. It
+// collects the rows that enter and leave the queued frames in one batch, and then replays them.
+type aggregates struct {
+	list       *aggfunc.List
+	schema     *arrow.Schema
+	fields     []int // input columns that the list reads
+	cols       []int // output column of each aggregate
+	recomputed bool
+
+	perKey bool              // accumulators are indexed by key slot; otherwise all keys share slot 0
+	acc    []objstate.Column // the columns of buffer, unless the operator stores the accumulators
+	buffer *rowstore.Buffer  // nil if it does
+
+	steps   []step // by queued row
+	members []uint32
+	signs   []int8 // parallel to members
+	runEnd  int    // if recomputed: the position after the last member, or 0 in a new partition
+	all     operator.Selection
+	slots   []uint32 // scratch
+}
+
+// step moves an accumulator to the frame of the next row.
+type step struct {
+	slot     uint32
+	reset    bool // start with an empty accumulator
+	from, to int  // the members to apply
+}
+
+// newAggregates returns nil if w has no aggregates of the given sort.
+func newAggregates(w *window, recomputed bool) (*aggregates, error) {
+	g := &aggregates{schema: w.in.Columns, recomputed: recomputed, perKey: w.AppendOnly && !recomputed}
+	var specs []plan.Agg
+	for i, a := range w.Aggs {
+		if isAggregate(a) && w.recomputes(a) == recomputed {
+			specs, g.cols = append(specs, a), append(g.cols, g.schema.NumFields()+i)
+			g.fields = append(g.fields, operator.ColumnsAt(g.schema, a.Columns())...)
+		}
+	}
+	if specs == nil {
+		return nil, nil
+	}
+	slices.Sort(g.fields)
+	g.fields = slices.Compact(g.fields)
+	ctx := aggfunc.Context{InWindow: true, InFrames: true, Timed: w.in.Timed, Changelog: !recomputed && !w.running}
+	var err error
+	if g.list, err = aggfunc.NewList(specs, g.schema, ctx); err != nil {
+		return nil, err
+	}
+	g.buffer = rowstore.NewBuffer(g.list.Schema)
+	g.acc = g.buffer.Cols
+	return g, nil
+}
+
+func (g *aggregates) beginRun() { g.runEnd = 0 }
+
+// move queues the step from p's previous frame to [lo, hi). It reports whether the queue is full.
+func (g *aggregates) move(p *partition, slot uint32, lo, hi int) (full bool) {
+	s := step{from: len(g.members), reset: g.recomputed || lo >= p.hi || p.lo == p.hi}
+	if g.perKey {
+		s.slot = slot
+	}
+	switch {
+	case g.recomputed: // overlapping frames share their members
+		g.add(p.slice(max(lo, g.runEnd), hi), 1)
+		s.from, g.runEnd = len(g.members)-(hi-lo), hi
+	case s.reset:
+		g.add(p.slice(lo, hi), 1)
+	default:
+		g.add(p.slice(p.lo, lo), -1)
+		g.add(p.slice(p.hi, hi), 1)
+	}
+	s.to = len(g.members)
+	g.steps = append(g.steps, s)
+	return s.from >= operator.EmitRows
+}
+
+func (g *aggregates) add(entries []uint32, sign int8) {
+	for _, entry := range entries {
+		g.members, g.signs = append(g.members, entry), append(g.signs, sign)
+	}
+}
+
+// bind binds the list to a batch of the members. The caller must release it, even after an error.
+func (g *aggregates) bind(rows *rowstore.Set, out operator.Collector) (*batch.Batch, error) {
+	stored, cols := rows.Entries.Cols, make([]arrow.Array, len(rows.Fields))
+	for k, c := range rows.TakeFields(g.fields, stored, g.members) {
+		cols[g.fields[k]] = c
+	}
+	for i, c := range cols {
+		if c == nil { // a placeholder for an unread column
+			cols[i] = array.NewNull(len(g.members))
+		}
+	}
+	b := batch.New(g.schema, cols, len(g.members), nil)
+	b.Times, b.Signs = segment.Gather(nil, stored[timeColumn].Ints, g.members), g.signs
+	return g.list.Bind(b, ignoreDead{out})
+}
+
+// build executes a range of the steps, and appends their results to out.
+func (g *aggregates) build(out *batch.Builder, from, to int) {
+	for _, s := range g.steps[from:to] {
+		if g.buffer != nil && int(s.slot) >= g.buffer.N {
+			g.buffer.Extend(int(s.slot) + 1 - g.buffer.N)
+		}
+		if s.reset {
+			g.clear(s.slot)
+		}
+		g.slots = slices.Grow(g.slots[:0], s.to-s.from)[:s.to-s.from]
+		for k := range g.slots {
+			g.slots[k] = s.slot
+		}
+		g.list.UpdateUnchecked(g.acc, g.all.First(s.to)[s.from:], g.slots)
+		g.list.EmitOne(g.acc, s.slot, out, g.cols)
+	}
+}
+
+func (g *aggregates) clear(slot uint32) {
+	for i := range g.list.Schema {
+		g.acc[i].Clear(slot)
+	}
+}
+
+func (g *aggregates) clearQueue() {
+	g.steps, g.members, g.signs, g.runEnd = g.steps[:0], g.members[:0], g.signs[:0], 0
+}
+
+// caches reports whether g holds accumulators for a key outside of the keyed state.
+func (g *aggregates) caches(slot uint32) bool {
+	return g.perKey && g.buffer != nil && int(slot) < g.buffer.N
+}
+
+// cachedBytes returns the size of these accumulators.
+func (g *aggregates) cachedBytes(slot uint32) (n int) {
+	for i := 0; i < len(g.acc) && g.caches(slot); i++ {
+		if n += 8; g.acc[i].Strings != nil {
+			n += g.acc[i].Size(slot)
+		}
+	}
+	return n
+}
+
+// ignoreDead is a Collector that discards dead letters. A stored row may be evaluated many times,
+// so if an aggregate's filter fails on it, the aggregate just skips it.
+type ignoreDead struct{ operator.Collector }
+
+// Dead implements Collector.
+func (ignoreDead) Dead(*batch.Batch, int, string) error { return nil }

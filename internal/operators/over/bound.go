@@ -1,0 +1,118 @@
+package over
+
+import (
+	"errors"
+	"fmt"
+	"math/big"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// bound is one end of a frame, converted to the units of the sort column.
+type bound struct {
+	plan.FrameBound
+	rows  int            // in a ROWS frame
+	exact decimal128.Num // in a RANGE over integers, decimals or times
+	float float64        // in a RANGE over floats
+}
+
+func (b *bound) hasOffset() bool { return b.Number != "" || b.Time != 0 }
+
+func (w *window) newBound(of plan.FrameBound, ranged, start bool) (bound, error) {
+	b := bound{FrameBound: of}
+	if !b.hasOffset() {
+		return b, nil
+	}
+	if !ranged {
+		rows, err := strconv.ParseInt(of.Number, 10, 32)
+		if b.rows = int(rows); err != nil {
+			return b, fmt.Errorf("the offset %s is not a valid number of rows: use a range for times and values", of)
+		}
+		return b, nil
+	}
+	t, err := w.rangeType()
+	if err != nil {
+		return b, err
+	}
+	offset, err := offsetIn(t, of)
+	if err != nil {
+		return b, err
+	}
+	b.float, _ = offset.Float64()
+	// An offset between two values of the column rounds toward the inside of the frame.
+	n := new(big.Int).Div(offset.Num(), offset.Denom())
+	if start && !offset.IsInt() {
+		n.Add(n, big.NewInt(1))
+	}
+	if n.BitLen() > 127 {
+		return b, fmt.Errorf("the offset %s is too large: use unbounded", of)
+	}
+	b.exact = decimal128.FromBigInt(n)
+	return b, nil
+}
+
+// rangeType returns the type of the values that a RANGE offset measures.
+func (w *window) rangeType() (arrow.DataType, error) {
+	switch {
+	case len(w.By) > 1:
+		return nil, errors.New("a range with an offset needs exactly one sort column")
+	case len(w.By) == 1:
+		f, err := w.in.Field(w.By[0].Column)
+		return f.Type, err
+	case !w.in.Timed:
+		return nil, errors.New("a range needs an event time or a sort column, but there is neither: " +
+			"add by: [COLUMN], or use a row count")
+	}
+	return types.Timestamp, nil
+}
+
+// offsetIn converts an offset to the physical units of type t.
+func offsetIn(t arrow.DataType, b plan.FrameBound) (*big.Rat, error) {
+	var unit time.Duration
+	if temporal, ok := t.(arrow.TemporalWithUnit); ok {
+		unit = temporal.TimeUnit().Multiplier()
+	} else if t.ID() == arrow.DATE32 {
+		unit = 24 * time.Hour
+	}
+	if unit != 0 && b.Time != 0 && b.Time%time.Microsecond == 0 {
+		return big.NewRat(int64(b.Time), int64(unit)), nil
+	}
+	offset, ok := new(big.Rat).SetString(b.Number)
+	if !ok || !types.IsNumeric(t) {
+		return nil, fmt.Errorf("a range over type %s cannot have the offset %s: "+
+			"times and dates take a duration such as 1h, and numbers take a number",
+			types.Name(t), strings.TrimPrefix(b.String(), "-"))
+	}
+	if types.LayoutOf(t) == types.Decimal {
+		offset.Mul(offset, new(big.Rat).SetInt(decimal128.GetScaleMultiplier(int(types.Scale(t))).BigInt()))
+	}
+	return offset, nil
+}
+
+// compare compares x with the bound of current's frame, in sort order. Neither may be null.
+func (b *bound) compare(x, current rowstore.Value, descending bool) int {
+	if x.Kind == rowstore.FloatValue {
+		if descending {
+			return operator.CompareFloats(current.F-b.float, x.F)
+		}
+		return operator.CompareFloats(x.F, current.F+b.float)
+	}
+	to, from := x.Int128(), current.Int128()
+	if descending {
+		to, from = from, to
+	}
+	distance := to.Sub(from)
+	if order := to.Cmp(from); order != distance.Sign() { // the distance overflows, so it exceeds any offset
+		return order
+	}
+	return distance.Cmp(b.exact)
+}

@@ -1,0 +1,32 @@
+// Package over implements SQL's window functions: it extends each row with ranks, values of
+// neighboring rows, and aggregates over a frame of the rows with the same key.
+//
+// Two operators decide which rows to emit, and share an evaluator that computes their results:
+//
+//   - streaming handles append-only input in event time. It emits each row once, when the watermark
+//     has passed all rows that the result depends on, and then deletes the rows that no later result
+//     needs. If results depend on later rows, the output watermark trails the input watermark.
+//   - updating handles changelogs, other orders, and functions of a whole partition. It stores all
+//     rows but no results. A flush evaluates the range that the changes affect twice: over the old
+//     rows for the retractions, and over the new rows for the inserts.
+//
+// Both ends of a frame only move forward, so an aggregate adds and removes each row once. This is
+// the removable cumulative aggregation of Leis et al., "Efficient Processing of Window Functions in
+// Analytical SQL Queries" (VLDB 2015). The exceptions are listed at window.recomputes.
+//
+// # State
+//
+//	updating   NAME         all rows, with counts
+//	streaming  NAME         waiting rows, and emitted rows that later results need
+//	           NAME.keys    positions, ranks, and accumulators of frames with an unbounded start
+//	           NAME.timers  the times at which keys can make progress
+//
+// Sorted lists and the accumulators of sliding frames are rebuilt after a restart or an eviction.
+//
+// # Invariants
+//
+//   - Rows are totally ordered (see rowstore.Order), so results do not depend on arrival order.
+//   - A result depends only on the rows, never on where the evaluation began. Otherwise a
+//     retraction would differ from its insert.
+//   - Within one flush, the retractions of a key precede its inserts.
+package over

@@ -1,0 +1,194 @@
+package over
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Kind is the operator.Kind for window functions.
+type Kind struct{}
+
+// The table kinds recorded in the manifest.
+const (
+	allRowsTable = "over"
+	framesTable  = "frames"
+	keysPart     = "keys" // also the suffix of the table's name
+)
+
+// Bind implements Kind. The results follow the columns of the input. It also sets AppendOnly in the
+// node.
+func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	rows, spec := in[0], n.Over
+	w, err := newWindow(spec, rows)
+	errs, fields, reads := []error{err}, rows.Columns.Fields(), slices.Clone(rows.Key)
+	for _, a := range spec.Aggs {
+		f, err := resultField(a, rows)
+		errs, fields, reads = append(errs, err), append(fields, f), append(reads, a.Columns()...)
+	}
+	for _, o := range spec.By {
+		reads = append(reads, o.Column)
+	}
+	errs = append(errs, rows.Firings.CheckDoubleCounting(reads), aggfunc.CheckUniqueNames(fields))
+	if err := errors.Join(errs...); err != nil {
+		return operator.RowType{}, err
+	}
+	out := operator.RowType{Columns: arrow.NewSchema(fields, nil), Reads: [][]string{reads}, Passes: true}
+	out.Unique, out.Partitioning = slices.Clone(rows.Unique), operator.PartitionedBy(rows.Key)
+	for _, a := range spec.Aggs {
+		if a.Func == plan.RowNumberFunc {
+			out.Unique = append(out.Unique, append(slices.Clone(rows.Key), a.Name))
+		}
+	}
+	if spec.AppendOnly = w.streams(); !spec.AppendOnly {
+		out.Changelog = true
+		return out, nil
+	}
+	out.Timed, out.Time, out.TimeKeys, out.LateRows = true, rows.Time, rows.TimeKeys, &rows
+	if out.Delay = w.delay(); out.Delay > 0 {
+		out.Partitioning = nil
+	}
+	return out, nil
+}
+
+func resultField(a plan.Agg, in operator.RowType) (arrow.Field, error) {
+	out := arrow.Field{Name: a.Name, Type: types.Int64}
+	switch {
+	case isAggregate(a):
+		in.Changelog = false // an aggregate that cannot remove rows is recomputed
+		fields, _, err := aggfunc.ResultFields([]plan.Agg{a}, in)
+		if err != nil {
+			return out, err
+		}
+		return fields[0], nil
+	case a.Func == plan.PercentRankFunc || a.Func == plan.CumeDistFunc:
+		out.Type = types.Float64
+	case a.Func.IsRanking():
+	case a.Column == "":
+		out.Type = arrow.FixedWidthTypes.Boolean
+	default:
+		f, err := in.Field(a.Column)
+		out.Type, out.Nullable = f.Type, true
+		return out, err
+	}
+	return out, nil
+}
+
+// Tables implements Kind.
+func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	rows := operator.TableOf(n, allRowsTable, "", "rows")
+	rows.Columns = append(operator.ColumnsOf([]arrow.Field{operator.TimeColumn, operator.CopiesColumn}),
+		rowstore.NewColumnar(n.In[0].Columns.Fields(), firstField).Columns()...)
+	if !n.Spec.Over.AppendOnly { // all rows are stored, whatever the order and the functions
+		return []*pb.Table{rows}, nil
+	}
+	w, err := newWindow(n.Spec.Over, n.In[0])
+	if err != nil {
+		return nil, err
+	}
+	keys := operator.TableOf(n, keysPart, keysPart, "frames")
+	keys.Evolution, keys.Columns, keys.Terms = pb.Evolution_TRUNCATED, operator.ColumnsOf(counterFields()), w.terms()
+	g, err := newAggregates(w, false)
+	if g != nil && w.running {
+		keys.Columns = append(keys.Columns, g.list.Columns()...)
+	}
+	timers := operator.TableOf(n, operator.TimersTable, operator.EventTimers, "timers")
+	timers.Timers = []*pb.Timer{{Name: "due"}}
+	rows.Kind, rows.Needs, timers.Needs = framesTable, keys.Name, keys.Name
+	return []*pb.Table{keys, rows, timers}, err
+}
+
+// terms describes everything that determines which rows the streaming operator has kept. The row
+// type is included, because the counters are meaningless without the rows.
+func (w *window) terms() []*pb.Term {
+	frame := "unused"
+	if w.ranged {
+		frame = fmt.Sprintf("the range from %s to %s", w.start, w.end)
+	} else if w.framed {
+		frame = fmt.Sprintf("the rows from %s to %s", w.start, w.end)
+	}
+	order := ""
+	for _, o := range w.By {
+		order += fmt.Sprintf("%s (descending %t, nulls first %t), ", o.Column, o.Descending, o.NullsFirst)
+	}
+	return []*pb.Term{
+		{Name: "row type", Value: w.in.String()},
+		{Name: "order", Value: order + "time"},
+		{Name: "frame", Value: frame},
+		{Name: "number of preceding rows", Value: fmt.Sprint(w.behind)},
+		{Name: "number of following rows", Value: fmt.Sprint(w.ahead)},
+		{Name: "number of first rows", Value: fmt.Sprint(w.head)},
+		{Name: "lookahead", Value: w.Lookahead.String()},
+		{Name: "use of row numbers", Value: fmt.Sprint(w.keepsKeys())},
+		{Name: "use of ranks", Value: fmt.Sprint(w.ranked)},
+	}
+}
+
+// keepsKeys reports whether the streaming operator keeps some state of idle keys.
+func (w *window) keepsKeys() bool { return w.running || w.numbered || w.behind > 0 }
+
+// Open implements Kind.
+func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	w, err := newWindow(n.Spec.Over, n.In[0])
+	if err != nil {
+		return nil, err
+	}
+	e, err := newEvaluator(newTable(w, n.Spec.Name, lane.Store.Keys()), n)
+	if err != nil {
+		return nil, err
+	}
+	if w.AppendOnly {
+		return newStreaming(e, n.Spec.Name, lane), nil
+	}
+	return newUpdating(e), nil
+}
+
+// View implements Kind.
+func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	switch t.Kind {
+	case allRowsTable, framesTable:
+		return rowstore.ViewRows(t, firstField, false)
+	case operator.TimersTable:
+		return (&operator.StoredTable{Table: t}).ViewTimers(), nil
+	case keysPart:
+		noTTL := operator.TTLView{Col: -1}
+		return &operator.View{
+			Values: counterFields()[:emittedCounter+1],
+			Rows:   operator.ValueRows{Cols: []int{receivedCounter, emittedCounter}, TTLs: []operator.TTLView{noTTL, noTTL}},
+		}, nil
+	}
+	return nil, operator.UnknownTable(n, t)
+}
+
+// Retention describes how long state is kept.
+func (Kind) Retention(n *operator.Node) ([]string, error) {
+	w, err := newWindow(n.Spec.Over, n.In[0])
+	size := operator.SizeOfRow(n.In[0].Columns.Fields())
+	switch {
+	case err != nil:
+		return nil, err
+	case !w.AppendOnly:
+		return []string{"all rows, forever; " + size}, nil
+	case w.keepsKeys() || w.delay() == base.EndOfTime:
+		return []string{"the last frame of each key, forever; " + size}, nil
+	}
+	return nil, nil // stored rows expire with the watermark
+}
+
+// Features implements operator.Optimizable.
+func (Kind) Features(n *operator.Node) operator.Features {
+	if n.Spec.Over.AppendOnly { // late rows would pass dictionaries on
+		return 0
+	}
+	return operator.ConsumesDictionaries | operator.EmitDictionaries
+}

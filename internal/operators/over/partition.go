@@ -1,0 +1,156 @@
+package over
+
+import (
+	"cmp"
+	"sort"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// partition is the sorted rows of a key, with the cursors of an evaluation. Positions count from
+// the key's first row, even if that row has been deleted.
+type partition struct {
+	rows   []uint32 // the entries from position offset on
+	offset int
+	head   []uint32 // the first entries before offset; see window.head
+
+	next        int // position after the last evaluated row
+	lo, hi      int // that row's frame, which the accumulators hold
+	rank, dense int // its ranks, if window.ranked
+	visible     int // end of the rows within its lookahead
+	peersEnd    int // end of its peer group, for cume_dist
+}
+
+func (p *partition) end() int { return p.offset + len(p.rows) }
+
+func (p *partition) at(position int) uint32 {
+	if position < p.offset {
+		return p.head[position]
+	}
+	return p.rows[position-p.offset]
+}
+
+// within returns the entry at a position, or NoSlot if that is outside [from, to).
+func (p *partition) within(position, from, to int) uint32 {
+	if position < from || position >= to {
+		return objstate.NoSlot
+	}
+	return p.at(position)
+}
+
+func (p *partition) slice(from, to int) []uint32 {
+	if from >= to {
+		return nil
+	}
+	return p.rows[from-p.offset : to-p.offset]
+}
+
+// seek returns the first position at or after from whose entry satisfies a monotonic predicate, or
+// the end. It is an exponential search, because most cursors move by one row.
+func (p *partition) seek(from int, reached func(entry uint32) bool) int {
+	for step := 1; ; step *= 2 {
+		probe := min(from+step-1, p.end())
+		if probe == p.end() || reached(p.at(probe)) {
+			return from + sort.Search(probe-from, func(i int) bool { return reached(p.at(from + i)) })
+		}
+		from = probe + 1
+	}
+}
+
+// The table columns that precede the fields of a row.
+const timeColumn, copiesColumn, firstField = 0, 1, 2
+
+// table holds the rows of all keys, and compares them by entry.
+type table struct {
+	*window
+	keys      *objstate.Keys
+	rows      *rowstore.Set
+	order     *rowstore.Order
+	sortField int // the first sort column, or -1
+}
+
+func newTable(w *window, name string, keys *objstate.Keys) *table {
+	rows, time := rowstore.NewPacked(w.in.Columns.Fields(), firstField), -1
+	if w.in.Timed {
+		time = timeColumn
+	}
+	entries := keys.Entries(rows.Spec(name, operator.TimeColumn, operator.CopiesColumn))
+	t := &table{
+		window:    w,
+		keys:      keys,
+		rows:      rowstore.NewSet(rows, entries, time, nil),
+		order:     rowstore.NewOrder(w.By, rows, time, false),
+		sortField: -1,
+	}
+	if len(w.By) > 0 {
+		t.sortField = w.in.Columns.FieldIndices(w.By[0].Column)[0]
+	}
+	return t
+}
+
+func (t *table) ref(entry uint32) rowstore.Ref {
+	return rowstore.Ref{Cols: t.rows.Entries.Cols, At: entry}
+}
+
+func (t *table) time(entry uint32) base.Time {
+	return base.Time(t.rows.Entries.Cols[timeColumn].Ints[entry])
+}
+
+func (t *table) copies(entry uint32) *int64 { return &t.rows.Entries.Cols[copiesColumn].Ints[entry] }
+
+// compare is the total order of rows.
+func (t *table) compare(a, b uint32) int {
+	if t.AppendOnly && t.time(a) != t.time(b) {
+		return cmp.Compare(t.time(a), t.time(b))
+	}
+	return t.order.Compare(t.ref(a), t.ref(b))
+}
+
+// comparePeers is the order of SQL's ORDER BY, in which peers are equal.
+func (t *table) comparePeers(a, b uint32) int {
+	if t.sortField < 0 {
+		return cmp.Compare(t.time(a), t.time(b))
+	}
+	return t.order.CompareBy(t.ref(a), t.ref(b))
+}
+
+// compareBound compares row x with a bound of the RANGE frame of row current.
+func (t *table) compareBound(x, current uint32, b *bound) int {
+	if b.hasOffset() {
+		if v, c := t.sortValue(x), t.sortValue(current); !v.IsNull() && !c.IsNull() {
+			return b.compare(v, c, t.sortField >= 0 && t.By[0].Descending)
+		}
+	}
+	return t.comparePeers(x, current)
+}
+
+func (t *table) sortValue(entry uint32) rowstore.Value {
+	if t.sortField < 0 {
+		return rowstore.Value{Kind: rowstore.IntValue, I: int64(t.time(entry))}
+	}
+	return t.rows.Value(t.ref(entry), t.sortField)
+}
+
+// frame returns the positions [lo, hi) of the frame of row i.
+func (t *table) frame(p *partition, i int) (lo, hi int) {
+	current := p.at(i)
+	switch {
+	case t.start.Unbounded:
+	case t.ranged:
+		lo = p.seek(p.lo, func(x uint32) bool { return t.compareBound(x, current, &t.start) >= 0 })
+	default:
+		lo = max(0, i+t.start.rows)
+	}
+	switch {
+	case t.end.Unbounded:
+		hi = p.end()
+	case t.ranged:
+		hi = p.seek(p.hi, func(x uint32) bool { return t.compareBound(x, current, &t.end) > 0 })
+	default:
+		hi = i + t.end.rows + 1
+	}
+	return min(lo, p.visible), min(max(lo, hi), p.visible)
+}

@@ -1,0 +1,262 @@
+package over
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// streaming is the operator that emits append-only rows. Each key has a timer for the next time at
+// which it can make progress. Timers are never canceled, because firing a key again does no harm.
+type streaming struct {
+	*evaluator
+	store    *objstate.Store
+	timers   *objstate.Timers
+	tail     *objstate.Tail
+	counters []objstate.Column // see counterNames
+	cache    []*streamingKey   // by key slot; see cached
+	bytes    int64             // of the cache
+
+	watermark base.Time
+	closed    base.Time // rows up to this time are late, because an earlier run's input ended there
+	latest    base.Time // see operator.Finalizer
+
+	// Scratch space.
+	onTime        []int32
+	owners, added []uint32
+	suffix        []byte
+}
+
+func newStreaming(e *evaluator, name string, lane operator.Lane) *streaming {
+	s := &streaming{
+		evaluator: e,
+		store:     lane.Store,
+		timers:    e.keys.Timers(name+"."+operator.EventTimers, false),
+		watermark: lane.Store.Watermark(),
+		closed:    lane.ClosedAt(),
+		latest:    base.NoTime,
+	}
+	// A tail that is never truncated defers reading a key's rows until its timer fires. While the
+	// watermark is held back, new rows are then blind writes.
+	s.tail = e.rows.Entries.Tail(objstate.TailSpec{Rank: func(uint32) int64 { return 0 }, Rows: math.MaxInt32})
+	spec := objstate.Spec{Name: name + "." + keysPart, Schema: counterFields()}
+	stored := e.running && len(e.aggregates) > 0
+	if stored {
+		spec.Schema = append(spec.Schema, e.aggregates[0].list.Schema...)
+	}
+	e.keys.Values(spec)
+	if s.counters = e.keys.Cols; stored {
+		e.aggregates[0].acc, e.aggregates[0].buffer = e.keys.Cols[len(counterNames):], nil
+	}
+	e.keys.AddSidecar(s)
+	return s
+}
+
+// Batch implements Operator. It only stores the rows.
+func (s *streaming) Batch(_ int, b *batch.Batch, out operator.Collector) (err error) {
+	defer func() { b.Release() }()
+	if err := operator.RefuseRetractions(b); err != nil {
+		return err
+	}
+	for _, g := range s.aggregates {
+		if b, err = g.list.EvaluateFilters(b, out); err != nil {
+			return err
+		}
+	}
+	var late []int32
+	s.onTime = slices.DeleteFunc(operator.Selected(b, s.onTime), func(row int32) bool {
+		if t := base.Time(b.Times[row]); t >= s.watermark && t > s.closed && t != base.EndOfTime {
+			return false
+		}
+		late = append(late, row)
+		return true
+	})
+	if len(s.onTime) > 0 {
+		s.insert(b, s.onTime)
+	}
+	if len(late) == 0 {
+		return nil
+	}
+	b.Retain()
+	return out.Late(batch.Select(b, late))
+}
+
+func (s *streaming) insert(b *batch.Batch, rows []int32) {
+	s.owners, s.added = s.keys.Slots(b.Hashes, b.Keys, rows, s.owners), s.added[:0]
+	s.keys.Touch(s.owners...)
+	for k, slot := range s.owners {
+		at, received := base.Time(b.Times[rows[k]]), s.counter(slot, receivedCounter)
+		if *received == 0 || at < base.Time(*s.counter(slot, dueCounter)) {
+			s.schedule(slot, at)
+		}
+		// The count restarts if the key expires, but the time keeps old suffixes from being reused.
+		s.suffix = binary.AppendUvarint(binary.BigEndian.AppendUint64(s.suffix[:0], uint64(at)), uint64(*received))
+		entry := s.rows.Entries.Put(slot, s.suffix)
+		s.rows.Entries.Cols[timeColumn].Ints[entry], *s.copies(entry) = int64(at), 1
+		*received++
+		if s.added, s.latest = append(s.added, entry), max(s.latest, at); s.cached(slot) {
+			s.cache[slot].waiting.push(waitingRow{at, entry})
+		}
+	}
+	s.rows.BindRows(b)
+	s.rows.Put(s.rows.Entries.Cols, rows, s.added)
+}
+
+// schedule makes a key fire once the watermark has passed a time.
+func (s *streaming) schedule(slot uint32, at base.Time) {
+	*s.counter(slot, dueCounter) = int64(at)
+	s.timers.Set(timers.Timer{At: at, Slot: slot})
+}
+
+// Watermark implements Operator. It fires the due keys in groups that fit into memory.
+func (s *streaming) Watermark(watermark base.Time, out operator.Collector) error {
+	s.watermark = watermark
+	for more := true; more; {
+		more = s.loadDue()
+		for _, slot := range s.owners {
+			if err := s.fire(slot, out); err != nil {
+				return err
+			}
+		}
+		if err := s.drain(out); err != nil {
+			return err
+		}
+		for _, slot := range s.owners {
+			s.settle(slot)
+		}
+		if more && !s.keys.Complete() {
+			if err := s.keys.Reclaim(); err != nil {
+				return err
+			}
+		}
+	}
+	return s.out.Flush(out)
+}
+
+// loadDue sets s.owners to the next group of due keys and loads their rows. It reports whether more
+// keys may be due.
+func (s *streaming) loadDue() (more bool) {
+	s.owners = s.owners[:0]
+	for rows, budget := int64(0), s.store.RowBudget(); len(s.owners) < operator.EvictEvery && rows <= budget; {
+		var t timers.Timer
+		if t, more = s.timers.Pop(s.watermark); !more {
+			break
+		}
+		if received := *s.counter(t.Slot, receivedCounter); received > 0 {
+			s.keys.TouchOne(t.Slot)
+			s.owners, rows = append(s.owners, t.Slot), rows+received-*s.counter(t.Slot, droppedCounter)
+		}
+	}
+	slices.Sort(s.owners)
+	s.owners = slices.Compact(s.owners)
+	if len(s.owners) > 0 && s.tail.Active() {
+		s.tail.Request(s.owners, make([]int64, len(s.owners)))
+		s.tail.Load()
+	}
+	return more
+}
+
+func (s *streaming) passed(t base.Time) bool { return t < s.watermark || s.watermark == base.EndOfTime }
+
+// fire moves the rows that the watermark has passed to the key's partition, and queues the results
+// that have become final.
+func (s *streaming) fire(slot uint32, out operator.Collector) error {
+	if !s.cached(slot) {
+		s.restore(slot)
+	}
+	key := s.cache[slot]
+	for len(key.waiting) > 0 && s.passed(key.waiting[0].at) {
+		from := len(key.rows)
+		for at := key.waiting[0].at; len(key.waiting) > 0 && key.waiting[0].at == at; {
+			key.rows = append(key.rows, key.waiting.pop().entry)
+		}
+		if ties := key.rows[from:]; len(ties) > 1 {
+			slices.SortFunc(ties, s.compare)
+		}
+	}
+	to := key.next
+	for to < key.end() && s.passed(s.finalAt(&key.partition, to)) {
+		to++
+	}
+	return s.evaluate(&key.partition, slot, key.next, to, 1, out)
+}
+
+// finalAt returns the time that the watermark must pass to make the result of row i final, unless
+// the partition grows before that.
+func (s *streaming) finalAt(p *partition, i int) base.Time {
+	wait := s.maxWait()
+	if i+s.ahead < p.end() {
+		wait = min(wait, s.after())
+	}
+	if wait == base.EndOfTime {
+		return wait
+	}
+	return operator.AddSaturating(s.time(p.at(i)), wait)
+}
+
+// settle deletes the rows that a fired key no longer needs, stores its cursors and sets its timer.
+func (s *streaming) settle(slot uint32) {
+	key := s.cache[slot]
+	due, waits := base.EndOfTime, false
+	switch {
+	case s.watermark == base.EndOfTime: // nothing expires, because a later run may find more input
+	case key.next < key.end():
+		due, waits = s.finalAt(&key.partition, key.next), true
+	case s.running || len(key.rows) == 0:
+	case !s.ranged || s.passed(s.expiry(key)):
+		if s.ranged || s.behind == 0 { // no later frame reaches these rows
+			key.lo, key.hi = key.next, key.next
+		}
+	default:
+		due, waits = s.expiry(key), true
+	}
+	if len(key.waiting) > 0 {
+		due, waits = min(due, key.waiting[0].at), true
+	}
+	s.trim(&key.partition)
+	if s.save(slot); waits {
+		s.schedule(slot, due)
+	} else if len(key.rows) == 0 && !s.running && !s.numbered {
+		s.keys.Delete(slot)
+		s.Forget(slot)
+	}
+}
+
+// expiry returns a time after which no time range reaches back to a key's last row. It is rounded
+// up, so that an active key keeps setting the same timer.
+func (s *streaming) expiry(key *streamingKey) base.Time {
+	last, step := s.time(key.at(key.end()-1)), s.before()/4+1
+	return operator.AddSaturating(last/step*step, s.before()+step-1)
+}
+
+// trim deletes the rows that no later result depends on.
+func (s *streaming) trim(p *partition) {
+	keep := p.next - s.behind
+	if s.running {
+		keep = min(keep, p.hi-1) // the last row of the frame may be the next last_value too
+	} else if s.framed {
+		keep = min(keep, p.lo)
+	}
+	n := max(0, keep-p.offset)
+	for _, entry := range p.rows[:n] {
+		if len(p.head) < s.head {
+			p.head = append(p.head, entry)
+		} else {
+			s.rows.Entries.Delete(entry)
+		}
+	}
+	if p.offset += n; n < len(p.rows)/2 {
+		p.rows = p.rows[n:]
+	} else { // copying is amortized by the deletions, and reuses the memory
+		p.rows = p.rows[:copy(p.rows, p.rows[n:])]
+	}
+}
+
+// Latest implements operator.Finalizer.
+func (s *streaming) Latest() base.Time { return s.latest }

@@ -1,0 +1,108 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// The window functions, which only an over operator computes. They mean what they mean in
+// PostgreSQL. Only the last three depend on the frame.
+const (
+	RowNumberFunc   AggFunc = "row_number"
+	RankFunc        AggFunc = "rank"
+	DenseRankFunc   AggFunc = "dense_rank"
+	PercentRankFunc AggFunc = "percent_rank"
+	CumeDistFunc    AggFunc = "cume_dist"
+	NtileFunc       AggFunc = "ntile" // in N buckets
+	LagFunc         AggFunc = "lag"   // N rows back; without a column, whether that row exists
+	LeadFunc        AggFunc = "lead"  // likewise, N rows ahead
+	FirstValueFunc  AggFunc = "first_value"
+	LastValueFunc   AggFunc = "last_value"
+	NthValueFunc    AggFunc = "nth_value" // of row N of the frame, from 1
+)
+
+// IsRanking reports whether f is a window function of a row's position, without an input column.
+func (f AggFunc) IsRanking() bool {
+	return f == RowNumberFunc || f == RankFunc || f == DenseRankFunc || f == PercentRankFunc || f == CumeDistFunc ||
+		f == NtileFunc
+}
+
+// IsNavigation reports whether f is a window function that returns a value of another row.
+func (f AggFunc) IsNavigation() bool {
+	return f == LagFunc || f == LeadFunc || f == FirstValueFunc || f == LastValueFunc || f == NthValueFunc
+}
+
+// OverSpec extends each row with window functions and aggregates over the rows of its key.
+type OverSpec struct {
+	By []Order `json:"by,omitempty"` // as in TopSpec
+
+	// At most one of these three is set; see WindowFrame.
+	Rows  int           `json:"rows,omitempty"`  // short for ROWS Rows PRECEDING
+	Range time.Duration `json:"range,omitempty"` // short for RANGE Range PRECEDING
+	Frame *Frame        `json:"frame,omitempty"`
+
+	Aggs []Agg `json:"aggs"`
+
+	// Lookahead hides from each row the rows that are later by more than this; 0 hides none.
+	Lookahead time.Duration `json:"lookahead,omitempty"`
+	// Changelog asks for a changelog even if the output could be append-only.
+	Changelog bool `json:"-"`
+	// AppendOnly is set by binding if rows wait for the watermark and are emitted once.
+	AppendOnly bool `json:"append_only,omitempty"`
+}
+
+// WindowFrame returns the frame, which defaults to ROWS UNBOUNDED PRECEDING.
+func (s *OverSpec) WindowFrame() Frame {
+	switch {
+	case s.Frame != nil:
+		return *s.Frame
+	case s.Range > 0:
+		return Frame{Range: true, Start: FrameBound{Time: -s.Range}}
+	case s.Rows > 0:
+		return Frame{Start: FrameBound{Number: strconv.Itoa(-s.Rows)}}
+	}
+	return Frame{Start: FrameBound{Unbounded: true}}
+}
+
+// Frame is a window frame of SQL. Both bounds are inclusive.
+type Frame struct {
+	Range bool       `json:"range,omitempty"` // offsets measure the sort value instead of counting rows
+	Start FrameBound `json:"start"`
+	End   FrameBound `json:"end"`
+}
+
+// FrameBound is an offset from the current row: negative for PRECEDING, positive for FOLLOWING. At
+// most one field is set. The zero value is CURRENT ROW, which in a range includes the row's peers.
+type FrameBound struct {
+	Unbounded bool          `json:"unbounded,omitempty"` // the key's first row in Start, its last in End
+	Number    string        `json:"number,omitempty"`    // in decimal notation, so that it is exact
+	Time      time.Duration `json:"time,omitempty"`
+}
+
+// String formats the offset. Checkpoints compare the result.
+func (b FrameBound) String() string {
+	switch {
+	case b.Unbounded:
+		return "unbounded"
+	case b.Time != 0:
+		return b.Time.String()
+	}
+	return cmp.Or(b.Number, "0")
+}
+
+// KeepChangelogs returns a copy of p in which each over operator emits a changelog if it did so in
+// the committed plan. Its state and its published rows are valid only for that kind of output.
+func (p *Plan) KeepChangelogs(committed *Plan) *Plan {
+	out := *p
+	out.Nodes = slices.Clone(p.Nodes)
+	for i, n := range p.Nodes {
+		if was := committed.Node(n.Name); n.Over != nil && was != nil && was.Over != nil && !was.Over.AppendOnly {
+			node, spec := *n, *n.Over
+			node.Over, spec.Changelog, spec.AppendOnly = &spec, true, false
+			out.Nodes[i] = &node
+		}
+	}
+	return &out
+}
