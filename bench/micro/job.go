@@ -21,6 +21,7 @@ func jobBenchmarks() []Benchmark {
 	return []Benchmark{
 		{Name: "pipeline.window", Units: []Unit{{Name: "krows/s", HigherIsBetter: true}, {Suffix: ".cpu", Name: "ns/row"}},
 			Open: benchWindows},
+		{Name: "pipeline.interval-join", Units: []Unit{{Name: "ns/row"}}, Open: benchIntervalJoin},
 		{Name: "latency.immediate", Units: latencies, Open: func(quick bool) (*Comparison, error) {
 			return benchLatency(quick, func(out *sabot.Stream, s *samples) { out.Immediate("out", immediate{s}) })
 		}},
@@ -65,6 +66,43 @@ func benchWindows(quick bool) (*Comparison, error) {
 		}
 	}
 	return &Comparison{Sabot: rate(time.Second), Baseline: rate(never)}, nil
+}
+
+// benchIntervalJoin measures the CPU time of an interval join in which each row has a new key and
+// one partner. The baseline joins the same number of rows with a small table of unique keys.
+func benchIntervalJoin(quick bool) (*Comparison, error) {
+	n := int64(4_000_000)
+	if quick {
+		n = 4 * jobKeys
+	}
+	side := func(join func(*sabot.Job) *sabot.Stream) Side {
+		return func(ctx context.Context) ([]float64, error) {
+			job, out := sabot.NewJob("join"), &samples{}
+			join(job).Sink("out", committed{out})
+			cpu, err := processCPU(func() error {
+				_, err := RunJob(ctx, job, time.Second)
+				return err
+			})
+			return []float64{float64(cpu.Nanoseconds()) / float64(n)}, errors.Join(err, nonZero(out.rows))
+		}
+	}
+	source := func(job *sabot.Job, name string, rows int64, bytes int, opts ...sabot.SourceOption) *sabot.Stream {
+		in := datagen.Source{Seed: uint64(bytes), Rows: rows, Splits: 16, Keys: jobKeys, Bytes: bytes, Step: rowStep / 2}
+		return job.Source(name, in, append(opts, sabot.EventTime("at"))...)
+	}
+	payload, value := sabot.Col("a.payload"), sabot.Col("b.value").As("n")
+	return &Comparison{
+		Sabot: side(func(job *sabot.Job) *sabot.Stream {
+			orders, payments := source(job, "a", n/2, 32).KeyBy("row"), source(job, "b", n/2, 0).KeyBy("row")
+			return orders.Join("paid", payments, sabot.Within(time.Second), sabot.Columns(payload, value))
+		}),
+		Baseline: side(func(job *sabot.Job) *sabot.Stream {
+			table := source(job, "b", jobKeys, 0, sabot.Unique("row")).KeyBy("row")
+			return source(job, "a", n, 32).KeyBy("key").
+				Join("enriched", table, sabot.Columns(payload, value, sabot.Col("a.value").As("v"))).
+				Filter(sabot.Col("v").Add(sabot.Col("n")).Lt(140))
+		}),
+	}, nil
 }
 
 // RunJob runs a job on a temporary bucket and returns the elapsed time.

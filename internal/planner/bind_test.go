@@ -31,7 +31,7 @@ var events = arrow.NewSchema([]arrow.Field{
 
 // lists has the same columns, and one of a type that jobs do not support.
 var lists = arrow.NewSchema(append(events.Fields()[:5:5],
-	arrow.Field{Name: "list", Type: arrow.ListOf(arrow.PrimitiveTypes.Int64), Nullable: true}), nil)
+	arrow.Field{Name: "list", Type: arrow.SparseUnionOf(nil, nil), Nullable: true}), nil)
 
 const all = "t, user, amount, price, paid, list"
 
@@ -159,7 +159,7 @@ func TestBindErrors(t *testing.T) {
 		"key by unknown column": {func(s *stream) *stream { return aggregate(sabot.Count())(s.KeyBy("usr")) },
 			`@: the key of "lists": there is no column "usr" among ` + all + ` (did you mean "user"?)`},
 		"key by a list": {func(s *stream) *stream { return aggregate(sabot.Count())(s.KeyBy("list")) },
-			`@: the key of "lists": column "list" has type list<item: int64, nullable>, which jobs do not support`},
+			`@: the key of "lists": column "list" has type sparse_union<>, which jobs do not support`},
 		"sum of text": {func(s *stream) *stream {
 			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Sum("user")).Stream
 		},
@@ -171,13 +171,13 @@ func TestBindErrors(t *testing.T) {
 		"greatest list": {func(s *stream) *stream {
 			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Max("list")).Stream
 		},
-			`@: window "w": column "list" has type list<item: int64, nullable>, which jobs do not support`},
+			`@: window "w": column "list" has type sparse_union<>, which jobs do not support`},
 		"select of a list": {func(s *stream) *stream { return s.Select(col("user"), col("list")) },
-			`@: project "project-1": column "list" has type list<item: int64, nullable>, which jobs do not support`},
+			`@: project "project-1": column "list" has type sparse_union<>, which jobs do not support`},
 		"all columns to a batch function": {func(s *stream) *stream {
 			return sabot.MapBatch(s, "b", arrow.NewSchema(events.Fields()[:1], nil),
 				as[arrow.RecordBatch, arrow.RecordBatch])
-		}, `@: func "b": it reads all columns, but column "list" of source "lists" has type list<item: int64, nullable>, which jobs do not support: ` +
+		}, `@: func "b": it reads all columns, but column "list" of source "lists" has type sparse_union<>, which jobs do not support: ` +
 			`remove it with drop, or select the columns that are needed, before it`},
 		"count of unknown column": {func(s *stream) *stream {
 			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.CountOf("prize")).Stream
@@ -198,7 +198,7 @@ func TestBindErrors(t *testing.T) {
 		}, `@: join "j": the result has only the rows of a, and not the column "paid" of b: use an inner or left join`},
 		"union of other columns": {func(s *stream) *stream { return s.Union(s.Select(col("t"), col("user"))) },
 			`@: union "union-1": the streams have different columns: "lists" has t timestamp, user string, amount int64, price float64, paid bool, ` +
-				`list list<item: int64, nullable>, but "project-1" has t timestamp, user string`},
+				`list sparse_union<>, but "project-1" has t timestamp, user string`},
 		"union of other order": {func(s *stream) *stream {
 			return s.Select(col("t"), col("user")).Union(s.Select(col("user"), col("t")))
 		},

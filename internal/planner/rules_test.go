@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/jobfile"
 )
@@ -24,6 +25,7 @@ var header = map[string]string{
 //
 //	plan [disable=RULE]   prints the whole plan
 //	plan numeric          declares that the column list holds numbers as strings
+//	plan nested           gives the sources a nested column
 //	rule RULE             prints where one rule applies
 //
 // To update the expected output, run go test ./internal/planner -run TestPlans -rewrite.
@@ -37,6 +39,10 @@ func runCommand(t *testing.T, d *datadriven.TestData) string {
 	columns := events
 	if d.HasArg("numeric") {
 		columns = connectors.WithTextualColumns(events, map[string]connectors.TextualType{"list": {Name: "numeric"}})
+	}
+	if d.HasArg("nested") {
+		doc := types.Named("struct(id int64, buyer struct(name string, city string), items struct(sku string, n int64)[])")
+		columns = arrow.NewSchema(append(events.Fields()[:2], arrow.Field{Name: "doc", Type: doc, Nullable: true}), nil)
 	}
 	yaml, schemas := "job: test\nsources:\n", map[string]*arrow.Schema{}
 	for _, name := range []string{"events", "users"} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,9 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/testutil/nestedtest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -27,21 +31,59 @@ func TestEveryType(t *testing.T) {
 	for _, d := range types.All() {
 		n := len(d.Samples)
 		if references[n] == nil {
-			references[n] = runWithRestart(t, standIn(n))
+			references[n] = runWithRestart(t, standIn(n), true)
 		}
-		reference := references[n]
+		reference, ordered := references[n], types.Orderable(d.Type)
+		if !ordered {
+			reference = runWithRestart(t, standIn(n), false)
+		}
 		t.Run(d.Name, func(t *testing.T) {
 			t.Parallel()
 			t.Run("parsers", func(t *testing.T) { testParsersAgree(t, d) })
 			t.Run("messages", func(t *testing.T) { testMessageFormats(t, d) })
 			t.Run("files", func(t *testing.T) { testFileFormats(t, d) })
 			t.Run("operators", func(t *testing.T) {
-				got := runWithRestart(t, d)
+				got := runWithRestart(t, d, ordered)
 				for name, rows := range reference {
 					wantRows(t, name, got[name], substitute(rows, d))
 				}
 			})
 		})
+	}
+}
+
+// Nested types of any shape behave like integers in the same order.
+func TestRandomNestedTypes(t *testing.T) {
+	const samples = 5
+	reference, seeds := runWithRestart(t, standIn(samples), true), uint64(3)
+	if tier.IsFull() {
+		seeds = 60
+	}
+	for seed := range seeds {
+		g := nestedtest.New(seed)
+		g.Leaves = slices.DeleteFunc(g.Leaves, types.HasKeyForm)
+		g.Samples = func(t arrow.DataType) []string { // collect would write these as null
+			return slices.DeleteFunc(slices.Clone(types.Describe(t).Samples), func(s string) bool {
+				return strings.HasSuffix(s, "Inf") || s == "NaN"
+			})
+		}
+		var d types.Descriptor
+		for len(d.Samples) < samples {
+			v, distinct := vector.Of(g.Batch(g.Schema(1), samples).Column(0)), map[string]bool{}
+			for i := range v.Len {
+				distinct[v.String(i)] = true
+			}
+			d = types.Descriptor{Name: types.Name(v.Type), Type: v.Type}
+			for _, s := range slices.Sorted(maps.Keys(distinct)) {
+				if v.Nulls == nil {
+					d.Samples = append(d.Samples, types.Format(v.Type, types.Value{Bytes: s}))
+				}
+			}
+		}
+		got := runWithRestart(t, &d, true)
+		for name, rows := range reference {
+			wantRows(t, d.Name+": "+name, got[name], substitute(rows, &d))
+		}
 	}
 }
 
@@ -82,16 +124,16 @@ func wantRows(t *testing.T, name string, got, want []string) {
 
 // runWithRestart runs the job over half of the input, reads its state, and resumes it from the
 // bucket for the other half.
-func runWithRestart(t *testing.T, d *types.Descriptor) results {
+func runWithRestart(t *testing.T, d *types.Descriptor, ordered bool) results {
 	out, sinks := results{}, map[string]*sink{}
 	options := run.Options{Store: mem.New(), Lanes: 2, Partitions: 2, Checkpoint: 20 * time.Millisecond}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	if _, err := run.Run(ctx, everyOperator(t, d, sinks, stop), options); !errors.Is(err, context.Canceled) {
+	if _, err := run.Run(ctx, everyOperator(t, d, ordered, sinks, stop), options); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
 	readState(t, options.Store, out)
-	if _, err := run.Run(t.Context(), everyOperator(t, d, sinks, nil), options); err != nil {
+	if _, err := run.Run(t.Context(), everyOperator(t, d, ordered, sinks, nil), options); err != nil {
 		t.Fatal(err)
 	}
 	for name, s := range sinks {

@@ -21,8 +21,9 @@ import (
 const jobName = "types"
 
 // everyOperator returns a job in which each operator has the type in its key and in its values. If
-// stop is set, the job calls it when half of the input is committed.
-func everyOperator(t *testing.T, d *types.Descriptor, sinks map[string]*sink, stop func()) *sabot.Job {
+// stop is set, the job calls it when half of the input is committed. Unless ordered is set, it
+// orders by id instead of by the type.
+func everyOperator(t *testing.T, d *types.Descriptor, ordered bool, sinks map[string]*sink, stop func()) *sabot.Job {
 	job := sabot.NewJob(jobName)
 	var running atomic.Int32
 	read := func(name string, changes bool, options ...sabot.SourceOption) *sabot.Stream {
@@ -39,8 +40,12 @@ func everyOperator(t *testing.T, d *types.Descriptor, sinks map[string]*sink, st
 	// The delay keeps rows waiting for the watermark at the restart.
 	in := read("in", false, sabot.EventTime("at", sabot.MaxDelay(3*time.Second)))
 	table := read("table", true)
-	for _, s := range slices.Concat(stateless(in, d), aggregations(in, table), rankings(in, table), joins(in, table),
-		goFunctions(t, in, d)) {
+	by := order{"v", "w"}
+	if !ordered {
+		by = order{"id", "id"}
+	}
+	for _, s := range slices.Concat(stateless(in, d, by), aggregations(in, table, by), rankings(in, table, by),
+		joins(in, table, by), goFunctions(t, in, d)) {
 		if sinks[s.Name()] == nil {
 			sinks[s.Name()] = &sink{}
 		}
@@ -59,21 +64,25 @@ func everyOperator(t *testing.T, d *types.Descriptor, sinks map[string]*sink, st
 	return job
 }
 
+// order names the columns by which operators order.
+type order struct{ v, w string }
+
 var k, v, w, id = sabot.Col("k"), sabot.Col("v"), sabot.Col("w"), sabot.Col("id")
 
-func stateless(in *sabot.Stream, d *types.Descriptor) []*sabot.Stream {
+func stateless(in *sabot.Stream, d *types.Descriptor, by order) []*sabot.Stream {
 	return []*sabot.Stream{
-		in.Filter(v.Lt(w)).Union(in.Filter(v.IsNull())),
-		in.Select(v, v.Eq(k).As("equal"), v.Ge(w).As("ordered")),
+		in.Filter(sabot.Col(by.v).Lt(sabot.Col(by.w))).Union(in.Filter(v.Eq(v).IsNull())),
+		in.Unnest(sabot.Call("array", v, w).As("e"), sabot.Position("p")).Select(k, sabot.Col("e"), sabot.Col("p")),
+		in.Select(v, v.Eq(k).As("equal"), sabot.Col(by.v).Ge(sabot.Col(by.w)).As("ordered")),
 		in.Lookup("lookup", sabot.TableOf(source{rows: input(d, false)}), sabot.On("k", "w")),
 	}
 }
 
-func aggregations(in, table *sabot.Stream) []*sabot.Stream {
+func aggregations(in, table *sabot.Stream, by order) []*sabot.Stream {
 	untimed := []sabot.Agg{
 		sabot.CountOf("v").As("count"), sabot.CountDistinct("v").As("distinct"),
-		sabot.Min("v").As("min"), sabot.Max("v").As("max"), sabot.Max("w").As("max_w"),
-		sabot.ArgMin("v", "id").As("arg_min"), sabot.ArgMax("id", "v").As("arg_max"),
+		sabot.Min(by.v).As("min"), sabot.Max(by.v).As("max"), sabot.Max(by.w).As("max_w"),
+		sabot.ArgMin("v", "id").As("arg_min"), sabot.ArgMax("id", by.v).As("arg_max"),
 	}
 	timed := slices.Concat(untimed, []sabot.Agg{
 		sabot.First("v").As("first"), sabot.Last("v").As("last"), sabot.Collect("v").As("collect"),
@@ -92,22 +101,22 @@ func aggregations(in, table *sabot.Stream) []*sabot.Stream {
 	}
 }
 
-func rankings(in, table *sabot.Stream) []*sabot.Stream {
+func rankings(in, table *sabot.Stream, by order) []*sabot.Stream {
 	keyed, halves := in.KeyBy("k"), in.KeyBy("g")
 	return []*sabot.Stream{
-		keyed.Top("best", 1, sabot.Desc("w").WithNullsLast(), sabot.Asc("id")),
-		keyed.Top("tied", 1, sabot.Asc("v"), sabot.Ties()),
-		halves.Top("sorted", 100, sabot.Asc("v"), sabot.Asc("id"), sabot.Rank("rank")),
-		table.KeyBy("g").Top("changing", 2, sabot.Desc("w").WithNullsLast()),
+		keyed.Top("best", 1, sabot.Desc(by.w).WithNullsLast(), sabot.Asc("id")),
+		keyed.Top("tied", 1, sabot.Asc(by.v), sabot.Ties()),
+		halves.Top("sorted", 100, sabot.Asc(by.v), sabot.Asc("id"), sabot.Rank("rank")),
+		table.KeyBy("g").Top("changing", 2, sabot.Desc(by.w).WithNullsLast()),
 		keyed.KeepFirst("first", 0),
 		keyed.KeepLast("last", 0),
 	}
 }
 
-func joins(in, table *sabot.Stream) []*sabot.Stream {
+func joins(in, table *sabot.Stream, by order) []*sabot.Stream {
 	left, right, names := in.KeyBy("k"), in.Filter(id.Gt(1)).KeyBy("w"), sabot.Names("a", "b")
 	return []*sabot.Stream{
-		left.FullJoin("full", right, names, sabot.Where(sabot.Col("a.v").Le(sabot.Col("b.v")))),
+		left.FullJoin("full", right, names, sabot.Where(sabot.Col("a."+by.v).Le(sabot.Col("b."+by.v)))),
 		left.Join("interval", right, names, sabot.Within(time.Minute)),
 		left.AntiJoin("anti", right, names),
 		left.LeftAsOfJoin("asof", right, names),
