@@ -1,18 +1,23 @@
 package jobfile_test
 
 import (
+	"compress/gzip"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/run"
 )
 
 // A recipe is a heading with a job, its input and its output.
 var (
-	recipeFile = regexp.MustCompile("(?s)```csv (\\S+)\n(.*?)```")
+	recipeFile = regexp.MustCompile("(?s)```(?:csv|json|text) (\\S+)\n(.*?)```")
 	recipeURL  = regexp.MustCompile(`url: (\w)`)
 )
 
@@ -34,7 +39,14 @@ func TestCookbook(t *testing.T) {
 		t.Run(strings.ReplaceAll(title, ",", ""), func(t *testing.T) {
 			job, files := yamlBlock.FindStringSubmatch(recipe), map[string]string{}
 			for _, f := range recipeFile.FindAllStringSubmatch(recipe, -1) {
-				files[f[1]] = f[2]
+				if files[f[1]] = f[2]; strings.HasSuffix(f[1], ".gz") {
+					var compressed strings.Builder
+					w := gzip.NewWriter(&compressed)
+					if _, err := w.Write([]byte(f[2])); err != nil || w.Close() != nil {
+						t.Fatal(err)
+					}
+					files[f[1]] = compressed.String()
+				}
 			}
 			if job == nil || files["out"] == "" {
 				t.Fatalf("recipe %d has no job or no output", i+1)
@@ -45,7 +57,9 @@ func TestCookbook(t *testing.T) {
 			want := strings.Split(strings.TrimSpace(files["out"]), "\n")
 			delete(files, "out")
 			f := newFolder(t, files)
-			if _, err := f.run(recipeURL.ReplaceAllString(job[1], "url: DIR/$1")); err != nil {
+			parsed := jobfile.Parse("job.yaml", []byte(recipeURL.ReplaceAllString(job[1], "url: "+f.path+"/$1")), nil)
+			options := run.Options{Bucket: filepath.Join(f.path, "state"), UntilIdle: strings.Contains(recipe, "--until-idle")}
+			if _, err := run.Run(t.Context(), parsed, options); err != nil {
 				t.Fatal(err)
 			}
 			slices.Sort(want)
