@@ -16,7 +16,7 @@ import (
 func Col(name string) Expr { return Expr{Op: OpCol, Column: name} }
 
 // Lit returns a constant: nil, a bool, an integer, a float, a string, a time.Time or a
-// time.Duration, which counts as microseconds in arithmetic with numbers. Any other type is reported
+// time.Duration, which is an interval of whole days and a remainder. Any other type is reported
 // when the job starts.
 func Lit(v any) Expr {
 	e := Expr{Op: OpLit}
@@ -96,7 +96,7 @@ func (e Expr) As(name string) Expr {
 // Add returns e + v. Here and below, v is an Expr or a Go value as for Lit.
 func (e Expr) Add(v any) Expr { return e.with(OpAdd, v) }
 
-// Sub returns e - v. Subtracting two times yields microseconds, and subtracting two dates yields
+// Sub returns e - v. Subtracting two times yields an interval, and subtracting two dates yields
 // days.
 func (e Expr) Sub(v any) Expr { return e.with(OpSub, v) }
 

@@ -138,6 +138,10 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 		n, _, err := castOf(n, t, "int64")
 		return narrow(n, u), u, err
 	}
+	temporal, u := castTemporal(n, t, u)
+	if temporal != nil {
+		return temporal, u, nil
+	}
 	// These targets can hold a uint64 that overflows int64.
 	if isDecimal(u) || isFloat(u) || types.IsString(u) {
 		n, t = unsignedOf(n, t)
@@ -166,8 +170,6 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 		return &boolToInt{n}, u, nil
 	case types.IsString(t):
 		return castFromString(n, u), u, nil
-	case isTimeOfDay(u) && (isInt(t) || t.ID() == arrow.TIMESTAMP):
-		return castToTimeOfDay(n, t), u, nil
 	case isBool(u) && isInt(t):
 		return &intCompare{plan.OpNe, n, &constInt{0}}, u, nil
 	case u.ID() == arrow.TIMESTAMP && t.ID() == arrow.DATE32:

@@ -57,13 +57,9 @@ func (o *parseString) eval(f *frame) *result {
 }
 
 // parseRounded accepts values that are too precise for t. Unlike a decoder, an explicit cast may
-// round the digits of a decimal, and drop the time of day from a date.
+// round the digits of a decimal.
 func parseRounded(t arrow.DataType, s string) (types.Value, bool) {
-	switch t := t.(type) {
-	case *arrow.Date32Type:
-		v, ok := types.Parse(types.Timestamp, s)
-		return types.Value{Int: dateOf(v.Int)}, ok
-	case *arrow.Decimal128Type:
+	if t, ok := t.(*arrow.Decimal128Type); ok {
 		v, ok := decimal.ParseRounded(strings.TrimSpace(s), t.Scale)
 		return types.Value{Decimal: v}, ok && decimal.Fits(v, t.Precision)
 	}
@@ -109,9 +105,7 @@ type formatString struct {
 func (o *formatString) eval(f *frame) *result {
 	v := o.a.eval(f)
 	a, t := v.Vector, o.from
-	if a.Layout = layoutOf(t); isDuration(t) {
-		t = types.Int64
-	}
+	a.Layout = layoutOf(t)
 	switch {
 	case isFloat(t):
 		return lazyStrings(a.Nulls, func(i int) string { return floatText(a.Floats[i], t) })
@@ -129,16 +123,11 @@ func (o *formatString) eval(f *frame) *result {
 // at >= '2024-02-29' needs no cast. It returns any other operand unchanged.
 func coerceLiteral(n node, t, other arrow.DataType) (node, arrow.DataType, error) {
 	c, ok := n.(*constString)
-	if !ok || layoutOf(other) != types.Int || isInt(other) {
+	if !ok || !isTemporal(other) {
 		return n, t, nil
 	}
-	if isInstant(other) { // a date may be compared with a timestamp
+	if isDate(other) { // a date may be compared with a timestamp
 		other = types.Timestamp
 	}
-	v, ok := types.Parse(other, c.v)
-	if !ok {
-		return nil, nil, fmt.Errorf("%q is not a valid %s, such as '%s'",
-			c.v, types.Name(other), types.Describe(other).Example)
-	}
-	return &constInt{v.Int}, other, nil
+	return temporalLiteral(c.v, other)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
@@ -49,9 +50,6 @@ func Compile(e plan.Expr, in *arrow.Schema) (*Program, error) {
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}
-	if isDuration(t) {
-		t = types.Int64
-	}
 	p := &Program{root: n, typ: t}
 	if c, ok := n.(*column); ok {
 		p.passthrough = arrow.TypeEqual(t, in.Field(c.i).Type)
@@ -69,18 +67,12 @@ type compiler struct {
 	subexpressions
 }
 
-// layoutOf extends types.LayoutOf to durations, which exist only inside expressions.
-func layoutOf(t arrow.DataType) types.Layout {
-	if isDuration(t) {
-		return types.Int
-	}
-	return types.LayoutOf(t)
-}
+func layoutOf(t arrow.DataType) types.Layout { return types.LayoutOf(t) }
 
 func isInstant(t arrow.DataType) bool { return t.ID() == arrow.TIMESTAMP || t.ID() == arrow.DATE32 }
 func isNull(t arrow.DataType) bool    { return layoutOf(t) == types.Null }
 func isBool(t arrow.DataType) bool    { return layoutOf(t) == types.Bool }
-func isInt(t arrow.DataType) bool     { return types.IsInteger(t) || isDuration(t) }
+func isInt(t arrow.DataType) bool     { return types.IsInteger(t) }
 func isFloat(t arrow.DataType) bool   { return layoutOf(t) == types.Float }
 func isNumber(t arrow.DataType) bool  { return isInt(t) || isFloat(t) }
 
@@ -165,6 +157,9 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	if n >= 0 && len(args) != n || len(args) == 0 {
 		return nil, nil, fmt.Errorf("%s takes %d arguments, not %d", e.Op, n, len(args))
 	}
+	if _, ok := temporalOperators[e.Op]; ok && slices.ContainsFunc(argTypes, isTemporal) {
+		return temporalArithmetic(e.Op, args, argTypes)
+	}
 	if err := adoptOperands(e.Op, args, argTypes); err != nil {
 		return nil, nil, err
 	}
@@ -177,18 +172,14 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 		if anyDecimal(argTypes) {
 			return decimalOperation(e.Op, args, argTypes)
 		}
-		t := arithmeticType(e.Op, argTypes[0], argTypes[1])
+		t := arithmeticType(argTypes[0], argTypes[1])
 		if t == nil {
 			return bad()
 		}
 		if isFloat(t) {
 			return floatOperation(e.Op, args, argTypes)
 		}
-		if t.ID() == arrow.DATE32 {
-			return &checkDateRange{&intArithmetic{e.Op, args[0], args[1]}}, t, nil
-		}
-		a, b := alignUnits(args[0], argTypes[0], argTypes[1]), alignUnits(args[1], argTypes[1], argTypes[0])
-		return &intArithmetic{e.Op, a, b}, t, nil
+		return &intArithmetic{e.Op, args[0], args[1]}, t, nil
 	case plan.OpNeg:
 		if isDecimal(argTypes[0]) {
 			return &decimalArithmetic{plan.OpSub, &constDecimal{}, args[0]}, argTypes[0], nil
@@ -197,7 +188,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 			return &floatArithmetic{plan.OpMul, args[0], &constFloat{-1}}, argTypes[0], nil // 0 becomes -0
 		}
 		if isInt(argTypes[0]) || isNull(argTypes[0]) {
-			t := arithmeticType(e.Op, argTypes[0], argTypes[0])
+			t := arithmeticType(argTypes[0], argTypes[0])
 			return &intArithmetic{plan.OpSub, &constInt{0}, args[0]}, t, nil
 		}
 	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe:
@@ -224,44 +215,32 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	case plan.OpTruncate:
 		if isInstant(argTypes[0]) && e.Width.Microseconds() > 0 {
 			micros := alignUnits(args[0], argTypes[0], types.Timestamp)
-			return &truncate{micros, e.Width.Microseconds()}, types.Timestamp, nil
+			return &truncate{micros, e.Width.Microseconds()}, commonInstant(argTypes[0], types.TimestampUnzoned), nil
 		}
 		if isInstant(argTypes[0]) {
 			return nil, nil, fmt.Errorf("truncate: the width %s is not positive", e.Width)
 		}
 	case plan.OpExtract:
-		if isTimeOfDay(argTypes[0]) {
-			return extractClockPart(&constString{e.Part}, args[0])
+		n, t, err := extractOf(types.Int)([]node{&constString{e.Part}, args[0]}, []arrow.DataType{types.String, argTypes[0]})
+		if err != nil {
+			err = fmt.Errorf("extract: %w", err)
 		}
-		if f, err := named(&constString{e.Part}, "part", parts); err != nil {
-			return nil, nil, fmt.Errorf("extract: %w, not %q", err, e.Part)
-		} else if isInstant(argTypes[0]) {
-			return &extract{alignUnits(args[0], argTypes[0], types.Timestamp), f}, types.Int64, nil
-		}
+		return n, t, err
 	default:
 		return nil, nil, fmt.Errorf("unknown operation %q", e.Op)
 	}
 	return bad()
 }
 
-// arithmeticType returns the type of op's result for operands of types a and b, or nil if op does
-// not support them.
-func arithmeticType(op plan.ExprOp, a, b arrow.DataType) arrow.DataType {
-	sum := op == plan.OpAdd || op == plan.OpSub
+// arithmeticType returns the result type for operands of types a and b, or nil unless both are
+// numbers.
+func arithmeticType(a, b arrow.DataType) arrow.DataType {
 	switch {
 	case isNull(a) && (isNumber(b) || isNull(b)), isNull(b) && isNumber(a):
 		if isFloat(a) || isFloat(b) {
 			return types.Float64
 		}
 		return types.Int64
-	case isInstant(a) && isInstant(b) && op == plan.OpSub:
-		return differenceOf(a, b)
-	case isInstant(a) && isInt(b) && sum:
-		return shiftedType(a, b)
-	case isInt(a) && isInstant(b) && op == plan.OpAdd:
-		return shiftedType(b, a)
-	case isInt(a) && isInt(b) && (isDuration(a) != isDuration(b) || isDuration(a) && op != plan.OpDiv):
-		return durationUS
 	case isInt(a) && isInt(b):
 		return types.Int64
 	case isNumber(a) && isNumber(b):
@@ -295,6 +274,10 @@ func (c compiler) comparison(op plan.ExprOp, args []node, argTypes []arrow.DataT
 	switch {
 	case isNull(a) || isNull(b):
 		return &allNull{}, t, nil
+	case types.IsInterval(a) && types.IsInterval(b):
+		return compareIntervals(op, x, y), t, nil
+	case types.IsInterval(a) || types.IsInterval(b):
+		return nil, nil, fmt.Errorf("%s does not compare %s: %s", symbolOf(op), types.Names(argTypes), intervalHint)
 	case isInt(a) && isInt(b), isInstant(a) && isInstant(b), arrow.TypeEqual(a, b) && layoutOf(a) == types.Int:
 		return &intCompare{op, alignUnits(args[0], a, b), alignUnits(args[1], b, a)}, t, nil
 	case anyDecimal(argTypes) && (isDecimal(a) || isNumber(a)) && (isDecimal(b) || isNumber(b)):
@@ -322,11 +305,11 @@ func literal(l plan.Literal) (node, arrow.DataType, error) {
 	case "decimal":
 		return decimalLiteral(l.Str)
 	case "duration":
-		return &constInt{l.Int}, durationUS, nil
+		return &constInterval{constString{types.IntervalValue(calendar.Elapsed(l.Int)).Bytes}}, types.Interval, nil
 	case "string":
 		return &constString{l.Str}, types.String, nil
 	case "time":
-		return &constInt{l.Int}, types.Timestamp, nil
+		return &constInt{l.Int}, types.TimestampTZ, nil
 	}
 	return nil, nil, fmt.Errorf("a constant of %s is not supported: use nil, a bool, a number, a string or a time",
 		l.Kind)
@@ -338,7 +321,7 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 		t, err = unifyValues(args, argTypes)
 		return t, types.Bytes, err
 	}
-	if err := adoptTypes(args, argTypes); err != nil {
+	if err := errors.Join(adoptTypes(args, argTypes), coerceBranches(args, argTypes)); err != nil {
 		return nil, 0, err
 	}
 	if t := commonFloat(argTypes); t.ID() == arrow.FLOAT32 && checkArgs(argTypes, aNumber) == nil {
@@ -357,13 +340,12 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 		case isNull(u):
 		case t == nil:
 			t = u
-		case isDuration(t) && isDuration(u):
 		case isNumber(t) && isNumber(u) && (isFloat(t) || isFloat(u)):
 			t = types.Float64
 		case isInt(t) && isInt(u):
 			t = types.Int64
-		case isInstant(t) && isInstant(u) && !arrow.TypeEqual(t, u):
-			t = types.Timestamp
+		case isInstant(t) && isInstant(u):
+			t = commonInstant(t, u)
 		case !arrow.TypeEqual(t, u):
 			return nil, 0, fmt.Errorf("%s cannot return %s in one row and %s in another",
 				symbolOf(op), types.Name(t), types.Name(u))
@@ -382,7 +364,7 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 			args[i] = alignUnits(args[i], u, t)
 		}
 	}
-	if isInt(t) && !isDuration(t) {
+	if isInt(t) {
 		t = types.Int64
 	}
 	return t, layoutOf(t), nil

@@ -1,37 +1,21 @@
 package kernel
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
-
-// units are the functions that truncate a time for date_trunc.
-var units = map[string]func(t time.Time) time.Time{
-	"year":    func(t time.Time) time.Time { return date(t.Year(), 1, 1) },
-	"quarter": func(t time.Time) time.Time { return date(t.Year(), (t.Month()-1)/3*3+1, 1) },
-	"month":   func(t time.Time) time.Time { return date(t.Year(), t.Month(), 1) },
-	"week":    func(t time.Time) time.Time { return date(t.Year(), t.Month(), t.Day()-(int(t.Weekday())+6)%7) },
-	"day":     func(t time.Time) time.Time { return date(t.Year(), t.Month(), t.Day()) },
-	"hour":    func(t time.Time) time.Time { return floorTime(t, time.Hour) },
-	"minute":  func(t time.Time) time.Time { return floorTime(t, time.Minute) },
-	"second":  func(t time.Time) time.Time { return floorTime(t, time.Second) },
-}
-
-func date(year int, month time.Month, day int) time.Time {
-	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
-}
-
-func floorTime(t time.Time, d time.Duration) time.Time {
-	return time.UnixMicro(floorDiv(t.UnixMicro(), d.Microseconds()) * d.Microseconds()).UTC()
-}
 
 // named looks up a string literal in a table. name describes the argument in errors.
 func named[T any](n node, name string, table map[string]T) (v T, err error) {
@@ -44,59 +28,218 @@ func named[T any](n node, name string, table map[string]T) (v T, err error) {
 	return v, fmt.Errorf("the %s must be one of %s", name, strings.Join(slices.Sorted(maps.Keys(table)), ", "))
 }
 
-func dateTruncOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	unit, err := named(args[0], "unit", units)
-	if err = errors.Join(err, checkArgs(argTypes, aString, aTime)); err != nil {
-		return nil, nil, err
+// timezoneOf compiles AT TIME ZONE, whose direction depends on the type of the timestamp. An
+// interval as the zone is an offset east of Greenwich.
+func timezoneOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	result, convert, sign := types.LocalTimestamp, (*calendar.Zone).Local, int64(1)
+	switch t, ok := argTypes[1].(*arrow.TimestampType); {
+	case ok && isLocalTime(t):
+		result, convert, sign = types.TimestampTZ, (*calendar.Zone).Instant, -1
+	case ok && types.CanonicalTimestamp(t) != types.TimestampTZ:
+		return nil, nil, errors.New("AT TIME ZONE cannot tell whether this timestamp is an instant or a local time. " +
+			"For the local time of an instant, such as 2024-01-02T10:00:00Z, write t::timestamptz at time zone '...'. " +
+			"For the instant of a local time, write t::timestamp at time zone '...'")
 	}
-	return &extract{alignUnits(args[1], argTypes[1], types.Timestamp),
-		func(t time.Time) int64 { return unit(t).UnixMicro() }}, types.Timestamp, nil
+	return firstOverload(
+		overload{"zone timestamp", result, func(r *timeRow) {
+			r.mapTime(1, func(t int64) int64 { return convert(r.zone(0), t) })
+		}},
+		overload{"interval timestamp", result, func(r *timeRow) {
+			v := r.interval(0)
+			if v.Months != 0 || v.Days != 0 {
+				r.fail("the offset %s must not have months or days", v)
+			}
+			r.setInt(calendar.UTC.Add(r.int(1), microsInterval(sign*(v.Micros-v.Micros%calendar.Second))))
+		}},
+	)(args, argTypes)
 }
 
-func datePartOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	if isTimeOfDay(argTypes[1]) {
-		return extractClockPart(args[0], args[1])
-	}
-	part, err := named(args[0], "part", parts)
-	if err = errors.Join(err, checkArgs(argTypes, aString, aTime)); err != nil {
-		return nil, nil, err
-	}
-	return &extract{alignUnits(args[1], argTypes[1], types.Timestamp), part}, types.Int64, nil
+var (
+	dateTruncOf = firstOverload(
+		overload{"unit timestamp", nil, func(r *timeRow) { r.truncate(calendar.UTC) }},
+		overload{"unit timestamp zone", types.TimestampTZ, func(r *timeRow) { r.truncate(r.zone(2)) }},
+		overload{"unit interval", types.Interval, func(r *timeRow) { r.truncateInterval(r.interval(1)) }},
+		overload{"unit time", types.Interval, func(r *timeRow) { r.truncateInterval(microsInterval(r.int(1))) }},
+	)
+	dateBinOf = firstOverload(overload{"interval timestamp timestamp", nil, func(r *timeRow) {
+		stride, origin := r.interval(0), r.int(2)
+		width, ok := stride.TotalMicros()
+		if !ok || width <= 0 || stride.Months != 0 || !calendar.InRange(width) || !calendar.InRange(origin) {
+			r.fail("date_bin needs a finite origin and a positive stride without months, not %s", stride)
+			return
+		}
+		r.mapTime(1, func(t int64) int64 { return calendar.FloorTo(t-origin, width) + origin })
+	}})
+	ageOf = firstOverload(overload{"timestamp timestamp", types.Interval, func(r *timeRow) {
+		r.setInterval(calendar.Age(r.int(0), r.int(1)), calendar.InRange(r.int(0)) && calendar.InRange(r.int(1)))
+	}})
+	isFiniteOf = firstOverload(
+		overload{"timestamp", types.Boolean, func(r *timeRow) { r.out.Bools[r.i] = !calendar.Infinite(r.int(0)) }},
+		overload{"interval", types.Boolean, func(r *timeRow) { r.out.Bools[r.i] = true }},
+	)
+)
+
+func (r *timeRow) truncate(z *calendar.Zone) {
+	r.mapTime(1, func(t int64) int64 { return r.unit(0).Truncate(t, z) })
 }
 
-// formatTimeOf formats a time, in UTC, with a format such as %Y-%m-%d.
-func formatTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	if err := checkArgs(argTypes, aTime, aString); err != nil {
-		return nil, nil, err
+func (r *timeRow) truncateInterval(v calendar.Interval) {
+	v, ok := r.unit(0).TruncateInterval(v)
+	if r.setInterval(v, true); !ok {
+		r.fail("an interval cannot be truncated to weeks")
 	}
-	format, ok := args[1].(*constString)
-	if !ok {
-		return nil, nil, errors.New("the format must be a string literal, such as '%Y-%m-%d'")
-	}
-	at := alignUnits(args[0], argTypes[0], types.Timestamp)
-	return &strict{[]node{at}, types.Bytes, func(f *frame, a []*result, out *result) {
-		out.runs = formatRuns(format.v, a[0].Ints)
-		out.str = expandRuns(out.runs)
-	}}, types.String, nil
 }
 
-// directiveUnits lists the strftime directives that are finer than a day, finest first.
-var directiveUnits = []struct {
-	letters string
-	unit    time.Duration
-}{
-	{"fLNQ", time.Microsecond},
-	{"SsTXrc+", time.Second},
-	{"HkIlMpPR", time.Minute},
+// dateAddOf compiles PostgreSQL 16's date_add or date_subtract.
+func dateAddOf(sign int64) binder {
+	return firstOverload(
+		overload{"timestamp interval", types.TimestampTZ, func(r *timeRow) { r.add(calendar.UTC, sign) }},
+		overload{"timestamp interval zone", types.TimestampTZ, func(r *timeRow) { r.add(r.zone(2), sign) }},
+	)
 }
 
-// resolution returns the length in microseconds of the intervals in which a format's output is
-// constant. Literal letters may make it underestimate, which is safe.
-func resolution(format string) int64 {
-	for _, f := range directiveUnits {
-		if strings.ContainsAny(format, f.letters) {
-			return f.unit.Microseconds()
+func justifyOf(f func(calendar.Interval) (calendar.Interval, bool)) binder {
+	return firstOverload(overload{"interval", types.Interval, func(r *timeRow) { r.setInterval(f(r.interval(0))) }})
+}
+
+const (
+	dateParams  = "integer integer integer "
+	clockParams = "integer integer number"
+)
+
+var (
+	makeDateOf = firstOverload(overload{strings.TrimSpace(dateParams), types.Date, func(r *timeRow) {
+		r.setInt(r.makeDate()/calendar.Day, true)
+	}})
+	makeTimeOf      = firstOverload(overload{clockParams, types.Time, func(r *timeRow) { r.setInt(r.makeTime(0), true) }})
+	makeTimestampOf = firstOverload(overload{dateParams + clockParams, types.LocalTimestamp, (*timeRow).makeTimestamp})
+
+	makeTimestampTZOf = firstOverload(
+		overload{dateParams + clockParams, types.TimestampTZ, (*timeRow).makeTimestamp},
+		overload{dateParams + clockParams + " iso_zone", types.TimestampTZ, func(r *timeRow) {
+			r.setInt(r.zone(6).Instant(r.makeDate()+r.makeTime(3)), true)
+		}},
+	)
+)
+
+func (r *timeRow) makeTimestamp() { r.setInt(r.makeDate()+r.makeTime(3), true) }
+
+// makeDate returns the midnight of the date in the first three arguments. The year -1 is 1 BC.
+func (r *timeRow) makeDate() int64 {
+	year := r.int(0)
+	if year < 0 {
+		year++
+	}
+	t, ok := calendar.Date(year, r.int(1), r.int(2))
+	if !ok || r.int(0) == 0 {
+		r.fail("%d-%02d-%02d is not a valid date", r.int(0), r.int(1), r.int(2))
+	}
+	return t
+}
+
+// makeTime returns the time of day in the three arguments from k on.
+func (r *timeRow) makeTime(k int) int64 {
+	hour, minute, micros := r.int(k), r.int(k+1), math.RoundToEven(r.float(k+2)*1e6)
+	t := hour*calendar.Hour + minute*calendar.Minute + int64(micros)
+	if uint64(hour) > 24 || uint64(minute) > 59 || !(micros >= 0 && micros <= 60e6) || t > calendar.Day {
+		r.fail("%d:%02d:%02g is not a valid time", hour, minute, r.float(k+2))
+		return 0
+	}
+	return t
+}
+
+// makeIntervalOf takes years, months, weeks, days, hours, minutes and seconds, which default to 0.
+func makeIntervalOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	units := []calendar.Interval{
+		{Months: 12}, {Months: 1}, {Days: 7}, {Days: 1}, {Micros: calendar.Hour}, {Micros: calendar.Minute},
+	}
+	for len(args) <= len(units) {
+		args, argTypes = append(args, &constInt{0}), append(argTypes, types.Int64)
+	}
+	return firstOverload(overload{dateParams + "integer " + clockParams, types.Interval, func(r *timeRow) {
+		sum, ok := microsInterval(calendar.Second).Scale(r.float(6), 1)
+		for k, unit := range units {
+			v, fits := unit.Times(r.int(k))
+			r.check(ok && fits)
+			sum, ok = sum.Add(v)
+		}
+		r.setInterval(sum, ok)
+	}})(args, argTypes)
+}
+
+// extractOf compiles the extraction of a field as a number with the given layout: Decimal for
+// SQL's extract, Float for date_part, or Int for the whole part.
+func extractOf(layout types.Layout) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		name, ok := args[0].(*constString)
+		if !ok {
+			return nil, nil, errors.New("the part must be a string literal, such as 'hour'")
+		}
+		field, err := calendar.FieldNamed(name.v)
+		t := argTypes[1]
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case isTimeOfDay(t) && !field.Clock, types.IsInterval(t) && field.OfInterval == nil:
+			return nil, nil, fmt.Errorf("the type %s has no part %q", types.Name(t), name.v)
+		case isDate(t):
+			field.Scale = 0
+		}
+		result, set := fieldSetter(layout, field.Scale)
+		return firstOverload(
+			overload{"timestamp", result, func(r *timeRow) {
+				switch t := r.int(0); {
+				case !calendar.Infinite(t) || layout == types.Int:
+					whole, fraction := field.OfTime(t)
+					set(r, whole, fraction)
+				case !field.Monotonic:
+					r.setNull()
+				case layout == types.Float:
+					r.out.Floats[r.i] = math.Inf(cmp.Compare(t, 0))
+				default:
+					r.fail("the %s of an infinite time is not a decimal: use date_part", name.v)
+				}
+			}},
+			overload{"interval", result, func(r *timeRow) {
+				whole, fraction := field.OfInterval(r.interval(0))
+				set(r, whole, fraction)
+			}},
+			overload{"time", result, func(r *timeRow) {
+				whole, fraction := field.OfInterval(microsInterval(r.int(0)))
+				set(r, whole, fraction)
+			}},
+		)(args[1:], argTypes[1:])
+	}
+}
+
+// fieldSetter returns the result type of extractOf, and a function that stores a value in it.
+func fieldSetter(layout types.Layout, scale int32) (arrow.DataType, func(r *timeRow, whole, fraction int64)) {
+	one := math.Pow10(int(scale))
+	switch layout {
+	case types.Int:
+		return types.Int64, func(r *timeRow, whole, _ int64) { r.out.Ints[r.i] = whole }
+	case types.Float:
+		return types.Float64, func(r *timeRow, whole, fraction int64) {
+			r.out.Floats[r.i] = (float64(float64(whole)*one) + float64(fraction)) / one
 		}
 	}
-	return (24 * time.Hour).Microseconds()
+	return decimal.Computed(scale), func(r *timeRow, whole, fraction int64) {
+		v, _ := decimal.Mul(decimal128.FromI64(whole), decimal128.FromI64(int64(one))) // has at most 31 digits
+		r.out.Decimals[r.i] = v.Add(decimal128.FromI64(fraction))
+	}
+}
+
+// truncate rounds times down to multiples of a width.
+type truncate struct {
+	a     node
+	width int64
+}
+
+func (o *truncate) eval(f *frame) *result {
+	a := o.a.eval(f)
+	out := f.newResult(types.Int, a.Nulls)
+	for i, x := range a.Ints {
+		out.Ints[i] = floorDiv(x, o.width) * o.width
+	}
+	return out
 }

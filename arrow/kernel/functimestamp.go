@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/ncruces/go-strftime"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -18,8 +20,14 @@ import (
 // epochUnits maps each unit to its length in microseconds, as a power of ten.
 var epochUnits = map[string]int32{"s": 6, "ms": 3, "us": 0, "ns": -3}
 
-// toTimestampOf compiles to_timestamp, which converts Unix time in seconds or in the given unit.
+// toTimestampOf compiles to_timestamp, which converts Unix time in seconds or in the given unit,
+// or parses a string with a template.
 func toTimestampOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if len(args) == 2 && !types.IsNumeric(argTypes[0]) {
+		if _, err := named(args[1], "unit", epochUnits); err != nil {
+			return parseTemplateOf(types.TimestampTZ)(args, argTypes)
+		}
+	}
 	unit, power := "s", epochUnits["s"]
 	if len(args) == 2 {
 		var err error
@@ -42,7 +50,7 @@ func toTimestampOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType
 		}
 		since.a, since.scale = d, scale
 	}
-	return since, types.Timestamp, nil
+	return since, types.TimestampTZ, nil
 }
 
 // sinceEpoch converts Unix time to a timestamp. Floats are rounded to the nearest microsecond, and
@@ -99,7 +107,8 @@ func shifted(v decimal.Num, power int32) (n int64, ok bool) {
 	return n, v == decimal128.FromI64(n)
 }
 
-// parseTimeOf parses a time with a format such as %Y-%m-%d. Without %z the time is in UTC.
+// parseTimeOf parses a time with a format such as %Y-%m-%d. Without %z, the time is in the zone of
+// the third argument, or in UTC.
 func parseTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	if err := checkArgs(argTypes, aString); err != nil {
 		return nil, nil, err
@@ -112,18 +121,32 @@ func parseTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 	if err != nil {
 		return nil, nil, err
 	}
-	return &strict{args[:1], types.Int, func(f *frame, a []*result, out *result) {
-		out.each(f.n, func(i int) {
-			for _, format := range formats {
-				if t, err := strftime.Parse(format, a[0].str(i)); err == nil {
-					out.Ints[i] = t.UnixMicro()
-					return
+	hasOffset := strings.Contains(c.v, "%z") || strings.Contains(c.v, "%:z")
+	parse := func(r *timeRow) {
+		for _, format := range formats {
+			if t, err := strftime.Parse(format, r.string(0)); err == nil {
+				if r.setInt(t.UnixMicro(), true); len(r.in) == 3 && !hasOffset {
+					r.setInt(r.zone(2).Instant(t.UnixMicro()), true)
 				}
+				return
 			}
-			f.fail(i, fmt.Sprintf("%.60q is not a time of the format %s", a[0].str(i), c.v))
-		})
-	}}, types.Timestamp, nil
+		}
+		r.fail("%.60q is not a time of the format %s", r.string(0), c.v)
+	}
+	result := types.TimestampTZ
+	if !hasOffset { // the format may still spell out a zone, as in %H:%M:%SZ
+		result = types.Timestamp
+	}
+	if !hasOffset && !literalZone.MatchString(c.v) {
+		result = types.TimestampUnzoned
+	}
+	return firstOverload(
+		overload{"string string", result, parse},
+		overload{"string string iso_zone", types.TimestampTZ, parse},
+	)(args, argTypes)
 }
+
+var literalZone = regexp.MustCompile(`Z|[A-Z]{3}|\+0`)
 
 // timeFormats expands a user's format into the variants to try: a zone offset may or may not have a
 // colon. It drops fractional-second directives, because the parser then accepts any number of
@@ -141,4 +164,67 @@ func timeFormats(format string) ([]string, error) {
 		return []string{plain, strings.ReplaceAll(plain, "%z", "%:z")}, nil
 	}
 	return []string{plain}, nil
+}
+
+// formatTimeOf formats a time with a format such as %Y-%m-%d, by default in RFC 3339 and in UTC.
+func formatTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if err := checkArgs(argTypes, aTime, aString); err != nil {
+		return nil, nil, err
+	}
+	if len(args) != 2 {
+		return firstOverload(
+			overload{"timestamp", types.String, func(r *timeRow) { r.out.Data = types.AppendTime(r.out.Data, r.int(0)) }},
+			overload{"timestamp string iso_zone", types.String, func(r *timeRow) {
+				r.check(calendar.InRange(r.int(0)))
+				r.out.Data = strftime.AppendFormat(r.out.Data, r.string(1), r.zone(2).Time(r.int(0)))
+			}},
+		)(args, argTypes)
+	}
+	format, ok := args[1].(*constString)
+	if !ok {
+		return nil, nil, errors.New("the format must be a string literal, such as '%Y-%m-%d'")
+	}
+	at := alignUnits(args[0], argTypes[0], types.Timestamp)
+	return &strict{[]node{at}, types.Bytes, func(f *frame, a []*result, out *result) {
+		out.runs = formatRuns(format.v, a[0].Ints)
+		out.str = expandRuns(out.runs)
+	}}, types.String, nil
+}
+
+// toCharOf formats a value with one of PostgreSQL's templates.
+func toCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	utc := !isLocalTime(argTypes[0])
+	formatInterval := func(r *timeRow, v calendar.Interval) {
+		s, err := r.template(1).FormatInterval(v)
+		if r.setString(s); err != nil {
+			r.fail("%v", err)
+		} else if r.string(1) == "" {
+			r.setNull()
+		}
+	}
+	return firstOverload(
+		overload{"timestamp format", types.String, func(r *timeRow) {
+			if calendar.Infinite(r.int(0)) || r.string(1) == "" {
+				r.setNull()
+			} else {
+				r.setString(r.template(1).Format(r.int(0), utc))
+			}
+		}},
+		overload{"interval format", types.String, func(r *timeRow) { formatInterval(r, r.interval(0)) }},
+		overload{"time format", types.String, func(r *timeRow) { formatInterval(r, microsInterval(r.int(0))) }},
+	)(args, argTypes)
+}
+
+// parseTemplateOf compiles to_date, or to_timestamp with a template.
+func parseTemplateOf(result arrow.DataType) binder {
+	return firstOverload(overload{"string format", result, func(r *timeRow) {
+		switch local, offset, err := r.template(1).Parse(r.string(0)); {
+		case err != nil:
+			r.fail("%.60q is not a time of the format %.60s: %v", r.string(0), r.string(1), err)
+		case isDate(result):
+			r.setInt(dateOf(local), true)
+		default:
+			r.setInt(local-offset, true)
+		}
+	}})
 }

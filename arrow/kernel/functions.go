@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
@@ -128,11 +129,28 @@ var functions = map[string]function{
 	"<<":      bitOperator(func(a, b int64) int64 { return a << (b & 63) }),
 	">>":      bitOperator(func(a, b int64) int64 { return a >> (b & 63) }),
 
-	"date_trunc":   {2, 2, dateTruncOf},
-	"date_part":    {2, 2, datePartOf},
-	"to_timestamp": {1, 2, toTimestampOf},
-	"parse_time":   {2, 2, parseTimeOf},
-	"format_time":  {2, 2, formatTimeOf},
+	"timezone":         {2, 2, timezoneOf},
+	"date_trunc":       {2, 3, dateTruncOf},
+	"date_bin":         {3, 3, dateBinOf},
+	"date_part":        {2, 2, extractOf(types.Float)},
+	"extract":          {2, 2, extractOf(types.Decimal)},
+	"date_add":         {2, 3, dateAddOf(1)},
+	"date_subtract":    {2, 3, dateAddOf(-1)},
+	"age":              {2, 2, ageOf},
+	"isfinite":         {1, 1, isFiniteOf},
+	"justify_hours":    {1, 1, justifyOf(calendar.Interval.JustifyHours)},
+	"justify_days":     {1, 1, justifyOf(calendar.Interval.JustifyDays)},
+	"justify_interval": {1, 1, justifyOf(calendar.Interval.Justify)},
+	"make_date":        {3, 3, makeDateOf},
+	"make_time":        {3, 3, makeTimeOf},
+	"make_timestamp":   {6, 6, makeTimestampOf},
+	"make_timestamptz": {6, 7, makeTimestampTZOf},
+	"make_interval":    {0, 7, makeIntervalOf},
+	"to_char":          {2, 2, toCharOf},
+	"to_date":          {2, 2, parseTemplateOf(types.Date)},
+	"to_timestamp":     {1, 2, toTimestampOf},
+	"parse_time":       {2, 3, parseTimeOf},
+	"format_time":      {1, 3, formatTimeOf},
 
 	"nullif":   {2, 2, nullifOf},
 	"greatest": {1, many, extremeOf(plan.OpGt)},
@@ -167,8 +185,6 @@ var functionHints = map[string]string{
 	"nvl":                 "coalesce(a, b)",
 	"strftime":            "format_time(t, '%Y-%m-%d')",
 	"strptime":            "parse_time(s, '%Y-%m-%d')",
-	"to_char":             "format_time(t, '%Y-%m-%d')",
-	"to_date":             "cast(s as date)",
 	"unix_timestamp":      "extract('epoch', t)",
 	"year":                "extract('year', t)",
 

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -61,20 +60,12 @@ func constant(t *testing.T, text string) string {
 	if err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
-	if isComposite(p.Type()) && got.IsValid(0) {
+	if (isComposite(p.Type()) || isTemporal(p.Type())) && got.IsValid(0) {
 		return types.Format(p.Type(), vector.ValueAt(got, 0))
 	}
 	switch v := value(got, 0).(type) {
 	case nil:
 		return "null"
-	case int64:
-		if p.Type().ID() == arrow.DATE32 {
-			return time.Unix(v*86400, 0).UTC().Format(time.DateOnly)
-		}
-		if isInstant(p.Type()) {
-			return time.UnixMicro(v).UTC().Format(time.RFC3339Nano)
-		}
-		return fmt.Sprint(v)
 	default:
 		return fmt.Sprint(v)
 	}
@@ -93,7 +84,7 @@ func TestFunctionErrors(t *testing.T) {
 		"lower(a)":                      "lower: argument 1 has type int64, but must be a string",
 		"substring(s)":                  "substring takes 2 to 3 arguments, not 1",
 		"round(a, 39)":                  "at most 38 digits",
-		"date_trunc('age', t)":          "the unit must be one of day, hour",
+		"date_trunc('age', t)":          "the unit must be one of microsecond",
 		"regexp_extract(s, '(')":        "missing closing )",
 		"json_text(s, '$.a.')":          `at "."`,
 		"json_text(s, s)":               "must be a string literal",

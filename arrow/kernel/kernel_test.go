@@ -115,7 +115,7 @@ func TestAgainstPlainEvaluator(t *testing.T) {
 		sabot.Cast(a, arrow.BinaryTypes.String), sabot.Cast(x, arrow.PrimitiveTypes.Int64),
 		sabot.Cast(p, arrow.PrimitiveTypes.Int64), sabot.Cast(b, arrow.PrimitiveTypes.Float64),
 		sabot.Cast(x, arrow.BinaryTypes.String), sabot.Cast(ts, arrow.PrimitiveTypes.Int64),
-		sabot.TruncateTime(ts, time.Hour), ts.Sub(ts), ts.Add(1),
+		sabot.TruncateTime(ts, time.Hour), sabot.Cast(ts.Sub(ts), arrow.PrimitiveTypes.Int64), ts.Add(1),
 		sabot.Cast(a.Add(b), arrow.BinaryTypes.String).Eq("3")}
 	for _, part := range []string{"year", "month", "day", "hour", "minute", "second", "dow", "doy", "epoch"} {
 		exprs = append(exprs, sabot.Extract(part, ts))
@@ -202,7 +202,7 @@ func name(e sabot.Expr) string {
 func TestWrongTypesAreRefused(t *testing.T) {
 	for _, e := range []sabot.Expr{sabot.Col("nope"), sabot.Col("s").Add(1), sabot.Col("a").And(true),
 		sabot.Col("p").Lt(1), sabot.Col("s").Eq(1),
-		sabot.Extract("century", sabot.Col("t")), sabot.Extract("year", sabot.Col("a")),
+		sabot.Extract("fortnight", sabot.Col("t")), sabot.Extract("year", sabot.Col("a")),
 		sabot.TruncateTime(sabot.Col("t"), 0), sabot.Col("t").Mul(2),
 		sabot.Cast(sabot.Col("t"), arrow.PrimitiveTypes.Float64), sabot.Lit(struct{}{}),
 		sabot.Coalesce(sabot.Col("a"), "x"),

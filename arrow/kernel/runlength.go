@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"strings"
 	"time"
 
 	"github.com/ncruces/go-strftime"
@@ -67,4 +68,25 @@ func runsToBuffers(runs []stringRun, n int) (offsets []int32, data []byte) {
 		from = r.end
 	}
 	return offs, b
+}
+
+// directiveUnits lists the strftime directives that are finer than a day, finest first.
+var directiveUnits = []struct {
+	letters string
+	unit    time.Duration
+}{
+	{"fLNQ", time.Microsecond},
+	{"SsTXrc+", time.Second},
+	{"HkIlMpPR", time.Minute},
+}
+
+// resolution returns the length in microseconds of the intervals in which a format's output is
+// constant. Literal letters may make it underestimate, which is safe.
+func resolution(format string) int64 {
+	for _, f := range directiveUnits {
+		if strings.ContainsAny(format, f.letters) {
+			return f.unit.Microseconds()
+		}
+	}
+	return (24 * time.Hour).Microseconds()
 }

@@ -35,7 +35,7 @@ func TestTimeOfDay(t *testing.T) {
 		"'12:34:57' <= t":                             "false",
 		"extract('hour', t)":                          "12",
 		"extract('minute', t)":                        "34",
-		"date_part('second', t)":                      "56",
+		"date_part('second', t)":                      "56.5",
 		"extract('epoch', t)":                         "45296",
 		"extract('hour', cast('24:00' as time))":      "24",
 		"cast('01:02:03.123456789' as time)":          "01:02:03.123456",

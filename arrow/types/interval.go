@@ -42,6 +42,22 @@ func (t *intervalType) Deserialize(storage arrow.DataType, _ string) (arrow.Exte
 
 type intervalArray struct{ array.ExtensionArrayBase }
 
+// GetOneForMarshal implements arrow.Array.
+func (a *intervalArray) GetOneForMarshal(i int) any {
+	if a.IsNull(i) {
+		return nil
+	}
+	return a.ValueStr(i)
+}
+
+// ValueStr implements arrow.Array.
+func (a *intervalArray) ValueStr(i int) string {
+	if a.IsNull(i) {
+		return array.NullValueStr
+	}
+	return IntervalOf(a.Storage().(*array.Binary).ValueString(i)).String()
+}
+
 // Arrow's IPC reader finds extension types only in its global registry.
 func init() {
 	_ = arrow.RegisterExtensionType(Interval.(arrow.ExtensionType)) // fails only for a duplicate name

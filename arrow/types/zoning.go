@@ -19,8 +19,9 @@ var (
 
 // LocalTimestamp is SQL's timestamp without time zone, in microseconds since 1970 on an unnamed
 // clock. Unlike TimestampUnzoned it is a type of its own, which is written without an offset. Its
-// zone is a marker that writers of Arrow and Parquet files must remove.
-var LocalTimestamp = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "local"}
+// zone, the "unknown offset" of RFC 3339, is a marker that
+// writers of Arrow and Parquet files must remove.
+var LocalTimestamp = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "-00:00"}
 
 // IsLocalTimestamp reports whether t equals LocalTimestamp.
 func IsLocalTimestamp(t arrow.DataType) bool {

@@ -21,6 +21,8 @@ const (
 	floatType
 	boolType
 	timestampType
+	zonedType   // every timestamp has an offset
+	unzonedType // none has
 )
 
 // guess infers a scalar type by elimination.
@@ -43,8 +45,14 @@ func (c *guess) observe(s string) {
 	if c.excluded&boolType == 0 && s != "true" && s != "false" {
 		c.excluded |= boolType
 	}
-	if c.excluded&timestampType == 0 && !exactTime(s) {
+	switch {
+	case c.excluded&timestampType != 0:
+	case !exactTime(s):
 		c.excluded |= timestampType
+	case strings.LastIndexAny(s, "Z+-") > len(time.DateOnly):
+		c.excluded |= unzonedType
+	default:
+		c.excluded |= zonedType
 	}
 }
 
@@ -58,8 +66,12 @@ func (c *guess) scalar() arrow.DataType {
 		return arrow.PrimitiveTypes.Float64
 	case c.excluded&boolType == 0:
 		return arrow.FixedWidthTypes.Boolean
+	case c.excluded&(timestampType|zonedType) == 0:
+		return types.TimestampTZ
+	case c.excluded&(timestampType|unzonedType) == 0:
+		return types.TimestampUnzoned
 	case c.excluded&timestampType == 0:
-		return &arrow.TimestampType{Unit: arrow.Microsecond}
+		return types.Timestamp
 	}
 	return types.String
 }

@@ -3,6 +3,7 @@ package planner
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -132,6 +133,36 @@ var changedMeanings = []changedMeaning{{
 	was:  "a backslash in the pattern was an ordinary character",
 	now:  "it escapes the next character",
 	keep: `add escape '', or "" as a third argument in Go`,
+}, {
+	applies: func(u usage) bool {
+		return types.IsInterval(u.result) && (u.parent.Op == "" || u.is(plan.OpDiv) || u.has(isFloat) || u.has(isDecimal)) ||
+			u.formats() && u.has(types.IsInterval)
+	},
+	was:  "intervals and differences of timestamps were numbers of microseconds",
+	now:  "they have the type interval",
+	keep: "write cast(t - u as bigint)",
+}, {
+	applies: func(u usage) bool {
+		compared := usage{Expr: u.parent}.is(plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, "in", "between")
+		return u.is("date_part") &&
+			(!compared || slices.Contains([]string{"second", "epoch"}, strings.ToLower(u.Args[0].Lit.Str)))
+	},
+	was:  "the part was an integer",
+	now:  "it is a float, and seconds have a fraction",
+	keep: "write extract('hour', t) for date_part('hour', t)",
+}, {
+	applies: func(u usage) bool { return u.formats() && u.has(isTimestamp) },
+	was:     "timestamps were written as 2024-01-02T10:00:00Z",
+	now:     "they are written as 2024-01-02 10:00:00+00",
+	keep:    "write format_time(t)",
+}, {
+	applies: func(u usage) bool {
+		return u.is(plan.OpCast) && u.result == types.Date && u.has(types.IsString) &&
+			len(u.Args[0].Lit.Str) != len(time.DateOnly)
+	},
+	was:  "a string with an offset was converted to UTC first",
+	now:  "its date is taken as written",
+	keep: "write s::timestamptz::date",
 }}
 
 // usage is a valid expression with its context and its types under the current rules.
@@ -204,6 +235,7 @@ func isNonzero(e plan.Expr) bool {
 
 func isFloat(t arrow.DataType) bool     { return types.LayoutOf(t) == types.Float }
 func isDecimal(t arrow.DataType) bool   { return types.LayoutOf(t) == types.Decimal }
+func isTimestamp(t arrow.DataType) bool { return t.ID() == arrow.TIMESTAMP }
 func isBool(t arrow.DataType) bool      { return types.LayoutOf(t) == types.Bool }
 func isBinary(t arrow.DataType) bool    { return t.ID() == arrow.BINARY }
 func hasFraction(t arrow.DataType) bool { return isDecimal(t) && types.Scale(t) > 0 }

@@ -14,6 +14,8 @@ func (p *parser) call() Expr {
 		return p.cast(c.Name == "try_cast")
 	case "struct", "struct_pack":
 		return p.structFields()
+	case "make_interval":
+		return p.makeInterval()
 	case "extract":
 		if p.peek(1).key == "from" {
 			return p.extract()

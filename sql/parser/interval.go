@@ -2,50 +2,92 @@ package parser
 
 import (
 	"fmt"
-	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
 )
 
-var intervalPart = regexp.MustCompile(`^\s*(-?\d{1,9})\s*([A-Za-z]+)\s*`)
-
-func intervalOf(length string) (sum time.Duration, err error) {
-	if d, err := Duration(length); err == nil {
-		return d, nil
+// intervalLiteral lowers an interval constant. It returns a duration wherever that has the same
+// fields, because the plans of running jobs have durations.
+func intervalLiteral(s string) (plan.Expr, error) {
+	v, ok := calendar.ParseInterval(s)
+	if !ok {
+		return plan.Expr{}, fmt.Errorf("%q is not a valid interval, such as '1 month', '1 hour 30 minutes' or '90s'", s)
 	}
-	for rest := length; rest != ""; {
-		m := intervalPart.FindStringSubmatch(rest)
-		if m == nil {
-			return 0, fmt.Errorf("%q is not a valid interval, such as '7 days', '1 hour 30 minutes' or '90s'", length)
-		}
-		unit := unitOf(m[2])
-		if unit == 0 {
-			return 0, fmt.Errorf(
-				"%q is not an interval unit: use days, hours, minutes, seconds, milliseconds or microseconds",
-				m[2])
-		}
-		n, _ := strconv.ParseInt(m[1], 10, 64) // has up to nine digits
-		d := time.Duration(n) * unit
-		if d/unit != time.Duration(n) || (sum+d > sum) != (d > 0) {
-			return 0, fmt.Errorf("the interval %q is too long", length)
-		}
-		sum, rest = sum+d, rest[len(m[0]):]
+	us, _ := v.TotalMicros()
+	if d, err := time.ParseDuration(s); err == nil && d < 0 && us > d.Microseconds() {
+		return plan.Expr{}, fmt.Errorf("the sign in %q is ambiguous: write -interval '%s'", s, s[1:])
 	}
-	return sum, nil
+	if d := time.Duration(us) * time.Microsecond; calendar.Elapsed(d.Microseconds()) == v {
+		return plan.Lit(d), nil
+	}
+	return plan.Cast(v.String(), types.Interval), nil
 }
 
-// unitOf returns a unit by its name in SQL, or 0. Months and years have no fixed length.
-func unitOf(name string) time.Duration {
-	return units[strings.TrimSuffix(strings.ToLower(name), "s")]
+var intervalUnits = strings.Fields("year quarter month week day hour minute second millisecond microsecond")
+
+// intervalFields parses the units after an interval literal, as in '90' minute or '1 12:30' day to
+// minute, and returns an equivalent literal. As in SQL, smaller fields than the last are dropped.
+func (p *parser) intervalFields(s string) string {
+	isUnit := func(ahead int) bool {
+		return slices.Contains(intervalUnits, strings.TrimSuffix(p.peek(ahead).key, "s"))
+	}
+	if !isUnit(0) {
+		return s
+	}
+	last := p.next().key
+	if isUnit(1) && p.take("to") {
+		if last == "minute" && strings.Count(s, ":") == 1 {
+			hours := strings.LastIndexAny(s, " +-") + 1
+			s = s[:hours] + "0:" + s[hours:]
+		}
+		last = p.next().key
+	}
+	withUnit := s + " " + last
+	if last == "hour" { // a preceding number counts days
+		withUnit = strings.Replace(strings.TrimSpace(s), " ", " day ", 1) + " hour"
+	}
+	v, ok := calendar.ParseInterval(withUnit)
+	if !ok && strings.ContainsAny(strings.TrimLeft(s, " +-"), ":-") {
+		v, ok = calendar.ParseInterval(s)
+	}
+	if !ok {
+		return withUnit // lowering reports it
+	}
+	if slices.Contains([]string{"year", "month", "day", "hour", "minute"}, last) {
+		unit, _ := calendar.UnitNamed(last)
+		v, _ = unit.TruncateInterval(v)
+	}
+	return v.String()
 }
 
-var units = map[string]time.Duration{
-	"week":        7 * 24 * time.Hour,
-	"day":         24 * time.Hour,
-	"hour":        time.Hour,
-	"minute":      time.Minute,
-	"second":      time.Second,
-	"millisecond": time.Millisecond,
-	"microsecond": time.Microsecond,
+// makeInterval parses the arguments of make_interval, which may be named, as in days => 3.
+func (p *parser) makeInterval() Expr {
+	names := []string{"years", "months", "weeks", "days", "hours", "mins", "secs"}
+	args, position := make([]Expr, len(names)), 0
+	p.until(")", func() {
+		i, assign := position, p.peek(1).key
+		named := assign == "=>" || assign == ":="
+		if position++; named {
+			i, position = slices.Index(names, p.peek(0).key), len(names)
+		}
+		if i < 0 || i >= len(args) || args[i] != nil {
+			p.expected("one each of the arguments " + strings.Join(names, ", "))
+		}
+		if named {
+			p.next()
+			p.next()
+		}
+		args[i] = p.expr()
+	})
+	for i, a := range args {
+		if a == nil {
+			args[i] = &Literal{Kind: NumberLiteral, Text: "0"}
+		}
+	}
+	return &Operation{Op: "make_interval", Args: args}
 }

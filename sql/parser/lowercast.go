@@ -21,7 +21,7 @@ var sqlTypes = map[string]string{
 	"numeric": "decimal", "dec": "decimal",
 	"character varying": "varchar", "bytea": "binary", "jsonb": "json",
 
-	"timestamp without time zone": "timestamp",
+	"timestamp without time zone": "timestamp_ntz",
 	"timestamp with time zone":    "timestamptz",
 	"time without time zone":      "time",
 }
@@ -31,10 +31,10 @@ func (t *TypeName) canonical() string { return cmp.Or(sqlTypes[t.Name], t.Name) 
 func (l *Lowering) cast(c *Cast) plan.Expr {
 	value, t := l.lower(c.Of), c.Type
 	switch name := t.canonical(); {
-	case name == "interval" && value.Lit.Kind == "string":
-		d, err := intervalOf(value.Lit.Str)
+	case name == "interval" && value.Lit.Kind == "string" && !c.Try && t.Modifiers == nil:
+		e, err := intervalLiteral(value.Lit.Str)
 		l.check(c.Of, err)
-		return plan.Lit(d)
+		return e
 	case name == "varchar" && len(t.Modifiers) == 1 && t.Modifiers[0] > 0:
 		return plan.Call("left", plan.Cast(value, types.String), t.Modifiers[0])
 	case name == "decimal" && t.Modifiers == nil:

@@ -1,7 +1,6 @@
 package parser
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -59,8 +58,6 @@ func (p *parser) seesTypedLiteral() bool {
 		(next.key == "with" || next.key == "without") && p.peek(2).key == "time"
 }
 
-var intervalUnits = strings.Fields("year quarter month week day hour minute second millisecond microsecond")
-
 // typedLiteral parses a type and a string. A unit after an interval becomes part of the string.
 func (p *parser) typedLiteral() Expr {
 	t := p.typeName()
@@ -68,8 +65,8 @@ func (p *parser) typedLiteral() Expr {
 		p.expected("a string")
 	}
 	value := p.next()
-	if t.Name == "interval" && slices.Contains(intervalUnits, strings.TrimSuffix(p.peek(0).key, "s")) {
-		value.text += " " + p.next().key
+	if t.Name == "interval" {
+		value.text = p.intervalFields(value.text)
 	}
 	return &Cast{Of: &Literal{value.Span, StringLiteral, value.text}, Type: t}
 }

@@ -13,8 +13,8 @@ import (
 // functions lists all aggregate functions.
 var functions = map[plan.AggFunc]function{
 	plan.CountAgg:          {result: anyTo(types.Int64), build: newCount, distinct: true},
-	plan.SumAgg:            {result: sumType, build: newSum, distinct: true},
-	plan.AvgAgg:            {result: numberToFloat, build: newSum, distinct: true},
+	plan.SumAgg:            {result: orInterval(sumType), build: newSum, distinct: true},
+	plan.AvgAgg:            {result: orInterval(numberToFloat), build: newSum, distinct: true},
 	plan.StdDevAgg:         {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},
 	plan.StdDevPopAgg:      {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},
 	plan.VarSampAgg:        {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},

@@ -77,6 +77,8 @@ func newSum(c call) (aggregate, error) {
 	switch types.LayoutOf(c.argType()) {
 	case types.Int, types.Uint:
 		return &intSum{argument: arg, mean: mean, unsigned: c.unsigned64()}, nil
+	case types.Bytes:
+		return &intervalSum{argument: arg, mean: mean}, nil
 	case types.Decimal:
 		return &decimalSum{argument: arg, mean: mean, scale: types.Scale(c.argType())}, nil
 	}

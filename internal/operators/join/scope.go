@@ -49,8 +49,8 @@ func (p scope) schema() *arrow.Schema {
 		}
 	}
 	if p.bounds {
-		fields = append(fields, arrow.Field{Name: startColumn, Type: types.Timestamp},
-			arrow.Field{Name: endColumn, Type: types.Timestamp})
+		fields = append(fields, arrow.Field{Name: startColumn, Type: types.TimestampTZ},
+			arrow.Field{Name: endColumn, Type: types.TimestampTZ})
 	}
 	return arrow.NewSchema(fields, nil)
 }

@@ -119,5 +119,5 @@ func (r *resultBuilder) flush(out operator.Collector) error {
 }
 
 func boundsFields() []arrow.Field {
-	return []arrow.Field{{Name: "window_start", Type: types.Timestamp}, {Name: "window_end", Type: types.Timestamp}}
+	return []arrow.Field{{Name: "window_start", Type: types.TimestampTZ}, {Name: "window_end", Type: types.TimestampTZ}}
 }

@@ -24,7 +24,7 @@ EXPRESSIONS = [
     "abs(a)", "abs(x)", "round(x, 1)", "round(a)", "floor(x)", "ceil(x)", "trunc(x)", "sqrt(abs(x))", "exp(x / 100)",
     "ln(abs(x) + 1)", "power(x, 2)", "power(abs(x), 0.5)",
     *(f"date_trunc('{u}', t)" for u in ["year", "quarter", "month", "week", "day", "hour", "minute", "second"]),
-    *(f"date_part('{p}', t)" for p in ["year", "quarter", "month", "week", "day", "hour", "minute", "second", "dow", "isodow", "doy"]),
+    *(f"date_part('{p}', t)" for p in ["year", "quarter", "month", "week", "day", "hour", "minute", "dow", "isodow", "doy"]),
     ("to_timestamp(a)", "make_timestamp(a * 1000000)"), ("to_timestamp(x)", "make_timestamp(round(x * 1000000)::bigint)"),
     ("to_timestamp(a, 'ms')", "epoch_ms(a)"), ("to_timestamp(a, 'us')", "make_timestamp(a)"), ("to_timestamp(a, 'ns')", "make_timestamp(floor(a / 1000)::bigint)"),
     ("to_timestamp(a || '.25')", "make_timestamp(a * 1000000 + if(a < 0, -250000, 250000))"),
@@ -42,7 +42,7 @@ EXPRESSIONS = [
     "t + interval '1 hour'", "t - interval '1 day 12 hours'", "t + interval 90 second", "cast(t as date) + interval '2 days'",
     "t + interval '1 day' * 3 > '2024-02-29'", "t - cast(t as date) > interval '12 hours'",
     ("cast(cast(t as date) + 30 as timestamp)", "(t::date + 30)::timestamp"), ("cast(t as date) - cast('2024-02-29' as date)", "t::date - date '2024-02-29'"),
-    ("t - cast('2024-02-29' as timestamp)", "epoch_us(t) - epoch_us(timestamp '2024-02-29')"),
+    ("(t - cast('2024-02-29' as timestamp))::bigint", "epoch_us(t) - epoch_us(timestamp '2024-02-29')"),
     "a is null or a % 2 = 0 and x > 0",
 ]
 

@@ -1,0 +1,2 @@
+// Package temporal compares time expressions with PostgreSQL.
+package temporal
