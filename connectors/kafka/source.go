@@ -368,7 +368,9 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 			fmt.Errorf("topic %q was deleted and created again since the job began to read it", topic))
 	}
 	if err == nil {
-		value, _, _ := splitColumns(schema)
+		// CSV needs the unused columns too, and Avro needs to know whether any were declared.
+		declared, _ := messaging.Declared(s.Schema, s.Like) // Describe has validated it
+		value, _, _ := splitColumns(declared)
 		messages := formats.Topic{Name: topic, Columns: value, Known: env.Columns, Described: env.Described}
 		r.decode, err = newDecoder(ctx, s, messages, number, schema)
 	}

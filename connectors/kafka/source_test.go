@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -20,6 +21,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/kafka"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/testutil/nestedtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -373,4 +376,36 @@ func TestBatchedMessages(t *testing.T) {
 		}
 		r.Close()
 	}
+}
+
+// A binary key may look like digits, and CSV is decoded even if the job prunes a column.
+func TestBinaryKeysAndPrunedCSV(t *testing.T) {
+	brokers, ctx := cluster(t, 1).ListenAddrs(), t.Context()
+	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	key := nestedtest.Row(kafka.KeyColumn, "int64", "3544952156018063160")
+	record := &kgo.Record{Topic: "orders", Key: nestedtest.Encode(t, formats.Binary{}, key)[0], Value: []byte("1,a")}
+	schema := arrow.NewSchema(append(orders.Fields()[:2], key.Schema().Field(0)), nil)
+	s := kafka.Source{Brokers: brokers, Topic: "orders", Format: formats.CSV{}, KeyFormat: formats.Binary{}, Schema: schema}
+	env := connectors.Env{Job: "j", Log: slog.New(slog.DiscardHandler), Now: time.Now}
+	_, splits, err := s.Describe(ctx, env)
+	if err := errors.Join(err, client.ProduceSync(ctx, record).FirstErr()); err != nil {
+		t.Fatal(err)
+	}
+	r, err := s.Open(ctx, env, arrow.NewSchema(schema.Fields()[1:], nil), splits[0], splits[0].Start)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	var c connectors.Chunk
+	tier.Wait(t, "the record", func() bool {
+		if c, err = r.Read(ctx); err != nil || len(c.Bad) > 0 {
+			t.Fatal(err, c.Bad)
+		}
+		return c.Rows != nil
+	})
+	nestedtest.Equal(t, nestedtest.Lines(c.Rows), []string{`{"shop":"a","_key":3544952156018063160}`})
 }
