@@ -87,6 +87,7 @@ func TestExcessiveValues(t *testing.T) {
 		laughs = fmt.Sprintf(`{"type":"record","name":"L%d","fields":[{"name":"a","type":%s},{"name":"b","type":"L%d"}]}`,
 			i+1, laughs, i)
 	}
+	laughs = strings.Replace(laughs, `"fields":[]`, `"fields":[{"name":"`+strings.Repeat("x", 1<<16)+`","type":"null"}]`, 1)
 	for schema, message := range map[string][]byte{
 		`{"type":"array","items":"null"}`: append(binary.AppendVarint(nil, 1e9), 0),
 		chain:                             append(bytes.Repeat([]byte{2}, 1e6), 0),

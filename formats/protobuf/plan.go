@@ -48,7 +48,7 @@ type opcode uint8
 const (
 	opSkip   opcode = iota // an unused field of a oneof
 	opGather               // repeated fields and messages, which may occur in several parts
-	opCall
+	opCall                 // this and the following opcodes append a scalar
 	opInt64
 	opString
 )
@@ -162,8 +162,8 @@ func (p *plan) read(to *batch.Builder, m []byte) error {
 		return p.skim(m)
 	}
 	row := to.ColumnLen(p.entries[0].column.At)
-	err := p.scan(to, m, row)
-	if err == nil {
+	filled, err := p.scan(to, m, row)
+	if err == nil && filled < len(p.entries) {
 		err = p.complete(to, row)
 	}
 	for i := 0; err != nil && i < len(p.entries); i++ {
@@ -173,14 +173,15 @@ func (p *plan) read(to *batch.Builder, m []byte) error {
 }
 
 // scan appends the scalars of a message, and collects the occurrences of its other fields.
-func (p *plan) scan(to *batch.Builder, m []byte, row int) error {
+// It returns a lower bound on the number of columns that it has filled.
+func (p *plan) scan(to *batch.Builder, m []byte, row int) (filled int, err error) {
 	// Fields arrive in any order, and may repeat or be absent. A column's length shows whether it
 	// already has this row's value.
 	for at := 0; at < len(m); {
 		tag, n := binary.Uvarint(m[at:])
 		number, wire := protowire.Number(tag>>3), protowire.Type(tag&7)
 		if n <= 0 || tag>>3 == 0 || tag>>3 > uint64(protowire.MaxValidNumber) {
-			return invalid("there is no valid field at byte %d of %d", at, len(m))
+			return 0, invalid("there is no valid field at byte %d of %d", at, len(m))
 		}
 		at += n
 		var e *entry
@@ -191,7 +192,7 @@ func (p *plan) scan(to *batch.Builder, m []byte, row int) error {
 		}
 		if e == nil || e.wire != wire && !(e.packable && wire == protowire.BytesType) {
 			if n = protowire.ConsumeFieldValue(number, wire, m[at:]); n < 0 {
-				return invalid("field %d at byte %d of %d ends too early, or has an unknown type", number, at, len(m))
+				return 0, invalid("field %d at byte %d of %d ends too early, or has an unknown type", number, at, len(m))
 			}
 			at += n
 			continue
@@ -201,33 +202,36 @@ func (p *plan) scan(to *batch.Builder, m []byte, row int) error {
 			b, end = group(m, at, number)
 		}
 		if end < 0 {
-			return invalid("field %d at byte %d of %d ends too early", number, at, len(m))
+			return 0, invalid("field %d at byte %d of %d ends too early", number, at, len(m))
 		}
 		at = end
 		for _, other := range e.clears {
 			to.TruncateColumn(other.column.At, row)
 			other.dropParts()
+			filled--
 		}
-		if e.op != opSkip && to.ColumnLen(e.column.At) > row { // the last value wins
+		if e.op >= opCall && to.ColumnLen(e.column.At) > row { // the last value wins
 			to.TruncateColumn(e.column.At, row)
+		} else if e.op >= opCall {
+			filled++
 		}
 		switch e.op {
 		case opInt64:
 			to.AppendInt(e.column.At, int64(value))
 		case opString:
 			if !text.ValidUTF8(b) {
-				return invalid("field %d is not valid UTF-8", number)
+				return 0, invalid("field %d is not valid UTF-8", number)
 			}
 			to.AppendBytes(e.column.At, b)
 		case opGather:
 			e.parts = append(e.parts, occurrence{wire, value, b})
 		case opCall:
 			if err := e.read(to, value, b); err != nil {
-				return err
+				return 0, err
 			}
 		}
 	}
-	return nil
+	return filled, nil
 }
 
 // scalar reads a numeric or length-delimited value. It returns a negative end if m is truncated.
