@@ -63,6 +63,7 @@ func formatOf(path string, configured Format) (Format, error) {
 		return f, nil
 	}
 	return "", invalidf("%s: the extension %q does not name a format; "+
-		"name the file .parquet, .arrow, .avro, .csv or .jsonl, or set Format (format in a job file), such as json or lines",
+		"name the file .parquet, .arrow, .avro, .csv or .jsonl, "+
+		"or set Format (format in a job file), such as json or lines",
 		path, filepath.Ext(path))
 }

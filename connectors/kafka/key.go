@@ -68,7 +68,7 @@ func (d *numberKey) Decode(ctx context.Context, to *batch.Builder, key []byte) e
 			return d.binary.Decode(ctx, to, key)
 		}
 		if d.sawBinary {
-			return &formats.Bad{Reason: "its key could be text or a binary number", Column: KeyColumn, Remedy: keyRemedy}
+			return &formats.Bad{Reason: "its key could be text or binary", Column: KeyColumn, Remedy: keyRemedy}
 		}
 	}
 	err := d.text.Decode(ctx, to, key)

@@ -20,7 +20,7 @@ type valueParser struct {
 }
 
 // append appends a value, and reports whether the type can hold it. If not, the caller must
-// truncate the builder. A list holds only arrays with its number of dimensions and lower bounds of 1.
+// truncate the builder. A list holds only arrays of its own depth that start at 1.
 func (p *valueParser) append(to *batch.Builder, col int, t arrow.DataType, text []byte) bool {
 	if list, ok := t.(*arrow.ListType); ok {
 		rest, ok := p.appendArray(to, col, list, text)

@@ -54,7 +54,7 @@ type sourceColumn struct {
 	Enum     []string      `json:"enum,omitempty"` // the labels of an enum, or of an array's elements
 	Array    bool          `json:"array,omitempty"`
 	Element  *arrayElement `json:"element,omitempty"` // nil unless it is an array; older positions lack it
-	Labels   []string      `json:"labels,omitempty"`  // versions of the labels of an enum, or the fields of a composite type
+	Labels   []string      `json:"labels,omitempty"`  // versions of an enum's labels, or a composite type's fields
 }
 
 // arrowType returns the flat type of the column, in which arrays and JSON are strings.

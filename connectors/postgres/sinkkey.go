@@ -99,7 +99,8 @@ func (w *writer) refuseAlteredKeys(ctx context.Context, c boundColumn, all []bou
 		case converts && column.DataType().ID() == arrow.STRING:
 			rows, values = append(rows, row), append(values, column.ValueStr(row))
 		case converts:
-			rows, values = append(rows, row), append(values, unescapeCopy.Replace(string(c.appendCell(nil, column, row))))
+			text := unescapeCopy.Replace(string(c.appendCell(nil, column, row)))
+			rows, values = append(rows, row), append(values, text)
 		}
 	}
 	if len(rows) == 0 {

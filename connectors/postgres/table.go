@@ -103,7 +103,8 @@ func describe(ctx context.Context, db *pgx.Conn, name string) (*table, error) {
 	}
 	rows, _ := db.Query(ctx, findColumns, int64(t.oid)) // rows carries the error
 	t.columns, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (c column, err error) {
-		err = r.Scan(&c.name, &c.sqlType, &c.category, &c.notNull, &c.hasDefault, &c.generated, &c.json, &c.elementCategory)
+		err = r.Scan(&c.name, &c.sqlType, &c.category, &c.notNull, &c.hasDefault, &c.generated,
+			&c.json, &c.elementCategory)
 		return c, err
 	})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 
 // generator derives a schema from columns.
 type generator struct {
-	// wide makes top-level uint64 columns decimals, like nested ones. Messages use long instead,
+	// wide makes top-level uint64 columns decimals, as they are at depth. Messages use long instead,
 	// because running jobs have registered that type.
 	wide  bool
 	names map[string]bool // of the records defined so far

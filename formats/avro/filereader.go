@@ -169,7 +169,8 @@ func (r *fileReader) endBlock() {
 
 // rejectRest makes one dead letter of the unread records in the block.
 func (r *fileReader) rejectRest(raw []byte, why string) {
-	r.reject(raw, &formats.Bad{Reason: fmt.Sprintf("%s, so the block's last %d records are skipped", why, r.size-r.index)})
+	why += fmt.Sprintf(", so the block's last %d records are skipped", r.size-r.index)
+	r.reject(raw, &formats.Bad{Reason: why})
 	r.start, r.index, r.size = r.next, 0, 0
 }
 

@@ -106,7 +106,7 @@ func parsed(t *testing.T, n *node) *oracle.Schema {
 
 func header(id int) []byte { return binary.BigEndian.AppendUint32([]byte{0}, uint32(id)) }
 
-// encode writes the columns that are not JSON strings, and checks that the reference library decodes the
+// encode writes the columns that are not JSON strings, and checks that the library decodes the
 // same values. It returns the number of these columns.
 func encode(t *testing.T, seed uint64, n *node, rows arrow.RecordBatch) int {
 	t.Helper()

@@ -121,7 +121,7 @@ func timestampReader(c *formats.Column) read {
 		if !ok {
 			return invalid("column %q has no valid timestamp", c.Name)
 		}
-		// The sum may wrap around midway, but dividing it again shows whether the result is in range.
+		// The sum may wrap around, so we split it again to see whether it is in range.
 		s, ns := parts[1], parts[2]
 		us := s*1_000_000 + ns/1000
 		if seconds, _ := splitMicros(us); seconds != s || ns < 0 || ns >= 1_000_000_000 {

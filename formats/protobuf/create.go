@@ -51,7 +51,8 @@ func (g *generator) declare(name string) (*descriptorpb.DescriptorProto, *descri
 }
 
 func messageField(name string) *descriptorpb.FieldDescriptorProto {
-	return &descriptorpb.FieldDescriptorProto{Type: descriptorpb.FieldDescriptorProto_TYPE_MESSAGE.Enum(), TypeName: &name}
+	kind := descriptorpb.FieldDescriptorProto_TYPE_MESSAGE
+	return &descriptorpb.FieldDescriptorProto{Type: &kind, TypeName: &name}
 }
 
 func addField(m *descriptorpb.DescriptorProto, name string, f *descriptorpb.FieldDescriptorProto, repeated bool) {

@@ -178,7 +178,10 @@ func (p *plan) scan(to *batch.Builder, m []byte, row int) (filled int, err error
 	// Fields arrive in any order, and may repeat or be absent. A column's length shows whether it
 	// already has this row's value.
 	for at := 0; at < len(m); {
-		tag, n := binary.Uvarint(m[at:])
+		tag, n := uint64(m[at]), 1
+		if tag >= 0x80 {
+			tag, n = binary.Uvarint(m[at:])
+		}
 		number, wire := protowire.Number(tag>>3), protowire.Type(tag&7)
 		if n <= 0 || tag>>3 == 0 || tag>>3 > uint64(protowire.MaxValidNumber) {
 			return 0, invalid("there is no valid field at byte %d of %d", at, len(m))
@@ -192,7 +195,8 @@ func (p *plan) scan(to *batch.Builder, m []byte, row int) (filled int, err error
 		}
 		if e == nil || e.wire != wire && !(e.packable && wire == protowire.BytesType) {
 			if n = protowire.ConsumeFieldValue(number, wire, m[at:]); n < 0 {
-				return 0, invalid("field %d at byte %d of %d ends too early, or has an unknown type", number, at, len(m))
+				return 0, invalid("field %d at byte %d of %d ends too early, or has an unknown type",
+					number, at, len(m))
 			}
 			at += n
 			continue
@@ -248,7 +252,7 @@ func scalar(m []byte, at int, wire protowire.Type) (number uint64, b []byte, end
 		}
 		return binary.LittleEndian.Uint64(m[at:]), nil, at + 8
 	}
-	number, n := binary.Uvarint(m[at:])
+	number, n := protowire.ConsumeVarint(m[at:])
 	if n <= 0 {
 		return 0, nil, -1
 	}
