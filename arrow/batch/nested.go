@@ -49,7 +49,7 @@ func ProjectRecord(rec arrow.RecordBatch, schema *arrow.Schema) (arrow.RecordBat
 		switch c := rec.Column(i); {
 		case rec.ColumnName(i) != f.Name:
 			err = base.WithKind(base.Invalid, fmt.Errorf("it is named %q", rec.ColumnName(i)))
-		case isStringDictionary(c) && arrow.TypeEqual(Canonical(c.DataType()), f.Type):
+		case IsStringDictionary(c) && arrow.TypeEqual(Canonical(c.DataType()), f.Type):
 			c.Retain()
 			cols[i] = c
 		default:
@@ -84,6 +84,10 @@ func MapLeaves(
 				}
 			}
 			where = "field " + name
+			// Under a null struct, other writers leave placeholders that are not valid JSON.
+			if types.Contains(in[i].DataType(), isForeignJSON) {
+				in[i] = vector.WithNulls(in[i], vector.Nulls(c))
+			}
 		}
 		child, err := MapLeaves(in[i], t, leaf)
 		if err != nil {
@@ -113,8 +117,8 @@ func canonicalNested(t arrow.DataType) arrow.DataType {
 // type of a column in a file. Its values need not be canonical.
 func isForeignJSON(t arrow.DataType) bool { return types.IsJSON(t) && t != types.JSON }
 
-// convertJSON validates and canonicalizes a column of JSON text.
-func convertJSON(storage arrow.Array) (arrow.Array, error) {
+// ParseJSON validates and canonicalizes a column of JSON text. The caller releases the result.
+func ParseJSON(storage arrow.Array) (arrow.Array, error) {
 	c, err := convert(storage, types.String)
 	if err != nil {
 		return nil, err

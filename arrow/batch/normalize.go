@@ -90,7 +90,7 @@ func normalize(rec arrow.RecordBatch, keepDictionaries bool) (arrow.RecordBatch,
 	same := true
 	for i, f := range rec.Schema().Fields() {
 		t := Canonical(f.Type)
-		if keepDictionaries && isStringDictionary(rec.Column(i)) {
+		if keepDictionaries && IsStringDictionary(rec.Column(i)) {
 			continue
 		}
 		if t == nil {
@@ -108,7 +108,7 @@ func normalize(rec arrow.RecordBatch, keepDictionaries bool) (arrow.RecordBatch,
 	// The new batch retains its columns, so these references are dropped on success as well.
 	defer vector.Release(cols)
 	for i, f := range schema.Fields() {
-		if c := rec.Column(i); keepDictionaries && isStringDictionary(c) {
+		if c := rec.Column(i); keepDictionaries && IsStringDictionary(c) {
 			c.Retain()
 			cols[i] = c
 			continue
@@ -121,9 +121,9 @@ func normalize(rec arrow.RecordBatch, keepDictionaries bool) (arrow.RecordBatch,
 	return array.NewRecordBatch(SchemaOf(schema, cols), cols, rec.NumRows()), nil
 }
 
-// isStringDictionary reports whether c is a dictionary that operators accept: int32 indices into a
+// IsStringDictionary reports whether c is a dictionary that operators accept: int32 indices into a
 // non-empty list of non-null strings.
-func isStringDictionary(c arrow.Array) bool {
+func IsStringDictionary(c arrow.Array) bool {
 	d, ok := c.(*array.Dictionary)
 	if !ok || d.Dictionary().Len() == 0 || d.Dictionary().NullN() > 0 {
 		return false
@@ -164,7 +164,7 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return Nulls(to, c.Len()), nil
 	case array.ExtensionArray:
 		if c.ExtensionType().ExtensionName() == "arrow.json" {
-			return convertJSON(c.Storage())
+			return ParseJSON(c.Storage())
 		}
 		return convertUUIDs(c)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -169,18 +170,25 @@ func (w utcWriter) Write(rows arrow.RecordBatch) error {
 	columns := slices.Clone(rows.Columns())
 	for i, c := range columns {
 		want := w.schema.Field(i).Type
-		if c.DataType().ID() != arrow.TIMESTAMP {
+		if c.DataType().ID() != arrow.TIMESTAMP && !types.IsNested(want) {
 			continue
 		}
-		d := c.Data()
-		data := array.NewData(want, d.Len(), d.Buffers(), nil, d.NullN(), d.Offset())
-		columns[i] = array.MakeFromData(data)
-		data.Release()
+		// This also trims the children of a sliced column to its rows.
+		columns[i], _ = batch.MapLeaves(c, want, relabelTimestamps) // cannot fail
 		defer columns[i].Release()
 	}
 	rec := array.NewRecordBatch(batch.SchemaOf(w.schema, columns), columns, rows.NumRows())
 	defer rec.Release()
 	return w.writer.Write(rec)
+}
+
+func relabelTimestamps(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
+	d := c.Data()
+	if to.ID() == arrow.TIMESTAMP {
+		d = array.NewData(to, d.Len(), d.Buffers(), nil, d.NullN(), d.Offset())
+		defer d.Release()
+	}
+	return array.MakeFromData(d), nil
 }
 
 // EndRowGroup implements rowGroupWriter.
@@ -191,14 +199,26 @@ func (w utcWriter) EndRowGroup() error {
 	return nil
 }
 
-// inUTC sets the zone of all timestamp columns that lack one.
+// inUTC sets the zone of all timestamps that lack one, at any depth.
 func inUTC(schema *arrow.Schema) *arrow.Schema {
 	fields := slices.Clone(schema.Fields())
 	for i, f := range fields {
-		if t, ok := f.Type.(*arrow.TimestampType); ok && t.TimeZone == "" {
-			fields[i].Type = &arrow.TimestampType{Unit: t.Unit, TimeZone: "UTC"}
-		}
+		fields[i].Type = typeInUTC(f.Type)
 	}
 	meta := schema.Metadata()
 	return arrow.NewSchema(fields, &meta)
+}
+
+func typeInUTC(t arrow.DataType) arrow.DataType {
+	if ts, ok := t.(*arrow.TimestampType); ok && ts.TimeZone == "" {
+		return &arrow.TimestampType{Unit: ts.Unit, TimeZone: "UTC"}
+	}
+	if !types.IsNested(t) {
+		return t
+	}
+	children := types.Children(t)
+	for i, c := range children {
+		children[i] = typeInUTC(c)
+	}
+	return types.WithChildren(t, children)
 }

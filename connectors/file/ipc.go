@@ -7,13 +7,12 @@ import (
 	"io"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/bitutil"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/file/internal/conform"
 	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
 )
 
@@ -170,13 +169,17 @@ func (r *arrowReader) Read(ctx context.Context) (c connectors.Chunk, err error) 
 	if r.rec != nil {
 		c.Done -= (r.ended - r.begun) * float64(r.rec.NumRows()) / float64(r.length)
 	}
-	rows, err := project(part, r.schema, false)
+	if err := arrowcheck.Nested(part); err != nil {
+		part.Release()
+		return connectors.Chunk{}, invalidf("read %s, rows %d to %d: %w", r.path, r.row-n+1, r.row, err)
+	}
+	rows, err := conform.Batch(part, r.schema, false)
 	if err != nil {
 		return connectors.Chunk{}, invalidf("read %s: %w", r.path, err)
 	}
 	// Validate after projecting, so that unused columns cost nothing.
 	for i, col := range rows.Columns() {
-		if err := checkArray(col); err != nil {
+		if err := arrowcheck.Array(col); err != nil {
 			rows.Release()
 			return connectors.Chunk{}, sabot.WithKind(sabot.Corrupt,
 				fmt.Errorf("read %s, rows %d to %d: column %q: %w", r.path, r.row-n+1, r.row, rows.ColumnName(i), err))
@@ -184,35 +187,6 @@ func (r *arrowReader) Read(ctx context.Context) (c connectors.Chunk, err error) 
 	}
 	c.Rows = rows
 	return c, nil
-}
-
-// checkArray validates the buffer lengths and the null count. arrow-go trusts the file for both,
-// and kernels would panic or return wrong results.
-func checkArray(c arrow.Array) error {
-	d := c.Data()
-	end := d.Offset() + d.Len()
-	if bits := c.NullBitmapBytes(); len(bits) > 0 {
-		if len(bits) < (end+7)/8 {
-			return fmt.Errorf("its %d rows have only %d bytes of null bits", d.Len(), len(bits))
-		}
-		if n := d.Len() - bitutil.CountSetBits(bits, d.Offset(), d.Len()); n != c.NullN() {
-			return fmt.Errorf("its null count is %d, but it has %d nulls", c.NullN(), n)
-		}
-	} else if c.NullN() > 0 && c.DataType().ID() != arrow.NULL {
-		return fmt.Errorf("its null count is %d, but it has no null bits", c.NullN())
-	}
-	switch c := c.(type) {
-	case *array.String:
-		return c.ValidateFull()
-	case *array.Binary:
-		return c.ValidateFull()
-	}
-	if t, ok := c.DataType().(arrow.FixedWidthDataType); ok && d.Len() > 0 {
-		if b := d.Buffers()[1]; b == nil || b.Len() < (end*t.BitWidth()+7)/8 {
-			return fmt.Errorf("its data is too short for %d rows", d.Len())
-		}
-	}
-	return nil
 }
 
 // Close implements connectors.Reader.

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/file/internal/conform"
 	"github.com/sabot-stream/sabot/internal/parquet"
 	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
 )
@@ -44,6 +45,7 @@ func openParquet(
 	o.Dictionaries = env.Dictionaries && env.Predicate == nil
 	for _, c := range schema.Fields() {
 		o.Columns = append(o.Columns, f.Schema().FieldIndices(c.Name)[0])
+		o.Types = append(o.Types, c.Type)
 	}
 	if env.Predicate != nil {
 		pushDownFilter(&o, env.Predicate, schema)
@@ -67,7 +69,7 @@ func pushDownFilter(o *parquet.ScanOptions, filter *connectors.Predicate, schema
 	inputs := arrow.NewSchema(fields, nil)
 	o.Filter = func(rec arrow.RecordBatch) ([]int32, error) {
 		rec.Retain()
-		rec, err := project(rec, inputs, false)
+		rec, err := conform.Batch(rec, inputs, false)
 		if err != nil {
 			return nil, err
 		}
@@ -100,8 +102,10 @@ func (r *parquetReader) Read(ctx context.Context) (c connectors.Chunk, err error
 	r.row += part.NumRows()
 	c.After, c.Done = connectors.Position(fmt.Sprintf("row %d", r.row)), float64(r.row)/float64(max(1, r.total))
 	c.Selection, r.selection = batch.SplitSelection(r.selection, int(part.NumRows()))
-	c.Rows, err = project(part, r.schema, r.opts.Dictionaries)
-	return c, err
+	if c.Rows, err = conform.Batch(part, r.schema, r.opts.Dictionaries); err != nil {
+		return c, fmt.Errorf("read %s: %w", r.path, err)
+	}
+	return c, nil
 }
 
 // takeRows splits a bounded prefix off *rec, and sets *rec to the rest or to nil.

@@ -8,12 +8,12 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/file/internal/conform"
 )
 
 // missingColumnsError lists columns that a Parquet or Arrow file lacks or stores with the null
@@ -69,13 +69,13 @@ func (s Source) openPresent(ctx context.Context, env connectors.Env, schema *arr
 func nullColumns(fields []arrow.Field, n int) map[string]arrow.Array {
 	out := map[string]arrow.Array{}
 	for _, f := range fields {
-		out[f.Name] = array.MakeArrayOfNull(memory.DefaultAllocator, f.Type, n)
+		out[f.Name] = batch.Nulls(f.Type, n)
 	}
 	return out
 }
 
-// mergeSchemas unions the file schemas by column name. Every file must have all columns of the
-// first file. Numeric types are promoted, and the null type is compatible with any type.
+// mergeSchemas unions the file schemas by column name. Every file must have all flat columns of
+// the first file. conform.Merge combines the types, and the null type is compatible with any type.
 func (s Source) mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Schema, error) {
 	var fields []arrow.Field
 	from := map[string]string{} // the file that determined each column's type
@@ -85,6 +85,9 @@ func (s Source) mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) 
 			if err := hasAll(string(files[0].ID), schemas[0], file, schema); err != nil {
 				return nil, err
 			}
+		}
+		for k, f := range fields {
+			fields[k].Nullable = f.Nullable || !schema.HasField(f.Name)
 		}
 		for _, f := range schema.Fields() {
 			k := slices.IndexFunc(fields, func(x arrow.Field) bool { return x.Name == f.Name })
@@ -100,12 +103,12 @@ func (s Source) mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) 
 				fields[k].Nullable = true
 			// A conflict with an unsupported type is tolerated, because the job may never read the
 			// column.
-			case batch.Supported(f.Type) && commonType(fields[k].Type, f.Type) == nil:
+			case isFlat(f.Type) && conform.Merge(fields[k].Type, f.Type) == nil:
 				return nil, invalidf("column %q is %s in %s and %s in %s; "+
 					"if the files are CSV or JSON lines, give the source a Schema",
 					f.Name, fields[k].Type, from[f.Name], f.Type, file)
 			default:
-				fields[k].Type = cmp.Or(commonType(fields[k].Type, f.Type), fields[k].Type)
+				fields[k].Type = cmp.Or(conform.Merge(fields[k].Type, f.Type), fields[k].Type)
 				fields[k].Nullable = fields[k].Nullable || f.Nullable
 			}
 		}
@@ -113,10 +116,12 @@ func (s Source) mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) 
 	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), nil
 }
 
-// hasAll checks that schema b has every supported column of schema a.
+func isFlat(t arrow.DataType) bool { return batch.Supported(t) && !types.IsNested(t) }
+
+// hasAll checks that schema b has every flat column of schema a.
 func hasAll(first string, a *arrow.Schema, other string, b *arrow.Schema) error {
 	for _, f := range a.Fields() {
-		if batch.Supported(f.Type) && !b.HasField(f.Name) {
+		if isFlat(f.Type) && !b.HasField(f.Name) {
 			return lacksColumn(first, f.Name, other)
 		}
 	}
@@ -127,8 +132,30 @@ func hasAll(first string, a *arrow.Schema, other string, b *arrow.Schema) error 
 func normalizeFileSchema(schema *arrow.Schema) *arrow.Schema {
 	fields := batch.NormalizeSchema(schema).Fields()
 	for i, f := range schema.Fields() {
-		if f.Type.ID() == arrow.NULL {
-			fields[i].Type = arrow.Null
+		fields[i].Type = conform.Mergeable(f.Type)
+	}
+	return arrow.NewSchema(fields, nil)
+}
+
+func allNullable(schema *arrow.Schema) *arrow.Schema {
+	fields := schema.Fields()
+	for i := range fields {
+		fields[i].Nullable = true
+	}
+	return arrow.NewSchema(fields, nil)
+}
+
+// withDeclaredText applies a declaration of string or json to a file's columns that may hold
+// documents. All other types come from the file.
+func withDeclaredText(schema, declared *arrow.Schema) *arrow.Schema {
+	if declared == nil {
+		return schema
+	}
+	isText := func(t arrow.DataType) bool { return t.ID() == arrow.STRING || types.IsJSON(t) }
+	fields := schema.Fields()
+	for i, f := range fields {
+		if d, ok := declared.FieldsByName(f.Name); ok && isText(d[0].Type) && (isText(f.Type) || types.IsNested(f.Type)) {
+			fields[i].Type = d[0].Type
 		}
 	}
 	return arrow.NewSchema(fields, nil)

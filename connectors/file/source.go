@@ -140,7 +140,11 @@ func (s Source) columnsOf(ctx context.Context, env connectors.Env, files []conne
 	if err != nil {
 		return nil, err
 	}
-	return s.withPartitions(string(files[0].ID), schema)
+	declared, err := s.declared()
+	if err != nil {
+		return nil, err
+	}
+	return s.withPartitions(string(files[0].ID), withDeclaredText(schema, declared))
 }
 
 func duplicateColumnError(path, name string) error {

@@ -1,20 +1,15 @@
 package parquet
 
 import (
-	"context"
-
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/memory"
-	"github.com/apache/arrow-go/v18/parquet"
-	pq "github.com/apache/arrow-go/v18/parquet/file"
-	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/parquet/assembly"
 	"github.com/sabot-stream/sabot/internal/parquet/columnreader"
 )
 
-// columnReader reads one column chunk. The caller releases the arrays.
+// columnReader reads one column of a row group. The caller releases the arrays.
 type columnReader interface {
 	// next returns the next n rows, or fewer at the end.
 	next(n int64) (arrow.Array, error)
@@ -25,14 +20,13 @@ type columnReader interface {
 	close()
 }
 
-// column opens a column chunk with the fastest reader that supports it. If late is set, opening
-// may be deferred until a row is selected.
-func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error) {
-	f := *g.file.reader.Manifest.ColIndexToField[leaf].Field
-	file := g.file.raw
+// column opens scanned column i with the fastest reader that supports it. Opening may be deferred
+// until a row is selected.
+func (g *rowGroup) column(i int) (columnReader, arrow.Field, error) {
+	node, file := g.columns[i], g.file.raw
+	f, leaf := node.Field, node.Leaves()[0]
 	of := file.MetaData().Schema.Column(leaf)
-	flat := of.MaxRepetitionLevel() == 0 && of.MaxDefinitionLevel() <= 1
-	if t := columnreader.TypeOf(of.PhysicalType(), f.Type); t != nil && flat && !g.fallback[leaf] {
+	if t := columnreader.TypeOf(of.PhysicalType(), f.Type); t != nil && !g.fallback[i] {
 		f.Type = batch.Canonical(t)
 		// Verification reads the pages, so it is part of the deferred work. A column without
 		// selected rows is then never fetched.
@@ -50,29 +44,20 @@ func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error
 			}
 			return fastColumn{r}, nil
 		}
-		if late {
+		if g.isLate(i) {
 			return &lateColumn{typ: f.Type, open: open}, f, nil
 		}
 		c, err := open()
 		return c, f, err
 	}
-	// The remaining readers cannot use a selection, so they are opened eagerly.
-	if err := g.verify(leaf); err != nil {
-		return nil, f, err
-	}
-	if flat && of.PhysicalType() == parquet.Types.Int96 {
-		c, err := file.RowGroup(g.index).Column(leaf)
-		if err != nil {
+	// The general reader cannot use a selection, so it is opened eagerly.
+	for _, leaf := range node.Leaves() {
+		if err := g.verify(leaf); err != nil {
 			return nil, f, err
 		}
-		f.Type = microseconds
-		return int96Column{c.(*pq.Int96ColumnChunkReader)}, f, nil
 	}
-	cols, schema, err := g.file.reader.GetFieldReaders(context.Background(), []int{leaf}, []int{g.index})
-	if err != nil {
-		return nil, f, err
-	}
-	return arrowColumn{cols[0]}, schema.Field(0), nil
+	r, err := assembly.NewReader(file, g.index, node, g.file.mem.take)
+	return assembledColumn{r}, f, err
 }
 
 // verify checks the pages of a column against their checksums.
@@ -106,25 +91,10 @@ func (c fastColumn) skip(n int64) error {
 }
 func (c fastColumn) close() { _ = c.Close() } // releases memory only
 
-// arrowColumn is the fallback to arrow-go.
-type arrowColumn struct{ *pqarrow.ColumnReader }
+// assembledColumn adapts package assembly.
+type assembledColumn struct{ *assembly.Reader }
 
-func (c arrowColumn) next(n int64) (arrow.Array, error) {
-	all, err := c.NextBatch(n)
-	if err != nil {
-		return nil, err
-	}
-	defer all.Release()
-	if parts := all.Chunks(); len(parts) == 1 {
-		parts[0].Retain()
-		return parts[0], nil
-	} else if len(parts) > 1 {
-		return array.Concatenate(parts, memory.DefaultAllocator)
-	}
-	return array.MakeArrayOfNull(memory.DefaultAllocator, all.DataType(), 0), nil
-}
-
-func (c arrowColumn) nextSelected(n int64, _ []int32) (arrow.Array, error) { return c.next(n) }
-
-func (c arrowColumn) skip(n int64) error { return c.SeekToRow(n) }
-func (c arrowColumn) close()             { c.Release() }
+func (c assembledColumn) next(n int64) (arrow.Array, error)                    { return c.Next(int(n)) }
+func (c assembledColumn) nextSelected(n int64, _ []int32) (arrow.Array, error) { return c.next(n) }
+func (c assembledColumn) skip(n int64) error                                   { return c.Skip(int(n)) }
+func (c assembledColumn) close()                                               { c.Close() }

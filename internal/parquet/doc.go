@@ -6,12 +6,13 @@
 //
 // Columns are addressed by index, so callers can resolve them by name or by field ID. A scan
 // returns every row in file order, so a row count serves as a resume position or for positional
-// deletes. Only flat columns can be scanned.
+// deletes. Of a nested column, a scan fetches and decodes only the requested fields.
 //
 // A scan with a filter uses late materialization (Abadi et al., "Materialization Strategies in a
 // Column-Oriented DBMS", ICDE 2007): it decodes the filter's columns first, and the other columns
 // only for selected rows. Page checksums are verified before any row of a column chunk is returned,
 // decoding has a memory limit, and a malformed file never causes a panic.
 //
-// Packages columnreader and columnwriter handle the common encodings. arrow-go is the fallback.
+// Package columnreader decodes flat columns in the common encodings, and package assembly all other
+// columns. Package columnwriter writes the column types of jobs, and arrow-go any other type.
 package parquet

@@ -1,20 +1,16 @@
 package parquet
 
 import (
-	"bytes"
-	"encoding/base64"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/parquet"
 	pq "github.com/apache/arrow-go/v18/parquet/file"
-	"github.com/apache/arrow-go/v18/parquet/pqarrow"
-	"github.com/apache/arrow-go/v18/parquet/schema"
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
+	"github.com/sabot-stream/sabot/internal/parquet/assembly"
 )
 
 // Input is the content of a file. The caller closes it, if necessary, after the last scan.
@@ -22,13 +18,13 @@ type Input = arrowcheck.Input
 
 // File is a Parquet file whose footer has been read. It supports one Scanner at a time.
 type File struct {
-	name   string
-	in     Input
-	raw    *pq.Reader
-	reader *pqarrow.FileReader
-	props  *parquet.ReaderProperties // shared with raw, and tuned for each row group
-	mem    *budgetAllocator
-	schema *arrow.Schema
+	name    string
+	in      Input
+	raw     *pq.Reader
+	columns []*assembly.Node
+	props   *parquet.ReaderProperties // shared with raw, and tuned for each row group
+	mem     *budgetAllocator
+	schema  *arrow.Schema
 }
 
 // Open reads a file's footer. The name appears in errors, which are of kind Invalid or Corrupt.
@@ -36,33 +32,32 @@ func Open(name string, in Input) (_ *File, err error) {
 	defer arrowcheck.Recover(name, &err)
 	f := &File{name: name, in: in, props: parquet.NewReaderProperties(nil)}
 	f.mem = &budgetAllocator{Allocator: arrowcheck.Allocator(in)}
-	if f.raw, err = pq.NewParquetReader(io.NewSectionReader(in, 0, in.Size()), pq.WithReadProps(f.props)); err != nil {
-		return nil, base.WithKind(base.Invalid,
-			fmt.Errorf("read %s: it is not a Parquet file, or it is truncated: %w", name, err))
-	}
-	// arrow-go trusts the embedded Arrow schema, so validate it first.
-	if stored := f.raw.MetaData().KeyValueMetadata().FindValue("ARROW:schema"); stored != nil {
-		message, _ := base64.RawStdEncoding.DecodeString(strings.TrimRight(*stored, "=")) // arrow-go reports errors
-		_, _, err = arrowcheck.Message(bytes.NewReader(message), 0)
-	}
-	if err == nil {
-		f.reader, err = pqarrow.NewFileReader(f.raw, pqarrow.ArrowReadProperties{}, f.mem)
-	}
-	if err != nil {
+	if err := f.open(); err != nil {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("read %s: %w", name, arrowcheck.UnexpectedEOF(err)))
 	}
 	var fields []arrow.Field
-	for _, c := range f.reader.Manifest.Fields {
-		if c.IsLeaf() {
-			switch f.raw.MetaData().Schema.Column(c.ColIndex).LogicalType().(type) {
-			case schema.JSONLogicalType, schema.EnumLogicalType: // arrow-go maps these to binary
-				c.Field.Type = arrow.BinaryTypes.String
-			}
-		}
-		fields = append(fields, *c.Field)
+	for _, c := range f.columns {
+		fields = append(fields, c.Field)
 	}
 	f.schema = arrow.NewSchema(fields, nil)
 	return f, arrowcheck.Decimals(name, f.schema)
+}
+
+func (f *File) open() error {
+	footer, err := readFooter(f.in)
+	if err != nil {
+		return err
+	}
+	origin, err := embeddedSchema(footer)
+	if err != nil {
+		return err
+	}
+	if f.columns, err = assembly.Columns(footer.Schema, origin); err != nil {
+		return err
+	}
+	content := io.NewSectionReader(f.in, 0, f.in.Size())
+	f.raw, err = pq.NewParquetReader(content, pq.WithReadProps(f.props), pq.WithMetadata(footer))
+	return err
 }
 
 // Schema returns the top-level columns. Field IDs are in the field metadata, as PARQUET:field_id.

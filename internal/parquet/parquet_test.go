@@ -14,11 +14,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/parquet"
 )
 
-// The list column selects the fallback writer. Both writers must keep field IDs and accept
+// The float16 column selects the fallback writer. Both writers must keep field IDs and accept
 // dictionaries, and a scan must resume and filter across row groups.
 func TestRoundTrip(t *testing.T) {
 	const idKey = "PARQUET:field_id"
-	for _, extra := range []arrow.DataType{arrow.PrimitiveTypes.Int8, arrow.ListOf(arrow.PrimitiveTypes.Int8)} {
+	for _, extra := range []arrow.DataType{arrow.PrimitiveTypes.Int8, arrow.FixedWidthTypes.Float16} {
 		t.Run(extra.Name(), func(t *testing.T) {
 			must := func(err error) {
 				if t.Helper(); err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -11,11 +12,16 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/parquet/assembly"
 	"github.com/sabot-stream/sabot/internal/parquet/columnreader"
 )
 
-// decodeBytes is the base allocation budget for one batch. A single row is always allowed.
+// decodeBytes is the base allocation budget for one batch.
 const decodeBytes = 8 * batch.MaxBytes
+
+// maxNestedRowBytes is the budget for a single row with nested columns. A flat value is bounded by
+// its page, but a few bytes of levels can describe a list with billions of elements.
+const maxNestedRowBytes = 256 << 20
 
 // rowGroup decodes one row group in batches of about batch.MaxBytes.
 //
@@ -56,7 +62,7 @@ func (g *rowGroup) open() error {
 	// A page may be as large as its column, since a single value may be.
 	g.file.props.MaxCompressedPageSize = min(math.MaxInt32, max(parquet.DefaultMaxCompressedPageSize, largest))
 	g.file.props.MaxUncompressedPageSize = min(math.MaxInt32, max(parquet.DefaultMaxUncompressedPageSize, largest))
-	if err := g.columns(); err != nil {
+	if err := g.openColumns(); err != nil {
 		return err
 	}
 	if g.at == 0 || g.at >= g.rows {
@@ -67,59 +73,31 @@ func (g *rowGroup) open() error {
 		// An unsupported encoding shows only when its page is reached. Earlier columns have
 		// advanced by then, so all columns are reopened.
 		if errors.Is(err, columnreader.ErrUnsupported) {
-			g.fallback[g.leaves[i]] = true
+			g.fallback[i] = true
 			return g.open()
 		}
 		if err != nil {
-			return g.skipByDecoding()
+			return fmt.Errorf("skip to row %d: %w", g.at, err)
 		}
 	}
 	return nil
 }
 
-// columns opens the columns at their first row.
-func (g *rowGroup) columns() error {
+// openColumns opens the columns at their first row.
+func (g *rowGroup) openColumns() error {
 	g.close()
 	if len(g.leaves) == 0 {
 		return errors.New("it has none of the columns")
 	}
-	fields := make([]arrow.Field, len(g.leaves))
-	for i, leaf := range g.leaves {
-		c, f, err := g.column(leaf, g.isLate(i))
+	fields := make([]arrow.Field, len(g.columns))
+	for i := range g.columns {
+		c, f, err := g.column(i)
 		if err != nil {
 			return err
 		}
 		g.cols, fields[i] = append(g.cols, c), f
 	}
 	g.schema = arrow.NewSchema(fields, nil)
-	return nil
-}
-
-// skipByDecoding reaches row g.at by decoding all earlier rows. arrow-go cannot seek in files that
-// omit the dictionary page offset, as Polars does.
-func (g *rowGroup) skipByDecoding() error {
-	if err := g.columns(); err != nil {
-		return err
-	}
-	for done := int64(0); done < g.at; {
-		n := min(g.step, g.at-done)
-		rec, err := g.decode(n)
-		if errors.Is(err, errMemory) {
-			g.step, done = max(1, n/16), 0
-			if err := g.columns(); err != nil {
-				return err
-			}
-			continue
-		}
-		if errors.Is(err, columnreader.ErrUnsupported) {
-			return g.open()
-		}
-		if err != nil {
-			return fmt.Errorf("skip to row %d: %w", g.at, err)
-		}
-		rec.Release()
-		done += n
-	}
 	return nil
 }
 
@@ -136,6 +114,10 @@ func (g *rowGroup) next() (arrow.RecordBatch, error) {
 		n := min(g.step, g.rows-g.at)
 		rec, err := g.decode(n)
 		if errors.Is(err, errMemory) {
+			if n == 1 {
+				return nil, fmt.Errorf("row %d exceeds %d MiB when decoded: read fewer of its fields, or split its lists",
+					g.at+1, maxNestedRowBytes>>20)
+			}
 			g.step = max(1, n/16)
 		}
 		if errors.Is(err, errMemory) || errors.Is(err, columnreader.ErrUnsupported) {
@@ -154,16 +136,24 @@ func (g *rowGroup) next() (arrow.RecordBatch, error) {
 	return nil, g.ended()
 }
 
+// budget returns the allocation limit for n rows in bytes, or 0 if there is none.
+func (g *rowGroup) budget(n int64) int64 {
+	if n > 1 {
+		return decodeBytes + 64*n*int64(len(g.cols))
+	}
+	if slices.ContainsFunc(g.columns, func(c *assembly.Node) bool { return !c.IsLeaf() }) {
+		return maxNestedRowBytes
+	}
+	return 0
+}
+
 // decode reads n rows. If they exceed the memory limit, it returns errMemory, and the columns must
 // be opened again.
 func (g *rowGroup) decode(n int64) (rec arrow.RecordBatch, err error) {
-	g.file.mem.limit(0)
-	if n > 1 {
-		g.file.mem.limit(decodeBytes + 64*n*int64(len(g.cols)))
-	}
+	g.file.mem.limit(g.budget(n))
 	defer func() {
 		if g.file.mem.over {
-			_ = recover() // arrow-go may not have turned the panic into an error
+			_ = recover() // the budget is enforced by a panic
 			rec, err = nil, errMemory
 		}
 	}()
@@ -221,7 +211,7 @@ func (g *rowGroup) filter(cols []arrow.Array, n int64) ([]int32, error) {
 func (g *rowGroup) check(i int, rows arrow.Array, n int64, err error) error {
 	if err != nil {
 		if errors.Is(err, columnreader.ErrUnsupported) {
-			g.fallback[g.leaves[i]] = true
+			g.fallback[i] = true
 		}
 		return err
 	}
@@ -234,7 +224,7 @@ func (g *rowGroup) check(i int, rows arrow.Array, n int64, err error) error {
 
 // ended checks that no column has values after the last row.
 func (g *rowGroup) ended() error {
-	g.file.mem.limit(0)
+	g.file.mem.limit(g.budget(1))
 	for i, c := range g.cols {
 		rest, err := c.next(1)
 		if err != nil {

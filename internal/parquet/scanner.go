@@ -8,8 +8,10 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
+	"github.com/sabot-stream/sabot/internal/parquet/assembly"
 )
 
 const defaultRows = 8192
@@ -22,6 +24,10 @@ type ScanOptions struct {
 	Dictionaries bool  // string columns may be returned dictionary-encoded
 	Remote       bool  // reads are network requests, so prefer few large reads
 
+	// Types, if set, has the type that the caller needs for each of the Columns. Struct fields that
+	// it lacks are not read. The scan converts nothing, and adds no missing fields.
+	Types []arrow.DataType
+
 	// Filter, if set, returns the ascending numbers of the rows that the caller needs. It borrows a
 	// batch with the FilterColumns, which must be a subset of Columns, in the order of Columns.
 	Filter        func(arrow.RecordBatch) ([]int32, error)
@@ -33,8 +39,9 @@ type Scanner struct {
 	file     *File
 	opts     ScanOptions
 	pages    pageChecker
-	leaves   []int        // column chunk index of each scanned column
-	fallback map[int]bool // leaves that columnreader cannot decode
+	columns  []*assembly.Node // pruned
+	leaves   []int            // their column chunks
+	fallback map[int]bool     // indices of the columns that columnreader cannot decode
 
 	index int       // current row group
 	skip  int64     // rows to skip when it is opened
@@ -47,13 +54,12 @@ func (f *File) Scan(o ScanOptions) (_ *Scanner, err error) {
 	o.MaxRows = cmp.Or(o.MaxRows, defaultRows)
 	s := &Scanner{file: f, opts: o, fallback: map[int]bool{}, skip: o.StartRow}
 	s.pages = pageChecker{in: f.in, remote: o.Remote, verified: map[int64]bool{}}
-	for _, i := range o.Columns {
-		c := f.reader.Manifest.Fields[i]
-		if !c.IsLeaf() {
-			return nil, base.WithKind(base.Invalid,
-				fmt.Errorf("read %s: column %q has the unsupported nested type %s", f.name, c.Field.Name, c.Field.Type))
+	for k, i := range o.Columns {
+		c := f.columns[i]
+		if o.Types != nil {
+			c = c.Prune(o.Types[k])
 		}
-		s.leaves = append(s.leaves, c.ColIndex)
+		s.columns, s.leaves = append(s.columns, c), append(s.leaves, c.Leaves()...)
 	}
 	var sum int64
 	for i := range f.raw.NumRowGroups() {
@@ -70,6 +76,7 @@ func (f *File) Scan(o ScanOptions) (_ *Scanner, err error) {
 
 // Next returns the next batch, which the caller must release, or io.EOF. Types may differ from
 // File.Schema in representation, such as the timestamp unit; batch.Normalize makes them uniform.
+// Strings and JSON values are not validated.
 //
 // Without a Filter, selection is nil. Otherwise it is the filter's result: the batch still has all
 // rows, but unselected rows have valid values only in the FilterColumns.
@@ -110,5 +117,8 @@ func (s *Scanner) Close() {
 
 // isLate reports whether scanned column i is decoded after the filter.
 func (s *Scanner) isLate(i int) bool {
+	if s.opts.Types != nil && types.IsJSON(s.opts.Types[i]) {
+		return false // the blank strings of unselected rows would not be valid JSON
+	}
 	return s.opts.Filter != nil && !slices.Contains(s.opts.FilterColumns, s.opts.Columns[i])
 }

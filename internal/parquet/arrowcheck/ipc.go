@@ -20,6 +20,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -219,11 +220,14 @@ func UnexpectedEOF(err error) error {
 
 // Decimals rejects decimal types that cannot exist. Kernels and writers would panic on them.
 func Decimals(path string, schema *arrow.Schema) error {
+	invalid := func(t arrow.DataType) bool {
+		d, ok := t.(*arrow.Decimal128Type)
+		return ok && (d.Precision < 1 || d.Precision > decimal.MaxDigits || d.Scale < 0 || d.Scale > d.Precision)
+	}
 	for _, f := range schema.Fields() {
-		d, ok := batch.Canonical(f.Type).(*arrow.Decimal128Type)
-		if ok && (d.Precision < 1 || d.Precision > decimal.MaxDigits || d.Scale < 0 || d.Scale > d.Precision) {
+		if t := batch.Canonical(f.Type); t != nil && types.Contains(t, invalid) {
 			return base.WithKind(base.Invalid,
-				fmt.Errorf("read %s: column %q has the invalid type %s: the file is damaged", path, f.Name, d))
+				fmt.Errorf("read %s: column %q has the invalid type %s: the file is damaged", path, f.Name, t))
 		}
 	}
 	return nil

@@ -3,7 +3,7 @@
 // arrow-go reads and decompresses the pages. This package decodes the PLAIN and RLE_DICTIONARY
 // encodings (Encodings.md in apache/parquet-format) of fixed-width and byte array columns, and
 // copies each value only once. For other encodings it returns ErrUnsupported, and the caller falls
-// back to arrow-go.
+// back to package assembly.
 //
 // A malformed page causes an error or a panic, but never an out-of-bounds access. The caller
 // recovers.

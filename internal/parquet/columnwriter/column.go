@@ -8,15 +8,15 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/metadata"
+	"github.com/apache/arrow-go/v18/parquet/schema"
 
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
 // column builds one column chunk.
 type column struct {
-	name     string
-	values   encoder
-	optional bool
+	leaf   *schema.Column
+	values encoder
 
 	page       page
 	dictionary dictionary  // nil if unsupported for the type, or abandoned for this chunk
@@ -31,13 +31,18 @@ type column struct {
 	rows, nulls            int64
 }
 
-func (c *column) add(a arrow.Array, w *workspace) error {
-	if !c.optional && a.NullN() > 0 {
-		return errors.New("it has nulls, but is not nullable")
-	}
+// start creates the dictionary before the first value of a chunk.
+func (c *column) start() {
 	if c.rows == 0 && c.page.rows == 0 {
 		c.dictionary = c.values.dictionary()
 	}
+}
+
+func (c *column) add(a arrow.Array, w *workspace) error {
+	if c.leaf.MaxDefinitionLevel() == 0 && a.NullN() > 0 {
+		return errors.New("it has nulls, but is not nullable")
+	}
+	c.start()
 	if d, ok := a.(*array.Dictionary); ok {
 		return c.addDictionary(d, w)
 	}
@@ -116,7 +121,12 @@ func (c *column) writeIndices(w *workspace, indices []uint32) {
 // write compresses and buffers a page. The values start at data[headroom].
 func (c *column) write(w *workspace, data []byte, e parquet.Encoding) {
 	from := headroom
-	if c.optional {
+	if p := &c.page; len(p.definitions) > 0 {
+		w.nested = appendLevels(w.nested[:0], p.repetitions, c.leaf.MaxRepetitionLevel())
+		w.nested = appendLevels(w.nested, p.definitions, c.leaf.MaxDefinitionLevel())
+		w.nested = append(w.nested, data[headroom:]...)
+		data, from = w.nested, 0
+	} else if c.leaf.MaxDefinitionLevel() > 0 {
 		from = c.page.levels(data)
 	}
 	w.compress(data[from:], e == parquet.Encodings.Plain)
@@ -127,7 +137,7 @@ func (c *column) write(w *workspace, data []byte, e parquet.Encoding) {
 }
 
 // end writes the column chunk and its metadata.
-func (c *column) end(to *output, w *workspace, chunk *metadata.ColumnChunkMetaDataBuilder, signed bool) error {
+func (c *column) end(to *output, w *workspace, chunk *metadata.ColumnChunkMetaDataBuilder) error {
 	c.finish(w)
 	info := metadata.ChunkMetaInfo{NumValues: c.rows, IndexPageOffset: -1}
 	from := to.at
@@ -149,7 +159,7 @@ func (c *column) end(to *output, w *workspace, chunk *metadata.ColumnChunkMetaDa
 		return err
 	}
 	info.CompressedSize, info.UncompressedSize = to.at-from, c.size
-	limits := metadata.EncodedStatistics{Signed: signed}
+	limits := metadata.EncodedStatistics{Signed: c.leaf.SortOrder() == schema.SortSIGNED}
 	limits.SetNullCount(c.nulls)
 	if minimum, maximum, ok := c.values.stats(); ok {
 		limits.SetMin(minimum).SetMax(maximum)
@@ -186,5 +196,5 @@ func (c *column) release() {
 	c.from.release()
 	c.page.release()
 	c.values.reset()
-	*c = column{name: c.name, values: c.values, optional: c.optional}
+	*c = column{leaf: c.leaf, values: c.values}
 }

@@ -12,6 +12,7 @@ import (
 type workspace struct {
 	header     []byte
 	packed     []byte // headroom, then bit-packed indices
+	nested     []byte // levels and values of a nested page
 	compressed []byte
 	indices    []uint32
 }

@@ -1,9 +1,9 @@
-// Package columnwriter is a vectorized Parquet writer for flat Arrow columns.
+// Package columnwriter is a vectorized Parquet writer for flat and nested Arrow columns.
 //
 // It uses only encodings that every reader supports (see apache/parquet-format):
 //
 //	column chunk = [dictionary page] data page...
-//	data page    = V1 header, Snappy(definition levels, values)
+//	data page    = V1 header, Snappy(repetition levels, definition levels, values)
 //	values       = PLAIN or RLE_DICTIONARY
 //
 // Each column buffers a page of values before encoding it. As in parquet-java, a chunk starts with

@@ -16,12 +16,12 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/sabot-stream/sabot/internal/parquet/columnwriter"
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
 
 // DuckDB copies a file with all types to another one, which then has the same rows.
 func TestDuckDBReads(t *testing.T) {
-	program := duckdb(t)
+	program := servertest.DuckDB(t)
 	const rows = 100_000
 	rng := rand.New(rand.NewPCG(5, 6))
 	var fields []arrow.Field
@@ -68,23 +68,4 @@ func TestDuckDBReads(t *testing.T) {
 	for i, f := range fields {
 		equal(t, fmt.Sprintf("%s (%s)", f.Name, f.Type), got.Column(i).Data(), columns[i])
 	}
-}
-
-// duckdb returns the path of the DuckDB program, and skips the test if there is none.
-func duckdb(t *testing.T) string {
-	t.Helper()
-	tier.Integration(t)
-	if path := os.Getenv("SABOT_DUCKDB"); path != "" {
-		return path
-	}
-	if path, err := filepath.Abs("../../../.tools/duckdb"); err == nil {
-		if _, err := os.Stat(path); err == nil {
-			return path
-		}
-	}
-	path, err := exec.LookPath("duckdb")
-	if err != nil {
-		t.Fatal("DuckDB reads the files: run make duckdb, or set SABOT_DUCKDB to the path of the program")
-	}
-	return path
 }

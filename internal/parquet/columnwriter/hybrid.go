@@ -10,10 +10,15 @@ import (
 const minRun = 32
 
 // appendIndices appends the bit width and then the indices, all below n, in the RLE/bit-packing
-// hybrid encoding. An RLE run can start only after a whole group of eight packed values.
+// hybrid encoding.
 func appendIndices(b []byte, indices []uint32, n int) []byte {
 	width := bits.Len(uint(n - 1))
-	b = append(b, byte(width))
+	return appendHybrid(append(b, byte(width)), indices, width)
+}
+
+// appendHybrid encodes values of a bit width. An RLE run can start only after a whole group of
+// eight packed values.
+func appendHybrid(b []byte, indices []uint32, width int) []byte {
 	from := 0 // the first index that has not been written
 	for i := 0; i+minRun <= len(indices); i += 8 {
 		v := indices[i]

@@ -15,6 +15,9 @@ type page struct {
 	rows, nulls int
 	valid       []byte // validity bitmap, maintained from the first null on
 	hasIndices  bool   // buf holds dictionary indices
+
+	// For a leaf of a nested column, these replace valid, and rows counts their entries.
+	repetitions, definitions []uint32
 }
 
 // pages is the pool of page buffers.
@@ -23,8 +26,8 @@ var pages sync.Pool
 func (p *page) size() int     { return max(0, len(p.buf)-headroom) }
 func (p *page) plain() []byte { return p.buf[headroom:] }
 
-// add appends n rows of a, starting at row at.
-func (p *page) add(a arrow.Array, at, n int, v encoder) {
+// acquire ensures that the page has a buffer.
+func (p *page) acquire() {
 	if cap(p.buf) == 0 {
 		if free, ok := pages.Get().(*[]byte); ok {
 			p.buf = *free
@@ -33,6 +36,11 @@ func (p *page) add(a arrow.Array, at, n int, v encoder) {
 	if len(p.buf) < headroom {
 		p.buf = slices.Grow(p.buf[:0], headroom)[:headroom]
 	}
+}
+
+// add appends n rows of a, starting at row at.
+func (p *page) add(a arrow.Array, at, n int, v encoder) {
+	p.acquire()
 	var valid []byte // nil if there are no nulls
 	offset := a.Data().Offset() + at
 	nulls := 0
@@ -80,6 +88,7 @@ func (p *page) levels(buf []byte) int {
 
 func (p *page) reset() {
 	p.buf, p.rows, p.nulls, p.valid, p.hasIndices = p.buf[:headroom], 0, 0, p.valid[:0], false
+	p.repetitions, p.definitions = p.repetitions[:0], p.definitions[:0]
 }
 
 func (p *page) release() {

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/compress"
 	"github.com/apache/arrow-go/v18/parquet/metadata"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
-	"github.com/apache/arrow-go/v18/parquet/schema"
 )
 
 // magic begins and ends a Parquet file.
@@ -23,8 +23,8 @@ const magic = "PAR1"
 type Writer struct {
 	to      output
 	footer  *metadata.FileMetaDataBuilder
-	schema  *schema.Schema
-	columns []*column
+	fields  []arrow.Field
+	columns []*column  // one per leaf
 	work    *workspace // nil between row groups
 	rows    int        // in the current row group
 	groups  int
@@ -33,12 +33,22 @@ type Writer struct {
 
 // Supports reports whether New accepts a schema.
 func Supports(s *arrow.Schema) bool {
-	for _, f := range s.Fields() {
-		if newEncoder(f.Type) == nil {
-			return false
+	return s.NumFields() > 0 && !slices.Contains(leafEncoders(nil, s.Fields()), nil)
+}
+
+// leafEncoders appends an encoder for each leaf of the fields, or nil if its type is unsupported.
+func leafEncoders(out []encoder, fields []arrow.Field) []encoder {
+	for _, f := range fields {
+		switch t := f.Type.(type) {
+		case *arrow.StructType, *arrow.ListType, *arrow.MapType:
+			out = leafEncoders(out, t.(arrow.NestedType).Fields())
+		case arrow.ExtensionType:
+			out = append(out, newEncoder(t.StorageType()))
+		default:
+			out = append(out, newEncoder(t))
 		}
 	}
-	return s.NumFields() > 0
+	return out
 }
 
 // New returns a Writer, which never closes the destination. If the destination has a Keep method,
@@ -50,7 +60,7 @@ func New(to io.Writer, s *arrow.Schema) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("describe the columns of a Parquet file: %w", err)
 	}
-	w := &Writer{to: output{to: to}, schema: leaves}
+	w := &Writer{to: output{to: to}, fields: s.Fields()}
 	meta := s.Metadata()
 	keys := metadata.NewKeyValueMetadata()
 	for i, k := range meta.Keys() {
@@ -59,13 +69,11 @@ func New(to io.Writer, s *arrow.Schema) (*Writer, error) {
 		}
 	}
 	w.footer = metadata.NewFileMetadataBuilder(leaves, props, keys)
-	for i, f := range s.Fields() {
-		v := newEncoder(f.Type)
+	for i, v := range leafEncoders(nil, w.fields) {
 		if v == nil {
-			return nil, fmt.Errorf("column %q has type %s, which package columnwriter cannot write", f.Name, f.Type)
+			return nil, fmt.Errorf("column %q has a type that package columnwriter cannot write", leaves.Column(i).Path())
 		}
-		w.columns = append(w.columns, &column{name: f.Name, values: v,
-			optional: leaves.Column(i).MaxDefinitionLevel() > 0})
+		w.columns = append(w.columns, &column{leaf: leaves.Column(i), values: v})
 	}
 	return w, nil
 }
@@ -82,9 +90,10 @@ func (w *Writer) Write(rows arrow.RecordBatch) error {
 	if w.work == nil {
 		w.work = workspaces.Get().(*workspace)
 	}
-	for i, c := range w.columns {
-		if err := c.add(rows.Column(i), w.work); err != nil {
-			return w.fail(fmt.Errorf("column %q: %w", c.name, err))
+	s := shredder{w.columns, w.work}
+	for i, f := range w.fields {
+		if err := s.add(f, rows.Column(i)); err != nil {
+			return w.fail(fmt.Errorf("column %q: %w", f.Name, err))
 		}
 	}
 	w.rows += n
@@ -104,10 +113,9 @@ func (w *Writer) EndRowGroup() error {
 	}
 	group := w.footer.AppendRowGroup()
 	group.SetNumRows(w.rows)
-	for i, c := range w.columns {
-		signed := w.schema.Column(i).SortOrder() == schema.SortSIGNED
-		if err := c.end(&w.to, w.work, group.NextColumnChunk(), signed); err != nil {
-			return w.fail(fmt.Errorf("column %q: %w", c.name, err))
+	for _, c := range w.columns {
+		if err := c.end(&w.to, w.work, group.NextColumnChunk()); err != nil {
+			return w.fail(fmt.Errorf("column %q: %w", c.leaf.Path(), err))
 		}
 	}
 	if err := group.Finish(0, int16(w.groups)); err != nil {
