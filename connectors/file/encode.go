@@ -9,16 +9,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 
-	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
+	"github.com/sabot-stream/sabot/connectors/file/internal/conform"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/parquet"
@@ -66,15 +64,15 @@ func (s Sink) newWriter(w io.Writer, schema *arrow.Schema) (writer, error) {
 		}
 		return s.Avro.NewWriter(w, schema)
 	case Parquet:
-		to, err := parquet.NewWriter(w, inUTC(schema))
+		to, err := parquet.NewWriter(w, conform.ExportSchema(schema))
 		if err != nil {
 			return nil, err
 		}
-		return utcWriter{to, to.Schema}, nil
+		return exportWriter{to, to.Schema}, nil
 	case Arrow:
-		schema = inUTC(schema)
+		schema = conform.ExportSchema(schema)
 		w, err := ipc.NewFileWriter(w, ipc.WithSchema(schema))
-		return utcWriter{w, schema}, err
+		return exportWriter{w, schema}, err
 	case CSV:
 		return newCSVWriter(w, schema)
 	}
@@ -159,66 +157,26 @@ func WriteFile(path string, f Format, rows array.RecordReader) error {
 	return nil
 }
 
-// utcWriter labels timestamps without a zone as UTC. Other tools would treat them as local time.
-type utcWriter struct {
+// exportWriter applies conform.Export to each batch.
+type exportWriter struct {
 	writer
 	schema *arrow.Schema
 }
 
 // Write implements writer.
-func (w utcWriter) Write(rows arrow.RecordBatch) error {
-	columns := slices.Clone(rows.Columns())
-	for i, c := range columns {
-		want := w.schema.Field(i).Type
-		if c.DataType().ID() != arrow.TIMESTAMP && !types.IsNested(want) {
-			continue
-		}
-		// This also trims the children of a sliced column to its rows.
-		columns[i], _ = batch.MapLeaves(c, want, relabelTimestamps) // cannot fail
-		defer columns[i].Release()
+func (w exportWriter) Write(rows arrow.RecordBatch) error {
+	rec, err := conform.Export(rows, w.schema)
+	if err != nil {
+		return err
 	}
-	rec := array.NewRecordBatch(batch.SchemaOf(w.schema, columns), columns, rows.NumRows())
 	defer rec.Release()
 	return w.writer.Write(rec)
 }
 
-func relabelTimestamps(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
-	d := c.Data()
-	if to.ID() == arrow.TIMESTAMP {
-		d = array.NewData(to, d.Len(), d.Buffers(), nil, d.NullN(), d.Offset())
-		defer d.Release()
-	}
-	return array.MakeFromData(d), nil
-}
-
 // EndRowGroup implements rowGroupWriter.
-func (w utcWriter) EndRowGroup() error {
+func (w exportWriter) EndRowGroup() error {
 	if g, ok := w.writer.(rowGroupWriter); ok {
 		return g.EndRowGroup()
 	}
 	return nil
-}
-
-// inUTC sets the zone of all timestamps that lack one, at any depth.
-func inUTC(schema *arrow.Schema) *arrow.Schema {
-	fields := slices.Clone(schema.Fields())
-	for i, f := range fields {
-		fields[i].Type = typeInUTC(f.Type)
-	}
-	meta := schema.Metadata()
-	return arrow.NewSchema(fields, &meta)
-}
-
-func typeInUTC(t arrow.DataType) arrow.DataType {
-	if ts, ok := t.(*arrow.TimestampType); ok && ts.TimeZone == "" {
-		return &arrow.TimestampType{Unit: ts.Unit, TimeZone: "UTC"}
-	}
-	if !types.IsNested(t) {
-		return t
-	}
-	children := types.Children(t)
-	for i, c := range children {
-		children[i] = typeInUTC(c)
-	}
-	return types.WithChildren(t, children)
 }

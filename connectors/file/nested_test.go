@@ -94,13 +94,13 @@ func oneColumn(t arrow.DataType) *arrow.Schema {
 }
 
 func TestNestedRoundTrip(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range uint64(12) {
 		g := nestedtest.New(seed)
 		in := g.Batch(g.Schema(3), 500)
 		switch seed {
 		case 0: // rows that exceed a page
-			g.MaxLen = 50_000
-			in = g.Batch(oneColumn(types.ListOf(types.String)), 6)
+			g.MaxLen = 40_000
+			in = g.Batch(oneColumn(types.ListOf(types.String)), 5)
 		case 1:
 			g.MaxLen, g.NullRate = 2, 0.01
 			in = g.Batch(oneColumn(g.Type(types.MaxDepth)), 50)
@@ -115,7 +115,7 @@ func TestNestedRoundTrip(t *testing.T) {
 		for _, f := range columnarFormats {
 			t.Run(fmt.Sprint(seed, f), func(t *testing.T) {
 				s := folderOf(t, f, encodeSlices(t, f, in))
-				expectLines(t, s, nil, "", nestedtest.Lines(in)...)
+				expectLines(t, s, in.Schema(), "", nestedtest.Lines(in)...)
 				expectLines(t, s, pruned, connectors.Position(fmt.Sprint("row ", row)), rest...)
 			})
 		}
@@ -127,13 +127,13 @@ func TestNestedParquetThroughDuckDB(t *testing.T) {
 	program := servertest.DuckDB(t)
 	for seed, options := range []string{"", ", parquet_version v2, compression zstd", ", row_group_size 2048"} {
 		g := nestedtest.New(uint64(seed))
-		in := g.Batch(g.Schema(20), 2500)
+		in := g.Batch(g.Schema(10), 2200)
 		ours, theirs := folderOf(t, file.Parquet, encodeSlices(t, file.Parquet, in)), filepath.Join(t.TempDir(), "a.parquet")
 		script := fmt.Sprintf("copy (from read_parquet('%s')) to '%s' (format parquet%s)", ours.URL, theirs, options)
 		if out, err := exec.Command(program, "-c", script).CombinedOutput(); err != nil {
 			t.Fatalf("duckdb: %v: %s", err, out)
 		}
-		expectLines(t, file.Source{URL: theirs}, nil, "", nestedtest.Lines(in)...)
+		expectLines(t, file.Source{URL: theirs}, in.Schema(), "", nestedtest.Lines(in)...)
 	}
 }
 

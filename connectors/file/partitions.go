@@ -40,7 +40,7 @@ func (s Source) withPartitions(file string, schema *arrow.Schema) (*arrow.Schema
 			return nil, invalidf("column %q is in %s and also a partition column: "+
 				"remove it from the partitions to read it from the files", f.Name, file)
 		}
-		if !batch.Supported(f.Type) {
+		if !isFlat(f.Type) {
 			return nil, invalidf("partition %q has type %s, which cannot be read from a folder name", f.Name, f.Type)
 		}
 		f.Nullable = true

@@ -144,6 +144,7 @@ func (s Source) columnsOf(ctx context.Context, env connectors.Env, files []conne
 	if err != nil {
 		return nil, err
 	}
+	schema = arrow.NewSchema(env.Known.KeepTypes(schema.Fields(), declared), nil)
 	return s.withPartitions(string(files[0].ID), withDeclaredText(schema, declared))
 }
 

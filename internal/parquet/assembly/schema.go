@@ -127,6 +127,8 @@ func (m *mapper) leafType(n *schema.PrimitiveNode) arrow.DataType {
 	case schema.JSONLogicalType:
 		// A new instance tells batch.Normalize that the values are not canonical.
 		return &extensions.JSONType{ExtensionBase: arrow.ExtensionBase{Storage: types.String}}
+	case schema.IntervalLogicalType:
+		return arrow.FixedWidthTypes.MonthDayNanoInterval
 	case schema.EnumLogicalType:
 		return types.String
 	}

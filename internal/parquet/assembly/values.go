@@ -156,13 +156,14 @@ func (b *buffer) appendInt96(values []parquet.Int96) {
 
 func appendByteArrays[T ~[]byte](b *buffer, values []T) {
 	if b.width > 0 {
-		out, isDecimal := b.extend(len(values)), arrow.IsDecimal(b.kind)
+		out, put := b.extend(len(values)), func(to, v []byte) { copy(to, v) }
+		if arrow.IsDecimal(b.kind) {
+			put = putDecimal
+		} else if b.kind == arrow.INTERVAL_MONTH_DAY_NANO {
+			put = putInterval
+		}
 		for i, v := range values {
-			if to := out[i*b.width:][:b.width]; isDecimal {
-				putDecimal(to, v)
-			} else {
-				copy(to, v)
-			}
+			put(out[i*b.width:][:b.width], v)
 		}
 		return
 	}
@@ -175,6 +176,12 @@ func appendByteArrays[T ~[]byte](b *buffer, values []T) {
 		b.data = append(b.data, v...)
 		b.offsets = append(b.offsets, int32(len(b.data)))
 	}
+}
+
+// putInterval converts months, days and milliseconds to months, days and nanoseconds.
+func putInterval(to, v []byte) {
+	copy(to, v[:8])
+	binary.LittleEndian.PutUint64(to[8:], uint64(binary.LittleEndian.Uint32(v[8:]))*1e6)
 }
 
 // putDecimal converts a big-endian two's complement number to little-endian. to must be zeroed.

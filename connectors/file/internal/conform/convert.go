@@ -95,6 +95,10 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return c, nil
 	case same:
 		return repairUTF8(c.(*array.String)), nil
+	case from.ID() == arrow.TIMESTAMP && to.ID() == arrow.TIMESTAMP:
+		return relabel(c, to), nil
+	case from.ID() == arrow.STRING && types.IsInterval(to):
+		return throughText(c, to)
 	case types.IsJSON(to) || types.IsNested(from) && to.ID() == arrow.STRING:
 		text := formatJSON(c)
 		defer text.Release()

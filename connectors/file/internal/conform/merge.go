@@ -18,6 +18,8 @@ func Mergeable(t arrow.DataType) arrow.DataType {
 	switch {
 	case canonical == nil || t.ID() == arrow.NULL:
 		return t
+	case canonical == types.Timestamp && t != types.Timestamp: // INT96 does not say whether it is UTC
+		return types.TimestampUnzoned
 	case children == nil:
 		return canonical
 	}
@@ -77,7 +79,7 @@ func promote(a, b arrow.DataType) arrow.DataType {
 	y, bDecimal := b.(*arrow.Decimal128Type)
 	switch {
 	case arrow.TypeEqual(a, b):
-		return a
+		return types.MergeVariants(a, b)
 	case aDecimal && bDecimal:
 		scale := max(x.Scale, y.Scale)
 		digits := max(x.Precision-x.Scale, y.Precision-y.Scale) + scale
