@@ -15,9 +15,9 @@ func TestCustomAggregateMistakes(t *testing.T) {
 	type total struct{ Cents int64 }
 	add := func(acc, v int64) int64 { return acc + v }
 	for want, agg := range map[string]sabot.Agg{
-		"map[string]int": sabot.Custom("cents", sabot.Aggregator[int64, map[string]int, int64]{
-			Add:    func(acc map[string]int, _ int64) map[string]int { return acc },
-			Result: func(acc map[string]int) int64 { return int64(len(acc)) },
+		"chan int": sabot.Custom("cents", sabot.Aggregator[int64, chan int, int64]{
+			Add:    func(acc chan int, _ int64) chan int { return acc },
+			Result: func(acc chan int) int64 { return int64(len(acc)) },
 		}),
 		"only Acc may be a struct": sabot.Custom("cents", sabot.Aggregator[int64, int64, total]{
 			Add: add, Result: func(acc int64) total { return total{acc} },

@@ -47,7 +47,7 @@ func (f processFunc[K, In, Out]) open(in *arrow.Schema, key []string, h udf.Host
 	var inErr, outErr, keyErr error
 	p.in, inErr = structs.NewDecoder[In](in)
 	p.out, outErr = structs.NewEncoder[Out]()
-	p.key, keyErr = keyReader[K](in, key, h)
+	p.key, keyErr = keyReader[K](in, key, h, p.fail)
 	if err := errors.Join(inErr, outErr, keyErr); err != nil {
 		return nil, err
 	}

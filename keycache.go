@@ -63,8 +63,10 @@ func (c *keyCache[K]) grow(number int) {
 // immutable reports whether copies of a value share no mutable memory, so that caching is safe.
 func immutable(t reflect.Type) bool {
 	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice:
+	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface:
 		return false
+	case reflect.Array:
+		return immutable(t.Elem())
 	case reflect.Struct:
 		for i := range t.NumField() {
 			if t != reflect.TypeFor[time.Time]() && !immutable(t.Field(i).Type) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"runtime/debug"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -74,7 +76,10 @@ type funcTable[K comparable, Row any] struct {
 // plainKey wraps a scalar key, so that it maps to the column "key".
 type plainKey[K any] struct{ Key K }
 
-func isPlain[K any]() bool { return structs.TypeOf(underlying(reflect.TypeFor[K]())) != nil }
+func isPlain[K any]() bool {
+	t := underlying(reflect.TypeFor[K]())
+	return structs.TypeOf(t) != nil || t.Kind() == reflect.Array
+}
 
 // schemas returns the columns of the key and of the rows.
 func (t *funcTable[K, Row]) schemas() (key, rows *arrow.Schema, err error) {
@@ -150,7 +155,8 @@ func keysOf[K any](keys arrow.RecordBatch) ([]K, error) {
 // encodeFound converts lookup results to the requested columns.
 func encodeFound[K comparable, Row any](ks []K, results [][]Row, bad map[int32]string, columns *arrow.Schema) (
 	connectors.Found, error) {
-	out := connectors.Found{Bad: bad}
+	out := connectors.Found{Bad: map[int32]string{}}
+	maps.Copy(out.Bad, bad)
 	rows, err := structs.NewEncoder[Row]()
 	if err != nil {
 		return out, err
@@ -167,12 +173,18 @@ func encodeFound[K comparable, Row any](ks []K, results [][]Row, bad map[int32]s
 	}
 	// A key may have any number of matches. It is repeated for each, to keep the columns aligned.
 	for k, matches := range results {
-		for i := range matches {
-			rows.Append(&matches[i])
+		if err := appendAll(rows, matches); err != nil {
+			out.Bad[int32(k)] = err.Error()
+			continue
+		}
+		for range matches {
 			if encoder != nil {
-				encoder.Append(&ks[k])
+				err = encoder.Append(&ks[k])
 			} else {
-				plain.Append(&plainKey[K]{ks[k]})
+				err = plain.Append(&plainKey[K]{ks[k]})
+			}
+			if err != nil {
+				return out, WithKind(Invalid, err)
 			}
 			out.Of = append(out.Of, int32(k))
 		}
@@ -199,10 +211,25 @@ func encodeFound[K comparable, Row any](ks []K, results [][]Row, bad map[int32]s
 	}()
 	used := make([]arrow.Array, columns.NumFields())
 	for i, f := range columns.Fields() {
-		used[i] = cols[f.Name]
+		if used[i], err = batch.Project(cols[f.Name], f.Type); err != nil {
+			return out, err
+		}
+		owned = append(owned, used[i])
 	}
 	out.Rows = array.NewRecordBatch(columns, used, int64(len(out.Of)))
 	return out, nil
+}
+
+// appendAll encodes either all rows or none.
+func appendAll[Row any](e *structs.Encoder[Row], rows []Row) error {
+	before := e.Len()
+	for i := range rows {
+		if err := e.Append(&rows[i]); err != nil {
+			e.Truncate(before)
+			return err
+		}
+	}
+	return nil
 }
 
 // fetch looks up the missing keys in concurrent batches. bad holds the keys that failed

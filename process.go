@@ -75,9 +75,12 @@ func (p *Proc[K, In, Out]) OnRow(f func(In) error) { p.onRow = f }
 // [InTimeOrder], each call instead receives the key's rows with one event time.
 func (p *Proc[K, In, Out]) OnRows(f func([]In) error) { p.onRows = f }
 
-// Emit adds a row to the output, with the event time of the current row or timer.
+// Emit adds a row to the output, with the event time of the current row or timer. If the row
+// cannot be encoded, as with malformed JSON, the current call fails as if it had returned an error.
 func (p *Proc[K, In, Out]) Emit(o Out) {
-	p.out.Append(noescape(&o))
+	if err := p.out.Append(noescape(&o)); err != nil {
+		p.fail(err)
+	}
 	runtime.KeepAlive(&o)
 	p.host.Emitted(p.out.StringBytes())
 }

@@ -8,62 +8,98 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 
-// keyReader type-checks K against the key columns and returns a getter for the current key.
-func keyReader[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, error) {
-	read, err := keyDecoder[K](in, key, h)
+// keyReader type-checks K against the key columns and returns a getter for the current key. The
+// getter calls fail if the key's value does not fit K.
+func keyReader[K any](in *arrow.Schema, key []string, h udf.Host, fail func(error)) (func() K, error) {
+	k := new(K) // reused, because a local variable would escape on every call
+	b := keyBinding{host: h, fail: fail}
+	for _, name := range key {
+		f, _ := in.FieldsByName(name)
+		b.columns = append(b.columns, f[0])
+	}
+	setters, err := b.bind(reflect.ValueOf(k).Elem())
+	read := func() K {
+		for _, set := range setters {
+			set()
+		}
+		return *k
+	}
 	if err != nil || !immutable(reflect.TypeFor[K]()) {
 		return read, err
 	}
-	return (&keyCache[K]{host: h, read: read}).key, nil
+	cache := &keyCache[K]{host: h, read: read}
+	b.fail = func(err error) {
+		cache.entries = nil // the key must fail again for its next row
+		fail(err)
+	}
+	return cache.key, nil
 }
 
-// keyDecoder is keyReader without a cache.
-func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, error) {
-	t := reflect.TypeFor[K]()
-	types := make([]arrow.DataType, len(key))
-	for i, name := range key {
-		f, _ := in.FieldsByName(name)
-		types[i] = f[0].Type
+// keyBinding maps the key columns to a Go value.
+type keyBinding struct {
+	columns []arrow.Field
+	host    udf.Host
+	fail    func(error)
+}
+
+// bind returns the functions that together set v to the current key.
+func (b *keyBinding) bind(v reflect.Value) ([]func(), error) {
+	t := v.Type()
+	if len(b.columns) != 1 || t.Kind() == reflect.Struct && structs.TypeOf(t) == nil && !isDocument(b.columns[0].Type) {
+		return b.bindFields(v)
 	}
-	if len(key) == 1 && structs.TypeOf(underlying(t)) != nil {
-		if !structs.Fits(types[0], underlying(t)) {
-			return nil, fmt.Errorf("the key column %q has type %s, which does not fit the function's key type %s",
-				key[0], types[0], t)
+	set, err := b.setter(v, 0, fmt.Sprintf("the function's key type %s", t))
+	if err != nil { // a struct may also wrap a single nested column
+		if setters, other := b.bindFields(v); other == nil {
+			return setters, nil
 		}
-		// Reuse one value, because a local variable would escape on every call.
-		k := new(K)
-		set := keySetter(reflect.ValueOf(k).Elem(), types[0], 0, h)
-		return func() K {
-			set()
-			return *k
-		}, nil
 	}
-	// A composite key maps to struct fields by position, not by name.
-	if t.Kind() != reflect.Struct || t.NumField() != len(key) {
+	return []func(){set}, err
+}
+
+// bindFields maps a composite key to struct fields by position, not by name.
+func (b *keyBinding) bindFields(v reflect.Value) (setters []func(), err error) {
+	t := v.Type()
+	if t.Kind() != reflect.Struct || t.NumField() != len(b.columns) {
+		var names []string
+		for _, c := range b.columns {
+			names = append(names, c.Name)
+		}
 		return nil, fmt.Errorf("the key has the columns %s, so the function's key type %s must be a struct "+
-			"with one field for each, in this order", strings.Join(key, ", "), t)
+			"with one field for each, in this order", strings.Join(names, ", "), t)
 	}
-	for i := range key {
+	setters = make([]func(), len(b.columns))
+	for i := 0; i < len(setters) && err == nil; i++ {
 		f := t.Field(i)
-		if !f.IsExported() || !structs.Fits(types[i], underlying(f.Type)) {
-			return nil, fmt.Errorf("the key column %q has type %s, which does not fit field %s of %s, of type %s",
-				key[i], types[i], f.Name, t, f.Type)
-		}
+		setters[i], err = b.setter(v.Field(i), i, fmt.Sprintf("field %s of %s, of type %s", f.Name, t, f.Type))
 	}
-	k := new(K)
-	set := make([]func(), len(key))
-	for i := range key {
-		set[i] = keySetter(reflect.ValueOf(k).Elem().Field(i), types[i], i, h)
+	return setters, err
+}
+
+func isDocument(t arrow.DataType) bool { return types.IsNested(t) || types.IsJSON(t) }
+
+// setter returns a function that sets v to key column i. what names v in errors.
+func (b *keyBinding) setter(v reflect.Value, i int, what string) (func(), error) {
+	c, t := b.columns[i], underlying(v.Type())
+	isByteArray := t.Kind() == reflect.Array && types.IsString(c.Type)
+	switch {
+	case v.CanSet() && structs.Fits(c.Type, t):
+		return keySetter(v, c.Type, i, b.host), nil
+	case !v.CanSet() || !isDocument(c.Type) && !isByteArray && !types.IsInterval(c.Type):
+		return nil, fmt.Errorf("the key column %q has type %s, which does not fit %s", c.Name, c.Type, what)
 	}
-	return func() K {
-		for _, f := range set {
-			f()
+	decode, err := structs.NewKeyDecoder(c.Type, c.Name, v)
+	return func() {
+		if b.host.Key(i) == nil {
+			v.SetZero()
+		} else if err := decode(b.host.KeyString(i)); err != nil {
+			b.fail(err)
 		}
-		return *k
-	}, nil
+	}, err
 }
 
 // keySetter returns a function that sets v to field i of the current key. Strings and int64 have

@@ -1,6 +1,7 @@
 package sabot
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 
@@ -34,7 +35,7 @@ func Map[In, Out any](s *Stream, name string, f func(In) (Out, error)) *Stream {
 //
 // As with [Map], f must be safe for concurrent use.
 func FlatMap[In, Out any](s *Stream, name string, f func(in In, emit func(Out)) error) *Stream {
-	out, n := s.then(plan.KindFunc, name, rowFunc[In, Out]{f})
+	out, n := s.then(plan.KindFunc, name, rowFunc[In, Out]{f: f})
 	n.Func = &plan.FuncSpec{}
 	s.job.requireFunc(n, f != nil)
 	return out
@@ -45,7 +46,7 @@ func FlatMap[In, Out any](s *Stream, name string, f func(in In, emit func(Out)) 
 //
 // As with [Map], f must be safe for concurrent use.
 func FilterFunc[In any](s *Stream, name string, f func(In) (bool, error)) *Stream {
-	out, n := s.then(plan.KindFunc, name, filterFunc[In]{f})
+	out, n := s.then(plan.KindFunc, name, filterFunc[In]{f: f})
 	n.Func = &plan.FuncSpec{}
 	s.job.requireFunc(n, f != nil)
 	return out
@@ -91,7 +92,19 @@ func Rows[T any](rec arrow.RecordBatch) ([]T, error) {
 	return out, nil
 }
 
+// projector implements udf.Projector for a function of In.
+type projector[In any] struct{}
+
+func (projector[In]) Projection(in *arrow.Schema) *arrow.Schema {
+	d, err := structs.NewDecoder[In](in)
+	if err != nil { // Bind reports it
+		return in
+	}
+	return d.Projection()
+}
+
 type rowFunc[In, Out any] struct {
+	projector[In]
 	f func(In, func(Out)) error
 }
 
@@ -115,16 +128,19 @@ func (f rowFunc[In, Out]) Open(in *arrow.Schema) (udf.RowLane, error) {
 	}
 	l.emit = func(o Out) {
 		l.emitting = o
-		l.out.Append(&l.emitting)
+		if err := l.out.Append(&l.emitting); err != nil {
+			l.failed = err
+		}
 	}
 	return l, nil
 }
 
 type rowFuncLane[In, Out any] struct {
 	*structs.Decoder[In]
-	f    func(In, func(Out)) error
-	out  *structs.Encoder[Out]
-	emit func(Out)
+	f      func(In, func(Out)) error
+	out    *structs.Encoder[Out]
+	emit   func(Out)
+	failed error // from encoding a result of the current row
 
 	// Reused for each row, because local variables would escape to the heap.
 	in       In
@@ -135,7 +151,11 @@ func (l *rowFuncLane[In, Out]) Row(i int) error {
 	if err := l.Decode(i, &l.in); err != nil {
 		return err
 	}
-	return l.f(l.in, l.emit)
+	err := l.f(l.in, l.emit)
+	if l.failed != nil {
+		err, l.failed = errors.Join(l.failed, err), nil
+	}
+	return err
 }
 
 func (l *rowFuncLane[In, Out]) Emitted() int         { return l.out.Len() }
@@ -144,6 +164,7 @@ func (l *rowFuncLane[In, Out]) Truncate(n int)       { l.out.Truncate(n) }
 func (l *rowFuncLane[In, Out]) Flush() []arrow.Array { return l.out.Flush() }
 
 type filterFunc[In any] struct {
+	projector[In]
 	f func(In) (bool, error)
 }
 

@@ -22,7 +22,7 @@ type jsonDecoder struct {
 	cells       int           // nested values in the current row; see maxCells
 
 	message uint64           // sequence number of the current message
-	extras  []string         // its unknown fields
+	extras  []extra          // its unknown fields
 	unknown map[string]int64 // since the last call to UnknownFields
 	cached  int              // members without a column, in all objects
 }
@@ -73,11 +73,16 @@ func (d *jsonDecoder) Decode(_ context.Context, to *batch.Builder, m []byte) err
 	if err != nil {
 		return err
 	}
-	for _, name := range d.extras {
+	for _, e := range d.extras {
+		m := &e.object.members[e.member]
+		if m.resembles > 0 && e.object.members[m.resembles].seen > 0 { // the data has both names
+			m.unknown = ""
+			continue
+		}
 		if d.unknown == nil {
 			d.unknown = map[string]int64{}
 		}
-		d.unknown[name]++
+		d.unknown[m.unknown]++
 	}
 	return nil
 }

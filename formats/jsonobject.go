@@ -2,11 +2,13 @@ package formats
 
 import (
 	"bytes"
+	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // jsonObject is the decoding plan for a row or a struct. Producers usually write members in a fixed
@@ -24,11 +26,28 @@ type jsonObject struct {
 
 // member is the cached decoding plan for one member name.
 type member struct {
-	name    string // as first seen, with quotes and colon: "id":
-	column  int    // in jsonObject.fields; -1 if it is not needed
-	next    int    // the predicted successor, or 0
-	unknown string // the path, if the source's schema lacks the member
-	seen    uint64 // the last visit that filled the column, or the last message with the unknown member
+	name      string // as first seen, with quotes and colon: "id":
+	column    int    // in jsonObject.fields; -1 if it is not needed
+	next      int    // the predicted successor, or 0
+	unknown   string // the path, if the source's schema lacks the member
+	resembles int    // with declared columns: the member that may be a misspelling of this one
+	seen      uint64 // the last visit that filled the column, or the last message with the unknown member
+}
+
+// extra is an unknown member of the current message.
+type extra struct {
+	object *jsonObject
+	member int
+}
+
+// misspelling returns the field whose name nearly equals the given name, or -1. Declared columns may
+// omit members on purpose, so only these near misses are reported.
+func (o *jsonObject) misspelling(name string) int {
+	names := make([]string, len(o.fields))
+	for i := range o.fields {
+		names[i] = o.fields[i].Name
+	}
+	return base.Misspelling(name, names)
 }
 
 // maxMembers bounds the cache of members without a column, for producers that use data as names.
@@ -86,7 +105,7 @@ func (d *jsonDecoder) appendMembers(to *batch.Builder, o *jsonObject, base int, 
 			}
 		} else {
 			if f.unknown != "" && f.seen != d.message {
-				f.seen, d.extras = d.message, append(d.extras, f.unknown)
+				f.seen, d.extras = d.message, append(d.extras, extra{o, k})
 			}
 			at = jsontext.SkipValue(m, at, o.depth+1)
 		}
@@ -156,6 +175,8 @@ func (d *jsonDecoder) lookup(o *jsonObject, m []byte, at int) (k, end int) {
 			}
 			if d.cached++; o.known != nil {
 				f.unknown = o.prefix + string(name)
+			} else if i := o.misspelling(string(name)); i >= 0 {
+				f.unknown, f.resembles = fmt.Sprintf("%s%s (declared as %s?)", o.prefix, name, o.fields[i].Name), i+1
 			}
 		}
 		k = len(o.members)

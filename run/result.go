@@ -214,7 +214,7 @@ func (s SourceResult) unknown() string {
 		fields = append(fields, "and others")
 	}
 	return fmt.Sprintf("Not read, because source %q has no such columns: %s. "+
-		"Its columns were inferred at the job's first start; declare them to include these fields.\n", s.Name,
+		"Its columns were fixed at the job's first start; declare them to include these fields.\n", s.Name,
 		strings.Join(fields, ", "))
 }
 

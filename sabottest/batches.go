@@ -78,24 +78,44 @@ func (h *Harness) formatRows(sink string) (lines []string) {
 	return lines
 }
 
-// formatRow is like %+v, but dereferences nullable fields.
+// formatRow is like %+v, but follows pointers at any depth.
 func formatRow(row reflect.Value) string {
-	var b strings.Builder
-	for _, f := range reflect.VisibleFields(row.Type()) {
-		if !f.IsExported() || f.Anonymous && f.Type.Kind() == reflect.Struct && f.Type != reflect.TypeFor[time.Time]() {
-			continue // the fields of an embedded struct follow
+	var fields []string
+	for f, v := range row.Fields() {
+		switch t := reflect.Indirect(v); {
+		case f.Anonymous && t.Kind() == reflect.Struct && t.Type() != reflect.TypeFor[time.Time]():
+			fields = append(fields, formatRow(t))
+		case f.IsExported():
+			fields = append(fields, f.Name+":"+formatValue(v))
 		}
-		v := row.FieldByIndex(f.Index)
-		if v.Kind() == reflect.Pointer && !v.IsNil() {
-			v = v.Elem()
-		}
-		value := v.Interface()
-		if t, ok := value.(time.Time); ok {
-			value = t.UTC().Format(time.RFC3339Nano)
-		}
-		fmt.Fprintf(&b, "%s:%v ", f.Name, value)
 	}
-	return strings.TrimSpace(b.String())
+	return strings.Join(fields, " ")
+}
+
+func formatValue(v reflect.Value) string {
+	var parts []string
+	switch kind := v.Kind(); {
+	case (kind == reflect.Pointer || kind == reflect.Interface || kind == reflect.Slice || kind == reflect.Map) && v.IsNil():
+		return "<nil>"
+	case kind == reflect.Pointer || kind == reflect.Interface:
+		return formatValue(v.Elem())
+	case v.Type() == reflect.TypeFor[time.Time]():
+		return v.Interface().(time.Time).UTC().Format(time.RFC3339Nano)
+	case kind == reflect.Struct:
+		return "{" + formatRow(v) + "}"
+	case kind == reflect.Map:
+		for key, value := range v.Seq2() {
+			parts = append(parts, formatValue(key)+":"+formatValue(value))
+		}
+		slices.Sort(parts)
+	case kind == reflect.Slice || kind == reflect.Array:
+		for _, element := range v.Seq2() {
+			parts = append(parts, formatValue(element))
+		}
+	default:
+		return fmt.Sprint(v)
+	}
+	return "[" + strings.Join(parts, ", ") + "]"
 }
 
 // lateRows marks the rows that are behind the watermark when read one at a time. Each such row must

@@ -12,6 +12,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
@@ -64,7 +66,9 @@ func (s *source[T]) lateRows(spec *plan.SourceSpec) ([]bool, error) {
 		return nil, err
 	}
 	for i := range s.rows {
-		e.Append(&s.rows[i])
+		if err := e.Append(&s.rows[i]); err != nil {
+			return nil, fmt.Errorf("row %d: %w", i, err)
+		}
 	}
 	cols := e.Flush()
 	defer func() {
@@ -152,7 +156,9 @@ func (r *reader[T]) Read(context.Context) (connectors.Chunk, error) {
 	first := r.next
 	at, _ := slices.BinarySearch(r.s.ends, first+1)
 	for r.next = min(r.s.ends[at], first+r.maxRows); first < r.next; first++ {
-		r.encoder.Append(&r.s.rows[first])
+		if err := r.encoder.Append(&r.s.rows[first]); err != nil {
+			return connectors.Chunk{}, sabot.WithKind(sabot.Invalid, fmt.Errorf("row %d: %w", first, err))
+		}
 	}
 	all := r.encoder.Flush()
 	defer func() {
@@ -165,7 +171,7 @@ func (r *reader[T]) Read(context.Context) (connectors.Chunk, error) {
 		cols[i] = all[r.encoder.Schema().FieldIndices(f.Name)[0]]
 	}
 	return connectors.Chunk{
-		Rows:  array.NewRecordBatch(r.schema, cols, int64(cols[0].Len())),
+		Rows:  array.NewRecordBatch(batch.SchemaOf(r.schema, cols), cols, int64(cols[0].Len())),
 		After: connectors.Position(fmt.Sprint(r.next)),
 		Done:  float64(r.next) / float64(len(r.s.rows)),
 	}, nil

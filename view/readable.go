@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -109,7 +110,12 @@ func arrowOf(t reflect.Type) arrow.DataType {
 	switch t.Kind() {
 	case reflect.Pointer:
 		return arrowOf(t.Elem())
-	case reflect.Slice:
+	case reflect.Map:
+		if t.Elem().Size() == 0 { // a set
+			return arrow.ListOf(arrowOf(t.Key()))
+		}
+		return arrow.MapOf(arrowOf(t.Key()), arrowOf(t.Elem()))
+	case reflect.Slice, reflect.Array:
 		return arrow.ListOf(arrowOf(t.Elem()))
 	}
 	fields := make([]arrow.Field, t.NumField())
@@ -117,6 +123,21 @@ func arrowOf(t reflect.Type) arrow.DataType {
 		fields[i] = arrow.Field{Name: t.Field(i).Name, Type: arrowOf(t.Field(i).Type), Nullable: true}
 	}
 	return arrow.StructOf(fields...)
+}
+
+// appendEntries appends a Go map in a stable order, or only its keys if b builds a list.
+func appendEntries(b array.ListLikeBuilder, v reflect.Value) {
+	b.Append(true)
+	keys := v.MapKeys()
+	slices.SortFunc(keys, func(x, y reflect.Value) int { return strings.Compare(fmt.Sprint(x), fmt.Sprint(y)) })
+	for _, key := range keys {
+		if m, ok := b.(*array.MapBuilder); ok {
+			appendTo(m.KeyBuilder(), key)
+			appendTo(m.ItemBuilder(), v.MapIndex(key))
+		} else {
+			appendTo(b.ValueBuilder(), key)
+		}
+	}
 }
 
 // appendTo appends a Go value to a builder of the matching type.
@@ -127,6 +148,10 @@ func appendTo(b array.Builder, v reflect.Value) {
 			return
 		}
 		v = v.Elem()
+	}
+	if v.Kind() == reflect.Map {
+		appendEntries(b.(array.ListLikeBuilder), v)
+		return
 	}
 	switch b := b.(type) {
 	case *array.TimestampBuilder:

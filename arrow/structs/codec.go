@@ -1,16 +1,21 @@
 package structs
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"time"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// Codec serializes Go values for state: scalars that can be columns, and structs, slices and
-// pointers built from them.
+// Codec serializes Go values for state: scalars that can be columns, and structs, slices, arrays,
+// maps and pointers built from them. Tags are ignored. Equal values have equal encodings, and a nil
+// slice or map decodes as an empty one.
 //
 // The encoding starts with a fingerprint of the type's field names and kinds, so decoding into a
 // different type fails instead of returning wrong values. It does not preserve order.
@@ -41,13 +46,13 @@ func mix(h *uint32, s string) {
 // describe mixes t into the fingerprint, or returns an error if t is not supported.
 func describe(t reflect.Type, h *uint32, depth int) error {
 	// The limit also stops the recursion on self-referential types.
-	if depth > 8 {
+	if depth > types.MaxDepth {
 		return errors.New("it is nested too deeply")
 	}
 	if t == timeOfDayType { // must match Layout, which names only the underlying type
 		t = reflect.TypeFor[int64]()
 	}
-	if TypeOf(t) != nil {
+	if TypeOf(t) != nil && t != intervalType { // an interval is stored as a plain struct
 		mix(h, TypeOf(t).Name()+t.Kind().String())
 		return nil
 	}
@@ -58,20 +63,34 @@ func describe(t reflect.Type, h *uint32, depth int) error {
 		}
 		mix(h, t.Kind().String())
 		return describe(t.Elem(), h, depth+1)
+	case reflect.Array:
+		mix(h, fmt.Sprint("array", t.Len()))
+		return describe(t.Elem(), h, depth+1)
+	case reflect.Map:
+		if t.Key().Size() == 0 || t.Key().Kind() == reflect.Pointer {
+			return fmt.Errorf("the keys of %s are pointers or have zero size", t)
+		}
+		mix(h, "map")
+		if err := describe(t.Key(), h, depth+1); err != nil {
+			return err
+		}
+		return describe(t.Elem(), h, depth+1)
+	case reflect.Interface:
+		return fmt.Errorf("%s would lose its dynamic type: use a concrete type or json.RawMessage", t)
 	case reflect.Struct:
 		for i := range t.NumField() {
 			f := t.Field(i)
-			if !f.IsExported() {
+			if !f.IsExported() && (!f.Anonymous || f.Type.Kind() != reflect.Struct) {
 				return fmt.Errorf("field %s of %s is not exported", f.Name, t)
 			}
-			mix(h, f.Name)
+			mix(h, exportedName(f))
 			if err := describe(f.Type, h, depth+1); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	return fmt.Errorf("%s is neither scalar, struct, slice nor pointer", t)
+	return fmt.Errorf("%s is not a scalar, struct, slice, array, map or pointer", t)
 }
 
 // Shape returns the fingerprint of the codec's type.
@@ -121,10 +140,14 @@ func appendValue(dst []byte, v reflect.Value) []byte {
 		if v.Type().Elem().Kind() == reflect.Uint8 {
 			return append(dst, v.Bytes()...)
 		}
+		fallthrough
+	case reflect.Array:
 		for i := range v.Len() {
 			dst = appendValue(dst, v.Index(i))
 		}
 		return dst
+	case reflect.Map:
+		return appendMap(dst, v)
 	case reflect.Pointer:
 		if v.IsNil() {
 			return append(dst, 0)
@@ -135,6 +158,25 @@ func appendValue(dst []byte, v reflect.Value) []byte {
 	// the fingerprint covers their names and order.
 	for i := range v.NumField() {
 		dst = appendValue(dst, v.Field(i))
+	}
+	return dst
+}
+
+// appendMap sorts the encoded entries, because Go iterates in random order.
+func appendMap(dst []byte, v reflect.Value) []byte {
+	dst = binary.AppendUvarint(dst, uint64(v.Len()))
+	key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+	entries, buf := make([][]byte, 0, v.Len()), make([]byte, 0, 16*v.Len())
+	for it := v.MapRange(); it.Next(); {
+		key.SetIterKey(it)
+		value.SetIterValue(it)
+		from := len(buf)
+		buf = appendValue(appendValue(buf, key), value)
+		entries = append(entries, buf[from:])
+	}
+	slices.SortFunc(entries, bytes.Compare)
+	for _, e := range entries {
+		dst = append(dst, e...)
 	}
 	return dst
 }
@@ -175,7 +217,9 @@ func decodeValue(b []byte, v reflect.Value) (rest []byte, err error) {
 		}
 		v.SetFloat(math.Float64frombits(binary.BigEndian.Uint64(b)))
 		return b[8:], nil
-	case reflect.String, reflect.Slice:
+	case reflect.Array:
+		return decodeElements(b, v)
+	case reflect.String, reflect.Slice, reflect.Map:
 		return decodeSequence(b, v)
 	case reflect.Pointer:
 		if len(b) < 1 {
@@ -207,13 +251,33 @@ func decodeSequence(b []byte, v reflect.Value) ([]byte, error) {
 	case v.Kind() == reflect.String:
 		v.SetString(string(b[:size]))
 		return b[size:], nil
+	case v.Kind() == reflect.Map:
+		return decodeMap(b, v, int(size))
 	case v.Type().Elem().Kind() == reflect.Uint8:
 		v.SetBytes(append([]byte(nil), b[:size]...))
 		return b[size:], nil
 	}
 	v.Set(reflect.MakeSlice(v.Type(), int(size), int(size)))
-	var err error
-	for i := range int(size) {
+	return decodeElements(b, v)
+}
+
+func decodeMap(b []byte, v reflect.Value, size int) (_ []byte, err error) {
+	v.Set(reflect.MakeMapWithSize(v.Type(), size))
+	key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+	for range size {
+		if b, err = decodeValue(b, key); err != nil {
+			return nil, err
+		}
+		if b, err = decodeValue(b, value); err != nil {
+			return nil, err
+		}
+		v.SetMapIndex(key, value)
+	}
+	return b, nil
+}
+
+func decodeElements(b []byte, v reflect.Value) (_ []byte, err error) {
+	for i := range v.Len() {
 		if b, err = decodeValue(b, v.Index(i)); err != nil {
 			return nil, err
 		}

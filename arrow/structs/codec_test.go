@@ -124,8 +124,8 @@ func TestCodecRefuses(t *testing.T) {
 	type tree struct{ Left, Right *tree }
 	for want, v := range map[string]any{
 		"structs.tree cannot be kept in state: it is nested too deeply":                                             tree{},
-		"chan int cannot be kept in state: chan int is neither scalar, struct, slice nor pointer":                   make(chan int),
-		"map[string]int cannot be kept in state: map[string]int is neither scalar, struct, slice nor pointer":       map[string]int{},
+		"chan int cannot be kept in state: chan int is not a scalar, struct, slice, array, map or pointer":          make(chan int),
+		"map[*int]int cannot be kept in state: the keys of map[*int]int are pointers or have zero size":             map[*int]int{},
 		"structs.onlyHidden cannot be kept in state: field a of structs.onlyHidden is not exported":                 onlyHidden{},
 		"[]structs.empty cannot be kept in state: []structs.empty has zero-size elements: store its length instead": []empty{},
 	} {

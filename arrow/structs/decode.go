@@ -1,6 +1,7 @@
 package structs
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -9,63 +10,31 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
-	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Decoder reads rows from columns into structs of type T. It is not safe for concurrent use.
 type Decoder[T any] struct {
-	fields  []field
-	columns []int // the column index of each field
+	binding
+	in      *arrow.Schema
+	members []member
 	steps   []step
 }
 
-// step decodes one field of the current batch.
-type step struct {
-	set    setter
-	offset uintptr
-	column vector.Vector
-}
-
-// setter writes the value in row i to the field at p. The value must not be null.
-type setter func(p unsafe.Pointer, i int)
-
-// NewDecoder returns a decoder for batches with the schema in. The error lists every field of T
-// that has no column of a compatible type.
+// NewDecoder returns a decoder for batches with the schema in. The error lists every field of T, at
+// any depth, that has no column of a compatible type.
 func NewDecoder[T any](in *arrow.Schema) (*Decoder[T], error) {
-	fs, err := fieldsOf(reflect.TypeFor[T]())
+	t := reflect.TypeFor[T]()
+	fs, err := fieldsOf(t)
 	if err != nil {
 		return nil, err
 	}
-	d := &Decoder[T]{
-		fields:  fs,
-		columns: make([]int, len(fs)),
-		steps:   make([]step, len(fs)),
-	}
-	names := make([]string, in.NumFields())
-	for i, f := range in.Fields() {
-		names[i] = f.Name
-	}
-	// Resolve names and types once, so that a mismatch fails before the first row is decoded.
-	var bad []string
-	for i, f := range fs {
-		at := in.FieldIndices(f.name)
-		if len(at) == 0 {
-			bad = append(bad, fmt.Sprintf("field %s of %s needs column %q, but the columns are %s%s", f.goName,
-				reflect.TypeFor[T](), f.name,
-				strings.Join(names, ", "), base.DidYouMean(f.name, names)))
-			continue
-		}
-		d.columns[i] = at[0]
-		if got := in.Field(at[0]).Type; !fits(got, f) {
-			bad = append(bad, fmt.Sprintf("field %s of %s has type %s, but column %q has type %s", f.goName,
-				reflect.TypeFor[T](), f.typ, f.name, got))
-		}
-	}
-	if len(bad) > 0 {
-		return nil, fmt.Errorf("%s", strings.Join(bad, "; "))
+	d := &Decoder[T]{binding: binding{root: t}, in: in}
+	if d.members = d.match(fs, in.Fields(), location{}); d.problems != nil {
+		return nil, errors.New(strings.Join(d.problems, "; "))
 	}
 	return d, nil
 }
@@ -77,7 +46,7 @@ func fits(t arrow.DataType, f field) bool {
 	case arrow.TypeEqual(t, f.arrow):
 		return true
 	case f.typ == timeType:
-		return from.Type == types.Date
+		return from.Type == types.Date || t.ID() == arrow.TIMESTAMP
 	case from.Type == types.Time:
 		return f.typ == durationType
 	case from.Layout == types.Decimal:
@@ -101,6 +70,8 @@ func Set(dst reflect.Value, t arrow.DataType, x any) {
 	switch num, isDecimal := x.(decimal.Num); {
 	case dst.Type() == timeType:
 		x = types.ToGo(t, types.Value{Int: x.(int64)})
+	case dst.Type() == intervalType:
+		x = types.IntervalOf(x.(string))
 	case dst.Type() == durationType:
 		x = time.Duration(x.(int64)) * time.Microsecond
 	case isDecimal && dst.Kind() == reflect.String:
@@ -113,9 +84,11 @@ func Set(dst reflect.Value, t arrow.DataType, x any) {
 
 // Columns returns the names of the columns that T reads.
 func (d *Decoder[T]) Columns() []string {
-	out := make([]string, len(d.fields))
-	for i, f := range d.fields {
-		out[i] = f.name
+	out := make([]string, 0, len(d.members))
+	for _, m := range d.members {
+		if m.column >= 0 {
+			out = append(out, d.in.Field(m.column).Name)
+		}
 	}
 	return out
 }
@@ -123,60 +96,45 @@ func (d *Decoder[T]) Columns() []string {
 // Reset binds the decoder to a batch, given all columns of the schema. Decoded values never alias
 // the columns; strings are copied once per column.
 func (d *Decoder[T]) Reset(cols []arrow.Array) error {
-	for i, f := range d.fields {
-		c, s := cols[d.columns[i]], &d.steps[i]
-		if c.DataType().ID() == arrow.DICTIONARY || c.DataType().ID() != f.arrow.ID() && !fits(c.DataType(), f) {
-			return fmt.Errorf("column %q has type %s, but field %s has type %s", f.name, c.DataType(), f.goName, f.typ)
-		}
-		s.column.Reset(c)
-		s.set, s.offset = setterOf(f, &s.column), f.offset
-	}
-	return nil
-}
-
-// Decode sets dst to row i. A null is an error unless the field is a pointer.
-func (d *Decoder[T]) Decode(i int, dst *T) error {
-	base := unsafe.Pointer(dst)
-	for k := range d.steps {
-		s := &d.steps[k]
-		p := unsafe.Add(base, s.offset)
-		if s.column.IsNull(i) {
-			if !d.fields[k].pointer {
-				return fmt.Errorf("column %q is null, but field %s of %s is not a pointer", d.fields[k].name,
-					d.fields[k].goName, reflect.TypeFor[T]())
-			}
-			*(*unsafe.Pointer)(p) = nil
+	for _, m := range d.members {
+		if m.column < 0 {
 			continue
 		}
-		s.set(p, i)
+		got, want := cols[m.column].DataType(), d.in.Field(m.column).Type
+		if got.ID() != want.ID() || got.ID() == arrow.DICTIONARY || types.IsNested(got) && !arrow.TypeEqual(got, want) {
+			return fmt.Errorf("column %q has type %s, but field %s has type %s", m.name, got, m.goName, m.typ)
+		}
 	}
+	d.steps = appendSteps(d.steps[:0], d.members, cols)
 	return nil
 }
 
-// slab is the number of values that are allocated together for a pointer field.
-const slab = 64
+// Decode sets dst to row i. It never reuses the memory that dst refers to. It returns an error if a
+// value does not fit its field, such as a null for a field that is not nullable.
+func (d *Decoder[T]) Decode(i int, dst *T) error {
+	runSteps(d.steps, unsafe.Pointer(dst), i)
+	return d.takeError()
+}
 
-// setterOf returns the setter from column c to field f. Pointer fields of different rows never
-// alias.
-func setterOf(f field, c *vector.Vector) setter {
-	s := plainSetter(f, c)
-	if !f.pointer {
-		return s
+// NewKeyDecoder returns a function that sets dst to a non-null physical value of t, which must have
+// the layout Bytes. Nulls inside it become zero values. dst must be addressable.
+func NewKeyDecoder(t arrow.DataType, name string, dst reflect.Value) (func(physical string) error, error) {
+	f, b := newField(dst.Type()), &binding{root: dst.Type(), nullIsZero: true}
+	if err := f.resolve(nil); err != nil {
+		return nil, fmt.Errorf("%s cannot be a key: %w", dst.Type(), err)
 	}
-	values, size, many := reflect.SliceOf(f.typ), f.typ.Size(), min(slab, c.Len)
-	var next unsafe.Pointer
-	free := 0
-	return func(p unsafe.Pointer, i int) {
-		if free == 0 {
-			next, free = reflect.MakeSlice(values, many, many).UnsafePointer(), many
-		}
-		v := next
-		if free--; free > 0 {
-			next = unsafe.Add(next, size)
-		}
-		s(v, i)
-		*(*unsafe.Pointer)(p) = v
+	bind := b.value(f, t, location{column: name})
+	if b.problems != nil {
+		return nil, errors.New(strings.Join(b.problems, "; "))
 	}
+	row := vector.NewBuilder(arrow.NewSchema([]arrow.Field{{Type: t}}, nil))
+	return func(physical string) error {
+		row.AppendString(0, physical)
+		c := row.Build()[0]
+		defer c.Release()
+		runSteps([]step{bind(c)}, dst.Addr().UnsafePointer(), 0)
+		return b.takeError()
+	}, nil
 }
 
 func plainSetter(f field, c *vector.Vector) setter {
@@ -187,12 +145,14 @@ func plainSetter(f field, c *vector.Vector) setter {
 		return func(p unsafe.Pointer, i int) { *(*time.Time)(p) = time.UnixMicro(c.Ints[i]).UTC() }
 	case f.typ == durationType:
 		return func(p unsafe.Pointer, i int) { *(*time.Duration)(p) = time.Duration(c.Ints[i]) * time.Microsecond }
+	case f.typ == intervalType:
+		return func(p unsafe.Pointer, i int) { *(*calendar.Interval)(p) = types.IntervalOf(c.String(i)) }
 	case kind == reflect.Bool:
 		return func(p unsafe.Pointer, i int) { *(*bool)(p) = c.Bools[i] }
 	case kind == reflect.Slice:
 		return func(p unsafe.Pointer, i int) { *(*[]byte)(p) = append([]byte(nil), c.Bytes(i)...) }
 	case kind == reflect.String:
-		return stringSetter(c)
+		return func(p unsafe.Pointer, i int) { *(*string)(p) = strings.Clone(types.Format(c.Type, c.Value(i))) }
 	case kind == reflect.Float32:
 		return put[float32](c.Floats)
 	case kind == reflect.Float64:
@@ -212,15 +172,4 @@ func plainSetter(f field, c *vector.Vector) setter {
 
 func put[F, V int8 | int16 | int32 | int64 | float32 | float64](v []V) setter {
 	return func(p unsafe.Pointer, i int) { *(*F)(p) = F(v[i]) }
-}
-
-// stringSetter copies a string column once, and hands out substrings of the copy. Values of other
-// types are formatted.
-func stringSetter(c *vector.Vector) setter {
-	if !types.IsString(c.Type) {
-		return func(p unsafe.Pointer, i int) { *(*string)(p) = types.Format(c.Type, c.Value(i)) }
-	}
-	offs, first := c.Offsets, c.Offsets[0]
-	all := string(c.Data[first:offs[c.Len]])
-	return func(p unsafe.Pointer, i int) { *(*string)(p) = all[offs[i]-first : offs[i+1]-first] }
 }

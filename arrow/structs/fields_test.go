@@ -30,7 +30,7 @@ func TestNames(t *testing.T) {
 		Tagged     int `sabot:"Other Name"`
 		Left       int `sabot:"-"`
 		hidden     int
-		JSON       int `json:"ignored"`
+		JSON       int `json:"fromTag,omitempty"`
 	}
 	_ = names{}.hidden
 	s, err := Schema(reflect.TypeFor[names]())
@@ -41,7 +41,7 @@ func TestNames(t *testing.T) {
 	for _, f := range s.Fields() {
 		got = append(got, f.Name)
 	}
-	want := "quiet_from, id, user_id, http_status, a1_b, x, xy, aé, under__bar, Other Name, json"
+	want := "quiet_from, id, user_id, http_status, a1_b, x, xy, aé, under__bar, Other Name, fromTag"
 	if strings.Join(got, ", ") != want {
 		t.Errorf("the columns are %s, want %s", strings.Join(got, ", "), want)
 	}
@@ -73,13 +73,13 @@ type Inner inner
 
 type (
 	withChan    struct{ C chan int }
-	withMap     struct{ M map[string]int }
-	withSlice   struct{ S []int64 }
-	withArray   struct{ A [4]byte }
-	withStruct  struct{ In inner }
+	withMap     struct{ M map[*int]int }
+	withSlice   struct{ S []withSlice }
+	withArray   struct{ A [4]func() }
+	withStruct  struct{ In empty }
 	withTwice   struct{ P **int64 }
 	withFunc    struct{ F func() }
-	withAny     struct{ V any }
+	withAny     struct{ V error }
 	withComplex struct{ C complex128 }
 	empty       struct{}
 	onlyHidden  struct{ a int }
@@ -93,9 +93,8 @@ type (
 	noName struct {
 		A int `sabot:""`
 	}
-	embeds        struct{ Inner }
-	embedsPointer struct{ *Inner }
-	embedsHidden  struct {
+	embeds       struct{ Inner }
+	embedsHidden struct {
 		inner
 		C int64
 	}
@@ -110,15 +109,14 @@ func TestUnsupported(t *testing.T) {
 	}
 	for want, check := range map[string]func() (error, error){
 		noColumn("C", "chan int", "withChan"):                                                   both[withChan],
-		noColumn("M", "map[string]int", "withMap"):                                              both[withMap],
-		noColumn("S", "[]int64", "withSlice"):                                                   both[withSlice],
-		noColumn("A", "[4]uint8", "withArray"):                                                  both[withArray],
-		noColumn("In", "structs.inner", "withStruct"):                                           both[withStruct],
+		noColumn("M", "map[*int]int", "withMap"):                                                both[withMap],
+		noColumn("S", "[]structs.withSlice", "withSlice"):                                       both[withSlice],
+		noColumn("A", "[4]func()", "withArray"):                                                 both[withArray],
+		noColumn("In", "structs.empty", "withStruct"):                                           both[withStruct],
 		noColumn("P", "**int64", "withTwice"):                                                   both[withTwice],
 		noColumn("F", "func()", "withFunc"):                                                     both[withFunc],
-		noColumn("V", "interface {}", "withAny"):                                                both[withAny],
+		noColumn("V", "error", "withAny"):                                                       both[withAny],
 		noColumn("C", "complex128", "withComplex"):                                              both[withComplex],
-		noColumn("Inner", "*structs.Inner", "embedsPointer"):                                    both[embedsPointer],
 		"structs.empty has no exported fields: the type of a row must have one per column":      both[empty],
 		"structs.onlyHidden has no exported fields: the type of a row must have one per column": both[onlyHidden],
 		"structs.onlyLeft has no exported fields: the type of a row must have one per column":   both[onlyLeft],
@@ -131,7 +129,7 @@ func TestUnsupported(t *testing.T) {
 	} {
 		encode, decode := check()
 		for what, err := range map[string]error{"NewEncoder": encode, "NewDecoder": decode} {
-			if err == nil || err.Error() != want {
+			if err == nil || !strings.HasPrefix(err.Error(), want) {
 				t.Errorf("%s: error %v, want %q", what, err, want)
 			}
 		}

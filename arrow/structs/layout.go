@@ -5,7 +5,10 @@ import (
 	"go/ast"
 	"go/parser"
 	"reflect"
+	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // Layout describes t in Go syntax, with named types expanded. It lets a program that lacks the
@@ -16,16 +19,26 @@ func Layout(t reflect.Type) string {
 		return "time.Time"
 	case t.Kind() == reflect.Slice:
 		return "[]" + Layout(t.Elem())
+	case t.Kind() == reflect.Array:
+		return fmt.Sprintf("[%d]%s", t.Len(), Layout(t.Elem()))
+	case t.Kind() == reflect.Map:
+		return "map[" + Layout(t.Key()) + "]" + Layout(t.Elem())
 	case t.Kind() == reflect.Pointer:
 		return "*" + Layout(t.Elem())
 	case t.Kind() == reflect.Struct:
 		fields := make([]string, t.NumField())
 		for i := range fields {
-			fields[i] = t.Field(i).Name + " " + Layout(t.Field(i).Type)
+			fields[i] = exportedName(t.Field(i)) + " " + Layout(t.Field(i).Type)
 		}
 		return "struct{" + strings.Join(fields, "; ") + "}"
 	}
 	return t.Kind().String()
+}
+
+// exportedName capitalizes the name of an embedded struct, so that reflect can rebuild the type.
+func exportedName(f reflect.StructField) string {
+	first, n := utf8.DecodeRuneInString(f.Name)
+	return string(unicode.ToUpper(first)) + f.Name[n:]
 }
 
 // TypeOfLayout returns a type whose Codec can decode the bytes of the original type's Codec.
@@ -73,10 +86,19 @@ func typeOfSyntax(x ast.Expr) (reflect.Type, bool) {
 		return reflect.PointerTo(t), true
 	case *ast.ArrayType:
 		t, ok := typeOfSyntax(x.Elt)
+		if length, isArray := x.Len.(*ast.BasicLit); ok && isArray {
+			n, err := strconv.ParseUint(length.Value, 10, 24)
+			return reflect.ArrayOf(int(n), t), err == nil
+		}
 		if !ok || x.Len != nil {
 			return nil, false
 		}
 		return reflect.SliceOf(t), true
+	case *ast.MapType:
+		key, keyOK := typeOfSyntax(x.Key)
+		if value, ok := typeOfSyntax(x.Value); ok && keyOK && key.Comparable() {
+			return reflect.MapOf(key, value), true
+		}
 	case *ast.StructType:
 		var fields []reflect.StructField
 		for _, f := range x.Fields.List {

@@ -53,7 +53,7 @@ func TestLayout(t *testing.T) {
 	if err1 != nil || err2 != nil || string(a) != string(b) {
 		t.Errorf("decoded %s, want %s", b, a)
 	}
-	for _, bad := range []string{"", "struct{", "complex64", "struct{a int}", "[3]int", "map[string]int", "func()"} {
+	for _, bad := range []string{"", "struct{", "complex64", "struct{a int}", "[n]int", "map[[]int]int", "func()"} {
 		if _, err := TypeOfLayout(bad); err == nil {
 			t.Errorf("the layout %q is no error", bad)
 		}

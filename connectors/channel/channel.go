@@ -30,6 +30,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -224,8 +225,16 @@ func (r *reader[T]) Read(ctx context.Context) (connectors.Chunk, error) {
 		}
 		return connectors.Chunk{After: r.position()}, nil
 	}
+	var bad []connectors.BadRecord
 	for i := range rows {
-		r.encoder.Append(&rows[i])
+		if err := r.encoder.Append(&rows[i]); err != nil {
+			r.encoder.Truncate(i - len(bad))
+			bad = append(bad, connectors.BadRecord{
+				Raw:      fmt.Appendf(nil, "%.16000s", fmt.Sprintf("%+v", rows[i])),
+				Position: fmt.Sprint("row ", r.next+int64(i)),
+				Reason:   err.Error(),
+			})
+		}
 	}
 	r.next += int64(len(rows))
 	all := r.encoder.Flush()
@@ -238,7 +247,8 @@ func (r *reader[T]) Read(ctx context.Context) (connectors.Chunk, error) {
 	for i, c := range r.columns {
 		cols[i] = all[c]
 	}
-	return connectors.Chunk{Rows: array.NewRecordBatch(r.schema, cols, int64(len(rows))), After: r.position()}, nil
+	rec := array.NewRecordBatch(batch.SchemaOf(r.schema, cols), cols, int64(len(rows)-len(bad)))
+	return connectors.Chunk{Rows: rec, Bad: bad, After: r.position()}, nil
 }
 
 // Lag implements connectors.Lagger.

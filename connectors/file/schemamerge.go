@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file/internal/conform"
@@ -145,18 +148,52 @@ func allNullable(schema *arrow.Schema) *arrow.Schema {
 	return arrow.NewSchema(fields, nil)
 }
 
-// withDeclaredText applies a declaration of string or json to a file's columns that may hold
-// documents. All other types come from the file.
-func withDeclaredText(schema, declared *arrow.Schema) *arrow.Schema {
-	if declared == nil {
-		return schema
+// overrideTypes replaces the merged types of some columns. A run keeps the nested types of its first
+// start. A declaration applies where the file's type is open to interpretation, such as for JSON or
+// intervals that are stored as text.
+func (s Source) overrideTypes(env connectors.Env, merged *arrow.Schema) (*arrow.Schema, error) {
+	declared, err := s.declared()
+	if err != nil {
+		return nil, err
 	}
-	isText := func(t arrow.DataType) bool { return t.ID() == arrow.STRING || types.IsJSON(t) }
-	fields := schema.Fields()
+	fields := env.Known.KeepTypes(merged.Fields(), declared)
 	for i, f := range fields {
-		if d, ok := declared.FieldsByName(f.Name); ok && isText(d[0].Type) && (isText(f.Type) || types.IsNested(f.Type)) {
+		if now := merged.Field(i).Type; env.Notice != nil && types.IsNested(now) && !arrow.TypeEqual(now, batch.Canonical(f.Type)) {
+			env.Notice(fmt.Sprintf("Column %q keeps its type %s for this run, but the files now have %s. "+
+				"To change the type, declare the column.", f.Name, types.Name(f.Type), types.Name(now)))
+		}
+		if s.Schema == nil {
+			continue
+		}
+		if d, ok := declared.FieldsByName(f.Name); ok && conform.Declarable(f.Type, d[0].Type) {
 			fields[i].Type = d[0].Type
 		}
 	}
-	return arrow.NewSchema(fields, nil)
+	return arrow.NewSchema(fields, nil), nil
+}
+
+// checkLike compares Like with the start of the first JSON file. A field that the records lack would
+// otherwise be null without any sign.
+func (s Source) checkLike(ctx context.Context, env connectors.Env, first connectors.Split) error {
+	path := withQuery(string(first.ID), s.URL)
+	f, _ := formatOf(path, s.Format)
+	if s.Like == nil || s.Schema != nil || env.Known != nil || f != JSONL && f != JSON || isStream(path) {
+		return nil
+	}
+	sampled, err := s.infer(ctx, env, []*textFile{{path: path, format: f, size: min(first.Bytes, 4*sampleRangeBytes)}})
+	if err == nil {
+		sampled, err = s.withPartitions(path, sampled)
+	}
+	if err != nil {
+		return nil // the reader reports problems with the file
+	}
+	const remedy = `correct the name with a json or sabot tag, or add the tag sabot:",optional"`
+	misspelled, absent := structs.Unmatched(reflect.TypeOf(s.Like), sampled)
+	if misspelled != nil {
+		return invalidf("read %s: %s: %s", first.ID, strings.Join(misspelled, "; "), remedy)
+	}
+	if absent != nil && env.Notice != nil {
+		env.Notice(fmt.Sprintf("In %s, %s: %s.", first.ID, strings.Join(absent, "; "), remedy))
+	}
+	return nil
 }

@@ -137,15 +137,13 @@ func (s Source) columnsOf(ctx context.Context, env connectors.Env, files []conne
 		}
 	}
 	schema, err := s.mergeSchemas(files, schemas)
-	if err != nil {
+	if err == nil {
+		schema, err = s.overrideTypes(env, schema)
+	}
+	if err = cmp.Or(err, s.checkLike(ctx, env, files[0])); err != nil {
 		return nil, err
 	}
-	declared, err := s.declared()
-	if err != nil {
-		return nil, err
-	}
-	schema = arrow.NewSchema(env.Known.KeepTypes(schema.Fields(), declared), nil)
-	return s.withPartitions(string(files[0].ID), withDeclaredText(schema, declared))
+	return s.withPartitions(string(files[0].ID), schema)
 }
 
 func duplicateColumnError(path, name string) error {

@@ -2,6 +2,7 @@ package base
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -17,6 +18,21 @@ func DidYouMean(wanted string, names []string) string {
 		return ""
 	}
 	return fmt.Sprintf(" (did you mean %q?)", at)
+}
+
+// Misspelling returns the index of the first name that is probably meant by wanted, or -1. It is
+// stricter than DidYouMean: apart from case and separators, only a long name may have a typo.
+func Misspelling(wanted string, names []string) int {
+	fold := func(s string) string {
+		return strings.ToLower(strings.ReplaceAll(strings.ReplaceAll(s, "_", ""), "-", ""))
+	}
+	wanted = fold(wanted)
+	numbered := strings.ContainsAny(wanted, "0123456789") // address2 is no typo of address1
+	return slices.IndexFunc(names, func(n string) bool {
+		n = fold(n)
+		return n == wanted || len(wanted) >= 5 && !numbered && max(len(n)-len(wanted), len(wanted)-len(n)) <= 1 &&
+			distance(wanted, n) == 1
+	})
 }
 
 // distance returns the Levenshtein distance.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -60,6 +61,20 @@ func (m fieldMask) prune(t arrow.DataType) arrow.DataType {
 		return types.StructOf(fields...)
 	}
 	return t
+}
+
+// maskOf returns the mask that selects the fields of t.
+func maskOf(t arrow.DataType) (m fieldMask) {
+	switch t := t.(type) {
+	case *arrow.ListType:
+		return maskOf(t.Elem())
+	case *arrow.StructType:
+		for _, f := range t.Fields() {
+			m = m.union(maskOf(f.Type).under(f.Name))
+		}
+		return m
+	}
+	return wholeValue
 }
 
 // fieldMasks holds the masks of columns, by name.
@@ -129,6 +144,12 @@ func (n *Node) readMask(input int, column string, used uses) fieldMask {
 	case spec.TimeSpec() != nil:
 		e, _ := spec.TimeSpec().EventTime()
 		masks.add(e, wholeValue)
+	case spec.Func != nil:
+		if f, ok := spec.Impl.(udf.Projector); ok {
+			for _, c := range f.Projection(n.In[input].Columns).Fields() {
+				masks[c.Name] = maskOf(c.Type)
+			}
+		}
 	case spec.Unnest != nil:
 		results = spec.Unnest.Lists
 	case spec.Join != nil: // the shuffles upstream read the keys

@@ -11,6 +11,12 @@ type RowFunc interface {
 	Open(in *arrow.Schema) (RowLane, error)
 }
 
+// Projector is a function that may read only parts of its nested input columns.
+type Projector interface {
+	// Projection returns the columns that the function reads, without unread struct fields.
+	Projection(in *arrow.Schema) *arrow.Schema
+}
+
 // RowLane is one lane's instance of a RowFunc. Its other methods are documented at RowHandler.
 type RowLane interface {
 	Reset(columns []arrow.Array) error

@@ -122,7 +122,7 @@ func testFileFormats(t *testing.T, d *types.Descriptor) {
 	in := write.Source("in", source{rows: rows})
 	for _, format := range []file.Format{file.Parquet, file.Arrow, file.Avro, file.CSV, file.JSONL} {
 		from := file.Source{URL: t.TempDir(), Format: format, Avro: avro.Files{}}
-		if format == file.CSV || format == file.JSONL {
+		if format == file.CSV || format == file.JSONL || types.IsInterval(d.Type) || types.IsLocalTimestamp(d.Type) {
 			from.Schema = arrow.NewSchema(rows.Schema().Fields()[:2], nil)
 		}
 		sinks[format] = &sink{}

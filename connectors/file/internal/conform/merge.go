@@ -95,3 +95,16 @@ func promote(a, b arrow.DataType) arrow.DataType {
 	}
 	return b
 }
+
+// Declarable reports whether a user's declaration overrides the type that a file stores.
+func Declarable(stored, declared arrow.DataType) bool {
+	switch {
+	case types.IsNested(stored):
+		return isDocument(declared) || declared.ID() == arrow.STRING
+	case types.IsJSON(stored):
+		return declared.ID() == arrow.STRING
+	case stored.ID() == arrow.STRING:
+		return types.IsJSON(declared) || types.IsInterval(declared)
+	}
+	return stored.ID() == arrow.TIMESTAMP && declared.ID() == arrow.TIMESTAMP && declared != types.Timestamp
+}
