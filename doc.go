@@ -23,8 +23,9 @@
 // # Go functions
 //
 // [Map], [FlatMap], [FilterFunc] and [Process] run Go functions on structs whose fields map to
-// columns: QuietFrom maps to quiet_from, and a tag such as sabot:"name" overrides the name. Use a
-// pointer for a nullable column, and a string (exact) or float64 for a decimal.
+// columns: QuietFrom maps to quiet_from, unless a sabot or json tag gives another name. Use a
+// pointer for a nullable column, and a string (exact) or float64 for a decimal. Structs, slices and
+// maps may nest; see package [github.com/sabot-stream/sabot/arrow/structs].
 //
 // If a function returns an error, the row and the error are written to the job's dead letters.
 //

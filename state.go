@@ -81,8 +81,8 @@ type Value[T any] struct {
 
 // NewValue declares value state on p, a [Proc]. It must be called from the setup function. The name
 // identifies the state across restarts and must be unique within the process function. T may be a
-// number, bool, string, []byte, time.Time or struct. An invalid declaration is an error at job
-// start.
+// number, bool, string, []byte, time.Time, struct, slice, array or map. An invalid declaration is
+// an error at job start.
 func NewValue[T any](p declarer, name string, opts ...StateOption) *Value[T] {
 	return valueOf[T](p.declare(name), newStateDecl(name, plan.ValueState, opts))
 }
