@@ -96,8 +96,8 @@ func PrefixSizes(c arrow.Array) func(rows int) int64 {
 	if t, ok := c.DataType().(arrow.FixedWidthDataType); ok {
 		return func(n int) int64 { return int64(t.BitWidth()) * int64(n) / 8 }
 	}
-	all := int64(c.Data().SizeInBytes()) // estimate other types from the average row size
-	return func(n int) int64 { return all * int64(n) / int64(max(1, c.Len())) }
+	all, rows := int64(c.Data().SizeInBytes()), int64(c.Len()) // estimate other types from the average row size
+	return func(n int) int64 { return all * int64(n) / rows }
 }
 
 // sizeOfDictionary is the fast path of PrefixSizes for string dictionaries with int32 indices.

@@ -140,7 +140,7 @@ func TestNestedParquetThroughDuckDB(t *testing.T) {
 func TestNestedSchemasEvolve(t *testing.T) {
 	unknown := types.StructOf(arrow.Field{Name: "items", Type: types.ListOf(arrow.Null)})
 	versions := []arrow.RecordBatch{
-		fromJSON(t, oneColumn(unknown), `[{"c0": {"items": []}}, {}]`),
+		fromJSON(t, oneColumn(unknown), `[{"c0": {"items": [null]}}, {}]`),
 		fromJSON(t, oneColumn(types.Named("struct(items struct(n int32, v int64)[])")),
 			`[{"c0": {"items": [{"n": 1, "v": 7}, null]}}]`),
 		fromJSON(t, oneColumn(types.Named("struct(note string, items struct(v string, n float64)[])")),
@@ -152,7 +152,7 @@ func TestNestedSchemasEvolve(t *testing.T) {
 			contents = append(contents, encodeSlices(t, f, rec))
 		}
 		s := folderOf(t, f, contents...)
-		expectLines(t, s, nil, "", `{"c0":{"items":[],"note":null}}`, `{"c0":null}`,
+		expectLines(t, s, nil, "", `{"c0":{"items":[null],"note":null}}`, `{"c0":null}`,
 			`{"c0":{"items":[{"n":1,"v":7},null],"note":null}}`, `{"c0":{"items":[{"n":1.5,"v":"7"}],"note":"x"}}`)
 		expectLines(t, s, oneColumn(types.Named("struct(note string)")), "",
 			`{"c0":{"note":null}}`, `{"c0":null}`, `{"c0":{"note":null}}`, `{"c0":{"note":"x"}}`)

@@ -93,7 +93,7 @@ type (
 	deal   struct{ Amount *float64 }
 	typo   struct{ Amuont int64 }
 	many   struct{ User, Paid int64 }
-	nested struct{ In order }
+	nested struct{ In []nested }
 	//lint:ignore U1000 the field must be refused
 	hidden  struct{ user string }
 	byTwo   struct{ User, Amount string }
@@ -214,7 +214,8 @@ func TestBindErrors(t *testing.T) {
 		"output that is not a struct": {func(s *stream) *stream { return sabot.Map(s, "m", as[int64, order]) },
 			`@: func "m": int64 is not a struct: the type of a row must have one field per column`},
 		"output nested": {func(s *stream) *stream { return sabot.Map(s, "m", as[nested, order]) },
-			`@: func "m": field In of planner.nested has type planner.order, which cannot be a column`},
+			`@: func "m": field In of planner.nested has type []planner.nested, which cannot be a column: ` +
+				`the type is recursive or too deep; use json.RawMessage`},
 		"output without fields": {func(s *stream) *stream { return sabot.Map(s, "m", as[hidden, order]) },
 			`@: func "m": planner.hidden has no exported fields: the type of a row must have one per column`},
 		"filter's field": {func(s *stream) *stream { return sabot.FilterFunc(s, "f", as[bool, typo]) },

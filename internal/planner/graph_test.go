@@ -33,11 +33,11 @@ func TestSetupErrors(t *testing.T) {
 			p.Timer("a", sabot.ByEventTime, func(time.Time) error { return nil })
 		}, `the name "a" of a state handle or timer is empty or already used: choose another`},
 		"value of an unsupported type": {func(p *stateOf) { sabot.NewValue[chan int](p, "a") },
-			`state "a": chan int cannot be kept in state: chan int is neither scalar, struct, slice nor pointer`},
+			`state "a": chan int cannot be kept in state: chan int is not a scalar, struct, slice, array, map or pointer`},
 		"value with a hidden field": {func(p *stateOf) { sabot.NewValue[hidden](p, "a") },
 			`state "a": planner.hidden cannot be kept in state: field user of planner.hidden is not exported`},
 		"map with an unsupported key": {func(p *stateOf) { sabot.NewMap[func(), int](p, "a") },
-			`state "a": func() cannot be kept in state: func() is neither scalar, struct, slice nor pointer`},
+			`state "a": func() cannot be kept in state: func() is not a scalar, struct, slice, array, map or pointer`},
 		"negative TTL of a value": {func(p *stateOf) { sabot.NewValue[int](p, "a", sabot.TTL(-1)) },
 			`state "a": the TTL is negative: -1ns`},
 		"negative TTL of a map": {func(p *stateOf) { sabot.NewMap[int, int](p, "a", sabot.TTL(-time.Hour)) },
@@ -68,7 +68,7 @@ func TestSetupErrors(t *testing.T) {
 		"list of a timers' name": {func(p *stateOf) { sabot.NewList[int](p, "ticks") },
 			`state "ticks": this name is reserved for timers; choose another`},
 		"list of an unsupported type": {func(p *stateOf) { sabot.NewList[chan int](p, "a") },
-			`state "a": chan int cannot be kept in state: chan int is neither scalar, struct, slice nor pointer`},
+			`state "a": chan int cannot be kept in state: chan int is not a scalar, struct, slice, array, map or pointer`},
 		"reducing without function": {func(p *stateOf) { sabot.NewReducing[int](p, "a", nil) },
 			`state "a": the function is nil`},
 		"aggregator without Result": {func(p *stateOf) {
@@ -148,7 +148,8 @@ func TestBindErrorsAllAtOnce(t *testing.T) {
 		l5 + `: window "w": windows need an event time: name its column in the source (event_time: COLUMN, or EventTime in Go)`,
 		l6 + `: union "union-1": some of its streams have an event time, but others do not`,
 		l7 + `: process "p": field Amuont of planner.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`,
-		l7 + `: process "p": field In of planner.nested has type planner.order, which cannot be a column`,
+		l7 + `: process "p": field In of planner.nested has type []planner.nested, which cannot be a column: ` +
+			`the type is recursive or too deep; use json.RawMessage`,
 		l7 + `: process "p": the key column "user" has type utf8, which does not fit the function's key type int64`,
 		l8 + `: window "w2": sum does not support column "user" of type string`,
 		l8 + `: window "w2": there is no column "prices" among ` + all + ` (did you mean "price"?)`,

@@ -95,6 +95,8 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return c, nil
 	case same:
 		return repairUTF8(c.(*array.String)), nil
+	case types.IsInterval(from) && to.ID() == arrow.BINARY:
+		return rawIntervals(c), nil
 	case from.ID() == arrow.TIMESTAMP && to.ID() == arrow.TIMESTAMP:
 		return relabel(c, to), nil
 	case from.ID() == arrow.STRING && types.IsInterval(to):
@@ -111,6 +113,20 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return nil, fmt.Errorf("is %s, and a value does not fit the job's type %s: %w", from, to, err)
 	}
 	return cast, nil
+}
+
+// rawIntervals restores the 12 bytes of Parquet's INTERVAL, which early releases read as binary.
+func rawIntervals(c arrow.Array) arrow.Array {
+	in := vector.Of(c)
+	out := vector.Vector{Type: types.Binary, Len: in.Len, Nulls: in.Nulls, Offsets: make([]int32, in.Len+1)}
+	for i := range in.Len {
+		v := types.IntervalOf(in.String(i))
+		for _, part := range []uint32{uint32(v.Months), uint32(v.Days), uint32(v.Micros / 1000)} {
+			out.Data = binary.LittleEndian.AppendUint32(out.Data, part)
+		}
+		out.Offsets[i+1] = int32(len(out.Data))
+	}
+	return out.Array()
 }
 
 // formatJSON returns a string column with the values of c as JSON text.
