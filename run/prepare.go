@@ -14,7 +14,6 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -437,11 +436,11 @@ func committedSchemas(manifest *pb.Manifest) (map[string]*arrow.Schema, error) {
 		if err != nil {
 			return nil, fmt.Errorf("source %q: %w", s.Name, err)
 		}
-		// Versions without the type time stored unused time columns in their file's unit.
+		// Earlier versions stored unused time, interval and nested columns with their file's types.
 		fields, metadata := schema.Fields(), schema.Metadata()
 		for i, f := range fields {
-			if batch.Canonical(f.Type) == types.Time {
-				fields[i].Type = types.Time
+			if t := batch.Canonical(f.Type); t != nil {
+				fields[i].Type = t
 			}
 		}
 		out[s.Name] = arrow.NewSchema(fields, &metadata)
