@@ -74,8 +74,13 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 				})
 			})}, same},
 		},
-		plan.KindUnion:    {{plan.Node{}, same}},
-		plan.KindLateRows: {{plan.Node{}, same}},
+		plan.KindUnnest: {{
+			plan.Node{Unnest: &plan.UnnestSpec{Lists: []plan.Expr{sabot.Call("array", sabot.Col("n"), 0).As("e")}}},
+			func(n int64, s string) [][]any { return [][]any{{n, s, n}, {n, s, int64(0)}} },
+		}},
+		plan.KindEventTime: {{plan.Node{Time: &plan.TimeSpec{TimeExpr: new(sabot.Call("to_timestamp", sabot.Col("n"), "us"))}}, same}},
+		plan.KindUnion:     {{plan.Node{}, same}},
+		plan.KindLateRows:  {{plan.Node{}, same}},
 		plan.KindWindow: {{spec: plan.Node{Window: &plan.WindowSpec{
 			Size:  time.Hour,
 			Slide: time.Hour,
@@ -86,9 +91,10 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 			Aggs: []plan.Agg{{Func: plan.SumAgg, Column: "n", Name: "sum"}},
 		}}}},
 		plan.KindClock: {{spec: plan.Node{Window: &plan.WindowSpec{
-			Kind: plan.ClockWindow,
-			Size: time.Hour,
-			Aggs: []plan.Agg{{Func: plan.SumAgg, Column: "n", Name: "sum"}},
+			Kind:  plan.ClockWindow,
+			Slide: time.Hour,
+			Size:  time.Hour,
+			Aggs:  []plan.Agg{{Func: plan.SumAgg, Column: "n", Name: "sum"}},
 		}}}},
 		plan.KindCount: {{spec: plan.Node{Window: &plan.WindowSpec{
 			Kind: plan.CountWindow,
@@ -181,7 +187,8 @@ func checkSigns(t *testing.T, seed uint64, f *optest.Feed, op operator.Operator,
 	rows := make([]optest.Row, 1+r.IntN(1+int(seed)*3))
 	signs := batch.Inserts(len(rows))
 	for i := range rows {
-		rows[i] = optest.Row{Time: r.Int64N(1000), Vals: []any{r.Int64N(50), fmt.Sprint("key", r.IntN(9))}}
+		n := r.Int64N(50)
+		rows[i] = optest.Row{Time: n, Vals: []any{n, fmt.Sprint("key", r.IntN(9))}}
 		if seed%3 > 0 && r.IntN(2) == 0 {
 			signs[i] = -1
 		}

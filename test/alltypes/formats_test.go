@@ -148,7 +148,7 @@ func testFileFormats(t *testing.T, d *types.Descriptor) {
 
 // testParsersAgree offers the samples of all types, and other spellings, to each reader of text.
 func testParsersAgree(t *testing.T, d *types.Descriptor) {
-	if types.IsString(d.Type) {
+	if types.IsString(d.Type) || types.IsJSON(d.Type) || types.IsNested(d.Type) {
 		return // each reader has its own quoting, which the round trips cover
 	}
 	inputs := []string{" 12 ", "+7", "1e3", "1_000", "TRUE", "f", "2024-01-02 03:04:05+01", "2024-02-30", "12:30"}
