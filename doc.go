@@ -44,6 +44,7 @@
 // # Decimals
 //
 // Addition, subtraction, multiplication and [Sum] of decimals are exact, with a precision of 38
-// digits and the scale that the operands require. Division and [Avg] return float64. On overflow,
+// digits and the scale that the operands require. Quotients have at least 12 places, and [Avg]
+// returns float64. On overflow,
 // the row becomes a dead letter.
 package sabot

@@ -93,6 +93,9 @@ func decimalOperation(op plan.ExprOp, args []node, argTypes []arrow.DataType) (n
 	b, scaleB, okB := toDecimal(args[1], argTypes[1])
 	if op == plan.OpDiv && okA && okB {
 		scale := max(scaleA, scaleB, plan.DefaultScale)
+		if n := intQuotientOf(a, b, scale+scaleB-scaleA); n != nil {
+			return n, decimal.Computed(scale), nil
+		}
 		return &quotient{a, b, scale + scaleB - scaleA}, decimal.Computed(scale), nil
 	}
 	if !okA || !okB {
@@ -168,6 +171,31 @@ func scaledIntOf(a, b node) node {
 		factor, products := int64(c.v.LowBits()), out.Decimals[:len(a[0].Ints)]
 		for i, x := range a[0].Ints {
 			products[i] = decimal.MulInts(x, factor)
+		}
+	}}
+}
+
+// intQuotientOf is like scaledIntOf for a division by a positive constant, as in delay / 60.0. The
+// integers are first multiplied by 10^shift.
+func intQuotientOf(a, b node, shift int32) node {
+	ints, _ := a.(*intToDecimal)
+	c, _ := b.(*constDecimal)
+	if ints == nil || c == nil || c.v.Sign() <= 0 || !decimal.Fits(c.v, 18) || shift > 18 {
+		return nil
+	}
+	factor, divisor := decimal128.GetScaleMultiplier(int(shift)).LowBits(), c.v.LowBits()
+	return &strict{[]node{ints.a}, types.Decimal, func(_ *frame, a []*result, out *result) {
+		for i, x := range a[0].Ints {
+			hi, lo := bits.Mul64(uint64(abs(x)), factor)
+			lo, carry := bits.Add64(lo, divisor/2, 0) // rounds half away from zero
+			var upper uint64
+			if hi += carry; hi >= divisor {
+				upper, hi = hi/divisor, hi%divisor
+			}
+			lower, _ := bits.Div64(hi, lo, divisor)
+			if out.Decimals[i] = decimal128.New(int64(upper), lower); x < 0 {
+				out.Decimals[i] = out.Decimals[i].Negate()
+			}
 		}
 	}}
 }

@@ -14,6 +14,6 @@
 // caller can then drop that row alone.
 //
 // Integers are computed as int64; a uint64 above its range fails its row. An operation on
-// an integer and a float is computed as float64. Scalar functions are listed in functions.go, one
-// line each.
+// an integer and a float is computed as float64. Types, rounding and errors follow Postgres 15.
+// Scalar functions are listed in functions.go, one line each.
 package kernel

@@ -301,15 +301,3 @@ func (v *result) each(n int, f func(i int)) {
 		}
 	}
 }
-
-// materialize materializes a string result, so that each row is computed once however often it is
-// read. String functions are expensive, so it skips masked rows.
-func materialize(f *frame, out *result, of func(i int) string) {
-	all := make([]string, f.n)
-	out.each(f.n, func(i int) {
-		if f.needs(i) {
-			all[i] = of(i)
-		}
-	})
-	out.str = func(i int) string { return all[i] }
-}

@@ -31,8 +31,13 @@ func (g *Graph) ChangedMeanings(was *plan.Plan) (lines []string) {
 		_, refs := n.Spec.Editable()
 		a.scope, a.found = scopeOf(n), nil
 		for _, e := range refs.Exprs {
+			before := len(a.found)
 			a.syntax(*e)
-			a.semantics(*e, plan.Expr{})
+			// Job files name the argument of an aggregate after its text, and the name identifies the state.
+			if a.semantics(*e, plan.Expr{}); len(a.found) > before && strings.ContainsAny(e.Name, " (+-*/%|.") {
+				a.found[len(a.found)-1] += fmt.Sprintf("\n    to keep the state of its aggregate: put the rewritten "+
+					"argument into add: {%q: ...}, and aggregate the column `%[1]s`, with the backquotes", e.Name)
+			}
 		}
 		a.orders(refs.Orders, was.Node(n.Spec.Name))
 		for _, text := range slices.Compact(a.found) {

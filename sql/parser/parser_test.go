@@ -97,14 +97,52 @@ func TestParseErrors(t *testing.T) {
 	}
 }
 
-// FuzzParse checks that Parse returns an expression or an error for any text, and never panics.
+// Postgres cannot judge these spellings, so each is compared with a plainer one.
+func TestEquivalentSpellings(t *testing.T) {
+	for _, texts := range [][]string{
+		{"named_struct('a', x)", "{a: x}", "{'a': x}", "struct(x as a)", "struct_pack(a := x)"},
+		{"map('k', 1)", "map {'k': 1}"},
+		{"array(1, a)", "array[1, a]", "[1, a]"},
+		{"field(subscript(a, 1), 'b', true)", "a[1].b", "(a[1]).b"},
+		{"slice(a, 1, 2)", "a[:2]"},
+		{"timezone('UTC', at) + 1", "at at time zone 'UTC' + 1"},
+		{"a::struct(b int32[], c map(string, float64))", "cast(a as STRUCT(b int array, c MAP(text, double precision)))"},
+		{"case when (end) > (order) then (user) else (end) end", "case when end > order then user else end end"},
+		{"(case) - (date) * (time) + (all) + (row)", "case - date * time + all + row"},
+		{"f((distinct), (tags.0)) || trim((from)) || trim((both))", "f(distinct, tags.0) || trim(from) || trim(both)"},
+		{"'ab'", "'a'\n 'b' -- comment"},
+	} {
+		want, _ := Parse(texts[0])
+		for _, text := range texts {
+			if got, err := Parse(text); err != nil || !cmp.Equal(got, want) {
+				t.Errorf("%s is read as %s, %v; want %s", text, got.Text(), err, texts[0])
+			}
+		}
+	}
+}
+
+func TestSizeLimits(t *testing.T) {
+	for _, text := range []string{
+		"a" + strings.Repeat("+a", 5000),
+		"a::int" + strings.Repeat("[]", 5000),
+		"a::" + strings.Repeat("map(", 5000),
+		strings.Repeat("case ", 50) + "a" + strings.Repeat(" when 1 then 1 when 2 then 2 end", 50),
+	} {
+		if _, err := Parse(text); err == nil || len(err.Error()) > 400 {
+			t.Errorf("%.40s: error %v, want a short one", text, err)
+		}
+	}
+}
+
+// FuzzParse checks that no text makes parsing, compiling or evaluating panic.
 func FuzzParse(f *testing.F) {
-	for _, s := range []string{"a + b * -c", "not a is null", "cast(a, 'int64') <> 'x''y'", "`x` >= 1e9", "((", "é = 'ü'"} {
+	for _, s := range append(listedExpressions(f), "((", "é = 'ü'", "sum(a order by b) over (partition by c rows 1 preceding)") {
 		f.Add(s)
 	}
+	in := newInput(f)
 	f.Fuzz(func(t *testing.T, s string) {
-		if e, err := Parse(s); err == nil && e.Op == "" {
-			t.Errorf("%q gives no expression", s)
+		if column, err := in.eval(s); column == nil && err.Error() == "" {
+			t.Errorf("%q gives neither a result nor a message", s)
 		}
 	})
 }

@@ -59,7 +59,7 @@ type answer struct {
 	Values           []string
 }
 
-func listedExpressions(t *testing.T) (out []string) {
+func listedExpressions(t testing.TB) (out []string) {
 	content, err := os.ReadFile("testdata/postgres.sql")
 	if err != nil {
 		t.Fatal(err)
@@ -190,7 +190,7 @@ type input struct {
 	columns []arrow.Array
 }
 
-func newInput(t *testing.T) (in input) {
+func newInput(t testing.TB) (in input) {
 	for _, c := range inputColumns {
 		b := array.NewStringBuilder(memory.DefaultAllocator)
 		b.AppendValues(strings.Split(c.values, "|"), nil)
