@@ -83,7 +83,7 @@ func Encodings(s *arrow.Schema) map[string]string {
 	return encodings
 }
 
-// KeepTypes changes each time, nested or json column in fields back to the type that the run has
+// KeepTypes changes each time, interval, nested or json field back to the type that the run has
 // recorded for it, unless the user has declared the column. Earlier versions read such values as
 // strings or integers, and a run's state and outputs must keep their types. A struct also
 // keeps its recorded fields when its schema evolves. Both k and declared may be nil.
@@ -96,7 +96,7 @@ func (k *Known) KeepTypes(fields []arrow.Field, declared *arrow.Schema) []arrow.
 		if !ok || declared != nil && declared.HasField(f.Name) {
 			continue
 		}
-		composite := types.IsNested(f.Type) || types.IsJSON(f.Type)
+		composite := types.IsNested(f.Type) || types.IsJSON(f.Type) || types.IsInterval(f.Type)
 		isStruct := func(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }
 		if old := was[0].Type; f.Type.ID() == arrow.TIME64 && (types.IsString(old) || types.IsInteger(old)) ||
 			composite && (old.ID() == arrow.STRING || types.Contains(old, isStruct)) {

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -107,7 +108,7 @@ func (s Source) Identity() string {
 }
 
 func (s Source) schema() *arrow.Schema {
-	us := &arrow.TimestampType{Unit: arrow.Microsecond}
+	us := types.TimestampTZ
 	fields := []arrow.Field{{Name: "row", Type: arrow.PrimitiveTypes.Int64}, {Name: "at", Type: us},
 		{Name: "key", Type: arrow.PrimitiveTypes.Int64},
 		{Name: "value", Type: arrow.PrimitiveTypes.Int64}}

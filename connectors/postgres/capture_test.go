@@ -427,3 +427,19 @@ func TestFreshFencesOldRun(t *testing.T) {
 	s.expect("table accounts")
 	s.same("select run from sabot_outputs where sink = ''", "table old_runs")
 }
+
+func TestIntervalsAndZones(t *testing.T) {
+	s := newShop(t, `create table trips (id int primary key, took interval, at timestamptz, local timestamp);
+		insert into trips values (1, '-1 year +2 days -00:00:00.000001', '2024-11-03 05:30Z', '2024-11-03 01:30')`)
+	s.build = func(j *sabot.Job) {
+		inNewYork := func(column string) sabot.Expr {
+			return sabot.Call("timezone", "America/New_York", sabot.Col(column)).As(column)
+		}
+		s.write(s.table(j, "trips").Select(sabot.Col("id"), sabot.Col("took").Mul(2).As("took"),
+			inNewYork("at"), inNewYork("local")), "id")
+	}
+	const query = "select id, took * 2, timezone('America/New_York', at), timezone('America/New_York', local) from trips"
+	s.expect(query)
+	s.Exec("update trips set took = '3000000 hours'; insert into trips values (2)")
+	s.expect(query)
+}

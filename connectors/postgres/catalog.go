@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -57,7 +58,7 @@ type sourceColumn struct {
 	Labels   []string      `json:"labels,omitempty"`  // versions of an enum's labels, or a composite type's fields
 }
 
-// arrowType returns the flat type of the column, in which arrays and JSON are strings.
+// arrowType returns the flat type of the column, in which arrays, JSON and intervals are strings.
 func (c *sourceColumn) arrowType() arrow.DataType { return arrowType(c.Base, c.Modifier) }
 
 // readableAs reports whether the column can be decoded as t; see connectors.Known.KeepTypes.
@@ -66,7 +67,7 @@ func (c *sourceColumn) readableAs(t arrow.DataType) bool {
 		return c.Element != nil && c.Element.column().readableAs(leafType(t))
 	}
 	return arrow.TypeEqual(c.defaultType(), t) || arrow.TypeEqual(c.arrowType(), t) ||
-		c.Base == pgtype.TimeOID && t.ID() == arrow.STRING
+		c.Base == pgtype.TimeOID && t.ID() == arrow.STRING || c.Base == pgtype.TimestampOID && types.IsLocalTimestamp(t)
 }
 
 // hasLabels reports whether a value of an enum column, or each element of an array, is a current

@@ -31,6 +31,8 @@ func (c *sourceColumn) defaultType() arrow.DataType {
 	switch {
 	case c.Base == pgtype.JSONOID || c.Base == pgtype.JSONBOID:
 		return types.JSON
+	case c.Base == pgtype.IntervalOID:
+		return types.Interval
 	case c.Element != nil && c.Element.Dimensions <= 1:
 		return types.ListOf(c.Element.column().defaultType())
 	}

@@ -191,7 +191,11 @@ func appendValue(b []byte, col arrow.Array, i int) []byte {
 		if v := int64(c.Value(i)); v == infinity || v == -infinity {
 			return appendFloat(b, math.Inf(int(v>>63|1)), 64)
 		}
-		return appendTime(b, time.UnixMicro(int64(c.Value(i))).UTC(), "-01-02 15:04:05.999999+00")
+		layout := "-01-02 15:04:05.999999+00"
+		if types.IsLocalTimestamp(c.DataType()) {
+			layout = "-01-02 15:04:05.999999"
+		}
+		return appendTime(b, time.UnixMicro(int64(c.Value(i))).UTC(), layout)
 	case *array.Time64:
 		return types.Describe(types.Time).Format(b, types.Time, types.Value{Int: int64(c.Value(i))})
 	case *array.Date32:

@@ -75,7 +75,7 @@ func rounds(from arrow.DataType, sqlType string) bool {
 	if element, ok := strings.CutSuffix(sqlType, "[]"); ok && from.ID() == arrow.LIST {
 		return rounds(leafType(from), element)
 	}
-	if from.ID() == arrow.STRING && roundsStrings.MatchString(sqlType) {
+	if (from.ID() == arrow.STRING || types.IsInterval(from)) && roundsStrings.MatchString(sqlType) {
 		return true
 	}
 	var precision, scale int32

@@ -138,7 +138,12 @@ func typeFor(t arrow.DataType) string {
 	if list, ok := t.(*arrow.ListType); ok && !types.IsNested(list.Elem()) {
 		return typeFor(list.Elem()) + "[]"
 	}
-	if nestedOrJSON(t) {
+	switch {
+	case types.IsInterval(t):
+		return "interval"
+	case types.IsLocalTimestamp(t):
+		return "timestamp without time zone"
+	case nestedOrJSON(t):
 		return "jsonb"
 	}
 	switch t.ID() {
@@ -198,7 +203,7 @@ func (c *column) accepts(t arrow.DataType) bool {
 	case arrow.TIMESTAMP, arrow.DATE32:
 		return c.category == "D" && !strings.HasPrefix(c.sqlType, "time ") && !strings.HasPrefix(c.sqlType, "time(")
 	}
-	return c.category == "N" && types.IsNumeric(t)
+	return c.category == "N" && types.IsNumeric(t) || c.category == "T" && types.IsInterval(t)
 }
 
 // createTable returns the statement that creates a table for rows.

@@ -38,8 +38,10 @@ func arrowType(oid uint32, modifier int32) arrow.DataType {
 		return types.Time
 	case pgtype.DateOID:
 		return arrow.FixedWidthTypes.Date32
-	case pgtype.TimestampOID, pgtype.TimestamptzOID:
-		return types.Timestamp
+	case pgtype.TimestampOID:
+		return types.TimestampUnzoned
+	case pgtype.TimestamptzOID:
+		return types.TimestampTZ
 	case pgtype.NumericOID:
 		// The modifier has precision and scale. Without them, the digits are not limited.
 		precision, scale := (modifier-4)>>16&0xffff, (modifier-4)&0x7ff

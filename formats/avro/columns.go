@@ -1,19 +1,20 @@
 package avro
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 )
-
-var timestamp = &arrow.TimestampType{Unit: arrow.Microsecond}
 
 // columnType returns the lossless column type for a scalar schema.
 func columnType(s *schema) arrow.DataType {
@@ -29,8 +30,11 @@ func columnType(s *schema) arrow.DataType {
 		}
 		return arrow.PrimitiveTypes.Int32
 	case long:
+		if strings.HasPrefix(s.logical, "local-") {
+			return types.TimestampUnzoned
+		}
 		if s.logical != "" {
-			return timestamp
+			return types.TimestampTZ
 		}
 		return arrow.PrimitiveTypes.Int64
 	case float:
@@ -75,6 +79,8 @@ func scalarReader(s *schema, c *formats.Column) (read, error) {
 		return func(to *batch.Builder, in *input) { to.AppendBool(c.At, in.boolean()) }, nil
 	case id == arrow.TIME64 && s.timeUnit != 0:
 		return timeOfDayReader(s, c), nil
+	case types.IsInterval(c.Type) && s.kind == fixed:
+		return durationReader(s, c), nil
 	case id == arrow.DATE32 && s.logical == "date":
 		return func(to *batch.Builder, in *input) { to.AppendInt(c.At, in.long()) }, nil
 	case id == arrow.TIMESTAMP && s.kind == long && s.logical != "":
@@ -145,6 +151,20 @@ func timeOfDayReader(s *schema, c *formats.Column) read {
 			in.fail(formats.BadValue(c.Name, "column %q: %d is out of range for a time of day", c.Name, v))
 		}
 		to.AppendInt(c.At, v*s.timeUnit)
+	}
+}
+
+// durationReader reads the logical type duration: unsigned months, days and milliseconds.
+func durationReader(s *schema, c *formats.Column) read {
+	return func(to *batch.Builder, in *input) {
+		var parts [3]uint32
+		b := in.blob(s)
+		n, err := binary.Decode(b, binary.LittleEndian, parts[:])
+		v, ok := calendar.NewInterval(int64(parts[0]), int64(parts[1]), int64(parts[2])*1000)
+		if err != nil || n != len(b) || !ok {
+			in.fail(formats.BadValue(c.Name, "column %q has no valid duration", c.Name))
+		}
+		to.Append(c.At, types.IntervalValue(v))
 	}
 }
 

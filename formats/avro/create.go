@@ -100,6 +100,9 @@ func typeOf(t arrow.DataType) any {
 	case *arrow.BinaryType:
 		return octets
 	case *arrow.TimestampType:
+		if types.IsLocalTimestamp(t) {
+			return map[string]any{"type": long, "logicalType": "local-timestamp-micros"}
+		}
 		return map[string]any{"type": long, "logicalType": "timestamp-micros"}
 	case *arrow.Time64Type:
 		return map[string]any{"type": long, "logicalType": "time-micros"}

@@ -49,7 +49,7 @@ func columnType(f protoreflect.FieldDescriptor) arrow.DataType {
 		return types.Time
 	}
 	if isTimestamp(f) {
-		return &arrow.TimestampType{Unit: arrow.Microsecond}
+		return types.TimestampTZ
 	}
 	if t := scalarTypes[f.Kind()]; t != nil {
 		return t
@@ -65,6 +65,9 @@ func isTimestamp(f protoreflect.FieldDescriptor) bool {
 func scalarReader(f protoreflect.FieldDescriptor, c *formats.Column) (read, error) {
 	if isTimeOfDay(f) && c.Type.ID() == arrow.TIME64 {
 		return timeOfDayReader(c), nil
+	}
+	if isDuration(f) && types.IsInterval(c.Type) {
+		return durationReader(c), nil
 	}
 	if isTimestamp(f) && c.Type.ID() == arrow.TIMESTAMP {
 		return timestampReader(c), nil

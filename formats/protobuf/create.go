@@ -185,7 +185,9 @@ func typeOf(t arrow.DataType) descriptorpb.FieldDescriptorProto_Type {
 	case arrow.BINARY:
 		return descriptorpb.FieldDescriptorProto_TYPE_BYTES
 	case arrow.TIMESTAMP:
-		return descriptorpb.FieldDescriptorProto_TYPE_MESSAGE
+		if !types.IsLocalTimestamp(t) { // the well-known type is an instant
+			return descriptorpb.FieldDescriptorProto_TYPE_MESSAGE
+		}
 	}
 	return descriptorpb.FieldDescriptorProto_TYPE_STRING
 }

@@ -19,6 +19,9 @@ func scalarWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 	if t, ok := c.(*array.Time64); ok && isTimeOfDay(f) {
 		return timeOfDayWriter(f, t)
 	}
+	if types.IsInterval(c.DataType()) && isDuration(f) {
+		return durationWriter(f, c)
+	}
 	if t, ok := c.(*array.Timestamp); ok && isTimestamp(f) {
 		return message(f, func(dst []byte, i int) ([]byte, error) {
 			seconds, rest := splitMicros(int64(t.Value(i)))
