@@ -1,6 +1,7 @@
 package run
 
 import (
+	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -48,4 +49,23 @@ func TestDebeziumFiles(t *testing.T) {
 	j.says("--resnapshot a")
 	j.exits(exitDone, "--until-idle", "--resnapshot", "a", "--allow-state-loss")
 	j.has(0, "z,32", "z,5") // a log of changes keeps the old job's rows
+}
+
+func TestDebeziumAvroFiles(t *testing.T) {
+	j := newCSVJob(t, "r: {from: a, select: [id, day]}")
+	j.sources = []string{"a: {file: {url: " + j.dir + "/*.avro, debezium: true, key: [id]}}"}
+	const schema = `{"type":"record","name":"E","fields":[{"name":"op","type":"string"},{"name":"after","type":
+		{"type":"record","name":"V","fields":[{"name":"id","type":"int"},
+		{"name":"day","type":{"type":"int","connect.name":"io.debezium.time.Date"}}]}}]}`
+	sized := func(s string) string { return string(binary.AppendVarint(nil, int64(len(s)))) + s }
+	sync := strings.Repeat("s", 16)
+	header := "Obj\x01\x02" + sized("avro.schema") + sized(schema) + "\x00" + sync
+	for i, event := range []string{"\x02c\x0e\x02", "\x02u\x0e\x04"} {
+		path := filepath.Join(j.dir, fmt.Sprint(i, ".avro"))
+		if err := os.WriteFile(path, []byte(header+"\x02"+sized(event)+sync), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		j.untilIdle()
+		j.has(0, fmt.Sprint("7,1970-01-0", i+2))
+	}
 }

@@ -66,7 +66,7 @@ type flags struct {
 	ExistingOutput    string          `help:"Policy for an output folder that another run or job owns: refuse to start, adopt the folder and keep its files, or replace the files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins." enum:"refuse,adopt,replace" default:"refuse"`
 	AllowStateLoss    bool            `help:"Resume a changed job even if that drops state or input positions. By default, the job lists the losses and exits."`
 	AcceptNewMeanings bool            `help:"Resume a job even if this version of Sabot evaluates some of its expressions differently. By default, the job lists them and exits."`
-	Resnapshot        []string        `help:"Take a new snapshot of a Postgres source's table and correct the results, for example after a schema change or a lost replication slot. May be repeated." placeholder:"SOURCE"`
+	Resnapshot        []string        `help:"Take a new snapshot of a captured source's table and correct the results, for example after a schema change or a lost replication slot. May be repeated." placeholder:"SOURCE"`
 	UntilIdle         bool            `help:"Read the available input, publish all final results, then stop. Incomplete windows stay open for the next run."`
 	Drain             bool            `help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`
 	Checkpoint        time.Duration   `help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`

@@ -22,7 +22,7 @@ func (s Source) avroSchema(path string, in input) (*arrow.Schema, error) {
 	if declared, err := s.declared(); declared != nil || err != nil {
 		return declared, err
 	}
-	schema, err := s.Avro.Describe(io.NewSectionReader(in, 0, in.Size()))
+	schema, err := s.container().Describe(io.NewSectionReader(in, 0, in.Size()))
 	return schema, readError(path, err)
 }
 
@@ -39,7 +39,7 @@ func (s Source) openAvro(path string, in input, schema *arrow.Schema, env connec
 	if declared == nil {
 		topic.Described = env.Described
 	}
-	r, err := s.Avro.NewReader(io.NewSectionReader(in, 0, in.Size()), topic, schema, at, env.MaxRows)
+	r, err := s.container().NewReader(io.NewSectionReader(in, 0, in.Size()), topic, schema, at, env.MaxRows)
 	return &avroReader{r, path, in}, readError(path, err)
 }
 

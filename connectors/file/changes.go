@@ -17,6 +17,14 @@ func (s Source) changes() debezium.Options {
 	return debezium.Options{Format: formats.JSON{}, Key: s.Key, Encodings: s.Encodings}
 }
 
+// container returns the format of Avro files.
+func (s Source) container() formats.Container {
+	if c, ok := s.Avro.(debezium.Container); ok && s.Debezium {
+		return c.Changes(s.changes())
+	}
+	return s.Avro
+}
+
 // describeChanges is Describe for Debezium events.
 func (s Source) describeChanges(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	declared, err := s.declared()
@@ -32,6 +40,12 @@ func (s Source) describeChanges(ctx context.Context, env connectors.Env) (*arrow
 	plain := s
 	plain.Debezium, plain.Key, plain.Encodings, plain.Schema = false, nil, nil, connectors.ChangeSchema(nil, nil)
 	_, splits, err := plain.Describe(ctx, env)
+	if err == nil && declared == nil && env.Known == nil && len(splits) > 0 {
+		newest := withQuery(string(splits[len(splits)-1].ID), s.URL)
+		if f, _ := formatOf(newest, s.Format); f == Avro {
+			declared, err = s.schemaOf(ctx, newest, f)
+		}
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -58,6 +72,9 @@ func (s Source) sampleChanges(ctx context.Context, splits []connectors.Split) er
 		if format, err := formatOf(f.path, s.Format); err == nil { // a pipe has no extension
 			f.format = format
 		}
+		if f.format == Avro {
+			continue
+		}
 		err := s.checkChanges(f.path, f.format)
 		if err == nil {
 			err = s.inspectHeader(ctx, f, f)
@@ -81,8 +98,8 @@ func (s Source) sampleChanges(ctx context.Context, splits []connectors.Split) er
 
 // checkChanges refuses a file whose format cannot hold the source's events.
 func (s Source) checkChanges(path string, f Format) error {
-	if s.Debezium && !f.isJSON() {
-		return invalidf("%s has the format %s, but files of Debezium events must be JSON", path, f)
+	if s.Debezium && !f.isJSON() && f != Avro {
+		return invalidf("%s has the format %s, but files of Debezium events must be JSON or Avro", path, f)
 	}
 	return nil
 }

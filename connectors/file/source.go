@@ -44,7 +44,7 @@ type Source struct {
 	// line is read. It must exceed the writer's longest pause, and defaults to 20 seconds.
 	Settle time.Duration
 
-	// Debezium reads JSON change events, one file at a time. The job sees the table's current rows,
+	// Debezium reads change events, one file at a time. The job sees the table's current rows,
 	// whose columns Schema and Like then describe.
 	Debezium  bool
 	Key       []string          // with Debezium: the table's primary key

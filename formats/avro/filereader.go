@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/debezium"
 	"github.com/sabot-stream/sabot/formats/internal/schemas"
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -20,7 +21,12 @@ import (
 // zstandard and bzip2, and writes deflate.
 //
 //	file.Source{URL: "in/*.avro", Avro: avro.Files{}}
-type Files struct{}
+type Files struct {
+	changes *debezium.Options // nil unless the records are change events
+}
+
+// Changes implements debezium.Container.
+func (Files) Changes(o debezium.Options) formats.Container { return Files{&o} }
 
 // positionFormat holds the offset of a block, and the number of its records that have been read.
 const positionFormat = "block %d record %d"
@@ -29,28 +35,37 @@ const positionFormat = "block %d record %d"
 const maxEmptyRecords = 1 << 20
 
 // Describe implements formats.Container.
-func (Files) Describe(file *io.SectionReader) (*arrow.Schema, error) {
+func (f Files) Describe(file *io.SectionReader) (*arrow.Schema, error) {
 	c, err := openContainer(file)
 	if err != nil {
 		return nil, err
+	}
+	if f.changes != nil {
+		return connectSchemas{}.of(c.schema).Table()
 	}
 	return columnsOf(c.schema), nil
 }
 
 // NewReader implements formats.Container.
-func (Files) NewReader(file *io.SectionReader, t formats.Topic, columns *arrow.Schema, at connectors.Position,
+func (f Files) NewReader(file *io.SectionReader, t formats.Topic, columns *arrow.Schema, at connectors.Position,
 	maxRows int) (connectors.Reader, error) {
 	c, err := openContainer(file)
 	if err != nil {
 		return nil, err
 	}
-	if len(t.Known) > 0 && c.schema.kind == record && c.schema.field(t.Known[0], t.Known[1:]...) == nil {
+	if f.changes == nil && len(t.Known) > 0 && c.schema.kind == record && c.schema.field(t.Known[0], t.Known[1:]...) == nil {
 		return nil, damaged("it has none of the source's columns, such as %q", t.Known[0])
 	}
 	r := &fileReader{container: c, plans: schemas.Plans[*plan]{}, columns: columns, maxRows: maxRows}
-	r.plan, err = r.plans.Get(nil, func(int) (*plan, error) {
-		return rootPlan(c.schema, t, formats.Columns(columns), noDefaults)
-	})
+	if f.changes != nil {
+		o := *f.changes
+		o.Format = Format{parsed: c.schema}
+		r.changes, err = o.NewDecoder(context.Background(), t, formats.Columns(columns))
+	} else {
+		r.plan, err = r.plans.Get(nil, func(int) (*plan, error) {
+			return rootPlan(c.schema, t, formats.Columns(columns), noDefaults)
+		})
+	}
 	if err != nil {
 		return nil, damaged("%v; %s", err, formats.AsBad(err).Remedy)
 	}
@@ -68,6 +83,7 @@ type fileReader struct {
 	*container
 	plans   schemas.Plans[*plan] // counts the unknown fields of plan
 	plan    *plan
+	changes *debezium.Decoder // replaces plan if it is not nil
 	columns *arrow.Schema
 	maxRows int
 	build   *batch.Builder
@@ -91,7 +107,9 @@ func (r *fileReader) Read(ctx context.Context) (c connectors.Chunk, err error) {
 	}
 	r.rows, r.bad, r.badBytes = 0, nil, 0
 	for r.err == nil && r.rows+len(r.bad) < r.maxRows && r.build.StringBytes()+r.badBytes < batch.MaxBytes {
-		if r.index < r.size {
+		if r.index < r.size && r.changes != nil {
+			r.readChange(ctx)
+		} else if r.index < r.size {
 			r.readRecord()
 		} else if r.err = ctx.Err(); r.err == nil {
 			r.err = r.readBlock()
@@ -106,6 +124,9 @@ func (r *fileReader) Read(ctx context.Context) (c connectors.Chunk, err error) {
 		After:   connectors.Position(fmt.Sprintf(positionFormat, r.start, r.index)),
 		Unknown: r.plans.UnknownFields(),
 		Done:    (float64(r.start) + partial) / float64(r.file.Size()),
+	}
+	if r.changes != nil {
+		c.Unknown = r.changes.UnknownFields()
 	}
 	if r.rows > 0 {
 		columns := r.build.Build()
@@ -153,6 +174,19 @@ func (r *fileReader) readRecord() {
 		r.reject(r.data[:in.at], formats.AsBad(err))
 	}
 	r.data, r.index = r.data[in.at:], r.index+1
+	r.endBlock()
+}
+
+func (r *fileReader) readChange(ctx context.Context) {
+	in := input{m: r.data}
+	if in.skip(r.schema); in.err != nil {
+		r.rejectRest(r.data, in.err.Error())
+		return
+	}
+	if err := r.changes.Decode(ctx, r.build, r.data[:in.at]); err != nil {
+		r.reject(r.data[:in.at], formats.AsBad(err)) // without a registry, no error is transient
+	}
+	r.rows, r.data, r.index = r.build.Len(), r.data[in.at:], r.index+1
 	r.endBlock()
 }
 

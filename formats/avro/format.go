@@ -27,6 +27,8 @@ type Format struct {
 	// Schema is the JSON schema of messages without a header.
 	Schema     string
 	SchemaFile string // like Schema, but read from a file
+
+	parsed *schema // replaces Schema for the records of a container file
 }
 
 // Validate implements formats.Format.
@@ -76,6 +78,9 @@ func (f Format) latest(ctx context.Context, t formats.Topic) (*schema, int, erro
 }
 
 func (f Format) configured() (*schema, error) {
+	if f.parsed != nil {
+		return f.parsed, nil
+	}
 	text := f.Schema
 	if f.SchemaFile != "" {
 		b, err := os.ReadFile(f.SchemaFile)

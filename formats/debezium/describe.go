@@ -103,7 +103,9 @@ func (o Options) Describe(ctx context.Context, env connectors.Env, t formats.Top
 	case o.isJSON():
 		fields, encodings, err = o.infer(ctx, env, t, fields, sampler)
 	case len(fields) == 0:
-		fields, err = o.registered(ctx, formats.Topic{Name: t.Name})
+		if t.Columns, err = o.registered(ctx, formats.Topic{Name: t.Name}); err == nil {
+			fields = t.Columns.Fields()
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -120,23 +122,15 @@ func (o Options) Describe(ctx context.Context, env connectors.Env, t formats.Top
 }
 
 // registered returns the columns from the format's own schema.
-func (o Options) registered(ctx context.Context, t formats.Topic) ([]arrow.Field, error) {
+func (o Options) registered(ctx context.Context, t formats.Topic) (*arrow.Schema, error) {
 	if o.Upserts {
-		schema, err := o.Format.Describe(ctx, t)
-		if err != nil {
-			return nil, err
-		}
-		return schema.Fields(), nil
+		return o.Format.Describe(ctx, t)
 	}
 	schema, err := o.Format.(BinaryFormat).ConnectSchema(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	if schema.child("after") == nil || schema.child("op") == nil {
-		return nil, base.WithKind(base.Invalid, fmt.Errorf("the schema of %s lacks the fields op and after of a "+
-			"Debezium event: if the events have been flattened, use compacted instead of debezium", t.Name))
-	}
-	return schema.child("after").columns(), nil
+	return schema.Table()
 }
 
 func (o Options) checkColumns(fields []arrow.Field) error {

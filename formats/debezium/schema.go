@@ -2,6 +2,7 @@ package debezium
 
 import (
 	"context"
+	"errors"
 	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -9,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Schema is a Kafka Connect schema, with the field names of its JSON form. It must have no cycles.
@@ -35,6 +37,12 @@ type BinaryFormat interface {
 	// NewTranscoder returns a transcoder for one goroutine, or nil if the format has no schema for
 	// the topic's keys.
 	NewTranscoder(formats.Topic) Transcoder
+}
+
+// Container is a file format that can carry change events.
+type Container interface {
+	// Changes returns a format that describes the table's columns, and reads changes like a Decoder.
+	Changes(Options) formats.Container
 }
 
 // Transcoder converts a message to JSON, which is valid until its next call. Errors are as for
@@ -113,6 +121,16 @@ func (s *Schema) child(name string) *Schema {
 		}
 	}
 	return s.byName[name]
+}
+
+// Table returns the columns of the rows in a change event, or an error of kind Invalid if s
+// describes anything else.
+func (s *Schema) Table() (*arrow.Schema, error) {
+	if s.child("after") == nil || s.child("op") == nil {
+		return nil, base.WithKind(base.Invalid, errors.New("the schema lacks the fields op and after of a Debezium "+
+			"event: if the events have been flattened, read their topic with compacted instead of debezium"))
+	}
+	return arrow.NewSchema(s.child("after").columns(), nil), nil
 }
 
 // columns returns the distinct fields of a struct.
