@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/kafka"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -18,8 +19,9 @@ import (
 // tableHistory is a model of a table and of the events that Debezium writes for it.
 type tableHistory struct {
 	*rand.Rand
-	rows map[int]int // v by id
-	log  []kgo.Record
+	scale int         // multiplies the number of keys and changes
+	rows  map[int]int // v by id
+	log   []kgo.Record
 }
 
 func (h *tableHistory) emit(id int, format string, args ...any) {
@@ -31,15 +33,13 @@ func (h *tableHistory) emit(id int, format string, args ...any) {
 }
 
 func (h *tableHistory) change() {
-	switch id, choice := h.IntN(60), h.IntN(100); {
-	case choice == 0:
+	switch id, choice := h.IntN(60*h.scale), h.IntN(100); {
+	case choice == 0 && h.IntN(h.scale) == 0:
 		clear(h.rows)
 		h.emit(id, `"op":"t"`)
 	case choice < 10 && len(h.log) > 0: // a redelivered range
 		from := h.IntN(len(h.log))
-		for _, r := range h.log[from:min(from+1+h.IntN(20), len(h.log))] {
-			h.log = append(h.log, r)
-		}
+		h.log = append(h.log, h.log[from:min(from+1+h.IntN(20), len(h.log))]...)
 	case choice < 30:
 		delete(h.rows, id)
 		h.emit(id, `"op":"d"`)
@@ -53,18 +53,29 @@ func (h *tableHistory) change() {
 // A chain of jobs copies a table through both kinds of topic that the sink writes, and counts its rows.
 func TestReadsChanges(t *testing.T) {
 	t.Parallel()
+	readChanges(t, 1, 0)
+}
+
+// Truncations take several steps, during which other partitions proceed and rows are evicted.
+func TestReadsManyChanges(t *testing.T) {
+	tier.Full(t)
+	t.Setenv("GOMEMLIMIT", "off") // the limit is for the state alone
+	readChanges(t, 200, 4<<20)
+}
+
+func readChanges(t *testing.T, scale int, memory int64) {
 	brokers := cluster(t, 3).ListenAddrs()
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	h, store := &tableHistory{Rand: rand.New(rand.NewPCG(1, 2)), rows: map[int]int{}}, mem.New()
+	h, store := &tableHistory{Rand: rand.New(rand.NewPCG(1, 2)), scale: scale, rows: map[int]int{}}, mem.New()
 	topics := []string{"orders", "events", "rows", "counts"}
 	for round := range 3 {
 		var batch []*kgo.Record
 		sent := len(h.log)
-		for len(h.log) < sent+400 || len(h.rows) < 10 {
+		for len(h.log) < sent+400*scale || len(h.rows) < 10 {
 			h.change()
 		}
 		for _, r := range h.log[sent:] {
@@ -81,7 +92,8 @@ func TestReadsChanges(t *testing.T) {
 			}
 			rows.Sink("out", &kafka.Sink{Brokers: brokers, Topic: topics[i+1], Key: key, Debezium: i == 0, Compacted: true,
 				Create: &kafka.NewTopic{Partitions: 2}})
-			opt := run.Options{Store: store, UntilIdle: true, Lanes: 3 - round, Checkpoint: 20 * time.Millisecond}
+			opt := run.Options{Store: store, UntilIdle: true, Lanes: 3 - round, Memory: memory,
+				Checkpoint: 20 * time.Millisecond}
 			if _, err := run.Run(t.Context(), job, opt); err != nil {
 				t.Fatal(err)
 			}

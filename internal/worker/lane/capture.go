@@ -162,7 +162,9 @@ func (l *sourceLane) consumeChanges(s *activeSplit, chunk connectors.Chunk) erro
 			}
 		}
 		s.in.truncations, s.truncations = truncations, truncations
+		read := chunk.Rows.NumRows()
 		chunk.Rows, row, continued = withoutTruncation(chunk.Rows, row, isNew), -1, false
+		s.rows += read - chunk.Rows.NumRows() // or the count would depend on chunk boundaries
 	}
 	return l.consume(s, chunk)
 }
