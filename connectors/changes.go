@@ -47,7 +47,7 @@ const (
 	// FromSnapshot marks a row that was read from the table rather than from the log.
 	FromSnapshot ChangeFlags = 1 << iota
 	// Redundant marks a delete without a position that normally repeats the preceding delete. It is
-	// ignored for keys that have had a delete with a position.
+	// ignored for keys that may have had a delete with a position.
 	Redundant
 	// WasDeleted marks the stored version of such a key. Only the engine sets it.
 	WasDeleted

@@ -22,7 +22,8 @@ func scanTopic(ctx context.Context, client *kgo.Client, topic string, yield func
 		return err
 	}
 	for number, end := range ends {
-		if _, err := scanPartition(ctx, client, t, number, starts[number].Offset, end.Offset, math.MaxInt, yield); err != nil {
+		_, err := scanPartition(ctx, client, t, number, starts[number].Offset, end.Offset, math.MaxInt, yield)
+		if err != nil {
 			return err
 		}
 	}

@@ -28,7 +28,9 @@ func decode(t *testing.T, o debezium.Options, declared string, messages ...strin
 	t.Helper()
 	topic := formats.Topic{Name: "stock"}
 	if declared != "" {
-		topic.Columns = arrow.NewSchema([]arrow.Field{{Name: "id", Type: types.Int64}, {Name: "v", Type: types.Named(declared)}}, nil)
+		topic.Columns = arrow.NewSchema([]arrow.Field{
+			{Name: "id", Type: types.Int64}, {Name: "v", Type: types.Named(declared)},
+		}, nil)
 	}
 	each := func(observe func(debezium.Record)) error {
 		for _, m := range messages {

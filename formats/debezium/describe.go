@@ -68,7 +68,8 @@ func (o Options) validate(env connectors.Env) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Encodings)) {
 		if e := o.Encodings[name]; units[e] == 0 && e != asBase64 && e != asString {
-			errs = append(errs, fmt.Errorf("column %q has the unknown encoding %q: use s, ms, us, ns, base64 or string", name, e))
+			errs = append(errs,
+				fmt.Errorf("column %q has the unknown encoding %q: use s, ms, us, ns, base64 or string", name, e))
 		}
 	}
 	return base.WithKind(base.Invalid, errors.Join(errs...))
@@ -110,7 +111,8 @@ func (o Options) Describe(ctx context.Context, env connectors.Env, t formats.Top
 	if err != nil {
 		return nil, err
 	}
-	fields = append(slices.DeleteFunc(fields, func(f arrow.Field) bool { return indexOf(metadata, f.Name) >= 0 }), metadata...)
+	fields = slices.DeleteFunc(fields, func(f arrow.Field) bool { return indexOf(metadata, f.Name) >= 0 })
+	fields = append(fields, metadata...)
 	if err := o.checkColumns(fields); err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}

@@ -138,7 +138,8 @@ func (s *sample) observeRow(into *infer.Sample, row []byte, schema *Schema) {
 		if field != nil {
 			s.widen(name, field.columnType())
 		}
-		if scale, _, ok := variableDecimal(value); ok && (field == nil && !s.Upserts || types.IsNumeric(field.columnType())) {
+		scale, _, ok := variableDecimal(value)
+		if ok && (field == nil && !s.Upserts || types.IsNumeric(field.columnType())) {
 			s.widen(name, decimalType(decimal.MaxDigits, max(scale, variableScale)))
 		}
 		if i := indexOf(s.declared, name); i >= 0 && (field == nil || field.Name == "") {

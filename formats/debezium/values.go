@@ -43,11 +43,11 @@ func (c converter) append(dst, v []byte, t arrow.DataType, s *Schema) ([]byte, e
 	if s != nil && (types.IsJSON(t) || types.IsString(t) && s.Name != jsonName) && s.Type != "string" {
 		t = s.columnType() // show the logical value
 	}
-	switch {
+	switch embedded := s == nil && c.embedded || s != nil && s.Type == "string"; {
 	case v[0] == 'n' || types.IsString(t):
 	case types.IsNumeric(t):
 		return c.appendNumber(dst, v, t, s)
-	case v[0] == '"' && (types.IsNested(t) || types.IsJSON(t) && (s == nil && c.embedded || s != nil && s.Type == "string")):
+	case v[0] == '"' && (types.IsNested(t) || types.IsJSON(t) && embedded):
 		if document, ok := jsontext.Valid(jsontext.Unquote(v)); ok {
 			v = document
 		}

@@ -38,9 +38,14 @@ func (s *versions) admit(slot uint32, op string, encoded []byte) bool {
 	var v connectors.ChangeVersion
 	v, s.omitted = connectors.ParseChangeVersion(encoded)
 	last := s.stored(slot)
-	if v.Precedes(last) || s.truncated.Follow(v) ||
-		v.Flags&connectors.Redundant != 0 && last.Flags&connectors.WasDeleted != 0 {
+	// A truncation forgets which keys were deleted, so any of them may have been.
+	wasDeleted := last.Flags&connectors.WasDeleted != 0 || len(s.truncated) > 0
+	if s.truncated.Follow(v) || v.Flags&connectors.Redundant != 0 && wasDeleted {
 		return false
+	}
+	stale := v.Precedes(last)
+	if stale {
+		v = last // a stale delete still marks the key, because its tombstone follows
 	}
 	if op == connectors.OpDelete {
 		if !v.HasPosition() {
@@ -53,7 +58,7 @@ func (s *versions) admit(slot uint32, op string, encoded []byte) bool {
 		s.scratch = v.Append(s.scratch[:0])
 		s.keys.Cols[normalizedVersion].Strings[slot] = string(s.scratch)
 	}
-	return true
+	return !stale
 }
 
 // omits reports whether the admitted change omits the unchanged value of a column.
