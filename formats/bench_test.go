@@ -10,7 +10,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/valyala/fastjson"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
@@ -123,21 +122,6 @@ func BenchmarkDecodeJSON(b *testing.B) {
 		benchRowsOf(b, bidSchema, func(to *batch.Builder, i int) error {
 			appendBid(to, &rows[i])
 			return nil
-		})
-	})
-	b.Run("fastjson", func(b *testing.B) {
-		var p fastjson.Parser
-		fields := bidSchema.Fields()
-		benchRowsOf(b, bidSchema, func(to *batch.Builder, i int) error {
-			v, err := p.ParseBytes(messages[i])
-			for k, f := range fields {
-				if f.Type.ID() == arrow.INT64 {
-					to.AppendInt(k, v.GetInt64(f.Name))
-				} else {
-					to.AppendBytes(k, v.GetStringBytes(f.Name))
-				}
-			}
-			return err
 		})
 	})
 	b.Run("encoding-json", func(b *testing.B) {

@@ -147,6 +147,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	case "":
 		return nil, nil, errors.New("an expression is empty")
 	case plan.OpCall:
+		fixStringTypes(e, args, argTypes)
 		return call(e.Func, args, argTypes)
 	}
 	// Plans may come from outside the parser, so check the arity before indexing the operands.

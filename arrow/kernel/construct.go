@@ -1,12 +1,15 @@
 package kernel
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
@@ -163,31 +166,62 @@ var errLongSeries = fmt.Errorf("the series has more than %d elements: use a larg
 	maxSeries)
 
 // seriesOf compiles generate_series(first, last, step) to a list.
-func seriesOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+func seriesOf(args []node, argTypes []arrow.DataType) (_ node, t arrow.DataType, err error) {
 	if len(args) == 2 {
-		args = append(args, &constInt{1})
+		args, argTypes = append(args, &constInt{1}), append(argTypes, types.Int64)
 	}
-	return series(args, func(r *rowCall, x int64) (int64, bool) {
-		step := r.args[2].Ints[r.i]
-		return x + step, x+step > x == (step > 0)
-	}), types.ListOf(types.Int64), checkArgs(argTypes, anInt)
+	step := arrow.DataType(types.Interval)
+	if slices.ContainsFunc(argTypes, isInstant) || types.IsInterval(argTypes[2]) {
+		t = types.TimestampTZ
+		if k := slices.IndexFunc(argTypes, func(t arrow.DataType) bool { return t.ID() == arrow.TIMESTAMP }); k >= 0 {
+			t = argTypes[k]
+		}
+		if slices.ContainsFunc(argTypes, types.IsNumeric) {
+			return nil, nil, errors.New("a series of times takes two times and an interval, such as interval '1 day'")
+		}
+		for k, u := range []arrow.DataType{t, t, step} {
+			if args[k], err = coerce(args[k], argTypes[k], u); err != nil {
+				return nil, nil, err
+			}
+		}
+		return series(args, t, step), types.ListOf(t), nil
+	}
+	exact := kind{"an integer or a decimal", func(t arrow.DataType) bool { return isInt(t) || isDecimal(t) }}
+	all := append(args, &allNull{}) // widens narrow integers
+	t, err = unifyValues(all, append(argTypes, types.Int64))
+	if err = cmp.Or(checkArgs(argTypes, exact), err); err != nil {
+		return nil, nil, err
+	}
+	return series(all[:3], t, t), types.ListOf(t), nil
 }
 
-// series lists the values from args[0] to args[1]. next returns the successor of x, or false if
-// that overflows.
-func series(args []node, next func(r *rowCall, x int64) (int64, bool)) node {
+// series lists the values of type t from args[0] to args[1], in steps of args[2].
+func series(args []node, t, stepType arrow.DataType) node {
+	compare := func(a, b types.Value) int { return cmp.Or(cmp.Compare(a.Int, b.Int), a.Decimal.Cmp(b.Decimal)) }
 	return bytesFunc(func(r *rowCall) error {
-		x, last := r.args[0].Ints[r.i], r.args[1].Ints[r.i]
-		direction, _ := next(r, 0)
+		x, last, step := r.value(0, t), r.value(1, t), r.value(2, stepType)
+		direction := compare(step, types.Value{})
+		if step.Bytes != "" {
+			days, micros := types.IntervalOf(step.Bytes).Span()
+			direction = cmp.Compare(cmp.Or(days, micros), 0)
+		}
 		if direction == 0 {
 			return errors.New("the step of a series is zero")
 		}
-		for n, ok := 0, true; ok && (x == last || x < last == (direction > 0)); x, ok = next(r, x) {
-			if n++; n > maxSeries {
+		// A sum that overflows is beyond the last value, so it ends the series.
+		for n, ok := 0, true; ok && compare(x, last) != direction; n++ {
+			if n == maxSeries {
 				r.dst = r.dst[:0]
 				return errLongSeries
 			}
-			r.dst = types.AppendElement(r.dst, types.Int64, types.Value{Int: x})
+			switch r.dst = types.AppendElement(r.dst, t, x); {
+			case step.Bytes != "":
+				x.Int, ok = calendar.UTC.Add(x.Int, types.IntervalOf(step.Bytes))
+			case step.Int != 0:
+				x.Int, ok = x.Int+step.Int, cmp.Compare(x.Int+step.Int, x.Int) == direction
+			default:
+				x.Decimal, ok = decimal.Add(x.Decimal, step.Decimal)
+			}
 		}
 		return nil
 	}, args...)

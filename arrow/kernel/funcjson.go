@@ -1,7 +1,9 @@
 package kernel
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -140,6 +142,15 @@ func presentMembers(doc node, t arrow.DataType) node {
 
 // jsonHasOf compiles the operator ?.
 func jsonHasOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if t := argTypes[0]; isMap(t) && types.Children(t)[0].ID() == arrow.STRING {
+		keys, _, _ := mapChildOf(0)([]node{args[0]}, argTypes)
+		return withElement(1, arrayContainsOf)([]node{keys, args[1]}, []arrow.DataType{stringList, argTypes[1]})
+	}
+	if c, ok := args[1].(*constString); ok && isStruct(argTypes[0]) {
+		member := jsonAt(args[0], argTypes[0], []jsonb.Step{jsonb.Member(c.v)}, jsonb.AppendCompact)
+		present := &not{&isNullNode{member}}
+		return &ifElse{nestedIsNull(args[0], argTypes[0]), &allNull{}, present, types.Bool}, types.Boolean, nil
+	}
 	doc, err := document(args[0], argTypes[0])
 	has := func(r *rowCall) bool { return jsonb.Has(r.bytes(0), r.str(1)) }
 	return boolFunc(has, presentMembers(doc, argTypes[0]), args[1]), types.Boolean,
@@ -307,7 +318,39 @@ func jsonEach(t arrow.DataType, addValue func(r *rowCall, name, value []byte)) f
 }
 
 func toJSONOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	return toJSON(args[0], argTypes[0]), types.JSON, nil
+	return toJSON(spellLeaves(args[0], argTypes[0])), types.JSON, nil
+}
+
+// spellLeaves replaces timestamps and binary values, at any depth, with the strings that
+// PostgreSQL's to_jsonb gives them. These differ from the forms that sinks write.
+func spellLeaves(n node, t arrow.DataType) (node, arrow.DataType) {
+	switch {
+	case t.ID() == arrow.BINARY:
+		return bytesFunc(func(r *rowCall) error {
+			r.dst = hex.AppendEncode(append(r.dst, `\x`...), r.bytes(0))
+			return nil
+		}, n), types.String
+	case t.ID() == arrow.TIMESTAMP:
+		zoned := t != types.TimestampUnzoned && !types.IsLocalTimestamp(t)
+		return bytesFunc(func(r *rowCall) error {
+			spelled, finite := bytes.CutSuffix(types.AppendTime(r.dst, r.args[0].Ints[r.i]), []byte("Z"))
+			if r.dst = spelled; finite && zoned {
+				r.dst = append(r.dst, "+00:00"...)
+			}
+			return nil
+		}, n), types.String
+	case !types.IsNested(t):
+		return n, t
+	}
+	children := types.Children(t)
+	casts := make([]node, len(children))
+	for k := range children {
+		casts[k], children[k] = spellLeaves(&column{k}, children[k])
+	}
+	if u := types.WithChildren(t, children); !arrow.TypeEqual(t, u) {
+		return mapChildren(n, t, u, casts), u
+	}
+	return n, t
 }
 
 // jsonBuildOf compiles jsonb_build_object or jsonb_build_array, given the brackets.
@@ -318,7 +361,7 @@ func jsonBuildOf(brackets string) binder {
 			return nil, nil, errOddArguments
 		}
 		for k, t := range argTypes {
-			args[k] = &coalesce{[]node{toJSON(args[k], t), &constString{"null"}}, types.Bytes}
+			args[k] = &coalesce{[]node{toJSON(spellLeaves(args[k], t)), &constString{"null"}}, types.Bytes}
 		}
 		return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
 			dst = append(dst, brackets[0])

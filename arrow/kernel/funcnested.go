@@ -106,6 +106,21 @@ func quantifierOf(all bool) binder {
 	}
 }
 
+func isArrayLiteral(n node) bool {
+	c, ok := n.(*constString)
+	return ok && strings.HasPrefix(strings.TrimSpace(c.v), "{")
+}
+
+// fixStringTypes keeps a constant such as 'a'::text from taking the type of the other operand of ||.
+func fixStringTypes(e plan.Expr, args []node, argTypes []arrow.DataType) {
+	for k, n := range args {
+		if c, ok := n.(*constString); ok && e.Func == "||" && e.Args[k].Op != plan.OpLit &&
+			slices.ContainsFunc(argTypes, isComposite) {
+			args[k] = &constEncoded{*c}
+		}
+	}
+}
+
 // containmentOf compiles @> or <@, given the index of the operand that contains the other. Two
 // arrays are compared by their elements, and anything else as JSON.
 func containmentOf(outer int) binder {
@@ -114,10 +129,7 @@ func containmentOf(outer int) binder {
 			slices.Reverse(args)
 			slices.Reverse(argTypes)
 		}
-		isArray := func(k int) bool {
-			c, literal := args[k].(*constString)
-			return isList(argTypes[k]) || literal && strings.HasPrefix(strings.TrimSpace(c.v), "{")
-		}
+		isArray := func(k int) bool { return isList(argTypes[k]) || isArrayLiteral(args[k]) }
 		if slices.ContainsFunc(argTypes, isList) && isArray(0) && isArray(1) {
 			return overlapOf(true)(args, argTypes)
 		}
@@ -126,14 +138,16 @@ func containmentOf(outer int) binder {
 }
 
 // concatCompositeOf compiles || with a composite operand. As in PostgreSQL, a string literal or
-// null takes the type of the other operand.
+// null takes the type of the other operand. A literal that is not in braces is an array's element.
 func concatCompositeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	a, b := argTypes[0], argTypes[1]
-	if _, literal := args[0].(*constString); literal || isNull(a) {
-		a = b
-	} else if _, literal := args[1].(*constString); literal || isNull(b) {
-		b = a
+	typeOf := func(k int) arrow.DataType {
+		_, literal := args[k].(*constString)
+		if other := argTypes[1-k]; isNull(argTypes[k]) || literal && (!isList(other) || isArrayLiteral(args[k])) {
+			return other
+		}
+		return argTypes[k]
 	}
+	a, b := typeOf(0), typeOf(1)
 	switch {
 	case isList(a) && (!isList(b) || isList(elementType(a)) && types.Depth(a) > types.Depth(b)):
 		return withElement(1, arrayCatOf)(args, argTypes)

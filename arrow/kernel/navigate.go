@@ -11,7 +11,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/jsonb"
-	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -210,7 +209,7 @@ func navigate(n node, t arrow.DataType, path []jsonb.Step) (node, arrow.DataType
 		case isMap(t) && s.Objects && children[0].ID() == arrow.STRING:
 			n, _ = mapValue(n, t, &constString{s.Name}, types.String) // strings always compare
 			t = children[1]
-		case isList(t) && s.Arrays, isMap(t):
+		case !isStruct(t) && s.Arrays, isMap(t):
 			return n, t, path
 		default:
 			return &allNull{}, types.JSON, nil
@@ -226,17 +225,33 @@ func jsonAt(n node, t arrow.DataType, path []jsonb.Step, format jsonFormat) node
 	case types.IsString(t) && format != nil:
 		// Scanning the string in place is faster than canonicalizing it, and keeps its spelling.
 		return bytesFunc(func(r *rowCall) error {
-			m, ok := jsontext.Valid(r.bytes(0))
+			m, ok := jsonb.Extract(r.bytes(0), path)
 			if !ok {
 				return invalidJSON(r.str(0))
 			}
-			return r.setJSON(jsonb.Get(m, path...), format)
+			return r.setJSON(m, format)
 		}, n)
 	case types.IsString(t):
 		n, t = asJSON(n, t), types.JSON
 	}
-	if n, t, path = navigate(n, t, path); format != nil && len(path) == 0 && !types.IsJSON(t) {
+	// A chain of -> on a nested value converts only its last part to JSON.
+	converted, chained := uncached(n).(*jsonOfValue)
+	if chained = chained && types.IsJSON(t); chained {
+		n, t = converted.value, converted.typ
+	}
+	switch n, t, path = navigate(n, t, path); {
+	case len(path) > 0 || types.IsJSON(t):
+	case format == nil:
+		return &jsonOfValue{toJSON(n, t), n, t}
+	case !chained || t.ID() == arrow.STRING:
 		return textForm(n, t)
 	}
 	return bytesFunc(func(r *rowCall) error { return r.setJSON(jsonb.Get(r.bytes(0), path...), format) }, toJSON(n, t))
+}
+
+// jsonOfValue is a conversion to json that remembers its operand.
+type jsonOfValue struct {
+	node
+	value node
+	typ   arrow.DataType
 }

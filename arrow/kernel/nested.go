@@ -205,7 +205,7 @@ func (o *rowwise) eval(f *frame) *result {
 			r.dst = make([]byte, 0, 64*min(f.n, 256))
 		}
 		err := errNull
-		if (nulls == nil || !nulls[r.i]) && f.needs(r.i) {
+		if (nulls == nil || !nulls[r.i]) && f.needs(r.i) && f.failed[int32(r.i)] == "" {
 			err = o.of(r)
 		}
 		switch r.out.Nulls[r.i] = err != nil; {
@@ -231,7 +231,7 @@ func boolFunc(of func(r *rowCall) bool, args ...node) node {
 	}}
 }
 
-// constEncoded is a constant of a composite type. Unlike a string literal, its type is fixed.
+// constEncoded is a constant of the layout Bytes. Unlike a string literal, its type is fixed.
 type constEncoded struct{ constString }
 
 // isLiteral reports whether n is a constant whose value the compiler can inspect.

@@ -71,9 +71,15 @@ func castChildren(n node, t, u arrow.DataType) (node, error) {
 			return nil, err
 		}
 	}
-	if isMap(t) && !arrow.TypeEqual(from[0], to[0]) {
-		// Keys may collide after the cast. Encoding sorts them, which makes the winner deterministic.
-		n, casts[0] = nodeFunc(n.eval), requireKeys(casts[0])
+	return mapChildren(n, t, u, casts), nil
+}
+
+// mapChildren builds a value of type u whose children are casts of the child columns of n.
+func mapChildren(n node, t, u arrow.DataType, casts []node) node {
+	to := types.Children(u)
+	if isMap(t) {
+		// Keys may collide after the cast. Encoding sorts them, so the winner is deterministic.
+		n, casts[0] = nodeFunc(n.eval), requireKeys(verbatim(casts[0], to[0]))
 	}
 	return &columnar{array: func(f *frame) arrow.Array {
 		in, out := f.unpack(n, t), make([]arrow.Array, len(to))
@@ -84,7 +90,7 @@ func castChildren(n node, t, u arrow.DataType) (node, error) {
 			}
 		})
 		return vector.Nest(u, f.n, in.nulls, slices.Clone(in.offsets), out)
-	}}, nil
+	}}
 }
 
 // requireKeys fails the rows in which a map key is null. Arrow forbids null keys even in these rows.

@@ -65,7 +65,9 @@ func withoutNullTypes(t arrow.DataType) arrow.DataType {
 // commonType returns the type to which values of both a and b convert implicitly.
 func commonType(a, b arrow.DataType) (_ arrow.DataType, err error) {
 	switch {
-	case isNull(b), arrow.TypeEqual(a, b), types.IsJSON(a) && types.IsNested(b):
+	case arrow.TypeEqual(a, b):
+		return types.MergeVariants(a, b), nil
+	case isNull(b), types.IsJSON(a) && types.IsNested(b):
 		return a, nil
 	case isNull(a), types.IsJSON(b) && types.IsNested(a):
 		return b, nil

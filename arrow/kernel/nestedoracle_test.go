@@ -180,7 +180,7 @@ func TestNestedMatchesRecording(t *testing.T) {
 
 func TestNestedMatchesPostgres(t *testing.T) {
 	db := servertest.StartPostgres(t).Database(t)
-	db.Exec("set jit = off", "create function list(j jsonb) returns text[] strict "+
+	db.Exec("set jit = off", "set timezone = utc", "create function list(j jsonb) returns text[] strict "+
 		"return array(select jsonb_array_elements_text(j))")
 	var recording []byte
 	for id, c := range evalNestedCases(t) {
