@@ -166,10 +166,7 @@ func Cast(v any, to arrow.DataType) Expr {
 	if to == nil {
 		return Expr{Op: OpCast, Args: []Expr{operand(v)}} // without a type, which binding reports
 	}
-	if to == types.TimestampTZ { // its Arrow name does not tell it from timestamp
-		return Expr{Op: OpCast, Args: []Expr{operand(v)}, Type: "timestamptz"}
-	}
-	return Expr{Op: OpCast, Args: []Expr{operand(v)}, Type: types.ArrowName(to)}
+	return Expr{Op: OpCast, Args: []Expr{operand(v)}, Type: types.CastName(to)}
 }
 
 // TruncateTime rounds a time down to a multiple of d since 1970-01-01 UTC.

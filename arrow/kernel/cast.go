@@ -128,6 +128,12 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 		return nil, nil, fmt.Errorf("cannot cast to %q", to)
 	}
 	if isComposite(t) || isComposite(u) {
+		u = types.MapLeaves(u, func(leaf arrow.DataType) arrow.DataType {
+			if leaf == types.Timestamp { // as in castTemporal
+				return types.TimestampUnzoned
+			}
+			return leaf
+		})
 		n, err := convert(n, t, u)
 		return n, u, err
 	}

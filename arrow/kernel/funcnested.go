@@ -116,7 +116,7 @@ func fixStringTypes(e plan.Expr, args []node, argTypes []arrow.DataType) {
 	for k, n := range args {
 		if c, ok := n.(*constString); ok && e.Func == "||" && e.Args[k].Op != plan.OpLit &&
 			slices.ContainsFunc(argTypes, isComposite) {
-			args[k] = &constEncoded{*c}
+			args[k] = &typedConstant{c}
 		}
 	}
 }

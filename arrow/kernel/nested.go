@@ -231,13 +231,13 @@ func boolFunc(of func(r *rowCall) bool, args ...node) node {
 	}}
 }
 
-// constEncoded is a constant of the layout Bytes. Unlike a string literal, its type is fixed.
+// constEncoded is a constant of a composite type. Unlike a string literal, its type is fixed.
 type constEncoded struct{ constString }
 
 // isLiteral reports whether n is a constant whose value the compiler can inspect.
 func isLiteral(n node) bool {
 	switch n.(type) {
-	case *constString, *constInt, *constFloat, *constDecimal, *constBool, *constEncoded, *allNull:
+	case *constString, *constInt, *constFloat, *constDecimal, *constBool, *constInterval, *constEncoded, *allNull:
 		return true
 	}
 	return false

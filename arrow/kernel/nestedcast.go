@@ -22,7 +22,7 @@ func convert(n node, t, u arrow.DataType) (node, error) {
 	case isComposite(t) || isComposite(u):
 		return castComposite(n, t, u)
 	}
-	n, _, err := castOf(n, t, types.ArrowName(u))
+	n, _, err := castOf(n, t, types.CastName(u))
 	return n, err
 }
 

@@ -3,6 +3,7 @@ package types
 import (
 	"encoding/json"
 	"math"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -26,6 +27,9 @@ func AppendJSON(dst []byte, t arrow.DataType, v Value) []byte {
 		d := Describe(t)
 		if IsJSON(t) || d.Layout == Bool || d.Numeric && !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0) {
 			return d.format(dst, t, v)
+		}
+		if math.IsInf(v.Float, 0) { // as in canonical JSON
+			return jsontext.AppendJSONString(dst, strings.TrimPrefix(Format(t, v), "+")+"inity")
 		}
 		return jsontext.AppendJSONString(dst, Format(t, v))
 	}

@@ -13,7 +13,26 @@ import (
 )
 
 // Name returns the name of t in job files and messages, such as "string" for Arrow's utf8.
-func Name(t arrow.DataType) string {
+func Name(t arrow.DataType) string { return nameWith(t, Name) }
+
+// CastName is like ArrowName, but keeps TimestampTZ apart from the other variants, at any depth.
+func CastName(t arrow.DataType) string {
+	switch {
+	case t == TimestampTZ:
+		return "timestamptz"
+	case IsNested(t):
+		return nameWith(t, func(c arrow.DataType) string {
+			if c == TimestampTZ || IsNested(c) {
+				return CastName(c)
+			}
+			return Name(c)
+		})
+	}
+	return ArrowName(t)
+}
+
+// nameWith implements Name, given the function that names the children of a nested type.
+func nameWith(t arrow.DataType, child func(arrow.DataType) string) string {
 	switch t := t.(type) {
 	case *arrow.StructType:
 		fields := make([]string, t.NumFields())
@@ -21,13 +40,13 @@ func Name(t arrow.DataType) string {
 			if !plainName.MatchString(f.Name) {
 				f.Name = `"` + strings.ReplaceAll(f.Name, `"`, `""`) + `"`
 			}
-			fields[i] = f.Name + " " + Name(f.Type)
+			fields[i] = f.Name + " " + child(f.Type)
 		}
 		return "struct(" + strings.Join(fields, ", ") + ")"
 	case *arrow.MapType:
-		return "map(" + Name(t.KeyType()) + ", " + Name(t.ItemType()) + ")"
+		return "map(" + child(t.KeyType()) + ", " + child(t.ItemType()) + ")"
 	case *arrow.ListType:
-		return Name(t.Elem()) + "[]"
+		return child(t.Elem()) + "[]"
 	}
 	if d := Describe(t); d.Name != "" && d.instantiate == nil && t.ID() != arrow.DICTIONARY {
 		return d.Name
