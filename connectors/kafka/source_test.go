@@ -409,3 +409,28 @@ func TestBinaryKeysAndPrunedCSV(t *testing.T) {
 	})
 	nestedtest.Equal(t, nestedtest.Lines(c.Rows), []string{`{"shop":"a","_key":3544952156018063160}`})
 }
+
+func TestCSVWithUnreadColumns(t *testing.T) {
+	c := cluster(t, 1)
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.DefaultProduceTopic("orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := client.ProduceSync(t.Context(), kgo.StringRecord("7,north")).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	s := kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Schema: orders, Format: formats.CSV{}}
+	_, splits, err := s.Describe(t.Context(), env)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := s.Open(t.Context(), env, numbers, splits[0], "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if got, _ := ids(t, r, 1); got[0] != 7 {
+		t.Errorf("got %v, want 7", got)
+	}
+}
