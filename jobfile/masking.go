@@ -23,6 +23,7 @@ var (
 	sqlQuoted  = regexp.MustCompile("^(?:'[^'\n]*'|\"[^\"\n]*\"|`[^`\n]*`)")
 	// continuation matches an operator after a quoted name or string, where YAML allows nothing.
 	continuation = regexp.MustCompile(`^(?i:::| *[=<>!|]| +[-+*/%^~&@?]| +(and|or|is|not|in|i?like|similar|between|at|asc|desc)\b)`)
+	angleType    = regexp.MustCompile(`^(?i:struct|map|list|array)<[\w ,:<>()[\]"]*>`)
 	nextKey      = regexp.MustCompile(`^[,\n]\s*[\w-]+:\s`)
 	spacedComma  = regexp.MustCompile(` *` + string(rune(argumentComma)) + ` *`)
 )
@@ -52,6 +53,9 @@ func maskExpressions(content string) string {
 		case c == '(', c == '[' && inScalar, c == '`', (c == '\'' || c == '"') && strings.IndexByte(" '=<>|~", content[i-1]) >= 0:
 			text, n = maskGroup(rest[:min(len(rest), maxGroupBytes)])
 			inScalar = true
+		case !inScalar && angleType.MatchString(rest):
+			n = angleTypeLength(angleType.FindString(rest))
+			text, inScalar = mask(rest[:n]), true
 		case c == '?' && inScalar:
 			text = mask(text)
 		case strings.IndexByte("\n,[]{}", c) >= 0, c == ':' && (!inScalar || len(rest) > 1 && rest[1] <= ' '):
@@ -94,6 +98,22 @@ func maskGroup(s string) (masked string, n int) {
 		}
 	}
 	return s[:1], 1
+}
+
+// angleTypeLength returns the length of a type such as map<string, int64> at the start of s, or 1
+// if its brackets do not balance.
+func angleTypeLength(s string) int {
+	depth := 0
+	for i, c := range s {
+		if c == '<' {
+			depth++
+		} else if c == '>' {
+			if depth--; depth == 0 {
+				return i + 1
+			}
+		}
+	}
+	return 1
 }
 
 func mask(s string) string {

@@ -167,7 +167,7 @@ func (d *Decompressor) layer(c Codec, message []byte) (out []byte, err error) {
 	return out, nil
 }
 
-// zlibStreams reads concatenated streams. Package zlib alone would ignore all but the first.
+// zlibStreams reads concatenated streams. Package zlib stops after the first stream.
 type zlibStreams struct {
 	in      *bufio.Reader
 	current io.Reader

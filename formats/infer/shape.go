@@ -52,7 +52,7 @@ type shape struct {
 	objects, members int // non-empty objects, and their members in total
 }
 
-// opaque reports whether the type is json, whatever values follow.
+// opaque reports whether the type is json, regardless of later values.
 func (c *shape) opaque() bool {
 	return bits.OnesCount8(uint8(c.kinds)) > 1 || c.depth > maxDepth && c.kinds&(objectKind|arrayKind) != 0
 }

@@ -9,7 +9,7 @@ import (
 // skipper finds the end of an invalid or oversized value incrementally, without buffering it.
 type skipper struct {
 	active bool
-	err    error // to report at the end; nil for an oversized member beside the array
+	err    error // to report at the end; nil for an oversized member outside the array
 	nested bool  // the value is inside a document
 	object bool  // it starts with a brace
 	indent int   // of its first line

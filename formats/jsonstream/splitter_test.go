@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/jsontext"
 )
 
-// split feeds the input in pieces, and returns the records. Bad ones start with "!". With restart,
+// split feeds the input in pieces, and returns the records, with "!" if bad. With restart,
 // it replaces the splitter at every position.
 func split(t *testing.T, path, input string, piece int, restart bool) (records []string) {
 	s, data := New(path), []byte(input)

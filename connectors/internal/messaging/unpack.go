@@ -39,7 +39,7 @@ func (f Framing) Validate() error {
 // Unpacker decompresses one message at a time, and splits it into records. The result is
 // deterministic, so a reader can resume inside a message by counting records.
 type Unpacker struct {
-	// Taken is the number of records of the current message that were consumed, including bad ones.
+	// Taken is the number of good and bad records consumed from the current message.
 	Taken int
 
 	decompressor compression.Decompressor
