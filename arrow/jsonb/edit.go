@@ -69,8 +69,8 @@ func AppendWithoutNulls(dst, m []byte) []byte {
 	})
 }
 
-// AppendSet appends m with the value at a path replaced, or deleted if value is nil. With create, it
-// adds the value if only the last step is missing. A step into an array must be an integer.
+// AppendSet appends m with the value at a path replaced, or deleted if value is nil. With create,
+// it adds the value if only the last step is missing. A step into an array must be an integer.
 func AppendSet(dst, m []byte, path []Step, value []byte, create bool) (_ []byte, err error) {
 	if len(path) == 0 || IsScalar(m) {
 		return append(dst, m...), nil

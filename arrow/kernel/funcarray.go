@@ -119,13 +119,15 @@ func arraySortOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 func arrayExtremeOf(choose func([]string) string) binder {
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		best := editList(func(_ *rowCall, elements []string) []string {
-			if elements = slices.DeleteFunc(elements, func(e string) bool { return e == nullElement }); len(elements) == 0 {
+			elements = slices.DeleteFunc(elements, func(e string) bool { return e == nullElement })
+			if len(elements) == 0 {
 				return nil
 			}
 			return append(elements[:0], choose(elements))
 		}, args...)
 		t := elementType(argTypes[0])
-		return listElement(best, types.ListOf(t), &constInt{1}), t, cmp.Or(checkArgs(argTypes, aList), checkOrderable(t))
+		return listElement(best, types.ListOf(t), &constInt{1}), t,
+			cmp.Or(checkArgs(argTypes, aList), checkOrderable(t))
 	}
 }
 
@@ -134,7 +136,8 @@ func arrayExtremeOf(choose func([]string) string) binder {
 func arraySumOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	element := elementType(argTypes[0])
 	if !isNull(argTypes[0]) && !isList(argTypes[0]) || !isNull(element) && !types.IsNumeric(element) {
-		return nil, nil, fmt.Errorf("the argument has type %s, but must be an array of numbers", types.Name(argTypes[0]))
+		return nil, nil, fmt.Errorf("the argument has type %s, but must be an array of numbers",
+			types.Name(argTypes[0]))
 	}
 	t := arrow.DataType(decimal.Computed(types.Scale(element)))
 	if isFloat(element) {
@@ -275,8 +278,8 @@ func arrayToStringOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.Da
 	}}, types.String, cmp.Or(checkArgs(argTypes, aList, aString), err)
 }
 
-// stringToArrayOf compiles string_to_array(s, separator, textOfNull). A null separator splits s into
-// characters, and an empty one does not split it.
+// stringToArrayOf compiles string_to_array(s, separator, textOfNull). A null separator splits s
+// into characters, and an empty one does not split it.
 func stringToArrayOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	return &rowwise{append(args, &allNull{})[:3], 1, types.Bytes, func(r *rowCall) error {
 		add := func(s string) bool {

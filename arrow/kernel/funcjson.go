@@ -21,7 +21,8 @@ import (
 // document converts an operand of a JSON function to json.
 func document(n node, t arrow.DataType) (node, error) {
 	if !isNull(t) && !aDocument.has(t) {
-		return nil, fmt.Errorf("an argument has type %s, but must be %s: use to_jsonb(x)", types.Name(t), aDocument.name)
+		return nil, fmt.Errorf("an argument has type %s, but must be %s: use to_jsonb(x)",
+			types.Name(t), aDocument.name)
 	}
 	return coerce(n, t, types.JSON)
 }
@@ -132,7 +133,7 @@ func variadicKeys(bind binder) binder {
 }
 
 // presentMembers drops the null members of doc if it was converted from a struct, which cannot
-// tell a null field from one that the input lacked.
+// distinguish a null field from one that the input lacked.
 func presentMembers(doc node, t arrow.DataType) node {
 	if isStruct(t) {
 		return stripNulls(doc)

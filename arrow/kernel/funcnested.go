@@ -10,8 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// nestedFunctions lists the functions of structs, arrays, maps and JSON. Those that return a set in
-// PostgreSQL return a list.
+// nestedFunctions lists the functions of structs, arrays, maps and JSON. Set-returning functions
+// return a list.
 var nestedFunctions = map[string]function{
 	"field":        {2, 3, fieldOf},
 	"subscript":    {2, 2, subscriptOf},
@@ -74,8 +74,8 @@ var nestedFunctions = map[string]function{
 	"jsonb_each_text":           jsonEach(types.String, addJSONText),
 }
 
-// findFunction resolves a name. If both tables have it, the types of the arguments decide. In names,
-// json is an alias of jsonb.
+// findFunction resolves a name. If both tables have it, the types of the arguments decide. In
+// names, json is an alias of jsonb.
 func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 	f, scalar := functions[name]
 	if !scalar || slices.ContainsFunc(argTypes, isComposite) {
@@ -111,7 +111,8 @@ func isArrayLiteral(n node) bool {
 	return ok && strings.HasPrefix(strings.TrimSpace(c.v), "{")
 }
 
-// fixStringTypes keeps a constant such as 'a'::text from taking the type of the other operand of ||.
+// fixStringTypes keeps a constant such as 'a'::text from taking the type of the other operand of
+// ||.
 func fixStringTypes(e plan.Expr, args []node, argTypes []arrow.DataType) {
 	for k, n := range args {
 		if c, ok := n.(*constString); ok && e.Func == "||" && e.Args[k].Op != plan.OpLit &&

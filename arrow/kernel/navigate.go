@@ -36,7 +36,8 @@ func fieldOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, erro
 	case isMap(t), isNull(t):
 		return subscriptOf(args[:2], argTypes[:2])
 	case isList(t):
-		return nil, nil, fmt.Errorf("an array has no field %q: choose an element, as in a[1].%[1]s, or unnest it", name.v)
+		return nil, nil, fmt.Errorf("an array has no field %q: choose an element, as in a[1].%[1]s, or unnest it",
+			name.v)
 	case types.IsString(t):
 		return nil, nil, fmt.Errorf("a string has no field %q: if it holds JSON, use s ->> '%[1]s'", name.v)
 	}

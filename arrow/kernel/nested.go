@@ -34,7 +34,8 @@ func elementType(t arrow.DataType) arrow.DataType {
 }
 
 // columnar is a node that computes an Arrow array, which the caller of array must release. The
-// array's memory belongs to the input columns or to the Go heap, so views of it outlive the release.
+// array's memory belongs to the input columns or to the Go heap, so views of it outlive the
+// release.
 type columnar struct {
 	array func(*frame) arrow.Array
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/testutil/nestedtest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -137,6 +138,7 @@ func TestNestedErrors(t *testing.T) {
 
 // Every function either refuses its arguments or returns a column of the type that it declares.
 func TestNestedFunctionsOnAllKindsOfArgument(t *testing.T) {
+	tier.Integration(t)
 	schema, cols := sampleBatch(t, orderColumns)
 	o := plan.Col("o")
 	operands := []plan.Expr{
@@ -212,12 +214,14 @@ func TestFieldAccessSharesMemory(t *testing.T) {
 		got.Release()
 	}
 	// These must release all that they retain.
-	if _, err := answers("row((o).l[1], '1' = any((o).l), array_sum((o).l::bigint[]), o)", schema, cols, 2); err != nil {
+	const source = "row((o).l[1], '1' = any((o).l), array_sum((o).l::bigint[]), o)"
+	if _, err := answers(source, schema, cols, 2); err != nil {
 		t.Error(err)
 	}
 }
 
-// FuzzNestedText covers the parsers of array literals and paths, and the functions of package jsonb.
+// FuzzNestedText covers the parsers of array literals and paths, and the functions of package
+// jsonb.
 func FuzzNestedText(f *testing.F) {
 	f.Add(`{"a": [1, {"b": null}]}`, `{a,1,"b"}`)
 	f.Add(`{{"a\""},NULL}`, `$.a[0]`)
@@ -226,7 +230,8 @@ func FuzzNestedText(f *testing.F) {
 		PathFields(path)
 		schema, cols := sampleBatch(t, []sampleColumn{{"s", "text", []string{s}}, {"p", "text", []string{path}}})
 		for _, identity := range []string{
-			"s::text[][]::text::text[][] = s::text[][]", "s::json::text::json = s::json", "(s ->> '$') is null or s @> s",
+			"s::text[][]::text::text[][] = s::text[][]", "s::json::text::json = s::json",
+			"(s ->> '$') is null or s @> s",
 			"s @> jsonb_strip_nulls(s)", "jsonb_typeof(jsonb_set(s, p, s) #- p) = jsonb_typeof(s)",
 		} {
 			if got, err := answers(identity, schema, cols, 1); err != nil || got[0] == "false" {

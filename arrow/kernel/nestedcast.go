@@ -93,7 +93,8 @@ func mapChildren(n node, t, u arrow.DataType, casts []node) node {
 	}}
 }
 
-// requireKeys fails the rows in which a map key is null. Arrow forbids null keys even in these rows.
+// requireKeys fails the rows in which a map key is null. Arrow forbids null keys even in these
+// rows.
 func requireKeys(n node) node {
 	return nodeFunc(func(f *frame) *result {
 		v := *n.eval(f)
@@ -241,7 +242,7 @@ func asJSON(n node, t arrow.DataType) node {
 }
 
 // jsonFunc returns a function of type json that is null if any argument is. It validates and
-// canonicalizes the text that of appends.
+// canonicalizes the appended text.
 func jsonFunc(of func(dst []byte, r *rowCall) ([]byte, error), args ...node) node {
 	var buf []byte
 	return bytesFunc(func(r *rowCall) (err error) {
@@ -261,8 +262,8 @@ func invalidJSON(s string) error { return fmt.Errorf("invalid JSON, or too deepl
 // jsonFormat appends the text of a JSON value.
 type jsonFormat func(dst, m []byte) []byte
 
-// setJSON sets the result to m, or to null if m is nil. If format is not nil, the result is a string
-// as for ->>: a JSON string is unquoted, and JSON's null is null.
+// setJSON sets the result to m, or to null if m is nil. If format is not nil, the result is a
+// string as for ->>: a JSON string is unquoted, and JSON's null is null.
 func (r *rowCall) setJSON(m []byte, format jsonFormat) error {
 	switch {
 	case m == nil, format != nil && m[0] == 'n':

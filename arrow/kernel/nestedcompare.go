@@ -98,7 +98,8 @@ func commonType(a, b arrow.DataType) (_ arrow.DataType, err error) {
 	return nil, fmt.Errorf("%s and %s have no common type: cast one of them", types.Name(a), types.Name(b))
 }
 
-// isAnonymous reports whether t is the type of a ROW constructor, whose fields are f1, f2 and so on.
+// isAnonymous reports whether t is the type of a ROW constructor, whose fields are f1, f2 and so
+// on.
 func isAnonymous(t arrow.DataType) bool {
 	s, ok := t.(*arrow.StructType)
 	for i := 0; ok && i < s.NumFields(); i++ {

@@ -21,9 +21,9 @@ func AppendArrayElement(dst []byte, s string) []byte {
 	return append(dst, '"')
 }
 
-// ParseArray calls add for each element of an array in PostgreSQL's text form, such as
-// {a,"b c",NULL}, and reports whether s is valid. If subarrays is set, elements may be arrays, which
-// are passed verbatim.
+// ParseArray calls add for each element of an array in PostgreSQL's text form, such as {a,"b
+// c",NULL}, and reports whether s is valid. If subarrays is set, elements may be arrays, which are
+// passed verbatim.
 func ParseArray(s string, subarrays bool, add func(element string, null bool)) bool {
 	s, ok := strings.CutPrefix(strings.Trim(s, arraySpace), "{")
 	if !ok || strings.TrimLeft(s, arraySpace) == "}" {
