@@ -70,7 +70,7 @@ func (f Format) byID(ctx context.Context, id int) (*schema, error) {
 	return f.load(ctx, r)
 }
 
-// connectSchemas reverses Confluent's AvroConverter, and memoizes the results.
+// connectSchemas reverses Confluent's converter, and memoizes the results.
 type connectSchemas map[*schema]*debezium.Schema
 
 func (done connectSchemas) of(s *schema) *debezium.Schema {

@@ -143,7 +143,7 @@ func parseEvent(m []byte) (e event, err error) {
 	return e, err
 }
 
-// version returns the event's place in the log of PostgreSQL, MySQL, MariaDB, SQL Server or Oracle.
+// version returns the event's place in the log of PostgreSQL, MySQL, SQL Server or Oracle.
 // Row locks make these positions ascend for each key, although not for a whole table.
 func (e *event) version() (v connectors.ChangeVersion) {
 	if e.op == 'r' {

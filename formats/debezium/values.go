@@ -139,7 +139,7 @@ func decimalEncoding(content []byte) string {
 	return ""
 }
 
-// variableDecimal recognizes a VariableScaleDecimal, such as {"scale":2,"value":"BNI="}.
+// variableDecimal recognizes a decimal with its own scale, such as {"scale":2,"value":"BNI="}.
 func variableDecimal(v []byte) (scale int32, unscaled []byte, ok bool) {
 	if v[0] != '{' {
 		return 0, nil, false
