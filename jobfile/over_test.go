@@ -64,7 +64,7 @@ func TestExpressionsOverAggregates(t *testing.T) {
 		"r: {from: in, aggregate: {share: 100 * count(*) filter (where kwh > 0) / count(*)}}": {`{"share":75}`},
 		"r: {from: in, add: {m: struct(kwh as v)}, aggregate: {x: sum(m.v) - max(m.v)}}":      {`{"x":22}`},
 		"r: {from: in, add: {j: cast(case kwh when 12 then '0.0' else '0.00' end as jsonb)}, filter: kwh > 10, " +
-			"aggregate: {x: array_agg(j), n: cardinality(array_agg(distinct j))}}": {`{"x":[0.0,0.00],"n":1}`},
+			"aggregate: {x: array_agg(j), n: cardinality(array_agg(distinct j)), l: last(j)}}": {`{"x":[0.0,0.00],"n":1,"l":0.00}`},
 		"r: {from: in, window: {tumbling: 24h, lateness: 1h}, aggregate: {x: max(at) > window_start}}": {
 			`{"window_start":"2026-01-01T00:00:00Z","window_end":"2026-01-02T00:00:00Z","x":true,"pane":0}`},
 	} {

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -59,8 +60,11 @@ type wideSum struct {
 	scale   int32
 }
 
-func newWideSum(c call) *wideSum {
+func newWideSum(c call) aggregate {
 	a := &wideSum{argument: argument{col: c.col}, mean: c.Func == plan.AvgAgg}
+	if types.IsInterval(c.argType()) {
+		return &wideIntervalSum{narrow: intervalSum{argument: a.argument, mean: a.mean}}
+	}
 	if a.decimal = types.LayoutOf(c.argType()) == types.Decimal; a.decimal {
 		a.scale = types.Scale(c.argType())
 	}
@@ -110,6 +114,40 @@ func (a *wideSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, c
 	case a.decimal && sum.FitsInPrecision(decimal128.MaxPrecision):
 		out.AppendDecimal(col, sum)
 	default:
+		out.AppendNull(col)
+	}
+}
+
+// wideIntervalSum is wideSum for intervals. Months and days have 64 bits, and microseconds 128.
+type wideIntervalSum struct {
+	unmerged
+	narrow intervalSum
+}
+
+func (a *wideIntervalSum) accumulators() []arrow.Field {
+	return append(a.narrow.accumulators(), arrow.Field{Name: "carry", Type: types.Int64})
+}
+
+func (a *wideIntervalSum) Bind(b *batch.Batch) { a.narrow.Bind(b) }
+
+func (a *wideIntervalSum) update(acc []objstate.Column, rows []int32, slots []uint32) {
+	for k, s := range slots {
+		v, sign := a.narrow.row(rows[k]), operator.SignAt(a.narrow.signs, rows[k])
+		micros := decimal128.FromI64(v.sum.Micros).Mul(decimal128.FromI64(sign)).
+			Add(decimal128.New(acc[4].Ints[s], uint64(acc[2].Ints[s])))
+		acc[0].Ints[s] += sign * int64(v.sum.Months)
+		acc[1].Ints[s] += sign * int64(v.sum.Days)
+		acc[2].Ints[s], acc[4].Ints[s] = int64(micros.LowBits()), micros.HighBits()
+		acc[3].Ints[s] += sign * v.n
+	}
+}
+
+func (a *wideIntervalSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+	micros := acc[2].Ints[slot]
+	_, fits := calendar.NewInterval(acc[0].Ints[slot], acc[1].Ints[slot], micros)
+	if fits && acc[4].Ints[slot] == micros>>63 {
+		a.narrow.emit(acc, slot, out, col)
+	} else {
 		out.AppendNull(col)
 	}
 }

@@ -127,6 +127,7 @@ type percentile struct {
 
 func newPercentile(c call) (aggregate, error) {
 	keys, err := rowstore.NewKeyEncoder(c.in, false, c.col)
+	keys.Verbatim = !c.Distinct // see newCollect
 	return &objectAgg{f: &percentile{
 		KeyEncoder: keys,
 		fraction:   c.Quantile,

@@ -31,6 +31,7 @@ func newRanked(c call) (aggregate, error) {
 		cols = []int{c.in.FieldIndices(c.By)[0], c.col}
 	}
 	keys, err := rowstore.NewKeyEncoder(c.in, c.byTime, cols...)
+	keys.Verbatim = true
 	r := &ranked{KeyEncoder: keys, greatest: c.greatest, changelog: c.Changelog}
 	r.value.First = len(keys.Fields) - 1
 	if c.InFrames && c.Changelog {

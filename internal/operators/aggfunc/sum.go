@@ -70,7 +70,7 @@ func (a *count) emitAll(acc []objstate.Column, slots []uint32, out *batch.Builde
 
 // newSum returns the implementation of sum or avg.
 func newSum(c call) (aggregate, error) {
-	if c.InFrames && types.IsNumeric(c.argType()) && !c.rounding() {
+	if c.InFrames && !c.rounding() {
 		return newWideSum(c), nil
 	}
 	arg, mean := argument{col: c.col}, c.Func == plan.AvgAgg

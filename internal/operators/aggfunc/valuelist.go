@@ -128,6 +128,7 @@ type collect struct {
 
 func newCollect(c call) (aggregate, error) {
 	keys, err := rowstore.NewKeyEncoder(c.in, c.Timed, c.col)
+	keys.Verbatim = !c.Distinct // the row that removes a distinct value may spell it differently
 	return &objectAgg{f: &collect{KeyEncoder: keys}, timed: c.Timed}, err
 }
 

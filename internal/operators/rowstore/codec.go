@@ -50,9 +50,7 @@ func (c *Codec) Encode(columns []arrow.Array, rows []int32, dst *rowkey.Column) 
 			floats.Release()
 		} else if types.HasKeyForm(col.DataType()) {
 			defer c.cols[i].Release() // the binary column may share its memory
-			v := vector.Of(c.cols[i])
-			v.Type = arrow.BinaryTypes.Binary
-			c.cols[i] = v.Array()
+			c.cols[i] = verbatim(c.cols[i])
 		}
 	}
 	c.encoder.Encode(c.cols, len(rows), dst)
@@ -60,6 +58,13 @@ func (c *Codec) Encode(columns []arrow.Array, rows []int32, dst *rowkey.Column) 
 		col.Release()
 		c.cols[i] = nil
 	}
+}
+
+// verbatim returns a column with the layout Bytes as binary, which key encoding does not normalize.
+func verbatim(c arrow.Array) arrow.Array {
+	v := vector.Of(c)
+	v.Type = arrow.BinaryTypes.Binary
+	return v.Array()
 }
 
 // ordered maps floats losslessly to unsigned integers with the same order.

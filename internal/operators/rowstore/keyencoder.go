@@ -16,14 +16,15 @@ import (
 // KeyEncoder encodes selected columns of each row as an order-preserving key. A row with a null in
 // any of these columns has no key.
 type KeyEncoder struct {
-	cols    []int
-	Timed   bool // the event time comes first
-	Fields  []arrow.Field
-	encoder *rowkey.Encoder
-	Decoder *rowkey.Decoder
-	keys    rowkey.Column
-	null    []arrow.Array  // bound columns that have nulls
-	out     *batch.Builder // for Last; created lazily
+	cols     []int
+	Timed    bool // the event time comes first
+	Verbatim bool // the last column is not converted to its key form, so that it decodes unchanged
+	Fields   []arrow.Field
+	encoder  *rowkey.Encoder
+	Decoder  *rowkey.Decoder
+	keys     rowkey.Column
+	null     []arrow.Array  // bound columns that have nulls
+	out      *batch.Builder // for Last; created lazily
 }
 
 // NewKeyEncoder returns an encoder for the given columns, preceded by the event time if timed is
@@ -63,6 +64,10 @@ func (c *KeyEncoder) Bind(b *batch.Batch) {
 		if cols = append(cols, b.Cols[i]); b.Cols[i].NullN() > 0 {
 			c.null = append(c.null, b.Cols[i])
 		}
+	}
+	if last := &cols[len(cols)-1]; c.Verbatim && types.HasKeyForm((*last).DataType()) {
+		*last = verbatim(*last)
+		defer (*last).Release()
 	}
 	c.encoder.Encode(cols, b.N, &c.keys)
 }
