@@ -109,3 +109,20 @@ func TestInvalidWindowFunctions(t *testing.T) {
 		}
 	}
 }
+
+// Rows that wait for their successor must not be late for a window, although the watermark passes them.
+func TestLeadIntoWindows(t *testing.T) {
+	in := []byte("ms,k\n")
+	for i := range 30_000 {
+		in = fmt.Appendf(in, "%d,%d\n", i, min(1, i%20_000))
+	}
+	for over, want := range map[string]string{"by: ms": `{"next":20000}`, "lookahead: 5s": `{"next":1000}`} {
+		newFolder(t, map[string]string{"in.csv": string(in)}).check(`job: j
+sources: {in: {file: DIR/in.csv, event_time: {column: ms, unit: ms}}}
+operators:
+  o: {from: in, key_by: k, over: {`+over+`}, aggregate: {next: lead(ms)}}
+  w: {from: o, window: {tumbling: 1s}, aggregate: {first: min(ms), next: max(next)}}
+  r: {from: w, filter: first = 0, select: [next]}
+sinks: {out: {from: r, file: {url: DIR/out, format: jsonl}}}`, want)
+	}
+}

@@ -98,6 +98,7 @@ func aggregations(in, table *sabot.Stream, by order) []*sabot.Stream {
 		keyed.Window(sabot.CountWindow(3)).Aggregate("counted", untimed...).Stream,
 		keyed.Window(sabot.Tumbling(1_000_000*time.Hour).ByClock()).Aggregate("clock", untimed...).Stream,
 		keyed.Over("over", sabot.RowsBefore(2), untimed...),
+		keyed.Over("neighbors", sabot.AllBefore().By(sabot.Asc("id")), sabot.Lag("v", 1), sabot.FirstValue("w")),
 	}
 }
 

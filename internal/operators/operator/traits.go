@@ -16,6 +16,8 @@ type Traits struct {
 	Time []string
 	// TimeKeys lists the columns that functionally determine the event time, such as window_end.
 	TimeKeys []string
+	// TimeOrder lists other columns that sort like the event time, such as milliseconds since 1970.
+	TimeOrder []string
 	// Partitioning lists, for each column of the stage's key, the columns that equal it.
 	Partitioning [][]string
 	// Firings is set if a window may fire more than once.
@@ -42,6 +44,9 @@ func (t Traits) Project(names func(column string) []string) Traits {
 	}
 	for _, c := range t.TimeKeys {
 		out.TimeKeys = append(out.TimeKeys, names(c)...)
+	}
+	for _, c := range t.TimeOrder {
+		out.TimeOrder = append(out.TimeOrder, names(c)...)
 	}
 	// The same holds for the partitioning.
 	for _, all := range t.Partitioning {

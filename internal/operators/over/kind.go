@@ -54,7 +54,8 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		out.Changelog = true
 		return out, nil
 	}
-	out.Timed, out.Time, out.TimeKeys, out.LateRows = true, rows.Time, rows.TimeKeys, &rows
+	out.Timed, out.LateRows = true, &rows
+	out.Time, out.TimeKeys, out.TimeOrder = rows.Time, rows.TimeKeys, rows.TimeOrder
 	if out.Delay = w.delay(); out.Delay > 0 {
 		out.Partitioning = nil
 	}
@@ -89,7 +90,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	rows := operator.TableOf(n, allRowsTable, "", "rows")
 	rows.Columns = append(operator.ColumnsOf([]arrow.Field{operator.TimeColumn, operator.CopiesColumn}),
 		rowstore.NewColumnar(n.In[0].Columns.Fields(), firstField).Columns()...)
-	if !n.Spec.Over.AppendOnly { // all rows are stored, whatever the order and the functions
+	if !n.Spec.Over.AppendOnly { // all rows are stored, for any order and any functions
 		return []*pb.Table{rows}, nil
 	}
 	w, err := newWindow(n.Spec.Over, n.In[0])

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -116,11 +115,11 @@ func (w *window) streams() bool {
 	case first.Descending || w.ranged && (w.start.Number != "" || w.end.Number != ""):
 		return false
 	case slices.Contains(w.in.Time, first.Column):
-		f, _ := w.in.Field(first.Column)
-		return types.LayoutOf(f.Type) != types.Bytes // times as text may sort differently
+		return true
 	}
-	// Window bounds increase with the event time, but not necessarily by the same amounts.
-	return slices.Contains(w.in.TimeKeys, first.Column) && w.before() == 0 && w.after() == 0
+	// These columns increase with the event time, but not necessarily by the same amounts.
+	increases := slices.Contains(w.in.TimeKeys, first.Column) || slices.Contains(w.in.TimeOrder, first.Column)
+	return increases && w.before() == 0 && w.after() == 0
 }
 
 // before returns how far a time range extends into the past.

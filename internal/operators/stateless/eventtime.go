@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
@@ -122,6 +123,13 @@ func bindTime(spec *plan.TimeSpec, out operator.RowType) (operator.RowType, erro
 	}
 	if f, err := out.Field(e.Column); e.Op == plan.OpCol && err == nil && f.Type.ID() == arrow.TIMESTAMP {
 		out.Time = []string{e.Column}
+	}
+	if e.Func == "to_timestamp" && len(e.Args) > 0 && len(e.Columns()) == 1 {
+		e = e.Args[0]
+	}
+	out.TimeOrder = nil
+	if f, err := out.Field(e.Column); err == nil && (types.IsNumeric(f.Type) || f.Type.ID() == arrow.DATE32) {
+		out.TimeOrder = []string{e.Column}
 	}
 	_, err := EventTime(spec, out.Columns)
 	return out, err
