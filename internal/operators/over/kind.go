@@ -162,11 +162,11 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	case operator.TimersTable:
 		return (&operator.StoredTable{Table: t}).ViewTimers(), nil
 	case keysPart:
-		noTTL := operator.TTLView{Col: -1}
-		return &operator.View{
-			Values: counterFields()[:emittedCounter+1],
-			Rows:   operator.ValueRows{Cols: []int{receivedCounter, emittedCounter}, TTLs: []operator.TTLView{noTTL, noTTL}},
-		}, nil
+		rows := operator.ValueRows{
+			Cols: []int{receivedCounter, emittedCounter},
+			TTLs: []operator.TTLView{{Col: -1}, {Col: -1}},
+		}
+		return &operator.View{Values: counterFields()[:len(rows.Cols)], Rows: rows}, nil
 	}
 	return nil, operator.UnknownTable(n, t)
 }
