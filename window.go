@@ -177,7 +177,8 @@ func (w Window) checkLengths() string {
 		return fmt.Sprintf("have size %s and slide %s; both must be positive", sizeName, slideName)
 	case size.Months > 0 && slide.Months == 0 && w.spec.Kind == plan.CumulatingWindow:
 		if calendar.Day%slide.Micros != 0 {
-			return fmt.Sprintf("have size %s and step %s; the step must be in months or divide a day", sizeName, slideName)
+			return fmt.Sprintf("have size %s and step %s; the step must be in months or divide a day",
+				sizeName, slideName)
 		}
 	case (size.Months > 0) != (slide.Months > 0):
 		return fmt.Sprintf("have size %s and slide %s; months vary in length, so use them for both or neither",

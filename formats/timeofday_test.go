@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/descriptorpb"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
@@ -73,4 +74,41 @@ func TestTimeOfDay(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestDurationsAsIntervals(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var set descriptorpb.FileDescriptorSet
+	must(prototext.Unmarshal([]byte(`file {name: "d.proto" package: "google.protobuf" syntax: "proto3"
+		message_type {name: "Duration"
+			field {name: "seconds" number: 1 type: TYPE_INT64} field {name: "nanos" number: 2 type: TYPE_INT32}}
+		message_type {name: "Row" field {name: "v" number: 1 type: TYPE_MESSAGE type_name: ".google.protobuf.Duration"}}}`), &set))
+	encoded, err := proto.Marshal(&set)
+	pb := protobuf.Format{Descriptors: filepath.Join(t.TempDir(), "d.pb"), Message: "google.protobuf.Row"}
+	must(errors.Join(err, os.WriteFile(pb.Descriptors, encoded, 0o600)))
+	schema := arrow.NewSchema([]arrow.Field{{Name: "v", Type: types.Interval, Nullable: true}}, nil)
+	b := vector.NewBuilder(schema)
+	expect := func(f formats.Format, message []byte, want string) {
+		decoder, err := f.NewDecoder(t.Context(), formats.Topic{}, formats.Columns(schema))
+		must(err)
+		must(decoder.Decode(t.Context(), b, message))
+		if got := b.Build()[0].ValueStr(0); got != want {
+			t.Errorf("%v: got %s, want %s", f, got, want)
+		}
+	}
+	expect(avro.Format{Schema: `{"type":"record","name":"r","fields":[{"name":"v",
+		"type":{"type":"fixed","name":"d","size":12,"logicalType":"duration"}}]}`},
+		[]byte{1, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0}, "1 mon 2 days 00:00:00.003")
+
+	encoder, err := pb.NewEncoder(t.Context(), formats.Topic{}, schema)
+	must(err)
+	var messages formats.Messages
+	b.Append(0, types.IntervalValue(calendar.Interval{Days: -1, Micros: -500_000}))
+	must(encoder.Encode(t.Context(), &messages, array.NewRecordBatch(schema, b.Build(), 1)))
+	expect(pb, messages.At(0), "-24:00:00.5")
 }

@@ -67,6 +67,8 @@ func TestIntervalColumns(t *testing.T) {
 			{"s":"1 mon 719:58:30","a":"10 days 239:59:30","m":"-00:01:30","d":"1 day 01:00:00"}`,
 		`o: {from: in, filter: took::interval > '0', key_by: {v: took::interval}, aggregate: {n: count()}}`: `
 			{"v":"30 days","n":2}`,
+		`w: {from: in, key_by: k, over: {rows: 1}, aggregate: {s: sum(took::interval), gap: at - lag(at)}},
+  o: {from: w, filter: took = '-90s', select: [s, gap]}`: `{"s":"719:58:30","gap":"01:00:00"}`,
 		// The inner maximum is retracted whenever it grows.
 		`m: {from: in, aggregate: {v: max(at - local)}}, o: {from: m, aggregate: {s: sum(v)}}`: `{"s":"05:00:00"}`,
 	} {

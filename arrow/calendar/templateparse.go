@@ -46,7 +46,7 @@ type templateParser struct {
 	input     string
 	at        int
 	exact     bool
-	surplus   int // characters skipped since the last field, beyond those of the template
+	surplus   int // characters skipped since the last field that the template lacks
 	values    [components]int64
 	has       [components]bool
 	zoneSign  int64

@@ -2,7 +2,7 @@ package calendar
 
 // Windows computes the bounds of tumbling, hopping or cumulating windows, as instants. The slide
 // divides time into slices, and a window ends wherever a slice does. A hopping window consists of a
-// fixed number of slices, whatever their lengths. Windows is immutable.
+// fixed number of slices, which may differ in length. Windows is immutable.
 type Windows struct {
 	slices     grid
 	periods    grid // where cumulating windows start

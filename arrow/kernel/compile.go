@@ -222,7 +222,8 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 			return nil, nil, fmt.Errorf("truncate: the width %s is not positive", e.Width)
 		}
 	case plan.OpExtract:
-		n, t, err := extractOf(types.Int)([]node{&constString{e.Part}, args[0]}, []arrow.DataType{types.String, argTypes[0]})
+		n, t, err := extractOf(types.Int)([]node{&constString{e.Part}, args[0]},
+			[]arrow.DataType{types.String, argTypes[0]})
 		if err != nil {
 			err = fmt.Errorf("extract: %w", err)
 		}

@@ -182,6 +182,8 @@ func extractOf(layout types.Layout) binder {
 			return nil, nil, err
 		case isTimeOfDay(t) && !field.Clock, types.IsInterval(t) && field.OfInterval == nil:
 			return nil, nil, fmt.Errorf("the type %s has no part %q", types.Name(t), name.v)
+		case layout == types.Int && isInstant(t):
+			return wholeField(field, alignUnits(args[1], t, types.Timestamp)), types.Int64, nil
 		case isDate(t):
 			field.Scale = 0
 		}
@@ -189,7 +191,7 @@ func extractOf(layout types.Layout) binder {
 		return firstOverload(
 			overload{"timestamp", result, func(r *timeRow) {
 				switch t := r.int(0); {
-				case !calendar.Infinite(t) || layout == types.Int:
+				case !calendar.Infinite(t):
 					whole, fraction := field.OfTime(t)
 					set(r, whole, fraction)
 				case !field.Monotonic:
@@ -210,6 +212,15 @@ func extractOf(layout types.Layout) binder {
 			}},
 		)(args[1:], argTypes[1:])
 	}
+}
+
+// wholeField extracts the whole part of a field from timestamps, which cannot fail.
+func wholeField(field calendar.Field, times node) node {
+	return &strict{[]node{times}, types.Int, func(_ *frame, a []*result, out *result) {
+		for i, t := range a[0].Ints {
+			out.Ints[i], _ = field.OfTime(t)
+		}
+	}}
 }
 
 // fieldSetter returns the result type of extractOf, and a function that stores a value in it.

@@ -112,7 +112,7 @@ func temporalLiteral(s string, t arrow.DataType) (node, arrow.DataType, error) {
 }
 
 // parseTemporalValue extends types.Parse for casts, which may take only the date or the time of day
-// from a timestamp. They take it as written, whatever the offset.
+// from a timestamp. They take it as written, regardless of the offset.
 func parseTemporalValue(t arrow.DataType, s string) (types.Value, bool) {
 	if !isDate(t) || len(s) <= len(time.DateOnly) {
 		if v, ok := types.Parse(t, s); ok {

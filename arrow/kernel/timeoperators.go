@@ -189,7 +189,9 @@ func compareIntervals(op plan.ExprOp, a, b node) node {
 
 // commonInstant returns the type that holds the values of two date or timestamp types.
 func commonInstant(t, u arrow.DataType) arrow.DataType {
-	order := []arrow.DataType{types.Date, types.TimestampUnzoned, types.LocalTimestamp, types.TimestampTZ, types.Timestamp}
+	order := []arrow.DataType{
+		types.Date, types.TimestampUnzoned, types.LocalTimestamp, types.TimestampTZ, types.Timestamp,
+	}
 	rank := func(t arrow.DataType) int {
 		if s, ok := t.(*arrow.TimestampType); ok {
 			return slices.Index(order, arrow.DataType(types.CanonicalTimestamp(s)))
@@ -240,7 +242,9 @@ func castTemporal(n node, t, u arrow.DataType) (node, arrow.DataType) {
 	case isTimestamp(t) && u.ID() == arrow.STRING:
 		return timestampText(n, t), u
 	case types.IsInterval(t) && u.ID() == arrow.STRING:
-		return &timeCall{args: []node{n}, typ: u, run: func(r *timeRow) { r.out.Data = r.interval(0).Append(r.out.Data) }}, u
+		return &timeCall{args: []node{n}, typ: u, run: func(r *timeRow) {
+			r.out.Data = r.interval(0).Append(r.out.Data)
+		}}, u
 	case u == types.Int64 && intervalMicros(n) != nil:
 		return intervalMicros(n), u
 	}

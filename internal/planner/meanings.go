@@ -135,7 +135,8 @@ var changedMeanings = []changedMeaning{{
 	keep: `add escape '', or "" as a third argument in Go`,
 }, {
 	applies: func(u usage) bool {
-		return types.IsInterval(u.result) && (u.parent.Op == "" || u.is(plan.OpDiv) || u.has(isFloat) || u.has(isDecimal)) ||
+		exposed := u.parent.Op == "" || u.is(plan.OpDiv) || u.has(isFloat) || u.has(isDecimal)
+		return types.IsInterval(u.result) && !u.is(plan.OpCol) && exposed ||
 			u.formats() && u.has(types.IsInterval)
 	},
 	was:  "intervals and differences of timestamps were numbers of microseconds",
@@ -143,7 +144,8 @@ var changedMeanings = []changedMeaning{{
 	keep: "write cast(t - u as bigint)",
 }, {
 	applies: func(u usage) bool {
-		compared := usage{Expr: u.parent}.is(plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, "in", "between")
+		compared := usage{Expr: u.parent}.is(plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe,
+			"in", "between")
 		return u.is("date_part") &&
 			(!compared || slices.Contains([]string{"second", "epoch"}, strings.ToLower(u.Args[0].Lit.Str)))
 	},

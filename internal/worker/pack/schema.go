@@ -66,7 +66,8 @@ func restoreVariant(t arrow.DataType) arrow.DataType {
 func mapLeaves(s *arrow.Schema, leaf func(arrow.DataType) arrow.DataType) *arrow.Schema {
 	fields, metadata := s.Fields(), s.Metadata()
 	for i, f := range fields {
-		if batch.Supported(f.Type) && types.Contains(f.Type, func(t arrow.DataType) bool { return t.ID() == arrow.TIMESTAMP }) {
+		if batch.Supported(f.Type) &&
+			types.Contains(f.Type, func(t arrow.DataType) bool { return t.ID() == arrow.TIMESTAMP }) {
 			fields[i].Type = types.MapLeaves(f.Type, leaf)
 		}
 	}
