@@ -101,7 +101,8 @@ func appendFields(out []field, row reflect.Type, in field, outer []reflect.Type)
 			return nil, fmt.Errorf("fields %s and %s of %s are both column %q", out[k].goName, f.Name, row, c.name)
 		default:
 			if err := c.resolve(append(outer, in.typ)); err != nil {
-				return nil, fmt.Errorf("field %s of %s has type %s, which cannot be a column: %w", f.Name, row, f.Type, err)
+				return nil, fmt.Errorf("field %s of %s has type %s, which cannot be a column: %w",
+					f.Name, row, f.Type, err)
 			}
 			out = append(out, c)
 		}

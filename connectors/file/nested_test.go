@@ -185,6 +185,15 @@ func TestJSONColumnsOfFiles(t *testing.T) {
 	}
 }
 
+func TestNestedMapsAreWrittenWithUniqueKeys(t *testing.T) {
+	schema := oneColumn(types.Named("map(string, int64)[]"))
+	twice := fromJSON(t, schema, `[{"c0": [[{"key": "a", "value": 1}, {"key": "a", "value": 2}]]}]`)
+	once := fromJSON(t, schema, `[{"c0": [[{"key": "a", "value": 2}]]}]`)
+	if !bytes.Equal(encodeSlices(t, file.Parquet, twice), encodeSlices(t, file.Parquet, once)) {
+		t.Error("the file has the overwritten entry")
+	}
+}
+
 func TestNestedInt96AndInvalidUTF8(t *testing.T) {
 	element := types.StructOf(arrow.Field{Name: "at", Type: arrow.FixedWidthTypes.Timestamp_ns},
 		arrow.Field{Name: "s", Type: types.String})

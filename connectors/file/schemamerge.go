@@ -158,9 +158,11 @@ func (s Source) overrideTypes(env connectors.Env, merged *arrow.Schema) (*arrow.
 	}
 	fields := env.Known.KeepTypes(merged.Fields(), declared)
 	for i, f := range fields {
-		if now := merged.Field(i).Type; env.Notice != nil && types.IsNested(now) && !arrow.TypeEqual(now, batch.Canonical(f.Type)) {
+		now := merged.Field(i).Type
+		if env.Notice != nil && types.IsNested(now) && !arrow.TypeEqual(now, batch.Canonical(f.Type)) {
 			env.Notice(fmt.Sprintf("Column %q keeps its type %s for this run, but the files now have %s. "+
-				"To change the type, declare the column.", f.Name, types.Name(f.Type), types.Name(now)))
+				"To read a new field, declare the column and name the field in an operator.",
+				f.Name, types.Name(f.Type), types.Name(now)))
 		}
 		if s.Schema == nil {
 			continue

@@ -184,7 +184,7 @@ func (s Source) resumedSchema(known *connectors.Known) (*arrow.Schema, error) {
 		path = withQuery((&entry{Split: known.Splits[0]}).path(), s.URL)
 	}
 	if f, err := formatOf(path, s.Format); err == nil && !f.isText() && f != Avro {
-		return known.Schema, nil
+		return s.overrideTypes(connectors.Env{}, known.Schema)
 	}
 	schema, err := s.declared()
 	if err != nil || schema == nil {

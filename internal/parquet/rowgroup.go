@@ -115,7 +115,7 @@ func (g *rowGroup) next() (arrow.RecordBatch, error) {
 		rec, err := g.decode(n)
 		if errors.Is(err, errMemory) {
 			if n == 1 {
-				return nil, fmt.Errorf("row %d exceeds %d MiB when decoded: read fewer of its fields, or split its lists",
+				return nil, fmt.Errorf("row %d exceeds %d MiB when decoded: read fewer fields, or split its lists",
 					g.at+1, maxNestedRowBytes>>20)
 			}
 			g.step = max(1, n/16)

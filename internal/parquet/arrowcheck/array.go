@@ -20,7 +20,8 @@ const maxElements = 1 << 26
 func Nested(rec arrow.RecordBatch) error {
 	for i, c := range rec.Columns() {
 		if tooManyElements(c.Data()) {
-			return fmt.Errorf("column %q has more than %d list elements without data: the file is damaged", rec.ColumnName(i), maxElements)
+			return fmt.Errorf("column %q has more than %d list elements without data: the file is damaged",
+				rec.ColumnName(i), maxElements)
 		}
 	}
 	return nil

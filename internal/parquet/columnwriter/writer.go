@@ -71,7 +71,7 @@ func New(to io.Writer, s *arrow.Schema) (*Writer, error) {
 	w.footer = metadata.NewFileMetadataBuilder(leaves, props, keys)
 	for i, v := range leafEncoders(nil, w.fields) {
 		if v == nil {
-			return nil, fmt.Errorf("column %q has a type that package columnwriter cannot write", leaves.Column(i).Path())
+			return nil, fmt.Errorf("column %q has an unsupported type", leaves.Column(i).Path())
 		}
 		w.columns = append(w.columns, &column{leaf: leaves.Column(i), values: v})
 	}

@@ -1,7 +1,9 @@
 package conform
 
 import (
+	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -42,11 +44,43 @@ func Export(rows arrow.RecordBatch, schema *arrow.Schema) (_ arrow.RecordBatch, 
 	columns := make([]arrow.Array, rows.NumCols())
 	defer vector.Release(columns)
 	for i, c := range rows.Columns() {
+		// DuckDB and Spark reject duplicate keys. The physical encoding keeps the last entry.
+		if batch.Supported(c.DataType()) && hasDuplicateKeys(c) {
+			v := vector.Of(c)
+			c = v.Array()
+			defer c.Release()
+		}
 		if columns[i], err = batch.MapLeaves(c, schema.Field(i).Type, exportLeaf); err != nil {
 			return nil, err
 		}
 	}
 	return array.NewRecordBatch(batch.SchemaOf(schema, columns), columns, rows.NumRows()), nil
+}
+
+// hasDuplicateKeys reports whether a map at any depth has two entries with the same key.
+func hasDuplicateKeys(c arrow.Array) bool {
+	if !types.IsNested(c.DataType()) {
+		return false
+	}
+	offsets, children := vector.Children(c)
+	defer vector.Release(children)
+	if c.DataType().ID() == arrow.MAP {
+		keys := vector.Of(children[0])
+		var encoded []byte
+		var row [][]byte
+		for i := range c.Len() {
+			encoded, row = encoded[:0], row[:0]
+			for j := offsets[i]; j < offsets[i+1]; j++ {
+				from := len(encoded)
+				encoded = keys.AppendElement(encoded, int(j))
+				row = append(row, encoded[from:])
+			}
+			if slices.SortFunc(row, bytes.Compare); len(slices.CompactFunc(row, bytes.Equal)) < len(row) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(children, hasDuplicateKeys)
 }
 
 func exportLeaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
