@@ -1,6 +1,7 @@
 package alltypes
 
 import (
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators"
@@ -129,7 +131,8 @@ func joins(in, table *sabot.Stream, by order) []*sabot.Stream {
 func goFunctions(t *testing.T, in *sabot.Stream, d *types.Descriptor) []*sabot.Stream {
 	for _, as := range []func(*sabot.Stream, arrow.DataType) []*sabot.Stream{
 		functionsOf[bool], functionsOf[int64], functionsOf[uint64], functionsOf[string], functionsOf[float64],
-		functionsOf[[]byte], functionsOf[time.Time], functionsOf[time.Duration],
+		functionsOf[[]byte], functionsOf[time.Time], functionsOf[time.Duration], functionsOf[calendar.Interval],
+		functionsOf[json.RawMessage],
 	} {
 		if streams := as(in, d.Type); streams != nil {
 			return streams
@@ -140,7 +143,8 @@ func goFunctions(t *testing.T, in *sabot.Stream, d *types.Descriptor) []*sabot.S
 }
 
 func functionsOf[T any](in *sabot.Stream, t arrow.DataType) []*sabot.Stream {
-	if !structs.Fits(t, reflect.TypeFor[T]()) {
+	asText := reflect.TypeFor[T]() == reflect.TypeFor[json.RawMessage]() && (types.IsNested(t) || types.IsJSON(t))
+	if !asText && !structs.Fits(t, reflect.TypeFor[T]()) {
 		return nil
 	}
 	type row struct{ V *T }
