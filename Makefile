@@ -9,7 +9,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l'
 
 .PHONY: help run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
-	kinesis terraform moto duckdb proto clean image release lambda lambda-local rie
+	kinesis terraform providers moto duckdb proto clean image release lambda lambda-local rie
 .PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm
 .PHONY: cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
@@ -71,6 +71,7 @@ integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb)
 
 full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
+full-tools: $(if $(SABOT_PROVIDERS),,providers)
 full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
 	@.ci/need chromium chromium chromium-browser google-chrome
 	@.ci/need rpm rpm
@@ -205,6 +206,13 @@ terraform: .tools/tofu ## install OpenTofu for the tests of the Terraform module
 	else \
 		echo "Install OpenTofu (https://opentofu.org/docs/intro/install) or Terraform: tests find it in PATH." >&2; exit 1; \
 	fi
+
+PROVIDERS = terraform-provider-aws=6.46.0 terraform-provider-helm=3.1.2
+
+providers: .tools/conda/providers/plugins ## install Terraform's AWS and Helm providers for tests (1.4 GB); needs micromamba
+
+.tools/conda/providers/plugins:
+	micromamba create -y -q -p .tools/conda/providers -c conda-forge $(PROVIDERS)
 
 moto: .tools/moto/bin/moto_server ## install moto, which imitates AWS, for tests; needs Python
 

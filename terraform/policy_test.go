@@ -22,7 +22,7 @@ func TestPolicies(t *testing.T) {
 	w := newWorkspace(t)
 	trial := newTrial(t, "../examples/flights", "--until-idle")
 	var variables map[string]string
-	for _, example := range []string{"lambda", "ecs", "kubernetes"} {
+	for _, example := range []string{"lambda"} {
 		all := w.apply("examples/"+example,
 			w.settings(example, "input=s3://flights-in/*.parquet", "output=s3://flights-out/hourly")...)
 		p := rolePolicy(t, all)

@@ -1,5 +1,5 @@
-// Package terraform tests the Terraform modules and examples in this folder, offline. The AWS and
-// Helm providers are fakes, and moto emulates AWS.
+// Package terraform tests the Terraform modules and examples in this folder, offline. It applies
+// them with the real providers, and runs the programs that they deploy. moto emulates AWS.
 package terraform
 
 import (
@@ -9,73 +9,74 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"sync"
+	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/testutil/mototest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// providers are the stand-ins, with the versions that their schemas have.
-var providers = map[string]string{"aws": "6.66.0", "helm": "3.1.1"}
-
-// mirror is the folder from which Terraform installs providers.
-var mirror string
-
-func TestMain(m *testing.M) {
-	code := 1
-	if dir, err := os.MkdirTemp("", "sabot-terraform"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-	} else {
-		mirror = dir
-		code = m.Run()
-		_ = os.RemoveAll(dir) // a leftover does no harm
-	}
-	os.Exit(code)
-}
-
-// fillMirror builds the stand-ins and puts them where Terraform and OpenTofu look for them.
-var fillMirror = sync.OnceValue(func() error {
-	program := filepath.Join(mirror, "testprovider")
-	build := exec.Command("go", "build", "-o", program, ".")
-	build.Dir = "testprovider"
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the stand-ins for providers: %w\n%s", err, out)
-	}
-	for _, registry := range []string{"registry.terraform.io", "registry.opentofu.org"} {
-		for name, version := range providers {
-			dir := filepath.Join(mirror, registry, "hashicorp", name, version, runtime.GOOS+"_"+runtime.GOARCH)
-			if err := os.MkdirAll(dir, 0o755); err != nil {
-				return err
-			}
-			if err := os.Symlink(program, filepath.Join(dir, "terraform-provider-"+name+"_v"+version)); err != nil {
-				return err
-			}
-		}
-	}
-	config := fmt.Sprintf("provider_installation {\n  filesystem_mirror { path = %q }\n}\n", mirror)
-	return os.WriteFile(filepath.Join(mirror, "config"), []byte(config), 0o644)
-})
-
-// workspace is a copy of the modules and examples, in which Terraform can leave files.
+// workspace is a copy of the modules and examples, with an AWS account of its own.
 type workspace struct {
 	t       *testing.T
 	program string
 	dir     string
+	aws     aws
+	env     []string // Terraform's environment
 }
 
-// newWorkspace skips the test if there is neither OpenTofu nor Terraform.
+// region differs from the SDKs' fallback, so that a process without a region would be noticed.
+const region = "eu-central-1"
+
+// pathStyle is the only change that a configuration needs for moto.
+const pathStyle = `provider "aws" { s3_use_path_style = true }`
+
+// newWorkspace starts moto, and puts the test in the full tier.
 func newWorkspace(t *testing.T) workspace {
 	t.Helper()
 	w := workspace{t: t, program: findProgram(t), dir: t.TempDir()}
-	if err := fillMirror(); err != nil {
-		t.Fatal(err)
-	}
-	for _, part := range []string{"modules", "examples"} {
+	for _, part := range []string{"modules", "examples", "testdata"} {
 		if err := os.CopyFS(filepath.Join(w.dir, part), os.DirFS(part)); err != nil {
 			t.Fatal(err)
 		}
 	}
+	w.aws = aws{t, mototest.Start(t, "PYTHONPATH="+filepath.Join(w.dir, "testdata"))}
+	// Nothing is inherited but PATH, so that a developer's real account is out of reach.
+	w.env = []string{
+		"PATH=" + os.Getenv("PATH"), "HOME=" + w.dir,
+		"TF_CLI_CONFIG_FILE=" + w.write("terraformrc", providerConfig(t)),
+		"TF_CLI_ARGS=-no-color", "TF_INPUT=0", "TF_IN_AUTOMATION=1", "CHECKPOINT_DISABLE=1",
+		"AWS_ENDPOINT_URL=" + w.aws.url, "AWS_REGION=" + region, "AWS_MAX_ATTEMPTS=1",
+		"AWS_ACCESS_KEY_ID=admin", "AWS_SECRET_ACCESS_KEY=admin",
+		"HTTP_PROXY=" + w.aws.url, // S3 Control prepends the account ID to the endpoint's host name
+	}
 	return w
+}
+
+// providerConfig points Terraform at the installed providers. With a mirror instead of overrides,
+// every command would first hash more than a gigabyte. Overrides need "get" in place of "init".
+func providerConfig(t *testing.T) string {
+	t.Helper()
+	config := "provider_installation {\ndev_overrides {\n"
+	for _, name := range []string{"hashicorp/aws", "hashicorp/helm"} {
+		found, err := filepath.Glob(filepath.Join(tier.Find("SABOT_PROVIDERS", "conda/providers/plugins"),
+			"*", name, "*", runtime.GOOS+"_"+runtime.GOARCH))
+		if err != nil || len(found) == 0 {
+			t.Fatalf("the provider %s is missing (%v): run make providers, or set SABOT_PROVIDERS", name, err)
+		}
+		config += fmt.Sprintf("%q = %q\n", name, found[0])
+	}
+	return config + "}\n}\n"
+}
+
+// write creates a file in the workspace, and returns its absolute path.
+func (w workspace) write(name, text string) string {
+	w.t.Helper()
+	path := filepath.Join(w.dir, name)
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		w.t.Fatal(err)
+	}
+	return path
 }
 
 func findProgram(t *testing.T) string {
@@ -100,8 +101,7 @@ func findProgram(t *testing.T) string {
 func (w workspace) run(folder string, args ...string) (string, error) {
 	cmd := exec.Command(w.program, args...)
 	cmd.Dir = filepath.Join(w.dir, folder)
-	cmd.Env = append(os.Environ(), "TF_CLI_CONFIG_FILE="+filepath.Join(mirror, "config"), "TF_CLI_ARGS=-no-color",
-		"TF_INPUT=0", "TF_IN_AUTOMATION=1", "CHECKPOINT_DISABLE=1")
+	cmd.Env = w.env
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
@@ -119,19 +119,42 @@ func (w workspace) must(folder string, args ...string) string {
 // apply applies a folder with some arguments, and returns its resources by address.
 func (w workspace) apply(folder string, settings ...string) map[string]resource {
 	w.t.Helper()
-	w.must(folder, "init")
-	w.must(folder, append([]string{"apply", "-auto-approve"}, settings...)...)
+	w.write(filepath.Join(folder, "moto_override.tf"), pathStyle)
+	w.must(folder, "get")
+	w.must(folder, append([]string{"apply", "-auto-approve", "-parallelism=30"}, settings...)...)
 	var state struct {
-		Values struct {
-			Root stateModule `json:"root_module"`
+		Resources []struct {
+			Module, Type, Name string
+			Instances          []struct {
+				Key        json.RawMessage `json:"index_key"`
+				Attributes resource
+			}
 		}
 	}
-	if err := json.Unmarshal([]byte(w.must(folder, "show", "-json")), &state); err != nil {
+	if err := json.Unmarshal(w.state(folder), &state); err != nil {
 		w.t.Fatal(err)
 	}
 	all := map[string]resource{}
-	state.Values.Root.collect(all)
+	for _, r := range state.Resources {
+		for _, instance := range r.Instances {
+			address := strings.TrimPrefix(r.Module+"."+r.Type+"."+r.Name, ".")
+			if instance.Key != nil {
+				address += "[" + string(instance.Key) + "]"
+			}
+			all[address] = instance.Attributes
+		}
+	}
 	return all
+}
+
+// state returns the state file of an applied folder.
+func (w workspace) state(folder string) []byte {
+	w.t.Helper()
+	text, err := os.ReadFile(filepath.Join(w.dir, folder, "terraform.tfstate"))
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return text
 }
 
 // settings returns the arguments that set an example's required variables and the given variables.
@@ -152,15 +175,6 @@ func (w workspace) settings(example string, variables ...string) (args []string)
 	return args
 }
 
-// stateModule is a module in the output of "terraform show -json".
-type stateModule struct {
-	Resources []struct {
-		Address string
-		Values  resource
-	}
-	Children []stateModule `json:"child_modules"`
-}
-
 // resource holds the attributes of a resource.
 type resource map[string]any
 
@@ -171,13 +185,4 @@ func (r resource) text(t *testing.T, attribute string) string {
 		t.Fatalf("the resource has no text in %s: %v", attribute, r)
 	}
 	return s
-}
-
-func (m stateModule) collect(all map[string]resource) {
-	for _, r := range m.Resources {
-		all[r.Address] = r.Values
-	}
-	for _, c := range m.Children {
-		c.collect(all)
-	}
 }

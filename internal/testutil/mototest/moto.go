@@ -16,12 +16,14 @@ import (
 )
 
 // Start runs a server until the test ends, and returns its URL. It puts the test in the full tier.
-func Start(t testing.TB) string {
+// env holds additional environment variables of the server, as NAME=VALUE.
+func Start(t testing.TB, env ...string) string {
 	t.Helper()
 	tier.Full(t)
 	program := cmp.Or(tier.Find("SABOT_MOTO", "moto/bin/moto_server"), "moto_server")
 	addr := freeport.Must(t)
 	cmd := exec.Command(program, "-H", "127.0.0.1", "-p", freeport.Port(addr))
+	cmd.Env = append(cmd.Environ(), env...)
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("%v: run make moto, or set SABOT_MOTO", err)
 	}
