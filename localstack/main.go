@@ -95,7 +95,7 @@ func run(ctx context.Context, bootstrap string) error {
 		"SABOT_CACHE_DIR="+filepath.Join(dir, "cache")); err != nil {
 		return err
 	}
-	// Print the addresses only after the first invocation, so that they signal readiness.
+	// Print the addresses only after a successful invocation, so that they signal readiness.
 	s := schedule{every: every, url: "http://" + functions + "/2015-03-31/functions/function/invocations"}
 	if err := untilReady(ctx, s.invoke); err != nil {
 		return err
@@ -141,7 +141,7 @@ func createBucket(ctx context.Context, endpoint string) error {
 func untilReady(ctx context.Context, request func(context.Context) error) error {
 	for began := time.Now(); ; {
 		err := request(ctx)
-		if err == nil || time.Since(began) > startupTimeout {
+		if err == nil || errors.Is(err, errFunction) || time.Since(began) > startupTimeout {
 			return err
 		}
 		select {

@@ -1,7 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -26,7 +29,7 @@ func (s schedule) run(ctx context.Context) error {
 			return context.Cause(ctx)
 		case <-ticks.C:
 			if err := s.invoke(ctx); err != nil && ctx.Err() == nil {
-				fmt.Fprintln(os.Stderr, "the invocation failed:", err)
+				fmt.Fprintln(os.Stderr, "error:", err)
 			}
 		}
 	}
@@ -44,6 +47,17 @@ func (s schedule) invoke(ctx context.Context) error {
 		return err
 	}
 	defer response.Body.Close()
-	_, err = io.Copy(io.Discard, response.Body) // the function logs its reply
-	return err
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err
+	}
+	// The emulator may report a function's error or timeout with status 200, so the body decides.
+	var reply struct{ Why string }
+	if json.Unmarshal(body, &reply) != nil || reply.Why == "" {
+		return fmt.Errorf("%w: %s", errFunction, cmp.Or(string(body), response.Status))
+	}
+	return nil
 }
+
+// errFunction marks an invocation that reached the emulator, but did not succeed.
+var errFunction = errors.New("the function failed")
