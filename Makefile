@@ -107,7 +107,8 @@ build: ## build static binaries in bin/
 image: JOB = ./examples/flights
 
 image: ## make a container image of a job, without Docker: make image JOB=./examples/flights PUSH=ghcr.io/me/flights:1
-	@cd deploy && $(GO) run ./cmd/image -dir .. -output $(CURDIR)/bin/image/$(notdir $(JOB)) $(if $(PUSH),-push $(PUSH)) $(JOB)
+	@cd deploy && $(GO) run ./cmd/image -dir .. -output $(CURDIR)/bin/image/$(notdir $(JOB)) $(if $(PUSH),-push $(PUSH)) \
+		$(if $(ARCH),-platforms linux/$(ARCH)) $(JOB)
 
 release: ## build the files of a release in bin/release; with PUSH=ghcr.io/sabot-stream/sabot also the image
 	@rm -rf bin/release

@@ -81,7 +81,7 @@ func TestWriteAndPush(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ref, err := name.ParseReference(pushed)
+	ref, err := name.ParseReference(pushed.Digest)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,9 +97,45 @@ func TestWriteAndPush(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		checkSinglePlatform(t, to+"-"+arch, arch)
 		if list := attached(t, ref.Context().Digest(digest(t, one).String())); !strings.Contains(list, "pkg:golang/stdlib@") {
 			t.Errorf("the SBOM for %s does not name the standard library:\n%s", arch, list)
 		}
+	}
+}
+
+func TestPushOnePlatform(t *testing.T) {
+	made, err := New("hello", compiled(t, ".", "./testdata/hello", "linux/arm64"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
+	defer server.Close()
+	to := strings.TrimPrefix(server.URL, "http://") + "/tests/hello:1"
+	pushed, err := made.Push(t.Context(), to)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkSinglePlatform(t, to, "arm64")
+	checkSinglePlatform(t, pushed.Digest, "arm64")
+}
+
+// checkSinglePlatform verifies that a reference resolves to an image manifest, as Lambda requires.
+func checkSinglePlatform(t *testing.T, reference, arch string) {
+	t.Helper()
+	ref, err := name.ParseReference(reference)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d, err := remote.Head(ref); err != nil || !d.MediaType.IsImage() {
+		t.Fatalf("%s is %+v, %v, want an image manifest", ref, d, err)
+	}
+	one, err := remote.Image(ref)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if config, err := one.ConfigFile(); err != nil || config.Architecture != arch {
+		t.Errorf("%s has the configuration %+v, %v, want %s", ref, config, err, arch)
 	}
 }
 

@@ -46,29 +46,57 @@ func (i *Image) Write(dir string) error {
 	return nil
 }
 
-// Push sends the image and its SBOMs to a registry such as ghcr.io/me/flights:1, with the
-// credentials of docker login. It returns the reference by digest.
-func (i *Image) Push(ctx context.Context, to string) (string, error) {
-	ref, err := name.ParseReference(to)
+// Pushed holds the references of an image in a registry.
+type Pushed struct {
+	Digest    string   // immutable reference to the whole image
+	Platforms []string // one tag per architecture, such as ghcr.io/me/flights:1-arm64
+}
+
+// Push sends the image and its SBOMs to a tag such as ghcr.io/me/flights:1, with the credentials
+// of docker login. AWS Lambda rejects an index, so each platform's image gets its own tag as well.
+// If there is only one platform, the given tag refers directly to its image.
+func (i *Image) Push(ctx context.Context, to string) (Pushed, error) {
+	tag, err := name.NewTag(to)
 	if err != nil {
-		return "", fmt.Errorf("push the image: %w", err)
+		return Pushed{}, fmt.Errorf("push the image: %w", err)
 	}
-	options := []remote.Option{remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain)}
-	if err := remote.WriteIndex(ref, i.Index, options...); err != nil {
-		return "", fmt.Errorf("push the image to %s: %w", ref, err)
+	uploads, pushed, err := i.uploads(tag)
+	if err == nil {
+		err = remote.MultiWrite(uploads, remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain))
 	}
-	for _, s := range i.SBOMs {
-		digest, err := s.Digest()
-		if err != nil {
-			return "", err
-		}
-		if err := remote.Write(ref.Context().Digest(digest.String()), s, options...); err != nil {
-			return "", fmt.Errorf("push the SBOM to %s: %w", ref.Context(), err)
-		}
+	if err != nil {
+		return Pushed{}, fmt.Errorf("push the image to %s: %w", tag, err)
+	}
+	return pushed, nil
+}
+
+// uploads returns the manifests that Push writes, by destination.
+func (i *Image) uploads(tag name.Tag) (all map[name.Reference]remote.Taggable, pushed Pushed, err error) {
+	index, err := i.Index.IndexManifest()
+	if err != nil {
+		return nil, pushed, err
 	}
 	digest, err := i.Index.Digest()
 	if err != nil {
-		return "", err
+		return nil, pushed, err
 	}
-	return ref.Context().Digest(digest.String()).String(), nil
+	all = map[name.Reference]remote.Taggable{tag: i.Index}
+	for _, m := range index.Manifests {
+		own := tag.Tag(tag.TagStr() + "-" + m.Platform.Architecture)
+		if len(index.Manifests) == 1 {
+			own, digest = tag, m.Digest
+		}
+		if all[own], err = i.Index.Image(m.Digest); err != nil {
+			return nil, pushed, err
+		}
+		pushed.Platforms = append(pushed.Platforms, own.String())
+	}
+	pushed.Digest = tag.Digest(digest.String()).String()
+	for _, s := range i.SBOMs {
+		if digest, err = s.Digest(); err != nil {
+			return nil, pushed, err
+		}
+		all[tag.Digest(digest.String())] = s
+	}
+	return all, pushed, nil
 }

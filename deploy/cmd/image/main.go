@@ -58,11 +58,12 @@ func run(ctx context.Context, args []string) error {
 		fmt.Println("Wrote", *output)
 	}
 	if *push != "" {
-		ref, err := made.Push(ctx, *push)
+		pushed, err := made.Push(ctx, *push)
 		if err != nil {
 			return err
 		}
-		fmt.Println("Pushed", ref)
+		fmt.Println("Pushed", pushed.Digest)
+		fmt.Println("For AWS Lambda, use", strings.Join(pushed.Platforms, " or "))
 	}
 	return nil
 }

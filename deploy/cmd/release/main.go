@@ -71,11 +71,11 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	for _, tag := range []string{strings.TrimPrefix(all[0].Version, "v"), "latest"} {
-		ref, err := container.Push(ctx, *push+":"+tag)
+		pushed, err := container.Push(ctx, *push+":"+tag)
 		if err != nil {
 			return err
 		}
-		fmt.Println("Pushed", ref, "as", tag)
+		fmt.Println("Pushed", pushed.Digest, "as", tag)
 	}
 	return nil
 }
