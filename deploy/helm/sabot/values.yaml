@@ -10,6 +10,7 @@ jobFile: ""
 
 # Parameters of the job and flags of the engine by name. Each becomes an environment variable: SABOT_INPUT for input.
 #   parameters: {input: "s3://my-bucket/flights/*.parquet", checkpoint: 5s}
+# The params of a job file share one entry: {param: "input=s3://shop/orders;output=s3://shop/totals"}
 parameters: {}
 
 # More environment variables of all containers, in Kubernetes' format. Store credentials in a secret:
@@ -18,7 +19,7 @@ env: []
 envFrom: []
 
 # Name of a secret with the token that coordinators, workers and tools share, under the key "token". Without one,
-# the chart creates it.
+# Kubernetes generates the token in the secret RELEASE-control-token.
 tokenSecret: ""
 
 serviceAccount:
@@ -54,7 +55,24 @@ networkPolicy:
   # Peers in Kubernetes' format that can read metrics and the wanted number of workers: Prometheus and KEDA. Empty: all.
   httpFrom: []
 
+# Makes Prometheus scrape all pods. Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 30s
+  # Labels that your Prometheus selects monitors by: {release: kube-prometheus-stack}
+  labels: {}
+  # If env sets SABOT_HTTP_TOKEN: the name of a secret with that token, under the key "token".
+  tokenSecret: ""
+
+# Additional volumes of all pods, in Kubernetes' format:
+#   extraVolumes: [{name: kafka, secret: {secretName: kafka-tls}}]
+#   extraVolumeMounts: [{name: kafka, mountPath: /etc/kafka, readOnly: true}]
+extraVolumes: []
+extraVolumeMounts: []
+
 # Applied to all pods, in Kubernetes' format.
+podAnnotations: {}
+podLabels: {}
 nodeSelector: {}
 tolerations: []
 imagePullSecrets: []

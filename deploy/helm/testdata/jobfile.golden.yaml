@@ -102,6 +102,27 @@ spec:
   ports: [{name: control, port: 7070, targetPort: control}, {name: http, port: 8080, targetPort: http}]
 
 ---
+# Source: sabot/templates/monitoring.yaml
+# Lists all pods, including standbys and a leader that is not ready because its bucket is failing.
+apiVersion: v1
+kind: Service
+metadata:
+  name: flights-metrics
+  labels:
+    app.kubernetes.io/name: sabot
+    app.kubernetes.io/instance: flights
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: sabot-0.1.0
+    app.kubernetes.io/component: metrics
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: sabot
+    app.kubernetes.io/instance: flights
+  ports: [{name: http, port: 8080, targetPort: http}]
+---
 # Source: sabot/templates/coordinator.yaml
 apiVersion: apps/v1
 kind: Deployment
@@ -131,7 +152,11 @@ spec:
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: sabot-0.1.0
         app.kubernetes.io/component: coordinator
-      annotations: {checksum/job: 5bfa29fc1310f14fac48446bbd818acc9bcb46f1c6531350c5b20a3ac75aa318}
+        "team": "data"
+      annotations:
+        "checksum/job": "5bfa29fc1310f14fac48446bbd818acc9bcb46f1c6531350c5b20a3ac75aa318"
+        "prometheus.io/port": "8080"
+        "prometheus.io/scrape": "true"
     spec:
       serviceAccountName: flights
       automountServiceAccountToken: false
@@ -197,9 +222,15 @@ spec:
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
             - {name: job, mountPath: /etc/sabot, readOnly: true}
+            - mountPath: /etc/kafka
+              name: kafka
+              readOnly: true
       volumes:
         - {name: tmp, emptyDir: {}}
         - {name: job, configMap: {name: flights-job}}
+        - name: kafka
+          secret:
+            secretName: kafka-tls
 ---
 # Source: sabot/templates/worker.yaml
 apiVersion: apps/v1
@@ -228,7 +259,11 @@ spec:
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: sabot-0.1.0
         app.kubernetes.io/component: worker
-      annotations: {checksum/job: 5bfa29fc1310f14fac48446bbd818acc9bcb46f1c6531350c5b20a3ac75aa318}
+        "team": "data"
+      annotations:
+        "checksum/job": "5bfa29fc1310f14fac48446bbd818acc9bcb46f1c6531350c5b20a3ac75aa318"
+        "prometheus.io/port": "8080"
+        "prometheus.io/scrape": "true"
     spec:
       serviceAccountName: flights
       automountServiceAccountToken: false
@@ -275,6 +310,7 @@ spec:
               value: example
             - name: SABOT_MEMORY
               valueFrom: {resourceFieldRef: {resource: limits.memory}}
+            - {name: SABOT_CACHE_SIZE, value: "10Gi"}
           # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
           ports: [{name: http, containerPort: 8080}]
           resources:
@@ -286,8 +322,39 @@ spec:
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
             - {name: job, mountPath: /etc/sabot, readOnly: true}
+            - mountPath: /etc/kafka
+              name: kafka
+              readOnly: true
             - {name: cache, mountPath: /cache}
       volumes:
         - {name: tmp, emptyDir: {}}
         - {name: job, configMap: {name: flights-job}}
-        - {name: cache, emptyDir: {sizeLimit: 10Gi}}
+        - name: kafka
+          secret:
+            secretName: kafka-tls
+        - {name: cache, emptyDir: {}} # the worker limits its size; exceeding a sizeLimit would evict the pod
+---
+# Source: sabot/templates/monitoring.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: flights
+  labels:
+    app.kubernetes.io/name: sabot
+    app.kubernetes.io/instance: flights
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: sabot-0.1.0
+    "release": "prometheus"
+spec:
+  jobLabel: app.kubernetes.io/name # the alert SabotDown looks for job="sabot"
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: sabot
+      app.kubernetes.io/instance: flights
+      app.kubernetes.io/component: metrics
+  endpoints:
+    - port: http
+      path: /metrics
+      interval: 30s
+      authorization: {credentials: {name: metrics, key: token}}

@@ -10,3 +10,8 @@ networkPolicy: {httpFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/meta
 nodeSelector: {kubernetes.io/arch: arm64}
 tolerations: [{key: jobs, operator: Exists}]
 imagePullSecrets: [{name: registry}]
+podAnnotations: {prometheus.io/scrape: true, prometheus.io/port: 8080}
+podLabels: {team: data}
+extraVolumes: [{name: kafka, secret: {secretName: kafka-tls}}]
+extraVolumeMounts: [{name: kafka, mountPath: /etc/kafka, readOnly: true}]
+serviceMonitor: {enabled: true, labels: {release: prometheus}, tokenSecret: metrics}

@@ -61,18 +61,33 @@ metadata:
 automountServiceAccountToken: false
 ---
 # Source: sabot/templates/shared.yaml
+# Kubernetes fills in the token below, so every rendering is the same and contains no secret. No pod runs as this
+# account. Never grant it any permissions.
 apiVersion: v1
-kind: Secret
+kind: ServiceAccount
 metadata:
-  name: flights-token
+  name: flights-control-token
   labels:
     app.kubernetes.io/name: sabot
     app.kubernetes.io/instance: flights
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: sabot-0.1.0
-data:
-  token: TOKEN
+automountServiceAccountToken: false
+---
+# Source: sabot/templates/shared.yaml
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/service-account-token
+metadata:
+  name: flights-control-token
+  labels:
+    app.kubernetes.io/name: sabot
+    app.kubernetes.io/instance: flights
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: sabot-0.1.0
+  annotations: {kubernetes.io/service-account.name: flights-control-token}
 
 ---
 # Source: sabot/templates/coordinator.yaml
@@ -159,7 +174,7 @@ spec:
             - --max-workers=16
           env:
             - name: SABOT_TOKEN
-              valueFrom: {secretKeyRef: {name: flights-token, key: token}}
+              valueFrom: {secretKeyRef: {name: flights-control-token, key: token}}
             - {name: SABOT_BUCKET, value: "s3://jobs/state"}
             - {name: SABOT_HTTP, value: "0.0.0.0:8080"}
             - {name: SABOT_INPUT, value: "s3://jobs/flights/*.parquet"}
@@ -232,7 +247,7 @@ spec:
             - --cache-dir=/cache
           env:
             - name: SABOT_TOKEN
-              valueFrom: {secretKeyRef: {name: flights-token, key: token}}
+              valueFrom: {secretKeyRef: {name: flights-control-token, key: token}}
             - {name: SABOT_BUCKET, value: "s3://jobs/state"}
             - {name: SABOT_HTTP, value: "0.0.0.0:8080"}
             - {name: SABOT_INPUT, value: "s3://jobs/flights/*.parquet"}
@@ -241,6 +256,7 @@ spec:
             - {name: SABOT_RATE, value: "1000000"}
             - {name: SABOT_TOKEN_WITHOUT_TLS, value: "true"}
             - {name: SABOT_UNTIL_IDLE, value: "false"}
+            - {name: SABOT_CACHE_SIZE, value: "10Gi"}
           # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
           ports: [{name: http, containerPort: 8080}]
           resources:
@@ -254,7 +270,7 @@ spec:
             - {name: cache, mountPath: /cache}
       volumes:
         - {name: tmp, emptyDir: {}}
-        - {name: cache, emptyDir: {sizeLimit: 10Gi}}
+        - {name: cache, emptyDir: {}} # the worker limits its size; exceeding a sizeLimit would evict the pod
 ---
 # Source: sabot/templates/worker.yaml
 apiVersion: keda.sh/v1alpha1

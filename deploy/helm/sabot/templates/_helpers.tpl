@@ -15,12 +15,26 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
+{{/* A scalar as a quoted string. Helm reads numbers as floating point and would print a million as 1e+06. */}}
+{{- define "sabot.string" -}}
+{{ ternary . (toJson .) (kindIs "string" .) | quote }}
+{{- end }}
+
+{{/* Labels or annotations. Kubernetes rejects the numbers and booleans that --set produces. */}}
+{{- define "sabot.strings" -}}
+{{- $lines := list }}
+{{- range $name, $value := . }}
+{{- $lines = append $lines (printf "%q: %s" $name (include "sabot.string" $value)) }}
+{{- end }}
+{{- join "\n" $lines }}
+{{- end }}
+
 {{- define "sabot.image" -}}
 {{ .Values.image | default (printf "ghcr.io/sabot-stream/sabot:%s" .Chart.AppVersion) }}
 {{- end }}
 
 {{- define "sabot.secret" -}}
-{{ .Values.tokenSecret | default (printf "%s-token" (include "sabot.name" .)) }}
+{{ .Values.tokenSecret | default (printf "%s-control-token" (include "sabot.name" .)) }}
 {{- end }}
 
 {{/*
@@ -35,10 +49,8 @@ keeps other pods out.
 {{- end -}}
 - name: SABOT_TOKEN
   valueFrom: {secretKeyRef: {name: {{ include "sabot.secret" . }}, key: token}}
-{{- range $name, $value := merge (dict) .Values.parameters $defaults }}
-{{- /* Helm reads numbers as floating point and would print a million as 1e+06. */}}
-{{- $text := ternary $value (toJson $value) (kindIs "string" $value) }}
-- {name: SABOT_{{ $name | upper | replace "-" "_" }}, value: {{ $text | quote }}}
+{{- range $name, $value := mergeOverwrite $defaults .Values.parameters }}
+- {name: SABOT_{{ $name | upper | replace "-" "_" }}, value: {{ include "sabot.string" $value }}}
 {{- end }}
 {{- with .Values.env }}
 {{ toYaml . }}
@@ -80,10 +92,14 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* The annotation starts new pods when the job file changes. */}}
+{{/* The checksum starts new pods when the job file changes. */}}
 {{- define "sabot.annotations" -}}
-{{- with .Values.jobFile -}}
-annotations: {checksum/job: {{ sha256sum . }}}
+{{- $all := deepCopy .Values.podAnnotations }}
+{{- with .Values.jobFile }}
+{{- $_ := set $all "checksum/job" (sha256sum .) }}
+{{- end }}
+{{- with $all -}}
+annotations: {{- include "sabot.strings" . | nindent 2 }}
 {{- end }}
 {{- end }}
 
@@ -92,11 +108,17 @@ annotations: {checksum/job: {{ sha256sum . }}}
 {{- if .Values.jobFile }}
 - {name: job, mountPath: /etc/sabot, readOnly: true}
 {{- end }}
+{{- with .Values.extraVolumeMounts }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
 {{- define "sabot.volumes" -}}
 - {name: tmp, emptyDir: {}}
 {{- if .Values.jobFile }}
 - {name: job, configMap: {name: {{ include "sabot.name" . }}-job}}
+{{- end }}
+{{- with .Values.extraVolumes }}
+{{ toYaml . }}
 {{- end }}
 {{- end }}

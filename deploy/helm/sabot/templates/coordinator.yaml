@@ -14,6 +14,9 @@ spec:
     metadata:
       labels: {{- include "sabot.labels" . | nindent 8 }}
         app.kubernetes.io/component: coordinator
+        {{- with .Values.podLabels }}
+        {{- include "sabot.strings" . | nindent 8 }}
+        {{- end }}
       {{- with include "sabot.annotations" . }}
       {{- . | nindent 6 }}
       {{- end }}

@@ -8,16 +8,23 @@ metadata:
   {{- end }}
 automountServiceAccountToken: false
 {{- if not .Values.tokenSecret }}
-{{- /* An upgrade keeps the token, or the running workers could not reach the new coordinators. */}}
-{{- $old := lookup "v1" "Secret" .Release.Namespace (include "sabot.secret" .) }}
 ---
+# Kubernetes fills in the token below, so every rendering is the same and contains no secret. No pod runs as this
+# account. Never grant it any permissions.
 apiVersion: v1
-kind: Secret
+kind: ServiceAccount
 metadata:
   name: {{ include "sabot.secret" . }}
   labels: {{- include "sabot.labels" . | nindent 4 }}
-data:
-  token: {{ if $old }}{{ $old.data.token }}{{ else }}{{ randAlphaNum 40 | b64enc }}{{ end }}
+automountServiceAccountToken: false
+---
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/service-account-token
+metadata:
+  name: {{ include "sabot.secret" . }}
+  labels: {{- include "sabot.labels" . | nindent 4 }}
+  annotations: {kubernetes.io/service-account.name: {{ include "sabot.secret" . }}}
 {{- end }}
 {{- if .Values.jobFile }}
 ---

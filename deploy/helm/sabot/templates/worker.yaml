@@ -14,6 +14,9 @@ spec:
     metadata:
       labels: {{- include "sabot.labels" . | nindent 8 }}
         app.kubernetes.io/component: worker
+        {{- with .Values.podLabels }}
+        {{- include "sabot.strings" . | nindent 8 }}
+        {{- end }}
       {{- with include "sabot.annotations" . }}
       {{- . | nindent 6 }}
       {{- end }}
@@ -35,13 +38,16 @@ spec:
             - name: SABOT_MEMORY
               valueFrom: {resourceFieldRef: {resource: limits.memory}}
             {{- end }}
+            {{- if not (hasKey .Values.parameters "cache-size") }}
+            - {name: SABOT_CACHE_SIZE, value: {{ .Values.workers.cache | quote }}}
+            {{- end }}
           # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
           ports: [{name: http, containerPort: 8080}]
           resources: {{- toYaml .Values.workers.resources | nindent 12 }}
           volumeMounts: {{- include "sabot.mounts" . | nindent 12 }}
             - {name: cache, mountPath: /cache}
       volumes: {{- include "sabot.volumes" . | nindent 8 }}
-        - {name: cache, emptyDir: {sizeLimit: {{ .Values.workers.cache }}}}
+        - {name: cache, emptyDir: {}} # the worker limits its size; exceeding a sizeLimit would evict the pod
 ---
 # A node drain evicts one worker at a time, so that its partitions can move first. Coordinators have
 # no budget: only one of them is ever ready, and a budget would keep its node from being drained.
