@@ -60,7 +60,7 @@ func TestHeavyPackagesAreOptIn(t *testing.T) {
 // A job links a database or broker client only if it imports that connector.
 func TestConnectorsAreOptIn(t *testing.T) {
 	mustNotLink(t, []string{"./run", "./sabottest", "./examples/flights"},
-		"github.com/jackc/", "github.com/aws/aws-sdk-go-v2", "github.com/twmb/")
+		"github.com/jackc/", "github.com/aws/aws-sdk-go-v2/service/kinesis", "github.com/twmb/")
 }
 
 // The packaging tools also run in users' modules, without make, so they repeat its build tags.

@@ -1,17 +1,19 @@
 package kinesis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/aws/arn"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 	"github.com/aws/smithy-go"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/awsauth"
 )
 
 // stream addresses a stream by name or ARN. The region and endpoint are optional.
@@ -19,16 +21,17 @@ type stream struct{ name, region, endpoint string }
 
 // client uses the default AWS credential chain.
 func (s stream) client(ctx context.Context) (*kinesis.Client, error) {
-	c, err := config.LoadDefaultConfig(ctx, config.WithRegion(s.region))
+	session, err := awsauth.Load(ctx)
 	if err != nil {
-		return nil, invalid("read the AWS configuration: %w", err)
+		return nil, err
 	}
-	if c.Region == "" {
+	c := session.Config()
+	own, _ := arn.Parse(s.name) // a plain name has no region
+	if c.Region = cmp.Or(s.region, own.Region, c.Region); c.Region == "" {
 		return nil, invalid("the region of stream %s is not known: set it, or AWS_REGION", s.name)
 	}
 	if _, err := c.Credentials.Retrieve(ctx); err != nil && ctx.Err() == nil {
-		return nil, invalid("find credentials for stream %s: %w; "+
-			"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", s.name, err)
+		return nil, fmt.Errorf("stream %s: %w", s.name, err)
 	}
 	return kinesis.NewFromConfig(c, func(o *kinesis.Options) {
 		if s.endpoint != "" {

@@ -1,14 +1,23 @@
 package s3
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/awsauth"
 	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
 )
 
 func (*client) Classify(err error) httpstore.Response {
+	switch {
+	case errors.Is(err, errUnsigned):
+		return httpstore.Response{Status: http.StatusForbidden, Advice: awsauth.ErrNoCredentials.Error()}
+	case err != nil && base.KindOf(err) == base.Invalid: // from the credential chain
+		return httpstore.Response{Advice: "test the credentials with aws sts get-caller-identity"}
+	}
 	r := minio.ToErrorResponse(err)
 	switch r.Code { // some compatible stores send these codes with another status
 	case minio.NoSuchKey:

@@ -31,6 +31,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/awsauth"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
@@ -43,8 +44,8 @@ type Options struct {
 	Endpoint  string // URL; empty: AWS, in the region
 	Region    string // empty: us-east-1
 	PathStyle bool   // use URLs of the form endpoint/bucket/key, as most stores other than AWS require
-	// If Credentials is nil, Open tries the environment (AWS_*, then MINIO_*), the AWS and MinIO
-	// CLI configuration files, and the instance role, in that order.
+	// If Credentials is nil, the bucket uses the AWS default chain, then MinIO's variables and
+	// files. Requests are anonymous only if none of these is configured.
 	Credentials *credentials.Credentials
 	Transport   http.RoundTripper // nil: a transport with timeouts for connecting and for responses
 }
@@ -64,6 +65,7 @@ type client struct {
 	name     string
 	once     minio.Core // never retries
 	retrying minio.Core
+	chain    *defaultChain // nil if the caller provides the credentials
 }
 
 // Open returns a bucket. It sends no request.
@@ -79,12 +81,15 @@ func Open(o Options) (*Bucket, error) {
 	if err := s3utils.CheckValidBucketName(o.Bucket); err != nil {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("open S3 bucket %s: %w", o.Bucket, err))
 	}
-	if o.Credentials == nil {
-		o.Credentials = credentials.NewChainCredentials([]credentials.Provider{
-			&credentials.EnvAWS{}, &credentials.EnvMinio{},
-			&credentials.FileAWSCredentials{}, &credentials.FileMinioClient{}, &credentials.IAM{}})
-	}
 	b := &Bucket{client: client{name: o.Bucket}, idle: func() {}}
+	if o.Credentials == nil {
+		session, err := awsauth.Load(context.Background())
+		if err != nil {
+			return nil, fmt.Errorf("open S3 bucket %s: %w", o.Bucket, err)
+		}
+		b.client.chain = newDefaultChain(session)
+		o.Credentials = credentials.New(b.client.chain)
+	}
 	b.Bucket = httpstore.New("S3 bucket "+o.Bucket, o.Prefix, &b.client)
 	// A caller's transport may be shared, so the bucket closes idle connections only on its own.
 	if o.Transport == nil {
@@ -152,7 +157,12 @@ func (c *client) Read(
 		err = opt.SetMatchETag(string(*expected))
 	}
 	for try := 0; err == nil; try++ {
-		r, info, _, getErr := c.retrying.GetObject(ctx, c.name, key, opt)
+		var r io.ReadCloser
+		var info minio.ObjectInfo
+		getErr := c.chain.authorized(ctx, func() (err error) {
+			r, info, _, err = c.retrying.GetObject(ctx, c.name, key, opt)
+			return err
+		})
 		if getErr != nil {
 			return nil, "", getErr // minio-go has already retried
 		}
@@ -170,7 +180,11 @@ func (c *client) Read(
 }
 
 func (c *client) Stat(ctx context.Context, key string) (int64, objstore.Version, error) {
-	info, err := c.retrying.StatObject(ctx, c.name, key, minio.StatObjectOptions{})
+	var info minio.ObjectInfo
+	err := c.chain.authorized(ctx, func() (err error) {
+		info, err = c.retrying.StatObject(ctx, c.name, key, minio.StatObjectOptions{})
+		return err
+	})
 	return info.Size, objstore.Version(info.ETag), err
 }
 
@@ -188,12 +202,18 @@ func (c *client) Write(
 	default:
 		opt.SetMatchETag(string(*expected))
 	}
-	info, err := core.Client.PutObject(ctx, c.name, key, bytes.NewReader(body), int64(len(body)), opt)
+	var info minio.UploadInfo
+	err := c.chain.authorized(ctx, func() (err error) {
+		info, err = core.Client.PutObject(ctx, c.name, key, bytes.NewReader(body), int64(len(body)), opt)
+		return err
+	})
 	return objstore.Version(info.ETag), err
 }
 
 func (c *client) Delete(ctx context.Context, key string) error {
-	return c.retrying.RemoveObject(ctx, c.name, key, minio.RemoveObjectOptions{})
+	return c.chain.authorized(ctx, func() error {
+		return c.retrying.RemoveObject(ctx, c.name, key, minio.RemoveObjectOptions{})
+	})
 }
 
 // List implements objstore.Bucket.
@@ -215,18 +235,25 @@ func (b *Bucket) ListFrom(ctx context.Context, prefix, from string) iter.Seq2[ob
 			yield(objstore.Object{}, err)
 			return
 		}
-		for o := range b.client.retrying.Client.ListObjectsIter(ctx, b.client.name, opt) {
-			if o.Err != nil {
-				yield(objstore.Object{}, httpstore.Explain(b.Bucket, "list "+prefix, o.Err))
-				return
+		rest := opt // a repeated listing continues after the last key
+		err := b.client.chain.authorized(ctx, func() error {
+			for o := range b.client.retrying.Client.ListObjectsIter(ctx, b.client.name, rest) {
+				if o.Err != nil {
+					return o.Err
+				}
+				rest.StartAfter = o.Key
+				key := strings.TrimPrefix(o.Key, b.Prefix())
+				if key < from || objstore.CheckKey(key) != nil {
+					continue // before from, or a foreign key such as a folder marker
+				}
+				if !yield(objstore.Object{Key: key, Size: o.Size, Modified: o.LastModified, Tag: o.ETag}, nil) {
+					return nil
+				}
 			}
-			key := strings.TrimPrefix(o.Key, b.Prefix())
-			if key < from || objstore.CheckKey(key) != nil {
-				continue // before from, or a foreign key such as a folder marker
-			}
-			if !yield(objstore.Object{Key: key, Size: o.Size, Modified: o.LastModified, Tag: o.ETag}, nil) {
-				return
-			}
+			return ctx.Err() // a canceled listing must not pass for a complete one
+		})
+		if err != nil {
+			yield(objstore.Object{}, httpstore.Explain(b.Bucket, "list "+prefix, err))
 		}
 	}
 }
