@@ -76,6 +76,10 @@ func decodeRegistry(v option.Value) *registry.Client {
 		"user":          &c.User,
 		"password":      &c.Password,
 		"password_file": &c.PasswordFile,
+		"oauth": func(v option.Value) {
+			c.OAuth = &registry.OAuth{}
+			v.Decode(c.OAuth.Options())
+		},
 	})
 	return c
 }

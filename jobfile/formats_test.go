@@ -52,7 +52,7 @@ func TestFormatProblems(t *testing.T) {
 		"{json: {}, csv: {}}":              "format needs one of",
 		"{csv: {coma: x}}":                 `csv cannot have the key "coma" (did you mean "comma"?); possible keys are comma, null`,
 		"{csv: {comma: ab}}":               "must be one character",
-		"{avro: {registry: {http: x}}}":    "possible keys are password, password_file, url, user",
+		"{avro: {registry: {http: x}}}":    "possible keys are oauth, password, password_file, url, user",
 		"{avro: {registry: 'localhost'}}":  "needs a URL such as",
 		"{avro: {schema: a, create: yep}}": "create must be true or false",
 	} {

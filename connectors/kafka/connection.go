@@ -15,11 +15,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/oauth"
+	bearer "github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/awsauth"
+	"github.com/sabot-stream/sabot/internal/base/oauth"
 )
 
 // transactionTimeout bounds how long a crashed publisher can block read_committed consumers.
@@ -39,11 +41,18 @@ type TLS struct {
 
 // SASL configures authentication.
 type SASL struct {
-	Mechanism    Mechanism // defaults to SCRAM-SHA-512
+	Mechanism    Mechanism // defaults to SCRAM-SHA-512, or to OAUTHBEARER with OAuth
 	User         string
 	Password     string
 	PasswordFile string // replaces Password; read for every connection
+
+	OAuth      *OAuth            // obtains and refreshes the tokens for OAUTHBEARER
+	Extensions map[string]string // for OAUTHBEARER, such as Confluent Cloud's logicalCluster
 }
+
+// OAuth holds OAuth 2.0 client credentials: TokenURL, ClientID, either ClientSecret or
+// ClientSecretFile, and optionally Scopes and Audience. It caches tokens and must not be copied.
+type OAuth = oauth.Client
 
 // Mechanism is a SASL mechanism.
 type Mechanism string
@@ -53,12 +62,21 @@ const (
 	Plain       Mechanism = "PLAIN"
 	ScramSHA256 Mechanism = "SCRAM-SHA-256"
 	ScramSHA512 Mechanism = "SCRAM-SHA-512"
-	OAuthBearer Mechanism = "OAUTHBEARER" // the password is the token, and there is no user
+	OAuthBearer Mechanism = "OAUTHBEARER" // the token comes from OAuth, or is the password
+	AWSMSKIAM   Mechanism = "AWS_MSK_IAM" // Amazon MSK, with the AWS default credential chain
 )
 
 // String returns the user and the mechanism, without the password.
 func (s SASL) String() string {
-	return fmt.Sprintf("%s (%s)", s.User, cmp.Or(s.Mechanism, ScramSHA512))
+	return fmt.Sprintf("%s (%s)", s.User, s.name())
+}
+
+// name returns the mechanism or its default.
+func (s SASL) name() Mechanism {
+	if s.OAuth != nil {
+		return cmp.Or(s.Mechanism, OAuthBearer)
+	}
+	return cmp.Or(s.Mechanism, ScramSHA512)
 }
 
 // GoString hides the password from %#v.
@@ -85,21 +103,43 @@ func (c connection) validate() (problems []string) {
 			problems = append(problems, "tls: "+err.Error())
 		}
 	}
-	if s := c.sasl; s != nil {
-		switch s.Mechanism {
-		case "", Plain, ScramSHA256, ScramSHA512, OAuthBearer:
-		default:
-			problems = append(problems, fmt.Sprintf("sasl: unknown mechanism %q: use %s, %s, %s or %s", s.Mechanism, Plain,
-				ScramSHA256, ScramSHA512, OAuthBearer))
+	if c.sasl != nil {
+		for _, p := range c.sasl.validate() {
+			problems = append(problems, "sasl: "+p)
 		}
-		if s.User == "" && s.Mechanism != OAuthBearer {
-			problems = append(problems, "sasl: the user is empty")
+	}
+	return problems
+}
+
+func (s *SASL) validate() (problems []string) {
+	name := s.name()
+	switch name {
+	case Plain, ScramSHA256, ScramSHA512:
+		if s.User == "" {
+			problems = append(problems, "the user is empty")
 		}
-		if (s.Password == "") == (s.PasswordFile == "") {
-			problems = append(problems, "sasl: set either a password or a password file")
-		} else if _, err := s.password(); err != nil {
-			problems = append(problems, "sasl: "+err.Error())
-		}
+	case OAuthBearer, AWSMSKIAM:
+	default:
+		return []string{fmt.Sprintf("unknown mechanism %q: use %s, %s, %s, %s or %s", name, Plain, ScramSHA256,
+			ScramSHA512, OAuthBearer, AWSMSKIAM)}
+	}
+	if name != OAuthBearer && (s.OAuth != nil || len(s.Extensions) > 0) {
+		problems = append(problems, "oauth and extensions apply only to the mechanism OAUTHBEARER")
+	}
+	var err error
+	switch {
+	case (name == AWSMSKIAM || s.OAuth != nil) && s.User+s.Password+s.PasswordFile != "":
+		err = errors.New("AWS_MSK_IAM and oauth use no user or password: remove them")
+	case name == AWSMSKIAM:
+	case s.OAuth != nil:
+		err = s.OAuth.Validate()
+	case (s.Password == "") == (s.PasswordFile == ""):
+		err = errors.New("set either a password or a password file")
+	default:
+		_, err = s.password()
+	}
+	if err != nil {
+		problems = append(problems, err.Error())
 	}
 	return problems
 }
@@ -152,21 +192,30 @@ func (s *SASL) password() (string, error) {
 }
 
 func (s *SASL) mechanism() sasl.Mechanism {
-	switch s.Mechanism {
+	switch s.name() {
+	case AWSMSKIAM:
+		return mskIAM{}
 	case Plain:
 		return plain.Plain(func(context.Context) (plain.Auth, error) {
 			password, err := s.password()
 			return plain.Auth{User: s.User, Pass: password}, err
 		})
 	case OAuthBearer:
-		return oauth.Oauth(func(context.Context) (oauth.Auth, error) {
-			token, err := s.password()
-			return oauth.Auth{Token: token}, err
-		})
+		return bearer.Oauth(s.bearer)
 	case ScramSHA256:
 		return scram.Sha256(s.scram)
 	}
 	return scram.Sha512(s.scram)
+}
+
+func (s *SASL) bearer(ctx context.Context) (auth bearer.Auth, err error) {
+	auth.Extensions = s.Extensions
+	if s.OAuth != nil {
+		auth.Token, err = s.OAuth.Token(ctx)
+	} else {
+		auth.Token, err = s.password()
+	}
+	return auth, err
 }
 
 func (s *SASL) scram(context.Context) (scram.Auth, error) {
@@ -186,6 +235,9 @@ func (c connection) dial(log *slog.Logger, more ...kgo.Opt) (*kgo.Client, error)
 		kgo.DialTimeout(5 * time.Second),
 		kgo.RetryTimeout(20 * time.Second),
 		kgo.MetadataMinAge(100 * time.Millisecond),
+	}
+	if c.sasl != nil && c.sasl.Mechanism == AWSMSKIAM && awsauth.RegionOf(c.brokers[0]) != "" {
+		c.tls = cmp.Or(c.tls, &TLS{}) // MSK offers IAM only over TLS
 	}
 	if c.tls != nil {
 		config, err := c.tls.config()

@@ -62,7 +62,7 @@ func explain(err error, r permission, name string) error {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return errNoTopic
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		return fmt.Errorf("the brokers rejected the user or the password (sasl): %w", err)
+		return fmt.Errorf("the brokers rejected the password, token or IAM identity (sasl): %w", err)
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
 		return fmt.Errorf("the brokers do not support this mechanism (sasl): %w", err)
 	case errors.Is(err, kerr.InvalidTransactionTimeout):
@@ -86,7 +86,7 @@ func unreachable(err error) bool {
 
 // startupError classifies a failed check: Retry if the brokers are unreachable, otherwise Invalid.
 func startupError(err error) error {
-	if unreachable(err) {
+	if unreachable(err) || sabot.KindOf(err) == sabot.Retry {
 		return sabot.WithKind(sabot.Retry, err)
 	}
 	return sabot.WithKind(sabot.Invalid, err)

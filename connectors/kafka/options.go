@@ -97,6 +97,11 @@ func decodeSASL(v option.Value) *SASL {
 		"user":          &s.User,
 		"password":      &s.Password,
 		"password_file": &s.PasswordFile,
+		"extensions":    &s.Extensions,
+		"oauth": func(v option.Value) {
+			s.OAuth = &OAuth{}
+			v.Decode(s.OAuth.Options())
+		},
 	})
 	return s
 }

@@ -6,26 +6,30 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/url"
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/awsauth"
 )
 
 // database holds the connection settings.
 type database struct {
 	url, passwordFile string
+	rdsIAM            bool
 	settings          map[string]string // session parameters that override the URL
 }
 
-// config returns the settings for a new connection. It rereads the password file each time, so that
-// passwords can be rotated while the job runs.
-func (d database) config() (*pgx.ConnConfig, error) {
+// config returns the settings for a new connection. It rereads the password file or signs a new
+// token each time, because passwords are rotated and tokens expire while the job runs.
+func (d database) config(ctx context.Context) (*pgx.ConnConfig, error) {
 	if d.url == "" {
 		return nil, invalid("the url option is required, for example postgres://user@host/database")
 	}
@@ -33,7 +37,11 @@ func (d database) config() (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, invalid("%w", err) // pgx redacts the password
 	}
-	if d.passwordFile != "" {
+	if d.rdsIAM {
+		if c.Password, err = d.rdsToken(ctx, c); err != nil {
+			return nil, fmt.Errorf("connect to %s with rds_iam: %w", d, err)
+		}
+	} else if d.passwordFile != "" {
 		b, err := os.ReadFile(d.passwordFile)
 		if err != nil {
 			return nil, invalid("read the password file: %w", err)
@@ -49,6 +57,24 @@ func (d database) config() (*pgx.ConnConfig, error) {
 	// Connection poolers such as PgBouncer do not keep prepared statements between transactions.
 	c.DefaultQueryExecMode = pgx.QueryExecModeExec
 	return c, nil
+}
+
+// rdsToken returns the password for IAM database authentication: a presigned URL without a scheme.
+func (d database) rdsToken(ctx context.Context, c *pgx.ConnConfig) (string, error) {
+	if d.passwordFile != "" {
+		return "", invalid("a token replaces the password: remove password_file")
+	}
+	for _, other := range c.Fallbacks {
+		if other.Host != c.Host || other.Port != c.Port {
+			return "", invalid("a token is valid for only one host: use the cluster's endpoint in the URL")
+		}
+	}
+	host := net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port)))
+	signed, err := awsauth.Presign(ctx, "rds-db", host, url.Values{"Action": {"connect"}, "DBUser": {c.User}})
+	if err != nil {
+		return "", err
+	}
+	return strings.TrimPrefix(signed.String(), "https://"), nil
 }
 
 // String returns the server and the database, without user and password.
@@ -73,11 +99,15 @@ func (d database) name() string {
 }
 
 func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
-	c, err := d.config()
+	c, err := d.config(ctx)
 	if err != nil {
 		return nil, err
 	}
 	conn, err := pgx.ConnectConfig(ctx, c)
+	if d.rdsIAM && strings.HasPrefix(sqlState(err), "28") {
+		return nil, invalid("connect to %s: %w; IAM authentication needs TLS, the IAM permission rds-db:connect, "+
+			"and GRANT rds_iam TO %s", d, rootCause(err), quoteIfNeeded(c.User))
+	}
 	if err != nil {
 		return nil, sabot.WithKind(kindOf(err), fmt.Errorf("connect to %s: %w", d, rootCause(err)))
 	}

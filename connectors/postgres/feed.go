@@ -250,7 +250,7 @@ var captureSettings = map[string]string{
 
 // replication opens a connection for replication commands.
 func (f *feed) replication(ctx context.Context) (*pgconn.PgConn, error) {
-	c, err := f.db.config()
+	c, err := f.db.config(ctx)
 	if err != nil {
 		return nil, err
 	}

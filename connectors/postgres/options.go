@@ -15,6 +15,7 @@ func decodeSource(v option.Value) connectors.Source {
 	v.Decode(option.Fields{
 		"url":           &s.URL,
 		"password_file": &s.PasswordFile,
+		"rds_iam":       &s.RDSIAM,
 		"table":         &s.Table,
 		"columns":       &s.Columns,
 		"changes_only":  &s.ChangesOnly,
@@ -32,6 +33,7 @@ func decodeSink(v option.Value) option.Sink {
 	v.Decode(option.Fields{
 		"url":           &s.URL,
 		"password_file": &s.PasswordFile,
+		"rds_iam":       &s.RDSIAM,
 		"table":         &s.Table,
 		"key":           &s.Key,
 		"create":        &s.Create,

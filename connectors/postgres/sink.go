@@ -26,6 +26,9 @@ type Sink struct {
 	URL string
 	// PasswordFile names a file whose content overrides the password in URL.
 	PasswordFile string
+	// RDSIAM replaces the password with an Amazon RDS IAM token. Each connection gets a new token,
+	// signed with the AWS default credential chain.
+	RDSIAM bool
 	// Table is the name of the table, with or without its schema. Names are case-sensitive.
 	Table string
 	// Key lists the columns that identify a row. A row replaces the stored row with the same key,
@@ -42,7 +45,9 @@ type Sink struct {
 	idle []*writer // connections without a transaction
 }
 
-func (s *Sink) database() database { return database{url: s.URL, passwordFile: s.PasswordFile} }
+func (s *Sink) database() database {
+	return database{url: s.URL, passwordFile: s.PasswordFile, rdsIAM: s.RDSIAM}
+}
 
 // Identity implements connectors.Identifier. It leaves out the server, whose address may change.
 func (s *Sink) Identity() string { return "postgres " + s.database().name() + " " + s.Table }

@@ -18,6 +18,7 @@ import (
 type Source struct {
 	// URL and PasswordFile are as in Sink. The user needs the attribute REPLICATION.
 	URL, PasswordFile string
+	RDSIAM            bool // as in Sink
 	// Table is the name of the table, with or without its schema. It needs a primary key, a unique
 	// index as its replica identity, or the replica identity full.
 	Table string
@@ -40,7 +41,9 @@ type Source struct {
 	process string // replaces the name of this process in tests
 }
 
-func (s Source) database() database { return database{url: s.URL, passwordFile: s.PasswordFile} }
+func (s Source) database() database {
+	return database{url: s.URL, passwordFile: s.PasswordFile, rdsIAM: s.RDSIAM}
+}
 
 // Identity implements connectors.Identifier. It leaves out the server, whose address may change.
 func (s Source) Identity() string { return "postgres " + s.database().name() + " " + s.Table }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/oauth"
 	"github.com/sabot-stream/sabot/internal/redirect"
 )
 
@@ -27,11 +28,16 @@ type Client struct {
 	User         string       // enables basic authentication
 	Password     string       // the user's password, or a bearer token if User is empty
 	PasswordFile string       // replaces Password; read for every request
+	OAuth        *OAuth       // obtains and refreshes bearer tokens; replaces User and Password
 	HTTP         *http.Client // for custom TLS certificates; defaults to http.DefaultClient
 
 	inFlight singleflight.Group // concurrent lookups of a schema wait for one request
 	cache    sync.Map           // Schema by resource name, for immutable resources
 }
+
+// OAuth holds OAuth 2.0 client credentials: TokenURL, ClientID, either ClientSecret or
+// ClientSecretFile, and optionally Scopes and Audience. It caches tokens and must not be copied.
+type OAuth = oauth.Client
 
 // Schema languages.
 const (
@@ -77,6 +83,11 @@ func (c *Client) Validate() error {
 	}
 	if c.User != "" && c.Password == "" && c.PasswordFile == "" {
 		errs = append(errs, fmt.Errorf("user %q of the schema registry has no password", c.User))
+	}
+	if c.OAuth != nil && c.User+c.Password+c.PasswordFile != "" {
+		errs = append(errs, errors.New("the schema registry has both oauth and a user or password: remove one"))
+	} else if c.OAuth != nil {
+		errs = append(errs, c.OAuth.Validate())
 	}
 	return base.WithKind(base.Invalid, errors.Join(errs...))
 }
@@ -176,6 +187,11 @@ func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (c *Client) authorize(r *http.Request) error {
+	if c.OAuth != nil {
+		token, err := c.OAuth.Token(r.Context())
+		r.Header.Set("Authorization", "Bearer "+token)
+		return err
+	}
 	password := c.Password
 	if c.PasswordFile != "" {
 		b, err := os.ReadFile(c.PasswordFile)
