@@ -20,6 +20,7 @@ const (
 
 // Load reads and compiles a job file from a path, or from a bucket URL with a built-in or given
 // scheme. As with [Parse], the job's Plan method reports all errors, including a missing file.
+// The path env:NAME stands for the text in the environment variable NAME.
 func Load(path string, params map[string]string, schemes ...objstore.Scheme) *sabot.Job {
 	b, err := read(path, schemes)
 	if err == nil && len(b) > maxFileBytes {
@@ -34,6 +35,13 @@ func Load(path string, params map[string]string, schemes ...objstore.Scheme) *sa
 }
 
 func read(path string, schemes []objstore.Scheme) (content []byte, err error) {
+	if name, ok := strings.CutPrefix(path, "env:"); ok {
+		text, ok := os.LookupEnv(name)
+		if !ok {
+			return nil, fmt.Errorf("the environment variable %s is not set", name)
+		}
+		return []byte(text), nil
+	}
 	if !strings.Contains(path, "://") {
 		return os.ReadFile(path)
 	}

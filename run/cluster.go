@@ -30,8 +30,8 @@ const (
 	maxRedial = 500 * time.Millisecond
 	// stopTimeout is how long a stopping worker tries to reach a coordinator for a handoff.
 	stopTimeout = 2 * time.Second
-	// upgradeTimeout is how long a worker tolerates a graph mismatch. The coordinator may be about
-	// to commit the worker's graph.
+	// upgradeTimeout is how long a worker tolerates a graph mismatch by default. The coordinator
+	// may be about to commit the worker's graph.
 	upgradeTimeout = 3 * time.Second
 )
 
@@ -151,10 +151,17 @@ func runCoordinator(ctx context.Context, job *sabot.Job, o Options, listen accep
 // through outages. If the job has already finished, it returns a nil manifest and the job's result.
 func (r *jobProcess) start(ctx context.Context) (graph *planner.Graph, manifest *pb.Manifest, version objstore.Version,
 	before Result, err error) {
-	err = r.retry(ctx, func() (err error) {
-		graph, manifest, version, before, err = r.tryStart(ctx)
-		return err
-	})
+	for err == nil {
+		err = r.retry(ctx, func() (err error) {
+			graph, manifest, version, before, err = r.tryStart(ctx)
+			return err
+		})
+		none, ok := errors.AsType[*noInputError](err)
+		if !ok || !r.shouldAwaitInput(none) {
+			break
+		}
+		err = r.awaitInput(ctx, none)
+	}
 	return graph, manifest, version, before, err
 }
 
@@ -275,11 +282,12 @@ func runWorker(ctx context.Context, job *sabot.Job, o Options, name string, conn
 		end, err := k.serve(life)
 		if errors.As(err, &other) && found.IsZero() {
 			found = began
+			r.opt.Log.Warn("waiting for a coordinator with this version of the job", "error", err)
 		} else if k.w != nil {
 			found = time.Time{}
 		}
 		switch {
-		case errors.As(err, &other) && ctx.Err() == nil && began.Sub(found) < upgradeTimeout:
+		case errors.As(err, &other) && ctx.Err() == nil && began.Sub(found) < cmp.Or(o.upgradeTimeout, upgradeTimeout):
 		case end && err == nil && other != nil && k.w == nil:
 			return other // the job finished before this worker's graph was ever committed
 		case end:
@@ -349,6 +357,9 @@ func (k *clusterWorker) close(ctx context.Context) {
 // serve runs one session with a coordinator. If end is false, the caller should reconnect.
 func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 	manifest, _, err := k.store.Read(ctx)
+	if errors.Is(err, objstore.ErrNotFound) {
+		k.started.Store(true) // the coordinator may be waiting for the first input
+	}
 	if err != nil {
 		return sabot.KindOf(err) == sabot.Invalid, err // the first manifest may not be committed yet
 	}

@@ -64,12 +64,6 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	return res, err
 }
 
-// noInputError reports that a job cannot start because a source has no input yet.
-type noInputError struct{ error }
-
-// Unwrap returns the errors of the sources.
-func (e *noInputError) Unwrap() error { return e.error }
-
 var errInvocationOver = errors.New("the invocation has reached its deadline")
 
 // invocation stops a run in time for its deadline.

@@ -98,9 +98,13 @@ func (r *jobProcess) lead(ctx context.Context) (objstore.Leadership, error) {
 		})
 		if held == nil || err != nil {
 			r.opt.standby.setLeader(nil)
+			if err == nil {
+				r.deposed = l.Lost()
+			}
 			return l, err
 		}
 		r.opt.standby.setLeader(held)
+		r.started.Store(true)
 		if !r.opt.Wait {
 			return nil, sabot.WithKind(sabot.Fenced, fmt.Errorf("job %q in bucket %s: %w; "+
 				"wait for it to end (--wait), stop it, or take the job over (--take-over)", r.plan.Job, r.opt.Bucket,

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 	"github.com/sabot-stream/sabot/internal/cli/command"
+	"github.com/sabot-stream/sabot/internal/telemetry"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -99,6 +100,7 @@ type commandLine[P any] struct {
 	Engine flags `embed:"" group:"Execution"`
 
 	Run         struct{}         `cmd:"" default:"withargs" help:"Run the whole job in this process (the default)."`
+	Healthcheck struct{}         `cmd:"" hidden:"" help:"Exit with 0 if the process at --http has started, otherwise with 1."`
 	Coordinator coordinatorFlags `cmd:"" help:"Run the job's coordinator. Its workers are separate processes."`
 	Worker      workerFlags      `cmd:"" help:"Run a worker for the job's coordinator."`
 	Plan        planFlags        `cmd:"" help:"Show the job's graph or, with --diff, which state the job would keep if it were started."`
@@ -153,6 +155,12 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 	parsed, code := parse(&cl, args, o.about, stdout, stderr)
 	if parsed == nil {
 		return code
+	}
+	if parsed.Command() == "healthcheck" { // before build, which may download a job file
+		if err := telemetry.CheckStartup(ctx, cl.Engine.HTTP); err != nil {
+			return failed(stderr, err)
+		}
+		return exitDone
 	}
 	opt, job := cl.Engine.options(stdout, stderr, o.buckets), build(cl.Params)
 	switch parsed.Command() {

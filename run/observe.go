@@ -106,7 +106,7 @@ func (r *jobProcess) serve(ctx context.Context, token secret.Token) (stop func()
 		ControlToken: act,
 		Clock:        r.opt.Clock,
 	})
-	e := telemetry.Endpoints{Token: token, Pprof: r.opt.Pprof, Page: page}
+	e := telemetry.Endpoints{Token: token, Pprof: r.opt.Pprof, Page: page, Started: r.started.Load}
 	if r.scale != nil {
 		e.Extra = map[string]http.Handler{"GET /v1/scaling": r.scale}
 	}
@@ -224,6 +224,9 @@ func (r *jobProcess) ready() error {
 		if d.Manifest() == nil {
 			return errors.New("the coordinator has not committed its term yet")
 		}
+		return nil
+	}
+	if r.awaitsInput.Load() {
 		return nil
 	}
 	w := r.worker.Load()

@@ -197,7 +197,7 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 	known *pb.Manifest) (map[string]sourceInfo, error) {
 	out := map[string]sourceInfo{}
 	var errs []error
-	missing := 0 // errors of sources that have no input yet
+	var missing []string // sources that have no input yet
 	env.Schemaless = r.plan.Schemaless()
 	was := &plan.Plan{}
 	if known != nil {
@@ -227,7 +227,7 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 		}
 		if err != nil {
 			if errors.Is(err, connectors.ErrNoInput) {
-				missing++
+				missing = append(missing, n.Name)
 			}
 			errs = append(errs, fmt.Errorf("source %q (%s): %w", n.Name, n.At, err))
 			continue
@@ -240,8 +240,8 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 	if len(errs) > 0 && ctx.Err() != nil { // interrupted while waiting for a source
 		return nil, context.Cause(ctx)
 	}
-	if len(errs) > 0 && missing == len(errs) {
-		return out, &noInputError{errors.Join(errs...)}
+	if len(errs) > 0 && len(missing) == len(errs) {
+		return out, &noInputError{errors.Join(errs...), missing, env}
 	}
 	return out, errors.Join(errs...)
 }

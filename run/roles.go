@@ -28,9 +28,10 @@ type coordinatorFlags struct {
 }
 
 type workerFlags struct {
-	Coordinator []string         `help:"Addresses of the job's coordinator and its standbys (default ${default})." default:"127.0.0.1:7070" placeholder:"HOST:PORT,..."`
-	Name        string           `help:"Name of this worker in status and logs (default: host name and process id)." placeholder:"NAME"`
-	Security    control.Security `embed:""`
+	Coordinator    []string         `help:"Addresses of the job's coordinator and its standbys (default ${default})." default:"127.0.0.1:7070" placeholder:"HOST:PORT,..."`
+	Name           string           `help:"Name of this worker in status and logs (default: host name and process id)." placeholder:"NAME"`
+	UpgradeTimeout time.Duration    `help:"How long to wait for a coordinator with the same version of the job (default ${default})." default:"3s" placeholder:"DURATION"`
+	Security       control.Security `embed:""`
 }
 
 // roleLine is the command line of a program that has a single role.
@@ -114,7 +115,7 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 
 // executeWorker runs the worker subcommand and returns the exit code.
 func executeWorker(ctx context.Context, f workerFlags, opt Options, stdout, stderr io.Writer, job *sabot.Job) int {
-	opt.tokenFile = f.Security.TokenFile
+	opt.tokenFile, opt.upgradeTimeout = f.Security.TokenFile, f.UpgradeTimeout
 	err := runWorker(ctx, job, opt, cmp.Or(f.Name, processName()), func(ctx context.Context) (workerConn, error) {
 		return control.Connect(ctx, f.Coordinator, f.Security)
 	})

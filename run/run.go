@@ -123,6 +123,8 @@ type Options struct {
 	// probeLeader asks the coordinator at one of addrs whether it still leads. If it is nil, only
 	// the lease in the bucket decides.
 	probeLeader func(ctx context.Context, addrs []string, leadership, standby string) error
+	// upgradeTimeout is how long a worker tolerates a graph mismatch; 0: the default.
+	upgradeTimeout time.Duration
 	// standby receives this process's status until it leads.
 	standby *standby
 	// autoMemory derives Memory from the cgroup or the machine, if it is 0.
@@ -254,6 +256,10 @@ type jobProcess struct {
 	telemetry *telemetry.Process                                 // nil without --http
 	scale     *autoscaler                                        // only in a coordinator with --http or --cloudwatch
 
+	started     atomic.Bool     // the process has joined the job, or is a standby, or waits for input
+	awaitsInput atomic.Bool     // the process leads, but the job has no input yet
+	deposed     <-chan struct{} // closed if the process loses the leadership; nil until it leads
+
 	sinkNotices sync.Map // notices already shown
 }
 
@@ -366,6 +372,7 @@ func (r *jobProcess) newWorker(name string, graph *planner.Graph, stop <-chan st
 		Drain:       stop,
 	})
 	r.worker.Store(w)
+	r.started.Store(true)
 	return w
 }
 
@@ -390,5 +397,6 @@ func (r *jobProcess) newDriver(graph *planner.Graph) *coord.Driver {
 	}
 	driver := coord.NewDriver(opt, r.store)
 	r.driver.Store(driver)
+	r.started.Store(true)
 	return driver
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -49,6 +50,14 @@ type cli struct {
 }
 
 func main() {
+	// The sabot image accepts the same commands as the image of a job written in Go.
+	if len(os.Args) == 1 && os.Getenv("AWS_LAMBDA_RUNTIME_API") != "" {
+		jobs.Serve()
+	}
+	if len(os.Args) > 1 && slices.Contains([]string{"coordinator", "worker", "healthcheck"}, os.Args[1]) {
+		os.Args = slices.Concat(os.Args[:2], withJobFile(os.Args[2:]))
+		jobs.Main()
+	}
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 }
 

@@ -2,6 +2,7 @@
 //
 //	/metrics         metrics for Prometheus, all named sabot_*
 //	/livez           200 as long as the process runs
+//	/startupz        200 once the process has joined its job; otherwise 503
 //	/readyz          200 if the process is ready for its role; otherwise 503 with the reason
 //	/debug/pprof/    Go's profiles, if enabled
 //	/                the web UI; see package web
@@ -135,6 +136,8 @@ type Endpoints struct {
 	Pprof bool                    // serve /debug/pprof
 	Extra map[string]http.Handler // by pattern
 	Page  http.Handler            // gets all other requests, and checks tokens itself
+
+	Started func() bool // if set, decides the response of /startupz
 }
 
 // Serve starts an HTTP server at addr and returns its actual address. The caller must call stop,
@@ -148,6 +151,9 @@ func (p *Process) Serve(ctx context.Context, addr string, e Endpoints) (at strin
 	own := requireToken(e.Token, p.Handler(e.Pprof, e.Extra))
 	for _, path := range []string{"/metrics", "/livez", "/readyz", "/debug/pprof/", "/v1/scaling"} {
 		mux.Handle(path, own)
+	}
+	if e.Started != nil {
+		mux.Handle("GET /startupz", startupHandler(e.Started))
 	}
 	mux.Handle("/", e.Page)
 	srv := &http.Server{

@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/examples"
 	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/azure"
 	"github.com/sabot-stream/sabot/objstore/gcs"
@@ -25,6 +26,9 @@ type Flags struct {
 func Main() {
 	run.Main(Flags.Build, run.About[Flags]("Runs a job file or an example."), run.Buckets[Flags](Buckets()...))
 }
+
+// Serve runs the job that the environment selects as a Lambda function. It does not return.
+func Serve() { lambda.Main(Flags.Build, run.Buckets[Flags](Buckets()...)) }
 
 // Buckets returns the optional object stores that these programs link.
 func Buckets() []objstore.Scheme { return []objstore.Scheme{gcs.Scheme(), azure.Scheme()} }

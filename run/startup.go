@@ -1,0 +1,77 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
+)
+
+// maxInputPoll is the longest interval between polls for a job's first input.
+const maxInputPoll = 5 * time.Second
+
+// noInputError reports that a job cannot start because some sources have no input yet.
+type noInputError struct {
+	error
+	sources []string
+	env     connectors.Env // as passed to the sources' Describe
+}
+
+// Unwrap returns the errors of the sources.
+func (e *noInputError) Unwrap() error { return e.error }
+
+// shouldAwaitInput reports whether the process should wait for the missing input. If a bounded
+// source has none, its path is probably wrong.
+func (r *jobProcess) shouldAwaitInput(none *noInputError) bool {
+	bounded := func(source string) bool { return r.discoverer(source) == nil }
+	return !r.opt.UntilIdle && !r.opt.Drain && !slices.ContainsFunc(none.sources, bounded)
+}
+
+// awaitInput polls until no source reports missing input. The process is healthy meanwhile, because
+// jobs are usually deployed before their first file arrives.
+func (r *jobProcess) awaitInput(ctx context.Context, none *noInputError) error {
+	r.started.Store(true)
+	r.awaitsInput.Store(true)
+	defer r.awaitsInput.Store(false)
+	r.opt.Notice("The job is waiting for its first input: " + none.Error())
+	env := none.env
+	env.Notice = func(string) {} // the next attempt to start shows them
+	empty := func(source string) bool {
+		_, _, err := r.plan.Node(source).Impl.(connectors.Source).Describe(ctx, env)
+		return errors.Is(err, connectors.ErrNoInput)
+	}
+	var reported time.Time
+	for wait := minBackoff; ; wait = min(2*wait, maxInputPoll) {
+		if now := r.opt.Clock.Now(); r.opt.metrics != nil && now.Sub(reported) >= reportInterval {
+			r.reportWaiting(now)
+			reported = now
+		}
+		if r.opt.Clock.Sleep(ctx, wait) != nil {
+			return context.Cause(ctx)
+		}
+		select {
+		case <-r.opt.Abort:
+			return ErrAborted
+		case <-r.deposed:
+			return sabot.WithKind(sabot.Fenced, fmt.Errorf("job %q: another process has taken the job over", r.plan.Job))
+		default:
+		}
+		if !slices.ContainsFunc(none.sources, empty) {
+			return nil
+		}
+	}
+}
+
+// reportWaiting writes the metrics of a healthy idle job, because silence would raise an alarm.
+func (r *jobProcess) reportWaiting(now time.Time) {
+	err := cloudwatch.Write(r.opt.metrics, r.plan.Job, now, nil,
+		cloudwatch.Metric{Name: "Failed", Unit: "Count"}, cloudwatch.Metric{Name: "StalledSeconds", Unit: "Seconds"})
+	if err != nil {
+		r.opt.Log.Warn("could not report metrics", "error", err)
+	}
+}

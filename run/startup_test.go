@@ -1,0 +1,59 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/telemetry"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/mem"
+)
+
+func TestJobWaitsForItsFirstInput(t *testing.T) {
+	t.Parallel()
+	in, out, addr := t.TempDir(), t.TempDir(), freeport.Must(t)
+	job := func(watch time.Duration) *sabot.Job {
+		job := sabot.NewJob("copy")
+		job.Source("in", file.Source{URL: in + "/*.jsonl", Watch: watch}).
+			Sink("out", file.Sink{URL: out, Format: file.CSV, RollAge: time.Millisecond})
+		return job
+	}
+	if _, err := Run(t.Context(), job(0), Options{Store: mem.New()}); !errors.Is(err, connectors.ErrNoInput) {
+		t.Errorf("a bounded source without files: %v, want an error", err)
+	}
+	if err := telemetry.CheckStartup(t.Context(), addr); err == nil {
+		t.Error("the health check passes without a process")
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() {
+		_, err := Run(ctx, job(10*time.Millisecond), Options{Store: mem.New(), HTTP: addr, Checkpoint: 10 * time.Millisecond})
+		ended <- err
+	}()
+	tier.Wait(t, "a healthy process", func() bool { return len(ended) > 0 || telemetry.CheckStartup(ctx, addr) == nil })
+	if err := errors.Join(os.WriteFile(in+"/1.tmp", []byte(`{"n": 42}`), 0o644),
+		os.Rename(in+"/1.tmp", in+"/1.jsonl")); err != nil {
+		t.Error(err)
+	}
+	var published []string
+	tier.Wait(t, "output", func() bool {
+		published, _ = filepath.Glob(out + "/*.csv") // the pattern is valid
+		return len(ended) > 0 || len(published) > 0
+	})
+	stop()
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(published[0]); err != nil || strings.TrimSpace(string(text)) != "n\n42" {
+		t.Errorf("the output is %q, %v", text, err)
+	}
+}
