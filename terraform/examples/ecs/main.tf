@@ -1,5 +1,5 @@
 terraform {
-  required_version = ">= 1.9"
+  required_version = ">= 1.11"
   required_providers {
     aws = { source = "hashicorp/aws", version = ">= 6.0" }
   }
@@ -39,4 +39,5 @@ module "flights" {
   vpc        = data.aws_vpc.default.id
   subnets    = data.aws_subnets.default.ids
   public_ip  = true
+  page       = { cidrs = [data.aws_vpc.default.cidr_block] }
 }

@@ -30,6 +30,7 @@ module "role" {
   service = "pods.eks.amazonaws.com"
   bucket  = module.bucket.name
   prefix  = "jobs"
+  job     = "flights"
   read    = [local.input]
   write   = [local.output]
 }

@@ -8,7 +8,8 @@ terraform {
 provider "aws" {} # region and credentials from the environment, as for the AWS command line
 
 module "bucket" {
-  source = "../../modules/bucket"
+  source        = "../../modules/bucket"
+  notifications = true
 }
 
 locals {
@@ -24,4 +25,7 @@ module "flights" {
   read       = [local.input]
   write      = [local.output]
   parameters = { input = local.input, output = local.output, watch = "10s" }
+
+  # Another bucket may not send its events to EventBridge.
+  notifications = var.input == null
 }

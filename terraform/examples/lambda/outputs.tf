@@ -12,3 +12,8 @@ output "function" {
   description = "Name of the function."
   value       = module.flights.function
 }
+
+output "state" {
+  description = "To see the job's page, run: sabot ui --bucket URL"
+  value       = module.flights.state
+}

@@ -34,3 +34,20 @@ resource "aws_s3_bucket_lifecycle_configuration" "jobs" {
     }
   }
 }
+
+resource "aws_s3_bucket_server_side_encryption_configuration" "jobs" {
+  bucket = aws_s3_bucket.jobs.bucket
+  rule {
+    bucket_key_enabled = var.kms_key != null # otherwise every S3 request is also a billed KMS request
+    apply_server_side_encryption_by_default {
+      sse_algorithm     = var.kms_key == null ? "AES256" : "aws:kms"
+      kms_master_key_id = var.kms_key
+    }
+  }
+}
+
+resource "aws_s3_bucket_notification" "jobs" {
+  count       = var.notifications ? 1 : 0
+  bucket      = aws_s3_bucket.jobs.bucket
+  eventbridge = true
+}

@@ -9,3 +9,15 @@ variable "force_destroy" {
   type        = bool
   default     = false
 }
+
+variable "kms_key" {
+  description = "ARN of the KMS key that encrypts new objects. Pass it to each job's module too. By default, S3 manages the key."
+  type        = string
+  default     = null
+}
+
+variable "notifications" {
+  description = "Whether the bucket sends events to EventBridge, for Lambda jobs that read it with notifications."
+  type        = bool
+  default     = false
+}

@@ -15,6 +15,19 @@ resource "aws_service_discovery_service" "coordinator" {
   }
 }
 
+# Workers serve the page. Each is connected to the leader, whereas a coordinator may be a standby.
+resource "aws_service_discovery_service" "page" {
+  name = "page"
+  dns_config {
+    namespace_id   = aws_service_discovery_private_dns_namespace.job.id
+    routing_policy = "MULTIVALUE"
+    dns_records {
+      type = "A"
+      ttl  = 5
+    }
+  }
+}
+
 resource "aws_security_group" "job" {
   name        = local.name
   description = "Coordinators and workers of the Sabot job ${var.job}"
@@ -27,6 +40,26 @@ resource "aws_vpc_security_group_ingress_rule" "job" {
   referenced_security_group_id = aws_security_group.job.id
   ip_protocol                  = "tcp"
   from_port                    = 7070
+  to_port                      = 8080
+}
+
+resource "aws_vpc_security_group_ingress_rule" "page_cidrs" {
+  count             = length(var.page.cidrs)
+  security_group_id = aws_security_group.job.id
+  description       = "Web page and metrics"
+  cidr_ipv4         = var.page.cidrs[count.index]
+  ip_protocol       = "tcp"
+  from_port         = 8080
+  to_port           = 8080
+}
+
+resource "aws_vpc_security_group_ingress_rule" "page_security_groups" {
+  count                        = length(var.page.security_groups)
+  security_group_id            = aws_security_group.job.id
+  description                  = "Web page and metrics"
+  referenced_security_group_id = var.page.security_groups[count.index]
+  ip_protocol                  = "tcp"
+  from_port                    = 8080
   to_port                      = 8080
 }
 

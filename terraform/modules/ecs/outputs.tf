@@ -10,7 +10,7 @@ output "security_group" {
 
 output "token_secret" {
   description = "ARN of the secret with the token that tools need."
-  value       = aws_secretsmanager_secret.token.arn
+  value       = aws_secretsmanager_secret.tokens["token"].arn
 }
 
 output "role" {
@@ -21,4 +21,19 @@ output "role" {
 output "log_group" {
   description = "Name of the log group."
   value       = aws_cloudwatch_log_group.job.name
+}
+
+output "state" {
+  description = "URL of the job's state, for the --bucket flag of sabot ui and the other commands."
+  value       = local.state
+}
+
+output "page_url" {
+  description = "URL of the job's page within the VPC, for the clients that the variable page allows."
+  value       = "http://${aws_service_discovery_service.page.name}.${local.domain}:8080/"
+}
+
+output "page_token_secret" {
+  description = "ARN of the secret with the read-only token for the page and metrics."
+  value       = aws_secretsmanager_secret.tokens["page-token"].arn
 }

@@ -3,7 +3,7 @@
 data "aws_partition" "current" {}
 
 locals {
-  secrets = merge(var.secrets, { SABOT_TOKEN = aws_secretsmanager_secret.token.arn })
+  secrets = merge(var.secrets, { for name, variable in local.tokens : variable => aws_secretsmanager_secret.tokens[name].arn })
 
   # The repository, if the image is in ECR.
   ecr = try(regex("^(?P<account>\\d+)\\.dkr\\.ecr\\.(?P<region>[a-z0-9-]+)\\.amazonaws\\.com[a-z.]*/(?P<name>[^:@]+)", var.image), null)
@@ -19,7 +19,17 @@ locals {
         # The ARN of a secret may be followed by a key within it.
         Sid      = "Secrets"
         Action   = ["secretsmanager:GetSecretValue"]
-        Resource = [for arn in values(local.secrets) : join(":", slice(split(":", arn), 0, min(7, length(split(":", arn)))))]
+        Resource = distinct(flatten([for arn in local.secrets : regexall("^arn:[a-z-]+:secretsmanager:[^:]*:[^:]*:secret:[^:]+", arn)]))
+      },
+      {
+        Sid      = "Parameters"
+        Action   = ["ssm:GetParameter", "ssm:GetParameters"]
+        Resource = distinct(flatten([for arn in local.secrets : regexall("^arn:[a-z-]+:ssm:[^:]*:[^:]*:[^:]+", arn)]))
+      },
+      {
+        Sid      = "Keys"
+        Action   = ["kms:Decrypt"]
+        Resource = local.kms_keys
       },
     ],
     local.ecr == null ? [] : [
@@ -38,7 +48,8 @@ locals {
 }
 
 resource "aws_iam_role" "start" {
-  name = "${local.name}-start"
+  name                 = "${local.name}-start"
+  permissions_boundary = var.permissions_boundary
   assume_role_policy = jsonencode({
     Version = "2012-10-17"
     Statement = [{
@@ -54,25 +65,6 @@ resource "aws_iam_role_policy" "start" {
   role = aws_iam_role.start.name
   policy = jsonencode({
     Version   = "2012-10-17"
-    Statement = [for s in local.start_statements : merge({ Effect = "Allow" }, s)]
+    Statement = [for s in local.start_statements : merge({ Effect = "Allow" }, s) if length(s.Resource) > 0]
   })
-}
-
-# The token that coordinators, workers and tools share.
-resource "aws_secretsmanager_secret" "token" {
-  name                    = "sabot/${var.job}/token"
-  recovery_window_in_days = 0 # otherwise the name stays taken for a week after terraform destroy
-}
-
-data "aws_secretsmanager_random_password" "token" {
-  password_length     = 40
-  exclude_punctuation = true
-}
-
-resource "aws_secretsmanager_secret_version" "token" {
-  secret_id     = aws_secretsmanager_secret.token.id
-  secret_string = data.aws_secretsmanager_random_password.token.random_password
-  lifecycle {
-    ignore_changes = [secret_string] # there is a new random password at each plan
-  }
 }

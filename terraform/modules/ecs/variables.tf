@@ -34,25 +34,34 @@ variable "prefix" {
 }
 
 variable "read" {
-  description = "The job's inputs: URLs of files, folders or patterns in S3, and ARNs of Kinesis streams."
+  description = <<-EOT
+    The job's inputs: S3 URLs of files, folders or patterns, and ARNs of Kinesis streams, MSK topics, MSK consumer
+    groups other than the default one, and RDS database users.
+  EOT
   type        = list(string)
   default     = []
 }
 
 variable "write" {
-  description = "The job's outputs: URLs of folders in S3, and ARNs of Kinesis streams."
+  description = "The job's outputs: S3 URLs of folders, and ARNs of Kinesis streams, MSK topics and RDS database users."
   type        = list(string)
   default     = []
 }
 
-variable "parameters" {
-  description = "The job's parameters and flags of the engine by name, such as { checkpoint = \"10s\" }."
+variable "job_file" {
+  description = "Text of a job file, such as file(\"job.yaml\"). It needs the sabot image."
+  type        = string
+  default     = null
+}
+
+variable "job_file_parameters" {
+  description = "Values for the job file's params."
   type        = map(string)
   default     = {}
 }
 
-variable "secrets" {
-  description = "Additional environment variables from Secrets Manager, such as { PGPASSWORD = \"arn:...\" }."
+variable "parameters" {
+  description = "The job's parameters and flags of the engine by name, such as { checkpoint = \"10s\" }."
   type        = map(string)
   default     = {}
 }
@@ -96,12 +105,81 @@ variable "spot" {
   default     = true
 }
 
+variable "environment" {
+  description = "Additional environment variables."
+  type        = map(string)
+  default     = {}
+}
+
+variable "secrets" {
+  description = <<-EOT
+    Environment variables from Secrets Manager or SSM Parameter Store, by full ARN: { PGPASSWORD = "arn:..." }.
+    To select a key of a JSON secret, append :KEY:: to the ARN.
+  EOT
+  type        = map(string)
+  default     = {}
+  validation {
+    condition     = alltrue([for arn in var.secrets : can(regex("^arn:[a-z-]+:(secretsmanager:.+:secret:|ssm:.+:parameter/)", arn))])
+    error_message = "Write each secret as the full ARN of a Secrets Manager secret or an SSM parameter."
+  }
+}
+
+variable "kms_key" {
+  description = <<-EOT
+    ARN of a KMS key that encrypts the job's log and tokens. The job may use it for its data too.
+    The key policy must allow CloudWatch Logs.
+  EOT
+  type        = string
+  default     = null
+}
+
+variable "extra_kms_keys" {
+  description = "ARNs of other KMS keys that encrypt the job's state, inputs, outputs or secrets."
+  type        = list(string)
+  default     = []
+}
+
+variable "permissions_boundary" {
+  description = "ARN of the permissions boundary for every role that this module creates."
+  type        = string
+  default     = null
+}
+
 variable "alarms" {
-  description = "Alarm thresholds for input lag and commit age in seconds (0: no alarm), and ARNs to notify."
+  description = "Threshold of each alarm (0: no alarm), and ARNs to notify. lag and stalled are seconds; the others are counts."
   type = object({
-    lag        = optional(number, 600)
-    commit_age = optional(number, 300)
-    actions    = optional(list(string), [])
+    lag             = optional(number, 600)
+    stalled         = optional(number, 300)
+    failed          = optional(number, 1)
+    dead_letters    = optional(number, 1)
+    late_rows       = optional(number, 1)
+    files_set_aside = optional(number, 1)
+    actions         = optional(list(string), [])
   })
   default = {}
+}
+
+variable "page" {
+  description = <<-EOT
+    IPv4 ranges and security groups that may reach the job's page on port 8080, and ARNs of load balancer target groups
+    to register it with. A target group needs the target type ip and the health check path /livez.
+  EOT
+  type = object({
+    cidrs           = optional(list(string), [])
+    security_groups = optional(list(string), [])
+    target_groups   = optional(list(string), [])
+  })
+  default = {}
+}
+
+variable "token_version" {
+  description = "Increase this number to replace the tokens and restart the tasks."
+  type        = number
+  default     = 1
+}
+
+variable "program" {
+  description = "Path of the job's program in the image, for the health check. Set it if the entry point is a wrapper."
+  type        = string
+  default     = "/proc/1/exe"
 }

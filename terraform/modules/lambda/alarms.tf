@@ -3,59 +3,22 @@ locals {
   period = 60 * (var.every + ceil(var.timeout / 60) + 1)
 }
 
-resource "aws_cloudwatch_metric_alarm" "lag" {
-  count               = var.alarms.lag > 0 ? 1 : 0
-  alarm_name          = "${local.name}-lag"
-  alarm_description   = "Input of job ${var.job} has been waiting for more than ${var.alarms.lag} s."
-  namespace           = "Sabot"
-  metric_name         = "LagSeconds"
-  dimensions          = { Job = var.job }
-  statistic           = "Maximum"
-  period              = local.period
-  evaluation_periods  = 1
-  comparison_operator = "GreaterThanThreshold"
-  threshold           = var.alarms.lag
-  treat_missing_data  = "notBreaching" # the alarm on invocations covers a job that does not run
-  alarm_actions       = var.alarms.actions
-  ok_actions          = var.alarms.actions
+module "alarms" {
+  source         = "../alarms"
+  job            = var.job
+  alarms         = var.alarms
+  period         = local.period
+  always_running = false # the alarm below covers a function that does not run
 }
 
-# An invocation without new input commits nothing, so an old commit is a problem only if there is a backlog.
-resource "aws_cloudwatch_metric_alarm" "commit_age" {
-  count               = var.alarms.commit_age > 0 ? 1 : 0
-  alarm_name          = "${local.name}-commit-age"
-  alarm_description   = "Input of job ${var.job} waits, but its last commit is more than ${var.alarms.commit_age} s old."
-  evaluation_periods  = 1
-  comparison_operator = "GreaterThanThreshold"
-  threshold           = var.alarms.commit_age
-  treat_missing_data  = "notBreaching"
-  alarm_actions       = var.alarms.actions
-  ok_actions          = var.alarms.actions
-
-  metric_query {
-    id          = "stalled"
-    label       = "Age of the last commit while input waits"
-    expression  = "age * (lag > 0)"
-    return_data = true
-  }
-  dynamic "metric_query" {
-    for_each = { age = "CommitAgeSeconds", lag = "LagSeconds" }
-    content {
-      id = metric_query.key
-      metric {
-        namespace   = "Sabot"
-        metric_name = metric_query.value
-        dimensions  = { Job = var.job }
-        stat        = "Maximum"
-        period      = local.period
-      }
-    }
-  }
+moved {
+  from = aws_cloudwatch_metric_alarm.lag[0]
+  to   = module.alarms.aws_cloudwatch_metric_alarm.job["lag"]
 }
 
 resource "aws_cloudwatch_metric_alarm" "invocations" {
   alarm_name          = "${local.name}-invocations"
-  alarm_description   = "Job ${var.job} has completed no invocation for ${local.period / 60} minutes."
+  alarm_description   = "Job ${var.job} has completed no invocation for ${local.period / 60} minutes. See ${module.alarms.runbook}#invocations"
   evaluation_periods  = 1
   comparison_operator = "LessThanThreshold"
   threshold           = 1

@@ -1,4 +1,11 @@
-mock_provider "aws" {}
+mock_provider "aws" {
+  mock_resource "aws_iam_role" {
+    defaults = { arn = "arn:aws:iam::123456789012:role/flights" }
+  }
+  mock_resource "aws_lambda_function" {
+    defaults = { arn = "arn:aws:lambda:us-east-1:123456789012:function:flights" }
+  }
+}
 
 variables {
   job     = "flights"
@@ -13,8 +20,8 @@ run "defaults" {
     error_message = "SABOT_BUCKET is not the URL of the state"
   }
   assert {
-    condition     = aws_lambda_function.job.reserved_concurrent_executions == 1
-    error_message = "two invocations could run at the same time"
+    condition     = aws_lambda_function.job.reserved_concurrent_executions == -1
+    error_message = "a new account cannot reserve concurrency"
   }
   assert {
     condition     = aws_scheduler_schedule.invocation.schedule_expression == "rate(1 minute)"
@@ -37,19 +44,15 @@ run "alarms_wait_for_an_invocation" {
   command = plan
   variables {
     every  = 5
-    alarms = { commit_age = 0, actions = ["arn:aws:sns:us-east-1:123456789012:oncall"] }
+    alarms = { actions = ["arn:aws:sns:us-east-1:123456789012:oncall"] }
   }
   assert {
     condition     = aws_scheduler_schedule.invocation.schedule_expression == "rate(5 minutes)"
     error_message = "the schedule is not valid"
   }
   assert {
-    condition     = aws_cloudwatch_metric_alarm.lag[0].period >= 5 * 60 + var.timeout
+    condition     = local.period >= 5 * 60 + var.timeout
     error_message = "the alarm would go off while an invocation runs"
-  }
-  assert {
-    condition     = length(aws_cloudwatch_metric_alarm.commit_age) == 0
-    error_message = "0 does not disable the alarm"
   }
 }
 

@@ -9,36 +9,42 @@ terraform {
 }
 
 locals {
-  name = "sabot-${var.job}"
-  zip  = var.package.zip != null
+  name      = "sabot-${var.job}"
+  state     = "s3://${join("/", compact([var.bucket, trim(var.prefix, "/")]))}"
+  kms_keys  = compact(concat([var.kms_key], var.extra_kms_keys))
+  zip       = var.package.zip != null
+  job_files = "job-files/${var.job}/"
 }
 
 module "role" {
-  source  = "../role"
-  name    = local.name
-  service = "lambda.amazonaws.com"
-  bucket  = var.bucket
-  prefix  = var.prefix
-  read    = var.read
-  write   = var.write
+  source               = "../role"
+  name                 = local.name
+  service              = "lambda.amazonaws.com"
+  bucket               = var.bucket
+  prefix               = var.prefix
+  job                  = var.job
+  read                 = var.read
+  write                = var.write
+  kms_keys             = local.kms_keys
+  permissions_boundary = var.permissions_boundary
 }
 
 resource "aws_cloudwatch_log_group" "job" {
   name              = "/aws/lambda/${local.name}"
   retention_in_days = 14
+  kms_key_id        = var.kms_key
 }
 
-resource "aws_iam_role_policy" "logs" {
-  name = "logs"
-  role = module.role.name
-  policy = jsonencode({
-    Version = "2012-10-17"
-    Statement = [{
-      Effect   = "Allow"
-      Action   = ["logs:CreateLogStream", "logs:PutLogEvents"]
-      Resource = ["${aws_cloudwatch_log_group.job.arn}:*"]
-    }]
-  })
+# A function's environment holds only 4 KB, so the job file goes to the bucket. Each version has its own key, so that
+# the file and its parameters change together.
+resource "aws_s3_object" "job_file" {
+  count   = var.job_file == null ? 0 : 1
+  bucket  = var.bucket
+  key     = "${local.job_files}${substr(sha256(var.job_file), 0, 12)}.yaml"
+  content = var.job_file
+  lifecycle {
+    create_before_destroy = true
+  }
 }
 
 resource "aws_lambda_function" "job" {
@@ -54,26 +60,42 @@ resource "aws_lambda_function" "job" {
   architectures    = [var.architecture]
   memory_size      = var.memory
   timeout          = var.timeout
+  kms_key_arn      = var.kms_key
 
-  # Two invocations at a time would not change results, but would keep fencing each other.
+  # If invocations overlap, the first to commit continues and the others return.
   reserved_concurrent_executions = var.reserve ? 1 : -1
 
   ephemeral_storage {
     size = var.disk
   }
 
+  dynamic "vpc_config" {
+    for_each = var.vpc[*]
+    content {
+      subnet_ids         = vpc_config.value.subnets
+      security_group_ids = vpc_config.value.security_groups
+    }
+  }
+
   environment {
     variables = merge(
       { SABOT_CACHE_DIR = "/tmp/sabot" },
+      length(var.job_file_parameters) == 0 ? {} : {
+        SABOT_PARAM = join(";", [for name, value in var.job_file_parameters : "${name}=${replace(value, ";", "\\;")}"])
+      },
+      { for file in aws_s3_object.job_file : "SABOT_JOB_FILE" => "s3://${file.bucket}/${file.key}" },
+      length(var.secrets) == 0 ? {} : { SABOT_SECRETS = jsonencode(var.secrets) },
+      var.notifications ? { SABOT_RELIST = var.relist } : {},
+      var.environment,
       { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
       {
         SABOT_AS     = var.job # the alarms look for metrics of this name
-        SABOT_BUCKET = "s3://${var.bucket}/${var.prefix}"
+        SABOT_BUCKET = local.state
       },
     )
   }
 
-  depends_on = [aws_iam_role_policy.logs]
+  depends_on = [aws_iam_role_policy.function]
 }
 
 # Drop an invocation that has to wait for the previous one: the schedule makes new ones.

@@ -12,3 +12,8 @@ output "log_group" {
   description = "Name of the log group."
   value       = aws_cloudwatch_log_group.job.name
 }
+
+output "state" {
+  description = "URL of the job's state, for the --bucket flag of sabot ui and the other commands."
+  value       = local.state
+}

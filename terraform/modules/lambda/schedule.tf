@@ -1,5 +1,6 @@
 resource "aws_iam_role" "schedule" {
-  name = "${local.name}-schedule"
+  name                 = "${local.name}-schedule"
+  permissions_boundary = var.permissions_boundary
   assume_role_policy = jsonencode({
     Version = "2012-10-17"
     Statement = [{

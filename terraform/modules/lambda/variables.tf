@@ -8,7 +8,7 @@ variable "job" {
 }
 
 variable "package" {
-  description = "The function's code: the path of a zip file from make lambda, or the URI of an image in ECR."
+  description = "The function's code: the path of a zip file from make lambda, or the URI of an image in ECR, with a single-platform tag such as 1-arm64."
   type = object({
     zip   = optional(string)
     image = optional(string)
@@ -41,15 +41,30 @@ variable "prefix" {
 }
 
 variable "read" {
-  description = "The job's inputs: URLs of files, folders or patterns in S3, and ARNs of Kinesis streams."
+  description = <<-EOT
+    The job's inputs: S3 URLs of files, folders or patterns, and ARNs of Kinesis streams, MSK topics, MSK consumer
+    groups other than the default one, and RDS database users.
+  EOT
   type        = list(string)
   default     = []
 }
 
 variable "write" {
-  description = "The job's outputs: URLs of folders in S3, and ARNs of Kinesis streams."
+  description = "The job's outputs: S3 URLs of folders, and ARNs of Kinesis streams, MSK topics and RDS database users."
   type        = list(string)
   default     = []
+}
+
+variable "job_file" {
+  description = "Text of a job file, such as file(\"job.yaml\"). It needs the sabot image or sabot.zip."
+  type        = string
+  default     = null
+}
+
+variable "job_file_parameters" {
+  description = "Values for the job file's params."
+  type        = map(string)
+  default     = {}
 }
 
 variable "parameters" {
@@ -93,15 +108,102 @@ variable "every" {
 variable "reserve" {
   description = "Whether to reserve one execution, so that invocations never overlap. New AWS accounts cannot reserve any."
   type        = bool
-  default     = true
+  default     = false
+}
+
+variable "notifications" {
+  description = <<-EOT
+    Whether S3 notifies the function of new input files, so that it rarely lists folders. Every watched bucket must be
+    in this account and region, and send events to EventBridge.
+  EOT
+  type        = bool
+  default     = false
+}
+
+variable "relist" {
+  description = "With notifications, the interval between full listings, which find any files that were missed."
+  type        = string
+  default     = "1h"
+}
+
+variable "queues" {
+  description = "ARNs of SQS queues that invoke the function. Their visibility timeout must exceed the function's timeout."
+  type        = list(string)
+  default     = []
+}
+
+variable "batch_window" {
+  description = "Seconds for which Lambda collects messages or notifications before it invokes the function."
+  type        = number
+  default     = 20
+  validation {
+    condition     = var.batch_window >= 1 && var.batch_window <= 300
+    error_message = "The batch window must be between 1 and 300 seconds."
+  }
+}
+
+variable "vpc" {
+  description = <<-EOT
+    IDs of subnets and security groups, to reach private brokers and databases. The subnets need a NAT gateway, or VPC
+    endpoints for S3 and the other AWS services that the job uses.
+  EOT
+  type = object({
+    subnets         = list(string)
+    security_groups = list(string)
+  })
+  default = null
+}
+
+variable "environment" {
+  description = "Additional environment variables."
+  type        = map(string)
+  default     = {}
+}
+
+variable "secrets" {
+  description = <<-EOT
+    Environment variables from Secrets Manager or SSM Parameter Store, by full ARN: { PGPASSWORD = "arn:..." }.
+    To select a key of a JSON secret, append :KEY:: to the ARN.
+  EOT
+  type        = map(string)
+  default     = {}
+  validation {
+    condition     = alltrue([for arn in var.secrets : can(regex("^arn:[a-z-]+:(secretsmanager:.+:secret:|ssm:.+:parameter/)", arn))])
+    error_message = "Write each secret as the full ARN of a Secrets Manager secret or an SSM parameter."
+  }
+}
+
+variable "kms_key" {
+  description = <<-EOT
+    ARN of a KMS key that encrypts the job's log, environment and queue. The job may use it for its data too.
+    The key policy must allow CloudWatch Logs and, with notifications, EventBridge.
+  EOT
+  type        = string
+  default     = null
+}
+
+variable "extra_kms_keys" {
+  description = "ARNs of other KMS keys that encrypt the job's state, inputs, outputs or secrets."
+  type        = list(string)
+  default     = []
+}
+
+variable "permissions_boundary" {
+  description = "ARN of the permissions boundary for every role that this module creates."
+  type        = string
+  default     = null
 }
 
 variable "alarms" {
-  description = "Alarm thresholds for input lag and commit age in seconds (0: no alarm), and ARNs to notify."
+  description = "Threshold of each alarm (0: no alarm), and ARNs to notify. lag and stalled are seconds; the others are counts."
   type = object({
-    lag        = optional(number, 1800)
-    commit_age = optional(number, 1800)
-    actions    = optional(list(string), [])
+    lag             = optional(number, 1800)
+    stalled         = optional(number, 1800)
+    failed          = optional(number, 1)
+    dead_letters    = optional(number, 1)
+    late_rows       = optional(number, 1)
+    files_set_aside = optional(number, 1)
+    actions         = optional(list(string), [])
   })
   default = {}
 }

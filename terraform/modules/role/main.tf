@@ -1,5 +1,5 @@
 # The IAM role of a job. It grants access to the job's state, to its input and to its output, and to nothing else.
-# The test TestPolicies runs a job with this role, and again without each of these permissions.
+# TestPolicies runs a job with this role, and again without each of its S3 permissions.
 
 terraform {
   required_version = ">= 1.9"
@@ -12,6 +12,9 @@ data "aws_partition" "current" {}
 
 locals {
   s3 = "arn:${data.aws_partition.current.partition}:s3:::"
+
+  # The slash keeps the job orders out of the state of orders-eu.
+  state = "${join("/", compact([var.bucket, trim(var.prefix, "/"), var.job]))}/"
 
   # Bucket, path and first wildcard of each URL. The query string is ignored.
   form  = "^s3://(?P<bucket>[^/?]+)/?(?P<path>[^?*\\[{]*)(?P<wildcard>[*\\[{]?)"
@@ -29,7 +32,7 @@ locals {
     {
       Sid      = "State"
       Action   = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject"]
-      Resource = ["${local.s3}${var.bucket}/${var.prefix}/*"]
+      Resource = ["${local.s3}${local.state}*"]
     },
     {
       # This permission covers the whole bucket: with a condition on the prefix, S3 would answer 403 instead of 404 for
@@ -63,18 +66,29 @@ locals {
       Action = [
         "kinesis:DescribeStreamSummary", "kinesis:ListShards", "kinesis:GetShardIterator", "kinesis:GetRecords",
       ]
-      Resource = [for arn in var.read : arn if startswith(arn, "arn:")]
+      Resource = [for arn in var.read : arn if can(regex("^arn:[a-z-]+:kinesis:", arn))]
     },
     {
       Sid      = "OutputStream"
       Action   = ["kinesis:DescribeStreamSummary", "kinesis:PutRecords"]
-      Resource = [for arn in var.write : arn if startswith(arn, "arn:")]
+      Resource = [for arn in var.write : arn if can(regex("^arn:[a-z-]+:kinesis:", arn))]
+    },
+    {
+      Sid      = "Database"
+      Action   = ["rds-db:connect"]
+      Resource = distinct([for arn in concat(var.read, var.write) : arn if can(regex("^arn:[a-z-]+:rds-db:", arn))])
+    },
+    {
+      Sid      = "Keys"
+      Action   = ["kms:Decrypt", "kms:GenerateDataKey"]
+      Resource = var.kms_keys
     },
   ]
 }
 
 resource "aws_iam_role" "job" {
-  name = var.name
+  name                 = var.name
+  permissions_boundary = var.permissions_boundary
   assume_role_policy = jsonencode({
     Version = "2012-10-17"
     Statement = [{
@@ -90,7 +104,15 @@ resource "aws_iam_role_policy" "job" {
   name = "job"
   role = aws_iam_role.job.name
   policy = jsonencode({
-    Version   = "2012-10-17"
-    Statement = [for s in local.statements : merge({ Effect = "Allow" }, s) if length(s.Resource) > 0]
+    Version = "2012-10-17"
+    Statement = [
+      for s in concat(local.statements, local.kafka_statements) : merge({ Effect = "Allow" }, s) if length(s.Resource) > 0
+    ]
   })
+  lifecycle {
+    precondition {
+      condition     = !anytrue([for o in local.write_objects : startswith("${local.s3}${local.state}", trimsuffix(o, "*"))])
+      error_message = "An entry of write contains s3://${local.state}, so the job could delete other jobs' state. Name the output folder itself."
+    }
+  }
 }

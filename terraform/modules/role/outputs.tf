@@ -10,3 +10,13 @@ output "arn" {
   # Resources that use the role must wait for its policy.
   depends_on = [aws_iam_role_policy.job]
 }
+
+output "s3_inputs" {
+  description = "Bucket and key prefix of each input in S3."
+  value       = [for u in local.read : { bucket = u.bucket, prefix = u.path }]
+}
+
+output "s3_outputs" {
+  description = "Bucket and key prefix of each output folder in S3."
+  value       = [for u in local.write : { bucket = u.bucket, prefix = trimprefix("${trimsuffix(u.path, "/")}/", "/") }]
+}

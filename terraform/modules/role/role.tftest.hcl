@@ -9,6 +9,7 @@ variables {
   service = "lambda.amazonaws.com"
   bucket  = "my-jobs"
   prefix  = "jobs"
+  job     = "flights"
 }
 
 run "state_only" {
@@ -30,7 +31,7 @@ run "urls_become_resources" {
   }
   assert {
     condition = { for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s.Sid => s.Resource } == {
-      State       = ["arn:aws:s3:::my-jobs/jobs/*"]
+      State       = ["arn:aws:s3:::my-jobs/jobs/flights/*"]
       StateBucket = ["arn:aws:s3:::my-jobs"]
       Input = [
         "arn:aws:s3:::in/events/2026-*", "arn:aws:s3:::in/all/*", "arn:aws:s3:::in/one.csv", "arn:aws:s3:::in/one.csv/*",
@@ -51,4 +52,40 @@ run "paths_are_refused" {
     read = ["/data/flights.parquet"]
   }
   expect_failures = [var.read]
+}
+
+run "output_must_not_contain_state" {
+  command = plan
+  variables {
+    write = ["s3://my-jobs"]
+  }
+  expect_failures = [aws_iam_role_policy.job]
+}
+
+run "msk_rds_and_kms" {
+  command = plan
+  variables {
+    prefix   = ""
+    read     = ["arn:aws:kafka:eu-central-1:123456789012:topic/a/1/in", "arn:aws:rds-db:eu-central-1:123456789012:dbuser:db-1/me"]
+    write    = ["arn:aws:kafka:eu-central-1:123456789012:topic/b/2/out"]
+    kms_keys = ["arn:aws:kms:eu-central-1:123456789012:key/1"]
+  }
+  assert {
+    condition = { for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s.Sid => s.Resource } == {
+      State         = ["arn:aws:s3:::my-jobs/flights/*"]
+      StateBucket   = ["arn:aws:s3:::my-jobs"]
+      Database      = [var.read[1]]
+      Keys          = [var.kms_keys[0]]
+      InputCluster  = ["arn:aws:kafka:eu-central-1:123456789012:cluster/a/1"]
+      InputTopic    = [var.read[0]]
+      OutputCluster = ["arn:aws:kafka:eu-central-1:123456789012:cluster/b/2"]
+      OutputTopic   = [var.write[0]]
+      Transactions  = ["arn:aws:kafka:eu-central-1:123456789012:transactional-id/b/2/sabot.flights/*"]
+      Groups = [
+        "arn:aws:kafka:eu-central-1:123456789012:group/a/1/sabot-flights",
+        "arn:aws:kafka:eu-central-1:123456789012:group/b/2/sabot.flights/*",
+      ]
+    }
+    error_message = "the policy has other resources: ${aws_iam_role_policy.job.policy}"
+  }
 }

@@ -18,22 +18,54 @@ variable "prefix" {
   type        = string
 }
 
+variable "job" {
+  description = "Name under which the job runs. The role covers only the state of this job."
+  type        = string
+  validation {
+    condition     = can(regex("^[a-z0-9][a-z0-9._-]{0,99}$", var.job))
+    error_message = "A job's name has 1 to 100 lower-case letters, digits, dots, underscores and hyphens."
+  }
+}
+
 variable "read" {
-  description = "The job's inputs: URLs of files, folders or patterns in S3, and ARNs of Kinesis streams."
+  description = <<-EOT
+    The job's inputs: S3 URLs of files, folders or patterns, and ARNs of Kinesis streams, MSK topics, MSK consumer
+    groups other than the default one, and RDS database users.
+  EOT
   type        = list(string)
   default     = []
   validation {
-    condition     = alltrue([for r in var.read : can(regex("^(s3://[^/?]+|arn:[a-z-]+:kinesis:)", r))])
-    error_message = "Write each entry of read as s3://bucket/path or as the ARN of a Kinesis stream."
+    condition = alltrue([for r in var.read :
+      can(regex("^(s3://[^/?]+|arn:[a-z-]+:(kinesis:|rds-db:|kafka:.+:(topic|group)/.+/.+/.))", r))
+    ])
+    error_message = "Write each entry of read as s3://bucket/path, or as the ARN of a Kinesis stream, an MSK topic or group, or an RDS database user (rds-db)."
   }
 }
 
 variable "write" {
-  description = "The job's outputs: URLs of folders in S3, and ARNs of Kinesis streams."
+  description = "The job's outputs: S3 URLs of folders, and ARNs of Kinesis streams, MSK topics and RDS database users."
   type        = list(string)
   default     = []
   validation {
-    condition     = alltrue([for w in var.write : can(regex("^(s3://[^/?]+|arn:[a-z-]+:kinesis:)", w))])
-    error_message = "Write each entry of write as s3://bucket/folder or as the ARN of a Kinesis stream."
+    condition = alltrue([for w in var.write :
+      can(regex("^(s3://[^/?]+|arn:[a-z-]+:(kinesis:|rds-db:|kafka:.+:topic/.+/.+/.))", w))
+    ])
+    error_message = "Write each entry of write as s3://bucket/folder, or as the ARN of a Kinesis stream, an MSK topic or an RDS database user (rds-db)."
   }
+}
+
+variable "kms_keys" {
+  description = "ARNs of the KMS keys that encrypt the job's state, inputs, outputs and secrets."
+  type        = list(string)
+  default     = []
+  validation {
+    condition     = alltrue([for arn in var.kms_keys : can(regex("^arn:[a-z-]+:kms:.+:key/", arn))])
+    error_message = "Name each KMS key by its key ARN. IAM policies do not match aliases or key IDs."
+  }
+}
+
+variable "permissions_boundary" {
+  description = "ARN of the permissions boundary for every role that this module creates."
+  type        = string
+  default     = null
 }

@@ -1,0 +1,18 @@
+mock_provider "aws" {}
+
+run "zero_disables_an_alarm" {
+  command = plan
+  variables {
+    job            = "flights"
+    period         = 300
+    always_running = true
+    alarms         = { lag = 0, stalled = 60, failed = 1, dead_letters = 0, late_rows = 0, files_set_aside = 0, actions = [] }
+  }
+  assert {
+    condition = { for a in aws_cloudwatch_metric_alarm.job : a.alarm_name => a.treat_missing_data } == {
+      sabot-flights-stalled = "breaching"
+      sabot-flights-failed  = "notBreaching"
+    }
+    error_message = "the module creates other alarms"
+  }
+}

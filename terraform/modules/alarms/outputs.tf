@@ -1,0 +1,4 @@
+output "runbook" {
+  description = "URL of the runbook, which has a heading for each alarm."
+  value       = local.runbook
+}
