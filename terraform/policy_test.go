@@ -1,50 +1,33 @@
 package terraform
 
 import (
-	"encoding/base64"
-	"encoding/json"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-
-	minio "github.com/minio/minio-go/v7/pkg/credentials"
-
-	"github.com/sabot-stream/sabot/objstore/s3"
 )
 
-// TestPolicies runs a job with the role of each example on a server that enforces IAM policies, and again without
-// each single right. The job must then fail.
+// TestPolicies runs a job with its role on a server that enforces IAM policies, and again without
+// each single permission. The job must then fail.
 func TestPolicies(t *testing.T) {
 	w := newWorkspace(t)
-	trial := newTrial(t, "../examples/flights", "--until-idle")
-	var variables map[string]string
-	for _, example := range []string{"lambda"} {
-		all := w.apply("examples/"+example,
-			w.settings(example, "input=s3://flights-in/*.parquet", "output=s3://flights-out/hourly")...)
-		p := rolePolicy(t, all)
-		if example == "lambda" {
-			variables = functionVariables(t, all)
-			trial.addReduced(variables, p, p.Statement...)
-		}
-		trial.add(example, variables, p, true)
+	trial := newTrial(w, "../examples/flights", "--until-idle")
+	variables := map[string]string{
+		"SABOT_AS":     "flights",
+		"SABOT_BUCKET": "s3://state/jobs",
+		"SABOT_INPUT":  "s3://flights-in/*.parquet",
+		"SABOT_OUTPUT": "s3://flights-out/hourly",
+		"SABOT_WATCH":  "10s",
 	}
-	state, err := url.Parse(variables["SABOT_BUCKET"])
-	if err != nil {
-		t.Fatal(err)
+	p := w.rolePolicy("flights", variables["SABOT_INPUT"], variables["SABOT_OUTPUT"])
+	trial.add("all permissions", variables, p, true)
+	trial.addReduced(variables, p, p.Statement...)
+	for _, name := range []string{"state", "flights-in", "flights-out"} {
+		w.aws.createBucket(name)
 	}
-	createBucket(t, trial.server, state.Host)
-	createBucket(t, trial.server, "flights-out")
-	flights, err := os.ReadFile("../testdata/flights.parquet")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := createBucket(t, trial.server, "flights-in").Put(t.Context(), "flights.parquet", flights); err != nil {
-		t.Fatal(err)
-	}
+	w.aws.s3("PUT", "flights-in/flights.parquet", read(t, flightsFile))
 	trial.run()
 }
 
@@ -52,7 +35,7 @@ func TestPolicies(t *testing.T) {
 func TestStreamPolicies(t *testing.T) {
 	w := newWorkspace(t)
 	file := filepath.Join(t.TempDir(), "clicks.yaml")
-	trial := newTrial(t, "../cmd/sabot", "run", "--until-idle", "--job-file", file)
+	trial := newTrial(w, "../cmd/sabot", "run", "--until-idle", "--job-file", file)
 	text := fmt.Sprintf(`job: clicks
 sources:
   clicks: {kinesis: {stream: clicks, endpoint: %q, columns: {page: string}}}
@@ -62,10 +45,8 @@ sinks:
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	stream := "arn:aws:kinesis:us-east-1:123456789012:stream/"
-	p := rolePolicy(t, w.apply("modules/role", "-var", "name=clicks", "-var", "service=lambda.amazonaws.com",
-		"-var", "bucket=clicks-jobs", "-var", "prefix=jobs",
-		"-var", fmt.Sprintf("read=[%q]", stream+"clicks"), "-var", fmt.Sprintf("write=[%q]", stream+"copies")))
+	stream := "arn:aws:kinesis:" + region + ":123456789012:stream/"
+	p := w.rolePolicy("clicks", stream+"clicks", stream+"copies")
 	// moto ignores a request's stream, so the permissions for both streams are merged into one
 	// statement.
 	streams := statement{Sid: "Streams", Effect: "Allow", Resource: []string{"*"}}
@@ -79,57 +60,24 @@ sinks:
 	slices.Sort(streams.Action)
 	streams.Action = slices.Compact(streams.Action)
 	p.Statement = append(p.Statement, streams)
-	variables := map[string]string{"SABOT_BUCKET": "s3://clicks-jobs/jobs"}
-	trial.add("all rights", variables, p, true)
+	variables := map[string]string{"SABOT_BUCKET": "s3://state/jobs", "SABOT_AS": "clicks"}
+	trial.add("all permissions", variables, p, true)
 	trial.addReduced(variables, p, streams)
-	createBucket(t, trial.server, "clicks-jobs")
+	w.aws.createBucket("state")
 	for _, name := range []string{"clicks", "copies"} {
-		trial.server.kinesis("CreateStream", fmt.Sprintf(`{"StreamName": %q, "ShardCount": 1}`, name))
+		w.aws.rpc(admin, "kinesis", "Kinesis_20131202.CreateStream", fields{"StreamName": name, "ShardCount": 1}, nil)
 	}
-	trial.server.kinesis("PutRecord", fmt.Sprintf(`{"StreamName": "clicks", "PartitionKey": "a", "Data": %q}`,
-		base64.StdEncoding.EncodeToString([]byte(`{"page": "home"}`))))
+	w.aws.rpc(admin, "kinesis", "Kinesis_20131202.PutRecord",
+		fields{"StreamName": "clicks", "PartitionKey": "a", "Data": []byte(`{"page": "home"}`)}, nil)
 	trial.run()
 }
 
-// rolePolicy returns the policy of the module role among applied resources.
-func rolePolicy(t *testing.T, all map[string]resource) (p policy) {
-	t.Helper()
-	for address, r := range all {
-		if address == "aws_iam_role_policy.job" || strings.HasSuffix(address, "module.role.aws_iam_role_policy.job") {
-			if err := json.Unmarshal([]byte(r.text(t, "policy")), &p); err != nil {
-				t.Fatal(err)
-			}
-			return p
-		}
-	}
-	t.Fatal("there is no role")
+// rolePolicy applies the module role for a job with its state in s3://state/jobs.
+func (w workspace) rolePolicy(job, input, output string) (p policy) {
+	w.t.Helper()
+	all := w.apply("modules/role", "-var", "name="+job, "-var", "job="+job, "-var", "service=lambda.amazonaws.com",
+		"-var", "bucket=state", "-var", "prefix=jobs",
+		"-var", fmt.Sprintf("read=[%q]", input), "-var", fmt.Sprintf("write=[%q]", output))
+	w.aws.decode([]byte(all["aws_iam_role_policy.job"].text(w.t, "policy")), &p)
 	return p
-}
-
-// functionVariables returns the environment of the function in the example for Lambda.
-func functionVariables(t *testing.T, all map[string]resource) map[string]string {
-	t.Helper()
-	out := map[string]string{}
-	environment := all["module.flights.aws_lambda_function.job"]["environment"].([]any)
-	for k, v := range environment[0].(map[string]any)["variables"].(map[string]any) {
-		out[k] = v.(string)
-	}
-	return out
-}
-
-func createBucket(t *testing.T, server aws, name string) *s3.Bucket {
-	t.Helper()
-	b, err := s3.Open(s3.Options{
-		Bucket:      name,
-		Endpoint:    server.url,
-		PathStyle:   true,
-		Credentials: minio.NewStaticV4("admin", "admin", ""),
-	})
-	if err == nil {
-		err = b.Create(t.Context())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b
 }

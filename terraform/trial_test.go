@@ -7,13 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/sabot-stream/sabot/internal/testutil/mototest"
 )
 
 // optional lists the permissions that a job can run without. It then cannot warn about dangerous
@@ -33,21 +30,20 @@ type attempt struct {
 	works     bool // whether the policy is sufficient
 }
 
-// newTrial builds a program and starts a server.
-func newTrial(t *testing.T, folder string, args ...string) *trial {
-	t.Helper()
-	program := filepath.Join(t.TempDir(), "program")
-	if out, err := exec.Command("go", "build", "-o", program, folder).CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", folder, err, out)
-	}
-	return &trial{t, aws{t, mototest.Start(t)}, append([]string{program}, args...), map[string]attempt{}}
+// newTrial builds the program to run.
+func newTrial(w workspace, folder string, args ...string) *trial {
+	w.t.Helper()
+	return &trial{w.t, w.aws, append([]string{build(w.t, folder)}, args...), map[string]attempt{}}
 }
 
 // add adds a run with its own role, state and output.
 func (tr *trial) add(name string, variables map[string]string, p policy, works bool) {
 	tr.t.Helper()
 	id := fmt.Sprintf("job-%d", len(tr.attempts))
-	as := tr.server.role(id, p)
+	var renamed policy
+	tr.server.decode([]byte(strings.ReplaceAll(tr.server.encode(p), "/jobs/"+variables["SABOT_AS"]+"/", "/jobs/"+id+"/")),
+		&renamed)
+	as := tr.server.role(id, renamed)
 	own := maps.Clone(variables)
 	own["SABOT_AS"] = id
 	if output := own["SABOT_OUTPUT"]; output != "" {
@@ -58,7 +54,7 @@ func (tr *trial) add(name string, variables map[string]string, p policy, works b
 			own[k] = v + "?path_style=true&endpoint=" + tr.server.url
 		}
 	}
-	own["AWS_REGION"] = "us-east-1"
+	own["AWS_REGION"] = region
 	own["AWS_ACCESS_KEY_ID"], own["AWS_SECRET_ACCESS_KEY"], own["AWS_SESSION_TOKEN"] = as.AccessKeyID, as.Secret, as.Session
 	tr.attempts[name] = attempt{own, works}
 }
@@ -132,6 +128,4 @@ func (o *output) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (o *output) denied() bool {
-	return bytes.Contains(o.text.Bytes(), []byte("Access Denied")) || bytes.Contains(o.text.Bytes(), []byte("StatusCode: 403"))
-}
+func (o *output) denied() bool { return denied(o.text.String()) }

@@ -1,5 +1,29 @@
 """Fills the gaps in moto that these tests would hit. Python imports this file at startup."""
 
 from moto.applicationautoscaling.responses import ApplicationAutoScalingResponse
+from moto.awslambda.models import LambdaBackend
+from moto.core.authorization import ActionAuthenticatorMixin
+from moto.secretsmanager.responses import SecretsManagerResponse
+from moto.ssm.responses import SimpleSystemManagerResponse
 
 ApplicationAutoScalingResponse.list_tags_for_resource = lambda self: '{"Tags": {}}'
+
+# moto would run the function in Docker. Leave the messages in the queue, for the test to deliver.
+LambdaBackend.send_sqs_batch = lambda *args: False
+
+# Without these, moto checks a request against the resource "*", which no scoped policy allows.
+SecretsManagerResponse._determine_resource = lambda self: self._get_param("SecretId") or "*"
+SimpleSystemManagerResponse._determine_resource = (
+    lambda self: self._get_param("Name") or (self._get_param("Names") or ["*"])[0]
+)
+
+authorize = ActionAuthenticatorMixin._authenticate_and_authorize_action
+
+
+def authorize_unless_admin(self, *args):
+    """Lets Terraform and the test continue once policies are enforced."""
+    if "Credential=admin/" not in self.headers.get("Authorization", ""):
+        authorize(self, *args)
+
+
+ActionAuthenticatorMixin._authenticate_and_authorize_action = authorize_unless_admin

@@ -1,0 +1,247 @@
+package terraform
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle"
+)
+
+const flightsFile = "../testdata/flights.parquet"
+
+func TestLambdaExample(t *testing.T) {
+	t.Parallel()
+	w := newWorkspace(t)
+	all := w.deploy("examples/lambda", w.settings("lambda")...)
+	bucket := bucketOf(t, all)
+	f := w.aws.startFunction("sabot-flights", build(t, "../examples/flights"))
+	f.invoke("{}", 0)
+	want := w.aws.putFlights(bucket)
+	f.deliver(w.aws, 1, 150_000)
+	w.aws.checkFlights(f.process, bucket, want)
+	f.deliver(w.aws, 0, 150_000) // neither state nor output causes a notification
+	checkAlarms(f.process, all, "flights")
+}
+
+func TestECSExample(t *testing.T) {
+	t.Parallel()
+	w := newWorkspace(t)
+	all := w.deploy("examples/ecs", w.settings("ecs")...)
+	bucket, program := bucketOf(t, all), build(t, "../examples/flights")
+	first, second := freeport.Must(t), freeport.Must(t)
+	leader := w.aws.startTask("sabot-flights", "coordinator", program, first)
+	leader.wait("metrics on an empty bucket", func() bool {
+		stalled, ok := leader.metrics("flights")["StalledSeconds"]
+		return ok && stalled == 0
+	})
+	standby := w.aws.startTask("sabot-flights", "coordinator", program, second)
+	worker := w.aws.startTask("sabot-flights", "worker", program, first, second)
+	for _, k := range []task{leader, standby, worker} {
+		k.wait("a healthy task", k.healthy)
+	}
+	w.aws.checkFlights(worker.process, bucket, w.aws.putFlights(bucket))
+	checkAlarms(leader.process, all, "flights")
+	for _, k := range []task{leader, standby, worker} {
+		k.wait("a healthy task", k.healthy)
+	}
+	for _, name := range []string{"token", "page-token"} {
+		secret := all[fmt.Sprintf("module.flights.aws_secretsmanager_secret.tokens[%q]", name)]
+		token := w.aws.secret(admin, secret.text(t, "arn"))
+		if bytes.Contains(w.state("examples/ecs"), []byte(token)) {
+			t.Errorf("the %s is in Terraform's state", name)
+		}
+		page := worker.page.send("GET", "/v1/jobs/flights", "", map[string]string{"Authorization": "Bearer " + token})
+		if !bytes.Contains(page, []byte(`"live":true`)) {
+			t.Errorf("the page does not show a running job: %s", page)
+		}
+	}
+}
+
+// TestJobFiles runs the sabot program on Lambda and ECS, with secrets, a key and a boundary.
+func TestJobFiles(t *testing.T) {
+	t.Parallel()
+	const folder, row = "testdata/jobfiles", `{"n":1,"label":"a;b=c open sesame"}`
+	w := newWorkspace(t)
+	all := w.deploy(folder)
+	bucket, program, addr := bucketOf(t, all), build(t, "../cmd/sabot"), freeport.Must(t)
+	checkOptions(t, all)
+
+	coordinator := w.aws.startTask("sabot-copy-eu", "coordinator", program, addr)
+	worker := w.aws.startTask("sabot-copy-eu", "worker", program, addr)
+	coordinator.wait("a healthy coordinator", coordinator.healthy)
+	worker.wait("a healthy worker", worker.healthy)
+	w.aws.s3("PUT", "ecs-data/1.jsonl", `{"n":1}`)
+	w.aws.checkRows(worker.process, "ecs-data", "out/", row)
+
+	// In a rollout, a new worker must neither exit nor be healthy until its coordinator runs.
+	w.write(folder+"/job.yaml", strings.Replace(read(t, folder+"/job.yaml"), "${note}", "new", 1))
+	w.apply(folder)
+	next := w.aws.startTask("sabot-copy-eu", "worker", program, addr)
+	next.wait("the new worker to wait", func() bool { return strings.Contains(next.log(), "differs from the committed") })
+	if next.healthy() {
+		t.Error("the new worker is healthy under the old coordinator")
+	}
+	coordinator.stop()
+	coordinator = w.aws.startTask("sabot-copy-eu", "coordinator", program, addr)
+	coordinator.wait("the new worker to be healthy", next.healthy)
+	worker.stop()
+	const newRow = `{"n":2,"label":"new open sesame"}`
+	w.aws.s3("PUT", "ecs-data/2.jsonl", `{"n":2}`)
+	w.aws.checkRows(next.process, "ecs-data", "out/", row, newRow)
+
+	f := w.aws.startFunction("sabot-copy", program)
+	f.invoke("{}", 0)
+	w.aws.s3("PUT", bucket+"/lambda/2.jsonl", `{"n":2}`)
+	f.deliver(w.aws, 1, 1)
+	w.aws.s3("PUT", bucket+"/lambda/1.jsonl", `{"n":2}`) // only its notification reveals this file
+	f.deliver(w.aws, 1, 2)
+	w.aws.checkRows(f.process, bucket, "lambda/out/", newRow, newRow)
+	f.deliver(w.aws, 0, 2)
+
+	for _, method := range []string{"PUT", "GET", "DELETE"} {
+		for key, allowed := range map[string]bool{"copy/test": true, "copy-eu/CURRENT": false} {
+			status, body := w.aws.try(f.role, "s3", method, "/"+bucket+"/jobs/"+key, "", nil)
+			if allowed && status >= 300 || !allowed && !denied(string(body)) {
+				t.Errorf("%s of %s with the role of job copy: %d %s", method, key, status, body)
+			}
+		}
+	}
+}
+
+// misreported lists the attributes that moto does not return as they were set.
+var misreported = []string{
+	"availability_zone_rebalancing", "capacity_provider_strategy", "description", "eventbridge",
+	"health_check_grace_period_seconds", "image_config",
+}
+
+// deploy applies a folder, checks that a second plan is empty, and starts to enforce policies.
+func (w workspace) deploy(folder string, settings ...string) map[string]resource {
+	w.t.Helper()
+	all := w.apply(folder, settings...)
+	plan := w.must(folder, append([]string{"plan"}, settings...)...)
+	for _, change := range regexp.MustCompile(`(?m)^ {6}[-+~] (\w+)`).FindAllStringSubmatch(plan, -1) {
+		if !slices.Contains(misreported, change[1]) {
+			w.t.Errorf("a second plan changes %s:\n%s", change[1], plan)
+			break
+		}
+	}
+	w.aws.enforce()
+	return all
+}
+
+func bucketOf(t *testing.T, all map[string]resource) string {
+	return all["module.bucket.aws_s3_bucket.jobs"].text(t, "bucket")
+}
+
+// checkOptions checks the settings that moto stores but does not act on.
+func checkOptions(t *testing.T, all map[string]resource) {
+	key := all["aws_kms_key.jobs"].text(t, "arn")
+	for _, c := range []struct{ address, attribute, want string }{
+		{".aws_iam_role.", "permissions_boundary", all["aws_iam_policy.boundary"].text(t, "arn")},
+		{".aws_iam_role_policy.job", "policy", key},
+		{".aws_iam_role_policy.start", "policy", key},
+		{".aws_iam_role_policy.start", "policy", `"arn:aws:ecr:eu-central-1:123456789012:repository/team/sabot"`},
+		{".aws_s3_bucket_server_side_encryption_configuration.", "rule", key},
+		{".aws_cloudwatch_log_group.", "kms_key_id", key},
+		{".aws_secretsmanager_secret.", "kms_key_id", key},
+		{".aws_sqs_queue.", "kms_master_key_id", key},
+		{".aws_lambda_function.", "kms_key_arn", key},
+		{".aws_lambda_function.", "vpc_config", all["aws_security_group.clients"].text(t, "id")},
+		{".aws_ecs_service.", "deployment_circuit_breaker", "enable:true rollback:true"},
+	} {
+		found := false
+		for address, r := range all {
+			if strings.Contains(address, c.address) {
+				found = true
+				if got := fmt.Sprint(r[c.attribute]); !strings.Contains(got, c.want) {
+					t.Errorf("%s of %s is %s, want %s", c.attribute, address, got, c.want)
+				}
+			}
+		}
+		if !found {
+			t.Errorf("no resource matches %s", c.address)
+		}
+	}
+}
+
+// checkAlarms checks that each alarm has a runbook entry, and that an idle job reports 0 for it.
+func checkAlarms(p *process, all map[string]resource, job string) {
+	runbook := strings.ReplaceAll(strings.ToLower(read(p.t, "../docs/runbook.md")), " ", "-")
+	for address, alarm := range all {
+		if !strings.Contains(address, ".aws_cloudwatch_metric_alarm.") {
+			continue
+		}
+		_, anchor, _ := strings.Cut(alarm.text(p.t, "alarm_description"), "runbook.md#")
+		if !strings.Contains(runbook, "#-"+anchor+"\n") {
+			p.t.Errorf("the runbook has no heading for %s", address)
+		}
+		if alarm["namespace"] == "Sabot" {
+			p.wait("a 0 for "+address, func() bool {
+				value, ok := p.metrics(job)[alarm.text(p.t, "metric_name")]
+				return ok && value == 0
+			})
+		}
+	}
+}
+
+func read(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// putFlights uploads the examples' input, and returns the expected output.
+func (m aws) putFlights(bucket string) []string {
+	flights, err := oracle.Flights(flightsFile)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	m.s3("PUT", bucket+"/input/flights.parquet", read(m.t, flightsFile))
+	return oracle.Hourly(oracle.Closed(flights))
+}
+
+func (m aws) checkFlights(p *process, bucket string, want []string) {
+	var got []string
+	folder := m.t.TempDir()
+	p.wait("the output", func() bool {
+		for _, key := range m.list(bucket, "output/", ".parquet") {
+			if err := os.WriteFile(filepath.Join(folder, path.Base(key)), m.s3("GET", key, ""), 0o644); err != nil {
+				m.t.Fatal(err)
+			}
+		}
+		var err error
+		if got, err = oracle.Published(folder); err != nil {
+			m.t.Fatal(err)
+		}
+		return len(got) >= len(want)
+	})
+	if diff := oracle.Diff(want, got); diff != "" {
+		m.t.Error(diff)
+	}
+}
+
+// checkRows waits for JSON lines in a folder, and compares them with want, which must be sorted.
+func (m aws) checkRows(p *process, bucket, folder string, want ...string) {
+	var got []string
+	p.wait("the output in "+folder, func() bool {
+		got = nil
+		for _, key := range m.list(bucket, folder, ".jsonl") {
+			got = append(got, strings.Split(strings.TrimSpace(string(m.s3("GET", key, ""))), "\n")...)
+		}
+		return len(got) >= len(want)
+	})
+	if slices.Sort(got); !slices.Equal(got, want) {
+		m.t.Errorf("%s has %q, want %q", folder, got, want)
+	}
+}
