@@ -86,7 +86,7 @@ func (r *jobProcess) checkMeanings(old *pb.Manifest, graph *planner.Graph) error
 	if err != nil || r.opt.AcceptNewMeanings {
 		return err
 	}
-	if changed := graph.ChangedMeanings(was); changed != nil {
+	if changed := append(graph.ChangedMeanings(was), graph.RenamedColumns(was, old.Described)...); changed != nil {
 		return r.cannotResume(changed, "This version of Sabot evaluates expressions as Postgres does. "+
 			"To continue from the checkpoint, rewrite them as shown, or start once with --accept-new-meanings")
 	}

@@ -203,12 +203,7 @@ func TestDurationInStoredPlan(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		at := arrow.FixedWidthTypes.Timestamp_us
-		g, err := Bind(p, map[string]*arrow.Schema{"in": arrow.NewSchema([]arrow.Field{{Name: "a", Type: at}, {Name: "b", Type: at}}, nil)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return g.Fingerprint()
+		return p.Fingerprint(make([]string, len(p.Nodes)))
 	}
 	if now, before := build(time.Minute), build(time.Minute.Microseconds()); now != before {
 		t.Errorf("the fingerprint is %s with a duration, and %s with an integer", now, before)
@@ -294,5 +289,23 @@ func TestStageInputs(t *testing.T) {
 	if s := fmt.Sprintf("%d %t %t %s", len(g.Stages), g.Stages[0].Keyed(), g.Stages[1].Keyed(),
 		g.Stages[2].Inputs[0].From.Spec.Name); s != "3 false true key-by-2" {
 		t.Errorf("the stages are %s, want 3, the first not keyed, the last fed by key-by-2", s)
+	}
+}
+
+func TestColumnsRenamedByJSONTags(t *testing.T) {
+	type row struct {
+		Amount *int64 `json:"cents"`
+	}
+	j := sabot.NewJob("job")
+	sabot.Map(j.Source("in", place("")), "m", func(r row) (row, error) { return r, nil }).Sink("end", place(""))
+	p, _ := j.Plan()
+	g, err := Bind(p, map[string]*arrow.Schema{"in": events})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for columns, want := range map[string]int{"amount int64": 1, "cents int64": 0} {
+		if got := g.RenamedColumns(&plan.Plan{}, []*pb.Described{{Name: "m", Columns: columns}}); len(got) != want {
+			t.Errorf("after %s: got %q, want %d findings", columns, got, want)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -138,4 +139,19 @@ func (a *audit) orders(now []*plan.Order, was *plan.Node) {
 				fmt.Sprintf("write %s desc nulls last, or sabot.Desc(%[1]q).WithNullsLast() in Go", o.Column))
 		}
 	}
+}
+
+// RenamedColumns describes the Go functions that returned other columns under a committed plan of an
+// earlier language version, in which json tags had no effect.
+func (g *Graph) RenamedColumns(was *plan.Plan, committed []*pb.Described) (lines []string) {
+	for _, n := range g.Nodes {
+		i := slices.IndexFunc(committed, func(d *pb.Described) bool { return d.Name == n.Spec.Name })
+		returnsStruct := n.Spec.Process != nil || n.Spec.Func != nil && !n.Out.Passes
+		if was.Language < plan.Language && i >= 0 && returnsStruct && !strings.HasPrefix(n.Out.String(), committed[i].Columns) {
+			lines = append(lines, fmt.Sprintf("%s: the columns of %q\n    before: %s\n    now: %s\n"+
+				"    to keep them: json tags now apply, so give each field its old name in a sabot tag",
+				n.Spec.At, n.Spec.Name, committed[i].Columns, n.Out))
+		}
+	}
+	return lines
 }
