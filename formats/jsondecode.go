@@ -27,14 +27,11 @@ type jsonDecoder struct {
 	cached  int              // members without a column, in all objects
 }
 
-// schemaHeader is the size of a schema registry header: a zero byte and a schema ID. Valid JSON
-// never starts with a zero byte.
-const schemaHeader = 5
-
-// TrimSchemaHeader returns a JSON message without its schema registry header, if it has one.
+// TrimSchemaHeader returns a JSON message without its schema registry header, if it has one. Valid
+// JSON never starts with a zero byte.
 func TrimSchemaHeader(m []byte) []byte {
-	if len(m) > schemaHeader && m[0] == 0 {
-		return m[schemaHeader:]
+	if len(m) > SchemaHeaderSize && m[0] == 0 {
+		return m[SchemaHeaderSize:]
 	}
 	return m
 }

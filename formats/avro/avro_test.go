@@ -97,8 +97,8 @@ func TestEvolution(t *testing.T) {
 	v2 := server.Add("orders-value", registry.Schema{Type: registry.Avro, Text: orderV2})
 	f := avro.Format{Registry: server.Client()}
 	topic := formats.Topic{Name: "orders", Known: []string{"shop", "id", "cents", "tags", "at"}}
-	old := append(registry.AppendHeader(nil, v1), "\x0e\x06foo"...)
-	current := append(registry.AppendHeader(nil, v2), "\x00\x06bar\x10\x02\x02\x02a\x00\xd0\x0f"...)
+	old := append(formats.AppendSchemaHeader(nil, v1), "\x0e\x06foo"...)
+	current := append(formats.AppendSchemaHeader(nil, v2), "\x00\x06bar\x10\x02\x02\x02a\x00\xd0\x0f"...)
 
 	schema, err := f.Describe(t.Context(), topic)
 	if err != nil {
@@ -111,7 +111,7 @@ func TestEvolution(t *testing.T) {
 	}
 	v3 := server.Add("orders-value", registry.Schema{Type: registry.Avro,
 		Text: strings.Replace(orderV2, `"default":100`, `"default":7`, 1)})
-	newer := append(registry.AppendHeader(nil, v3), current[5:]...)
+	newer := append(formats.AppendSchemaHeader(nil, v3), current[5:]...)
 	want(t, decode(t, d, schema, old, current, old, newer, nil),
 		`shop=foo id=7 cents=100 tags=["none"] at=1970-01-01T00:00:01`,
 		`shop=bar id=8 cents=1 tags=["a"] at=1970-01-01T00:00:01`,
@@ -137,7 +137,7 @@ func TestRegistryProblems(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	message := append(registry.AppendHeader(nil, id), "\x0e\x06foo"...)
+	message := append(formats.AppendSchemaHeader(nil, id), "\x0e\x06foo"...)
 
 	// While the registry is out of order, the message may be good.
 	server.Fail(http.StatusServiceUnavailable)
@@ -146,13 +146,13 @@ func TestRegistryProblems(t *testing.T) {
 		t.Errorf("the error is %v of kind %v, want one that is worth a retry", err, base.KindOf(err))
 	}
 	server.Fail(0)
-	want(t, decode(t, d, schema, message, registry.AppendHeader(nil, 99), registry.AppendHeader(nil, other), []byte("{}")),
+	want(t, decode(t, d, schema, message, formats.AppendSchemaHeader(nil, 99), formats.AppendSchemaHeader(nil, other), []byte("{}")),
 		"id=7 store=foo",
 		"bad: schema 99 is not in the registry",
 		"bad: schema 2 is incompatible: schema 2 is of type JSON, not Avro",
 		"bad: it does not begin with the id of a registered schema")
 	before := server.Requests()
-	decode(t, d, schema, message, registry.AppendHeader(nil, 99))
+	decode(t, d, schema, message, formats.AppendSchemaHeader(nil, 99))
 	if n := server.Requests() - before; n != 0 {
 		t.Errorf("known schemas cause %d requests", n)
 	}
@@ -358,7 +358,7 @@ func TestDefaults(t *testing.T) {
 		old := server.Add("t-value", registry.Schema{Text: record + "]}"})
 		server.Add("t-value", registry.Schema{Text: record + "," + fields + "]}",
 			References: []registry.Reference{{Name: "shop.Order", Subject: "order", Version: 1}}})
-		message := append(registry.AppendHeader(nil, old), "\x02a"...)
+		message := append(formats.AppendSchemaHeader(nil, old), "\x02a"...)
 		for range 10 { // map order must not vary between replays
 			want(t, rowsOf(t, avro.Format{Registry: server.Client()}, formats.Topic{Name: "t"}, message),
 				`a=a order-id=9007199254740993 m={"a":3,"default":2,"z":1} r={"id":1,"store":"s"} u="x" d=-0.01 n=5`)

@@ -9,7 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/debezium"
 	"github.com/sabot-stream/sabot/formats/internal/schemas"
-	"github.com/sabot-stream/sabot/formats/registry"
 )
 
 // ConnectSchema implements debezium.BinaryFormat.
@@ -37,10 +36,10 @@ func (f Format) NewTranscoder(t formats.Topic) debezium.Transcoder {
 	return func(ctx context.Context, message []byte) ([]byte, *debezium.Schema, error) {
 		var header []byte
 		if f.Registry != nil {
-			if _, _, ok := registry.Header(message); !ok {
+			if _, _, ok := formats.SchemaHeader(message); !ok {
 				return nil, nil, &formats.Bad{Reason: "it does not begin with the id of a registered schema"}
 			}
-			header = message[:registry.HeaderSize]
+			header = message[:formats.SchemaHeaderSize]
 		}
 		w, err := cache.Get(header, func(id int) (*writerSchema, error) {
 			s, err := f.byID(ctx, id)

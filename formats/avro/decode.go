@@ -29,7 +29,7 @@ func (d *decoder) Decode(ctx context.Context, to *batch.Builder, message []byte)
 	}
 	p := d.only
 	if p == nil {
-		id, rest, ok := registry.Header(message)
+		id, rest, ok := formats.SchemaHeader(message)
 		if !ok {
 			return &formats.Bad{
 				Reason: "it does not begin with the id of a registered schema",
@@ -37,7 +37,7 @@ func (d *decoder) Decode(ctx context.Context, to *batch.Builder, message []byte)
 			}
 		}
 		if id != d.id || d.plan == nil {
-			next, err := d.Get(message[:registry.HeaderSize], func(id int) (*plan, error) { return d.resolve(ctx, id) })
+			next, err := d.Get(message[:formats.SchemaHeaderSize], func(id int) (*plan, error) { return d.resolve(ctx, id) })
 			if err != nil {
 				return err
 			}

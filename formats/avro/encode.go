@@ -13,7 +13,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/internal/schemas"
-	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -31,7 +30,7 @@ func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.Rec
 	}
 	for i := range int(rows.NumRows()) {
 		if e.header {
-			to.Data = registry.AppendHeader(to.Data, e.id)
+			to.Data = formats.AppendSchemaHeader(to.Data, e.id)
 		}
 		for k, write := range fields {
 			if to.Data, err = write(to.Data, i); err != nil {

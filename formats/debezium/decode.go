@@ -14,7 +14,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/formats/registry"
 )
 
 // Record is a message with its optional key.
@@ -270,7 +269,7 @@ func (d *Decoder) appendRecordKey(ctx context.Context, to *batch.Builder, key []
 	if key == nil {
 		return &formats.Bad{Reason: "the record has no key"}
 	}
-	_, body, registered := registry.Header(key)
+	_, body, registered := formats.SchemaHeader(key)
 	registered = registered && (!o.isJSON() || isObject(body)) // a binary number starts with zeros too
 	if d.keyJSON != nil && (o.KeyFormat != nil || !single || registered || o.isJSON() && isObject(key)) {
 		m, schema, err := d.keyJSON(ctx, key)

@@ -14,7 +14,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/formats/registry"
 )
 
 // newTranscoder returns the transcoder of a format, or nil if it has none.
@@ -37,7 +36,7 @@ type envelope struct {
 
 // unwrap is a Transcoder.
 func (e *envelope) unwrap(_ context.Context, m []byte) ([]byte, *Schema, error) {
-	if _, rest, ok := registry.Header(m); ok {
+	if _, rest, ok := formats.SchemaHeader(m); ok {
 		m = rest
 	}
 	m = bytes.TrimSpace(m)

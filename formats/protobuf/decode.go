@@ -10,7 +10,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/internal/schemas"
-	"github.com/sabot-stream/sabot/formats/registry"
 )
 
 type decoder struct {
@@ -52,7 +51,7 @@ func (d *decoder) Decode(ctx context.Context, to *batch.Builder, message []byte)
 // headerSize returns the header's length without allocating, or -1 if it is invalid. The schema id
 // is followed by the message type's index path: a count and indexes, as zigzag varints.
 func headerSize(m []byte) int {
-	_, rest, ok := registry.Header(m)
+	_, rest, ok := formats.SchemaHeader(m)
 	if !ok {
 		return -1
 	}
@@ -67,12 +66,12 @@ func headerSize(m []byte) int {
 	if at <= 0 || count < 0 || count > maxDepth {
 		return -1
 	}
-	return registry.HeaderSize + at
+	return formats.SchemaHeaderSize + at
 }
 
 // messageAt follows a header's index path to a message type. It returns nil if there is none.
 func messageAt(file protoreflect.FileDescriptor, header []byte) (m protoreflect.MessageDescriptor) {
-	path, _, _ := new(sr.ConfluentHeader).DecodeIndex(header[registry.HeaderSize:], 0) // headerSize validated it
+	path, _, _ := new(sr.ConfluentHeader).DecodeIndex(header[formats.SchemaHeaderSize:], 0) // headerSize validated it
 	level := file.Messages()
 	for _, i := range path {
 		if i < 0 || i >= level.Len() {

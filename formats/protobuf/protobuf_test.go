@@ -201,10 +201,10 @@ func TestRegistry(t *testing.T) {
 	order := append([]byte{0x12, 4}, encoded(t, `id: 1 shop: ""`)...)
 	order = append(order, 0x78, 1) // an unknown field
 	order[1] = byte(len(order) - 2)
-	want(t, rowsOf(t, f, topic, append(registry.AppendHeader(nil, id), second...),
-		append(append(registry.AppendHeader(nil, id), second...), order...),
-		append(registry.AppendHeader(nil, id), 2, 8, 0), registry.AppendHeader(nil, 99),
-		append(registry.AppendHeader(nil, 99), 0)),
+	want(t, rowsOf(t, f, topic, append(formats.AppendSchemaHeader(nil, id), second...),
+		append(append(formats.AppendSchemaHeader(nil, id), second...), order...),
+		append(formats.AppendSchemaHeader(nil, id), 2, 8, 0), formats.AppendSchemaHeader(nil, 99),
+		append(formats.AppendSchemaHeader(nil, 99), 0)),
 		"5|(null)",
 		`5|{"id":1,"shop":"","delta":0,"big":0,"price":0,"state":"OPEN","at":null,"note":null,`+
 			`"raw":"","gift":false,"count":null,"lines":[],"codes":[]}`,

@@ -52,7 +52,7 @@ func (c Plans[P]) Get(header []byte, compile func(id int) (P, error)) (P, error)
 	if cached, ok := c[string(header)]; ok {
 		return cached.plan, cached.err
 	}
-	id, _, registered := registry.Header(header)
+	id, _, registered := formats.SchemaHeader(header)
 	p, err := compile(id)
 	switch {
 	case errors.Is(err, registry.ErrNotFound):
