@@ -70,7 +70,7 @@ func TestUnusedColumnsOfAnyType(t *testing.T) {
 			f.check(head+name+"}}}\noperators: {few: {from: in, select: {id: id, n: n}}}\nsinks: {out: {from: few, file: {url: DIR/out, format: jsonl}}}",
 				`{"id":"0f3b1c9e-1111-2222-3333-444455556666","n":1}`, `{"id":null,"n":2}`)
 			for text, want := range map[string]string{
-				"sinks: {out: {from: in, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: sink "out": it reads all columns, but column "tags" of source "in" has type list<`,
+				"sinks: {out: {from: in, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: sink "out": it reads all columns, but column "at" of source "in" has type decimal256`,
 				"operators: {few: {from: in, select: {at: at}}}\nsinks: {out: {from: few, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: project "project-1": ` +
 					`column "at" has type decimal256(50, 0), which jobs do not support`,
 			} {

@@ -19,7 +19,7 @@ func Text(c arrow.Array, i int) string {
 		return "null"
 	}
 	t := c.DataType()
-	if !batch.Supported(t) || t.ID() == arrow.NULL { // Go state may have other types
+	if !batch.Supported(t) || types.LayoutOf(t) == types.Null { // Go state may have other types
 		if s, err := text.Format(c, i); err == nil {
 			return s
 		}

@@ -261,7 +261,7 @@ func arrayLengthOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType
 	}}, t, checkArgs(argTypes, aList, anInt)
 }
 
-// arrayToStringOf compiles array_to_string(a, separator, textOfNull).
+// arrayToStringOf compiles array_to_string(a, separator, null_string).
 func arrayToStringOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
 	args[0], err = elementTexts(args[0], argTypes[0])
 	return &rowwise{append(args, &allNull{})[:3], 2, types.Bytes, func(r *rowCall) error {
@@ -278,7 +278,7 @@ func arrayToStringOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.Da
 	}}, types.String, cmp.Or(checkArgs(argTypes, aList, aString), err)
 }
 
-// stringToArrayOf compiles string_to_array(s, separator, textOfNull). A null separator splits s
+// stringToArrayOf compiles string_to_array(s, separator, null_string). A null separator splits s
 // into characters, and an empty one does not split it.
 func stringToArrayOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	return &rowwise{append(args, &allNull{})[:3], 1, types.Bytes, func(r *rowCall) error {

@@ -29,6 +29,9 @@ func IsInteger(t arrow.DataType) bool {
 	return d.Numeric && (d.Layout == Int || d.Layout == Uint)
 }
 
+// IsPredicate reports whether an expression of type t can be a condition: it is a bool, or null.
+func IsPredicate(t arrow.DataType) bool { return LayoutOf(t) == Bool || LayoutOf(t) == Null }
+
 // IsNumeric reports whether t is an integer, a float or a decimal.
 func IsNumeric(t arrow.DataType) bool { return Describe(t).Numeric }
 

@@ -57,7 +57,7 @@ func formatInt(dst []byte, _ arrow.DataType, v Value) []byte {
 
 func uintParser(bits int) func(arrow.DataType, string) (Value, bool) {
 	return func(_ arrow.DataType, s string) (Value, bool) {
-		v, err := strconv.ParseUint(s, 10, bits)
+		v, err := strconv.ParseUint(strings.TrimPrefix(s, "+"), 10, bits)
 		return Value{Int: int64(v)}, err == nil
 	}
 }

@@ -150,8 +150,9 @@ func TestBindErrors(t *testing.T) {
 		"truncation to zero": {func(s *stream) *stream { return s.Select(sabot.TruncateTime(col("t"), 0).As("x")) },
 			`@: project "project-1": truncate: the width 0s is not positive`},
 		"unknown part": {func(s *stream) *stream { return s.Select(sabot.Extract("age", col("t")).As("x")) },
-			`@: project "project-1": extract: the part must be one of day, dow, doy, epoch, hour, isodow, ` +
-				`minute, month, quarter, second, week, year, not "age"`},
+			`@: project "project-1": extract: the part must be one of century, day, decade, dow, doy, epoch, hour, isodow, ` +
+				`isoyear, julian, microsecond, millennium, millisecond, minute, month, quarter, second, ` +
+				`timezone, timezone_hour, timezone_minute, week, year, not "age"`},
 		"select drops column": {func(s *stream) *stream {
 			return s.Select(col("t"), col("user")).Filter(col("amount").Gt(1))
 		},
@@ -231,7 +232,7 @@ func TestBindErrors(t *testing.T) {
 			return sabot.Process(s.KeyBy("user", "amount"), "p", none[byTwo, order, order])
 		}, `@: process "p": the key column "amount" has type int64, which does not fit field Amount of planner.byTwo, of type string`},
 		"late rows of a filter": {func(s *stream) *stream { return s.Filter(col("paid")).Late() },
-			`@: late "late-1": "filter-1" has no late rows: only windows and process functions with InTimeOrder do`},
+			`@: late "late-1": "filter-1" has no late rows: only windows, over with append-only output, and process functions with InTimeOrder do`},
 		"map with a reserved name": {func(s *stream) *stream {
 			return sabot.Process(s.KeyBy("user"), "p", func(p *stateOf) {
 				sabot.NewMap[string, int64](p, "waiting")

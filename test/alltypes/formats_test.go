@@ -174,8 +174,8 @@ func testParsersAgree(t *testing.T, d *types.Descriptor) {
 			value, _ := types.FromGo(d.Type, key[0])
 			got["key"] = types.Format(d.Type, value)
 		}
-		// A cast may also round a value that is too precise for a decimal or a date.
-		if rounds := d.Layout == types.Decimal || d.Type == types.Date; cast != nil && (want != rejected || !rounds) {
+		// A cast may also round a value that is too precise for a decimal or a date, or take its time of day.
+		if rounds := d.Layout == types.Decimal || d.Type == types.Date || d.Type == types.Time; cast != nil && (want != rejected || !rounds) {
 			got["cast"] = rejected
 			if c, err := cast.Eval([]arrow.Array{parsed(types.String, s)}, 1); err == nil {
 				got["cast"] = cell(c, 0)

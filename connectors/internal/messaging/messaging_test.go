@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
@@ -32,7 +33,7 @@ func TestDroppedFieldIsStillDecoded(t *testing.T) {
 		t.Fatalf("metadata columns are %v (%v), want _id", metadata, err)
 	}
 	b := batch.NewBuilder(schema)
-	if err := d.Decode(t.Context(), b, append(registry.AppendHeader(nil, id), 14)); err != nil {
+	if err := d.Decode(t.Context(), b, append(formats.AppendSchemaHeader(nil, id), 14)); err != nil {
 		t.Fatal(err)
 	}
 	b.AppendString(metadata[0].At, "x")

@@ -51,7 +51,7 @@ func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 	// Check the filter first, because a row count has no column and returns early.
 	if a.Filter != nil {
 		t, _, err := in.TypeOf(*a.Filter)
-		if err == nil && t.ID() != arrow.BOOL && t.ID() != arrow.NULL {
+		if err == nil && !types.IsPredicate(t) {
 			err = fmt.Errorf("it has type %s, but must be bool", types.Name(t))
 		}
 		if err != nil {

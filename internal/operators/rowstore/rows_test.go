@@ -54,7 +54,11 @@ func appendAny(b *batch.Builder, col int, f arrow.Field, r *rand.Rand) {
 	case arrow.DECIMAL128:
 		b.AppendDecimal(col, decimal128.FromI64(n).Mul(decimal128.New(1, 7)))
 	default:
-		b.AppendInt(col, n)
+		v := types.Value{Int: n}
+		if d := types.Describe(f.Type); d.Layout == types.Bytes {
+			v, _ = types.Parse(f.Type, d.Samples[n+1])
+		}
+		b.Append(col, v)
 	}
 }
 

@@ -21,7 +21,7 @@ type FilterKind struct{ operator.Stateless }
 // Bind implements Kind.
 func (FilterKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	t, reads, err := in[0].TypeOf(*n.Filter)
-	if err == nil && t.ID() != arrow.BOOL && t.ID() != arrow.NULL {
+	if err == nil && !types.IsPredicate(t) {
 		err = fmt.Errorf("the expression has type %s, but must be bool", types.Name(t))
 	}
 	out := operator.RowType{
