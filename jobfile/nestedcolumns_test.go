@@ -28,7 +28,7 @@ sinks: {out: {from: s, stdout: {}}}`), nil).Plan()
 		if got := types.Name(s.Schema.Field(0).Type); got != want || s.URL != "in[12].json" {
 			t.Errorf("%s: type %s in %s", declared, got, s.URL)
 		}
-		if got := p.Schemaless(); !slices.Equal(got, []string{"b"}) {
+		if got, _ := p.Schemaless(); !slices.Equal(got, []string{"b"}) {
 			t.Errorf("schemaless columns %q, want b", got)
 		}
 	}

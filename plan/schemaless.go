@@ -3,46 +3,121 @@ package plan
 import (
 	"slices"
 	"strings"
+
+	"github.com/sabot-stream/sabot/arrow/jsonb"
 )
 
 // jsonReaders are the functions that look up members of their first argument at run time.
 var jsonReaders = []string{"->", "->>", "#>", "#>>", "?", "?|", "?&", "json_text"}
 
-// Schemaless returns the lowercase names of the columns and fields that the plan reads only with
-// JSON operators such as ->>. It runs before types are known, so it goes by name alone.
-func (p *Plan) Schemaless() []string {
-	var untyped, typed []string
-	parts := func(column string) []string { return strings.Split(strings.ToLower(column), ".") }
-	var walk func(e Expr, operand bool)
-	walk = func(e Expr, operand bool) {
-		names := parts(e.Column)
-		if e.Func == "field" && len(e.Args) > 1 {
-			names = parts(e.Args[1].Lit.Str)
-		}
-		if last := len(names) - 1; operand && names[last] != "" {
-			untyped, names = append(untyped, names[last]), names[:last]
-		}
-		typed = append(typed, names...)
-		for i, arg := range e.Args {
-			walk(arg, i == 0 && slices.Contains(jsonReaders, e.Func))
-		}
-	}
+// Schemaless describes what the plan reads with JSON operators such as ->>. It runs before types
+// are known, so it goes by name alone.
+//
+// names lists, in lower case, the columns and fields that are read in no other way. members maps
+// the lowercase name of any operand to the members that are looked up in it, and each of these to
+// whether it is read in no other way.
+func (p *Plan) Schemaless() (names []string, members map[string]map[string]bool) {
+	u := jsonUses{origins: map[string][]string{}, members: map[string]map[string]bool{}}
 	for _, n := range p.Nodes {
 		_, refs := n.Editable()
 		for _, e := range refs.Exprs {
 			passed := n.Unnest == nil && e.Op == OpCol && (e.Name == "" || e.Name == e.Column)
 			if !passed || strings.Contains(e.Column, ".") {
-				walk(*e, false)
+				u.walk(*e, false)
+			}
+			if name, origin := strings.ToLower(e.Name), lastName(*e); name != "" && origin != "" && name != origin {
+				u.origins[name] = slices.Concat(u.origins[name], u.origins[origin], []string{origin})
+				slices.Sort(u.origins[name])
+				u.origins[name] = slices.Compact(u.origins[name])
 			}
 		}
 		for _, column := range refs.Columns {
-			walk(Col(*column), false)
+			u.walk(Col(*column), false)
 		}
 		for _, o := range refs.Orders {
-			if walk(Col(o.Column), false); o.Expr != nil {
-				walk(*o.Expr, false)
+			if u.walk(Col(o.Column), false); o.Expr != nil {
+				u.walk(*o.Expr, false)
 			}
 		}
 	}
-	return slices.DeleteFunc(untyped, func(name string) bool { return slices.Contains(typed, name) })
+	typed := func(name string) bool { return slices.Contains(u.typed, strings.ToLower(name)) }
+	for _, of := range u.members {
+		for name := range of {
+			of[name] = !typed(name)
+		}
+	}
+	return slices.DeleteFunc(u.untyped, typed), u.members
+}
+
+// jsonUses collects the results of Schemaless.
+type jsonUses struct {
+	untyped, typed []string
+	origins        map[string][]string // earlier names of renamed or unnested values
+	members        map[string]map[string]bool
+}
+
+// walk records the names in e. operand reports whether a JSON operator is applied to e.
+func (u *jsonUses) walk(e Expr, operand bool) {
+	path := e.Column
+	if e.Func == "field" && len(e.Args) > 1 {
+		path = e.Args[1].Lit.Str
+	}
+	names := strings.Split(strings.ToLower(path), ".")
+	if last := len(names) - 1; operand && names[last] != "" {
+		u.untyped, names = append(u.untyped, names[last]), names[:last]
+	}
+	u.typed = append(u.typed, names...)
+	reads := slices.Contains(jsonReaders, e.Func)
+	for i, arg := range e.Args {
+		u.walk(arg, i == 0 && reads)
+	}
+	if !reads || len(e.Args) == 0 {
+		return
+	}
+	parent := lastName(e.Args[0])
+	for _, member := range memberPath(e) {
+		for _, name := range append([]string{parent}, u.origins[parent]...) {
+			if u.members[name] == nil {
+				u.members[name] = map[string]bool{}
+			}
+			u.members[name][member] = true
+		}
+		parent = strings.ToLower(member)
+	}
+}
+
+// lastName returns the lowercase name of the column or member that e selects, or "". An element has
+// the name of its array.
+func lastName(e Expr) string {
+	if path := memberPath(e); len(path) > 0 {
+		return strings.ToLower(path[len(path)-1])
+	}
+	if (e.Func == "subscript" || e.Func == "->") && len(e.Args) > 0 {
+		return lastName(e.Args[0])
+	}
+	return strings.ToLower(e.Column[strings.LastIndex(e.Column, ".")+1:])
+}
+
+// memberPath returns the constant member names that a call follows, without array indices.
+func memberPath(e Expr) (names []string) {
+	if len(e.Args) < 2 {
+		return nil
+	}
+	var steps []jsonb.Step
+	switch key := e.Args[1].Lit.Str; e.Func {
+	case "field", "subscript", "?":
+		steps = []jsonb.Step{jsonb.Member(key)}
+	case "->", "->>", "json_text":
+		steps, _ = jsonb.ParsePath(key) // package kernel reports an invalid path
+	case "#>", "#>>":
+		for name := range strings.SplitSeq(key, ",") {
+			steps = append(steps, jsonb.Key(strings.Trim(name, `{}" `)))
+		}
+	}
+	for _, s := range steps {
+		if !s.Arrays && s.Name != "" {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }

@@ -198,7 +198,7 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 	out := map[string]sourceInfo{}
 	var errs []error
 	var missing []string // sources that have no input yet
-	env.Schemaless = r.plan.Schemaless()
+	env.Schemaless, env.JSONMembers = r.plan.Schemaless()
 	was := &plan.Plan{}
 	if known != nil {
 		var err error

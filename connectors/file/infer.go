@@ -56,7 +56,7 @@ func (s Source) infer(ctx context.Context, env connectors.Env, files []*textFile
 		}
 	}
 	columns := infer.New()
-	columns.Schemaless = env.Schemaless
+	columns.Schemaless, columns.Members = env.Schemaless, env.JSONMembers
 	for _, f := range files { // later files may have more columns
 		columns.Merge(infer.New(f.names...))
 	}

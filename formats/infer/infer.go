@@ -35,6 +35,9 @@ const (
 type Sample struct {
 	// Schemaless lists lowercase names. Objects and arrays with these names are json, at any depth.
 	Schemaless []string
+	// Members lists fields that a struct has even if the sample lacks them, by the lowercase name of
+	// the struct or its list. A field that maps to true gets a type that preserves its content.
+	Members map[string]map[string]bool
 
 	root   shape
 	shapes int

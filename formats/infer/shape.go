@@ -1,6 +1,7 @@
 package infer
 
 import (
+	"maps"
 	"math/bits"
 	"slices"
 	"strings"
@@ -128,31 +129,51 @@ func (s *Sample) merge(to, from *shape) {
 	}
 }
 
-func (s *Sample) typeOf(c *shape) arrow.DataType {
+// typeOf returns the type of c. name is that of the nearest enclosing field.
+func (s *Sample) typeOf(c *shape, name string) arrow.DataType {
 	switch {
 	case c.opaque():
 	case c.kinds&(objectKind|arrayKind) != 0 && slices.Contains(s.Schemaless, strings.ToLower(c.name)):
 	case c.kinds == arrayKind && c.element == nil:
 		return types.ListOf(types.JSON)
 	case c.kinds == arrayKind:
-		return types.ListOf(s.typeOf(c.element))
+		return types.ListOf(s.typeOf(c.element, name))
 	case c.kinds != objectKind:
 		return c.scalar()
 	case c.element != nil || c.sparse():
-		if values := s.typeOf(s.element(c)); !types.IsJSON(values) {
+		if values := s.typeOf(s.element(c), name); !types.IsJSON(values) {
 			return types.MapOf(types.String, values)
 		}
 	case len(c.fields) > 0:
-		return types.StructOf(s.fields(c)...)
+		return types.StructOf(withMembers(s.fields(c), s.Members[strings.ToLower(name)])...)
 	}
 	return types.JSON
+}
+
+// withMembers applies an entry of Sample.Members to the fields of a struct.
+func withMembers(fields []arrow.Field, members map[string]bool) []arrow.Field {
+	for i, f := range fields {
+		if members[f.Name] && types.IsNested(f.Type) {
+			fields[i].Type = types.JSON
+		} else if members[f.Name] && f.Type.ID() == arrow.TIMESTAMP { // it would lose its offset
+			fields[i].Type = types.String
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		// A new field must not capture a reference that finds another one by ignoring case.
+		taken := func(f arrow.Field) bool { return f.Name == name || !members[name] && strings.EqualFold(f.Name, name) }
+		if !slices.ContainsFunc(fields, taken) {
+			fields = append(fields, arrow.Field{Name: name, Type: types.JSON, Nullable: true})
+		}
+	}
+	return fields
 }
 
 // fields returns the fields of a struct. While they exceed maxTypes, the largest becomes json.
 func (s *Sample) fields(c *shape) []arrow.Field {
 	fields, sizes, total := make([]arrow.Field, len(c.fields)), make([]int, len(c.fields)), 0
 	for i, f := range c.fields {
-		fields[i] = arrow.Field{Name: f.name, Type: s.typeOf(f), Nullable: true}
+		fields[i] = arrow.Field{Name: f.name, Type: s.typeOf(f, f.name), Nullable: true}
 		sizes[i] = countTypes(fields[i].Type)
 		total += sizes[i]
 	}

@@ -1,0 +1,35 @@
+package jobfile_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// overJSON returns a job that applies one operator to all files of JSON lines.
+func overJSON(operator string) string {
+	return `job: j
+sources: {in: {file: "DIR/*.jsonl"}}
+operators: {r: {from: in, ` + operator + `}}
+sinks: {out: {from: r, file: {url: DIR/out, format: jsonl}}}`
+}
+
+func (f folder) addFile(name, text string) {
+	f.t.Helper()
+	if err := os.WriteFile(filepath.Join(f.path, name), []byte(text), 0o600); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// The result of ->> must not depend on whether the job also reads its operand as a struct.
+func TestJSONOperatorsOnInferredStructs(t *testing.T) {
+	f := newFolder(t, map[string]string{
+		"1.jsonl": `{"p":{"n":1,"at":"2026-07-01T22:00:00-04:00","o":{"x":1}},"items":[{"x":1}]}`,
+	})
+	job := overJSON(`unnest: {i: items}, select: {n: p.n + p.o.x, at: p ->> 'at', a: p ->> 'newName',
+  b: p ->> '$.o.b', c: p -> 'o' ->> 'c', d: i ->> 'd', e: "p #>> '{o,e,0}'"}`)
+	first := `{"n":2,"at":"2026-07-01T22:00:00-04:00","a":null,"b":null,"c":null,"d":null,"e":null}`
+	f.check(job, first)
+	f.addFile("2.jsonl", `{"p":{"n":2,"newName":"A","o":{"x":1,"b":"B","c":3,"e":["E"]}},"items":[{"d":"D"}]}`)
+	f.check(job, first, `{"n":3,"at":null,"a":"A","b":"B","c":"3","d":"D","e":"E"}`)
+}
