@@ -95,6 +95,9 @@ func (w Window) TimeZone(name string) Window {
 	switch zone, err := calendar.LoadZone(name); {
 	case err != nil:
 		w.invalid = "have an " + err.Error()
+	case calendar.IsAmbiguous(name): // the bounds would disagree with AT TIME ZONE in summer
+		w.invalid = "have the ambiguous time zone " + name + ": use a city, such as Europe/Paris, " +
+			"or a zone without summer time, such as Etc/GMT-1"
 	case strings.EqualFold(name, "UTC"): // spelling out the default must not discard state
 		w.spec.TimeZone, w.spec.ZoneRules = "", 0
 	default:

@@ -1,8 +1,10 @@
 package jobfile_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -32,4 +34,15 @@ func TestJSONOperatorsOnInferredStructs(t *testing.T) {
 	f.check(job, first)
 	f.addFile("2.jsonl", `{"p":{"n":2,"newName":"A","o":{"x":1,"b":"B","c":3,"e":["E"]}},"items":[{"d":"D"}]}`)
 	f.check(job, first, `{"n":3,"at":null,"a":"A","b":"B","c":"3","d":"D","e":"E"}`)
+}
+
+func TestErrorsNameTheWayOut(t *testing.T) {
+	f := newFolder(t, map[string]string{"1.jsonl": `{"at":"2026-07-01T12:00:00Z","s":"{}","a":[1]}`})
+	for _, c := range []struct{ operator, want string }{
+		{"event_time: at, window: {tumbling: 1d, time_zone: CET}, aggregate: {n: count()}", "Europe/Paris"},
+	} {
+		if _, err := f.run(overJSON(c.operator)); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: got %v, want %q", c.operator, err, c.want)
+		}
+	}
 }

@@ -34,6 +34,15 @@ func offsetOf(m []string) int64 {
 	return number(m[1]+"1") * (number(m[2])*Hour + number(m[3])*Minute + number(m[4])*Second)
 }
 
+// IsAmbiguous reports whether a name has summer time as an IANA zone, but not in SQLZone.
+func IsAmbiguous(name string) bool {
+	switch strings.ToUpper(name) {
+	case "CET", "EET", "MET", "WET":
+		return true
+	}
+	return false
+}
+
 // SQLZone returns the zone that a name means in PostgreSQL's AT TIME ZONE: an abbreviation, an IANA
 // name, or a POSIX offset such as UTC+5, which is positive west of Greenwich.
 func SQLZone(name string) (*Zone, error) {
