@@ -208,6 +208,9 @@ func (d *jsonDecoder) anyValue(to *batch.Builder, v *jsonValue, col int, m []byt
 		suits = t.Layout == types.Bool
 	case first != '{' && first != '[':
 		suits = t.Numeric
+		if arrow.IsInteger(v.id) {
+			value = trimZeroFraction(value)
+		}
 	}
 	if suits {
 		if parsed, ok := types.Parse(v.Type, text.UnsafeString(value)); ok {
@@ -216,6 +219,15 @@ func (d *jsonDecoder) anyValue(to *batch.Builder, v *jsonValue, col int, m []byt
 		}
 	}
 	return end, &valueError{problem: ": " + invalidText(v.Type, value)}
+}
+
+// trimZeroFraction turns 2.0 into 2. JSON has one number type, and producers write whole numbers
+// either way.
+func trimZeroFraction(number []byte) []byte {
+	if whole, ok := bytes.CutSuffix(bytes.TrimRight(number, "0"), []byte(".")); ok {
+		return whole
+	}
+	return number
 }
 
 // smallRecord is a size in bytes up to which canonicalCells cannot reach maxCells.

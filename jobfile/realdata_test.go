@@ -46,3 +46,11 @@ func TestErrorsNameTheWayOut(t *testing.T) {
 		}
 	}
 }
+
+func TestWholeNumbersWithAFraction(t *testing.T) {
+	f := newFolder(t, map[string]string{"1.jsonl": `{"a":{"n":0}}`})
+	job := overJSON("select: [a.n]")
+	f.check(job, `{"n":0}`)
+	f.addFile("2.jsonl", `{"a":{"n":-200.00}}`+"\n"+`{"a":{"n":1.50}}`+"\n"+`{"a":{"n":1.0e10}}`)
+	f.check(job, `{"n":0}`, `{"n":-200}`)
+}
