@@ -54,3 +54,17 @@ func TestWholeNumbersWithAFraction(t *testing.T) {
 	f.addFile("2.jsonl", `{"a":{"n":-200.00}}`+"\n"+`{"a":{"n":1.50}}`+"\n"+`{"a":{"n":1.0e10}}`)
 	f.check(job, `{"n":0}`, `{"n":-200}`)
 }
+
+// The sink is append-only, so it refuses the job unless the order is recognized as event time.
+func TestOverOrderedByNestedEventTime(t *testing.T) {
+	for _, order := range []string{
+		"event_time: {expr: e.at, max_delay: 1m}, over: {by: e.at, range: 1h}",
+		"event_time: {column: e.s, unit: s, max_delay: 1m}, over: {by: e.s}",
+	} {
+		f := newFolder(t, map[string]string{
+			"1.jsonl": `{"l":[{"at":"1970-01-01T00:00:02Z","s":2},{"at":"1970-01-01T00:00:01Z","s":1}]}`,
+		})
+		f.check(overJSON("unnest: {e: l}, "+order+", aggregate: {p: lag(e.s)}"),
+			`{"e":{"at":"1970-01-01T00:00:01Z","s":1},"p":null}`, `{"e":{"at":"1970-01-01T00:00:02Z","s":2},"p":1}`)
+	}
+}

@@ -18,6 +18,9 @@ type Traits struct {
 	TimeKeys []string
 	// TimeOrder lists other columns that sort like the event time, such as milliseconds since 1970.
 	TimeOrder []string
+	// TimeField is the path of a nested field that belongs in Time or TimeOrder once it is a column.
+	// It starts with the name of a column.
+	TimeField []string
 	// Partitioning lists, for each column of the stage's key, the columns that equal it.
 	Partitioning [][]string
 	// Firings is set if a window may fire more than once.
@@ -47,6 +50,11 @@ func (t Traits) Project(names func(column string) []string) Traits {
 	}
 	for _, c := range t.TimeOrder {
 		out.TimeOrder = append(out.TimeOrder, names(c)...)
+	}
+	if t.TimeField != nil {
+		if to := names(t.TimeField[0]); len(to) > 0 {
+			out.TimeField = slices.Concat(to[:1], t.TimeField[1:])
+		}
 	}
 	// The same holds for the partitioning.
 	for _, all := range t.Partitioning {

@@ -55,7 +55,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		return out, nil
 	}
 	out.Timed, out.LateRows = true, &rows
-	out.Time, out.TimeKeys, out.TimeOrder = rows.Time, rows.TimeKeys, rows.TimeOrder
+	out.Time, out.TimeKeys, out.TimeOrder, out.TimeField = rows.Time, rows.TimeKeys, rows.TimeOrder, rows.TimeField
 	if out.Delay = w.delay(); out.Delay > 0 {
 		out.Partitioning = nil
 	}

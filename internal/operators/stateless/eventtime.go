@@ -121,18 +121,39 @@ func bindTime(spec *plan.TimeSpec, out operator.RowType) (operator.RowType, erro
 			return out, err
 		}
 	}
-	if f, err := out.Field(e.Column); e.Op == plan.OpCol && err == nil && f.Type.ID() == arrow.TIMESTAMP {
-		out.Time = []string{e.Column}
-	}
 	if e.Func == "to_timestamp" && len(e.Args) > 0 && len(e.Columns()) == 1 {
 		e = e.Args[0]
 	}
-	out.TimeOrder = nil
-	if f, err := out.Field(e.Column); err == nil && (types.IsNumeric(f.Type) || f.Type.ID() == arrow.DATE32) {
-		out.TimeOrder = []string{e.Column}
+	out.TimeOrder, out.TimeField = nil, nil
+	if path := fieldPath(e); len(path) > 1 {
+		out.TimeField = path
+	} else if f, err := out.Field(e.Column); path != nil && err == nil {
+		addTimeColumn(&out.Traits, f)
 	}
 	_, err := EventTime(spec, out.Columns)
 	return out, err
+}
+
+// addTimeColumn records a column that holds the value from which the event time was read.
+func addTimeColumn(t *operator.Traits, f arrow.Field) {
+	if f.Type.ID() == arrow.TIMESTAMP {
+		t.Time = append(t.Time, f.Name)
+	} else if types.IsNumeric(f.Type) || f.Type.ID() == arrow.DATE32 {
+		t.TimeOrder = append(t.TimeOrder, f.Name)
+	}
+}
+
+// fieldPath returns the names in an expression of the form a.b.c, and otherwise nil.
+func fieldPath(e plan.Expr) []string {
+	if e.Op == plan.OpCol {
+		return []string{e.Column}
+	}
+	if e.Func == "field" && len(e.Args) > 1 {
+		if path := fieldPath(e.Args[0]); path != nil {
+			return append(path, e.Args[1].Lit.Str)
+		}
+	}
+	return nil
 }
 
 // EventTimeKind assigns event times between a source and its first shuffle.

@@ -55,7 +55,8 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	var reads, firings []string
 	var bad []error
 	names := map[string][]string{}
-	for _, e := range columnsOfProject(n, in[0]) {
+	columns := columnsOfProject(n, in[0])
+	for _, e := range columns {
 		f, ok := in[0].Columns.FieldsByName(e.Name)
 		if ok && n.Others != nil && e.Op == plan.OpCol && e.Name == e.Column { // prunable
 			fields, names[e.Name] = append(fields, f...), append(names[e.Name], e.Name)
@@ -94,6 +95,11 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	out.Columns, out.Reads = arrow.NewSchema(fields, nil), [][]string{reads}
 	out.Traits = in[0].Project(func(c string) []string { return names[c] })
 	out.Firings.Columns = append(out.Firings.Columns, firings...)
+	for i, e := range columns {
+		if in[0].TimeField != nil && slices.Equal(fieldPath(e), in[0].TimeField) {
+			addTimeColumn(&out.Traits, fields[i])
+		}
+	}
 	return out, nil
 }
 
