@@ -162,7 +162,11 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 		}
 		return exitDone
 	}
-	opt, job := cl.Engine.options(stdout, stderr, o.buckets), build(cl.Params)
+	job := build(cl.Params)
+	if parsed.Command() == "run" && printsRows(job) { // keep the rows fit for a pipe
+		stdout = stderr
+	}
+	opt := cl.Engine.options(stdout, stderr, o.buckets)
 	switch parsed.Command() {
 	case "coordinator":
 		return executeCoordinator(ctx, cl.Coordinator, opt, stdout, stderr, job)
@@ -172,6 +176,23 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 		return executeWorker(ctx, cl.Worker, opt, stdout, stderr, job)
 	}
 	return o.execute(ctx, cl.Params, opt, stdout, stderr, job)
+}
+
+// printsRows reports whether a sink of the job writes to standard output.
+func printsRows(job *sabot.Job) bool {
+	if job == nil {
+		return false
+	}
+	p, err := job.Plan()
+	if err != nil {
+		return false // Run reports it
+	}
+	for _, n := range p.Nodes {
+		if s, ok := n.Impl.(interface{ UsesStdout() bool }); ok && s.UsesStdout() {
+			return true
+		}
+	}
+	return false
 }
 
 // parse parses a command line. After printing help or an error, it returns nil and the exit code.

@@ -22,6 +22,10 @@ type Sink struct {
 
 var printing sync.Mutex // serializes lanes, which share the writer
 
+// UsesStdout reports whether rows go to standard output. The job then prints its messages to
+// standard error.
+func (s Sink) UsesStdout() bool { return s.Writer == nil || s.Writer == os.Stdout }
+
 // Write implements connectors.ImmediateSink.
 func (s Sink) Write(_ context.Context, rows arrow.RecordBatch) error {
 	var b bytes.Buffer
