@@ -68,3 +68,10 @@ func TestOverOrderedByNestedEventTime(t *testing.T) {
 			`{"e":{"at":"1970-01-01T00:00:01Z","s":1},"p":null}`, `{"e":{"at":"1970-01-01T00:00:02Z","s":2},"p":1}`)
 	}
 }
+
+func TestPostgresTypeNamesInColumns(t *testing.T) {
+	newFolder(t, map[string]string{"1.jsonl": `{"a":[1.5],"b":"YQ==","c":2,"d":0.5}`}).check(`job: j
+sources:
+  in: {file: {url: DIR/1.jsonl, columns: {a: "numeric(10,2)[]", b: bytea, c: smallint, d: double precision}}}
+sinks: {out: {from: in, file: {url: DIR/out, format: jsonl}}}`, `{"a":[1.50],"b":"YQ==","c":2,"d":0.5}`)
+}

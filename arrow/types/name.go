@@ -185,7 +185,7 @@ func FromArrowName(name string) (arrow.DataType, error) {
 }
 
 func decimalNamed(name string) arrow.DataType {
-	if t := decimal.TypeNamed(name); t != nil {
+	if t := decimal.TypeNamed(strings.Replace(name, "numeric", "decimal", 1)); t != nil {
 		return t
 	}
 	return nil

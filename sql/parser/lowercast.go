@@ -15,11 +15,10 @@ import (
 // sqlTypes maps Postgres' type names to column types. It takes precedence over the type table,
 // in which int has 64 bits and int8 has 8.
 var sqlTypes = map[string]string{
-	"smallint": "int16", "int2": "int16", "tinyint": "int8",
-	"int": "int32", "integer": "int32", "int4": "int32", "int8": "int64",
-	"real": "float32", "float4": "float32", "float8": "float64", "double precision": "float64",
+	"tinyint": "int8",
+	"int":     "int32", "integer": "int32", "int8": "int64",
 	"numeric": "decimal", "dec": "decimal",
-	"character varying": "varchar", "bytea": "binary", "jsonb": "json",
+	"character varying": "varchar", "jsonb": "json",
 
 	"timestamp without time zone": "timestamp_ntz",
 	"timestamp with time zone":    "timestamptz",
