@@ -43,7 +43,7 @@ func (t WholeTable) Splits(ctx context.Context, env Env) (*arrow.Schema, []Split
 	for _, s := range splits {
 		if !s.Bounded {
 			return nil, nil, "", fmt.Errorf("split %q never ends, so the table cannot be loaded: "+
-				"join it as a stream", s.ID)
+				"join it as a stream, with type: inner or left", s.ID)
 		}
 		fmt.Fprintf(h, "%q %q ", s.ID, s.Version)
 	}

@@ -173,6 +173,8 @@ func (l *aggregateLowering) intercept(c *parser.Call) (e plan.Expr, replaced boo
 	switch {
 	case otherAggregates[c.Name] != "":
 		return e, false, fmt.Errorf("unknown aggregate %q: use %s", c.Name, otherAggregates[c.Name])
+	case !known && (c.WithinGroup != nil || c.Filter != nil || c.OrderBy != nil || c.Distinct):
+		return e, false, fmt.Errorf("unknown aggregate %q: docs/aggregates.md lists the functions", c.Name)
 	case !known:
 		return e, false, nil
 	case c.Over != nil:

@@ -112,8 +112,8 @@ func (r *reader) joinInput(x entry) *sabot.Stream {
 func (r *reader) on(n *yaml.Node, names [2]string) (first, second []string) {
 	if n.Kind == yaml.ScalarNode && strings.Contains(n.Value, "=") {
 		if first, second = equalColumns(r.expr(n), names); first == nil {
-			r.problem(n, "on can only say which columns are equal, as in %s.a = %s.b: put other conditions into where",
-				names[0], names[1])
+			r.problem(n, "on can only say which columns are equal, as in %s.a = %s.b: put other conditions into where"+
+				", and compute a key with add before the join", names[0], names[1])
 		}
 		return first, second
 	}

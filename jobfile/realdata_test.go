@@ -40,6 +40,9 @@ func TestErrorsNameTheWayOut(t *testing.T) {
 	f := newFolder(t, map[string]string{"1.jsonl": `{"at":"2026-07-01T12:00:00Z","s":"{}","a":[1]}`})
 	for _, c := range []struct{ operator, want string }{
 		{"event_time: at, window: {tumbling: 1d, time_zone: CET}, aggregate: {n: count()}", "Europe/Paris"},
+		{"event_time: {expr: s ->> 'at'}", "::timestamptz"},
+		{"select: {x: unnest(a)}", "unnest: {item: LIST}"},
+		{"aggregate: {x: mode() within group (order by s)}", `unknown aggregate "mode"`},
 	} {
 		if _, err := f.run(overJSON(c.operator)); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %v, want %q", c.operator, err, c.want)

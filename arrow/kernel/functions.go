@@ -188,6 +188,13 @@ var functionHints = map[string]string{
 	"unix_timestamp":      "extract('epoch', t)",
 	"year":                "extract('year', t)",
 
+	"array_to_json": "to_jsonb(a)",
+	"array_upper":   "array_length(a, 1)",
+	"explode":       unnestInstead,
+	"format":        "concat(a, b, ...) or ||",
+	"row_to_json":   "to_jsonb(s)",
+	"unnest":        unnestInstead,
+
 	"base64":    "to_base64(s)",
 	"parse_url": "url_host(s), url_path(s), url_query(s) or url_parameter(s, name)",
 	"sha2":      "encode(sha256(s), 'hex')",
@@ -200,6 +207,8 @@ var functionHints = map[string]string{
 	"min":   aggregateInstead,
 	"sum":   aggregateInstead,
 }
+
+const unnestInstead = "the operator's option unnest: {item: LIST}, or Unnest in Go"
 
 const aggregateInstead = "an aggregate, because expressions see one row at a time"
 

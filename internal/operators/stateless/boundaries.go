@@ -55,7 +55,8 @@ func EventTime(spec *plan.TimeSpec, columns *arrow.Schema) (*kernel.Program, err
 			"or TimeUnit(time.Millisecond) in Go", TimeName(spec), t)
 	case t.ID() == arrow.STRING:
 		return nil, fmt.Errorf("the event time %s is a string: name its format, as in "+
-			"{column: at, format: \"%%Y-%%m-%%d %%H:%%M\"}, or TimeFormat in Go", TimeName(spec))
+			"{column: at, format: \"%%Y-%%m-%%d %%H:%%M\"}, or TimeFormat in Go; "+
+			"for ISO 8601, cast it, as in {expr: at::timestamptz}", TimeName(spec))
 	default:
 		return nil, fmt.Errorf("the event time %s is %s, not a timestamp", TimeName(spec), types.Name(t))
 	}
