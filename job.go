@@ -48,7 +48,7 @@ func NewJob(name string) *Job {
 // Name returns the job's name.
 func (j *Job) Name() string { return j.name }
 
-// DeadLetters sends dead letters to a committed sink instead of to files in the bucket. The columns
+// DeadLetters sends dead letters to a committed sink in addition to the bucket. The columns
 // are operator, reason, split (nullable), row (nullable int64) and letter (the whole entry as
 // JSON).
 func (j *Job) DeadLetters(s connectors.Sink) { j.dead = s }

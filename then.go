@@ -341,3 +341,17 @@ func (emptyReader) Read(ctx context.Context) (connectors.Chunk, error) {
 }
 
 func (emptyReader) Close() error { return nil }
+
+// Redecode implements connectors.Redecoder.
+func (s sequence) Redecode(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.SplitID) (
+	connectors.RedecodeFunc, error) {
+	source := s.first
+	id, follows := strings.CutPrefix(string(split), nextPrefix)
+	if follows {
+		source, env = s.next, envOfNext(env)
+	}
+	if r, ok := source.(connectors.Redecoder); ok {
+		return r.Redecode(ctx, env, schema, connectors.SplitID(id))
+	}
+	return nil, fmt.Errorf("%T cannot decode a record again", source)
+}

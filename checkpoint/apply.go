@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"google.golang.org/protobuf/proto"
 )
 
 // Reason is the result of applying a report: Applied, or the first check that failed.
@@ -67,6 +68,10 @@ func Apply(manifest *pb.Manifest, r *pb.Report) ApplyOutcome {
 	f := &applier{manifest: manifest, r: r, paths: NewPaths(manifest.Job), group: GroupOf(manifest, r.Group)}
 	if why := f.checkFence(); why != Applied {
 		return f.refuse(why, "")
+	}
+	// If a replay moves to another group, both may have read the same dead letters.
+	if r.ReplayTo != nil && !proto.Equal(r.ReplayFrom, manifest.Replay) {
+		return f.refuse(WrongBase, "another group has continued the replay of dead letters")
 	}
 	if err := f.checkNames(); err != nil {
 		return f.refuse(BadName, err.Error())

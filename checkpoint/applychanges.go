@@ -147,6 +147,9 @@ func (f *applier) applyOutputs() {
 }
 
 func (f *applier) applyDead() {
+	if f.r.ReplayTo != nil {
+		f.manifest.Replay = proto.CloneOf(f.r.ReplayTo)
+	}
 	written := map[deadID]bool{}
 	for _, k := range f.r.DeadWritten {
 		written[deadID{k.Snapshot, k.Index}] = true

@@ -125,3 +125,8 @@ func ListJobs(ctx context.Context, bucket objstore.Bucket) ([]string, error) {
 func (p Paths) Refused(run, sink, rng string, number uint64, section int) string {
 	return fmt.Sprintf("%s%s-%s-%010d-%04d.jsonl", p.DeadOf(run), sink, rng, number, section)
 }
+
+// Replay returns the key of a run's request to replay dead letters. Requests are numbered from 0.
+func (p Paths) Replay(run string, number uint64) string {
+	return fmt.Sprintf("%s/replays/%s/%010d.json", p.job, run, number)
+}

@@ -48,6 +48,7 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	manifest.Floor = current.Floor
 	manifest.OldRuns, manifest.Swept = slices.Clone(current.OldRuns), current.Swept
 	manifest.Rewound = rewound(current, copied)
+	manifest.Undone = undone(current, copied, pin)
 	for _, t := range manifest.Tables { // the user may have chosen to keep other rows since
 		t.Exclusive = t.Exclusive && ResultOf(current, t.Name).GetExclusive()
 	}
@@ -89,6 +90,18 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	return manifest, rep, nil
 }
 
+// undone returns the snapshots whose dead letters are void after a restore.
+func undone(current, copied *pb.Manifest, pin *pb.Pin) []*pb.SnapshotRange {
+	all := slices.Clone(current.Undone)
+	if current.Dead == 0 {
+		return all
+	}
+	for _, n := range pin.Unapplied {
+		all = append(all, &pb.SnapshotRange{First: n, Last: n})
+	}
+	return append(all, &pb.SnapshotRange{First: copied.Epoch + 1, Last: current.Epoch})
+}
+
 // Cloned returns the first manifest of a copy-on-write clone. It references the original job's
 // objects until compaction has rewritten them; see AddClone.
 func Cloned(copied *pb.Manifest, job, run string, now time.Time) (*pb.Manifest, error) {
@@ -104,6 +117,7 @@ func Cloned(copied *pb.Manifest, job, run string, now time.Time) (*pb.Manifest, 
 	manifest := withoutCommit(copied)
 	manifest.Job, manifest.Run, manifest.Plan, manifest.Term, manifest.StartedUs = job, run, b, 1, now.UnixMicro()
 	manifest.OldRuns, manifest.Swept, manifest.Cloned = nil, false, true
+	manifest.Replay, manifest.Undone = nil, nil // dead letters stay with the original run
 	disown(manifest)
 	startGroups(manifest, 1)
 	return manifest, nil

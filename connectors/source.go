@@ -110,6 +110,11 @@ type BadRecord struct {
 	Reason   string
 	Column   string // the column with the bad value; empty: the whole record is bad
 	Remedy   string // a setting that may help: "give the column another type (Schema)"; may be empty
+
+	// Context is any JSON that a Redecoder needs besides Raw, such as a CSV header. It may be shared.
+	Context []byte
+	// Incomplete says why Raw is not exactly one whole record, which rules out a replay.
+	Incomplete string
 }
 
 // Env is the environment that the engine provides to connectors.

@@ -12,9 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// maxRawBytes is the maximum number of bytes of a bad message that a dead letter keeps.
-const maxRawBytes = 64 << 10
-
 // Bad is a permanent error for one message that cannot be decoded, or one row that cannot be
 // encoded. Retrying does not help.
 type Bad struct {
@@ -45,13 +42,17 @@ func KeepsRows(err error) bool {
 // Record returns the dead letter for a message, which it copies. The position is human-readable, as
 // in "partition 3, offset 17".
 func (b *Bad) Record(message []byte, position string) connectors.BadRecord {
-	return connectors.BadRecord{
-		Raw:      slices.Clone(message[:min(len(message), maxRawBytes)]),
+	r := connectors.BadRecord{
+		Raw:      slices.Clone(message[:min(len(message), connectors.MaxRaw)]),
 		Position: position,
 		Reason:   b.Reason,
 		Column:   b.Column,
 		Remedy:   b.Remedy,
 	}
+	if len(message) > connectors.MaxRaw {
+		r.Incomplete = connectors.Truncated
+	}
+	return r
 }
 
 // Refusal returns the error as a sink's refusal of the row with the given index.

@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"context"
 	"io"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -17,6 +18,9 @@ type Container interface {
 	// columns that the file lacks are null. Closing the reader leaves the file open.
 	NewReader(file *io.SectionReader, t Topic, columns *arrow.Schema, at connectors.Position, maxRows int) (
 		connectors.Reader, error)
+	// NewDecoder returns a decoder for the bad records of a reader that have the given
+	// connectors.BadRecord.Context.
+	NewDecoder(ctx context.Context, saved []byte, t Topic, columns []Column) (Decoder, error)
 	// NewWriter starts a file. The same rows always produce the same bytes.
 	NewWriter(to io.Writer, columns *arrow.Schema) (FileWriter, error)
 }

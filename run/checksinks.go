@@ -62,6 +62,9 @@ func (r *jobProcess) sinkNotice(text string) {
 
 // sinkChecks returns the checks for the named sinks, or for all sinks if names is nil.
 func (r *jobProcess) sinkChecks(graph *planner.Graph, manifest *pb.Manifest, names map[string]bool) (all []sinkCheck) {
+	if r.dryRun { // the check command reports each sink separately
+		return nil
+	}
 	for _, n := range graph.Nodes {
 		c, ok := n.Spec.Impl.(connectors.Checker)
 		if ok && n.Spec.Sink != nil && (names == nil || names[n.Spec.Name]) {

@@ -126,7 +126,7 @@ func (r *jobProcess) discover(ctx context.Context, manifest *pb.Manifest, descri
 			}
 			// The coordinator also archives splits, but a short run ends before its first
 			// discovery.
-			if checkpoint.ArchiveDue(manifest, l) {
+			if checkpoint.ArchiveDue(manifest, l) && !r.dryRun {
 				number := max(manifest.Epoch+1, manifest.Floor)
 				if l.Archive, err = r.store.WriteArchive(ctx, manifest, l, number); err != nil {
 					return err

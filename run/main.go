@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 	"github.com/sabot-stream/sabot/internal/cli/command"
+	"github.com/sabot-stream/sabot/internal/cli/preflight"
 	"github.com/sabot-stream/sabot/internal/telemetry"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore"
@@ -99,11 +101,14 @@ type commandLine[P any] struct {
 	Params P     `embed:""`
 	Engine flags `embed:"" group:"Execution"`
 
-	Run         struct{}         `cmd:"" default:"withargs" help:"Run the whole job in this process (the default)."`
-	Healthcheck struct{}         `cmd:"" hidden:"" help:"Exit with 0 if the process at --http has started, otherwise with 1."`
-	Coordinator coordinatorFlags `cmd:"" help:"Run the job's coordinator. Its workers are separate processes."`
-	Worker      workerFlags      `cmd:"" help:"Run a worker for the job's coordinator."`
-	Plan        planFlags        `cmd:"" help:"Show the job's graph or, with --diff, which state the job would keep if it were started."`
+	Run         struct{}               `cmd:"" default:"withargs" help:"Run the whole job in this process (the default)."`
+	Healthcheck struct{}               `cmd:"" hidden:"" help:"Exit with 0 if the process at --http has started, otherwise with 1."`
+	Coordinator coordinatorFlags       `cmd:"" help:"Run the job's coordinator. Its workers are separate processes."`
+	Worker      workerFlags            `cmd:"" help:"Run a worker for the job's coordinator."`
+	Plan        planFlags              `cmd:"" help:"Show the job's graph or, with --diff, which state the job would keep if it were started."`
+	Check       checkFlags             `cmd:"" help:"Test the job's connections, permissions and server settings without changing anything. Exit code 2 if there are problems."`
+	Preview     preflight.PreviewFlags `cmd:"" help:"Show the types and first rows of each operator. Writes nothing."`
+	DeadLetters deadLetterFlags        `cmd:"" help:"List, show and replay the job's dead letters."`
 }
 
 // Main parses the command line, runs the job returned by build, and exits. The fields of P become
@@ -167,7 +172,13 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 		stdout = stderr
 	}
 	opt := cl.Engine.options(stdout, stderr, o.buckets)
-	switch parsed.Command() {
+	switch name, _, _ := strings.Cut(parsed.Command(), " "); name {
+	case "check":
+		return executeCheck(ctx, cl.Check, opt, stdout, job)
+	case "preview":
+		return exitCode(stderr, executePreview(ctx, cl.Preview, opt, stdout, job))
+	case "dead-letters":
+		return exitCode(stderr, executeDeadLetters(ctx, cl.DeadLetters, parsed.Selected().Name, opt, stdout, job))
 	case "coordinator":
 		return executeCoordinator(ctx, cl.Coordinator, opt, stdout, stderr, job)
 	case "plan":
@@ -289,6 +300,14 @@ func printResult(stdout, stderr io.Writer, res Result, err error, onSignal, onSt
 	}
 	fmt.Fprintln(stdout, onStop)
 	return exitDone
+}
+
+// exitCode is like failed, but accepts a nil error.
+func exitCode(stderr io.Writer, err error) int {
+	if err == nil {
+		return exitDone
+	}
+	return failed(stderr, err)
 }
 
 // failed prints an error and returns its exit code.

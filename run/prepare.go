@@ -41,7 +41,7 @@ func schemasOf(now map[string]sourceInfo) map[string]*arrow.Schema {
 // prepare binds the job and returns the first manifest to commit for a new or resumed run. The
 // manifest is nil if the job has already finished.
 func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Graph, *pb.Manifest, error) {
-	if err := r.checkResnapshot(); err != nil {
+	if err := cmp.Or(r.checkResnapshot(), r.findReplay(ctx, old)); err != nil {
 		return nil, nil, err
 	}
 	run := r.opt.Clock.Random(4)
@@ -220,6 +220,11 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 		}
 		env.Starting, env.SkipLost = true, n.Source.SkipLost
 		schema, splits, err := n.Impl.(connectors.Source).Describe(ctx, env)
+		// A replay does not need the input that the job has finished.
+		if err != nil && r.replays && env.Known != nil && env.Known.Schema != nil {
+			r.opt.Notice(fmt.Sprintf("Source %q keeps its committed columns: %v", n.Name, err))
+			schema, splits, err = env.Known.Schema, env.Known.Splits, nil
+		}
 		// A resumed run can start during a source outage.
 		if sabot.KindOf(err) == sabot.Retry && env.Known != nil && env.Known.Schema != nil {
 			r.opt.Notice(fmt.Sprintf("Source %q cannot be reached yet: %v", n.Name, err))

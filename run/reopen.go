@@ -1,14 +1,17 @@
 package run
 
 import (
+	"context"
+
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
-// hasMore reports whether a job that has reached the end of its input has new splits or a live
-// source.
+// hasMore reports whether a job that has reached the end of its input has new splits, a live
+// source or dead letters to replay.
 func (r *jobProcess) hasMore(old *pb.Manifest, now map[string]sourceInfo) bool {
 	for _, src := range r.sources(now) {
 		was := checkpoint.SourceOf(old, src.Name)
@@ -19,7 +22,17 @@ func (r *jobProcess) hasMore(old *pb.Manifest, now map[string]sourceInfo) bool {
 			return true
 		}
 	}
-	return false
+	return r.replays
+}
+
+// findReplay records whether a replay was requested for a job that has reached the end of its input.
+func (r *jobProcess) findReplay(ctx context.Context, old *pb.Manifest) error {
+	if r.replays = false; old == nil || r.opt.Fresh || r.opt.Drain || old.FinishedUs == 0 && !checkpoint.Closing(old) {
+		return nil
+	}
+	request, err := deadletter.Store{Bucket: r.bucket, Manifest: old}.Request(ctx, old.Replay.GetRequest())
+	r.replays = request != nil && r.opt.role == roleStandalone
+	return err
 }
 
 // reopened returns a finished job's manifest, prepared to accept more input.

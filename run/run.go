@@ -241,6 +241,8 @@ type jobProcess struct {
 	resumes            bool   // an unfinished run continues with the same graph
 	archived           bool   // the first manifest references a new split archive
 	newLookup          bool   // a resnapshot adopts another version of a lookup table
+	dryRun             bool   // the check command prepares a start that it never commits
+	replays            bool   // a replay of dead letters waits for the job to be reopened
 	moreInput          bool   // new input must wait until the closing job has finished
 
 	initial *Result // the committed counts when this process began to lead; nil until then

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -22,6 +23,7 @@ func (r *jobProcess) checkSettings(ctx context.Context) error {
 	settings, err := store.Settings(limited)
 	if err != nil {
 		r.opt.Log.Info("could not read the bucket's lifecycle rules and versioning", "error", err)
+		dryrun.Note(ctx, "not tested: lifecycle rules and versioning (%v)", err)
 	}
 	warnings, err := settings.Check(r.paths.Prefix(), r.paths.Prefix()+"dead/")
 	for _, w := range warnings {

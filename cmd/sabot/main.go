@@ -42,11 +42,14 @@ type cli struct {
 	Savepoint savepointCmd `cmd:"" help:"Create, list, restore and remove savepoints."`
 	Clone     cloneCmd     `cmd:"" help:"Create a job from another job's latest checkpoint, without copying state."`
 
-	Plan    planCmd    `cmd:"" help:"Show the graph of a job file (sabot plan job.yaml) or, with --diff, which state the job would keep if it were started."`
-	Run     runCmd     `cmd:"" help:"Run a job file in this process: sabot run job.yaml."`
-	Nexmark nexmarkCmd `cmd:"" help:"Generate the events of the Nexmark benchmark."`
-	Cost    costCmd    `cmd:"" help:"Estimate a job's monthly cost on AWS Lambda, ECS and Kubernetes."`
-	Version versionCmd `cmd:"" help:"Show the version."`
+	Plan        planCmd        `cmd:"" help:"Show the graph of a job file (sabot plan job.yaml) or, with --diff, which state the job would keep if it were started."`
+	Run         runCmd         `cmd:"" help:"Run a job file in this process: sabot run job.yaml."`
+	Check       jobCmd         `cmd:"" help:"Test the connections, permissions and server settings of a job file without changing anything: sabot check job.yaml. Exit code 2 if there are problems."`
+	Preview     jobCmd         `cmd:"" help:"Show the types and first rows of each operator, and write nothing: sabot preview job.yaml."`
+	DeadLetters deadLettersCmd `cmd:"" help:"List, show and replay dead letters. Name the job with its job file, or with --job."`
+	Nexmark     nexmarkCmd     `cmd:"" help:"Generate the events of the Nexmark benchmark."`
+	Cost        costCmd        `cmd:"" help:"Estimate a job's monthly cost on AWS Lambda, ECS and Kubernetes."`
+	Version     versionCmd     `cmd:"" help:"Show the version."`
 }
 
 func main() {
@@ -66,6 +69,10 @@ func main() {
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if len(args) == 2 && args[0] == "run" && (args[1] == "--help" || args[1] == "-h") {
 		args = []string{"run", "--", "--help"} // let the job's parser print the help
+	}
+	if forwarded := jobArgs(args); forwarded != nil {
+		os.Args = append([]string{"sabot"}, forwarded...)
+		jobs.Main()
 	}
 	k, code := command.Parse(&cli{}, args, stdout, stderr, kong.Name("sabot"),
 		kong.Description("Inspects, controls and runs Sabot jobs."), kong.BindTo(ctx, (*context.Context)(nil)))

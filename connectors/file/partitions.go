@@ -228,6 +228,7 @@ func (r *misplaced) Read(ctx context.Context) (connectors.Chunk, error) {
 	}
 	r.read = true
 	bad := r.why.Record([]byte(r.path), "the whole file")
+	bad.Incomplete = "it stands for a whole file: move the file to a valid folder to have it read"
 	return connectors.Chunk{Bad: []connectors.BadRecord{bad}, After: misplacedPosition, Done: 1}, nil
 }
 

@@ -11,13 +11,14 @@ import (
 	"math"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/jsonstream"
 )
 
 const (
 	maxRecord = jsonstream.MaxRecord // a longer record becomes a dead letter
-	keepRaw   = 64 << 10             // prefix of a bad record that its dead letter keeps
+	keepRaw   = connectors.MaxRaw    // prefix of a bad record that its dead letter keeps
 	readAhead = 256 << 10
 )
 

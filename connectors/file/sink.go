@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -83,6 +84,17 @@ func (s Sink) Check(ctx context.Context, _ connectors.Env, schema *arrow.Schema)
 		return err
 	}
 	schema, _ = withoutColumns(schema, by)
+	empty, err := array.NewRecordReader(schema, nil)
+	if err != nil {
+		return err
+	}
+	defer empty.Release()
+	if _, err := s.encode(empty); err != nil {
+		return invalidf("the rows cannot be written as %s: %w", s.format(), err)
+	}
+	if dryrun.Active(ctx) { // opening the folder would create it
+		return nil
+	}
 	b, err := s.open(ctx)
 	if err != nil {
 		return err
@@ -94,15 +106,12 @@ func (s Sink) Check(ctx context.Context, _ connectors.Env, schema *arrow.Schema)
 		}
 		break
 	}
-	empty, err := array.NewRecordReader(schema, nil)
-	if err != nil {
-		return err
-	}
-	defer empty.Release()
-	if _, err := s.encode(empty); err != nil {
-		return invalidf("the rows cannot be written as %s: %w", s.format(), err)
-	}
 	return nil
+}
+
+// Probe implements connectors.Prober.
+func (s Sink) Probe(ctx context.Context, _ connectors.Env) error {
+	return bucketurl.CheckAccess(ctx, s.URL, "")
 }
 
 // Publish implements connectors.Sink.

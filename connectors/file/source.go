@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/jsonstream"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/parquet"
 )
 
@@ -323,7 +324,7 @@ func (s Source) openFile(
 func (s Source) openTextFile(ctx context.Context, env connectors.Env, path string, in input,
 	schema *arrow.Schema, was version, at connectors.Position, touched bool) (connectors.Reader, error) {
 	f, err := formatOf(path, s.Format)
-	if err == nil && s.Watch > 0 && at == "" {
+	if err == nil && s.Watch > 0 && at == "" && !dryrun.Active(ctx) {
 		err = verifyCompressed(ctx, path, in)
 	}
 	if err != nil {

@@ -2,6 +2,7 @@ package file
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -30,7 +31,13 @@ type textReader struct {
 	from         *cursor         // resume position; nil at the first row or once reading has begun
 	blank        bool            // an empty line is a row, as in single-column CSV
 	decode       formats.Decoder // nil until reading has begun
+	saved        []byte          // the encoded textContext; nil until a record is bad
 	extraColumns []string        // CSV columns that are not in the source's schema
+}
+
+// textContext is the connectors.BadRecord.Context of a text file.
+type textContext struct {
+	Header []string `json:"header,omitempty"`
 }
 
 // header is the parsed first line of a CSV file.
@@ -103,11 +110,7 @@ func (r *textReader) begin(ctx context.Context) error {
 		return invalidf("read %s: its header has none of the source's columns", r.in.path)
 	}
 	r.blank = len(names) == 1 && r.schema.Field(0).Nullable
-	fields := make([]arrow.Field, len(names))
-	for i, n := range names {
-		fields[i] = arrow.Field{Name: n, Type: arrow.BinaryTypes.String}
-	}
-	topic.Columns = arrow.NewSchema(fields, nil)
+	topic.Columns = stringColumns(names)
 	r.decode, err = r.source.csvFormat().NewDecoder(ctx, topic, all)
 	return err
 }
@@ -144,8 +147,8 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 		if err == nil && len(rec) == 0 && !r.blank {
 			continue
 		}
-		n := r.build.Len()
-		if err == nil {
+		n, whole := r.build.Len(), err == nil
+		if whole {
 			err = r.decode.Decode(ctx, r.build, rec)
 		}
 		// The decoder may have appended some columns of the row before it failed.
@@ -154,7 +157,7 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 				r.build.Truncate(n)
 			}
 			raw += min(len(rec), keepRaw)
-			c.Bad = append(c.Bad, r.badRecord(rec, line, err))
+			c.Bad = append(c.Bad, r.badRecord(rec, whole, line, err))
 		}
 	}
 	c.After = connectors.Position(r.in.position().String())
@@ -270,6 +273,14 @@ func (s Source) readHeader(in *recordScanner, h *header) error {
 	return nil
 }
 
+func stringColumns(names []string) *arrow.Schema {
+	fields := make([]arrow.Field, len(names))
+	for i, n := range names {
+		fields[i] = arrow.Field{Name: n, Type: arrow.BinaryTypes.String}
+	}
+	return arrow.NewSchema(fields, nil)
+}
+
 func columnNames(s *arrow.Schema) []string {
 	names := make([]string, s.NumFields())
 	for i, f := range s.Fields() {
@@ -297,7 +308,7 @@ func (s Source) checkHeader(path string, schema *arrow.Schema, header []string) 
 }
 
 // badRecord describes an undecodable record and suggests the source option that may fix it.
-func (r *textReader) badRecord(rec []byte, line int64, err error) connectors.BadRecord {
+func (r *textReader) badRecord(rec []byte, whole bool, line int64, err error) connectors.BadRecord {
 	bad := connectors.BadRecord{
 		Raw:      slices.Clone(rec[:min(len(rec), keepRaw)]),
 		Position: fmt.Sprintf("line %d", line),
@@ -310,5 +321,14 @@ func (r *textReader) badRecord(rec []byte, line int64, err error) connectors.Bad
 	if b := formats.AsBad(err); b != nil && b.Column != "" {
 		bad.Column, bad.Remedy = b.Column, b.Remedy
 	}
+	if len(rec) > keepRaw || errors.Is(err, errTooLong) {
+		bad.Incomplete = connectors.Truncated
+	} else if !whole {
+		bad.Incomplete = connectors.Fragment
+	}
+	if r.saved == nil {
+		r.saved, _ = json.Marshal(textContext{r.columns.names}) // strings cannot fail
+	}
+	bad.Context = r.saved
 	return bad
 }

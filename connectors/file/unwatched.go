@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
@@ -22,6 +23,8 @@ import (
 func (s Source) describeUnwatched(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if pipe, err := s.checkLocal(); err != nil {
 		return nil, nil, sabot.WithKind(sabot.Invalid, err)
+	} else if pipe != "" && dryrun.Checking(ctx) {
+		return nil, nil, fmt.Errorf("reading the pipe %s would consume it: %w", pipe, errors.ErrUnsupported)
 	} else if pipe != "" {
 		return s.describeStream(ctx, env, pipe)
 	}

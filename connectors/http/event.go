@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -30,7 +31,8 @@ func openEvent(ctx context.Context, h *handler, event *connectors.Inbox) (connec
 		if bad == nil { // the message may be fine, as when the schema registry is down
 			return nil, fmt.Errorf("decode message %s: %w", m.ID, err)
 		}
-		h.inbox.reject(m.ID, bad.Record(m.Body, "message "+m.ID))
+		body := append([]byte{}, m.Body...) // never a tombstone
+		h.inbox.reject(m.ID, messaging.RejectMessage(bad, body, "message "+m.ID, receipt{m.ID, wall.Now()}))
 	}
 	return &eventReader{h.inbox, event}, nil
 }

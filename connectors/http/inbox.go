@@ -136,7 +136,8 @@ func (b *inbox) decode(ctx context.Context, id string, p payload, r *request, me
 			record, err := b.unpack.Next(b.build, appendRow)
 			switch bad := formats.AsBad(err); {
 			case bad != nil && p.batch:
-				letter := bad.Record(record, b.unpack.Locate(fmt.Sprintf("request %.100q, message %d", id, i+1)))
+				where := fmt.Sprintf("request %.100q, message %d", id, i+1)
+				letter := b.unpack.Reject(bad, record, where, receipt{id, r.since})
 				r.bad, raw = append(r.bad, letter), raw+len(letter.Raw)+badRecordBytes
 			case bad != nil && len(bytes.TrimSpace(m)) == 0:
 				return refusal(http.StatusBadRequest, "the body is empty: send one row, or several")
@@ -158,6 +159,12 @@ func (b *inbox) decode(ctx context.Context, id string, p payload, r *request, me
 		return errFull
 	}
 	return nil
+}
+
+// receipt holds the metadata of a request. Dead letters store it.
+type receipt struct {
+	ID       string    `json:"id,omitempty"`
+	Received time.Time `json:"received"`
 }
 
 // badRecordBytes estimates the size of a dead letter without its raw data.

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
 const (
@@ -29,6 +30,21 @@ type server struct {
 
 // shutdownTimeout bounds the wait for final responses to be sent.
 const shutdownTimeout = 5 * time.Second
+
+// checkListener tests the certificate and the address, but accepts no connection.
+func (s Source) checkListener(ctx context.Context, resumes bool) {
+	if _, err := tls.LoadX509KeyPair(s.CertFile, s.KeyFile); s.CertFile != "" && err != nil {
+		dryrun.Problem(ctx, invalid("read the certificate: %w", err))
+	}
+	switch l, err := new(net.ListenConfig).Listen(ctx, "tcp", s.Listen); {
+	case err == nil:
+		l.Close()
+	case resumes && errors.Is(err, syscall.EADDRINUSE):
+		dryrun.Note(ctx, "%s is in use, which is expected only while the job is running", s.Listen)
+	default:
+		dryrun.Problem(ctx, invalid("listen on %s: %w; choose another address, or free this one", s.Listen, err))
+	}
+}
 
 func serve(ctx context.Context, s Source, h *handler) (connectors.Reader, error) {
 	var config tls.Config

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -22,6 +24,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/redirect"
 )
 
@@ -106,6 +109,30 @@ func (s Sink) Check(ctx context.Context, _ connectors.Env, rows *arrow.Schema) e
 		bad = append(bad, err)
 	}
 	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))
+}
+
+// Probe implements connectors.Prober. It connects and completes any TLS handshake, but sends no
+// request, because even a HEAD may trigger a webhook.
+func (s Sink) Probe(ctx context.Context, _ connectors.Env) error {
+	u, err := url.Parse(s.URL)
+	if err != nil || u.Host == "" {
+		return nil // Check reports it
+	}
+	if proxy, _ := http.ProxyFromEnvironment(&http.Request{URL: u}); proxy != nil {
+		dryrun.Note(ctx, "only the connection to the proxy %s is tested", proxy.Host)
+		u = proxy
+	}
+	dial := new(net.Dialer).DialContext
+	if u.Scheme == "https" {
+		dial = new(tls.Dialer).DialContext
+	}
+	conn, err := dial(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), u.Scheme)))
+	if err != nil {
+		return fmt.Errorf("connect to %s: %w; check the url, and that the server is running", s.Identity(), err)
+	}
+	conn.Close()
+	dryrun.Note(ctx, "not tested without sending rows: the path and the credentials")
+	return nil
 }
 
 func (s Sink) topic() formats.Topic { return formats.Topic{Name: "http"} }

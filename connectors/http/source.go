@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/compression"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
@@ -100,6 +101,12 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 		return nil, nil, sabot.WithKind(sabot.Invalid, err)
 	}
 	schema, err := s.input().Describe(ctx, env.Known)
+	if dryrun.Checking(ctx) {
+		s.checkListener(ctx, env.Known != nil)
+	}
+	if dryrun.Active(ctx) { // a request could not be committed, so there is nothing to read
+		return schema, nil, err
+	}
 	return schema, []connectors.Split{{ID: "inbox"}}, err
 }
 
@@ -154,4 +161,16 @@ func (s Source) newInbox(env connectors.Env, schema *arrow.Schema) *inbox {
 		pending: map[digest]*request{},
 		unknown: map[string]int64{},
 	}
+}
+
+// Redecode implements connectors.Redecoder.
+func (s Source) Redecode(ctx context.Context, env connectors.Env, schema *arrow.Schema, _ connectors.SplitID) (
+	connectors.RedecodeFunc, error) {
+	b := s.newInbox(env, schema)
+	var err error
+	b.decoder, b.metadata, err = s.input().NewDecoder(ctx, env, schema)
+	return messaging.Redecode(b.unpack, func(to *batch.Builder, record []byte, from receipt) error {
+		b.build = to
+		return b.appendRow(ctx, record, from.ID, from.Received)
+	}), err
 }

@@ -266,3 +266,16 @@ func (f *fields) bytes() []byte {
 	f.data = f.data[n:]
 	return b
 }
+
+// recordMetadata is the part of a record that its dead letter keeps besides the value.
+type recordMetadata struct {
+	Offset  int64  `json:"offset"`
+	Millis  int64  `json:"timestamp"`
+	Key     []byte `json:"key"`
+	Headers []byte `json:"headers,omitempty"`
+	Count   int    `json:"header_count,omitempty"`
+}
+
+func (rec *record) metadata() recordMetadata {
+	return recordMetadata{rec.offset, rec.ms, rec.key, rec.headers, rec.nHeaders}
+}

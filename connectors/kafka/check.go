@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -14,7 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
 // Check implements connectors.Checker. If Create is set, it creates a missing topic.
@@ -22,7 +25,7 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 	s.log.Store(env.Log)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if err := s.checkTopic(ctx, rows); err != nil {
+	if err := s.checkTopic(ctx, rows); err != nil || dryrun.Active(ctx) {
 		return err
 	}
 	return startupError(s.checkTransactions(ctx, env))
@@ -33,9 +36,63 @@ func (s *Sink) checkTopic(ctx context.Context, rows *arrow.Schema) error {
 	if err := invalid(s.validate(rows)); err != nil {
 		return err
 	}
-	if _, err := newEncoder(ctx, s, rows); err != nil {
+	if _, err := newEncoder(ctx, s, rows); err != nil || dryrun.Active(ctx) { // Probe does the rest
 		return err
 	}
+	return s.ensureTopic(ctx)
+}
+
+// Probe implements connectors.Prober.
+func (s *Sink) Probe(ctx context.Context, env connectors.Env) error {
+	err := s.ensureTopic(ctx)
+	if sabot.KindOf(err) == sabot.Retry {
+		return err
+	}
+	client, dialErr := s.connection().dial(nil)
+	if dialErr != nil {
+		return err
+	}
+	defer client.Close()
+	// Finding a coordinator needs only Describe, which Write implies.
+	name, admin := "sabot."+env.Job+"/check", kadm.NewClient(client)
+	if isDenied(admin.FindTxnCoordinators(ctx, name)[name].Err) {
+		err = errors.Join(err, denied(permTransaction, name))
+	}
+	dryrun.Note(ctx, "not tested without writing: beginning a transaction")
+	return errors.Join(err, checkGroup(ctx, client, name), checkBroker(ctx, admin))
+}
+
+// checkGroup returns an error if the user is known to lack the permission to commit a group's offsets.
+func checkGroup(ctx context.Context, client *kgo.Client, name string) error {
+	if isDenied(kadm.NewClient(client).FindGroupCoordinators(ctx, name)[name].Err) {
+		return denied(permGroup, name)
+	}
+	return nil
+}
+
+// checkBroker checks the settings on which transactions depend, if the user may read them.
+func checkBroker(ctx context.Context, admin *kadm.Client) (problems error) {
+	brokers, _ := admin.ListBrokers(ctx)
+	configs, err := admin.DescribeBrokerConfigs(ctx, brokers.NodeIDs()[:min(1, len(brokers))]...)
+	if err != nil || len(configs) == 0 || configs[0].Err != nil {
+		dryrun.Note(ctx, "not tested without the DescribeConfigs permission: the brokers' settings for transactions")
+		return nil
+	}
+	for _, c := range configs[0].Configs {
+		switch n, err := strconv.ParseInt(c.MaybeValue(), 10, 64); {
+		case err != nil:
+		case c.Key == "transaction.max.timeout.ms" && n < transactionTimeout.Milliseconds():
+			problems = errors.Join(problems, explain(kerr.InvalidTransactionTimeout, permTransaction, ""))
+		case c.Key == "transaction.state.log.min.isr" && n > int64(len(brokers)):
+			problems = errors.Join(problems,
+				fmt.Errorf("%s is %d, but the number of brokers is %d: lower it, or add brokers", c.Key, n, len(brokers)))
+		}
+	}
+	return problems
+}
+
+// ensureTopic checks the topic and its permissions. It creates a missing topic if Create is set.
+func (s *Sink) ensureTopic(ctx context.Context) error {
 	client, err := s.connection().dial(nil) // errors are returned
 	if err != nil {
 		return err
@@ -82,7 +139,14 @@ func (s *Sink) create(ctx context.Context, admin *kadm.Client) error {
 	if s.Compacted {
 		configs = map[string]*string{"cleanup.policy": kadm.StringPtr("compact")}
 	}
-	resp, err := admin.CreateTopic(ctx, partitions, replication, configs, s.Topic)
+	create := admin.CreateTopics
+	if dryrun.Active(ctx) {
+		create = admin.ValidateCreateTopics
+		dryrun.Note(ctx, "topic %q does not exist, so the job will create it", s.Topic)
+	}
+	all, err := create(ctx, partitions, replication, configs, s.Topic)
+	resp := all[s.Topic]
+	err = cmp.Or(err, resp.Err)
 	if errors.Is(err, kerr.TopicAlreadyExists) { // another process was faster
 		return nil
 	}

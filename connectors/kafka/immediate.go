@@ -26,6 +26,11 @@ func (s *Immediate) Check(ctx context.Context, env connectors.Env, rows *arrow.S
 	return (*Sink)(s).checkTopic(ctx, rows)
 }
 
+// Probe implements connectors.Prober.
+func (s *Immediate) Probe(ctx context.Context, _ connectors.Env) error {
+	return (*Sink)(s).ensureTopic(ctx)
+}
+
 // Refused implements connectors.Refuser, as Sink does.
 func (s *Immediate) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
 	refused, err := (*Sink)(s).Refused(ctx, rows)

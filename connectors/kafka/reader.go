@@ -101,7 +101,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		rows = r.build.Len()
 		if bad := formats.AsBad(err); bad != nil {
 			where := fmt.Sprintf("partition %d, offset %d", r.partition.number, r.current.offset)
-			chunk.Bad = append(chunk.Bad, bad.Record(value, r.unpack.Locate(where)))
+			chunk.Bad = append(chunk.Bad, r.unpack.Reject(bad, value, where, r.current.metadata()))
 			raw += len(value)
 		} else if err != nil {
 			return connectors.Chunk{}, r.wrap(err)

@@ -26,6 +26,7 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/compression"
 	"github.com/sabot-stream/sabot/formats/debezium"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
 // Source reads the records of one or more topics. Each partition is a split.
@@ -121,6 +122,10 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	if err := invalid(s.validate()); err != nil {
 		return nil, nil, err
 	}
+	if dryrun.Checking(ctx) && s.Topic != "" && !s.ReadsChanges() { // test the registry even without brokers
+		_, err := s.format().Describe(ctx, s.messages(env, s.Topic))
+		dryrun.Problem(ctx, err)
+	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	client, err := s.connection().dial(nil) // errors are returned
@@ -130,6 +135,11 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	defer client.Close()
 	if err := s.connection().ping(ctx, client); err != nil {
 		return nil, nil, err
+	}
+	if dryrun.Checking(ctx) {
+		if err := checkGroup(ctx, client, cmp.Or(s.Group, "sabot-"+env.Job)); err != nil {
+			dryrun.Note(ctx, "monitoring tools will not see the job's lag, because %v", err)
+		}
 	}
 	topics, err := s.topics(ctx, client, nil)
 	if err != nil {
@@ -368,11 +378,7 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 			fmt.Errorf("topic %q was deleted and created again since the job began to read it", topic))
 	}
 	if err == nil {
-		// CSV needs the unused columns too, and Avro needs to know whether any were declared.
-		declared, _ := messaging.Declared(s.Schema, s.Like) // Describe has validated it
-		value, _, _ := splitColumns(declared)
-		messages := formats.Topic{Name: topic, Columns: value, Known: env.Columns, Described: env.Described}
-		r.decode, err = newDecoder(ctx, s, messages, number, schema)
+		r.decode, err = newDecoder(ctx, s, s.messages(env, topic), number, schema)
 	}
 	if err != nil {
 		return nil, errors.Join(err, release())
@@ -381,6 +387,30 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	r.partition = &partition{topic: topic, id: t.ID, number: number, next: offset, epoch: epoch}
 	f.add(r.partition, t)
 	return r, nil
+}
+
+// messages describes a topic's values to their format. CSV needs the unused columns too, and Avro
+// needs to know whether any were declared.
+func (s Source) messages(env connectors.Env, topic string) formats.Topic {
+	declared, _ := messaging.Declared(s.Schema, s.Like) // Describe has validated it
+	value, _, _ := splitColumns(declared)
+	return formats.Topic{Name: topic, Columns: value, Known: env.Columns, Described: env.Described}
+}
+
+// Redecode implements connectors.Redecoder.
+func (s Source) Redecode(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.SplitID) (
+	connectors.RedecodeFunc, error) {
+	topic, number, err := partitionOf(split)
+	if err != nil {
+		return nil, err
+	}
+	d, err := newDecoder(ctx, s, s.messages(env, topic), number, schema)
+	return messaging.Redecode(s.framing().NewUnpacker(), func(to *batch.Builder, value []byte, m recordMetadata) error {
+		if value == nil && s.SkipTombstones {
+			return nil
+		}
+		return d.append(ctx, to, &record{m.Offset, m.Millis, m.Key, value, m.Headers, m.Count})
+	}), err
 }
 
 // ReadsChanges implements connectors.ChangeSource.

@@ -52,6 +52,8 @@ func invalid(format string, args ...any) error {
 	return sabot.WithKind(sabot.Invalid, fmt.Errorf(format, args...))
 }
 
+var errNoStream = errors.New("does not exist")
+
 // failed classifies a request error, and names the IAM action if permission was denied.
 func (s stream) failed(doing, action string, err error) error {
 	var api smithy.APIError
@@ -60,8 +62,9 @@ func (s stream) failed(doing, action string, err error) error {
 	}
 	switch code := api.ErrorCode(); {
 	case code == "ResourceNotFoundException":
-		return invalid("stream %s does not exist. Create it with this command:\n\n"+
-			"aws kinesis create-stream --stream-name %s --stream-mode-details StreamMode=ON_DEMAND\n", s.name, s.name)
+		return invalid("stream %s %w. Create it with this command:\n\n"+
+			"aws kinesis create-stream --stream-name %s --stream-mode-details StreamMode=ON_DEMAND\n",
+			s.name, errNoStream, s.name)
 	case strings.Contains(code, "AccessDenied"), strings.Contains(code, "UnrecognizedClient"),
 		strings.Contains(code, "InvalidSignature"):
 		return invalid("%s %s: %s: the credentials need the permission kinesis:%s", doing, s.name, api.ErrorMessage(),

@@ -78,12 +78,12 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 			r.unpack.Reset(r.messages[r.at.part].data, r.at.taken)
 		}
 		if r.unpack.More() {
-			data, err := r.unpack.Next(r.build, func(data []byte) error { return r.decode(ctx, data) })
+			data, err := r.unpack.Next(r.build, func(data []byte) error { return r.decode(ctx, data, r.origin()) })
 			switch bad := formats.AsBad(err); {
 			case err == nil:
 				rows++
 			case bad != nil:
-				c.Bad, raw = append(c.Bad, bad.Record(data, r.unpack.Locate(r.place()))), raw+len(data)
+				c.Bad, raw = append(c.Bad, r.unpack.Reject(bad, data, r.place(), r.origin())), raw+len(data)
 			case !moved:
 				return connectors.Chunk{}, fmt.Errorf("decode %s: %w", r.place(), err)
 			default: // the next call decodes it again
@@ -127,20 +127,37 @@ func (r *reader) place() string {
 		r.fetcher.shard)
 }
 
-func (r *reader) decode(ctx context.Context, data []byte) error {
+// origin holds the metadata of a message. Dead letters store it.
+type origin struct {
+	Key      string `json:"key"`
+	Micros   int64  `json:"timestamp"`
+	Shard    string `json:"shard"`
+	Sequence string `json:"sequence"`
+}
+
+func (r *reader) origin() origin {
+	return origin{
+		Key:      r.messages[r.at.part].key,
+		Micros:   aws.ToTime(r.record.ApproximateArrivalTimestamp).UnixMicro(),
+		Shard:    r.fetcher.shard,
+		Sequence: aws.ToString(r.record.SequenceNumber),
+	}
+}
+
+func (r *reader) decode(ctx context.Context, data []byte, from origin) error {
 	if err := r.decoder.Decode(ctx, r.build, data); err != nil {
 		return err
 	}
 	for _, c := range r.metadata {
 		switch c.Name {
 		case KeyColumn:
-			r.build.AppendString(c.At, r.messages[r.at.part].key)
+			r.build.AppendString(c.At, from.Key)
 		case TimestampColumn:
-			r.build.AppendInt(c.At, aws.ToTime(r.record.ApproximateArrivalTimestamp).UnixMicro())
+			r.build.AppendInt(c.At, from.Micros)
 		case ShardColumn:
-			r.build.AppendString(c.At, r.fetcher.shard)
+			r.build.AppendString(c.At, from.Shard)
 		case SequenceColumn:
-			r.build.AppendString(c.At, aws.ToString(r.record.SequenceNumber))
+			r.build.AppendString(c.At, from.Sequence)
 		}
 	}
 	return nil

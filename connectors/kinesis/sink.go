@@ -21,6 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
 // IDColumn is the stable row id that a Sink adds, so that consumers can deduplicate.
@@ -93,11 +94,29 @@ func (s *Sink) Check(ctx context.Context, _ connectors.Env, rows *arrow.Schema) 
 		return sabot.WithKind(sabot.Invalid, err)
 	}
 	// Connect only after validation, so that an invalid sink does not create a stream.
+	return s.ensureStream(ctx)
+}
+
+// Probe implements connectors.Prober.
+func (s *Sink) Probe(ctx context.Context, _ connectors.Env) error {
+	dryrun.Note(ctx, "not tested without writing: the permission kinesis:PutRecords")
+	return s.ensureStream(ctx)
+}
+
+// ensureStream checks that the stream exists, or creates it if Create is set.
+func (s *Sink) ensureStream(ctx context.Context) error {
 	c, err := s.connect(ctx)
 	if err != nil {
 		return err
 	}
 	_, err = s.stream().summary(ctx, c)
+	if s.Create && sabot.KindOf(err) == sabot.Invalid && dryrun.Active(ctx) {
+		if !errors.Is(err, errNoStream) {
+			return err
+		}
+		dryrun.Note(ctx, "the job will create the stream; not tested: the permission kinesis:CreateStream")
+		return nil
+	}
 	if s.Create && sabot.KindOf(err) == sabot.Invalid {
 		return s.create(ctx, c)
 	}

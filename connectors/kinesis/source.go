@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/compression"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -211,6 +212,12 @@ func (shared) Close() error { return nil }
 // Open implements connectors.Source.
 func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
+	if s.FanOut && dryrun.Active(ctx) { // a subscription would displace that of the running job
+		if dryrun.Checking(ctx) {
+			return nil, fmt.Errorf("subscribing to a shard would disturb its consumer: %w", errors.ErrUnsupported)
+		}
+		s.FanOut = false
+	}
 	from, err := decodePosition(cmp.Or(at, split.Start))
 	if err != nil {
 		return nil, err
@@ -264,4 +271,13 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	// Start the goroutine last: after an error, the caller has no reader to close.
 	f.start(from)
 	return r, nil
+}
+
+// Redecode implements connectors.Redecoder.
+func (s Source) Redecode(ctx context.Context, env connectors.Env, schema *arrow.Schema, _ connectors.SplitID) (
+	connectors.RedecodeFunc, error) {
+	decoder, metadata, err := s.input().NewDecoder(ctx, env, schema)
+	return messaging.Redecode(s.framing().NewUnpacker(), func(to *batch.Builder, data []byte, from origin) error {
+		return (&reader{build: to, decoder: decoder, metadata: metadata}).decode(ctx, data, from)
+	}), err
 }

@@ -2,6 +2,8 @@ package postgres
 
 import (
 	"bytes"
+	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
 )
 
 // capture is the decoding state for one table of a feed. The embedded Position is the last
@@ -140,8 +143,56 @@ func (f *feed) reject(t *capture, row *tuple, column, reason string) {
 		Reason:   reason,
 		Column:   column,
 		Remedy:   remedy,
+		Context:  t.save(row),
 	})
 	f.rows, f.bytes = f.rows+1, f.bytes+len(raw)
+}
+
+// savedValue is a value of a rejected insert, as its dead letter stores it.
+type savedValue struct {
+	Column *sourceColumn `json:"column"`
+	Text   *string       `json:"text"` // nil: null
+}
+
+// save returns the connectors.BadRecord.Context of a row: its values by column name.
+func (t *capture) save(row *tuple) []byte {
+	if !t.source.InsertsOnly {
+		return nil
+	}
+	values := map[string]savedValue{}
+	for c, at := range t.columnAt {
+		v := savedValue{Column: t.at.Table.column(t.columns[c])}
+		if row.kinds[at] == textValue {
+			v.Text = new(string(row.values[at]))
+		}
+		values[t.columns[c]] = v
+	}
+	encoded, _ := json.Marshal(values) // it has only strings and integers
+	return encoded
+}
+
+// Redecode implements connectors.Redecoder for a source with InsertsOnly.
+func (Source) Redecode(_ context.Context, _ connectors.Env, schema *arrow.Schema, _ connectors.SplitID) (
+	connectors.RedecodeFunc, error) {
+	return func(to *batch.Builder, _, saved []byte) error {
+		var values map[string]savedValue
+		if json.Unmarshal(saved, &values) != nil {
+			return connectors.ErrNoContext
+		}
+		for i, f := range schema.Fields() {
+			v := values[f.Name]
+			if v.Column == nil || !v.Column.readableAs(f.Type) {
+				return fmt.Errorf("it was stored without a column %q of type %s", f.Name, types.Name(f.Type))
+			}
+			if parser := v.Column.parser(f.Type); v.Text == nil {
+				to.AppendNull(i)
+			} else if !parser.append(to, i, f.Type, []byte(*v.Text)) {
+				return formats.BadValue(f.Name, "column %q: %.60q is not a value of type %s", f.Name, *v.Text,
+					types.Name(f.Type))
+			}
+		}
+		return nil
+	}, nil
 }
 
 // chunk removes the decoded rows and returns them with the position.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
 // withDetail adds the server's error context, such as the row and column of a bad value.
@@ -118,6 +119,9 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 		f.problems, f.sql = slices.Concat(missing.problems, f.problems), slices.Concat(missing.sql, f.sql)
 		return f.err(hint)
 	}
+	if dryrun.Active(ctx) && len(missing.sql) > 0 {
+		return checkCreate(ctx, db, schema, missing)
+	}
 	// Create tables last, so that a failed check leaves the database unchanged.
 	for _, sql := range missing.sql {
 		if _, err := db.Exec(ctx, sql); err != nil {
@@ -132,6 +136,27 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 		return s.warnEarlierRuns(ctx, db, env, outputs)
 	}
 	return nil
+}
+
+// checkCreate tests that the user could create the missing tables.
+func checkCreate(ctx context.Context, db *pgx.Conn, schema string, missing findings) error {
+	var allowed *bool
+	err := db.QueryRow(ctx, "select (select has_schema_privilege(oid, 'create') from pg_namespace where nspname = $1)",
+		schema).Scan(&allowed)
+	var f findings
+	switch name, user := quoteIfNeeded(schema), quoteIfNeeded(db.Config().User); {
+	case err != nil:
+		return fmt.Errorf("read the privileges on schema %s: %w", schema, err)
+	case allowed == nil:
+		f.add("create schema "+name+" authorization "+user, "schema %s does not exist", name)
+	case !*allowed:
+		f.add("grant create on schema "+name+" to "+user, "user %s lacks permission to create tables in %s", user, name)
+	default:
+		for _, text := range missing.problems {
+			dryrun.Note(ctx, "%s, so the job will create it", text)
+		}
+	}
+	return f.err("")
 }
 
 func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns []int) {

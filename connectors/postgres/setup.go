@@ -9,11 +9,14 @@ import (
 )
 
 // checkSetup returns an error that lists all unmet prerequisites for capturing a table, with the
-// SQL that fixes them. Missing objects are accepted if Create is set.
+// SQL that fixes them. Missing objects are accepted if Create is set. If c is nil, only the server is
+// checked.
 func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot string) error {
 	var f findings
-	if err := requirePrivileges(ctx, db, &f, c.table, "select"); err != nil {
-		return err
+	if c != nil {
+		if err := requirePrivileges(ctx, db, &f, c.table, "select"); err != nil {
+			return err
+		}
 	}
 	var level string
 	var replicates, exists, usable bool
@@ -34,6 +37,9 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 	}
 	if !replicates {
 		f.add("alter role "+quoteIfNeeded(user)+" replication", "user %s lacks the REPLICATION attribute", user)
+	}
+	if c == nil {
+		return f.err("")
 	}
 	// The order of the findings is the order of the suggested SQL. The publication must precede the
 	// slot, or the server cannot decode the log between the two.

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
 // Source captures a table: it reads a snapshot of the rows, and then each committed change. To the
@@ -80,12 +81,15 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	}
 	defer db.Close(ctx)
 	c, err := s.readCatalog(ctx, db, nil)
+	if dryrun.Checking(ctx) {
+		s.diagnose(ctx, db, env, c)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
 	// On resume, the reader runs the checks, because it can compare the catalog with its position.
 	// Suggesting SQL that merely repairs the setup would hide that changes were missed.
-	if env.Known == nil {
+	if env.Known == nil && !dryrun.Active(ctx) {
 		if err := s.checkSetup(ctx, db, c, s.slot(env.Job)); err != nil {
 			return nil, nil, err
 		}
@@ -130,9 +134,12 @@ func (s Source) Resnapshot(at connectors.Position) connectors.Position {
 }
 
 // Open implements connectors.Source. It reads a single table.
-func (s Source) Open(_ context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
 	table := connectors.CapturedTable{Name: string(split.ID), Source: s, Schema: schema, Position: at}
+	if dryrun.Active(ctx) {
+		return openSample(ctx, env, table)
+	}
 	r, err := newReader(env, []connectors.CapturedTable{table})
 	if err != nil {
 		return nil, err

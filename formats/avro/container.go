@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"compress/bzip2"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -39,6 +40,7 @@ func damaged(format string, args ...any) error {
 type container struct {
 	file   *io.SectionReader
 	schema *schema
+	saved  []byte // the schema as a JSON string, for dead letters
 	codec  string
 	sync   []byte
 	next   int64         // offset of the next block
@@ -68,6 +70,7 @@ func openContainer(file *io.SectionReader) (*container, error) {
 		if in.err == nil {
 			s, err := parse(meta["avro.schema"])
 			c := &container{file: file, schema: s, codec: meta["avro.codec"], sync: sync, next: int64(in.at)}
+			c.saved, _ = json.Marshal(meta["avro.schema"]) // a string cannot fail
 			return c, base.WithKind(base.Invalid, err)
 		}
 		if size >= min(maxHeaderBytes, file.Size()) {

@@ -2,6 +2,7 @@ package avro
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 
@@ -77,6 +78,16 @@ func (f Files) NewReader(file *io.SectionReader, t formats.Topic, columns *arrow
 		}
 	}
 	return r, c.seek(r.start)
+}
+
+// NewDecoder implements formats.Container.
+func (Files) NewDecoder(ctx context.Context, saved []byte, t formats.Topic, columns []formats.Column) (
+	formats.Decoder, error) {
+	var f Format
+	if json.Unmarshal(saved, &f.Schema) != nil {
+		return nil, connectors.ErrNoContext
+	}
+	return f.NewDecoder(ctx, t, columns)
 }
 
 type fileReader struct {
@@ -197,6 +208,7 @@ func (r *fileReader) endBlock() {
 	}
 	if len(r.data) > 0 {
 		r.reject(r.data, &formats.Bad{Reason: fmt.Sprintf("%d bytes follow the last record of the block", len(r.data))})
+		r.bad[len(r.bad)-1].Incomplete = connectors.Fragment
 	}
 	r.start, r.index, r.size = r.next, 0, 0
 }
@@ -205,12 +217,14 @@ func (r *fileReader) endBlock() {
 func (r *fileReader) rejectRest(raw []byte, why string) {
 	why += fmt.Sprintf(", so the block's last %d records are skipped", r.size-r.index)
 	r.reject(raw, &formats.Bad{Reason: why})
+	r.bad[len(r.bad)-1].Incomplete = connectors.Fragment
 	r.start, r.index, r.size = r.next, 0, 0
 }
 
 func (r *fileReader) reject(raw []byte, why *formats.Bad) {
 	r.bad = append(r.bad, why.Record(raw, fmt.Sprintf("record %d of the block at byte %d", r.index+1, r.start)))
-	r.badBytes += len(raw)
+	r.bad[len(r.bad)-1].Context = r.saved
+	r.badBytes += len(raw) + len(r.saved)
 }
 
 // Close implements connectors.Reader.

@@ -133,6 +133,7 @@ func (f Format) references(ctx context.Context, r registry.Schema, seen map[stri
 // Describe implements formats.Format.
 func (f Format) Describe(ctx context.Context, t formats.Topic) (*arrow.Schema, error) {
 	if t.Columns != nil {
+		f.Registry.Probe(ctx, f.subject(t))
 		return batch.NormalizeSchema(t.Columns), nil
 	}
 	s, _, err := f.latest(ctx, t)

@@ -110,6 +110,7 @@ func (f Format) choose(all []protoreflect.MessageDescriptor) (protoreflect.Messa
 // Describe implements formats.Format.
 func (f Format) Describe(ctx context.Context, t formats.Topic) (*arrow.Schema, error) {
 	if t.Columns != nil {
+		f.Registry.Probe(ctx, f.subject(t))
 		return batch.NormalizeSchema(t.Columns), nil
 	}
 	d, _, err := f.message(ctx, t)

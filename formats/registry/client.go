@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/base/oauth"
 	"github.com/sabot-stream/sabot/internal/redirect"
 )
@@ -133,9 +134,38 @@ func (c *Client) Versions(ctx context.Context, subject string) ([]int, error) {
 
 // Register adds a schema to a subject and returns the schema's id. It is idempotent.
 func (c *Client) Register(ctx context.Context, subject string, s Schema) (id int, err error) {
+	if dryrun.Active(ctx) {
+		return 0, c.checkCompatible(ctx, subject, s)
+	}
 	return send(ctx, c, func(ctx context.Context, api *sr.Client) (int, error) {
 		return api.RegisterSchema(ctx, subject, sr.Schema{Schema: s.Text, Type: s.Type, References: s.References}, -1, -1)
 	})
+}
+
+// checkCompatible asks whether the registry would accept a schema, without registering it.
+func (c *Client) checkCompatible(ctx context.Context, subject string, s Schema) error {
+	result, err := send(ctx, c, func(ctx context.Context, api *sr.Client) (sr.CheckCompatibilityResult, error) {
+		return api.CheckCompatibility(ctx, subject, -1, sr.Schema{Schema: s.Text, Type: s.Type, References: s.References})
+	})
+	if err == nil && !result.Is {
+		return base.WithKind(base.Invalid, fmt.Errorf("the columns are incompatible with the latest schema of subject %s: "+
+			"change the columns, or the subject's compatibility level", subject))
+	}
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	dryrun.Note(ctx, "not tested without writing: the permission to register a schema for subject %s", subject)
+	return nil
+}
+
+// Probe reports to the check command whether the registry can be read. Otherwise, or if c is nil,
+// it does nothing.
+func (c *Client) Probe(ctx context.Context, subject string) {
+	if c != nil && dryrun.Checking(ctx) {
+		if _, err := c.Latest(ctx, subject); !errors.Is(err, ErrNotFound) {
+			dryrun.Problem(ctx, err)
+		}
+	}
 }
 
 type request[T any] func(context.Context, *sr.Client) (T, error)

@@ -18,9 +18,10 @@ type binder struct {
 	plan    *plan.Plan
 	schemas map[string]*arrow.Schema
 	nodes   []*Node
-	before  []*Node // the result of the first pass, with all columns; nil during that pass
-	live    []uses  // by node, from the first pass; nil during that pass
-	bound   []bool  // by node: binding succeeded
+	before  []*Node         // the result of the first pass, with all columns; nil during that pass
+	live    []uses          // by node, from the first pass; nil during that pass
+	bound   []bool          // by node: binding succeeded
+	wide    map[string]bool // sources whose columns are not pruned
 	bad     []error
 	names   *resolver // nil after the first pass
 }
@@ -148,6 +149,16 @@ func firstPass(p *plan.Plan, schemas map[string]*arrow.Schema) *binder {
 // plan. The graph's Plan is a copy with resolved names, and may have extra nodes for captured tables
 // and nested keys.
 func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...string) (*Graph, error) {
+	return bind(plan, schemas, nil, disabledRules)
+}
+
+// BindPreview is like Bind without rules, and keeps all supported columns of the sources in wide.
+func BindPreview(plan *plan.Plan, schemas map[string]*arrow.Schema, wide map[string]bool) (*Graph, error) {
+	return bind(plan, schemas, wide, Rules())
+}
+
+func bind(plan *plan.Plan, schemas map[string]*arrow.Schema, wide map[string]bool,
+	disabledRules []string) (*Graph, error) {
 	plan, err := planCaptures(plan, schemas)
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, err)
@@ -159,6 +170,7 @@ func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...st
 	}
 	first.checkTextual()
 	// Bind again with only the columns in use. An error in this pass is a bug in the planner.
+	first.wide = wide
 	live := first.used()
 	projected := first.projected(live)
 	if len(first.bad) > 0 {
@@ -179,4 +191,35 @@ func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...st
 		return nil, base.WithKind(base.Invalid, err)
 	}
 	return g, nil
+}
+
+// SinkColumns binds the part of a plan whose sources and lookup tables have known columns. It returns
+// the columns of the sinks that it has reached, and the mistakes in that part.
+func SinkColumns(p *plan.Plan, schemas map[string]*arrow.Schema) (map[string]*arrow.Schema, error) {
+	columns, part, ids := map[string]*arrow.Schema{}, *p, map[int]int{}
+	part.Nodes = nil
+	for _, original := range p.Nodes {
+		n := *original
+		n.ID, n.Inputs = len(part.Nodes), nil
+		for _, in := range original.Inputs {
+			if id, ok := ids[in]; ok {
+				n.Inputs = append(n.Inputs, id)
+			}
+		}
+		unknown := n.Source != nil && schemas[n.Name] == nil || n.Lookup != nil && n.Lookup.Columns == nil
+		if !unknown && len(n.Inputs) == len(original.Inputs) {
+			ids[original.ID], part.Nodes = n.ID, append(part.Nodes, &n)
+		}
+	}
+	p, err := planCaptures(&part, schemas)
+	if err != nil {
+		return columns, err
+	}
+	b := firstPass(p, schemas)
+	for _, n := range b.nodes {
+		if n.Spec.Sink != nil && len(n.In) > 0 {
+			columns[n.Spec.Name] = n.In[0].Columns
+		}
+	}
+	return columns, errors.Join(b.bad...)
 }

@@ -148,7 +148,7 @@ func (c *capturePlanner) copies(n *plan.Node, columns map[string]string, path *c
 
 // upsertSink returns the sink if n begins the chain that Stream.Sink builds for a sink with a key.
 func (c *capturePlanner) upsertSink(n *plan.Node) *plan.Node {
-	if n.Kind != plan.KindKeyBy {
+	if n.Kind != plan.KindKeyBy || len(c.consumers[n.ID]) == 0 {
 		return nil
 	}
 	if next := c.consumers[n.ID][0]; next.Changes != nil && next.Changes.Key != nil {

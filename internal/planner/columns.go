@@ -97,6 +97,13 @@ func (b *binder) used() []uses {
 	}
 	for _, n := range slices.Backward(b.nodes) {
 		id := n.Spec.ID
+		if b.keepsAll(n) {
+			for _, f := range n.Out.Columns.Fields() {
+				if batch.Supported(f.Type) {
+					used[id].add(f.Name, use{n, wholeValue})
+				}
+			}
+		}
 		for i, in := range n.Spec.Inputs {
 			of := used[in]
 			if n.Out.Late {
@@ -110,6 +117,12 @@ func (b *binder) used() []uses {
 		}
 	}
 	return used
+}
+
+// keepsAll reports whether a preview shows all columns of a node.
+func (b *binder) keepsAll(n *Node) bool {
+	narrow := func(source *plan.Node) bool { return !b.wide[source.Name] }
+	return b.wide != nil && n.Out.Columns != nil && !slices.ContainsFunc(b.plan.SourcesOf(n.Spec), narrow)
 }
 
 // ofTable returns the table columns that a lookup needs, given its live output columns.

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -56,6 +57,12 @@ func (s *Server) deadLetters(r *http.Request) (any, error) {
 		return nil, err
 	}
 	out := &DeadLetters{Total: j.manifest.Dead, Groups: []DeadGroup{}}
+	store := deadletter.Store{Bucket: s.opt.Bucket, Manifest: j.manifest}
+	replayed, _, err := store.Progress(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out.Total = max(0, out.Total-j.manifest.Replay.GetAccepted())
 	var bytes int64
 	for _, f := range files {
 		if bytes += f.Size; bytes > maxDeadBytes && out.Read > 0 {
@@ -68,11 +75,11 @@ func (s *Server) deadLetters(r *http.Request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		out.add(body, checkpoint.Instant(f.Modified.UnixMicro()))
+		out.add(body, replayed[store.NameOf(f.Key)], checkpoint.Instant(f.Modified.UnixMicro()))
 	}
 	if out.Total > 0 && len(files) == 0 {
 		out.Note = "The bucket has no dead letters. They will be written at the next checkpoint, " +
-			"unless the job has a dead-letter sink."
+			"unless they have expired."
 	}
 	slices.SortStableFunc(out.Groups, func(a, b DeadGroup) int { return b.Count - a.Count })
 	return out, nil
@@ -91,9 +98,15 @@ func (s *Server) deadFiles(ctx context.Context, manifest *pb.Manifest) (files []
 }
 
 // add groups the dead letters of one file by operator and reason, newest first.
-func (d *DeadLetters) add(lines []byte, at string) {
+// The given number of lines have been replayed.
+func (d *DeadLetters) add(lines []byte, replayed int, at string) {
 	all := slices.Collect(bytes.Lines(lines))
-	for _, line := range slices.Backward(all) {
+	for k, line := range slices.Backward(all) {
+		if k < replayed {
+			if l, _ := deadletter.Parse(line); l.Record != nil {
+				continue
+			}
+		}
 		var l letter
 		if json.Unmarshal(line, &l) != nil {
 			l = letter{Reason: "the dead letter itself is not valid JSON", Raw: string(line)}

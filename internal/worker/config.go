@@ -108,6 +108,7 @@ func (r *resources) lanes(ledger *checkpoint.Ledger) lane.Options {
 		Graph: r.cfg.Graph,
 
 		Storage:   r.storage,
+		Bucket:    r.cfg.Bucket,
 		Clock:     r.cfg.Clock,
 		Log:       r.cfg.Log,
 		Lanes:     r.cfg.Lanes,

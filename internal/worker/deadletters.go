@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -84,33 +83,23 @@ func (p *publisher) writeDead(
 	return p.writeLetters(ctx, id, p.storage.paths.Dead(p.run, d.Snapshot, d.Index), lines)
 }
 
-// writeLetters publishes dead letters to their sink. The bucket is the fallback if there is no such
-// sink, and for letters that the sink refuses.
+// writeLetters stores dead letters in the bucket, from which they are listed and replayed, and
+// publishes them to any dead-letter sink. The key is the same on every attempt.
 func (p *publisher) writeLetters(ctx context.Context, id connectors.OutputID, key string, lines []byte) error {
-	if p.dead == nil {
-		return p.storage.put(ctx, key, lines)
+	if err := p.storage.put(ctx, key, lines); err != nil || p.dead == nil {
+		return err
 	}
 	rec, err := deadRecord(lines)
 	if err != nil {
 		return err
 	}
 	defer rec.Release()
-	// A refused dead letter cannot become another dead letter for the same sink, so it goes to the
-	// bucket. The key is the same on every attempt, which makes the write safe to repeat.
+	// A refused dead letter cannot become another dead letter for the same sink, so it is only in
+	// the bucket.
 	var refused []connectors.Refusal
 	if r, ok := p.dead.(connectors.Refuser); ok {
 		if refused, err = r.Refused(ctx, rec); err != nil {
 			return &sinkError{deadSink, err}
-		}
-	}
-	if len(refused) > 0 {
-		all := bytes.SplitAfter(lines, []byte("\n"))
-		var rest []byte
-		for _, r := range refused {
-			rest = append(rest, all[r.Row]...)
-		}
-		if err := p.storage.put(ctx, key, rest); err != nil {
-			return err
 		}
 	}
 	accepted := connectors.Accepted(rec, refused)

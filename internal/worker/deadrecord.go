@@ -9,8 +9,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 
 // DeadSchema is the schema of dead letters in a sink.
@@ -27,9 +27,12 @@ func deadRecord(lines []byte) (arrow.RecordBatch, error) {
 	b := array.NewRecordBuilder(memory.DefaultAllocator, DeadSchema)
 	defer b.Release()
 	for line := range bytes.Lines(lines) {
-		var l lane.DeadLetter
+		var l deadletter.Letter
 		if err := json.Unmarshal(line, &l); err != nil {
 			return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode dead letter: %w", err))
+		}
+		if l.Replays > 0 { // the sink already has it
+			continue
 		}
 		b.Field(0).(*array.StringBuilder).Append(l.Operator)
 		b.Field(1).(*array.StringBuilder).Append(l.Reason)

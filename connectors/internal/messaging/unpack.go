@@ -48,6 +48,8 @@ type Unpacker struct {
 	initial      jsonstream.Splitter
 
 	splitter jsonstream.Splitter
+	message  []byte
+	fragment bool   // the last record could not be decompressed or split
 	rest     []byte // follows record; nil if the message is not split
 	more     bool   // record or err is set
 	record   []byte
@@ -75,6 +77,7 @@ func (f Framing) NewUnpacker() *Unpacker {
 // Reset starts a message, after the given number of records. The message must stay unchanged while
 // More is true. A nil message, a tombstone, is one nil record unless Records is set.
 func (u *Unpacker) Reset(message []byte, skip int) {
+	u.message = message
 	u.Taken, u.rest, u.more, u.record, u.err = 0, nil, true, message, nil
 	// Most messages are one JSON object. Trying the decoder first saves the splitter's pass.
 	codec := u.decompressor.Codec
@@ -138,6 +141,7 @@ func (u *Unpacker) More() bool { return u.more }
 // builder back. A *formats.Bad consumes the record, whereas any other error leaves it for a retry.
 func (u *Unpacker) Next(to *batch.Builder, decode func(record []byte) error) (record []byte, err error) {
 	rows := to.Len()
+	u.fragment = u.err != nil
 	if record, err = u.record, u.err; err == nil {
 		err = decode(record)
 	}

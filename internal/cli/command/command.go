@@ -6,6 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/alecthomas/kong"
 )
@@ -18,6 +23,10 @@ func Parse(grammar any, args []string, stdout, stderr io.Writer, options ...kong
 		kong.Writers(stdout, stderr),
 		kong.BindTo(stdout, (*io.Writer)(nil)),
 		kong.Exit(func(code int) { exitCode = code }),
+		kong.PostBuild(func(k *kong.Kong) error {
+			shortenFlags(k.Model.Node, k.Model.Flags)
+			return nil
+		}),
 		kong.DefaultEnvars("SABOT"),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
 	}, options...)...)
@@ -36,6 +45,20 @@ func Parse(grammar any, args []string, stdout, stderr io.Writer, options ...kong
 	return parsed, 0
 }
 
+// shortenFlags removes the prefix "cmd-" from the flags of subcommands, unless the program has a flag
+// of that name. A job's parameters may then have common names such as --rows.
+func shortenFlags(n *kong.Node, global []*kong.Flag) {
+	for _, child := range n.Children {
+		for _, f := range child.Flags {
+			short := strings.TrimPrefix(f.Name, "cmd-")
+			if !slices.ContainsFunc(global, func(g *kong.Flag) bool { return g.Name == short }) {
+				f.Name = short
+			}
+		}
+		shortenFlags(child, global)
+	}
+}
+
 // helpHint points to the help of the subcommand that failed to parse.
 func helpHint(program string, err error) string {
 	if p := (*kong.ParseError)(nil); errors.As(err, &p) && p.Context != nil {
@@ -44,4 +67,13 @@ func helpHint(program string, err error) string {
 		}
 	}
 	return fmt.Sprintf("Run %s --help for a list of commands and flags.", program)
+}
+
+// Printable quotes untrusted text if it has control characters or is not UTF-8, so that it stays on
+// one line and cannot control the terminal.
+func Printable(text string) string {
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
+		return strconv.Quote(text)
+	}
+	return text
 }

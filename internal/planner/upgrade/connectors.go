@@ -69,15 +69,20 @@ func (d *decider) source(was, n *plan.Node) {
 func (d *decider) timeChanged(was, now *plan.Node) bool {
 	before, after := d.was.WatermarksOf(was), d.now.Plan.WatermarksOf(now)
 	return before.Timed() && !slices.ContainsFunc(before.Assigners, func(a *plan.Node) bool {
-		return slices.ContainsFunc(after.Assigners, func(b *plan.Node) bool { return timeText(a) == timeText(b) })
+		return slices.ContainsFunc(after.Assigners, func(b *plan.Node) bool { return keepsTimes(a, b) })
 	})
 }
 
-// timeText identifies the event time that a node assigns.
-func timeText(n *plan.Node) string {
-	e, _ := n.TimeSpec().EventTime()
-	text, _ := json.Marshal(e) // plans always have a JSON form
-	return string(text)
+// keepsTimes reports whether now assigns the same event time to every row that was has accepted. It
+// may add a fallback for null times.
+func keepsTimes(was, now *plan.Node) bool {
+	text := func(e plan.Expr) string {
+		encoded, _ := json.Marshal(e) // plans always have a JSON form
+		return string(encoded)
+	}
+	before, _ := was.TimeSpec().EventTime()
+	after, _ := now.TimeSpec().EventTime()
+	return text(before) == text(after) || after.Op == plan.OpCoalesce && text(before) == text(after.Args[0])
 }
 
 func (d *decider) sourceRemoved(n *plan.Node) {

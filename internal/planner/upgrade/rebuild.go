@@ -66,8 +66,8 @@ func (d *decider) intact(was, n *plan.Node) bool {
 		return false
 	case n.Source != nil:
 		a, b := was.Source, n.Source
-		return was.Name == n.Name && mirrors(was) && a.Identity == b.Identity && timeText(was) == timeText(n) &&
-			slices.Equal(a.Capture.Key, b.Capture.Key) &&
+		return was.Name == n.Name && mirrors(was) && a.Identity == b.Identity &&
+			keepsTimes(was, n) && keepsTimes(n, was) && slices.Equal(a.Capture.Key, b.Capture.Key) &&
 			columnsOf(d.manifest.Described, n.Name) == columnsOf(d.now.Described, n.Name)
 	case was.Kind == plan.KindInserts && n.Changes != nil && n.Changes.Key == nil: // the log continues the inserts
 	case !sameOptions(was, n), n.Sink != nil && was.Sink.Identity != n.Sink.Identity: // includes the version of a lookup table

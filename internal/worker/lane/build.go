@@ -253,6 +253,9 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			env:          b.env(),
 		}
 		l.env.MaxRows = chunkRows(b.opt.Rate)
+		if i == 0 && b.opt.Bucket != nil {
+			l.replay = newReplayer(b.opt.Bucket, &b.set.manifest, b.set.group, l)
+		}
 		b.set.sources = append(b.set.sources, l)
 		heads, err := b.wire(ctx, st, &l.lane)
 		if err != nil {
@@ -313,6 +316,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			positioned:   src.Positioned,
 			spec:         src.Spec.Source,
 			impl:         impl,
+			recorder:     newRecorder(src),
 			sharedClient: b.set.clients.Of(src.Spec.Name),
 			schema:       src.Out.Columns,
 			where:        src.Where,

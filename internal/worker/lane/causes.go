@@ -2,6 +2,7 @@ package lane
 
 import (
 	"cmp"
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"maps"
 	"slices"
 )
@@ -18,11 +19,11 @@ type causeCount struct {
 	example, remedy string // from the first dead letter
 }
 
-func (c causes) add(l *DeadLetter, column, remedy string) {
+func (c causes) add(l *deadletter.Letter, column, remedy string) {
 	k := causeKey{l.Operator, column}
 	x, known := c[k]
 	if !known {
-		x = causeCount{example: l.origin() + ": " + l.Reason, remedy: remedy}
+		x = causeCount{example: l.Origin() + ": " + l.Reason, remedy: remedy}
 	}
 	x.n++
 	c[k] = x

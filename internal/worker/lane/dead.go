@@ -3,7 +3,6 @@ package lane
 import (
 	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -13,62 +12,35 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
-
-// DeadLetter describes a row or record that could not be processed. It is stored as a JSON line.
-type DeadLetter struct {
-	Operator string         `json:"operator"`
-	Reason   string         `json:"reason"`
-	Split    string         `json:"split,omitempty"`    // set before the first shuffle
-	Row      *int64         `json:"row,omitempty"`      // number in the split, from 0
-	Position string         `json:"position,omitempty"` // of a record that could not be decoded
-	Raw      string         `json:"raw,omitempty"`      // the record, if it is valid UTF-8
-	RawBytes []byte         `json:"raw_bytes,omitempty"`
-	Columns  map[string]any `json:"columns,omitempty"`
-	Key      map[string]any `json:"key,omitempty"` // set after a shuffle
-	Time     string         `json:"time,omitempty"`
-}
 
 // deadLetters collects the dead letters of a lane until its next barrier.
 type deadLetters struct {
 	fail  bool // return an error instead, which stops the job
 	lines []byte
 	n     int64
+	kept  int64 // calls of keep
 	held  *backlog
 	why   causes
 	keys  func(key []byte) map[string]any
+
+	source *recorder // of the batch that a source lane is processing, or nil
 }
 
 // BadRecordError stops a job that must not skip bad records.
-type BadRecordError struct{ Letter DeadLetter }
+type BadRecordError struct{ Letter deadletter.Letter }
 
 func (e *BadRecordError) Error() string {
 	return fmt.Sprintf("bad record in %q at %s: %s (stopped by --on-bad-record fail)",
-		e.Letter.Operator, e.Letter.origin(), e.Letter.Reason)
-}
-
-// origin describes where the record comes from, for messages.
-func (l *DeadLetter) origin() string {
-	at := l.Split
-	switch {
-	case l.Position != "":
-		at = strings.TrimSpace(at + " " + l.Position)
-	case l.Row != nil:
-		at += fmt.Sprintf(" row %d", *l.Row)
-	case l.Key != nil:
-		at = fmt.Sprintf("key %v", l.Key)
-		if key, err := json.Marshal(l.Key); err == nil {
-			at = "key " + string(key)
-		}
-	}
-	return at
+		e.Letter.Operator, e.Letter.Origin(), e.Letter.Reason)
 }
 
 // add records a dead letter. The optional column and remedy name the bad value and a fix.
-func (d *deadLetters) add(l DeadLetter, column, remedy string) error {
-	if d.fail {
+func (d *deadLetters) add(l deadletter.Letter, column, remedy string) error {
+	if d.fail && l.Replays == 0 {
 		return base.WithKind(base.Invalid, &BadRecordError{l})
 	}
 	before := len(d.lines)
@@ -78,23 +50,14 @@ func (d *deadLetters) add(l DeadLetter, column, remedy string) error {
 	}
 	d.held.add(int64(len(d.lines) - before))
 	d.n++
+	if l.Replays > 0 {
+		return nil
+	}
 	if d.why == nil {
 		d.why = causes{}
 	}
 	d.why.add(&l, column, remedy)
 	return nil
-}
-
-// AppendLine appends the letter as a line of JSON.
-func (l DeadLetter) AppendLine(to []byte) ([]byte, error) {
-	line, err := json.Marshal(l)
-	if err != nil { // keep the letter even if a value cannot be encoded
-		l.Columns = map[string]any{"unprintable": err.Error()}
-		if line, err = json.Marshal(l); err != nil {
-			return to, fmt.Errorf("encode dead letter: %w", err)
-		}
-	}
-	return append(append(to, line...), '\n'), nil
 }
 
 // row dead-letters row i of b.
@@ -104,12 +67,30 @@ func (d *deadLetters) row(operator string, b *batch.Batch, i int, reason string)
 
 // value is like row, but blames a column.
 func (d *deadLetters) value(operator string, b *batch.Batch, i int, reason, column, remedy string) error {
-	return d.add(d.letter(operator, b, i, reason), column, remedy)
+	l := d.letter(operator, b, i, reason)
+	if was := d.source.retryOf(operator, b, i); was != nil {
+		was.Operator, was.Reason, was.Refused = l.Operator, reason, ""
+		return d.keep(was)
+	}
+	if row, ok := d.source.rowOf(operator, b, i); ok {
+		d.source.saveRow(&l, row)
+	}
+	if d.source != nil && d.source.retried != nil {
+		l.Row = nil // a replayed row has no number in its split
+	}
+	return d.add(l, column, remedy)
+}
+
+// keep writes a letter again after its replay has failed. It does not count as another bad record.
+func (d *deadLetters) keep(l *deadletter.Letter) error {
+	l.Replays++
+	d.kept++
+	return d.add(*l, "", "")
 }
 
 // letter describes row i of b.
-func (d *deadLetters) letter(operator string, b *batch.Batch, i int, reason string) DeadLetter {
-	l := DeadLetter{Operator: operator, Reason: reason, Columns: columnsOf(b.Schema, b.Cols, i)}
+func (d *deadLetters) letter(operator string, b *batch.Batch, i int, reason string) deadletter.Letter {
+	l := deadletter.Letter{Operator: operator, Reason: reason, Columns: columnsOf(b.Schema, b.Cols, i)}
 	if b.Source != "" {
 		row := b.RowNumber(i)
 		l.Split, l.Row = b.Split, &row
@@ -124,9 +105,9 @@ func (d *deadLetters) letter(operator string, b *batch.Batch, i int, reason stri
 }
 
 // RefusedRow returns the dead letter for row i, which a sink refused. where describes its position.
-func RefusedRow(sink string, rows arrow.RecordBatch, i int, reason, where string) DeadLetter {
+func RefusedRow(sink string, rows arrow.RecordBatch, i int, reason, where string) deadletter.Letter {
 	columns := columnsOf(rows.Schema(), rows.Columns(), i)
-	return DeadLetter{Operator: sink, Reason: reason, Position: where, Columns: columns}
+	return deadletter.Letter{Operator: sink, Reason: reason, Position: where, Columns: columns}
 }
 
 // columnsOf returns a row as JSON-compatible values by column name.
@@ -174,7 +155,7 @@ func jsonFloat(v any) any {
 
 // key dead-letters a failed timer callback.
 func (d *deadLetters) key(operator string, key map[string]any, at base.Time, reason string) error {
-	return d.add(DeadLetter{
+	return d.add(deadletter.Letter{
 		Operator: operator,
 		Reason:   reason,
 		Key:      key,
@@ -183,8 +164,9 @@ func (d *deadLetters) key(operator string, key map[string]any, at base.Time, rea
 }
 
 // record dead-letters a record that could not be decoded.
-func (d *deadLetters) record(source, split string, r connectors.BadRecord) error {
-	l := DeadLetter{Operator: source, Reason: r.Reason, Split: split, Position: r.Position}
+func (d *deadLetters) record(source *recorder, split string, r connectors.BadRecord) error {
+	l := deadletter.Letter{Operator: source.source.Spec.Name, Reason: r.Reason, Split: split, Position: r.Position}
+	source.saveRaw(&l, r)
 	if utf8.Valid(r.Raw) {
 		l.Raw = string(r.Raw)
 	} else {

@@ -138,7 +138,9 @@ func (n *node) Late(b *batch.Batch) error {
 func (n *node) CountLate(rows int64) { n.counts.late += rows }
 
 func (n *node) Dead(b *batch.Batch, i int, reason string) error {
-	n.counts.dead++
+	if n.scope.dead.source.retryOf(n.name, b, i) == nil {
+		n.counts.dead++
+	}
 	return n.emitted(n.scope.dead.row(n.name, b, i, reason))
 }
 

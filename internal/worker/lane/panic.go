@@ -87,7 +87,7 @@ func (s *scope) currentRow() string {
 	if err != nil {
 		text = fmt.Append(nil, letter.Columns)
 	}
-	return fmt.Sprintf("%s: %.4096s", letter.origin(), text)
+	return fmt.Sprintf("%s: %.4096s", letter.Origin(), text)
 }
 
 // PanicStack returns the calls that led to the current panic. It omits the frames of the runtime

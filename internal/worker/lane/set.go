@@ -27,6 +27,7 @@ type Options struct {
 	Graph *planner.Graph
 
 	Storage   Storage
+	Bucket    objstore.Bucket // holds the dead letters; nil: they are not replayed
 	Clock     clock.Clock
 	Log       *slog.Logger
 	Lanes     int                 // goroutines per stage
@@ -38,6 +39,9 @@ type Options struct {
 	Flows     map[string]*Counter // by source
 	Notify    func()              // called when there is something new to commit
 	Guard     *memlimit.Guard     // stops the lanes when the process is out of memory; may be nil
+	// tap returns an extra target for a node's output, which also replaces a sink. It may be nil.
+	tap func(*planner.Node) target
+
 	// Upload stores a pack of an open snapshot, and returns its key. Any lane may call it.
 	Upload func(context.Context, exchange.Snapshot, objstore.Pieces) (key string, err error)
 }

@@ -44,6 +44,8 @@ type part struct {
 	bytes        int64 // taken from the backlog
 	dead         []byte
 	deadRows     int64
+	replayFrom   *pb.Replay // as in pb.Report
+	replayTo     *pb.Replay
 	causes       causes
 	dropped      int64
 	ended        bool
@@ -309,6 +311,9 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 		})
 	}
 	r.TimersDropped += e.dropped
+	if e.replayTo != nil {
+		r.ReplayFrom, r.ReplayTo = e.replayFrom, e.replayTo
+	}
 	// The index runs across all lanes, because snapshot and index together identify the section.
 	addDead := func(s *pb.Section) {
 		d := &pb.DeadSection{Section: s, Snapshot: r.Snapshot, Index: uint32(len(r.DeadSections))}

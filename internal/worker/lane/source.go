@@ -58,7 +58,7 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 // consume processes and releases a chunk, and advances the split's position and watermark.
 func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	for _, bad := range chunk.Bad {
-		if err := l.dead.record(s.in.name, string(s.id), bad); err != nil {
+		if err := l.dead.record(s.in.recorder, string(s.id), bad); err != nil {
 			return err
 		}
 	}
@@ -205,6 +205,13 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	b := batch.FromRecord(norm)
 	norm.Release()
 	b.Source, b.Split, b.FirstRow = s.in.name, string(s.id), first
+	// A rejected row is stored as the source read it.
+	b.Retain()
+	l.dead.source, s.in.recorder.rows = s.in.recorder, b
+	defer func() {
+		l.dead.source, s.in.recorder.rows = nil, nil
+		b.Release()
+	}()
 	if s.in.positioned {
 		b.Positions = s.positions(first, b.N)
 	}
@@ -246,8 +253,10 @@ func (l *sourceLane) times(s *activeSplit, b *batch.Batch, now time.Time) error 
 				return true, nil
 			}
 		}
-		s.in.counts.dead++
-		s.dead++
+		if s.in.recorder.retryOf(s.in.name, b, i) == nil {
+			s.in.counts.dead++
+			s.dead++
+		}
 		return keep, l.dead.value(s.in.name, b, i, reason, stateless.TimeName(&s.in.spec.TimeSpec), remedy)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -20,6 +21,7 @@ type sourceLane struct {
 	inputs       []*sourceInput
 	splits       []*activeSplit
 	logs         []*changeLog
+	replay       replayHook                     // nil except in the first lane
 	shown        atomic.Pointer[[]*activeSplit] // splits, for other goroutines
 	update       atomic.Pointer[splitUpdate]    // pending update; may be nil
 	env          connectors.Env
@@ -38,6 +40,20 @@ type sourceLane struct {
 	caughtUp     atomic.Uint64 // as in pb.Progress
 }
 
+// replayHook is the interface through which a source lane drives a replay of dead letters.
+type replayHook interface {
+	// start loads any pending request, and polls for more until stop is called.
+	start(context.Context) (stop func())
+	// active reports whether a request is in progress. It begins one that has arrived.
+	active() bool
+	// step replays about one batch.
+	step(context.Context) error
+	// take returns the progress since its last call, as in pb.Report.
+	take() (from, to *pb.Replay)
+}
+
+func (l *sourceLane) replaying() bool { return l.replay != nil && !l.ended && l.replay.active() }
+
 // run reads until the context ends, which the failure of any lane causes.
 func (l *sourceLane) run(ctx context.Context) (err error) {
 	defer func() {
@@ -53,6 +69,9 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 	defer l.recovered(&err)
 	if err := l.openLogs(); err != nil {
 		return err
+	}
+	if l.replay != nil {
+		defer l.replay.start(ctx)()
 	}
 	var last exchange.Snapshot
 	l.queueSplits()
@@ -84,7 +103,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		// Pause at the end of input, under backpressure, during a hold, and without a coordinator.
 		now := l.clock.Now()
 		s, watermark := l.next(now)
-		full, over := l.backpressure.blocked(), s == nil && l.over()
+		full, over := l.backpressure.blocked(), s == nil && l.over() && !l.replaying()
 		if over || full || l.snapshots.hold.Load() || l.snapshots.detached.Load() {
 			if over {
 				if err := l.finish(); err != nil {
@@ -96,6 +115,12 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 				waits = forBackpressure
 			}
 			l.pause(ctx, waits, 0, nil)
+			continue
+		}
+		if l.replaying() {
+			if err := l.replay.step(ctx); err != nil && ctx.Err() == nil {
+				return err
+			}
 			continue
 		}
 		// Sleep until the next poll if no split is readable.
@@ -170,7 +195,7 @@ func (l *sourceLane) caught(s *activeSplit) {
 // noteCaughtUp notifies the worker if all splits have caught up, once their watermark has been
 // passed on.
 func (l *sourceLane) noteCaughtUp() {
-	if l.behind == 0 && l.caughtUp.Swap(l.found+1) != l.found+1 {
+	if l.behind == 0 && !l.replaying() && l.caughtUp.Swap(l.found+1) != l.found+1 {
 		l.progress.notify()
 	}
 }
@@ -206,6 +231,9 @@ func (l *sourceLane) nextRetry(now time.Time) (d time.Duration) {
 
 // advance emits each source's watermark if it has risen, and updates the aligner.
 func (l *sourceLane) advance() error {
+	if l.replaying() { // or the replayed rows could be late
+		return nil
+	}
 	l.watermark = base.EndOfTime
 	for _, in := range l.inputs {
 		w := l.watermarkOf(in)
@@ -237,10 +265,10 @@ func (l *sourceLane) finish() error {
 	if l.ended {
 		return nil
 	}
+	l.ended = true // first, so that no replay begins and holds the watermark back
 	if err := l.advance(); err != nil {
 		return err
 	}
-	l.ended = true
 	l.progress.laneEnded()
 	return nil
 }
@@ -265,6 +293,9 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	}
 	p.partial = l.openTransaction() != nil ||
 		slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.truncating != nil })
+	if l.replay != nil {
+		p.replayFrom, p.replayTo = l.replay.take()
+	}
 	l.snapshots.add(n, p)
 	return nil
 }

@@ -38,6 +38,7 @@ type sourceInput struct {
 	assigners    []*stateless.TimeAssigner // as in plan.Watermarks
 	idle         time.Duration             // idle timeout
 	where        *plan.Expr                // pushed-down predicate; may be nil
+	recorder     *recorder
 	flow         *Counter
 	to           []target
 	sent         base.Time // watermark sent last

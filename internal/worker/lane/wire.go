@@ -23,6 +23,10 @@ func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int
 	to := map[int][]target{} // by node id: the targets of its rows
 	// Build from the sinks backward, because a node needs its targets.
 	for _, n := range slices.Backward(st.Nodes) {
+		// A captured table is tapped after its normalization.
+		if b.opt.tap != nil && !slices.ContainsFunc(n.Consumers, feedsNormalize) {
+			to[n.Spec.ID] = append(to[n.Spec.ID], b.opt.tap(n))
+		}
 		t, err := b.target(ctx, n, l, to)
 		if err != nil {
 			return nil, err
@@ -46,6 +50,10 @@ func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int
 	return to, nil
 }
 
+func feedsNormalize(n *planner.Node) bool {
+	return len(n.Consumers) == 1 && n.Consumers[0].Spec.Normalize != nil
+}
+
 // target creates the target that receives the input of node n in this lane, or nil for a source.
 func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[int][]target) (target, error) {
 	spec := n.Spec
@@ -57,6 +65,8 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		return nil, nil
 	}
 	switch {
+	case spec.Sink != nil && b.opt.tap != nil:
+		return b.opt.tap(n), nil
 	case spec.Publishes():
 		s := &sinkNode{
 			slot:   OutputSlot{spec.Name, l.rangeName(b.set.group)},

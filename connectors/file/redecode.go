@@ -1,0 +1,81 @@
+package file
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+)
+
+// Redecode implements connectors.Redecoder.
+func (s Source) Redecode(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.SplitID) (
+	connectors.RedecodeFunc, error) {
+	path := string(split)
+	if _, err := s.partitionsOf(path, schema, 1); err != nil {
+		return nil, err
+	}
+	all := formats.Columns(schema)
+	stored := slices.DeleteFunc(slices.Clone(all), func(c formats.Column) bool { return s.isPartition(c.Name) })
+	decoders := map[string]formats.Decoder{} // by context, since a file may have been replaced
+	return func(to *batch.Builder, raw, saved []byte) (err error) {
+		d := decoders[string(saved)]
+		if d == nil {
+			if d, err = s.decoderOf(ctx, env, path, saved, stored); err != nil {
+				return err
+			}
+			decoders[string(saved)] = d
+		}
+		for i, c := range all {
+			if !s.isPartition(c.Name) {
+				continue
+			}
+			if value, _ := partitionValue(path, c.Name); value == nil {
+				to.AppendNull(c.At)
+			} else if err := formats.AppendText(to, &all[i], value); err != nil {
+				return err
+			}
+		}
+		return d.Decode(ctx, to, raw)
+	}, nil
+}
+
+// decoderOf returns a decoder for the bad records of a file that have the given context.
+func (s Source) decoderOf(ctx context.Context, env connectors.Env, path string, saved []byte,
+	columns []formats.Column) (formats.Decoder, error) {
+	f, formatErr := formatOf(path, s.Format)
+	declared, err := s.declared()
+	if err = cmp.Or(formatErr, err); err != nil {
+		return nil, err
+	}
+	topic := formats.Topic{Columns: declared}
+	if declared == nil {
+		topic.Described = env.Described
+	}
+	var was textContext
+	known := json.Unmarshal(saved, &was) == nil
+	switch {
+	case f == Avro && s.Avro != nil:
+		return s.Avro.NewDecoder(ctx, saved, topic, columns)
+	case f.isJSON() && (known || s.Records == ""):
+		return formats.JSON{}.NewDecoder(ctx, topic, columns)
+	case f == Lines && known:
+		return formats.Lines{}.NewDecoder(ctx, topic, columns)
+	case was.Header == nil:
+		return nil, connectors.ErrNoContext
+	}
+	if s.CSV.NoHeader && declared != nil {
+		was.Header = append(columnNames(declared), was.Header[min(len(was.Header), declared.NumFields()):]...)
+	}
+	for _, c := range columns {
+		if err := s.checkHeader(path, stringColumns([]string{c.Name}), was.Header); err != nil {
+			return nil, err
+		}
+	}
+	return s.csvFormat().NewDecoder(ctx, formats.Topic{Columns: stringColumns(was.Header)}, columns)
+}

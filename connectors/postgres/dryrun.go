@@ -1,0 +1,164 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+)
+
+// Probe implements connectors.Prober.
+func (s *Sink) Probe(ctx context.Context, _ connectors.Env) error {
+	db, err := s.database().connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer db.Close(ctx)
+	var readOnly bool
+	if err := db.QueryRow(ctx, "select current_setting('transaction_read_only')::bool").Scan(&readOnly); err != nil {
+		return fmt.Errorf("read the settings of %s: %w", s.database(), err)
+	}
+	if readOnly {
+		return invalid("%s is read-only: connect to the primary, or turn default_transaction_read_only off", s.database())
+	}
+	return nil
+}
+
+// diagnose reports the problems that a reader would encounter. If the table is missing, c is nil.
+func (s Source) diagnose(ctx context.Context, db *pgx.Conn, env connectors.Env, c *catalog) {
+	table := connectors.CapturedTable{Name: "SOURCE", Source: s, Schema: arrow.NewSchema(nil, nil), SkipLost: env.SkipLost}
+	if env.Known != nil && len(env.Known.Splits) > 0 {
+		table.Position = env.Known.Splits[0].Position
+	}
+	f := newFeed(env, []connectors.CapturedTable{table})
+	f.queries = db
+	dryrun.Problem(ctx, f.rewind())
+	t, setup := f.tables[0], s.checkSetup(ctx, db, c, f.slot)
+	if dryrun.Problem(ctx, setup); setup == nil {
+		conn, err := f.replication(ctx)
+		if err != nil {
+			dryrun.Problem(ctx, fmt.Errorf("%w; check max_wal_senders and pg_hba.conf", err))
+		} else {
+			conn.Close(ctx)
+		}
+	}
+	if c == nil {
+		return
+	}
+	if !t.at.follows() {
+		dryrun.Problem(ctx, s.checkFirstStart(ctx, db, c, f.slot))
+		return
+	}
+	// A running job moves its slot past the checkpoint that we have read.
+	var active bool
+	err := db.QueryRow(ctx, "select exists (select from pg_replication_slots where slot_name = $1 and active)",
+		f.slot).Scan(&active)
+	if err == nil && t.at.Table != nil {
+		err = t.compare(t.at.Table, c)
+	}
+	if err == nil && !active {
+		err = f.checkSlot(ctx)
+	}
+	if !errors.Is(err, errRestart) {
+		dryrun.Problem(ctx, err)
+	}
+}
+
+// checkFirstStart tests that the slot and the publication could be created.
+func (s Source) checkFirstStart(ctx context.Context, db *pgx.Conn, c *catalog, slot string) error {
+	var free int
+	var exists, lost, creates, ownsTable, ownsPublication bool
+	err := db.QueryRow(ctx, `select current_setting('max_replication_slots')::int - count(*),
+			count(*) filter (where slot_name = $1) > 0,
+			count(*) filter (where slot_name = $1 and wal_status = 'lost') > 0,
+			has_database_privilege(current_database(), 'create'),
+			(select pg_has_role(relowner, 'usage') from pg_class where oid = $2::bigint::oid),
+			exists (select from pg_publication where pubname = $3 and pg_has_role(pubowner, 'usage'))
+		from pg_replication_slots`, slot, int64(c.table.oid), s.publication()).
+		Scan(&free, &exists, &lost, &creates, &ownsTable, &ownsPublication)
+	if err != nil {
+		return fmt.Errorf("read the replication slots: %w", err)
+	}
+	var f findings
+	if free < 1 && !lost && !(exists && s.ChangesOnly) {
+		f.add("", "a snapshot needs a free replication slot: drop an unused one, or raise max_replication_slots")
+	}
+	if lost && !s.Create {
+		f.add(dropSlot(slot)+";\n"+createSlot(slot), "replication slot %s has lost its log", slot)
+	}
+	mayPublish := ownsTable && (ownsPublication || creates && c.Publication.Version == "")
+	if sql := s.publishTable(c); sql != "" && s.Create && !mayPublish {
+		f.add(sql, "user %s lacks permission to add table %s to publication %s", db.Config().User, s.Table,
+			s.publication())
+	}
+	if !exists && s.Create {
+		dryrun.Note(ctx, "replication slot %s does not exist, so the job will create it", slot)
+	}
+	return f.err(" as an administrator")
+}
+
+// sampleReader reads a table with a plain query, which needs neither a slot nor a publication.
+type sampleReader struct {
+	feed *feed
+	rows *pgconn.ResultReader // nil after the last row
+}
+
+func openSample(ctx context.Context, env connectors.Env, table connectors.CapturedTable) (connectors.Reader, error) {
+	f := newFeed(env, []connectors.CapturedTable{table})
+	db, err := f.db.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t := f.tables[0]
+	c, err := t.source.readCatalog(ctx, db, nil)
+	for _, name := range t.columns {
+		if err == nil && c.column(name) == nil {
+			err = invalid("table %s has no column %q", t.source.Table, name)
+		}
+	}
+	if err != nil {
+		closeNow(db)
+		return nil, err
+	}
+	f.queries, t.at = db, position{Copying: true, Table: &c.definition}
+	t.setLayout(t.columns)
+	query := fmt.Sprintf("select %s from %s", quoteList(t.columns), c.table.sql())
+	return &sampleReader{f, db.PgConn().ExecParams(ctx, query, nil, nil, nil, nil)}, nil
+}
+
+// Read implements connectors.Reader.
+func (r *sampleReader) Read(context.Context) (connectors.Chunk, error) {
+	if r.rows == nil {
+		return connectors.Chunk{}, io.EOF
+	}
+	f, t := r.feed, r.feed.tables[0]
+	var row tuple
+	for f.rows, f.bytes = 0, 0; !f.full(); {
+		if !r.rows.NextRow() {
+			if _, err := r.rows.Close(); err != nil {
+				return connectors.Chunk{}, err
+			}
+			r.rows = nil
+			break
+		}
+		row.reset()
+		for _, v := range r.rows.Values() {
+			row.addNullable(v)
+		}
+		f.appendRow(t, connectors.OpInsert, &row)
+	}
+	return t.chunk(), nil
+}
+
+// Close implements connectors.Reader.
+func (r *sampleReader) Close() error {
+	closeNow(r.feed.queries)
+	return nil
+}

@@ -1,0 +1,33 @@
+package connectors
+
+import (
+	"context"
+	"errors"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/vector"
+)
+
+// MaxRaw is the number of bytes of a bad record that a dead letter keeps.
+const MaxRaw = 64 << 10
+
+// Values of BadRecord.Incomplete.
+const (
+	Truncated = "it is truncated: a dead letter keeps only the first 64 KiB of a record"
+	Fragment  = "it is a fragment of malformed input, not one record"
+)
+
+// Redecoder is a Source whose bad records can be replayed.
+type Redecoder interface {
+	// Redecode returns a decoder for the bad records of a split, which may no longer exist. It uses
+	// the source's current options. The Env and schema are as for Open.
+	Redecode(context.Context, Env, *arrow.Schema, SplitID) (RedecodeFunc, error)
+}
+
+// RedecodeFunc appends the rows of a BadRecord, given its Raw and Context. After an error, the caller
+// truncates the builder and the record stays a dead letter. It is called from one goroutine.
+type RedecodeFunc func(to *vector.Builder, raw, saved []byte) error
+
+// ErrNoContext is returned for a record that cannot be decoded without its BadRecord.Context.
+var ErrNoContext = errors.New("it was stored without its header or metadata, as by an earlier version of Sabot")

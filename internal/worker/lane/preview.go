@@ -1,0 +1,103 @@
+package lane
+
+import (
+	"context"
+	"io"
+	"log/slog"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// Previewed holds the rows that Preview has dropped.
+type Previewed struct {
+	Dead []byte           // dead letters, as lines of JSON
+	Late map[string]int64 // by node
+}
+
+// Preview runs a new job's lanes in memory until its sources end. It calls neither sinks nor storage.
+// Observe receives the output of each node and the input of each sink, and must not retain the batch.
+// Calls for different nodes may be concurrent.
+func Preview(ctx context.Context, g *planner.Graph, manifest *pb.Manifest, log *slog.Logger,
+	observe func(*planner.Node, *batch.Batch)) (Previewed, error) {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	opt := Options{
+		Graph:   g,
+		Storage: noStorage{},
+		Clock:   clock.Real(),
+		Log:     log,
+		Lanes:   1,
+		Flows:   map[string]*Counter{},
+		Notify:  func() {},
+		tap: func(n *planner.Node) target {
+			return tap(func(b *batch.Batch) error {
+				observe(n, b)
+				return context.Cause(ctx)
+			})
+		},
+	}
+	for _, src := range manifest.Sources {
+		opt.Flows[src.Name] = &Counter{}
+	}
+	s, err := New(ctx, opt, manifest, manifest.Groups[0].Id)
+	if err != nil {
+		return Previewed{}, err
+	}
+	s.backpressure.held.limit = 1 << 50 // no checkpoint would relieve backpressure
+	s.Start(ctx, stop)
+	out := Previewed{Late: map[string]int64{}}
+	for flushing := false; ctx.Err() == nil; {
+		select {
+		case <-opt.Clock.NewTimer(pollInterval).C:
+			if s.Ended() && !flushing { // a barrier flushes the buffered changes
+				flushing = true
+				s.Trigger(1, false)
+			}
+		case snapshot := <-s.Snapshots():
+			out.add(snapshot)
+			stop(io.EOF)
+		case <-ctx.Done():
+		}
+	}
+	_, _ = s.Close() // closing a client loses no data
+	if err := context.Cause(ctx); err != io.EOF {
+		return out, err
+	}
+	return out, nil
+}
+
+func (p *Previewed) add(s *Snapshot) {
+	for _, part := range s.parts {
+		p.Dead = append(p.Dead, part.dead...)
+		for name, c := range part.counts {
+			p.Late[name] += c.late
+		}
+	}
+}
+
+// tap is a target that passes each batch to a function.
+type tap func(*batch.Batch) error
+
+func (t tap) batch(b *batch.Batch) error {
+	defer b.Release()
+	return t(b)
+}
+
+func (tap) advance(base.Time) error { return nil }
+
+// noStorage is the Storage of a job that has no committed state.
+type noStorage struct{}
+
+func (noStorage) State(context.Context) objstate.Fetch { return nil }
+
+func (noStorage) Opener(context.Context) func(string) (objstore.ObjectReader, error) { return nil }
+
+func (noStorage) GetRange(context.Context, string, int64, int64) ([]byte, error) {
+	return nil, objstore.ErrNotFound
+}

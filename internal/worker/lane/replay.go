@@ -1,0 +1,290 @@
+package lane
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// replayInterval is the time between polls for a request. A run without dead letters does not poll.
+const replayInterval = 5 * time.Second
+
+// replayer feeds dead letters to a source lane; see package deadletter. It implements replayHook.
+type replayer struct {
+	lane     *sourceLane
+	bucket   objstore.Bucket
+	manifest *atomic.Pointer[pb.Manifest]
+	group    uint32
+	arrived  atomic.Pointer[polledRequest]
+
+	request  *deadletter.Request // nil: none is in progress
+	lines    [][]byte            // of the current file; nil: not loaded
+	at       *pb.Replay          // the current position, which is replaced and never modified
+	reported *pb.Replay          // the position at the last barrier
+}
+
+// polledRequest is a request with the committed position at which it was read.
+type polledRequest struct {
+	*deadletter.Request
+	at *pb.Replay
+}
+
+func newReplayer(b objstore.Bucket, manifest *atomic.Pointer[pb.Manifest], group uint32, l *sourceLane) *replayer {
+	return &replayer{lane: l, bucket: b, manifest: manifest, group: group}
+}
+
+func (r *replayer) store() deadletter.Store {
+	return deadletter.Store{Bucket: r.bucket, Manifest: r.manifest.Load()}
+}
+
+// responsible reports whether this group should replay. The choice need not be exclusive, because
+// checkpoint.Apply refuses a second report for the same letters.
+func (r *replayer) responsible(manifest *pb.Manifest) bool {
+	if manifest.Dead == 0 || checkpoint.Closing(manifest) {
+		return false
+	}
+	// Only a sole owner can delay the end of input, so a cluster needs an endless source.
+	for _, src := range manifest.Sources {
+		if owners := checkpoint.Owners(manifest); src.Live {
+			return len(owners) == 0 || owners[0] == r.group
+		}
+		if i := slices.IndexFunc(src.Splits, func(s *pb.Split) bool { return !s.Bounded && !s.Ended }); i >= 0 {
+			return src.Splits[i].Group == r.group
+		}
+	}
+	return checkpoint.SoleOwner(manifest, r.group)
+}
+
+func (r *replayer) start(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	r.arrived.Store(r.poll(ctx))
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		for r.lane.clock.Sleep(ctx, replayInterval) == nil {
+			if next := r.poll(ctx); next != nil {
+				r.arrived.Store(next)
+				base.Signal(r.lane.wake)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		polling.Wait()
+	}
+}
+
+// poll returns the request at the committed position, or nil.
+func (r *replayer) poll(ctx context.Context) *polledRequest {
+	s := r.store()
+	if !r.responsible(s.Manifest) {
+		return nil
+	}
+	request, err := s.Request(ctx, s.Manifest.Replay.GetRequest())
+	if err != nil && ctx.Err() == nil {
+		r.lane.env.Log.Warn("cannot poll for a replay of dead letters", "error", err)
+	}
+	// With an older manifest, a file that is not written yet would look expired.
+	if request == nil || request.Epoch > s.Manifest.Epoch {
+		return nil
+	}
+	return &polledRequest{request, s.Manifest.Replay}
+}
+
+func (r *replayer) active() bool {
+	if r.request == nil && r.arrived.Load() != nil {
+		// Until the end of a request is committed, polls return that request again.
+		if next := r.arrived.Swap(nil); next.at.GetRequest() >= r.at.GetRequest() && r.at == r.reported {
+			r.request, r.at, r.reported = next.Request, next.at, next.at
+		}
+	}
+	return r.request != nil
+}
+
+func (r *replayer) take() (from, to *pb.Replay) {
+	if r.at != r.reported {
+		from, to, r.reported = r.reported, r.at, r.at
+	}
+	return from, to
+}
+
+func (r *replayer) step(ctx context.Context) (err error) {
+	l, at := r.lane, cmp.Or(proto.CloneOf(r.at), &pb.Replay{})
+	if int(at.File) < len(r.request.Files) && r.lines == nil {
+		if r.lines, err = r.store().Lines(ctx, r.request.Files[at.File]); base.KindOf(err) == base.Corrupt {
+			return err
+		} else if err != nil { // barriers are handled between the attempts
+			l.env.Log.Warn("retrying the replay of dead letters", "error", err)
+			l.pause(ctx, forInput, time.Second, nil)
+			return nil
+		}
+	}
+	letters, lines := nextLetters(r.lines[min(int(at.Line), len(r.lines)):])
+	kept := l.dead.kept
+	if err := r.replay(ctx, letters); err != nil {
+		return err
+	}
+	at.Accepted += int64(len(letters)) - (l.dead.kept - kept)
+	if at.Line += uint32(lines); int(at.Line) >= len(r.lines) {
+		at.File, at.Line, r.lines = at.File+1, 0, nil
+	}
+	// Continue with any next request at once, because a short run ends when it has caught up.
+	if int(at.File) >= len(r.request.Files) {
+		at.Request, at.File = at.Request+1, 0
+		s := r.store()
+		if r.request, _ = s.Request(ctx, at.Request); r.request != nil && r.request.Epoch > s.Manifest.Epoch {
+			r.request = nil // as after an error, a later poll finds it
+		}
+	}
+	r.at = at
+	l.dirty.Store(true)
+	l.progress.read(int64(max(1, lines)))
+	if err := l.advance(); err != nil {
+		return err
+	}
+	l.noteCaughtUp()
+	return nil
+}
+
+// nextLetters returns a batch of replayable letters of one split, and the number of lines consumed.
+func nextLetters(lines [][]byte) (letters []*deadletter.Letter, n int) {
+	for size := 0; n < len(lines) && size < batch.MaxBytes/2; n++ {
+		l, err := deadletter.Parse(lines[n])
+		if size += len(lines[n]); err != nil || l.Record == nil {
+			continue // it stays listed
+		}
+		if len(letters) > 0 && (l.Split != letters[0].Split || l.Record.Source != letters[0].Record.Source) {
+			break
+		}
+		letters = append(letters, &l)
+	}
+	return letters, n
+}
+
+// replay decodes letters of one split, and passes their rows to the operators.
+func (r *replayer) replay(ctx context.Context, letters []*deadletter.Letter) error {
+	if len(letters) == 0 {
+		return nil
+	}
+	in, err := r.inputOf(letters[0].Record.Source)
+	if err != nil {
+		return r.keep(err, letters...)
+	}
+	decode, build := r.decoder(ctx, in, letters[0].Split), batch.NewBuilder(in.schema)
+	var retried []*deadletter.Letter
+	for _, letter := range letters {
+		switch err := decode(build, letter); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			build.Truncate(len(retried))
+			if err := r.keep(err, letter); err != nil {
+				return err
+			}
+		case build.Len() == len(retried)+1:
+			retried = append(retried, letter)
+		default: // the rows of a message may fail separately, and then get their own letters
+			retried = append(retried, make([]*deadletter.Letter, build.Len()-len(retried))...)
+		}
+	}
+	if len(retried) == 0 {
+		return nil
+	}
+	columns := build.Build()
+	defer pack.Release(columns)
+	// The rows get a temporary split, whose watermark is discarded. They sort after all other rows.
+	split := resumed(in, &pb.Split{Id: letters[0].Split, Ordinal: math.MaxUint64})
+	in.recorder.retried = retried
+	defer func() { in.recorder.retried = nil }()
+	rows := array.NewRecordBatch(in.schema, columns, int64(len(retried)))
+	return r.lane.take(split, connectors.Chunk{Rows: rows}, r.lane.clock.Now())
+}
+
+// keep writes letters again, with the reason for which their replay failed or was refused.
+func (r *replayer) keep(why error, letters ...*deadletter.Letter) error {
+	for _, l := range letters {
+		if l.Refused = why.Error(); formats.AsBad(why) != nil {
+			l.Operator, l.Reason, l.Refused = l.Record.Source, why.Error(), ""
+		}
+		if err := r.lane.dead.keep(l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inputOf returns a source, or the reason that it cannot take replayed records.
+func (r *replayer) inputOf(source string) (*sourceInput, error) {
+	i := slices.IndexFunc(r.lane.inputs, func(in *sourceInput) bool { return in.name == source })
+	if i < 0 {
+		return nil, fmt.Errorf("the job no longer has the source %q", source)
+	}
+	in := r.lane.inputs[i]
+	if in.spec.Capture != nil {
+		return nil, errors.New(staleChange)
+	}
+	if r.finalized(in, in.recorder.source) {
+		return nil, errors.New("its source has ended, and the job has emitted its final results")
+	}
+	return in, nil
+}
+
+// finalized reports whether a node at or below n emits only at the end of input, and may have done so.
+func (r *replayer) finalized(in *sourceInput, n *planner.Node) bool {
+	if n.Spec.Kind != plan.KindFinal {
+		return slices.ContainsFunc(n.Consumers, func(c *planner.Node) bool { return r.finalized(in, c) })
+	}
+	stage := checkpoint.StageOf(r.manifest.Load(), uint32(n.Stage))
+	return in.sent == base.EndOfTime || checkpoint.StageWatermark(stage, n.Inputs...) == base.EndOfTime
+}
+
+// decoder returns a function that appends the rows of a letter.
+func (r *replayer) decoder(ctx context.Context, in *sourceInput,
+	split string) func(*batch.Builder, *deadletter.Letter) error {
+	open := sync.OnceValues(func() (connectors.RedecodeFunc, error) {
+		source, ok := in.impl.(connectors.Redecoder)
+		if !ok {
+			return nil, connectors.ErrNoContext
+		}
+		env := r.lane.env
+		env.Columns, env.Described, env.SharedClient = in.columns, in.described, in.sharedClient
+		return source.Redecode(ctx, env, in.schema, connectors.SplitID(split))
+	})
+	var outage error // fails the rest of the batch without further timeouts
+	return func(to *batch.Builder, l *deadletter.Letter) error {
+		if l.Record.Input != 0 && l.Record.Input != in.recorder.input() {
+			return errors.New("its source has since changed to another input, which may contain the record again")
+		}
+		if l.Record.Row != "" {
+			return in.recorder.restoreRow(to, l.Record)
+		}
+		decode, err := open()
+		if err = cmp.Or(err, outage); err == nil {
+			err = decode(to, l.Bytes(), l.Record.Context)
+		}
+		if base.KindOf(err) == base.Retry {
+			outage = err
+		}
+		return err
+	}
+}

@@ -1,0 +1,154 @@
+package lane
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// staleChange is the reason that the dead letters of a changelog cannot be replayed.
+const staleChange = "it is a change of a changelog, and later changes may have made it stale: " +
+	"update the row at its origin"
+
+// recorder adds the data for a replay to the dead letters of one source.
+type recorder struct {
+	source *planner.Node
+	// path has the nodes that can reject a source row before it has had any effect.
+	path    map[string]bool
+	decoder formats.Decoder // of stored rows; created on first use
+
+	rows    *batch.Batch         // the batch that is passing through the stage
+	retried []*deadletter.Letter // by row: the letter being replayed, if any
+}
+
+func newRecorder(source *planner.Node) *recorder {
+	r := &recorder{source: source, path: map[string]bool{source.Spec.Name: true}}
+	for n := source; len(n.Consumers) == 1; {
+		n = n.Consumers[0]
+		switch n.Spec.Kind {
+		case plan.KindFilter, plan.KindProject, plan.KindEventTime, plan.KindUnion, plan.KindFunc:
+			r.path[n.Spec.Name] = true
+		default:
+			return r
+		}
+		// After a flat-map, the siblings of a rejected row may have passed.
+		if _, filters := n.Spec.Impl.(udf.FilterFunc); n.Spec.Kind == plan.KindFunc && !filters {
+			break
+		}
+	}
+	return r
+}
+
+func (r *recorder) input() uint32 { return crc32.ChecksumIEEE([]byte(r.source.Spec.Source.Identity)) }
+
+// saveRaw completes the letter of a record that could not be decoded.
+func (r *recorder) saveRaw(l *deadletter.Letter, bad connectors.BadRecord) {
+	switch _, ok := r.source.Spec.Impl.(connectors.Redecoder); {
+	case r.source.Spec.Source.Capture != nil:
+		l.Refused = staleChange
+	case bad.Incomplete != "":
+		l.Refused = bad.Incomplete
+	case !ok:
+		l.Refused = "its source does not implement connectors.Redecoder"
+	default:
+		l.Record = &deadletter.Record{Source: r.source.Spec.Name, Input: r.input(), Context: bad.Context}
+	}
+}
+
+// rowOf returns the index in the source's batch of row i of b. It reports whether the source row has
+// had no effect if the given node rejects it. The recorder may be nil.
+func (r *recorder) rowOf(node string, b *batch.Batch, i int) (int, bool) {
+	if r == nil || !r.path[node] || b.Source == "" {
+		return 0, false
+	}
+	return int(b.RowNumber(i) - r.rows.FirstRow), true
+}
+
+// retryOf returns the letter that row i of b replays, if a rejection by the node leaves it intact.
+func (r *recorder) retryOf(node string, b *batch.Batch, i int) *deadletter.Letter {
+	if row, ok := r.rowOf(node, b, i); ok && r.retried != nil {
+		return r.retried[int(r.rows.FirstRow)+row]
+	}
+	return nil
+}
+
+// saveRow adds a row of the source's batch to its letter.
+func (r *recorder) saveRow(l *deadletter.Letter, row int) {
+	if r.source.Spec.Source.Capture != nil {
+		l.Refused = staleChange
+		return
+	}
+	encoded, ok := r.encode(row)
+	if !ok {
+		l.Refused = "it has a value that JSON cannot store exactly"
+		return
+	}
+	l.Record = &deadletter.Record{Source: r.source.Spec.Name, Input: r.input(), Row: encoded, Types: map[string]string{}}
+	for _, f := range r.source.Out.Columns.Fields() {
+		l.Record.Types[f.Name] = types.Name(f.Type)
+	}
+}
+
+// encode returns a row as JSON, and reports whether it decodes to the same values.
+func (r *recorder) encode(row int) (string, bool) {
+	all := array.NewRecordBatch(batch.SchemaOf(r.rows.Schema, r.rows.Cols), r.rows.Cols, int64(r.rows.N))
+	defer all.Release()
+	slice := all.NewSlice(int64(row), int64(row+1))
+	defer slice.Release()
+	one, err := batch.Normalize(slice)
+	if err != nil {
+		return "", false
+	}
+	defer one.Release()
+	var line bytes.Buffer
+	back := batch.NewBuilder(r.source.Out.Columns)
+	if text.WriteJSONLines(&line, one) != nil || r.decode(back, line.Bytes()) != nil {
+		return "", false
+	}
+	columns := back.Build()
+	defer pack.Release(columns)
+	return strings.TrimSpace(line.String()), slices.EqualFunc(columns, one.Columns(), func(a, b arrow.Array) bool {
+		return array.Equal(a, b) || array.ApproxEqual(a, b, array.WithNaNsEqual(true), array.WithAbsTolerance(0))
+	})
+}
+
+func (r *recorder) decode(to *batch.Builder, row []byte) (err error) {
+	ctx := context.Background() // decoding JSON does no I/O
+	if r.decoder == nil {
+		r.decoder, err = formats.JSON{}.NewDecoder(ctx, formats.Topic{}, formats.Columns(r.source.Out.Columns))
+		if err != nil {
+			return err
+		}
+	}
+	return r.decoder.Decode(ctx, to, row)
+}
+
+// restoreRow appends a row that saveRow has stored, if it determines all columns that are read now.
+func (r *recorder) restoreRow(to *batch.Builder, stored *deadletter.Record) error {
+	for _, f := range r.source.Out.Columns.Fields() {
+		switch was, now := stored.Types[f.Name], types.Name(f.Type); {
+		case was == "":
+			return fmt.Errorf("it lacks the column %q, which the job did not read at the time", f.Name)
+		case was != now && !(types.IsNumeric(f.Type) && strings.HasPrefix(was, "int")):
+			return fmt.Errorf("its column %q was decoded as %s, and the job now reads %s", f.Name, was, now)
+		}
+	}
+	return r.decode(to, []byte(stored.Row))
+}

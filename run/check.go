@@ -1,0 +1,354 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/cli/preflight"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/worker"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+type checkFlags struct {
+	Timeout time.Duration `name:"cmd-timeout" help:"Time limit for each check (default ${default})." default:"10s" placeholder:"DURATION"`
+}
+
+// Limits on the sample that tests whether a source can be read.
+const (
+	checkRecords = 100
+	checkWait    = 2 * time.Second
+)
+
+// newDryRun returns a process without a bucket, for the commands that change nothing.
+func newDryRun(job *sabot.Job, o Options) (*jobProcess, error) {
+	o.Notice = nil
+	p, err := job.Plan()
+	if err = errors.Join(err, o.defaults()); err != nil {
+		return nil, err
+	}
+	p.Job = cmp.Or(o.As, p.Job)
+	r := &jobProcess{opt: o, job: job, plan: p, paths: checkpoint.NewPaths(p.Job), dryRun: true}
+	return r, checkpoint.CheckName(p.Job)
+}
+
+func (r *jobProcess) dryEnv() connectors.Env {
+	return connectors.Env{Job: r.plan.Job, Log: r.opt.Log, Now: r.opt.Clock.Now}
+}
+
+// executePreview runs the preview subcommand.
+func executePreview(ctx context.Context, f preflight.PreviewFlags, o Options, stdout io.Writer, job *sabot.Job) error {
+	if f.Rows < 0 || f.Sample <= 0 || f.Timeout <= 0 {
+		return sabot.WithKind(sabot.Invalid, errors.New("--sample and --timeout must be positive, and --rows at least 0"))
+	}
+	r, err := newDryRun(job, o)
+	if err != nil {
+		return err
+	}
+	ctx = dryrun.With(bucketurl.With(ctx, o.Buckets...), nil)
+	inputs := map[string]preflight.Input{}
+	err = preflight.Within(ctx, f.Timeout, func(ctx context.Context) error {
+		described, err := r.describe(ctx, r.dryEnv(), nil)
+		for name, d := range described {
+			source := r.plan.Node(name).Impl.(connectors.Source)
+			inputs[name] = preflight.Input{Source: source, Schema: d.schema, Splits: d.splits}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return preflight.Preview(ctx, stdout, f, r.dryEnv(), r.plan, inputs)
+}
+
+// checker is the state of the check subcommand.
+type checker struct {
+	*jobProcess
+	report *preflight.Report
+
+	mu     sync.Mutex // a check that has timed out may still be running
+	old    *pb.Manifest
+	inputs map[string]preflight.Input
+	tables plan.Plan
+}
+
+// executeCheck runs the check subcommand and returns the exit code.
+func executeCheck(ctx context.Context, f checkFlags, o Options, stdout io.Writer, job *sabot.Job) int {
+	report := &preflight.Report{Timeout: f.Timeout}
+	r, err := newDryRun(job, o)
+	if report.Section("job").Problem(err); err == nil {
+		c := &checker{jobProcess: r, report: report, inputs: map[string]preflight.Input{}}
+		c.checkAll(bucketurl.With(ctx, o.Buckets...))
+	}
+	if report.Print(stdout) > 0 {
+		return exitUsage
+	}
+	return exitDone
+}
+
+func (c *checker) section(n *plan.Node) *preflight.Section {
+	kind := "sink"
+	if n.Sink == nil {
+		kind = string(n.Kind)
+	}
+	return c.report.Section(fmt.Sprintf("%s %q", kind, n.Name))
+}
+
+// checkAll runs two rounds of concurrent checks. The second needs the columns that the first finds.
+func (c *checker) checkAll(ctx context.Context) {
+	name, _, _ := strings.Cut(c.opt.Bucket, "?")
+	bucket, nodes := c.report.Section("bucket "+name), slices.Clone(c.plan.Nodes)
+	if sink := c.job.DeadLetterSink(); sink != nil {
+		nodes = append(nodes, &plan.Node{Name: deadLetters, Sink: &plan.SinkSpec{}, Impl: sink})
+	}
+	// Sources are checked at their committed positions, so the manifest comes first.
+	c.report.Go(ctx, bucket, c.readBucket)
+	c.report.Wait()
+	unread, _ := bucket.State()
+	c.report.Go(ctx, bucket, c.checkBucket)
+	for _, n := range nodes {
+		if n.Source != nil || n.Lookup != nil || n.Sink != nil {
+			c.report.Go(ctx, c.section(n), func(ctx context.Context) error { return c.connect(ctx, n) })
+		}
+	}
+	c.report.Wait()
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	columns, bound := c.bindColumns()
+	for _, n := range nodes {
+		if in, ok := c.inputs[n.Name]; ok {
+			if failed, _ := c.section(n).State(); !failed {
+				c.report.Go(ctx, c.section(n), func(ctx context.Context) error { return c.read(ctx, n, in, columns[n.Name]) })
+			}
+		} else if n.Sink != nil {
+			c.report.Go(ctx, c.section(n), func(ctx context.Context) error { return c.checkSink(ctx, n, columns[n.Name]) })
+		}
+	}
+	if bound && !unread {
+		c.report.Go(ctx, c.report.Section("start"), c.checkStart)
+	} else {
+		c.report.Section("job").Note("not tested, since it depends on the other checks: whether the job can start or resume")
+	}
+	c.report.Wait()
+	if c.bucket != nil {
+		c.bucket.Close()
+	}
+}
+
+// readBucket opens the bucket if it exists, and reads any manifest.
+func (c *checker) readBucket(ctx context.Context) error {
+	b, err := bucketurl.OpenExisting(context.WithoutCancel(ctx), c.opt.Bucket)
+	if errors.Is(err, fs.ErrNotExist) {
+		b, err = mem.New(), nil
+	}
+	if err != nil {
+		return err
+	}
+	store := &checkpoint.Store{Bucket: b, Paths: c.paths, Clock: c.opt.Clock}
+	old, _, err := store.Read(ctx)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) || ctx.Err() != nil {
+		b.Close()
+		return cmp.Or(err, ctx.Err())
+	}
+	c.bucket, c.store, c.old = b, store, old
+	return nil
+}
+
+func (c *checker) checkBucket(ctx context.Context) error {
+	dryrun.Problem(ctx, bucketurl.CheckAccess(ctx, c.opt.Bucket, c.paths.Prefix()))
+	if c.bucket == nil {
+		return nil
+	}
+	return c.fork(ctx).checkSettings(ctx)
+}
+
+// fork returns a process for one check, whose notices become the check's notes.
+func (c *checker) fork(ctx context.Context) *jobProcess {
+	r := &jobProcess{opt: c.opt, job: c.job, plan: c.plan, bucket: c.bucket, paths: c.paths, store: c.store, dryRun: true}
+	r.opt.Notice = func(text string) { dryrun.Note(ctx, "%s", text) }
+	return r
+}
+
+// known returns the committed description of a source, or nil if it would be read from its start.
+func (c *checker) known(ctx context.Context, n *plan.Node) *connectors.Known {
+	if c.old == nil || c.opt.Fresh || slices.Contains(c.opt.Resnapshot, n.Name) {
+		return nil
+	}
+	was, err := committedPlan(c.old)
+	if err != nil {
+		return nil // checkStart reports it
+	}
+	known := knownOf(c.old, n.Name)
+	if w := was.Node(n.Name); known == nil || w == nil || w.Source == nil || w.Source.Identity != n.Source.Identity {
+		return nil
+	}
+	known.Archived = c.archivedSplits(ctx, c.old, checkpoint.SourceOf(c.old, n.Name))
+	return known
+}
+
+// connect probes a sink, or describes a source or lookup table.
+func (c *checker) connect(ctx context.Context, n *plan.Node) error {
+	env := c.dryEnv()
+	env.Schemaless, env.JSONMembers = c.plan.Schemaless()
+	if n.Sink != nil {
+		if p, ok := n.Impl.(connectors.Prober); ok {
+			return p.Probe(ctx, env)
+		}
+		return nil
+	}
+	if n.Lookup != nil {
+		columns, version, err := n.Impl.(connectors.Table).Describe(ctx, env)
+		if err == nil {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.tables.Nodes = append(c.tables.Nodes, planner.WithTable(n, planner.TableColumns(columns), version))
+		}
+		return err
+	}
+	env.Known, env.Starting, env.SkipLost = c.known(ctx, n), true, n.Source.SkipLost
+	source := n.Impl.(connectors.Source)
+	schema, splits, err := source.Describe(ctx, env)
+	if errors.Is(err, connectors.ErrNoInput) && c.discoverer(n.Name) != nil {
+		dryrun.Note(ctx, "the job will wait for its first input: %v", err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if env.Known != nil {
+		splits = atCommitted(splits, env.Known.Splits)
+	}
+	schema = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.inputs[n.Name] = preflight.Input{Source: source, Schema: schema, Splits: splits}
+	return nil
+}
+
+// atCommitted returns the splits with the committed positions as their starts.
+func atCommitted(splits, known []connectors.Split) []connectors.Split {
+	committed := map[connectors.SplitID]connectors.Split{}
+	for _, k := range known {
+		k.Start = k.Position
+		committed[k.ID] = k
+	}
+	splits = slices.Clone(splits)
+	for i, s := range splits {
+		if k, ok := committed[s.ID]; ok && s.Replaces == "" {
+			splits[i] = k
+		}
+	}
+	return splits
+}
+
+// bindColumns returns the columns of the sources and sinks, as far as they are known, and reports
+// whether the whole plan is valid.
+func (c *checker) bindColumns() (columns map[string]*arrow.Schema, bound bool) {
+	p, schemas := withTables(c.plan, &c.tables), map[string]*arrow.Schema{}
+	for name, in := range c.inputs {
+		schemas[name] = in.Schema
+	}
+	columns, mistakes := planner.SinkColumns(p, schemas)
+	columns[deadLetters] = worker.DeadSchema
+	if slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool {
+		return n.Source != nil && schemas[n.Name] == nil || n.Lookup != nil && c.tables.Node(n.Name) == nil
+	}) {
+		c.report.Section("job").Problem(mistakes)
+		return columns, false
+	}
+	graph, err := planner.Bind(p, schemas, c.opt.DisableRules...)
+	if c.report.Section("job").Problem(err); err != nil {
+		return columns, false
+	}
+	for _, n := range graph.Stages[0].Sources {
+		columns[n.Spec.Name] = n.Out.Columns
+	}
+	return columns, true
+}
+
+// read tests that the next records of a source can be read. Columns is nil if the plan is invalid.
+func (c *checker) read(ctx context.Context, n *plan.Node, in preflight.Input, columns *arrow.Schema) error {
+	unsupported := func(f arrow.Field) bool { return !batch.Supported(f.Type) }
+	all := arrow.NewSchema(slices.DeleteFunc(in.Schema.Fields(), unsupported), nil)
+	s, err := in.Read(ctx, c.dryEnv(), cmp.Or(columns, all), checkRecords, min(checkWait, c.report.Timeout/2))
+	for _, err := range s.SetAside {
+		dryrun.Problem(ctx, fmt.Errorf("%w; repair or delete the file", err))
+	}
+	if len(s.Bad) > 0 {
+		text := fmt.Sprintf("%d of the next %d records are bad, such as %s: %s", len(s.Bad), s.Records, s.Bad[0].Position,
+			s.Bad[0].Reason)
+		if len(s.Bad) == s.Records && columns != nil {
+			return fmt.Errorf("%s; %s", text, cmp.Or(s.Bad[0].Remedy, "check the format and the columns"))
+		}
+		dryrun.Note(ctx, "%s", text)
+	}
+	if errors.As(err, new(*connectors.Lost)) {
+		if !n.Source.SkipLost {
+			return fmt.Errorf("%w; to continue without them, set on_loss: skip (sabot.SkipLost in Go)", err)
+		}
+		dryrun.Note(ctx, "%v", err)
+		return nil
+	}
+	return err
+}
+
+func (c *checker) checkSink(ctx context.Context, n *plan.Node, columns *arrow.Schema) error {
+	if closer, ok := n.Impl.(io.Closer); ok {
+		defer closer.Close()
+	}
+	sink, ok := n.Impl.(connectors.Checker)
+	if !ok {
+		return nil
+	}
+	if columns == nil {
+		dryrun.Note(ctx, "not tested, since its columns are unknown: whether the destination accepts the rows")
+		return nil
+	}
+	env := c.dryEnv()
+	env.Run, env.Published, env.Notice = c.old.GetRun(), hasPublished(c.old, n.Name), c.fork(ctx).opt.Notice
+	return sink.Check(ctx, env, columns)
+}
+
+// checkStart makes the decisions of a real start, but commits nothing.
+func (c *checker) checkStart(ctx context.Context) error {
+	r := c.fork(ctx)
+	defer r.shared.Close()
+	quiet := dryrun.With(ctx, nil) // the sources have reported their problems
+	_, manifest, err := r.prepare(quiet, c.old)
+	if err != nil {
+		return err
+	}
+	if manifest == nil {
+		dryrun.Note(ctx, "the job has finished, and there is no new input")
+		return nil
+	}
+	claimant := r.claimant(c.old, manifest)
+	for _, d := range r.destinations() {
+		if v, _, err := claimant.examine(ctx, d); sabot.KindOf(err) == sabot.Corrupt {
+			dryrun.Problem(ctx, err) // the sink reports other errors itself
+		} else if len(v.refused) > 0 {
+			dryrun.Problem(ctx, fmt.Errorf("sink %q: %w", d.sink, claimant.conflictError(d.Place(), v.refused)))
+		}
+	}
+	return nil
+}
