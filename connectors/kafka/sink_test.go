@@ -22,6 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
 var totals = arrow.NewSchema([]arrow.Field{
@@ -243,6 +244,10 @@ func TestMissingPermissions(t *testing.T) {
 			}[user]
 			if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 				t.Errorf("Check: error %v, want %q", err, want)
+			}
+			err = (&kafka.Sink{Brokers: c.ListenAddrs(), Topic: "orders", SASL: sasl}).Probe(dryrun.With(t.Context(), nil), env)
+			if (want == "") != (err == nil) || !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("Probe: error %v, want %q", err, want)
 			}
 			want = "--operation Read --topic 'orders'"
 			if user != "nothing" && (readErr == nil || !strings.Contains(readErr.Error(), want)) {
