@@ -74,6 +74,7 @@ resource "aws_ecs_task_definition" "role" {
   memory                   = each.value.memory
   execution_role_arn       = aws_iam_role.start.arn
   task_role_arn            = module.role.arn
+  skip_destroy             = true # a rollback needs the previous revision
   runtime_platform {
     cpu_architecture        = upper(var.architecture)
     operating_system_family = "LINUX"
