@@ -231,7 +231,8 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 			schema, splits, err = env.Known.Schema, env.Known.Splits, nil
 		}
 		if err != nil {
-			if errors.Is(err, connectors.ErrNoInput) {
+			// Waiting for a source that an edit has added would silently pause the other sources.
+			if errors.Is(err, connectors.ErrNoInput) && (known == nil || env.Known != nil) {
 				missing = append(missing, n.Name)
 			}
 			errs = append(errs, fmt.Errorf("source %q (%s): %w", n.Name, n.At, err))

@@ -41,9 +41,17 @@ func (r *jobProcess) awaitInput(ctx context.Context, none *noInputError) error {
 	r.opt.Notice("The job is waiting for its first input: " + none.Error())
 	env := none.env
 	env.Notice = func(string) {} // the next attempt to start shows them
+	reasons := map[string]string{}
 	empty := func(source string) bool {
 		_, _, err := r.plan.Node(source).Impl.(connectors.Source).Describe(ctx, env)
-		return errors.Is(err, connectors.ErrNoInput)
+		if !errors.Is(err, connectors.ErrNoInput) {
+			return false
+		}
+		if last := reasons[source]; last != "" && last != err.Error() { // for example, the first file is unreadable
+			r.opt.Notice(fmt.Sprintf("Source %q still has no input: %v", source, err))
+		}
+		reasons[source] = err.Error()
+		return true
 	}
 	var reported time.Time
 	for wait := minBackoff; ; wait = min(2*wait, maxInputPoll) {

@@ -34,9 +34,9 @@ func TestJobWaitsForItsFirstInput(t *testing.T) {
 		t.Error("the health check passes without a process")
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
+	bucket, ended := mem.New(), make(chan error, 1)
 	go func() {
-		_, err := Run(ctx, job(10*time.Millisecond), Options{Store: mem.New(), HTTP: addr, Checkpoint: 10 * time.Millisecond})
+		_, err := Run(ctx, job(10*time.Millisecond), Options{Store: bucket, HTTP: addr, Checkpoint: 10 * time.Millisecond})
 		ended <- err
 	}()
 	tier.Wait(t, "a healthy process", func() bool { return len(ended) > 0 || telemetry.CheckStartup(ctx, addr) == nil })
@@ -55,5 +55,11 @@ func TestJobWaitsForItsFirstInput(t *testing.T) {
 	}
 	if text, err := os.ReadFile(published[0]); err != nil || strings.TrimSpace(string(text)) != "n\n42" {
 		t.Errorf("the output is %q, %v", text, err)
+	}
+	edited := job(time.Second)
+	edited.Source("more", file.Source{URL: in + "/*.csv", Watch: time.Second}).
+		Sink("other", file.Sink{URL: t.TempDir(), Format: file.CSV})
+	if _, err := Invoke(t.Context(), edited, Options{Store: bucket}); !errors.Is(err, connectors.ErrNoInput) {
+		t.Errorf("a new source without files in a running job: %v, want an error", err)
 	}
 }
