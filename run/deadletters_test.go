@@ -148,7 +148,8 @@ func rejectingWorkspace(t *testing.T, n int) *workspace {
 	}
 	return newWorkspace(t, `
 sources: {in: {file: {url: DIR/in, watch: 1s, columns: {id: int64, n: int64}}}}
-sinks: {out: {from: in, file: {url: DIR/out, format: jsonl, roll_age: 1ms}}}`, map[string]string{"in/a.csv": string(input)})
+sinks: {out: {from: in, file: {url: DIR/out, format: jsonl, roll_age: 1ms}}}`,
+		map[string]string{"in/a.csv": string(input)})
 }
 
 func (w *workspace) acceptNA() { w.edit("columns:", "csv: {null: [NA]}, columns:") }
@@ -212,7 +213,8 @@ func TestReplayInRunningCluster(t *testing.T) {
 func TestReplayWithFallbackEventTime(t *testing.T) {
 	w := newWorkspace(t, `
 sources: {in: {file: {url: DIR/a.csv, columns: {a: timestamp, b: timestamp}}, event_time: a}}
-sinks: {out: {from: in, file: {url: DIR/out, format: jsonl}}}`, map[string]string{"a.csv": "a,b\n,2020-01-01T00:00:00Z\n"})
+sinks: {out: {from: in, file: {url: DIR/out, format: jsonl}}}`,
+		map[string]string{"a.csv": "a,b\n,2020-01-01T00:00:00Z\n"})
 	w.expect("run", 0)
 	w.edit("event_time: a", `event_time: {expr: "coalesce(a, b)"}`)
 	w.expect("dead-letters replay", 0, "Replayed 1 record")
@@ -253,7 +255,8 @@ sinks:
 	w.expect("run --until-idle", 0)
 	w.edit("topic: in", "topic: in, records: rows")
 	w.expect("dead-letters replay", 0, "Replayed 1 record")
-	w.wantOutput(`{"n":1,"_key":"k","_offset":0,"_headers":"{}"}`, `{"n":2,"_key":"k","_offset":1,"_headers":"{\"h\":\"v\"}"}`)
+	w.wantOutput(`{"n":1,"_key":"k","_offset":0,"_headers":"{}"}`,
+		`{"n":2,"_key":"k","_offset":1,"_headers":"{\"h\":\"v\"}"}`)
 }
 
 func TestReplayOfInvocationMessage(t *testing.T) {

@@ -62,7 +62,7 @@ func (s *Sink) Probe(ctx context.Context, env connectors.Env) error {
 	return errors.Join(err, checkGroup(ctx, client, name), checkBroker(ctx, admin))
 }
 
-// checkGroup returns an error if the user is known to lack the permission to commit a group's offsets.
+// checkGroup returns an error if the user has no permission on a group.
 func checkGroup(ctx context.Context, client *kgo.Client, name string) error {
 	if isDenied(kadm.NewClient(client).FindGroupCoordinators(ctx, name)[name].Err) {
 		return denied(permGroup, name)

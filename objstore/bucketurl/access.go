@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// CheckAccess tests the permissions to list, read and write below a prefix, without creating anything.
+// CheckAccess tests the permissions to list, read and write below a prefix. It creates nothing.
 func CheckAccess(ctx context.Context, raw, prefix string) error {
 	b, err := OpenExisting(ctx, raw)
 	if path, _, _ := strings.Cut(strings.TrimPrefix(raw, "file://"), "?"); !strings.Contains(path, "://") {

@@ -131,7 +131,7 @@ func (f PreviewFlags) sample(ctx context.Context, env connectors.Env, p *plan.Pl
 	return graph, samples, err
 }
 
-// attach replaces the sources of a graph with samples, and returns a manifest from which to read them.
+// attach replaces the sources of a graph with samples, and returns their first manifest.
 func attach(g *planner.Graph, samples map[string]*Sample) *pb.Manifest {
 	start := checkpoint.Start{Job: g.Plan.Job, Run: "preview"}
 	for _, n := range g.Stages[0].Sources {

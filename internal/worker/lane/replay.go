@@ -249,7 +249,7 @@ func (r *replayer) inputOf(source string) (*sourceInput, error) {
 	return in, nil
 }
 
-// finalized reports whether a node at or below n emits only at the end of input, and may have done so.
+// finalized reports whether a node at or below n may have emitted its final results.
 func (r *replayer) finalized(in *sourceInput, n *planner.Node) bool {
 	if n.Spec.Kind != plan.KindFinal {
 		return slices.ContainsFunc(n.Consumers, func(c *planner.Node) bool { return r.finalized(in, c) })
