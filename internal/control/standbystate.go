@@ -29,7 +29,7 @@ func (s StandbyState) String() string {
 		return fmt.Sprintf("this coordinator of %s stands by and cannot take over at the moment: %s; "+
 			"it tries again until the bucket answers", job, s.Outage)
 	case s.Leader == "":
-		return fmt.Sprintf("this coordinator is about to lead %s", job)
+		return fmt.Sprintf("this coordinator is about to lead %s, or is waiting for its first input", job)
 	case s.Silent > s.Lease/3:
 		return fmt.Sprintf("the coordinator that leads %s (%s) has not answered for %s: "+
 			"this standby is about to take over, unless it answers again",
