@@ -80,7 +80,7 @@ resource "aws_cloudwatch_event_target" "files" {
 resource "aws_lambda_event_source_mapping" "queue" {
   count            = length(local.queues)
   event_source_arn = local.queues[count.index]
-  function_name    = aws_lambda_function.job.arn
+  function_name    = aws_lambda_function.job.function_name
 
   function_response_types = ["ReportBatchItemFailures"]
 
