@@ -60,19 +60,19 @@ func (d *deadLetters) add(l deadletter.Letter, column, remedy string) error {
 	return nil
 }
 
-// row dead-letters row i of b.
-func (d *deadLetters) row(operator string, b *batch.Batch, i int, reason string) error {
-	return d.value(operator, b, i, reason, "", "")
+// row dead-letters row i of b. Node is the name in the plan, and operator the name to show.
+func (d *deadLetters) row(node, operator string, b *batch.Batch, i int, reason string) error {
+	return d.value(node, operator, b, i, reason, "", "")
 }
 
 // value is like row, but blames a column.
-func (d *deadLetters) value(operator string, b *batch.Batch, i int, reason, column, remedy string) error {
+func (d *deadLetters) value(node, operator string, b *batch.Batch, i int, reason, column, remedy string) error {
 	l := d.letter(operator, b, i, reason)
-	if was := d.source.retryOf(operator, b, i); was != nil {
+	if was := d.source.retryOf(node, b, i); was != nil {
 		was.Operator, was.Reason, was.Refused = l.Operator, reason, ""
 		return d.keep(was)
 	}
-	if row, ok := d.source.rowOf(operator, b, i); ok {
+	if row, ok := d.source.rowOf(node, b, i); ok {
 		d.source.saveRow(&l, row)
 	}
 	if d.source != nil && d.source.retried != nil {

@@ -141,7 +141,7 @@ func (n *node) Dead(b *batch.Batch, i int, reason string) error {
 	if n.scope.dead.source.retryOf(n.name, b, i) == nil {
 		n.counts.dead++
 	}
-	return n.emitted(n.scope.dead.row(n.name, b, i, reason))
+	return n.emitted(n.scope.dead.row(n.name, n.name, b, i, reason))
 }
 
 func (n *node) DeadKey(key []byte, at base.Time, reason string) error {

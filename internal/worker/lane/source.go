@@ -257,6 +257,6 @@ func (l *sourceLane) times(s *activeSplit, b *batch.Batch, now time.Time) error 
 			s.in.counts.dead++
 			s.dead++
 		}
-		return keep, l.dead.value(s.in.name, b, i, reason, stateless.TimeName(&s.in.spec.TimeSpec), remedy)
+		return keep, l.dead.value(s.in.name, s.in.name, b, i, reason, stateless.TimeName(&s.in.spec.TimeSpec), remedy)
 	})
 }
