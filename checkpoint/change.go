@@ -36,3 +36,14 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	dropUnreferenced(manifest)
 	return manifest
 }
+
+// AddPack lists a new pack in the first manifest of a term, and returns its index. The caller must
+// upload the pack before the commit. Earlier terms never collect it.
+func AddPack(manifest *pb.Manifest, size int, random string) uint32 {
+	key := NewPaths(manifest.Job).Pack(manifest.Term, manifest.Floor, random)
+	manifest.Objects = append(manifest.Objects, &pb.Object{Key: key, Size: int64(size)})
+	return uint32(len(manifest.Objects) - 1)
+}
+
+// DropUnreferenced removes the objects that an edited manifest no longer uses, and renumbers the rest.
+func DropUnreferenced(manifest *pb.Manifest) { dropUnreferenced(manifest) }

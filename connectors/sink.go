@@ -1,6 +1,7 @@
 package connectors
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -165,9 +166,39 @@ type Relocatable interface {
 
 // Roller is a Sink with its own rolling policy: an output closes when it reaches the given size or
 // age, or at the end of input. Zero values select the defaults, 128 MiB and one minute.
+//
+// If the policy is not zero, outputs stay open between short runs. With an age above RollGrace, the
+// lanes of a worker share one output. Neither applies to an Ordered sink.
 type Roller interface {
 	Roll() (bytes int64, age time.Duration)
 }
+
+// RollGrace is how much earlier a short run closes an output. Otherwise, a run that starts slightly
+// early would delay the output by a whole period of its schedule.
+const RollGrace = 5 * time.Second
+
+// RollPolicy is a sink's rolling policy, with defaults applied.
+type RollPolicy struct {
+	Bytes    int64
+	Age      time.Duration
+	Explicit bool // outputs stay open between short runs
+	Shared   bool // the lanes of a worker share one output
+}
+
+// RollPolicyOf returns the policy of any sink.
+func RollPolicyOf(sink any) (p RollPolicy) {
+	if r, ok := sink.(Roller); ok {
+		p.Bytes, p.Age = r.Roll()
+	}
+	if _, ordered := sink.(Ordered); !ordered {
+		p.Explicit, p.Shared = p.Bytes != 0 || p.Age != 0, p.Age > RollGrace
+	}
+	p.Bytes, p.Age = cmp.Or(p.Bytes, 128<<20), cmp.Or(p.Age, time.Minute)
+	return p
+}
+
+// Due reports whether an output of the given size and age must close.
+func (p RollPolicy) Due(bytes int64, age time.Duration) bool { return bytes >= p.Bytes || age >= p.Age }
 
 // Checker is a sink that checks its destination and the schema of its rows before the job starts,
 // and whenever it resumes.

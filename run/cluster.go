@@ -185,6 +185,9 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 		r.opt.Resnapshot = nil
 	}
 	graph, manifest, err := r.prepare(ctx, old)
+	if errors.Is(err, objstore.ErrNotFound) && old != nil { // an overlapping invocation may have deleted it
+		err = r.checkFenced(ctx, version, old, err)
+	}
 	if err != nil {
 		return nil, nil, "", r.result(old), r.explainFresh(ctx, old, &connectorError{err, old == nil})
 	}

@@ -2,8 +2,11 @@ package run
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/worker/rewrite"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -71,4 +74,25 @@ func setComponents(manifest *pb.Manifest, p *plan.Plan) {
 			src.Component = p.Nodes[c].Name
 		}
 	}
+}
+
+// rollPolicies returns the policies of the committed sinks, by name.
+func (r *jobProcess) rollPolicies() map[string]connectors.RollPolicy {
+	policies := map[string]connectors.RollPolicy{}
+	for _, n := range r.plan.Nodes {
+		if n.Publishes() {
+			policies[n.Name] = connectors.RollPolicyOf(n.Impl)
+		}
+	}
+	return policies
+}
+
+// mergeSections keeps the manifest small although every short run extends the open outputs.
+func (r *jobProcess) mergeSections(ctx context.Context, manifest *pb.Manifest) error {
+	if !r.opt.UntilIdle {
+		return nil
+	}
+	merged, err := rewrite.New(r.store, manifest).MergeSections(ctx)
+	r.archived = r.archived || merged
+	return err
 }

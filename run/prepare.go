@@ -111,7 +111,9 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 		orderSplits(manifest, r.plan)
 		r.resnapshot(manifest, now)
 		r.restoreIdleness(manifest)
-		err = r.discover(ctx, manifest, now)
+		if err = r.discover(ctx, manifest, now); err == nil {
+			err = r.mergeSections(ctx, manifest)
+		}
 		lane.FlowOf(graph).Reopen(manifest)
 		return graph, manifest, err
 	}

@@ -45,6 +45,8 @@ type Result struct {
 	NewLate, NewDead int64
 	// InputWarnings describes files that were skipped or whose rows may be missing or duplicated.
 	InputWarnings []string
+	// Waiting lists the sinks with committed rows that are not known to be published.
+	Waiting []WaitingRows
 
 	freshDeletes string // clause listing the outputs that --fresh would delete
 }
@@ -62,6 +64,7 @@ type SourceResult struct {
 // result returns the Result of a committed manifest, which may be nil.
 func (r *jobProcess) result(manifest *pb.Manifest) Result {
 	res := resultOf(manifest)
+	res.Waiting = waitingRows(manifest, r.rollPolicies())
 	if r.initial != nil && r.initial.Run == res.Run {
 		res.NewLate, res.NewDead = max(0, res.Late-r.initial.Late), max(0, res.Dead-r.initial.Dead)
 	}

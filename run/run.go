@@ -59,7 +59,8 @@ type Options struct {
 	// match.
 	Resnapshot []string
 	// UntilIdle stops the run once it has read the available input and published all final results.
-	// Open windows and sessions are kept for the next run.
+	// Open windows and sessions are kept for the next run, as are outputs that a sink's explicit
+	// rolling policy keeps open.
 	UntilIdle   bool
 	Checkpoint  time.Duration // time between checkpoints; 0: 1s
 	Partitions  int           // keyed partitions; 0: 8, or the committed count; must match on resume
@@ -239,7 +240,7 @@ type jobProcess struct {
 	standbyFingerprint string // the committed graph when this process became a standby, if it did
 	reached            bool   // the bucket has responded at least once
 	resumes            bool   // an unfinished run continues with the same graph
-	archived           bool   // the first manifest references a new split archive
+	archived           bool   // the first manifest references a new split archive, or merged sections
 	newLookup          bool   // a resnapshot adopts another version of a lookup table
 	dryRun             bool   // the check command prepares a start that it never commits
 	replays            bool   // a replay of dead letters waits for the job to be reopened
@@ -385,6 +386,7 @@ func (r *jobProcess) newDriver(graph *planner.Graph) *coord.Driver {
 		Discoveries: r.discoveries(),
 		UntilIdle:   r.opt.UntilIdle,
 		Flow:        lane.FlowOf(graph),
+		Rolls:       r.rollPolicies(),
 		Invocation:  r.opt.invocation != nil && r.resumes && !r.archived,
 		Interval:    r.opt.Checkpoint,
 		Log:         r.opt.Log,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -33,6 +34,7 @@ func (m *Machine) advance(now time.Time) {
 	}
 	if m.set.UntilIdle > 0 && !m.stopping && m.caughtUp() && (m.inOneSnapshot() || m.quiescent()) {
 		m.log(false, "caught up with the input")
+		m.closeUntil = now.Add(connectors.RollGrace).UnixMicro()
 		m.RequestDrain(now, now.Add(m.set.UntilIdle))
 		return
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -35,9 +36,10 @@ type Options struct {
 	RetainEvery time.Duration // time between retained checkpoints [5 min]
 	// MaxBad is the fraction of bad records above which the job stops; 0: no limit.
 	MaxBad float64
-	// UntilIdle ends the job once it has caught up with its input and published all outputs.
+	// UntilIdle ends the job once it has caught up with its input and published the due outputs.
 	UntilIdle bool
-	Flow      checkpoint.Flow // the inputs of the job's stages, for UntilIdle
+	Flow      checkpoint.Flow                  // the inputs of the job's stages, for UntilIdle
+	Rolls     map[string]connectors.RollPolicy // by sink, for UntilIdle
 	// Invocation is for a process that runs the job for a short time. It commits its takeover
 	// together with its first checkpoint, and does not list the bucket for garbage each time.
 	Invocation bool
@@ -251,6 +253,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 	return NewMachine(body, Settings{
 		UntilIdle:         idle,
 		Flow:              d.opt.Flow,
+		Rolls:             d.opt.Rolls,
 		SkipLost:          skip,
 		Interval:          max(d.opt.Interval, gap),
 		CommitGap:         gap,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -26,7 +27,8 @@ type Settings struct {
 	SkipLost          map[string]bool // sources that may lose rows
 	// If UntilIdle is not 0, the job drains once it has caught up, with this timeout.
 	UntilIdle time.Duration
-	Flow      checkpoint.Flow // the inputs of the job's stages, for UntilIdle
+	Flow      checkpoint.Flow                  // the inputs of the job's stages, for UntilIdle
+	Rolls     map[string]connectors.RollPolicy // by sink, for UntilIdle
 	// TargetEntries overrides checkpoint.TargetEntries if it is not nil.
 	TargetEntries func(lanes int) int
 }
@@ -72,11 +74,12 @@ type Machine struct {
 	pins          pinning
 	commit        *commitInFlight
 
-	stopping bool
-	draining bool // publish all outputs before stopping
-	stopBy   time.Time
-	extended bool   // stopBy includes publishTime
-	stopFrom uint64 // number of the first snapshot after the request to stop
+	stopping   bool
+	draining   bool  // publish all outputs before stopping
+	closeUntil int64 // limits the drain of a short run; see pb.Snapshot
+	stopBy     time.Time
+	extended   bool   // stopBy includes publishTime
+	stopFrom   uint64 // number of the first snapshot after the request to stop
 
 	ready Ready
 	end   *End

@@ -74,7 +74,7 @@ func (m *Machine) quiescent() bool {
 func (m *Machine) unfinished() bool {
 	r := m.manifest
 	return len(r.Exchanges) > 0 ||
-		m.draining && (len(r.Outputs) > 0 || len(r.DeadSections) > 0 || checkpoint.SweepDue(r))
+		m.draining && (slices.ContainsFunc(r.Outputs, m.awaits) || len(r.DeadSections) > 0 || checkpoint.SweepDue(r))
 }
 
 // leftToDo reports whether a stop must wait for unfinished work. It does so only if there are
@@ -84,7 +84,21 @@ func (m *Machine) leftToDo() bool {
 }
 
 func (m *Machine) hasOpenOutput(group uint32) bool {
-	return slices.ContainsFunc(m.manifest.Outputs, func(o *pb.Output) bool { return o.Group == group && !o.Closed })
+	return slices.ContainsFunc(m.manifest.Outputs, func(o *pb.Output) bool {
+		return o.Group == group && !o.Closed && m.awaits(o)
+	})
+}
+
+// awaits reports whether the current drain must publish an output.
+func (m *Machine) awaits(o *pb.Output) bool {
+	policy, bytes := m.set.Rolls[o.Sink], int64(0)
+	if o.Closed || m.closeUntil == 0 || !policy.Explicit {
+		return true
+	}
+	for _, s := range o.Sections {
+		bytes += s.Length
+	}
+	return policy.Due(bytes, time.Duration(m.closeUntil-o.OpenedUs)*time.Microsecond)
 }
 
 // snapshotDue returns the time of a worker's next snapshot. The interval is skipped at the end of
@@ -155,12 +169,13 @@ func (m *Machine) requestSnapshot(w *member, now time.Time) {
 		w.finalSnapshots++
 	}
 	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Snapshot{Snapshot: &pb.Snapshot{
-		Term:       m.manifest.Term,
-		Generation: m.group(w.group).Generation,
-		Snapshot:   w.open.n,
-		Final:      p.Ended,
-		Hold:       m.rescale != 0 || m.stopping,
-		Close:      m.draining,
+		Term:         m.manifest.Term,
+		Generation:   m.group(w.group).Generation,
+		Snapshot:     w.open.n,
+		Final:        p.Ended,
+		Hold:         m.rescale != 0 || m.stopping,
+		Close:        m.draining,
+		CloseUntilUs: m.closeUntil,
 	}}})
 }
 

@@ -35,11 +35,11 @@ type group struct {
 	outputs      *outputs
 	publisher    *publisher
 	compactor    *compactor
-	closing      atomic.Bool       // whether the requested snapshot closes all outputs
-	snapshotting atomic.Bool       // a requested snapshot has not been submitted yet
-	manifests    chan *pb.Manifest // the latest committed manifest, for the publisher and user code; capacity 1
-	resubmits    chan uint64       // number under which to resubmit the last snapshot; capacity 1
-	failed       chan error        // the first failure; capacity 1
+	request      atomic.Pointer[pb.Snapshot] // the latest snapshot request
+	snapshotting atomic.Bool                 // a requested snapshot has not been submitted yet
+	manifests    chan *pb.Manifest           // the latest committed manifest, for the publisher and user code; capacity 1
+	resubmits    chan uint64                 // number under which to resubmit the last snapshot; capacity 1
+	failed       chan error                  // the first failure; capacity 1
 	cancel       context.CancelFunc
 	goroutines   sync.WaitGroup
 }
@@ -189,7 +189,7 @@ func (g *group) serveSnapshots(ctx context.Context) {
 			if g.finished {
 				finished = g.manifest.Load()
 			}
-			err = g.reporter.write(ctx, c, finished, g.closing.Load())
+			err = g.reporter.write(ctx, c, finished, g.request.Load())
 			g.lanes.Written(c)
 		case n := <-g.resubmits:
 			err = g.reporter.resubmit(ctx, n)
@@ -216,7 +216,7 @@ func (g *group) snapshot(c *pb.Snapshot) {
 		return
 	}
 	g.phases.next(Align)
-	g.closing.Store(c.Close)
+	g.request.Store(c)
 	g.lanes.Trigger(exchange.Snapshot(c.Snapshot), c.Hold)
 }
 

@@ -13,19 +13,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
-// The default rolling policy closes an output at this size or age.
-const (
-	rollBytes = 128 << 20
-	rollAge   = time.Minute
-)
-
 // minPart is the minimum size of an output part; see connectors.PartSink.
 const minPart = 1 << 20
 
 // outputs tracks a group's open outputs. Except for its atomics, only serveSnapshots uses it.
 type outputs struct {
 	open  map[lane.OutputSlot]*openOutput
-	rolls map[string]roll // by sink
+	rolls map[string]connectors.RollPolicy // by sink
 	sinks map[string]connectors.Sink
 	cache *sectionCache
 	part  int64 // size at which an output starts another part; 0: never
@@ -46,19 +40,13 @@ type openOutput struct {
 	layout uint64
 }
 
-// roll is the size and age at which the outputs of a sink close.
-type roll struct {
-	bytes int64
-	age   time.Duration
-}
-
 // newOutputs restores a group's open outputs. If most is not 0, it caps every sink's roll size.
 func newOutputs(
 	manifest *pb.Manifest, group uint32, sinks map[string]connectors.Sink, cache *sectionCache, most int64,
 ) *outputs {
 	o := &outputs{
 		open:    map[lane.OutputSlot]*openOutput{},
-		rolls:   map[string]roll{},
+		rolls:   map[string]connectors.RollPolicy{},
 		sinks:   sinks,
 		cache:   cache,
 		part:    most,
@@ -66,14 +54,11 @@ func newOutputs(
 	}
 	o.layout.Store(manifest.Layout)
 	for name, s := range sinks {
-		o.rolls[name] = roll{rollBytes, rollAge}
-		if r, ok := s.(connectors.Roller); ok {
-			b, a := r.Roll()
-			o.rolls[name] = roll{cmp.Or(b, rollBytes), cmp.Or(a, rollAge)}
+		policy := connectors.RollPolicyOf(s)
+		if most > 0 {
+			policy.Bytes = min(policy.Bytes, most)
 		}
-		if r := o.rolls[name]; most > 0 && r.bytes > most {
-			o.rolls[name] = roll{most, r.age}
-		}
+		o.rolls[name] = policy
 	}
 	// An output closes only when a report says so. The group must adopt its open outputs, with
 	// their size and age, or their committed rows would never be published.
@@ -97,8 +82,8 @@ func newOutputs(
 }
 
 // report appends a snapshot's sink rows to the open outputs, and closes the outputs that are due.
-// With closing, or at the end of input, all of them are due.
-func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time.Time, closing bool) {
+// At the end of input, all of them are due. request may be nil.
+func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time.Time, request *pb.Snapshot) {
 	// A slot can have several sections, but checkpoint.Apply refuses an output that is listed
 	// twice.
 	reported := map[lane.OutputSlot]*pb.ReportOutput{}
@@ -129,7 +114,8 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 	}
 	// Outputs without new rows can be due too, by age or because no lane writes to their slot.
 	for at, x := range o.open {
-		if !closing && !o.due(at, x, now) && !r.Ended && slices.Contains(c.Slots, at) {
+		written := slices.Contains(c.Slots, at) || o.rolls[at.Sink].Shared && checkpoint.IsGroupRange(at.Range)
+		if written && !r.Ended && !o.due(at, x, now) && !o.closedBy(request, at, x, now) {
 			continue
 		}
 		if c.Partial() && connectors.IsTransactional(o.sinks[at.Sink]) && slices.Contains(c.Slots, at) {
@@ -166,7 +152,17 @@ func (o *outputs) renumber(r *pb.Report) {
 // due reports whether an output has reached the size, age or layout at which it closes.
 func (o *outputs) due(at lane.OutputSlot, x *openOutput, now time.Time) bool {
 	r := o.rolls[at.Sink]
-	return o.ordered[at.Sink] && x.layout != o.layout.Load() || x.bytes >= r.bytes || now.Sub(x.opened) >= r.age
+	return o.ordered[at.Sink] && x.layout != o.layout.Load() || r.Due(x.bytes, now.Sub(x.opened))
+}
+
+// closedBy reports whether a drain, or the end of a short run, closes an output. The coordinator
+// waits for the outputs that are due by its own clock, so both clocks count.
+func (o *outputs) closedBy(request *pb.Snapshot, at lane.OutputSlot, x *openOutput, now time.Time) bool {
+	until := request.GetCloseUntilUs()
+	if until == 0 || !o.rolls[at.Sink].Explicit {
+		return request.GetClose()
+	}
+	return o.due(at, x, time.UnixMicro(until+1)) || o.due(at, x, now.Add(connectors.RollGrace))
 }
 
 // anyDue reports whether an output needs a snapshot to close. It is safe for concurrent use.
@@ -185,7 +181,7 @@ func (o *outputs) noteDue() {
 		if o.ordered[at.Sink] && (oldest == 0 || x.layout+1 < oldest) {
 			oldest = x.layout + 1
 		}
-		if t := x.opened.Add(o.rolls[at.Sink].age).UnixMicro(); next == 0 || t < next {
+		if t := x.opened.Add(o.rolls[at.Sink].Age).UnixMicro(); next == 0 || t < next {
 			next = t
 		}
 	}

@@ -24,8 +24,8 @@ type reporter struct {
 }
 
 // write encodes a snapshot, uploads it and sends its report. finished is the manifest if the input
-// had ended before the group started, and nil otherwise. With closing, all outputs close.
-func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Manifest, closing bool) error {
+// had ended before the group started, and nil otherwise.
+func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Manifest, request *pb.Snapshot) error {
 	align, began := x.phases.next(Encode), x.clock.Now()
 	x.phases.observe(Freeze, c.Pause())
 	e, err := c.Encode(ctx)
@@ -39,7 +39,7 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Man
 	if finished != nil { // no lane runs any more, but the report must cover all that the group owns
 		reportFinished(r, finished)
 	}
-	x.outputs.report(r, p, e, x.clock.Now(), closing)
+	x.outputs.report(r, p, e, x.clock.Now(), request)
 	x.publisher.report(r)
 	// This must come last, because compaction objects are indexed after all objects in p.
 	x.compactor.report(r, p)

@@ -73,7 +73,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 			schema: n.In[0].Columns,
 			held:   l.held,
 		}
-		if connectors.IsTransactional(spec.Impl) {
+		if connectors.IsTransactional(spec.Impl) || connectors.RollPolicyOf(spec.Impl).Shared {
 			s.slot.Range = checkpoint.GroupRange(b.set.group)
 		}
 		if l.sinks = append(l.sinks, s); !n.In[0].Upserts {
