@@ -355,3 +355,6 @@ func (s sequence) Redecode(ctx context.Context, env connectors.Env, schema *arro
 	}
 	return nil, fmt.Errorf("%T cannot decode a record again", source)
 }
+
+// DeclaresColumns implements connectors.Declarer.
+func (s sequence) DeclaresColumns() bool { return connectors.DeclaresColumns(s.first) }

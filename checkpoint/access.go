@@ -90,7 +90,11 @@ func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 // Sections iterates over the sections of all outputs, dead letters and archives.
 func Sections(manifest *pb.Manifest) iter.Seq[*pb.Section] {
 	return func(yield func(*pb.Section) bool) {
-		for _, o := range manifest.Outputs {
+		outputs, sources := slices.Clip(manifest.Outputs), slices.Clip(manifest.Sources)
+		for _, s := range manifest.Suspended {
+			outputs, sources = append(outputs, s.Outputs...), append(sources, s.Source)
+		}
+		for _, o := range outputs {
 			for _, s := range o.Sections {
 				if !yield(s) {
 					return
@@ -102,8 +106,8 @@ func Sections(manifest *pb.Manifest) iter.Seq[*pb.Section] {
 				return
 			}
 		}
-		for _, src := range manifest.Sources {
-			if src.Archive != nil && !yield(src.Archive.Ids) {
+		for _, src := range sources {
+			if src.GetArchive() != nil && !yield(src.Archive.Ids) {
 				return
 			}
 		}

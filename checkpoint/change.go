@@ -16,10 +16,11 @@ type Change struct {
 	Tables      []*pb.Table
 	Operators   []*pb.OperatorCounts
 	Outputs     []*pb.Output
+	Suspended   []*pb.Suspended
 }
 
 // Changed returns the manifest that upgrades a job to a new plan. It starts a new term and restarts
-// every group. The old manifest must have no unread exchanges.
+// every group. The caller must adapt any unread exchanges to the new stages.
 func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest := proto.CloneOf(old)
 	manifest.Term++
@@ -27,6 +28,8 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest.Plan, manifest.Fingerprint = c.Plan, c.Fingerprint
 	manifest.Sources, manifest.Stages, manifest.Tables, manifest.Operators, manifest.Outputs =
 		c.Sources, c.Stages, c.Tables, c.Operators, c.Outputs
+	manifest.Suspended = c.Suspended
+	manifest = proto.CloneOf(manifest) // objects are renumbered below
 	forgetOperators(manifest.History)
 	for _, g := range manifest.Groups {
 		BumpGeneration(manifest, g.Id)
@@ -47,3 +50,8 @@ func AddPack(manifest *pb.Manifest, size int, random string) uint32 {
 
 // DropUnreferenced removes the objects that an edited manifest no longer uses, and renumbers the rest.
 func DropUnreferenced(manifest *pb.Manifest) { dropUnreferenced(manifest) }
+
+// SuspendedOf returns the progress of a removed source or sink, or nil.
+func SuspendedOf(all []*pb.Suspended, name, identity string) *pb.Suspended {
+	return find(all, func(s *pb.Suspended) bool { return s.Name == name && s.Identity == identity })
+}

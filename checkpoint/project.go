@@ -16,7 +16,7 @@ import (
 func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s := &projection{manifest: manifest, group: group, out: shallow(manifest)}
 	s.out.Plan, s.out.Tables, s.out.Pins, s.out.Objects = nil, nil, nil, nil
-	s.out.Described, s.out.History = nil, nil
+	s.out.Described, s.out.History, s.out.Suspended = nil, nil, nil
 	s.index = newObjectIndex(s.out)
 	s.sources()
 	s.stages()

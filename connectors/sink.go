@@ -164,6 +164,20 @@ type Relocatable interface {
 	Relocatable()
 }
 
+// Reopener is a Sink that can publish the waiting outputs of a removed sink of its own kind.
+type Reopener interface {
+	// Reopen returns the sink with the given Identity, or nil if it is of another kind. It does no I/O.
+	Reopen(identity string) Sink
+}
+
+// Reopen calls Reopener.Reopen, or returns nil for any other sink.
+func Reopen(sink any, identity string) Sink {
+	if r, ok := sink.(Reopener); ok {
+		return r.Reopen(identity)
+	}
+	return nil
+}
+
 // Roller is a Sink with its own rolling policy: an output closes when it reaches the given size or
 // age, or at the end of input. Zero values select the defaults, 128 MiB and one minute.
 //

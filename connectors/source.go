@@ -117,6 +117,18 @@ type BadRecord struct {
 	Incomplete string
 }
 
+// Declarer is a Source whose columns may be part of the job. If they are, editing them changes the
+// job. Otherwise a run keeps its columns when the input gets others.
+type Declarer interface {
+	DeclaresColumns() bool
+}
+
+// DeclaresColumns reports whether the job declares the columns of a source.
+func DeclaresColumns(source any) bool {
+	d, ok := source.(Declarer)
+	return ok && d.DeclaresColumns()
+}
+
 // Env is the environment that the engine provides to connectors.
 type Env struct {
 	Job, Run string
@@ -141,6 +153,8 @@ type Env struct {
 	// Published is set for Check if the run has already published rows to this sink, and will not
 	// rewrite them.
 	Published bool
+	// ChangedColumns names, in Checker.Check, the columns that this start adds to the sink or retypes.
+	ChangedColumns []string
 	// Columns gives Open all columns of the source, including unread columns. It is nil if unknown.
 	Columns []string
 	// Described gives Open the types of Columns, including unread fields. It is nil if unknown.

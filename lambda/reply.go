@@ -21,18 +21,25 @@ type Reply struct {
 	DeadLetters    int64 `json:"dead_letters"`     // in all invocations
 	NewLateRows    int64 `json:"new_late_rows"`    // in this invocation
 	NewDeadLetters int64 `json:"new_dead_letters"` // in this invocation
+	// WaitingRows counts committed rows that a later invocation will publish.
+	WaitingRows int64 `json:"waiting_rows,omitempty"`
 	// Warnings describes the input that is missing from the results, see run.Result.Warnings.
 	Warnings string `json:"warnings,omitempty"`
 }
 
 func replyOf(res run.Result) Reply {
+	waiting := int64(0)
+	for _, w := range res.Waiting {
+		waiting += w.Rows
+	}
 	return Reply{
-		Rows:       res.RowsRead,
-		Epoch:      res.Epoch,
-		LagRows:    res.LagRows,
-		LagSeconds: res.Lag.Seconds(),
-		Finished:   res.Finished,
-		Why:        res.End,
+		WaitingRows: waiting,
+		Rows:        res.RowsRead,
+		Epoch:       res.Epoch,
+		LagRows:     res.LagRows,
+		LagSeconds:  res.Lag.Seconds(),
+		Finished:    res.Finished,
+		Why:         res.End,
 
 		LateRows:       res.Late,
 		DeadLetters:    res.Dead,

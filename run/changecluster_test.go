@@ -39,7 +39,8 @@ func gated(l *ledger, gate *sync.RWMutex) *sabot.Job {
 	return job
 }
 
-// wider returns the meters job with another stage ahead of the others, which renumbers them.
+// wider returns the meters job with another stage ahead of the others, which renumbers them, and
+// with a new aggregate that cannot be pre-aggregated.
 func wider(l *ledger) *sabot.Job {
 	job := sabot.NewJob("meters")
 	source := job.Source("measures", metering{}, sabot.EventTime("at", sabot.MaxDelay(10*time.Second)))
@@ -48,7 +49,7 @@ func wider(l *ledger) *sabot.Job {
 			func(context.Context, connectors.OutputID, []struct{ Value, N int64 }) error { return nil },
 		))
 	minutes := source.KeyBy("meter").Window(sabot.Tumbling(time.Minute)).
-		Aggregate("minutes", sabot.Sum("value").As("sum"))
+		Aggregate("minutes", sabot.StdDev("value").As("spread"), sabot.Sum("value").As("sum"))
 	minutes.Sink("minutes-out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []byMeter) error {
 		return keep(l, l.minutes, id, rows)
 	}))
@@ -62,15 +63,18 @@ func wider(l *ledger) *sabot.Job {
 }
 
 // A stopped or drained cluster leaves no unread exchanges, so a cluster with another graph can
-// resume. After a crash, a single process with the old graph drains them first. Workers may start
+// resume. After a crash, they are converted, or drained by a single process. Workers may start
 // before their coordinator.
 func TestClusterChangesItsGraph(t *testing.T) {
-	for _, how := range []string{"stop", "drain", "crash"} {
+	for _, how := range []string{"stop", "drain", "crash", "crash with rows", "crash and drain"} {
 		t.Run(how, func(t *testing.T) {
 			defer goleak.VerifyNone(t)
 			l := newLedger(t)
 			c := newCluster(t, func() *sabot.Job { return meterJob(l) })
 			c.opt.Rate = 8000
+			if how == "crash with rows" {
+				c.opt.DisableRules = []string{"partial-aggregation"}
+			}
 			var workers []*process
 			for i := range 3 {
 				workers = append(workers, c.worker(fmt.Sprint("worker-", i)))
@@ -84,20 +88,23 @@ func TestClusterChangesItsGraph(t *testing.T) {
 				co.driver.Load().RequestStop()
 			case "drain":
 				co.driver.Load().RequestDrain()
-			case "crash":
+			default:
 				co.kill()
 				for _, w := range workers {
 					w.kill()
 				}
-				c.drainStandalone(l)
+				if how == "crash and drain" {
+					c.drainStandalone(l)
+				}
 			}
 			<-co.ended
-			if how != "crash" && (co.err != nil || co.res.Finished) {
+			if !strings.HasPrefix(how, "crash") && (co.err != nil || co.res.Finished) {
 				t.Fatalf("the coordinator ended with %+v, %v", co.res, co.err)
 			}
 			c.wg.Wait()
 			manifest := c.manifest()
-			if len(manifest.Exchanges) > 0 || how != "stop" && len(manifest.Outputs) > 0 {
+			drained := strings.HasSuffix(how, "drain")
+			if (drained || how == "stop") && len(manifest.Exchanges) > 0 || drained && len(manifest.Outputs) > 0 {
 				t.Fatalf("%d exchanges and %d outputs are left after the %s", len(manifest.Exchanges), len(manifest.Outputs),
 					how)
 			}
@@ -125,12 +132,6 @@ func (c *cluster) drainStandalone(l *ledger) {
 	opt := c.opt
 	opt.Store, opt.Partitions = c.bucket, 0
 	before := c.manifest()
-	_, err := Run(c.ctx, wider(l), opt)
-	if len(before.Exchanges) > 0 &&
-		(sabot.KindOf(err) != sabot.Invalid ||
-			!strings.Contains(err.Error(), "rows are in flight between stages\n"+drainHelp)) {
-		c.t.Errorf("start with another graph and unread exchanges: %v", err)
-	}
 	opt.Drain = true
 	if res, err := Run(c.ctx, meterJob(l), opt); err != nil || res.Finished ||
 		res.RowsRead != checkpoint.RowsRead(before) {

@@ -27,8 +27,7 @@ func sessionTotals(rows []reading, gap time.Duration) (out []total) {
 	return out
 }
 
-// Open sessions lose the aggregates at the end of the list like other windows, and are dropped if the
-// gap changes.
+// Open sessions lose aggregates like other windows, and are dropped if the gap changes.
 func TestChangedSessions(t *testing.T) {
 	r := newChangeRig(t, all)
 	const gap = 4 * time.Minute
@@ -43,8 +42,7 @@ func TestChangedSessions(t *testing.T) {
 	r.until(half, build(gap, sum, most))
 	r.refused(build(2*gap, sum, most), lossHelp,
 		`dropped: "visits", sessions: its gap was 4m0s and is 8m0s; it starts empty (up to N rows)`)
-	r.refused(build(gap, sum), lossHelp, `dropped: "visits", aggregates: max of v int64 of open sessions`)
-	r.until(half+50, build(gap, sum), lossy)
+	r.until(half+50, build(gap, sum))
 	r.end(build(gap, sum))
 	published(r, "out", sessionTotals(readings(all), gap))
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/cli/preflight"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -326,6 +327,7 @@ func (c *checker) checkSink(ctx context.Context, n *plan.Node, columns *arrow.Sc
 	}
 	env := c.dryEnv()
 	env.Run, env.Published, env.Notice = c.old.GetRun(), hasPublished(c.old, n.Name), c.fork(ctx).opt.Notice
+	env.ChangedColumns = upgrade.ChangedColumns(c.old, n.Name, columns)
 	return sink.Check(ctx, env, columns)
 }
 

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,8 +13,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/worker"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // sinkCheck validates a sink's destination before rows are written to it.
@@ -21,11 +25,12 @@ type sinkCheck struct {
 	name      string // for messages
 	sink      connectors.Checker
 	rows      *arrow.Schema
-	published bool // see connectors.Env.Published
+	published bool     // see connectors.Env.Published
+	changed   []string // see connectors.Env.ChangedColumns
 }
 
 func (c sinkCheck) run(ctx context.Context, env connectors.Env) error {
-	env.Published = c.published
+	env.Published, env.ChangedColumns = c.published, c.changed
 	if err := c.sink.Check(ctx, env, c.rows); err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)
 	}
@@ -69,11 +74,12 @@ func (r *jobProcess) sinkChecks(graph *planner.Graph, manifest *pb.Manifest, nam
 		c, ok := n.Spec.Impl.(connectors.Checker)
 		if ok && n.Spec.Sink != nil && (names == nil || names[n.Spec.Name]) {
 			name := fmt.Sprintf("sink %q (%s)", n.Spec.Name, n.Spec.At)
-			all = append(all, sinkCheck{name, c, n.In[0].Columns, hasPublished(manifest, n.Spec.Name)})
+			changed := upgrade.ChangedColumns(r.upgraded, n.Spec.Name, n.In[0].Columns)
+			all = append(all, sinkCheck{name, c, n.In[0].Columns, hasPublished(manifest, n.Spec.Name), changed})
 		}
 	}
 	if c, ok := r.job.DeadLetterSink().(connectors.Checker); ok && names == nil {
-		all = append(all, sinkCheck{"the dead-letter sink", c, worker.DeadSchema, false})
+		all = append(all, sinkCheck{"the dead-letter sink", c, worker.DeadSchema, false, nil})
 	}
 	return all
 }
@@ -134,4 +140,32 @@ func (r *jobProcess) recheckSinks(ctx context.Context, env connectors.Env, graph
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// checkWaiting fails if a sink rejects the older columns of a waiting output. After the commit, that
+// output would stop the job at every start.
+func (r *jobProcess) checkWaiting(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest) error {
+	env.Notice = nil
+	for _, n := range graph.Nodes {
+		sink, ok := n.Spec.Impl.(connectors.Checker)
+		if !ok || !n.Spec.Publishes() {
+			continue
+		}
+		checked := pack.EncodeSchema(n.In[0].Columns)
+		for _, o := range manifest.Outputs {
+			if o.Sink != n.Spec.Name || o.Destination != "" || bytes.Equal(o.Schema, checked) {
+				continue
+			}
+			columns, err := pack.DecodeSchema(o.Schema)
+			if checked = o.Schema; err != nil {
+				return err
+			}
+			if err := sink.Check(dryrun.With(ctx, nil), env, columns); sabot.KindOf(err) == sabot.Invalid {
+				reason := fmt.Sprintf("it cannot publish the waiting rows with the old columns: %v", err)
+				r.decision.Items = append(r.decision.Items, upgrade.Item{Operator: o.Sink, Outcome: upgrade.Drain, Reason: reason})
+				return r.checkUpgrade(*r.decision)
+			}
+		}
+	}
+	return nil
 }

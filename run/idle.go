@@ -6,6 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/worker/rewrite"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -89,7 +90,7 @@ func (r *jobProcess) rollPolicies() map[string]connectors.RollPolicy {
 
 // mergeSections keeps the manifest small although every short run extends the open outputs.
 func (r *jobProcess) mergeSections(ctx context.Context, manifest *pb.Manifest) error {
-	if !r.opt.UntilIdle {
+	if !r.opt.UntilIdle || dryrun.Active(ctx) {
 		return nil
 	}
 	merged, err := rewrite.New(r.store, manifest).MergeSections(ctx)

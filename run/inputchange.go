@@ -81,3 +81,23 @@ func (r *jobProcess) splitsChanged(manifest *pb.Manifest, now map[string]sourceI
 	}
 	return false
 }
+
+// redeclared reports whether the job declares other source columns than old has, so that the
+// columns of its operators change. A drain reads no input, and keeps the committed columns.
+func (r *jobProcess) redeclared(old *pb.Manifest, now map[string]sourceInfo) bool {
+	schemas, err := committedSchemas(old)
+	if err != nil || old.Ended || r.opt.Drain {
+		return false
+	}
+	differs := false
+	for name, source := range now {
+		if connectors.DeclaresColumns(r.plan.Node(name).Impl) && !source.schema.Equal(schemas[name]) {
+			schemas[name], differs = source.schema, true
+		}
+	}
+	if !differs {
+		return false
+	}
+	graph, err := planner.Bind(r.plan, schemas, r.opt.DisableRules...)
+	return err != nil || !graph.Matches(old)
+}

@@ -79,6 +79,11 @@ func (r *jobProcess) lead(ctx context.Context) (objstore.Leadership, error) {
 			Log:    r.opt.Log,
 		}
 	}
+	if r.opt.TakeOver {
+		if err := r.checkBeforeLeading(ctx); err != nil {
+			return nil, err
+		}
+	}
 	notified := false
 	// Lead returns a HeldError once it has seen that the leader is alive. A standby then tries
 	// again.
@@ -115,6 +120,9 @@ func (r *jobProcess) lead(ctx context.Context) (objstore.Leadership, error) {
 			notified = true
 			if manifest, _, err := r.store.Read(ctx); err == nil { // see checkStaleStandby
 				r.standbyFingerprint = manifest.Fingerprint
+			}
+			if err := r.checkBeforeLeading(ctx); err != nil {
+				return nil, err
 			}
 		}
 	}

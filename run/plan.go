@@ -57,33 +57,67 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 	plan.Job = cmp.Or(o.As, plan.Job)
 	ctx = bucketurl.With(ctx, o.Buckets...)
 	r := &jobProcess{opt: o, job: job, plan: plan}
-	var manifest *pb.Manifest
 	if f.Diff {
-		if manifest, err = r.committed(ctx); err != nil {
-			return 0, err
+		return r.showDiff(ctx, f, stdout)
+	}
+	graph, err := r.bindToInput(ctx)
+	if err == nil {
+		fmt.Fprint(stdout, graph.Describe())
+	}
+	return exitDone, err
+}
+
+// bindToInput binds the job as a new run would.
+func (r *jobProcess) bindToInput(ctx context.Context) (*planner.Graph, error) {
+	now, err := r.describe(ctx, connectors.Env{Job: r.plan.Job, Log: r.opt.Log, Now: r.opt.Clock.Now}, nil)
+	if err != nil {
+		return nil, err
+	}
+	return planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...) // includes lookup table schemas
+}
+
+// compare returns the decision of a start from manifest, which may be nil.
+func (r *jobProcess) compare(ctx context.Context, manifest *pb.Manifest) (d upgrade.Decision, err error) {
+	if manifest == nil {
+		_, err = r.bindToInput(ctx)
+		return d, err
+	}
+	r.opt.AllowStateLoss = true // the verdict reports the loss
+	changed, err := r.rehearse(ctx, manifest)
+	if changed != nil {
+		d = *changed
+	} else if err == nil {
+		for _, n := range r.plan.Nodes {
+			d.Items = append(d.Items, upgrade.Item{Operator: n.Name})
 		}
 	}
-	now, err := r.describe(ctx, connectors.Env{Job: plan.Job, Log: o.Log, Now: o.Clock.Now}, manifest)
+	refused, ok := errors.AsType[*refusal](err)
+	if !ok {
+		return d, err
+	}
+	if d.Verdict() < upgrade.Drain {
+		for _, why := range refused.reasons {
+			d.Items = append(d.Items, upgrade.Item{Outcome: upgrade.Refused, Reason: why})
+		}
+	}
+	return d, nil
+}
+
+func (r *jobProcess) showDiff(ctx context.Context, f planFlags, stdout io.Writer) (int, error) {
+	manifest, err := r.committed(ctx)
+	if r.bucket != nil {
+		defer r.bucket.Close()
+	}
 	if err != nil {
 		return 0, err
 	}
-	if !f.Diff {
-		graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...) // includes lookup table schemas
-		if err == nil {
-			fmt.Fprint(stdout, graph.Describe())
-		}
-		return exitDone, err
-	}
-	// Make the same decision as a real start, but commit nothing.
-	var d upgrade.Decision
-	if manifest != nil {
-		if _, d, err = r.planUpgrade(manifest, now); err != nil {
-			return 0, err
-		}
+	d, err := r.compare(ctx, manifest)
+	if err != nil {
+		return 0, err
 	}
 	diff := planDiff{
-		Job:      plan.Job,
-		Bucket:   o.Bucket,
+		Job:      r.plan.Job,
+		Bucket:   r.opt.Bucket,
 		Epoch:    manifest.GetEpoch(),
 		Items:    d.Items,
 		decision: d,
@@ -101,8 +135,8 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 	return diff.code, diff.print(stdout)
 }
 
-// committed returns the job's last committed manifest, or nil if there is none. It does not create
-// the bucket.
+// committed returns the job's last committed manifest, or nil if there is none. It opens r.bucket
+// without creating it.
 func (r *jobProcess) committed(ctx context.Context) (*pb.Manifest, error) {
 	if err := checkpoint.CheckName(r.plan.Job); err != nil {
 		return nil, err
@@ -111,9 +145,9 @@ func (r *jobProcess) committed(ctx context.Context) (*pb.Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer bucket.Close()
-	s := &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(r.plan.Job), Clock: r.opt.Clock, Log: r.opt.Log}
-	manifest, _, err := s.Read(ctx)
+	r.bucket, r.paths = bucket, checkpoint.NewPaths(r.plan.Job)
+	r.store = &checkpoint.Store{Bucket: bucket, Paths: r.paths, Clock: r.opt.Clock, Log: r.opt.Log}
+	manifest, _, err := r.store.Read(ctx)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, nil
 	}

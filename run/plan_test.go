@@ -22,6 +22,7 @@ func (r *changeRig) plan(folder string, build func() *sabot.Job, args ...string)
 	code := mainWith(r.t.Context(), append([]string{"job", "plan", "--bucket", folder}, args...), &out, &errs,
 		func(struct{}) *sabot.Job { return build() })
 	text := fmt.Sprintf("$ job plan %s\n%s%s[exit %d]\n", strings.Join(args, " "), out.String(), errs.String(), code)
+	text = regexp.MustCompile(`\d{4}-[\d-]+T[\d:]+Z`).ReplaceAllString(text, "TIME")
 	return strings.ReplaceAll(stored.ReplaceAllString(text, "up to N rows"), folder, "BUCKET")
 }
 

@@ -83,9 +83,9 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 		switch {
 		case known == nil && r.standbyFingerprint == "" && !r.opt.Drain && (len(columns) > 0 || r.splitsChanged(old, now)):
 			resume, run = false, r.opt.Clock.Random(4)
-		case len(columns) > 0:
+		case len(columns) > 0 && !r.redeclared(old, now):
 			r.opt.Notice(fmt.Sprintf(
-				"The run keeps its original columns: %s. To use the new types, start over with --fresh.",
+				"The run keeps its original columns: %s. To use the new types, declare the source's columns.",
 				strings.Join(columns, "; ")))
 		}
 	}
@@ -101,7 +101,7 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 	graph, err := planner.Bind(r.plan, schemas, r.opt.DisableRules...)
 	if resume {
 		graph, manifest, err := r.resume(ctx, env, old, graph, err, now)
-		if err != nil || manifest == nil {
+		if err != nil || manifest == nil || r.deciding {
 			return graph, manifest, err
 		}
 		if err := r.recheckSinks(ctx, env, graph, manifest); err != nil {
@@ -154,7 +154,8 @@ func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Man
 			return nil, nil, err
 		}
 	}
-	if bindErr != nil || !graph.Matches(old) || r.newLookup || slices.ContainsFunc(r.plan.Nodes, r.rereads) {
+	if bindErr != nil || !graph.Matches(old) || r.newLookup || slices.ContainsFunc(r.plan.Nodes, r.rereads) ||
+		r.redeclared(old, now) {
 		return r.upgradeJob(ctx, env, old, now)
 	}
 	if joinsKeepLonger(old, graph) {
@@ -214,11 +215,15 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 		}
 		// The committed description applies only if the source still reads the same input.
 		env.Known = nil
-		if w := was.Node(n.Name); w != nil && w.Source != nil && w.Source.Identity == n.Source.Identity && !r.rereads(n) {
-			env.Known = knownOf(known, n.Name)
+		from, w := known, was.Node(n.Name)
+		if s := checkpoint.SuspendedOf(known.GetSuspended(), n.Name, n.Source.Identity); w == nil && s.GetSource() != nil {
+			from, w = &pb.Manifest{Job: known.Job, Objects: known.Objects, Sources: []*pb.Source{s.Source}}, n
+		}
+		if w != nil && w.Source != nil && w.Source.Identity == n.Source.Identity && !r.rereads(n) {
+			env.Known = knownOf(from, n.Name)
 		}
 		if env.Known != nil {
-			env.Known.Archived = r.archivedSplits(ctx, known, checkpoint.SourceOf(known, n.Name))
+			env.Known.Archived = r.archivedSplits(ctx, from, checkpoint.SourceOf(from, n.Name))
 		}
 		env.Starting, env.SkipLost = true, n.Source.SkipLost
 		schema, splits, err := n.Impl.(connectors.Source).Describe(ctx, env)
@@ -412,7 +417,7 @@ func (r *jobProcess) cannotResume(why []string, help string) error {
 	if help == undoHelp || help == inputHelp || help == lossHelp {
 		err = &startOverError{err}
 	}
-	return sabot.WithKind(sabot.Invalid, err)
+	return sabot.WithKind(sabot.Invalid, &refusal{err, why})
 }
 
 // partitionMismatch describes a conflict between --partitions and the manifest, if there is one.

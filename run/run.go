@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/telemetry"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
@@ -245,6 +246,10 @@ type jobProcess struct {
 	dryRun             bool   // the check command prepares a start that it never commits
 	replays            bool   // a replay of dead letters waits for the job to be reopened
 	moreInput          bool   // new input must wait until the closing job has finished
+
+	upgraded *pb.Manifest      // the manifest of the previous plan; nil unless this start changes the job
+	decision *upgrade.Decision // on that change
+	deciding bool              // prepare returns as soon as it has decided whether the job can resume
 
 	initial *Result // the committed counts when this process began to lead; nil until then
 

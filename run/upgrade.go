@@ -2,18 +2,25 @@ package run
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/operators/evolve"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/internal/worker/rewrite"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -25,10 +32,11 @@ func (r *jobProcess) upgradeJob(ctx context.Context, env connectors.Env, old *pb
 	if err := r.checkStaleStandby(old); err != nil {
 		return nil, nil, err
 	}
-	graph, d, err := r.planUpgrade(old, now)
+	graph, d, err := r.planUpgrade(ctx, old, now)
 	if err != nil {
 		return nil, nil, err
 	}
+	r.upgraded, r.decision = old, &d
 	// A drain must finish the old graph's state. Reject it before checkUpgrade, whose advice may be
 	// to use --drain.
 	if r.opt.Drain {
@@ -50,7 +58,19 @@ func (r *jobProcess) upgradeJob(ctx context.Context, env connectors.Env, old *pb
 		return nil, nil, err
 	}
 	manifest := d.Manifest(old, plan, graph.Fingerprint())
-	// Checking a sink may create its destination, so it comes after all compatibility checks.
+	// Checking a sink may create or alter its destination, so it comes last, after a dry run of all.
+	if err := r.checkSinks(dryrun.With(ctx, nil), env, graph, manifest, fresh); sabot.KindOf(err) == sabot.Invalid {
+		return nil, nil, &refusal{err, []string{err.Error()}}
+	}
+	if err := r.checkWaiting(ctx, env, graph, manifest); err != nil {
+		return nil, nil, err
+	}
+	if dryrun.Active(ctx) {
+		return graph, manifest, nil
+	}
+	if err := rewrite.New(r.store, manifest).Upgrade(ctx, old, d); err != nil {
+		return nil, nil, err
+	}
 	if err := r.checkSinks(ctx, env, graph, manifest, fresh); err != nil {
 		return nil, nil, err
 	}
@@ -112,7 +132,7 @@ func (r *jobProcess) checkStaleStandby(old *pb.Manifest) error {
 }
 
 // planUpgrade binds the job to the current source schemas and decides which state of old survives.
-func (r *jobProcess) planUpgrade(old *pb.Manifest,
+func (r *jobProcess) planUpgrade(ctx context.Context, old *pb.Manifest,
 	now map[string]sourceInfo) (*planner.Graph, upgrade.Decision, error) {
 	graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...)
 	if err == nil {
@@ -135,13 +155,14 @@ func (r *jobProcess) planUpgrade(old *pb.Manifest,
 		Partitions: r.partitions(),
 		Described:  graph.Described(),
 		Resnapshot: r.opt.Resnapshot,
-		Changelogs: map[string]bool{},
+		Nodes:      map[string]*operator.Node{},
+		Lossy:      map[string]string{},
 	}
 	for _, src := range job.Sources {
 		job.Discovers[src.Name] = r.discoverer(src.Name) != nil
 	}
 	for _, n := range graph.Nodes {
-		job.Changelogs[n.Spec.Name] = n.Out.Changelog
+		job.Nodes[n.Spec.Name] = &n.Node
 		if n.Spec.Publishes() {
 			job.Sinks[n.Spec.Name] = pack.EncodeSchema(n.In[0].Columns)
 		}
@@ -151,8 +172,64 @@ func (r *jobProcess) planUpgrade(old *pb.Manifest,
 			job.Stages = append(job.Stages, upstreamOf(graph, st))
 		}
 	}
-	d, err := upgrade.Decide(old, job)
+	d, err := r.decide(ctx, old, job)
 	return graph, d, err
+}
+
+// decide tries the conversions of a decision on the stored values, without writing. If a value does
+// not fit its new type, it decides again without that operator's state.
+func (r *jobProcess) decide(ctx context.Context, old *pb.Manifest, job upgrade.Job) (upgrade.Decision, error) {
+	for {
+		d, err := upgrade.Decide(old, job)
+		if err != nil || d.Verdict() > upgrade.Dropped {
+			return d, err
+		}
+		trial := rewrite.New(r.store, d.Manifest(old, nil, ""))
+		trial.DryRun = true
+		err = trial.Upgrade(ctx, old, d)
+		loss, ok := errors.AsType[*evolve.LossError](err)
+		if !ok || job.Lossy[loss.Operator] != "" {
+			return d, err
+		}
+		job.Lossy[loss.Operator] = loss.Reason
+	}
+}
+
+// refusal is the error of a job that cannot resume from its checkpoint.
+type refusal struct {
+	error
+	reasons []string
+}
+
+func (e *refusal) Unwrap() error { return e.error }
+
+// rehearse decides like a start from old, but changes nothing. If the job is unchanged, the decision
+// is nil.
+func (r *jobProcess) rehearse(ctx context.Context, old *pb.Manifest) (*upgrade.Decision, error) {
+	trial := &jobProcess{opt: r.opt, job: r.job, plan: r.plan, bucket: r.bucket, paths: r.paths, store: r.store}
+	trial.deciding, trial.opt.Notice = true, func(string) {}
+	defer trial.shared.Close()
+	_, _, err := trial.prepare(dryrun.With(ctx, nil), old)
+	return trial.decision, err
+}
+
+// rehearsalTimeout bounds the time that checkBeforeLeading adds to a start.
+const rehearsalTimeout = 30 * time.Second
+
+// checkBeforeLeading fails if this process would refuse to resume the job. It runs before a takeover
+// and before standing by, so that a bad version fails while the old one still leads.
+func (r *jobProcess) checkBeforeLeading(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, rehearsalTimeout)
+	defer cancel()
+	old, _, err := r.store.Read(ctx)
+	if err != nil || r.opt.Fresh {
+		return nil // the start reports errors
+	}
+	d, err := r.rehearse(ctx, old)
+	if _, refused := errors.AsType[*refusal](err); !refused || d == nil || d.Verdict() == upgrade.Drain {
+		return nil // the leader may yet be drained
+	}
+	return r.explainFresh(ctx, old, err)
 }
 
 // upstreamOf returns the stages and sources that feed a keyed stage.

@@ -144,8 +144,6 @@ func TestDividedStage(t *testing.T) {
 func TestRemovedOperator(t *testing.T) {
 	r := newChangeRig(t, all)
 	r.until(half, r.hours(r.byTens))
-	r.refused(r.hours(), drainHelp, `drain first: "ten-minutes": it was removed, but 2 outputs must be published`,
-		`dropped: "tens", windows: the operator was removed (up to N rows)`)
 	r.drain(r.hours(r.byTens))
 	r.refused(r.hours(), lossHelp, `dropped: "tens", windows: the operator was removed (up to N rows)`)
 	r.end(r.hours(), lossy)
@@ -187,8 +185,7 @@ func TestChangedKey(t *testing.T) {
 		totals(readings(all)[half:], byBy, time.Hour, readUntil(), time.Time{})...))
 }
 
-// Aggregates may be removed from the end of the list. A new one cannot be added to open windows,
-// because it would lack their earlier rows.
+// Aggregates may be added, moved and removed, but not redefined.
 func TestChangedAggregates(t *testing.T) {
 	r := newChangeRig(t, all)
 	build := func(aggs ...sabot.Agg) *sabot.Job {
@@ -200,17 +197,15 @@ func TestChangedAggregates(t *testing.T) {
 	}
 	sum, most, n := sabot.Sum("v").As("sum"), sabot.Max("v").As("most"), sabot.Count().As("n")
 	r.until(half, build(sum, most))
-	r.refused(build(sum, most, n), lossHelp,
-		`dropped: "hourly", windows: its aggregates were sum of v int64, max of v int64 and are sum of v int64, max of v int64, count, `+
-			`and the new aggregates would miss the rows that open windows have already seen; it starts empty (up to N rows)`)
-	r.refused(build(sum), lossHelp, `dropped: "hourly", aggregates: max of v int64 of open windows`)
-	r.until(half+50, build(sum), lossy)
+	r.refused(build(sum, n.As("most")), lossHelp,
+		`dropped: "hourly", windows: its aggregates were sum of v int64, max of v int64 and are sum of v int64, count; `+
+			`to keep the others, give a changed aggregate a new name; it starts empty (up to N rows)`)
+	r.until(half+50, build(n, most, sum))
 	r.end(build(sabot.Sum("v").As("sum")))
 	published(r, "hours", allHours())
 }
 
-// A new source is read from its beginning. A source that is removed, or that reads another input,
-// loses its positions.
+// A new source is read from its beginning. A source that reads another input loses its positions.
 func TestChangedSources(t *testing.T) {
 	r := newChangeRig(t, all)
 	other := &tap{"other", readings(all)[half:], &r.limit}
@@ -226,7 +221,6 @@ func TestChangedSources(t *testing.T) {
 	}
 	r.until(half, build(false, "tap"))
 	r.until(half+20, build(true, "tap"))
-	r.refused(build(false, "tap"), lossHelp, `dropped: "more": its positions are dropped: 353 rows have been read`)
 	r.refused(build(true, "elsewhere"), lossHelp,
 		`dropped: "in": its input was tap and is elsewhere: the old positions are dropped, and the new input is read from the beginning`)
 	r.end(build(true, "tap"))

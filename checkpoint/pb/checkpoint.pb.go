@@ -31,9 +31,9 @@ const (
 type Evolution int32
 
 const (
-	Evolution_FIXED     Evolution = 0 // they must stay the same
+	Evolution_FIXED     Evolution = 0 // they must stay the same, unless the table is rewritten
 	Evolution_FREE      Evolution = 1 // each may be added or removed
-	Evolution_TRUNCATED Evolution = 2 // trailing columns may be removed
+	Evolution_TRUNCATED Evolution = 2 // they hold aggregates, and are named by position
 )
 
 // Enum value maps for Evolution.

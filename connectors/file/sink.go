@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -44,6 +45,21 @@ func (s Sink) Identity() string {
 		return fmt.Sprintf("%s (%s by %s)", s.URL, s.format(), strings.Join(s.PartitionBy, ", "))
 	}
 	return s.URL + " (" + string(s.format()) + ")"
+}
+
+var sinkIdentity = regexp.MustCompile(`^(.+) \((\w+)(?: by (.+))?\)$`)
+
+// Reopen implements connectors.Reopener.
+func (s Sink) Reopen(identity string) connectors.Sink {
+	m := sinkIdentity.FindStringSubmatch(identity)
+	if m == nil || byExtension["."+m[2]] == "" || Format(m[2]) == Avro && s.Avro == nil {
+		return nil
+	}
+	other := Sink{URL: m[1], Format: Format(m[2]), Avro: s.Avro}
+	if m[3] != "" {
+		other.PartitionBy = strings.Split(m[3], ", ")
+	}
+	return other
 }
 
 // TakesDictionaries implements connectors.DictionarySink.

@@ -356,3 +356,6 @@ func (s Source) openTextFile(ctx context.Context, env connectors.Env, path strin
 	}
 	return r, nil
 }
+
+// DeclaresColumns implements connectors.Declarer.
+func (s Source) DeclaresColumns() bool { return s.Schema != nil || s.Like != nil }

@@ -174,3 +174,6 @@ func (s Source) Redecode(ctx context.Context, env connectors.Env, schema *arrow.
 		return b.appendRow(ctx, record, from.ID, from.Received)
 	}), err
 }
+
+// DeclaresColumns implements connectors.Declarer.
+func (s Source) DeclaresColumns() bool { return s.Schema != nil || s.Like != nil }

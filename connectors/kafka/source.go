@@ -448,3 +448,6 @@ func (s Source) validateChanges() (problems []string) {
 	}
 	return problems
 }
+
+// DeclaresColumns implements connectors.Declarer.
+func (s Source) DeclaresColumns() bool { return s.Schema != nil || s.Like != nil }

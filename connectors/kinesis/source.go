@@ -281,3 +281,6 @@ func (s Source) Redecode(ctx context.Context, env connectors.Env, schema *arrow.
 		return (&reader{build: to, decoder: decoder, metadata: metadata}).decode(ctx, data, from)
 	}), err
 }
+
+// DeclaresColumns implements connectors.Declarer.
+func (s Source) DeclaresColumns() bool { return s.Schema != nil || s.Like != nil }

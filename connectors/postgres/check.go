@@ -77,7 +77,7 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 		return err
 	}
 	columns, op := s.columns(rows)
-	schema := ""
+	schema, alter := "", ""
 	if t == nil {
 		given, name := splitName(s.Table)
 		err := db.QueryRow(ctx, "select coalesce(nullif($1, ''), current_schema()::text, 'public')",
@@ -89,13 +89,18 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 			"table %s does not exist in %s", s.Table, s.database())
 	} else {
 		schema = t.schema
+		if alter, err = s.alterTable(ctx, db, &f, t, rows, env.ChangedColumns); err != nil {
+			return err
+		}
 		s.checkColumns(&f, t, rows, columns)
 		d, err := s.describe(ctx, db)
 		if err != nil {
 			return err
 		}
 		s.checkKey(&f, t, d)
-		s.warnRounding(env, d, rows)
+		if alter == "" {
+			s.warnRounding(env, d, rows)
+		}
 		if err := s.checkPrivileges(ctx, db, &f, t, d, op >= 0); err != nil {
 			return err
 		}
@@ -127,6 +132,12 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 		if _, err := db.Exec(ctx, sql); err != nil {
 			return invalid("create a table in %s: %w. Run this SQL as a user with the CREATE privilege:\n\n%s;\n",
 				s.database(), err, sql)
+		}
+	}
+	if alter != "" && !dryrun.Active(ctx) {
+		// A waiting ALTER blocks all readers, so give up early. The start is retried.
+		if _, err := db.Exec(ctx, "set local lock_timeout = '5s'; "+alter); err != nil {
+			return alterError(alter, err)
 		}
 	}
 	if err := s.warnMissingRows(ctx, db, env, schema, t == nil); err != nil {

@@ -34,7 +34,8 @@ type Sink struct {
 	// Key lists the columns that identify a row. A row replaces the stored row with the same key,
 	// or removes it if the operation is connectors.OpDelete. Without a key, every row is inserted.
 	Key []string
-	// Create creates the table, and sabot_outputs beside it, if they do not exist.
+	// Create creates the table, and sabot_outputs beside it, if they do not exist. When the job
+	// changes, it also adds and widens columns. It never drops or narrows one.
 	Create bool
 
 	lockTimeout time.Duration // how long to wait for another publisher of the same range; 0: 10 s

@@ -164,10 +164,7 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 	var err error
 	e := &encoder{header: f.Registry != nil}
 	if f.Create {
-		text := (&generator{}).schemaText(t, rows)
-		if e.s, err = parse(text); err == nil {
-			e.id, err = f.Registry.Register(ctx, f.subject(t), registry.Schema{Type: registry.Avro, Text: text})
-		}
+		e.s, e.id, err = f.register(ctx, t, rows)
 	} else {
 		e.s, e.id, err = f.latest(ctx, t)
 	}
@@ -185,6 +182,24 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 			fmt.Errorf("the Avro schema of %s is %s, which does not hold %d columns", f.subject(t), e.s, rows.NumFields()))
 	}
 	return e, checkWritable(e.s, rows)
+}
+
+// register registers a schema for rows. A new field without a default is not backward compatible,
+// so if the registry rejects a value schema, all its fields are made optional.
+func (f Format) register(ctx context.Context, t formats.Topic, rows *arrow.Schema) (s *schema, id int, err error) {
+	text := (&generator{}).schemaText(t, rows)
+	if s, err = parse(text); err != nil {
+		return nil, 0, err
+	}
+	id, err = f.Registry.Register(ctx, f.subject(t), registry.Schema{Type: registry.Avro, Text: text})
+	fields, required := rows.Fields(), false
+	for i := range fields {
+		required, fields[i].Nullable = required || !fields[i].Nullable, true
+	}
+	if base.KindOf(err) == base.Invalid && required && !t.Key {
+		return f.register(ctx, t, arrow.NewSchema(fields, nil))
+	}
+	return s, id, err
 }
 
 // checkWritable finds type mismatches before the job starts.

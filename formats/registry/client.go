@@ -145,7 +145,11 @@ func (c *Client) Register(ctx context.Context, subject string, s Schema) (id int
 // checkCompatible asks whether the registry would accept a schema, without registering it.
 func (c *Client) checkCompatible(ctx context.Context, subject string, s Schema) error {
 	result, err := send(ctx, c, func(ctx context.Context, api *sr.Client) (sr.CheckCompatibilityResult, error) {
-		return api.CheckCompatibility(ctx, subject, -1, sr.Schema{Schema: s.Text, Type: s.Type, References: s.References})
+		schema := sr.Schema{Schema: s.Text, Type: s.Type, References: s.References}
+		if _, err := api.LookupSchema(ctx, subject, schema); err == nil { // a rollback reuses its version
+			return sr.CheckCompatibilityResult{Is: true}, nil
+		}
+		return api.CheckCompatibility(ctx, subject, -1, schema)
 	})
 	if err == nil && !result.Is {
 		return base.WithKind(base.Invalid, fmt.Errorf("the columns are incompatible with the latest schema of subject %s: "+

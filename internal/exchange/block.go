@@ -119,7 +119,7 @@ type decoder struct {
 
 func newDecoder(in Input) (decoder, error) {
 	keys, err := newKeyer(in)
-	d := decoder{rows: in.Schema, timed: in.Timed, keys: keys}
+	d := decoder{rows: in.Schema, partials: in.Partials, timed: in.Timed, keys: keys}
 	if in.NewCombiner != nil {
 		d.partials = in.NewCombiner().Schema()
 	}

@@ -72,7 +72,9 @@ type Input struct {
 	Producers   int           // upstream lanes in this group
 	Feed        checkpoint.Feed
 	NewCombiner func() Combiner // nil if rows cannot be pre-aggregated
-	Combine     bool            // senders may pre-aggregate; receivers accept both forms
+	// Partials is the schema of stored partial aggregates if there is no combiner. It may be nil.
+	Partials *arrow.Schema
+	Combine  bool // senders may pre-aggregate; receivers accept both forms
 }
 
 // Combiner pre-aggregates rows on the sending side, the first phase of a two-phase aggregation.

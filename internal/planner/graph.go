@@ -75,6 +75,14 @@ func (n *Node) NewPreAggregator() *window.PreAggregator {
 	return window.NewPreAggregator(&next.Node)
 }
 
+// PartialSchema returns the schema of the partial aggregates that a shuffle can deliver, or nil.
+func (n *Node) PartialSchema() *arrow.Schema {
+	if next := n.onlyConsumer(); next != nil {
+		return window.PartialSchema(&next.Node)
+	}
+	return nil
+}
+
 // Shuffles reports whether the node sends its rows to another stage.
 func (n *Node) Shuffles() bool { return n.Spec.Key != nil && !n.Out.Local }
 

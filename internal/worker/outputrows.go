@@ -84,3 +84,16 @@ func partsOf(sink connectors.Sink, sections []*pb.Section) (parts [][]*pb.Sectio
 	}
 	return append(parts, sections[from:])
 }
+
+// sinkOf returns the sink that publishes an output, or nil.
+func sinkOf(sinks map[string]connectors.Sink, o *pb.Output) connectors.Sink {
+	if o.Destination == "" {
+		return sinks[o.Sink]
+	}
+	for _, s := range sinks {
+		if removed := connectors.Reopen(s, o.Destination); removed != nil {
+			return removed
+		}
+	}
+	return nil
+}

@@ -219,7 +219,7 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		Number: o.Number,
 		Opened: time.UnixMicro(o.OpenedUs).UTC(),
 	}
-	sink := p.sinks[o.Sink]
+	sink := sinkOf(p.sinks, o)
 	if sink == nil {
 		err := fmt.Errorf("publish %s: the job has no committed sink %q", id, o.Sink)
 		return refused, base.WithKind(base.Internal, err)
@@ -247,7 +247,9 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		}
 	}
 	for _, s := range o.Sections {
-		p.flows[o.Sink].Add(s.Rows, s.Length)
+		if o.Destination == "" {
+			p.flows[o.Sink].Add(s.Rows, s.Length)
+		}
 		p.cache.drop(manifest.Objects[s.Object].Key, s.Offset)
 	}
 	if filter != nil {

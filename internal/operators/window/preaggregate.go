@@ -45,6 +45,25 @@ type partialPane struct {
 // NewPreAggregator returns a PreAggregator for the input of n. It returns nil unless n computes
 // commutative aggregates over append-only input.
 func NewPreAggregator(n *operator.Node) *PreAggregator {
+	if p := newPreAggregator(n); p != nil && p.aggs.Commutative() {
+		return p
+	}
+	return nil
+}
+
+// PartialSchema returns the schema of the partial aggregates that n can merge, or nil. They may stem
+// from an earlier version of the job, so n's aggregates need not be commutative.
+func PartialSchema(n *operator.Node) *arrow.Schema {
+	if slices.ContainsFunc(aggregatesOf(n.Spec), func(a plan.Agg) bool { return a.Func == plan.CustomAgg }) {
+		return nil
+	}
+	if p := newPreAggregator(n); p != nil {
+		return p.schema
+	}
+	return nil
+}
+
+func newPreAggregator(n *operator.Node) *PreAggregator {
 	p := &PreAggregator{}
 	specs := aggregatesOf(n.Spec)
 	if specs == nil || n.In[0].Changelog {
@@ -60,7 +79,7 @@ func NewPreAggregator(n *operator.Node) *PreAggregator {
 	}
 	specs = append(slices.Clone(specs), plan.Agg{Func: plan.CountAgg, Name: aggfunc.RowsColumn})
 	p.aggs, err = aggfunc.NewList(specs, n.In[0].Columns, of)
-	if err != nil || !p.aggs.Commutative() {
+	if err != nil {
 		return nil
 	}
 	p.varWidth = slices.ContainsFunc(p.aggs.Schema, func(f arrow.Field) bool { return types.IsString(f.Type) })

@@ -2,14 +2,17 @@ package upgrade
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -23,6 +26,12 @@ func (d *decider) source(was, n *plan.Node) {
 	if now == nil {
 		d.report(n.Name, "", Refused, "its input is unknown")
 		return
+	}
+	if s := d.resume(n.Name, n.Source.Identity); s.GetSource() != nil && was == nil {
+		was, old = n, s.Source
+		for _, sp := range old.Splits {
+			sp.Group = d.owner()
+		}
 	}
 	switch {
 	case was == nil || old == nil:
@@ -53,7 +62,11 @@ func (d *decider) source(was, n *plan.Node) {
 		kept := proto.Clone(old).(*pb.Source)
 		kept.Schema, kept.Unread = now.Schema, nil
 		d.edit.Sources = append(d.edit.Sources, kept)
-		d.stateless(was, n)
+		if was == n {
+			d.report(n.Name, "", New, "it continues from the positions at which it was removed")
+		} else {
+			d.connector(was, n, was.Name, n.Name)
+		}
 		return
 	}
 	// A new or replaced source starts without positions.
@@ -67,6 +80,9 @@ func (d *decider) source(was, n *plan.Node) {
 // timeChanged reports whether the committed watermarks of a source stem from event times that it no
 // longer has.
 func (d *decider) timeChanged(was, now *plan.Node) bool {
+	if was == now { // it was suspended
+		return false
+	}
 	before, after := d.was.WatermarksOf(was), d.now.Plan.WatermarksOf(now)
 	return before.Timed() && !slices.ContainsFunc(before.Assigners, func(a *plan.Node) bool {
 		return slices.ContainsFunc(after.Assigners, func(b *plan.Node) bool { return keepsTimes(a, b) })
@@ -85,15 +101,45 @@ func keepsTimes(was, now *plan.Node) bool {
 	return text(before) == text(after) || after.Op == plan.OpCoalesce && text(before) == text(after.Args[0])
 }
 
-func (d *decider) sourceRemoved(n *plan.Node) {
-	rows := int64(0)
-	if old := sourceOf(d.manifest.Sources, n.Name); old != nil {
-		for _, sp := range old.Splits {
-			rows += sp.Rows
-		}
+// connector reports a source or sink that continues. before and after name the nodes with its columns.
+func (d *decider) connector(was, n *plan.Node, before, after string) {
+	from, to := columnsOf(d.manifest.Described, before), columnsOf(d.now.Described, after)
+	if from == to || from == "" {
+		d.stateless(was, n)
+		return
 	}
-	if rows > 0 {
+	note := ""
+	if n.Sink != nil {
+		note = "; earlier rows, published or waiting, keep the old columns"
+	}
+	d.report(n.Name, "", Changed, "its columns were (%s) and are (%s)%s", from, to, note)
+}
+
+// resume removes and returns the progress of a source or sink that an earlier plan had, or nil.
+func (d *decider) resume(name, identity string) *pb.Suspended {
+	s := checkpoint.SuspendedOf(d.edit.Suspended, name, identity)
+	d.edit.Suspended = slices.DeleteFunc(d.edit.Suspended, func(x *pb.Suspended) bool { return x == s })
+	return s
+}
+
+// sourceRemoved keeps the positions of a source, so that adding it again repeats no rows.
+func (d *decider) sourceRemoved(n *plan.Node) {
+	old := sourceOf(d.manifest.Sources, n.Name)
+	rows := old.GetPastRows()
+	for _, sp := range old.GetSplits() {
+		rows += sp.Rows
+	}
+	renamed := slices.ContainsFunc(d.now.Plan.Nodes, func(o *plan.Node) bool {
+		return o.Source != nil && d.was.Node(o.Name) == nil
+	})
+	switch {
+	case rows == 0:
+	case renamed || n.Source.Capture != nil:
 		d.report(n.Name, "", Dropped, "its positions are dropped: %d rows have been read", rows)
+	default:
+		d.edit.Suspended = append(d.edit.Suspended,
+			&pb.Suspended{Name: n.Name, Identity: n.Source.Identity, Source: proto.CloneOf(old)})
+		d.report(n.Name, "", Removed, "its positions are kept in case it is added again")
 	}
 }
 
@@ -145,19 +191,23 @@ func sourceOf(sources []*pb.Source, name string) *pb.Source {
 }
 
 // sink decides on a committed sink of the new plan. Waiting outputs must be published by the old
-// program if the new one would publish them elsewhere or with other columns.
+// program if the new one would publish them elsewhere.
 func (d *decider) sink(was, n *plan.Node) {
 	waiting := d.waiting(n.Name)
+	for _, o := range d.resume(n.Name, n.Sink.Identity).GetOutputs() {
+		o.Group = d.owner()
+		d.edit.Outputs = append(d.edit.Outputs, o)
+	}
 	_, relocatable := n.Impl.(connectors.Relocatable)
 	switch moved := was != nil && was.Sink.Identity != n.Sink.Identity && !d.manifest.Cloned; {
 	case was == nil && len(waiting) > 0:
 		d.report(n.Name, "", Drain, "%s for an earlier sink of this name", pending(waiting, ""))
 	case was == nil:
-		d.report(n.Name, "", New, "")
+		d.report(n.Name, "", New, "it gets the rows from %s on", d.since())
 	case moved && (len(waiting) > 0 && !relocatable || checkpoint.Unswept(d.manifest)):
 		d.report(n.Name, "", Drain, "%s before it publishes to %s", pending(waiting, was.Sink.Identity),
 			n.Sink.Identity)
-	case slices.ContainsFunc(waiting, func(o *pb.Output) bool { return !sameSchema(o.Schema, d.now.Sinks[n.Name]) }):
+	case slices.ContainsFunc(waiting, func(o *pb.Output) bool { return !canPublish(n, o) }):
 		d.report(n.Name, "", Drain, "%s with the old columns", pending(waiting, ""))
 	case moved:
 		d.report(n.Name, "", Changed, "it published to %s and publishes to %s", was.Sink.Identity, n.Sink.Identity)
@@ -167,20 +217,38 @@ func (d *decider) sink(was, n *plan.Node) {
 				"match them: it has changed, and can no longer retract them", changed)
 			return
 		}
-		d.stateless(was, n)
+		before, after := d.input(was, n, 0)
+		d.connector(was, n, before.Name, after.Name)
 	}
 }
 
 func (d *decider) sinkRemoved(n *plan.Node) {
-	if waiting := d.waiting(n.Name); len(waiting) > 0 || checkpoint.Unswept(d.manifest) {
+	waiting := d.waiting(n.Name)
+	switch reopens := d.reopens(n.Sink.Identity); {
+	case checkpoint.Unswept(d.manifest), slices.ContainsFunc(waiting, checkpoint.Reconciles),
+		len(waiting) > 0 && !reopens && slices.ContainsFunc(d.now.Plan.Nodes, func(o *plan.Node) bool {
+			return o.Sink != nil && o.Sink.Identity == n.Sink.Identity && d.was.Node(o.Name) == nil // renamed
+		}):
 		d.report(n.Name, "", Drain, "it was removed, but %s", pending(waiting, ""))
+	case len(waiting) == 0:
+	case reopens:
+		d.report(n.Name, "", Removed, "its waiting rows are still published to %s", n.Sink.Identity)
+	default:
+		d.report(n.Name, "", Removed, "its waiting rows stay in the bucket until the job has this sink again")
 	}
+}
+
+// reopens reports whether the new plan can publish to the destination of a removed sink.
+func (d *decider) reopens(identity string) bool {
+	return slices.ContainsFunc(d.now.Plan.Nodes, func(n *plan.Node) bool {
+		return n.Publishes() && connectors.Reopen(n.Impl, identity) != nil
+	})
 }
 
 // waiting returns the outputs of a sink that are open, or closed but not published.
 func (d *decider) waiting(sink string) (out []*pb.Output) {
 	for _, o := range d.manifest.Outputs {
-		if o.Sink == sink {
+		if o.Sink == sink && o.Destination == "" {
 			out = append(out, o)
 		}
 	}
@@ -193,15 +261,34 @@ func (d *decider) outputs() {
 	for _, o := range d.manifest.Outputs {
 		o = proto.Clone(o).(*pb.Output)
 		o.Closed = o.Closed || !bytes.Equal(o.Schema, d.now.Sinks[o.Sink])
+		if was := d.was.Node(o.Sink); d.now.Sinks[o.Sink] == nil && o.Destination == "" && was != nil && was.Sink != nil {
+			o.Destination = was.Sink.Identity
+			if !d.reopens(o.Destination) {
+				d.suspend(o, was.Sink.Identity)
+				continue
+			}
+		} else if o.Destination != "" && !d.reopens(o.Destination) {
+			d.suspend(o, o.Destination)
+			continue
+		}
 		d.edit.Outputs = append(d.edit.Outputs, o)
 	}
 }
 
-// sameSchema reports whether two encoded schemas have the same column names and types.
-func sameSchema(a, b []byte) bool {
-	x, y := schemaOf(a), schemaOf(b)
-	return x != nil && y != nil && slices.EqualFunc(x.Fields(), y.Fields(),
-		func(f, g arrow.Field) bool { return f.Name == g.Name && arrow.TypeEqual(f.Type, g.Type) })
+func (d *decider) suspend(o *pb.Output, identity string) {
+	s := cmp.Or(d.resume(o.Sink, identity), &pb.Suspended{Name: o.Sink, Identity: identity})
+	o.Destination, s.Outputs = "", append(s.Outputs, o)
+	d.edit.Suspended = append(d.edit.Suspended, s)
+}
+
+// canPublish reports whether an output has the key columns of a sink.
+func canPublish(n *plan.Node, o *pb.Output) bool {
+	was := schemaOf(o.Schema)
+	if was == nil {
+		return false
+	}
+	s, ok := n.Impl.(connectors.UpsertSink)
+	return !ok || !slices.ContainsFunc(s.UpsertKey(), func(c string) bool { return !was.HasField(c) })
 }
 
 // schemaOf decodes a schema. It returns nil if that fails.
@@ -230,4 +317,24 @@ func pending(waiting []*pb.Output, place string) string {
 		return "1 output must be published" + place
 	}
 	return fmt.Sprintf("%d outputs must be published%s", len(waiting), place)
+}
+
+// ChangedColumns returns the columns that a sink did not have in manifest, or had with another type.
+// It returns nil for a new sink, and if manifest is nil.
+func ChangedColumns(manifest *pb.Manifest, sink string, columns *arrow.Schema) (changed []string) {
+	var was plan.Plan
+	if json.Unmarshal(manifest.GetPlan(), &was) != nil || was.Node(sink) == nil || was.Node(sink).Sink == nil {
+		return nil
+	}
+	before := columnsOf(manifest.Described, was.Nodes[was.Node(sink).Inputs[0]].Name)
+	for _, f := range columns.Fields() {
+		if before != "" && !listsColumn(before, f) {
+			changed = append(changed, f.Name)
+		}
+	}
+	return changed
+}
+
+func listsColumn(described string, f arrow.Field) bool {
+	return strings.Contains(", "+described+", ", ", "+f.Name+" "+types.ArrowName(f.Type)+", ")
 }

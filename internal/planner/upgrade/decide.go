@@ -3,12 +3,19 @@ package upgrade
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/evolve"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -20,7 +27,7 @@ const (
 	Kept    Outcome = iota // unchanged
 	Changed                // resumes, but behaves differently
 	New                    // starts empty
-	Removed                // removed without any loss
+	Removed                // removed without affecting other results
 	Dropped                // state or positions are lost; the user must allow it
 	Drain                  // the old program must first finish work in progress
 	Refused                // impossible
@@ -59,14 +66,17 @@ func (i Item) String() string {
 type Job struct {
 	Plan       *plan.Plan
 	Tables     []*pb.Table
-	Stages     []Stage           // keyed stages, ascending by id
-	Sources    []*pb.Source      // current splits, without positions
-	Discovers  map[string]bool   // sources whose splits may change without the job changing
-	Sinks      map[string][]byte // columns of each committed sink, encoded as in pb.Output
-	Partitions int               // partitions per stage, for a job without keyed stages so far
-	Changelogs map[string]bool   // operators that may retract rows
-	Described  []*pb.Described   // the columns of each node
-	Resnapshot []string          // captured tables that the user wants read again
+	Stages     []Stage                   // keyed stages, ascending by id
+	Sources    []*pb.Source              // current splits, without positions
+	Discovers  map[string]bool           // sources whose splits may change without the job changing
+	Sinks      map[string][]byte         // columns of each committed sink, encoded as in pb.Output
+	Partitions int                       // partitions per stage, for a job without keyed stages so far
+	Nodes      map[string]*operator.Node // the bound nodes, by name
+	Described  []*pb.Described           // the columns of each node
+	Resnapshot []string                  // captured tables that the user wants read again
+	// Lossy holds the reason for each operator whose stored values have failed to convert. The
+	// empty name stands for the rows in flight.
+	Lossy map[string]string
 }
 
 // Stage is a keyed stage with its inputs.
@@ -79,7 +89,13 @@ type Stage struct {
 
 // Decision is the result of Decide.
 type Decision struct {
-	Items    []Item // in the order of the new plan; removed operators come last
+	Items []Item // in the order of the new plan; removed operators come last
+
+	// The caller must apply these, in this order, to the result of Manifest.
+	Rewrites  []*evolve.Rewrite
+	Backfills []Backfill
+	Shuffles  []Shuffle // parallel to the exchanges of the manifest
+
 	edit     checkpoint.Change
 	replaced []replacement
 }
@@ -118,21 +134,43 @@ func (d Decision) Manifest(manifest *pb.Manifest, plan []byte, fingerprint strin
 // Decide compares a committed manifest with the new plan. It modifies neither. It returns an error only
 // if the manifest's plan cannot be decoded.
 func Decide(manifest *pb.Manifest, now Job) (Decision, error) {
+	lossy := map[string]string{}
+	maps.Copy(lossy, now.Lossy)
+	now.Lossy = lossy
+	// Results over captured tables are converted if nothing is lost that way, and otherwise rebuilt.
+	if len(now.Resnapshot) == 0 {
+		if d, err := decide(manifest, now, true); err != nil || d.Verdict() < Dropped {
+			return d, err
+		}
+	}
+	return decide(manifest, now, false)
+}
+
+func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error) {
 	d := &decider{
-		manifest: manifest,
-		now:      now,
-		kept:     map[string]*pb.Table{},
-		stored:   storedRows(manifest),
-		emptied:  map[string]bool{},
+		avoidRebuild: avoidRebuild,
+		rewrites:     map[string]*evolve.Rewrite{},
+		aggregates:   map[string]aggfunc.Change{},
+		fates:        map[storedColumn]fate{},
+		rehashed:     map[uint32]bool{},
+		manifest:     manifest,
+		now:          now,
+		kept:         map[string]*pb.Table{},
+		stored:       storedRows(manifest),
+		emptied:      map[string]bool{},
 	}
 	if err := json.Unmarshal(manifest.Plan, &d.was); err != nil {
 		return Decision{}, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
 	}
 	d.job()
+	d.edit.Suspended = proto.CloneOf(&pb.Manifest{Suspended: manifest.Suspended}).Suspended
 	// Rebuilds are planned first, because they override the decisions on individual operators.
 	d.planRebuild()
 	for _, n := range now.Plan.Nodes {
 		d.node(n)
+	}
+	if d.retry {
+		return decide(manifest, now, avoidRebuild)
 	}
 	// Removed operators may leave state or unpublished outputs, which must not be lost silently.
 	for _, n := range d.was.Nodes {
@@ -150,7 +188,14 @@ func Decide(manifest *pb.Manifest, now Job) (Decision, error) {
 			d.edit.Operators = append(d.edit.Operators, o)
 		}
 	}
-	return Decision{d.items, d.edit, d.replaced}, nil
+	out := Decision{Shuffles: d.shuffles(), Backfills: d.backfills, replaced: d.replaced}
+	for _, t := range d.tables {
+		if r := d.rewrites[t.Name]; r != nil && d.kept[t.Name] != nil {
+			out.Rewrites = append(out.Rewrites, r)
+		}
+	}
+	out.Items, out.edit = d.items, d.edit
+	return out, nil
 }
 
 // decider collects the items of one decision and the edit of the manifest.
@@ -167,6 +212,41 @@ type decider struct {
 	emptied  map[string]bool
 	rebuilt  map[string]bool // captured tables whose results are computed again
 	replaced []replacement   // sinks whose rows the rebuilt results replace
+
+	avoidRebuild bool                       // operators over captured tables may gain and lose columns
+	retry        bool                       // now.Lossy has grown, so the decision starts over
+	rewrites     map[string]*evolve.Rewrite // by table of the new plan; they apply only if it is kept
+	backfills    []Backfill
+	aggregates   map[string]aggfunc.Change // by operator
+	fates        map[storedColumn]fate
+	rehashed     map[uint32]bool // stages of the new plan whose keys have new hashes
+}
+
+// retracts reports whether the output of a node of the new plan is a changelog.
+func (d *decider) retracts(n *plan.Node) bool { return d.now.Nodes[n.Name].Out.Changelog }
+
+func (d *decider) stores(n *plan.Node) bool {
+	return slices.ContainsFunc(d.now.Tables, func(t *pb.Table) bool { return t.Operator == n.Name })
+}
+
+// input returns input i of a node in both plans.
+func (d *decider) input(was, n *plan.Node, i int) (old, now *plan.Node) {
+	return d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[n.Inputs[i]]
+}
+
+// position returns a number that orders the output columns of a node of the old plan, or -1 if it
+// had no such column. It returns 0 if the manifest does not describe the node.
+func (d *decider) position(was *plan.Node, column string) int {
+	if columns := columnsOf(d.manifest.Described, was.Name); columns != "" {
+		return strings.Index(", "+columns, ", "+column+" ")
+	}
+	return 0
+}
+
+// since names the point in the input at which the new plan takes effect.
+func (d *decider) since() string {
+	at := time.UnixMicro(d.manifest.CommittedUs).UTC().Format(time.RFC3339)
+	return fmt.Sprintf("checkpoint %d (%s)", d.manifest.Epoch, at)
 }
 
 func (d *decider) report(operator, part string, o Outcome, format string, args ...any) {
@@ -187,15 +267,6 @@ func (d *decider) job() {
 		d.report("", "", Refused,
 			"its last checkpoint does not describe its tables: start the unchanged job once with this version, then "+
 				"stop it")
-	}
-	rows := int64(0)
-	for _, e := range d.manifest.Exchanges {
-		for _, b := range e.Blocks {
-			rows += b.Rows
-		}
-	}
-	if rows > 0 {
-		d.report("", "", Drain, "%d rows are in flight between stages", rows)
 	}
 }
 

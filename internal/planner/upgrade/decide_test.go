@@ -7,12 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -31,7 +33,7 @@ func graph() *plan.Plan {
 	}}
 }
 
-func window(name string, stage uint32) *pb.Table {
+func windowTable(name string, stage uint32) *pb.Table {
 	return &pb.Table{
 		Name:      name,
 		Operator:  name,
@@ -48,8 +50,9 @@ func window(name string, stage uint32) *pb.Table {
 // world holds a manifest and the plan that is to resume from it. Both are of graph() until a test
 // changes them.
 type world struct {
-	manifest *pb.Manifest
-	now      Job
+	manifest   *pb.Manifest
+	now        Job
+	changelogs map[string]bool
 }
 
 func newWorld(t *testing.T) *world {
@@ -69,7 +72,7 @@ func newWorld(t *testing.T) *world {
 		Sources: []*pb.Source{{Name: "in",
 			Splits: []*pb.Split{{Id: "a", Group: 7, Rows: 10, Position: "p", HasWatermark: true, WatermarkUs: 500}}}},
 		Stages: []*pb.Stage{{Id: 1}, {Id: 2}},
-		Tables: []*pb.Table{window("w1", 1), window("w2", 2)},
+		Tables: []*pb.Table{windowTable("w1", 1), windowTable("w2", 2)},
 	}
 	for i, st := range manifest.Stages {
 		st.Partitions = checkpoint.EvenPartitions(2)
@@ -79,9 +82,9 @@ func newWorld(t *testing.T) *world {
 				Hi: p.Hi}}
 		}
 	}
-	return &world{manifest, Job{
+	return &world{manifest: manifest, now: Job{
 		Plan:       graph(),
-		Tables:     []*pb.Table{window("w1", 1), window("w2", 2)},
+		Tables:     []*pb.Table{windowTable("w1", 1), windowTable("w2", 2)},
 		Partitions: 4,
 		Sinks:      map[string][]byte{},
 		Stages:     []Stage{{ID: 1, Sources: []string{"in"}}, {ID: 2, From: []uint32{1}}},
@@ -91,6 +94,12 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) decide(t *testing.T) Decision {
 	t.Helper()
+	w.now.Nodes = map[string]*operator.Node{}
+	for _, n := range w.now.Plan.Nodes {
+		out := operator.RowType{Columns: arrow.NewSchema(nil, nil)}
+		out.Changelog = w.changelogs[n.Name]
+		w.now.Nodes[n.Name] = &operator.Node{Spec: n, Out: out}
+	}
 	before := proto.Clone(w.manifest)
 	d, err := Decide(w.manifest, w.now)
 	if err != nil {
@@ -121,7 +130,7 @@ func TestDecide(t *testing.T) {
 			Operator:  "w1",
 			Kind:      "values",
 			Stage:     1,
-			Key:       window("", 1).Key,
+			Key:       windowTable("", 1).Key,
 			Evolution: pb.Evolution_FREE,
 			Label:     "values",
 		}
@@ -162,7 +171,8 @@ func TestDecide(t *testing.T) {
 		"unread rows": {func(w *world) {
 			w.manifest.Exchanges = []*pb.Exchange{{Blocks: []*pb.Block{{Rows: 3}, {Rows: 4}}}}
 		}, Drain,
-			[]string{"drain first: the job: 7 rows are in flight between stages"}},
+			[]string{"drain first: the job: 7 rows are in flight between stages, and their operator cannot " +
+				"read them after this change"}},
 		"another kind of operator": {func(w *world) { process(w.now.Plan); w.now.Tables[0] = values("n") }, Dropped,
 			[]string{
 				"new: \"w1\": it starts empty and sees only rows from now on",
@@ -240,7 +250,7 @@ func TestDecide(t *testing.T) {
 // are kept, and fences off all earlier snapshots.
 func TestManifestOfRenumberedStages(t *testing.T) {
 	w := newWorld(t)
-	w.now.Tables = []*pb.Table{window("w0", 1), window("w2", 2), window("w1", 3)}
+	w.now.Tables = []*pb.Table{windowTable("w0", 1), windowTable("w2", 2), windowTable("w1", 3)}
 	w.now.Stages = []Stage{{ID: 1, Sources: []string{"in"}}, {ID: 2, From: []uint32{1}},
 		{ID: 3, Sources: []string{"in"}}}
 	w.now.Plan.Nodes = append(w.now.Plan.Nodes, &plan.Node{
@@ -323,7 +333,7 @@ func TestWatermarkOfNewStage(t *testing.T) {
 				s.Id = string(rune('a' + i))
 				w.now.Sources[0].Splits = append(w.now.Sources[0].Splits, &pb.Split{Id: s.Id})
 			}
-			w.now.Tables = []*pb.Table{window("new-1", 1), window("new-2", 2)}
+			w.now.Tables = []*pb.Table{windowTable("new-1", 1), windowTable("new-2", 2)}
 			w.manifest.Stages = nil // a job without keyed stages so far
 			manifest := w.decide(t).Manifest(w.manifest, nil, "")
 			for _, st := range manifest.Stages {
@@ -350,7 +360,7 @@ func TestWatermarkBehindNewSource(t *testing.T) {
 		Source: &plan.SourceSpec{TimeSpec: plan.TimeSpec{TimeCol: "at"}},
 	})
 	w.now.Sources = append(w.now.Sources, &pb.Source{Name: "more", Splits: []*pb.Split{{Id: "x"}}})
-	w.now.Tables = []*pb.Table{window("w1", 1), window("new", 2)}
+	w.now.Tables = []*pb.Table{windowTable("w1", 1), windowTable("new", 2)}
 	w.now.Stages = []Stage{{ID: 1, Sources: []string{"in", "more"}}, {ID: 2, Sources: []string{"more"}}}
 	manifest := w.decide(t).Manifest(w.manifest, nil, "")
 	if p := manifest.Stages[0].Partitions[0]; p.WatermarkUs != 500 || !p.HasWatermark {

@@ -1,7 +1,8 @@
 // Package upgrade decides whether a job may resume from its last checkpoint after its plan has
 // changed. For each operator and each part of its state, it decides whether the state is kept,
 // starts empty, is dropped, must first be drained by the old program, or makes the change
-// impossible. It then edits the manifest accordingly. No state is rewritten or copied.
+// impossible. It then edits the manifest accordingly, and plans the conversion of state whose
+// columns, aggregates or numeric types have changed.
 //
 // Operators are matched by name:
 //
@@ -10,7 +11,7 @@
 //     the plan, and the steps before it may differ.
 //   - A source keeps its positions if its name and its identity are the same.
 //   - An output that is not published yet is kept if the new plan would publish it to the same
-//     place with the same columns. Otherwise the old program must publish it first.
+//     place. It keeps its columns. If the sink has moved, the old program must publish it first.
 //
 // State that cannot be kept is reported as Dropped. The caller must ask the user for consent before
 // it commits the new manifest:
@@ -20,5 +21,5 @@
 //		manifest = d.Manifest(manifest, plan, fingerprint)
 //	}
 //
-// The package does no I/O. It neither reads segments nor commits the manifest.
+// The package does no I/O. It leaves the conversions to package rewrite.
 package upgrade

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -62,20 +63,24 @@ func (d *decider) intact(was, n *plan.Node) bool {
 	switch {
 	case !slices.ContainsFunc(d.now.Plan.SourcesOf(n), mirrors):
 		return true
+	case was != nil && d.avoidRebuild && d.retracts(n) && (was.Kind == plan.KindProject || n.Kind == plan.KindProject):
+		was, _ = inline(&d.was, was, plan.Expr{}) // breaksRetractions compares the columns
+		n, _ = inline(d.now.Plan, n, plan.Expr{})
+		return d.intact(was, n)
 	case was == nil || len(was.Inputs) != len(n.Inputs):
 		return false
 	case n.Source != nil:
 		a, b := was.Source, n.Source
 		return was.Name == n.Name && mirrors(was) && a.Identity == b.Identity &&
-			keepsTimes(was, n) && keepsTimes(n, was) && slices.Equal(a.Capture.Key, b.Capture.Key) &&
-			columnsOf(d.manifest.Described, n.Name) == columnsOf(d.now.Described, n.Name)
+			keepsTimes(was, n) && keepsTimes(n, was) && slices.Equal(a.Capture.Key, b.Capture.Key) && d.hasColumns(n)
 	case was.Kind == plan.KindInserts && n.Changes != nil && n.Changes.Key == nil: // the log continues the inserts
+	case d.avoidRebuild && d.retracts(n) && sameRows(was, n):
 	case !sameOptions(was, n), n.Sink != nil && was.Sink.Identity != n.Sink.Identity: // includes the version of a lookup table
 		return false
 	}
 	for _, t := range d.now.Tables {
 		if old := tableOf(d.manifest.Tables, t.Name); t.Operator == n.Name &&
-			(was.Name != n.Name || old == nil || !sameColumns(old.Columns, t.Columns)) {
+			(was.Name != n.Name || !d.avoidRebuild && (old == nil || !sameColumns(old.Columns, t.Columns))) {
 			return false
 		}
 	}
@@ -85,6 +90,15 @@ func (d *decider) intact(was, n *plan.Node) bool {
 		}
 	}
 	return true
+}
+
+// hasColumns reports whether the earlier rows of a captured table had the columns that are read now.
+func (d *decider) hasColumns(n *plan.Node) bool {
+	was := columnsOf(d.manifest.Described, n.Name)
+	return was == columnsOf(d.now.Described, n.Name) || d.avoidRebuild && n.Source.Capture.Normalized &&
+		!slices.ContainsFunc(d.now.Nodes[n.Name].Out.Columns.Fields(), func(f arrow.Field) bool {
+			return !listsColumn(was, f)
+		})
 }
 
 func columnsOf(nodes []*pb.Described, name string) string {

@@ -50,7 +50,7 @@ func TestRetractionsOfEarlierRows(t *testing.T) {
 				w.now.Tables[0].Terms = []*pb.Term{{Name: "size", Value: c.size}}
 			}
 			if !c.final {
-				w.now.Changelogs = map[string]bool{"w1": true, "filter-1": true, "filter-2": true, "key-by-2": true}
+				w.changelogs = map[string]bool{"w1": true, "filter-1": true, "filter-2": true, "key-by-2": true}
 			}
 			d := w.decide(t)
 			dropped := d.Of(Dropped)
@@ -92,7 +92,7 @@ func TestPublishedRowsThatStay(t *testing.T) {
 		if w.manifest.Plan, err = json.Marshal(described(0)); err != nil {
 			t.Fatal(err)
 		}
-		w.now.Plan, w.now.Changelogs = described(c.lateness), map[string]bool{"w2": c.result}
+		w.now.Plan, w.changelogs = described(c.lateness), map[string]bool{"w2": c.result}
 		warned := slices.ContainsFunc(w.decide(t).Of(Dropped), func(i Item) bool {
 			return i.Operator == "out" && strings.Contains(i.Reason, `rows that "w2" returned before may stay`)
 		})
@@ -115,7 +115,7 @@ func TestChangedJoinCondition(t *testing.T) {
 		if w.manifest.Plan, err = json.Marshal(joined(5)); err != nil {
 			t.Fatal(err)
 		}
-		w.now.Plan, w.now.Changelogs = joined(0), map[string]bool{"w1": changelog, "key-by-2": changelog}
+		w.now.Plan, w.changelogs = joined(0), map[string]bool{"w1": changelog, "key-by-2": changelog}
 		if d := w.decide(t); (d.Verdict() == Refused) != changelog {
 			t.Errorf("with changelog=%t, the decision is %v", changelog, d.Items)
 		}

@@ -96,6 +96,7 @@ func (d *decider) keptPartitions(st Stage, from []*pb.Stage) []*pb.Partition {
 			Group:        p.Group,
 			WatermarkUs:  p.WatermarkUs,
 			HasWatermark: p.HasWatermark,
+			Inputs:       proto.CloneOf(&pb.Partition{Inputs: p.Inputs}).Inputs,
 		})
 	}
 	// Stages can merge only if their windows have fired up to the same time.

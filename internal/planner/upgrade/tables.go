@@ -8,7 +8,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/evolve"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -28,7 +31,8 @@ func (d *decider) stateful(was, n *plan.Node) {
 		}
 	}
 	for _, t := range d.manifest.Tables {
-		if t.Operator == n.Name && tableOf(d.now.Tables, t.Name) == nil && was != nil {
+		if t.Operator == n.Name && tableOf(d.now.Tables, t.Name) == nil && was != nil &&
+			(!isValueTable(t) || d.kept[t.Needs] == nil) {
 			d.lost(t, "it was removed", false)
 		}
 	}
@@ -59,41 +63,89 @@ func (d *decider) table(t *pb.Table) {
 	t = proto.Clone(t).(*pb.Table)
 	d.tables = append(d.tables, t)
 	was := tableOf(d.manifest.Tables, t.Name)
+	if isValueTable(t) && d.rewrites[t.Name] != nil && d.kept[t.Needs] != nil { // planned with the accumulators
+		d.kept[t.Name] = d.kept[t.Needs]
+		return
+	}
 	if was == nil {
 		if d.was.Node(t.Operator) != nil && len(d.manifest.Tables) > 0 {
 			d.report(t.Operator, t.Label, New, "it starts empty")
 		}
 		return
 	}
-	// The first incompatibility found is the reason that the user sees.
-	why := ""
-	switch {
-	case was.Operator != t.Operator || was.Kind != t.Kind:
-		why = "it belonged to another kind of operator"
-	case t.Needs != "" && d.kept[t.Needs] == nil:
-		why = fmt.Sprintf("it belongs to the state %q, which is not kept", t.Needs)
-	case !sameColumns(was.Key, t.Key):
-		why = fmt.Sprintf("its key was %s and is %s", columnList(was.Key), columnList(t.Key))
-	default:
-		if why = termsDiffer(was.Terms, t.Terms); why == "" {
-			why = timersDiffer(was.Timers, t.Timers)
-		}
-		if why == "" {
-			why = d.cannotRetract(d.now.Plan.Node(t.Operator))
-		}
-		if why == "" {
-			why = joinWindowsDiffer(d.was.Node(t.Operator), d.now.Plan.Node(t.Operator))
-		}
-		// Columns come last, because their check reports changes that apply only to a kept table.
-		if why == "" {
-			why = d.columns(was, t)
-		}
-	}
+	reported := len(d.items)
+	why := d.incompatibility(was, t)
 	if why == "" {
 		d.kept[t.Name] = was
 		return
 	}
+	d.items = d.items[:reported]
 	d.lost(was, why, true)
+	if d.kept[t.Needs] != nil && d.stored[t.Name] > 0 { // the other table is meaningless without this one
+		d.retry, d.now.Lossy[t.Operator] = true, why
+	}
+}
+
+// incompatibility returns the first reason why t cannot keep the rows of was. If there is none, it
+// plans and reports their conversion.
+func (d *decider) incompatibility(was, t *pb.Table) string {
+	before, n := d.was.Node(t.Operator), d.now.Plan.Node(t.Operator)
+	switch {
+	case was.Operator != t.Operator || was.Kind != t.Kind:
+		return "it belonged to another kind of operator"
+	case t.Needs != "" && d.kept[t.Needs] == nil:
+		return fmt.Sprintf("it belongs to the state %q, which is not kept", t.Needs)
+	}
+	if why := cmp.Or(d.now.Lossy[t.Operator], d.key(was, t), termsDiffer(comparedTerms(was, t), comparedTerms(t, was)),
+		timersDiffer(was.Timers, t.Timers), d.cannotRetract(n), joinWindowsDiffer(before, n)); why != "" {
+		return why
+	}
+	if err := d.columns(before, n, was, t); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// comparedTerms returns the terms of t that must equal the terms of other. The row type follows from
+// the columns, and the kind of input matters only while an aggregation has value tables.
+func comparedTerms(t, other *pb.Table) []*pb.Term {
+	if t.Kind == aggfunc.GroupsTable && len(other.Terms) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(t.Terms), func(term *pb.Term) bool { return term.Name == "row type" })
+}
+
+// key plans the conversion of a table's keys, or returns the reason why there is none.
+func (d *decider) key(was, t *pb.Table) string {
+	if sameColumns(was.Key, t.Key) {
+		return ""
+	}
+	change := fmt.Sprintf("its key was %s and is %s", columnList(was.Key), columnList(t.Key))
+	keys, err := evolve.TableKeys(was, t)
+	if err != nil || !slices.EqualFunc(was.Key, t.Key, func(a, b *pb.Column) bool { return a.Name == b.Name }) {
+		return change
+	}
+	d.report(t.Operator, t.Label, Changed, "%s: stored keys are converted", change)
+	if !keys.Unchanged {
+		d.rewrites[t.Name] = &evolve.Rewrite{From: was, To: t}
+	}
+	if !keys.Rehashed {
+		return ""
+	}
+	d.rehashed[t.Stage] = true
+	for i, c := range t.Key {
+		if c.Type != was.Key[i].Type {
+			d.fates[storedColumn{t.Operator, 0, c.Name}] = converted
+		}
+	}
+	// A key that moved to a partition with another watermark would fire twice, or never.
+	parts := checkpoint.StageOf(d.manifest, was.Stage).GetPartitions()
+	if slices.ContainsFunc(parts, func(p *pb.Partition) bool {
+		return checkpoint.InputWatermark(p, was.Inputs...) != checkpoint.InputWatermark(parts[0], was.Inputs...)
+	}) {
+		d.report(t.Operator, t.Label, Drain, "its keys move between partitions, whose watermarks differ")
+	}
+	return ""
 }
 
 // lost reports that a table's rows are not kept. If replaced is true, the new plan has a table with
@@ -166,20 +218,21 @@ func timerList(timers []*pb.Timer) string {
 }
 
 // columns decides on the value columns of a table. It returns the reason if the rows cannot be kept.
-func (d *decider) columns(was, t *pb.Table) string {
-	switch t.Evolution {
-	case pb.Evolution_FREE:
+func (d *decider) columns(before, n *plan.Node, was, t *pb.Table) error {
+	switch {
+	case t.Evolution == pb.Evolution_FREE:
 		if d.stored[t.Name] > 0 {
 			d.values(was, t)
 		}
-		return ""
-	case pb.Evolution_TRUNCATED:
-		return d.aggregates(was, t)
+	case isValueTable(t): // its aggregates are unchanged
+	case t.Evolution == pb.Evolution_TRUNCATED:
+		return d.evolveAggregates(before, n, was, t)
+	case holdsRows(n, t):
+		return d.evolveRows(before, n, was, t)
+	case !sameColumns(was.Columns, t.Columns):
+		return fmt.Errorf("its values were %s and are %s", columnList(was.Columns), columnList(t.Columns))
 	}
-	if sameColumns(was.Columns, t.Columns) {
-		return ""
-	}
-	return fmt.Sprintf("its values were %s and are %s", columnList(was.Columns), columnList(t.Columns))
+	return nil
 }
 
 // values compares columns that are independent of each other. The stored rows are kept in any case:
@@ -218,22 +271,6 @@ func (d *decider) values(was, t *pb.Table) {
 			d.report(t.Operator, "value "+c.Name, New, "it is empty for every key")
 		}
 	}
-}
-
-// aggregates compares the accumulators of aggregates, whose columns are named by their order.
-// Aggregates at the end may be dropped. None can be added, because it would lack the rows that have
-// been aggregated already.
-func (d *decider) aggregates(was, t *pb.Table) string {
-	old, now := accumulators(was.Columns), accumulators(t.Columns)
-	n := len(now)
-	if n > len(old) || !sameColumns(old[:n], now) {
-		return fmt.Sprintf("its aggregates were %s and are %s, and the new aggregates would miss the rows that open %s "+
-			"have already seen", aggregateList(old), aggregateList(now), t.Label)
-	}
-	if n < len(old) && d.stored[t.Name] > 0 {
-		d.report(t.Operator, "aggregates", Dropped, "%s of open %s", aggregateList(old[n:]), t.Label)
-	}
-	return ""
 }
 
 // accumulators returns the columns that belong to aggregates.

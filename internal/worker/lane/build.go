@@ -154,6 +154,7 @@ func (b *builder) planKeyed(ctx context.Context, st *planner.Stage) error {
 func (b *builder) exchangeInput(in *planner.Input) exchange.Input {
 	x := exchange.Input{
 		Schema:    in.From.Out.Columns,
+		Partials:  in.From.PartialSchema(),
 		Key:       in.From.Out.KeyFields(),
 		Timed:     in.From.Out.Timed,
 		Producers: b.stages[in.From.Stage].n,

@@ -1,0 +1,91 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+)
+
+// alterTable returns the statement that adds or widens the changed columns, or "". It adds the new
+// columns to t, so that the other checks see the table as it will be.
+func (s *Sink) alterTable(ctx context.Context, db *pgx.Conn, f *findings, t *table, rows *arrow.Schema,
+	changed []string) (string, error) {
+	var actions []string
+	written, _ := s.columns(rows)
+	for _, i := range written {
+		field := rows.Field(i)
+		c, name, want := t.column(field.Name), quoteIfNeeded(field.Name), typeFor(field.Type)
+		switch {
+		case !s.Create || !slices.Contains(changed, field.Name):
+		case c == nil:
+			actions = append(actions, "add column if not exists "+name+" "+want)
+			t.columns = append(t.columns, column{name: field.Name, category: "S"}) // accepts the field
+		case !c.generated && widened(c.sqlType, want) != "":
+			if want = widened(c.sqlType, want); c.sqlType == "bigint" && want == "double precision" {
+				query := fmt.Sprintf("select case when exists (select from %s where abs(%s::numeric) > %d) "+
+					"then 'numeric' else 'double precision' end", t.sql(), name, int64(1)<<53)
+				if err := db.QueryRow(ctx, query).Scan(&want); err != nil {
+					return "", fmt.Errorf("read the range of column %s: %w", name, err)
+				}
+			}
+			actions = append(actions, "alter column "+name+" type "+want)
+		}
+	}
+	if actions == nil {
+		return "", nil
+	}
+	sql, owner := "alter table "+t.display()+" "+strings.Join(actions, ", "), false
+	err := db.QueryRow(ctx, "select pg_has_role(relowner, 'usage') from pg_class where oid = $1::bigint::oid",
+		int64(t.oid)).Scan(&owner)
+	if !owner {
+		f.add(sql, "the columns have changed, but user %s does not own table %s", db.Config().User, s.Table)
+	}
+	dryrun.Note(ctx, "the job will run: %s", sql)
+	return sql, err
+}
+
+// widened returns a numeric SQL type that holds the values of both types, or "" to keep the first.
+func widened(has, want string) string {
+	digits, scale := digitsOf(has)
+	wantDigits, wantScale := digitsOf(want)
+	decimal := strings.HasPrefix(has, "numeric")
+	switch float := want == "real" || want == "double precision"; {
+	case has == "real" && want == "double precision", float && digits > 0 && !decimal:
+		return "double precision"
+	case digits+scale == 0:
+		return ""
+	case float:
+		return "numeric"
+	case wantDigits <= digits && wantScale <= scale:
+		return ""
+	case !decimal && !strings.HasPrefix(want, "numeric"):
+		return want
+	}
+	scale = max(scale, wantScale)
+	return fmt.Sprintf("numeric(%d, %d)", max(digits, wantDigits)+scale, scale)
+}
+
+// digitsOf returns the digits before and after the point of a bounded exact type, or zeros.
+func digitsOf(sqlType string) (digits, scale int) {
+	if _, err := fmt.Sscanf(sqlType, "numeric(%d,%d)\n", &digits, &scale); err == nil {
+		return digits - scale, scale
+	}
+	return map[string]int{"smallint": 5, "integer": 10, "bigint": 19}[sqlType], 0
+}
+
+func alterError(sql string, err error) error {
+	const lockNotAvailable = "55P03"
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code != lockNotAvailable {
+		return invalid("adapt the table to the job's new columns: %w. Remove the cause, or run this SQL:\n\n%s;\n", withDetail(err), sql)
+	}
+	return sabot.WithKind(sabot.Retry, fmt.Errorf("%s: %w", sql, err))
+}

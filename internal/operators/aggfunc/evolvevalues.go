@@ -1,0 +1,127 @@
+package aggfunc
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/evolve"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Values plans the conversion of a value table, given a lookup of the committed tables by name.
+func (c Change) Values(committed func(name string) *pb.Table, t *pb.Table) (r *evolve.Rewrite, err error) {
+	r = &evolve.Rewrite{To: t}
+	if r.Writes, err = operator.FieldsOf(t.Columns); err != nil {
+		return nil, err
+	}
+	part, bits, err := c.origin(t)
+	if err != nil || part == "" {
+		return r, err
+	}
+	r.From = committed(t.Operator + "." + part)
+	if r.From == nil || r.From.Columns[0].Name != t.Columns[0].Name {
+		return nil, fmt.Errorf("the %s were not stored in this form", t.Label)
+	}
+	now := t.Columns[0].Aggregate
+	keys, err := argumentKeys(r.From.Columns[0].Aggregate, now, functions[plan.AggFunc(now.Function)].byTime)
+	switch {
+	case err != nil:
+		return nil, err
+	case t.Columns[0].Name == seenColumn:
+		return r, convertFlags(r, keys, bits)
+	case t.Kind == RankedTable:
+		r.Read(RowsColumn)
+	}
+	for _, bit := range bits {
+		r.Read(accumulatorPrefix(bit) + RowsColumn)
+	}
+	r.Convert = func(in evolve.Row, emit func([]byte, []evolve.Cell)) error {
+		suffix, err := keys.Append(nil, in.Suffix)
+		if err == nil && slices.ContainsFunc(in.Cells, func(n evolve.Cell) bool { return n.Int != 0 }) {
+			emit(suffix, in.Cells)
+		}
+		return err
+	}
+	return r, nil
+}
+
+// origin returns the ValueTable.Part of the table that t continues, or "". For distinct values, it
+// also returns the old index of each filter, or -1 for a new filter.
+func (c Change) origin(t *pb.Table) (part string, bits []int, err error) {
+	for k, a := range c.Now {
+		from := c.From[k]
+		if t.Name == fmt.Sprintf("%s.%d.values", t.Operator, k) && from >= 0 {
+			return fmt.Sprintf("%d.values", from), nil, nil
+		}
+		if t.Kind != DistinctTable || !deduplicates(a, t.Columns[0].Aggregate.Column) {
+			continue
+		}
+		bit, old := filterIndex(c.Now, k), -1
+		if from >= 0 {
+			part, old = "distinct."+c.Was[from].Column, filterIndex(c.Was, from)
+		}
+		switch {
+		case max(bit, old) >= maxFilters:
+			return "", nil, fmt.Errorf("column %q has more than %d distinct aggregates", a.Column, maxFilters)
+		case bit == len(bits):
+			bits = append(bits, old)
+		case bits[bit] != old:
+			return "", nil, fmt.Errorf("a new aggregate would skip the distinct values of %q that another has seen; "+
+				"give it a filter of its own, such as %[1]s is not null", a.Column)
+		}
+	}
+	return part, bits, nil
+}
+
+func deduplicates(a plan.Agg, column string) bool {
+	return a.Distinct && functions[a.Func].distinct && a.Column == column
+}
+
+// filterIndex returns the index that deduplicator.attach gives to the filter of aggregate k.
+func filterIndex(specs []plan.Agg, k int) int {
+	var filters []*plan.Expr
+	index := func(a plan.Agg) int {
+		return slices.IndexFunc(filters, func(f *plan.Expr) bool { return reflect.DeepEqual(f, a.Filter) })
+	}
+	for _, a := range specs {
+		if deduplicates(a, specs[k].Column) && index(a) < 0 {
+			filters = append(filters, a.Filter)
+		}
+	}
+	return index(specs[k])
+}
+
+// convertFlags completes the rewrite of distinct values over append-only input. It expands runs to
+// one row per value, which every valueSet can read.
+func convertFlags(r *evolve.Rewrite, keys *evolve.Keys, bits []int) error {
+	was, err := types.FromArrowName(r.From.Columns[0].Aggregate.Type)
+	seen, changes := r.Read(seenColumn), r.Read(changesColumn)
+	r.Merge = func(into, from []evolve.Cell) { into[0].Int |= from[0].Int }
+	r.Convert = func(in evolve.Row, emit func([]byte, []evolve.Cell)) (failed error) {
+		add := func(value []byte, old uint64) {
+			flags := int64(0)
+			for bit, from := range bits {
+				if from >= 0 {
+					flags |= int64(old>>from&1) << bit
+				}
+			}
+			suffix, err := keys.Append(nil, value)
+			if failed = cmp.Or(failed, err); err == nil && flags != 0 {
+				emit(suffix, []evolve.Cell{evolve.Int(flags), evolve.Null}[:len(r.Writes)])
+			}
+		}
+		if in.Cells[changes].Null {
+			add(in.Suffix, uint64(in.Cells[seen].Int))
+		}
+		run(in.Cells[changes].Bytes).each(func(v int64, flags uint64, _ bool) {
+			add(evolve.AppendNumber(nil, evolve.Int(v), was), flags)
+		})
+		return failed
+	}
+	return err
+}

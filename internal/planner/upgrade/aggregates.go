@@ -1,0 +1,197 @@
+package upgrade
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/evolve"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rank"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+func aggregatesOf(n *plan.Node) []plan.Agg {
+	switch {
+	case n.Window != nil:
+		return n.Window.Aggs
+	case n.Aggregate != nil:
+		return n.Aggregate.Aggs
+	case n.Over != nil:
+		return n.Over.Aggs
+	}
+	return nil
+}
+
+func aggregateNamed(all []plan.Agg, name string) int {
+	return slices.IndexFunc(all, func(a plan.Agg) bool { return a.Name == name })
+}
+
+// callOf returns everything that determines the state of an aggregate, as one expression.
+func callOf(a plan.Agg) plan.Expr {
+	e := plan.Expr{Part: fmt.Sprint(a.Func, a.Distinct, a.Shape)}
+	for _, column := range []string{a.Column, a.By} {
+		if column != "" {
+			e.Args = append(e.Args, plan.Col(column))
+		}
+	}
+	for _, o := range a.OrderBy {
+		e.Part, e.Args = fmt.Sprint(e.Part, o.Descending, o.NullsFirst), append(e.Args, plan.Col(o.Column))
+	}
+	if a.Filter != nil {
+		e.Part, e.Args = e.Part+" where", append(e.Args, *a.Filter)
+	}
+	return e
+}
+
+// matchAggregates pairs aggregates by their definitions, so that they may be renamed and reordered.
+func (d *decider) matchAggregates(was, n *plan.Node, old, t *pb.Table) (aggfunc.Change, error) {
+	c := aggfunc.Change{Was: aggfunc.Stored(aggregatesOf(was), old), Now: aggfunc.Stored(aggregatesOf(n), t)}
+	before, in := d.input(was, n, 0)
+	for k, a := range c.Now {
+		same := func(o plan.Agg) bool { return d.sameDefinition(before, in, callOf(o), callOf(a)) }
+		namesake, from := aggregateNamed(c.Was, a.Name), slices.IndexFunc(c.Was, same)
+		if a.Func == plan.CustomAgg && (from != k || len(c.Was) != len(c.Now)) { // the plan lacks its code
+			from = -1
+		}
+		// A changed projection upstream applies to new rows, and does not reset the aggregate.
+		if namesake >= 0 && (same(c.Was[namesake]) || from < 0 && sameJSON(callOf(c.Was[namesake]), callOf(a))) {
+			from = namesake
+		}
+		if from >= 0 && !d.repeats(before, in, callOf(c.Was[from]), callOf(a), false) {
+			return c, fmt.Errorf("the input of aggregate %q has changed, and earlier rows could not be retracted", a.Name)
+		}
+		c.From = append(c.From, from)
+	}
+	for k, a := range c.Now {
+		namesake := aggregateNamed(c.Was, a.Name)
+		if c.From[k] < 0 && (namesake >= 0 && !slices.Contains(c.From, namesake) || len(c.Was) > 0 && slices.Max(c.From) < 0) {
+			return c, fmt.Errorf("its aggregates were %s and are %s; to keep the others, give a changed aggregate a new name",
+				aggregateList(accumulators(old.Columns)), aggregateList(accumulators(t.Columns)))
+		}
+	}
+	return c, nil
+}
+
+// evolveAggregates plans the conversion of a table of accumulators and of its value tables.
+func (d *decider) evolveAggregates(was, n *plan.Node, old, t *pb.Table) error {
+	c, err := d.matchAggregates(was, n, old, t)
+	if err != nil {
+		return err
+	}
+	d.aggregates[n.Name] = c
+	if sameColumns(accumulators(old.Columns), accumulators(t.Columns)) && isIdentity(c.From) {
+		return nil
+	}
+	if d.rewrites[t.Name], err = c.Accumulators(old, t); err != nil {
+		return err
+	}
+	backfills, err := d.planBackfill(n, c)
+	if err != nil {
+		return err
+	}
+	committed := func(name string) *pb.Table { return tableOf(d.manifest.Tables, name) }
+	for _, values := range d.now.Tables {
+		if values.Needs != t.Name || !isValueTable(values) {
+			continue
+		}
+		if backfills {
+			d.rewrites[values.Name] = &evolve.Rewrite{To: values}
+		} else if d.rewrites[values.Name], err = c.Values(committed, values); err != nil {
+			return err
+		}
+	}
+	d.reportAggregates(c, old, t, backfills)
+	return nil
+}
+
+func isIdentity(from []int) bool {
+	for i, k := range from {
+		if i != k {
+			return false
+		}
+	}
+	return true
+}
+
+func isValueTable(t *pb.Table) bool {
+	return t.Kind == aggfunc.RankedTable || t.Kind == aggfunc.DistinctTable
+}
+
+// reportAggregates reports each changed aggregate, and records its fate.
+func (d *decider) reportAggregates(c aggfunc.Change, old, t *pb.Table, backfills bool) {
+	for k, a := range c.Now {
+		part, result := "aggregate "+a.Name, storedColumn{t.Operator, 0, a.Name}
+		was, now := aggfunc.Described(old, c.From[k]), aggfunc.Described(t, k)
+		switch {
+		case was == nil && backfills && !d.ignoresEarlierRows(d.now.Plan.Node(t.Operator), a):
+			d.fates[result] = unknown
+			d.report(t.Operator, part, New, "it counts all rows, from the stored input; a key shows it with its next change")
+		case was == nil:
+			d.fates[result] = emptyResult(a)
+			d.report(t.Operator, part, New, "it counts rows from %s on; existing %s lack their earlier rows", d.since(), t.Label)
+		case was.Type != now.Type:
+			if d.fates[result] = converted; a.Func == plan.CollectAgg { // its text depends on the type
+				d.fates[result] = unknown
+			}
+			d.report(t.Operator, part, Changed, "its input was %s and is %s: it keeps its values", was.Type, now.Type)
+		case c.Was[c.From[k]].Name != a.Name:
+			d.report(t.Operator, part, Changed, "it continues from the state of %q", c.Was[c.From[k]].Name)
+		}
+	}
+	for i, a := range c.Was {
+		if !slices.Contains(c.From, i) {
+			d.report(t.Operator, "aggregate "+a.Name, Removed, "its values are discarded")
+		}
+	}
+}
+
+func emptyResult(a plan.Agg) fate {
+	switch {
+	case a.Func == plan.CustomAgg:
+		return unknown
+	case a.Counts():
+		return zero
+	}
+	return null
+}
+
+// Backfill recomputes an aggregation over a changelog from the stored result of an upstream operator.
+// A new aggregate cannot start empty there, because it would receive retractions of earlier rows.
+type Backfill struct {
+	Table *pb.Table        // holds the result of Path[0]
+	Path  []*operator.Node // the upstream operator, stateless steps, and the aggregation
+}
+
+// ignoresEarlierRows reports whether the argument of a is null in all earlier input rows of n.
+func (d *decider) ignoresEarlierRows(n *plan.Node, a plan.Agg) bool {
+	return a.Column != "" && a.Func != plan.ArrayAgg && a.Func != plan.CustomAgg &&
+		d.filler(d.now.Plan.Nodes[n.Inputs[0]], plan.Col(a.Column)) == null
+}
+
+// planBackfill adds a Backfill if n needs one, and reports whether it did.
+func (d *decider) planBackfill(n *plan.Node, c aggfunc.Change) (bool, error) {
+	in, needs := d.now.Plan.Nodes[n.Inputs[0]], ""
+	for k, a := range c.Now {
+		if c.From[k] < 0 && !d.ignoresEarlierRows(n, a) {
+			needs = a.Name
+		}
+	}
+	if needs == "" || d.retainer(in) == "" {
+		return false, nil
+	}
+	path := []*operator.Node{d.now.Nodes[in.Name], d.now.Nodes[n.Name]}
+	for in.Kind == plan.KindKeyBy || in.Kind == plan.KindProject || in.Kind == plan.KindFilter {
+		in = d.now.Plan.Nodes[in.Inputs[0]]
+		path = slices.Insert(path, 0, d.now.Nodes[in.Name])
+	}
+	t := tableOf(d.tables, in.Name)
+	custom := slices.ContainsFunc(aggregatesOf(in), func(a plan.Agg) bool { return a.Func == plan.CustomAgg })
+	if custom || in.Aggregate == nil && in.Normalize == nil && (in.Top == nil || !rank.StoresResult(path[0])) {
+		return false, fmt.Errorf("the new aggregate %q would receive retractions of rows that it has not counted, "+
+			"and %q does not store its result", needs, in.Name)
+	}
+	d.backfills = append(d.backfills, Backfill{t, path})
+	return true, nil
+}

@@ -1,0 +1,2 @@
+// Package rollout tests changes of running jobs, and outputs that stay open between short runs.
+package rollout
