@@ -13,12 +13,20 @@ import (
 )
 
 type costCmd struct {
-	Rate       amount.Rate   `help:"Events per second." required:"" placeholder:"N"`
-	On         string        `help:"Platform: lambda, ecs or kubernetes (default: all)." enum:",lambda,ecs,kubernetes" default:"" placeholder:"NAME"`
-	PerCPU     amount.Rate   `name:"per-cpu" help:"Events per second per vCPU (default ${default}). Measure this with your own job." default:"200k" placeholder:"N"`
-	Every      time.Duration `help:"Time between Lambda invocations (default ${default})." default:"1m" placeholder:"DURATION"`
-	Checkpoint time.Duration `help:"Checkpoint interval of a cluster (default ${default})." default:"5s" placeholder:"DURATION"`
-	JSON       bool          `name:"json" help:"Print JSON."`
+	Rate          amount.Rate   `help:"Events per second." required:"" placeholder:"N"`
+	On            string        `help:"Platform: lambda, ecs or kubernetes (default: all)." enum:",lambda,ecs,kubernetes" default:"" placeholder:"NAME"`
+	PerCPU        amount.Rate   `name:"per-cpu" help:"Events per second per vCPU (default ${default}). Measure this with your own job." default:"200k" placeholder:"N"`
+	Every         time.Duration `help:"Time between Lambda invocations (default ${default})." default:"1m" placeholder:"DURATION"`
+	Checkpoint    time.Duration `help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`
+	Files         amount.Count  `help:"Number of files in the watched S3 folder (default ${default}); 0: the job watches none." default:"1000" placeholder:"N"`
+	Watch         time.Duration `help:"Time between a cluster's listings of that folder (default ${default})." default:"10s" placeholder:"DURATION"`
+	Notifications bool          `help:"S3 notifies the Lambda function of new files."`
+	NewFiles      amount.Count  `help:"New files per hour, with --notifications (default ${default})." default:"60" placeholder:"N"`
+	Relist        time.Duration `help:"Time between full listings, with --notifications (default ${default})." default:"1h" placeholder:"DURATION"`
+	PublicIP      bool          `name:"public-ip" help:"ECS tasks have public IP addresses."`
+	KMS           bool          `name:"kms" help:"The job has its own KMS key."`
+	Secrets       amount.Count  `help:"Number of the job's own secrets in Secrets Manager." env:"-" placeholder:"N"`
+	JSON          bool          `name:"json" help:"Print JSON."`
 }
 
 // estimate is the cost of a job on one platform.
@@ -29,12 +37,29 @@ type estimate struct {
 	Cannot  string      `json:"cannot,omitempty"` // why the job cannot run on this platform
 }
 
+func (c costCmd) job() cost.Job {
+	return cost.Job{
+		Rate:          float64(c.Rate),
+		PerCPU:        float64(c.PerCPU),
+		Interval:      c.Every,
+		Checkpoint:    c.Checkpoint,
+		Files:         float64(c.Files),
+		NewFiles:      float64(c.NewFiles),
+		Watch:         c.Watch,
+		Notifications: c.Notifications,
+		Relist:        c.Relist,
+		PublicIP:      c.PublicIP,
+		KMS:           c.KMS,
+		Secrets:       float64(c.Secrets),
+	}
+}
+
 // Run prints a job's estimated monthly cost.
 func (c costCmd) Run(w io.Writer) error {
-	if c.PerCPU <= 0 || c.Every < time.Minute || c.Checkpoint <= 0 {
-		return errors.New("--per-cpu and --checkpoint must be positive, and --every must be at least 1m")
+	if c.PerCPU <= 0 || c.Every < time.Minute || min(c.Checkpoint, c.Watch, c.Relist) <= 0 {
+		return errors.New("--per-cpu, --checkpoint, --watch and --relist must be positive, and --every must be at least 1m")
 	}
-	job := cost.Job{Rate: float64(c.Rate), PerCPU: float64(c.PerCPU), Interval: c.Every, Checkpoint: c.Checkpoint}
+	job := c.job()
 	all := []estimate{{On: "lambda"}, {On: "ecs", Items: job.ECS()}, {On: "kubernetes", Items: job.Kubernetes()}}
 	var err error
 	// A job that does not fit Lambda is not an error, because the other estimates still apply.
@@ -64,6 +89,6 @@ func (c costCmd) Run(w io.Writer) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(w, "Excludes sources, sinks and cross-region traffic. See docs/cost.md for prices.")
+	_, err = fmt.Fprintln(w, "Excludes sources, sinks, storage, NAT, data transfer and free tiers. See docs/cost.md.")
 	return err
 }

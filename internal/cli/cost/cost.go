@@ -1,11 +1,14 @@
-// Package cost estimates a job's monthly cost on AWS, excluding sources, sinks and cross-region
-// traffic. docs/cost.md explains the model.
+// Package cost estimates the monthly AWS bill of a job that the Terraform modules deploy, before
+// free tiers. docs/cost.md explains the model and lists its exclusions.
 package cost
 
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // Bucket requests per Lambda invocation, as verified by run.TestRequestsOfInvocations.
@@ -13,23 +16,6 @@ const (
 	InvocationReads  = 2 // the manifest and the state
 	InvocationWrites = 3 // the pack, the manifest, and the manifest again after publishing
 	IdleReads        = 1 // the manifest
-)
-
-// List prices in dollars for us-east-1 on 17 December 2026, unless marked as unverified.
-const (
-	writeRequest = 0.005 / 1000  // S3: PUT, COPY, POST, LIST
-	readRequest  = 0.0004 / 1000 // S3: GET
-
-	lambdaSecond = 0.0000133334 * lambdaMemory // per vCPU-second on Arm
-	lambdaMemory = 1769.0 / 1024               // GB of memory that come with one vCPU
-	lambdaCall   = 0.20 / 1e6                  // unverified
-
-	fargateCPU    = 0.03238 // per vCPU-hour on Arm
-	fargateMemory = 0.00356 // per GB-hour on Arm
-	spot          = 0.31    // Spot price as a fraction of the on-demand price
-
-	nodeCPU     = 0.0363 // per vCPU-hour with 2 GB on c7g; unverified
-	clusterHour = 0.10   // EKS control plane; unverified
 )
 
 const (
@@ -40,14 +26,34 @@ const (
 	targetUtilization = 0.75
 	// lambdaMaxCPUs is the vCPU count of the largest function.
 	lambdaMaxCPUs = 6
+	// keysPerListing is the page size of S3.
+	keysPerListing = 1000
+	// listingTime is the assumed latency of a page, which Lambda bills.
+	listingTime = 100 * time.Millisecond
+	// queuePolls is the number of idle receives per minute: Lambda keeps five 20-second polls open.
+	queuePolls = 15
+	// leaseReads is the number of GETs per hour of an idle cluster; see docs/PERFORMANCE.md.
+	leaseReads = 779
+	// reportBytes is the approximate log volume of an invocation or a coordinator's report.
+	reportBytes = 1000
 )
 
-// Job describes the load of a job.
+// Job describes the load and the deployment of a job. PerCPU and all durations must be positive.
 type Job struct {
 	Rate       float64       // events per second
 	PerCPU     float64       // events per second per vCPU
 	Interval   time.Duration // time between Lambda invocations
-	Checkpoint time.Duration // checkpoint interval of a cluster
+	Checkpoint time.Duration // checkpoint interval
+
+	Files         float64       // files in the watched S3 folder; 0 if the job watches none
+	NewFiles      float64       // files that arrive per hour, unless Rate is 0
+	Watch         time.Duration // time between a cluster's listings
+	Notifications bool          // whether S3 notifies the function
+	Relist        time.Duration // time between the function's listings, with Notifications
+
+	PublicIP bool    // whether ECS tasks have public addresses
+	KMS      bool    // whether the job has its own KMS key
+	Secrets  float64 // the job's own secrets in Secrets Manager
 }
 
 // Item is a line item of an estimate.
@@ -64,56 +70,104 @@ func Total(items []Item) (sum float64) {
 	return sum
 }
 
-// Lambda returns the cost on Lambda, or an error if a single function cannot keep up.
+// perMonth returns how often an interval elapses in a month.
+func perMonth(interval time.Duration) float64 { return month.Seconds() / interval.Seconds() }
+
+// Lambda returns the cost of terraform/modules/lambda, or an error if a function cannot keep up.
 func (j Job) Lambda() ([]Item, error) {
-	invocations := month.Seconds() / j.Interval.Seconds()
-	busy := j.Rate * j.Interval.Seconds() / j.PerCPU // CPU seconds per invocation
-	if busy > lambdaMaxCPUs*j.Interval.Seconds()*targetUtilization {
+	if j.Rate/j.PerCPU > lambdaMaxCPUs*targetUtilization {
 		return nil, fmt.Errorf("%.0f events per second are too many for a function, which has at most %d vCPUs",
 			j.Rate, lambdaMaxCPUs)
 	}
-	requests := invocations * (InvocationReads*readRequest + InvocationWrites*writeRequest)
-	if j.Rate == 0 {
-		requests = invocations * IdleReads * readRequest
+	scheduled := perMonth(j.Interval)
+	invocations, listings, busy := scheduled, scheduled, min(scheduled, j.events())
+	var notifications float64
+	if j.Notifications {
+		// Batches of notifications now bring the input, and the scheduled invocations are idle.
+		files := min(j.NewFiles*month.Hours(), j.events())
+		busy = min(files, perMonth(batchWindow))
+		invocations += busy
+		listings = min(invocations, perMonth(j.Relist))
+		// Each message is sent, received and deleted.
+		notifications = files*bridgeEvent + (3*files+queuePolls*month.Minutes())*queueRequest
 	}
-	return []Item{
-		{"Lambda: CPU time", invocations * (busy + invocationStart.Seconds()) * lambdaSecond},
-		{"Lambda: invocations", invocations * lambdaCall},
+	pages, work := listings*j.pages(), j.events()/j.PerCPU
+	seconds := work + invocations*invocationStart.Seconds() + pages*listingTime.Seconds()
+	requests := busy*(InvocationReads*readRequest+InvocationWrites*writeRequest) +
+		(invocations-busy)*IdleReads*readRequest
+	// Long invocations also write a pack and a manifest at each checkpoint before their last.
+	requests += max(0, min(work, month.Seconds())/j.Checkpoint.Seconds()-busy) * 2 * writeRequest
+	return j.bill([]Item{
+		{"Lambda: duration", seconds * lambdaMiB / 1024 * lambdaGBSecond},
+		{"Lambda: invocations and schedule", invocations*lambdaCall + scheduled*bridgeEvent},
 		{"S3: requests for state", requests},
-	}, nil
+		{"S3: listing the input", pages * writeRequest},
+		{"S3: checking the output folder", invocations * (writeRequest + readRequest)},
+		{"EventBridge and SQS: notifications", notifications},
+	}, cloudWatch(healthMetrics, healthMetrics+invocationAlarmMetrics, invocations)), nil
 }
 
-// workers returns the number of single-vCPU workers needed.
-func (j Job) workers() float64 { return max(1, math.Ceil(j.Rate/j.PerCPU/targetUtilization)) }
-
-// checkpoints returns a cluster's request cost: per checkpoint, one PUT for each worker and one for
-// the manifest. An idle job takes no checkpoints.
-func (j Job) checkpoints() Item {
-	if j.Rate == 0 {
-		return Item{"S3: requests for state", 0}
-	}
-	n := month.Seconds() / j.Checkpoint.Seconds()
-	return Item{"S3: requests for state", n * (j.workers() + 1) * writeRequest}
-}
-
-// ECS returns the cost of terraform/modules/ecs: two coordinators on Fargate, and workers on
-// Fargate Spot.
+// ECS returns the cost of terraform/modules/ecs.
 func (j Job) ECS() []Item {
-	hours := month.Hours()
+	hours, workers := month.Hours(), j.workers(minWorkers)
+	items := []Item{
+		{"Fargate: " + english.Plural(coordinators, "coordinator", ""),
+			coordinators * hours * (coordinatorCPU*fargateCPU + coordinatorGiB*fargateMemory)},
+		{"Fargate Spot: " + english.Plural(int(workers), "worker", ""),
+			workers * hours * (workerCPU*fargateCPU + workerGiB*fargateMemory) * spot},
+		{"Route 53: service discovery", zoneMonth},
+	}
+	if j.PublicIP {
+		items = append(items, Item{"VPC: public IPv4 addresses", (coordinators + workers) * hours * addressHour})
+	}
+	j.Secrets += ecsTokens
+	return j.bill(items, j.clusterRequests(workers),
+		cloudWatch(healthMetrics+scalingMetrics, healthMetrics+2*scalingMetrics, perMonth(reportInterval)))
+}
+
+// Kubernetes returns the cost of the chart's resource requests on EKS, and of the control plane.
+func (j Job) Kubernetes() []Item {
+	hours, workers := month.Hours(), j.workers(workerPods)
+	return j.bill([]Item{
+		{"EKS: the cluster, which other programs may share", hours * clusterHour},
+		{fmt.Sprintf("EC2: %d coordinators and %.0f workers", coordinators, workers),
+			(coordinators*coordinatorPodCPU + workers*workerCPU) * hours * nodeCPU},
+	}, j.clusterRequests(workers))
+}
+
+// events returns the number of events per month.
+func (j Job) events() float64 { return j.Rate * month.Seconds() }
+
+// pages returns the number of requests in a full listing.
+func (j Job) pages() float64 { return math.Ceil(j.Files / keysPerListing) }
+
+func (j Job) workers(minimum float64) float64 {
+	return max(minimum, math.Ceil(j.Rate/j.PerCPU/workerCPU/targetUtilization))
+}
+
+// clusterRequests returns a cluster's S3 costs. Each checkpoint writes one pack per worker and the
+// manifest, and each worker reads shuffled rows from every other. An idle job takes no checkpoints.
+func (j Job) clusterRequests(workers float64) []Item {
+	each := (workers+1)*writeRequest + workers*(workers-1)*readRequest
 	return []Item{
-		{"Fargate: two coordinators", 2 * hours * (0.25*fargateCPU + 0.5*fargateMemory)},
-		{fmt.Sprintf("Fargate Spot: %.0f workers", j.workers()),
-			j.workers() * hours * (fargateCPU + 2*fargateMemory) * spot},
-		j.checkpoints(),
+		{"S3: requests for state", min(perMonth(j.Checkpoint), j.events())*each + leaseReads*month.Hours()*readRequest},
+		{"S3: listing the input", perMonth(j.Watch) * j.pages() * writeRequest},
 	}
 }
 
-// Kubernetes returns the cost of the same processes on EKS, including the control plane.
-func (j Job) Kubernetes() []Item {
-	hours := month.Hours()
+func cloudWatch(metrics, alarmMetrics, reports float64) []Item {
 	return []Item{
-		{"EKS: the cluster, which other programs may share", hours * clusterHour},
-		{fmt.Sprintf("EC2: two coordinators and %.0f workers", j.workers()), (0.5 + j.workers()) * hours * nodeCPU},
-		j.checkpoints(),
+		{fmt.Sprintf("CloudWatch: %.0f custom metrics", metrics), metrics * metricMonth},
+		{"CloudWatch: alarms", alarmMetrics * alarmMonth},
+		{"CloudWatch: logs", reports * reportBytes / (1 << 30) * logGB},
 	}
+}
+
+// bill adds the items that all platforms share, and omits the free ones.
+func (j Job) bill(parts ...[]Item) []Item {
+	items := append(slices.Concat(parts...), Item{"Secrets Manager: secrets", j.Secrets * secretMonth})
+	if j.KMS {
+		items = append(items, Item{"KMS: key", keyMonth})
+	}
+	return slices.DeleteFunc(items, func(i Item) bool { return i.Dollars == 0 })
 }

@@ -1,22 +1,23 @@
 package cost
 
 import (
+	"fmt"
 	"math"
+	"strings"
 	"testing"
-	"time"
 )
 
 func job(rate float64) Job {
-	return Job{Rate: rate, PerCPU: 200_000, Interval: time.Minute, Checkpoint: 5 * time.Second}
+	j := Default()
+	j.Rate = rate
+	return j
 }
 
-// The totals match docs/cost.md. They were computed by hand from the price lists.
+// The terms were computed by hand from the prices, in the order of the line items.
 func TestTotals(t *testing.T) {
 	for _, c := range []struct{ rate, lambda, ecs, kubernetes float64 }{
-		{0, 0.28, 23.4, 112.8},
-		{1, 0.95, 28.6, 118.0},
-		{1000, 1.26, 28.6, 118.0},
-		{100_000, 31.2, 28.6, 118.0},
+		{0, 0.35 + 0.05 + 0.02 + 0.22 + 0.24 + 2.62, 14.42 + 8.94 + 0.5 + 0.23 + 1.31 + 2.94 + 0.8, 73 + 58.3 + 0.23 + 1.31},
+		{1000, 0.66 + 0.05 + 0.69 + 0.22 + 0.24 + 2.62, 14.42 + 8.94 + 0.5 + 26.51 + 1.31 + 2.94 + 0.8, 73 + 58.3 + 41.75 + 1.31},
 	} {
 		lambda, err := job(c.rate).Lambda()
 		if err != nil {
@@ -27,7 +28,7 @@ func TestTotals(t *testing.T) {
 			"ECS":        {Total(job(c.rate).ECS()), c.ecs},
 			"Kubernetes": {Total(job(c.rate).Kubernetes()), c.kubernetes},
 		} {
-			if math.Abs(x[0]-x[1]) > 0.01*x[1]+0.01 {
+			if math.Abs(x[0]-x[1]) > 0.02 {
 				t.Errorf("%s at %.0f events per second costs %.2f, want %.2f", name, c.rate, x[0], x[1])
 			}
 		}
@@ -37,5 +38,28 @@ func TestTotals(t *testing.T) {
 func TestTooMuchForLambda(t *testing.T) {
 	if items, err := job(1_000_000).Lambda(); err == nil {
 		t.Errorf("a million events per second cost %v on Lambda, want an error", items)
+	}
+}
+
+func TestDocumentedTotals(t *testing.T) {
+	doc := source(t, "docs/cost.md")
+	for _, c := range []struct {
+		label       string
+		rate, files float64
+	}{
+		{"0", 0, 1000}, {"1", 1, 1000}, {"1,000", 1000, 1000}, {"100,000", 100_000, 1000},
+		{"1,000, with a million old files", 1000, 1e6},
+	} {
+		j := job(c.rate)
+		j.Files = c.files
+		example := j
+		example.Notifications, example.PublicIP = true, true
+		polling, _ := j.Lambda() // an error would show as $0
+		notified, _ := example.Lambda()
+		row := fmt.Sprintf("| %s | $%.2f | $%.2f | $%.0f | $%.0f | $%.0f |", c.label,
+			Total(polling), Total(notified), Total(j.ECS()), Total(example.ECS()), Total(j.Kubernetes()))
+		if !strings.Contains(doc, row) {
+			t.Errorf("docs/cost.md lacks the row\n%s", row)
+		}
 	}
 }

@@ -1,0 +1,39 @@
+package cost
+
+import "time"
+
+// The defaults of the Terraform modules and the Helm chart. TestModulesMatch compares them with
+// their sources.
+const (
+	lambdaMiB   = 1769 // comes with one vCPU
+	batchWindow = 20 * time.Second
+
+	coordinators      = 2
+	minWorkers        = 1
+	workerPods        = 2 // the chart does not autoscale by default
+	workerCPU         = 1.0
+	workerGiB         = 2.0
+	coordinatorCPU    = 0.25
+	coordinatorGiB    = 0.5
+	coordinatorPodCPU = 0.1
+	ecsTokens         = 2
+	reportInterval    = 30 * time.Second
+
+	healthMetrics          = 6 // each has an alarm
+	scalingMetrics         = 1 // target tracking creates two alarms for it
+	invocationAlarmMetrics = 2
+)
+
+// Default returns an idle job with the modules' defaults, which watches a small folder as the
+// examples do.
+func Default() Job {
+	return Job{
+		PerCPU:     200_000,
+		Interval:   time.Minute,
+		Checkpoint: time.Second,
+		Files:      1000,
+		NewFiles:   60,
+		Watch:      10 * time.Second,
+		Relist:     time.Hour,
+	}
+}

@@ -1,0 +1,118 @@
+package cost
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// source returns the repository's files that match a glob, with all white space collapsed.
+func source(t *testing.T, glob string) string {
+	t.Helper()
+	names, err := filepath.Glob("../../../" + glob)
+	if err != nil || len(names) == 0 {
+		t.Fatalf("no file matches %s: %v", glob, err)
+	}
+	var words []string
+	for _, name := range names {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		words = append(words, strings.Fields(string(text))...)
+	}
+	return strings.Join(words, " ")
+}
+
+const (
+	lambdaModule = "terraform/modules/lambda/*.tf"
+	ecsModule    = "terraform/modules/ecs/*.tf"
+	allTerraform = "terraform/[me]*/*/*.tf" // modules and examples
+	chartValues  = "deploy/helm/sabot/values.yaml"
+)
+
+func TestModulesMatch(t *testing.T) {
+	variable := func(name string) string { return `variable "` + name + `" {.*? default = "?(\w+)` }
+	d := Default()
+	for _, c := range []struct {
+		glob, pattern string
+		want          any
+	}{
+		{lambdaModule, variable("memory"), lambdaMiB},
+		{lambdaModule, variable("disk"), 512}, // the free amount
+		{lambdaModule, variable("architecture"), "arm64"},
+		{lambdaModule, variable("every"), d.Interval.Minutes()},
+		{lambdaModule, variable("notifications"), d.Notifications},
+		{lambdaModule, variable("relist"), d.Relist},
+		{lambdaModule, variable("batch_window"), batchWindow.Seconds()},
+		{ecsModule, variable("architecture"), "arm64"},
+		{ecsModule, variable("spot"), true},
+		{ecsModule, variable("public_ip"), d.PublicIP},
+		{ecsModule, variable("coordinators"), coordinators},
+		{ecsModule, `coordinator = { cpu = (\d+)`, coordinatorCPU * 1024},
+		{ecsModule, `coordinator = { cpu = \d+ memory = (\d+)`, coordinatorGiB * 1024},
+		{ecsModule, ` min = optional\(number, (\d+)`, minWorkers},
+		{ecsModule, ` cpu = optional\(number, (\d+)`, workerCPU * 1024},
+		{ecsModule, ` memory = optional\(number, (\d+)`, workerGiB * 1024},
+		{chartValues, ` coordinators: .*? replicas: (\d+)`, coordinators},
+		{chartValues, ` coordinators: .*?cpu: (\d+)m`, coordinatorPodCPU * 1000},
+		{chartValues, ` workers: #.*? replicas: (\d+)`, workerPods},
+		{chartValues, ` workers: #.*?cpu: "?(\w+)`, workerCPU},
+		{chartValues, ` workers: #.*?memory: (\w+)`, fmt.Sprint(workerGiB, "Gi")},
+		{chartValues, ` autoscaling: enabled: (\w+)`, false},
+		{"terraform/examples/*/main.tf", `watch = "(\w+)"`, d.Watch},
+		{"run/main.go", `help:"Checkpoint interval.*? default:"(\w+)"`, d.Checkpoint},
+		{"run/*.go", `reportInterval = (\d+) \* time.Second`, reportInterval.Seconds()},
+	} {
+		matches := regexp.MustCompile(c.pattern).FindAllStringSubmatch(source(t, c.glob), -1)
+		if matches == nil {
+			t.Errorf("nothing in %s matches %s", c.glob, c.pattern)
+		}
+		for _, m := range matches {
+			if duration, _ := time.ParseDuration(m[1]); c.want != duration && m[1] != fmt.Sprint(c.want) {
+				t.Errorf("%s in %s is %s, but the estimate assumes %v", c.pattern, c.glob, m[1], c.want)
+			}
+		}
+	}
+}
+
+func TestCountsMatch(t *testing.T) {
+	for _, c := range []struct {
+		glob, pattern string
+		want          int
+	}{
+		{"terraform/modules/alarms/main.tf", `{ metric = "`, healthMetrics},
+		{lambdaModule, `= "(Invocations|Errors|Throttles|Duration)"`, invocationAlarmMetrics},
+		{ecsModule, `customized_metric_specification`, scalingMetrics},
+		{ecsModule, `= "SABOT_\w*TOKEN"`, ecsTokens},
+		// Nothing overrides the checkpoint interval, or enables Container Insights.
+		{"terraform/[me]*/*/main.tf", `SABOT_CHECKPOINT|--checkpoint|checkpoint =|containerInsights`, 0},
+		{"deploy/helm/sabot/templates/*", `SABOT_CHECKPOINT|--checkpoint|"checkpoint"`, 0},
+	} {
+		if got := regexp.MustCompile(c.pattern).FindAllString(source(t, c.glob), -1); len(got) != c.want {
+			t.Errorf("%s has %q, but the estimate assumes %d of them", c.glob, got, c.want)
+		}
+	}
+}
+
+func TestEveryResourceIsPricedOrFree(t *testing.T) {
+	priced := strings.Fields(`appautoscaling_policy cloudwatch_event_rule cloudwatch_log_group cloudwatch_log_group
+		cloudwatch_metric_alarm cloudwatch_metric_alarm ecs_service ecs_service lambda_event_source_mapping lambda_function
+		scheduler_schedule secretsmanager_secret service_discovery_private_dns_namespace sqs_queue`)
+	free := regexp.MustCompile(`^(iam_|s3_bucket|s3_object|ecs_cluster|ecs_task_definition|eks_pod_identity|` +
+		`service_discovery_service)|security_group|(_target|_version|_invoke_config|_queue_policy)$`)
+	var got []string
+	for _, m := range regexp.MustCompile(`resource "aws_(\w+)"`).FindAllStringSubmatch(source(t, allTerraform), -1) {
+		if !free.MatchString(m[1]) {
+			got = append(got, m[1])
+		}
+	}
+	if slices.Sort(got); !slices.Equal(got, priced) {
+		t.Errorf("the modules create\n%v, but the estimate covers\n%v", got, priced)
+	}
+}
