@@ -10,7 +10,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 
 .PHONY: help run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	kinesis terraform providers moto duckdb proto clean image release lambda lambda-local rie
-.PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm
+.PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes
 .PHONY: cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
@@ -56,6 +56,7 @@ test-all: full-tools
 	$(TEST) -p 1 -timeout 40m $(PACKAGES)
 	cd deploy && PATH="$$PATH:$(CURDIR)/.tools/conda/helm/bin" $(TEST) -timeout 20m ./...
 	cd test/page && $(TEST) ./...
+	promtool test rules deploy/monitoring/alerts_test.yaml
 
 race: ## run the unit tier with the race detector; needs a C compiler
 	SABOT_TIER=unit CGO_ENABLED=1 $(TEST) -race -short -timeout 40m ./...
@@ -71,9 +72,10 @@ integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb)
 
 full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
-full-tools: $(if $(SABOT_PROVIDERS),,providers)
+full-tools: $(if $(SABOT_PROVIDERS),,providers) $(if $(SABOT_KUBERNETES),,kubernetes)
 full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
 	@.ci/need chromium chromium chromium-browser google-chrome
+	@.ci/need prometheus promtool
 	@.ci/need rpm rpm
 	@.ci/need runc runc
 	@.ci/need protobuf-compiler protoc
@@ -214,6 +216,11 @@ providers: .tools/conda/providers/plugins ## install Terraform's AWS and Helm pr
 
 .tools/conda/providers/plugins:
 	micromamba create -y -q -p .tools/conda/providers -c conda-forge $(PROVIDERS)
+
+kubernetes: .tools/conda/kubernetes/bin/kube-apiserver ## install a Kubernetes control plane for tests; needs micromamba
+
+.tools/conda/kubernetes/bin/kube-apiserver:
+	micromamba create -y -q -p .tools/conda/kubernetes -c conda-forge kubernetes-server=1.34.3 etcd=3.4.16
 
 moto: .tools/moto/bin/moto_server ## install moto, which imitates AWS, for tests; needs Python
 

@@ -15,7 +15,8 @@ provider "helm" {
 data "aws_region" "current" {}
 
 module "bucket" {
-  source = "../../modules/bucket"
+  source  = "../../modules/bucket"
+  kms_key = var.kms_key
 }
 
 locals {
@@ -24,30 +25,15 @@ locals {
   output = coalesce(var.output, "s3://${module.bucket.name}/output${local.region}")
 }
 
-module "role" {
-  source  = "../../modules/role"
-  name    = "sabot-flights"
-  service = "pods.eks.amazonaws.com"
-  bucket  = module.bucket.name
-  prefix  = "jobs"
-  job     = "flights"
-  read    = [local.input]
-  write   = [local.output]
-}
-
-# Gives the role to the pods of the job.
-resource "aws_eks_pod_identity_association" "flights" {
-  cluster_name    = var.cluster
-  namespace       = "default"
-  service_account = "flights"
-  role_arn        = module.role.arn
-}
-
 module "flights" {
-  source     = "../../modules/kubernetes"
-  job        = "flights"
-  image      = var.image
-  bucket     = "s3://${module.bucket.name}/jobs${local.region}"
-  parameters = { input = local.input, output = local.output, watch = "10s" }
-  depends_on = [aws_eks_pod_identity_association.flights]
+  source               = "../../modules/eks"
+  job                  = "flights"
+  cluster              = var.cluster
+  image                = var.image
+  bucket               = module.bucket.name
+  read                 = [local.input]
+  write                = [local.output]
+  parameters           = { input = local.input, output = local.output, watch = "10s" }
+  kms_key              = var.kms_key
+  permissions_boundary = var.permissions_boundary
 }

@@ -19,3 +19,15 @@ variable "output" {
   type        = string
   default     = null
 }
+
+variable "kms_key" {
+  description = "ARN of the KMS key that encrypts the bucket."
+  type        = string
+  default     = null
+}
+
+variable "permissions_boundary" {
+  description = "ARN of the permissions boundary for the job's role."
+  type        = string
+  default     = null
+}

@@ -1,10 +1,15 @@
-# A job on Kubernetes, as a release of the Helm chart deploy/helm/sabot.
+# A job on Kubernetes, as a release of the Helm chart deploy/helm/sabot. It needs no cloud provider; on AWS, the
+# module eks adds the job's role.
 
 terraform {
   required_version = ">= 1.9"
   required_providers {
     helm = { source = "hashicorp/helm", version = ">= 3.0" }
   }
+}
+
+locals {
+  param = join(";", [for name, value in var.job_file_parameters : "${name}=${replace(value, ";", "\\;")}"])
 }
 
 resource "helm_release" "job" {
@@ -15,8 +20,9 @@ resource "helm_release" "job" {
   values = [
     yamlencode({
       image          = var.image
+      jobFile        = var.job_file
       bucket         = var.bucket
-      parameters     = merge(var.parameters, { as = var.job })
+      parameters     = merge(local.param == "" ? {} : { param = local.param }, var.parameters, { as = var.job })
       serviceAccount = { annotations = var.service_account_annotations }
     }),
     yamlencode(var.values),

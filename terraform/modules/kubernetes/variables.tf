@@ -24,6 +24,19 @@ variable "bucket" {
   type        = string
 }
 
+variable "job_file" {
+  description = "Text of a job file, such as file(\"job.yaml\"). It needs the sabot image."
+  type        = string
+  default     = ""
+  nullable    = false
+}
+
+variable "job_file_parameters" {
+  description = "Values for the job file's params."
+  type        = map(string)
+  default     = {}
+}
+
 variable "parameters" {
   description = "The job's parameters and flags of the engine by name, such as { checkpoint = \"10s\" }."
   type        = map(string)
@@ -37,7 +50,7 @@ variable "service_account_annotations" {
 }
 
 variable "values" {
-  description = "Additional chart values, such as { jobFile = file(\"job.yaml\") }."
+  description = "Additional chart values, such as { serviceMonitor = { enabled = true } }."
   type        = any
   default     = {}
 }

@@ -1,0 +1,162 @@
+package terraform
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// TestKubernetes shares one control plane between its phases, because it is slow to start.
+func TestKubernetes(t *testing.T) {
+	t.Parallel()
+	const (
+		folder   = "examples/kubernetes"
+		key      = "arn:aws:kms:" + region + ":123456789012:key/11111111-2222-3333-4444-555555555555"
+		boundary = "arn:aws:iam::123456789012:policy/boundary"
+	)
+	w := newWorkspace(t)
+	api, eks := startAPIServer(w), startEKS(&w)
+	checkRenderedCharts(api)
+
+	if err := os.CopyFS(filepath.Join(w.dir, "../deploy/helm/sabot"), os.DirFS("../deploy/helm/sabot")); err != nil {
+		t.Fatal(err)
+	}
+	// Without nodes, pods never become ready.
+	w.write("modules/kubernetes/nodes_override.tf", `resource "helm_release" "job" { wait = false }`)
+	w.write(folder+"/copy.tf", read(t, "testdata/kubernetes/copy.tf"))
+	settings := w.settings("kubernetes", "kms_key="+key, "permissions_boundary="+boundary)
+	all := w.deploy(folder, settings...)
+	bucket := bucketOf(t, all)
+	for address, want := range map[string]string{
+		"module.flights.module.role.aws_iam_role.job":                           boundary,
+		"module.flights.module.role.aws_iam_role_policy.job":                    key,
+		"module.bucket.aws_s3_bucket_server_side_encryption_configuration.jobs": key,
+	} {
+		if !strings.Contains(fmt.Sprint(all[address]), want) {
+			t.Errorf("%s lacks %s: %v", address, want, all[address])
+		}
+	}
+	_, body := w.aws.try(eks.role("copy"), "s3", "DELETE", "/"+bucket+"/jobs/flights/CURRENT", "", nil)
+	if !denied(string(body)) {
+		t.Errorf("a job can delete another job's state: %s", body)
+	}
+
+	flights := &kubelet{apiServer: api, release: "flights", program: build(t, "../examples/flights"), identity: eks.env}
+	leader, worker := flights.runJob()
+	standby := flights.run("coordinator")
+	w.aws.checkFlights(worker.process, bucket, w.aws.putFlights(bucket))
+	standby.probe(standby.ReadinessProbe, http.StatusServiceUnavailable)
+	leader.stop()
+	standby.probe(standby.ReadinessProbe, http.StatusOK)
+	worker.probe(worker.LivenessProbe, http.StatusOK)
+
+	jobFile := &kubelet{apiServer: api, release: "copy", program: build(t, "../cmd/sabot"), identity: eks.env}
+	leader, worker = jobFile.runJob()
+	w.aws.s3("PUT", bucket+"/events/1.jsonl", `{"n":1}`)
+	w.aws.checkRows(worker.process, bucket, "copies/", `{"n":1,"label":"a;b"}`)
+
+	// An upgrade must keep the token, or running workers could not reach the new coordinators.
+	token := api.secret("copy-control-token", "token")
+	w.apply(folder, append(settings, "-var", "note=new")...)
+	api.await("/apis/apps/v1/namespaces/default/deployments/copy-worker", "note=new")
+	if api.secret("copy-control-token", "token") != token || strings.Contains(string(w.state(folder)), token) {
+		t.Error("the token has changed, or is in Terraform's state")
+	}
+	leader.probe(leader.ReadinessProbe, http.StatusOK)
+	api.token = token
+	if status, body := api.request("GET", "/api/v1/namespaces/default/secrets", ""); status != http.StatusForbidden {
+		t.Errorf("listing secrets with the control token: status %d: %s", status, body)
+	}
+}
+
+// runJob starts a coordinator and a worker. The coordinator must become ready without any input.
+func (k *kubelet) runJob() (leader, worker runningPod) {
+	leader = k.run("coordinator")
+	leader.probe(leader.ReadinessProbe, http.StatusOK)
+	k.route(k.release+"-coordinator", leader)
+	return leader, k.run("worker")
+}
+
+// checkRenderedCharts validates the chart's golden files, which cover its optional resources.
+func checkRenderedCharts(api apiServer) {
+	api.define("keda.sh", "scaledobjects", "github.com/kedacore/keda/v2@v2.20.0", "config/crd/bases")
+	api.define("monitoring.coreos.com", "servicemonitors",
+		"github.com/prometheus-operator/prometheus-operator@v0.85.0", "example/prometheus-operator-crd")
+	header := regexp.MustCompile(`(?s)apiVersion: (\S+)\nkind: (\S+).*?\n  name: (\S+)`)
+	plural := strings.NewReplacer("policys/", "policies/", "/apis/v1/", "/api/v1/")
+	for _, name := range []string{"program", "jobfile"} {
+		for text := range strings.SplitSeq(read(api.t, "../deploy/helm/testdata/"+name+".golden.yaml"), "\n---\n") {
+			m := header.FindStringSubmatch(text)
+			path := plural.Replace(fmt.Sprintf("/apis/%s/namespaces/default/%ss/%s", m[1], strings.ToLower(m[2]), m[3])) +
+				strictApply + "&dryRun=All"
+			if status, body := api.request("PATCH", path, text); status != http.StatusCreated {
+				api.t.Errorf("%s of %s: status %d: %s", m[2], name, status, body)
+			}
+			wrong := strings.Replace(text, "\nspec:\n", "\nspec:\n  misspelled: 1\n", 1)
+			if status, _ := api.request("PATCH", path, wrong); wrong != text && status == http.StatusCreated {
+				api.t.Errorf("the API server accepts an unknown field in a %s", m[2])
+			}
+		}
+	}
+}
+
+// podIdentity emulates EKS Pod Identity, which moto lacks.
+type podIdentity struct {
+	w            *workspace
+	associations sync.Map // fields, by NAMESPACE.ACCOUNT
+}
+
+func startEKS(w *workspace) *podIdentity {
+	p := &podIdentity{w: w}
+	server := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		id := filepath.Base(r.URL.Path)
+		var created fields
+		if r.Method == http.MethodPost && json.NewDecoder(r.Body).Decode(&created) == nil {
+			id = fmt.Sprint(created["namespace"], ".", created["serviceAccount"])
+			created["associationId"], created["clusterName"] = id, strings.Split(r.URL.Path, "/")[2]
+			created["associationArn"] = "arn:aws:eks:" + region + ":123456789012:podidentityassociation/" + id
+			p.associations.Store(id, created)
+		}
+		association, _ := p.associations.Load(id)
+		fmt.Fprint(out, w.aws.encode(fields{"association": association}))
+	}))
+	w.t.Cleanup(server.Close)
+	w.env = append(w.env, "AWS_ENDPOINT_URL_EKS="+server.URL)
+	return p
+}
+
+func (p *podIdentity) role(account string) credentials {
+	association, ok := p.associations.Load("default." + account)
+	if !ok {
+		p.w.t.Fatalf("the service account %s has no role", account)
+	}
+	return p.w.aws.assume(association.(fields)["roleArn"].(string))
+}
+
+// env starts a credentials agent, and returns the variables that EKS adds to an account's pods.
+func (p *podIdentity) env(account string) []string {
+	role := p.role(account)
+	reply := p.w.aws.encode(fields{"AccessKeyId": role.AccessKeyID, "SecretAccessKey": role.Secret,
+		"Token": role.Session, "Expiration": time.Now().Add(time.Hour).UTC()})
+	agent := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") == account {
+			fmt.Fprint(out, reply)
+		}
+	}))
+	p.w.t.Cleanup(agent.Close)
+	return []string{
+		"AWS_ENDPOINT_URL=" + p.w.aws.url,
+		"AWS_REGION=" + region,
+		"AWS_CONTAINER_CREDENTIALS_FULL_URI=" + agent.URL,
+		"AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + p.w.write("token-"+rand.Text(), account),
+	}
+}

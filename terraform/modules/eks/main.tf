@@ -1,0 +1,47 @@
+# A job on EKS: the Helm release, and an IAM role that only its pods get.
+
+terraform {
+  required_version = ">= 1.9"
+  required_providers {
+    aws  = { source = "hashicorp/aws", version = ">= 6.0" }
+    helm = { source = "hashicorp/helm", version = ">= 3.0" }
+  }
+}
+
+data "aws_region" "current" {}
+
+module "role" {
+  source               = "../role"
+  name                 = "sabot-${var.job}"
+  service              = "pods.eks.amazonaws.com"
+  bucket               = var.bucket
+  prefix               = var.prefix
+  job                  = var.job
+  read                 = var.read
+  write                = var.write
+  kms_keys             = compact(concat([var.kms_key], var.extra_kms_keys))
+  permissions_boundary = var.permissions_boundary
+}
+
+resource "aws_eks_pod_identity_association" "job" {
+  cluster_name    = var.cluster
+  namespace       = var.namespace
+  service_account = var.job
+  role_arn        = module.role.arn
+}
+
+module "release" {
+  source              = "../kubernetes"
+  job                 = var.job
+  namespace           = var.namespace
+  image               = var.image
+  bucket              = "s3://${join("/", compact([var.bucket, trim(var.prefix, "/")]))}?region=${data.aws_region.current.region}"
+  job_file            = var.job_file
+  job_file_parameters = var.job_file_parameters
+  parameters          = var.parameters
+  values              = var.values
+  chart               = var.chart
+
+  # EKS injects credentials only into pods that are created after the association.
+  depends_on = [aws_eks_pod_identity_association.job]
+}
