@@ -310,7 +310,7 @@ spec:
               value: example
             - name: SABOT_MEMORY
               valueFrom: {resourceFieldRef: {resource: limits.memory}}
-            - {name: SABOT_CACHE_SIZE, value: "10Gi"}
+            - {name: SABOT_CACHE_SIZE, value: "10GiB"}
           # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
           ports: [{name: http, containerPort: 8080}]
           resources:

@@ -256,7 +256,7 @@ spec:
             - {name: SABOT_RATE, value: "1000000"}
             - {name: SABOT_TOKEN_WITHOUT_TLS, value: "true"}
             - {name: SABOT_UNTIL_IDLE, value: "false"}
-            - {name: SABOT_CACHE_SIZE, value: "10Gi"}
+            - {name: SABOT_CACHE_SIZE, value: "10GiB"}
           # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
           ports: [{name: http, containerPort: 8080}]
           resources:

@@ -39,7 +39,7 @@ spec:
               valueFrom: {resourceFieldRef: {resource: limits.memory}}
             {{- end }}
             {{- if not (hasKey .Values.parameters "cache-size") }}
-            - {name: SABOT_CACHE_SIZE, value: {{ .Values.workers.cache | quote }}}
+            - {name: SABOT_CACHE_SIZE, value: "{{ .Values.workers.cache }}B"}
             {{- end }}
           # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
           ports: [{name: http, containerPort: 8080}]
