@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// A job that watches a folder can be given further columns. If it ignores them, or the new type of one, it says so.
+// A job that watches a folder can be given further columns and other types.
 func TestColumnsDeclaredLater(t *testing.T) {
 	const job = "job: j\nsources: {in: {file: {url: DIR/in, watch: 20ms, format: csv, columns: {id: int64}}}}\n" +
 		"sinks: {out: {from: in, file: {url: DIR/out, format: jsonl}}}"
@@ -24,8 +24,8 @@ func TestColumnsDeclaredLater(t *testing.T) {
 		notice string
 	}{
 		"selected":     {[]string{"int64}", "int64, name: string}", "sinks: {out: {from: in,", selected}, `{"id":2,"name":"b"}`, ""},
-		"all columns":  {[]string{"int64}", "int64, name: string}"}, `{"id":2}`, `without "name" of source "in"`},
-		"another type": {[]string{"int64}", "string}"}, `{"id":2}`, `"id" of source "in" is int64, not string`},
+		"all columns":  {[]string{"int64}", "int64, name: string}"}, `{"id":2,"name":"b"}`, "id int64, name"},
+		"another type": {[]string{"int64}", "string}"}, `{"id":"2"}`, "its columns were (id int64)"},
 		"no change":    {nil, `{"id":2}`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -144,7 +144,8 @@ func (r *jobProcess) recheckSinks(ctx context.Context, env connectors.Env, graph
 
 // checkWaiting fails if a sink rejects the older columns of a waiting output. After the commit, that
 // output would stop the job at every start.
-func (r *jobProcess) checkWaiting(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest) error {
+func (r *jobProcess) checkWaiting(ctx context.Context, env connectors.Env, graph *planner.Graph,
+	manifest *pb.Manifest) error {
 	env.Notice = nil
 	for _, n := range graph.Nodes {
 		sink, ok := n.Spec.Impl.(connectors.Checker)
@@ -162,7 +163,8 @@ func (r *jobProcess) checkWaiting(ctx context.Context, env connectors.Env, graph
 			}
 			if err := sink.Check(dryrun.With(ctx, nil), env, columns); sabot.KindOf(err) == sabot.Invalid {
 				reason := fmt.Sprintf("it cannot publish the waiting rows with the old columns: %v", err)
-				r.decision.Items = append(r.decision.Items, upgrade.Item{Operator: o.Sink, Outcome: upgrade.Drain, Reason: reason})
+				r.decision.Items = append(r.decision.Items,
+					upgrade.Item{Operator: o.Sink, Outcome: upgrade.Drain, Reason: reason})
 				return r.checkUpgrade(*r.decision)
 			}
 		}

@@ -44,7 +44,7 @@ var restricted = map[string][]string{
 }
 
 // operatorLibraries are the only packages in internal/operators that their siblings may import.
-var operatorLibraries = []string{"operator", "rowstore", "aggfunc", "stateless"}
+var operatorLibraries = []string{"operator", "evolve", "rowstore", "aggfunc", "stateless"}
 
 type goPackage struct {
 	ImportPath string

@@ -85,7 +85,8 @@ func digitsOf(sqlType string) (digits, scale int) {
 func alterError(sql string, err error) error {
 	const lockNotAvailable = "55P03"
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code != lockNotAvailable {
-		return invalid("adapt the table to the job's new columns: %w. Remove the cause, or run this SQL:\n\n%s;\n", withDetail(err), sql)
+		return invalid("adapt the table to the job's new columns: %w. Remove the cause, or run this SQL:\n\n%s;\n",
+			withDetail(err), sql)
 	}
 	return sabot.WithKind(sabot.Retry, fmt.Errorf("%s: %w", sql, err))
 }

@@ -46,7 +46,8 @@ func (r *rig) add(folder string, rows ...string) {
 	var b bytes.Buffer
 	for _, row := range rows {
 		v := strings.Split(row, ",")
-		fmt.Fprintf(&b, `{"k":%q,"n":%s,"m":%s,"s":{"x":%[2]s,"y":%[3]s},"at":"2026-01-01T00:%02[4]s:00Z"}`+"\n", v[0], v[1], v[2], v[3])
+		fmt.Fprintf(&b, `{"k":%q,"n":%s,"m":%s,"s":{"x":%[2]s,"y":%[3]s},"at":"2026-01-01T00:%02[4]s:00Z"}`+"\n",
+			v[0], v[1], v[2], v[3])
 	}
 	r.files++
 	name, settled := fmt.Sprintf("%s/%s/%04d.jsonl", r.dir, folder, r.files), time.Now().Add(-time.Hour)

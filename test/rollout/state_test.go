@@ -31,7 +31,8 @@ func TestStateSurvivesChanges(t *testing.T) {
 	}{
 		"window gains and reorders": {"w: {from: in, key_by: [k], window: {tumbling: 10m}, " +
 			"aggregate: {a: sum(n), b: min(n)}}" + bounds, files,
-			[]string{"a: sum(n), b: min(n)", "c: count(), b: min(n), d: max(m), a: sum(n)"}, "a,4,5,4 x,0,0,30", "a,1,1,5,7 b,0,5,,5"},
+			[]string{"a: sum(n), b: min(n)", "c: count(), b: min(n), d: max(m), a: sum(n)"},
+			"a,4,5,4 x,0,0,30", "a,1,1,5,7 b,0,5,,5"},
 		"session drops": {"w: {from: in, key_by: [k], window: {session: 5m}, " +
 			"aggregate: {a: sum(m + 1), b: sum(n * 2)}}" + bounds, files,
 			[]string{"a: sum(m + 1), ", ""}, "a,4,5,4 x,0,0,30", "a,14 b,10"},

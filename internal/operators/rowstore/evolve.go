@@ -67,7 +67,7 @@ func (c Change) convert(old []evolve.Cell) (values []evolve.Cell, err error) {
 		} else if values[i], err = evolve.Convert(old[from], c.Was.Fields[from].Type, f.Type); err != nil {
 			return nil, fmt.Errorf("column %q: %w", f.Name, err)
 		} else if values[i].Null && !f.Nullable && c.Was.Fields[from].Nullable && types.LayoutOf(f.Type) != types.Bytes {
-			return nil, &evolve.LossError{Reason: fmt.Sprintf("column %q has stored nulls, but is no longer nullable", f.Name)}
+			return nil, &evolve.LossError{Reason: fmt.Sprintf("column %q cannot hold its stored nulls", f.Name)}
 		}
 	}
 	return values, nil

@@ -66,8 +66,10 @@ func (d *decider) matchAggregates(was, n *plan.Node, old, t *pb.Table) (aggfunc.
 	}
 	for k, a := range c.Now {
 		namesake := aggregateNamed(c.Was, a.Name)
-		if c.From[k] < 0 && (namesake >= 0 && !slices.Contains(c.From, namesake) || len(c.Was) > 0 && slices.Max(c.From) < 0) {
-			return c, fmt.Errorf("its aggregates were %s and are %s; to keep the others, give a changed aggregate a new name",
+		redefined := namesake >= 0 && !slices.Contains(c.From, namesake)
+		if c.From[k] < 0 && (redefined || len(c.Was) > 0 && slices.Max(c.From) < 0) {
+			return c, fmt.Errorf("its aggregates were %s and are %s; "+
+				"to keep the others, give a changed aggregate a new name",
 				aggregateList(accumulators(old.Columns)), aggregateList(accumulators(t.Columns)))
 		}
 	}
@@ -130,7 +132,8 @@ func (d *decider) reportAggregates(c aggfunc.Change, old, t *pb.Table, backfills
 			d.report(t.Operator, part, New, "it counts all rows, from the stored input; a key shows it with its next change")
 		case was == nil:
 			d.fates[result] = emptyResult(a)
-			d.report(t.Operator, part, New, "it counts rows from %s on; existing %s lack their earlier rows", d.since(), t.Label)
+			d.report(t.Operator, part, New, "it counts rows from %s on; existing %s lack their earlier rows",
+				d.since(), t.Label)
 		case was.Type != now.Type:
 			if d.fates[result] = converted; a.Func == plan.CollectAgg { // its text depends on the type
 				d.fates[result] = unknown

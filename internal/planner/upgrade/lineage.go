@@ -102,7 +102,8 @@ func (d *decider) repeats(was, n *plan.Node, a, b plan.Expr, typed bool) bool {
 func (d *decider) inputsRepeat(was, n *plan.Node, column string, typed bool) bool {
 	for i := range min(len(was.Inputs), len(n.Inputs)) {
 		old, in := d.input(was, n, i)
-		if d.now.Nodes[in.Name].Out.Columns.HasField(column) && !d.repeats(old, in, plan.Col(column), plan.Col(column), typed) {
+		if d.now.Nodes[in.Name].Out.Columns.HasField(column) &&
+			!d.repeats(old, in, plan.Col(column), plan.Col(column), typed) {
 			return false
 		}
 	}

@@ -53,7 +53,9 @@ func (d *decider) evolveRows(was, n *plan.Node, old, t *pb.Table) error {
 		c.Untied = d.tieBreakers(before, n, from.Fields)
 	}
 	// The description of a table does not show how strings and numbers alternate, but hashes do.
-	moved := !slices.IsSortedFunc(rows.Names(), func(a, b string) int { return d.position(before, a) - d.position(before, b) })
+	moved := !slices.IsSortedFunc(rows.Names(), func(a, b string) int {
+		return d.position(before, a) - d.position(before, b)
+	})
 	if sameColumns(old.Columns, t.Columns) && (!moved || !c.Hashed && c.Untied == nil) {
 		return nil
 	}
@@ -115,7 +117,8 @@ func (d *decider) evolveField(n *plan.Node, input int, t *pb.Table, f arrow.Fiel
 		case d.retracts(in):
 			return fmt.Errorf("its stored rows lack column %s, so their retractions would not match them", path)
 		case fill == zero:
-			return fmt.Errorf("its stored rows lack column %s, which cannot be null; make it nullable (a pointer in Go)", path)
+			return fmt.Errorf("its stored rows lack column %s, which cannot be null; "+
+				"make it nullable (a pointer in Go)", path)
 		}
 		d.fates[storedColumn{n.Name, input, path}] = fill
 		d.report(n.Name, t.Label, New, "column %s is %s in rows stored up to %s", path, value, d.since())

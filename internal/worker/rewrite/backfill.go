@@ -114,7 +114,9 @@ func keyed(rows operator.RowType, store *objstate.Store, next collector) (collec
 		}
 		encoder.Encode(columns, b.N, &b.Keys)
 		b.Hashes = rowkey.Hash(b.Keys, nil)
-		owned := slices.DeleteFunc(slices.Clone(operator.Selected(b, nil)), func(i int32) bool { return !store.Owns(b.Hashes[i]) })
+		owned := slices.DeleteFunc(slices.Clone(operator.Selected(b, nil)), func(i int32) bool {
+			return !store.Owns(b.Hashes[i])
+		})
 		if len(owned) == 0 {
 			return discard(b)
 		}

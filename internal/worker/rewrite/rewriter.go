@@ -43,7 +43,8 @@ func (w *Rewriter) records(ctx context.Context, s *pb.Section) ([]arrow.RecordBa
 		return nil, fmt.Errorf("read %s at %d: %w", key, s.Offset, err)
 	}
 	if got := pack.Checksum(b); got != s.Crc {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("read %s at %d: checksum %08x, want %08x", key, s.Offset, got, s.Crc))
+		return nil, base.WithKind(base.Corrupt,
+			fmt.Errorf("read %s at %d: checksum %08x, want %08x", key, s.Offset, got, s.Crc))
 	}
 	recs, err := pack.Decode(b)
 	if err != nil {
