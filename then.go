@@ -325,6 +325,12 @@ func (s sequence) Open(ctx context.Context, env connectors.Env, schema *arrow.Sc
 
 // envOfNext gives the next source its own namespace for shared clients.
 func envOfNext(env connectors.Env) connectors.Env {
+	if outer := env.Notifications; outer != nil {
+		env.Notifications = new(*outer)
+		env.Notifications.ArchivedNear = func(id connectors.SplitID) iter.Seq2[connectors.Split, error] {
+			return archiveOfNext(outer.ArchivedNear(nextPrefix + id))
+		}
+	}
 	if shared := env.SharedClient; shared != nil {
 		env.SharedClient = func(key string, open func() (io.Closer, error)) (io.Closer, error) {
 			return shared(nextPrefix+key, open)

@@ -20,9 +20,10 @@ const archiveAfter = 500
 
 // NewArchive is an archive that has been written but not committed.
 type NewArchive struct {
-	object *pb.Object
-	ids    *pb.Section            // its object is not set
-	splits map[archivedSplit]bool // splits that move out of the manifest
+	object     *pb.Object
+	ids        *pb.Section // its object is not set
+	indexBytes uint32
+	splits     map[archivedSplit]bool // splits that move out of the manifest
 }
 
 // Key returns the key of the archive in the bucket.
@@ -44,12 +45,19 @@ func archiveKey(manifest *pb.Manifest, src *pb.Source) string {
 // Archived iterates over a source's archived splits in id order, skipping deleted entries. Only Id,
 // Version, Position, Bounded and Ended are set. An error ends the iteration.
 func (s Store) Archived(ctx context.Context, manifest *pb.Manifest, src *pb.Source) iter.Seq2[*pb.Split, error] {
+	return s.archivedFrom(ctx, manifest, src, 0, archivePart)
+}
+
+// archivedFrom is Archived from the block at an offset, with requests of step bytes.
+func (s Store) archivedFrom(
+	ctx context.Context, manifest *pb.Manifest, src *pb.Source, offset, step int64,
+) iter.Seq2[*pb.Split, error] {
 	return func(yield func(*pb.Split, error) bool) {
 		if src.GetArchive() == nil {
 			return
 		}
 		key := archiveKey(manifest, src)
-		in := &rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: src.Archive.Ids}
+		in := &rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: src.Archive.Ids, at: offset, step: step}
 		for split, err := range readArchive(in, src.Archive.Versions) {
 			if err != nil {
 				yield(nil, fmt.Errorf("read %s, the split archive of source %q: %w", key, src.Name, err))
@@ -69,7 +77,9 @@ func ArchiveDue(manifest *pb.Manifest, l Listing) bool {
 	}
 	src := SourceOf(manifest, l.Source)
 	changes := len(archivable(src, l)) + len(l.forgotten()) + len(src.GetArchive().GetGone())
-	if changes >= archiveAfter {
+	// Notified keys are looked up through the index, which earlier versions did not write.
+	unindexed := src.GetArchive().GetIds().GetRows() > archiveBlock && src.Archive.IndexBytes == 0
+	if changes >= archiveAfter || unindexed && l.ListedUs != 0 {
 		return true
 	}
 	// A clone has the archive of another job until it writes its own.
@@ -146,8 +156,8 @@ func (s Store) WriteArchive(ctx context.Context, manifest *pb.Manifest, l Listin
 	for _, x := range add {
 		w.add(x)
 	}
-	body, err := w.close()
-	if err != nil {
+	var body []byte
+	if body, a.indexBytes, err = w.close(); err != nil {
 		return nil, err
 	}
 	// The old archive must stay readable until the new one is committed, so use a fresh key.
@@ -182,7 +192,7 @@ func (l Listing) applyArchive(manifest *pb.Manifest, src *pb.Source) bool {
 	ids := shallow(l.Archive.ids)
 	ids.Object = uint32(len(manifest.Objects))
 	manifest.Objects = append(manifest.Objects, l.Archive.object)
-	src.Archive = &pb.Archive{Ids: ids, Versions: true}
+	src.Archive = &pb.Archive{Ids: ids, Versions: true, IndexBytes: l.Archive.indexBytes}
 	dropUnreferenced(manifest)
 	return true
 }

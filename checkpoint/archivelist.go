@@ -9,6 +9,7 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"strconv"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -20,8 +21,16 @@ import (
 // An archive is a zstd stream of (id, version, final position) triples, or of ids alone without
 // pb.Archive.Versions. Each string is front-coded against the same field of the previous split:
 // varint prefix length, varint suffix length, suffix.
+//
+// Every block of splits is a zstd frame that restarts the front coding. If there are several blocks,
+// a skippable frame with an index follows. It is itself an archive, of each block's first id with
+// the block's offset as its position. A sequential reader needs to know none of this.
 
 const (
+	// archiveBlock is the number of splits in a block.
+	archiveBlock = 2048
+	// skippableFrame is the magic number of a frame that zstd decoders ignore.
+	skippableFrame = 0x184d2a50
 	// archiveWindow limits the memory for reading an archive.
 	archiveWindow = 1 << 20
 	// archivePart is the number of bytes that one request reads.
@@ -32,11 +41,12 @@ const (
 
 // archiveWriter writes splits in ascending order of their ids.
 type archiveWriter struct {
-	out  bytes.Buffer
-	zip  *zstd.Encoder
-	last [3]string
-	n    int64
-	err  error
+	out    bytes.Buffer
+	zip    *zstd.Encoder
+	last   [3]string
+	n      int64
+	err    error
+	blocks []*pb.Split // the index
 }
 
 func newArchiveWriter() (*archiveWriter, error) {
@@ -48,6 +58,13 @@ func newArchiveWriter() (*archiveWriter, error) {
 }
 
 func (w *archiveWriter) add(s *pb.Split) {
+	if w.n%archiveBlock == 0 {
+		if w.n > 0 {
+			w.err, w.last = errors.Join(w.err, w.zip.Close()), [3]string{}
+			w.zip.Reset(&w.out)
+		}
+		w.blocks = append(w.blocks, &pb.Split{Id: s.Id, Position: strconv.Itoa(w.out.Len())})
+	}
 	var b []byte
 	for i, field := range [...]string{s.Id, s.Version, s.Position} {
 		shared, last := 0, w.last[i]
@@ -63,9 +80,21 @@ func (w *archiveWriter) add(s *pb.Split) {
 	w.n++
 }
 
-func (w *archiveWriter) close() ([]byte, error) {
-	err := errors.Join(w.err, w.zip.Close())
-	return w.out.Bytes(), err
+// close returns the archive and the length of its index.
+func (w *archiveWriter) close() (body []byte, indexBytes uint32, err error) {
+	if err := errors.Join(w.err, w.zip.Close()); err != nil || len(w.blocks) < 2 {
+		return w.out.Bytes(), 0, err
+	}
+	index := &archiveWriter{zip: w.zip}
+	index.zip.Reset(&index.out)
+	for _, b := range w.blocks {
+		index.add(b)
+	}
+	err = errors.Join(index.err, index.zip.Close())
+	indexBytes = uint32(index.out.Len())
+	body = binary.LittleEndian.AppendUint32(w.out.Bytes(), skippableFrame)
+	body = binary.LittleEndian.AppendUint32(body, indexBytes)
+	return append(body, index.out.Bytes()...), indexBytes, err
 }
 
 // readArchive iterates over the splits of an archive.
@@ -126,19 +155,20 @@ func nextField(r *bufio.Reader, last []byte) ([]byte, error) {
 	return last, err
 }
 
-// rangeReader streams a section with one range request per archivePart.
+// rangeReader streams a section with one range request per step.
 type rangeReader struct {
 	ctx    context.Context
 	bucket objstore.Bucket
 	key    string
 	left   *pb.Section
 	at     int64
+	step   int64 // in bytes
 	part   []byte
 }
 
 func (r *rangeReader) Read(p []byte) (int, error) {
 	if len(r.part) == 0 {
-		n := min(archivePart, r.left.Length-r.at)
+		n := min(r.step, r.left.Length-r.at)
 		if n == 0 {
 			return 0, io.EOF
 		}

@@ -26,6 +26,7 @@ type Listing struct {
 	More      bool
 	At        time.Time     // time of the listing
 	IdleAfter time.Duration // the source's idle timeout; 0: never
+	ListedUs  int64         // the next value of pb.Source.ListedUs
 	// Archive replaces the source's archive if it is not nil.
 	Archive *NewArchive
 	// Starting is set during job startup, when unfinished splits may be replaced too.
@@ -37,7 +38,13 @@ type Listing struct {
 
 // ListingOf starts a listing from a source's committed splits and archive.
 func ListingOf(manifest *pb.Manifest, src *pb.Source) Listing {
-	return Listing{Source: src.Name, Known: src.Splits, archive: archiveKey(manifest, src), shown: countsOf(src)}
+	return Listing{
+		Source:   src.Name,
+		Known:    src.Splits,
+		ListedUs: src.ListedUs,
+		archive:  archiveKey(manifest, src),
+		shown:    countsOf(src),
+	}
 }
 
 // Found is the result of a discovery.
@@ -114,7 +121,8 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	l.relink(src)
 	NumberSplits(src)
 	f.Changed = l.applyArchive(manifest, src) || f.Changed
-	f.Changed = l.noteFinished(src) || f.Changed
+	f.Changed = l.noteFinished(src) || f.Changed || src.ListedUs != l.ListedUs
+	src.ListedUs = l.ListedUs
 	raiseIdle(manifest)
 	return f
 }

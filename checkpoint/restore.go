@@ -135,6 +135,9 @@ func withoutCommit(manifest *pb.Manifest) *pb.Manifest {
 	c := proto.CloneOf(manifest)
 	c.Nonce, c.CommittedUs = "", 0
 	c.Pins = nil
+	for _, src := range c.Sources {
+		src.ListedUs = 0 // the notifications since this checkpoint will not come again
+	}
 	dropUnreferenced(c)
 	return c
 }

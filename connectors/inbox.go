@@ -15,6 +15,7 @@ type Message struct {
 // listening for requests. The invoker must redeliver them unless they are committed.
 type Inbox struct {
 	Messages []Message
+	Objects  []string // reported as changed, see Notifications
 
 	subscribed, committed atomic.Bool
 }

@@ -100,6 +100,21 @@ type Discovery struct {
 	// More reports that Splits is one page of a longer list of new splits. Paging keeps checkpoints
 	// small. The engine asks again when most of the page has been read.
 	More bool
+	// Listed is stored in the checkpoint, and returned as Notifications.Listed. It is zero if the
+	// source ignores notifications, or needs a full listing next time.
+	Listed time.Time
+}
+
+// Notifications lets an Accumulating source replace most full listings with lookups of the objects
+// that its store has reported as changed.
+type Notifications struct {
+	// Objects has URLs such as s3://bucket/key, without escapes. They may be repeated, outdated or
+	// meant for another source.
+	Objects []string
+	Listed  time.Time // of the last full listing; zero if one is due
+	// ArchivedNear iterates over the archive without reading all of it. It starts a few thousand
+	// splits before the ID, or at the beginning.
+	ArchivedNear func(SplitID) iter.Seq2[Split, error]
 }
 
 // Lost is returned by Open or Read if rows after the position no longer exist, for example because

@@ -142,6 +142,8 @@ type Env struct {
 	Starting bool
 	// SkipLost is set for Describe and Discover if the user accepts the loss of deleted rows.
 	SkipLost bool
+	// Notifications is set for DiscoverNew if the job receives S3 notifications.
+	Notifications *Notifications
 	// Lookup is set for Describe if the source is a lookup table, whose position is never stored.
 	Lookup bool
 	// Schemaless gives Describe the lowercase names of the columns and fields that the job reads

@@ -9,7 +9,9 @@
 //
 // Usually the event is only a trigger. If the job has an HTTP source, that source also reads the
 // event's SQS messages, EventBridge event or S3 notifications, and the invocation succeeds only
-// after they are committed.
+// after they are committed. With SABOT_RELIST, S3 notifications tell watched folders where to look.
+//
+// SABOT_SECRETS sets environment variables from Secrets Manager and SSM; see docs/aws.md.
 //
 // lambda/bootstrap runs job files, and lambda/package builds the deployment zip.
 package lambda

@@ -1,7 +1,9 @@
 package lambda
 
 import (
+	"cmp"
 	"encoding/json"
+	"net/url"
 
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -11,6 +13,7 @@ type event struct {
 	Records    []json.RawMessage
 	ID         string `json:"id"`
 	DetailType string `json:"detail-type"`
+	Event      string // "s3:TestEvent" when notifications are set up
 }
 
 // record is an SQS message or an S3 notification.
@@ -47,11 +50,84 @@ func messagesOf(payload []byte) (messages []connectors.Message) {
 				messages = append(messages, inner...)
 				continue
 			}
-			messages = append(messages, connectors.Message{ID: r.MessageID, Body: []byte(r.Body)})
+			if body := (event{}); json.Unmarshal([]byte(r.Body), &body) != nil || body.Event != "s3:TestEvent" {
+				messages = append(messages, connectors.Message{ID: r.MessageID, Body: []byte(r.Body)})
+			}
 		case "aws:s3":
 			id := r.Response.RequestID + " " + r.S3.Object.Key + " " + r.S3.Object.Sequencer
 			messages = append(messages, connectors.Message{ID: id, Body: raw})
 		}
 	}
 	return messages
+}
+
+// envelope is the union of the layers that may surround an S3 notification.
+type envelope struct {
+	Records   []envelope
+	MessageID string // SQS
+	Body      string // SQS
+	SNS       *envelope
+	Message   string // SNS
+	S3        object
+	Detail    object // EventBridge
+}
+
+type object struct {
+	Bucket struct{ Name string }
+	Object struct{ Key string }
+}
+
+// notifications is the part of an event that concerns watched folders.
+type notifications struct {
+	objects  []string    // URLs of created and deleted objects
+	messages []batchItem // the SQS messages that name them
+}
+
+// batchItem identifies an SQS message in a partial batch response.
+type batchItem struct {
+	ID string `json:"itemIdentifier"`
+}
+
+// notificationsOf finds the S3 notifications in any nesting of SQS, SNS and EventBridge events.
+func notificationsOf(payload []byte) (n notifications) {
+	for _, r := range decodeEnvelope(payload).flatten() {
+		objects := r.objects()
+		if n.objects = append(n.objects, objects...); len(objects) > 0 && r.Body != "" {
+			n.messages = append(n.messages, batchItem{r.MessageID})
+		}
+	}
+	return n
+}
+
+func decodeEnvelope(payload []byte) (e envelope) {
+	_ = json.Unmarshal(payload, &e) // a payload can be anything; fields of other types stay empty
+	return e
+}
+
+func (e envelope) flatten() []envelope {
+	if len(e.Records) > 0 {
+		return e.Records
+	}
+	return []envelope{e}
+}
+
+func (e envelope) objects() (urls []string) {
+	if inner := cmp.Or(e.Body, cmp.Or(e.SNS, &e).Message); inner != "" {
+		return notificationsOf([]byte(inner)).objects
+	}
+	o := cmp.Or(e.S3, e.Detail)
+	if o.Bucket.Name == "" || o.Object.Key == "" {
+		return nil
+	}
+	// S3 form-encodes the keys in its own notifications. For EventBridge we try both readings,
+	// since a wrong hint costs only a request.
+	root := "s3://" + o.Bucket.Name + "/"
+	decoded, err := url.QueryUnescape(o.Object.Key)
+	if err == nil {
+		urls = append(urls, root+decoded)
+	}
+	if err != nil || o == e.Detail && decoded != o.Object.Key {
+		urls = append(urls, root+o.Object.Key)
+	}
+	return urls
 }

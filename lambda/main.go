@@ -10,14 +10,17 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	awslambda "github.com/aws/aws-lambda-go/lambda"
 	"github.com/aws/aws-lambda-go/lambda/messages"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -31,11 +34,7 @@ func Main[P any](build func(P) *sabot.Job, opts ...run.Option[P]) {
 	if os.Getenv("SABOT_LOG_FORMAT") == "" {
 		_ = os.Setenv("SABOT_LOG_FORMAT", "json") // fails only for invalid names
 	}
-	job, opt, err := run.FromEnvironment(build, opts...)
-	f := &function{job: job, opt: opt, err: err}
-	if err == nil {
-		f.err = f.prepare()
-	}
+	f := &function{parse: func() (func() *sabot.Job, run.Options, error) { return run.FromEnvironment(build, opts...) }}
 	f.serve()
 }
 
@@ -44,11 +43,39 @@ const megabytesPerCPU = 1769
 
 // function runs the invocations of a job in one process.
 type function struct {
-	job func() *sabot.Job
-	opt run.Options
-	err error // a configuration error; returned by every invocation, where users will see it
+	parse func() (func() *sabot.Job, run.Options, error) // reads the environment
 
-	busy sync.Mutex // held during an invocation
+	busy       sync.Mutex // held during an invocation; guards the fields below
+	job        func() *sabot.Job
+	opt        run.Options
+	configured time.Time // when the secrets were read; zero if they must be read again
+	// pending has the notified objects of unsuccessful invocations. Their redelivery may take
+	// minutes, during which newer files would advance the watermark.
+	pending []string
+}
+
+// maxPending bounds function.pending. Redelivery covers the rest.
+const maxPending = 10_000
+
+// configure reads the secrets and then the flags, which may be secrets too. It runs within an
+// invocation, where users will see its errors.
+func (f *function) configure(ctx context.Context) (err error) {
+	if time.Since(f.configured) < secretsTTL {
+		return nil
+	}
+	if err := loadSecrets(ctx); sabot.KindOf(err) == sabot.Retry && f.opt.Notice != nil {
+		f.opt.Notice("The function keeps its previous secrets: " + err.Error())
+	} else if err != nil {
+		return err
+	}
+	if f.job, f.opt, err = f.parse(); err != nil {
+		return err
+	}
+	if err := f.prepare(); err != nil {
+		return err
+	}
+	f.configured = time.Now().Round(0) // the monotonic clock may stop while the function is frozen
+	return nil
 }
 
 // prepare rejects one-time flags, and derives defaults from the function's memory size.
@@ -87,14 +114,56 @@ func (f *function) serve() {
 	}))
 }
 
-func (f *function) invoke(ctx context.Context, event json.RawMessage) (Reply, error) {
+// response is a Reply that is also an SQS partial batch response.
+type response struct {
+	Reply
+	Failures []batchItem `json:"batchItemFailures,omitempty"`
+}
+
+// invoke handles an event. It acknowledges notifications only if the job has caught up with them.
+func (f *function) invoke(ctx context.Context, event json.RawMessage) (response, error) {
 	f.busy.Lock()
 	defer f.busy.Unlock()
-	if f.err != nil {
-		return Reply{}, reported(f.err)
+	if err := f.configure(ctx); err != nil {
+		return response{}, reported(err)
 	}
-	job, pushed := f.job(), &connectors.Inbox{Messages: messagesOf(event)}
-	res, err := run.Invoke(connectors.WithInbox(ctx, pushed), job, f.opt)
+	var notified notifications
+	if f.opt.Relist > 0 { // otherwise every invocation lists all files
+		notified = notificationsOf(event)
+	}
+	inbox := &connectors.Inbox{Messages: messagesOf(event), Objects: slices.Concat(f.pending, notified.objects)}
+	reply, err := f.process(ctx, inbox)
+	if err == nil && (reply.Why == run.InvocationIdle || reply.Why == run.InvocationFinished) {
+		f.pending = nil
+		return response{Reply: reply}, nil
+	}
+	f.pending = inbox.Objects[:min(len(inbox.Objects), maxPending)]
+	f.configured = time.Time{} // a rotated password may be the cause
+	if err == nil && len(notified.objects) > 0 && len(notified.messages) == 0 {
+		err = reported(sabot.WithKind(sabot.Retry, fmt.Errorf(
+			"the invocation ended (%s) before the notified files were read: the event must be sent again", reply.Why)))
+	}
+	return response{reply, notified.messages}, err
+}
+
+// contend runs the job. If it has input to deliver and another process holds the job, it retries
+// with backoff for up to a quarter of its time, because a redelivery would take much longer.
+func (f *function) contend(ctx context.Context, job *sabot.Job, inbox *connectors.Inbox) (run.Result, error) {
+	deadline, _ := ctx.Deadline() // Lambda always sets one
+	giveUp := time.Now().Add(min(time.Until(deadline)/4, time.Minute))
+	for wait := 250 * time.Millisecond; ; wait, job = 2*wait, f.job() {
+		res, err := run.Invoke(connectors.WithInbox(ctx, inbox), job, f.opt)
+		if res.End != run.InvocationBusy || len(inbox.Objects) == 0 && !inbox.Lost() ||
+			time.Until(giveUp) < wait || clock.Real().Sleep(ctx, wait) != nil {
+			return res, err
+		}
+	}
+}
+
+// process runs the job on an inbox, and records its metrics.
+func (f *function) process(ctx context.Context, pushed *connectors.Inbox) (Reply, error) {
+	job := f.job()
+	res, err := f.contend(ctx, job, pushed)
 	if err != nil {
 		return Reply{}, reported(err)
 	}

@@ -24,6 +24,8 @@ func TestMain(m *testing.M) {
 	switch os.Getenv("AWS_LAMBDA_FUNCTION_NAME") {
 	case "clicks":
 		lambda.Main(clicks)
+	case "watched":
+		lambda.Main(watched)
 	case "orders":
 		lambda.Main(orders)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -85,8 +86,10 @@ func (r *jobProcess) list(ctx context.Context, manifest *pb.Manifest, source str
 	}
 	// An accumulating source reports only changes, because its finished splits move from the
 	// manifest to an archive.
+	env.Notifications = r.notifications(ctx, manifest, src, starting)
 	found, err := all.DiscoverNew(ctx, env, known, r.archivedSplits(ctx, manifest, src))
 	l.Archives, l.Now, l.More = true, storedSplits(found.Splits), found.More
+	l.ListedUs = max(0, found.Listed.UnixMicro())
 	l.Pinned = map[string]bool{}
 	for _, id := range found.Pinned {
 		l.Pinned[string(id)] = true
@@ -95,6 +98,25 @@ func (r *jobProcess) list(ctx context.Context, manifest *pb.Manifest, source str
 		l.Gone = append(l.Gone, string(id))
 	}
 	return l, err
+}
+
+// notifications returns the input for a discovery with --relist, and otherwise nil.
+func (r *jobProcess) notifications(ctx context.Context, manifest *pb.Manifest, src *pb.Source,
+	starting bool) *connectors.Notifications {
+	if r.opt.Relist == 0 || r.dryRun { // a check must test the permission to list
+		return nil
+	}
+	near := r.store.ArchivedNear(ctx, manifest, src)
+	n := &connectors.Notifications{ArchivedNear: func(id connectors.SplitID) iter.Seq2[connectors.Split, error] {
+		return splitsOf(near(string(id)))
+	}}
+	if at := time.UnixMicro(src.ListedUs); src.ListedUs != 0 && r.opt.Clock.Now().Sub(at).Abs() < r.opt.Relist {
+		n.Listed = at
+	}
+	if inbox := connectors.InboxFrom(ctx); inbox != nil && starting {
+		n.Objects = inbox.Objects
+	}
+	return n
 }
 
 // discover updates a resumed manifest with the splits that appeared while the job was stopped.
@@ -131,7 +153,7 @@ func (r *jobProcess) discover(ctx context.Context, manifest *pb.Manifest, descri
 				if l.Archive, err = r.store.WriteArchive(ctx, manifest, l, number); err != nil {
 					return err
 				}
-				r.archived = true
+				r.mustCommit = true
 			}
 		}
 		r.applyListing(manifest, src, l)
@@ -156,7 +178,13 @@ func (r *jobProcess) updateUnfinished(manifest *pb.Manifest, described map[strin
 func (r *jobProcess) applyListing(manifest *pb.Manifest, src *pb.Source, l checkpoint.Listing) {
 	owners := append(checkpoint.Owners(manifest), manifest.Groups[0].Id)
 	l.Known, l.Starting = checkpoint.CopySplits(src), true
-	for _, w := range checkpoint.Discovered(manifest, l, func() uint32 { return owners[0] }).Warnings {
+	relisted := l.ListedUs != src.ListedUs
+	found := checkpoint.Discovered(manifest, l, func() uint32 { return owners[0] })
+	// An invocation with nothing to read takes no checkpoint. With notifications, the next one
+	// would not make this discovery again.
+	reads := slices.ContainsFunc(found.Added, func(s *pb.Split) bool { return !s.Ended })
+	r.mustCommit = r.mustCommit || relisted || src.ListedUs != 0 && found.Changed && !reads
+	for _, w := range found.Warnings {
 		r.opt.Log.Warn(w, "source", src.Name)
 	}
 }
@@ -175,11 +203,15 @@ func withSuccessors(known, described []*pb.Split) []*pb.Split {
 
 func (r *jobProcess) archivedSplits(ctx context.Context, manifest *pb.Manifest,
 	src *pb.Source) iter.Seq2[connectors.Split, error] {
+	if r.store == nil {
+		return func(func(connectors.Split, error) bool) {}
+	}
+	return splitsOf(r.store.Archived(ctx, manifest, src))
+}
+
+func splitsOf(stored iter.Seq2[*pb.Split, error]) iter.Seq2[connectors.Split, error] {
 	return func(yield func(connectors.Split, error) bool) {
-		if r.store == nil {
-			return
-		}
-		for s, err := range r.store.Archived(ctx, manifest, src) {
+		for s, err := range stored {
 			if err != nil {
 				yield(connectors.Split{}, err)
 				return

@@ -94,6 +94,6 @@ func (r *jobProcess) mergeSections(ctx context.Context, manifest *pb.Manifest) e
 		return nil
 	}
 	merged, err := rewrite.New(r.store, manifest).MergeSections(ctx)
-	r.archived = r.archived || merged
+	r.mustCommit = r.mustCommit || merged
 	return err
 }

@@ -71,6 +71,7 @@ type flags struct {
 	AcceptNewMeanings bool            `help:"Resume a job even if this version of Sabot evaluates some of its expressions differently. By default, the job lists them and exits."`
 	Resnapshot        []string        `help:"Take a new snapshot of a captured source's table and correct the results, for example after a schema change or a lost replication slot. May be repeated." placeholder:"SOURCE"`
 	UntilIdle         bool            `help:"Read the available input, publish all final results, then stop. Incomplete windows stay open for the next run."`
+	Relist            time.Duration   `help:"For functions that receive S3 notifications: list watched S3 folders in full only this often." placeholder:"DURATION"`
 	Drain             bool            `help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`
 	Checkpoint        time.Duration   `help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`
 	Partitions        int             `help:"Number of keyed partitions of a new run (default 8). A resumed run keeps its partition count." placeholder:"N"`
@@ -257,6 +258,7 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 		AcceptNewMeanings: f.AcceptNewMeanings,
 		Drain:             f.Drain,
 		UntilIdle:         f.UntilIdle,
+		Relist:            f.Relist,
 		Checkpoint:        f.Checkpoint,
 		Retain:            f.Retain,
 		RetainEvery:       f.RetainEvery,

@@ -70,6 +70,10 @@ type Options struct {
 	Lanes       int           // goroutines per stage; 0: GOMAXPROCS, or fewer if Memory is low
 	Rate        int           // maximum number of rows read per second; 0: no limit
 
+	// Relist declares that S3 notifications arrive through connectors.Inbox. Watched S3 folders are
+	// then fully listed only at this interval. If it is 0, every poll lists them.
+	Relist time.Duration
+
 	DisableRules []string // optimizations to turn off, by the names that the plan command prints
 
 	Lease    time.Duration // time until an unresponsive leader can be replaced; 0: 5s
@@ -148,6 +152,9 @@ func (o *Options) defaults() error {
 	}
 	if o.Partitions < 0 || o.Partitions > checkpoint.MaxPartitions {
 		errs = append(errs, fmt.Errorf("--partitions %d: it must be 1 to %d", o.Partitions, checkpoint.MaxPartitions))
+	}
+	if o.Relist < 0 {
+		errs = append(errs, errors.New("--relist cannot be negative"))
 	}
 	if o.Retain > 100 {
 		errs = append(errs, fmt.Errorf("--retain %d: it must be at most 100", o.Retain))
@@ -241,7 +248,7 @@ type jobProcess struct {
 	standbyFingerprint string // the committed graph when this process became a standby, if it did
 	reached            bool   // the bucket has responded at least once
 	resumes            bool   // an unfinished run continues with the same graph
-	archived           bool   // the first manifest references a new split archive, or merged sections
+	mustCommit         bool   // the first manifest has a new split archive or listing, or merged sections
 	newLookup          bool   // a resnapshot adopts another version of a lookup table
 	dryRun             bool   // the check command prepares a start that it never commits
 	replays            bool   // a replay of dead letters waits for the job to be reopened
@@ -392,7 +399,7 @@ func (r *jobProcess) newDriver(graph *planner.Graph) *coord.Driver {
 		UntilIdle:   r.opt.UntilIdle,
 		Flow:        lane.FlowOf(graph),
 		Rolls:       r.rollPolicies(),
-		Invocation:  r.opt.invocation != nil && r.resumes && !r.archived,
+		Invocation:  r.opt.invocation != nil && r.resumes && !r.mustCommit,
 		Interval:    r.opt.Checkpoint,
 		Log:         r.opt.Log,
 		Clock:       r.opt.Clock,

@@ -1941,6 +1941,7 @@ type Source struct {
 	LastOrdinal  uint64   `protobuf:"varint,48,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`    // the highest Split.ordinal so far
 	// The latest truncation of each table in a stream of change events, as connectors.ChangeVersion.
 	Truncations   [][]byte `protobuf:"bytes,49,rep,name=truncations,proto3" json:"truncations,omitempty"`
+	ListedUs      int64    `protobuf:"varint,60,opt,name=listed_us,json=listedUs,proto3" json:"listed_us,omitempty"` // last full listing of a source that relies on notifications; 0: one is due
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2115,6 +2116,13 @@ func (x *Source) GetTruncations() [][]byte {
 	return nil
 }
 
+func (x *Source) GetListedUs() int64 {
+	if x != nil {
+		return x.ListedUs
+	}
+	return 0
+}
+
 // Archive lists finished splits outside of the manifest, which would otherwise grow without bound.
 type Archive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2122,7 +2130,8 @@ type Archive struct {
 	// Tombstones: archived ids whose splits no longer exist, ascending. A split that reuses one is
 	// new.
 	Gone          []string `protobuf:"bytes,2,rep,name=gone,proto3" json:"gone,omitempty"`
-	Versions      bool     `protobuf:"varint,45,opt,name=versions,proto3" json:"versions,omitempty"` // each id is followed by the split's version and final position
+	Versions      bool     `protobuf:"varint,45,opt,name=versions,proto3" json:"versions,omitempty"`                       // each id is followed by the split's version and final position
+	IndexBytes    uint32   `protobuf:"varint,60,opt,name=index_bytes,json=indexBytes,proto3" json:"index_bytes,omitempty"` // length of the block index at the end of ids; 0: there is none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2176,6 +2185,13 @@ func (x *Archive) GetVersions() bool {
 		return x.Versions
 	}
 	return false
+}
+
+func (x *Archive) GetIndexBytes() uint32 {
+	if x != nil {
+		return x.IndexBytes
+	}
+	return 0
 }
 
 // Split is a unit of a source, such as a file, and how far it has been read.
@@ -6079,7 +6095,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\".\n" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
-	"\x04size\x18\x02 \x01(\x03R\x04size\"\x8a\x05\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size\"\xa7\x05\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x122\n" +
@@ -6105,11 +6121,14 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"sequential\x18/ \x01(\bR\n" +
 	"sequential\x12!\n" +
 	"\flast_ordinal\x180 \x01(\x04R\vlastOrdinal\x12 \n" +
-	"\vtruncations\x181 \x03(\fR\vtruncations\"i\n" +
+	"\vtruncations\x181 \x03(\fR\vtruncations\x12\x1b\n" +
+	"\tlisted_us\x18< \x01(\x03R\blistedUs\"\x8a\x01\n" +
 	"\aArchive\x12.\n" +
 	"\x03ids\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x03ids\x12\x12\n" +
 	"\x04gone\x18\x02 \x03(\tR\x04gone\x12\x1a\n" +
-	"\bversions\x18- \x01(\bR\bversions\"\xe1\x04\n" +
+	"\bversions\x18- \x01(\bR\bversions\x12\x1f\n" +
+	"\vindex_bytes\x18< \x01(\rR\n" +
+	"indexBytes\"\xe1\x04\n" +
 	"\x05Split\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +

@@ -39,11 +39,13 @@ type filePattern struct {
 	pattern string
 	folder  bool   // the URL named a folder, which was expanded to a recursive glob
 	format  Format // as set by the user
+	// isLast, if set, is called with every object, selected or not, and ends the listing after it.
+	isLast func(path string) bool
 }
 
 // pattern returns the pattern for the source's URL. A folder includes all its subfolders.
 func (s Source) pattern() filePattern {
-	w := filePattern{strings.TrimPrefix(s.URL, "file://"), false, s.Format}
+	w := filePattern{pattern: strings.TrimPrefix(s.URL, "file://"), format: s.Format}
 	if !remote(s.URL) {
 		if st, err := os.Stat(w.pattern); err == nil && st.IsDir() {
 			w.pattern, w.folder = filepath.Join(escapeGlobs(w.pattern), "**", "*"), true
@@ -141,10 +143,7 @@ func (w filePattern) objects(ctx context.Context, from string, yield func(listed
 	defer b.Close()
 	base, _, _ := strings.Cut(root, "?")
 	// Object stores filter only by prefix, so list the literal prefix and match the glob here.
-	prefix := pattern
-	if i := strings.IndexAny(pattern, globs); i >= 0 {
-		prefix = pattern[:i]
-	}
+	prefix := literalPrefix(pattern)
 	tables := bucketTables{bucket: b, base: base, prefix: prefix, literal: prefix == pattern, probed: from != ""}
 	for o, err := range objstore.ListFrom(ctx, b, prefix, strings.TrimPrefix(from, base+"/")) {
 		if err != nil {
@@ -154,20 +153,36 @@ func (w filePattern) objects(ctx context.Context, from string, yield func(listed
 		if err := tables.see(o.Key); err != nil {
 			return err
 		}
-		ok, err := doublestar.Match(pattern, o.Key)
-		if !ok || err != nil || w.ignores(o.Key) || w.inHidden(o.Key[strings.LastIndex(prefix, "/")+1:]) {
-			continue
+		path := base + "/" + o.Key
+		if w.selects(pattern, o.Key) {
+			if err := tables.check(ctx, o.Key); err != nil {
+				return err
+			}
+			stamp := version{size: o.Size}
+			stamp.listed = fmt.Sprintf("%d/%s", max(0, o.Modified.UnixMicro()), url.QueryEscape(o.Tag))
+			if !yield(listedFile{path, o.Modified, stamp}) {
+				return errStopped
+			}
 		}
-		if err := tables.check(ctx, o.Key); err != nil {
-			return err
-		}
-		stamp := version{size: o.Size}
-		stamp.listed = fmt.Sprintf("%d/%s", max(0, o.Modified.UnixMicro()), url.QueryEscape(o.Tag))
-		if !yield(listedFile{base + "/" + o.Key, o.Modified, stamp}) {
-			return errStopped
+		if w.isLast != nil && w.isLast(path) {
+			break
 		}
 	}
 	return nil
+}
+
+func literalPrefix(pattern string) string {
+	if i := strings.IndexAny(pattern, globs); i >= 0 {
+		return pattern[:i]
+	}
+	return pattern
+}
+
+// selects reports whether the source reads a key. pattern is the part of the URL after the bucket.
+func (w filePattern) selects(pattern, key string) bool {
+	prefix := literalPrefix(pattern)
+	return strings.HasPrefix(key, prefix) && doublestar.MatchUnvalidated(pattern, key) && !w.ignores(key) &&
+		!w.inHidden(key[strings.LastIndex(prefix, "/")+1:])
 }
 
 // inHidden reports whether a path has a hidden element.

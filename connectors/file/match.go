@@ -225,7 +225,9 @@ func (p *poll) warnOfCopy(ctx context.Context, e *entry, c *candidate) {
 		duplicates = next != nil
 	}
 	if duplicates {
-		p.incomplete = p.incomplete || string(e.ID) < p.from
+		if p.unlisted(e) {
+			p.needed = append(p.needed, e.path())
+		}
 		c.warning = fmt.Sprintf("%s looks like a copy of %s. Both are read, so rows may be duplicated",
 			c.path, e.path())
 	}

@@ -29,16 +29,17 @@ type poll struct {
 	Source
 	env     connectors.Env
 	ledger  ledger
-	from    string // start of an incremental bucket listing; earlier files are assumed unchanged
-	retry   bool   // retry files that were set aside, even if unchanged
+	from    string          // start of an incremental bucket listing; earlier files are assumed unchanged
+	partial *partialListing // if set, replaces the listing; other files are assumed unchanged
+	retry   bool            // retry files that were set aside, even if unchanged
 	writers writers
 
 	stale      []*entry // entries whose files have changed or are gone
 	candidates []*candidate
-	entries    int    // number of ledger entries
-	last       string // greatest id of an unchanged file
-	undecided  bool   // a file was deferred, and may turn out to be a renamed missing file
-	incomplete bool   // the result depends on a file before from
+	entries    int      // number of ledger entries
+	last       string   // greatest id of an unchanged file
+	undecided  bool     // a file was deferred, and may turn out to be a renamed missing file
+	needed     []string // unlisted files on which the result depends
 	found      connectors.Discovery
 }
 
@@ -65,6 +66,11 @@ func (p *poll) run(ctx context.Context) (connectors.Discovery, error) {
 
 func (p *poll) add(s connectors.Split) { p.found.Splits = append(p.found.Splits, s) }
 
+// unlisted reports whether an entry is outside the part of the folder that the poll lists.
+func (p *poll) unlisted(e *entry) bool {
+	return string(e.ID) < p.from || p.partial != nil && !p.partial.covers(string(e.ID))
+}
+
 // keep carries an entry over unchanged.
 func (p *poll) keep(e *entry) {
 	if !e.archived {
@@ -82,7 +88,11 @@ func (p *poll) forget(e *entry) {
 // mergeJoin is a full outer merge join of the listing and the ledger on the path. It calls emit
 // with a nil entry for a new file, and with a zero listedFile for a missing file.
 func (p *poll) mergeJoin(ctx context.Context, emit func(*entry, listedFile) error) error {
-	next, stop := iter.Pull2(p.pattern().list(ctx, p.from))
+	files := p.pattern().list(ctx, p.from)
+	if p.partial != nil {
+		files = infallible(p.partial.files)
+	}
+	next, stop := iter.Pull2(files)
 	defer stop()
 	f, listErr, more := next()
 	// A listing error must end the join. If it passed for the end of the listing, all remaining
@@ -121,7 +131,7 @@ func (p *poll) scan(ctx context.Context) (err error) {
 	legacyEnd, adopted := "", false
 	// Early releases kept only the last name read. The files before it have no entry, and would be
 	// read again unless they are adopted.
-	if p.Order == ByName {
+	if p.Order == ByName && p.partial == nil {
 		if legacyEnd, err = p.ledger.legacyEnd(); err != nil {
 			return err
 		}
@@ -157,9 +167,11 @@ func (p *poll) scan(ctx context.Context) (err error) {
 // classify sorts an entry into unchanged or stale, given the file now at its path.
 func (p *poll) classify(e *entry, f listedFile) error {
 	switch {
-	case f.path == "" && string(e.ID) < p.from,
+	case f.path == "" && p.unlisted(e),
 		f.path == "" && e.legacy() && !e.Ended && p.pattern().skips(e.path()): // early releases read hidden files
 		p.keep(e)
+	case f.path == "" && p.partial != nil && !e.finished() && e.v.missing == "":
+		return errRelist // its unread rows may have moved to any other key
 	case f.path == "":
 		p.stale = append(p.stale, e)
 	case e.Version == "" && e.Ended:

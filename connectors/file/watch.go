@@ -3,10 +3,12 @@ package file
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -70,12 +72,20 @@ func (s Source) DiscoverNew(ctx context.Context, env connectors.Env, known []con
 	history := historyOf(env, p.now())
 	p.retry = env.Starting || p.now().Sub(history.audited) >= auditEvery
 	interrupted := slices.ContainsFunc(known, func(s connectors.Split) bool { return s.Interrupted })
+	if n := env.Notifications; n != nil && strings.HasPrefix(s.URL, "s3://") {
+		if !n.Listed.IsZero() && !interrupted {
+			if found, err = s.pollNotified(ctx, env, p.ledger.known); !errors.Is(err, errRelist) {
+				return found, err
+			}
+		}
+		return p.runSince(ctx, p.now())
+	}
 	if s.Order == ByName && remote(s.URL) && !p.retry && !interrupted {
 		p.from = history.last
 	}
 	// If an incremental listing found a possible rename of an older file, repeat with a full
 	// listing.
-	if found, err = p.run(ctx); err == nil && p.incomplete {
+	if found, err = p.run(ctx); err == nil && len(p.needed) > 0 {
 		p = &poll{Source: s, env: env, ledger: p.ledger}
 		found, err = p.run(ctx)
 	}
@@ -89,6 +99,36 @@ func (s Source) DiscoverNew(ctx context.Context, env connectors.Env, known []con
 		history.last = cmp.Or(p.last, p.from)
 	}
 	return found, nil
+}
+
+// pollNotified polls the key ranges around the notified objects. Without any, it sends no request.
+func (s Source) pollNotified(
+	ctx context.Context, env connectors.Env, known []connectors.Split,
+) (found connectors.Discovery, err error) {
+	paths := env.Notifications.Objects
+	// If a new file resembles an unlisted file, a second round finds out whether it was renamed.
+	for range 2 {
+		p := &poll{Source: s, env: env, retry: env.Starting}
+		if p.partial, err = s.pattern().listAround(ctx, paths, known, env.Notifications); err != nil {
+			break
+		}
+		p.ledger = ledger{known, infallible(p.partial.archived)}
+		if found, err = p.runSince(ctx, env.Notifications.Listed); err != nil || len(p.needed) == 0 {
+			break
+		}
+		paths = slices.Concat(paths, p.needed)
+	}
+	return found, err
+}
+
+// runSince runs a poll and records the time of the last full listing. If the poll leaves files for
+// later, the next listing must be full, because their notifications will not come again.
+func (p *poll) runSince(ctx context.Context, listed time.Time) (connectors.Discovery, error) {
+	found, err := p.run(ctx)
+	if !p.undecided {
+		found.Listed = listed
+	}
+	return found, err
 }
 
 // pollHistory is soft state between polls. Losing it only makes the next poll slower.

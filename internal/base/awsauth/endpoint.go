@@ -8,6 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 )
 
+//lint:file-ignore SA1019 Only the deprecated resolver reaches the clients of the credential chain.
+
 // credentialEndpoints applies the configured endpoints to STS and SSO. The SDK builds these clients
 // before it reads AWS_ENDPOINT_URL, so a local stack's profile would otherwise call real AWS.
 func (s *Session) credentialEndpoints(ctx context.Context) config.LoadOptionsFunc {

@@ -1,0 +1,57 @@
+package lambda_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/mototest"
+)
+
+// A function takes its flags from secrets, and notices a rotation without a restart.
+func TestSecrets(t *testing.T) {
+	moto := mototest.Start(t)
+	call := func(service, target, body string) string {
+		r, _ := http.NewRequest(http.MethodPost, moto, strings.NewReader(body)) // the URL is valid
+		r.Header.Set("X-Amz-Target", target)
+		r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=a/20260101/eu-north-1/"+service+"/aws4_request, S")
+		response, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		var out struct{ ARN string }
+		if err := json.NewDecoder(response.Body).Decode(&out); err != nil || response.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s, %v", target, response.Status, err)
+		}
+		return out.ARN
+	}
+	arn := call("secretsmanager", "secretsmanager.CreateSecret", `{"Name": "job", "SecretString": "hunter2"}`)
+	f := startFunction(t, "AWS_ENDPOINT_URL="+moto, "AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=b",
+		fmt.Sprintf(`SABOT_SECRETS={"WHOLE": %q, "SABOT_LANES": "%[1]s:lanes::", "SABOT_AS": "%[1]s:name::",
+		"SABOT_OUTPUT": "arn:aws:ssm:eu-north-1:123456789012:parameter/job/out"}`, arn))
+	f.put(t, "a.jsonl", 0, 3)
+	fails := func(want string) {
+		t.Helper()
+		got, _ := f.invoke("{}", time.Minute)
+		if text := fmt.Sprint(got.failed); !strings.Contains(text, want) || strings.Contains(text+f.logged(), "hunter2") {
+			t.Fatalf("the error is %s, want %q and no secret", text, want)
+		}
+	}
+	rotate := func(lanes int) {
+		call("secretsmanager", "secretsmanager.PutSecretValue",
+			fmt.Sprintf(`{"SecretId": "job", "SecretString": "{\"lanes\": %d, \"name\": \"renamed\"}"}`, lanes))
+	}
+	fails(`the key "lanes"`)
+	fails("ParameterNotFound")
+	call("ssm", "AmazonSSM.PutParameter", `{"Name": "/job/out", "Type": "SecureString", "Value": "`+f.dir+`/private"}`)
+	rotate(999)
+	fails("--lanes")
+	rotate(1)
+	if f.mustInvoke(t, time.Minute); len(f.files(t, "private/*.jsonl")) == 0 || len(f.files(t, "state/renamed/CURRENT")) == 0 {
+		t.Error("the job did not use the secrets")
+	}
+}
