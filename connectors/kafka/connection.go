@@ -47,7 +47,7 @@ type SASL struct {
 	PasswordFile string // replaces Password; read for every connection
 
 	OAuth      *OAuth            // obtains and refreshes the tokens for OAUTHBEARER
-	Extensions map[string]string // for OAUTHBEARER, such as Confluent Cloud's logicalCluster
+	Extensions map[string]string // for OAUTHBEARER, as Confluent Cloud requires
 }
 
 // OAuth holds OAuth 2.0 client credentials: TokenURL, ClientID, either ClientSecret or
