@@ -430,6 +430,7 @@ func TestStart(t *testing.T) {
 func TestUnknownFieldsAreNamed(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
 	r := &reader{schema: schema, build: batch.NewBuilder(schema), maxRows: 1, record: &types.Record{}}
+	r.fetcher = &fetcher{}
 	r.unpack = Source{}.framing().NewUnpacker()
 	r.messages = []message{{data: []byte(`{"n":1,"coupon":2}`)}}
 	var err error
