@@ -12,12 +12,12 @@ const globalKey = "_all"
 // Aggregate is [Keyed.Aggregate] over the whole stream. The result is a single, updating row. As in
 // SQL, the row exists even for empty input: counts are then 0, and sums are null.
 func (s *Stream) Aggregate(name string, aggs ...Agg) *Stream {
-	return s.globalInputs(aggs).aggregate(name, aggs, true).Select(splitAggregates(aggs).columns()...)
+	return s.globalInputs(aggs).aggregate(name, aggs, true).Select(splitAggregates(aggs).columns()...).Label(name)
 }
 
 // Top is [Keyed.Top] over the whole stream. It runs on a single lane.
 func (s *Stream) Top(name string, n int, options ...TopOption) *Stream {
-	return s.global().Top(name, n, options...).Drop(globalKey)
+	return s.global().Top(name, n, options...).Drop(globalKey).Label(name)
 }
 
 // Over is [Keyed.Over] over the whole stream. It runs on a single lane.

@@ -56,9 +56,9 @@ func (j *Job) DeadLetters(s connectors.Sink) { j.dead = s }
 // DeadLetterSink returns the sink set by DeadLetters, or nil.
 func (j *Job) DeadLetterSink() connectors.Sink { return j.dead }
 
-// MaxBad sets the tolerated fraction of bad records, in (0, 1]. After the first 1,000 records, the
-// job stops if any source or operator exceeds it. The default is 0.1, and --max-bad takes
-// precedence.
+// MaxBad sets the tolerated fraction of bad records, in (0, 1]. The job stops if the recent records
+// of any source or operator exceed it: the last 1,000, or 100/fraction if that is more. The default
+// is 0.1, and --max-bad takes precedence.
 func (j *Job) MaxBad(fraction float64) {
 	if !(fraction > 0 && fraction <= 1) {
 		j.problem(cmp.Or(j.location, caller()), "MaxBad is %v: it must be above 0 and at most 1", fraction)
@@ -88,12 +88,13 @@ func (j *Job) Plan() (*plan.Plan, error) {
 	for _, n := range j.nodes {
 		if n.Sink == nil && !used[n.ID] && !j.partial {
 			bad = append(bad, fmt.Errorf("%s: the rows of %q are not used; send them to a sink, or remove it", n.At,
-				n.Name))
+				n.Label()))
 		}
 	}
 	if len(bad) > 0 {
 		return nil, WithKind(Invalid, errors.Join(bad...))
 	}
+	j.assignOwners()
 	return &plan.Plan{Job: j.name, Nodes: j.nodes}, nil
 }
 

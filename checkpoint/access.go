@@ -133,7 +133,8 @@ func StageOf(manifest *pb.Manifest, id uint32) *pb.Stage {
 }
 
 // operatorOf returns the counts of the operator with the given name, or nil.
-func operatorOf(manifest *pb.Manifest, name string) *pb.OperatorCounts {
+// OperatorOf returns the counts of a plan node, or nil.
+func OperatorOf(manifest *pb.Manifest, name string) *pb.OperatorCounts {
 	return find(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Name == name })
 }
 

@@ -174,8 +174,11 @@ func (f *applier) applyCounts() {
 	f.manifest.Dead += f.r.Dead
 	f.manifest.Lost += f.r.Lost
 	f.manifest.TimersDropped += f.r.TimersDropped
+	for _, l := range f.r.Latest {
+		f.manifest.Latest = AddLatest(f.manifest.Latest, l)
+	}
 	for _, o := range f.r.Operators {
-		c := operatorOf(f.manifest, o.Name)
+		c := OperatorOf(f.manifest, o.Name)
 		if c == nil {
 			c = &pb.OperatorCounts{Name: o.Name}
 			f.manifest.Operators = append(f.manifest.Operators, c)

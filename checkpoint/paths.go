@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -58,6 +59,9 @@ func (p Paths) Current() string { return p.job + "/CURRENT" }
 // Lease returns the key of the lease object.
 func (p Paths) Lease() string { return p.job + "/LEASE" }
 
+// Failures returns the key of the job's stored failures and outages.
+func (p Paths) Failures() string { return p.job + "/FAILURES" }
+
 // Packs returns the common prefix of the keys of all packs.
 func (p Paths) Packs() string { return p.job + "/packs/" }
 
@@ -107,18 +111,20 @@ func (p Paths) Dead(run string, snapshot uint64, index uint32) string {
 	return fmt.Sprintf("%s%010d-%04d.jsonl", p.DeadOf(run), snapshot, index)
 }
 
-// ListJobs returns the sorted names of the jobs in a bucket. It lists the whole bucket.
+// ListJobs returns the sorted names of the jobs in a bucket. It lists the whole bucket. Jobs that
+// have only ever failed to start are included.
 func ListJobs(ctx context.Context, bucket objstore.Bucket) ([]string, error) {
 	var jobs []string
 	for o, err := range bucket.List(ctx, "") {
 		if err != nil {
 			return nil, fmt.Errorf("list jobs: %w", err)
 		}
-		if name, ok := strings.CutSuffix(o.Key, "/CURRENT"); ok && CheckName(name) == nil {
+		name, object, _ := strings.Cut(o.Key, "/")
+		if (object == "CURRENT" || object == "FAILURES") && CheckName(name) == nil {
 			jobs = append(jobs, name)
 		}
 	}
-	return jobs, nil
+	return slices.Compact(jobs), nil
 }
 
 // Refused returns the key of the dead letters that a sink rejected from one section of an output.

@@ -16,7 +16,7 @@ func ResultOf(manifest *pb.Manifest, sink string) *pb.Table {
 
 // RowsInto returns the number of rows that an operator or sink has received in the run.
 func RowsInto(manifest *pb.Manifest, name string) int64 {
-	return operatorOf(manifest, name).GetRowsIn()
+	return OperatorOf(manifest, name).GetRowsIn()
 }
 
 // Reconciles reports whether an output was created by Reconcile.

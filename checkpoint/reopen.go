@@ -83,7 +83,7 @@ func closeReaders(manifest *pb.Manifest, stage uint32, p *pb.Partition, input ui
 			floor = max(floor, w)
 			continue
 		}
-		if o := operatorOf(manifest, t.Operator); o != nil && o.LatestUs != nil {
+		if o := OperatorOf(manifest, t.Operator); o != nil && o.LatestUs != nil {
 			o.ClosedUs = proto.Int64(*o.LatestUs)
 		}
 	}
@@ -117,7 +117,7 @@ func Closing(manifest *pb.Manifest) bool {
 // ClosedOf returns the event time up to which an earlier end of input closed an operator's windows,
 // or nil if its input has never ended.
 func ClosedOf(manifest *pb.Manifest, operator string) *base.Time {
-	if o := operatorOf(manifest, operator); o != nil && o.ClosedUs != nil {
+	if o := OperatorOf(manifest, operator); o != nil && o.ClosedUs != nil {
 		closed := base.Time(*o.ClosedUs)
 		return &closed
 	}

@@ -46,6 +46,7 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	manifest.Layout = max(current.Layout, copied.Layout) + 1
 	manifest.Epoch = current.Epoch + 1
 	manifest.Floor = current.Floor
+	manifest.Incidents, manifest.FailingSinceUs = slices.Clone(current.Incidents), 0
 	manifest.OldRuns, manifest.Swept = slices.Clone(current.OldRuns), current.Swept
 	manifest.Rewound = rewound(current, copied)
 	manifest.Undone = undone(current, copied, pin)

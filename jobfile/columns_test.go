@@ -71,7 +71,7 @@ func TestUnusedColumnsOfAnyType(t *testing.T) {
 				`{"id":"0f3b1c9e-1111-2222-3333-444455556666","n":1}`, `{"id":null,"n":2}`)
 			for text, want := range map[string]string{
 				"sinks: {out: {from: in, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: sink "out": it reads all columns, but column "at" of source "in" has type decimal256`,
-				"operators: {few: {from: in, select: {at: at}}}\nsinks: {out: {from: few, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: project "project-1": ` +
+				"operators: {few: {from: in, select: {at: at}}}\nsinks: {out: {from: few, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: the columns of "few": ` +
 					`column "at" has type decimal256(50, 0), which jobs do not support`,
 			} {
 				_, err := f.run(strings.Replace(head, "job: j", "job: k", 1) + name + "}}}\n" + text)

@@ -64,6 +64,9 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 		for _, e := range r.entries(n, section.key) {
 			r.job.At(r.place(e.at))
 			section.each(e)
+			if s := r.streams[e.key]; s != nil {
+				s.Label(e.key)
+			}
 			if use := r.used[e.key]; r.streams[e.key] == nil && (use == nil || use.input == nil) {
 				r.failed[e.key] = true
 			}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -164,11 +165,8 @@ func (f *function) contend(ctx context.Context, job *sabot.Job, inbox *connector
 func (f *function) process(ctx context.Context, pushed *connectors.Inbox) (Reply, error) {
 	job := f.job()
 	res, err := f.contend(ctx, job, pushed)
-	if err != nil {
-		return Reply{}, reported(err)
-	}
 	reply := replyOf(res)
-	if err := reply.record(os.Stdout, cmp.Or(f.opt.As, job.Name()), res.Committed); err != nil {
+	if err := cmp.Or(err, reply.record(os.Stdout, cmp.Or(f.opt.As, job.Name()), err)); err != nil {
 		return Reply{}, reported(err)
 	}
 	if pushed.Lost() {
@@ -181,5 +179,5 @@ func (f *function) process(ctx context.Context, pushed *connectors.Inbox) (Reply
 
 // reported converts an error to a Lambda error whose type is the error's kind.
 func reported(err error) error {
-	return messages.InvokeResponse_Error{Type: "Sabot." + sabot.KindOf(err).String(), Message: err.Error()}
+	return messages.InvokeResponse_Error{Type: "Sabot." + sabot.KindOf(err).String(), Message: secret.Redact(err.Error())}
 }

@@ -200,19 +200,24 @@ func (f *function) metrics(t *testing.T, invocations int) {
 					Metrics    []struct{ Name, Unit string }
 				}
 			} `json:"_aws"`
-			Job                          string
-			LagSeconds, CommitAgeSeconds *float64
+			Job                        string
+			LagSeconds, StalledSeconds *float64
+			Failed                     float64
+			Error                      string
 		}
 		if err := json.Unmarshal([]byte(line), &l); err != nil {
 			t.Errorf("the log has a line that is not JSON: %s", line)
 		}
-		if len(l.AWS.CloudWatchMetrics) == 0 {
+		if (l.Failed == 1) != (l.Error != "") && len(l.AWS.CloudWatchMetrics) > 0 {
+			t.Errorf("the metric Failed does not match the error: %s", line)
+		}
+		if len(l.AWS.CloudWatchMetrics) == 0 || l.Failed == 1 {
 			continue
 		}
 		invocations--
 		m := l.AWS.CloudWatchMetrics[0]
 		if m.Namespace != "Sabot" || fmt.Sprint(m.Dimensions) != "[[Job]]" || l.Job != "clicks" || l.LagSeconds == nil ||
-			(l.CommitAgeSeconds == nil) != (len(m.Metrics) == 1) {
+			l.StalledSeconds == nil || *l.StalledSeconds != 0 || len(m.Metrics) != 6 {
 			t.Errorf("the metrics are %s", line)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -21,6 +22,9 @@ type Reply struct {
 	DeadLetters    int64 `json:"dead_letters"`     // in all invocations
 	NewLateRows    int64 `json:"new_late_rows"`    // in this invocation
 	NewDeadLetters int64 `json:"new_dead_letters"` // in this invocation
+	FilesSetAside  int   `json:"files_set_aside"`  // currently skipped as unreadable
+	// StalledSeconds is how long invocations have been missing their final checkpoint.
+	StalledSeconds float64 `json:"stalled_seconds"`
 	// WaitingRows counts committed rows that a later invocation will publish.
 	WaitingRows int64 `json:"waiting_rows,omitempty"`
 	// Warnings describes the input that is missing from the results, see run.Result.Warnings.
@@ -45,21 +49,27 @@ func replyOf(res run.Result) Reply {
 		DeadLetters:    res.Dead,
 		NewLateRows:    res.NewLate,
 		NewDeadLetters: res.NewDead,
+		FilesSetAside:  res.FilesSetAside,
+		StalledSeconds: res.Stalled.Seconds(),
 		Warnings:       res.Warnings(),
 	}
 }
 
-// record logs the reply in CloudWatch's embedded metric format. An invocation that lost the job to
-// another process reports no metrics.
-func (r Reply) record(to io.Writer, job string, committed time.Time) error {
+// record logs the reply and the invocation's error, if any, in CloudWatch's embedded metric format.
+// An invocation that lost the job to another process reports metrics only if it committed dropped rows.
+func (r Reply) record(to io.Writer, job string, failure error) error {
 	var metrics []cloudwatch.Metric
-	now := time.Now()
-	if r.Why != run.InvocationBusy {
+	if r.Why != run.InvocationBusy || r.NewDeadLetters+r.NewLateRows > 0 {
+		metrics = cloudwatch.Health{
+			DeadLetters:   r.NewDeadLetters,
+			LateRows:      r.NewLateRows,
+			FilesSetAside: r.FilesSetAside,
+			Failed:        failure != nil,
+			Stalled:       time.Duration(r.StalledSeconds * float64(time.Second)),
+		}.Metrics()
+	}
+	if r.Why != run.InvocationBusy && failure == nil { // otherwise the lag is unknown
 		metrics = append(metrics, cloudwatch.Metric{Name: "LagSeconds", Unit: "Seconds", Value: r.LagSeconds})
-		if !committed.IsZero() {
-			age := max(0, now.Sub(committed).Seconds())
-			metrics = append(metrics, cloudwatch.Metric{Name: "CommitAgeSeconds", Unit: "Seconds", Value: age})
-		}
 	}
 	fields := map[string]any{
 		"rows":             r.Rows,
@@ -75,5 +85,8 @@ func (r Reply) record(to io.Writer, job string, committed time.Time) error {
 	if r.Warnings != "" {
 		fields["warnings"] = r.Warnings
 	}
-	return cloudwatch.Write(to, job, now, fields, metrics...)
+	if failure != nil {
+		fields["error"] = secret.Redact(failure.Error())
+	}
+	return cloudwatch.Write(to, job, time.Now(), fields, metrics...)
 }

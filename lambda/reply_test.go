@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/sabot-stream/sabot/run"
 )
@@ -16,7 +15,7 @@ func TestReplyReportsDroppedRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log strings.Builder
-	if err := reply.record(&log, "job", time.Time{}); err != nil {
+	if err := reply.record(&log, "job", nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{

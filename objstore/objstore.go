@@ -93,9 +93,22 @@ type Locker interface {
 
 // Leader describes a job's leader. It is informational and may be stale.
 type Leader struct {
-	Owner string   // empty: the job has no leader
-	Addrs []string // where it can be reached, if known
-	Alive bool     // it sent a heartbeat within the last few seconds; false if unknown
+	Owner string      // empty: the job has no leader
+	Addrs []string    // where it can be reached, if known
+	Alive bool        // it sent a heartbeat within the last few seconds; false if unknown
+	Died  *DeadLeader // the last leader, if it is known to have ended without a release
+}
+
+// DeadLeader describes a leader whose heartbeats have stopped.
+type DeadLeader struct {
+	Owner string
+	Seen  time.Time // its last heartbeat
+}
+
+// Successor is implemented by a Leadership that knows how the previous one ended.
+type Successor interface {
+	// Predecessor names the previous leader if it did not release the leadership, or returns "".
+	Predecessor() string
 }
 
 // LeaderReader is implemented by buckets that implement Locker. For other buckets, use

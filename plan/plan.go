@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -158,9 +159,16 @@ type Node struct {
 	Changes   *ChangesSpec   `json:"changes,omitempty"`
 	Normalize *NormalizeSpec `json:"normalize,omitempty"`
 
+	// Owner names the user's operator of which this node is a step. It is empty if the user has named
+	// the node itself. It is for display only, and not part of the fingerprint.
+	Owner string `json:"-"`
+
 	At   string `json:"-"` // file:line of the user's call, for messages
 	Impl any    `json:"-"` // connector or function; nil if the plan was read from a checkpoint
 }
+
+// Label returns the name by which the user knows the node. Several nodes may share a label.
+func (n *Node) Label() string { return cmp.Or(n.Owner, n.Name) }
 
 // Publishes reports whether the node is a committed sink, whose outputs are published once their
 // checkpoint is committed.

@@ -111,7 +111,7 @@ func (c *checker) section(n *plan.Node) *preflight.Section {
 	if n.Sink == nil {
 		kind = string(n.Kind)
 	}
-	return c.report.Section(fmt.Sprintf("%s %q", kind, n.Name))
+	return c.report.Section(fmt.Sprintf("%s %q", kind, n.Label()))
 }
 
 // checkAll runs two rounds of concurrent checks. The second needs the columns that the first finds.

@@ -14,13 +14,17 @@ const reportInterval = 30 * time.Second
 
 // reportMetrics writes the coordinator's CloudWatch metrics until ctx is canceled.
 func (r *jobProcess) reportMetrics(ctx context.Context, d *coord.Driver) {
-	for r.opt.Clock.Sleep(ctx, reportInterval) == nil {
+	// The last report follows the cancellation, so that no dead letter goes unreported.
+	for last, running := *r.initial, true; running; {
+		running = r.opt.Clock.Sleep(ctx, reportInterval) == nil
 		now := r.opt.Clock.Now()
-		var metrics []cloudwatch.Metric
+		h := cloudwatch.Health{Failed: r.monitor.Failing(), Stalled: r.monitor.Stalled()}
 		if manifest := d.Manifest(); manifest != nil {
-			age := now.Sub(time.UnixMicro(manifest.CommittedUs)).Seconds()
-			metrics = append(metrics, cloudwatch.Metric{Name: "CommitAgeSeconds", Unit: "Seconds", Value: max(0, age)})
+			res := resultOf(manifest)
+			h.DeadLetters, h.LateRows, h.FilesSetAside = res.Dead-last.Dead, res.Late-last.Late, res.FilesSetAside
+			last = res
 		}
+		metrics := h.Metrics()
 		if s, ok := r.scale.decision(); ok {
 			metrics = append(metrics, scalingMetrics(s)...)
 		}

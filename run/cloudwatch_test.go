@@ -25,7 +25,7 @@ func TestCoordinatorReportsToCloudWatch(t *testing.T) {
 		c.worker("one")
 		var report struct {
 			Job                  string
-			CommitAgeSeconds     float64
+			StalledSeconds       float64
 			LagSeconds           *float64
 			WantedWorkersPercent float64
 		}
@@ -34,7 +34,7 @@ func TestCoordinatorReportsToCloudWatch(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if report.Job != "meters" || report.CommitAgeSeconds > 2 || report.LagSeconds == nil || *report.LagSeconds > 2 ||
+		if report.Job != "meters" || report.StalledSeconds > 2 || report.LagSeconds == nil || *report.LagSeconds > 2 ||
 			report.WantedWorkersPercent != 100 {
 			t.Errorf("a minute after the start: %+v, want a fresh commit, no lag, and the one worker", report)
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -99,7 +100,7 @@ func runCoordinator(ctx context.Context, job *sabot.Job, o Options, listen accep
 	}
 	o.role = roleCoordinator
 	ctx = bucketurl.With(ctx, o.Buckets...)
-	r, done, err := open(ctx, job, o)
+	r, done, err := openToLead(ctx, job, o)
 	if err != nil {
 		return Result{}, err
 	}
@@ -113,6 +114,11 @@ func runCoordinator(ctx context.Context, job *sabot.Job, o Options, listen accep
 	if leader != nil {
 		defer func() { _ = leader.Release() }() // on failure, the lease simply expires
 	}
+	return r.monitored(ctx, leader, func() (Result, error) { return r.coordinate(ctx, leader, listen) })
+}
+
+// coordinate runs one term as the leader of a cluster.
+func (r *jobProcess) coordinate(ctx context.Context, leader objstore.Leadership, listen acceptFunc) (Result, error) {
 	graph, manifest, version, before, err := r.start(ctx)
 	if err != nil || manifest == nil {
 		return before, err
@@ -173,6 +179,9 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 	if err != nil {
 		return nil, nil, "", Result{}, fmt.Errorf("read the job's last checkpoint: %w", err)
 	}
+	if us := old.GetFailingSinceUs(); us != 0 {
+		r.failingSince = time.UnixMicro(us)
+	}
 	// A standby usually has the same flags as the leader, which has already applied these one-time
 	// actions.
 	if old != nil && r.opt.Fresh && r.standbyFingerprint != "" && r.opt.role == roleCoordinator {
@@ -215,6 +224,12 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 	if err != nil {
 		return nil, nil, "", r.result(old), err
 	}
+	if r.predecessor != "" {
+		killed := checkpoint.NewIncident(pb.Incident_KILLED, "", r.predecessor, r.opt.Clock.Now())
+		manifest.Incidents, r.predecessor = checkpoint.AddIncident(manifest.Incidents, killed), ""
+	}
+	// Drop the sample rows of removed sinks.
+	manifest.Latest = slices.DeleteFunc(manifest.Latest, func(l *pb.LatestRows) bool { return r.plan.Node(l.Sink) == nil })
 	if r.initial == nil {
 		r.initial = new(resultOf(manifest))
 	}

@@ -54,6 +54,7 @@ func (r *jobProcess) retry(ctx context.Context, f func() error) error {
 			r.opt.Notice(fmt.Sprintf("%s is not responding; retrying: %v", missing, err))
 			notified = true
 		}
+		r.startError = err
 		r.opt.Log.Info("no response, retrying", "from", missing, "wait", wait, "error", err)
 		if err := r.opt.Clock.Sleep(ctx, wait); err != nil {
 			return context.Cause(ctx)

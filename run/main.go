@@ -84,7 +84,7 @@ type flags struct {
 	TakeOver          bool            `help:"Take the job over from the process that is running it."`
 	Wait              bool            `help:"If another process is running the job, wait as a standby instead of exiting."`
 	OnBadRecord       string          `help:"Policy for bad records: continue (and write them to the dead letters) or fail." enum:"continue,fail" default:"continue"`
-	MaxBad            percentage      `help:"Stop if more than this percentage of a source's records or an operator's rows is bad, checked after the first 1,000 (default 10%, or as set by the job); 100%: never stop." placeholder:"PERCENT"`
+	MaxBad            percentage      `help:"Stop if more than this percentage of the recent records of a source or operator is bad, judged over at least 1,000 (default 10%, or as set by the job); 100%: never stop." placeholder:"PERCENT"`
 	HTTP              string          `help:"Listen address for the web UI, /metrics, /livez, /readyz and, on a coordinator, /v1/scaling (default: none)." placeholder:"HOST:PORT"`
 	HTTPTokenFile     string          `name:"http-token-file" help:"File with the bearer token for all HTTP endpoints except /livez and /readyz (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
 	Pprof             bool            `help:"Also serve /debug/pprof at the --http address."`

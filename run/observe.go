@@ -64,11 +64,7 @@ func (r *jobProcess) observe(ctx context.Context) (stop func(), err error) {
 			end()
 		}
 	}
-	// Cluster processes always track bucket failures for sabot status. An unobserved standalone
-	// process avoids the overhead.
-	if observer != nil || r.opt.role != roleStandalone {
-		r.bucket = metered.Wrap(r.bucket, r.opt.Clock, observer, &r.watch)
-	}
+	r.bucket = metered.Wrap(r.bucket, r.opt.Clock, observer, &r.watch)
 	return stop, nil
 }
 
@@ -194,6 +190,7 @@ func statusOf(d *coord.Driver) (coord.Status, error) {
 
 func (r *jobProcess) coordinatorState(st coord.Status) *telemetry.Coordinator {
 	s := &telemetry.Coordinator{Workers: len(st.Workers), Stuck: len(st.Why().Stuck), Lag: map[string]telemetry.Lag{}}
+	s.Failed, s.Stalled = r.monitor.Failing(), r.monitor.Stalled()
 	for source, l := range coord.LagOf(st.Splits) {
 		s.Lag[source] = telemetry.Lag(l)
 	}

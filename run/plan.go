@@ -88,7 +88,7 @@ func (r *jobProcess) compare(ctx context.Context, manifest *pb.Manifest) (d upgr
 		d = *changed
 	} else if err == nil {
 		for _, n := range r.plan.Nodes {
-			d.Items = append(d.Items, upgrade.Item{Operator: n.Name})
+			d.Items = append(d.Items, upgrade.Item{Operator: n.Name, Label: n.Label()})
 		}
 	}
 	refused, ok := errors.AsType[*refusal](err)
@@ -119,7 +119,7 @@ func (r *jobProcess) showDiff(ctx context.Context, f planFlags, stdout io.Writer
 		Job:      r.plan.Job,
 		Bucket:   r.opt.Bucket,
 		Epoch:    manifest.GetEpoch(),
-		Items:    d.Items,
+		Items:    upgrade.ByOperator(d.Items),
 		decision: d,
 		none:     manifest == nil,
 	}

@@ -45,6 +45,10 @@ type Result struct {
 	NewLate, NewDead int64
 	// InputWarnings describes files that were skipped or whose rows may be missing or duplicated.
 	InputWarnings []string
+	FilesSetAside int // input files that are currently skipped as unreadable
+	// Stalled is how long runs have been failing or missing their final checkpoint. It is 0 after a
+	// clean end.
+	Stalled time.Duration
 	// Waiting lists the sinks with committed rows that are not known to be published.
 	Waiting []WaitingRows
 
@@ -96,7 +100,7 @@ func resultOf(manifest *pb.Manifest) Result {
 	r := Result{Job: manifest.Job, Run: manifest.Run, Finished: manifest.FinishedUs != 0, Epoch: manifest.Epoch,
 		RowsRead: checkpoint.RowsRead(manifest), Late: manifest.Late,
 		Dead: manifest.Dead, Lost: manifest.Lost, Started: time.UnixMicro(manifest.StartedUs)}
-	r.InputWarnings = checkpoint.InputWarnings(manifest)
+	r.InputWarnings, r.FilesSetAside = checkpoint.InputWarnings(manifest), checkpoint.FilesSetAside(manifest)
 	// Zero means unset, and must map to the zero time rather than to 1970.
 	if manifest.CommittedUs != 0 {
 		r.Committed = time.UnixMicro(manifest.CommittedUs)
@@ -106,7 +110,7 @@ func resultOf(manifest *pb.Manifest) Result {
 	}
 	for _, o := range manifest.Operators {
 		if o.Late > 0 {
-			r.TooLate = append(r.TooLate, strconv.Quote(o.Name))
+			r.TooLate = append(r.TooLate, strconv.Quote(checkpoint.LabelOf(manifest, o.Name)))
 			r.Reopened = r.Reopened || o.ClosedUs != nil
 		}
 	}

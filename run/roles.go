@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/lease"
 )
@@ -107,6 +108,10 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 			return nil
 		})
 	listener.close()
+	if f.CloudWatch && err != nil && ctx.Err() == nil && sabot.KindOf(err) != sabot.Fenced {
+		// A write error must not mask the job's error.
+		_ = cloudwatch.Write(stdout, cmp.Or(opt.As, job.Name()), time.Now(), nil, cloudwatch.Failed(true))
+	}
 	_ = prober.Close() // if this process never led, it is still open
 	return printResult(stdout, stderr, res, err,
 		"Stopped. The job continues under another coordinator, or resumes when this one is started again.",

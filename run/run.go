@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
@@ -215,7 +216,7 @@ func serialized(notice func(string)) func(string) {
 // the Result describes any known progress. Use sabot.KindOf to classify errors.
 func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	ctx = bucketurl.With(ctx, o.Buckets...)
-	r, done, err := open(ctx, job, o)
+	r, done, err := openToLead(ctx, job, o)
 	if err != nil {
 		return Result{}, err
 	}
@@ -260,6 +261,11 @@ type jobProcess struct {
 
 	initial *Result // the committed counts when this process began to lead; nil until then
 
+	monitor      health.Monitor
+	predecessor  string    // the previous leader, if it died and no manifest records that yet
+	failingSince time.Time // from the manifest that this process found; zero if the job was healthy
+	startError   error     // the last error that startup has retried
+
 	worker atomic.Pointer[worker.Worker] // nil unless this process runs a worker
 	driver atomic.Pointer[coord.Driver]  // nil unless this process runs the coordinator
 	// tools is a worker's client for the coordinator's admin API; nil while disconnected.
@@ -279,6 +285,11 @@ type jobProcess struct {
 }
 
 func (r *jobProcess) run(ctx context.Context, leader objstore.Leadership) (Result, error) {
+	return r.monitored(ctx, leader, func() (Result, error) { return r.runToEnd(ctx, leader) })
+}
+
+// runToEnd starts the job again if more input arrived while it was finishing.
+func (r *jobProcess) runToEnd(ctx context.Context, leader objstore.Leadership) (Result, error) {
 	for {
 		graph, manifest, version, before, err := r.start(ctx)
 		if err != nil || manifest == nil {

@@ -77,8 +77,7 @@ func (r *jobProcess) awaitInput(ctx context.Context, none *noInputError) error {
 
 // reportWaiting writes the metrics of a healthy idle job, because silence would raise an alarm.
 func (r *jobProcess) reportWaiting(now time.Time) {
-	err := cloudwatch.Write(r.opt.metrics, r.plan.Job, now, nil,
-		cloudwatch.Metric{Name: "Failed", Unit: "Count"}, cloudwatch.Metric{Name: "StalledSeconds", Unit: "Seconds"})
+	err := cloudwatch.Write(r.opt.metrics, r.plan.Job, now, nil, cloudwatch.Health{}.Metrics()...)
 	if err != nil {
 		r.opt.Log.Warn("could not report metrics", "error", err)
 	}

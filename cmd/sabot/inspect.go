@@ -10,6 +10,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/control/health"
 )
 
 type inspectCmd struct {
@@ -19,23 +20,29 @@ type inspectCmd struct {
 
 // Run prints the state of the job as of its last checkpoint.
 func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
-	bucket, job, err := c.open(ctx)
-	if err != nil {
-		return err
-	}
-	defer bucket.Close()
 	// Only the bucket is read, so the command also works while the job is stopped.
-	s, err := checkpoint.Inspect(ctx, bucket, job)
+	manifest, report, err := c.readHealth(ctx)
 	if err != nil {
 		return err
 	}
+	s := checkpoint.Summarize(manifest)
 	if c.JSON {
-		return printJSON(w, s)
+		return printJSON(w, struct {
+			*checkpoint.Summary
+			health.Report
+		}{s, report})
+	}
+	defer printHealth(w, report)
+	if manifest.Term == 0 {
+		fmt.Fprintf(w, "Job %s has never started.\n", s.Job)
+		return nil
 	}
 	t := newTable(w)
 	state := "input remains"
 	// A finished job has also ended its input, so Finished must be tested first.
 	switch {
+	case report.Failure != nil:
+		state = "Failed"
 	case s.Finished:
 		state = "finished at " + *s.FinishedAt
 	case s.Ended:

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 type statusCmd struct {
 	coordinator `embed:""`
+	target      `embed:""`
 	Watch       bool `help:"Update the status every two seconds until interrupted."`
 	Partitions  bool `help:"Also list splits and partitions." env:"-"`
 	JSON        bool `help:"Print JSON, with all details."`
@@ -23,7 +25,8 @@ type statusCmd struct {
 
 const watchInterval = 2 * time.Second
 
-// Run prints the status of a running job.
+// Run prints the status of a job. If no coordinator responds, the exit code is 1, so that scripts
+// can wait for a leader.
 func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 	on := newScreen(w)
 	var last *status.Job
@@ -46,8 +49,13 @@ func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 		if err != nil { // may be transient: a standby takes over, or the job is restarted
 			printWrapped(&text, "", err.Error())
 		}
-		if err := on.show(text.String()); err != nil || !c.Watch {
+		if err := on.show(text.String()); err != nil {
 			return err
+		}
+		if !c.Watch && now.FromBucket {
+			return errReported
+		} else if !c.Watch {
+			return nil
 		}
 		if err := clock.Real().Sleep(ctx, watchInterval); err != nil {
 			return nil //nolint:nilerr // an interrupt is the normal end of --watch
@@ -55,17 +63,26 @@ func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 }
 
-// fetch requests the status from the leader.
+// fetch requests the status from the leader. If no coordinator responds, it reads the bucket.
 func (c statusCmd) fetch(ctx context.Context) (*status.Job, error) {
 	var reply *controlpb.StatusReply
 	err := c.call(ctx, func(ctx context.Context, client *control.Client) (err error) {
 		reply, err = client.Status(ctx, &controlpb.StatusRequest{})
 		return err
 	})
-	if err != nil {
+	if err == nil && (c.Job == "" || c.Job == reply.Manifest.Job) {
+		return status.Of(reply), nil
+	}
+	if _, standby := errors.AsType[*control.StandbyError](err); standby || sabot.KindOf(err) == sabot.Invalid {
 		return nil, err
 	}
-	return status.Of(reply), nil
+	manifest, report, bucketErr := c.readHealth(ctx)
+	if bucketErr != nil {
+		return nil, errors.Join(err, errors.New(bucketErr.Error())) // drop the kind, so that --watch continues
+	}
+	s := status.Committed(manifest, clock.Real().Now())
+	s.Report = report
+	return s, nil
 }
 
 func (c statusCmd) print(w io.Writer, s *status.Job) error {

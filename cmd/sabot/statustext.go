@@ -19,6 +19,11 @@ const statusWidth = 100
 
 // printStatus prints a summary with one line per worker.
 func printStatus(w io.Writer, s *status.Job) {
+	defer printHealth(w, s.Report)
+	if s.FromBucket && s.Term == 0 {
+		fmt.Fprintf(w, "Job %s has never started.\n", s.Job)
+		return
+	}
 	fmt.Fprintf(w, "job %s, run %s, term %d: checkpoint %d, committed %s ago\n", s.Job, s.Run, s.Term, s.Epoch,
 		formatSeconds(s.CommitAge))
 	lost := ""
@@ -36,7 +41,11 @@ func printStatus(w io.Writer, s *status.Job) {
 			percent(x.Busy), percent(x.Blocked), percent(x.Queue), size(x.StateBytes), activity(x),
 		})
 	}
-	t.Render()
+	if s.FromBucket {
+		fmt.Fprintln(w, "No coordinator responds, so this status comes from the bucket.")
+	} else {
+		t.Render()
+	}
 	if s.ExchangeBytes > 0 {
 		fmt.Fprintf(w, "%s in transit between workers\n", size(s.ExchangeBytes))
 	}

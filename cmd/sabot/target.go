@@ -44,6 +44,15 @@ func (t target) find(ctx context.Context, bucket objstore.Bucket) (string, error
 		return "", err
 	}
 	jobs, err := checkpoint.ListJobs(ctx, bucket)
+	if t.Job == "" && len(jobs) > 1 { // a job that has never started must not make the default ambiguous
+		started := slices.DeleteFunc(slices.Clone(jobs), func(job string) bool {
+			_, _, err := bucket.Stat(ctx, checkpoint.NewPaths(job).Current())
+			return errors.Is(err, objstore.ErrNotFound)
+		})
+		if len(started) == 1 {
+			jobs = started
+		}
+	}
 	switch {
 	case t.Job != "" && (err != nil || len(jobs) == 0 || slices.Contains(jobs, t.Job)):
 		return t.Job, nil // the job may exist even if we lack permission to list

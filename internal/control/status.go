@@ -43,6 +43,7 @@ func (s *Server) Status(ctx context.Context, _ *controlpb.StatusRequest) (*contr
 func withoutSchemas(manifest *pb.Manifest) *pb.Manifest {
 	manifest = proto.Clone(manifest).(*pb.Manifest)
 	manifest.Plan = nil
+	manifest.Latest = nil // like state, output rows require access to the bucket or the page
 	for _, src := range manifest.Sources {
 		src.Schema = nil
 	}

@@ -15,16 +15,29 @@ import (
 // without a single good record.
 const minRecords = 1000
 
-// tooManyBad returns an error if a report takes a source or operator over the bad record limit. The
-// report must already be applied to manifest.
+// minBad widens the window for low limits, so that a handful of bad records cannot stop a job.
+const minBad = 100
+
+// slideWindow adds new records to an operator's window of recent records, and returns its bad and
+// total counts. The new records count in full. Older records fill the rest of the window at their
+// average rate, which makes this an exponential moving average that needs only two numbers.
+func slideWindow(was *pb.OperatorCounts, newBad, newRows int64, limit float64) (bad float64, all int64) {
+	size := int64(min(max(minRecords, minBad/limit), 1e15))
+	old := min(was.GetRecentRows(), max(0, size-newRows))
+	rate := was.GetRecentBad() / float64(max(1, was.GetRecentRows()))
+	if rate > limit && was.GetRecentRows() >= minRecords {
+		rate = 0 // accepted under a higher limit, so they must not stop the job again
+	}
+	return float64(newBad) + rate*float64(old), newRows + old
+}
+
+// tooManyBad updates the windows of recent records in manifest, and returns an error if a report
+// takes a source or operator over the bad record limit. The report must already be applied.
 func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 	if m.set.MaxBad <= 0 {
 		return nil
 	}
 	for _, o := range r.Operators {
-		if ends := ended(manifest, o.Name) && !ended(m.manifest, o.Name); o.Dead == 0 && !ends {
-			continue // the report cannot have raised the fraction
-		}
 		// The rows that a sink refuses are already committed, so every restart would stop here
 		// again.
 		if slices.ContainsFunc(manifest.Described, func(n *pb.Described) bool {
@@ -32,15 +45,27 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 		}) {
 			continue
 		}
-		bad, all, what := badOf(manifest, o.Name)
-		fraction := float64(bad) / float64(max(1, all))
-		if all < minRecords && !(bad == all && ended(manifest, o.Name)) || fraction <= m.set.MaxBad {
+		totalBad, total, what := badOf(manifest, o.Name)
+		oldBad, oldTotal, _ := badOf(m.manifest, o.Name)
+		newBad := max(0, totalBad-oldBad)
+		newRows := max(newBad, total-oldTotal)
+		bad, all := slideWindow(checkpoint.OperatorOf(m.manifest, o.Name), newBad, newRows, m.set.MaxBad)
+		if c := checkpoint.OperatorOf(manifest, o.Name); c != nil {
+			c.RecentBad, c.RecentRows = bad, all
+		}
+		// Good input must never stop the job, or repairing the input would not be a way out.
+		exceeded := all >= minRecords && float64(newBad) > m.set.MaxBad*float64(newRows)
+		allBad := totalBad == total && ended(manifest, o.Name) && (newBad > 0 || !ended(m.manifest, o.Name))
+		fraction := bad / float64(max(1, all))
+		if !exceeded && !allBad || fraction <= m.set.MaxBad {
 			continue
 		}
 		var b strings.Builder
-		fmt.Fprintf(
-			&b, "%d of %d %s %q are bad (%.3g%%), and --max-bad allows %.3g%%", bad, all, what, o.Name, 100*fraction,
-			100*m.set.MaxBad)
+		if all < total {
+			b.WriteString("in the most recent input, ")
+		}
+		fmt.Fprintf(&b, "%.0f of %d %s %q are bad (%.3g%%), and --max-bad allows %.3g%%",
+			bad, all, what, checkpoint.LabelOf(manifest, o.Name), 100*fraction, 100*m.set.MaxBad)
 		if o.Cause != "" {
 			fmt.Fprintf(&b, "\nThe most frequent cause, as in %s", o.Cause)
 		}
@@ -50,9 +75,8 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 				b.WriteString(" A run keeps the columns that it started with, so a change of type needs --fresh.")
 			}
 		}
-		b.WriteString(
-			"\nTo continue without these records, raise the limit, up to --max-bad 100%; they are then kept as " +
-				"dead letters.")
+		b.WriteString("\nAfter you fix the job or the input, the next start reads the uncommitted records again. " +
+			"To continue without them, run once with --max-bad 100% (SABOT_MAX_BAD=100%); they are then kept as dead letters.")
 		return base.WithKind(base.Invalid, errors.New(b.String()))
 	}
 	return nil

@@ -43,7 +43,7 @@ func TestTooManyBad(t *testing.T) {
 		{"odd", 0.1, `600 of 1300 rows of operator "odd"`},
 		{"odd", 1, ""},
 	} {
-		m := &Machine{set: Settings{MaxBad: c.limit}, manifest: manifest}
+		m := &Machine{set: Settings{MaxBad: c.limit}, manifest: &pb.Manifest{}}
 		report := func(dead int64) *pb.Report {
 			return &pb.Report{Operators: []*pb.OperatorCounts{{
 				Name:   c.operator,
@@ -64,6 +64,7 @@ func TestTooManyBad(t *testing.T) {
 				t.Errorf("%s with limit %v: %v, want %q in it", c.operator, c.limit, err, part)
 			}
 		}
+		m.manifest = manifest
 		if err := m.tooManyBad(manifest, report(0)); err != nil {
 			t.Errorf("%s without new bad records: %v", c.operator, err)
 		}

@@ -44,7 +44,7 @@ func (l *loop) leads(ctx context.Context) error {
 	for began := l.opt.Clock.Now(); ; {
 		manifest, _, err := l.store.Read(ctx)
 		switch mine := l.Manifest().Term; {
-		case err == nil && manifest.Term == mine:
+		case err == nil && manifest.Term <= mine: // an invocation may not have committed its term yet
 			return nil
 		case err == nil:
 			return base.WithKind(base.Fenced, fmt.Errorf("another process has taken over the job: it is at term %d, "+

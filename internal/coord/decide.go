@@ -179,6 +179,7 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 
 // begin starts the commit of a manifest.
 func (m *Machine) begin(body *pb.Manifest, c commitInFlight, now time.Time) {
+	m.recordIncidents(body, now)
 	c.body, c.since = body, now
 	m.layoutChanged = m.layoutChanged && body.Layout == m.manifest.Layout
 	m.commit = &c

@@ -72,6 +72,7 @@ type Machine struct {
 	tasks         []task
 	garbage       map[string]bool // unreferenced objects that are not yet collectable
 	pins          pinning
+	incidents     incidents
 	commit        *commitInFlight
 
 	stopping   bool
@@ -175,6 +176,7 @@ func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 		archives:     map[string]uint64{},
 		lastSnapshot: now,
 		lastCommit:   now,
+		incidents:    incidents{began: now, warned: map[[2]string]time.Time{}},
 		pins:         pinning{copying: map[string]bool{}, retained: lastRetained(manifest, now)},
 	}
 	// Workers may have survived the failover. Give them time to claim their groups, because a
@@ -273,6 +275,7 @@ func (m *Machine) Tick(now time.Time) {
 	for _, w := range slices.Clone(m.members) {
 		if m.set.Silence > 0 && now.Sub(w.seen) >= m.set.Silence {
 			m.log(true, "worker is silent, reassigning its work", "worker", w.name, "after", now.Sub(w.seen))
+			m.noteIncident(pb.Incident_KILLED, "worker "+w.name, now)
 			m.leave(w, now)
 			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{
 				Reason:    "the worker missed its heartbeats",

@@ -144,6 +144,9 @@ func (m *Machine) refuse(id WorkerID, err error) {
 func (m *Machine) Leave(id WorkerID, now time.Time) {
 	if w := m.member(id); w != nil && m.end == nil {
 		m.log(false, "worker has gone", "worker", w.name)
+		if w.hasGroup && !w.leaving {
+			m.noteIncident(pb.Incident_KILLED, "worker "+w.name, now)
+		}
 		m.leave(w, now)
 		m.advance(now)
 	}
@@ -164,6 +167,7 @@ func (m *Machine) failed(w *member, f *pb.Failed, now time.Time) {
 	kind := kindNamed(f.Kind)
 	if m.set.Settle > 0 && kind != base.Invalid && kind != base.Corrupt {
 		m.log(true, "worker failed", "error", f.Error)
+		m.noteIncident(pb.Incident_WORKER_FAILED, f.Error, now)
 		if w != nil {
 			m.leave(w, now)
 		}

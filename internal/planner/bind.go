@@ -3,6 +3,7 @@ package planner
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -32,8 +33,15 @@ func (b *binder) problem(n *plan.Node, format string, args ...any) {
 		kind = plan.KindSink // the name of this kind appears in no job file
 	}
 	what := fmt.Sprintf("%s %q", kind, n.Name)
-	if kind == plan.KindKeyBy { // it has no name of its own
-		what = fmt.Sprintf("the key of %q", b.plan.Nodes[n.Inputs[0]].Name)
+	switch {
+	case kind == plan.KindKeyBy:
+		what = fmt.Sprintf("the key of %q", n.Label())
+	case kind == plan.KindProject && n.Owner != "":
+		what = fmt.Sprintf("the columns of %q", n.Owner)
+	case kind == plan.KindLateRows:
+what = fmt.Sprintf("the late rows of %q", n.Label())
+	case n.Owner != "":
+		what = fmt.Sprintf("the %s of %q", kind, n.Owner)
 	}
 	b.bad = append(b.bad, fmt.Errorf("%s: %s: %s", n.At, what, fmt.Sprintf(format, args...)))
 }
@@ -116,9 +124,11 @@ func (b *binder) bind(n *Node) bool {
 		b.problems(spec, err)
 		return false
 	}
-	if n.Out.From = spec.Name; spec.Normalize != nil {
-		n.Out.From = spec.Normalize.Source // messages use the name that the user knows
-	} else if spec.Kind == plan.KindKeyBy {
+	// Messages describe an operator's input by the upstream operator, not by one of its own steps.
+	inner := spec.Owner != "" && slices.ContainsFunc(b.plan.Nodes, func(next *plan.Node) bool {
+		return next.Label() == spec.Owner && slices.Contains(next.Inputs, spec.ID)
+	})
+	if n.Out.From = spec.Label(); inner || spec.Kind == plan.KindKeyBy {
 		n.Out.From = n.In[0].From
 	}
 	// Names must resolve the same way after column pruning, so All keeps the unpruned columns.

@@ -130,37 +130,37 @@ func TestBindErrors(t *testing.T) {
 	col, hour := sabot.Col, sabot.Tumbling(time.Hour)
 	for name, c := range (mistakes{
 		"unknown column": {func(s *stream) *stream { return s.Filter(col("amuont").Gt(1)) },
-			`@: filter "filter-1": there is no column "amuont" among ` + all + ` (did you mean "amount"?)`},
+			`@: the filter of "end": there is no column "amuont" among ` + all + ` (did you mean "amount"?)`},
 		"unknown column, no similar one": {func(s *stream) *stream { return s.Filter(col("zzzzzz")) },
-			`@: filter "filter-1": there is no column "zzzzzz" among ` + all},
+			`@: the filter of "end": there is no column "zzzzzz" among ` + all},
 		"unknown column, other case": {func(s *stream) *stream { return s.Filter(col("PAIDD")) },
-			`@: filter "filter-1": there is no column "PAIDD" among ` + all + ` (did you mean "paid"?)`},
+			`@: the filter of "end": there is no column "PAIDD" among ` + all + ` (did you mean "paid"?)`},
 		"filter that is not bool": {func(s *stream) *stream { return s.Filter(col("amount").Add(1)) },
-			`@: filter "filter-1": the expression has type int64, but must be bool`},
+			`@: the filter of "end": the expression has type int64, but must be bool`},
 		"clashing types": {func(s *stream) *stream { return s.Filter(col("user").Gt(1)) },
-			`@: filter "filter-1": > does not compare string with int64`},
+			`@: the filter of "end": > does not compare string with int64`},
 		"constant of unknown type": {func(s *stream) *stream { return s.Filter(col("amount").Eq(uint64(1))) },
-			`@: filter "filter-1": a constant of unknown type uint64 is not supported: use nil, a bool, a number, a string or a time`},
+			`@: the filter of "end": a constant of unknown type uint64 is not supported: use nil, a bool, a number, a string or a time`},
 		"empty expression": {func(s *stream) *stream { return s.Filter(sabot.Expr{}) },
-			`@: filter "filter-1": an expression is empty`},
+			`@: the filter of "end": an expression is empty`},
 		"cast to nil": {func(s *stream) *stream { return s.Select(sabot.Cast(col("user"), nil).As("x")) },
-			`@: project "project-1": cannot cast to ""`},
+			`@: the columns of "end": cannot cast to ""`},
 		"select with clashing types": {func(s *stream) *stream { return s.Select(col("user").Add(1).As("x")) },
-			`@: project "project-1": + does not take string and int64: cast(a as TYPE) converts a value`},
+			`@: the columns of "end": + does not take string and int64: cast(a as TYPE) converts a value`},
 		"truncation to zero": {func(s *stream) *stream { return s.Select(sabot.TruncateTime(col("t"), 0).As("x")) },
-			`@: project "project-1": truncate: the width 0s is not positive`},
+			`@: the columns of "end": truncate: the width 0s is not positive`},
 		"unknown part": {func(s *stream) *stream { return s.Select(sabot.Extract("age", col("t")).As("x")) },
-			`@: project "project-1": extract: the part must be one of century, day, decade, dow, doy, epoch, hour, isodow, ` +
+			`@: the columns of "end": extract: the part must be one of century, day, decade, dow, doy, epoch, hour, isodow, ` +
 				`isoyear, julian, microsecond, millennium, millisecond, minute, month, quarter, second, ` +
 				`timezone, timezone_hour, timezone_minute, week, year, not "age"`},
 		"select drops column": {func(s *stream) *stream {
 			return s.Select(col("t"), col("user")).Filter(col("amount").Gt(1))
 		},
-			`@: filter "filter-1": there is no column "amount" among t, user`},
+			`@: the filter of "end": there is no column "amount" among t, user`},
 		"key by unknown column": {func(s *stream) *stream { return aggregate(sabot.Count())(s.KeyBy("usr")) },
-			`@: the key of "lists": there is no column "usr" among ` + all + ` (did you mean "user"?)`},
+			`@: the key of "w": there is no column "usr" among ` + all + ` (did you mean "user"?)`},
 		"key by a list": {func(s *stream) *stream { return aggregate(sabot.Count())(s.KeyBy("list")) },
-			`@: the key of "lists": column "list" has type sparse_union<>, which jobs do not support`},
+			`@: the key of "w": column "list" has type sparse_union<>, which jobs do not support`},
 		"sum of text": {func(s *stream) *stream {
 			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Sum("user")).Stream
 		},
@@ -174,7 +174,7 @@ func TestBindErrors(t *testing.T) {
 		},
 			`@: window "w": column "list" has type sparse_union<>, which jobs do not support`},
 		"select of a list": {func(s *stream) *stream { return s.Select(col("user"), col("list")) },
-			`@: project "project-1": column "list" has type sparse_union<>, which jobs do not support`},
+			`@: the columns of "end": column "list" has type sparse_union<>, which jobs do not support`},
 		"all columns to a batch function": {func(s *stream) *stream {
 			return sabot.MapBatch(s, "b", arrow.NewSchema(events.Fields()[:1], nil),
 				as[arrow.RecordBatch, arrow.RecordBatch])
@@ -198,12 +198,12 @@ func TestBindErrors(t *testing.T) {
 			return s.KeyBy("user").SemiJoin("j", s.KeyBy("user"), sabot.Names("a", "b"), sabot.Columns(col("t"), col("b.paid")))
 		}, `@: join "j": the result has only the rows of a, and not the column "paid" of b: use an inner or left join`},
 		"union of other columns": {func(s *stream) *stream { return s.Union(s.Select(col("t"), col("user"))) },
-			`@: union "union-1": the streams have different columns: "lists" has t timestamp, user string, amount int64, price float64, paid bool, ` +
-				`list sparse_union<>, but "project-1" has t timestamp, user string`},
+			`@: the union of "end": the streams have different columns: "lists" has t timestamp, user string, amount int64, price float64, paid bool, ` +
+				`list sparse_union<>, but "lists" has t timestamp, user string`},
 		"union of other order": {func(s *stream) *stream {
 			return s.Select(col("t"), col("user")).Union(s.Select(col("user"), col("t")))
 		},
-			`@: union "union-1": the streams have different columns: "project-1" has t timestamp, user string, but "project-2" has user string, t timestamp`},
+			`@: the union of "end": the streams have different columns: "lists" has t timestamp, user string, but "lists" has user string, t timestamp`},
 		"field of another type": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, deal]) },
 			`@: func "m": field Amount of planner.deal has type float64, but column "amount" has type int64`},
 		"field without a column": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, typo]) },
@@ -232,7 +232,7 @@ func TestBindErrors(t *testing.T) {
 			return sabot.Process(s.KeyBy("user", "amount"), "p", none[byTwo, order, order])
 		}, `@: process "p": the key column "amount" has type int64, which does not fit field Amount of planner.byTwo, of type string`},
 		"late rows of a filter": {func(s *stream) *stream { return s.Filter(col("paid")).Late() },
-			`@: late "late-1": "filter-1" has no late rows: only windows, over with append-only output, and process functions with InTimeOrder do`},
+			`@: the late rows of "end": "lists" has no late rows: only windows, over with append-only output, and process functions with InTimeOrder do`},
 		"map with a reserved name": {func(s *stream) *stream {
 			return sabot.Process(s.KeyBy("user"), "p", func(p *stateOf) {
 				sabot.NewMap[string, int64](p, "waiting")

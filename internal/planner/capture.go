@@ -99,12 +99,13 @@ func (c *capturePlanner) source(n *plan.Node, schema *arrow.Schema) error {
 			"or add inserts_only")
 	}
 	spec.Capture.Normalized = true
-	keyBy := &plan.Node{Name: n.Name + ".key", Kind: plan.KindKeyBy, Key: key, At: n.At}
+	keyBy := &plan.Node{Name: n.Name + ".key", Owner: n.Label(), Kind: plan.KindKeyBy, Key: key, At: n.At}
 	if len(key) == 0 {
 		keyBy.Key = []string{connectors.OpColumn} // until keyByWholeRows knows the columns in use
 	}
 	c.after[n.ID] = []*plan.Node{keyBy, {
 		Name:      n.Name + ".rows",
+		Owner:     n.Label(),
 		Kind:      plan.KindNormalize,
 		Normalize: &plan.NormalizeSpec{Source: n.Name, Duplicates: len(key) == 0, Versioned: events},
 		At:        n.At,
@@ -214,10 +215,10 @@ func (c *capturePlanner) adaptConsumers() {
 		case n.Kind == plan.KindUnion && captured[id] && !keyed[id]:
 			for i := range n.Inputs { // the binder chooses their key
 				c.before[n.ID] = append(c.before[n.ID],
-					&plan.Node{Name: fmt.Sprintf("%s.key%d", n.Name, i+1), Kind: plan.KindKeyBy, At: n.At})
+					&plan.Node{Name: fmt.Sprintf("%s.key%d", n.Name, i+1), Owner: n.Label(), Kind: plan.KindKeyBy, At: n.At})
 			}
 		case n.Sink != nil && retracts[n.ID]:
-			c.before[n.ID] = []*plan.Node{{Name: n.Name + ".inserts", Kind: plan.KindInserts, At: n.At}}
+			c.before[n.ID] = []*plan.Node{{Name: n.Name + ".inserts", Owner: n.Label(), Kind: plan.KindInserts, At: n.At}}
 		}
 	}
 }

@@ -77,7 +77,7 @@ func (r *resolver) compute(n *plan.Node, columns []plan.Expr) {
 		}
 		if r.temporary[in.Name] == nil {
 			in = r.insertProjection(n.ID, in, n.Name+".fields")
-			in.At, n.Inputs[i] = n.At, in.ID
+			in.At, in.Owner, n.Inputs[i] = n.At, n.Label(), in.ID
 		}
 		for _, e := range columns {
 			in.Project, r.temporary[in.Name] = append(in.Project, e), append(r.temporary[in.Name], e.Name)
@@ -149,7 +149,7 @@ func (r *resolver) insertProjection(id int, input *plan.Node, name string) *plan
 		}
 	}
 	n := &plan.Node{ID: id, Name: name, Kind: plan.KindProject, Inputs: []int{input.ID}, At: input.At}
-	n.Others = &plan.OthersSpec{}
+	n.Others, n.Owner = &plan.OthersSpec{}, input.Label()
 	r.plan.Nodes = slices.Insert(r.plan.Nodes, id, n)
 	return n
 }

@@ -37,7 +37,7 @@ func (g *Graph) Describe() string {
 		}
 		b.WriteByte('\n')
 		for _, n := range st.Nodes {
-			fmt.Fprintf(&b, "  %-9s %s", n.Spec.Kind, n.Spec.Name)
+			fmt.Fprintf(&b, "  %-9s %s", n.Spec.Kind, n.Spec.Label())
 			if n.Out.Columns != nil {
 				fmt.Fprintf(&b, " -> %s", n.Out)
 			}
@@ -60,6 +60,7 @@ func (g *Graph) Described() (out []*pb.Described) {
 		for _, n := range st.Nodes {
 			d := &pb.Described{
 				Name:      n.Spec.Name,
+				Owner:     n.Spec.Owner,
 				Stage:     uint32(st.ID),
 				Key:       st.keys(),
 				Keeps:     operators.Retention(&n.Node),

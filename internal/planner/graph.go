@@ -147,7 +147,7 @@ func (g *Graph) Tables() ([]*pb.Table, error) {
 		}
 		tables, err := kind.Tables(&n.Node)
 		if err != nil {
-			return nil, fmt.Errorf("operator %q (%s): %w", n.Spec.Name, n.Spec.At, err)
+			return nil, fmt.Errorf("operator %q (%s): %w", n.Spec.Label(), n.Spec.At, err)
 		}
 		for _, t := range tables {
 			t.Stage = uint32(n.Stage)

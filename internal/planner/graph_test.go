@@ -143,10 +143,10 @@ func TestBindErrorsAllAtOnce(t *testing.T) {
 		l1 + `: source "a": there is no column "time" among ` + all,
 		l2 + `: source "b": the event time "user" is a string: name its format, as in {column: at, format: "%Y-%m-%d %H:%M"}, or TimeFormat in Go; for ISO 8601, cast it, as in {expr: at::timestamptz}`,
 		l3 + `: source "unknown": its columns are unknown`,
-		l4 + `: filter "filter-1": there is no column "usr" among ` + all + ` (did you mean "user"?)`,
-		l4 + `: filter "filter-1": there is no column "prise" among ` + all + ` (did you mean "price"?)`,
+		l4 + `: the filter of "end3": there is no column "usr" among ` + all + ` (did you mean "user"?)`,
+		l4 + `: the filter of "end3": there is no column "prise" among ` + all + ` (did you mean "price"?)`,
 		l5 + `: window "w": windows need an event time: name its column in the source (event_time: COLUMN, or EventTime in Go)`,
-		l6 + `: union "union-1": some of its streams have an event time, but others do not`,
+		l6 + `: the union of "end5": some of its streams have an event time, but others do not`,
 		l7 + `: process "p": field Amuont of planner.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`,
 		l7 + `: process "p": field In of planner.nested has type []planner.nested, which cannot be a column: ` +
 			`the type is recursive or too deep; use json.RawMessage`,
@@ -232,20 +232,20 @@ func TestNullsInUnions(t *testing.T) {
 // Streams that are partitioned in different ways cannot be united.
 func TestUnionAcrossKeys(t *testing.T) {
 	for want, build := range map[string]func(s *stream) *stream{
-		`"union-1" unites streams that are partitioned in different ways, by user string and by amount int64`: func(s *stream) *stream {
+		`unites streams that are partitioned in different ways, by user string and by amount int64`: func(s *stream) *stream {
 			return keyed[string](s, "p", "user").Union(keyed[int64](s, "q", "amount"))
 		},
-		`"union-1" unites rows that are partitioned by key with others that are not`: func(s *stream) *stream {
+		`unites rows that are partitioned by key with others that are not`: func(s *stream) *stream {
 			return keyed[string](s, "p", "user").Union(sabot.Map(s, "m", as[order, order]))
 		},
-		`"union-1" unites a stream with another that is derived from it through a KeyBy`: func(s *stream) *stream {
+		`unites a stream with another that is derived from it through a KeyBy`: func(s *stream) *stream {
 			p := keyed[string](s, "p", "user")
 			return p.Union(keyed[string](p, "q", "user"))
 		},
 		`"both" joins streams that are partitioned in different ways, by user string and by amount int64: the columns of both keys`: func(s *stream) *stream {
 			return s.KeyBy("user").Join("both", s.KeyBy("amount"), sabot.Names("x", "y"))
 		},
-		`union "union-1": its streams have different keys: user and list`: func(s *stream) *stream {
+		`its streams have different keys: user and list`: func(s *stream) *stream {
 			return aggregate(sabot.Count())(s.KeyBy("user").Union(s.KeyBy("list")))
 		},
 	} {

@@ -42,7 +42,7 @@ func (g *Graph) ChangedMeanings(was *plan.Plan) (lines []string) {
 		}
 		a.orders(refs.Orders, was.Node(n.Spec.Name))
 		for _, text := range slices.Compact(a.found) {
-			lines = append(lines, fmt.Sprintf("%s: %s %q: %s", n.Spec.At, n.Spec.Kind, n.Spec.Name, text))
+			lines = append(lines, fmt.Sprintf("%s: %s %q: %s", n.Spec.At, n.Spec.Kind, n.Spec.Label(), text))
 		}
 	}
 	return lines

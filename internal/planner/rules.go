@@ -73,9 +73,9 @@ func pushPredicate(n *Node) string {
 		slices.ContainsFunc(n.Consumers, func(c *Node) bool { return c.Spec.Filter == nil }) {
 		return ""
 	}
-	where, names := *n.Consumers[0].Spec.Filter, n.Consumers[0].Spec.Name
+	where, names := *n.Consumers[0].Spec.Filter, n.Consumers[0].Spec.Label()
 	for _, c := range n.Consumers[1:] {
-		where, names = where.Or(*c.Spec.Filter), names+" and "+c.Spec.Name
+		where, names = where.Or(*c.Spec.Filter), names+" and "+c.Spec.Label()
 	}
 	n.Where = &where
 	return "may skip rows rejected by " + names

@@ -45,7 +45,7 @@ func (g *Graph) divide() error {
 				verb, remedy = "joins", "the columns of both keys must have the same types, so convert one first, as in "+
 					"select: {id: cast(id, 'string')}"
 			}
-			bad = append(bad, fmt.Errorf("%s: %q %s %w: %s", n.Spec.At, n.Spec.Name, verb, err, remedy))
+			bad = append(bad, fmt.Errorf("%s: %q %s %w: %s", n.Spec.At, n.Spec.Label(), verb, err, remedy))
 		}
 	}
 	if len(bad) > 0 {

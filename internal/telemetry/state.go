@@ -25,6 +25,8 @@ type Coordinator struct {
 	Wanted  int            // number of workers that the job needs; 0: unknown
 	Stuck   int            // number of reasons why the job makes no progress
 	Lag     map[string]Lag // lag of each source
+	Failed  bool           // the job or a worker has failed within the last minute
+	Stalled time.Duration  // age of uncommitted work
 }
 
 // Lag is the unread input of a source. Negative values are unknown and not exported.
@@ -101,6 +103,12 @@ func (g scrape) emitFor(label, value string, kind prometheus.ValueType, name, he
 func (g scrape) coordinator(s *Coordinator) {
 	g.emit(gauge, "workers", "Connected workers.", float64(s.Workers))
 	g.emit(gauge, "stuck", "Reasons why the job makes no progress; see sabot status.", float64(s.Stuck))
+	failed := 0.0
+	if s.Failed {
+		failed = 1
+	}
+	g.emit(gauge, "failed", "1 for a minute after a worker fails or a failed job restarts.", failed)
+	g.emit(gauge, "stalled_seconds", "Time that work has waited for a commit, a source or a sink.", s.Stalled.Seconds())
 	if s.Wanted > 0 {
 		g.emit(gauge, "workers_wanted", "Workers that the job needs, as in /v1/scaling.", float64(s.Wanted))
 	}
@@ -208,6 +216,8 @@ func (g scrape) manifest(manifest *pb.Manifest) {
 		float64(sum.RowsDead))
 	g.emit(counter, "rows_lost_total", "Rows deleted from a source before they were read, if known.",
 		float64(sum.RowsLost))
+	g.emit(gauge, "files_set_aside", "Input files that are skipped as unreadable.",
+		float64(checkpoint.FilesSetAside(manifest)))
 	g.emit(gauge, "epoch", "Number of the last committed checkpoint.", float64(manifest.Epoch))
 	g.emit(gauge, "term", "Term of the coordinator.", float64(manifest.Term))
 	g.emit(gauge, "commit_age_seconds", "Time since the last commit.",

@@ -5,6 +5,7 @@
 //	GET  /v1/jobs/NAME                      Job: health, graph, history, retained checkpoints
 //	GET  /v1/jobs/NAME/shares               Assignments: splits and partitions
 //	GET  /v1/jobs/NAME/dead-letters         DeadLetters
+//	GET  /v1/jobs/NAME/output               Output: the latest rows of each sink
 //	GET  /v1/jobs/NAME/state                Tables of keyed state
 //	GET  /v1/jobs/NAME/state/TABLE?key=K    Rows of a key; without a key, the first rows
 //	POST /v1/jobs/NAME/savepoint, /rescale, /drain and /stop

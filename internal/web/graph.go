@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -61,26 +62,32 @@ func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 		}
 	}
 	out := []Node{}
-	for _, n := range p.Nodes {
-		d, c := described[n.Name], counts[n.Name]
+	for _, o := range userOperators(j.manifest, p) {
+		n, d, flow := o.main, described[o.main.Name], o.flow(flows)
 		x := Node{
-			Name:      n.Name,
-			Kind:      string(n.Kind),
+			Name:      o.name,
+			Kind:      o.kind(),
 			Inputs:    []string{},
 			Stage:     int(d.GetStage()),
 			Key:       append([]string{}, d.GetKey()...),
-			Columns:   d.GetColumns(),
-			Retention: append([]string{}, d.GetKeeps()...),
-			RowsLate:  c.GetLate(),
-			RowsDead:  c.GetDead(),
+			Columns:   described[o.result.Name].GetColumns(),
+			Retention: []string{},
+			RowsIn:    flow[0],
+			RowsOut:   flow[1],
 			Tables:    []string{},
 		}
-		for _, in := range n.Inputs {
-			x.Inputs = append(x.Inputs, p.Nodes[in].Name)
+		for _, in := range o.inputs {
+			if name := checkpoint.LabelOf(j.manifest, in.Name); !slices.Contains(x.Inputs, name) {
+				x.Inputs = append(x.Inputs, name)
+			}
 		}
-		x.RowsIn, x.RowsOut = flows[n.Name][0], flows[n.Name][1]
+		for _, step := range o.steps {
+			x.Retention = append(x.Retention, described[step.Name].GetKeeps()...)
+			x.RowsLate += counts[step.Name].GetLate()
+			x.RowsDead += counts[step.Name].GetDead()
+		}
 		for _, t := range j.manifest.Tables {
-			if t.Operator == n.Name {
+			if checkpoint.LabelOf(j.manifest, t.Operator) == o.name {
 				x.Tables = append(x.Tables, t.Name)
 				x.StateBytes += sizes[t.Name].Bytes
 			}
@@ -89,9 +96,7 @@ func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 		// for.
 		if l, ok := loads[x.Stage]; ok {
 			x.Busy, x.Blocked, x.Queue, x.Watermark = &l.busy, &l.blocked, l.queue, l.watermark
-			if own, ok := l.own[n.Name]; ok {
-				x.Own = &own
-			} else if n.Source != nil && sources == 1 {
+			if x.Own = l.shareOf(o); n.Source != nil && sources == 1 {
 				x.Own = l.unattributed() // reading and decoding
 			}
 		}
@@ -128,6 +133,17 @@ type load struct {
 	queue         *float64           // nil: the stage has no queues
 	watermark     *string            // the lowest
 	own           map[string]float64 // each operator's fraction of the busiest lane's time
+}
+
+// shareOf returns the busy fraction of an operator's steps in this stage, or nil if it is unknown.
+func (l load) shareOf(o *userOperator) (share *float64) {
+	sum := 0.0
+	for _, step := range o.steps {
+		if own, ok := l.own[step.Name]; ok {
+			sum, share = sum+own, &sum
+		}
+	}
+	return share
 }
 
 // unattributed returns the busy fraction that no operator accounts for.

@@ -18,7 +18,7 @@ func known(n int64, unit float64) *float64 {
 
 // historyOf returns the samples of the manifest's history.
 func historyOf(manifest *pb.Manifest, p *plan.Plan) []Sample {
-	out := []Sample{}
+	out, operators := []Sample{}, userOperators(manifest, p)
 	for _, x := range manifest.History.GetSamples() {
 		s := Sample{
 			At:          float64(x.ToUs) * microseconds,
@@ -52,12 +52,15 @@ func historyOf(manifest *pb.Manifest, p *plan.Plan) []Sample {
 				Bytes:      c.Bytes,
 			}
 		}
-		// Samples store counts by position, but the UI needs them by name and for every node of the
-		// plan.
+		// Samples store counts by node position, but the UI needs them by the user's operator.
+		nodes := map[string][]int64{}
 		for i := range min(len(x.OperatorsIn), len(x.OperatorsOut), len(manifest.Operators)) {
-			s.Operators[manifest.Operators[i].Name] = []int64{x.OperatorsIn[i], x.OperatorsOut[i]}
+			nodes[manifest.Operators[i].Name] = []int64{x.OperatorsIn[i], x.OperatorsOut[i]}
 		}
-		addPassThrough(p, s.Operators)
+		addPassThrough(p, nodes)
+		for _, o := range operators {
+			s.Operators[o.name] = o.flow(nodes)
+		}
 		out = append(out, s)
 	}
 	return out

@@ -7,27 +7,32 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/objstore"
-	"github.com/sabot-stream/sabot/objstore/lease"
+	"github.com/sabot-stream/sabot/internal/control/health"
 )
 
 // recentCommit is how long after a commit a job is presumed running, if its lease is inconclusive.
 const recentCommit = time.Minute
 
 func (s *Server) stateOf(ctx context.Context, j *jobSnapshot) State {
+	running := Running
+	if len(j.status.Problems) > 0 {
+		running = Degraded
+	}
 	switch {
 	case j.past:
 		return Past
+	case j.status.Failure != nil:
+		return Failed
 	case j.manifest.FinishedUs != 0:
 		return Finished
 	case len(j.status.Stuck) > 0:
 		return Stuck
-	case len(j.status.Slow) > 0:
+	case len(j.status.Slow) > 0 && running != Degraded:
 		return Slow
 	case j.live:
-		return Running
+		return running
 	}
-	l, err := s.leader(ctx, j.name)
+	l, err := health.Log{Store: s.store(j.name)}.Leader(ctx)
 	age := s.opt.Clock.Now().Sub(time.UnixMicro(j.manifest.CommittedUs))
 	switch {
 	case err != nil:
@@ -35,17 +40,32 @@ func (s *Server) stateOf(ctx context.Context, j *jobSnapshot) State {
 	case l.Owner == "":
 		return Stopped
 	case l.Alive || age < recentCommit:
-		return Running
+		return running
 	}
 	return Unknown
 }
 
-func (s *Server) leader(ctx context.Context, job string) (objstore.Leader, error) {
-	prefix := checkpoint.NewPaths(job).Prefix()
-	if r := objstore.LeaderReaderOf(s.opt.Bucket); r != nil {
-		return r.Leader(ctx, prefix)
+// liveFailuresTimeout keeps a running job's page responsive during a bucket outage.
+const liveFailuresTimeout = 500 * time.Millisecond
+
+// addFailures completes the job's status with its stored failures.
+func (s *Server) addFailures(ctx context.Context, j *jobSnapshot) {
+	if j.past {
+		return
 	}
-	return lease.Leader(ctx, s.opt.Bucket, prefix)
+	if j.live {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, liveFailuresTimeout)
+		defer cancel()
+	}
+	switch report, err := (health.Log{Store: s.store(j.name)}).Report(ctx, j.manifest); {
+	case err == nil && j.live:
+		j.status.Incidents = report.Incidents
+	case err == nil:
+		j.status.Report = report
+	case !j.live:
+		j.status.Problems = append(j.status.Problems, err.Error())
+	}
 }
 
 func (s *Server) job(r *http.Request) (any, error) {
@@ -58,6 +78,7 @@ func (s *Server) job(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.addFailures(ctx, j)
 	out := &Job{
 		State:    s.stateOf(ctx, j),
 		Live:     j.live,

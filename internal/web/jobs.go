@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/health"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/control/status"
 	"github.com/sabot-stream/sabot/objstore"
@@ -47,6 +48,7 @@ func (s *Server) jobs(r *http.Request) (any, error) {
 		if err != nil { // one unreadable job must not hide the others
 			row.Error = err.Error()
 		} else {
+			s.addFailures(r.Context(), j)
 			row.State = s.stateOf(r.Context(), j)
 			row.Checkpoint, row.CommittedAt = j.manifest.Epoch, checkpoint.Instant(j.manifest.CommittedUs)
 			row.RowsRead, row.StateBytes = j.status.RowsRead, checkpoint.StateBytes(j.manifest)
@@ -92,10 +94,15 @@ func (s *Server) read(ctx context.Context, job, at string) (*jobSnapshot, error)
 			}
 		}
 	}
+	return s.readStored(ctx, job, at)
+}
+
+// readStored is like read, but uses only the bucket.
+func (s *Server) readStored(ctx context.Context, job, at string) (*jobSnapshot, error) {
 	var manifest *pb.Manifest
 	var err error
 	if at == "" {
-		manifest, _, err = s.store(job).Read(ctx)
+		manifest, err = health.Log{Store: s.store(job)}.Manifest(ctx)
 	} else {
 		manifest, _, err = s.store(job).ReadKept(ctx, at)
 	}

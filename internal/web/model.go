@@ -31,6 +31,8 @@ type State string
 const (
 	Running  State = "running"  // it commits checkpoints, or waits for input
 	Slow     State = "slow"     // it makes progress, but has a bottleneck
+	Degraded State = "degraded" // it runs, but drops input or keeps losing processes
+	Failed   State = "failed"   // its last process ended with an error, or was killed
 	Stuck    State = "stuck"    // a part of it makes no progress
 	Stopped  State = "stopped"  // no process runs it; it resumes when it is started again
 	Finished State = "finished" // its input has ended, and all output is published
@@ -173,6 +175,22 @@ type DeadLetter struct {
 	Split  string `json:"split,omitempty"`
 	Row    *int64 `json:"row,omitempty"`
 	Record string `json:"record"` // the raw record, or the row as JSON
+}
+
+// Output is the reply of GET /v1/jobs/NAME/output.
+type Output struct {
+	Checkpoint uint64     `json:"checkpoint"`
+	Sinks      []SinkRows `json:"sinks"`
+}
+
+// SinkRows holds the latest rows of a sink, newest first. Long values are truncated.
+type SinkRows struct {
+	Name        string     `json:"name"`
+	Location    string     `json:"place"`
+	At          string     `json:"at,omitempty"` // when the newest row was recorded, RFC 3339
+	Columns     []Column   `json:"columns"`
+	Strings     [][]string `json:"texts"`
+	Retractions []bool     `json:"retractions,omitempty"` // by row
 }
 
 // Tables is the reply of GET /v1/jobs/NAME/state.

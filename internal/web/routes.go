@@ -12,6 +12,7 @@ func New(o Options) *Server {
 		"GET /v1/jobs/{job}":               s.job,
 		"GET /v1/jobs/{job}/shares":        s.assignments,
 		"GET /v1/jobs/{job}/dead-letters":  s.deadLetters,
+		"GET /v1/jobs/{job}/output":        s.output,
 		"GET /v1/jobs/{job}/state":         s.tables,
 		"GET /v1/jobs/{job}/state/{table}": s.rows,
 		"POST /v1/jobs/{job}/savepoint":    s.savepoint,

@@ -127,13 +127,13 @@ func TestStoppedJob(t *testing.T) {
 			t.Errorf("the window is %+v", n)
 		}
 	}
-	if got := strings.Join(names, " "); got != "log< key-by-1<log hourly<key-by-1 out<hourly" {
+	if got := strings.Join(names, " "); got != "log< hourly<log out<hourly" {
 		t.Errorf("the graph is %s", got)
 	}
 	for _, x := range j.History {
 		rows += x.RowsIn
-		if c := x.Operators["key-by-1"]; c == nil || c[0] != x.Operators["log"][1] {
-			t.Errorf("%v rows pass key-by-1, want those out of log: %v", c, x.Operators["log"])
+		if c := x.Operators["hourly"]; c == nil || c[0] != x.Operators["log"][1] {
+			t.Errorf("%v rows enter hourly, want those out of log: %v", c, x.Operators["log"])
 		}
 		if c := x.Operators["hourly"]; c != nil {
 			into += c[0]

@@ -67,7 +67,7 @@ func (s *Server) tables(r *http.Request) (any, error) {
 	for _, t := range v.Tables() {
 		out.Tables = append(out.Tables, Table{
 			Name:     t.Name,
-			Operator: t.Operator,
+			Operator: checkpoint.LabelOf(v.Manifest(), t.Operator),
 			Kind:     t.Kind,
 			Key:      columnsOf(t.Key),
 			Subkey:   columnsOf(t.More),

@@ -49,6 +49,9 @@ func (b *Bucket) Lead(
 		f.Close()
 		return nil, err
 	}
+	if last := l.heartbeat(); last.unreleased() {
+		l.predecessor = last.owner()
+	}
 	// The first heartbeat is synchronous, because it deposes a frozen leader that still has the
 	// lock.
 	if err := l.writeHeartbeat(); err != nil {
@@ -74,10 +77,13 @@ func (b *Bucket) Leader(ctx context.Context, prefix string) (objstore.Leader, er
 	}
 	m := heartbeat(strings.TrimRight(string(body), "\x00 \n"))
 	written, _ := strconv.ParseInt(m.field(0), 10, 64)
-	if b.opt.Clock.Now().Sub(time.Unix(0, written)) > heartbeatTimeout {
-		return objstore.Leader{}, nil
+	switch seen := time.Unix(0, written); {
+	case b.opt.Clock.Now().Sub(seen) <= heartbeatTimeout:
+		return objstore.Leader{Owner: m.owner(), Alive: true}, nil
+	case m.unreleased():
+		return objstore.Leader{Died: &objstore.DeadLeader{Owner: m.owner(), Seen: seen}}, nil
 	}
-	return objstore.Leader{Owner: m.owner(), Alive: true}, nil
+	return objstore.Leader{}, nil
 }
 
 // heartbeatTimeout is the age at which Leader treats a heartbeat's writer as dead or frozen.
@@ -94,7 +100,12 @@ type leadership struct {
 	once   sync.Once
 	wg     sync.WaitGroup
 	locked bool
+
+	predecessor string
 }
+
+// Predecessor implements objstore.Successor.
+func (l *leadership) Predecessor() string { return l.predecessor }
 
 // acquire returns nil if this process may lead.
 func (l *leadership) acquire(ctx context.Context, lease time.Duration, force bool) error {
@@ -147,7 +158,7 @@ func (l *leadership) tryLock() bool {
 }
 
 // heartbeat is the content of .LEADER: "now start pid nonce host", followed by "unlocked" if the
-// leader does not hold the lock.
+// leader does not hold the lock, and by "held". A release empties the file.
 type heartbeat string
 
 func (l *leadership) heartbeat() heartbeat {
@@ -165,6 +176,9 @@ func (m heartbeat) field(i int) string {
 
 func (m heartbeat) unlocked() bool { return m.field(5) == "unlocked" }
 
+// unreleased is false for the heartbeats of earlier versions, which outlasted a release.
+func (m heartbeat) unreleased() bool { return strings.HasSuffix(string(m), " held") }
+
 func (m heartbeat) owner() string { return "process " + m.field(2) + " on " + m.field(4) }
 
 func (m heartbeat) since() time.Time {
@@ -179,7 +193,7 @@ func (l *leadership) writeHeartbeat() error {
 	if !l.locked {
 		line += " unlocked"
 	}
-	_, err := l.file.WriteAt([]byte(fmt.Sprintf("%-511s\n", line)), 0)
+	_, err := l.file.WriteAt([]byte(fmt.Sprintf("%-511s\n", line+" held")), 0)
 	return err
 }
 
@@ -213,9 +227,8 @@ func (l *leadership) Release() error {
 	l.once.Do(func() {
 		close(l.stop)
 		l.wg.Wait()
-		if !l.locked && l.heartbeat().name() == l.name { // clear "unlocked", so that the next leader need not wait
-			l.locked = true
-			_ = l.writeHeartbeat()
+		if l.heartbeat().name() == l.name { // the next leader need not wait, and sees a clean end
+			_ = l.file.Truncate(0)
 		}
 		err = l.file.Close()
 	})

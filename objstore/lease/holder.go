@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/objstore"
@@ -13,6 +14,8 @@ import (
 // Holder is the leadership that Lead returns. It is safe for concurrent use.
 type Holder struct {
 	*Locker
+	predecessor atomic.Value // string: the last other holder seen, unless it released the lease
+
 	key, standby string
 	lease        time.Duration
 	every        time.Duration // renewal interval while a standby polls the bucket

@@ -181,7 +181,18 @@ func (h *Holder) read(ctx context.Context) (record, objstore.Version, error) {
 	if json.Unmarshal(body, &r) != nil {
 		r = record{Owner: "a process whose lease is unreadable", Nonce: string(v), Every: h.every.Milliseconds()}
 	}
+	if r.Free {
+		h.predecessor.Store("")
+	} else if r.Nonce != h.rec.Nonce {
+		h.predecessor.Store(r.Owner)
+	}
 	return r, v, nil
+}
+
+// Predecessor implements objstore.Successor.
+func (h *Holder) Predecessor() string {
+	owner, _ := h.predecessor.Load().(string)
+	return owner
 }
 
 // renew writes the lease if it is still at the version that this process saw last.

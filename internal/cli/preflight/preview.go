@@ -160,13 +160,10 @@ type userOperator struct {
 
 func operatorsOf(g *planner.Graph) (all []*userOperator) {
 	for _, n := range g.Nodes {
-		if n.Spec.Kind == plan.KindKeyBy {
+		if n.Spec.Kind == plan.KindKeyBy || n.Spec.Kind == plan.KindLateRows {
 			continue
 		}
-		name := n.Spec.Name
-		if n.Spec.Normalize != nil {
-			name = n.Spec.Normalize.Source
-		}
+		name := n.Spec.Label()
 		i := slices.IndexFunc(all, func(op *userOperator) bool { return op.name == name })
 		if i < 0 {
 			i, all = len(all), append(all, &userOperator{kind: "operator", name: name})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/health"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 )
 
@@ -56,7 +57,9 @@ func Committed(manifest *pb.Manifest, now time.Time) *Job {
 		}
 		r.Splits = append(r.Splits, x)
 	}
-	return Of(r)
+	s := Of(r)
+	s.FromBucket = true
+	return s
 }
 
 // Of converts a coordinator's reply to a status.
@@ -83,6 +86,7 @@ func Of(r *controlpb.StatusReply) *Job {
 		Workers:        []Worker{},
 		Splits:         []Split{},
 		Partitions:     []Partition{},
+		Report:         health.Assess(r.Manifest, time.UnixMicro(r.NowUs)),
 		CommittedUs:    r.Manifest.CommittedUs,
 	}
 	for _, e := range r.Manifest.Exchanges {

@@ -1,6 +1,8 @@
 // Package status defines the job status that sabot status and the web UI display.
 package status
 
+import "github.com/sabot-stream/sabot/internal/control/health"
+
 // Job is the status of a job. Durations are in seconds, and unknown numbers are null.
 type Job struct {
 	Job            string      `json:"job"`
@@ -23,6 +25,9 @@ type Job struct {
 	Workers        []Worker    `json:"workers"`
 	Splits         []Split     `json:"splits"`
 	Partitions     []Partition `json:"partitions"`
+
+	health.Report
+	FromBucket bool `json:"from_bucket,omitempty"` // no coordinator has responded
 
 	CommittedUs int64 `json:"-"` // time of the last commit, in microseconds
 }

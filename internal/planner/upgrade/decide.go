@@ -46,12 +46,13 @@ type Item struct {
 	Part     string  `json:"part,omitempty"` // a handle or an aggregate, for example; empty: the whole operator
 	Outcome  Outcome `json:"outcome"`
 	Reason   string  `json:"reason,omitempty"`
+	Label    string  `json:"-"` // see plan.Node.Label; empty: Operator
 }
 
 func (i Item) String() string {
 	name := "the job"
 	if i.Operator != "" {
-		name = fmt.Sprintf("%q", i.Operator)
+		name = fmt.Sprintf("%q", i.label())
 	}
 	if i.Part != "" {
 		name += ", " + i.Part
@@ -250,7 +251,7 @@ func (d *decider) since() string {
 }
 
 func (d *decider) report(operator, part string, o Outcome, format string, args ...any) {
-	d.items = append(d.items, Item{operator, part, o, fmt.Sprintf(format, args...)})
+	d.items = append(d.items, Item{operator, part, o, fmt.Sprintf(format, args...), d.labelOf(operator)})
 }
 
 // job checks the conditions that concern the job as a whole.
@@ -310,6 +311,10 @@ func (d *decider) stateless(was, n *plan.Node) {
 func (d *decider) differs(was, n *plan.Node) string {
 	from, to := inputs(&d.was, was), inputs(d.now.Plan, n)
 	if !slices.Equal(from, to) {
+		from = upstream(&d.was, was, func(n *plan.Node) string { return checkpoint.LabelOf(d.manifest, n.Name) })
+		if to = upstream(d.now.Plan, n, (*plan.Node).Label); slices.Equal(from, to) {
+			return stepsChanged
+		}
 		return fmt.Sprintf("its input was %s and is %s", strings.Join(from, ", "), strings.Join(to, ", "))
 	}
 	if sameOptions(was, n) {

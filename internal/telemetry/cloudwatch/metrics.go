@@ -19,6 +19,33 @@ type Metric struct {
 	Value      float64
 }
 
+// Health holds the metrics on which the Terraform modules set alarms.
+type Health struct {
+	DeadLetters, LateRows int64 // new since the last report
+	FilesSetAside         int   // current
+	Failed                bool
+	Stalled               time.Duration // age of uncommitted work
+}
+
+// Metrics returns a data point for each field.
+func (h Health) Metrics() []Metric {
+	return []Metric{
+		{"DeadLetters", "Count", float64(h.DeadLetters)},
+		{"LateRows", "Count", float64(h.LateRows)},
+		{"FilesSetAside", "Count", float64(h.FilesSetAside)},
+		{"StalledSeconds", "Seconds", h.Stalled.Seconds()},
+		Failed(h.Failed),
+	}
+}
+
+// Failed returns the data point that reports whether the job has failed.
+func Failed(failed bool) Metric {
+	if failed {
+		return Metric{"Failed", "Count", 1}
+	}
+	return Metric{"Failed", "Count", 0}
+}
+
 // Write writes a job's metrics and any additional log fields as one JSON line.
 func Write(to io.Writer, job string, now time.Time, fields map[string]any, metrics ...Metric) error {
 	line := map[string]any{"Job": job}

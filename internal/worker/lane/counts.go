@@ -13,18 +13,20 @@ import (
 // counts counts the rows of an operator since the last barrier.
 type counts struct {
 	in, out, late, dead int64
-	lost                int64 // sources only: rows that no longer existed
+	lost                int64  // sources only: rows that no longer existed
+	label               string // the operator's name in its dead letters, if it is not a source
 	unknown             []*pb.UnknownField
 	latest              *base.Time // see operator.Finalizer; nil: no rows
 }
 
 func (c counts) plus(d counts) counts {
 	sum := counts{
-		in:   c.in + d.in,
-		out:  c.out + d.out,
-		late: c.late + d.late,
-		dead: c.dead + d.dead,
-		lost: c.lost + d.lost,
+		label: cmp.Or(c.label, d.label),
+		in:    c.in + d.in,
+		out:   c.out + d.out,
+		late:  c.late + d.late,
+		dead:  c.dead + d.dead,
+		lost:  c.lost + d.lost,
 	}
 	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
 		sum.unknown = checkpoint.CountUnknown(sum.unknown, u.Name, u.Records)
@@ -38,7 +40,7 @@ func (c counts) plus(d counts) counts {
 // take returns and resets the node's counts.
 func (n *node) take() counts {
 	c := n.counts
-	n.counts = counts{}
+	c.label, n.counts = n.label, counts{}
 	if w, ok := n.op.(operator.Finalizer); ok {
 		if latest := w.Latest(); latest != base.NoTime {
 			c.latest = &latest
@@ -50,7 +52,7 @@ func (n *node) take() counts {
 // reportCounts adds each operator's counts and its most frequent dead letter cause to a report.
 func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 	for name, n := range ops {
-		worst := why.worst(name)
+		worst := why.worst(cmp.Or(n.label, name))
 		r.Operators = append(r.Operators, &pb.OperatorCounts{
 			Name:     name,
 			RowsIn:   n.in,

@@ -78,6 +78,7 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 		p.counts[n.name] = n.take()
 	}
 	l.takeRows(p)
+	p.latest, l.latest = l.latest, nil
 	p.spilled, l.spilled, l.passed = l.spilled, spilled{}, n
 	p.stall = l.meter.clock.Now().Sub(began)
 	for _, e := range l.senders {
@@ -92,6 +93,7 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 func (l *lane) takeRows(p *part) {
 	for _, s := range l.sinks {
 		if r := s.take(); r != nil {
+			l.keepLatest(s.slot.Sink, r.batches...)
 			p.rows = append(p.rows, r)
 			p.bytes += r.bytes
 		}

@@ -28,6 +28,7 @@ type nodeState interface {
 type node struct {
 	scope     *scope
 	name      string
+	label     string // the user's name, for errors and dead letters
 	op        operator.Operator
 	key       []arrow.Field // partitioning key
 	to        []target
@@ -41,7 +42,7 @@ type node struct {
 	throttle func() error // see lane.throttle; may be nil
 }
 
-func (n *node) call(b *batch.Batch) call { return call{n.name, n.op, n.key, b, &n.time} }
+func (n *node) call(b *batch.Batch) call { return call{n.label, n.op, n.key, b, &n.time} }
 
 func (n *node) batch(b *batch.Batch) error { return n.from(0, b) }
 
@@ -141,12 +142,12 @@ func (n *node) Dead(b *batch.Batch, i int, reason string) error {
 	if n.scope.dead.source.retryOf(n.name, b, i) == nil {
 		n.counts.dead++
 	}
-	return n.emitted(n.scope.dead.row(n.name, n.name, b, i, reason))
+	return n.emitted(n.scope.dead.row(n.name, n.label, b, i, reason))
 }
 
 func (n *node) DeadKey(key []byte, at base.Time, reason string) error {
 	n.counts.dead++
-	return n.emitted(n.scope.dead.key(n.name, n.scope.keyValues(key), at, reason))
+	return n.emitted(n.scope.dead.key(n.label, n.scope.keyValues(key), at, reason))
 }
 
 func (n *node) Dropped(timers int) { n.scope.dropped += int64(timers) }

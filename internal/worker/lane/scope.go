@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
@@ -15,7 +16,8 @@ type scope struct {
 	stage      int
 	keyDecoder *rowkey.Decoder
 	dead       *deadLetters
-	dropped    int64 // processing-time timers dropped at the end of input
+	latest     []*pb.LatestRows // of the sinks, since the last barrier
+	dropped    int64            // processing-time timers dropped at the end of input
 	now        call
 	meter      *meter
 }

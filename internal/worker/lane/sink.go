@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -65,7 +66,12 @@ type immediateNode struct {
 	name  string
 	write func(arrow.RecordBatch) error
 	time  atomic.Int64 // see call
+
+	sampled time.Time // when rows were last kept for display
 }
+
+// sampleInterval limits the cost of formatting an immediate sink's rows for display.
+const sampleInterval = 50 * time.Millisecond
 
 // newImmediate binds the sink to the context of the group, because targets receive none.
 func newImmediate(ctx context.Context, s *scope, name string, sink connectors.ImmediateSink) *immediateNode {
@@ -96,6 +102,10 @@ func (s *immediateNode) batch(b *batch.Batch) error {
 		return base.WithKind(base.Invalid, fmt.Errorf(
 			"write to sink %q: the batch has retractions, but the sink is append-only",
 			s.name))
+	}
+	if now := s.scope.meter.clock.Now(); now.Sub(s.sampled) >= sampleInterval {
+		s.sampled = now
+		s.scope.keepLatest(s.name, c)
 	}
 	rec := batch.ToRecord(c)
 	defer rec.Release()

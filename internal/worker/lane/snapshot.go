@@ -47,6 +47,7 @@ type part struct {
 	replayFrom   *pb.Replay // as in pb.Report
 	replayTo     *pb.Replay
 	causes       causes
+	latest       []*pb.LatestRows
 	dropped      int64
 	ended        bool
 	partial      bool // the barrier fell inside a source transaction
@@ -246,6 +247,9 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 			ops[name] = ops[name].plus(n)
 		}
 		why.merge(x.causes)
+		for _, l := range x.latest {
+			r.Latest = checkpoint.AddLatest(r.Latest, l)
+		}
 		r.Ended = r.Ended && x.ended
 	}
 	reportCounts(r, ops, why)

@@ -58,7 +58,7 @@ func feedsNormalize(n *planner.Node) bool {
 func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[int][]target) (target, error) {
 	spec := n.Spec
 	fail := func(err error) (target, error) {
-		return nil, fmt.Errorf("operator %q (%s): %w", spec.Name, spec.At, err)
+		return nil, fmt.Errorf("operator %q (%s): %w", spec.Label(), spec.At, err)
 	}
 	// Rows enter a lane at its sources, and leave it at sinks and shuffles.
 	if spec.Source != nil {
@@ -103,6 +103,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		}
 	}
 	node := &node{scope: &l.scope, name: spec.Name, key: n.Key, watermark: watermark, throttle: l.throttle}
+	node.label = spec.Label()
 	node.to, node.late = b.splitLate(to[spec.ID])
 	op, err := kind.Open(&n.Node, operator.Lane{
 		Filter:      newRuntimeFilter(n, node),

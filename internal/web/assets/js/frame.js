@@ -166,28 +166,27 @@ function past({ address, job }) {
 function health(job) {
   const { mark, word, tone } = states[job.state] ?? states.unknown;
   const { sentence, reasons } = verdict(job);
-  const stuck = new Set(job.status.stuck);
+  const { stuck, failure, problems = [], warnings = [] } = job.status;
+  const item = (label, tone, text) => h("li", null, h("b", { class: tone }, label), h("span", null, text));
+  const items = [
+    ...reasons.map((r) => (stuck.includes(r) ? item("stuck", "bad", r) : item("slow", "warn", r))),
+    ...problems.map((p) => item("check", "warn", p)),
+    ...warnings.slice(-5).map((w) => item("input", "warn", w)),
+  ];
+  const shade = tone === "calm" && problems.length ? "warn" : tone;
   return h(
     "section",
-    { key: "health", class: `health ${tone}`, "aria-label": "Health", role: "status" },
+    { key: "health", class: `health ${shade}`, "aria-label": "Health", role: "status" },
     h(
       "p",
       null,
       h("strong", null, h("span", { class: "mark", "aria-hidden": "true" }, mark), word),
       h("span", null, sentence),
     ),
-    reasons.length > 0 &&
-      h(
-        "ul",
-        null,
-        reasons.map((r) =>
-          h(
-            "li",
-            null,
-            h("b", { class: stuck.has(r) ? "bad" : "warn" }, stuck.has(r) ? "stuck" : "slow"),
-            h("span", null, r),
-          ),
-        ),
-      ),
+    failure && [
+      h("pre", { class: "error", tabindex: "0" }, failure.error),
+      h("p", null, h("b", null, "What to do"), h("span", null, failure.remedy)),
+    ],
+    items.length > 0 && h("ul", null, items),
   );
 }

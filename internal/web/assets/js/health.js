@@ -6,6 +6,8 @@ import { age, duration, exact, instant, plural, roughly, since } from "./format.
 export const states = {
   running: { mark: "●", word: "Running", tone: "good" },
   slow: { mark: "▲", word: "Slow", tone: "warn" },
+  degraded: { mark: "▲", word: "Degraded", tone: "warn" },
+  failed: { mark: "✕", word: "Failed", tone: "bad" },
   stuck: { mark: "■", word: "Stuck", tone: "bad" },
   stopped: { mark: "❚❚", word: "Stopped", tone: "calm" },
   finished: { mark: "✓", word: "Finished", tone: "calm" },
@@ -21,6 +23,10 @@ export function verdict(job) {
   const { status, summary, now } = job;
   const last = `checkpoint ${exact(status.epoch)} of ${instant(summary.committed_at, now)}`;
   switch (job.state) {
+    case "failed":
+      return { sentence: `${status.failure.summary} at ${instant(status.failure.last_at, now)}.`, reasons: [] };
+    case "degraded":
+      return { sentence: "It is running, but needs attention.", reasons: status.slow };
     case "stuck":
       return {
         sentence:

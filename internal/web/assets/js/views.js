@@ -5,12 +5,16 @@
 import * as actions from "./views/actions.js";
 import * as checkpoints from "./views/checkpoints.js";
 import * as deadLetters from "./views/deadletters.js";
+import * as incidents from "./views/incidents.js";
+import * as output from "./views/output.js";
 import * as overview from "./views/overview.js";
 import * as partitions from "./views/partitions.js";
 import * as state from "./views/state.js";
 
 export const views = {
   overview: overview,
+  output: output,
+  incidents: incidents,
   partitions: partitions,
   checkpoints: checkpoints,
   "dead-letters": deadLetters,

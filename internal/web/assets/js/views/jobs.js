@@ -30,7 +30,7 @@ export function jobs({ jobs: reply, error }) {
       ),
     );
   }
-  const order = ["stuck", "slow", "unknown", "running", "stopped", "finished"];
+  const order = ["failed", "stuck", "degraded", "slow", "unknown", "running", "stopped", "finished"];
   const sorted = reply.jobs.toSorted(
     (a, b) => order.indexOf(a.state) - order.indexOf(b.state) || a.name.localeCompare(b.name),
   );

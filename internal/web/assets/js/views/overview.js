@@ -14,6 +14,7 @@ export const title = "Overview";
 /** draw returns the view. */
 export function draw(page) {
   const { job, address } = page;
+  if (job.state === "failed" && !job.graph.length) return h("p", { class: "lead" }, "The job has never started.");
   const selected = job.graph.find((n) => n.name === address.query.operator);
   return [
     h(
@@ -55,7 +56,7 @@ function tiles({ job, rates }) {
       present: rate?.out,
       format: perSecond,
     },
-    lagTile(lagOf(job)),
+    job.live || status.ended || job.state === "past" ? lagTile(lagOf(job)) : staleLagTile(job),
     watermarkTile(job),
     {
       name: "Last commit",
@@ -70,6 +71,14 @@ function tiles({ job, rates }) {
 }
 
 const commitInterval = (sample) => (sample ? sample.seconds / Math.max(1, sample.checkpoints) : 0);
+
+/** staleLagTile avoids claiming that all rows have been read, since more may have arrived after the last commit. */
+function staleLagTile(job) {
+  const last = lagTile(lagOf(job));
+  return job.state === "failed"
+    ? { ...last, value: "–", more: "unknown since the failure" }
+    : { ...last, more: "as of the last commit" };
+}
 
 function lagTile({ rows, seconds }) {
   if (seconds === null) {

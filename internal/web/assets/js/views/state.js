@@ -3,6 +3,7 @@
 import { change } from "../address.js";
 import { h } from "../dom.js";
 import { bytes, exact, plural } from "../format.js";
+import { rowTable } from "../rows.js";
 import { jobPath } from "../server.js";
 
 export const title = "State";
@@ -124,7 +125,6 @@ function results({ address, feed }, table) {
   const { data, error } = feed.get(rowsPath(address, key, "text")); // JavaScript would round large numbers
   if (error) return h("p", { class: "bad", role: "alert" }, `■ ${error.message}`);
   if (!data) return null;
-  const numeric = (c) => /^(u?int|float|decimal)/.test(c.type);
   const rows = data.texts ?? [];
   const next = Number(address.query.skip ?? 0) + limit;
   return [
@@ -135,35 +135,7 @@ function results({ address, feed }, table) {
         ? `${table.name} has no ${key.length ? "row with this key" : "more rows"} at checkpoint ${exact(data.checkpoint)}.`
         : `${plural(rows.length, "row")} at checkpoint ${exact(data.checkpoint)}${data.more ? "; the table has more" : ""}.`,
     ),
-    rows.length > 0 &&
-      h(
-        "div",
-        { class: "scroll" },
-        h(
-          "table",
-          null,
-          h(
-            "thead",
-            null,
-            h(
-              "tr",
-              null,
-              data.columns.map((c) => h("th", { class: numeric(c) ? "number" : "", title: c.type }, c.name)),
-            ),
-          ),
-          h(
-            "tbody",
-            null,
-            rows.map((row) =>
-              h(
-                "tr",
-                null,
-                row.map((cell, i) => h("td", { class: numeric(data.columns[i]) ? "number" : "" }, cell)),
-              ),
-            ),
-          ),
-        ),
-      ),
+    rows.length > 0 && rowTable(data.columns, rows),
     data.more && h("button", { type: "button", onclick: () => change({ skip: String(next) }) }, `Next ${limit} rows`),
     h(
       "p",

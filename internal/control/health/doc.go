@@ -1,0 +1,13 @@
+// Package health records a job's incidents and derives its health from the bucket.
+//
+// Incidents are stored in two places, so that a healthy run makes no extra request. Dead letters,
+// late rows, set-aside files and lost processes accompany a commit and are part of the manifest.
+// Failures and outages may prevent commits, and are written to the JSON object FAILURES.
+//
+// The last failure is unresolved while the manifest is the one that the failing process saw, or
+// while the manifest is marked as failing. The mark survives the takeover commits of a crash loop,
+// and tells an idle invocation that it has a failure to resolve. A run clears the mark when it ends
+// cleanly, or with a commit after coord.RecoveryTime.
+//
+// Nothing here affects a job's results. FAILURES may be deleted at any time.
+package health

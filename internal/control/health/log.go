@@ -1,0 +1,138 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+const (
+	// rewriteInterval is the minimum time between two writes of the same failure.
+	rewriteInterval = 5 * time.Minute
+	// writeTimeout bounds each update, because the bucket may be the cause of the incident.
+	writeTimeout  = 2 * time.Second
+	writeAttempts = 3
+)
+
+// Log reads and writes the stored failures of one job. It is safe for concurrent use.
+type Log struct{ Store checkpoint.Store }
+
+// read returns the content of FAILURES, oldest first.
+func (l Log) read(ctx context.Context) ([]*pb.Incident, objstore.Version, error) {
+	body, version, err := l.Store.Bucket.Get(ctx, l.Store.Paths.Failures())
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil, objstore.Absent, nil
+	}
+	if err != nil {
+		return nil, objstore.Absent, fmt.Errorf("read the job's failures: %w", err)
+	}
+	return decode(body), version, nil
+}
+
+// decode treats a damaged object as empty, so that the next failure replaces it.
+func decode(body []byte) []*pb.Incident {
+	var all pb.Failures
+	if (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(body, &all) != nil {
+		return nil
+	}
+	return all.Incidents
+}
+
+// add appends an incident, unless it repeats a failure that was stored recently.
+func (l Log) add(ctx context.Context, x *pb.Incident) error {
+	for attempt, count := 1, x.Count; ; attempt++ {
+		list, version, err := l.read(ctx)
+		if err != nil {
+			return err
+		}
+		if last := lastFailure(list); last != nil && checkpoint.Repeats(x, last) && x.Nonce == last.Nonce &&
+			x.LastUs-last.LastUs < rewriteInterval.Microseconds() {
+			return nil
+		}
+		x.Count = count
+		body, err := protojson.Marshal(&pb.Failures{Incidents: checkpoint.AddIncident(list, x)})
+		if err == nil {
+			_, err = l.Store.Bucket.PutIf(ctx, l.Store.Paths.Failures(), body, version)
+		}
+		if !errors.Is(err, objstore.ErrPrecondition) || attempt == writeAttempts {
+			return err
+		}
+	}
+}
+
+func lastFailure(list []*pb.Incident) *pb.Incident {
+	for _, x := range slices.Backward(list) {
+		if x.Kind == pb.Incident_FAILURE {
+			return x
+		}
+	}
+	return nil
+}
+
+// Fail stores a failure. If the manifest's term is at most term, Fail also marks it as failing since
+// the given time, which fences any process that still runs in that term. Term 0 never marks.
+func (l Log) Fail(ctx context.Context, failure *pb.Incident, term uint64, since time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	manifest, version, err := l.Store.Read(ctx)
+	if objstore.IsTransient(err) {
+		return err
+	}
+	mark := manifest != nil && manifest.Term <= term
+	if !mark {
+		failure.Nonce = manifest.GetNonce()
+	}
+	if err := l.add(ctx, failure); err != nil || !mark || manifest.FailingSinceUs != 0 {
+		return err
+	}
+	return l.setMark(ctx, manifest, version, since.UnixMicro())
+}
+
+// Resolve records that a run has ended cleanly. It has no effect if there is no unresolved failure,
+// or if a process with a later term has taken over.
+func (l Log) Resolve(ctx context.Context, term uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	manifest, version, err := l.Store.Read(ctx)
+	if err != nil || manifest.Term > term {
+		return err
+	}
+	if manifest.FailingSinceUs == 0 {
+		if list, _, err := l.read(ctx); err != nil || unresolved(manifest, list) == nil {
+			return err
+		}
+	}
+	return l.setMark(ctx, manifest, version, 0)
+}
+
+// setMark rewrites the manifest without changing its checkpoint or commit time.
+func (l Log) setMark(ctx context.Context, manifest *pb.Manifest, version objstore.Version, sinceUs int64) error {
+	manifest.FailingSinceUs, manifest.Nonce = sinceUs, l.Store.Clock.Random(16)
+	body, err := checkpoint.EncodeManifest(manifest)
+	if err == nil {
+		err = l.Store.Clock.Sleep(ctx, l.Store.Bucket.Limits().CASInterval)
+	}
+	if err == nil {
+		_, err = l.Store.Bucket.PutIf(ctx, l.Store.Paths.Current(), body, version)
+	}
+	if errors.Is(err, objstore.ErrPrecondition) { // another process has taken over
+		return nil
+	}
+	return err
+}
+
+// unresolved returns the last failure, or nil if the job has recovered from it.
+func unresolved(manifest *pb.Manifest, list []*pb.Incident) *pb.Incident {
+	if last := lastFailure(list); manifest.FailingSinceUs != 0 || last.GetNonce() == manifest.Nonce {
+		return last
+	}
+	return nil
+}

@@ -1,0 +1,103 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/coord"
+)
+
+const (
+	pollInterval = time.Second
+	// minOutage is the duration from which an outage is stored.
+	minOutage = 3 * time.Second
+)
+
+// Monitor polls a leader's status. It measures stalls, and stores each outage once it has ended.
+// The zero value is ready to use. Stalled and Failing may be called from any goroutine.
+type Monitor struct {
+	stalled atomic.Int64
+	failing atomic.Bool
+
+	began   time.Time
+	epoch   uint64
+	waiting time.Time               // since when work has awaited a commit; zero if there is none
+	outages map[string]*pb.Incident // not stored yet, by subject
+}
+
+// Stalled returns how long work has been waiting for a commit, a source or a sink. It is 0 for a
+// healthy idle job.
+func (m *Monitor) Stalled() time.Duration { return time.Duration(m.stalled.Load()) }
+
+// Failing reports whether the job or one of its workers has failed within coord.RecoveryTime.
+func (m *Monitor) Failing() bool { return m.failing.Load() }
+
+// Run polls until ctx is canceled. The status has no manifest while the job is starting.
+func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) {
+	clock := log.Store.Clock
+	m.began, m.outages = clock.Now(), map[string]*pb.Incident{}
+	for clock.Sleep(ctx, pollInterval) == nil {
+		now := clock.Now()
+		m.observe(status(), now)
+		m.flush(ctx, log, now)
+	}
+}
+
+// Flush stores the remaining outages. It must be called after Run has returned.
+func (m *Monitor) Flush(ctx context.Context, log Log) {
+	m.flush(ctx, log, log.Store.Clock.Now().Add(pollInterval))
+}
+
+// flush stores the outages that were last seen before the given time. Failed writes are retried by
+// the next call.
+func (m *Monitor) flush(ctx context.Context, log Log, before time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	for subject, x := range m.outages {
+		if x.Count = 1; x.LastUs < before.UnixMicro() && log.add(ctx, x) == nil {
+			delete(m.outages, subject)
+		}
+	}
+}
+
+func (m *Monitor) observe(s coord.Status, now time.Time) {
+	var stalled time.Duration
+	outage := func(subject, cause string, lasts time.Duration) {
+		if stalled = max(stalled, lasts); lasts >= minOutage {
+			x := checkpoint.NewIncident(pb.Incident_OUTAGE, subject, cause, now)
+			x.FirstUs = now.Add(-lasts).UnixMicro()
+			m.outages[subject] = x
+		}
+	}
+	cause, lasts := s.Outage()
+	outage("the bucket", cause, lasts)
+	pending := s.Moving || s.CommitFor > 0
+	for _, w := range s.Workers {
+		// Other workers may keep committing while this one's snapshot hangs.
+		stalled = max(stalled, w.OpenFor)
+		pending = pending || w.Open != 0 || w.Progress.GetPending()
+		for _, o := range w.Load.GetOutages() {
+			outage(fmt.Sprintf("%q", o.Name), o.Error, time.Duration(o.Us)*time.Microsecond)
+		}
+	}
+	// Measure from the arrival of the work. The last commit may precede a long idle period.
+	switch epoch := s.Manifest.GetEpoch(); {
+	case !pending:
+		m.waiting = time.Time{}
+	case m.waiting.IsZero() || epoch != m.epoch:
+		m.waiting, m.epoch = now, epoch
+	default:
+		stalled = max(stalled, now.Sub(m.waiting))
+	}
+	m.stalled.Store(int64(stalled))
+
+	failing := s.Manifest.GetFailingSinceUs() != 0 && now.Sub(m.began) < coord.RecoveryTime
+	for _, x := range s.Manifest.GetIncidents() {
+		failing = failing || x.Kind == pb.Incident_WORKER_FAILED && now.Sub(time.UnixMicro(x.LastUs)) < coord.RecoveryTime
+	}
+	m.failing.Store(failing)
+}

@@ -1,0 +1,158 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/lease"
+)
+
+// An incident degrades a job until the job has kept committing for degradedFor without it. A job
+// that commits nothing stays degraded for up to maxDegraded, since its last input was affected.
+const (
+	degradedFor = 15 * time.Minute
+	maxDegraded = 24 * time.Hour
+	// crashLoop is the number of lost processes from which they count as a problem.
+	crashLoop = 3
+)
+
+// Report is the health of a job, as the web page and the command line show it.
+type Report struct {
+	Failure   *Incident  `json:"failure,omitempty"`   // why the job is down; nil if it has not failed
+	Problems  []string   `json:"problems,omitempty"`  // reasons why recent results may be incomplete
+	Incidents []Incident `json:"incidents,omitempty"` // newest first
+}
+
+// Incident is an event, or a series of similar events. Times are RFC 3339 in UTC.
+type Incident struct {
+	Kind    string `json:"kind"` // such as failure, outage or dead_letters
+	Summary string `json:"summary"`
+	Error   string `json:"error,omitempty"`
+	Remedy  string `json:"remedy"`
+	First   string `json:"first_at"`
+	Last    string `json:"last_at"`
+}
+
+// Manifest returns the committed manifest. If the job has only ever failed to start, it returns a
+// placeholder with term 0.
+func (l Log) Manifest(ctx context.Context) (*pb.Manifest, error) {
+	manifest, _, err := l.Store.Read(ctx)
+	if errors.Is(err, objstore.ErrNotFound) {
+		if list, _, _ := l.read(ctx); len(list) > 0 {
+			at := list[0].FirstUs
+			return &pb.Manifest{Job: l.Store.Paths.Job(), Plan: []byte("{}"), StartedUs: at, CommittedUs: at}, nil
+		}
+	}
+	return manifest, err
+}
+
+// Leader returns the holder of the job's lock or lease.
+func (l Log) Leader(ctx context.Context) (objstore.Leader, error) {
+	if r := objstore.LeaderReaderOf(l.Store.Bucket); r != nil {
+		return r.Leader(ctx, l.Store.Paths.Prefix())
+	}
+	return lease.Leader(ctx, l.Store.Bucket, l.Store.Paths.Prefix())
+}
+
+// Report combines the job's current manifest with its stored failures and its lease.
+func (l Log) Report(ctx context.Context, manifest *pb.Manifest) (Report, error) {
+	list, _, err := l.read(ctx)
+	if err != nil {
+		return Report{}, err
+	}
+	leader, _ := l.Leader(ctx) // an unreadable lease must not hide the failures
+	failure := unresolved(manifest, list)
+	switch died := leader.Died; {
+	case died != nil && died.Seen.Add(time.Minute).UnixMicro() > manifest.CommittedUs && manifest.FinishedUs == 0:
+		failure = checkpoint.NewIncident(pb.Incident_KILLED, "", died.Owner, died.Seen)
+		list = append(list, failure)
+	case leader.Alive, leader.Owner != "" && manifest.CommittedUs > failure.GetLastUs():
+		failure = nil // a failing process releases its lease, so this is a successor
+	}
+	r := Assess(manifest, l.Store.Clock.Now(), list...)
+	if failure != nil {
+		r.Failure = new(describe(failure))
+	}
+	return r, nil
+}
+
+// Assess returns the health that follows from a manifest and any further incidents, without I/O. It
+// does not set Report.Failure.
+func Assess(manifest *pb.Manifest, now time.Time, further ...*pb.Incident) (r Report) {
+	all := slices.Concat(manifest.Incidents, further)
+	slices.SortStableFunc(all, func(a, b *pb.Incident) int { return cmp.Compare(a.LastUs, b.LastUs) })
+	recent := max(manifest.CommittedUs-degradedFor.Microseconds(), now.Add(-maxDegraded).UnixMicro())
+	for _, x := range slices.Backward(all) {
+		d := describe(x)
+		r.Incidents = append(r.Incidents, d)
+		if x.LastUs >= recent && degrades(x) {
+			r.Problems = append(r.Problems, d.Summary+". "+d.Remedy)
+		}
+	}
+	if n := checkpoint.FilesSetAside(manifest); n > 0 {
+		r.Problems = append(r.Problems, count(int64(n), "input file")+" cannot be read. "+setAsideRemedy)
+	}
+	return r
+}
+
+func degrades(x *pb.Incident) bool {
+	switch x.Kind {
+	case pb.Incident_DEAD_LETTERS, pb.Incident_LATE_ROWS:
+		return true
+	case pb.Incident_KILLED, pb.Incident_WORKER_FAILED:
+		return x.Count >= crashLoop
+	}
+	return false
+}
+
+const (
+	setAsideRemedy = "Replace or delete each unreadable file. The job continues with the other files."
+	killedRemedy   = "A restart resumes from the last checkpoint. If this repeats, check the process's log and memory limit."
+)
+
+func describe(x *pb.Incident) Incident {
+	d := Incident{
+		Kind:  strings.ToLower(x.Kind.String()),
+		Error: x.Text,
+		First: time.UnixMicro(x.FirstUs).UTC().Format(time.RFC3339),
+		Last:  time.UnixMicro(x.LastUs).UTC().Format(time.RFC3339),
+	}
+	times := ""
+	if x.Count > 1 {
+		times = fmt.Sprintf(" (at least %d times)", x.Count)
+	}
+	switch x.Kind {
+	case pb.Incident_FAILURE:
+		d.Summary, d.Remedy = "The job failed"+times, x.Remedy
+	case pb.Incident_KILLED:
+		d.Summary, d.Remedy = "A process was killed, crashed or stopped responding"+times, killedRemedy
+	case pb.Incident_WORKER_FAILED:
+		d.Summary, d.Remedy = "A worker failed"+times, "Its work is reassigned. If this repeats, fix the cause in the error."
+	case pb.Incident_OUTAGE:
+		d.Summary, d.Remedy = "Outage of "+x.Subject+times, "The job retries until the outage ends, and then catches up."
+	case pb.Incident_DEAD_LETTERS:
+		d.Summary = fmt.Sprintf("%q rejected %s", x.Subject, count(x.Count, "record"))
+		d.Remedy = "The dead letters have the records and the reasons."
+	case pb.Incident_LATE_ROWS:
+		d.Summary = fmt.Sprintf("%q dropped %s", x.Subject, count(x.Count, "late row"))
+		d.Remedy = "To include such rows, increase the source's max_delay or the window's lateness."
+	case pb.Incident_SET_ASIDE:
+		d.Summary, d.Remedy = fmt.Sprintf("%q set aside an input file%s", x.Subject, times), setAsideRemedy
+	}
+	return d
+}
+
+func count(n int64, noun string) string {
+	return humanize.Comma(n) + " " + english.PluralWord(int(n), noun, "")
+}

@@ -1,0 +1,56 @@
+package upgrade
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+const stepsChanged = "its steps have changed"
+
+// upstream returns the labels of the other operators that feed n.
+func upstream(p *plan.Plan, n *plan.Node, label func(*plan.Node) string) (labels []string) {
+	for _, id := range n.Inputs {
+		if in := p.Nodes[id]; label(in) == label(n) {
+			labels = append(labels, upstream(p, in, label)...)
+		} else {
+			labels = append(labels, label(in))
+		}
+	}
+	return labels
+}
+
+// labelOf returns the user's name for a node of the new plan or, failing that, of the old one.
+func (d *decider) labelOf(node string) string {
+	if n := d.now.Plan.Node(node); n != nil {
+		return n.Label()
+	}
+	return checkpoint.LabelOf(d.manifest, node)
+}
+
+func (i Item) label() string { return cmp.Or(i.Label, i.Operator) }
+
+// ByOperator merges the items of each operator's steps, for display.
+func ByOperator(items []Item) []Item {
+	merged := []Item{}
+	for _, i := range items {
+		mixed := i.Part == "" && slices.ContainsFunc(items, func(other Item) bool {
+			return other.label() == i.label() && other.Operator != i.Operator && other.Part == "" && other.Outcome != i.Outcome
+		})
+		addedOrRemoved := slices.ContainsFunc(items, func(owner Item) bool {
+			return owner.Operator == i.label() && owner.Part == "" && (owner.Outcome == New || owner.Outcome == Removed)
+		})
+		switch step := i.label() != i.Operator; {
+		case mixed && i.Outcome == Kept, step && addedOrRemoved && i.Outcome < Dropped:
+			continue
+		case mixed && step && (i.Outcome == New || i.Outcome == Removed):
+			i.Outcome, i.Reason = Changed, stepsChanged
+		}
+		if i.Operator, i.Label = i.label(), ""; !slices.Contains(merged, i) {
+			merged = append(merged, i)
+		}
+	}
+	return merged
+}

@@ -1,0 +1,68 @@
+package web
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// userOperator is an operator as the user wrote it. The plan may implement it with several nodes.
+type userOperator struct {
+	name   string
+	steps  []*plan.Node
+	inputs []*plan.Node // nodes of other operators that feed it
+	main   *plan.Node   // the step that bears its name, or else the last step
+	result *plan.Node   // the step that emits its results
+}
+
+// userOperators groups a plan's nodes by operator, in topological order.
+func userOperators(manifest *pb.Manifest, p *plan.Plan) (all []*userOperator) {
+	byName := map[string]*userOperator{}
+	for _, n := range p.Nodes {
+		name := checkpoint.LabelOf(manifest, n.Name)
+		o := byName[name]
+		if o == nil {
+			o = &userOperator{name: name, main: n, result: n}
+			byName[name], all = o, append(all, o)
+		}
+		for _, in := range n.Inputs {
+			if !slices.Contains(o.steps, p.Nodes[in]) {
+				o.inputs = append(o.inputs, p.Nodes[in])
+			}
+		}
+		o.steps = append(o.steps, n)
+		switch {
+		case o.main.Name != name:
+			o.main, o.result = n, n
+		case n.Kind != plan.KindLateRows && slices.Contains(n.Inputs, o.result.ID):
+			o.result = n
+		}
+	}
+	slices.SortFunc(all, func(a, b *userOperator) int { return a.main.ID - b.main.ID })
+	return all
+}
+
+// flow returns the operator's input and output row counts, given those of all nodes.
+func (o *userOperator) flow(nodes map[string][]int64) []int64 {
+	in := nodes[o.main.Name][0]
+	if len(o.steps) > 1 && o.main.Source == nil && o.main.Sink == nil {
+		in = 0
+		for _, n := range o.inputs {
+			in += nodes[n.Name][1]
+		}
+	}
+	return []int64{in, nodes[o.result.Name][1]}
+}
+
+// kind describes the operator in the words of a job file.
+func (o *userOperator) kind() string {
+	switch {
+	case o.main.Name != o.name && slices.ContainsFunc(o.steps, func(n *plan.Node) bool { return n.Kind != o.main.Kind }):
+		return "transform"
+	case o.main.Kind == plan.KindProject:
+		return "select"
+	}
+	return string(o.main.Kind)
+}

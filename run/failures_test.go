@@ -1,0 +1,157 @@
+package run
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/web"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/mem"
+)
+
+// healthRig runs a job over a watched folder in short runs, and reads its page from the bucket.
+type healthRig struct {
+	*testing.T
+	dir   string
+	opt   Options
+	start func(context.Context, *sabot.Job, Options) (Result, error)
+}
+
+func forRunsAndInvocations(t *testing.T, test func(*healthRig)) {
+	t.Parallel()
+	for name, h := range map[string]*healthRig{"run": {start: Run}, "invocation": {start: Invoke}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h.T, h.dir, h.opt = t, t.TempDir(), Options{Store: mem.New(), UntilIdle: true}
+			test(h)
+		})
+	}
+}
+
+func (h *healthRig) write(name, value string, rows int) {
+	path, old := filepath.Join(h.dir, name+".csv"), time.Now().Add(-time.Minute)
+	text := "flight,delay\n" + strings.Repeat("f,"+value+"\n", rows)
+	if err := errors.Join(os.WriteFile(path, []byte(text), 0o600), os.Chtimes(path, old, old)); err != nil {
+		h.Fatal(err)
+	}
+}
+
+// run runs a job that divides by a column. It expects an error with the given text, if any.
+func (h *healthRig) run(column, wantErr string) Result {
+	h.Helper()
+	job := sabot.NewJob("delays")
+	job.Source("flights", file.Source{URL: filepath.Join(h.dir, "*.csv"), Like: delay{}, Watch: time.Second}).
+		Add(sabot.Lit(60).Div(sabot.Col(column)).As("rate")).Drop("delay").Label("rates").
+		Sink("out", file.Sink{URL: filepath.Join(h.dir, "out"), Format: file.CSV})
+	res, err := h.start(h.Context(), job, h.opt)
+	if (err == nil) != (wantErr == "") || !strings.Contains(fmt.Sprint(err), wantErr) {
+		h.Fatalf("the run ended with %v, want %q", err, wantErr)
+	}
+	return res
+}
+
+func (h *healthRig) get(path string, into any) {
+	h.Helper()
+	page := web.New(web.Options{Bucket: h.opt.Store, Clock: clock.Real()})
+	defer page.Close()
+	w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "http://localhost/v1/jobs/delays"+path, nil)
+	r.RemoteAddr = "127.0.0.1:1"
+	page.ServeHTTP(w, r)
+	if err := json.Unmarshal(w.Body.Bytes(), into); err != nil || w.Code != 200 {
+		h.Fatalf("GET %s: %d %s", path, w.Code, w.Body)
+	}
+}
+
+func (h *healthRig) expect(state web.State, incident string) (j web.Job) {
+	h.Helper()
+	h.get("", &j)
+	if j.State != state || !strings.Contains(fmt.Sprint(j.Status.Incidents), incident) {
+		h.Fatalf("the job is %s with %v, want %s with %q", j.State, j.Status.Incidents, state, incident)
+	}
+	return j
+}
+
+func (h *healthRig) failuresVersion() objstore.Version {
+	_, version, _ := h.opt.Store.Stat(h.Context(), "delays/FAILURES")
+	return version
+}
+
+func TestRecentBadRecordsStopTheJob(t *testing.T) {
+	forRunsAndInvocations(t, func(h *healthRig) {
+		h.write("a", "2", 20_000)
+		h.run("delay", "")
+		h.write("b", "x", 60)
+		h.run("delay", "")
+		if j := h.expect(web.Stopped, `"flights" rejected 60 records`); len(j.Status.Problems) != 1 {
+			h.Errorf("problems: %q", j.Status.Problems)
+		}
+		h.write("c", "x", 60)
+		const tooMany = `116 of 1000 records of source "flights" are bad`
+		h.run("delay", tooMany)
+		first := h.failuresVersion()
+		h.run("delay", tooMany)
+		if h.expect(web.Failed, tooMany); h.failuresVersion() != first {
+			h.Error("a repeated failure was written again")
+		}
+		// Once accepted, the bad records do not count against the next one.
+		h.opt.MaxBad = 1
+		h.run("delay", "")
+		h.opt.MaxBad = 0
+		h.write("d", "x", 1)
+		if res := h.run("delay", ""); res.Dead != 121 {
+			h.Errorf("%d dead letters, want 121", res.Dead)
+		}
+		h.expect(web.Stopped, tooMany)
+	})
+}
+
+func TestFailedStartShowsUntilRollback(t *testing.T) {
+	forRunsAndInvocations(t, func(h *healthRig) {
+		h.write("a", "2", 1)
+		for _, typo := range []string{"before_any_run", "with_no_new_input"} {
+			h.run(typo, `the columns of "rates"`)
+			h.expect(web.Failed, typo)
+			h.run("delay", "")
+			h.expect(web.Stopped, typo)
+		}
+	})
+}
+
+func TestPageShowsUserOperatorsAndLatestRows(t *testing.T) {
+	forRunsAndInvocations(t, func(h *healthRig) {
+		h.write("a", "2", 30)
+		h.write("b", "0", 1)
+		h.run("delay", "")
+		h.write("c", "3", 1)
+		h.run("delay", "")
+		graph := ""
+		for _, n := range h.expect(web.Stopped, `"rates" rejected 1 record`).Graph {
+			graph += fmt.Sprintln(n.Name, n.Inputs, n.RowsIn, n.RowsOut, n.RowsDead)
+		}
+		if want := "flights [] 32 32 0\nrates [flights] 32 31 1\nout [rates] 31 0 0\n"; graph != want {
+			h.Errorf("the graph is\n%swant\n%s", graph, want)
+		}
+		var dead web.DeadLetters
+		if h.get("/dead-letters", &dead); len(dead.Groups) != 1 || dead.Groups[0].Operator != "rates" {
+			h.Errorf("dead letters: %+v", dead)
+		}
+		var out web.Output
+		if h.get("/output", &out); fmt.Sprint(out.Sinks[0].Strings) != "[[f 20]"+strings.Repeat(" [f 30]", 9)+"]" {
+			h.Errorf("latest rows: %+v", out)
+		}
+		if h.failuresVersion() != objstore.Absent {
+			h.Error("a job without failures has written FAILURES")
+		}
+	})
+}
