@@ -132,21 +132,21 @@ func (r commitObserver) PutPieces(ctx context.Context, key string, body objstore
 	return objstore.PutPieces(ctx, r.Bucket, key, body)
 }
 
-// PutPiecesIf implements objstore.PieceWriter. Manifests never take this path.
-func (r commitObserver) PutPiecesIf(
-	ctx context.Context, key string, body objstore.Pieces, expected objstore.Version,
-) (objstore.Version, error) {
-	return objstore.PutPiecesIf(ctx, r.Bucket, key, body, expected)
-}
-
 // PutIf implements objstore.Bucket.
 func (r commitObserver) PutIf(ctx context.Context, key string, body []byte,
 	expected objstore.Version) (objstore.Version, error) {
-	version, err := r.Bucket.PutIf(ctx, key, body, expected)
+	return r.PutPiecesIf(ctx, key, objstore.Pieces{body}, expected)
+}
+
+// PutPiecesIf implements objstore.PieceWriter.
+func (r commitObserver) PutPiecesIf(
+	ctx context.Context, key string, body objstore.Pieces, expected objstore.Version,
+) (objstore.Version, error) {
+	version, err := objstore.PutPiecesIf(ctx, r.Bucket, key, body, expected)
 	if err != nil || !strings.HasSuffix(key, "/CURRENT") {
 		return version, err
 	}
-	if manifest, err := checkpoint.DecodeManifest(body); err == nil { // the job itself reports a damaged manifest
+	if manifest, err := checkpoint.DecodeManifest(body.Join()); err == nil { // the job itself reports a damaged manifest
 		r.seen.mu.Lock()
 		defer r.seen.mu.Unlock()
 		r.seen.state = max(r.seen.state, checkpoint.Summarize(manifest).Bytes)
