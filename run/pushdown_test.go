@@ -72,6 +72,10 @@ func TestFilterOfParquetKeepsDeadLetters(t *testing.T) {
 
 	results := map[bool][]string{}
 	for _, whole := range []bool{false, true} {
+		var disabled []string
+		if whole {
+			disabled = []string{"predicate-pushdown"}
+		}
 		var kept outputsOf[remark]
 		var dead outputsOf[struct{ Letter string }]
 		keptSink, deadSink, bucket := kept.sink(), dead.sink(), mem.New()
@@ -80,14 +84,12 @@ func TestFilterOfParquetKeepsDeadLetters(t *testing.T) {
 			job.DeadLetters(deadSink)
 			rows := job.Source("readings", file.Source{URL: filepath.Join(dir, "*.parquet"), Like: remark{}}, sabot.EventTime("at"))
 			rows.Filter(sabot.Lit(100).Div(sabot.Col("n")).Gt(20)).Sink("out", keptSink)
-			if whole { // this reader needs all rows
-				rows.Sink("all", ignored[remark]())
-			}
 			abort := make(chan struct{})
 			if life < 4 {
 				time.AfterFunc(60*time.Millisecond, func() { close(abort) })
 			}
-			_, err := Run(t.Context(), job, Options{Store: bucket, Checkpoint: time.Millisecond, Rate: 40_000, MaxBad: 1, Abort: abort})
+			_, err := Run(t.Context(), job, Options{Store: bucket, Checkpoint: time.Millisecond, Rate: 40_000, MaxBad: 1,
+				Abort: abort, DisableRules: disabled})
 			if err == nil {
 				break
 			}
