@@ -132,7 +132,6 @@ func StageOf(manifest *pb.Manifest, id uint32) *pb.Stage {
 	return find(manifest.GetStages(), func(st *pb.Stage) bool { return st.Id == id })
 }
 
-// operatorOf returns the counts of the operator with the given name, or nil.
 // OperatorOf returns the counts of a plan node, or nil.
 func OperatorOf(manifest *pb.Manifest, name string) *pb.OperatorCounts {
 	return find(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Name == name })

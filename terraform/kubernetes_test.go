@@ -112,7 +112,7 @@ func checkRenderedCharts(api apiServer) {
 // podIdentity emulates EKS Pod Identity, which moto lacks.
 type podIdentity struct {
 	w            *workspace
-	associations sync.Map // fields, by NAMESPACE.ACCOUNT
+	associations sync.Map // fields, by namespace and service account
 }
 
 func startEKS(w *workspace) *podIdentity {

@@ -83,6 +83,9 @@ func (n named) missing(doc, line string) (out []string) {
 			out = append(out, name)
 		}
 	}
+	if strings.HasPrefix(line, "    aws ") { // these are another program's flags
+		return out
+	}
 	for _, m := range flagName.FindAllStringSubmatch(line, -1) {
 		if !n.flags[m[1]] {
 			out = append(out, "--"+m[1])
