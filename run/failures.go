@@ -33,7 +33,7 @@ func (r *jobProcess) monitored(ctx context.Context, leader objstore.Leadership,
 	var unstored *pb.Incident
 	if r.opt.invocation != nil && r.opt.ownsProcess {
 		var file *health.CrashFile
-		if file, unstored = health.OpenCrashFile(r.opt.Bucket, r.plan.Job); file != nil {
+		if file, unstored = health.OpenCrashFile(r.opt.Bucket); file != nil {
 			defer func() { file.Close(unstored) }()
 		}
 		// Store it now, because this invocation may die in the same way.
@@ -143,9 +143,22 @@ func newFailure(err error, started bool, now time.Time) *pb.Incident {
 // shows. A typo in a local job that has never run leaves nothing behind.
 func openToLead(ctx context.Context, job *sabot.Job, o Options) (*jobProcess, func(), error) {
 	r, done, cause := open(ctx, job, o)
-	name := cmp.Or(o.As, job.Name())
-	if cause == nil || o.defaults() != nil || checkpoint.CheckName(name) != nil {
+	if cause == nil || o.defaults() != nil {
 		return r, done, cause
+	}
+	failure := newFailure(cause, false, o.Clock.Now())
+	if !o.storeFailure(ctx, cmp.Or(o.As, job.Name()), failure) && o.invocation != nil && o.ownsProcess {
+		if file, _ := health.OpenCrashFile(o.Bucket); file != nil {
+			file.Close(failure)
+		}
+	}
+	return nil, nil, cause
+}
+
+// storeFailure stores the failure of a job that could not be opened, and reports whether it did.
+func (o *Options) storeFailure(ctx context.Context, name string, failure *pb.Incident) bool {
+	if checkpoint.CheckName(name) != nil {
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, firstResponseTimeout)
 	defer cancel()
@@ -153,18 +166,19 @@ func openToLead(ctx context.Context, job *sabot.Job, o Options) (*jobProcess, fu
 	if o.Store == nil {
 		var err error
 		if store.Bucket, err = bucketurl.OpenExisting(ctx, o.Bucket, o.Buckets...); err != nil {
-			return nil, nil, cause
+			return false
 		}
 		defer store.Bucket.Close()
 	}
-	log, now, term := health.Log{Store: store}, o.Clock.Now(), uint64(0)
+	term := uint64(0)
 	if o.invocation != nil {
 		term = anyTerm
 	} else if _, _, err := store.Read(ctx); err != nil && o.role == roleStandalone {
-		return nil, nil, cause
+		return false
 	}
-	if err := log.Fail(ctx, newFailure(cause, false, now), term, now); err != nil {
+	err := health.Log{Store: store}.Fail(ctx, failure, term, o.Clock.Now())
+	if err != nil {
 		o.Log.Warn("could not store the job's health in the bucket", "error", err)
 	}
-	return nil, nil, cause
+	return err == nil
 }

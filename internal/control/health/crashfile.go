@@ -22,11 +22,13 @@ type CrashFile struct{ file *os.File }
 // maxCrashText covers a fatal error and the stack of its goroutine.
 const maxCrashText = 4 << 10
 
-// OpenCrashFile returns the job's crash file and any failure in it. Until Close, the file describes
-// a killed invocation and receives the Go runtime's fatal errors. The file is nil if it is
-// unavailable or another process is using it.
-func OpenCrashFile(bucket, job string) (c *CrashFile, previous *pb.Incident) {
-	name := fmt.Sprintf("sabot-%.8x.crash", sha256.Sum256([]byte(bucket+" "+job)))
+// OpenCrashFile returns the function's crash file and any failure in it. Until Close, the file
+// describes a killed invocation and receives the Go runtime's fatal errors. The file is nil if it
+// is unavailable or another process is using it.
+//
+// The file is not named after the job, whose name is unknown while its job file cannot be read.
+func OpenCrashFile(bucket string) (c *CrashFile, previous *pb.Incident) {
+	name := fmt.Sprintf("sabot-%.8x.crash", sha256.Sum256([]byte(bucket)))
 	f, err := os.OpenFile(filepath.Join(os.TempDir(), name), os.O_RDWR|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, nil

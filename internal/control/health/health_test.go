@@ -72,8 +72,8 @@ func TestCrashFile(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var got []string
 	for _, unstored := range []*pb.Incident{{Text: "the bucket is down"}, nil, nil} {
-		file, previous := OpenCrashFile("bucket", "job")
-		if other, failure := OpenCrashFile("bucket", "job"); other != nil || failure != nil {
+		file, previous := OpenCrashFile("bucket")
+		if other, failure := OpenCrashFile("bucket"); other != nil || failure != nil {
 			t.Fatalf("a running invocation is taken for a crash: %v", failure)
 		}
 		got = append(got, previous.GetText())
