@@ -62,7 +62,7 @@ func (s *Server) Resume() {
 		s.t.Fatalf("start MinIO: %v", err)
 	}
 	tier.Wait(s.t, "MinIO to start", func() bool {
-		resp, err := http.Get(s.Endpoint + "/minio/health/ready")
+		resp, err := http.Get(s.Endpoint + "/minio/health/cluster") // unlike /ready, it waits for IAM
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 	})
 }
