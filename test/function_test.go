@@ -26,6 +26,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/lambda"
 )
 
 var (
@@ -79,8 +80,7 @@ func (s *sandbox) start(t *testing.T) {
 
 // invocation is the reply of an invocation.
 type invocation struct {
-	Rows  int64
-	Why   string
+	lambda.Reply
 	Error string `json:"errorMessage"`
 }
 
@@ -196,7 +196,7 @@ func tormented(t *testing.T, boxes []*sandbox, r *rand.Rand) map[string]int {
 				if err != nil {
 					note("failed invocations")
 				} else {
-					note("invocations: " + got.Why)
+					note("invocations: " + string(got.Why))
 				}
 				if err == nil && got.Why == "idle" && got.Rows == 150_000 {
 					done.Store(true)

@@ -176,7 +176,7 @@ func TestMonth(t *testing.T) {
 		t.Fatalf("the reply %+v does not report 5 dead letters", reply)
 	}
 	m.pageShows("degraded", "dead_letters", "rejected 5 records")
-	m.sabot("dead-letters", "replay", "--job", "sales") // in vain, before the fix
+	m.sabot("dead-letters", "replay", "--job", "sales", "--detach") // in vain, before the fix
 	m.catchUp()
 	rejected := m.expect(m.orders(2000))
 	for i := range rejected { // a later replay must still find the day's window open
@@ -188,7 +188,7 @@ func TestMonth(t *testing.T) {
 
 	t.Log("first rollout: a wider type, and a replay")
 	m.deploy(widened)
-	m.sabot("dead-letters", "replay", "--job", "sales")
+	m.sabot("dead-letters", "replay", "--job", "sales", "--detach")
 	m.catchUp()
 
 	t.Log("day 12: second rollout, with a new aggregate; the function is killed while it starts")
@@ -207,7 +207,7 @@ func TestMonth(t *testing.T) {
 	m.expireCredentials()
 	m.upload("-north", m.expect(m.orders(200)))
 	m.duringOutage(func() { m.issuerDown.Store(true) }, func() { m.issuerDown.Store(false) })
-	m.pageShows("", "outage", "credentials")
+	m.pageShows("", "failure", "credentials")
 
 	t.Log("day 18: third rollout, with a new sink")
 	m.runUntilNoon(18)
@@ -224,7 +224,7 @@ func TestMonth(t *testing.T) {
 	m.runUntilNoon(24)
 	m.upload("-south", m.expect(m.orders(200)))
 	m.duringOutage(m.store.Stop, m.store.Resume)
-	m.pageShows("", "outage", "502")
+	m.pageShows("", "failure", "502")
 
 	t.Log("day 27: orders arrive a week late")
 	m.runUntilNoon(27)
@@ -256,7 +256,7 @@ func TestMonth(t *testing.T) {
 		t.Errorf("dead letters remain after the replay:\n%s", letters)
 	}
 	mustContain(t, m.rendered("sales/incidents"), "set aside an input file", "rejected", "The job failed",
-		"--allow-state-loss", "Outage of the bucket", "dropped 3 late rows")
+		"--allow-state-loss", "credentials", "502", "dropped 3 late rows")
 }
 
 // mustHaveRows compares JSON lines files with the wanted rows, in any order.

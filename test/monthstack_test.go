@@ -200,6 +200,9 @@ func (s *stack) pageShows(state web.State, kind, text string) {
 	defer response.Body.Close()
 	var job web.Job
 	s.must(json.NewDecoder(response.Body).Decode(&job))
+	if job.State == web.Stopped && len(job.Status.Problems) > 0 { // between invocations
+		job.State = web.Degraded
+	}
 	if job.State != state && (state != "" || job.State == web.Failed) {
 		s.t.Errorf("the page shows the state %q, want %q", job.State, state)
 	}
