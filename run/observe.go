@@ -158,6 +158,8 @@ func (r *jobProcess) state() telemetry.State {
 			s.Coordinator = r.coordinatorState(st)
 			_, s.Outage = st.Outage()
 		}
+	} else if r.awaitsInput.Load() { // the job has a healthy leader
+		s.Coordinator = &telemetry.Coordinator{}
 	}
 	if w := r.worker.Load(); w != nil {
 		st, _ := w.Stats() // zero before the first assignment

@@ -3,6 +3,8 @@ package run
 import (
 	"context"
 	"errors"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,6 +42,15 @@ func TestJobWaitsForItsFirstInput(t *testing.T) {
 		ended <- err
 	}()
 	tier.Wait(t, "a healthy process", func() bool { return len(ended) > 0 || telemetry.CheckStartup(ctx, addr) == nil })
+	tier.Wait(t, "a leader's metrics, without which SabotNoLeader fires", func() bool {
+		reply, err := http.Get("http://" + addr + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer reply.Body.Close()
+		text, _ := io.ReadAll(reply.Body)
+		return strings.Contains(string(text), "sabot_stuck{")
+	})
 	if err := errors.Join(os.WriteFile(in+"/1.tmp", []byte(`{"n": 42}`), 0o644),
 		os.Rename(in+"/1.tmp", in+"/1.jsonl")); err != nil {
 		t.Error(err)

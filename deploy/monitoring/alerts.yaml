@@ -3,6 +3,34 @@
 groups:
   - name: sabot
     rules:
+      - alert: SabotFailed
+        expr: max by (job_name) (max_over_time(sabot_failed[5m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A process of job {{ $labels.job_name }} has failed
+          description: The job's page and sabot inspect show the error and what to do.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#failed
+
+      # A process that keeps exiting exports no metrics. The Helm chart's ServiceMonitor sets job="sabot".
+      - alert: SabotDown
+        expr: avg_over_time(up{job="sabot"}[5m]) < 0.5 and up{job="sabot"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Process {{ $labels.instance }} is down most of the time
+          description: If it has stored a failure, sabot inspect shows it. Otherwise, check its log and events.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#processes-are-down
+
+      # Every process exports the first metric, and only the leader exports the second.
+      - alert: SabotNoLeader
+        expr: count by (job_name) (sabot_storage_trouble_seconds) unless count by (job_name) (sabot_stuck)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Job {{ $labels.job_name }} has no leading coordinator
+          description: If a coordinator has stored a failure, sabot inspect shows it. Otherwise, check their logs.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#processes-are-down
+
       - alert: SabotStuck
         expr: max by (job_name) (sabot_stuck) > 0
         for: 2m
@@ -10,14 +38,16 @@ groups:
         annotations:
           summary: Part of job {{ $labels.job_name }} makes no progress
           description: The job's page and sabot status name the reason.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#stalled
 
-      - alert: SabotDoesNotCommit
-        expr: min by (job_name) (sabot_commit_age_seconds) > 120 and max by (job_name) (sabot_lag_rows) > 0
+      - alert: SabotStalled
+        expr: max by (job_name) (sabot_stalled_seconds) > 120
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Job {{ $labels.job_name }} has input, but has not committed a checkpoint for two minutes
-          description: Results are not published until the next commit. See whether workers are connected, and the bucket answers.
+          summary: Work of job {{ $labels.job_name }} has been waiting for {{ $value | humanizeDuration }}
+          description: Results are not published until the next commit. The job's page and sabot status name the cause.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#stalled
 
       - alert: SabotBucketFails
         expr: max by (job_name) (sabot_storage_trouble_seconds) > 30
@@ -25,6 +55,7 @@ groups:
         annotations:
           summary: The bucket of job {{ $labels.job_name }} has been failing for {{ $value | humanizeDuration }}
           description: The job waits and resumes when the bucket responds. sabot status shows the call that fails.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#bucket-outage
 
       - alert: SabotRowsLost
         expr: max by (job_name) (increase(sabot_rows_lost_total[10m])) > 0
@@ -32,6 +63,7 @@ groups:
         annotations:
           summary: Input of job {{ $labels.job_name }} was deleted before it was read
           description: The retention of the topic or stream is shorter than the job's lag.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#lost-rows
 
       - alert: SabotLags
         expr: max by (job_name, source) (sabot_lag_seconds) > 300
@@ -40,6 +72,7 @@ groups:
         annotations:
           summary: Job {{ $labels.job_name }} reads {{ $labels.source }} {{ $value | humanizeDuration }} late
           description: The job's page shows the operator that limits it. More workers help if its lanes are busy.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#lag
 
       - alert: SabotNeedsWorkers
         expr: max by (job_name) (sabot_workers) < max by (job_name) (sabot_workers_wanted)
@@ -48,6 +81,7 @@ groups:
         annotations:
           summary: Job {{ $labels.job_name }} has {{ $value }} workers, fewer than it needs
           description: The autoscaler may have reached its maximum, or new workers cannot start.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#too-few-workers
 
       - alert: SabotDeadLetters
         expr: max by (job_name) (increase(sabot_dead_letters_total[10m])) > 0
@@ -55,6 +89,24 @@ groups:
         annotations:
           summary: Job {{ $labels.job_name }} could not process {{ $value | humanize }} rows in ten minutes
           description: The page lists them by reason, with the raw records.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#dead-letters
+
+      - alert: SabotLateRows
+        expr: max by (job_name) (increase(sabot_rows_late_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Job {{ $labels.job_name }} has had {{ $value | humanize }} late rows in ten minutes
+          description: They may be missing from its results. The page names the operator.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#late-rows
+
+      - alert: SabotFilesSetAside
+        expr: max by (job_name) (sabot_files_set_aside) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Job {{ $labels.job_name }} cannot read {{ $value }} of its input files
+          description: sabot inspect lists each file with its error.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#files-set-aside
 
       - alert: SabotWorkersRestart
         expr: sum by (job_name) (increase(sabot_worker_restarts_total[15m])) > 3
@@ -62,3 +114,4 @@ groups:
         annotations:
           summary: Workers of job {{ $labels.job_name }} restart again and again
           description: Their logs have the error.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#worker-restarts

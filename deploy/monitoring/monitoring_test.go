@@ -25,7 +25,7 @@ func check(t *testing.T, where, query string) {
 		t.Fatal(err)
 	}
 	names := regexp.MustCompile(`sabot_\w+`).FindAllString(query, -1)
-	if len(names) == 0 {
+	if len(names) == 0 && !strings.Contains(query, `up{job="sabot"}`) {
 		t.Errorf("%s has no metric of a job: %s", where, query)
 	}
 	for _, name := range names {
@@ -79,10 +79,34 @@ func TestAlerts(t *testing.T) {
 	if err != nil || len(a.Groups) != 1 || len(a.Groups[0].Rules) == 0 {
 		t.Fatalf("%d groups: %v", len(a.Groups), err)
 	}
+	entries := runbookEntries(t)
 	for _, r := range a.Groups[0].Rules {
 		check(t, "alert "+r.Alert, r.Expr)
+		if _, anchor, _ := strings.Cut(r.Annotations["runbook_url"], "#"); anchor == "" || anchor != entries[r.Alert] {
+			t.Errorf("alert %s links to #%s, but the runbook has it under #%s", r.Alert, anchor, entries[r.Alert])
+		}
+		delete(entries, r.Alert)
 		if r.Labels["severity"] == "" || r.Annotations["summary"] == "" || r.Annotations["description"] == "" {
 			t.Errorf("alert %s lacks its severity, summary or description", r.Alert)
 		}
 	}
+	if len(entries) > 0 {
+		t.Errorf("the runbook names alerts that do not exist: %v", entries)
+	}
+}
+
+// runbookEntries maps each alert in the runbook to the anchor of its entry.
+func runbookEntries(t *testing.T) map[string]string {
+	text, err := os.ReadFile("../../docs/runbook.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	entries := map[string]string{}
+	for _, entry := range strings.Split(string(text), "\n## ")[1:] {
+		title, body, _ := strings.Cut(entry, "\n")
+		for _, alert := range regexp.MustCompile(`Sabot[A-Z]\w+`).FindAllString(body, -1) {
+			entries[alert] = strings.ToLower(strings.ReplaceAll(title, " ", "-"))
+		}
+	}
+	return entries
 }
