@@ -106,6 +106,19 @@ dead_letters: {file: {url: DIR/dead, format: jsonl}}`,
 	}
 }
 
+func TestReplayWithWiderTypeAfterInputIsDeleted(t *testing.T) {
+	w := newWorkspace(t, `
+sources: {in: {file: {url: DIR/in, format: csv, columns: {n: int64}}}}
+sinks: {out: {from: in, file: {url: DIR/out, format: jsonl}}}`, map[string]string{"in/a.csv": "n\n1\n1.5\n"})
+	w.expect("run", 0)
+	if err := os.Remove(w.dir + "/in/a.csv"); err != nil {
+		t.Fatal(err)
+	}
+	w.edit("int64", "float64")
+	w.expect("dead-letters replay", 0, "Replayed 1 record")
+	w.wantOutput(`{"n":1.5}`, `{"n":1}`)
+}
+
 func TestReplayLeavesTheWatermark(t *testing.T) {
 	w := newWorkspace(t, `
 sources: {in: {file: {url: DIR/in, columns: {at: timestamp, n: int64}}, event_time: at}}

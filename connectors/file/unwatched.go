@@ -43,8 +43,9 @@ func (s Source) describeUnwatched(ctx context.Context, env connectors.Env) (*arr
 			err = fatal(err)
 		}
 		return schema, splits, err
-	case env.Known != nil && env.Known.Schema != nil:
-		return env.Known.Schema, splits, nil // all files were read and deleted; more may arrive
+	case env.Known != nil && env.Known.Schema != nil: // all files were read and deleted; more may arrive
+		schema, err := s.resumedSchema(env.Known)
+		return schema, splits, err
 	case remote(s.URL):
 		err = fmt.Errorf("no object matches %s", s.URL)
 	default:
