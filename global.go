@@ -12,7 +12,8 @@ const globalKey = "_all"
 // Aggregate is [Keyed.Aggregate] over the whole stream. The result is a single, updating row. As in
 // SQL, the row exists even for empty input: counts are then 0, and sums are null.
 func (s *Stream) Aggregate(name string, aggs ...Agg) *Stream {
-	return s.globalInputs(aggs).aggregate(name, aggs, true).Select(splitAggregates(aggs).columns()...).Label(name)
+	keyed := s.globalInputs(aggs).KeyBy(globalKey)
+	return keyed.aggregate(name, aggs, true).Select(splitAggregates(aggs).columns()...).Label(name)
 }
 
 // Top is [Keyed.Top] over the whole stream. It runs on a single lane.
@@ -30,24 +31,27 @@ func (s *Stream) Over(name string, f Frame, aggs ...Agg) *Stream {
 
 func (s *Stream) global() *Keyed { return s.Add(Lit(0).As(globalKey)).KeyBy(globalKey) }
 
-// Window is [Keyed.Window] over the whole stream. Its late rows have only the aggregates' input
-// columns.
+// Window is [Keyed.Window] over the whole stream.
 func (s *Stream) Window(w Window) *Windowed { return &Windowed{w: w, global: s} }
 
 func (w *Windowed) aggregateGlobal(name string, aggs []Agg) *Aggregated {
-	out := w.global.globalInputs(aggs).Window(w.w).Aggregate(name, aggs...)
+	inputs := w.global.globalInputs(aggs)
+	out := inputs.KeyBy(globalKey).Window(w.w).Aggregate(name, aggs...)
 	columns := []Expr{Col("window_start"), Col("window_end")}
 	columns = append(columns, splitAggregates(aggs).columns()...)
 	if w.w.spec.Lateness > 0 {
 		columns = append(columns, Col("pane"))
 	}
 	results := out.Select(columns...)
-	out.job.lateRows[results.node] = out.Late
+	out.job.lateRows[results.node] = func() *Stream {
+		inputs.node.Others = &plan.OthersSpec{} // late rows keep all their columns
+		return out.Late().Drop(globalKey)
+	}
 	return &Aggregated{results}
 }
 
-// globalInputs projects the aggregates' input columns and keys them by globalKey.
-func (s *Stream) globalInputs(aggs []Agg) *Keyed {
+// globalInputs projects the aggregates' input columns and globalKey.
+func (s *Stream) globalInputs(aggs []Agg) *Stream {
 	var reads []string
 	for _, a := range splitAggregates(aggs).calls {
 		reads = append(reads, a.Columns()...)
@@ -57,5 +61,5 @@ func (s *Stream) globalInputs(aggs []Agg) *Keyed {
 	for _, c := range slices.Compact(reads) {
 		columns = append(columns, Expr{Op: plan.OpCol, Column: c, KeepName: true})
 	}
-	return s.Select(columns...).KeyBy(globalKey)
+	return s.Select(columns...)
 }

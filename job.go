@@ -87,6 +87,9 @@ func (j *Job) Plan() (*plan.Plan, error) {
 	}
 	for _, n := range j.nodes {
 		if n.Sink == nil && !used[n.ID] && !j.partial {
+			for j.lateRows[n] != nil { // name the operator, not its final projection
+				n = j.nodes[n.Inputs[0]]
+			}
 			bad = append(bad, fmt.Errorf("%s: the rows of %q are not used; send them to a sink, or remove it", n.At,
 				n.Label()))
 		}

@@ -119,6 +119,20 @@ sinks: {out: {from: in, file: {url: DIR/out, format: jsonl}}}`, map[string]strin
 	w.wantOutput(`{"n":1.5}`, `{"n":1}`)
 }
 
+func TestLateRowsOfWindowWithoutKey(t *testing.T) {
+	w := newWorkspace(t, `
+sources: {in: {file: {url: DIR/in, columns: {at: timestamp, s: string, n: int64}}, event_time: at}}
+operators: {hourly: {from: in, window: {tumbling: 1h}, aggregate: {n: sum(n)}}}
+sinks: {out: {from: hourly, late: true, file: {url: DIR/out, format: jsonl}}}`,
+		map[string]string{"in/a.csv": "at,s,n\n2020-01-01T02:00:00Z,a,1\n"})
+	w.expect("run", 2, `the rows of "hourly" are not used`)
+	w.edit("sinks: {", "sinks: {sums: {from: hourly, file: {url: DIR/sums, format: jsonl}}, ")
+	w.expect("run --until-idle", 0)
+	w.put("in/b.csv", "at,s,n\n2020-01-01T00:00:00Z,b,2\n")
+	w.expect("run", 0)
+	w.wantOutput(`{"at":"2020-01-01T00:00:00Z","s":"b","n":2}`)
+}
+
 func TestReplayLeavesTheWatermark(t *testing.T) {
 	w := newWorkspace(t, `
 sources: {in: {file: {url: DIR/in, columns: {at: timestamp, n: int64}}, event_time: at}}
