@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker"
@@ -123,6 +124,9 @@ func (r *jobProcess) coordinate(ctx context.Context, leader objstore.Leadership,
 	if err != nil || manifest == nil {
 		return before, err
 	}
+	if manifest.FailingSinceUs != 0 {
+		health.Log{Store: *r.store}.CopyFailure(ctx, manifest)
+	}
 	driver := r.newDriver(graph)
 
 	// The driver, listener and autoscaler all run under work. supervise cancels it when ctx is
@@ -228,6 +232,8 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 		killed := checkpoint.NewIncident(pb.Incident_KILLED, "", r.predecessor, r.opt.Clock.Now())
 		manifest.Incidents, r.predecessor = checkpoint.AddIncident(manifest.Incidents, killed), ""
 	}
+	// Without a commit, the page would keep reporting a file that has been deleted.
+	r.mustCommit = r.mustCommit || checkpoint.FilesSetAside(manifest) < checkpoint.FilesSetAside(old)
 	// Drop the sample rows of removed sinks.
 	manifest.Latest = slices.DeleteFunc(manifest.Latest, func(l *pb.LatestRows) bool { return r.plan.Node(l.Sink) == nil })
 	if r.initial == nil {

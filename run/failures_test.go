@@ -13,8 +13,12 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -101,8 +105,10 @@ func TestRecentBadRecordsStopTheJob(t *testing.T) {
 		h.run("delay", tooMany)
 		first := h.failuresVersion()
 		h.run("delay", tooMany)
-		if h.expect(web.Failed, tooMany); h.failuresVersion() != first {
+		if j := h.expect(web.Failed, tooMany); h.failuresVersion() != first {
 			h.Error("a repeated failure was written again")
+		} else if strings.Contains(j.Status.Failure.Error, "--fresh") {
+			h.Errorf("the error suggests deleting the job: %s", j.Status.Failure.Error)
 		}
 		// Once accepted, the bad records do not count against the next one.
 		h.opt.MaxBad = 1
@@ -114,6 +120,65 @@ func TestRecentBadRecordsStopTheJob(t *testing.T) {
 		}
 		h.expect(web.Stopped, tooMany)
 	})
+}
+
+func TestProblemsEndWithTheirCause(t *testing.T) {
+	forRunsAndInvocations(t, func(h *healthRig) {
+		h.write("a", "2", 1)
+		h.run("delay", "")
+		damaged := filepath.Join(h.dir, "b.csv")
+		if err := os.WriteFile(damaged, []byte("\x1f\x8b\x08\x00\x00"), 0o600); err != nil {
+			h.Fatal(err)
+		}
+		h.run("delay", "")
+		if j := h.expect(web.Stopped, "set aside"); len(j.Status.Problems) != 1 {
+			h.Errorf("with a damaged file: %q", j.Status.Problems)
+		}
+		if err := os.Remove(damaged); err != nil {
+			h.Fatal(err)
+		}
+		h.run("delay", "")
+		if j := h.expect(web.Stopped, "set aside"); len(j.Status.Problems) != 0 {
+			h.Errorf("after its deletion: %q", j.Status.Problems)
+		}
+	})
+}
+
+func TestReplayEndsTheWarnings(t *testing.T) {
+	w := rejectingWorkspace(t, 3)
+	h := &healthRig{T: t, opt: Options{Store: mem.New(), UntilIdle: true, MaxBad: 1, As: "delays"}}
+	_, err := Run(t.Context(), w.job(), h.opt)
+	manifest, _, readErr := checkpoint.Store{Bucket: h.opt.Store, Paths: checkpoint.NewPaths("delays")}.Read(t.Context())
+	if err = errors.Join(err, readErr); err == nil {
+		_, err = deadletter.Store{Bucket: h.opt.Store, Manifest: manifest}.Submit(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.acceptNA()
+	res, err := Run(t.Context(), w.job(), h.opt)
+	problems := h.expect(web.Stopped, "rejected 3 records").Status.Problems
+	if err != nil || res.Replayed != 3 || res.Warnings() != "" || len(problems) > 0 {
+		t.Errorf("replayed %d records, with warnings %q and problems %q: %v", res.Replayed, res.Warnings(), problems, err)
+	}
+}
+
+func TestSuccessorReportsTheFailure(t *testing.T) {
+	c := newCluster(t, rejectingWorkspace(t, 1000).job)
+	c.opt.As = "meters"
+	first := c.coordinator()
+	c.worker("a")
+	<-first.ended
+	c.wait(c.coordinator(), "the takeover", func(m *pb.Manifest) bool { return m.Term == 2 })
+	const want = "The job failed and has restarted: 1000 of 1000 records"
+	if r := health.Assess(c.manifest(), time.Now()); !strings.Contains(fmt.Sprint(r.Problems), want) {
+		t.Errorf("the status has %+v, want %q", r, want)
+	}
+	store := checkpoint.Store{Bucket: c.bucket, Paths: checkpoint.NewPaths("meters"), Clock: clock.Real()}
+	r, err := health.Log{Store: store}.Report(t.Context(), c.manifest())
+	if err != nil || strings.Count(fmt.Sprint(r.Incidents), "The job failed") != 1 {
+		t.Errorf("the page has %+v, %v; want one failure", r, err)
+	}
 }
 
 func TestFailedStartShowsUntilRollback(t *testing.T) {

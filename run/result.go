@@ -30,6 +30,7 @@ type Result struct {
 	TooLate  []string
 	Reopened bool
 	Dead     int64 // rows written to the dead letters
+	Replayed int64 // dead letters that a replay has since accepted
 	Lost     int64 // rows known to have been deleted from a source before they were read
 	Started  time.Time
 	Ended    time.Time
@@ -99,7 +100,8 @@ func resultOf(manifest *pb.Manifest) Result {
 	}
 	r := Result{Job: manifest.Job, Run: manifest.Run, Finished: manifest.FinishedUs != 0, Epoch: manifest.Epoch,
 		RowsRead: checkpoint.RowsRead(manifest), Late: manifest.Late,
-		Dead: manifest.Dead, Lost: manifest.Lost, Started: time.UnixMicro(manifest.StartedUs)}
+		Dead: manifest.Dead, Replayed: manifest.Replay.GetAccepted(), Lost: manifest.Lost,
+		Started: time.UnixMicro(manifest.StartedUs)}
 	r.InputWarnings, r.FilesSetAside = checkpoint.InputWarnings(manifest), checkpoint.FilesSetAside(manifest)
 	// Zero means unset, and must map to the zero time rather than to 1970.
 	if manifest.CommittedUs != 0 {
@@ -170,9 +172,9 @@ func (r Result) Warnings() string {
 	if r.Lost > 0 {
 		fmt.Fprintf(&b, "%s no longer existed when the job tried to read them, and are missing.\n", plural(r.Lost, "row"))
 	}
-	if r.Dead > 0 {
+	if left := r.Dead - r.Replayed; left > 0 {
 		fmt.Fprintf(&b, "The dead letters have %s%s, with reasons: %s\n",
-			plural(r.Dead, "bad record"), inThisRun(r.NewDead, r.Dead), r.DeadAt)
+			plural(left, "bad record"), inThisRun(min(r.NewDead, left), left), r.DeadAt)
 	}
 	for _, s := range r.Sources {
 		b.WriteString(s.unknown())

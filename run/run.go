@@ -249,7 +249,7 @@ type jobProcess struct {
 	standbyFingerprint string // the committed graph when this process became a standby, if it did
 	reached            bool   // the bucket has responded at least once
 	resumes            bool   // an unfinished run continues with the same graph
-	mustCommit         bool   // the first manifest has a new split archive or listing, or merged sections
+	mustCommit         bool   // the first manifest has changes that even an idle invocation must store
 	newLookup          bool   // a resnapshot adopts another version of a lookup table
 	dryRun             bool   // the check command prepares a start that it never commits
 	replays            bool   // a replay of dead letters waits for the job to be reopened

@@ -71,9 +71,6 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 		}
 		if o.Remedy != "" {
 			fmt.Fprintf(&b, "\nTo accept such %s, %s.", strings.Fields(what)[0], o.Remedy)
-			if checkpoint.Begun(m.manifest) {
-				b.WriteString(" A run keeps the columns that it started with, so a change of type needs --fresh.")
-			}
 		}
 		b.WriteString("\nAfter you fix the job or the input, the next start reads the uncommitted records again. " +
 			"To continue without them, run once with --max-bad 100% (SABOT_MAX_BAD=100%); they are then kept as dead letters.")

@@ -60,7 +60,7 @@ func (s *Server) addFailures(ctx context.Context, j *jobSnapshot) {
 	}
 	switch report, err := (health.Log{Store: s.store(j.name)}).Report(ctx, j.manifest); {
 	case err == nil && j.live:
-		j.status.Incidents = report.Incidents
+		j.status.Incidents, j.status.Problems = report.Incidents, report.Problems
 	case err == nil:
 		j.status.Report = report
 	case !j.live:

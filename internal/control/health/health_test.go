@@ -86,5 +86,5 @@ func TestCrashFile(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"incidents":[{"kind":"OUTAGE","count":"2"},{"text":"x"}]}`))
-	f.Fuzz(func(_ *testing.T, body []byte) { Assess(&pb.Manifest{}, time.Time{}, decode(body)...) })
+	f.Fuzz(func(_ *testing.T, body []byte) { Assess(&pb.Manifest{Incidents: decode(body)}, time.Time{}) })
 }

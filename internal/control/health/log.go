@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -70,12 +71,14 @@ func (l Log) add(ctx context.Context, x *pb.Incident) error {
 
 func lastFailure(list []*pb.Incident) *pb.Incident {
 	for _, x := range slices.Backward(list) {
-		if x.Kind == pb.Incident_FAILURE {
+		if isFailure(x) {
 			return x
 		}
 	}
 	return nil
 }
+
+func isFailure(x *pb.Incident) bool { return x.Kind == pb.Incident_FAILURE }
 
 // Fail stores a failure. If the manifest's term is at most term, Fail also marks it as failing since
 // the given time, which fences any process that still runs in that term. Term 0 never marks.
@@ -111,6 +114,18 @@ func (l Log) Resolve(ctx context.Context, term uint64) error {
 		}
 	}
 	return l.setMark(ctx, manifest, version, 0)
+}
+
+// CopyFailure puts the first line of the last failure into a manifest that a successor is about to
+// commit, because a coordinator's status shows only the manifest. It ignores errors.
+func (l Log) CopyFailure(ctx context.Context, manifest *pb.Manifest) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	list, _, _ := l.read(ctx)
+	if last := lastFailure(list); last != nil {
+		last.Text, _, _ = strings.Cut(last.Text, "\n")
+		manifest.Incidents = append(slices.DeleteFunc(manifest.Incidents, isFailure), last)
+	}
 }
 
 // setMark rewrites the manifest without changing its checkpoint or commit time.

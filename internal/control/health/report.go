@@ -80,23 +80,33 @@ func (l Log) Report(ctx context.Context, manifest *pb.Manifest) (Report, error) 
 	case leader.Alive, leader.Owner != "" && manifest.CommittedUs > failure.GetLastUs():
 		failure = nil // a failing process releases its lease, so this is a successor
 	}
-	r := Assess(manifest, l.Store.Clock.Now(), list...)
-	if failure != nil {
-		r.Failure = new(describe(failure))
-	}
-	return r, nil
+	// FAILURES has the original of any failure in the manifest.
+	all := append(slices.DeleteFunc(slices.Clone(manifest.Incidents), isFailure), list...)
+	return assess(manifest, all, failure, l.Store.Clock.Now()), nil
 }
 
-// Assess returns the health that follows from a manifest and any further incidents, without I/O. It
-// does not set Report.Failure.
-func Assess(manifest *pb.Manifest, now time.Time, further ...*pb.Incident) (r Report) {
-	all := slices.Concat(manifest.Incidents, further)
+// Assess returns the health that follows from a manifest, without I/O. It does not set
+// Report.Failure.
+func Assess(manifest *pb.Manifest, now time.Time) Report {
+	return assess(manifest, slices.Clone(manifest.Incidents), nil, now)
+}
+
+// assess sorts the incidents, and derives a report from them. Failure is why the job is down, or nil.
+func assess(manifest *pb.Manifest, all []*pb.Incident, failure *pb.Incident, now time.Time) (r Report) {
 	slices.SortStableFunc(all, func(a, b *pb.Incident) int { return cmp.Compare(a.LastUs, b.LastUs) })
+	if failure != nil {
+		r.Failure = new(describe(failure))
+	} else if last := lastFailure(all); last != nil && manifest.FailingSinceUs != 0 &&
+		now.Sub(time.UnixMicro(last.LastUs)) < degradedFor {
+		// With a standby, a job in a crash loop always has a live leader.
+		cause, _, _ := strings.Cut(last.Text, "\n")
+		r.Problems = append(r.Problems, describe(last).Summary+" and has restarted: "+cause)
+	}
 	recent := max(manifest.CommittedUs-degradedFor.Microseconds(), now.Add(-maxDegraded).UnixMicro())
 	for _, x := range slices.Backward(all) {
 		d := describe(x)
 		r.Incidents = append(r.Incidents, d)
-		if x.LastUs >= recent && degrades(x) {
+		if x.LastUs >= recent && degrades(x, manifest) {
 			r.Problems = append(r.Problems, d.Summary+". "+d.Remedy)
 		}
 	}
@@ -106,9 +116,11 @@ func Assess(manifest *pb.Manifest, now time.Time, further ...*pb.Incident) (r Re
 	return r
 }
 
-func degrades(x *pb.Incident) bool {
+func degrades(x *pb.Incident, manifest *pb.Manifest) bool {
 	switch x.Kind {
-	case pb.Incident_DEAD_LETTERS, pb.Incident_LATE_ROWS:
+	case pb.Incident_DEAD_LETTERS:
+		return manifest.Dead > manifest.Replay.GetAccepted()
+	case pb.Incident_LATE_ROWS:
 		return true
 	case pb.Incident_KILLED, pb.Incident_WORKER_FAILED:
 		return x.Count >= crashLoop
