@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -21,12 +22,7 @@ func TestProcesses(t *testing.T) {
 	if browser == nil {
 		t.Fatal("there is no Chromium in PATH: install the package chromium")
 	}
-	bin, dir := t.TempDir(), t.TempDir()
-	build := exec.Command("go", "build", "-o", bin, "./cmd/sabot", "./examples/flights")
-	build.Dir = "../.."
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the programs: %v\n%s", err, out)
-	}
+	bin, dir := build(t, "./cmd/sabot", "./examples/flights"), t.TempDir()
 	input, err := filepath.Abs("../../testdata/flights.parquet")
 	if err != nil {
 		t.Fatal(err)
@@ -61,6 +57,57 @@ func TestProcesses(t *testing.T) {
 	b.wait(`savepoint "monday"`, "Back to now", "hourly")
 	b.picture("real-past")
 	all.stop()
+}
+
+const shopJob = `job: shop
+sources: {orders: {file: {url: in, watch: 100ms, columns: {item: string, cents: int64}}}}
+operators: {priced: {from: orders, filter: cents > 0, add: {euros: cents / 100}}}
+sinks: {out: {from: priced, file: {url: out, format: jsonl}}}
+`
+
+// The page shows a job's output, its dead letters, and the failure that they lead to.
+func TestFailures(t *testing.T) {
+	bin, dir := build(t, "./cmd/sabot"), t.TempDir()
+	put := func(name, text string) {
+		tmp, path := filepath.Join(dir, "tmp"), filepath.Join(dir, name)
+		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(tmp, []byte(text), 0o644))
+		if err = errors.Join(err, os.Rename(tmp, path)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put("job.yaml", shopJob)
+	put("in/a.csv", "item,cents\n<b>tea</b>,300\ncake,free\n")
+	job := start(t, dir, filepath.Join(bin, "sabot"), "run", "job.yaml", "--http", "127.0.0.1:0")
+	b := open(t, job.page, 1400, 900, false)
+	b.wait("Degraded", `"orders" rejected 1 record`, "priced")
+	if boxes := eval[int](b, `document.querySelectorAll("button.operator").length`); boxes != 3 {
+		t.Errorf("the graph has %d boxes, want one for each of the three operators", boxes)
+	}
+	b.do(chromedp.Navigate(job.page + "#/shop/output"))
+	b.wait("euros", "<b>tea</b>")
+	b.picture("real-output")
+	put("in/b.csv", "item,cents\n"+strings.Repeat("cake,free\n", 1000))
+	b.wait("No answer")
+
+	all := start(t, dir, filepath.Join(bin, "sabot"), "ui", "--listen", "127.0.0.1:0", "--no-open")
+	b = open(t, all.page, 1400, 900, false)
+	b.wait("Failed", `"free" is not a valid int64`, "What to do")
+	b.picture("real-failed")
+	b.do(chromedp.Navigate(all.page + "#/shop/incidents"))
+	b.wait("The job failed", `"orders" rejected 1 record`)
+	b.picture("real-incidents")
+}
+
+// build compiles programs, and returns their folder.
+func build(t *testing.T, programs ...string) string {
+	t.Helper()
+	bin := t.TempDir()
+	cmd := exec.Command("go", append([]string{"build", "-o", bin}, programs...)...)
+	cmd.Dir = "../.."
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build the programs: %v\n%s", err, out)
+	}
+	return bin
 }
 
 // process is a program that serves a page.
