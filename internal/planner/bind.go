@@ -39,7 +39,7 @@ func (b *binder) problem(n *plan.Node, format string, args ...any) {
 	case kind == plan.KindProject && n.Owner != "":
 		what = fmt.Sprintf("the columns of %q", n.Owner)
 	case kind == plan.KindLateRows:
-what = fmt.Sprintf("the late rows of %q", n.Label())
+		what = fmt.Sprintf("the late rows of %q", n.Label())
 	case n.Owner != "":
 		what = fmt.Sprintf("the %s of %q", kind, n.Owner)
 	}
