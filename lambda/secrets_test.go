@@ -30,6 +30,8 @@ func TestSecrets(t *testing.T) {
 		return out.ARN
 	}
 	arn := call("secretsmanager", "secretsmanager.CreateSecret", `{"Name": "job", "SecretString": "hunter2"}`)
+	// moto loads a service at its first call, which can take longer than the function's timeout.
+	call("ssm", "AmazonSSM.PutParameter", `{"Name": "/job/other", "Type": "String", "Value": "x"}`)
 	f := startFunction(t, "AWS_ENDPOINT_URL="+moto, "AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=b",
 		fmt.Sprintf(`SABOT_SECRETS={"WHOLE": %q, "SABOT_LANES": "%[1]s:lanes::", "SABOT_AS": "%[1]s:name::",
 		"SABOT_OUTPUT": "arn:aws:ssm:eu-north-1:123456789012:parameter/job/out"}`, arn))
