@@ -19,7 +19,7 @@ import (
 var (
 	anyAggregates = []string{"count(*)#", "sum(n)#", "sum(d)#", "avg(f)#", "avg(d)#", "min(s)#", "max(d)#",
 		"stddev_samp(f)#", "stddev_pop(n)#", "var_samp(d)#", "var_pop(f)#", "bool_and(n > -4)#", "bool_or(n > 3)#",
-		"sum(n * 2) filter (where s < 'c')# - count(s)#",
+		"sum(n * 2) filter (where s < 'c')# - count(s)#", "sum(n)# / 4", "round(avg(n)#)", "avg(d)#::int",
 		"sum(n * interval '1 day 5 hours')#::text", "max(n * interval '25 hours')#::text"}
 	groupAggregates = []string{"array_agg(s order by n desc, id)", "array_agg(distinct n)", "var_pop(distinct n)",
 		"string_agg(s, ', ' order by -n nulls first, id desc)", "string_agg(distinct s, '' order by s desc)",

@@ -97,7 +97,15 @@ func (p *Plan) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// aggregates returns the aggregates that the operator computes.
+// Aggs returns the aggregates and window functions that the operator computes.
+func (n *Node) Aggs() []Agg {
+	if n.Over != nil {
+		return n.Over.Aggs
+	}
+	return n.aggregates()
+}
+
+// aggregates returns the aggregates whose accumulators a view shows.
 func (n *Node) aggregates() []Agg {
 	switch {
 	case n.Window != nil:
@@ -105,7 +113,7 @@ func (n *Node) aggregates() []Agg {
 	case n.Aggregate != nil:
 		return n.Aggregate.Aggs
 	}
-	return nil // views do not show the accumulators of Over
+	return nil
 }
 
 // NodeKind is the kind of an operator. It determines which of Node's specs is set.

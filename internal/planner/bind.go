@@ -119,6 +119,9 @@ func (b *binder) bind(n *Node) bool {
 		if spec = n.Spec; err != nil || b.names.edited {
 			return false
 		}
+		if spec.Others != nil && spec.Others.Results {
+			b.followNumeric(n)
+		}
 	}
 	if n.Out, err = b.bindPruned(kind, n); err != nil {
 		b.problems(spec, err)

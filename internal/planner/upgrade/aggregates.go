@@ -12,18 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-func aggregatesOf(n *plan.Node) []plan.Agg {
-	switch {
-	case n.Window != nil:
-		return n.Window.Aggs
-	case n.Aggregate != nil:
-		return n.Aggregate.Aggs
-	case n.Over != nil:
-		return n.Over.Aggs
-	}
-	return nil
-}
-
 func aggregateNamed(all []plan.Agg, name string) int {
 	return slices.IndexFunc(all, func(a plan.Agg) bool { return a.Name == name })
 }
@@ -47,7 +35,7 @@ func callOf(a plan.Agg) plan.Expr {
 
 // matchAggregates pairs aggregates by their definitions, so that they may be renamed and reordered.
 func (d *decider) matchAggregates(was, n *plan.Node, old, t *pb.Table) (aggfunc.Change, error) {
-	c := aggfunc.Change{Was: aggfunc.Stored(aggregatesOf(was), old), Now: aggfunc.Stored(aggregatesOf(n), t)}
+	c := aggfunc.Change{Was: aggfunc.Stored(was.Aggs(), old), Now: aggfunc.Stored(n.Aggs(), t)}
 	before, in := d.input(was, n, 0)
 	for k, a := range c.Now {
 		same := func(o plan.Agg) bool { return d.sameDefinition(before, in, callOf(o), callOf(a)) }
@@ -190,7 +178,7 @@ func (d *decider) planBackfill(n *plan.Node, c aggfunc.Change) (bool, error) {
 		path = slices.Insert(path, 0, d.now.Nodes[in.Name])
 	}
 	t := tableOf(d.tables, in.Name)
-	custom := slices.ContainsFunc(aggregatesOf(in), func(a plan.Agg) bool { return a.Func == plan.CustomAgg })
+	custom := slices.ContainsFunc(in.Aggs(), func(a plan.Agg) bool { return a.Func == plan.CustomAgg })
 	if custom || in.Aggregate == nil && in.Normalize == nil && (in.Top == nil || !rank.StoresResult(path[0])) {
 		return false, fmt.Errorf("the new aggregate %q would receive retractions of rows that it has not counted, "+
 			"and %q does not store its result", needs, in.Name)

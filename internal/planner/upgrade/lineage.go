@@ -112,7 +112,7 @@ func (d *decider) inputsRepeat(was, n *plan.Node, column string, typed bool) boo
 
 // sameResult reports whether column b of a stateful node continues column a of was.
 func (d *decider) sameResult(was, n *plan.Node, a, b string, typed bool) bool {
-	old, now := aggregatesOf(was), aggregatesOf(n)
+	old, now := was.Aggs(), n.Aggs()
 	i, k := aggregateNamed(old, a), aggregateNamed(now, b)
 	if i < 0 || k < 0 {
 		return i == k && a == b
