@@ -150,7 +150,8 @@ type Env struct {
 	// only with JSON operators. An inferred struct would hide their members outside the sample.
 	Schemaless []string
 	// JSONMembers gives Describe the members that JSON operators look up, by the lowercase name of
-	// their object. A member maps to true if the job reads it in no other way.
+	// their object. A member maps to true if the job reads it in no other way. The member ""
+	// means that the job may read any member.
 	JSONMembers map[string]map[string]bool
 	// Published is set for Check if the run has already published rows to this sink, and will not
 	// rewrite them.

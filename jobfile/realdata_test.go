@@ -78,3 +78,25 @@ sources:
   in: {file: {url: DIR/1.jsonl, columns: {a: "numeric(10,2)[]", b: bytea, c: smallint, d: double precision}}}
 sinks: {out: {from: in, file: {url: DIR/out, format: jsonl}}}`, `{"a":[1.50],"b":"YQ==","c":2,"d":0.5}`)
 }
+
+// An inferred struct would give every row the members of the sample, and no others.
+func TestFunctionsSeeOnlyTheMembersOfTheirRow(t *testing.T) {
+	for operator, want := range map[string][]string{
+		`select: {x: jsonb_object_keys(m), a: m.a is null}`: {
+			`{"x":["a"],"a":false}`, `{"x":["b"],"a":true}`, `{"x":["c"],"a":true}`},
+		`unnest: {e: json_each_text(m::jsonb)}, select: [e.key]`:          {`{"key":"a"}`, `{"key":"b"}`, `{"key":"c"}`},
+		`filter: m.a is null, select: {x: m ->> k}`:                       {`{"x":"2"}`, `{"x":"3"}`},
+		`filter: "m @> '{\"c\": 3}' and tags @> array['t']", select: [k]`: {`{"k":"c"}`},
+		`select: {x: m::jsonb - 'a'}`:                                     {`{"x":{}}`, `{"x":{"b":2}}`, `{"x":{"c":3}}`},
+		`unnest: {e: jsonb_array_elements(l)}, select: [e]`:               {`{"e":{"a":1}}`, `{"e":{"c":3}}`},
+	} {
+		f := newFolder(t, map[string]string{
+			"1.jsonl": `{"k":"a","m":{"a":1},"l":[{"a":1}],"tags":["t"]}` + "\n" + `{"k":"b","m":{"b":2}}`,
+		})
+		if _, err := f.run(overJSON(operator)); err != nil {
+			t.Fatalf("%s: %v", operator, err)
+		}
+		f.addFile("2.jsonl", `{"k":"c","m":{"c":3},"l":[{"c":3}],"tags":["t"]}`)
+		f.check(overJSON(operator), want...)
+	}
+}

@@ -5,17 +5,35 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/jsonb"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// jsonReaders are the functions that look up members of their first argument at run time.
-var jsonReaders = []string{"->", "->>", "#>", "#>>", "?", "?|", "?&", "json_text"}
+var (
+	// jsonLookups are the functions that look up members of their first argument at run time.
+	jsonLookups = []string{"->", "->>", "#>", "#>>", "?", "?|", "?&", "json_text"}
+	// jsonCopiers return the content of their first argument as JSON.
+	jsonCopiers = []string{"to_json", "json_array_elements", "json_array_elements_text", "json_strip_nulls", "json_set",
+		"#-"}
+	// jsonScanners may depend on any member of an object.
+	jsonScanners = []string{"json_each", "json_each_text", "json_object_keys", "json_extract_path",
+		"json_extract_path_text", "?|", "?&", "@>", "<@"}
+)
+
+// calls reports whether e calls one of the functions, whose names have json for jsonb.
+func calls(e Expr, functions []string) bool {
+	return len(e.Args) > 0 && slices.Contains(functions, strings.Replace(e.Func, "jsonb", "json", 1))
+}
+
+func copiesJSON(e Expr) bool {
+	return calls(e, jsonCopiers) || e.Op == OpCast && e.Type == types.CastName(types.JSON)
+}
 
 // Schemaless describes what the plan reads with JSON operators such as ->>. It runs before types
 // are known, so it goes by name alone.
 //
 // names lists, in lower case, the columns and fields that are read in no other way. members maps
 // the lowercase name of any operand to the members that are looked up in it, and each of these to
-// whether it is read in no other way.
+// whether it is read in no other way. The member "" stands for members that the plan does not name.
 func (p *Plan) Schemaless() (names []string, members map[string]map[string]bool) {
 	u := jsonUses{origins: map[string][]string{}, members: map[string]map[string]bool{}}
 	for _, n := range p.Nodes {
@@ -43,7 +61,7 @@ func (p *Plan) Schemaless() (names []string, members map[string]map[string]bool)
 	typed := func(name string) bool { return slices.Contains(u.typed, strings.ToLower(name)) }
 	for _, of := range u.members {
 		for name := range of {
-			of[name] = !typed(name)
+			of[name] = name == "" || !typed(name)
 		}
 	}
 	return slices.DeleteFunc(u.untyped, typed), u.members
@@ -67,22 +85,33 @@ func (u *jsonUses) walk(e Expr, operand bool) {
 		u.untyped, names = append(u.untyped, names[last]), names[:last]
 	}
 	u.typed = append(u.typed, names...)
-	reads := slices.Contains(jsonReaders, e.Func)
+	looksUp := calls(e, jsonLookups)
 	for i, arg := range e.Args {
-		u.walk(arg, i == 0 && reads)
+		u.walk(arg, i == 0 && (looksUp || copiesJSON(e)))
+		if calls(e, jsonScanners) && (i == 0 || e.Func == "@>" || e.Func == "<@") {
+			u.addMember(lastName(arg), "")
+		}
 	}
-	if !reads || len(e.Args) == 0 {
+	if !looksUp {
 		return
 	}
 	parent := lastName(e.Args[0])
+	if e.Args[len(e.Args)-1].Op != OpLit {
+		u.addMember(parent, "")
+	}
 	for _, member := range memberPath(e) {
-		for _, name := range append([]string{parent}, u.origins[parent]...) {
-			if u.members[name] == nil {
-				u.members[name] = map[string]bool{}
-			}
-			u.members[name][member] = true
-		}
+		u.addMember(parent, member)
 		parent = strings.ToLower(member)
+	}
+}
+
+// addMember records a lookup in an object, under all names that the object has had.
+func (u *jsonUses) addMember(object, member string) {
+	for _, name := range append([]string{object}, u.origins[object]...) {
+		if u.members[name] == nil {
+			u.members[name] = map[string]bool{}
+		}
+		u.members[name][member] = true
 	}
 }
 
@@ -92,7 +121,7 @@ func lastName(e Expr) string {
 	if path := memberPath(e); len(path) > 0 {
 		return strings.ToLower(path[len(path)-1])
 	}
-	if (e.Func == "subscript" || e.Func == "->") && len(e.Args) > 0 {
+	if calls(e, []string{"subscript", "->"}) || copiesJSON(e) {
 		return lastName(e.Args[0])
 	}
 	return strings.ToLower(e.Column[strings.LastIndex(e.Column, ".")+1:])

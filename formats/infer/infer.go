@@ -37,6 +37,7 @@ type Sample struct {
 	Schemaless []string
 	// Members lists fields that a struct has even if the sample lacks them, by the lowercase name of
 	// the struct or its list. A field that maps to true gets a type that preserves its content.
+	// An object with the field "" is never a struct, because the job may read any of its members.
 	Members map[string]map[string]bool
 
 	root   shape

@@ -144,7 +144,7 @@ func (s *Sample) typeOf(c *shape, name string) arrow.DataType {
 		if values := s.typeOf(s.element(c), name); !types.IsJSON(values) {
 			return types.MapOf(types.String, values)
 		}
-	case len(c.fields) > 0:
+	case len(c.fields) > 0 && !s.Members[strings.ToLower(name)][""]:
 		return types.StructOf(withMembers(s.fields(c), s.Members[strings.ToLower(name)])...)
 	}
 	return types.JSON
