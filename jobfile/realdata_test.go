@@ -100,3 +100,12 @@ func TestFunctionsSeeOnlyTheMembersOfTheirRow(t *testing.T) {
 		f.check(overJSON(operator), want...)
 	}
 }
+
+func TestJSONOperatorsOnDebeziumRows(t *testing.T) {
+	f := newFolder(t, map[string]string{"1.jsonl": `{"op":"c","after":{"id":1,"m":{"a":1}}}`})
+	job := strings.NewReplacer(`"DIR/*.jsonl"`, `{url: "DIR/*.jsonl", debezium: true, key: [id]}`,
+		"format: jsonl", "format: jsonl, changes: true").Replace(overJSON(`select: {b: m ->> 'b'}`))
+	f.check(job, `{"b":null,"op":"insert"}`)
+	f.addFile("2.jsonl", `{"op":"c","after":{"id":2,"m":{"b":"B"}}}`)
+	f.check(job, `{"b":null,"op":"insert"}`, `{"b":"B","op":"insert"}`)
+}

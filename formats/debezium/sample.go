@@ -41,6 +41,7 @@ func (o Options) infer(ctx context.Context, env connectors.Env, t formats.Topic,
 		typed:     map[string]arrow.DataType{},
 		encodings: map[string]string{},
 	}
+	s.rows.Schemaless, s.rows.Members = env.Schemaless, env.JSONMembers
 	if err := sampler(func(r Record) { s.observe(ctx, r) }); err != nil {
 		return nil, nil, err
 	}
