@@ -159,7 +159,8 @@ func (s Source) overrideTypes(env connectors.Env, merged *arrow.Schema) (*arrow.
 	fields := env.Known.KeepTypes(merged.Fields(), declared)
 	for i, f := range fields {
 		now := merged.Field(i).Type
-		if env.Notice != nil && types.IsNested(now) && !arrow.TypeEqual(now, batch.Canonical(f.Type)) {
+		kept := !arrow.TypeEqual(now, f.Type) && !arrow.TypeEqual(now, batch.Canonical(f.Type))
+		if env.Notice != nil && types.IsNested(now) && kept {
 			env.Notice(fmt.Sprintf("Column %q keeps its type %s for this run, but the files now have %s. "+
 				"To read a new field, declare the column and name the field in an operator.",
 				f.Name, types.Name(f.Type), types.Name(now)))
