@@ -287,8 +287,10 @@ func (r *jobProcess) checkUpgrade(d upgrade.Decision) error {
 // changes describes the items of d that have one of the given outcomes.
 func changes(d upgrade.Decision, of ...upgrade.Outcome) (lines []string) {
 	for _, o := range of {
-		for _, i := range d.Of(o) {
-			lines = append(lines, strings.TrimSuffix(i.String(), ": "))
+		for _, i := range upgrade.ByOperator(d.Items) {
+			if i.Outcome == o {
+				lines = append(lines, strings.TrimSuffix(i.String(), ": "))
+			}
 		}
 	}
 	return lines
