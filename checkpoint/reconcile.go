@@ -28,20 +28,8 @@ func Reconciles(o *pb.Output) bool { return o.Truncate || len(o.Result) > 0 }
 // The output gets its own layout, which orders it after all existing outputs and before all future
 // outputs of any group.
 func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool) {
-	group := manifest.Groups[0].Id
-	if owners := Owners(manifest); len(owners) > 0 {
-		group = owners[0]
-	}
-	out := &pb.Output{
-		Sink:     sink,
-		Range:    GroupRange(group),
-		Number:   manifest.Epoch + 1,
-		Schema:   schema,
-		OpenedUs: max(manifest.StartedUs, manifest.CommittedUs),
-		Group:    group,
-		Layout:   manifest.Layout + 1,
-		Truncate: truncate,
-	}
+	out := nextOutput(manifest, sink, schema)
+	out.Truncate = truncate
 	// The output gets its own references, so that every attempt publishes the same rows even if the
 	// table is updated or compacted meanwhile.
 	table := ResultOf(manifest, sink)
@@ -68,14 +56,41 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 	manifest.Outputs = slices.DeleteFunc(manifest.Outputs, func(o *pb.Output) bool {
 		return o == open || truncate && o.Sink == sink
 	})
+	addOutput(manifest, out)
+	dropUnreferenced(manifest)
+}
+
+// Seed adds an output to the next manifest that publishes sections before a sink's future rows.
+func Seed(manifest *pb.Manifest, sink string, schema []byte, sections []*pb.Section) {
+	out := nextOutput(manifest, sink, schema)
+	out.Sections, out.Closed = sections, true
+	addOutput(manifest, out)
+}
+
+func nextOutput(manifest *pb.Manifest, sink string, schema []byte) *pb.Output {
+	group := manifest.Groups[0].Id
+	if owners := Owners(manifest); len(owners) > 0 {
+		group = owners[0]
+	}
+	return &pb.Output{
+		Sink:     sink,
+		Range:    GroupRange(group),
+		Number:   manifest.Epoch + 1,
+		Schema:   schema,
+		OpenedUs: max(manifest.StartedUs, manifest.CommittedUs),
+		Group:    group,
+		Layout:   manifest.Layout + 1,
+	}
+}
+
+func addOutput(manifest *pb.Manifest, out *pb.Output) {
 	for _, o := range manifest.Outputs {
-		o.Closed = o.Closed || o.Sink == sink // newer rows must not precede the result
+		o.Closed = o.Closed || o.Sink == out.Sink // newer rows must not precede the output
 	}
 	manifest.Outputs = append(manifest.Outputs, out)
 	// Consume the number so that no snapshot opens an output with the same name, and move past the
 	// layout so that future outputs wait for this one.
 	manifest.Epoch, manifest.Layout = out.Number, out.Layout+1
-	dropUnreferenced(manifest)
 }
 
 // Replace is Reconcile with a truncate, for a sink whose input is being read again. It leaves the

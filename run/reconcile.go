@@ -54,7 +54,7 @@ func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 	c := &reconciler{jobProcess: r, graph: graph, old: old, manifest: manifest}
 	var refused []error
 	for _, n := range graph.Nodes {
-		switch {
+		switch result := checkpoint.ResultOf(manifest, n.Spec.Name); {
 		case !isUpsertSink(n.Spec):
 		case old.GetRun() != manifest.Run:
 			refused = append(refused, c.newRun(ctx, n))
@@ -62,6 +62,8 @@ func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 			refused = append(refused, c.restored(n))
 		case r.resnapshots(graph.Plan, n.Spec):
 			c.rewrite(n)
+		case checkpoint.ResultOf(old, n.Spec.Name) == nil && result.GetComplete() && !result.Exclusive:
+			refused = append(refused, c.added(ctx, n))
 		}
 	}
 	manifest.Rewound = nil
@@ -79,12 +81,9 @@ func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	}
 	// A destination that starts empty holds only our rows, so a later restore may truncate it
 	// without asking.
-	empty := false
-	if s, ok := n.Spec.Impl.(connectors.Inspector); ok {
-		var err error
-		if empty, err = s.Empty(ctx); err != nil {
-			return fmt.Errorf("sink %q: check whether its destination is empty: %w", n.Spec.Name, err)
-		}
+	empty, err := isEmpty(ctx, n.Spec)
+	if err != nil {
+		return err
 	}
 	if result != nil {
 		result.Complete, result.Exclusive = true, empty
@@ -104,6 +103,29 @@ func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 			placeOf(n.Spec)))
 	}
 	return nil
+}
+
+// added records whether a sink that an edit has added has its destination to itself.
+func (c *reconciler) added(ctx context.Context, n *planner.Node) (err error) {
+	result := checkpoint.ResultOf(c.manifest, n.Spec.Name)
+	if result.Exclusive, err = isEmpty(ctx, n.Spec); err == nil && !result.Exclusive {
+		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", n.Spec.Name,
+			placeOf(n.Spec)))
+	}
+	return err
+}
+
+// isEmpty reports whether a sink's destination is known to have no rows.
+func isEmpty(ctx context.Context, sink *plan.Node) (bool, error) {
+	s, ok := sink.Impl.(connectors.Inspector)
+	if !ok {
+		return false, nil
+	}
+	empty, err := s.Empty(ctx)
+	if err != nil {
+		return false, fmt.Errorf("sink %q: check whether its destination is empty: %w", sink.Name, err)
+	}
+	return empty, nil
 }
 
 func (c *reconciler) inheritsTruncate(n *plan.Node) bool {

@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -55,13 +57,18 @@ func (r *rig) add(folder string, rows ...string) {
 }
 
 func (r *rig) start(o run.Options) (run.Result, error) {
+	if o.Drain || o.UntilIdle {
+		return r.startWith(run.Run, o)
+	}
+	return r.startWith(run.Invoke, o)
+}
+
+func (r *rig) startWith(f func(context.Context, *sabot.Job, run.Options) (run.Result, error),
+	o run.Options) (run.Result, error) {
 	o.Bucket, o.Lanes, r.notices = r.dir+"/bucket", 3, ""
 	o.Notice = func(text string) { r.notices += text + "\n" }
 	job := jobfile.Parse("job.yaml", []byte(strings.ReplaceAll(r.text, "DIR", r.dir)), nil)
-	if o.Drain || o.UntilIdle {
-		return run.Run(r.Context(), job, o)
-	}
-	return run.Invoke(r.Context(), job, o)
+	return f(r.Context(), job, o)
 }
 
 func (r *rig) run(rows ...string) run.Result {

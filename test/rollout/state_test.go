@@ -8,9 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jackc/pgx/v5"
-
-	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -19,7 +16,6 @@ import (
 // rolls back, unless a stored value no longer fits.
 func TestStateSurvivesChanges(t *testing.T) {
 	const (
-		latest = "d: {from: in, dedupe: {by: [k], keep: last}}; "
 		bounds = "; z: {from: w, drop: [window_start, window_end]}"
 		all    = "aggregate: {a: sum(n), b: max(n), c: count(distinct n), d: 'arg_max(m, n)', e: avg(n)}}"
 	)
@@ -106,22 +102,14 @@ func TestInexactConversionWritesNothing(t *testing.T) {
 
 func TestPostgresTableFollowsTheJob(t *testing.T) {
 	tier.Integration(t)
-	url := servertest.StartPostgres(t).URL("postgres")
-	r := newRig(t, job("z: {from: in, key_by: [k], aggregate: {a: sum(n)}}",
-		"postgres: {url: '"+url+"', table: totals, key: [k], create: true}"))
+	r := newRig(t, job("z: {from: in, key_by: [k], aggregate: {a: sum(n)}}", totals))
+	db := newDatabase(r)
 	r.run("a,1,10,1", "b,5,30,3")
 	r.edit("int32", "float64", "{a:", "{c: count(), a:")
 	r.run("a,0.5,1,4")
 	r.edit("c: count(), ", "")
 	r.run("c,2,1,5")
-	db, err := pgx.Connect(t.Context(), url)
-	r.must(err)
-	defer db.Close(t.Context())
-	var got string
-	r.must(db.QueryRow(t.Context(), "select string_agg(t::text, '' order by k) from totals t").Scan(&got))
-	if want := "(a,1.5,1)(b,5,)(c,2,)"; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
+	db.expect("totals", "(a,1.5,1)(b,5,0)(c,2,)")
 }
 
 // The state spans several segments, and its keys move between partitions.

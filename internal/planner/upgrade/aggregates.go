@@ -7,8 +7,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/operators/rank"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -77,7 +75,7 @@ func (d *decider) evolveAggregates(was, n *plan.Node, old, t *pb.Table) error {
 	if d.rewrites[t.Name], err = c.Accumulators(old, t); err != nil {
 		return err
 	}
-	backfills, err := d.planBackfill(n, c)
+	backfills, err := d.backfillAggregates(n, c)
 	if err != nil {
 		return err
 	}
@@ -117,7 +115,7 @@ func (d *decider) reportAggregates(c aggfunc.Change, old, t *pb.Table, backfills
 		switch {
 		case was == nil && backfills && !d.ignoresEarlierRows(d.now.Plan.Node(t.Operator), a):
 			d.fates[result] = unknown
-			d.report(t.Operator, part, New, "it counts all rows, from the stored input; a key shows it with its next change")
+			d.report(t.Operator, part, New, "it counts all rows, from the stored input")
 		case was == nil:
 			d.fates[result] = emptyResult(a)
 			d.report(t.Operator, part, New, "it counts rows from %s on; existing %s lack their earlier rows",
@@ -146,43 +144,4 @@ func emptyResult(a plan.Agg) fate {
 		return zero
 	}
 	return null
-}
-
-// Backfill recomputes an aggregation over a changelog from the stored result of an upstream operator.
-// A new aggregate cannot start empty there, because it would receive retractions of earlier rows.
-type Backfill struct {
-	Table *pb.Table        // holds the result of Path[0]
-	Path  []*operator.Node // the upstream operator, stateless steps, and the aggregation
-}
-
-// ignoresEarlierRows reports whether the argument of a is null in all earlier input rows of n.
-func (d *decider) ignoresEarlierRows(n *plan.Node, a plan.Agg) bool {
-	return a.Column != "" && a.Func != plan.ArrayAgg && a.Func != plan.CustomAgg &&
-		d.filler(d.now.Plan.Nodes[n.Inputs[0]], plan.Col(a.Column)) == null
-}
-
-// planBackfill adds a Backfill if n needs one, and reports whether it did.
-func (d *decider) planBackfill(n *plan.Node, c aggfunc.Change) (bool, error) {
-	in, needs := d.now.Plan.Nodes[n.Inputs[0]], ""
-	for k, a := range c.Now {
-		if c.From[k] < 0 && !d.ignoresEarlierRows(n, a) {
-			needs = a.Name
-		}
-	}
-	if needs == "" || d.retainer(in) == "" {
-		return false, nil
-	}
-	path := []*operator.Node{d.now.Nodes[in.Name], d.now.Nodes[n.Name]}
-	for in.Kind == plan.KindKeyBy || in.Kind == plan.KindProject || in.Kind == plan.KindFilter {
-		in = d.now.Plan.Nodes[in.Inputs[0]]
-		path = slices.Insert(path, 0, d.now.Nodes[in.Name])
-	}
-	t := tableOf(d.tables, in.Name)
-	custom := slices.ContainsFunc(in.Aggs(), func(a plan.Agg) bool { return a.Func == plan.CustomAgg })
-	if custom || in.Aggregate == nil && in.Normalize == nil && (in.Top == nil || !rank.StoresResult(path[0])) {
-		return false, fmt.Errorf("the new aggregate %q would receive retractions of rows that it has not counted, "+
-			"and %q does not store its result", needs, in.Name)
-	}
-	d.backfills = append(d.backfills, Backfill{t, path})
-	return true, nil
 }

@@ -110,7 +110,11 @@ func (d *decider) connector(was, n *plan.Node, before, after string) {
 	}
 	note := ""
 	if n.Sink != nil {
-		note = "; earlier rows, published or waiting, keep the old columns"
+		gained := func(c string) bool { return d.position(d.was.Node(before), c) < 0 }
+		if slices.ContainsFunc(d.now.Nodes[after].Out.Names(), gained) {
+			note = d.resend(n)
+		}
+		note = cmp.Or(note, "; earlier rows, published or waiting, keep the old columns")
 	}
 	d.report(n.Name, "", Changed, "its columns were (%s) and are (%s)%s", from, to, note)
 }
@@ -203,14 +207,15 @@ func (d *decider) sink(was, n *plan.Node) {
 	case was == nil && len(waiting) > 0:
 		d.report(n.Name, "", Drain, "%s for an earlier sink of this name", pending(waiting, ""))
 	case was == nil:
-		d.report(n.Name, "", New, "it gets the rows from %s on", d.since())
+		d.newSink(n)
 	case moved && (len(waiting) > 0 && !relocatable || checkpoint.Unswept(d.manifest)):
 		d.report(n.Name, "", Drain, "%s before it publishes to %s", pending(waiting, was.Sink.Identity),
 			n.Sink.Identity)
 	case slices.ContainsFunc(waiting, func(o *pb.Output) bool { return !canPublish(n, o) }):
 		d.report(n.Name, "", Drain, "%s with the old columns", pending(waiting, ""))
 	case moved:
-		d.report(n.Name, "", Changed, "it published to %s and publishes to %s", was.Sink.Identity, n.Sink.Identity)
+		d.report(n.Name, "", Changed, "it published to %s and publishes to %s%s", was.Sink.Identity, n.Sink.Identity,
+			d.resend(n))
 	default:
 		if changed := d.published(was, n); changed != "" {
 			d.report(n.Name, "", Dropped, "rows that %q returned before may stay where they are published, and deletes may not "+

@@ -36,7 +36,7 @@ func (d *decider) planRebuild() {
 	for before := -1; len(d.rebuilt) > before; {
 		before = len(d.rebuilt)
 		for _, n := range d.now.Plan.Nodes {
-			if n.Sink == nil || !d.rebuilds(n) && d.intact(d.was.Node(n.Name), n) {
+			if n.Sink == nil || !d.rebuilds(n) && (d.intact(d.was.Node(n.Name), n) || d.canBackfill(n)) {
 				continue
 			}
 			for _, source := range d.now.Plan.SourcesOf(n) {
@@ -46,6 +46,16 @@ func (d *decider) planRebuild() {
 			}
 		}
 	}
+}
+
+// canBackfill reports whether n is a new sink that a Backfill can bring up to date.
+func (d *decider) canBackfill(n *plan.Node) bool {
+	from, _ := d.origin(n)
+	if from.Kind == plan.KindFinal {
+		from, _ = d.origin(from)
+	}
+	return d.avoidRebuild && d.was.Node(n.Name) == nil && n.Publishes() && d.replays(from) &&
+		d.intact(d.was.Node(from.Name), from)
 }
 
 // rebuilds reports whether n reads a table that is rebuilt.

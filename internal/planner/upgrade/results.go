@@ -17,28 +17,35 @@ func (d *decider) results() {
 		}
 		t = proto.Clone(t).(*pb.Table)
 		d.tables = append(d.tables, t)
-		was := checkpoint.ResultOf(d.manifest, t.Name)
-		if d.rebuilds(d.now.Plan.Node(t.Name)) {
+		was, n := checkpoint.ResultOf(d.manifest, t.Name), d.now.Plan.Node(t.Name)
+		if d.rebuilds(n) {
 			t.Complete = true
 			continue
 		}
-		if was == nil || d.now.Lossy[t.Name] != "" {
-			continue
+		kept := was != nil && d.keepsResult(was, t)
+		if d.backfilled(t.Name) {
+			t.Complete = true
+		} else if kept {
+			d.kept[t.Name], t.Complete = was, was.Complete
 		}
-		if d.published(d.was.Node(t.Name), d.now.Plan.Node(t.Name)) != "" { // its rows will not be retracted, and would look like duplicates
-			continue
-		}
-		n, reported := d.now.Plan.Node(t.Name), len(d.items)
-		kept := d.key(was, t) == "" && d.evolveRows(d.was.Node(t.Name), n, was, t) == nil
-		if d.items = d.items[:reported]; !kept {
-			continue
-		}
-		if d.rehashed[t.Stage] && d.stored[t.Name] > 0 && !connectors.IsTransactional(n.Impl) {
-			d.report(t.Name, "", Dropped, "its key was %s and is %s, so new messages may not replace the published ones",
-				columnList(was.Key), columnList(t.Key))
-		}
-		d.kept[t.Name] = was
-		t.Complete = was.Complete
-		t.Exclusive = was.Exclusive && d.was.Node(t.Name).Sink.Identity == d.now.Plan.Node(t.Name).Sink.Identity
+		t.Exclusive = (kept || t.Complete) && was.GetExclusive() && d.was.Node(t.Name).Sink.Identity == n.Sink.Identity
 	}
+}
+
+// keepsResult plans the conversion of a result table, and reports whether there is one.
+func (d *decider) keepsResult(was, t *pb.Table) bool {
+	before, n := d.was.Node(t.Name), d.now.Plan.Node(t.Name)
+	// Rows that will not be retracted would look like duplicates.
+	if d.now.Lossy[t.Name] != "" || d.published(before, n) != "" {
+		return false
+	}
+	reported := len(d.items)
+	converts := d.key(was, t) == ""
+	kept := converts && d.evolveRows(before, n, was, t) == nil
+	d.items = d.items[:reported]
+	if converts && d.rehashed[t.Stage] && d.stored[t.Name] > 0 && !connectors.IsTransactional(n.Impl) {
+		d.report(t.Name, "", Dropped, "its key was %s and is %s, so new messages may not replace the published ones",
+			columnList(was.Key), columnList(t.Key))
+	}
+	return kept
 }

@@ -127,7 +127,7 @@ func (d *decider) published(old, sink *plan.Node) string {
 // state. It would receive retractions for rows that it has never seen.
 func (d *decider) retractsUnseen(n *plan.Node) {
 	empty := func(t *pb.Table) bool { return t.Operator == n.Name && d.kept[t.Name] == nil }
-	if !slices.ContainsFunc(d.now.Tables, empty) {
+	if !slices.ContainsFunc(d.now.Tables, empty) || d.backfilled(n.Name) {
 		return
 	}
 	for _, in := range n.Inputs {

@@ -68,7 +68,7 @@ func (d *decider) table(t *pb.Table) {
 		return
 	}
 	if was == nil {
-		if d.was.Node(t.Operator) != nil && len(d.manifest.Tables) > 0 {
+		if !d.backfillFinal(t) && d.was.Node(t.Operator) != nil && len(d.manifest.Tables) > 0 {
 			d.report(t.Operator, t.Label, New, "it starts empty")
 		}
 		return
@@ -79,7 +79,9 @@ func (d *decider) table(t *pb.Table) {
 		d.kept[t.Name] = was
 		return
 	}
-	d.items = d.items[:reported]
+	if d.items = d.items[:reported]; d.backfillFinal(t) {
+		return
+	}
 	d.lost(was, why, true)
 	if d.kept[t.Needs] != nil && d.stored[t.Name] > 0 { // the other table is meaningless without this one
 		d.retry, d.now.Lossy[t.Operator] = true, why

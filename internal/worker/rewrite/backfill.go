@@ -2,7 +2,6 @@ package rewrite
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"slices"
 
@@ -14,28 +13,30 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
-	"github.com/sabot-stream/sabot/internal/operators/groupagg"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// passRows is the number of input rows that one pass of a backfill aggregates in memory.
+// passRows is the number of input rows that one pass of a backfill holds in memory.
 const passRows = 1 << 20
 
-// backfill replaces the state of an aggregation by running it over the stored result of its input.
-// Each pass reads the whole input and keeps one range of keys.
+// backfill replaces the state of a consumer by running it over the current rows of its input. Each
+// pass reads the whole input and keeps one range of keys. A sink then publishes these rows.
 func (w *Rewriter) backfill(ctx context.Context, b upgrade.Backfill) error {
 	if w.DryRun { // its input has not been written
 		return nil
 	}
-	target, stage, rows := b.Path[len(b.Path)-1], uint32(0), map[[2]int64]int64{}
+	target, rows := b.Path[len(b.Path)-1], map[[2]int64]int64{}
+	if target.Spec.Publishes() && !target.In[0].Upserts {
+		return w.seed(ctx, b)
+	}
+	var table *pb.Table // all tables of an operator have the same stage and key
 	for _, t := range w.manifest.Tables {
 		if t.Operator == target.Spec.Name {
-			stage = t.Stage
+			table = t
 			w.clear(t.Name)
 		}
 	}
@@ -46,139 +47,155 @@ func (w *Rewriter) backfill(ctx context.Context, b upgrade.Backfill) error {
 		}
 	}
 	for _, keys := range rowkey.Even(int(1 + total/passRows)) {
-		if err := w.pass(ctx, b, stage, keys); err != nil {
+		if err := w.pass(ctx, b, table, keys); err != nil {
 			return err
 		}
+	}
+	if result := checkpoint.ResultOf(w.manifest, target.Spec.Name); result != nil {
+		exclusive := result.Exclusive // the keys are the same as before
+		checkpoint.Reconcile(w.manifest, result.Name, pack.EncodeSchema(target.In[0].Columns), false)
+		result.Exclusive = exclusive
 	}
 	return nil
 }
 
-func (w *Rewriter) pass(ctx context.Context, b upgrade.Backfill, stage uint32, keys rowkey.Range) error {
-	store, err := objstate.NewStore(objstate.Options{
+func (w *Rewriter) pass(ctx context.Context, b upgrade.Backfill, t *pb.Table, keys rowkey.Range) error {
+	store, err := emptyStore(t, keys)
+	if err != nil {
+		return err
+	}
+	path, err := openPath(b.Path[1:], operator.Lane{Store: store, Now: w.store.Clock.Now}, discard)
+	if err != nil {
+		return err
+	}
+	if err := w.replay(ctx, b, path.input); err != nil {
+		return err
+	}
+	if err := path.flush(); err != nil {
+		return err
+	}
+	return store.Freeze(base.NoTime, 1).Encode(func(body []byte, m objstate.Meta) error {
+		return w.addSegment(ctx, t.Stage, bytes.Clone(body), m, keys)
+	})
+}
+
+// seed starts a log of changes with an output that inserts the current rows.
+func (w *Rewriter) seed(ctx context.Context, b upgrade.Backfill) error {
+	var sections []*pb.Section
+	var pending []*batch.Batch
+	sink, size := b.Path[len(b.Path)-1], int64(0)
+	write := func() error {
+		if len(pending) == 0 {
+			return nil
+		}
+		s, err := w.section(ctx, sink.In[0].Columns, pending)
+		sections, pending, size = append(sections, s), nil, 0
+		return err
+	}
+	path, err := openPath(b.Path[1:len(b.Path)-1], operator.Lane{Now: w.store.Clock.Now}, func(rows *batch.Batch) error {
+		rows = batch.Compact(rows)
+		pending = append(pending, rows)
+		if size += rows.Bytes(); size < mergeBytes {
+			return nil
+		}
+		return write()
+	})
+	if err != nil {
+		return err
+	}
+	if err := w.replay(ctx, b, path.input); err != nil {
+		return err
+	}
+	if err := write(); err != nil || len(sections) == 0 {
+		return err
+	}
+	checkpoint.Seed(w.manifest, sink.Spec.Name, pack.EncodeSchema(sink.In[0].Columns), sections)
+	return nil
+}
+
+// emptyStore returns a store for a range of the keys of t.
+func emptyStore(t *pb.Table, keys rowkey.Range) (*objstate.Store, error) {
+	fields, err := operator.FieldsOf(t.Key)
+	if err != nil {
+		return nil, err
+	}
+	return objstate.NewStore(objstate.Options{
 		Ranges:    []rowkey.Range{keys},
 		Watermark: base.NoTime,
-		KeyFields: b.Path[len(b.Path)-1].In[0].KeyFields(),
+		KeyFields: fields,
 		Refs: func() objstate.Version {
 			return objstate.Version{ID: 0, Of: func(string) []objstate.Ref { return nil }}
 		},
 	})
-	if err != nil {
-		return err
-	}
-	input, aggregation, err := openPath(b.Path[1:], operator.Lane{Store: store, Now: w.store.Clock.Now})
-	if err != nil {
-		return err
-	}
-	if err := w.replay(ctx, b.Path[0], b.Table, input); err != nil {
-		return err
-	}
-	if err := aggregation.Flush(collector(discard)); err != nil {
-		return err
-	}
-	return store.Freeze(base.NoTime, 1).Encode(func(body []byte, m objstate.Meta) error {
-		return w.addSegment(ctx, stage, bytes.Clone(body), m, keys)
-	})
 }
 
-// openPath connects stateless operators to the aggregation that ends path.
-func openPath(path []*operator.Node, lane operator.Lane) (input collector, aggregation operator.Flusher, err error) {
-	input = discard
+// pipeline is a chain of open operators.
+type pipeline struct {
+	input collector
+	flush func() error
+}
+
+// openPath connects the operators of path to out. Operators that hold rows get only the keys of the
+// lane's store.
+func openPath(path []*operator.Node, lane operator.Lane, out collector) (p pipeline, err error) {
+	p = pipeline{out, func() error { return nil }}
 	for _, n := range slices.Backward(path) {
+		next := p
 		if n.Spec.Kind == plan.KindKeyBy {
+			if p.input, err = keyed(n.Out, next.input); err != nil {
+				return p, err
+			}
 			continue
 		}
 		kind, _ := operators.KindOf(n.Spec) // binding has checked it
 		op, err := kind.Open(n, lane)
 		if err != nil {
-			return nil, nil, err
+			return p, err
 		}
-		next := input
-		input = func(b *batch.Batch) error { return op.Batch(0, b, next) }
-		if aggregation == nil {
-			aggregation = op.(operator.Flusher)
-			if input, err = keyed(n.In[0], lane.Store, input); err != nil {
-				return nil, nil, err
+		p.input = func(b *batch.Batch) error { return op.Batch(0, b, next.input) }
+		if f, ok := op.(operator.Flusher); ok {
+			p.input = owned(lane.Store, p.input)
+			p.flush = func() error {
+				if err := f.Flush(next.input); err != nil {
+					return err
+				}
+				return next.flush()
 			}
 		}
 	}
-	return input, aggregation, nil
+	return p, nil
 }
 
-// keyed adds keys to batches, and passes on the rows that store owns.
-func keyed(rows operator.RowType, store *objstate.Store, next collector) (collector, error) {
+// keyed replaces the keys of batches.
+func keyed(rows operator.RowType, next collector) (collector, error) {
+	if rows.Local {
+		return next, nil
+	}
 	encoder, err := rowkey.NewEncoder(rows.KeyFields())
 	return func(b *batch.Batch) error {
 		var columns []arrow.Array
 		for _, name := range rows.Key {
 			columns = append(columns, b.Cols[rows.Columns.FieldIndices(name)[0]])
 		}
+		b = batch.Select(b, b.Sel)
+		b.Keys = rowkey.Column{}
 		encoder.Encode(columns, b.N, &b.Keys)
 		b.Hashes = rowkey.Hash(b.Keys, nil)
-		owned := slices.DeleteFunc(slices.Clone(operator.Selected(b, nil)), func(i int32) bool {
-			return !store.Owns(b.Hashes[i])
-		})
-		if len(owned) == 0 {
-			return discard(b)
-		}
-		return next(batch.Select(b, owned))
+		return next(b)
 	}, err
 }
 
-// replay emits the current result of n, which t holds, as inserts.
-func (w *Rewriter) replay(ctx context.Context, n *operator.Node, t *pb.Table, emit collector) error {
-	show, err := resultDecoder(n, t)
-	if err != nil {
-		return err
-	}
-	var columns []string
-	for _, c := range t.Columns {
-		columns = append(columns, c.Name)
-	}
-	out, times, counted := batch.NewBuilder(n.Out.Columns), []int64(nil), slices.Index(columns, operator.CopiesColumn.Name)
-	flush := func() error {
-		rows := out.Len()
-		b := batch.New(n.Out.Columns, out.Build(), rows, nil)
-		b.Times, times = times, nil
-		return emit(b)
-	}
-	err = w.scan(ctx, w.manifest, t.Name, objstate.Period{}, columns, func(rows *segment.Rows, i int) error {
-		copies := int64(1)
-		if counted >= 0 {
-			copies = cellAt(&rows.Cols[counted], i).Int
+// owned passes on the rows whose keys store owns.
+func owned(store *objstate.Store, next collector) collector {
+	return func(b *batch.Batch) error {
+		rows := slices.DeleteFunc(slices.Clone(operator.Selected(b, nil)), func(i int32) bool {
+			return !store.Owns(b.Hashes[i])
+		})
+		if len(rows) == 0 {
+			return discard(b)
 		}
-		for range copies {
-			if err := show(out, rows, i); err != nil {
-				return err
-			}
-			if n.Out.Timed {
-				times = append(times, rows.Cols[0].Ints[i])
-			}
-		}
-		if operator.BatchFull(out.Len(), out.StringBytes()) {
-			return flush()
-		}
-		return nil
-	})
-	if err != nil || out.Len() == 0 {
-		return err
+		return next(batch.Select(b, rows))
 	}
-	return flush()
-}
-
-// resultDecoder returns a function that appends the output row for a stored row.
-func resultDecoder(n *operator.Node, t *pb.Table) (func(*batch.Builder, *segment.Rows, int) error, error) {
-	if fields := n.Out.Columns.Fields(); n.Spec.Aggregate == nil {
-		stored := rowstore.NewColumnar(fields, len(t.Columns)-len(rowstore.NewColumnar(fields, 0).Columns()))
-		return func(out *batch.Builder, rows *segment.Rows, i int) error {
-			stored.AppendRow(out, 0, rows.Cols, uint32(i))
-			return nil
-		}, nil
-	}
-	view, errView := groupagg.Kind{}.View(n.Spec, t)
-	keys, errKeys := rowkey.NewDecoder(n.In[0].KeyFields())
-	return func(out *batch.Builder, rows *segment.Rows, i int) error {
-		return cmp.Or(keys.AppendTo(rows.Key(i)[4:], out), view.Rows.Show(out, len(t.Key), nil, rows, i, operator.Instant{}))
-	}, cmp.Or(errView, errKeys)
 }
 
 // collector is an operator.Collector that ignores rejected rows, which their first pass has reported.

@@ -80,11 +80,20 @@ func (w *Rewriter) merge(ctx context.Context, sections []*pb.Section) (*pb.Secti
 	for i, r := range recs {
 		batches[i] = batch.New(r.Schema(), pack.Retain(r.Columns()), int(r.NumRows()), nil)
 	}
-	body, err := pack.Encode(nil, recs[0].Schema(), batches)
+	return w.section(ctx, recs[0].Schema(), batches)
+}
+
+// section uploads batches without selections, and releases them.
+func (w *Rewriter) section(ctx context.Context, schema *arrow.Schema, batches []*batch.Batch) (*pb.Section, error) {
+	s := &pb.Section{}
+	for _, b := range batches {
+		s.Rows += int64(b.N)
+	}
+	body, err := pack.Encode(nil, schema, batches)
 	if err != nil {
 		return nil, err
 	}
-	s := &pb.Section{Length: int64(len(body)), Crc: pack.Checksum(body), Rows: int64(pack.CountRows(recs))}
+	s.Length, s.Crc = int64(len(body)), pack.Checksum(body)
 	s.Object, err = w.put(ctx, body)
 	return s, err
 }

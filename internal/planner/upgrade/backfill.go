@@ -1,0 +1,127 @@
+package upgrade
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rank"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Backfill replays the current rows of a changelog into one of its consumers. A consumer that saw
+// only future changes would lack the other rows, and receive retractions of rows that it never had.
+type Backfill struct {
+	Table *pb.Table        // the state of Path[0]
+	Path  []*operator.Node // the upstream operator, stateless steps, and the consumer
+	Rerun bool             // Table holds the input rows of Path[0], and not its result
+}
+
+// origin returns the nearest operator upstream of n that is not a replayable stateless step.
+func (d *decider) origin(n *plan.Node) (origin *plan.Node, path []*operator.Node) {
+	steps := []plan.NodeKind{plan.KindKeyBy, plan.KindProject, plan.KindFilter, plan.KindUnnest, plan.KindChanges}
+	path = append(path, d.now.Nodes[n.Name])
+	for {
+		n = d.now.Plan.Nodes[n.Inputs[0]]
+		if path = slices.Insert(path, 0, d.now.Nodes[n.Name]); !slices.Contains(steps, n.Kind) {
+			return n, path
+		}
+	}
+}
+
+// replays reports whether n emits a changelog whose current rows follow from its state. A join does
+// not, because it stores no rows that cannot match.
+func (d *decider) replays(n *plan.Node) bool {
+	switch {
+	case !d.retracts(n):
+		return false
+	case n.Aggregate != nil:
+		return !slices.ContainsFunc(n.Aggregate.Aggs, func(a plan.Agg) bool { return a.Func == plan.CustomAgg })
+	case n.Top != nil:
+		return n.Top.Within == 0
+	}
+	return n.Normalize != nil || n.Over != nil
+}
+
+// backfill adds a Backfill into n if its origin has kept rows and can replay them, and reports
+// whether it did.
+func (d *decider) backfill(n *plan.Node) bool {
+	from, path := d.origin(n)
+	if !d.replays(from) || d.retainer(from) == "" {
+		return false
+	}
+	rerun := from.Over != nil || from.Top != nil && !rank.StoresResult(path[0])
+	d.backfills = append(d.backfills, Backfill{tableOf(d.tables, from.Name), path, rerun})
+	return true
+}
+
+func (d *decider) backfilled(name string) bool {
+	return slices.ContainsFunc(d.backfills, func(b Backfill) bool { return b.Path[len(b.Path)-1].Spec.Name == name })
+}
+
+// ignoresEarlierRows reports whether the argument of a is null in all earlier input rows of n.
+func (d *decider) ignoresEarlierRows(n *plan.Node, a plan.Agg) bool {
+	return a.Column != "" && a.Func != plan.ArrayAgg && a.Func != plan.CustomAgg &&
+		d.filler(d.now.Plan.Nodes[n.Inputs[0]], plan.Col(a.Column)) == null
+}
+
+// backfillAggregates adds a Backfill if a new aggregate of n needs one, and reports whether it did.
+func (d *decider) backfillAggregates(n *plan.Node, c aggfunc.Change) (bool, error) {
+	needs := ""
+	for k, a := range c.Now {
+		if c.From[k] < 0 && !d.ignoresEarlierRows(n, a) {
+			needs = a.Name
+		}
+	}
+	if needs == "" || d.retainer(d.now.Plan.Nodes[n.Inputs[0]]) == "" {
+		return false, nil
+	}
+	if !d.backfill(n) {
+		from, _ := d.origin(n)
+		return false, fmt.Errorf("the new aggregate %q would receive retractions of rows that it has not counted, "+
+			"and %q does not store its result", needs, from.Label())
+	}
+	return true, nil
+}
+
+// backfillFinal recomputes the table of a final result, unless that would repeat emitted rows.
+func (d *decider) backfillFinal(t *pb.Table) bool {
+	n := d.now.Plan.Node(t.Operator)
+	if n.Kind != plan.KindFinal || checkpoint.OperatorOf(d.manifest, n.Name).GetRowsOut() > 0 || !d.backfill(n) {
+		return false
+	}
+	from, _ := d.origin(n)
+	d.report(n.Name, t.Label, Changed, "they are computed from the state of %q", from.Label())
+	return true
+}
+
+// newSink reports a sink that the old plan lacks. If it reads a changelog, it starts with the
+// current rows.
+func (d *decider) newSink(n *plan.Node) {
+	from, _ := d.origin(n)
+	// A renamed log continues where it was, but upserts can be repeated.
+	continues := d.was.SharesDestination(n) != nil && !d.upserts(n)
+	switch {
+	case !continues && d.backfill(n):
+		d.report(n.Name, "", New, "it gets the current rows of %q, and then their changes", from.Label())
+	case !continues && d.retainer(from) != "":
+		d.report(n.Name, "", New, "it gets only the rows that change from %s on, because %q does not store its result",
+			d.since(), from.Label())
+	default:
+		d.report(n.Name, "", New, "it gets the rows from %s on", d.since())
+	}
+}
+
+// upserts reports whether a sink holds one row for each key of a changelog.
+func (d *decider) upserts(sink *plan.Node) bool { return d.stores(sink) }
+
+// resend makes a sink with a key write all its rows again, and returns a note for the report.
+func (d *decider) resend(sink *plan.Node) string {
+	if d.upserts(sink) && d.backfill(sink) {
+		return "; all its rows are written again"
+	}
+	return ""
+}

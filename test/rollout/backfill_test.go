@@ -1,0 +1,111 @@
+package rollout
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/run"
+)
+
+const latest = "d: {from: in, dedupe: {by: [k], keep: last}}; "
+
+func TestNewLogStartsWithCurrentRows(t *testing.T) {
+	for name, c := range map[string]struct{ operators, want string }{
+		"aggregate": {"z: {from: in, key_by: [k], aggregate: {a: sum(n)}}", "a,3+ b,5+ a,3- a,12+"},
+		"global":    {latest + "z: {from: d, aggregate: {a: min(n)}}", "2+ 2- 5+"},
+		"dedupe":    {latest + "z: {from: d, filter: n < 9, select: [k, n]}", "a,2+ b,5+ a,2-"},
+		"top": {"t: {from: in, key_by: [k], top: {n: 2, by: [n desc]}}; z: {from: t, select: [k, n]}",
+			"a,1+ a,2+ b,5+ a,1- a,9+"},
+		"over": {"o: {from: in, key_by: [k], over: {changelog: true}, aggregate: {t: sum(n)}}; " +
+			"z: {from: o, select: [k, t]}", "a,1+ a,3+ b,5+ a,12+"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, job(c.operators, changes))
+			r.run("a,1,10,1", "a,2,20,2", "b,5,30,3")
+			r.edit("sinks:\n", "sinks:\n  copy: {from: z, file: {url: DIR/copy, format: csv, changes: true}}\n")
+			r.run("a,9,1,4")
+			r.expect("copy", c.want)
+			r.edit("  copy:", "  renamed:")
+			r.run()
+			r.expect("copy", "")
+		})
+	}
+}
+
+func TestFinalResultGainsAColumn(t *testing.T) {
+	r := newRig(t, job(latest+"z: {from: d, key_by: [m], aggregate: {a: sum(n)}}",
+		"file: {url: DIR/out, format: csv, final: true}"))
+	r.run("a,1,10,1", "b,2,10,2", "c,5,30,3")
+	r.edit("{a:", "{c: count(), a:",
+		"sinks:\n", "sinks:\n  copy: {from: z, file: {url: DIR/copy, format: csv, final: true}}\n")
+	r.run("a,9,10,4")
+	r.edit(" watch: 1s,", "")
+	_, err := r.startWith(run.Run, run.Options{})
+	r.must(err)
+	r.expect("out", "10,2,11 30,1,5")
+	r.expect("copy", "10,2,11 30,1,5")
+}
+
+// The operator is rerun in several parts, and one key spans several batches.
+func TestLargeResultIsReplayed(t *testing.T) {
+	tier.Integration(t)
+	r := newRig(t, job("o: {from: in, key_by: [m], over: {changelog: true, by: [n]}, aggregate: {t: count()}}; "+
+		"z: {from: o, filter: t = 2 or t = 40000, select: [t]}", changes))
+	var rows []string
+	for i := range 140_000 {
+		rows = append(rows, fmt.Sprintf("a,%d,%d,1", i, min(i/2, 50_000)))
+	}
+	r.run(rows...)
+	r.edit("sinks:\n", "sinks:\n  copy: {from: z, file: {url: DIR/copy, format: csv, changes: true}}\n")
+	r.run()
+	r.expect("copy", strings.Repeat("2+ ", 50_001)+"40000+")
+}
+
+// database is a Postgres server for one test.
+type database struct {
+	r   *rig
+	url string
+	db  *pgx.Conn
+}
+
+func newDatabase(r *rig) database {
+	url := servertest.StartPostgres(r.T).URL("postgres")
+	db, err := pgx.Connect(r.Context(), url)
+	r.must(err)
+	r.Cleanup(func() { db.Close(r.Context()) })
+	r.edit("PGURL", url)
+	return database{r, url, db}
+}
+
+func (d database) expect(table, want string) {
+	d.r.Helper()
+	var got string
+	d.r.must(d.db.QueryRow(d.r.Context(), "select string_agg(t::text, '' order by k) from "+table+" t").Scan(&got))
+	if got != want {
+		d.r.Errorf("%s: got %s, want %s\n%s", table, got, want, d.r.notices)
+	}
+}
+
+const totals = "postgres: {url: 'PGURL', table: totals, key: [k], create: true}"
+
+func TestTableGetsUnchangedRows(t *testing.T) {
+	tier.Integration(t)
+	r := newRig(t, job("g: {from: in, key_by: [k], aggregate: {a: sum(n)}}; z: {from: g, add: {b: a * 2}}", totals))
+	db := newDatabase(r)
+	r.run("a,1,10,1", "b,5,30,3")
+	r.edit(", add: {b: a * 2}", ", select: [k, a]")
+	r.run("a,1,10,4")
+	r.edit(", select: [k, a]", ", add: {b: a * 3}",
+		"sinks:\n", "sinks:\n  copy: {from: z, postgres: {url: '"+db.url+"', table: more, key: [k], create: true}}\n")
+	r.run()
+	db.expect("totals", "(a,2,6)(b,5,15)")
+	db.expect("more", "(a,2,6)(b,5,15)")
+	r.edit("table: more", "table: moved")
+	r.run()
+	db.expect("moved", "(a,2,6)(b,5,15)")
+}
