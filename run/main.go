@@ -220,6 +220,9 @@ func (o mainOptions[P]) execute(ctx context.Context, params P, opt Options, stdo
 	res, err := Run(ctx, job, opt)
 	onSignal := "Stopped " + res.position() + ". Run the same command again to resume."
 	onStop := "Drained " + res.position() + ". All output is published, and a changed job can resume."
+	if len(res.Waiting) > 0 {
+		onStop = "Drained " + res.position() + ", except for the rows above. A changed job can resume."
+	}
 	if opt.UntilIdle {
 		onStop = fmt.Sprintf("Read all available input: %s rows so far. The next run continues from checkpoint %d.",
 			humanize.Comma(res.RowsRead), res.Epoch)
