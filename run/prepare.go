@@ -44,6 +44,23 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 	if err := cmp.Or(r.checkResnapshot(), r.findReplay(ctx, old)); err != nil {
 		return nil, nil, err
 	}
+	r.decision = nil
+	graph, manifest, refused := r.prepareManifest(ctx, old)
+	asked, allowed := r.decision, r.opt.AllowStateLoss
+	if refused == nil || asked == nil || asked.Resnapshot == nil || r.opt.Drain {
+		return graph, manifest, refused
+	}
+	// A rollout cannot pass a flag once, so take the snapshots that it needs if nothing is lost.
+	r.opt.Resnapshot, r.opt.AllowStateLoss = asked.Resnapshot, false
+	defer func() { r.opt.Resnapshot, r.opt.AllowStateLoss = nil, allowed }()
+	graph, manifest, err := r.prepareManifest(ctx, old)
+	if r.decision != asked && r.decision.Verdict() >= upgrade.Dropped {
+		r.decision, err = asked, refused
+	}
+	return graph, manifest, err
+}
+
+func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*planner.Graph, *pb.Manifest, error) {
 	run := r.opt.Clock.Random(4)
 	resume := old != nil && !r.opt.Fresh
 	if resume {

@@ -82,6 +82,12 @@ func newDatabase(r *rig) database {
 	return database{r, url, db}
 }
 
+func (d database) exec(sql string) {
+	d.r.Helper()
+	_, err := d.db.Exec(d.r.Context(), sql)
+	d.r.must(err)
+}
+
 func (d database) expect(table, want string) {
 	d.r.Helper()
 	var got string
@@ -108,4 +114,35 @@ func TestTableGetsUnchangedRows(t *testing.T) {
 	r.edit("table: more", "table: moved")
 	r.run()
 	db.expect("moved", "(a,2,6)(b,5,15)")
+}
+
+func TestCapturedTableNeedsNoFlag(t *testing.T) {
+	tier.Integration(t)
+	for name, c := range map[string]struct{ operator, from, to, want string }{
+		"copy":      {"select: [k, n]", "[k, n]", "[k, n, m]", "(a,2,10)(b,5,30)"},
+		"aggregate": {"key_by: [k], aggregate: {a: sum(n)}", "{a:", "{b: max(m), a:", "(a,2,10)(b,5,30)"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, "sources:\n  in: {postgres: {url: 'PGURL', table: events, create: true}}\n"+
+				"operators:\n  z: {from: in, "+c.operator+"}\nsinks:\n  out: {from: z, "+totals+"}\n")
+			db := newDatabase(r)
+			db.exec("create table events (k text primary key, n int, m int);" +
+				"insert into events values ('a', 1, 10), ('b', 5, 30)")
+			r.run()
+			r.edit("sinks:\n",
+				"sinks:\n  copy: {from: z, postgres: {url: '"+db.url+"', table: more, key: [k], create: true}}\n")
+			r.run()
+			db.expect("more", "(a,1)(b,5)")
+			first := r.text
+			r.edit(c.from, c.to)
+			db.exec("update events set n = 2 where k = 'a'")
+			r.run()
+			db.expect("totals", c.want)
+			db.expect("more", c.want)
+			r.text = first
+			db.exec("delete from events where k = 'a'")
+			r.run()
+			db.expect("(select k from totals)", "(b)")
+		})
+	}
 }

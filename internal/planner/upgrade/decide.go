@@ -97,6 +97,10 @@ type Decision struct {
 	Backfills []Backfill
 	Shuffles  []Shuffle // parallel to the exchanges of the manifest
 
+	// Resnapshot names the captured tables whose missing snapshots are a reason for the refusal, if
+	// the caller may take them unasked.
+	Resnapshot []string
+
 	edit     checkpoint.Change
 	replaced []replacement
 }
@@ -189,7 +193,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 			d.edit.Operators = append(d.edit.Operators, o)
 		}
 	}
-	out := Decision{Shuffles: d.shuffles(), Backfills: d.backfills, replaced: d.replaced}
+	out := Decision{Shuffles: d.shuffles(), Backfills: d.backfills, replaced: d.replaced, Resnapshot: d.routineSnapshots()}
 	for _, t := range d.tables {
 		if r := d.rewrites[t.Name]; r != nil && d.kept[t.Name] != nil {
 			out.Rewrites = append(out.Rewrites, r)

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
@@ -161,6 +162,47 @@ func (d *decider) rebuildSource(was, n *plan.Node) {
 		d.report(n.Name, "", Refused, "its columns or the operators that read it have changed, so their results must be "+
 			"rebuilt: start the job with --resnapshot %s", n.Name)
 	}
+}
+
+// routineSnapshots returns the rebuilt tables if the change only concerns columns and new sinks, and
+// replaces no rows that others may have written. Change events never qualify, because their history
+// may be incomplete.
+func (d *decider) routineSnapshots() (tables []string) {
+	if len(d.now.Resnapshot) > 0 {
+		return nil
+	}
+	for _, n := range d.now.Plan.Nodes {
+		was, result := d.was.Node(n.Name), checkpoint.ResultOf(d.manifest, n.Name)
+		switch {
+		case !d.rebuilds(n):
+		case n.Source != nil && n.Source.Capture.Events,
+			n.Sink != nil && was != nil && (!d.selectsSameRows(was, n) || result != nil && !result.Exclusive):
+			return nil
+		case n.Source != nil && was != nil:
+			tables = append(tables, n.Name)
+		}
+	}
+	return tables
+}
+
+// selectsSameRows reports whether n and its inputs differ from was only in their columns.
+func (d *decider) selectsSameRows(was, n *plan.Node) bool {
+	skip := func(p *plan.Plan, n *plan.Node) *plan.Node {
+		for n.Kind == plan.KindProject || n.Kind == plan.KindKeyBy || n.Normalize != nil || n.Changes != nil {
+			n = p.Nodes[n.Inputs[0]]
+		}
+		return n
+	}
+	was, n = skip(&d.was, was), skip(d.now.Plan, n)
+	if was.Source != nil && n.Source != nil {
+		return was.Name == n.Name && was.Source.Identity == n.Source.Identity
+	}
+	for i := range n.Inputs {
+		if len(was.Inputs) != len(n.Inputs) || !d.selectsSameRows(d.input(was, n, i)) {
+			return false
+		}
+	}
+	return sameRows(was, n)
 }
 
 // missingEvents explains why a source may no longer have all changes that it had, or returns "".
