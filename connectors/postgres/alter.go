@@ -38,6 +38,9 @@ func (s *Sink) alterTable(ctx context.Context, db *pgx.Conn, f *findings, t *tab
 				}
 			}
 			actions = append(actions, "alter column "+name+" type "+want)
+			if err := checkViews(ctx, db, t, field.Name, want); err != nil {
+				return "", err
+			}
 		}
 	}
 	if actions == nil {
@@ -51,6 +54,24 @@ func (s *Sink) alterTable(ctx context.Context, db *pgx.Conn, f *findings, t *tab
 	}
 	dryrun.Note(ctx, "the job will run: %s", sql)
 	return sql, err
+}
+
+// checkViews fails if a view or rule uses a column, because the server could not retype it.
+func checkViews(ctx context.Context, db *pgx.Conn, t *table, column, want string) error {
+	var views string
+	err := db.QueryRow(ctx, `select coalesce(string_agg(distinct r.ev_class::regclass::text, ', '), '') from pg_depend d
+		join pg_rewrite r on d.classid = 'pg_rewrite'::regclass and r.oid = d.objid
+		join pg_attribute a on a.attrelid = d.refobjid and a.attnum = d.refobjsubid
+		where d.refclassid = 'pg_class'::regclass and d.refobjid = $1::bigint::oid and a.attname = $2`,
+		int64(t.oid), column).Scan(&views)
+	if err != nil {
+		return fmt.Errorf("find the views of %s: %w", t.display(), err)
+	}
+	if views != "" {
+		return invalid("column %s of table %s must become %s, but is used by %s: drop the views, change the type, "+
+			"and create them again", quoteIfNeeded(column), t.display(), want, views)
+	}
+	return nil
 }
 
 // widened returns a numeric SQL type that holds the values of both types, or "" to keep the first.

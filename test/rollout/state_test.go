@@ -106,6 +106,11 @@ func TestPostgresTableFollowsTheJob(t *testing.T) {
 	db := newDatabase(r)
 	r.run("a,1,10,1", "b,5,30,3")
 	r.edit("int32", "float64", "{a:", "{c: count(), a:")
+	db.exec("create view sums as select a from totals")
+	if _, err := r.start(run.Options{}); !strings.Contains(fmt.Sprint(err), "is used by sums") {
+		t.Errorf("got %v, want a refusal that names the view", err)
+	}
+	db.exec("drop view sums")
 	r.run("a,0.5,1,4")
 	r.edit("c: count(), ", "")
 	r.run("c,2,1,5")
