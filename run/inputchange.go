@@ -101,3 +101,14 @@ func (r *jobProcess) redeclared(old *pb.Manifest, now map[string]sourceInfo) boo
 	graph, err := planner.Bind(r.plan, schemas, r.opt.DisableRules...)
 	return err != nil || !graph.Matches(old)
 }
+
+// explainKeptColumns adds the remedy for a missing column to the binding error of a changed job.
+func (r *jobProcess) explainKeptColumns(err error) error {
+	for _, n := range r.plan.Nodes {
+		if d, ok := n.Impl.(connectors.Declarer); ok && n.Source != nil && !d.DeclaresColumns() {
+			return fmt.Errorf("%w\nSource %q keeps the columns of its first start. To read a newer column, "+
+				"declare the source's columns (columns in a job file, Schema in Go)", err, n.Name)
+		}
+	}
+	return err
+}

@@ -135,10 +135,10 @@ func (r *jobProcess) checkStaleStandby(old *pb.Manifest) error {
 func (r *jobProcess) planUpgrade(ctx context.Context, old *pb.Manifest,
 	now map[string]sourceInfo) (*planner.Graph, upgrade.Decision, error) {
 	graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...)
-	if err == nil {
-		err = r.checkMeanings(old, graph)
-	}
 	if err != nil {
+		return nil, upgrade.Decision{}, r.explainKeptColumns(err)
+	}
+	if err := r.checkMeanings(old, graph); err != nil {
 		return nil, upgrade.Decision{}, err
 	}
 	tables, err := graph.Tables()

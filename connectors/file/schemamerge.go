@@ -150,7 +150,7 @@ func allNullable(schema *arrow.Schema) *arrow.Schema {
 
 // overrideTypes replaces the merged types of some columns. A run keeps the nested types of its first
 // start. A declaration applies where the file's type is open to interpretation, such as for JSON or
-// intervals that are stored as text.
+// intervals that are stored as text. It may also widen a number, or add a column.
 func (s Source) overrideTypes(env connectors.Env, merged *arrow.Schema) (*arrow.Schema, error) {
 	declared, err := s.declared()
 	if err != nil {
@@ -168,11 +168,24 @@ func (s Source) overrideTypes(env connectors.Env, merged *arrow.Schema) (*arrow.
 		if s.Schema == nil {
 			continue
 		}
-		if d, ok := declared.FieldsByName(f.Name); ok && conform.Declarable(f.Type, d[0].Type) {
+		if d, ok := declared.FieldsByName(f.Name); ok && (conform.Declarable(f.Type, d[0].Type) || widens(f, d[0])) {
 			fields[i].Type = d[0].Type
 		}
 	}
+	if s.Schema != nil { // a watched source learns of no other new columns
+		for _, f := range s.withoutPartitions(declared).Fields() {
+			if f.Nullable = true; !merged.HasField(f.Name) {
+				fields = append(fields, f)
+			}
+		}
+	}
 	return arrow.NewSchema(fields, nil), nil
+}
+
+// widens reports whether the declared type would also be chosen for files of both types.
+func widens(stored, declared arrow.Field) bool {
+	return types.IsNumeric(stored.Type) && types.IsNumeric(declared.Type) &&
+		arrow.TypeEqual(conform.Merge(stored.Type, declared.Type), declared.Type)
 }
 
 // checkLike compares Like with the start of the first JSON file. A field that the records lack would

@@ -1,0 +1,43 @@
+package rollout
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/run"
+)
+
+// parquet converts CSV to a Parquet file in the folder in.
+func (r *rig) parquet(csv string) {
+	dir := r.TempDir()
+	r.must(os.WriteFile(dir+"/rows.csv", []byte(csv), 0o644))
+	text := fmt.Sprintf("job: c\nsources: {in: {file: %s/rows.csv}}\nsinks: {out: {from: in, file: %[1]s/out}}", dir)
+	_, err := run.Run(r.Context(), jobfile.Parse("job.yaml", []byte(text), nil), run.Options{Bucket: dir + "/bucket"})
+	r.must(err)
+	names, err := filepath.Glob(dir + "/out/*.parquet")
+	r.must(err)
+	r.must(os.Rename(names[0], r.dir+"/in/"+filepath.Base(names[0])))
+}
+
+func TestWatchedParquetGainsAndWidensColumns(t *testing.T) {
+	r := newRig(t, "sources: {in: {file: {url: DIR/in, watch: 1s}}}\n"+
+		"operators: {z: {from: in, aggregate: {a: sum(n)}}}\nsinks: {out: {from: z, "+changes+"}}")
+	r.parquet("n\n1\n2\n")
+	r.run()
+	r.expect("out", "3+")
+	r.parquet("n,m\n0.5,7\n")
+	r.edit("sum(n)", "sum(n), b: sum(m)")
+	if _, err := r.start(run.Options{}); !strings.Contains(fmt.Sprint(err), "declare the source's columns") {
+		t.Errorf("got %v, want advice", err)
+	}
+	r.edit("watch: 1s", "watch: 1s, columns: {n: float64, m: int64}")
+	r.run()
+	r.expect("out", "3,- 3.5,7+")
+	r.parquet("n\n1\n")
+	r.run()
+	r.expect("out", "3.5,7- 4.5,7+")
+}
