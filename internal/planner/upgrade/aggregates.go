@@ -54,9 +54,12 @@ func (d *decider) matchAggregates(was, n *plan.Node, old, t *pb.Table) (aggfunc.
 		namesake := aggregateNamed(c.Was, a.Name)
 		redefined := namesake >= 0 && !slices.Contains(c.From, namesake)
 		if c.From[k] < 0 && (redefined || len(c.Was) > 0 && slices.Max(c.From) < 0) {
-			return c, fmt.Errorf("its aggregates were %s and are %s; "+
-				"to keep the others, give a changed aggregate a new name",
-				aggregateList(accumulators(old.Columns)), aggregateList(accumulators(t.Columns)))
+			advice := "; to keep the others, give a changed aggregate a new name"
+			if slices.Max(c.From) < 0 {
+				advice = ", so none of them continues"
+			}
+			return c, fmt.Errorf("its aggregates were %s and are %s%s",
+				aggregateList(accumulators(old.Columns)), aggregateList(accumulators(t.Columns)), advice)
 		}
 	}
 	return c, nil

@@ -219,7 +219,7 @@ func (d *decider) sink(was, n *plan.Node) {
 	default:
 		if changed := d.published(was, n); changed != "" {
 			d.report(n.Name, "", Dropped, "rows that %q returned before may stay where they are published, and deletes may not "+
-				"match them: it has changed, and can no longer retract them", changed)
+				"match them: it has changed, and can no longer retract them", d.labelOf(changed))
 			return
 		}
 		before, after := d.input(was, n, 0)

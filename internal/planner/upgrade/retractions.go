@@ -21,7 +21,8 @@ func (d *decider) cannotRetract(n *plan.Node) string {
 			return "its options have changed, so a retraction would not undo the matches of its row"
 		}
 		if changed := d.breaksRetractions(old, in); changed != "" {
-			return fmt.Sprintf("its input has changed, and rows that came from %q before could not be retracted", changed)
+			return fmt.Sprintf("its input has changed, and rows that came from %q before could not be retracted",
+				d.labelOf(changed))
 		}
 	}
 	return ""
@@ -133,8 +134,7 @@ func (d *decider) retractsUnseen(n *plan.Node) {
 	for _, in := range n.Inputs {
 		if before := d.retainer(d.now.Plan.Nodes[in]); before != "" {
 			d.report(n.Name, "", Refused, "it would start empty, but %q may retract rows that it emitted earlier: "+
-				"rename %[1]q, too, "+
-				"so that both start empty, or add the operator to a new job", before)
+				"rename %[1]q, too, so that both start empty, or add the operator to a new job", d.labelOf(before))
 			return
 		}
 	}
