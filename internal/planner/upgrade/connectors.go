@@ -29,6 +29,7 @@ func (d *decider) source(was, n *plan.Node) {
 	}
 	if s := d.resume(n.Name, n.Source.Identity); s.GetSource() != nil && was == nil {
 		was, old = n, s.Source
+		old.ListedUs = 0 // its notifications have been ignored since
 		for _, sp := range old.Splits {
 			sp.Group = d.owner()
 		}

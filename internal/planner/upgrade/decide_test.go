@@ -373,3 +373,17 @@ func TestWatermarkBehindNewSource(t *testing.T) {
 		t.Errorf("the new source: %v", sp)
 	}
 }
+
+// Its notifications were ignored while it was removed.
+func TestReturningSourceIsListed(t *testing.T) {
+	w, was := newWorld(t), graph()
+	source := w.manifest.Sources[0]
+	was.Nodes[0].Name, source.ListedUs = "other", 1000
+	w.manifest.Plan, _ = json.Marshal(was)
+	w.manifest.Sources = nil
+	w.manifest.Suspended = []*pb.Suspended{{Name: "in", Identity: was.Nodes[0].Source.Identity, Source: source}}
+	got := w.decide(t).edit.Sources[0]
+	if got.Splits[0].Position != "p" || got.ListedUs != 0 {
+		t.Errorf("got %v, want the old position and no listing", got)
+	}
+}
