@@ -164,9 +164,9 @@ func (d *decider) rebuildSource(was, n *plan.Node) {
 	}
 }
 
-// routineSnapshots returns the rebuilt tables if the change only concerns columns and new sinks, and
-// replaces no rows that others may have written. Change events never qualify, because their history
-// may be incomplete.
+// routineSnapshots returns the rebuilt tables if the change only concerns columns and new sinks,
+// and replaces no rows that others may have written. Change events never qualify, because their
+// history may be incomplete.
 func (d *decider) routineSnapshots() (tables []string) {
 	if len(d.now.Resnapshot) > 0 {
 		return nil
