@@ -8,7 +8,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -182,11 +181,4 @@ func FromArrowName(name string) (arrow.DataType, error) {
 		return d, nil
 	}
 	return nil, base.WithKind(base.Invalid, fmt.Errorf("this version of sabot does not know the type %q", name))
-}
-
-func decimalNamed(name string) arrow.DataType {
-	if t := decimal.TypeNamed(strings.Replace(name, "numeric", "decimal", 1)); t != nil {
-		return t
-	}
-	return nil
 }

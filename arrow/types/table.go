@@ -10,18 +10,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 )
 
-// The Arrow types of the most common table entries.
-var (
-	Boolean   = arrow.FixedWidthTypes.Boolean
-	Int64     = arrow.PrimitiveTypes.Int64
-	Float64   = arrow.PrimitiveTypes.Float64
-	String    = arrow.BinaryTypes.String
-	Binary    = arrow.BinaryTypes.Binary
-	Date      = arrow.FixedWidthTypes.Date32                  // days since 1970
-	Timestamp = &arrow.TimestampType{Unit: arrow.Microsecond} // microseconds since 1970, in UTC
-	Time      = arrow.FixedWidthTypes.Time64us                // microseconds since midnight
-)
-
 // Descriptor is an entry of the type table. Callers must not modify it.
 type Descriptor struct {
 	Name    string         // used in job files, casts and messages
@@ -42,14 +30,6 @@ type Descriptor struct {
 	toGo        func(Value) any // nil if the Go value is the physical value
 	fromGo      func(any) (Value, bool)
 	keyForm     func(dst []byte, v string) []byte // nil if equal values have equal bytes; see AppendKeyForm
-}
-
-// Value is a non-null scalar. Only the field for the layout of its type is meaningful.
-type Value struct {
-	Int     int64 // for Int and Uint; 0 or 1 for Bool
-	Float   float64
-	Decimal decimal.Num
-	Bytes   string
 }
 
 var table = []*Descriptor{

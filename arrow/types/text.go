@@ -110,9 +110,6 @@ func formatBinary(dst []byte, _ arrow.DataType, v Value) []byte {
 	return base64.StdEncoding.AppendEncode(dst, unsafe.Slice(unsafe.StringData(v.Bytes), len(v.Bytes)))
 }
 
-// MicrosPerDay converts between dates and timestamps.
-const MicrosPerDay = 24 * 3600 * 1_000_000
-
 // parseTimestamp also accepts a date, which means midnight UTC.
 func parseTimestamp(_ arrow.DataType, s string) (Value, bool) {
 	if len(s) == len(time.DateOnly) {
@@ -143,3 +140,10 @@ func parseDate(_ arrow.DataType, s string) (Value, bool) {
 }
 
 func formatDate(dst []byte, _ arrow.DataType, v Value) []byte { return AppendDate(dst, v.Int) }
+
+func decimalNamed(name string) arrow.DataType {
+	if t := decimal.TypeNamed(strings.Replace(name, "numeric", "decimal", 1)); t != nil {
+		return t
+	}
+	return nil
+}

@@ -13,12 +13,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
-var (
-	errFull   = errors.New("the job is overloaded")
-	errClosed = errors.New("the job is stopping or moving to another process")
-	errIDs    = errors.New("the job cannot remember more request ids until some expire (id_retention)")
-)
-
 // statusError rejects a request with an HTTP status.
 type statusError struct {
 	status int

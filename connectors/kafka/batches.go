@@ -279,3 +279,13 @@ type recordMetadata struct {
 func (rec *record) metadata() recordMetadata {
 	return recordMetadata{rec.offset, rec.ms, rec.key, rec.headers, rec.nHeaders}
 }
+
+// fetched is data from one response.
+type fetched struct {
+	from    int64
+	epoch   int32 // leader epoch of the record before from
+	records []byte
+	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction // nil for read_uncommitted
+}
+
+const defaultRows = 8192 // chunk size if the engine sets none

@@ -62,14 +62,6 @@ func (s *Sink) Probe(ctx context.Context, env connectors.Env) error {
 	return errors.Join(err, checkGroup(ctx, client, name), checkBroker(ctx, admin))
 }
 
-// checkGroup returns an error if the user has no permission on a group.
-func checkGroup(ctx context.Context, client *kgo.Client, name string) error {
-	if isDenied(kadm.NewClient(client).FindGroupCoordinators(ctx, name)[name].Err) {
-		return denied(permGroup, name)
-	}
-	return nil
-}
-
 // checkBroker checks the settings on which transactions depend, if the user may read them.
 func checkBroker(ctx context.Context, admin *kadm.Client) (problems error) {
 	brokers, _ := admin.ListBrokers(ctx)

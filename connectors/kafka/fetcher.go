@@ -10,10 +10,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/sabot-stream/sabot/connectors"
 )
+
+// responseExpiry is how long a response proves that the reader has caught up. Even an idle broker
+// responds every fetchWait.
+const responseExpiry = 2 * time.Second
 
 const (
 	fetchWait         = 500 * time.Millisecond // long-poll duration
@@ -79,14 +82,6 @@ type partition struct {
 	lastResponse time.Time // initially the time of Open
 	err          error     // returned once the queue is drained
 	wake         func()
-}
-
-// fetched is data from one response.
-type fetched struct {
-	from    int64
-	epoch   int32 // leader epoch of the record before from
-	records []byte
-	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction // nil for read_uncommitted
 }
 
 func newFetcher(client *kgo.Client, committed bool, group *group, env connectors.Env) *fetcher {

@@ -62,3 +62,11 @@ func (g *group) run(ctx context.Context) {
 		}
 	}
 }
+
+// checkGroup returns an error if the user has no permission on a group.
+func checkGroup(ctx context.Context, client *kgo.Client, name string) error {
+	if isDenied(kadm.NewClient(client).FindGroupCoordinators(ctx, name)[name].Err) {
+		return denied(permGroup, name)
+	}
+	return nil
+}

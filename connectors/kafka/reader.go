@@ -4,46 +4,16 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 )
-
-const (
-	defaultRows = 8192 // chunk size if the engine sets none
-	// responseExpiry is how long a response proves that the reader has caught up. Even an idle
-	// broker responds every fetchWait.
-	responseExpiry = 2 * time.Second
-)
-
-// position encodes the next offset and the previous record's leader epoch, or -1 if unknown.
-func position(offset int64, epoch int32) connectors.Position {
-	return connectors.Position(strconv.FormatInt(offset, 10) + "/" + strconv.FormatInt(int64(epoch), 10))
-}
-
-// parsePosition is the inverse of position. If the next record is partly read, a third number counts
-// the rows and dead letters that were taken from it.
-func parsePosition(at connectors.Position) (offset int64, epoch int32, taken int, err error) {
-	if at == "" {
-		return 0, -1, 0, nil
-	}
-	text := string(at)
-	if strings.Count(text, "/") == 1 {
-		text += "/0"
-	}
-	if _, err := fmt.Sscanf(text, "%d/%d/%d\n", &offset, &epoch, &taken); err != nil || offset < 0 {
-		return 0, 0, 0, sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid position %q of a Kafka partition", at))
-	}
-	return offset, epoch, taken, nil
-}
 
 // reader reads one partition. Decompression and decoding happen in Read, on the lane's goroutine.
 type reader struct {

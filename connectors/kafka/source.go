@@ -3,7 +3,6 @@ package kafka
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -270,22 +269,6 @@ func partitionOf(id connectors.SplitID) (topic string, number int32, err error) 
 		return "", 0, sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid split %q of a Kafka source", id))
 	}
 	return topic, int32(n), nil
-}
-
-// versionOf formats a topic id as Kafka's tools do. Recreating a topic changes its id.
-func versionOf(id [16]byte) string {
-	if id == ([16]byte{}) {
-		return "" // the brokers are older than version 2.8
-	}
-	return base64.RawURLEncoding.EncodeToString(id[:])
-}
-
-// idOf is the inverse of versionOf.
-func idOf(version string) (id [16]byte) {
-	if b, err := base64.RawURLEncoding.DecodeString(version); err == nil {
-		copy(id[:], b)
-	}
-	return id
 }
 
 // Discover implements connectors.Discoverer.

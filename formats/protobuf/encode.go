@@ -82,18 +82,3 @@ func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.Rec
 	}
 	return nil
 }
-
-// write appends a field with the value of a row.
-type write func(dst []byte, i int) ([]byte, error)
-
-func describe(f protoreflect.FieldDescriptor) string {
-	switch {
-	case f.IsMap():
-		return "a map"
-	case f.IsList():
-		return "repeated " + f.Kind().String()
-	case f.Message() != nil:
-		return string(f.Message().FullName())
-	}
-	return f.Kind().String()
-}

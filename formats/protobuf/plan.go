@@ -16,9 +16,6 @@ import (
 	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
 
-// maxDepth limits the nesting of message types and imports.
-const maxDepth = 100
-
 // plan is a compiled decoder for one message type.
 type plan struct {
 	schemas.Usage
@@ -52,9 +49,6 @@ const (
 	opInt64
 	opString
 )
-
-// read appends a value, which is a number or bytes.
-type read func(to *batch.Builder, number uint64, b []byte) error
 
 func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, t formats.Topic) (*plan, error) {
 	var names []string
@@ -313,8 +307,4 @@ func group(m []byte, at int, number protowire.Number) (b []byte, end int) {
 		return nil, -1
 	}
 	return b, at + n
-}
-
-func invalid(format string, args ...any) error {
-	return &formats.Bad{Reason: "it is not a valid Protobuf message: " + fmt.Sprintf(format, args...)}
 }

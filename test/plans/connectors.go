@@ -353,3 +353,22 @@ func floatText(v float64) string {
 	// there.
 	return fmt.Sprintf("%.9g", v*(1+1e-12))
 }
+
+// literal returns a value of a row in SQL.
+func literal(v any) string {
+	switch v := v.(type) {
+	case nil:
+		return "null"
+	case string:
+		return "'" + v + "'"
+	case float64:
+		return fmt.Sprintf("'%v'::double", v)
+	case cents:
+		return fmt.Sprintf("%d / 100", v)
+	case arrow.Date32:
+		return "'" + v.FormattedString() + "'"
+	case blob:
+		return fmt.Sprintf("unhex('%X')", string(v))
+	}
+	return fmt.Sprint(v)
+}

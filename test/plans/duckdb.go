@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -55,23 +53,4 @@ func answers(program, script string) (map[string][]string, error) {
 		out[name] = append(out[name], line)
 	}
 	return out, nil
-}
-
-// literal returns a value of a row in SQL.
-func literal(v any) string {
-	switch v := v.(type) {
-	case nil:
-		return "null"
-	case string:
-		return "'" + v + "'"
-	case float64:
-		return fmt.Sprintf("'%v'::double", v)
-	case cents:
-		return fmt.Sprintf("%d / 100", v)
-	case arrow.Date32:
-		return "'" + v.FormattedString() + "'"
-	case blob:
-		return fmt.Sprintf("unhex('%X')", string(v))
-	}
-	return fmt.Sprint(v)
 }

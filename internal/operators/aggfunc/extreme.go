@@ -22,28 +22,6 @@ type extreme struct {
 	times    []int64
 }
 
-// newExtreme returns the implementation of min, max, first or last. Changelogs, and layouts without
-// a fast path, use ranked.
-func newExtreme(c call) (aggregate, error) {
-	if c.Changelog {
-		return newRanked(c)
-	}
-	e := extreme{argument: argument{col: c.col}, timed: c.byTime, greatest: c.greatest}
-	switch layout := types.LayoutOf(c.argType()); layout {
-	case types.Int, types.Uint, types.Bool:
-		return &intExtreme{extreme: e, unsigned: c.unsigned64(), boolean: layout == types.Bool}, nil
-	case types.Float:
-		return &floatExtreme{e}, nil
-	case types.Decimal:
-		return &decimalExtreme{e}, nil
-	case types.Bytes:
-		if types.IsString(c.argType()) { // the accumulator has the argument's type, which state must support
-			return &bytesExtreme{extreme: e, typ: c.argType()}, nil
-		}
-	}
-	return newRanked(c)
-}
-
 func (e *extreme) Bind(b *batch.Batch) {
 	e.argument.Bind(b)
 	e.Ints, e.times = e.AsInts(), b.Times

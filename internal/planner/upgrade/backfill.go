@@ -12,14 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Backfill replays the current rows of a changelog into one of its consumers. A consumer that saw
-// only future changes would lack the other rows, and receive retractions of rows that it never had.
-type Backfill struct {
-	Table *pb.Table        // the state of Path[0]
-	Path  []*operator.Node // the upstream operator, stateless steps, and the consumer
-	Rerun bool             // Table holds the input rows of Path[0], and not its result
-}
-
 // origin returns the nearest operator upstream of n that is not a replayable stateless step.
 func (d *decider) origin(n *plan.Node) (origin *plan.Node, path []*operator.Node) {
 	steps := []plan.NodeKind{plan.KindKeyBy, plan.KindProject, plan.KindFilter, plan.KindUnnest, plan.KindChanges}

@@ -12,24 +12,6 @@ import (
 // A retraction must repeat the row that was inserted, even if the old plan inserted it. This file
 // traces columns back to stored state, to predict their values in the retractions of such rows.
 
-// fate is the value that a column has under the new plan, in rows that the old plan emitted.
-type fate uint8
-
-const (
-	unchanged fate = iota
-	converted      // the old value in another type
-	null
-	zero
-	unknown
-)
-
-// storedColumn identifies an aggregate, or a column or nested field of stored rows.
-type storedColumn struct {
-	operator string
-	input    int
-	path     string
-}
-
 // inline substitutes the projections that end in n into e. It returns the nearest node that is not
 // a projection or a shuffle, and e in terms of that node's columns.
 func inline(p *plan.Plan, n *plan.Node, e plan.Expr) (*plan.Node, plan.Expr) {

@@ -12,12 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// replacement is a sink whose destination is truncated, with the encoded schema of its new rows.
-type replacement struct {
-	sink   string
-	schema []byte
-}
-
 // mirrors reports whether n is a source that can read its whole table again.
 func mirrors(n *plan.Node) bool {
 	return n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly
@@ -110,13 +104,6 @@ func (d *decider) hasColumns(n *plan.Node) bool {
 		!slices.ContainsFunc(d.now.Nodes[n.Name].Out.Columns.Fields(), func(f arrow.Field) bool {
 			return !listsColumn(was, f)
 		})
-}
-
-func columnsOf(nodes []*pb.Described, name string) string {
-	if i := slices.IndexFunc(nodes, func(n *pb.Described) bool { return n.Name == name }); i >= 0 {
-		return nodes[i].Columns
-	}
-	return ""
 }
 
 // rebuild decides on a node that reads a rebuilt table.

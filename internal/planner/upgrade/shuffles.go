@@ -6,21 +6,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/operators/evolve"
 	"github.com/sabot-stream/sabot/internal/operators/window"
 	"github.com/sabot-stream/sabot/plan"
 )
-
-// Shuffle describes how the rows of one committed exchange continue under the new plan.
-type Shuffle struct {
-	Stage, Input uint32
-	Columns      *arrow.Schema // of the rows, or of the partial aggregates
-	Timed        bool
-	Partials     *evolve.Rewrite // converts the accumulators of partial aggregates; nil for rows
-}
 
 // edge is an input of a keyed stage.
 type edge struct {

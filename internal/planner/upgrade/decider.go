@@ -1,0 +1,236 @@
+package upgrade
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/evolve"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Outcome is the decision on an operator or a part of its state.
+type Outcome uint8
+
+// The outcomes, by increasing severity.
+const (
+	Kept    Outcome = iota // unchanged
+	Changed                // resumes, but behaves differently
+	New                    // starts empty
+	Removed                // removed without affecting other results
+	Dropped                // state or positions are lost; the user must allow it
+	Drain                  // the old program must first finish work in progress
+	Refused                // impossible
+)
+
+var outcomeNames = [...]string{"kept", "changed", "new", "removed", "dropped", "drain first", "refused"}
+
+func (o Outcome) String() string { return outcomeNames[o] }
+
+// MarshalText implements encoding.TextMarshaler.
+func (o Outcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
+
+// Item is the decision on one operator, or on a part of its state.
+type Item struct {
+	Operator string  `json:"operator"`       // name of the operator; empty: the whole job
+	Part     string  `json:"part,omitempty"` // a handle or an aggregate, for example; empty: the whole operator
+	Outcome  Outcome `json:"outcome"`
+	Reason   string  `json:"reason,omitempty"`
+	Label    string  `json:"-"` // see plan.Node.Label; empty: Operator
+}
+
+func (i Item) String() string {
+	name := "the job"
+	if i.Operator != "" {
+		name = fmt.Sprintf("%q", i.label())
+	}
+	if i.Part != "" {
+		name += ", " + i.Part
+	}
+	if i.Reason == "" {
+		return fmt.Sprintf("%s: %s", i.Outcome, name)
+	}
+	return fmt.Sprintf("%s: %s: %s", i.Outcome, name, i.Reason)
+}
+
+// Job describes the new plan and the state that its operators keep.
+type Job struct {
+	Plan       *plan.Plan
+	Tables     []*pb.Table
+	Stages     []Stage                   // keyed stages, ascending by id
+	Sources    []*pb.Source              // current splits, without positions
+	Discovers  map[string]bool           // sources whose splits may change without the job changing
+	Sinks      map[string][]byte         // columns of each committed sink, encoded as in pb.Output
+	Partitions int                       // partitions per stage, for a job without keyed stages so far
+	Nodes      map[string]*operator.Node // the bound nodes, by name
+	Described  []*pb.Described           // the columns of each node
+	Resnapshot []string                  // captured tables that the user wants read again
+	// Lossy holds the reason for each operator whose stored values have failed to convert. The
+	// empty name stands for the rows in flight.
+	Lossy map[string]string
+}
+
+// Stage is a keyed stage with its inputs.
+type Stage struct {
+	ID      uint32
+	Sources []string // sources that reach the stage without passing another keyed stage
+	From    []uint32 // keyed stages that send rows to it; their ids are lower
+	Inputs  int      // number of shuffles that feed it
+}
+
+// Decision is the result of Decide.
+type Decision struct {
+	Items []Item // in the order of the new plan; removed operators come last
+
+	// The caller must apply these, in this order, to the result of Manifest.
+	Rewrites  []*evolve.Rewrite
+	Backfills []Backfill
+	Shuffles  []Shuffle // parallel to the exchanges of the manifest
+
+	// Resnapshot names the captured tables whose missing snapshots are a reason for the refusal, if
+	// the caller may take them unasked.
+	Resnapshot []string
+
+	edit     checkpoint.Change
+	replaced []replacement
+}
+
+// Verdict returns the most severe outcome, or Kept if there are no items.
+func (d Decision) Verdict() (worst Outcome) {
+	for _, i := range d.Items {
+		worst = max(worst, i.Outcome)
+	}
+	return worst
+}
+
+// Of returns the items with the given outcome.
+func (d Decision) Of(o Outcome) (items []Item) {
+	for _, i := range d.Items {
+		if i.Outcome == o {
+			items = append(items, i)
+		}
+	}
+	return items
+}
+
+// Manifest returns the manifest from which the changed job resumes. The argument must be the
+// manifest passed to Decide, and the verdict must be less severe than Drain. plan is the new plan
+// as JSON.
+func (d Decision) Manifest(manifest *pb.Manifest, plan []byte, fingerprint string) *pb.Manifest {
+	edit := d.edit
+	edit.Plan, edit.Fingerprint = plan, fingerprint
+	manifest = checkpoint.Changed(manifest, edit)
+	for _, r := range d.replaced {
+		checkpoint.Replace(manifest, r.sink, r.schema)
+	}
+	return manifest
+}
+
+// decider collects the items of one decision and the edit of the manifest.
+type decider struct {
+	manifest *pb.Manifest
+	was      plan.Plan
+	now      Job
+	items    []Item
+	edit     checkpoint.Change
+	tables   []*pb.Table          // tables of the new manifest
+	kept     map[string]*pb.Table // old tables whose references are kept, by name
+	stored   map[string]int64     // stored rows by table
+	// emptied holds the operators whose state is dropped.
+	emptied  map[string]bool
+	rebuilt  map[string]bool // captured tables whose results are computed again
+	replaced []replacement   // sinks whose rows the rebuilt results replace
+
+	avoidRebuild bool                       // operators over captured tables may gain and lose columns
+	retry        bool                       // now.Lossy has grown, so the decision starts over
+	rewrites     map[string]*evolve.Rewrite // by table of the new plan; they apply only if it is kept
+	backfills    []Backfill
+	aggregates   map[string]aggfunc.Change // by operator
+	fates        map[storedColumn]fate
+	rehashed     map[uint32]bool // stages of the new plan whose keys have new hashes
+}
+
+// retracts reports whether the output of a node of the new plan is a changelog.
+func (d *decider) retracts(n *plan.Node) bool { return d.now.Nodes[n.Name].Out.Changelog }
+
+func (d *decider) stores(n *plan.Node) bool {
+	return slices.ContainsFunc(d.now.Tables, func(t *pb.Table) bool { return t.Operator == n.Name })
+}
+
+// input returns input i of a node in both plans.
+func (d *decider) input(was, n *plan.Node, i int) (old, now *plan.Node) {
+	return d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[n.Inputs[i]]
+}
+
+// position returns a number that orders the output columns of a node of the old plan, or -1 if it
+// had no such column. It returns 0 if the manifest does not describe the node.
+func (d *decider) position(was *plan.Node, column string) int {
+	if columns := columnsOf(d.manifest.Described, was.Name); columns != "" {
+		return strings.Index(", "+columns, ", "+column+" ")
+	}
+	return 0
+}
+
+// since names the point in the input at which the new plan takes effect.
+func (d *decider) since() string {
+	at := time.UnixMicro(d.manifest.CommittedUs).UTC().Format(time.RFC3339)
+	return fmt.Sprintf("checkpoint %d (%s)", d.manifest.Epoch, at)
+}
+
+func (d *decider) report(operator, part string, o Outcome, format string, args ...any) {
+	d.items = append(d.items, Item{operator, part, o, fmt.Sprintf(format, args...), d.labelOf(operator)})
+}
+
+// Backfill replays the current rows of a changelog into one of its consumers. A consumer that saw
+// only future changes would lack the other rows, and receive retractions of rows that it never had.
+type Backfill struct {
+	Table *pb.Table        // the state of Path[0]
+	Path  []*operator.Node // the upstream operator, stateless steps, and the consumer
+	Rerun bool             // Table holds the input rows of Path[0], and not its result
+}
+
+// replacement is a sink whose destination is truncated, with the encoded schema of its new rows.
+type replacement struct {
+	sink   string
+	schema []byte
+}
+
+// fate is the value that a column has under the new plan, in rows that the old plan emitted.
+type fate uint8
+
+const (
+	unchanged fate = iota
+	converted      // the old value in another type
+	null
+	zero
+	unknown
+)
+
+// storedColumn identifies an aggregate, or a column or nested field of stored rows.
+type storedColumn struct {
+	operator string
+	input    int
+	path     string
+}
+
+func columnsOf(nodes []*pb.Described, name string) string {
+	if i := slices.IndexFunc(nodes, func(n *pb.Described) bool { return n.Name == name }); i >= 0 {
+		return nodes[i].Columns
+	}
+	return ""
+}
+
+// Shuffle describes how the rows of one committed exchange continue under the new plan.
+type Shuffle struct {
+	Stage, Input uint32
+	Columns      *arrow.Schema // of the rows, or of the partial aggregates
+	Timed        bool
+	Partials     *evolve.Rewrite // converts the accumulators of partial aggregates; nil for rows
+}
