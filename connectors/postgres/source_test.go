@@ -248,26 +248,28 @@ func TestCopyWhileRowsChange(t *testing.T) {
 				}
 			}
 			want := db.Rows(fmt.Sprintf("select id, part, v from %s", table))
-			for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
+			slices.Sort(want)
+			var got []string
+			// A pause does not mean that the stream has caught up.
+			for end := time.Now().Add(time.Minute); !slices.Equal(got, want) && time.Now().Before(end); {
 				c, err := f.next(time.Second)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if c.After == "" {
-					break
+				if c.After != "" {
+					apply(c)
+					continue
 				}
-				apply(c)
-			}
-			var got []string
-			for k, v := range state {
-				id, part, _ := strings.Cut(k, "|")
-				if id = strings.TrimRight(id, " "); key == "char(8)" {
-					id = `"` + fmt.Sprintf("%-8s", id) + `"`
+				got = nil
+				for k, v := range state {
+					id, part, _ := strings.Cut(k, "|")
+					if id = strings.TrimRight(id, " "); key == "char(8)" {
+						id = `"` + fmt.Sprintf("%-8s", id) + `"`
+					}
+					got = append(got, id+","+part+","+v)
 				}
-				got = append(got, id+","+part+","+v)
+				slices.Sort(got)
 			}
-			slices.Sort(want)
-			slices.Sort(got)
 			if d := cmp.Diff(want, got); d != "" {
 				t.Errorf("the changes do not add up to the table (-want +got):\n%.2000s", d)
 			}
