@@ -172,7 +172,7 @@ func (s Source) overrideTypes(env connectors.Env, merged *arrow.Schema) (*arrow.
 			fields[i].Type = d[0].Type
 		}
 	}
-	if s.Schema != nil { // a watched source learns of no other new columns
+	if s.Schema != nil && s.Watch > 0 { // it learns of new columns in no other way
 		for _, f := range s.withoutPartitions(declared).Fields() {
 			if f.Nullable = true; !merged.HasField(f.Name) {
 				fields = append(fields, f)
