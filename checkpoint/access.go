@@ -178,14 +178,6 @@ func RowsOf(manifest *pb.Manifest) map[uint32]int64 {
 	return m
 }
 
-// BytesOf returns the total size of an exchange's blocks.
-func BytesOf(e *pb.Exchange) (n int64) {
-	for _, b := range e.Blocks {
-		n += b.Length
-	}
-	return n
-}
-
 // objectIndex adds objects to a manifest without creating duplicates.
 type objectIndex struct {
 	manifest *pb.Manifest

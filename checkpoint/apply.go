@@ -4,41 +4,36 @@ import (
 	"fmt"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"google.golang.org/protobuf/proto"
 )
 
-// Reason is the result of applying a report: Applied, or the first check that failed.
+// Reason is the result of applying a checkpoint: Applied, or the first check that failed.
 type Reason uint8
 
 // The reasons, in the order in which Apply checks them.
 const (
-	Applied          Reason = iota // the report is part of the manifest
-	Duplicate                      // the same snapshot is already committed
-	WrongGroup                     // the manifest has no such group
-	WrongTerm                      // from the term of another coordinator
-	WrongRun                       // from another run of the job
-	WrongGeneration                // the group has been restarted or reassigned since
-	WrongBase                      // not built on the group's committed snapshot
-	BeforeGeneration               // the snapshot predates the group's generation
-	BelowFloor                     // the snapshot was open for too long
-	BadName                        // a new object is named for another term or below the floor
-	BadLayout                      // the report covers the wrong splits or partitions
-	BadContent                     // the report contradicts the manifest or itself
+	Applied         Reason = iota // the checkpoint is part of the manifest
+	Incomplete                    // the reports are not exactly one for each group, of one checkpoint
+	WrongTerm                     // from the term of another coordinator
+	WrongRun                      // from another run of the job
+	WrongGeneration               // the groups have been restarted since
+	Superseded                    // this checkpoint or a later one is already committed
+	BelowFloor                    // the checkpoint was open for too long
+	BadName                       // a new object is named for another term or below the floor
+	BadLayout                     // a report covers the wrong splits or partitions
+	BadContent                    // a report contradicts the manifest or itself
 )
 
 var reasons = [...]string{
-	Applied:          "applied",
-	Duplicate:        "committed already",
-	WrongGroup:       "unknown group",
-	WrongTerm:        "another term",
-	WrongRun:         "another run",
-	WrongGeneration:  "another generation",
-	WrongBase:        "another base snapshot",
-	BeforeGeneration: "snapshot is older than its generation",
-	BelowFloor:       "snapshot is below the floor",
-	BadName:          "object name has a wrong term or snapshot",
-	BadLayout:        "wrong splits or partitions",
-	BadContent:       "inconsistent content",
+	Applied:         "applied",
+	Incomplete:      "not one report for each group",
+	WrongTerm:       "another term",
+	WrongRun:        "another run",
+	WrongGeneration: "another generation",
+	Superseded:      "committed already",
+	BelowFloor:      "checkpoint is below the floor",
+	BadName:         "object name has a wrong term or checkpoint",
+	BadLayout:       "wrong splits or partitions",
+	BadContent:      "inconsistent content",
 }
 
 func (r Reason) String() string { return reasons[r] }
@@ -59,34 +54,43 @@ func (o ApplyOutcome) String() string {
 	return o.Reason.String() + ": " + o.Detail
 }
 
-// Apply validates a worker's report and merges it into the next manifest, much as an LSM tree
-// applies a version edit. It is atomic: a refused report leaves the manifest unchanged, so
-// positions never advance without their state.
+// Apply validates the reports of a checkpoint and merges them into the next manifest, much as an LSM
+// tree applies a version edit. It needs one report from each group, and it is atomic: a refusal
+// leaves the manifest unchanged. Every manifest thus holds the job's result over a prefix of each
+// split.
 //
-// The manifest must be a valid copy of the committed one. Apply does not modify the report.
-func Apply(manifest *pb.Manifest, r *pb.Report) ApplyOutcome {
-	f := &applier{manifest: manifest, r: r, paths: NewPaths(manifest.Job), group: GroupOf(manifest, r.Group)}
-	if why := f.checkFence(); why != Applied {
-		return f.refuse(why, "")
+// The manifest must be a valid copy of the committed one. Apply does not modify the reports.
+func Apply(manifest *pb.Manifest, reports ...*pb.Report) ApplyOutcome {
+	if !complete(manifest, reports) {
+		return ApplyOutcome{Reason: Incomplete}
 	}
-	// If a replay moves to another group, both may have read the same dead letters.
-	if r.ReplayTo != nil && !proto.Equal(r.ReplayFrom, manifest.Replay) {
-		return f.refuse(WrongBase, "another group has continued the replay of dead letters")
+	all := make([]*applier, len(reports))
+	for i, r := range reports {
+		all[i] = &applier{manifest: manifest, r: r, paths: NewPaths(manifest.Job), group: GroupOf(manifest, r.Group)}
+		if why, err := all[i].check(); why != Applied {
+			return ApplyOutcome{Reason: why, Detail: fmt.Sprintf("group %d: %v", r.Group, err)}
+		}
 	}
-	if err := f.checkNames(); err != nil {
-		return f.refuse(BadName, err.Error())
+	if err := checkTogether(manifest, reports); err != nil {
+		return ApplyOutcome{Reason: BadContent, Detail: err.Error()}
 	}
-	if err := f.checkLayout(); err != nil {
-		return f.refuse(BadLayout, err.Error())
-	}
-	if err := f.checkContent(); err != nil {
-		return f.refuse(BadContent, err.Error())
-	}
-	f.apply()
-	return ApplyOutcome{Dropped: f.dropped()}
+	applyAll(manifest, all)
+	return ApplyOutcome{Dropped: dropped(manifest, reports)}
 }
 
-// applier holds the state of one call of Apply.
+// complete reports whether there is exactly one report for each group, all of the same checkpoint.
+func complete(manifest *pb.Manifest, reports []*pb.Report) bool {
+	seen := map[uint32]bool{}
+	for _, r := range reports {
+		if seen[r.Group] || GroupOf(manifest, r.Group) == nil || r.Snapshot != reports[0].Snapshot {
+			return false
+		}
+		seen[r.Group] = true
+	}
+	return len(seen) == len(manifest.Groups) && len(seen) > 0
+}
+
+// applier checks and applies one report.
 type applier struct {
 	manifest *pb.Manifest
 	r        *pb.Report
@@ -96,7 +100,7 @@ type applier struct {
 	splits map[splitID]*pb.Split         // the group's splits
 	past   map[*pb.ReportSplit]bool      // splits of the report that the manifest no longer lists
 	parts  map[partitionID]*pb.Partition // the group's partitions
-	index  objectIndex                   // set by apply
+	index  objectIndex                   // set by applyAll
 }
 
 type splitID struct{ source, id string }
@@ -106,37 +110,37 @@ type partitionID struct {
 	lo, hi uint64
 }
 
-// refuse builds a refusal. Without a detail, it lists the numbers that checkFence compared.
-func (f *applier) refuse(why Reason, detail string) ApplyOutcome {
-	if g := f.group; g != nil && detail == "" && why != Duplicate {
-		detail = fmt.Sprintf(
-			"the report is snapshot %d of term %d, generation %d, base %d; the manifest is at term %d, "+
-				"generation %d, snapshot %d, with floor %d",
-			f.r.Snapshot, f.r.Term, f.r.Generation, f.r.Base, f.manifest.Term, g.Generation,
-			g.Snapshot, f.manifest.Floor)
+func (f *applier) check() (Reason, error) {
+	if why := f.checkFence(); why != Applied {
+		r, m := f.r, f.manifest
+		return why, fmt.Errorf("the report is of checkpoint %d, term %d, generation %d; the manifest is at checkpoint "+
+			"%d, term %d, generation %d, with floor %d", r.Snapshot, r.Term, r.Generation, m.Epoch, m.Term, m.Generation,
+			m.Floor)
 	}
-	return ApplyOutcome{Reason: why, Detail: detail}
+	if err := f.checkNames(); err != nil {
+		return BadName, err
+	}
+	if err := f.checkLayout(); err != nil {
+		return BadLayout, err
+	}
+	if err := f.checkContent(); err != nil {
+		return BadContent, err
+	}
+	return Applied, nil
 }
 
-// checkFence rejects reports from zombies, duplicates, and snapshots that do not directly follow
-// the group's committed one. Snapshots are incremental, so a gap would lose state changes.
+// checkFence rejects duplicates and reports from zombies. Checkpoints are incremental, but need no
+// check for gaps: a checkpoint that is not committed ends its generation.
 func (f *applier) checkFence() Reason {
-	r, g := f.r, f.group
-	switch {
-	case g == nil:
-		return WrongGroup
+	switch r := f.r; {
 	case r.Term != f.manifest.Term:
 		return WrongTerm
 	case r.Run != f.manifest.Run:
 		return WrongRun
-	case r.Generation != g.Generation:
+	case r.Generation != f.manifest.Generation:
 		return WrongGeneration
-	case r.Snapshot == g.Snapshot && r.SnapshotId == g.SnapshotId && r.SnapshotId != "":
-		return Duplicate
-	case r.Base != g.Snapshot || r.BaseId != g.SnapshotId || r.Snapshot <= g.Snapshot || r.SnapshotId == "":
-		return WrongBase
-	case r.Snapshot <= g.Since:
-		return BeforeGeneration
+	case r.Snapshot <= f.manifest.Epoch:
+		return Superseded
 	case r.Snapshot < f.manifest.Floor:
 		return BelowFloor
 	}
@@ -171,9 +175,6 @@ func newObjects(r *pb.Report) map[uint32]bool {
 		for _, s := range o.Sections {
 			set[s.Object] = true
 		}
-	}
-	for _, e := range r.Exchanges {
-		set[e.Object] = true
 	}
 	for _, d := range r.DeadSections {
 		if d.Section != nil {

@@ -18,7 +18,7 @@ const mid = HashSpace / 2
 // sampleReport returns a report of snapshot 5 that can be applied into sampleManifest.
 func sampleReport() *pb.Report {
 	p := NewPaths("job")
-	return &pb.Report{Group: 0, Term: 2, Generation: 5, Run: "run1", Snapshot: 5, SnapshotId: "c5", Base: 4, BaseId: "c4",
+	return &pb.Report{Group: 0, Term: 2, Generation: 5, Run: "run1", Snapshot: 5,
 		Objects: []*pb.Object{{Key: p.Pack(2, 5, "e"), Size: 40}},
 		Splits: []*pb.ReportSplit{
 			{Source: "src", Id: "a", Position: "20", Rows: 20, WatermarkUs: 200, HasWatermark: true, Done: 0.5},
@@ -45,21 +45,14 @@ func TestApplyRefusals(t *testing.T) {
 		want  Reason
 		spoil func(*pb.Manifest, *pb.Report)
 	}{
-		{"unknown group", WrongGroup, func(_ *pb.Manifest, r *pb.Report) { r.Group = 1 }},
+		{"unknown group", Incomplete, func(_ *pb.Manifest, r *pb.Report) { r.Group = 1 }},
 		{"earlier term", WrongTerm, func(_ *pb.Manifest, r *pb.Report) { r.Term = 1 }},
 		{"later term", WrongTerm, func(_ *pb.Manifest, r *pb.Report) { r.Term = 3 }},
 		{"another run", WrongRun, func(_ *pb.Manifest, r *pb.Report) { r.Run = "run0" }},
 		{"earlier generation", WrongGeneration, func(_ *pb.Manifest, r *pb.Report) { r.Generation = 4 }},
 		{"later generation", WrongGeneration, func(_ *pb.Manifest, r *pb.Report) { r.Generation = 6 }},
-		{"earlier base", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.Base = 3 }},
-		{"later base", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.Base, r.Snapshot = 6, 7 }},
-		{"same base number of another life", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.BaseId = "c4'" }},
-		{"snapshot not above its base", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.Snapshot = 4 }},
-		{"snapshot without an id", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.SnapshotId = "" }},
-		{"duplicate", Duplicate, func(_ *pb.Manifest, r *pb.Report) {
-			r.Snapshot, r.SnapshotId, r.Base, r.BaseId = 4, "c4", 2, "c2"
-		}},
-		{"not above the generation's manifest", BeforeGeneration, func(o *pb.Manifest, _ *pb.Report) { o.Groups[0].Since = 5 }},
+		{"duplicate", Superseded, func(_ *pb.Manifest, r *pb.Report) { r.Snapshot = 4 }},
+		{"earlier checkpoint", Superseded, func(_ *pb.Manifest, r *pb.Report) { r.Snapshot = 3 }},
 		{"below the floor", BelowFloor, func(o *pb.Manifest, _ *pb.Report) { o.Floor = 6 }},
 		{"object of an earlier term", BadName, func(_ *pb.Manifest, r *pb.Report) { r.Objects[0].Key = p.Pack(1, 5, "e") }},
 		{"object of a later term", BadName, func(_ *pb.Manifest, r *pb.Report) { r.Objects[0].Key = p.Pack(3, 5, "e") }},
@@ -73,7 +66,6 @@ func TestApplyRefusals(t *testing.T) {
 		{"split twice", BadLayout, func(_ *pb.Manifest, r *pb.Report) { r.Splits = append(r.Splits, r.Splits[0]) }},
 		{"split unknown", BadLayout, func(_ *pb.Manifest, r *pb.Report) { r.Splits[0].Id = "c" }},
 		{"split of another group", BadLayout, func(o *pb.Manifest, _ *pb.Report) {
-			o.Groups = append(o.Groups, &pb.Group{Id: 1})
 			o.Sources[0].Splits[0].Group = 1
 		}},
 		{"partition missing", BadLayout, func(_ *pb.Manifest, r *pb.Report) { r.Partitions = r.Partitions[:1] }},
@@ -129,18 +121,21 @@ func TestApplyRefusals(t *testing.T) {
 	}
 }
 
-// mustApply applies a report, and checks that the manifest stays valid and the report is not modified.
-func mustApply(t *testing.T, manifest *pb.Manifest, r *pb.Report) ApplyOutcome {
+// mustApply applies reports, and checks that the manifest stays valid and no report is modified.
+func mustApply(t *testing.T, manifest *pb.Manifest, reports ...*pb.Report) ApplyOutcome {
 	t.Helper()
-	before := proto.Clone(r)
-	out := Apply(manifest, r)
+	var before []*pb.Report
+	for _, r := range reports {
+		before = append(before, proto.CloneOf(r))
+	}
+	out := Apply(manifest, reports...)
 	if out.Reason != Applied {
 		t.Fatalf("refused: %v", out)
 	}
 	if err := Validate(manifest); err != nil {
 		t.Fatalf("the manifest is broken: %v", err)
 	}
-	if d := cmp.Diff(before, r, protocmp.Transform()); d != "" {
+	if d := cmp.Diff(before, reports, protocmp.Transform()); d != "" {
 		t.Fatalf("the report was changed: %s", d)
 	}
 	return out
@@ -174,8 +169,8 @@ func TestApplyAppliesEverything(t *testing.T) {
 		t.Errorf("partition watermark %d", w)
 	}
 	wantRefs(t, manifest, 0, "t@a+0", "w@a+10", "t@b+0", "w@b+10", "t@c+0", "t@e+0")
-	if g := manifest.Groups[0]; g.Snapshot != 5 || g.SnapshotId != "c5" || g.Generation != 5 || manifest.Epoch != 5 {
-		t.Errorf("group %v, epoch %d", g, manifest.Epoch)
+	if manifest.Generation != 5 || manifest.Epoch != 5 || !manifest.Checkpointed {
+		t.Errorf("generation %d, epoch %d, checkpointed %t", manifest.Generation, manifest.Epoch, manifest.Checkpointed)
 	}
 	if manifest.Late != 3 || manifest.Dead != 3 || manifest.TimersDropped != 3 {
 		t.Errorf("counts %d %d %d", manifest.Late, manifest.Dead, manifest.TimersDropped)
@@ -191,7 +186,7 @@ func TestApplyAppliesEverything(t *testing.T) {
 	if len(manifest.DeadSections) != 2 || manifest.Ended {
 		t.Errorf("dead sections %v, ended %v", manifest.DeadSections, manifest.Ended)
 	}
-	if out := Apply(manifest, sampleReport()); out.Reason != Duplicate {
+	if out := Apply(manifest, sampleReport()); out.Reason != Superseded {
 		t.Errorf("applied again: %v", out)
 	}
 }

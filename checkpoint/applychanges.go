@@ -10,28 +10,40 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// apply changes the manifest. It cannot fail, because everything has been checked before.
-func (f *applier) apply() {
-	f.index = newObjectIndex(f.manifest)
-	// Partitions come first: a compaction whose inputs have just expired is rejected, and the new
-	// read positions decide which exchanges are dropped.
-	f.applySplits()
-	f.applyPartitions()
-	for _, k := range f.r.Compactions {
-		f.applyCompaction(k)
+// applyAll changes the manifest. It cannot fail, because everything has been checked before.
+func applyAll(manifest *pb.Manifest, all []*applier) {
+	index := newObjectIndex(manifest)
+	partial := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Partial })
+	ended := !slices.ContainsFunc(manifest.Sources, (*pb.Source).GetLive)
+	for _, f := range all {
+		f.index = index
+		f.applySplits()
+		// Partitions come first: a compaction whose inputs have just expired is rejected.
+		f.applyPartitions()
+		for _, k := range f.r.Compactions {
+			f.applyCompaction(k)
+		}
+		f.applyOutputs(partial)
+		f.applyDead()
+		f.applyCounts()
+		ended = ended && f.r.Ended
 	}
-	f.applyExchanges()
-	f.applyOutputs()
-	f.applyDead()
-	f.applyCounts()
-	// The input of the job has ended only if no exchange is left, so this follows applyExchanges.
-	f.group.Ended = f.r.Ended
-	f.manifest.Ended = f.manifest.Ended || allEnded(f.manifest)
-	f.applySweep()
-	f.group.Snapshot, f.group.SnapshotId = f.r.Snapshot, f.r.SnapshotId
-	f.manifest.Epoch = max(f.manifest.Epoch, f.r.Snapshot)
+	// A source's watermark must be derived from the splits of all groups as of the same barrier.
+	for _, src := range manifest.Sources {
+		inheritWatermarks(src)
+		recordWatermark(src)
+	}
+	raiseIdle(manifest)
+	manifest.Ended = manifest.Ended || ended
+	for _, o := range manifest.Outputs {
+		o.Closed = o.Closed || o.JobWide && manifest.Ended
+	}
+	for _, f := range all {
+		f.applySweep()
+	}
+	manifest.Epoch, manifest.Checkpointed = all[0].r.Snapshot, true
 	// Objects are renumbered last, when every reference is in place.
-	dropUnreferenced(f.manifest)
+	dropUnreferenced(manifest)
 }
 
 // intern maps a report's object index to the manifest's, adding the object if necessary.
@@ -87,11 +99,6 @@ func (f *applier) applySplits() {
 			sp.WatermarkUs, sp.HasWatermark = s.WatermarkUs, true
 		}
 	}
-	for _, src := range f.manifest.Sources {
-		inheritWatermarks(src)
-		recordWatermark(src)
-	}
-	raiseIdle(f.manifest)
 }
 
 func (f *applier) applyPartitions() {
@@ -99,7 +106,6 @@ func (f *applier) applyPartitions() {
 		p := f.parts[partitionID{rp.Stage, rp.Lo, rp.Hi}]
 		p.WatermarkUs, p.HasWatermark = rp.WatermarkUs, rp.HasWatermark
 		p.InputWatermarksUs = slices.Clone(rp.InputWatermarksUs)
-		p.Inputs = copyInputs(rp.Inputs)
 		for _, ref := range rp.Refs {
 			p.Refs = append(p.Refs, f.reference(ref))
 		}
@@ -111,7 +117,8 @@ func (f *applier) applyPartitions() {
 	}
 }
 
-func (f *applier) applyOutputs() {
+// applyOutputs keeps job-wide outputs open if the checkpoint is partial.
+func (f *applier) applyOutputs(partial bool) {
 	// A closed output stays in the manifest until a report acknowledges its publication. Until then
 	// its sections are safe from garbage collection, and a restarted group can publish it again.
 	published := map[outputID]bool{}
@@ -136,13 +143,18 @@ func (f *applier) applyOutputs() {
 				Schema:   slices.Clone(ro.Schema),
 				OpenedUs: ro.OpenedUs,
 				Layout:   f.manifest.Layout,
+				JobWide:  ro.JobWide,
 			}
 			f.manifest.Outputs = append(f.manifest.Outputs, o)
 		}
 		for _, s := range ro.Sections {
 			o.Sections = append(o.Sections, f.section(s))
 		}
-		o.Closed, o.Group = ro.Close, f.group.Id
+		if o.JobWide {
+			o.Closed, o.Group = !partial && (o.Closed || ro.Close), FirstGroup(f.manifest)
+		} else {
+			o.Closed, o.Group = ro.Close, f.group.Id
+		}
 	}
 }
 
@@ -157,14 +169,21 @@ func (f *applier) applyDead() {
 	f.manifest.DeadSections = slices.DeleteFunc(f.manifest.DeadSections, func(d *pb.DeadSection) bool {
 		return written[deadID{d.Snapshot, d.Index}]
 	})
+	// Checkpoint and index identify a section, so the index continues across the groups.
+	first := uint32(0)
+	for _, d := range f.manifest.DeadSections {
+		if d.Snapshot == f.r.Snapshot {
+			first = max(first, d.Index+1)
+		}
+	}
 	for _, d := range f.r.DeadSections {
 		f.manifest.DeadSections = append(f.manifest.DeadSections, &pb.DeadSection{
 			Section:  f.section(d.Section),
 			Snapshot: d.Snapshot,
-			Index:    d.Index,
+			Index:    first + d.Index,
 			Group:    f.group.Id,
-			// Since distinguishes successive groups with the same id.
-			Range: fmt.Sprintf("%d.%d.%d", f.group.Id, f.group.Since, d.Index),
+			// The generation distinguishes successive groups with the same id.
+			Range: fmt.Sprintf("%d.g%d.%d", f.group.Id, f.manifest.Generation, d.Index),
 		})
 	}
 }
@@ -217,19 +236,20 @@ func CountUnknown(fields []*pb.UnknownField, name string, records int64) []*pb.U
 	return fields
 }
 
-// dropped returns the keys of unreferenced objects in the report, except for compaction inputs.
-func (f *applier) dropped() []string {
-	read := map[uint32]bool{}
-	for _, k := range f.r.Compactions {
-		for _, in := range k.Inputs {
-			read[in.Object] = true
+// dropped returns the keys of unreferenced objects in the reports, except for compaction inputs.
+func dropped(manifest *pb.Manifest, reports []*pb.Report) (keys []string) {
+	named := objectSet(manifest)
+	for _, r := range reports {
+		read := map[uint32]bool{}
+		for _, k := range r.Compactions {
+			for _, in := range k.Inputs {
+				read[in.Object] = true
+			}
 		}
-	}
-	named := objectSet(f.manifest)
-	var keys []string
-	for i, o := range f.r.Objects {
-		if !read[uint32(i)] && !named[o.Key] {
-			keys = append(keys, o.Key)
+		for i, o := range r.Objects {
+			if !read[uint32(i)] && !named[o.Key] {
+				keys = append(keys, o.Key)
+			}
 		}
 	}
 	return keys

@@ -5,19 +5,43 @@ import (
 	"fmt"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// checkContent checks that the report can be applied: the manifest stays valid, and no read
-// position, count or watermark decreases.
+// checkContent checks that the report can be applied: the manifest stays valid, and no
+// count or watermark decreases.
 func (f *applier) checkContent() error {
 	for _, check := range []func() error{
-		f.checkNewObjects, f.checkSplits, f.checkPartitions, f.checkExchanges, f.checkOutputs, f.checkDead,
-		f.checkCounts,
+		f.checkNewObjects, f.checkSplits, f.checkPartitions, f.checkOutputs, f.checkDead, f.checkCounts,
 	} {
 		if err := check(); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkTogether checks what no single report can violate: groups share only job-wide outputs, and at
+// most one group continues the replay of dead letters.
+func checkTogether(manifest *pb.Manifest, reports []*pb.Report) error {
+	jobWide, replay := map[outputID]bool{}, manifest.Replay
+	for _, r := range reports {
+		for _, o := range r.Outputs {
+			id := outputID{o.Key.Sink, o.Key.Range, o.Key.Number}
+			if shared, seen := jobWide[id]; seen && !(shared && o.JobWide) {
+				return fmt.Errorf("several groups write output %v", id)
+			}
+			jobWide[id] = o.JobWide
+		}
+		if r.ReplayTo == nil {
+			continue
+		}
+		if !proto.Equal(r.ReplayFrom, replay) {
+			return errors.New("another group has continued the replay of dead letters")
+		}
+		replay = r.ReplayTo
 	}
 	return nil
 }
@@ -66,9 +90,6 @@ func (f *applier) checkPartitions() error {
 		if watermarkFalls(old, p) {
 			return fmt.Errorf("the watermark of partition [%d,%d) of stage %d decreases", p.Lo, p.Hi, p.Stage)
 		}
-		if err := f.checkInputs(old, p.Inputs); err != nil {
-			return fmt.Errorf("partition [%d,%d) of stage %d: %w", p.Lo, p.Hi, p.Stage, err)
-		}
 		for i, ref := range p.Refs {
 			if err := checkReference(f.r.Objects, p.Lo, p.Hi, ref); err != nil {
 				return fmt.Errorf("partition [%d,%d) of stage %d: new reference %d: %w", p.Lo, p.Hi, p.Stage, i, err)
@@ -79,8 +100,8 @@ func (f *applier) checkPartitions() error {
 }
 
 // checkOutputs checks that only closed outputs are published, that closed outputs are not extended,
-// and that a new output has the number of this snapshot. No two committed snapshots share a number,
-// so the outputs of a run have unique names.
+// and that a new output has the number of this snapshot. No two checkpoints share a number, so the
+// outputs of a run have unique names.
 func (f *applier) checkOutputs() error {
 	closed := map[outputID]bool{} // for each output of the manifest, whether it is closed
 	for _, o := range f.manifest.Outputs {

@@ -20,7 +20,7 @@ type Change struct {
 }
 
 // Changed returns the manifest that upgrades a job to a new plan. It starts a new term and restarts
-// every group. The caller must adapt any unread exchanges to the new stages.
+// every group.
 func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest := proto.CloneOf(old)
 	manifest.Term++
@@ -31,10 +31,7 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest.Suspended = c.Suspended
 	manifest = proto.CloneOf(manifest) // objects are renumbered below
 	forgetOperators(manifest.History)
-	for _, g := range manifest.Groups {
-		BumpGeneration(manifest, g.Id)
-		g.Ended = false
-	}
+	BumpGeneration(manifest)
 	DropPins(manifest, func(p *pb.Pin) bool { return !p.Written })
 	dropUnreferenced(manifest)
 	return manifest

@@ -204,9 +204,9 @@ func retireCounts(manifest *pb.Manifest, src *pb.Source, s *pb.Split) {
 	}
 }
 
-// Abandon removes a lost split from the next manifest and returns its group, which must restart. ok
-// is false if there is no such split.
-func Abandon(manifest *pb.Manifest, source, id string) (group uint32, ok bool) {
+// Abandon removes a lost split from the next manifest and bumps the generation, because a group
+// still reads it. It reports whether there is such a split.
+func Abandon(manifest *pb.Manifest, source, id string) (ok bool) {
 	for _, src := range manifest.Sources {
 		if src.Name != source {
 			continue
@@ -215,15 +215,15 @@ func Abandon(manifest *pb.Manifest, source, id string) (group uint32, ok bool) {
 			if s.Id != id {
 				return false
 			}
-			group, ok = s.Group, true
+			ok = true
 			retireCounts(manifest, src, s)
-			BumpGeneration(manifest, s.Group)
+			BumpGeneration(manifest)
 			return true
 		})
 		inheritWatermarks(src)
 		recordWatermark(src)
 	}
-	return group, ok
+	return ok
 }
 
 func inheritWatermarks(src *pb.Source) {

@@ -71,10 +71,10 @@ func TestDiscoveredMissing(t *testing.T) {
 	if f.Changed || !slices.Equal(ids(f.Missing), []string{"a", "b"}) {
 		t.Errorf("Discovered returned %+v, want a and the old version of b missing", f)
 	}
-	generation := manifest.Groups[0].Generation
+	generation := manifest.Generation
 	Abandon(manifest, "src", "b")
-	if manifest.Groups[0].Generation != generation+1 {
-		t.Error("the group that reads an abandoned split was not restarted")
+	if manifest.Generation != generation+1 {
+		t.Error("the job was not restarted, although a group reads the abandoned split")
 	}
 	discover(manifest, &pb.Split{Id: "b", Version: "2"})
 	wantSplits(t, manifest, "a", "b")
@@ -216,7 +216,7 @@ func TestApplyAcrossDiscovery(t *testing.T) {
 	}
 	next := func(splits ...*pb.ReportSplit) ApplyOutcome {
 		r := proto.Clone(sampleReport()).(*pb.Report)
-		r.Base, r.BaseId, r.Snapshot, r.SnapshotId = manifest.Groups[0].Snapshot, manifest.Groups[0].SnapshotId, manifest.Groups[0].Snapshot+1, "next"
+		r.Snapshot = manifest.Epoch + 1
 		r.Splits = append(r.Splits[:1], splits...)
 		r.Outputs, r.DeadSections, r.Objects, r.Partitions[0].Refs = nil, nil, nil, nil
 		return Apply(manifest, r)

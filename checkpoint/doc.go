@@ -5,18 +5,19 @@
 // advance atomically, as the tables of Apache Iceberg do. Other objects are immutable:
 //
 //	<job>/CURRENT                              the manifest
-//	<job>/packs/<term>-<n>-<random>            state segments and rows written for snapshot n
+//	<job>/packs/<term>-<n>-<random>            state segments and rows written for checkpoint n
+//	<job>/packs/<random>-<term>-<gen>.shuffle  rows on their way to other workers; never committed
 //	<job>/copies/<term>-<epoch>-<pin>          pinned manifests
 //	<job>/dead/<run>/<snapshot>-<index>.jsonl  dead letters, written after their commit
 //
-// # Committing a snapshot
+// # Committing a checkpoint
 //
-// A worker uploads the packs of a snapshot and describes them in a pb.Report. The coordinator
-// (internal/coord) then does the following. Functions that change "the next manifest" modify such
-// an uncommitted copy in place.
+// Each worker uploads the packs of its snapshot and describes them in a pb.Report. When all have
+// reported, the coordinator (internal/coord) does the following. Functions that change "the next
+// manifest" modify such an uncommitted copy in place.
 //
 //	next := proto.CloneOf(committed)
-//	if outcome := checkpoint.Apply(next, report); outcome.Reason != checkpoint.Applied {
+//	if outcome := checkpoint.Apply(next, reports...); outcome.Reason != checkpoint.Applied {
 //		return refuse(outcome)
 //	}
 //	next.Nonce = "" // Commit generates a new one
@@ -26,10 +27,11 @@
 //
 // # Invariants
 //
-//   - The term fences off old coordinators, as in Raft, and a group's generation fences off old
-//     workers. The epoch is the highest applied snapshot number, and the floor is the lowest number
-//     that may still be applied. None of them decreases, not even at a fresh start.
-//   - A report is applied atomically, and only on top of its base snapshot.
+//   - The term fences off old coordinators, as in Raft, and the generation fences off old workers.
+//     The epoch is the number of the last checkpoint, and the floor is the lowest number that may
+//     still be applied. None of them decreases, not even at a fresh start.
+//   - The reports of all groups are applied together or not at all. No row is in flight between
+//     stages at a checkpoint.
 //   - A new object has the current term and a number at or above the floor. An unreferenced object
 //     with an older term or a lower number is therefore safe to delete.
 //   - The partition entries of a stage cover the hash space without gaps (see TargetEntries).

@@ -238,13 +238,6 @@ func spansOf(manifest *pb.Manifest) []span {
 	for s := range Sections(manifest) {
 		add(s.Object, s.Offset, s.Length, s.Crc)
 	}
-	for _, e := range manifest.Exchanges {
-		off := e.Offset
-		for _, b := range e.Blocks {
-			add(e.Object, off, b.Length, b.Crc)
-			off += b.Length
-		}
-	}
 	slices.SortFunc(all, func(a, b span) int {
 		return cmp.Or(
 			cmp.Compare(a.key, b.key), cmp.Compare(a.off, b.off), cmp.Compare(a.length, b.length),

@@ -118,7 +118,7 @@ func TestGarbage(t *testing.T) {
 }
 
 func TestCollectable(t *testing.T) {
-	manifest, p := sampleManifest(), NewPaths("job") // term 2, floor 3
+	manifest, p := sampleManifest(), NewPaths("job") // term 2, generation 5, floor 3
 	for key, want := range map[string]bool{
 		p.Pack(1, 99, "x"):                true,
 		p.Pack(2, 2, "x"):                 true,
@@ -128,6 +128,13 @@ func TestCollectable(t *testing.T) {
 		p.Current():                       false,
 		p.Dead("run1", 1, 0):              false,
 		NewPaths("other").Pack(1, 1, "x"): false,
+
+		p.Shuffle(1, 99, "x"):                true,
+		p.Shuffle(2, 4, "x"):                 true,
+		p.Shuffle(2, 5, "x"):                 false, // a reader may still need it
+		p.Shuffle(2, 6, "x"):                 false,
+		p.Shuffle(3, 1, "x"):                 false,
+		NewPaths("other").Shuffle(1, 1, "x"): false,
 	} {
 		if got := len(Collectable(manifest, []string{key})) == 1; got != want {
 			t.Errorf("%s: %v, want %v", key, got, want)
@@ -136,6 +143,7 @@ func TestCollectable(t *testing.T) {
 	manifest.FinishedUs = 1
 	for key, want := range map[string]bool{
 		p.Pack(2, 99, "x"): true, p.Pack(3, 1, "x"): false, manifest.Objects[0].Key: false,
+		p.Shuffle(2, 5, "x"): true, p.Shuffle(3, 1, "x"): false,
 	} {
 		if got := len(Collectable(manifest, []string{key})) == 1; got != want {
 			t.Errorf("of a finished run, %s: %v, want %v", key, got, want)

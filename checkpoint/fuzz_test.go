@@ -29,8 +29,7 @@ func FuzzApply(f *testing.F) {
 			return
 		}
 		fences := sampleReport() // without these values, every report would fail checkFence
-		r.Term, r.Generation, r.Run, r.Snapshot, r.SnapshotId, r.Base, r.BaseId =
-			fences.Term, fences.Generation, fences.Run, fences.Snapshot, fences.SnapshotId, fences.Base, fences.BaseId
+		r.Term, r.Generation, r.Run, r.Snapshot = fences.Term, fences.Generation, fences.Run, fences.Snapshot
 		manifest := sampleManifest()
 		out := Apply(manifest, r)
 		if out.Reason != Applied {
@@ -40,7 +39,7 @@ func FuzzApply(f *testing.F) {
 			return
 		}
 		if err := Validate(manifest); err != nil {
-			t.Fatalf("a applied report made the manifest invalid: %v", err)
+			t.Fatalf("an applied report made the manifest invalid: %v", err)
 		}
 		enc, err := EncodeManifest(manifest)
 		if err != nil {

@@ -30,7 +30,7 @@ func Garbage(old, next *pb.Manifest) []string {
 // Collectable returns the keys that are safe to delete, given any committed manifest.
 //
 // An unreferenced pack is safe if no future manifest can reference it: its term is over, its number
-// is below the floor, or the run has finished.
+// is below the floor, or the run has finished. A shuffle object is safe once its generation is over.
 //
 // A copy without a pin is safe unless it is from a later term. The caller must ensure that no pin
 // has been added since the manifest was committed.
@@ -49,8 +49,12 @@ func Collectable(manifest *pb.Manifest, keys []string) []string {
 			continue
 		}
 		term, n, ok := paths.ParsePack(k)
-		if ok && !named[k] &&
-			(term < manifest.Term || term == manifest.Term && (n < manifest.Floor || manifest.FinishedUs != 0)) {
+		over := n < manifest.Floor
+		if !ok {
+			term, n, ok = paths.ParseShuffle(k)
+			over = n < manifest.Generation
+		}
+		if ok && !named[k] && (term < manifest.Term || term == manifest.Term && (over || manifest.FinishedUs != 0)) {
 			out = append(out, k)
 		}
 	}

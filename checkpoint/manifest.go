@@ -18,7 +18,7 @@ import (
 //	1  state and rows in packs
 //	2  retractions
 //	3  split archives
-//	4  partial aggregates in exchanges
+//	4  partial aggregates in exchanges, which only earlier versions wrote
 //	5  per-input watermarks, versioned archives, set-aside splits, result tables, truncates
 const Format = 5
 
@@ -39,15 +39,14 @@ func formatOf(manifest *pb.Manifest) uint32 {
 			return 5
 		}
 	}
-	if slices.ContainsFunc(manifest.Exchanges, func(e *pb.Exchange) bool { return e.PartialAggregates }) {
+	if len(manifest.Exchanges) > 0 {
 		return 4
 	}
 	if slices.ContainsFunc(manifest.Sources, func(s *pb.Source) bool { return s.Archive != nil }) {
 		return 3
 	}
 	retracts := func(o *pb.Output) bool { return slices.ContainsFunc(o.Sections, (*pb.Section).GetSigns) }
-	if slices.ContainsFunc(manifest.Exchanges, (*pb.Exchange).GetSigns) ||
-		slices.ContainsFunc(manifest.Outputs, retracts) {
+	if slices.ContainsFunc(manifest.Outputs, retracts) {
 		return 2
 	}
 	return 1

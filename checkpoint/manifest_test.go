@@ -33,7 +33,7 @@ func sampleManifest() *pb.Manifest {
 	}
 	const mid = HashSpace / 2
 	return &pb.Manifest{
-		Format: 1, Job: "job", Run: "run1", Term: 2, Epoch: 4, Floor: 3,
+		Format: 1, Job: "job", Run: "run1", Term: 2, Generation: 5, Epoch: 4, Floor: 3,
 		Nonce: "n0", StartedUs: 1, CommittedUs: 2, Fingerprint: "fp", Late: 1, Dead: 2,
 		Sources: []*pb.Source{{Name: "src", Splits: []*pb.Split{
 			{Id: "a", Version: "v", Bounded: true, Position: "10", Rows: 10, WatermarkUs: 100, HasWatermark: true},
@@ -44,7 +44,7 @@ func sampleManifest() *pb.Manifest {
 				ref("w", 1, 10, 100, 200, 0, mid), ref("t", 2, 0, 0, 0, 0, mid)}},
 			{Lo: mid, Hi: HashSpace, Refs: []*pb.Reference{ref("t", 0, 0, 0, 0, mid, HashSpace)}},
 		}}},
-		Groups: []*pb.Group{{Id: 0, Generation: 5, Previous: -1, Snapshot: 4, SnapshotId: "c4", Since: 2}},
+		Groups: []*pb.Group{{}},
 		Outputs: []*pb.Output{
 			{Sink: "out", Range: "r0", Number: 3, Schema: []byte("s"),
 				Sections: []*pb.Section{{Object: 2, Offset: 10, Length: 5, Rows: 1}}},
@@ -116,8 +116,8 @@ func TestDecodeManifestOfNewerFormat(t *testing.T) {
 	}
 }
 
-// A manifest that names retractions or partial aggregates is refused by versions that would misread them.
-// Without any, they can read it.
+// A manifest that names retractions is refused by versions that would misread them. Without any,
+// they can read it.
 func TestFormatOfRows(t *testing.T) {
 	written := func(r *pb.Manifest) uint32 { return binary.LittleEndian.Uint32(encoded(t, r)[8:]) }
 	r := sampleManifest()
@@ -131,12 +131,6 @@ func TestFormatOfRows(t *testing.T) {
 	r.Outputs[0].Sections[0].Signs = false
 	if f := written(r); f != 1 {
 		t.Errorf("after the retractions have been published, the manifest has format %d, want 1", f)
-	}
-	if f := formatOf(&pb.Manifest{Exchanges: []*pb.Exchange{{}, {Signs: true}}}); f != 2 {
-		t.Errorf("a manifest whose exchange has retractions has format %d, want 2", f)
-	}
-	if f := formatOf(&pb.Manifest{Exchanges: []*pb.Exchange{{Signs: true}, {PartialAggregates: true}}}); f != 4 {
-		t.Errorf("a manifest whose exchange has partial aggregates has format %d, want 4", f)
 	}
 }
 
@@ -160,8 +154,7 @@ func TestValidate(t *testing.T) {
 		{"job name", func(r *pb.Manifest) { r.Job = "../x" }},
 		{"is listed twice", func(r *pb.Manifest) { r.Objects[1].Key = r.Objects[0].Key }},
 		{"group 0 is listed twice", func(r *pb.Manifest) { r.Groups = append(r.Groups, &pb.Group{}) }},
-		{"snapshot 9 above epoch", func(r *pb.Manifest) { r.Groups[0].Snapshot = 9 }},
-		{"generation at 9", func(r *pb.Manifest) { r.Groups[0].Since = 9 }},
+		{"exchange 0 names object 4", func(r *pb.Manifest) { r.Exchanges = []*pb.Exchange{{Object: 4}} }},
 		{"split \"a\"", func(r *pb.Manifest) { r.Sources[0].Splits[1].Id = "a" }},
 		{"group 3, which is not listed", func(r *pb.Manifest) { r.Sources[0].Splits[1].Group = 3 }},
 		{"source \"src\"", func(r *pb.Manifest) { r.Sources = append(r.Sources, &pb.Source{Name: "src"}) }},

@@ -1,12 +1,13 @@
 package checkpoint
 
 import (
-	"slices"
+	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Start describes a new run that begins with empty state.
@@ -31,13 +32,14 @@ func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 		Run:         s.Run,
 		Term:        1,
 		Floor:       1,
+		Generation:  1,
 		StartedUs:   s.Now.UnixMicro(),
 		Plan:        s.Plan,
 		Fingerprint: s.Fingerprint,
 		Sources:     s.Sources,
 		Stages:      s.Stages,
 		Tables:      s.Tables,
-		Groups:      []*pb.Group{{Generation: 1, Previous: -1}},
+		Groups:      []*pb.Group{{}},
 	}
 	for _, src := range manifest.Sources {
 		inheritWatermarks(src)
@@ -46,52 +48,35 @@ func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 		return manifest
 	}
 	manifest.Term, manifest.Epoch, manifest.Floor = old.Term+1, old.Epoch, old.Floor
-	manifest.OldRuns = oldRuns(old)
-	g := manifest.Groups[0]
-	// No real snapshot has an empty id, so only a group started from this manifest matches the
-	// base.
-	g.Snapshot, g.Since = old.Epoch, old.Epoch
-	for _, o := range old.Groups {
-		g.Generation = max(g.Generation, o.Generation+1)
-	}
+	manifest.Generation, manifest.OldRuns = old.Generation+1, oldRuns(old)
 	takePins(manifest, old, func(p *pb.Pin) bool { return p.Written && p.Kind != pb.PinKind_RETAINED })
 	return manifest
 }
 
-// TakeOver returns a new coordinator's first manifest. It increments the term and all generations
-// to fence off reports in flight. Running workers may still claim their groups; see CanResume.
+// TakeOver returns a new coordinator's first manifest. Its term and generation fence off all
+// processes that ran the job before.
 func TakeOver(old *pb.Manifest) *pb.Manifest {
 	manifest := proto.CloneOf(old)
 	manifest.Term++
+	manifest.Generation++
 	manifest.Layout++
 	manifest.Nonce = ""
-	for _, g := range manifest.Groups {
-		g.Previous = int64(g.Generation)
-		g.Generation++
-		g.Since = manifest.Epoch
-	}
 	DropPins(manifest, func(p *pb.Pin) bool { return !p.Written })
 	return manifest
 }
 
-// BumpGeneration fences off a group in the next manifest, from which its worker must restart. The
-// group's splits stop being idle, because they are not polled during the restart.
-func BumpGeneration(manifest *pb.Manifest, group uint32) {
-	g := GroupOf(manifest, group)
-	if g == nil {
-		return
-	}
+// BumpGeneration fences off all running groups in the next manifest, from which they must restart.
+// Splits stop being idle, because they are not polled during the restart.
+func BumpGeneration(manifest *pb.Manifest) {
+	manifest.Generation++
 	manifest.Layout++
-	g.Generation++
-	g.Previous = -1
-	g.Since = manifest.Epoch
-	for _, s := range SplitsOf(manifest, group) {
+	for _, s := range Splits(manifest) {
 		s.Idle = false
 	}
 }
 
 // Floor returns the lowest number that may still be applied, given the next unassigned number and
-// the numbers of the open snapshots and compactions. It never decreases.
+// the numbers of the open checkpoint and the running compactions. It never decreases.
 func Floor(manifest *pb.Manifest, next uint64, open ...uint64) uint64 {
 	floor := next
 	for _, n := range open {
@@ -106,8 +91,7 @@ func Finish(manifest *pb.Manifest, now time.Time) bool {
 	if manifest.FinishedUs != 0 {
 		return true
 	}
-	if !manifest.Ended || len(manifest.Outputs) > 0 || len(manifest.DeadSections) > 0 || len(manifest.OldRuns) > 0 ||
-		len(manifest.Exchanges) > 0 {
+	if !manifest.Ended || len(manifest.Outputs) > 0 || len(manifest.DeadSections) > 0 || len(manifest.OldRuns) > 0 {
 		return false
 	}
 	manifest.FinishedUs = max(1, now.UnixMicro())
@@ -117,7 +101,17 @@ func Finish(manifest *pb.Manifest, now time.Time) bool {
 
 // Begun reports whether the run has committed any progress or is a clone.
 func Begun(manifest *pb.Manifest) bool {
-	return manifest.Cloned || RowsRead(manifest) > 0 || slices.ContainsFunc(manifest.Groups, func(g *pb.Group) bool {
-		return g.SnapshotId != ""
-	})
+	// Earlier versions did not set Checkpointed.
+	return manifest.Checkpointed || manifest.Cloned || RowsRead(manifest) > 0 || len(manifest.Operators) > 0
+}
+
+// CheckResumable returns an Invalid error if a manifest holds work that only an earlier version of
+// Sabot can finish.
+func CheckResumable(manifest *pb.Manifest) error {
+	if len(manifest.GetExchanges()) == 0 {
+		return nil
+	}
+	return base.WithKind(base.Invalid, fmt.Errorf("checkpoint %d of job %q has rows in flight between stages, which "+
+		"only the earlier version of Sabot that wrote them can process: run that version once with --drain, and "+
+		"then start this one", manifest.Epoch, manifest.Job))
 }

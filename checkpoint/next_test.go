@@ -1,11 +1,17 @@
 package checkpoint
 
 import (
+	"bytes"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 func TestFreshManifest(t *testing.T) {
@@ -16,7 +22,7 @@ func TestFreshManifest(t *testing.T) {
 	if err := Validate(first); err != nil {
 		t.Fatal(err)
 	}
-	if first.Term != 1 || first.Epoch != 0 || first.Floor != 1 || first.Groups[0].Generation != 1 ||
+	if first.Term != 1 || first.Epoch != 0 || first.Floor != 1 || first.Generation != 1 ||
 		first.StartedUs != 77 || len(first.OldRuns) != 0 {
 		t.Errorf("first manifest %v", first)
 	}
@@ -27,15 +33,13 @@ func TestFreshManifest(t *testing.T) {
 	if err := Validate(again); err != nil {
 		t.Fatal(err)
 	}
-	g := again.Groups[0]
 	switch {
 	case again.Term != old.Term+1:
 		t.Errorf("term %d", again.Term)
-	case again.Epoch != old.Epoch || again.Floor != old.Floor || g.Snapshot != old.Epoch || g.SnapshotId != "" ||
-		g.Since != old.Epoch:
-		t.Errorf("snapshot numbers restart: epoch %d, floor %d, group %v", again.Epoch, again.Floor, g)
-	case g.Generation <= old.Groups[0].Generation:
-		t.Errorf("generation %d", g.Generation)
+	case again.Epoch != old.Epoch || again.Floor != old.Floor:
+		t.Errorf("checkpoint numbers restart: epoch %d, floor %d", again.Epoch, again.Floor)
+	case again.Generation <= old.Generation:
+		t.Errorf("generation %d", again.Generation)
 	case !slices.Equal(again.OldRuns, []string{"run0", "run1"}):
 		t.Errorf("old runs %q", again.OldRuns)
 	case len(again.Objects)+len(again.Outputs)+len(again.DeadSections) > 0 || RowsRead(again) != 0:
@@ -49,8 +53,8 @@ func TestTakeOverVoidsEarlierReports(t *testing.T) {
 	if manifest.Term != old.Term+1 || manifest.Epoch != old.Epoch || manifest.Nonce != "" || old.Nonce == "" {
 		t.Errorf("term %d, epoch %d, nonce %q", manifest.Term, manifest.Epoch, manifest.Nonce)
 	}
-	if g := manifest.Groups[0]; g.Generation != 6 || g.Previous != 5 || g.Since != 4 || g.Snapshot != 4 || g.SnapshotId != "c4" {
-		t.Errorf("group %v", g)
+	if manifest.Generation != old.Generation+1 {
+		t.Errorf("generation %d after %d", manifest.Generation, old.Generation)
 	}
 	if out := Apply(manifest, sampleReport()); out.Reason != WrongTerm {
 		t.Errorf("a report of the term before: %v", out)
@@ -58,9 +62,7 @@ func TestTakeOverVoidsEarlierReports(t *testing.T) {
 }
 
 func TestFloor(t *testing.T) {
-	manifest := sampleManifest() // epoch 4, floor 3, the group's snapshot 4
-	manifest.Groups = append(manifest.Groups, &pb.Group{Id: 1, Snapshot: 1})
-	manifest.Sources[0].Splits[1].Group = 1 // this group owns a split, but has taken no snapshot for long
+	manifest := sampleManifest() // epoch 4, floor 3
 	for _, c := range []struct {
 		next uint64
 		open []uint64
@@ -104,5 +106,66 @@ func TestPartitionsCoverTheSpace(t *testing.T) {
 		if err := Validate(r); err != nil || len(r.Stages[0].Partitions) != n {
 			t.Errorf("%d: %v", n, err)
 		}
+	}
+}
+
+// oldManifest decodes a manifest as earlier versions wrote it, with a generation and a snapshot
+// number for each group. With inFlight, it also lists an exchange, the only user of its last
+// object.
+func oldManifest(t *testing.T, inFlight bool) *pb.Manifest {
+	t.Helper()
+	number := func(b []byte, field protowire.Number, v uint64) []byte {
+		return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), v)
+	}
+	message := func(b []byte, field protowire.Number, body []byte) []byte {
+		return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), body)
+	}
+	old := sampleManifest()
+	old.Generation, old.Groups = 0, nil
+	unknown := message(nil, 15, number(number(nil, 2, 5), 4, 4))
+	if inFlight {
+		old.Format, old.Objects = 4, append(old.Objects, &pb.Object{Key: NewPaths("job").Pack(2, 4, "rows"), Size: 9})
+		unknown = message(unknown, 25, message(number(number(nil, 1, 1), 5, 4), 7, number(nil, 2, 9)))
+	}
+	body, err := proto.Marshal(old)
+	if err != nil {
+		t.Fatal(err)
+	}
+	header := bytes.Clone(encoded(t, sampleManifest())[:headerSize])
+	manifest, err := DecodeManifest(reseal(slices.Concat(header, body, unknown), old.Format))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return manifest
+}
+
+func TestOldManifestResumes(t *testing.T) {
+	old := oldManifest(t, false)
+	if err := CheckResumable(old); err != nil {
+		t.Fatal(err)
+	}
+	manifest, r := TakeOver(old), sampleReport()
+	r.Term, r.Generation, r.Objects[0].Key = manifest.Term, manifest.Generation, NewPaths("job").Pack(3, 5, "e")
+	mustApply(t, manifest, r)
+	if manifest.Generation == 0 {
+		t.Error("the job runs in generation 0, which stands for none in pb.Register")
+	}
+}
+
+func TestOldManifestWithRowsInFlight(t *testing.T) {
+	old := oldManifest(t, true)
+	if err := CheckResumable(old); base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "--drain") {
+		t.Errorf("error %v, want an Invalid one that advises --drain", err)
+	}
+	if _, _, err := Restored(sampleManifest(), old, &pb.Pin{}); base.KindOf(err) != base.Invalid {
+		t.Errorf("restored it: %v", err)
+	}
+	// Offline commands rewrite the manifest. The earlier version must still find its rows
+	// afterwards.
+	edited := proto.CloneOf(old)
+	DropUnreferenced(edited)
+	again, err := DecodeManifest(encoded(t, edited))
+	if err != nil || !proto.Equal(again, old) {
+		t.Errorf("after a rewrite, the manifest is %v, %v; want %v", again, err, old)
 	}
 }

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -54,14 +55,21 @@ func GroupRange(group uint32) string { return fmt.Sprintf("g%d", group) }
 // IsGroupRange reports whether an output's range is the GroupRange of any group.
 func IsGroupRange(rng string) bool { return strings.HasPrefix(rng, "g") }
 
-// CanHandOver reports whether the next owner of a single-group job may append to an open output of
-// a transactional sink. To keep each key's rows in order, the output must be its sink's last.
-func CanHandOver(manifest *pb.Manifest, o *pb.Output) bool {
-	for _, x := range manifest.Outputs {
-		precedes := x.Closed && (x.Layout < o.Layout || x.Range == o.Range && x.Number < o.Number)
-		if x.Sink == o.Sink && x != o && !precedes {
-			return false
+// JobRange is the range of new job-wide outputs.
+const JobRange = "g0"
+
+// MakeJobWide converts the open outputs that an earlier version wrote for a transactional sink, one
+// for each group. An output may end inside a source transaction, so it stays open if it follows all
+// others. No group may be running.
+func MakeJobWide(manifest *pb.Manifest, sink string) {
+	for _, o := range manifest.Outputs {
+		if o.Sink != sink || o.Closed || o.JobWide {
+			continue
 		}
+		o.JobWide = IsGroupRange(o.Range) && !slices.ContainsFunc(manifest.Outputs, func(x *pb.Output) bool {
+			precedes := x.Closed && (x.Layout < o.Layout || x.Range == o.Range && x.Number < o.Number)
+			return x.Sink == sink && x != o && !precedes
+		})
+		o.Closed = !o.JobWide
 	}
-	return manifest.SingleGroup && IsGroupRange(o.Range)
 }

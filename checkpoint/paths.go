@@ -76,6 +76,26 @@ func (p Paths) ParsePack(key string) (term, n uint64, ok bool) {
 	return parseNumbered(key, p.Packs())
 }
 
+// Shuffle returns the key of a shuffle object. random is as for Pack. It comes first because S3
+// limits the request rate per prefix. The key lies among the packs, so that one listing finds both.
+func (p Paths) Shuffle(term, generation uint64, random string) string {
+	return fmt.Sprintf("%s%s-%x-%x.shuffle", p.Packs(), random, term, generation)
+}
+
+var shuffleName = regexp.MustCompile(`^[0-9a-z]+-([0-9a-f]{1,16})-([0-9a-f]{1,16})\.shuffle$`)
+
+// ParseShuffle extracts the term and generation from a key, if it is a shuffle object of this job.
+func (p Paths) ParseShuffle(key string) (term, generation uint64, ok bool) {
+	rest, ok := strings.CutPrefix(key, p.Packs())
+	m := shuffleName.FindStringSubmatch(rest)
+	if !ok || m == nil {
+		return 0, 0, false
+	}
+	term, _ = strconv.ParseUint(m[1], 16, 64) // 16 hex digits always fit
+	generation, _ = strconv.ParseUint(m[2], 16, 64)
+	return term, generation, true
+}
+
 // numbered matches the last element of the keys of packs and copies.
 var numbered = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}-[0-9a-z]+$`)
 

@@ -46,6 +46,25 @@ func TestParsePack(t *testing.T) {
 	}
 }
 
+func TestParseShuffle(t *testing.T) {
+	p := NewPaths("job")
+	// The random part may look like the term of a pack.
+	key := p.Shuffle(1<<63, 1<<64-1, "0000000000000001")
+	if term, generation, ok := p.ParseShuffle(key); !ok || term != 1<<63 || generation != 1<<64-1 {
+		t.Errorf("%s parses as %d, %d, %v", key, term, generation, ok)
+	}
+	if _, _, ok := p.ParsePack(key); ok || !strings.HasPrefix(key, p.Packs()) {
+		t.Errorf("%s must be listed with the packs, but not parse as one", key)
+	}
+	for _, key := range []string{
+		"", p.Pack(1, 2, "r"), NewPaths("other").Shuffle(1, 2, "r"), key + "x", "r-1-2.shuffle", p.Shuffle(1, 2, "a/b"),
+	} {
+		if _, _, ok := p.ParseShuffle(key); ok {
+			t.Errorf("%q parses", key)
+		}
+	}
+}
+
 func TestPacksSortByTermAndSnapshot(t *testing.T) {
 	p := NewPaths("job")
 	keys := []string{p.Pack(1, 9, "z"), p.Pack(1, 10, "a"), p.Pack(2, 1, "a"), p.Pack(16, 1, "a")}

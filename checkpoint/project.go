@@ -1,9 +1,6 @@
 package checkpoint
 
 import (
-	"slices"
-	"sort"
-
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -11,8 +8,8 @@ import (
 )
 
 // Project returns the part of a committed manifest that one group's worker needs, which keeps the
-// broadcast after each commit small. Other groups are reduced to hash ranges, watermarks and unread
-// exchanges. The result aliases the manifest, so neither may be modified.
+// broadcast after each commit small. Other groups are reduced to hash ranges and watermarks. The
+// result aliases the manifest, so neither may be modified.
 func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s := &projection{manifest: manifest, group: group, out: shallow(manifest)}
 	s.out.Plan, s.out.Tables, s.out.Pins, s.out.Objects = nil, nil, nil, nil
@@ -21,7 +18,6 @@ func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s.index = newObjectIndex(s.out)
 	s.sources()
 	s.stages()
-	s.exchanges()
 	s.sections()
 	return s.out
 }
@@ -69,7 +65,7 @@ func (s *projection) sources() {
 	for _, src := range s.manifest.Sources {
 		c := shallow(src)
 		c.Splits, c.Unread, c.Archive, c.Warnings = nil, nil, nil, nil
-		// A summary keeps only the minimum watermark, so its splits must affect the source
+		// A summary keeps only one watermark, so its splits must affect the source
 		// watermark in the same way. Otherwise an idle or ended split could hold back active
 		// splits.
 		summaries := map[state]*pb.Split{}
@@ -105,10 +101,14 @@ func add(sum, sp *pb.Split) {
 	sum.Bytes += size
 	sum.Rows += sp.Rows
 	sum.Dead += sp.Dead
-	sum.WatermarkUs = min(sum.WatermarkUs, sp.WatermarkUs)
+	if sum.Settled || sum.Idle { // such splits count only through the highest watermark
+		sum.WatermarkUs = max(sum.WatermarkUs, sp.WatermarkUs)
+	} else {
+		sum.WatermarkUs = min(sum.WatermarkUs, sp.WatermarkUs)
+	}
 }
 
-// stages keeps the references and read positions of the group's own partitions only.
+// stages keeps the references of the group's own partitions only.
 func (s *projection) stages() {
 	s.out.Stages = nil
 	for _, st := range s.manifest.Stages {
@@ -134,43 +134,6 @@ func (s *projection) stages() {
 	}
 }
 
-// exchanges keeps the group's unread exchanges, and its own exchanges, which drive backpressure.
-func (s *projection) exchanges() {
-	own := map[uint32][]*pb.Partition{}
-	for st, p := range PartitionsOf(s.manifest, s.group) {
-		own[st.Id] = append(own[st.Id], p)
-	}
-	s.out.Exchanges = nil
-	for _, e := range s.manifest.Exchanges {
-		unread := func(p *pb.Partition) bool { return !HasRead(p, e) }
-		if e.Group == s.group || slices.ContainsFunc(own[e.Stage], unread) {
-			c := shallow(e)
-			c.Object, c.Blocks = s.object(e.Object), blocksFor(e.Blocks, own[e.Stage])
-			s.out.Exchanges = append(s.out.Exchanges, c)
-		}
-	}
-}
-
-// blocksFor collapses each run of other groups' blocks into one, preserving byte offsets.
-func blocksFor(blocks []*pb.Block, own []*pb.Partition) (out []*pb.Block) {
-	foreign := false // the last block of out is for other groups
-	for _, b := range blocks {
-		n := len(out) - 1
-		if foreign && !overlaps(own, out[n].Lo, b.Hi) {
-			out[n] = &pb.Block{Lo: out[n].Lo, Hi: b.Hi, Length: out[n].Length + b.Length, Rows: out[n].Rows + b.Rows}
-			continue
-		}
-		out, foreign = append(out, b), !overlaps(own, b.Lo, b.Hi)
-	}
-	return out
-}
-
-// overlaps reports whether one of the partitions, which are in ascending order, overlaps [lo,hi).
-func overlaps(parts []*pb.Partition, lo, hi uint64) bool {
-	i := sort.Search(len(parts), func(i int) bool { return parts[i].Hi > lo })
-	return i < len(parts) && parts[i].Lo < hi
-}
-
 // sections keeps the group's outputs and dead letters, and stubs of the outputs that they may have
 // to wait for; see Publishable.
 func (s *projection) sections() {
@@ -184,7 +147,9 @@ func (s *projection) sections() {
 	// has moved could overtake them. It does not read their sections.
 	for _, o := range s.manifest.Outputs {
 		if o.Group != s.group {
-			if o.Layout < s.manifest.Layout {
+			if o.JobWide && !o.Closed {
+				s.out.Outputs = append(s.out.Outputs, withSizesOnly(o))
+			} else if o.Layout < s.manifest.Layout {
 				s.out.Outputs = append(s.out.Outputs, &pb.Output{
 					Sink:   o.Sink,
 					Range:  o.Range,
@@ -211,4 +176,19 @@ func (s *projection) sections() {
 			s.out.DeadSections = append(s.out.DeadSections, c)
 		}
 	}
+}
+
+// withSizesOnly returns what a group needs to append to a job-wide output that another group
+// publishes: two sections, with the sizes of the earlier parts and of the last part.
+func withSizesOnly(o *pb.Output) *pb.Output {
+	earlier, last := &pb.Section{}, &pb.Section{StartsPart: true}
+	for _, x := range o.Sections {
+		if x.StartsPart {
+			earlier.Length, last.Length = earlier.Length+last.Length, 0
+		}
+		last.Length += x.Length
+	}
+	c := shallow(o)
+	c.Schema, c.Result, c.Sections = nil, nil, []*pb.Section{earlier, last}
+	return c
 }

@@ -48,7 +48,7 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 	// then does too. The new output takes its place and stays open until the transaction ends. The
 	// sections are still needed for their deletes; their last write of a key equals the result.
 	open := find(manifest.Outputs, func(o *pb.Output) bool {
-		return o.Sink == sink && !o.Closed && CanHandOver(manifest, o) && slices.Equal(o.Schema, schema)
+		return o.Sink == sink && !o.Closed && o.JobWide && slices.Equal(o.Schema, schema)
 	})
 	if out.Closed = open == nil; open != nil && !truncate {
 		out.Sections, out.Truncate = open.Sections, open.Truncate
@@ -68,18 +68,15 @@ func Seed(manifest *pb.Manifest, sink string, schema []byte, sections []*pb.Sect
 }
 
 func nextOutput(manifest *pb.Manifest, sink string, schema []byte) *pb.Output {
-	group := manifest.Groups[0].Id
-	if owners := Owners(manifest); len(owners) > 0 {
-		group = owners[0]
-	}
 	return &pb.Output{
 		Sink:     sink,
-		Range:    GroupRange(group),
+		Range:    JobRange,
 		Number:   manifest.Epoch + 1,
 		Schema:   schema,
 		OpenedUs: max(manifest.StartedUs, manifest.CommittedUs),
-		Group:    group,
+		Group:    FirstGroup(manifest),
 		Layout:   manifest.Layout + 1,
+		JobWide:  true,
 	}
 }
 

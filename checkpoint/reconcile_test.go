@@ -9,14 +9,13 @@ import (
 func TestReconcileInsideTransaction(t *testing.T) {
 	for _, truncate := range []bool{false, true} {
 		manifest := &pb.Manifest{
-			Epoch:       3,
-			SingleGroup: true,
-			Groups:      []*pb.Group{{}},
-			Objects:     []*pb.Object{{Key: "state"}, {Key: "rows"}},
-			Tables:      []*pb.Table{{Name: "out", Kind: ResultKind}},
-			Stages:      []*pb.Stage{{Partitions: []*pb.Partition{{Refs: []*pb.Reference{{Table: "out"}}}}}},
+			Epoch:   3,
+			Groups:  []*pb.Group{{}},
+			Objects: []*pb.Object{{Key: "state"}, {Key: "rows"}},
+			Tables:  []*pb.Table{{Name: "out", Kind: ResultKind}},
+			Stages:  []*pb.Stage{{Partitions: []*pb.Partition{{Refs: []*pb.Reference{{Table: "out"}}}}}},
 			Outputs: []*pb.Output{
-				{Sink: "out", Range: GroupRange(0), Number: 3, Sections: []*pb.Section{{Object: 1}}},
+				{Sink: "out", Range: JobRange, Number: 3, JobWide: true, Sections: []*pb.Section{{Object: 1}}},
 			},
 		}
 		Reconcile(manifest, "out", nil, truncate)

@@ -17,9 +17,6 @@ import (
 func Reopened(old *pb.Manifest, latest base.Time) *pb.Manifest {
 	manifest := proto.CloneOf(old)
 	manifest.Ended, manifest.FinishedUs = false, 0
-	for _, g := range manifest.Groups {
-		g.Ended = false
-	}
 	watermark := LastTime(manifest)
 	for _, src := range manifest.Sources {
 		recordWatermark(src)
@@ -62,9 +59,6 @@ func (f Flow) Reopen(manifest *pb.Manifest) {
 					continue
 				}
 				inputs[i] = max(w, closeReaders(manifest, st.Id, p, uint32(i)))
-				for _, g := range manifest.Groups {
-					g.Ended, g.Previous = false, -1 // running lanes still have the old watermark
-				}
 			}
 			SetInputWatermarks(p, inputs)
 		}

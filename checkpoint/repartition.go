@@ -8,27 +8,17 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Quiescent reports whether no rows or watermarks are in flight between stages.
-func Quiescent(manifest *pb.Manifest) bool {
-	if len(manifest.Exchanges) > 0 {
-		return false
-	}
-	for st, p := range Partitions(manifest) {
-		if !sameProgress(p, st.Partitions[0]) {
-			return false
-		}
-	}
-	return true
-}
-
 // Repartition divides every keyed stage of the next manifest into n partitions in at most listed
-// entries. It changes only metadata. The manifest must be quiescent, and all groups must restart.
+// entries. It changes only metadata. All groups must restart afterwards.
 func Repartition(manifest *pb.Manifest, n, listed int) error {
 	if n < 1 || n > MaxPartitions {
 		return fmt.Errorf("invalid number of partitions %d: it must be between 1 and %d", n, MaxPartitions)
 	}
-	if !Quiescent(manifest) {
-		return errors.New("rows are in flight between stages, or partitions have different watermarks")
+	// Aligned barriers give all partitions the same watermarks. Earlier versions did not.
+	for st, p := range Partitions(manifest) {
+		if !SameWatermarks(p, st.Partitions[0]) {
+			return errors.New("the partitions have different watermarks: try again after the job has read more input")
+		}
 	}
 	for _, st := range manifest.Stages {
 		redivide(st, boundsOf(n, listed))
@@ -48,8 +38,8 @@ func fits(st *pb.Stage, listed int) bool {
 	return 2*have >= min(CountOf(st), listed) && have <= 4*listed
 }
 
-// Fit splits or merges the entries of stages that have far fewer or far more than listed. Unlike
-// Repartition, it allows rows in flight. If it returns true, all groups must restart.
+// Fit splits or merges the entries of stages that have far fewer or far more than listed. All
+// groups must restart afterwards.
 func Fit(manifest *pb.Manifest, listed int) (changed bool) {
 	for _, st := range manifest.Stages {
 		if fits(st, listed) {
@@ -64,7 +54,7 @@ func Fit(manifest *pb.Manifest, listed int) (changed bool) {
 }
 
 // redivide aligns the entries of a stage with bounds. An entry that crosses a boundary is split by
-// narrowing its references. Entries in one range are merged if their progress is equal.
+// narrowing its references. Entries in one range are merged if their watermarks are equal.
 func redivide(st *pb.Stage, bounds []uint64) {
 	var parts []*pb.Partition
 	var refs [][][]*pb.Reference // by new entry: the references of each old entry in it
@@ -75,14 +65,13 @@ func redivide(st *pb.Stage, bounds []uint64) {
 		for len(old) > 0 && old[0].Lo < hi {
 			p := old[0]
 			from, to := max(p.Lo, lo), min(p.Hi, hi)
-			if begins || !sameProgress(p, parts[len(parts)-1]) {
+			if begins || !SameWatermarks(p, parts[len(parts)-1]) {
 				parts = append(parts, &pb.Partition{
 					Lo:                from,
 					Group:             p.Group,
 					WatermarkUs:       p.WatermarkUs,
 					HasWatermark:      p.HasWatermark,
 					InputWatermarksUs: p.InputWatermarksUs,
-					Inputs:            copyInputs(p.Inputs),
 				})
 				refs = append(refs, nil)
 				begins = false
@@ -99,28 +88,6 @@ func redivide(st *pb.Stage, bounds []uint64) {
 		p.Refs = mergeReferences(refs[i])
 	}
 	st.Partitions = parts
-}
-
-// sameProgress reports whether two partitions have equal watermarks and read positions.
-func sameProgress(a, b *pb.Partition) bool {
-	if !SameWatermarks(a, b) || len(a.Inputs) != len(b.Inputs) {
-		return false
-	}
-	for _, x := range a.Inputs {
-		if !slices.ContainsFunc(b.Inputs, func(y *pb.Input) bool {
-			return x.Group == y.Group && x.Snapshot == y.Snapshot
-		}) {
-			return false
-		}
-	}
-	return true
-}
-
-func copyInputs(inputs []*pb.Input) (out []*pb.Input) {
-	for _, in := range inputs {
-		out = append(out, &pb.Input{Group: in.Group, Snapshot: in.Snapshot})
-	}
-	return out
 }
 
 // narrowed returns copies of the references that overlap [lo,hi), with their bounds clamped to it.

@@ -13,11 +13,11 @@ import (
 // overlapping lists periods that overlap, as they may in a table after partitions were united.
 var overlapping = [5][2]int64{{0, 40}, {5, 10}, {0, 10}, {0, 80}, {4, 6}}
 
-// quietManifest returns a manifest with a stage of n partitions, owned by three groups. All of them refer
-// to the same few segments, which span the hash space.
-func quietManifest(r *rand.Rand, n int) *pb.Manifest {
+// sharedManifest returns a manifest with a stage of n partitions, owned by three groups. All of
+// them refer to the same few segments, which span the hash space.
+func sharedManifest(r *rand.Rand, n int) *pb.Manifest {
 	manifest := FreshManifest(nil, Start{Job: "job", Run: "run", Stages: []*pb.Stage{{Id: 1, Partitions: EvenPartitions(n)}}})
-	manifest.Groups = append(manifest.Groups, &pb.Group{Id: 1, Generation: 1}, &pb.Group{Id: 2, Generation: 1})
+	manifest.Groups = append(manifest.Groups, &pb.Group{Id: 1}, &pb.Group{Id: 2})
 	for s := range 5 {
 		manifest.Objects = append(manifest.Objects, &pb.Object{Key: NewPaths("job").Pack(1, uint64(s+1), "x"), Size: 100})
 	}
@@ -60,7 +60,7 @@ func shown(manifest *pb.Manifest, hash uint64, table string) (objects []string) 
 func TestRepartition(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		manifest := quietManifest(r, 1+r.IntN(12))
+		manifest := sharedManifest(r, 1+r.IntN(12))
 		was := proto.CloneOf(manifest)
 		for range 4 {
 			if err := Repartition(manifest, 1+r.IntN(20), 1+r.IntN(20)); err != nil {
@@ -89,14 +89,13 @@ func TestRepartition(t *testing.T) {
 	}
 }
 
-func TestRepartitionNeedsQuiet(t *testing.T) {
+func TestRepartitionRefusals(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	for name, spoil := range map[string]func(*pb.Manifest){
-		"rows on their way":  func(manifest *pb.Manifest) { manifest.Exchanges = []*pb.Exchange{{Stage: 1}} },
 		"another watermark":  func(manifest *pb.Manifest) { manifest.Stages[0].Partitions[1].WatermarkUs = 78 },
 		"no watermark there": func(manifest *pb.Manifest) { manifest.Stages[0].Partitions[1].HasWatermark = false },
 	} {
-		manifest := quietManifest(r, 4)
+		manifest := sharedManifest(r, 4)
 		spoil(manifest)
 		was := proto.Clone(manifest)
 		if err := Repartition(manifest, 8, 8); err == nil || !proto.Equal(was, manifest) {
@@ -104,18 +103,17 @@ func TestRepartitionNeedsQuiet(t *testing.T) {
 		}
 	}
 	for _, n := range []int{0, -1, MaxPartitions + 1} {
-		if err := Repartition(quietManifest(r, 4), n, 8); err == nil {
+		if err := Repartition(sharedManifest(r, 4), n, 8); err == nil {
 			t.Errorf("%d partitions are taken", n)
 		}
 	}
 }
 
-// Fit may run while rows are on their way: every hash keeps its references, its watermark and its
-// read positions.
+// Fit preserves the references and the watermark of every hash.
 func TestFit(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		manifest := quietManifest(r, 1+r.IntN(12))
+		manifest := sharedManifest(r, 1+r.IntN(12))
 		st := manifest.Stages[0]
 		if err := Repartition(manifest, 1+r.IntN(200), 1+r.IntN(20)); err != nil {
 			t.Fatal(err)
@@ -123,8 +121,7 @@ func TestFit(t *testing.T) {
 		count, far := CountOf(st), map[string]bool{}
 		for _, p := range st.Partitions {
 			p.WatermarkUs += int64(r.IntN(2))
-			p.Inputs = []*pb.Input{{Group: uint32(r.IntN(2)), Snapshot: 3}, {Group: 2, Snapshot: 4}}
-			far[positions(p)] = true
+			far[watermarkOf(p)] = true
 		}
 		was := proto.CloneOf(manifest)
 		for range 4 {
@@ -150,8 +147,8 @@ func TestFit(t *testing.T) {
 			}
 			for range 50 {
 				hash, table := r.Uint64N(HashSpace), fmt.Sprint("t", r.IntN(2))
-				want := fmt.Sprint(positions(ownerOf(was, hash)), shown(was, hash, table))
-				if got := fmt.Sprint(positions(ownerOf(manifest, hash)), shown(manifest, hash, table)); got != want {
+				want := fmt.Sprint(watermarkOf(ownerOf(was, hash)), shown(was, hash, table))
+				if got := fmt.Sprint(watermarkOf(ownerOf(manifest, hash)), shown(manifest, hash, table)); got != want {
 					t.Fatalf("seed %d: hash %d of table %s has %s, want %s", seed, hash, table, got, want)
 				}
 			}
@@ -159,7 +156,7 @@ func TestFit(t *testing.T) {
 	}
 }
 
-func positions(p *pb.Partition) string { return fmt.Sprint(p.WatermarkUs, p.HasWatermark, p.Inputs) }
+func watermarkOf(p *pb.Partition) string { return fmt.Sprint(p.WatermarkUs, p.HasWatermark) }
 
 func ownerOf(manifest *pb.Manifest, hash uint64) *pb.Partition {
 	for _, p := range manifest.Stages[0].Partitions {
@@ -173,7 +170,7 @@ func ownerOf(manifest *pb.Manifest, hash uint64) *pb.Partition {
 // The maximum number of partitions takes no more entries than the lanes need, and dividing a stage
 // and uniting it again restores the manifest.
 func TestRepartitionMaximum(t *testing.T) {
-	manifest := quietManifest(rand.New(rand.NewPCG(1, 3)), 8)
+	manifest := sharedManifest(rand.New(rand.NewPCG(1, 3)), 8)
 	was := proto.CloneOf(manifest)
 	if err := Repartition(manifest, MaxPartitions, TargetEntries(6)); err != nil {
 		t.Fatal(err)
@@ -195,7 +192,7 @@ func TestRepartitionMaximum(t *testing.T) {
 // Earlier versions stored an entry with its own references for every partition. Fit shrinks such a
 // manifest to the size that the lanes need, because adjacent hash ranges of a segment become one.
 func TestFitOfManyEntries(t *testing.T) {
-	manifest := quietManifest(rand.New(rand.NewPCG(1, 4)), 4096)
+	manifest := sharedManifest(rand.New(rand.NewPCG(1, 4)), 4096)
 	for _, p := range manifest.Stages[0].Partitions {
 		p.Refs = nil
 		for i := range 50 { // snapshots that have rows for every partition

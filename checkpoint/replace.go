@@ -49,9 +49,6 @@ func (l Listing) retire(manifest *pb.Manifest, src *pb.Source) map[string]bool {
 		if next[s.Id] == "" || !s.Ended && !l.Starting {
 			continue
 		}
-		if !s.Ended { // a worker that has survived its coordinator may have read past the position
-			BumpGeneration(manifest, s.Group)
-		}
 		retired[s.Id], s.Ended, s.Settled = true, true, true
 	}
 	return retired
@@ -80,16 +77,14 @@ func (l Listing) relink(src *pb.Source) {
 }
 
 // SetSequential sets whether a source is read one split at a time, and if so moves all of its open
-// splits to one group.
-func SetSequential(manifest *pb.Manifest, src *pb.Source, sequential bool) {
+// splits to one group. No group may be running.
+func SetSequential(src *pb.Source, sequential bool) {
 	if src.Sequential = sequential; !sequential {
 		return
 	}
 	group := sequentialOwner(src, func() uint32 { return 0 })
 	for _, s := range src.Splits {
-		if !s.Ended && s.Group != group {
-			BumpGeneration(manifest, s.Group)
-			BumpGeneration(manifest, group)
+		if !s.Ended {
 			s.Group = group
 		}
 	}

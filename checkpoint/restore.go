@@ -17,7 +17,7 @@ import (
 type Repeated struct {
 	Run   string
 	Above uint64 // every output of the run with a higher number
-	// Snapshots lists lower numbers that were committed after the pin, out of order.
+	// Snapshots lists lower numbers that an earlier version committed after the pin, out of order.
 	Snapshots []uint64
 	// Open lists the outputs that were open at the pin and may have been published since.
 	Open []*pb.OutputKey
@@ -41,8 +41,11 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 				"start a new job from it with --as",
 			current.Job, pin.Epoch))
 	}
+	if err := CheckResumable(copied); err != nil {
+		return nil, Repeated{}, fmt.Errorf("restore it with that version: %w", err)
+	}
 	manifest := withoutCommit(copied)
-	manifest.Term = current.Term + 1
+	manifest.Term, manifest.Generation = current.Term+1, current.Generation+1
 	manifest.Layout = max(current.Layout, copied.Layout) + 1
 	manifest.Epoch = current.Epoch + 1
 	manifest.Floor = current.Floor
@@ -59,24 +62,13 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 			continue
 		}
 		// The old id may have been published since, with other rows. Each output needs a distinct
-		// new number, because two groups can have open outputs for the same sink and range.
+		// new number, because several outputs of the same sink and range can be open.
 		if len(rep.Open) > 0 {
 			manifest.Epoch++
 		}
 		rep.Open = append(rep.Open, &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number})
 		o.Number = manifest.Epoch
 	}
-	// Zombies may report under the generations of either manifest.
-	generation := uint64(0)
-	for _, g := range append(slices.Clone(current.Groups), copied.Groups...) {
-		generation = max(generation, g.Generation+1)
-	}
-	for _, g := range current.Groups {
-		if GroupOf(manifest, g.Id) == nil {
-			manifest.Groups = append(manifest.Groups, &pb.Group{Id: g.Id})
-		}
-	}
-	startGroups(manifest, generation)
 	// Pins are in creation order, so the pins after this one are on the abandoned branch.
 	later := map[string]bool{}
 	for i := len(current.Pins) - 1; i >= 0 && current.Pins[i].Id != pin.Id; i-- {
@@ -120,7 +112,6 @@ func Cloned(copied *pb.Manifest, job, run string, now time.Time) (*pb.Manifest, 
 	manifest.OldRuns, manifest.Swept, manifest.Cloned = nil, false, true
 	manifest.Replay, manifest.Undone = nil, nil // dead letters stay with the original run
 	disown(manifest)
-	startGroups(manifest, 1)
 	return manifest, nil
 }
 
@@ -141,14 +132,6 @@ func withoutCommit(manifest *pb.Manifest) *pb.Manifest {
 	}
 	dropUnreferenced(c)
 	return c
-}
-
-// startGroups forces all groups to restart: no running group has a base with this number and no id.
-func startGroups(manifest *pb.Manifest, generation uint64) {
-	for _, g := range manifest.Groups {
-		g.Generation, g.Previous = generation, -1
-		g.Snapshot, g.SnapshotId, g.Since = manifest.Epoch, "", manifest.Epoch
-	}
 }
 
 // Foreign returns the keys of the objects that a clone still borrows from other jobs.

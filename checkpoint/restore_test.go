@@ -44,9 +44,8 @@ func TestRestored(t *testing.T) {
 		t.Errorf("split %v, want the position of the savepoint", sp)
 	}
 	wantRefs(t, manifest, 0, "t@a+0", "w@a+10", "t@b+0", "w@b+10", "t@c+0")
-	g := manifest.Groups[0]
-	if g.Generation != 6 || g.Previous != -1 || g.Snapshot != 6 || g.SnapshotId != "" || g.Since != 6 {
-		t.Errorf("group %v", g)
+	if manifest.Generation != 6 {
+		t.Errorf("generation %d, want 6", manifest.Generation)
 	}
 	if p := PinOf(manifest, "p1"); p == nil || !p.Written || len(p.Objects) != 4 {
 		t.Errorf("pin %v, want it kept with its four objects", p)
@@ -92,16 +91,12 @@ func TestRestoredVoidsEarlierReports(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := sampleReport()
-	old.Snapshot, old.SnapshotId, old.Base, old.BaseId = 7, "c7", 5, "c5"
+	old.Snapshot = 7
 	if out := Apply(proto.CloneOf(manifest), old); out.Reason == Applied {
 		t.Error("a report of before was applied")
 	}
-	claim := &pb.Claim{Run: "run1", Generation: 5, Snapshot: 4, SnapshotId: "c4", CanResubmit: true}
-	if CanResume(manifest, claim) || CanResume(TakeOver(manifest), claim) {
-		t.Error("who ran a group before may go on")
-	}
 	next := sampleReport()
-	next.Term, next.Generation, next.Snapshot, next.SnapshotId, next.Base, next.BaseId = 3, 6, 7, "c7", 6, ""
+	next.Term, next.Generation, next.Snapshot = 3, 6, 7
 	next.Objects[0].Key = NewPaths("job").Pack(3, 7, "e")
 	next.Outputs[0].Key.Number = 6
 	next.DeadSections[0].Snapshot = 7

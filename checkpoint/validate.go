@@ -56,16 +56,19 @@ func (v *validator) checkObjects() error {
 
 func (v *validator) checkGroups() error {
 	for _, g := range v.manifest.Groups {
-		switch {
-		case v.groups[g.Id]:
+		if v.groups[g.Id] {
 			return fmt.Errorf("group %d is listed twice", g.Id)
-		case g.Snapshot > v.manifest.Epoch:
-			return fmt.Errorf("group %d has snapshot %d above epoch %d", g.Id, g.Snapshot, v.manifest.Epoch)
-		case g.Since > v.manifest.Epoch:
-			return fmt.Errorf(
-				"group %d started its generation at %d, which is above epoch %d", g.Id, g.Since, v.manifest.Epoch)
 		}
 		v.groups[g.Id] = true
+	}
+	return nil
+}
+
+func (v *validator) exchanges() error {
+	for i, e := range v.manifest.Exchanges {
+		if int(e.Object) >= len(v.manifest.Objects) {
+			return fmt.Errorf("exchange %d names object %d, which is not listed", i, e.Object)
+		}
 	}
 	return nil
 }

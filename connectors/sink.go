@@ -90,14 +90,14 @@ type Ordered interface {
 }
 
 // Transactional is an Ordered sink that applies each output atomically. The engine puts the rows of
-// all lanes of a worker into one output, so with one worker a reader sees whole checkpoints.
+// all lanes and workers into one output, so a reader sees whole checkpoints.
 type Transactional interface {
 	Ordered
 	// Transactional reports whether outputs are atomic in the sink's current configuration.
 	Transactional() bool
 }
 
-// IsTransactional reports whether a sink takes one output per worker instead of one per lane.
+// IsTransactional reports whether a sink takes one output per job instead of one per lane.
 func IsTransactional(sink any) bool {
 	s, ok := sink.(Transactional)
 	return ok && s.Transactional()

@@ -56,7 +56,7 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 		Stale:   len(st.Workers) == 0 || st.BucketFails(),
 	}
 	if st.Moving { // a missing worker may return, so count every worker with an assignment
-		s.Workers = max(s.Workers, len(checkpoint.Owners(st.Manifest)))
+		s.Workers = max(s.Workers, len(st.Manifest.Groups))
 	}
 	for _, w := range st.Workers {
 		if !w.Has {
@@ -78,9 +78,6 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 	}
 	for _, stage := range st.Manifest.Stages {
 		s.Partitions = max(s.Partitions, checkpoint.CountOf(stage))
-	}
-	if st.Manifest.SingleGroup { // the job runs on a single worker
-		s.Partitions = min(s.Partitions, 1)
 	}
 	lag := time.Duration(-1)
 	for _, l := range coord.LagOf(st.Splits) {

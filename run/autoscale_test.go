@@ -88,10 +88,6 @@ func TestSampleOf(t *testing.T) {
 			func(s *coord.Status) { s.Manifest.Stages = nil },
 			with(func(s *scaling.Sample) { s.Partitions = 2 }),
 		},
-		"one worker has the whole job": {
-			func(s *coord.Status) { s.Manifest.SingleGroup = true },
-			with(func(s *scaling.Sample) { s.Partitions = 1 }),
-		},
 		"an unknown lag": {
 			func(s *coord.Status) { s.Splits[0].LagRows, s.Splits[1].LagRows = -1, -1 },
 			with(func(s *scaling.Sample) { s.Lag = 0 }),

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,22 +17,32 @@ import (
 	"github.com/sabot-stream/sabot/connectors/callback"
 )
 
-// gated returns the meters job with sinks that publish only while the gate is open.
-func gated(l *ledger, gate *sync.RWMutex) *sabot.Job {
+// gated returns the meters job with sinks that publish only after the gate has been closed.
+func gated(l *ledger, gate <-chan struct{}) *sabot.Job {
+	pass := func(ctx context.Context) error {
+		select {
+		case <-gate:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	job := sabot.NewJob("meters")
 	minutes := job.Source("measures", metering{}, sabot.EventTime("at", sabot.MaxDelay(10*time.Second))).KeyBy("meter").
 		Window(sabot.Tumbling(time.Minute)).Aggregate("minutes", sabot.Sum("value").As("sum"))
-	minutes.Sink("minutes-out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []byMeter) error {
-		gate.RLock()
-		defer gate.RUnlock()
+	minutes.Sink("minutes-out", callback.Committed(func(ctx context.Context, id connectors.OutputID, rows []byMeter) error {
+		if err := pass(ctx); err != nil {
+			return err
+		}
 		return keep(l, l.minutes, id, rows)
 	}))
 	sabot.Map(minutes.Stream, "digit", func(m byMeter) (digit, error) { return digit{m.Meter[2:], m.Sum}, nil }).
 		KeyBy("digit").
 		Window(sabot.Tumbling(10*time.Minute)).Aggregate("tens", sabot.Sum("sum").As("sum"), sabot.Count().As("n")).
-		Sink("tens-out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []byTen) error {
-			gate.RLock()
-			defer gate.RUnlock()
+		Sink("tens-out", callback.Committed(func(ctx context.Context, id connectors.OutputID, rows []byTen) error {
+			if err := pass(ctx); err != nil {
+				return err
+			}
 			return keep(l, l.tens, id, rows)
 		}))
 	return job
@@ -62,26 +71,22 @@ func wider(l *ledger) *sabot.Job {
 	return job
 }
 
-// A stopped or drained cluster leaves no unread exchanges, so a cluster with another graph can
-// resume. After a crash, they are converted, or drained by a single process. Workers may start
-// before their coordinator.
+// A cluster with another graph resumes, however the old one has ended. Workers may start before their
+// coordinator.
 func TestClusterChangesItsGraph(t *testing.T) {
-	for _, how := range []string{"stop", "drain", "crash", "crash with rows", "crash and drain"} {
+	for _, how := range []string{"stop", "drain", "crash", "crash and drain"} {
 		t.Run(how, func(t *testing.T) {
 			defer goleak.VerifyNone(t)
 			l := newLedger(t)
 			c := newCluster(t, func() *sabot.Job { return meterJob(l) })
 			c.opt.Rate = 8000
-			if how == "crash with rows" {
-				c.opt.DisableRules = []string{"partial-aggregation"}
-			}
 			var workers []*process
 			for i := range 3 {
 				workers = append(workers, c.worker(fmt.Sprint("worker-", i)))
 			}
 			co := c.coordinator()
-			c.wait(co, "unread exchanges after a third of the input", func(m *pb.Manifest) bool {
-				return checkpoint.RowsRead(m) > meterSplits*meterRows/3 && len(m.Exchanges) > 0
+			c.wait(co, "a third of the input", func(m *pb.Manifest) bool {
+				return checkpoint.RowsRead(m) > meterSplits*meterRows/3
 			})
 			switch how {
 			case "stop":
@@ -103,10 +108,8 @@ func TestClusterChangesItsGraph(t *testing.T) {
 			}
 			c.wg.Wait()
 			manifest := c.manifest()
-			drained := strings.HasSuffix(how, "drain")
-			if (drained || how == "stop") && len(manifest.Exchanges) > 0 || drained && len(manifest.Outputs) > 0 {
-				t.Fatalf("%d exchanges and %d outputs are left after the %s", len(manifest.Exchanges), len(manifest.Outputs),
-					how)
+			if strings.HasSuffix(how, "drain") && len(manifest.Outputs) > 0 {
+				t.Fatalf("%d outputs are left after the %s", len(manifest.Outputs), how)
 			}
 
 			next := newCluster(t, func() *sabot.Job { return wider(l) })
@@ -139,31 +142,25 @@ func (c *cluster) drainStandalone(l *ledger) {
 	}
 }
 
-// A drain pauses the sources. If the coordinator dies meanwhile, its successor resumes them, even
-// if nothing else asks for a snapshot.
+// A drain pauses the sources. If the coordinator dies meanwhile, its successor resumes them.
 func TestCoordinatorDiesDuringDrain(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	l := newLedger(t)
-	var gate sync.RWMutex
-	c := newCluster(t, func() *sabot.Job { return gated(l, &gate) })
+	gate := make(chan struct{})
+	c := newCluster(t, func() *sabot.Job { return gated(l, gate) })
 	c.opt.Rate = 8000
-	c.worker("worker") // a single one: rows from other workers would ask for a snapshot
+	c.worker("worker")
 	co := c.coordinator()
-	gate.Lock()
-	unlock := sync.OnceFunc(gate.Unlock)
-	defer unlock()
 	c.wait(co, "a part of the input", func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) > meterSplits*meterRows/4 })
 	co.driver.Load().RequestDrain()
 	c.wait(co, "a manifest with only outputs to publish", func(r *pb.Manifest) bool {
-		open := slices.ContainsFunc(r.Outputs, func(o *pb.Output) bool { return !o.Closed })
-		return len(r.Exchanges) == 0 && !open
+		return !slices.ContainsFunc(r.Outputs, func(o *pb.Output) bool { return !o.Closed })
 	})
-	time.Sleep(200 * time.Millisecond) // lets pending snapshots end; otherwise they may hide the defect
 	co.kill()
 	read := checkpoint.RowsRead(c.manifest())
 	co = c.coordinator()
 	c.wait(co, "more input", func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) > read })
-	unlock()
+	close(gate)
 	<-co.ended
 	if co.err != nil || !co.res.Finished {
 		t.Fatalf("the next coordinator ended with %+v, %v", co.res, co.err)

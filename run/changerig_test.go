@@ -257,11 +257,11 @@ func (r *changeRig) drain(job *sabot.Job, opts ...func(*Options)) {
 		r.t.Fatalf("the drain ended with %+v, %v", res, err)
 	}
 	after := r.manifest()
-	if len(after.Outputs)+len(after.Exchanges)+len(after.DeadSections) > 0 ||
+	if len(after.Outputs)+len(after.DeadSections) > 0 ||
 		checkpoint.RowsRead(after) != checkpoint.RowsRead(before) {
-		r.t.Fatalf("after the drain: %d rows read (%d before), outputs %v, exchanges %v, dead letters %v",
+		r.t.Fatalf("after the drain: %d rows read (%d before), outputs %v, dead letters %v",
 			checkpoint.RowsRead(after), checkpoint.RowsRead(before),
-			after.Outputs, after.Exchanges, after.DeadSections)
+			after.Outputs, after.DeadSections)
 	}
 }
 

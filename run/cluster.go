@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/coord"
@@ -186,6 +187,11 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 	if us := old.GetFailingSinceUs(); us != 0 {
 		r.failingSince = time.UnixMicro(us)
 	}
+	for _, n := range r.plan.Nodes {
+		if old != nil && connectors.IsTransactional(n.Impl) {
+			checkpoint.MakeJobWide(old, n.Name)
+		}
+	}
 	// A standby usually has the same flags as the leader, which has already applied these one-time
 	// actions.
 	if old != nil && r.opt.Fresh && r.standbyFingerprint != "" && r.opt.role == roleCoordinator {
@@ -209,7 +215,7 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 		res.Before, res.freshDeletes = true, r.freshDeletes(ctx, old)
 		return graph, nil, "", res, nil
 	}
-	manifest.SingleGroup, manifest.Described = graph.NeedsSingleGroup(), graph.Described()
+	manifest.Described = graph.Described()
 	// Check the bucket before a new job stores anything: without atomic conditional writes, commits
 	// would be lost.
 	if old == nil {
@@ -276,8 +282,7 @@ func (r *jobProcess) finish(ctx context.Context, last *pb.Manifest, cause, err e
 	return res, nil
 }
 
-// runWorker runs a worker until the job finishes, ctx is canceled or an error occurs. The worker
-// keeps its state across coordinator failovers.
+// runWorker runs a worker until the job finishes, ctx is canceled or an error occurs.
 func runWorker(ctx context.Context, job *sabot.Job, o Options, name string, connect dialFunc) error {
 	if o.Drain {
 		return errDrainCluster
@@ -406,8 +411,7 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 	if err := k.ensureWorker(ctx, manifest); err != nil {
 		return true, err
 	}
-	// State survives a lost connection. After any other retryable error, it is reloaded from the
-	// bucket.
+	// The connections of sinks survive a lost coordinator, but no other retryable error.
 	err = k.w.Serve(ctx, conn)
 	switch kind := sabot.KindOf(err); {
 	case errors.Is(err, worker.ErrLost):

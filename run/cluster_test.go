@@ -338,7 +338,7 @@ func TestClusterIsExact(t *testing.T) {
 	c.wg.Wait()
 	l.check()
 	c.fsck()
-	if n := len(checkpoint.Owners(c.manifest())); n != 3 {
+	if n := len(checkpoint.GroupsIn(c.manifest(), 1)); n != 3 {
 		t.Errorf("%d groups share the job, want 3", n)
 	}
 }
@@ -350,6 +350,7 @@ func TestClusterIsRescaled(t *testing.T) {
 		t.Run(fmt.Sprint(workers, " workers"), func(t *testing.T) {
 			l := newLedger(t)
 			c := newCluster(t, func() *sabot.Job { return meterJob(l) })
+			c.opt.Rate = 6000 / workers
 			for i := range workers {
 				c.worker(fmt.Sprint("worker-", i))
 			}
@@ -401,8 +402,7 @@ func TestClusterOfWorkersThatDie(t *testing.T) {
 			l := newLedger(t)
 			job := []func(*ledger) *sabot.Job{meterJob, twoShuffleJob}[(seed+1)/2%2]
 			c := newCluster(t, func() *sabot.Job { return job(l) })
-			// Half of the seeds allow so few unread exchange bytes that sources must wait for consumers.
-			c.opt.Rate, c.opt.maxInFlight = 8000, []int64{0, 4 << 10}[seed%2]
+			c.opt.Rate = 8000
 			total.Add(c.survive(rand.New(rand.NewPCG(seed, 9))))
 			l.check()
 			c.fsck()
@@ -424,9 +424,13 @@ func (c *cluster) survive(r *rand.Rand) (killed int64) {
 // endure is survive for a job that may fail.
 func (c *cluster) endure(r *rand.Rand) (killed int64, err error) {
 	var live []*process
-	join := func() { live = append(live, c.worker(fmt.Sprint("worker-", len(live)))) }
-	join()
-	join()
+	joined := 0
+	join := func() { // under a new name, or it would be quarantined
+		live, joined = append(live, c.worker(fmt.Sprint("worker-", joined))), joined+1
+	}
+	for range 3 {
+		join()
+	}
 	co := c.coordinator()
 	kills := 0
 	status := ""
@@ -441,7 +445,9 @@ func (c *cluster) endure(r *rand.Rand) (killed int64, err error) {
 					return int64(kills), fmt.Errorf("a worker ended with %w", w.err)
 				}
 			}
-			switch x := r.IntN(6); {
+			switch x := r.IntN(7); {
+			case x == 6:
+				live[r.IntN(len(live))].freeze(time.Duration(r.IntN(300)) * time.Millisecond)
 			case x == 5:
 				co.rescale(c.ctx, []int{3, 8, 4096}[r.IntN(3)])
 			case x == 0 && kills < 6:

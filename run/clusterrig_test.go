@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
@@ -67,8 +68,7 @@ func (h noContradictions) Enabled(ctx context.Context, l slog.Level) bool {
 func (h noContradictions) Handle(ctx context.Context, r slog.Record) error {
 	r.Attrs(func(a slog.Attr) bool {
 		reason := a.Value.String()
-		if strings.HasPrefix(reason, checkpoint.BadContent.String()) &&
-			!strings.HasSuffix(reason, "not requested") { // that one is of an earlier coordinator
+		if strings.HasPrefix(reason, checkpoint.BadContent.String()) {
 			h.t.Errorf("a report was refused: %s", reason)
 		}
 		return true
@@ -93,6 +93,7 @@ type process struct {
 	once   sync.Once
 	ended  chan struct{}
 	driver atomic.Pointer[coord.Driver] // set once a coordinator leads
+	frozen atomic.Int64                 // Unix nanoseconds until which a worker's messages are delayed
 	res    Result
 	err    error
 }
@@ -245,10 +246,34 @@ func (c *cluster) worker(name string) *process {
 			case <-p.abort:
 				return nil, ErrAborted
 			}
-			return &workerEnd{WorkerConn: here, wire: l, t: c.t}, nil
+			return freezable{&workerEnd{WorkerConn: here, wire: l, t: c.t}, p}, nil
 		})
 	})
 	return p
+}
+
+// freezable is the connection of a worker that can be frozen.
+type freezable struct {
+	workerConn
+	p *process
+}
+
+func (p *process) freeze(d time.Duration) { p.frozen.Store(time.Now().Add(d).UnixNano()) }
+
+func (f freezable) thaw(ctx context.Context) {
+	if left := time.Until(time.Unix(0, f.p.frozen.Load())); left > 0 {
+		_ = clock.Real().Sleep(ctx, left) // the next call sees the end of ctx
+	}
+}
+
+func (f freezable) Send(ctx context.Context, m *pb.FromWorker) error {
+	f.thaw(ctx)
+	return f.workerConn.Send(ctx, m)
+}
+
+func (f freezable) Recv(ctx context.Context) (*pb.ToWorker, error) {
+	defer f.thaw(ctx)
+	return f.workerConn.Recv(ctx)
 }
 
 // rescale asks for n partitions. The request is lost if the coordinator dies first.

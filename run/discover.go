@@ -176,10 +176,9 @@ func (r *jobProcess) updateUnfinished(manifest *pb.Manifest, described map[strin
 // applyListing applies a listing to this process's first manifest. Missing splits are left to the
 // coordinator.
 func (r *jobProcess) applyListing(manifest *pb.Manifest, src *pb.Source, l checkpoint.Listing) {
-	owners := append(checkpoint.Owners(manifest), manifest.Groups[0].Id)
 	l.Known, l.Starting = checkpoint.CopySplits(src), true
 	relisted := l.ListedUs != src.ListedUs
-	found := checkpoint.Discovered(manifest, l, func() uint32 { return owners[0] })
+	found := checkpoint.Discovered(manifest, l, func() uint32 { return checkpoint.FirstGroup(manifest) })
 	// An invocation with nothing to read takes no checkpoint. With notifications, the next one
 	// would not make this discovery again.
 	reads := slices.ContainsFunc(found.Added, func(s *pb.Split) bool { return !s.Ended })

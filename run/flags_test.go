@@ -178,8 +178,7 @@ func TestLogs(t *testing.T) {
 
 func TestDefaults(t *testing.T) {
 	var o Options
-	if err := o.defaults(); err != nil || o.Bucket != ".sabot" || o.Checkpoint != time.Second ||
-		o.Lease != 5*time.Second || o.Lanes < 1 {
+	if err := o.defaults(); err != nil || o.Bucket != ".sabot" || o.Lease != 5*time.Second || o.Lanes < 1 {
 		t.Errorf("%+v, %v", o, err)
 	}
 }

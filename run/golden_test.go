@@ -93,7 +93,10 @@ func (s *script) step(name string, do func()) {
 		lines = append(lines, randomParts.ReplaceAllString(op+" "+c.Key, "$1-ID"))
 	}
 	s.seen = len(calls)
-	op := func(line string) string { return line[:strings.Index(line, " ")] }
+	// Workers read state and write packs concurrently, so these count as one kind of request.
+	op := func(line string) string {
+		return strings.Replace(line[:strings.Index(line, " ")], "GET-RANGE", "PUT", 1)
+	}
 	for from := 0; from < len(lines); {
 		to := from
 		for to < len(lines) && op(lines[to]) == op(lines[from]) {
@@ -208,7 +211,7 @@ func TestRequestsOfTwoWorkers(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			s.worker("worker-1")
 		})
-		s.step("steady snapshots: of the rows, then of their exchange", s.send)
+		s.step("steady checkpoint, whose few rows need no shuffle object", s.send)
 		s.step("idle minute", func() { time.Sleep(time.Minute) })
 		s.step("from 2 partitions to 6", func() {
 			s.do(co, func(m *coord.Machine, now time.Time) error { return m.Rescale(6, now) })

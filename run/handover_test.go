@@ -83,12 +83,12 @@ func TestWorkerLostInsideTransaction(t *testing.T) {
 		})
 		leader := c.coordinator()
 		workers := map[string]*process{"a": c.worker("a"), "b": c.worker("b"), "c": c.worker("c")}
-		c.wait(leader, "the standbys", func(m *pb.Manifest) bool { return len(m.Groups) == 3 })
+		c.wait(leader, "all workers", func(m *pb.Manifest) bool { return len(m.Groups) == 3 })
 		for _, n := range []int64{1, 2, 3, 6} {
 			source.available.Store(n)
 			c.wait(leader, "a checkpoint", func(m *pb.Manifest) bool { return checkpoint.RowsInto(m, "out") == n })
 			if m := c.manifest(); n < 3 {
-				workers[checkpoint.GroupOf(m, checkpoint.Owners(m)[0]).Worker].kill()
+				workers[checkpoint.GroupOf(m, m.Sources[0].Splits[0].Group).Worker].kill()
 			}
 		}
 		c.wait(leader, "the publication", func(m *pb.Manifest) bool { return len(m.Outputs) == 0 })

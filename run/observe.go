@@ -192,7 +192,7 @@ func statusOf(d *coord.Driver) (coord.Status, error) {
 
 func (r *jobProcess) coordinatorState(st coord.Status) *telemetry.Coordinator {
 	s := &telemetry.Coordinator{Workers: len(st.Workers), Stuck: len(st.Why().Stuck), Lag: map[string]telemetry.Lag{}}
-	s.Failed, s.Stalled = r.monitor.Failing(), r.monitor.Stalled()
+	s.Failed, s.Stalled, s.Shuffled = r.monitor.Failing(), r.monitor.Stalled(), st.Shuffled
 	for source, l := range coord.LagOf(st.Splits) {
 		s.Lag[source] = telemetry.Lag(l)
 	}

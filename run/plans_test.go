@@ -17,8 +17,8 @@ var (
 	randomPlans = flag.Int("plans", 24, "number of random plans")
 )
 
-// Random jobs end with DuckDB's results while workers join and die, coordinators die and partitions change. Their rows
-// pass the bucket between stages, so operators get partials, signs and packed rows from there.
+// Random jobs have DuckDB's results at every commit while workers join and die, coordinators die and
+// partitions change.
 func TestRandomPlansInClusters(t *testing.T) {
 	program := plans.DuckDB(t)
 	t.Setenv("GOMEMLIMIT", "off") // small limits are for the state alone
@@ -34,7 +34,6 @@ func comparePlan(t *testing.T, program string, seed uint64) {
 	c := newCluster(t, p.Job)
 	c.opt.Lanes, c.opt.Partitions = 1+r.IntN(3), 1+r.IntN(8)
 	c.opt.Memory = []int64{0, 0, 2, 32 << 10}[r.IntN(4)]
-	c.opt.maxInFlight = []int64{0, 4 << 10}[r.IntN(2)]
 	c.opt.DisableRules = slices.DeleteFunc(planner.Rules(), func(string) bool { return r.IntN(4) > 0 })
 	var err error
 	if r.IntN(3) > 0 {
@@ -47,11 +46,7 @@ func comparePlan(t *testing.T, program string, seed uint64) {
 	} else if err != nil {
 		t.Fatalf("%v\n%s", err, p)
 	}
-	check := p.CheckEnd
-	if c.manifest().SingleGroup { // each commit shows a correct result
-		check = p.CheckCommits
-	}
-	if err := check(program); err != nil {
+	if err := p.CheckCommits(program); err != nil {
 		t.Error(err)
 	}
 	c.fsck()

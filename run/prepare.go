@@ -66,6 +66,9 @@ func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*pl
 	if resume {
 		run = old.Run
 	}
+	if err := checkpoint.CheckResumable(old); err != nil && resume {
+		return nil, nil, err
+	}
 	if old == nil && r.opt.Drain {
 		return nil, nil, sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("job %q has no checkpoint in bucket %s, so there is nothing to drain", r.plan.Job, r.opt.Bucket))

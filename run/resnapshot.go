@@ -47,7 +47,6 @@ func (r *jobProcess) resnapshot(manifest *pb.Manifest, now map[string]sourceInfo
 			continue
 		}
 		split.Position = string(impl.Resnapshot(connectors.Position(split.Position)))
-		checkpoint.BumpGeneration(manifest, split.Group) // fence any worker that is still at the old position
 		if c := impl.Capture(); c.ChangesOnly || c.InsertsOnly {
 			r.opt.Notice(fmt.Sprintf("Source %q continues with its table as it is now. "+
 				"Changes missing from the log are skipped.", name))

@@ -64,7 +64,7 @@ type Options struct {
 	// Open windows and sessions are kept for the next run, as are outputs that a sink's explicit
 	// rolling policy keeps open.
 	UntilIdle   bool
-	Checkpoint  time.Duration // time between checkpoints; 0: 1s
+	Checkpoint  time.Duration // time between checkpoints; 0: 1s for every eight workers
 	Partitions  int           // keyed partitions; 0: 8, or the committed count; must match on resume
 	Retain      int           // number of retained checkpoints; 0: 3; negative: none
 	RetainEvery time.Duration // time between retained checkpoints; 0: 5m
@@ -122,10 +122,9 @@ type Options struct {
 	role        role
 	ownsProcess bool // the job is not embedded, so it may tune the Go runtime
 	// tokenFile holds the token that enables actions in the web UI. The default is $SABOT_TOKEN.
-	tokenFile   string
-	metrics     io.Writer   // receives a coordinator's metrics for CloudWatch; nil: none
-	invocation  *invocation // nil: the run has no deadline
-	maxInFlight int64       // limit on in-flight exchange bytes; 0: the engine's default
+	tokenFile  string
+	metrics    io.Writer   // receives a coordinator's metrics for CloudWatch; nil: none
+	invocation *invocation // nil: the run has no deadline
 
 	// probeLeader asks the coordinator at one of addrs whether it still leads. If it is nil, only
 	// the lease in the bucket decides.
@@ -182,7 +181,6 @@ func (o *Options) defaults() error {
 		errs = append(errs, fmt.Errorf("Options.MaxBad is %v: it must be from 0 to 1", o.MaxBad))
 	}
 	o.Bucket = cmp.Or(o.Bucket, ".sabot")
-	o.Checkpoint = cmp.Or(o.Checkpoint, time.Second)
 	o.Lease = cmp.Or(o.Lease, 5*time.Second)
 	if o.standby == nil {
 		o.standby = &standby{}
@@ -337,7 +335,7 @@ func (r *jobProcess) runStandalone(ctx context.Context, leader objstore.Leadersh
 
 // supervise cancels work on an abort or on loss of leadership. When ctx is canceled, a standalone
 // process gets a limited time for a final checkpoint. A cluster's coordinator stops at once, because
-// its workers continue under the next leader.
+// its workers restart under the next leader.
 func (r *jobProcess) supervise(ctx, work context.Context, leader objstore.Leadership, driver *coord.Driver,
 	stop context.CancelCauseFunc) {
 	var lost <-chan struct{}
@@ -394,7 +392,6 @@ func (r *jobProcess) newWorker(name string, graph *planner.Graph, stop <-chan st
 		Observe:     r.snapshotObserver(),
 		Outage:      r.watch.Outage,
 		OnState:     r.opt.onState,
-		Unread:      r.opt.maxInFlight,
 		Drain:       stop,
 	})
 	r.worker.Store(w)

@@ -66,7 +66,7 @@ func withSavepoint(t *testing.T, l *ledger) (*cluster, checkpoint.Store) {
 	}
 	co := c.coordinator()
 	c.wait(co, "a third of the input", func(r *pb.Manifest) bool {
-		return checkpoint.RowsRead(r) > meterSplits*meterRows/3 && len(r.Exchanges) > 0
+		return checkpoint.RowsRead(r) > meterSplits*meterRows/3
 	})
 	k := inside{c, co}
 	if err := k.Create(c.ctx, "s1", "mid"); err != nil {

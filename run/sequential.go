@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// orderSplits numbers the splits, and records which sources are read one split at a time. See
-// connectors.OrderedSource.
+// orderSplits numbers the splits, and records which sources are read one split at a time (see
+// connectors.OrderedSource) or share a change log.
 func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 	for _, src := range manifest.Sources {
 		checkpoint.NumberSplits(src)
@@ -18,7 +18,11 @@ func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 		ordered, ok := n.Impl.(connectors.OrderedSource)
 		timed := p.WatermarksOf(n).Timed()
 		lastWins := connectors.ReadsChanges(n.Impl) || feedsUpserts(p, n)
-		checkpoint.SetSequential(manifest, src, ok && (ordered.StrictOrder() && !timed || lastWins))
+		checkpoint.SetSequential(src, ok && (ordered.StrictOrder() && !timed || lastWins))
+		src.ChangeLog = ""
+		if captured, ok := n.Impl.(connectors.CaptureSource); ok {
+			src.ChangeLog = captured.Capture().Log
+		}
 	}
 }
 

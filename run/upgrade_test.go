@@ -105,10 +105,9 @@ func TestReorderedOperators(t *testing.T) {
 	published(r, "hours", allHours())
 	published(r, "tens", totals(readings(all), byBy, 10*time.Minute, time.Time{}, time.Time{}))
 	after := r.manifest()
-	if after.Term != before.Term+1 || after.Groups[0].Generation != before.Groups[0].Generation+1 ||
-		after.Groups[0].Previous != -1 || after.Run != before.Run {
-		t.Errorf("term %d, groups %v, run %s after term %d, groups %v, run %s", after.Term, after.Groups, after.Run,
-			before.Term, before.Groups, before.Run)
+	if after.Term != before.Term+1 || after.Generation != before.Generation+1 || after.Run != before.Run {
+		t.Errorf("term %d, generation %d, run %s after term %d, generation %d, run %s", after.Term, after.Generation,
+			after.Run, before.Term, before.Generation, before.Run)
 	}
 }
 

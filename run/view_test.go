@@ -230,7 +230,7 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 			return ok(manifest)
 		})
 	}
-	groups := func(manifest *pb.Manifest) int { return len(checkpoint.Owners(manifest)) }
+	groups := func(manifest *pb.Manifest) int { return len(manifest.Groups) }
 	more := func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) >= rows.rows.Load()*int64(seenSource.Splits) }
 
 	// The savepoint is created midway, and must show the same state until the end of the test.

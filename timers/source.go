@@ -27,6 +27,16 @@ type Source struct {
 	highest base.Time // of all splits, and of the source so far
 }
 
+// Fields returns the contents of the summary, to send it to another process.
+func (s Source) Fields() (live, open bool, lowest, highest base.Time) {
+	return s.live, s.open, s.lowest, s.highest
+}
+
+// SourceOf is the inverse of Fields.
+func SourceOf(version uint64, live, open bool, lowest, highest base.Time) Source {
+	return Source{version, live, open, lowest, highest}
+}
+
 // NewSource returns a summary without splits. A live source may get more splits, so it never ends.
 // Reached is the highest watermark that the source has had, or base.NoTime.
 func NewSource(live bool, reached base.Time) Source {
@@ -80,4 +90,17 @@ func (s Source) Watermark(peers ...Source) base.Time {
 		return s.lowest
 	}
 	return s.highest
+}
+
+// At returns the summary of a producer whose watermark is known, such as a lane of a keyed stage.
+func At(watermark base.Time) Source { return Source{open: true, lowest: watermark, highest: watermark} }
+
+// Merge adds the splits of another observer, so that Watermark needs no peers. If the versions differ,
+// some split may be missing from both summaries, and the watermark is base.NoTime.
+func (s *Source) Merge(other Source) {
+	s.live, s.open = s.live || other.live, s.open || other.open
+	s.lowest, s.highest = min(s.lowest, other.lowest), max(s.highest, other.highest)
+	if s.Version != other.Version {
+		s.lowest = base.NoTime
+	}
 }

@@ -9,9 +9,8 @@
 // # Consistency
 //
 // A View shows one checkpoint: the newest when it was opened or refreshed, or an earlier one that
-// the job keeps (At, AtSavepoint). Later changes are invisible. Each partition is consistent with
-// its input positions and its watermark in that checkpoint. Partitions of different workers may
-// come from different snapshots, exactly as if the job resumed from there.
+// the job keeps (At, AtSavepoint). Later changes are invisible. All partitions reflect the same
+// input positions, however many workers run the job.
 //
 // A view omits state that has expired but is still stored: windows that the partition's watermark
 // has closed, event-time timers that it has passed, and values and entries whose TTL has run out.

@@ -303,9 +303,7 @@ func (r *rig) repartition(n int) {
 	if err := checkpoint.Repartition(manifest, n, n); err != nil {
 		r.t.Fatal(err)
 	}
-	for _, g := range manifest.Groups {
-		checkpoint.BumpGeneration(manifest, g.Id)
-	}
+	checkpoint.BumpGeneration(manifest)
 	if _, err := r.store().Commit(r.t.Context(), manifest, version); err != nil {
 		r.t.Fatal(err)
 	}

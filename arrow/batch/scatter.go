@@ -46,7 +46,7 @@ func (s *Scatter) laneFrom(l uint8, h uint32) uint8 {
 // Split returns one compact batch for each lane, or nil for a lane without rows. It consumes b,
 // which must be compact and have keys, but no origin.
 func (s *Scatter) Split(b *Batch) []*Batch {
-	return s.partition(b, func(idx []int32) *Batch { return s.gather(b, idx) })
+	return s.partition(b, func(idx []int32) *Batch { return s.Gather(b, idx) })
 }
 
 // maxZeroCopyLanes is the maximum number of lanes for SplitZeroCopy. Each lane touches most cache
@@ -140,7 +140,9 @@ func (s *Scatter) orderTwoLanes(hashes []uint64) {
 	s.starts[0], s.starts[1], s.starts[2] = 0, int32(n), int32(len(hashes))
 }
 
-func (s *Scatter) gather(b *Batch, idx []int32) *Batch {
+// Gather copies some rows of b, which must be compact, into a batch of pooled memory. It does not
+// consume b.
+func (s *Scatter) Gather(b *Batch, idx []int32) *Batch {
 	m := s.pool.Get().(*arena)
 	cols := make([]arrow.Array, len(b.Cols))
 	for i, c := range b.Cols {

@@ -26,7 +26,6 @@ type job struct {
 	rows     int64 // rows read so far
 	machine  *coord.Machine
 	manifest *pb.Manifest // committed manifest
-	ledger   *checkpoint.Ledger
 	lanes    []*lane
 	parts    []rowkey.Range
 	bucket   bucket
@@ -72,7 +71,6 @@ func newJob(o Options, w workload) (*job, error) {
 		Stages:  []*pb.Stage{{Id: stageID, Partitions: parts}},
 		Tables:  []*pb.Table{{Name: j.spec.Name, Stage: stageID}},
 	})
-	j.ledger = checkpoint.NewLedger(j.manifest, 0)
 	names := rand.New(rand.NewPCG(o.Seed, 1))
 	j.runner = compaction.Runner{
 		Paths:  checkpoint.NewPaths(jobName),
@@ -116,12 +114,12 @@ func (j *job) step(ctx context.Context) error {
 	j.compact(ctx)
 	epoch := j.manifest.Epoch
 	j.send(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{
-		Generation: j.manifest.Groups[0].Generation,
+		Generation: j.manifest.Generation,
 		Rows:       j.rows,
 		Pending:    len(j.done) > 0,
 	}}})
 	if j.failed == nil && j.manifest.Epoch == epoch {
-		return errors.New("the coordinator requested no snapshot")
+		return errors.New("the coordinator committed no checkpoint")
 	}
 	return j.failed
 }
@@ -161,7 +159,7 @@ func (j *job) send(m *pb.FromWorker) {
 	}
 }
 
-// commit stores a manifest and notifies the worker and the coordinator.
+// commit stores a manifest and notifies the coordinator.
 func (j *job) commit(manifest *pb.Manifest) {
 	b, err := checkpoint.EncodeManifest(manifest)
 	if err != nil {
@@ -170,7 +168,6 @@ func (j *job) commit(manifest *pb.Manifest) {
 	}
 	j.bucket.put(checkpoint.NewPaths(jobName).Current(), b)
 	j.manifest = manifest
-	j.ledger.Committed(manifest)
 	j.machine.CommitDone(j.now)
 }
 
@@ -178,32 +175,28 @@ func (j *job) commit(manifest *pb.Manifest) {
 func (j *job) receive(m *pb.ToWorker) {
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Snapshot:
-		if take, _ := j.ledger.Request(m.Snapshot); take {
-			r, err := j.snapshot(m.Snapshot.Snapshot)
-			if err != nil {
-				j.failed = err
-				return
-			}
-			j.machine.Step(worker, &pb.FromWorker{Message: &pb.FromWorker_Report{Report: r}}, j.now)
+		r, err := j.snapshot(m.Snapshot.Snapshot)
+		if err != nil {
+			j.failed = err
+			return
 		}
+		j.machine.Step(worker, &pb.FromWorker{Message: &pb.FromWorker_Report{Report: r}}, j.now)
 	case *pb.ToWorker_Compaction:
 		i := 0
 		if compaction.IsLong(m.Compaction) {
 			i = 1
 		}
 		j.compactors[i].waiting = append(j.compactors[i].waiting, m.Compaction)
-	case *pb.ToWorker_Refused:
-		j.failed = fmt.Errorf("snapshot %d was rejected: %s", m.Refused.Snapshot, m.Refused.Reason)
 	}
 }
 
 // snapshot writes the changed state as one pack, and returns the report.
 func (j *job) snapshot(n uint64) (*pb.Report, error) {
-	r := j.ledger.Begin(n, fmt.Sprint("cut", n))
+	r := &pb.Report{Term: j.manifest.Term, Generation: j.manifest.Generation, Run: j.manifest.Run, Snapshot: n}
 	watermark := j.micros()
 	r.Splits = []*pb.ReportSplit{{Source: "rows", Id: "0", Rows: j.rows, WatermarkUs: int64(watermark),
 		HasWatermark: true}}
-	o := &pb.Object{Key: j.ledger.Pack(n, j.runner.Random())}
+	o := &pb.Object{Key: j.runner.Paths.Pack(r.Term, n, j.runner.Random())}
 	var body []byte
 	for _, l := range j.lanes {
 		f := l.store.Freeze(watermark, n)
@@ -235,7 +228,6 @@ func (j *job) snapshot(n uint64) (*pb.Report, error) {
 	// Finished compactions are committed through the same report.
 	compaction.AddTo(r, 0, j.done)
 	j.done = nil
-	j.ledger.Submit(r, nil)
 	return r, nil
 }
 

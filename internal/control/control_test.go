@@ -292,3 +292,31 @@ func TestConnectAmongStandbys(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// Workers read each other's shuffle objects, so even the previous version is refused.
+func TestOtherProtocolIsRefused(t *testing.T) {
+	sec := control.Security{TokenFile: tokenFile(t, secret)}
+	r := serve(t, sec)
+	if _, err := connect(t, r.addr, sec); err != nil { // waits until the coordinator leads
+		t.Fatal(err)
+	}
+	cl, err := control.Dial(r.addr, sec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	for _, version := range []uint32{control.Protocol - 1, control.Protocol + 1} {
+		st, err := cl.Work(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := register("plan")
+		m.GetRegister().Protocol = version
+		if err := st.Send(m); err != nil {
+			t.Fatal(err)
+		}
+		if m, err := st.Recv(); err == nil || !strings.Contains(err.Error(), "run the same version") {
+			t.Errorf("a worker of version %d receives %v, %v", version, m, err)
+		}
+	}
+}

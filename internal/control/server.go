@@ -21,9 +21,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord"
 )
 
-// Protocol is the version of the messages between workers and coordinators. A coordinator accepts
-// workers with this version and the previous one.
-const Protocol = 2
+// Protocol is the version of the messages between workers and coordinators. All processes of a job
+// must have the same one, because workers read each other's shuffle objects.
+const Protocol = 3
 
 const (
 	// maxMessage is the maximum size of a message. The manifest of a very large job has several
@@ -166,10 +166,10 @@ func (s *Server) Work(st grpc.BidiStreamingServer[pb.FromWorker, pb.ToWorker]) e
 	switch {
 	case reg == nil:
 		return status.Error(codes.InvalidArgument, "the first message of a worker must be a registration")
-	case reg.Protocol > Protocol || reg.Protocol+1 < Protocol:
+	case reg.Protocol != Protocol:
 		return status.Errorf(
 			codes.FailedPrecondition,
-			"the worker uses protocol version %d and the coordinator %d: upgrade Sabot one version at a time",
+			"the worker uses protocol version %d and the coordinator %d: run the same version of Sabot in all processes",
 			reg.Protocol, Protocol)
 	}
 	// A pipe connects the stream with the driver, which never waits for the network. The rest of

@@ -28,6 +28,8 @@ func (s *Server) Status(ctx context.Context, _ *controlpb.StatusRequest) (*contr
 		Slow:     why.Slow,
 		CommitUs: st.CommitFor.Microseconds(),
 		Moving:   st.Moving,
+
+		ShuffledBytes: st.Shuffled,
 	}
 	for _, w := range st.Workers {
 		reply.Workers = append(reply.Workers, workerStatus(w))

@@ -2,22 +2,53 @@ package coord
 
 import (
 	"cmp"
-
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// assign is a sticky assignor: it balances the splits and partitions of the next manifest over the
-// live groups while moving as few as possible. It balances by load if that is known, and otherwise
-// by count. It returns the groups that must restart. live must not be empty.
-func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32) {
-	before, distributed := assignments(manifest), checkpoint.Distributed(manifest)
-	slices.Sort(live)
-	if manifest.SingleGroup {
-		live = singleOwner(live, checkpoint.Owners(manifest))
+// assign is a sticky assignor: it balances the splits and partitions of the next manifest over its
+// groups while moving as few as possible, which keeps the workers' disk caches valid. It balances by
+// load if that is known, and otherwise by count. Each stage needs a group that may run it.
+func assign(manifest *pb.Manifest, loads loads) {
+	candidates := func(stage uint32) (ids []uint32) {
+		for _, g := range manifest.Groups {
+			if checkpoint.RunsStage(g, stage) {
+				ids = append(ids, g.Id)
+			}
+		}
+		return ids
 	}
+	assignSplits(manifest, candidates(0))
+	for _, st := range manifest.Stages {
+		all := make([]owned, len(st.Partitions))
+		for i, p := range st.Partitions {
+			all[i] = &p.Group
+		}
+		if by := loads.of(st); by != nil {
+			divideByLoad(all, by, candidates(st.Id))
+		} else {
+			divide(all, candidates(st.Id))
+		}
+	}
+	// A job-wide output may end inside a source transaction, so it stays open. No other group would
+	// add to the other outputs of a lost group.
+	first := checkpoint.FirstGroup(manifest)
+	for _, o := range manifest.Outputs {
+		if o.JobWide || checkpoint.GroupOf(manifest, o.Group) == nil {
+			o.Group, o.Closed = first, o.Closed || !o.JobWide
+		}
+	}
+	for _, d := range manifest.DeadSections {
+		if checkpoint.GroupOf(manifest, d.Group) == nil {
+			d.Group = first
+		}
+	}
+}
+
+func assignSplits(manifest *pb.Manifest, live []uint32) {
+	logs := map[string]uint32{} // the group that reads each change log
 	for _, src := range manifest.Sources {
 		// Balance waiting splits separately. Otherwise one group could get all the files and
 		// another all the topic partitions that follow them, and each would be idle half of the
@@ -25,69 +56,34 @@ func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32
 		var open, waiting []owned
 		for _, sp := range src.Splits {
 			switch {
+			case src.ChangeLog != "":
+				if _, ok := logs[src.ChangeLog]; !ok {
+					logs[src.ChangeLog] = singleOwner(live, sp.Group)[0]
+				}
+				sp.Group = logs[src.ChangeLog]
 			case !sp.Ended && len(sp.After) > 0:
 				waiting = append(waiting, &sp.Group)
 			case !sp.Ended:
 				open = append(open, &sp.Group)
-			case !slices.Contains(live, sp.Group):
+			default:
 				// An ended split causes no load, but reports must still cover it, so it needs a
 				// live owner.
-				sp.Group = live[0]
+				sp.Group = singleOwner(live, sp.Group)[0]
 			}
 		}
 		if src.Sequential && len(open) > 0 {
-			divide(open, singleOwner(live, []uint32{*open[0]}))
+			divide(open, singleOwner(live, *open[0]))
 		} else {
 			divide(open, live)
 		}
 		divide(waiting, live)
 	}
-	for _, st := range manifest.Stages {
-		all := make([]owned, len(st.Partitions))
-		for i, p := range st.Partitions {
-			all[i] = &p.Group
-		}
-		if by := loads.of(st); by != nil {
-			divideByLoad(all, by, live)
-		} else {
-			divide(all, live)
-		}
-	}
-	for _, o := range manifest.Outputs {
-		if !slices.Contains(live, o.Group) {
-			// An output may end inside a source transaction, so it stays open if the new owner
-			// restarts with all of the old owner's work. Any other owner would never close it.
-			open := !o.Closed && len(before[o.Group]) > 0 && checkpoint.CanHandOver(manifest, o)
-			o.Group, o.Closed = live[0], !open
-		}
-	}
-	for _, d := range manifest.DeadSections {
-		if !slices.Contains(live, d.Group) {
-			d.Group = live[0]
-		}
-	}
-	// Restart the groups whose assignment changed. A change between one owner and several switches
-	// the exchange transport, so then all owners restart.
-	after := assignments(manifest)
-	all := checkpoint.Distributed(manifest) != distributed
-	for _, g := range manifest.Groups {
-		own := after[g.Id]
-		if slices.Equal(before[g.Id], own) && !(all && len(own) > 0) {
-			continue
-		}
-		checkpoint.BumpGeneration(manifest, g.Id)
-		g.Ended = false
-		changed = append(changed, g.Id)
-	}
-	return changed
 }
 
-// singleOwner picks one live group, preferring a current owner.
-func singleOwner(live, owners []uint32) []uint32 {
-	for _, g := range owners {
-		if slices.Contains(live, g) {
-			return []uint32{g}
-		}
+// singleOwner picks one live group, preferring the current owner.
+func singleOwner(live []uint32, owner uint32) []uint32 {
+	if slices.Contains(live, owner) {
+		return []uint32{owner}
 	}
 	return live[:1]
 }
@@ -96,7 +92,7 @@ func singleOwner(live, owners []uint32) []uint32 {
 type owned = *uint32
 
 // divide balances items over the live groups by count. It keeps adjacent items together where
-// possible, so that a group can fetch its exchange blocks with a short range request.
+// possible, so that they can share a lane.
 func divide(items []owned, live []uint32) {
 	n := len(items)
 	quota := map[uint32]int{}
@@ -113,7 +109,7 @@ func divide(items []owned, live []uint32) {
 			quota[g]++
 		}
 	}
-	// Let owners keep their items before moving any, because a move restarts both groups. A group
+	// Let owners keep their items before moving any. A group
 	// that is not live has no quota and loses all of its items.
 	var left []owned
 	for _, g := range items {
@@ -132,38 +128,4 @@ func divide(items []owned, live []uint32) {
 		*g = takers[0]
 		quota[takers[0]]--
 	}
-}
-
-// workUnit identifies a split or partition.
-type workUnit struct {
-	name string
-	lo   uint64
-}
-
-// assignments returns the splits and partitions of each group.
-func assignments(manifest *pb.Manifest) map[uint32][]workUnit {
-	m := map[uint32][]workUnit{}
-	for src, s := range checkpoint.Splits(manifest) {
-		m[s.Group] = append(m[s.Group], workUnit{src.Name + "/" + s.Id, 0})
-	}
-	for st, p := range checkpoint.Partitions(manifest) {
-		m[p.Group] = append(m[p.Group], workUnit{"", uint64(st.Id)<<40 | p.Lo})
-	}
-	return m
-}
-
-// newGroup adds an empty group. Its base has no id, so no running group can match it.
-func newGroup(manifest *pb.Manifest) uint32 {
-	id := uint32(0)
-	for checkpoint.GroupOf(manifest, id) != nil {
-		id++
-	}
-	manifest.Groups = append(manifest.Groups, &pb.Group{
-		Id:         id,
-		Generation: 1,
-		Previous:   -1,
-		Snapshot:   manifest.Epoch,
-		Since:      manifest.Epoch,
-	})
-	return id
 }

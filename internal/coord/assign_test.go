@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
@@ -25,8 +27,17 @@ func clusterManifest(splits, partitions int) *pb.Manifest {
 	})
 }
 
-// owners returns the owner of each split and partition as text, and the number that each group has
-// of each kind.
+// assignTo replaces the groups of a manifest and rebalances it.
+func assignTo(manifest *pb.Manifest, groups ...uint32) {
+	manifest.Groups = nil
+	for _, id := range groups {
+		manifest.Groups = append(manifest.Groups, &pb.Group{Id: id})
+	}
+	assign(manifest, nil)
+}
+
+// ownersOf returns the owner of each split and partition as text, and the number that each group
+// has of each kind.
 func ownersOf(manifest *pb.Manifest) (who []string, splits, parts map[uint32]int) {
 	splits, parts = map[uint32]int{}, map[uint32]int{}
 	for _, sp := range manifest.Sources[0].Splits {
@@ -46,8 +57,8 @@ func TestAssignDividesSplitsThatWait(t *testing.T) {
 	for _, sp := range manifest.Sources[0].Splits[100:] {
 		sp.After = []string{"99"}
 	}
-	live := []uint32{0, newGroup(manifest), newGroup(manifest), newGroup(manifest)}
-	assign(manifest, live, nil)
+	live := []uint32{0, 1, 2, 3}
+	assignTo(manifest, live...)
 	now, later := map[uint32]int{}, map[uint32]int{}
 	for _, sp := range manifest.Sources[0].Splits {
 		if len(sp.After) == 0 {
@@ -63,25 +74,19 @@ func TestAssignDividesSplitsThatWait(t *testing.T) {
 	}
 }
 
-// When workers join and leave, the assignment is complete and even and moves no more than
-// necessary. Every group whose share changes gets a new generation.
+// When workers join and leave, the assignment is complete, even and stable.
 func TestAssign(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		manifest := clusterManifest(1+r.IntN(10), 1+r.IntN(20))
 		live := []uint32{0}
-		for range 12 {
+		for id := range uint32(12) {
 			if r.IntN(2) == 0 && len(live) > 1 {
 				live = slices.Delete(live, 0, 1)
-			} else if id := newGroup(manifest); len(live) < 6 {
-				live = append(live, id)
+			} else if len(live) < 6 {
+				live = append(live, id+1)
 			}
-			was, _, _ := ownersOf(manifest)
-			generations := map[uint32]uint64{}
-			for _, g := range manifest.Groups {
-				generations[g.Id] = g.Generation
-			}
-			changed := assign(manifest, slices.Clone(live), nil)
+			assignTo(manifest, live...)
 			if err := checkpoint.Validate(manifest); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
@@ -102,18 +107,9 @@ func TestAssign(t *testing.T) {
 					t.Fatalf("seed %d: only %d of %d %s belong to live groups", seed, total, all, what)
 				}
 			}
-			if again := assign(manifest, slices.Clone(live), nil); len(again) > 0 {
-				t.Fatalf("seed %d: assigning a second time changes groups %v", seed, again)
-			}
-			if slices.Equal(was, now) && len(changed) > 0 && checkpoint.Distributed(manifest) {
-				t.Fatalf("seed %d: nothing moves, but groups %v restart", seed, changed)
-			}
-			for _, g := range manifest.Groups {
-				if raised := g.Generation > generations[g.Id]; raised != slices.Contains(changed, g.Id) {
-					t.Fatalf(
-						"seed %d: group %d has a new generation: %v; groups to restart: %v",
-						seed, g.Id, raised, changed)
-				}
+			assignTo(manifest, live...)
+			if again, _, _ := ownersOf(manifest); !slices.Equal(again, now) {
+				t.Fatalf("seed %d: assigning a second time changes %v to %v", seed, now, again)
 			}
 		}
 	}
@@ -121,13 +117,9 @@ func TestAssign(t *testing.T) {
 
 func TestAssignKeepsWhatItCan(t *testing.T) {
 	manifest := clusterManifest(6, 12)
-	for range 2 {
-		newGroup(manifest)
-	}
-	assign(manifest, []uint32{0, 1, 2}, nil)
+	assignTo(manifest, 0, 1, 2)
 	was, _, _ := ownersOf(manifest)
-	newGroup(manifest)
-	assign(manifest, []uint32{0, 1, 2, 3}, nil)
+	assignTo(manifest, 0, 1, 2, 3)
 	now, _, _ := ownersOf(manifest)
 	moved := 0
 	for i := range was {
@@ -140,66 +132,56 @@ func TestAssignKeepsWhatItCan(t *testing.T) {
 	}
 }
 
-// The group that gets an output does not restart, so it would never learn that the output is open.
-func TestOpenOutputsOfALostGroupAreClosed(t *testing.T) {
-	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{
-		Job:     "job",
-		Run:     "run",
-		Sources: []*pb.Source{{Name: "src", Splits: []*pb.Split{{Id: "a"}}}},
-	})
-	manifest.Groups = append(manifest.Groups, &pb.Group{Id: 1})
-	manifest.Outputs = []*pb.Output{{Sink: "s", Range: "mine", Number: 1}, {Sink: "s", Range: "lost", Number: 2, Group: 1}}
-	if changed := assign(manifest, []uint32{0}, nil); len(changed) != 0 {
-		t.Fatalf("groups %v restart, want none", changed)
-	}
-	if o := manifest.Outputs[0]; o.Closed {
-		t.Error("the output of a remaining group is closed")
-	}
-	if o := manifest.Outputs[1]; !o.Closed || o.Group != 0 {
-		t.Errorf("the lost group's output is %v, want it closed and owned by group 0", o)
-	}
-}
-
-// A job that must stay together has one owner, which changes only when it is lost.
-func TestAssignTogether(t *testing.T) {
-	manifest := clusterManifest(6, 12)
-	manifest.SingleGroup = true
-	newGroup(manifest)
-	newGroup(manifest)
-	owner := func(live ...uint32) uint32 {
-		t.Helper()
-		assign(manifest, live, nil)
-		owners := checkpoint.Owners(manifest)
-		if len(owners) != 1 || !slices.Contains(live, owners[0]) {
-			t.Fatalf("with the groups %v, the owners are %v", live, owners)
-		}
-		return owners[0]
-	}
-	first := owner(0, 1, 2)
-	if again := owner(2, 1, 0); again != first {
-		t.Errorf("the job moves from group %d to %d for nothing", first, again)
-	}
-	owner((first+1)%3, (first+2)%3)
-}
-
-// A single-group job keeps a transactional output open for its next owner, unless new rows could
-// then overtake another output.
-func TestAssignHandsOverOutput(t *testing.T) {
-	for _, c := range []struct {
-		other *pb.Output
-		open  bool
-	}{
-		{&pb.Output{Range: "g0", Number: 4, Layout: 2, Closed: true}, true},
-		{&pb.Output{Range: "g1", Number: 4, Layout: 1, Closed: true}, true},
-		{&pb.Output{Range: "g1", Number: 4, Layout: 2, Closed: true}, false},
-		{&pb.Output{Range: "g1", Number: 4, Layout: 1, Group: 1}, false},
+func TestAssignHandsOverOutputs(t *testing.T) {
+	for name, c := range map[string]struct{ was, want *pb.Output }{
+		"of a remaining group":     {&pb.Output{Group: 2}, &pb.Output{Group: 2}},
+		"of a lost group":          {&pb.Output{Group: 3}, &pb.Output{Group: 1, Closed: true}},
+		"job-wide":                 {&pb.Output{JobWide: true}, &pb.Output{JobWide: true, Group: 1}},
+		"behind a new first group": {&pb.Output{JobWide: true, Group: 2}, &pb.Output{JobWide: true, Group: 1}},
+		"job-wide and closed": {
+			&pb.Output{JobWide: true, Closed: true}, &pb.Output{JobWide: true, Closed: true, Group: 1},
+		},
 	} {
-		manifest, o := clusterManifest(1, 1), &pb.Output{Range: "g0", Number: 5, Layout: 2}
-		manifest.SingleGroup, manifest.Outputs = true, []*pb.Output{c.other, o}
-		next := newGroup(manifest)
-		restarts := assign(manifest, []uint32{next}, nil)
-		if o.Closed == c.open || o.Group != next || !slices.Contains(restarts, next) {
-			t.Errorf("beside %v: output %v and restarts %v, want open: %t", c.other, o, restarts, c.open)
+		manifest := clusterManifest(1, 1)
+		manifest.Outputs = []*pb.Output{c.was}
+		if assignTo(manifest, 1, 2); !proto.Equal(c.was, c.want) {
+			t.Errorf("%s: the output is %v, want %v", name, c.was, c.want)
+		}
+	}
+}
+
+func TestAssignHandsOverDeadLetters(t *testing.T) {
+	manifest := clusterManifest(1, 1)
+	manifest.DeadSections = []*pb.DeadSection{{Group: 2}, {Group: 3}}
+	assignTo(manifest, 1, 2)
+	if d := manifest.DeadSections; d[0].Group != 2 || d[1].Group != 1 {
+		t.Errorf("dead letters %v, want them with groups 2 and 1", d)
+	}
+}
+
+// Sources that share a change log have one owner, which changes only when it is lost.
+func TestAssignSharedChangeLog(t *testing.T) {
+	manifest := clusterManifest(6, 12)
+	manifest.Sources = append(manifest.Sources,
+		&pb.Source{Name: "orders", ChangeLog: "db", Splits: []*pb.Split{{Id: "a", Group: 2}, {Id: "b"}}},
+		&pb.Source{Name: "other", ChangeLog: "other db", Splits: []*pb.Split{{Id: "a", Group: 1}}},
+		&pb.Source{Name: "items", ChangeLog: "db", Splits: []*pb.Split{{Id: "a", Group: 1, Ended: true}}})
+	for _, c := range []struct{ groups, want []uint32 }{
+		{[]uint32{0, 1, 2}, []uint32{2, 2, 1, 2}},
+		{[]uint32{0, 1, 2, 3}, []uint32{2, 2, 1, 2}},
+		{[]uint32{0, 1, 3}, []uint32{0, 0, 1, 0}},
+	} {
+		assignTo(manifest, c.groups...)
+		var got []uint32
+		for src, s := range checkpoint.Splits(manifest) {
+			if src.ChangeLog != "" {
+				got = append(got, s.Group)
+			}
+		}
+		if _, splits, parts := ownersOf(manifest); !slices.Equal(got, c.want) || len(splits) != len(c.groups) ||
+			len(parts) != len(c.groups) {
+			t.Errorf("groups %v: the logs belong to %v, want %v; other splits %v, partitions %v",
+				c.groups, got, c.want, splits, parts)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package coord
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -31,13 +32,24 @@ func slideWindow(was *pb.OperatorCounts, newBad, newRows int64, limit float64) (
 	return float64(newBad) + rate*float64(old), newRows + old
 }
 
-// tooManyBad updates the windows of recent records in manifest, and returns an error if a report
-// takes a source or operator over the bad record limit. The report must already be applied.
-func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
+// tooManyBad updates the windows of recent records in manifest, and returns an error if a
+// checkpoint takes a source or operator over the bad record limit. Its reports must be applied.
+func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error {
 	if m.set.MaxBad <= 0 {
 		return nil
 	}
-	for _, o := range r.Operators {
+	// The counts come from the manifest. The group with the most bad records supplies the example.
+	var counts []*pb.OperatorCounts
+	for _, r := range reports {
+		counts = append(counts, r.Operators...)
+	}
+	slices.SortStableFunc(counts, func(a, b *pb.OperatorCounts) int { return cmp.Compare(b.Dead, a.Dead) })
+	seen := map[string]bool{}
+	for _, o := range counts {
+		if seen[o.Name] {
+			continue
+		}
+		seen[o.Name] = true
 		// The rows that a sink refuses are already committed, so every restart would stop here
 		// again.
 		if slices.ContainsFunc(manifest.Described, func(n *pb.Described) bool {

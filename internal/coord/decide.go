@@ -15,11 +15,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// maxRefusals is the number of consecutive refused snapshots of a worker after which the job stops.
+// maxRefusals is the number of consecutive refused checkpoints after which the job stops.
 const maxRefusals = 5
 
 // advance runs after every input and takes the next step: it ends the job, starts a commit, or
-// requests snapshots.
+// requests a checkpoint.
 func (m *Machine) advance(now time.Time) {
 	if m.end != nil {
 		return
@@ -32,26 +32,35 @@ func (m *Machine) advance(now time.Time) {
 		m.stopTimedOut()
 		return
 	}
-	if m.set.UntilIdle > 0 && !m.stopping && m.caughtUp() && (m.inOneSnapshot() || m.quiescent()) {
+	if m.set.UntilIdle > 0 && !m.stopping && m.caughtUp() && (m.inOneCheckpoint() || m.quiescent()) {
 		m.log(false, "caught up with the input")
 		m.closeUntil = now.Add(connectors.RollGrace).UnixMicro()
 		m.RequestDrain(now, now.Add(m.set.UntilIdle))
+		m.idleStop = true
 		return
 	}
+	m.beginReassignment(now)
 	m.startSingle(now)
-	if m.commit == nil {
-		m.dismiss(now)
-	}
-	// Commit before requesting snapshots, so that each snapshot builds on a committed base.
-	if m.commit != nil || !m.commitDue(now) {
+	if m.commit != nil {
 		return
 	}
-	if body, c := m.nextManifest(now); body != nil {
-		m.begin(body, c, now)
-		return
+	m.dismiss(now)
+	// Commit first, so that each checkpoint builds on a committed one.
+	if m.mustCommit(now) {
+		if now.Before(m.lastCommit.Add(m.set.CommitGap)) {
+			return
+		}
+		if body, c := m.nextManifest(now); body != nil {
+			m.begin(body, c, now)
+			return
+		}
 	}
-	if m.end == nil {
-		m.requestSnapshots(now)
+	switch {
+	case m.end != nil:
+	case m.wantsCheckpoint() && !now.Before(m.checkpointDue(now)):
+		m.requestCheckpoint(now)
+	case m.mayStop():
+		m.stop(now)
 	}
 }
 
@@ -74,102 +83,54 @@ func publishTime(manifest *pb.Manifest) time.Duration {
 
 // stopTimedOut ends a stop that has reached its deadline.
 func (m *Machine) stopTimedOut() {
-	late := slices.ContainsFunc(m.members, func(w *member) bool {
-		return w.open != nil || w.lastSnapshot < m.stopFrom && m.hasChanges(w)
-	})
-	switch {
-	case m.draining:
-		err := errors.New("stopped before everything was drained, because it took too long; continue with --drain")
-		m.finish(&End{Err: base.WithKind(base.Retry, err)}, "stop")
-	case late || m.commit != nil || !m.unfinished():
-		err := errors.New("stopped before the last checkpoint was committed, because it took too long; " +
-			"the job will resume from the previous checkpoint")
-		m.finish(&End{Err: base.WithKind(base.Retry, err)}, "stop")
-	default:
-		m.log(true, "stopped with rows in flight between stages; they will be read when the job resumes")
-		m.finish(&End{}, "stop")
+	err := errors.New("stopped before the last checkpoint was committed, because it took too long; " +
+		"the job will resume from the previous checkpoint")
+	if m.draining {
+		err = errors.New("stopped before everything was drained, because it took too long; continue with --drain")
 	}
+	m.finish(&End{Err: base.WithKind(base.Retry, err)}, "stop")
 }
 
-// commitDue implements group commit: a report lingers briefly for the reports of other groups. It
-// also enforces the bucket's minimum interval between commits.
-func (m *Machine) commitDue(now time.Time) bool {
-	if len(m.reports) == 0 && len(m.restarts) == 0 && len(m.listings) == 0 && !m.reassignDue(now) && !m.pinsDue() {
-		return true
-	}
-	if now.Before(m.lastCommit.Add(m.set.CommitGap)) {
-		return false
-	}
-	return len(m.restarts) > 0 || len(m.listings) > 0 || m.pinsDue() || m.reassignDue(now) || !m.anyOthersOpen() ||
-		!now.Before(m.firstReportAt.Add(m.linger()))
-}
-
-// anyOthersOpen reports whether a group without a report has an open snapshot.
-func (m *Machine) anyOthersOpen() bool {
-	return slices.ContainsFunc(m.members, func(w *member) bool {
-		return w.open != nil && !slices.ContainsFunc(m.reports, func(r *pb.Report) bool { return r.Group == w.group })
-	})
+// mustCommit reports whether a change is waiting for the next manifest.
+func (m *Machine) mustCommit(now time.Time) bool {
+	return m.complete() || m.restartDue() || m.reassignDue(now) || m.open == nil && len(m.listings) > 0 || m.pinsDue()
 }
 
 // nextManifest returns the next manifest to commit, or nil if nothing changes.
 func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
-	c := commitInFlight{assign: map[uint32]bool{}}
-	var body *pb.Manifest
-	begun := func() {
-		if body == nil {
-			body = proto.CloneOf(m.manifest)
-			body.Nonce = ""
-		}
+	var c commitInFlight
+	body := proto.CloneOf(m.manifest)
+	body.Nonce = ""
+	// Apply the checkpoint first. The later steps bump the generation, which would fence it off.
+	if m.complete() {
+		m.applyCheckpoint(body, &c)
 	}
-	// Apply reports first. The later steps bump generations, which would fence the reports off.
-	for len(m.reports) > 0 && m.end == nil {
-		r := m.reports[0]
-		m.reports = m.reports[1:]
-		begun()
-		if m.layoutChanged && body.Layout == m.manifest.Layout {
-			body.Layout++
-		}
-		if m.applyReport(body, r) {
-			c.applied = true
-			if t := m.timesOf(r); t != nil {
-				c.snapshots = append(c.snapshots, t)
-			}
-		}
-	}
-	// Fence off the groups that must restart.
-	for id := range m.restarts {
-		begun()
-		checkpoint.BumpGeneration(body, id)
-		c.assign[id] = true
-	}
-	clear(m.restarts)
-	// New splits come before a reassignment, which then distributes them as well.
-	listed := false
-	if m.end == nil && len(m.listings) > 0 {
-		begun()
-		listed = m.discover(body, c.assign, now)
-	}
-	// A rescale waits for the next manifest if a report was applied, since it may have added
-	// exchanges.
-	if m.end == nil && m.reassignDue(now) && !(c.applied && m.rescale != 0) {
-		begun()
-		for id := range m.redistribute(body) {
-			c.assign[id] = true
-		}
-	}
-	if body != nil {
-		m.record(body, &c, now)
-	}
-	// Pins come last, because they capture the final list of objects.
-	pinned := false
-	if m.end == nil && (body != nil || m.pinsDue()) {
-		begun()
-		pinned = m.pin(body, &c, now)
-	}
-	if !c.applied && len(c.assign) == 0 && !pinned && !listed {
+	if m.end != nil {
 		return nil, c
 	}
-	// Open snapshots and compactions hold back the floor: their objects must not be deleted.
+	reassign := m.reassignDue(now)
+	if reassign {
+		m.abandon()
+	}
+	// New splits come before a reassignment, which then distributes them as well.
+	listed := m.open == nil && m.discover(body)
+	if reassign {
+		m.redistribute(body)
+	}
+	if c.restart = reassign || m.restartDue() || body.Generation != m.manifest.Generation; c.restart {
+		m.restart() // nothing of the old generation counts from here on
+		// A pending reassignment starts the next generation itself: some group may have no worker.
+		m.restarting = m.reassign != nil
+		if body.Generation == m.manifest.Generation { // otherwise discover has bumped it
+			checkpoint.BumpGeneration(body)
+		}
+	}
+	m.record(body, &c, now)
+	// Pins come last, because they capture the final list of objects.
+	if pinned := m.pin(body, &c, now); !c.applied && !c.restart && !pinned && !listed {
+		return nil, c
+	}
+	// An open checkpoint and compactions hold back the floor: their objects must not be deleted.
 	body.Floor = checkpoint.Floor(body, m.next, m.openNumbers()...)
 	if !m.pinsOpen(body) {
 		checkpoint.Finish(body, now)
@@ -181,18 +142,15 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 func (m *Machine) begin(body *pb.Manifest, c commitInFlight, now time.Time) {
 	m.recordIncidents(body, now)
 	c.body, c.since = body, now
-	m.layoutChanged = m.layoutChanged && body.Layout == m.manifest.Layout
 	m.commit = &c
 	m.ready.Commit = body
 }
 
-// openNumbers returns the numbers of the open snapshots, the running compactions and the new
+// openNumbers returns the numbers of the open checkpoint, the running compactions and the new
 // archives.
 func (m *Machine) openNumbers() (ns []uint64) {
-	for _, w := range m.members {
-		if w.open != nil {
-			ns = append(ns, w.open.n)
-		}
+	if m.open != nil {
+		ns = append(ns, m.open.n)
 	}
 	for _, t := range m.tasks {
 		if !t.failed {
@@ -202,75 +160,39 @@ func (m *Machine) openNumbers() (ns []uint64) {
 	return slices.AppendSeq(ns, maps.Values(m.archives))
 }
 
-// applyReport applies a report to the next manifest. If that fails, it answers the worker and
-// returns false. Success is acknowledged only after the commit, in CommitDone.
-func (m *Machine) applyReport(body *pb.Manifest, r *pb.Report) bool {
-	out := checkpoint.ApplyOutcome{Reason: checkpoint.BadContent, Detail: "this snapshot was not requested"}
-	if r.Snapshot < m.next {
-		out = m.apply(body, r)
+// applyCheckpoint applies the reports of all groups to the next manifest. If that fails, the job
+// restarts, because the groups have already built on these changes.
+func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
+	var reports []*pb.Report
+	for _, g := range body.Groups {
+		reports = append(reports, m.open.reports[g.Id])
 	}
-	w := m.holder(r)
-	switch out.Reason {
-	case checkpoint.Applied:
-		// Nothing is committed in this case, so that a corrected job reads these records again.
-		if err := m.tooManyBad(body, r); err != nil {
-			m.finish(&End{Err: err}, "too many bad records")
-			return false
-		}
-		maps.DeleteFunc(m.unapplied, func(n uint64, group uint32) bool { return group == r.Group && n <= r.Snapshot })
-		if w != nil {
-			w.refusals = 0
-			if w.open != nil && w.open.n <= r.Snapshot {
-				w.open = nil
-			}
-		}
-		m.tasksDone(r)
-		for _, k := range out.Dropped {
-			m.garbage[k] = true
-		}
-		return true
-	case checkpoint.Duplicate:
-		if w != nil {
-			m.sendCommitted(w)
-		}
-		return false
-	}
-	m.log(true, "report refused", "group", r.Group, "snapshot", r.Snapshot, "reason", out.String())
-	// The objects of a refused report are garbage candidates; Collectable has the last word.
-	for _, o := range r.Objects {
-		m.garbage[o.Key] = true
-	}
-	if w == nil {
-		return false
-	}
-	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Refused{Refused: &pb.Refused{
-		Snapshot:   r.Snapshot,
-		SnapshotId: r.SnapshotId,
-		Reason:     out.String(),
-		Manifest:   m.manifestFor(w),
-	}}})
-	m.layoutChanged = true
-	// The worker restarts its group from the manifest in the answer.
-	if w.open != nil && r.Snapshot == w.open.n && r.Generation == m.group(w.group).Generation {
-		m.reset(w)
-		if w.refusals++; w.refusals > maxRefusals {
-			err := fmt.Errorf(
-				"the worker's reports cannot be committed: snapshot %d was refused after %d earlier refusals: %s",
-				r.Snapshot, maxRefusals, out)
+	out := m.apply(body, reports...)
+	if out.Reason != checkpoint.Applied {
+		m.log(true, "checkpoint refused, restarting", "checkpoint", m.open.n, "reason", out.String())
+		if m.refusals++; m.refusals > maxRefusals {
+			err := fmt.Errorf("the workers' reports cannot be committed: checkpoint %d was refused after %d earlier "+
+				"refusals: %s", m.open.n, maxRefusals, out)
 			m.finish(&End{Err: base.WithKind(base.Internal, err)}, "reports are refused")
 		}
+		m.abandon()
+		m.restart()
+		return
 	}
-	return false
-}
-
-// holder returns the worker that runs the group of a report, or nil if there is none.
-func (m *Machine) holder(r *pb.Report) *member {
-	for _, w := range m.members {
-		if w.hasGroup && w.group == r.Group {
-			return w
+	m.open, m.refusals, c.applied = nil, 0, true
+	for _, k := range out.Dropped {
+		m.garbage[k] = true
+	}
+	// Nothing is committed in this case, so that a corrected job reads these records again.
+	if err := m.tooManyBad(body, reports...); err != nil {
+		m.finish(&End{Err: err}, "too many bad records")
+	}
+	for _, r := range reports {
+		m.tasksDone(r)
+		if t := m.timesOf(r); t != nil {
+			c.snapshots = append(c.snapshots, t)
 		}
 	}
-	return nil
 }
 
 // tasksDone removes the compactions that a report completes. Failed tasks stay until they time out,
@@ -306,10 +228,6 @@ func (m *Machine) manifestFor(w *member) *pb.Manifest {
 	return checkpoint.Project(m.manifest, w.group)
 }
 
-func (m *Machine) sendCommitted(w *member) {
-	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Committed{Committed: &pb.Committed{Manifest: m.manifestFor(w)}}})
-}
-
 // CommitDone records that the manifest from Ready is durable. It sends the manifest to the workers,
 // which may now publish its outputs, and starts garbage collection and compactions.
 func (m *Machine) CommitDone(now time.Time) {
@@ -324,18 +242,23 @@ func (m *Machine) CommitDone(now time.Time) {
 	// Likewise, a pin protects the objects of its copy only once the pin is committed.
 	m.collect(old)
 	m.copies(c.pins)
+	// A restart orphans the shuffle objects that were not announced. Survivors upload more until
+	// they learn of it, so the listing is repeated after their next checkpoint.
+	orphans := c.restart && checkpoint.Distributed(old)
+	m.ready.Sweep, m.sweepAgain = orphans || c.applied && m.sweepAgain, orphans || !c.applied && m.sweepAgain
 	if m.manifest.FinishedUs != 0 {
 		m.finish(&End{Finished: true}, "the job has finished")
 		return
 	}
 	// Groups restart only now, because their new generation must be durable before they use it.
-	for _, w := range m.members {
-		switch {
-		case !w.hasGroup:
-		case c.assign[w.group] && !w.leaving:
-			m.start(w)
-		case w.assigned:
-			m.sendCommitted(w)
+	if c.restart {
+		m.start()
+	} else {
+		for _, w := range m.members {
+			if w.assigned {
+				committed := &pb.Committed{Manifest: m.manifestFor(w)}
+				m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Committed{Committed: committed}})
+			}
 		}
 	}
 	// Schedule after the broadcast, so that a worker checks each task against a manifest that
@@ -363,21 +286,22 @@ func (m *Machine) collect(old *pb.Manifest) {
 		m.ready.Garbage = append(m.ready.Garbage, k)
 		delete(m.garbage, k)
 	}
-	// A refused report may have been applied on redelivery, which makes its objects live.
+	m.ready.Garbage, m.shuffles.consumed = append(m.ready.Garbage, m.shuffles.consumed...), nil
+	// A discarded report may be the duplicate of an applied one, whose objects are live.
 	for _, o := range m.manifest.Objects {
 		delete(m.garbage, o.Key)
 	}
 }
 
-// scheduleCompactions sends new tasks to the workers. Each task takes the next snapshot number, and
+// scheduleCompactions sends new tasks to the workers. Each task takes the next checkpoint number, and
 // holds the floor there to protect its outputs from garbage collection.
 func (m *Machine) scheduleCompactions(now time.Time) {
-	if m.stopping || m.manifest.Ended || m.reassign != nil || m.set.Policy.Off {
+	if m.stopping || m.manifest.Ended || m.reassign != nil || m.set.Policy.Off || m.sourcesEnded() {
 		return
 	}
 	use := m.set.Policy.usage(m.manifest)
 	for _, w := range m.members {
-		if !w.assigned || m.restarts[w.group] || w.progress != nil && w.progress.Ended {
+		if !w.assigned {
 			continue
 		}
 		busy := slices.DeleteFunc(slices.Clone(m.tasks), func(t task) bool { return t.group != w.group })

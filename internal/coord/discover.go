@@ -30,7 +30,7 @@ const (
 	// defaultEvery is the interval between discoveries if the source sets none.
 	defaultEvery = 30 * time.Second
 	// missingTimeout is the grace period before an unfinished, missing split counts as lost. An
-	// uncommitted snapshot may have finished it.
+	// uncommitted checkpoint may have finished it.
 	missingTimeout = 5 * time.Second
 	// Backoff range after a failed discovery.
 	firstRelist = time.Second
@@ -224,17 +224,17 @@ func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Ti
 	m.missing = since
 }
 
-// discover applies the pending listings and reports any change. It adds affected groups to restart.
-func (m *Machine) discover(body *pb.Manifest, restart map[uint32]bool, now time.Time) (changed bool) {
+// discover applies the pending listings and reports any change. It may bump the generation.
+func (m *Machine) discover(body *pb.Manifest) (changed bool) {
 	for _, k := range m.abandoned {
-		if group, ok := checkpoint.Abandon(body, k.source, k.id); ok {
+		if checkpoint.Abandon(body, k.source, k.id) {
 			m.log(true, "a split no longer exists; its remaining rows are lost", "source", k.source, "split", k.id)
-			restart[group], changed = true, true
+			changed = true
 		}
 	}
 	m.abandoned = nil
 	for source, l := range m.listings {
-		f := checkpoint.Discovered(body, l, func() uint32 { return m.groupForSplit(body, now) })
+		f := checkpoint.Discovered(body, l, splitOwners(body))
 		changed = changed || f.Changed
 		m.releaseArchive(l)
 		for _, w := range f.Warnings {
@@ -248,33 +248,18 @@ func (m *Machine) discover(body *pb.Manifest, restart map[uint32]bool, now time.
 	return changed
 }
 
-// groupForSplit returns the running group with the fewest open splits. In a keyed job, an empty
-// group gets work only through a reassignment, because the exchange transport may change.
-func (m *Machine) groupForSplit(body *pb.Manifest, now time.Time) uint32 {
-	owners := checkpoint.Owners(body)
-	open := map[uint32]int{}
+// splitOwners returns a function that gives each new split to the group with the fewest open
+// splits. It counts its own choices, because the splits of a listing join body only at the end.
+func splitOwners(body *pb.Manifest) func() uint32 {
+	groups, open := checkpoint.GroupsIn(body, 0), map[uint32]int{}
 	for _, s := range checkpoint.Splits(body) {
 		if !s.Ended {
 			open[s.Group]++
 		}
 	}
-	var live []uint32
-	for _, w := range m.members {
-		switch {
-		case !w.hasGroup || w.leaving:
-		case slices.Contains(owners, w.group), w.assigned && len(body.Stages) == 0 && !body.SingleGroup:
-			live = append(live, w.group)
-		case m.reassign == nil && len(owners) > 0 && !body.SingleGroup: // otherwise it stands by
-			m.scheduleReassignment(now, true)
-		}
+	return func() uint32 {
+		group := slices.MinFunc(groups, func(a, b uint32) int { return cmp.Compare(open[a], open[b]) })
+		open[group]++
+		return group
 	}
-	if len(live) == 0 {
-		live = owners
-	}
-	if len(live) == 0 {
-		return body.Groups[0].Id
-	}
-	return slices.MinFunc(live, func(a, b uint32) int {
-		return cmp.Or(cmp.Compare(open[a], open[b]), cmp.Compare(a, b))
-	})
 }

@@ -39,10 +39,10 @@ func TestMachineDiscovery(t *testing.T) {
 	r.want() // nothing new, so nothing is committed
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
-	r.want("snapshot 1 gen=1 final=false")
-	// The worker learns of the new split after it has been asked for the snapshot, and continues.
+	r.want("snapshot 1 gen=1")
+	// All groups must agree on the splits at the barrier, so the new one waits for the checkpoint.
 	r.discover("a", "b")
-	r.want("commit epoch=0 floor=1 gen=1", "committed epoch=0")
+	r.want()
 	r.report(r.fit(1, 10))
 	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	if b := r.m.manifest.Sources[0].Splits[1]; b.Id != "b" || b.Group != 0 || b.Ended {
@@ -56,7 +56,7 @@ func TestMachineDiscovery(t *testing.T) {
 	x.Splits = append(x.Splits, &pb.ReportSplit{Source: "src", Id: "b", Added: 1})
 	r.report(x)
 	r.discover("b")
-	r.want("snapshot 2 gen=1 final=false", "commit epoch=2 floor=3 gen=1", "committed epoch=2",
+	r.want("snapshot 2 gen=1", "commit epoch=2 floor=3 gen=1", "committed epoch=2",
 		"commit epoch=2 floor=3 gen=1", "committed epoch=2")
 	r.progress(&pb.Progress{Rows: 12})
 	r.wait(time.Hour)

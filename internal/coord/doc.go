@@ -5,23 +5,27 @@
 // without I/O: messages and time go in, and Ready returns the actions to perform. Driver performs
 // them in production, and internal/sim under fault injection.
 //
-// # From a snapshot to a committed manifest
+// # From a barrier to a committed manifest
 //
-//   - A worker's pb.Progress shows new rows. After the interval, Machine.requestSnapshots triggers
-//     a barrier; packages worker and lane describe the worker's side.
-//   - The worker uploads its packs and sends a pb.Report, which Machine.Step queues.
-//   - Machine.nextManifest applies the queued reports to a copy of the manifest (checkpoint.Apply).
+//   - A worker's pb.Progress shows new rows. After the interval, Machine.requestCheckpoint triggers
+//     a barrier in every worker; packages worker and lane describe their side.
+//   - Machine.forward passes each pb.Notice on to its readers. Notices carry the barrier from stage
+//     to stage, behind the rows; see package exchange.
+//   - Each worker uploads its packs and sends a pb.Report.
+//   - When all have reported, Machine.nextManifest applies the reports to a copy of the manifest
+//     (checkpoint.Apply).
 //   - Driver.commit swaps CURRENT (checkpoint.Store.Commit). The rows are now durable.
 //   - Machine.CommitDone sends the manifest to the workers, which publish its closed outputs.
 //
 // # Invariants
 //
-//   - At most one commit is in flight, and each group has at most one open snapshot. During a
-//     commit, no snapshot is requested and no report is applied.
-//   - An idle job takes no snapshots and makes no commits.
-//   - Snapshot numbers are unique within a term.
-//   - A group's generation is bumped and committed before its assignment changes or it restarts
-//     after a failure, which fences off its earlier reports.
+//   - At most one checkpoint is open, and at most one commit is in flight. A checkpoint is requested
+//     only after the previous one is committed.
+//   - An idle job takes no checkpoints and makes no commits.
+//   - After any failure or change of assignment, a new generation is committed and all groups restart
+//     from that manifest. Messages of earlier generations are dropped.
+//   - The list of splits does not change while a checkpoint is open, so all groups agree on it at
+//     the barrier.
 //   - An object is deleted only after a commit has made it collectable.
 //   - A failed commit ends the term, because the write may still take effect.
 //

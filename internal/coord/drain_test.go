@@ -18,7 +18,7 @@ func opened(t *testing.T) *rig {
 	x := r.fit(1, 10)
 	x.Outputs = []*pb.ReportOutput{{Key: &pb.OutputKey{Sink: "s", Number: 1}, Schema: []byte("x")}}
 	r.report(x)
-	r.want("assign gen=1", "snapshot 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
+	r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	return r
 }
 
@@ -40,7 +40,7 @@ func TestMachineDrains(t *testing.T) {
 	r := opened(t)
 	r.progress(&pb.Progress{Rows: 10})
 	r.m.RequestDrain(r.now, r.now.Add(time.Minute))
-	if c := r.snapshotAsked(); !c.Hold || !c.Close || c.Final || c.Snapshot != 2 {
+	if c := r.snapshotAsked(); !c.Hold || !c.Close || c.Snapshot != 2 {
 		t.Fatalf("the snapshot does not close the output: %v", c)
 	}
 	r.m.RequestDrain(r.now, r.now.Add(time.Minute)) // a second request must not turn it into a plain stop
@@ -57,7 +57,7 @@ func TestMachineDrains(t *testing.T) {
 	x = r.fit(3, 10)
 	x.Published = []*pb.OutputKey{{Sink: "s", Number: 1}}
 	r.report(x)
-	r.want("snapshot 3 gen=1 final=false", "commit epoch=3 floor=4 gen=1", "committed epoch=3", "stop", "end finished=false")
+	r.want("snapshot 3 gen=1", "commit epoch=3 floor=4 gen=1", "committed epoch=3", "stop", "end finished=false")
 	if r.end.Err != nil {
 		t.Error(r.end.Err)
 	}
@@ -80,35 +80,15 @@ func TestMachineStopIsNoDrain(t *testing.T) {
 	}
 }
 
-// Exchanges are read before a stop ends, unless there is no worker to read them.
-func TestMachineStopReadsExchanges(t *testing.T) {
+// If a restart abandons the checkpoint that closes the outputs, the drain takes another one.
+func TestDrainSurvivesRestart(t *testing.T) {
 	r := opened(t)
-	r.m.manifest.Stages = []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(1)}}
-	r.m.manifest.Objects = []*pb.Object{{Key: "job/packs/x", Size: 1}}
-	r.m.manifest.Exchanges = []*pb.Exchange{{Stage: 1, Snapshot: 1, Blocks: []*pb.Block{{Hi: 1, Length: 1, Rows: 1}}}}
-	r.m.RequestStop(r.now, r.now.Add(time.Minute))
+	r.m.RequestDrain(r.now, r.now.Add(time.Minute))
 	r.act(true)
-	r.want()
-	if at := r.m.Next(r.now); !at.After(r.now) {
-		t.Errorf("waiting for an exchange to be read, but a tick is due at %v, now is %v", at, r.now)
-	}
-	r.progress(&pb.Progress{Rows: 11})
-	r.want("snapshot 2 gen=1 final=false")
-	x := r.fit(2, 11)
-	x.Partitions = []*pb.ReportPartition{{Stage: 1, Hi: checkpoint.HashSpace}}
-	r.report(x)
-	r.want("commit epoch=2 floor=3 gen=1", "committed epoch=2")
-	r.wait(time.Minute) // the exchange is never read
-	r.want("stop", "end finished=false")
-	if r.end.Err != nil {
-		t.Errorf("a stop whose last checkpoint is committed ends with %v", r.end.Err)
-	}
-
-	r = newRig(t)
-	r.m.manifest.Exchanges = []*pb.Exchange{{Stage: 1, Blocks: []*pb.Block{{Hi: 1, Length: 1, Rows: 1}}}}
-	r.m.RequestStop(r.now, r.now.Add(time.Minute))
-	r.act(true)
-	r.want("end finished=false")
+	r.register()
+	r.want("snapshot 2 gen=1", "commit epoch=1 floor=3 gen=2", "assign gen=2")
+	r.progress(&pb.Progress{})
+	r.want("snapshot 3 gen=2")
 }
 
 // A job that ends once it has read its input waits for compactions, but not for one that has failed.
@@ -126,14 +106,14 @@ func TestFailedCompactionHoldsNothing(t *testing.T) {
 	caughtUp(&pb.Progress{})
 	r.wait(time.Second)
 	r.report(r.fit(1, 10))
-	r.want("assign gen=1", "snapshot 1 gen=1 final=false", "commit epoch=1 floor=1 gen=1", "committed epoch=1")
+	r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=1 floor=1 gen=1", "committed epoch=1")
 	caughtUp(&pb.Progress{Pending: true})
 	r.wait(time.Second)
 	x := r.fit(2, 10)
 	x.Objects, x.Compactions = objects, []*pb.Compaction{{Snapshot: 1, Hi: 9, Inputs: []*pb.Reference{in}, Failed: true}}
 	r.report(x)
 	caughtUp(&pb.Progress{})
-	r.want("snapshot 2 gen=1 final=false", "commit epoch=2 floor=3 gen=1", "committed epoch=2", "stop", "end finished=false")
+	r.want("snapshot 2 gen=1", "commit epoch=2 floor=3 gen=1", "committed epoch=2", "stop", "end finished=false")
 }
 
 // The results of compactions are committed as soon as the last one is there, if nothing else keeps the job from ending.
@@ -144,7 +124,7 @@ func TestCompactionsOfShortRuns(t *testing.T) {
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
 	r.report(r.fit(1, 10))
-	r.want("assign gen=1", "snapshot 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
+	r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	r.m.tasks = []task{{at: keySpace{table: "t"}, n: 1, since: r.now}, {at: keySpace{table: "u"}, n: 1, since: r.now}}
 	progress := func(compacted uint32) {
 		r.progress(&pb.Progress{Rows: 10, CaughtUp: checkpoint.Discoveries(r.m.manifest) + 1, Pending: true, Compacted: compacted})
@@ -152,7 +132,7 @@ func TestCompactionsOfShortRuns(t *testing.T) {
 	progress(1)
 	r.want()
 	progress(2)
-	r.want("snapshot 2 gen=1 final=false")
+	r.want("snapshot 2 gen=1")
 }
 
 // Progress that comes with the load of a worker is as urgent as any other.
@@ -162,9 +142,9 @@ func TestUrgentSnapshotWithLoad(t *testing.T) {
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
 	r.report(r.fit(1, 10))
-	r.want("assign gen=1", "snapshot 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
+	r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	r.progress(&pb.Progress{Rows: 12, Pending: true, Urgent: true, Load: &pb.Load{}})
-	r.want("snapshot 2 gen=1 final=false")
+	r.want("snapshot 2 gen=1")
 }
 
 // A short run that catches up while a snapshot is in flight takes another snapshot, if the first one may lack
@@ -184,7 +164,18 @@ func TestShortRunCatchesUpDuringSnapshot(t *testing.T) {
 		x := r.fit(1, 10)
 		x.Partitions = []*pb.ReportPartition{{Stage: 1, Hi: checkpoint.HashSpace}}
 		r.report(x)
-		r.want("assign gen=1", "snapshot 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1",
-			"snapshot 2 gen=1 final=false")
+		r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=1 floor=2 gen=1", "committed epoch=1",
+			"snapshot 2 gen=1")
 	}
+}
+
+// A short run whose last checkpoint is abandoned must catch up again before it may end.
+func TestShortRunCatchesUpAfterRestart(t *testing.T) {
+	r := newRig(t)
+	r.m.set.UntilIdle = time.Hour
+	r.register()
+	r.progress(&pb.Progress{Rows: 10, CaughtUp: checkpoint.Discoveries(r.m.manifest) + 1})
+	r.register()
+	r.progress(&pb.Progress{})
+	r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=0 floor=2 gen=2", "assign gen=2")
 }

@@ -21,9 +21,10 @@ import (
 type Options struct {
 	// Committed observes each commit and its snapshots. It must not block, and may be nil.
 	Committed func(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time)
-	// Interval is the time between checkpoints [1 s], raised to the bucket's minimum if necessary.
+	// Interval is the time between checkpoints [DefaultInterval], raised to the bucket's minimum if
+	// necessary.
 	Interval          time.Duration
-	SnapshotTimeout   time.Duration // a group whose snapshot is open for longer is restarted [5 min]
+	SnapshotTimeout   time.Duration // a checkpoint that is open for longer is abandoned [5 min]
 	CompactionTimeout time.Duration // a compaction that runs for longer is given up [5 min]
 	StopTimeout       time.Duration // maximum time from RequestStop to the end of Run [2 min]
 	// Settle debounces membership changes before a rebalance. 0 means a single in-process worker,
@@ -38,7 +39,7 @@ type Options struct {
 	MaxBad float64
 	// UntilIdle ends the job once it has caught up with its input and published the due outputs.
 	UntilIdle bool
-	Flow      checkpoint.Flow                  // the inputs of the job's stages, for UntilIdle
+	Flow      checkpoint.Flow                  // the inputs of the job's stages
 	Rolls     map[string]connectors.RollPolicy // by sink, for UntilIdle
 	// Invocation is for a process that runs the job for a short time. It commits its takeover
 	// together with its first checkpoint, and does not list the bucket for garbage each time.
@@ -52,7 +53,6 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	o.Interval = cmp.Or(o.Interval, time.Second)
 	o.SnapshotTimeout = cmp.Or(o.SnapshotTimeout, 5*time.Minute)
 	o.CompactionTimeout = cmp.Or(o.CompactionTimeout, 5*time.Minute)
 	o.StopTimeout = cmp.Or(o.StopTimeout, 2*time.Minute)
@@ -146,7 +146,7 @@ func (d *Driver) Manifest() *pb.Manifest { return d.manifest.Load() }
 // StopTimeout returns the maximum duration of a stop.
 func (d *Driver) StopTimeout() time.Duration { return d.opt.StopTimeout }
 
-// RequestStop asks Run to commit a last snapshot, if there is anything new, and to return. It may
+// RequestStop asks Run to commit a last checkpoint, if there is anything new, and to return. It may
 // be called repeatedly, from any goroutine, and before Run.
 func (d *Driver) RequestStop() { d.once.Do(func() { close(d.stop) }) }
 
@@ -224,7 +224,9 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 // begin makes the first commit and returns a machine that continues from it.
 func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore.Version) (*Machine, error) {
 	gap := d.store.Bucket.Limits().CASInterval
-	if d.opt.Interval < gap {
+	interval := d.opt.Interval
+	if cmp.Or(interval, DefaultInterval(1)) < gap {
+		interval = gap
 		d.opt.Log.Warn("the bucket does not allow checkpoints as often as requested",
 			"interval", d.opt.Interval, "every", gap)
 	}
@@ -255,7 +257,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 		Flow:              d.opt.Flow,
 		Rolls:             d.opt.Rolls,
 		SkipLost:          skip,
-		Interval:          max(d.opt.Interval, gap),
+		Interval:          interval,
 		CommitGap:         gap,
 		SnapshotTimeout:   d.opt.SnapshotTimeout,
 		CompactionTimeout: d.opt.CompactionTimeout,
@@ -429,6 +431,9 @@ func (l *loop) act(ctx context.Context, r Ready) *End {
 	}
 	if len(r.Garbage) > 0 {
 		l.del.add(r.Garbage)
+	}
+	if r.Sweep {
+		l.del.sweep()
 	}
 	for _, c := range r.Copies {
 		l.copy(c)

@@ -130,7 +130,7 @@ func (h *hand) recv() *pb.ToWorker {
 func (h *hand) progress(rows int64, ended bool) {
 	h.t.Helper()
 	h.send(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{
-		Generation: h.manifest.Groups[0].Generation,
+		Generation: h.manifest.Generation,
 		Rows:       rows,
 		Ended:      ended,
 	}}})
@@ -143,7 +143,6 @@ func (h *hand) snapshot(rows int64, ended, expire bool) {
 	if c == nil {
 		h.t.Fatal("no snapshot was requested")
 	}
-	g := h.manifest.Groups[0]
 	o := &pb.Object{Key: h.paths.Pack(c.Term, c.Snapshot, fmt.Sprintf("%016d", c.Snapshot)), Size: 1}
 	if err := h.bucket.Put(h.ctx, o.Key, []byte("x")); err != nil {
 		h.t.Fatal(err)
@@ -159,9 +158,6 @@ func (h *hand) snapshot(rows int64, ended, expire bool) {
 		Generation: c.Generation,
 		Run:        h.manifest.Run,
 		Snapshot:   c.Snapshot,
-		SnapshotId: fmt.Sprint("id", c.Snapshot),
-		Base:       g.Snapshot,
-		BaseId:     g.SnapshotId,
 		Objects:    []*pb.Object{o},
 		Ended:      ended,
 		Splits:     []*pb.ReportSplit{{Source: "src", Id: "a", Rows: rows, Ended: ended}},

@@ -14,9 +14,9 @@ import (
 
 // Settings configures a Machine. See Options for the defaults.
 type Settings struct {
-	Interval          time.Duration // between the starts of snapshots
+	Interval          time.Duration // between the starts of checkpoints; 0: see DefaultInterval
 	CommitGap         time.Duration // minimum time between commits
-	SnapshotTimeout   time.Duration // a group whose snapshot is open for longer is restarted
+	SnapshotTimeout   time.Duration // a checkpoint that is open for longer is abandoned
 	CompactionTimeout time.Duration // a compaction that runs for longer is given up
 	Settle            time.Duration
 	Silence           time.Duration
@@ -27,14 +27,17 @@ type Settings struct {
 	SkipLost          map[string]bool // sources that may lose rows
 	// If UntilIdle is not 0, the job drains once it has caught up, with this timeout.
 	UntilIdle time.Duration
-	Flow      checkpoint.Flow                  // the inputs of the job's stages, for UntilIdle
+	Flow      checkpoint.Flow                  // the inputs of the job's stages
 	Rolls     map[string]connectors.RollPolicy // by sink, for UntilIdle
 	// TargetEntries overrides checkpoint.TargetEntries if it is not nil.
 	TargetEntries func(lanes int) int
 }
 
-// maxLinger limits how long a report waits for a group commit.
-const maxLinger = 250 * time.Millisecond
+// DefaultInterval returns the checkpoint interval for a number of workers: a second for every eight.
+// The requests of a checkpoint grow with the square of that number.
+func DefaultInterval(workers int) time.Duration {
+	return max(time.Second, time.Duration(workers)*time.Second/8)
+}
 
 // Machine makes the coordinator's decisions for one term of a job. It does no I/O, has no clock,
 // and is not safe for concurrent use.
@@ -44,22 +47,26 @@ const maxLinger = 250 * time.Millisecond
 // CommitFailed. Next returns when to call Tick if nothing else happens.
 type Machine struct {
 	set   Settings
-	apply func(*pb.Manifest, *pb.Report) checkpoint.ApplyOutcome
+	apply func(*pb.Manifest, ...*pb.Report) checkpoint.ApplyOutcome
 
-	manifest     *pb.Manifest      // the committed manifest
-	cachedStats  manifestStats     // derived from manifest
-	next         uint64            // next snapshot number
-	unapplied    map[uint64]uint32 // groups of the requested but unapplied snapshots, by number
-	lastSnapshot time.Time
-	lastCommit   time.Time
-	commitTook   time.Duration // duration of the last commit
+	manifest    *pb.Manifest  // the committed manifest
+	cachedStats manifestStats // derived from manifest
+	lastCommit  time.Time
+	commitTook  time.Duration // duration of the last commit
 
-	claimBy       time.Time       // deadline for workers to claim their groups after a failover
-	members       []*member       // connected workers, in the order in which they joined
-	reassign      *reassignment   // pending rebalance; may be nil
-	rescale       int             // requested partition count; 0: no change
-	restarts      map[uint32]bool // groups to restart from the next manifest
-	layoutChanged bool            // a refused group has restarted; its outputs need a new layout
+	next        uint64          // number of the next checkpoint
+	open        *openCheckpoint // nil: none
+	requestedAt time.Time       // of the last checkpoint
+	finals      int             // checkpoints of this generation since the sources ended
+	refusals    int             // consecutive checkpoints that could not be applied
+	shuffles    shuffles
+	sweepAgain  bool // list the bucket after the next checkpoint
+
+	members    []*member     // connected workers, in the order in which they joined
+	reassign   *reassignment // pending rebalance; may be nil
+	rescale    int           // requested partition count; 0: no change
+	restarting bool          // the generation has failed, and the next manifest starts another
+	quarantine quarantine
 
 	listings map[string]checkpoint.Listing // pending discoveries, by source
 	archives map[string]uint64             // numbers of uncommitted archives, by source
@@ -67,20 +74,19 @@ type Machine struct {
 	missing   map[splitKey]time.Time
 	abandoned []splitKey // missing splits that the next manifest drops
 
-	reports       []*pb.Report // received but not yet applied
-	firstReportAt time.Time    // arrival of the oldest queued report
-	tasks         []task
-	garbage       map[string]bool // unreferenced objects that are not yet collectable
-	pins          pinning
-	incidents     incidents
-	commit        *commitInFlight
+	tasks     []task
+	garbage   map[string]bool // unreferenced objects that are not yet collectable
+	pins      pinning
+	incidents incidents
+	commit    *commitInFlight
 
 	stopping   bool
 	draining   bool  // publish all outputs before stopping
+	idleStop   bool  // the job stops only because it has caught up
 	closeUntil int64 // limits the drain of a short run; see pb.Snapshot
 	stopBy     time.Time
 	extended   bool   // stopBy includes publishTime
-	stopFrom   uint64 // number of the first snapshot after the request to stop
+	stopFrom   uint64 // number of the first checkpoint of the generation after the request to stop
 
 	ready Ready
 	end   *End
@@ -89,21 +95,17 @@ type Machine struct {
 // manifestStats caches totals, which are needed for every message but change only at commits.
 type manifestStats struct {
 	manifest *pb.Manifest
-	owners   []uint32         // groups that own a split or partition
 	rows     map[uint32]int64 // by group: rows read from its splits
+	// lagging is set if a stage has not reached the watermark that the manifest implies for it. A
+	// commit can raise a source's watermark, for example that of an idle source.
+	lagging bool
 }
 
 func (m *Machine) stats() *manifestStats {
 	if m.cachedStats.manifest != m.manifest {
-		m.cachedStats = manifestStats{m.manifest, checkpoint.Owners(m.manifest), checkpoint.RowsOf(m.manifest)}
+		m.cachedStats = manifestStats{m.manifest, checkpoint.RowsOf(m.manifest), !m.set.Flow.Settled(m.manifest)}
 	}
 	return &m.cachedStats
-}
-
-// openSnapshot is a snapshot that has been requested and not been reported yet.
-type openSnapshot struct {
-	n  uint64
-	at time.Time
 }
 
 // task is a compaction that is running.
@@ -120,8 +122,8 @@ type task struct {
 // commitInFlight is a manifest that is being committed, and the actions that follow its commit.
 type commitInFlight struct {
 	body      *pb.Manifest
-	assign    map[uint32]bool // groups whose workers must then start from body
-	applied   bool            // body contains new reports
+	restart   bool // all groups must then start from body
+	applied   bool // body contains a new checkpoint
 	since     time.Time
 	pins      []string            // new pins, whose copies must then be written
 	snapshots []*pb.SnapshotTimes // timings of the snapshots in body
@@ -132,6 +134,7 @@ type Ready struct {
 	Messages []Message    // to send, in order
 	Commit   *pb.Manifest // to commit on top of the previous one; nil: none
 	Garbage  []string     // to delete
+	Sweep    bool         // list the bucket for objects that failed workers have left behind
 	Copies   []Copy       // to write; report each result with CopyDone
 	Logs     []Log
 	// The snapshots of the commit that was just reported, for observers.
@@ -165,24 +168,18 @@ func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 		set.TargetEntries = checkpoint.TargetEntries
 	}
 	m := &Machine{
-		set:          set,
-		apply:        checkpoint.Apply,
-		manifest:     manifest,
-		next:         max(manifest.Epoch+1, manifest.Floor),
-		garbage:      map[string]bool{},
-		restarts:     map[uint32]bool{},
-		unapplied:    map[uint64]uint32{},
-		listings:     map[string]checkpoint.Listing{},
-		archives:     map[string]uint64{},
-		lastSnapshot: now,
-		lastCommit:   now,
-		incidents:    incidents{began: now, warned: map[[2]string]time.Time{}},
-		pins:         pinning{copying: map[string]bool{}, retained: lastRetained(manifest, now)},
-	}
-	// Workers may have survived the failover. Give them time to claim their groups, because a
-	// reassignment would discard their in-memory state.
-	if set.Settle > 0 && slices.ContainsFunc(manifest.Groups, func(g *pb.Group) bool { return g.Previous >= 0 }) {
-		m.claimBy = now.Add(claimWindow)
+		set:         set,
+		apply:       checkpoint.Apply,
+		manifest:    manifest,
+		next:        max(manifest.Epoch+1, manifest.Floor),
+		garbage:     map[string]bool{},
+		quarantine:  quarantine{},
+		listings:    map[string]checkpoint.Listing{},
+		archives:    map[string]uint64{},
+		requestedAt: now,
+		lastCommit:  now,
+		incidents:   incidents{began: now, warned: map[[2]string]time.Time{}},
+		pins:        pinning{copying: map[string]bool{}, retained: lastRetained(manifest, now)},
 	}
 	if manifest.FinishedUs != 0 {
 		m.finish(&End{Finished: true}, "the job has finished")
@@ -192,7 +189,7 @@ func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 
 // ApplyWith replaces checkpoint.Apply. The simulation uses it to show which failures each rule
 // prevents.
-func (m *Machine) ApplyWith(apply func(*pb.Manifest, *pb.Report) checkpoint.ApplyOutcome) {
+func (m *Machine) ApplyWith(apply func(*pb.Manifest, ...*pb.Report) checkpoint.ApplyOutcome) {
 	m.apply = apply
 }
 
@@ -217,16 +214,17 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 		m.register(from, w, in.Register, now)
 	case *pb.FromWorker_Progress:
 		// Progress of an earlier generation describes work that a restart has discarded.
-		if w != nil && w.assigned && !m.restarts[w.group] && in.Progress.Generation == m.group(w.group).Generation {
+		if m.runs(w, in.Progress.Generation) {
 			m.updateProgress(w, in.Progress, now)
 		}
 	case *pb.FromWorker_Report:
-		m.receiveReport(in.Report, w, now)
+		m.receiveReport(w, in.Report)
+	case *pb.FromWorker_Notice:
+		m.forward(w, in.Notice)
+	case *pb.FromWorker_Consumed:
+		m.consumed(w, in.Consumed)
 	case *pb.FromWorker_Leave:
-		if w != nil && !w.leaving {
-			w.leaving = true
-			m.scheduleReassignment(now, true)
-		}
+		m.release(w, now)
 	case *pb.FromWorker_Failed:
 		m.failed(w, in.Failed, now)
 	}
@@ -239,34 +237,19 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 // heartbeat.
 func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 	// A snapshot that keeps spilling is slow, not stuck. A restart would only repeat the same work.
-	if w.open != nil && p.Spills > w.progress.GetSpills() {
-		w.open.at = now
+	if m.open != nil && p.Spills > w.progress.GetSpills() {
+		m.open.active = now
 	}
 	w.progress = p
 	if p.Load != nil {
 		w.progress = proto.CloneOf(p)
 		w.progress.Load = nil
 		w.observed = w.observed.next(p.Load, m.manifest, w.group, now)
+		m.checkSpeed(w, now)
 	}
 }
 
-// receiveReport queues a report until the next manifest is built.
-func (m *Machine) receiveReport(r *pb.Report, w *member, now time.Time) {
-	if len(m.reports) == 0 {
-		m.firstReportAt = now
-	}
-	m.reports = append(m.reports, r)
-	// The report probably covers the pending work, so avoid a redundant snapshot. If the work came
-	// after the barrier, the next heartbeat says so. A short run that is already stopping cannot
-	// wait for that heartbeat, and takes its last snapshot regardless.
-	if w != nil && w.progress != nil && w.progress.Pending {
-		p := w.progress
-		w.progress = &pb.Progress{Generation: p.Generation, Rows: p.Rows, Bytes: p.Bytes, Ended: p.Ended}
-		w.progress.Pending = m.set.UntilIdle > 0 && m.stopping && r.Snapshot < m.stopFrom
-	}
-}
-
-// Tick enforces the heartbeat, snapshot and compaction timeouts, and starts any work that is due.
+// Tick enforces the heartbeat, checkpoint and compaction timeouts, and starts any work that is due.
 func (m *Machine) Tick(now time.Time) {
 	if m.end != nil {
 		return
@@ -275,20 +258,14 @@ func (m *Machine) Tick(now time.Time) {
 	for _, w := range slices.Clone(m.members) {
 		if m.set.Silence > 0 && now.Sub(w.seen) >= m.set.Silence {
 			m.log(true, "worker is silent, reassigning its work", "worker", w.name, "after", now.Sub(w.seen))
-			m.noteIncident(pb.Incident_KILLED, "worker "+w.name, now)
-			m.leave(w, now)
-			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{
-				Reason:    "the worker missed its heartbeats",
-				Reconnect: true,
-			}}})
-			continue
+			m.lose(w, pb.Incident_KILLED, "worker "+w.name, now)
+			m.sendStop(w, "the worker missed its heartbeats", true)
 		}
-		// An open snapshot holds back the floor, so a lost report would block garbage collection.
-		if o := w.open; o != nil && now.Sub(o.at) >= m.set.SnapshotTimeout {
-			m.log(true, "snapshot open for too long, restarting the group",
-				"snapshot", o.n, "worker", w.name, "after", now.Sub(o.at))
-			m.restart(w)
-		}
+	}
+	m.readmit(now)
+	// An open checkpoint holds back the floor, so a lost report would block garbage collection.
+	if o := m.open; o != nil && !m.complete() && now.Sub(o.active) >= m.set.SnapshotTimeout {
+		m.timedOut(now)
 	}
 	// Giving up is safe, because a task's inputs stay referenced until its result is applied.
 	m.tasks = slices.DeleteFunc(m.tasks, func(t task) bool {
@@ -308,10 +285,9 @@ func (m *Machine) RequestDrain(now, deadline time.Time) {
 	m.RequestStop(now, deadline)
 }
 
-// RequestStop stops the job gracefully. The sources pause after one last snapshot, and further
-// snapshots follow until all exchanges have been read or the deadline passes.
+// RequestStop stops the job gracefully. The sources pause after one last checkpoint.
 func (m *Machine) RequestStop(now, deadline time.Time) {
-	if m.end != nil || m.stopping {
+	if m.idleStop = false; m.end != nil || m.stopping {
 		return
 	}
 	m.stopping, m.stopBy, m.stopFrom = true, deadline, m.next
@@ -332,12 +308,15 @@ func (m *Machine) Next(now time.Time) time.Time {
 	}
 	// Timeouts apply even during a commit, so that a slow bucket cannot suspend them.
 	for _, w := range m.members {
-		if w.open != nil {
-			until(w.open.at.Add(m.set.SnapshotTimeout))
+		if !w.benched.IsZero() {
+			until(w.benched)
 		}
 		if m.set.Silence > 0 {
 			until(w.seen.Add(m.set.Silence))
 		}
+	}
+	if m.open != nil && !m.complete() {
+		until(m.open.active.Add(m.set.SnapshotTimeout))
 	}
 	for _, t := range m.tasks {
 		until(t.since.Add(m.set.CompactionTimeout))
@@ -350,43 +329,18 @@ func (m *Machine) Next(now time.Time) time.Time {
 	if m.commit != nil {
 		return at
 	}
-	if m.reassign != nil {
-		until(m.reassign.due(now))
-		if now.Before(m.claimBy) {
-			until(m.claimBy)
-		}
+	if d := m.reassign; d != nil && d.from == 0 {
+		until(d.at)
+	} else if d != nil && now.Before(d.until) {
+		until(d.until)
 	}
-	// This must agree with commitDue. An earlier time would spin, and a later time delay the
-	// commit.
-	if len(m.reports) > 0 || len(m.restarts) > 0 || len(m.listings) > 0 || m.pinsDue() ||
-		m.stopping && !m.anyOpen() && !m.leftToDo() && len(m.pins.copying) == 0 {
-		t := m.lastCommit.Add(m.set.CommitGap)
-		if len(m.reports) > 0 && len(m.restarts) == 0 && len(m.listings) == 0 && !m.pinsDue() && m.anyOthersOpen() {
-			t = later(t, m.firstReportAt.Add(m.linger()))
-		}
-		until(t)
-	}
-	for _, w := range m.members {
-		if m.wantsSnapshot(w) {
-			until(m.snapshotDue(w, now))
-		}
+	// This must agree with advance. An earlier time would spin, and a later time delay the commit.
+	if m.mustCommit(now) || m.mayStop() && len(m.pins.copying) == 0 {
+		until(m.lastCommit.Add(m.set.CommitGap))
+	} else if m.wantsCheckpoint() {
+		until(m.checkpointDue(now))
 	}
 	return at
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
-
-func (m *Machine) linger() time.Duration { return min(m.set.Interval/4, maxLinger) }
-
-func (m *Machine) group(id uint32) *pb.Group { return checkpoint.GroupOf(m.manifest, id) }
-
-func (m *Machine) anyOpen() bool {
-	return slices.ContainsFunc(m.members, func(w *member) bool { return w.open != nil })
 }
 
 // finish ends the machine and stops all workers. If another coordinator may continue the job, the
@@ -399,13 +353,17 @@ func (m *Machine) finish(e *End, why string) {
 		why += ": " + e.Err.Error()
 	}
 	for _, w := range m.members {
-		m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{Reason: why, Reconnect: reconnect}}})
+		m.sendStop(w, why, reconnect)
 	}
 	m.ready.End = e
 }
 
 func (m *Machine) send(w *member, msg *pb.ToWorker) {
 	m.ready.Messages = append(m.ready.Messages, Message{w.id, msg})
+}
+
+func (m *Machine) sendStop(w *member, reason string, reconnect bool) {
+	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{Reason: reason, Reconnect: reconnect}}})
 }
 
 func (m *Machine) log(warn bool, text string, args ...any) {

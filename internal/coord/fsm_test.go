@@ -36,13 +36,11 @@ func (r *rig) act(commit bool) {
 		for _, m := range x.Messages {
 			switch m := m.Body.Message.(type) {
 			case *pb.ToWorker_Assignment:
-				r.note("assign gen=%d", m.Assignment.Manifest.Groups[0].Generation)
+				r.note("assign gen=%d", m.Assignment.Manifest.Generation)
 			case *pb.ToWorker_Snapshot:
-				r.note("snapshot %d gen=%d final=%v", m.Snapshot.Snapshot, m.Snapshot.Generation, m.Snapshot.Final)
+				r.note("snapshot %d gen=%d", m.Snapshot.Snapshot, m.Snapshot.Generation)
 			case *pb.ToWorker_Committed:
 				r.note("committed epoch=%d", m.Committed.Manifest.Epoch)
-			case *pb.ToWorker_Refused:
-				r.note("refused %d", m.Refused.Snapshot)
 			case *pb.ToWorker_Stop:
 				r.note("stop")
 			}
@@ -55,7 +53,7 @@ func (r *rig) act(commit bool) {
 			r.note("end finished=%v", x.End.Finished)
 		}
 		if x.Commit != nil {
-			r.note("commit epoch=%d floor=%d gen=%d", x.Commit.Epoch, x.Commit.Floor, x.Commit.Groups[0].Generation)
+			r.note("commit epoch=%d floor=%d gen=%d", x.Commit.Epoch, x.Commit.Floor, x.Commit.Generation)
 			if commit {
 				r.m.CommitDone(r.now)
 				continue
@@ -69,25 +67,22 @@ func (r *rig) note(format string, args ...any) { r.log = append(r.log, fmt.Sprin
 
 func (r *rig) step(m *pb.FromWorker) { r.m.Step("w", m, r.now); r.act(true) }
 func (r *rig) register() {
-	r.step(&pb.FromWorker{Message: &pb.FromWorker_Register{Register: &pb.Register{Worker: "w", Fingerprint: "fp"}}})
+	x := &pb.Register{Worker: "w", Fingerprint: "fp", Generation: r.m.manifest.Generation}
+	r.step(&pb.FromWorker{Message: &pb.FromWorker_Register{Register: x}})
 }
 func (r *rig) progress(p *pb.Progress) {
-	p.Generation = max(p.Generation, r.m.group(0).Generation)
+	p.Generation = max(p.Generation, r.m.manifest.Generation)
 	r.step(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: p}})
 }
 func (r *rig) wait(d time.Duration) { r.now = r.now.Add(d); r.m.Tick(r.now); r.act(true) }
 
 // fit returns a report of a snapshot that can be applied into the committed manifest.
 func (r *rig) fit(snapshot uint64, rows int64) *pb.Report {
-	g := r.m.group(0)
 	return &pb.Report{
 		Term:       r.m.manifest.Term,
-		Generation: g.Generation,
+		Generation: r.m.manifest.Generation,
 		Run:        "run",
 		Snapshot:   snapshot,
-		SnapshotId: fmt.Sprint("c", snapshot, g.Generation),
-		Base:       g.Snapshot,
-		BaseId:     g.SnapshotId,
 		Splits:     []*pb.ReportSplit{{Source: "src", Id: "a", Rows: rows}},
 	}
 }
@@ -111,12 +106,12 @@ func TestMachineSteadySnapshots(t *testing.T) {
 		t.Errorf("next tick at %v", at)
 	}
 	r.wait(time.Second)
-	r.want("snapshot 1 gen=1 final=false")
+	r.want("snapshot 1 gen=1")
 	r.progress(&pb.Progress{Rows: 12})
 	r.wait(5 * time.Second)
 	r.want() // a snapshot is already open
 	r.report(r.fit(1, 11))
-	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1", "snapshot 2 gen=1 final=false")
+	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1", "snapshot 2 gen=1")
 	r.report(r.fit(2, 12))
 	r.want("commit epoch=2 floor=3 gen=1", "committed epoch=2")
 	r.wait(time.Hour)
@@ -127,14 +122,14 @@ func TestMachineSteadySnapshots(t *testing.T) {
 		t.Errorf("idle, but a tick is due at %v", at)
 	}
 	r.progress(&pb.Progress{Rows: 12, Pending: true})
-	r.want("snapshot 3 gen=1 final=false")
+	r.want("snapshot 3 gen=1")
 }
 
 func TestMachineEndOfInput(t *testing.T) {
 	r := newRig(t)
 	r.register()
 	r.progress(&pb.Progress{Rows: 10, Ended: true})
-	r.want("assign gen=1", "snapshot 1 gen=1 final=true")
+	r.want("assign gen=1", "snapshot 1 gen=1")
 	x := r.fit(1, 10)
 	x.Ended = true
 	x.Outputs = []*pb.ReportOutput{{Key: &pb.OutputKey{Sink: "s", Number: 1}, Schema: []byte("x"), Close: true}}
@@ -143,7 +138,7 @@ func TestMachineEndOfInput(t *testing.T) {
 	r.wait(time.Hour)
 	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	r.progress(&pb.Progress{Rows: 10, Ended: true, Pending: true})
-	r.want("snapshot 2 gen=1 final=true")
+	r.want("snapshot 2 gen=1")
 	x = r.fit(2, 10)
 	x.Ended, x.Published = true, []*pb.OutputKey{{Sink: "s", Number: 1}}
 	r.report(x)
@@ -162,10 +157,10 @@ func TestMachineRestarts(t *testing.T) {
 	r.register() // it has lost its group, so earlier reports must not be applied
 	r.want("commit epoch=0 floor=2 gen=2", "assign gen=2")
 	r.report(old)
-	r.want("refused 1")
+	r.want()
 	r.progress(&pb.Progress{Rows: 3})
 	r.wait(time.Second)
-	r.want("snapshot 2 gen=2 final=false")
+	r.want("snapshot 2 gen=2")
 	r.wait(time.Minute) // the worker does not answer
 	r.want("commit epoch=0 floor=3 gen=3", "assign gen=3")
 }
@@ -177,19 +172,19 @@ func TestMachineContinuesAfterRefusal(t *testing.T) {
 	r.wait(time.Second)
 	r.log = nil
 	bad := r.fit(1, 10)
-	bad.BaseId = "another"
+	bad.Splits = nil
 	r.report(bad)
-	r.want("refused 1")
+	r.want("commit epoch=0 floor=2 gen=2", "assign gen=2") // the worker has built on the refused changes
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
-	r.want("snapshot 2 gen=1 final=false")
+	r.want("snapshot 2 gen=2")
 	r.report(r.fit(7, 10))
-	r.want("refused 7") // this snapshot was not requested
+	r.want() // this snapshot was not requested
 	good := r.fit(2, 10)
 	r.report(good)
-	r.want("commit epoch=2 floor=3 gen=1", "committed epoch=2")
+	r.want("commit epoch=2 floor=3 gen=2", "committed epoch=2")
 	r.report(good)
-	r.want("committed epoch=2") // a duplicate is answered, but not applied
+	r.want() // a duplicate
 }
 
 func TestMachineGivesUpOnRefusals(t *testing.T) {
@@ -205,7 +200,7 @@ func TestMachineGivesUpOnRefusals(t *testing.T) {
 		!strings.Contains(r.end.Err.Error(), "0 of 1 splits") {
 		t.Errorf("end %+v", r.end)
 	}
-	if n := len(r.log); n != 1+2*(maxRefusals+1)+2 {
+	if n := len(r.log); n != 1+3*maxRefusals+3 {
 		t.Errorf("%d events: %q", n, r.log)
 	}
 }
@@ -239,7 +234,7 @@ func TestMachineStops(t *testing.T) {
 		r.register()
 		r.progress(&pb.Progress{Rows: 10})
 		stop(r)
-		r.want("assign gen=1", "snapshot 1 gen=1 final=false")
+		r.want("assign gen=1", "snapshot 1 gen=1")
 		r.report(r.fit(1, 10))
 		r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1", "stop", "end finished=false")
 	})
@@ -263,7 +258,7 @@ func TestMachineStops(t *testing.T) {
 		r.progress(&pb.Progress{Rows: 10})
 		stop(r)
 		r.wait(time.Minute)
-		r.want("assign gen=1", "snapshot 1 gen=1 final=false", "stop", "end finished=false")
+		r.want("assign gen=1", "snapshot 1 gen=1", "stop", "end finished=false")
 		if r.end.Err == nil {
 			t.Error("the missing last checkpoint is not reported")
 		}
@@ -291,7 +286,7 @@ func TestMachinePacesCommits(t *testing.T) {
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
 	r.report(r.fit(1, 10))
-	r.want("assign gen=1", "snapshot 1 gen=1 final=false")
+	r.want("assign gen=1", "snapshot 1 gen=1")
 	if at := r.m.Next(r.now); !at.Equal(r.now.Add(time.Second)) {
 		t.Errorf("next tick at %v", at)
 	}

@@ -12,7 +12,22 @@ type observation struct {
 	load   *pb.Load // nil: none yet
 	at     time.Time
 	splits map[splitKey]*pb.SplitLoad
-	marks  map[any]mark // keys are of type splitKey or laneKey
+	marks  map[any]mark    // keys are of type splitKey or laneKey
+	work   map[uint32]work // by stage
+}
+
+// work holds exponentially decaying sums over the load reports of a stage. A single report says little,
+// because rows from other workers arrive in bursts.
+type work struct{ rows, busy float64 }
+
+const workDecay = 0.9
+
+// speed returns the rows that a stage processes per busy second, or 0 if that is unknown.
+func (t observation) speed(stage uint32) float64 {
+	if w := t.work[stage]; w.busy > 0 {
+		return w.rows / w.busy
+	}
+	return 0
 }
 
 type splitKey struct{ source, id string }
@@ -54,7 +69,13 @@ func (t observation) next(l *pb.Load, manifest *pb.Manifest, group uint32, now t
 			put(k, mark{rows: s.Rows, watermark: s.WatermarkUs, started: s.HasWatermark})
 		}
 	}
+	n.work = map[uint32]work{}
+	for stage, w := range t.work {
+		n.work[stage] = work{w.rows * workDecay, w.busy * workDecay}
+	}
 	for _, x := range l.Lanes {
+		w := n.work[x.Stage]
+		n.work[x.Stage] = work{w.rows + x.RowsPerSecond, w.busy + x.Busy - x.Throttled}
 		if x.Hi > 0 {
 			put(laneKey{x.Stage, x.Lo}, mark{watermark: x.WatermarkUs, started: x.HasWatermark})
 		}

@@ -17,7 +17,6 @@ type pinning struct {
 	copying  map[string]bool // pins whose copies are being written
 	written  []string        // pins whose copies exist, but are not marked as written in a manifest yet
 	retained time.Time       // when a checkpoint was last retained
-	epoch    uint64          // of the checkpoint that was last retained in this term
 }
 
 // pinRequest is a pin that has been requested.
@@ -34,8 +33,8 @@ type Copy struct {
 	Pin      *pb.Pin
 }
 
-// Savepoint creates a savepoint of the next committed manifest, which includes all reports received
-// until then. The savepoint can be used once the manifest marks it as written. Repeating a request
+// Savepoint creates a savepoint of the next committed manifest, which holds the latest complete
+// checkpoint. The savepoint can be used once the manifest marks it as written. Repeating a request
 // with the same id has no effect.
 func (m *Machine) Savepoint(id, name string, now time.Time) error {
 	return m.requestPin(pinRequest{kind: pb.PinKind_SAVEPOINT, id: id, name: name}, now)
@@ -162,42 +161,28 @@ func (m *Machine) pin(body *pb.Manifest, c *commitInFlight, now time.Time) (chan
 		}
 	}
 	m.pins.wanted = later
-	// Without a new report, retaining would displace an older checkpoint but capture no progress.
+	// Without a new checkpoint, retaining would displace an older one but capture no progress.
 	if c.applied {
 		changed = m.retain(body, c, now) || changed
 	}
 	return changed
 }
 
-// addPin adds a pin to body. It records the unapplied snapshots below the epoch, so that a restore
-// can determine which outputs were committed after the pin.
+// addPin adds a pin to body.
 func (m *Machine) addPin(body *pb.Manifest, r pinRequest, now time.Time) (*pb.Pin, error) {
 	if r.kind == pb.PinKind_CLONE {
 		return checkpoint.AddClone(body, r.of, r.id, r.name, now)
 	}
-	p, err := checkpoint.AddPin(body, r.kind, r.id, r.name, now)
-	if err != nil {
-		return nil, err
-	}
-	for n := range m.unapplied {
-		switch {
-		case n < body.Floor:
-			delete(m.unapplied, n) // it can never be applied
-		case n <= body.Epoch:
-			p.Unapplied = append(p.Unapplied, n)
-		}
-	}
-	slices.Sort(p.Unapplied)
-	return p, nil
+	return checkpoint.AddPin(body, r.kind, r.id, r.name, now)
 }
 
-// retain periodically pins body and drops the oldest retained checkpoint. An epoch can span several
-// commits, but is pinned only once, because it determines the pin's id.
+// retain periodically pins body and drops the oldest retained checkpoint. body must contain a new
+// checkpoint, whose number makes the pin's id unique.
 func (m *Machine) retain(body *pb.Manifest, c *commitInFlight, now time.Time) (changed bool) {
-	if m.set.Retain <= 0 || now.Sub(m.pins.retained) < m.set.RetainEvery || body.Epoch == m.pins.epoch {
+	if m.set.Retain <= 0 || now.Sub(m.pins.retained) < m.set.RetainEvery {
 		return false
 	}
-	m.pins.retained, m.pins.epoch = now, body.Epoch
+	m.pins.retained = now
 	changed = checkpoint.Retain(body, m.set.Retain-1)
 	p, err := m.addPin(body, pinRequest{
 		kind: pb.PinKind_RETAINED,

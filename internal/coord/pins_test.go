@@ -116,7 +116,7 @@ func TestMachineStopsWithSavepoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.act(true)
-	r.want("snapshot 1 gen=1 final=false")
+	r.want("snapshot 1 gen=1")
 	r.report(r.fit(1, 10))
 	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	if p := checkpoint.PinOf(r.m.manifest, "s1"); p == nil || p.Epoch != 1 {
@@ -175,24 +175,5 @@ func TestMachineRetainsManifests(t *testing.T) {
 	r.wantPins("t1e4", "t1e5 unwritten") // the copy of the second one is being written
 	if at := lastRetained(r.m.manifest, r.now); !at.Equal(r.now) {
 		t.Errorf("retained last at %v, want %v", at, r.now)
-	}
-}
-
-// Groups commit independently: a snapshot with a lower number may be applied later and leaves the epoch
-// as it is.
-func TestMachineRetainsAnEpochOnce(t *testing.T) {
-	r := newRig(t)
-	r.m.set.Retain, r.m.set.RetainEvery = 2, time.Minute
-	body := &pb.Manifest{Job: "job", Term: 1, Epoch: 4}
-	var c commitInFlight
-	at := r.now.Add(time.Hour)
-	if !r.m.retain(body, &c, at) || len(body.Pins) != 1 {
-		t.Fatalf("pins %v, want one", body.Pins)
-	}
-	if at = at.Add(time.Hour); r.m.retain(body, &c, at) {
-		t.Errorf("pins %v: epoch 4 is retained twice", body.Pins)
-	}
-	if body.Epoch = 5; !r.m.retain(body, &c, at) || body.Pins[len(body.Pins)-1].Id != "t1e5" {
-		t.Errorf("pins %v, want t1e5 behind t1e4", body.Pins)
 	}
 }

@@ -233,9 +233,9 @@ func TestPolicyEmptiesSparseObjects(t *testing.T) {
 		t.Error("rewrites an object that a pin keeps")
 	}
 	manifest.Pins = nil
-	manifest.Exchanges = []*pb.Exchange{{Object: 1, Offset: mb, Blocks: []*pb.Block{{Length: 10}}}}
+	manifest.Outputs = []*pb.Output{{Sections: []*pb.Section{{Object: 1, Offset: mb, Length: 10}}}}
 	if len(p.plan(manifest, 0, 1, nil)) > 0 {
-		t.Error("rewrites an object that contains an exchange")
+		t.Error("rewrites an object that contains an output")
 	}
 }
 

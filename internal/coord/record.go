@@ -41,7 +41,7 @@ func (m *Machine) timesOf(r *pb.Report) *pb.SnapshotTimes {
 	}
 	t := proto.CloneOf(r.Times)
 	t.Snapshot = r.Snapshot
-	if w := m.holder(r); w != nil {
+	if w := m.holder(r.Group); w != nil {
 		t.Worker = w.name
 	}
 	return t

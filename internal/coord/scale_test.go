@@ -101,8 +101,6 @@ func (f *fleet) act() {
 				snapshots = append(snapshots, m)
 			case m.Body.GetCompaction() != nil:
 				f.tasks[m.To] = append(f.tasks[m.To], m.Body.GetCompaction())
-			case m.Body.GetRefused() != nil:
-				f.b.Fatal(m.Body.GetRefused().Reason)
 			}
 		}
 		if x.Commit != nil {
@@ -125,7 +123,7 @@ func (f *fleet) checkpoint() {
 		f.rows[id] += 100
 		for range 10 { // progress is sent several times per checkpoint
 			f.rows[id]++
-			p := &pb.Progress{Generation: f.m.group(f.group[id]).Generation, Rows: f.rows[id]}
+			p := &pb.Progress{Generation: f.m.manifest.Generation, Rows: f.rows[id]}
 			f.step(id, &pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: p}})
 		}
 	}
@@ -143,16 +141,12 @@ func (f *fleet) checkpoint() {
 // results of its compactions.
 func (f *fleet) report(id WorkerID, c *pb.Snapshot) *pb.Report {
 	manifest, group := f.m.manifest, f.group[id]
-	g := checkpoint.GroupOf(manifest, group)
 	r := &pb.Report{
 		Group:      group,
 		Term:       c.Term,
 		Generation: c.Generation,
 		Run:        manifest.Run,
 		Snapshot:   c.Snapshot,
-		SnapshotId: fmt.Sprint(c.Snapshot),
-		Base:       g.Snapshot,
-		BaseId:     g.SnapshotId,
 		Objects:    []*pb.Object{{Key: checkpoint.NewPaths(manifest.Job).Pack(c.Term, c.Snapshot, "x"), Size: 1000}},
 	}
 	fraction := f.rows[id] - f.snapshot[id]

@@ -12,7 +12,7 @@ func TestSpillsExtendASnapshot(t *testing.T) {
 	r := newRig(t)
 	r.register()
 	r.progress(&pb.Progress{Rows: 10, Urgent: true})
-	r.want("assign gen=1", "snapshot 1 gen=1 final=false")
+	r.want("assign gen=1", "snapshot 1 gen=1")
 	for n := range uint64(3) {
 		r.wait(50 * time.Second)
 		r.progress(&pb.Progress{Rows: 10, Spills: n + 1})
@@ -20,7 +20,7 @@ func TestSpillsExtendASnapshot(t *testing.T) {
 	r.wait(50 * time.Second)
 	r.progress(&pb.Progress{Rows: 10, Spills: 3})
 	r.want()
-	if r.wait(50 * time.Second); r.m.group(0).Generation == 1 {
+	if r.wait(50 * time.Second); r.m.manifest.Generation == 1 {
 		t.Error("the group was not restarted, although its snapshot has stopped spilling")
 	}
 }

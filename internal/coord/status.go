@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
@@ -15,12 +14,13 @@ type Status struct {
 	Manifest  *pb.Manifest // the committed manifest
 	Workers   []WorkerStatus
 	Splits    []SplitStatus
+	Shuffled  int64         // bytes of shuffle objects that some reader has not consumed yet
 	CommitFor time.Duration // duration of the commit in flight; 0: none
-	// Moving is set while work is being reassigned or has no worker. Reassign describes the cause,
-	// ReassignFor is how long it has been due, and ReassignIn is the time until its deadline.
-	Moving                  bool
-	Reassign                string
-	ReassignFor, ReassignIn time.Duration
+	// Moving is set during a reassignment or restart, or without workers. Reassign describes the
+	// cause, and ReassignFor is how long it has been due.
+	Moving      bool
+	Reassign    string
+	ReassignFor time.Duration
 	// BucketError is the coordinator's current bucket error, if any, and OutageFor its duration.
 	BucketError string
 	OutageFor   time.Duration
@@ -38,23 +38,33 @@ type WorkerStatus struct {
 	Load      *pb.Load      // nil: none since its group started
 	LoadAge   time.Duration
 	LaneStill []time.Duration // for each lane of Load: how long its watermark has not risen; 0: unknown
-	Open      uint64          // number of the open snapshot; 0: none
+	Open      uint64          // number of the open checkpoint, if it waits for this worker; 0: none
 	OpenFor   time.Duration
+	// Quarantine is why the worker gets no work, if that is so, and QuarantineFor the remaining time.
+	Quarantine    string
+	QuarantineFor time.Duration
 }
 
 // Status returns the state of the machine.
 func (m *Machine) Status(now time.Time) Status {
 	s := Status{Manifest: m.manifest, Splits: m.splits(now)}
-	held := map[uint32]bool{}
+	awaited := m.awaited()
 	for _, w := range m.members {
-		s.Workers = append(s.Workers, w.status(now))
-		held[w.group] = held[w.group] || w.hasGroup
-		s.Moving = s.Moving || !w.assigned
+		x := w.status(now)
+		if slices.Contains(awaited, w) {
+			x.Open, x.OpenFor = m.open.n, now.Sub(m.open.since)
+		}
+		if !w.benched.IsZero() {
+			x.Quarantine, x.QuarantineFor = m.quarantine[w.name].reason, w.benched.Sub(now)
+		}
+		s.Workers = append(s.Workers, x)
 	}
-	s.Moving = s.Moving || m.reassign != nil || len(m.restarts) > 0 || m.commit != nil && len(m.commit.assign) > 0 ||
-		slices.ContainsFunc(checkpoint.Owners(m.manifest), func(g uint32) bool { return !held[g] })
+	for _, o := range m.shuffles.unread {
+		s.Shuffled += o.bytes
+	}
+	s.Moving = m.reassign != nil || !m.running()
 	if d := m.reassign; d != nil {
-		s.Reassign, s.ReassignFor, s.ReassignIn = "a change of workers", now.Sub(d.at), d.until.Sub(now)
+		s.Reassign, s.ReassignFor = "a change of workers", now.Sub(d.at)
 		if m.rescale != 0 {
 			s.Reassign = fmt.Sprintf("a change to %d partitions", m.rescale)
 		}
@@ -74,9 +84,6 @@ func (w *member) status(now time.Time) WorkerStatus {
 		Leaving:  w.leaving,
 		Silent:   now.Sub(w.seen),
 		Progress: w.progress,
-	}
-	if w.open != nil {
-		s.Open, s.OpenFor = w.open.n, now.Sub(w.open.at)
 	}
 	if w.observed.load == nil {
 		return s
@@ -114,8 +121,7 @@ func (m *Machine) Drain(worker string, now time.Time) int {
 		}
 	}
 	if len(found) == 1 && !found[0].leaving && m.end == nil {
-		found[0].leaving = true
-		m.scheduleReassignment(now, true)
+		m.release(found[0], now)
 		m.advance(now)
 	}
 	return len(found)

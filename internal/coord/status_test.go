@@ -12,7 +12,7 @@ import (
 
 // sendLoad sends the progress of worker w with a load.
 func (r *rig) sendLoad(w WorkerID, l *pb.Load) {
-	gen := r.m.manifest.Groups[0].Generation
+	gen := r.m.manifest.Generation
 	r.m.Step(
 		w, &pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{Generation: gen, Rows: 1, Load: l}}},
 		r.now)
@@ -66,7 +66,7 @@ func TestStatusLoads(t *testing.T) {
 		t.Errorf("worker status %+v", w)
 	}
 	r.m.Step("w", &pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{
-		Generation: r.m.manifest.Groups[0].Generation,
+		Generation: r.m.manifest.Generation,
 		Rows:       8,
 	}}}, r.now)
 	if w := r.m.Status(r.now).Workers[0]; w.Load == nil || w.Progress.Rows != 8 {
@@ -79,11 +79,14 @@ func TestStatusLoads(t *testing.T) {
 			"after progress of the split: it has stood still for %v, and the lane for %v; want 0 and 5s",
 			st.Splits[0].Still, st.Workers[0].LaneStill[1])
 	}
-	r.m.Step(
-		"w",
-		&pb.FromWorker{Message: &pb.FromWorker_Register{Register: &pb.Register{Worker: "w", Fingerprint: "fp"}}}, r.now)
-	if st := r.m.Status(r.now); st.Workers[0].Load != nil || !st.Moving {
-		t.Errorf("after a restart of the worker: %+v, moving %v; want no load, and moving", st.Workers[0], st.Moving)
+	failed := &pb.Register{Worker: "w", Generation: r.m.manifest.Generation}
+	r.m.Step("w", &pb.FromWorker{Message: &pb.FromWorker_Register{Register: failed}}, r.now)
+	if !r.m.Status(r.now).Moving {
+		t.Error("the status does not show the restart")
+	}
+	r.act(true)
+	if st := r.m.Status(r.now); st.Workers[0].Load != nil || st.Moving {
+		t.Errorf("after the restart: %+v, moving %v; want no load, and not moving", st.Workers[0], st.Moving)
 	}
 }
 

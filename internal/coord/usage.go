@@ -44,17 +44,14 @@ func measure(manifest *pb.Manifest) usage {
 	}
 	// Take the sum before sections and pins are added. markSparse scales its limit by state alone.
 	u.state = sum(u.live)
-	// Compaction moves only state. Rewriting an object's segments frees nothing while a section, an
-	// exchange or a pin still references the object.
+	// Compaction moves only state. Rewriting an object's segments frees nothing while a section or a
+	// pin still references the object.
 	section := func(object uint32, offset, length int64) {
 		add(object, offset, length)
 		u.pinned[object] = true
 	}
 	for s := range checkpoint.Sections(manifest) {
 		section(s.Object, s.Offset, s.Length)
-	}
-	for _, e := range manifest.Exchanges {
-		section(e.Object, e.Offset, checkpoint.BytesOf(e))
 	}
 	for _, p := range manifest.Pins {
 		for _, o := range p.Objects {

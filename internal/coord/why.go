@@ -112,12 +112,13 @@ func (e *explanation) workers() {
 		return
 	}
 	var waits, silent []string
-	for _, id := range checkpoint.Owners(e.Manifest) {
+	for _, g := range e.Manifest.Groups {
+		id := g.Id
 		if _, ok := e.owner[id]; ok {
 			continue
 		}
 		last := ""
-		if g := checkpoint.GroupOf(e.Manifest, id); g != nil && g.Worker != "" {
+		if g.Worker != "" {
 			last = fmt.Sprintf(" (last run by %s)", g.Worker)
 		}
 		waits = append(waits, fmt.Sprintf("the splits and partitions of group %d%s wait for a worker", id, last))
@@ -131,8 +132,13 @@ func (e *explanation) workers() {
 	addFindings(&e.why.Stuck, silent)
 	if e.Reassign != "" && e.ReassignFor > time.Second {
 		e.why.Stuck = append(e.why.Stuck, fmt.Sprintf(
-			"%s waits for the workers' last checkpoints, for %s more at most",
-			e.Reassign, seconds(max(0, e.ReassignIn))))
+			"%s has been waiting for a checkpoint for %s", e.Reassign, seconds(e.ReassignFor)))
+	}
+	for _, w := range e.Workers {
+		if w.Quarantine != "" {
+			e.why.Slow = append(e.why.Slow, fmt.Sprintf(
+				"worker %s %s, and gets no work for another %s", w.Name, w.Quarantine, seconds(w.QuarantineFor)))
+		}
 	}
 }
 
@@ -179,7 +185,7 @@ var snapshotWaits = map[string]string{
 	"align":  "the barrier has not reached every lane",
 	"encode": "its state is being encoded",
 	"upload": "it is being written to the bucket",
-	"":       "the worker has not started it, or waits for its commit",
+	"":       "the worker has not started it",
 }
 
 // snapshots finds slow snapshots, unless a reported bucket error explains them.

@@ -68,10 +68,10 @@ func TestWhy(t *testing.T) {
 			s.Workers[1].Silent = 4 * sec
 		}, []string{"worker w1 has been silent for 4s"}, nil},
 		"a reassignment waits": {func(s *Status) {
-			s.Reassign, s.ReassignFor, s.ReassignIn = "a change of workers", 2*sec, 8*sec
-		}, []string{"a change of workers waits for the workers' last checkpoints, for 8s more at most"}, nil},
+			s.Reassign, s.ReassignFor = "a change of workers", 2*sec
+		}, []string{"a change of workers has been waiting for a checkpoint for 2s"}, nil},
 		"a reassignment has just begun": {change: func(s *Status) {
-			s.Reassign, s.ReassignIn = "a change of workers", 8*sec
+			s.Reassign, s.ReassignFor = "a change of workers", sec
 		}},
 		"a commit takes long": {func(s *Status) {
 			s.CommitFor = 7 * sec
@@ -123,8 +123,7 @@ func TestWhy(t *testing.T) {
 			[]string{"checkpoint 7 has been open at w1 for 12s: the barrier has not reached every lane (phase " +
 				"align)"}, nil},
 		"a snapshot has not been started": {func(s *Status) { s.Workers[1].Open, s.Workers[1].OpenFor = 7, 12*sec },
-			[]string{"checkpoint 7 has been open at w1 for 12s: the worker has not started it, or waits for its " +
-				"commit"}, nil},
+			[]string{"checkpoint 7 has been open at w1 for 12s: the worker has not started it"}, nil},
 		"a snapshot is young": {change: func(s *Status) { s.Workers[1].Open, s.Workers[1].OpenFor = 7, 2*sec }},
 		"a split has returned nothing": {func(s *Status) {
 			s.Splits[1].Started, s.Splits[1].Rows, s.Splits[1].Still = false, 0, 15*sec

@@ -1,156 +1,286 @@
 package exchange
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Buffer holds one sender's rows, or its partial aggregates, until they are encoded.
-type Buffer struct {
-	stream
-	schema *arrow.Schema
-	timed  bool
-	bounds []uint64 // block i covers the hashes in [bounds[i], bounds[i+1])
-	blocks [][]*batch.Batch
+// A block is a sequence of records, each holding one batch in Arrow's memory layout, so that a reader
+// uses it in place. Unlike Arrow IPC it has no schema, because both ends run the same plan, and a small
+// batch costs only a few bytes more than its values. Blocks never outlive a generation, so the format
+// may change with the protocol version.
+//
+//	record  the length of the header as a little-endian uint32, the header, and the buffers. The header
+//	        and each buffer are padded to 8 bytes
+//	header  uvarints: stage, input, kind, time column + 1 or 0, rows; an array for each column; the sizes
+//	        of the event times, signs, positions, key offsets and keys
+//	array   length, nulls, offset, number of buffers, their sizes, and an array for each child
+//
+// Readers recompute keys and hashes, except for partial aggregates, which have no key columns. Event times
+// are omitted if a column has them. A truncation has only the size of its version after the kind.
+const (
+	kindRows = iota
+	kindPartials
+	kindTruncation
+)
+
+// chunkBytes is the unit in which blocks grow. Chunks are reused, which saves clearing them.
+const chunkBytes = 64 << 10
+
+var chunks = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
+
+// block is a block under construction. A nil block is empty.
+type block struct {
+	chunks []*[chunkBytes]byte
+	size   int64
 }
 
-// stream identifies the buffers that are merged into one exchange.
-type stream struct {
-	stage, input uint32
-	partial      bool
+var padding [8]byte
+
+// write appends data and its padding.
+func (b *block) write(data []byte) {
+	for _, data := range [2][]byte{data, padding[:-len(data)&7]} {
+		for len(data) > 0 {
+			at := b.size % chunkBytes
+			if at == 0 {
+				b.chunks = append(b.chunks, chunks.Get().(*[chunkBytes]byte))
+			}
+			n := copy(b.chunks[len(b.chunks)-1][at:], data)
+			data, b.size = data[n:], b.size+int64(n)
+		}
+	}
 }
 
-// emptied returns a buffer with the same layout and no rows.
-func (b Buffer) emptied() Buffer {
-	b.blocks = make([][]*batch.Batch, len(b.bounds)-1)
+func (b *block) pieces() (all objstore.Pieces) {
+	if b == nil {
+		return nil
+	}
+	for i, c := range b.chunks {
+		all = append(all, c[:min(chunkBytes, b.size-int64(i)*chunkBytes)])
+	}
+	return all
+}
+
+func (b *block) recycle() {
+	for _, c := range b.chunks {
+		chunks.Put(c)
+	}
+	b.chunks = nil
+}
+
+// encoder writes records. It only holds scratch space.
+type encoder struct {
+	header  []byte
+	buffers [][]byte
+}
+
+// recordHeader has the fields that all records of a batch share.
+type recordHeader struct {
+	to         edge
+	kind       int
+	timeColumn int // plus one
+}
+
+// prepare returns the header for the parts of b, and a view of b without the metadata that readers can
+// restore. The caller releases both batches.
+func (e *encoder) prepare(to edge, b *batch.Batch, partial bool) (recordHeader, *batch.Batch) {
+	h, view := recordHeader{to: to}, batch.New(b.Schema, pack.Retain(b.Cols), b.N, nil)
+	view.Times, view.Signs, view.Positions = b.Times, b.Signs, b.Positions
+	if partial {
+		h.kind, view.Keys, view.Hashes = kindPartials, b.Keys, b.Hashes
+	}
+	for i, c := range b.Cols {
+		if t, ok := c.(*array.Timestamp); ok && len(b.Times) > 0 && &timesOf(t)[0] == &b.Times[0] {
+			h.timeColumn, view.Times = i+1, nil
+		}
+	}
+	return h, view
+}
+
+func timesOf(t *array.Timestamp) []int64 { return arrow.GetValues[int64](t.Data(), 1) }
+
+// rows appends a compact batch to a block, and returns the size of the record.
+func (e *encoder) rows(to *block, h recordHeader, b *batch.Batch) int64 {
+	e.begin(h.to, h.kind)
+	e.put(h.timeColumn, b.N)
+	for _, c := range b.Cols {
+		e.array(c.Data())
+	}
+	e.buffer(arrow.GetBytes(b.Times))
+	e.buffer(arrow.GetBytes(b.Signs))
+	e.buffer(arrow.GetBytes(b.Positions))
+	e.buffer(arrow.GetBytes(b.Keys.Offsets))
+	e.buffer(b.Keys.Bytes)
+	return e.end(to)
+}
+
+// truncation appends a truncation to a block, and returns the size of the record.
+func (e *encoder) truncation(to *block, input edge, at []byte) int64 {
+	e.begin(input, kindTruncation)
+	e.buffer(at)
+	return e.end(to)
+}
+
+func (e *encoder) begin(to edge, kind int) {
+	e.header = append(e.header[:0], 0, 0, 0, 0)
+	e.put(to.stage, to.input, kind)
+}
+
+func (e *encoder) put(numbers ...int) {
+	for _, n := range numbers {
+		e.header = binary.AppendUvarint(e.header, uint64(n))
+	}
+}
+
+func (e *encoder) buffer(b []byte) {
+	e.put(len(b))
+	e.buffers = append(e.buffers, b)
+}
+
+func (e *encoder) array(d arrow.ArrayData) {
+	e.put(d.Len(), d.NullN()+1, d.Offset(), len(d.Buffers())) // an unknown null count is -1
+	for _, b := range d.Buffers() {
+		if b == nil {
+			e.buffer(nil)
+		} else {
+			e.buffer(b.Bytes())
+		}
+	}
+	for _, child := range d.Children() {
+		e.array(child)
+	}
+}
+
+func (e *encoder) end(to *block) int64 {
+	before := to.size
+	binary.LittleEndian.PutUint32(e.header, uint32(len(e.header)))
+	to.write(e.header)
+	for _, b := range e.buffers {
+		to.write(b)
+	}
+	clear(e.buffers)
+	e.buffers = e.buffers[:0]
+	return to.size - before
+}
+
+// record is a decoded record.
+type record struct {
+	to         edge
+	rows       *batch.Batch // nil for a truncation
+	partial    bool
+	truncation Truncation
+}
+
+// decoder reads one record. It panics if the record is malformed, as Arrow's constructors do.
+type decoder struct{ header, rest []byte }
+
+// decodeRecord decodes the first record of a block whose checksum has been verified, and returns the
+// rest. The caller releases the rows, which point into the block.
+func decodeRecord(b []byte, inputs func(edge) (Input, bool)) (rec record, rest []byte, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("malformed block: %v", p)
+		}
+	}()
+	d := decoder{rest: b[:len(b):len(b)]}
+	d.header = d.bytes(int(binary.LittleEndian.Uint32(b)))[4:]
+	rec.to = edge{d.number(), d.number()}
+	in, ok := inputs(rec.to)
+	kind, schema := d.number(), in.Schema
+	if rec.partial = kind == kindPartials; rec.partial {
+		schema = in.Partials
+	}
+	switch {
+	case !ok || schema == nil:
+		return rec, nil, fmt.Errorf("this group cannot take records of kind %d for input %d of stage %d",
+			kind, rec.to.input, rec.to.stage)
+	case kind == kindTruncation:
+		rec.truncation.At = d.buffer()
+	default:
+		rec.rows = d.batch(schema)
+	}
+	return rec, d.rest, nil
+}
+
+func (d *decoder) number() int {
+	n, size := binary.Uvarint(d.header)
+	if size <= 0 || n > 1<<40 {
+		panic(errors.New("invalid number"))
+	}
+	d.header = d.header[size:]
+	return int(n)
+}
+
+func (d *decoder) bytes(n int) []byte {
+	b := d.rest[:n:n]
+	d.rest = d.rest[(n+7)&^7:]
 	return b
 }
 
-// add appends one batch, or nil, to each block and returns an estimate of their memory.
-func (b Buffer) add(byBlock []*batch.Batch) (bytes int64) {
-	const rowMetadata = 24 // hash, event time, key offset and sign
-	for i, rows := range byBlock {
-		if rows != nil {
-			b.blocks[i] = append(b.blocks[i], rows)
-			bytes += rows.Bytes() + int64(len(rows.Keys.Bytes)+rowMetadata*rows.N)
-		}
-	}
-	return bytes
-}
-
-// metadata returns the metadata columns of a block. Partial aggregates have no key columns, so
-// they carry the encoded key.
-func metadata(partial, timed bool) []arrow.Field {
-	switch {
-	case partial:
-		return []arrow.Field{pack.KeyField, pack.TimeField}
-	case timed:
-		return []arrow.Field{pack.HashField, pack.TimeField}
-	}
-	return []arrow.Field{pack.HashField}
-}
-
-// Encode merges the buffers of a group's senders and releases their batches. It calls emit with at
-// most one exchange of rows and one of partial aggregates per input. The caller stores body and
-// sets the exchange's group, snapshot and location.
-func Encode(buffers []Buffer, emit func(e *pb.Exchange, body []byte)) error {
-	var merged []Buffer
-	for _, b := range buffers {
-		at := slices.IndexFunc(merged, func(m Buffer) bool { return m.stream == b.stream })
-		if at < 0 {
-			at, merged = len(merged), append(merged, b.emptied())
-		}
-		for i, rows := range b.blocks {
-			merged[at].blocks[i] = append(merged[at].blocks[i], rows...)
-		}
-		clear(b.blocks) // so that each batch can be collected as soon as it is encoded
-	}
-	for _, b := range merged {
-		e, body, err := b.encode()
-		if err != nil {
-			return fmt.Errorf("encode rows for stage %d: %w", b.stage, err)
-		}
-		if len(e.Blocks) > 0 {
-			emit(e, body)
-		}
+// buffer returns the next buffer, or nil if it is empty.
+func (d *decoder) buffer() []byte {
+	if b := d.bytes(d.number()); len(b) > 0 {
+		return b
 	}
 	return nil
 }
 
-func (b Buffer) encode() (e *pb.Exchange, body []byte, err error) {
-	e = &pb.Exchange{Stage: b.stage, Input: b.input, PartialAggregates: b.partial}
-	for i, batches := range b.blocks {
-		if len(batches) == 0 {
-			continue
-		}
-		block, start := &pb.Block{Lo: b.bounds[i], Hi: b.bounds[i+1]}, len(body)
-		for _, rows := range batches {
-			block.Rows += int64(rows.N)
-		}
-		fields := metadata(b.partial, b.timed)
-		if slices.ContainsFunc(batches, func(rows *batch.Batch) bool { return rows.Positions != nil }) {
-			fields = append(fields, pack.PositionField)
-		}
-		schema, signs := pack.WithMetadata(b.schema, batches, fields...)
-		if body, err = pack.Encode(body, schema, batches); err != nil {
-			return nil, nil, err
-		}
-		block.Length, block.Crc = int64(len(body)-start), pack.Checksum(body[start:])
-		e.Blocks, e.Signs = append(e.Blocks, block), e.Signs || signs
+func values[T arrow.FixedWidthType](b []byte) []T {
+	if b == nil {
+		return nil
 	}
-	return e, body, nil
+	return arrow.GetData[T](b)
 }
 
-// decoder decodes the blocks of one input.
-type decoder struct {
-	rows     *arrow.Schema
-	partials *arrow.Schema // nil if the input has no combiner
-	timed    bool
-	keys     *keyer
+func (d *decoder) batch(schema *arrow.Schema) *batch.Batch {
+	timeColumn, n, cols := d.number(), d.number(), make([]arrow.Array, schema.NumFields())
+	for i := range cols {
+		data := d.array(schema.Field(i).Type)
+		cols[i] = array.MakeFromData(data)
+		if data.Release(); cols[i].Len() != n {
+			panic(fmt.Errorf("column %d has %d rows of %d", i, cols[i].Len(), n))
+		}
+	}
+	b := batch.New(schema, cols, n, nil)
+	b.Times, b.Signs, b.Positions = values[int64](d.buffer()), values[int8](d.buffer()), values[int64](d.buffer())
+	if timeColumn > 0 {
+		b.Times = timesOf(cols[timeColumn-1].(*array.Timestamp))
+	}
+	if b.Keys = (rowkey.Column{Offsets: values[int32](d.buffer()), Bytes: d.buffer()}); b.Keys.Offsets != nil {
+		b.Hashes = rowkey.Hash(b.Keys, nil)
+	}
+	return b
 }
 
-func newDecoder(in Input) (decoder, error) {
-	keys, err := newKeyer(in)
-	d := decoder{rows: in.Schema, partials: in.Partials, timed: in.Timed, keys: keys}
-	if in.NewCombiner != nil {
-		d.partials = in.NewCombiner().Schema()
-	}
-	return d, err
-}
-
-// decode passes each batch of a block, with keys and hashes, to emit, which takes ownership of it.
-func (d decoder) decode(block []byte, partial bool, emit func(*batch.Batch) error) error {
-	schema := d.rows
-	if partial {
-		schema = d.partials
-	}
-	if schema == nil {
-		return base.WithKind(base.Corrupt, errors.New("found partial aggregates, but the operator cannot merge them"))
-	}
-	records, err := pack.Decode(block)
-	if err != nil {
-		return err
-	}
-	defer pack.Release(records)
-	for _, rec := range records {
-		b, err := pack.ToBatch(rec, schema, metadata(partial, d.timed)...)
-		if err != nil {
-			return err
-		}
-		if !partial {
-			b = d.keys.keyed(b)
-		}
-		if err := emit(b); err != nil {
-			return err
+func (d *decoder) array(t arrow.DataType) arrow.ArrayData {
+	length, nulls, offset := d.number(), d.number()-1, d.number()
+	buffers := make([]*memory.Buffer, min(d.number(), 3))
+	for i := range buffers {
+		if b := d.buffer(); b != nil || i > 0 { // only the validity bitmap may be nil
+			buffers[i] = memory.NewBufferBytes(b)
 		}
 	}
-	return nil
+	storage := t
+	if x, ok := t.(arrow.ExtensionType); ok {
+		storage = x.StorageType()
+	}
+	var children []arrow.ArrayData
+	if nested, ok := storage.(arrow.NestedType); ok {
+		for _, f := range nested.Fields() {
+			children = append(children, d.array(f.Type))
+		}
+	}
+	defer pack.Release(children)
+	return array.NewData(t, length, buffers, children, nulls, offset)
 }

@@ -1,31 +1,33 @@
-// Package exchange implements the hash-partitioned shuffle between two stages. As in Volcano
-// (Graefe, "Encapsulation of Parallelism in the Volcano Query Processing System", 1990), the
-// exchange hides routing and transport from the operators.
+// Package exchange implements the hash-partitioned shuffle between stages. As in Volcano (Graefe,
+// "Encapsulation of Parallelism in the Volcano Query Processing System", 1990), the exchange hides
+// routing and transport from the operators.
 //
-// Each keyed stage of a worker has one Receiver, which fills an Inbox for each lane of the stage.
-// Each upstream lane has a Sender. NewReceiver selects the transport from the manifest:
+// Each lane of a keyed stage has an Inbox, with one queue for each upstream lane of its own group and
+// one for each other group. Each upstream lane has a Sender.
 //
-//	memory (one group owns the job)  Sender ───────────────────────────────────────────> Inbox
-//	bucket (several groups)          Sender ─> Buffer ─> pack ─> commit ─> Receiver.Run ─> Inbox
+//	own keys    Sender ───────────────────────────────────────────────────────> Inbox
+//	other keys  Sender ─> block ─> outbox ─> shuffle object in the bucket ─> reader ─> Inbox
+//	                                  └────> pb.Notice, via the coordinator ───┘
 //
-// The memory transport sends watermarks and barriers in band. The bucket transport materializes
-// the shuffle: rows are uploaded with the sender's snapshot and read only after its commit. The
-// receiver then acts as a source. It injects barriers, takes watermarks from the manifest, and has
-// read positions that are checkpointed with the state of its stage.
+// A shuffle object has one block for each reading group. It is sent when it is full, and at a barrier.
+// Small objects travel inside their notice. Readers do not wait for a commit, and no manifest names a
+// shuffle object: after any failure, all groups restart and the sources are replayed.
 //
-// # Stored format
+// Within a single group, watermarks follow each batch. Between groups they travel only with barriers.
+// The senders then summarize the same set of splits at a consistent cut, which is the only way to tell
+// whether an idle or empty sender may be ignored.
 //
-// A pb.Exchange is a run of adjacent blocks in one pack, ordered by key hash. Each block is an
-// Arrow IPC stream with the columns of the stream, followed by metadata columns (see
-// pack.WithMetadata).
+// Flow control is credit-based: a stage waits while maxUnread of its objects have not been consumed.
 //
 // # Invariants
 //
-//   - Rows of one key from one sender arrive in order, also when a restart changes the transport.
+//   - Rows of one key from one sender arrive in order.
 //   - A watermark never overtakes rows. An input's watermark is the minimum over its producers.
 //   - Barriers are aligned (Carbone et al., "Lightweight Asynchronous Snapshots for Distributed
 //     Dataflows", 2015). At a barrier, a lane has seen exactly the rows sent before that barrier.
-//   - Queues are bounded. A full queue blocks its producer, and no row is dropped.
+//   - A barrier needs no credit, and rows behind a barrier hold no resource that rows before it need.
+//     Otherwise alignment could deadlock.
+//   - Memory is bounded. A full queue blocks its producer, and no row is dropped.
 //
-// The package does not write to the bucket. Package worker uploads the result of Encode.
+// block.go describes the format of blocks.
 package exchange

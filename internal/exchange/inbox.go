@@ -2,6 +2,7 @@ package exchange
 
 import (
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -20,7 +21,19 @@ type Message struct {
 	Batch     *batch.Batch // may be nil; the receiver takes ownership of one reference
 	Watermark base.Time    // the producer's watermark after the rows; never falls
 	Barrier   Snapshot     // if not 0, the snapshot that ends here; Batch is then nil
+	// Progress replaces watermarks between groups. It accompanies a barrier, and has one summary for
+	// each source of the input.
+	Progress []timers.Source
+	Truncate *Truncation // may be nil
 }
+
+// Truncation asks a lane to retract all rows that a truncate event supersedes.
+type Truncation struct {
+	At []byte // see batch.Batch.TruncateAt
+}
+
+// bare reports whether m has only a watermark.
+func (m Message) bare() bool { return m.Batch == nil && m.Barrier == 0 && m.Truncate == nil }
 
 // Event is received by the consumer. If it has both rows and a watermark, the rows come first.
 type Event struct {
@@ -29,6 +42,7 @@ type Event struct {
 	Watermark base.Time    // minimum over the input's producers; valid if Advanced
 	Advanced  bool
 	Barrier   Snapshot // if not 0, the barriers of all producers have arrived
+	Truncate  *Truncation
 }
 
 // Inbox is a lane's input gate: it merges one bounded queue per producer, combines watermarks and
@@ -43,6 +57,9 @@ type Inbox struct {
 	next    int               // round-robin cursor
 	blocked int               // queues that are aligning
 	ready   chan struct{}
+
+	progress [][]timers.Source // by input: merged from the barriers that have arrived
+	aligned  []Event           // the watermarks of an aligned barrier, and then the barrier
 }
 
 // queue holds the messages of one producer.
@@ -59,6 +76,7 @@ type queue struct {
 // the given number of bytes in batches.
 func NewInbox(producers []int, capacity int, bytes int64) *Inbox {
 	in := &Inbox{capacity: capacity, bytes: bytes, ready: make(chan struct{}, 1)}
+	in.progress = make([][]timers.Source, len(producers))
 	for e, n := range producers {
 		in.inputs = append(in.inputs, timers.NewTracker(n))
 		for i := range n {
@@ -90,7 +108,7 @@ func (in *Inbox) Offer(producer int, m Message) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	q := &in.queues[producer]
-	if n := len(q.items); n > 0 && m.Batch == nil && m.Barrier == 0 && q.items[n-1].Barrier == 0 {
+	if n := len(q.items); n > 0 && m.bare() && q.items[n-1].Barrier == 0 {
 		q.items[n-1].Watermark = m.Watermark
 		return true
 	}
@@ -130,7 +148,7 @@ func (in *Inbox) waiting(producer int) int {
 func (in *Inbox) Take() (Event, bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for idle := 0; idle < len(in.queues); {
+	for idle := 0; idle < len(in.queues) && len(in.aligned) == 0; {
 		p := in.next
 		in.next = (p + 1) % len(in.queues)
 		q := &in.queues[p]
@@ -151,27 +169,56 @@ func (in *Inbox) Take() (Event, bool) {
 			return ev, true
 		}
 	}
-	return Event{}, false
+	if len(in.aligned) == 0 {
+		return Event{}, false
+	}
+	ev := in.aligned[0]
+	in.aligned = in.aligned[1:]
+	return ev, true
 }
 
-// event converts a message to an event. It returns false for a barrier that is not yet aligned, and
-// for a bare watermark that does not advance the input.
+// event converts a message to an event. It returns false for a barrier, and for a bare watermark that
+// does not advance the input.
 func (in *Inbox) event(q *queue, m Message) (Event, bool) {
 	if m.Barrier != 0 {
 		q.aligning = true
-		if in.blocked++; in.blocked < len(in.queues) {
-			return Event{}, false
+		in.progress[q.input] = merge(in.progress[q.input], m.Progress)
+		if in.blocked++; in.blocked == len(in.queues) {
+			in.unblock(m.Barrier)
 		}
-		in.unblock()
-		return Event{Barrier: m.Barrier}, true
+		return Event{}, false
 	}
-	ev := Event{Input: q.input, Batch: m.Batch}
+	ev := Event{Input: q.input, Batch: m.Batch, Truncate: m.Truncate}
 	ev.Watermark, ev.Advanced = in.inputs[q.input].Set(q.producer, m.Watermark)
-	return ev, ev.Batch != nil || ev.Advanced
+	return ev, !m.bare() || ev.Advanced
 }
 
-// unblock reopens all queues after the last barrier has arrived.
-func (in *Inbox) unblock() {
+// merge adds a producer's summaries to the summaries of other producers, which may be nil.
+func merge(all, own []timers.Source) []timers.Source {
+	if all == nil {
+		return slices.Clone(own)
+	}
+	for i := range own {
+		all[i].Merge(own[i])
+	}
+	return all
+}
+
+// unblock reopens all queues after the last barrier has arrived. Every lane of the stage has then
+// merged the same summaries, so they all reach the same watermarks.
+func (in *Inbox) unblock(n Snapshot) {
+	for input, sources := range in.progress {
+		if sources == nil {
+			continue
+		}
+		watermark := base.EndOfTime
+		for _, s := range sources {
+			watermark = min(watermark, s.Watermark())
+		}
+		in.aligned = append(in.aligned, Event{Input: input, Watermark: watermark, Advanced: true})
+	}
+	in.aligned = append(in.aligned, Event{Barrier: n})
+	clear(in.progress)
 	in.blocked = 0
 	for i := range in.queues {
 		in.queues[i].aligning = false

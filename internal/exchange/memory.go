@@ -1,50 +1,11 @@
 package exchange
 
 import (
-	"context"
-
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// memoryReceiver is the transport within one process. Senders write directly to the inboxes.
-type memoryReceiver struct{ *reader }
-
-func (memoryReceiver) Run(context.Context) error { return nil }
-func (memoryReceiver) Committed(*pb.Manifest)    {}
-
-func (r memoryReceiver) Recover(ctx context.Context) error {
-	for e := r.cursor.Next(r.manifest); e != nil; e = r.cursor.Next(r.manifest) {
-		if err := r.readSnapshot(ctx, r.manifest, e); err != nil {
-			return err
-		}
-	}
-	r.savePositions()
-	// Wait until the lanes have taken the rows, or newer rows in other queues could overtake them.
-	for _, in := range r.inputs {
-		for _, inbox := range r.inboxes {
-			if err := inbox.Flush(r.Done, in.queue); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (r memoryReceiver) NewSender(input int, p Producer) (Sender, error) {
-	keys, err := newKeyer(r.Inputs[input])
-	return &memorySender{
-		Producer:  p,
-		keys:      keys,
-		scatter:   newScatter(r.Lanes),
-		inboxes:   r.inboxes,
-		queue:     r.inputs[input].queue + p.Lane,
-		done:      r.Done,
-		watermark: base.NoTime,
-	}, err
-}
-
+// memorySender writes to the inboxes of this process.
 type memorySender struct {
 	Producer
 	keys      *keyer
@@ -55,11 +16,11 @@ type memorySender struct {
 	watermark base.Time // sent last
 }
 
-func (s *memorySender) Buffered() int64 { return 0 }
-func (s *memorySender) Take() []Buffer  { return nil }
+func (s *memorySender) Send(b *batch.Batch) error { return s.route(s.keys.keyed(batch.Compact(b))) }
 
-func (s *memorySender) Send(b *batch.Batch) error {
-	for lane, rows := range s.scatter.SplitZeroCopy(s.keys.keyed(batch.Compact(b))) {
+// route takes ownership of a compact batch with keys, all of which belong to this process.
+func (s *memorySender) route(b *batch.Batch) error {
+	for lane, rows := range s.scatter.SplitZeroCopy(b) {
 		if rows == nil {
 			continue
 		}

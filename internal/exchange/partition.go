@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
 // newScatter returns a range partitioner on the key hash, given the start of each range.
@@ -18,6 +20,64 @@ func newScatter(starts []uint64) *batch.Scatter {
 	}
 	return batch.NewScatter(bounds)
 }
+
+// router sorts rows by the group that owns their key. Only one goroutine may use it.
+type router struct {
+	ends   []uint64                // of the hash ranges, ascending
+	owners []uint16                // of each range, as an index into groups
+	groups []uint32                // ascending
+	first  [1 << routerBits]uint16 // the first range that has hashes with these leading bits
+
+	owner  []uint16 // of each row
+	rows   []int32
+	starts []int32
+}
+
+const routerBits = 10
+
+func newRouter(st *pb.Stage) *router {
+	r := &router{}
+	for _, p := range st.Partitions {
+		r.groups = append(r.groups, p.Group)
+	}
+	slices.Sort(r.groups)
+	r.groups = slices.Compact(r.groups)
+	for _, p := range st.Partitions {
+		r.ends, r.owners = append(r.ends, p.Hi), append(r.owners, uint16(slices.Index(r.groups, p.Group)))
+	}
+	for top := range r.first {
+		i, _ := slices.BinarySearch(r.ends, uint64(top)<<(32-routerBits)+1)
+		r.first[top] = uint16(i)
+	}
+	r.starts = make([]int32, len(r.groups)+2)
+	return r
+}
+
+// sort runs a counting sort, which is stable and so keeps the rows of a key in order.
+func (r *router) sort(hashes []uint64) {
+	r.owner, r.rows = slices.Grow(r.owner[:0], len(hashes))[:len(hashes)], slices.Grow(r.rows[:0], len(hashes))[:len(hashes)]
+	clear(r.starts)
+	for row, h := range hashes {
+		x := rowkey.Hash32(h)
+		i := r.first[x>>(32-routerBits)]
+		for uint64(x) >= r.ends[i] {
+			i++
+		}
+		r.owner[row] = r.owners[i]
+		r.starts[r.owners[i]+2]++
+	}
+	for i := 2; i < len(r.starts); i++ {
+		r.starts[i] += r.starts[i-1]
+	}
+	next := r.starts[1:] // each advances from the start of its group to the end
+	for row, owner := range r.owner {
+		r.rows[next[owner]] = int32(row)
+		next[owner]++
+	}
+}
+
+// rowsOf returns the rows of groups[i]. They are valid until the next sort.
+func (r *router) rowsOf(i int) []int32 { return r.rows[r.starts[i]:r.starts[i+1]] }
 
 // keyer encodes and hashes the keys of rows. Only one goroutine may use it.
 type keyer struct {

@@ -7,7 +7,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -75,14 +74,6 @@ func (n *Node) NewPreAggregator() *window.PreAggregator {
 	return window.NewPreAggregator(&next.Node)
 }
 
-// PartialSchema returns the schema of the partial aggregates that a shuffle can deliver, or nil.
-func (n *Node) PartialSchema() *arrow.Schema {
-	if next := n.onlyConsumer(); next != nil {
-		return window.PartialSchema(&next.Node)
-	}
-	return nil
-}
-
 // Shuffles reports whether the node sends its rows to another stage.
 func (n *Node) Shuffles() bool { return n.Spec.Key != nil && !n.Out.Local }
 
@@ -101,29 +92,6 @@ func (s *Stage) Keyed() bool { return len(s.Inputs) > 0 }
 // Input is a shuffle that feeds a stage.
 type Input struct {
 	From *Node // the KeyBy, a node of the producing stage
-}
-
-// NeedsSingleGroup reports whether one group must run the whole job, because rows that may be retracted pass
-// between stages. Several groups commit independently, so a commit could have the retraction of a row
-// without the row that replaces it. Captured tables that share a change log need one group too, and so
-// does a captured table that feeds a transactional sink, to keep each source transaction in one output.
-func (g *Graph) NeedsSingleGroup() bool {
-	logs := map[string]bool{}
-	for _, n := range g.Stages[0].Sources {
-		if s, ok := n.Spec.Impl.(connectors.CaptureSource); ok {
-			if logs[s.Capture().Log] || n.feedsTransactionalSink() {
-				return true
-			}
-			logs[s.Capture().Log] = true
-		}
-	}
-	return slices.ContainsFunc(g.Nodes, func(n *Node) bool {
-		return n.Shuffles() && n.In[0].Changelog || n.Spec.Normalize != nil
-	})
-}
-
-func (n *Node) feedsTransactionalSink() bool {
-	return connectors.IsTransactional(n.Spec.Impl) || slices.ContainsFunc(n.Consumers, (*Node).feedsTransactionalSink)
 }
 
 // WatermarkDelay returns the time by which the watermark at the input of n trails the watermark of

@@ -2,15 +2,14 @@ package sim
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// audit checks a committed manifest for exactly-once processing: state, exchanges and outputs must
-// contain exactly the rows that the committed positions cover.
+// audit checks a committed manifest for exactly-once processing: state and outputs must be exactly
+// the result over the rows that the committed positions cover. No row may be in flight.
 func (j *job) audit(old, manifest *pb.Manifest) {
 	j.checkMonotonic(old, manifest)
 	if j.violation != "" {
@@ -18,19 +17,8 @@ func (j *job) audit(old, manifest *pb.Manifest) {
 	}
 	a := auditor{j: j, manifest: manifest}
 	read := j.covered(manifest)
-	// Each row that was read is either in an exchange before a stage or in the state of that stage.
-	// Rows still before stage 1 cannot have reached stage 2.
-	a.compare(0, rawSink, a.emitted(rawSink), slices.Collect(maps.Keys(read)))
-	for _, stage := range []uint32{1, 2} {
-		inFlight := a.inFlight(stage)
-		for r := range inFlight {
-			if !read[r] {
-				j.fail("row %d is in an exchange for stage %d, but was not read from its split", r, stage)
-			}
-			delete(read, r)
-		}
-		a.stage(stage, read, inFlight)
-	}
+	a.stage(1, read)
+	a.stage(2, read)
 	a.outputs(read)
 	a.pins()
 }
@@ -44,12 +32,11 @@ func (j *job) checkMonotonic(old, manifest *pb.Manifest) {
 		j.fail("the manifest went back: term %d, epoch %d, floor %d after %d, %d, %d", manifest.Term, manifest.Epoch,
 			manifest.Floor, old.Term, old.Epoch, old.Floor)
 	}
-	for _, g := range old.Groups {
-		if now := checkpoint.GroupOf(manifest, g.Id); now != nil && now.Generation < g.Generation {
-			j.fail("generation of group %d went back from %d to %d", g.Id, g.Generation, now.Generation)
-		}
+	if manifest.Generation < old.Generation || manifest.Generation == old.Generation && manifest.Term != old.Term {
+		j.fail("generation %d of term %d follows generation %d of term %d", manifest.Generation, manifest.Term,
+			old.Generation, old.Term)
 	}
-	if manifest.Run != old.Run || isRestart(manifest) {
+	if manifest.Run != old.Run || j.restoring[manifest.Nonce] != "" {
 		return
 	}
 	was := readOf(old)
@@ -63,14 +50,6 @@ func (j *job) checkMonotonic(old, manifest *pb.Manifest) {
 			j.fail("the watermark of stage %d falls", stage)
 		}
 	}
-}
-
-// isRestart reports whether manifest is the first after a fresh start or a restore.
-func isRestart(manifest *pb.Manifest) bool {
-	return !slices.ContainsFunc(manifest.Groups, func(g *pb.Group) bool {
-		return g.SnapshotId != "" || g.Since != manifest.Epoch ||
-			g.Snapshot != manifest.Epoch
-	})
 }
 
 func minWatermark(parts []*pb.Partition) int64 {
@@ -97,48 +76,21 @@ func (a auditor) rows(object uint32, off, n int64) []row {
 	return decode(b)
 }
 
-// inFlight returns the rows in exchanges that the partitions of a stage have not read yet.
-func (a auditor) inFlight(stage uint32) map[row]bool {
-	out := map[row]bool{}
-	for _, e := range a.manifest.Exchanges {
-		if e.Stage != stage {
-			continue
-		}
-		off := e.Offset
-		for _, b := range e.Blocks {
-			for _, r := range a.rows(e.Object, off, b.Length) {
-				for _, p := range stageParts(a.manifest, stage) {
-					if within(r.hash(stage), p.Lo, p.Hi) && !checkpoint.HasRead(p, e) {
-						if out[r] {
-							a.j.fail("row %d is in two exchanges for stage %d", r, stage)
-						}
-						out[r] = true
-					}
-				}
-			}
-			off += b.Length
-		}
-	}
-	return out
-}
-
-// stage compares the tables of a stage's partitions with the rows that have reached the stage.
-func (a auditor) stage(stage uint32, arrived, inFlight map[row]bool) {
-	for _, p := range stageParts(a.manifest, stage) {
-		for r := range inFlight {
-			if within(r.hash(stage), p.Lo, p.Hi) && r.time() <= watermarkOf(p) && !a.j.mayBeLate(r) {
-				a.j.fail("time runs backwards: row %d of time %d is in an exchange for stage %d, whose watermark is %d",
-					r, r.time(), stage, watermarkOf(p))
-			}
+// stage compares the tables of a stage's partitions with the rows that were read.
+func (a auditor) stage(stage uint32, read []row) {
+	parts := stageParts(a.manifest, stage)
+	for _, p := range parts {
+		if !checkpoint.SameWatermarks(p, parts[0]) {
+			a.j.fail("the partitions of stage %d have different watermarks: %d and %d", stage, watermarkOf(parts[0]),
+				watermarkOf(p))
 		}
 		// Compare the rows that hash to this partition with the rows that its references expose.
 		var mine []row
-		for r := range arrived {
+		for _, r := range read {
 			if within(r.hash(stage), p.Lo, p.Hi) {
 				mine = append(mine, r)
 			}
 		}
-		slices.Sort(mine)
 		got := map[string][]row{}
 		for _, ref := range p.Refs {
 			for _, r := range a.rows(ref.Object, ref.Offset, ref.Length) {
@@ -187,27 +139,46 @@ func (a auditor) compare(stage uint32, table string, got, want []row) {
 	}
 }
 
-// emitted returns the rows of a sink, both published and listed in the manifest.
-func (a auditor) emitted(sink string) []row {
-	rows := a.j.published(a.manifest)[sink]
+// outputs compares the rows of each sink, both published and listed in the manifest, with the rows
+// that were read.
+func (a auditor) outputs(read []row) {
+	emitted, open := a.j.published(a.manifest), 0
 	for _, o := range a.manifest.Outputs {
+		var rows []row
 		for _, s := range o.Sections {
-			if o.Sink == sink {
-				rows = append(rows, a.rows(s.Object, s.Offset, s.Length)...)
-			}
+			rows = append(rows, a.rows(s.Object, s.Offset, s.Length)...)
+		}
+		emitted[o.Sink] = append(emitted[o.Sink], rows...)
+		if o.JobWide && o.Closed {
+			a.transactions(o, rows)
+		} else if o.JobWide {
+			open++
 		}
 	}
-	return rows
+	if open > 1 {
+		a.j.fail("%d job-wide outputs are open", open)
+	}
+	a.compare(0, rawSink, emitted[rawSink], read)
+	a.compare(3, outSink, a.windows(emitted[outSink], read), read)
+	a.compare(3, txnSink, emitted[txnSink], read)
 }
 
-// outputs compares the output of stage 2 with the rows that have passed it.
-func (a auditor) outputs(arrived map[row]bool) {
-	a.compare(3, outSink, a.windows(a.emitted(outSink), arrived), slices.Collect(maps.Keys(arrived)))
+// transactions checks that a closed job-wide output has only whole source transactions.
+func (a auditor) transactions(o *pb.Output, rows []row) {
+	var counts [splitRows / transactionRows]int
+	for _, r := range rows {
+		if r.split() == changeLog {
+			counts[r.index()/transactionRows]++
+		}
+	}
+	if i := slices.IndexFunc(counts[:], func(n int) bool { return n%transactionRows != 0 }); i >= 0 {
+		a.j.fail("job-wide output %d is closed with %d rows of transaction %d", o.Number, counts[i], i)
+	}
 }
 
 // windows checks that each window fired exactly once, and only after the watermark reached its end.
 // A window whose rows were all late need not fire. It returns out without the window markers.
-func (a auditor) windows(out []row, arrived map[row]bool) (rows []row) {
+func (a auditor) windows(out, read []row) (rows []row) {
 	fired := map[row]int{}
 	for _, r := range out {
 		if r&markerBit == 0 {
@@ -216,16 +187,13 @@ func (a auditor) windows(out []row, arrived map[row]bool) (rows []row) {
 			a.j.fail("window %x fires twice", r)
 		}
 	}
-	for _, p := range stageParts(a.manifest, 2) {
-		for r := range arrived {
-			if w := r.window(); within(w.hash, p.Lo, p.Hi) {
-				switch n := fired[w.fired()]; {
-				case w.end > watermarkOf(p) && n > 0:
-					a.j.fail("window %x fired before its end", w.fired())
-				case w.end <= watermarkOf(p) && n == 0 && !a.j.mayBeLate(r):
-					a.j.fail("window %x has not fired", w.fired())
-				}
-			}
+	watermark := minWatermark(stageParts(a.manifest, 2))
+	for _, r := range read {
+		switch w := r.window(); {
+		case w.end > watermark && fired[w.fired()] > 0:
+			a.j.fail("window %x fired before its end", w.fired())
+		case w.end <= watermark && fired[w.fired()] == 0 && !a.j.mayBeLate(r):
+			a.j.fail("window %x has not fired", w.fired())
 		}
 	}
 	return rows
@@ -233,35 +201,44 @@ func (a auditor) windows(out []row, arrived map[row]bool) (rows []row) {
 
 // pins checks that all pinned objects exist, and that the copies of pins are readable and complete.
 func (a auditor) pins() {
-	s := checkpoint.Store{Bucket: a.j.bucket, Paths: a.j.paths}
 	for _, p := range a.manifest.Pins {
+		held := map[string]bool{}
 		for _, i := range p.Objects {
-			if _, _, err := a.j.bucket.Get(context.Background(), a.manifest.Objects[i].Key); err != nil {
-				a.j.fail("dangling: pin %s names %s: %v", p.Id, a.manifest.Objects[i].Key, err)
+			key := a.manifest.Objects[i].Key
+			if held[key] = true; !a.j.exists(key) {
+				a.j.fail("dangling: pin %s names %s, which is missing", p.Id, key)
 			}
 		}
 		if !p.Written || p.Kind == pb.PinKind_CLONE {
 			continue
 		}
-		c, err := s.ReadCopy(context.Background(), p)
-		if err != nil {
-			a.j.fail("dangling: copy of pin %s: %v", p.Id, err)
-			continue
-		}
-		held := map[string]bool{}
-		for _, i := range p.Objects {
-			held[a.manifest.Objects[i].Key] = true
-		}
-		used := map[uint32]bool{}
-		for _, r := range checkpoint.References(c) {
-			used[r.Object] = true
-		}
-		for i := range used {
-			if !held[c.Objects[i].Key] {
-				a.j.fail("dangling: pin %s does not hold %s, which its copy needs", p.Id, c.Objects[i].Key)
+		for _, key := range a.needs(p) {
+			if !held[key] {
+				a.j.fail("dangling: pin %s does not hold %s, which its copy needs", p.Id, key)
 			}
 		}
 	}
+}
+
+// needs returns the objects that the copy of a pin references. Copies never change, so each is
+// decoded once.
+func (a auditor) needs(p *pb.Pin) []string {
+	key := a.j.paths.Copy(p)
+	if keys, ok := a.j.pinNeeds[key]; ok && a.j.exists(key) {
+		return keys
+	}
+	c, err := checkpoint.Store{Bucket: a.j.bucket, Paths: a.j.paths}.ReadCopy(context.Background(), p)
+	if err != nil {
+		a.j.fail("dangling: copy of pin %s: %v", p.Id, err)
+		return nil
+	}
+	var keys []string
+	for _, r := range checkpoint.References(c) {
+		keys = append(keys, c.Objects[r.Object].Key)
+	}
+	slices.Sort(keys)
+	a.j.pinNeeds[key] = slices.Compact(keys)
+	return a.j.pinNeeds[key]
 }
 
 // final checks a finished job: all rows are in its outputs, and no garbage is left.
@@ -277,10 +254,9 @@ func (j *job) final() {
 		j.fail("outputs of earlier runs are left: %q", left)
 	}
 	a := auditor{j: j, manifest: j.current}
-	arrived := j.covered(j.current)
-	j.complete(arrived)
-	a.compare(0, rawSink, a.emitted(rawSink), slices.Collect(maps.Keys(arrived)))
-	a.outputs(arrived)
+	read := j.covered(j.current)
+	j.complete(read)
+	a.outputs(read)
 	if _, err := checkpoint.Sweep(context.Background(), faultyBucket{j.bucket, j}, j.current); err != nil {
 		j.fail("sweep: %v", err)
 	}

@@ -145,16 +145,16 @@ func (j *job) apply(key string, body []byte, expected objstore.Version) (objstor
 		j.endedAt = j.step
 	}
 	j.stats["commits"]++
-	j.tracef("committed %s: term %d, epoch %d, floor %d, run %s; %d exchanges, %d outputs, %d pins, ended %v, "+
-		"finished %v", j.id, manifest.Term, manifest.Epoch, manifest.Floor, manifest.Run, len(manifest.Exchanges),
-		len(manifest.Outputs), len(manifest.Pins), manifest.Ended, manifest.FinishedUs != 0)
+	j.tracef("committed %s: term %d, generation %d, epoch %d, floor %d, run %s; %d groups, %d outputs, %d pins, "+
+		"ended %v, finished %v", j.id, manifest.Term, manifest.Generation, manifest.Epoch, manifest.Floor, manifest.Run,
+		len(manifest.Groups), len(manifest.Outputs), len(manifest.Pins), manifest.Ended, manifest.FinishedUs != 0)
 	j.history(old, manifest)
 	j.audit(old, manifest)
 	return v, nil
 }
 
-// orphans returns the job's packs and manifest copies that the committed manifest does not
-// reference.
+// orphans returns the job's packs, shuffle objects and manifest copies that the committed manifest
+// does not reference.
 func (j *job) orphans() (keys []string) {
 	named := map[string]bool{}
 	for _, o := range j.current.Objects {
@@ -169,4 +169,9 @@ func (j *job) orphans() (keys []string) {
 		}
 	}
 	return keys
+}
+
+func (w *world) exists(key string) bool {
+	_, _, err := w.bucket.Get(context.Background(), key)
+	return err == nil
 }

@@ -1,14 +1,9 @@
 package sim
 
 import (
-	"maps"
-	"slices"
-
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/coord"
 )
 
 // commitScenarios returns the scenarios of coordinators and their conditional writes.
@@ -20,62 +15,22 @@ func commitScenarios() []scenario {
 			c := s.leads("the coordinator has a manifest to commit", toCommit)
 			c.die()
 			s.leads("another coordinator leads", func(x *coordinator) bool { return x != c })
-			s.sees("groups that continue")
+			s.sees("groups started")
 		}},
-		{"coordinator dies, and a snapshot gets a new number after more rows were read", 3, func(s *script) {
+		{"a new coordinator reuses the number of a delayed report", 1, func(s *script) {
 			s.slow()
-			s.shared()
-			c := s.leads("a coordinator", func(*coordinator) bool { return true })
-			var k *worker
-			s.reports(lost, func(r *pb.Report) bool {
-				for _, x := range s.workers {
-					if x.g != nil && x.g.id == r.Group && len(r.Splits) > 0 && !r.Splits[0].Ended {
-						k = x
-						return true
-					}
-				}
-				return false
+			s.commits(3)
+			r, k := s.frozenReport(), s.workers[0]
+			s.leads("a coordinator", func(*coordinator) bool { return true }).die()
+			k.crash()
+			k.frozen = 0
+			s.reports(delivered, func(next *pb.Report) bool { // the old report overtakes this one
+				s.must("the checkpoint has the number of the old report", next.Snapshot == r.Snapshot)
+				k.conn.to.receive(k.conn.id, &pb.FromWorker{Message: &pb.FromWorker_Report{Report: r}})
+				return true
 			})
-			s.sees("reports lost")
-			s.overrides.rows = nil
-			s.until("the group has read all its input", func() bool {
-				return k.g != nil && k.g.pending == nil && !slices.ContainsFunc(slices.Collect(maps.Values(k.g.pos)),
-					func(at int) bool { return at < splitRows })
-			})
-			c.die()
-			s.sees("snapshots renumbered")
-		}},
-		{"a new coordinator gives the number of a lost snapshot to another group", 2, func(s *script) {
-			s.slow()
-			s.shared()
-			s.still()
-			c := s.leads("there is nothing to commit", func(c *coordinator) bool {
-				busy := slices.ContainsFunc(c.m.Status(c.now()).Workers,
-					func(w coord.WorkerStatus) bool { return w.Open != 0 })
-				for _, k := range s.workers {
-					busy = busy || k.g == nil || k.g.dirty ||
-						len(k.g.published)+len(k.g.tasks)+len(k.g.results)+len(k.conn.toWork) > 0
-				}
-				return !busy && len(s.current.Exchanges) == 0 && !slices.ContainsFunc(s.current.Outputs,
-					func(o *pb.Output) bool { return o.Closed })
-			})
-			a, b := s.workers[0], s.workers[1]
-			only := func(k *worker) func(*worker) bool { return func(x *worker) bool { return x == k } }
-			number := uint64(0)
-			s.reports(lost, func(r *pb.Report) bool {
-				number = r.Snapshot
-				return r.Group == a.g.id
-			})
-			s.overrides.rows = only(a)
-			s.sees("reports lost")
-			c.die()
-			a.frozen, s.pace = forGood, 4 // the other group commits before the frozen one is declared dead
-			s.overrides.rows = only(b)
-			s.until("the other group has committed a snapshot",
-				func() bool { return checkpoint.GroupOf(s.current, b.g.id).Snapshot >= number })
-			s.must("the snapshot has the number of the lost snapshot", s.current.Epoch == number)
-			a.frozen, s.overrides.rows = 0, nil
-			s.sees("snapshots renumbered")
+			s.sees(staleReport)
+			s.checkpoints(2)
 		}},
 		{"coordinator dies after the CAS and before the answer", 3, func(s *script) {
 			s.shared()
@@ -87,9 +42,10 @@ func commitScenarios() []scenario {
 			s.must("the commit takes effect", err == nil)
 			c.die()
 			s.leads("another coordinator leads", func(x *coordinator) bool { return x != c })
-			s.sees("groups that continue")
+			s.sees("groups started")
 		}},
 		{"CAS answer lost", 3, func(s *script) {
+			s.slow()
 			s.shared()
 			c := s.leads("the coordinator has a manifest to commit", toCommit)
 			s.commitsOf(c, responseLost)
@@ -98,6 +54,7 @@ func commitScenarios() []scenario {
 			s.must("the coordinator still leads", !c.over() && s.current.Term == c.manifest.Term)
 		}},
 		{"CAS applied late, after a timeout", 3, func(s *script) {
+			s.slow()
 			s.shared()
 			c := s.leads("the coordinator has a manifest to commit", toCommit)
 			s.overrides.holdLate = true

@@ -9,7 +9,6 @@ import (
 
 // compact runs the group's next compaction task. It drops the task if an input is missing.
 func (g *group) compact() {
-	term, _ := g.ledger.Fence()
 	if len(g.tasks) == 0 {
 		return
 	}
@@ -19,7 +18,7 @@ func (g *group) compact() {
 	}
 	g.tasks = g.tasks[1:]
 	k := t.Compaction
-	if k.Term != term {
+	if k.Term != g.manifest.Term {
 		return
 	}
 	c := &pb.Compaction{Term: k.Term, Snapshot: k.Snapshot, Stage: k.Stage, Lo: k.Lo, Hi: k.Hi, Bottom: k.Bottom}

@@ -29,7 +29,7 @@ type coordinator struct {
 	deletes  []string     // objects to delete
 	garbage  garbage
 	found    *checkpoint.Listing // splits of the source, not yet passed to the Machine; nil: none
-	delayed  []delayedMessage    // delayed reports
+	delayed  []delayedMessage    // delayed reports and notices
 	busy     bool                // waiting for a call to return
 	frozen   int                 // step until which the process is frozen
 	skew     time.Duration       // clock skew
@@ -38,6 +38,10 @@ type coordinator struct {
 	skips    bool                // it skips lost rows instead of failing
 	until    int                 // in Invocations, the step at which it stops
 	claimed  bool                // it has committed the term that it leads
+	sweepDue bool                // the Machine has asked for a listing
+	sound    bool                // its generation has started after the faults ended
+	flow     checkpoint.Flow
+	streams  map[streamID]*renumbering // see mutate
 }
 
 // delayedMessage is a message from a worker that arrives late.
@@ -48,6 +52,12 @@ type delayedMessage struct {
 
 func (c *coordinator) over() bool     { return c.dead || c.ended }
 func (c *coordinator) now() time.Time { return c.j.now.Add(c.skew) }
+
+// exited reports whether the process has nothing left to do.
+func (c *coordinator) exited() bool {
+	connected := func(x *conn) bool { return !x.broken }
+	return c.dead || c.ended && len(c.deletes) == 0 && !c.sweepDue && !slices.ContainsFunc(c.conns, connected)
+}
 
 func newStore(j *job) checkpoint.Store {
 	return checkpoint.Store{
@@ -66,7 +76,7 @@ func (j *job) startCoordinator() {
 	}
 	j.depth++
 	defer func() { j.depth-- }()
-	c := &coordinator{j: j, store: newStore(j), busy: true, skips: j.gone.accepts}
+	c := &coordinator{j: j, store: newStore(j), busy: true, skips: j.gone.accepts, flow: newFlow()}
 	defer func() { c.busy = false }()
 	old, version, err := c.store.Read(context.Background())
 	var body *pb.Manifest
@@ -83,11 +93,6 @@ func (j *job) startCoordinator() {
 		return
 	default:
 		body = checkpoint.TakeOver(old)
-		if j.rules[AnyClaim] {
-			for _, g := range body.Groups {
-				g.Previous = max(g.Previous, 0)
-			}
-		}
 		j.resume(body)
 		j.stats["takeovers"]++
 	}
@@ -113,6 +118,7 @@ func (j *job) startCoordinator() {
 		Policy:            coord.Policy{Level0: 3, FanIn: 8, SmallBytes: 10, Ratio: 3, BudgetDivisor: 1, Slack: 1},
 		Retain:            2,
 		RetainEvery:       4 * time.Second,
+		Flow:              c.flow,
 		TargetEntries:     j.listed,
 		SkipLost:          map[string]bool{"src": c.skips},
 	}
@@ -162,6 +168,7 @@ func (w *world) listed(lanes int) int {
 // act queues the messages, commits and deletions that the Machine has requested.
 func (c *coordinator) act() {
 	r := c.m.Ready()
+	c.checkStart(r.Messages)
 	for _, msg := range r.Messages {
 		for _, x := range c.conns {
 			if x.id == msg.To && !x.broken {
@@ -172,8 +179,17 @@ func (c *coordinator) act() {
 	for _, l := range r.Logs {
 		c.j.stats[l.Text]++
 		c.warns(l)
+		if l.Text == timedOut && c.sound && c.manifest.Term == c.j.current.Term {
+			c.j.fail("deadlock: a checkpoint times out without any fault; %s", c.j.describe())
+		}
 		c.j.tracef("coordinator: %s %v", l.Text, l.Args)
 	}
+	for _, key := range r.Garbage {
+		if o := c.j.shuffles[key]; o != nil {
+			o.released = !c.j.rules[KeepShuffles]
+		}
+	}
+	c.sweepDue = c.sweepDue || r.Sweep && !c.j.rules[NoSweep]
 	c.deletes = append(c.deletes, r.Garbage...)
 	c.garbage.released(r.Garbage)
 	c.copies = append(c.copies, r.Copies...)
@@ -190,6 +206,23 @@ func (c *coordinator) act() {
 		case !c.acceptLoss(r.End):
 			c.j.fail("the coordinator ends with an unexpected error: %v", r.End.Err)
 		}
+	}
+}
+
+// timedOut is the Machine's log message for a checkpoint that is stuck.
+const timedOut = "checkpoint open for too long, restarting"
+
+// checkStart checks that messages start either all groups or none.
+func (c *coordinator) checkStart(messages []coord.Message) {
+	started := 0
+	for _, m := range messages {
+		if m.Body.GetAssignment() != nil {
+			started, c.sound = started+1, c.j.healed
+		}
+	}
+	if started > 0 && started != len(c.manifest.Groups) {
+		c.j.fail("generation %d starts with %d of its %d groups", c.manifest.Generation, started,
+			len(c.manifest.Groups))
 	}
 }
 
@@ -233,6 +266,11 @@ func (c *coordinator) runStep() {
 		j.del(k)
 		return
 	}
+	if c.sweepDue && j.intn(3) == 2 {
+		c.sweepDue = false
+		c.sweep()
+		return
+	}
 	if c.ended {
 		c.disconnect()
 		return
@@ -250,13 +288,15 @@ func (c *coordinator) runStep() {
 		j.tracef("the coordinator of term %d freezes", c.manifest.Term)
 		return
 	}
-	if j.splitSchedule != nil && j.intn(6) == 5 {
+	if j.splitSchedule != nil && !j.overrides.holdListings && j.intn(6) == 5 {
 		c.discover()
 		return
 	}
 	switch x := j.intn(12); {
 	case x < 6:
-		c.deliver()
+		for n := 1 + j.intn(8); n > 0 && !c.ended; n-- {
+			c.deliver()
+		}
 	case x < 9:
 		c.doCommit()
 	case x == 9:
@@ -280,7 +320,7 @@ func (c *coordinator) runStep() {
 		c.dead = true
 		c.disconnect()
 		j.stats["coordinators that lost their lease"]++
-	case !j.healed && j.intn(3) == 2 && c.maySweep():
+	case !j.healed && !j.scripted && j.intn(3) == 2 && c.maySweep():
 		c.sweep()
 	}
 }
@@ -298,11 +338,11 @@ func (c *coordinator) disconnect() {
 	}
 }
 
-// deliver passes the next message of a random worker to the Machine. Reports may be lost, delayed
-// or duplicated.
+// deliver passes the next message of a random worker to the Machine. Reports and notices may be
+// lost, delayed or duplicated.
 func (c *coordinator) deliver() {
 	j := c.j
-	if len(c.delayed) > 0 && !j.overrides.holdLate && j.intn(12) == 11 {
+	if len(c.delayed) > 0 && !j.overrides.holdLate && j.intn(40) == 39 {
 		c.deliverDelayed()
 		return
 	}
@@ -322,33 +362,43 @@ func (c *coordinator) deliver() {
 	}
 	m := x.toCoord[0]
 	x.toCoord = x.toCoord[1:]
-	// Reports carry the changes to commit, so their faults test the fencing and deduplication
-	// rules. Delayed reports are kept outside the connection in order to outlive it.
-	if r := m.GetReport(); r != nil {
-		switch c.reportDelivery(r) {
-		case lost:
-			j.stats["reports lost"]++
-			return
-		case late:
-			c.delayed = append(c.delayed, delayedMessage{x.id, m})
-			return
-		case duplicated:
-			x.toCoord = append(x.toCoord, m)
-			j.stats["reports duplicated"]++
-		}
+	// Delayed messages are kept outside the connection in order to outlive it.
+	switch kind, d := c.messageDelivery(m); d {
+	case lost:
+		j.stats[kind+" lost"]++
+		return
+	case late:
+		j.stats[kind+" late"]++
+		c.delayed = append(c.delayed, delayedMessage{x.id, m})
+		return
+	case duplicated:
+		j.stats[kind+" duplicated"]++
+		x.toCoord = append(x.toCoord, m)
 	}
-	c.m.Step(x.id, m, c.now())
-	c.act()
+	c.receive(x.id, m)
 }
 
-// deliverDelayed passes the oldest delayed report to the Machine.
+// deliverDelayed passes the oldest delayed message to the Machine.
 func (c *coordinator) deliverDelayed() {
 	p := c.delayed[0]
 	c.delayed = c.delayed[1:]
-	if c.j.current.Epoch > p.msg.GetReport().Base {
-		c.j.stats["reports late"]++
+	c.receive(p.from, p.msg)
+}
+
+// receive passes a message to the Machine.
+func (c *coordinator) receive(from coord.WorkerID, m *pb.FromWorker) {
+	switch r, n := m.GetReport(), m.GetNotice(); {
+	case r != nil && r.Generation < c.manifest.Generation:
+		c.j.stats["reports of an old generation"]++
+	case r != nil && r.Snapshot <= c.manifest.Epoch:
+		c.j.stats["reports of a committed checkpoint"]++
+	case n != nil && n.Generation < c.manifest.Generation:
+		c.j.stats["notices of an old generation"]++
 	}
-	c.m.Step(p.from, p.msg, c.now())
+	if key := m.GetNotice().GetObject(); key != "" {
+		c.garbage.announced = append(c.garbage.announced, key)
+	}
+	c.m.Step(from, c.mutate(m), c.now())
 	c.act()
 }
 
@@ -361,7 +411,6 @@ func (c *coordinator) doCommit() {
 	c.want, c.busy = nil, true
 	c.finishEarly(body)
 	c.widenBounds(body)
-	c.holdFloor(body)
 	c.mutateSplits(body)
 	// Other actors run while the commit is in flight. busy prevents this coordinator from being
 	// reentered.
@@ -392,12 +441,15 @@ func (c *coordinator) doCommit() {
 			c.j.stats["takeovers that were not committed"]++
 			c.sweep()
 		}
-		c.m.CommitDone(c.now())
+		c.commitDone()
 	}
 	c.act()
 	if err == nil {
 		if k := c.garbage.leaked(body); k != "" {
 			c.j.fail("garbage is kept: %s was not released, although no open snapshot or compaction needs it", k)
+		}
+		if k := c.garbage.leakedShuffle(body, c.j.shuffles); k != "" {
+			c.j.fail("garbage is kept: %s was not released, although its checkpoint is over", k)
 		}
 	}
 }

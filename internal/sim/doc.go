@@ -3,15 +3,17 @@
 // virtual time, over a bucket that loses and delays requests and responses.
 //
 // All decisions come from production code: coord.Machine, package checkpoint and timers.Source.
-// Only the operators are simulated. State, exchanges and outputs hold row numbers and markers for
-// fired windows, so after every commit they can be compared with the rows that the committed source
-// positions cover.
+// Only the operators are simulated. State, shuffle objects and outputs hold row numbers and markers
+// for fired windows. After every commit, state and outputs must be exactly the result over the rows
+// that the committed source positions cover, and all partitions of a stage must have the same
+// watermarks. Once the faults have ended, no checkpoint may time out.
 //
 //	world         one history: its random choices, clock, bucket and in-flight requests
 //	job           a job and its processes; a clone is a second job in the same world
 //	coordinator,
 //	worker, group,
 //	user          actors; each call of runStep does one step
+//	outbox, inbox a group's model of package exchange: notices, credits and barrier alignment
 //	faultyBucket  the bucket as the actors see it; see faults.go
 //	auditor       checks the invariants at each commit and at the end
 //
@@ -27,20 +29,24 @@
 // redundant rules, and expects some history to violate an invariant. The following checks are
 // redundant, and no such history is known:
 //
-//   - The run in reports and claims. A fresh start has a new term and groups without predecessors,
-//     so the term and claim checks reject them first. Output names do need the run.
-//   - A snapshot's number exceeding the epoch at which its generation began, and the generation in
-//     snapshot requests. Connections are FIFO, so a restarted group never receives a stale request.
-//   - The random ID of a base snapshot. Terms and claims already make the numbers of all possible
-//     bases unique. The ID still matches responses to snapshots, and identifies a fresh start.
+//   - The run in reports. A fresh start has a new term and generation, which reject them first.
+//     Output names do need the run.
+//   - The generation in snapshot requests. Connections are FIFO, so a restarted group never
+//     receives a stale request.
 //   - The comparison of bounds when a compaction is applied. Only repartitioning narrows bounds,
 //     and it restarts all groups, which discards their compactions.
 //   - Either the term or the generation of a report, since a takeover raises both.
+//
+// Two rules of coord.Machine cannot be disabled from outside, and are only asserted: new splits
+// wait for the open checkpoint, and a planned restart takes a checkpoint first.
 //
 // # Limits
 //
 // The simulation has no disk cache, and splits are never partially truncated. Worker clocks affect
 // no decision. Coordinator clocks jump only forward, because durations use the monotonic clock.
-// Corrupt or missing objects, file locks, leases and changed input are tested elsewhere; see
-// "Failure cases" in docs/architecture.md.
+// Workers report no load, so none is evicted for being slow. Corrupt or missing state, file locks,
+// leases and changed input are tested elsewhere; see "Failure cases" in docs/architecture.md.
+//
+// A zombie can upload after the coordinator's last listing. The final check for garbage therefore
+// sweeps first. Announced shuffle objects must be released without a sweep.
 package sim

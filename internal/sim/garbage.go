@@ -16,8 +16,9 @@ const taskTimeout = 8 * time.Second
 // because a late report could reference it again. Once a tick has timed these tasks out, the next
 // manifest must release the object.
 type garbage struct {
-	since map[string]time.Time // when each object became unreferenced
-	due   []string             // objects that the next manifest must release
+	since     map[string]time.Time // when each object became unreferenced
+	due       []string             // objects that the next manifest must release
+	announced []string             // shuffle objects of which the coordinator has had a notice
 }
 
 func (g *garbage) add(key string, now time.Time) {
@@ -52,6 +53,26 @@ func (g *garbage) leaked(manifest *pb.Manifest) string {
 	for _, k := range slices.Sorted(slices.Values(due)) {
 		if _, ok := g.since[k]; ok {
 			return k
+		}
+	}
+	return ""
+}
+
+// shuffleObject is what the auditor knows of a shuffle object.
+type shuffleObject struct {
+	generation uint64
+	after      uint64 // the last barrier before its rows
+	spoiled    bool   // a fault has deleted or damaged it
+	released   bool   // a coordinator has decided to delete it
+}
+
+// leakedShuffle returns an announced shuffle object that has not been released, although manifest
+// has committed or abandoned its checkpoint. It returns "" if there is none.
+func (g *garbage) leakedShuffle(manifest *pb.Manifest, objects map[string]*shuffleObject) string {
+	g.announced = slices.DeleteFunc(g.announced, func(key string) bool { return objects[key].released })
+	for _, key := range g.announced {
+		if o := objects[key]; o.generation < manifest.Generation || o.after < manifest.Epoch {
+			return key
 		}
 	}
 	return ""

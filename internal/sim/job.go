@@ -27,6 +27,10 @@ type job struct {
 	origin    *pinState           // pin from which a clone was made; nil: the job is not a clone
 	run       string              // run of the clone's first manifest
 
+	shuffles  map[string]*shuffleObject // by key
+	pinNeeds  map[string][]string       // by key of a copy: the objects that it references
+	restoring map[string]string         // by nonce of a restored manifest: id of the pin
+
 	gone        departures
 	pausedUntil [allSplits]int              // step until which a split delivers no rows
 	contents    map[objstore.Version]string // bodies by version; see sameContent
@@ -41,11 +45,10 @@ type pinState struct {
 
 // voided describes the outputs that a restore has announced as repeated; see checkpoint.Repeated.
 type voided struct {
-	run       string
-	above     uint64
-	snapshots []uint64
-	upTo      uint64
-	listed    map[string]bool // names of the outputs that were open in the restored manifest
+	run    string
+	above  uint64
+	upTo   uint64
+	listed map[string]bool // names of the outputs that were open in the restored manifest
 }
 
 // newJob adds a job with a number of workers. In Invocations, each process brings its own.
@@ -60,10 +63,17 @@ func (w *world) newJob(name string, workers int) *job {
 		sinkFiles: map[string][]row{},
 		wrote:     map[string]int{},
 		pinStates: map[string]pinState{},
+		shuffles:  map[string]*shuffleObject{},
+		pinNeeds:  map[string][]string{},
+		restoring: map[string]string{},
 		gone:      newDepartures(),
 	}
 	for i := range workers {
-		j.workers = append(j.workers, &worker{j: j, name: fmt.Sprint(name, "/worker", i)})
+		k := &worker{j: j, name: fmt.Sprint(name, "/worker", i)}
+		if stage := uint32(i); w.staged && workers == 3 {
+			k.stage = &stage
+		}
+		j.workers = append(j.workers, k)
 	}
 	j.user = &user{j: j}
 	w.jobs = append(w.jobs, j)
@@ -74,6 +84,9 @@ func (w *world) newJob(name string, workers int) *job {
 func (j *job) runStep() {
 	if j.origin != nil && j.current == nil {
 		return // the clone has no manifest yet
+	}
+	if slices.ContainsFunc(j.coords, (*coordinator).exited) {
+		j.coords = slices.DeleteFunc(slices.Clone(j.coords), (*coordinator).exited)
 	}
 	leads := slices.ContainsFunc(j.coords, func(c *coordinator) bool { return !c.over() && c.frozen <= j.step })
 	if j.current != nil && j.current.FinishedUs != 0 {

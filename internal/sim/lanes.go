@@ -2,14 +2,37 @@ package sim
 
 import (
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/timers"
 )
 
 // sourceLane is one of the two source lanes of a group. Split s belongs to lane s%2.
 type sourceLane struct {
-	found uint64    // the lane has adopted the splits of this many discoveries
-	sent  base.Time // its watermark
+	manifest *pb.Manifest // from which it has adopted its splits
+	sent     base.Time    // its watermark
+}
+
+// adopt gives a lane its splits in the group's newest manifest, and reports whether it could.
+func (g *group) adopt(lane int) bool {
+	if may := g.j.overrides.adopt; may != nil && !may(g, lane) {
+		return false
+	}
+	g.lanes[lane].manifest = g.manifest
+	return true
+}
+
+// summaryAtBarrier summarizes the splits of both lanes. A barrier can overtake a lane's new splits.
+func (g *group) summaryAtBarrier() timers.Source {
+	if g.j.overrides.holdWatermark {
+		return timers.At(base.NoTime)
+	}
+	for lane := range g.lanes {
+		if !g.j.oneIn(3) {
+			g.adopt(lane)
+		}
+	}
+	return g.merge(g.summary(0), g.summary(1))
 }
 
 // laneWatermark returns the in-memory watermark of a single group's source lanes. The lanes adopt
@@ -18,7 +41,7 @@ type sourceLane struct {
 func (g *group) laneWatermark() int64 {
 	want, _ := checkpoint.SourceWatermark(g.currentSource())
 	for adopts := range g.lanes {
-		g.lanes[adopts].found = checkpoint.Discoveries(g.manifest)
+		g.adopt(adopts)
 		peers := []timers.Source{g.summary(0), g.summary(1)}
 		for i, own := range peers {
 			w := own.Watermark(peers...)
@@ -32,22 +55,26 @@ func (g *group) laneWatermark() int64 {
 	if watermark < want {
 		g.j.fail("the lanes are stuck at watermark %d, although the source is at %d", watermark, want)
 	}
-	return min(int64(watermark), forever)
+	return int64(watermark)
 }
 
 // summary summarizes the splits that a lane has adopted.
 func (g *group) summary(lane int) timers.Source {
-	src, found := g.manifest.Sources[0], g.lanes[lane].found
+	manifest := g.lanes[lane].manifest
+	src := manifest.Sources[0]
 	sum := timers.NewSource(src.Live, checkpoint.WatermarkOf(src))
-	if !g.j.rules[StalePeers] {
-		sum.Version = found
+	if g.shared || !g.j.rules[StalePeers] {
+		sum.Version = checkpoint.Discoveries(manifest)
 	}
-	for s, split := range g.splits {
-		if s%len(g.lanes) == lane && (split.Added <= found || !src.Live) {
+	for _, split := range src.Splits {
+		if split.Group != g.id {
+			continue
+		}
+		if s := splitNumber(split); s%len(g.lanes) == lane {
 			sum.Add(timers.Split{
-				Watermark: base.Time(g.watermark(s)),
+				Watermark: base.Time(g.watermark(split)),
 				Idle:      g.idle(s),
-				Ended:     g.pos[s] == splitRows,
+				Ended:     split.Ended || g.pos[s] == splitRows,
 				Bounded:   split.Bounded,
 				Settled:   split.Settled,
 			})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // The simulated job reads rows of several splits, keys them (stage 1), keys them again (stage 2),
@@ -15,7 +16,10 @@ const (
 	splits    = 4
 	splitRows = 12 // rows of each split; row i has time i+1 unless it is late
 	width     = 4  // width of a period
-	forever   = int64(1) << 40
+	forever   = int64(base.EndOfTime)
+
+	changeLog       = 0 // the split whose rows form source transactions
+	transactionRows = 3 // rows of each transaction
 )
 
 // row is the number of a row. Its time, keys and period are computed from it.
@@ -51,7 +55,7 @@ func origin(split int) int64 {
 // hash returns the hash of the row's key in a stage. A key of stage 1 belongs to a single split and
 // its successor, so its rows have a defined order.
 func (r row) hash(stage uint32) uint32 {
-	k := uint32(r.split()%splits*2 + r.index()%2)
+	k := uint32(r.split()%splits + r.index()%2*splits)
 	if stage == 2 { // a key combines rows of several splits and of several keys of stage 1
 		k = uint32(r.index()%4*2 + r.split()%2)
 	}
@@ -74,7 +78,7 @@ func (w window) fired() row  { return markerBit | row(w.hash>>28<<8) | row(w.end
 // key returns the hash of the row's key in stage 1.
 func (r row) key() uint32 { return r.hash(1) }
 
-// encode returns rows in the format of the simulated segments, exchanges and sections.
+// encode returns rows in the format of the simulated segments, blocks and sections.
 func encode(rows []row) (b []byte) {
 	for _, r := range rows {
 		b = binary.LittleEndian.AppendUint16(b, uint16(r))

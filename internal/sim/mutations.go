@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,94 +15,160 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// apply wraps checkpoint.Apply with the active mutations. It bypasses a check by editing a copy of
-// the report, or by temporarily editing the manifest.
-func (c *coordinator) apply(manifest *pb.Manifest, r *pb.Report) checkpoint.ApplyOutcome {
-	off, g := c.j.rules, checkpoint.GroupOf(manifest, r.Group)
-	if g == nil {
-		return checkpoint.Apply(manifest, r)
+// apply wraps checkpoint.Apply with the active mutations. It bypasses a check by editing copies of
+// the reports, or by temporarily editing the manifest.
+func (c *coordinator) apply(manifest *pb.Manifest, reports ...*pb.Report) checkpoint.ApplyOutcome {
+	off, n := c.j.rules, reports[0].Snapshot
+	term, floor, groups := manifest.Term, manifest.Floor, manifest.Groups
+	if len(off) > 0 {
+		reports = c.mutateReports(manifest, reports)
 	}
-	// A duplicated report is delivered again as the same pointer, so the original must not change.
-	x := proto.Clone(r).(*pb.Report)
-	term, floor, since := manifest.Term, manifest.Floor, g.Since
-	if off[NoBase] && x.Snapshot > g.Snapshot {
-		x.Base, x.BaseId = g.Snapshot, g.SnapshotId
-	}
-	if off[NoGeneration] {
-		x.Generation = g.Generation
-	}
-	if off[NoSince] {
-		g.Since = 0
-	}
-	if off[NoSnapshotID] && x.Base == g.Snapshot {
-		x.BaseId = g.SnapshotId
-	}
-	if off[NoRun] {
-		x.Run = manifest.Run
-	}
-	if off[HalfReport] && c.j.intn(4) == 3 {
-		for _, p := range x.Partitions {
-			p.Refs = nil
-		}
+	if off[PartialCommit] && len(groups) > 1 && c.j.oneIn(4) {
+		manifest.Groups, reports = groups[:len(groups)-1], reports[:len(groups)-1]
 	}
 	if off[NoTerm] {
-		manifest.Term = x.Term
+		manifest.Term = reports[0].Term
 	}
 	if off[NoFloor] {
 		manifest.Floor = 0
 	}
-	// The manifest fields edited above must be restored even if the report is refused.
-	c.compactions(manifest, x)
-	before, epoch := len(manifest.Objects), manifest.Epoch
-	apply := checkpoint.Apply
-	if off[OldNumbers] {
-		apply = applyNumbers
-	}
-	out := apply(manifest, x)
-	manifest.Term, manifest.Floor, g.Since = term, floor, since
+	out := checkpoint.Apply(manifest, reports...)
+	manifest.Term, manifest.Floor, manifest.Groups = term, floor, groups
 	if out.Reason != checkpoint.Applied {
-		c.j.stats["refused"]++
-		c.j.stats["refused: "+out.Reason.String()]++
-		c.j.tracef("refused snapshot %d of group %d: %s", r.Snapshot, r.Group, out)
+		// The Machine drops stale reports, so a refusal is its mistake or a group's.
+		if len(off) == 0 {
+			c.j.fail("checkpoint %d is refused: %s", n, out)
+		}
 		return out
 	}
-	c.j.tracef("applied snapshot %d of group %d", r.Snapshot, r.Group)
-	// Count the rare interleavings, because a passing run proves little unless it has reached them.
-	if len(r.Compactions) > 0 && len(manifest.Objects) != before {
-		c.j.stats["compactions applied"]++
-	}
-	for _, k := range r.Compactions {
-		if len(k.Outputs) > 0 && slices.Contains(out.Dropped, r.Objects[k.Outputs[0].Object].Key) {
-			c.j.stats["compactions too late"]++
-		}
-	}
-	if r.Snapshot < epoch {
-		c.j.stats["applied below the epoch"]++
-	}
+	c.j.tracef("applied checkpoint %d", n)
+	c.countApplied(manifest, reports, out)
 	if off[DropEarly] {
 		c.dropOutputs(manifest)
 	}
 	return out
 }
 
-// applyNumbers is checkpoint.Apply for outputs that are opened under the number of another
-// snapshot.
-func applyNumbers(manifest *pb.Manifest, x *pb.Report) checkpoint.ApplyOutcome {
-	numbers := map[destination]uint64{}
-	for _, o := range x.Outputs {
-		if len(o.Schema) > 0 {
-			numbers[destination{o.Key.Sink, o.Key.Range}] = o.Key.Number
-			o.Key.Number = x.Snapshot
+// countApplied counts rare events, because a passing run proves little unless it has reached them.
+func (c *coordinator) countApplied(manifest *pb.Manifest, reports []*pb.Report, out checkpoint.ApplyOutcome) {
+	if len(reports) > 1 {
+		c.j.stats["checkpoints of several groups"]++
+	}
+	if manifest.Groups[0].Stage != nil {
+		c.j.stats["checkpoints of single-stage groups"]++
+	}
+	partial := slices.ContainsFunc(reports, (*pb.Report).GetPartial)
+	for _, r := range reports {
+		if partial && slices.ContainsFunc(r.Outputs, func(o *pb.ReportOutput) bool { return o.JobWide && o.Close }) {
+			c.j.stats["job-wide outputs kept open"]++
+		}
+		for _, k := range r.Compactions {
+			if len(k.Outputs) > 0 && slices.Contains(out.Dropped, r.Objects[k.Outputs[0].Object].Key) {
+				c.j.stats["compactions too late"]++
+			} else if len(k.Outputs) > 0 {
+				c.j.stats["compactions applied"]++
+			}
 		}
 	}
-	out := checkpoint.Apply(manifest, x)
-	for _, o := range manifest.Outputs {
-		if n, ok := numbers[destination{o.Sink, o.Range}]; ok && o.Number == x.Snapshot &&
-			out.Reason == checkpoint.Applied {
-			o.Number = n
+}
+
+// mutateReports returns edited copies of reports. A duplicated report is delivered again as the
+// same pointer, so the originals must not change.
+func (c *coordinator) mutateReports(manifest *pb.Manifest, reports []*pb.Report) (edited []*pb.Report) {
+	off := c.j.rules
+	for _, r := range reports {
+		x := proto.CloneOf(r)
+		if off[NoRun] {
+			x.Run = manifest.Run
+		}
+		if off[HalfReport] && c.j.oneIn(4) {
+			for _, p := range x.Partitions {
+				p.Refs = nil
+			}
+		}
+		x.Partial = x.Partial && !off[ClosePartial]
+		c.compactions(manifest, x)
+		edited = append(edited, x)
+	}
+	return edited
+}
+
+// streamID identifies the notices of one stage of one group.
+type streamID struct {
+	generation    uint64
+	stage, sender uint32
+}
+
+// renumbering hides the gaps or duplicates in a stream of notices from the Machine.
+type renumbering struct {
+	last  uint64 // highest sequence number from the sender
+	shift uint64 // added to the sender's numbers, modulo 2^64
+}
+
+// mutate returns a worker's message as the Machine must see it to skip the disabled checks.
+func (c *coordinator) mutate(m *pb.FromWorker) *pb.FromWorker {
+	off := c.j.rules
+	if len(off) == 0 {
+		return m
+	}
+	m = proto.CloneOf(m)
+	if r := m.GetReport(); r != nil && off[NoGeneration] {
+		r.Generation = c.manifest.Generation
+	}
+	if x := m.GetConsumed(); x != nil && off[EarlyDelete] {
+		c.deletes = append([]string{x.Object}, c.deletes...)
+	}
+	n := m.GetNotice()
+	if n == nil {
+		return m
+	}
+	if off[StaleNotices] {
+		n.Term, n.Generation = c.manifest.Term, c.manifest.Generation
+	}
+	if c.streams == nil {
+		c.streams = map[streamID]*renumbering{}
+	}
+	id := streamID{n.Generation, n.Stage, n.Sender}
+	if c.streams[id] == nil {
+		c.streams[id] = &renumbering{}
+	}
+	s := c.streams[id]
+	if off[IgnoreGaps] && n.Sequence > s.last || off[KeepDuplicates] && n.Sequence <= s.last && n.Barrier == 0 {
+		s.shift += s.last + 1 - max(n.Sequence, s.last)
+		n.Sequence = max(n.Sequence, s.last)
+	}
+	s.last, n.Sequence = max(s.last, n.Sequence), n.Sequence+s.shift
+	return m
+}
+
+// continueFrom implements the mutation NoRestart: the group keeps the uncommitted progress of the
+// worker's previous group.
+func (g *group) continueFrom(old *group) {
+	if old.id != g.id || old.manifest.Term != g.manifest.Term {
+		return
+	}
+	for s := range g.pos {
+		g.pos[s] = max(g.pos[s], old.pos[s])
+	}
+	g.raw, g.dirty = old.raw, true
+	for stage, parts := range g.parts {
+		for i, p := range parts {
+			same := func(x *partition) bool { return x.lo == p.lo && x.hi == p.hi }
+			if at := slices.IndexFunc(old.parts[stage], same); at >= 0 {
+				parts[i] = old.parts[stage][at]
+			}
 		}
 	}
-	return out
+}
+
+// commitDone is Machine.CommitDone with the mutation NoExtraCheckpoint. Without a stage graph, the
+// Machine finds no lagging watermark in the new manifest.
+func (c *coordinator) commitDone() {
+	if c.j.rules[NoExtraCheckpoint] {
+		clear(c.flow)
+		defer maps.Copy(c.flow, newFlow())
+	}
+	c.m.CommitDone(c.now())
 }
 
 // compactions applies compactions that Apply would reject, and removes them from the report.
@@ -231,16 +298,6 @@ func (c *coordinator) commitAgain(body *pb.Manifest, expected objstore.Version) 
 		return "", base.WithKind(base.Fenced, errors.New("another manifest was committed"))
 	}
 	return "", base.WithKind(base.Retry, objstore.ErrAmbiguous)
-}
-
-// holdFloor implements the mutation SilentHolds.
-func (c *coordinator) holdFloor(body *pb.Manifest) {
-	if !c.j.rules[SilentHolds] {
-		return
-	}
-	for _, id := range checkpoint.Owners(body) {
-		body.Floor = max(c.manifest.Floor, min(body.Floor, checkpoint.GroupOf(body, id).Snapshot+1))
-	}
 }
 
 // widenBounds implements the mutation WideBounds.

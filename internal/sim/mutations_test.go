@@ -22,38 +22,44 @@ const tombstone = "a tombstone's segment is split, compacted on one side, merged
 
 func mutations() []mutation {
 	all := []mutation{
-		{rules: []string{NoBase}, seed: 485},
-		{rules: []string{NoTerm, NoGeneration}, seed: 151},
+		{rules: []string{NoTerm, NoGeneration}, scenario: "a new coordinator reuses the number of a delayed report"},
 		{rules: []string{IgnoreBounds}, scenario: tombstone},
 		{rules: []string{WideBounds}, scenario: tombstone},
 		{rules: []string{AlwaysBottom}, scenario: "compaction of tombstones above older rows"},
 		{rules: []string{NoNonce}, scenario: "identical bodies"},
 		{rules: []string{OwnNonce}, scenario: "CAS answer lost"},
 		{rules: []string{OtherBytes}, scenario: "CAS applied late, after a timeout"},
-		{rules: []string{StalePause}, scenario: "split while the coordinator dies"},
 		{rules: []string{NoFloor}, scenario: "compaction ends after it was given up, and its output is deleted"},
-		{rules: []string{OldNumbers}, scenario: "a new coordinator gives the number of a lost snapshot to another group"},
-		{rules: []string{SilentHolds}, scenario: "a silent group against garbage collection"},
 		{rules: []string{SweepOnce}, scenario: "fresh against a frozen publisher of an earlier run"},
-		{rules: []string{NoClonePin}},
+		{rules: []string{NoClonePin}, seed: 7},
 		{rules: []string{ForeignDeletes}, scenario: "clone drops objects of the source job without deleting them"},
-		{rules: []string{MixLanes}, seed: 1542},
-		{rules: []string{UnaskedIdle}, seed: 110},
-		{rules: []string{OneWatermark}, seed: 6},
-		{rules: []string{LowestInput}, seed: 115},
-		{rules: []string{StalePeers}, kind: Live, seed: 149},
+		{rules: []string{UnaskedIdle}, seed: 236},
+		{rules: []string{OneWatermark}},
+		{rules: []string{LowestInput}},
+		{rules: []string{StaleNotices}, scenario: "a notice arrives in the next generation"},
+		{rules: []string{IgnoreGaps}, scenario: "notice lost"},
+		{rules: []string{KeepDuplicates}, scenario: "notices duplicated"},
+		{rules: []string{NoChecksum}, scenario: "shuffle object damaged"},
+		{rules: []string{BarrierCredit}, scenario: "a barrier passes a stage without credits"},
+		{rules: []string{SharedCredits}, scenario: "backpressure in both stages"},
+		{rules: []string{NoSweep}, scenario: "worker dies between upload and notice"},
+		{rules: []string{NoExtraCheckpoint}, scenario: "a watermark lags in an idle job"},
+		{rules: []string{AnyVersion}, scenario: "a barrier overtakes the successor of a shard"},
+		{rules: []string{StalePeers}, scenario: "a lane without rows adopts a listing before its peer"},
 		{rules: []string{ListsAgain}, kind: Live},
 		{rules: []string{EarlySuccessors}, kind: Live},
-		{rules: []string{Unsettled}, kind: Live, seed: 136},
+		{rules: []string{Unsettled}, kind: Live, seed: 49},
 		{rules: []string{SilentLoss}, kind: Live},
 		{rules: []string{EarlySweep}, kind: Invocations},
 		{rules: []string{RebaseOn412}, kind: Invocations},
 		{rules: []string{ReuseNames}, kind: Invocations},
 	}
 	for _, rule := range []string{
-		HalfReport, NoRestart, AnyClaim, NoRowBounds, ForgetsRead, AppendCompact, TornOutputs, NoInputCheck, MixPeriods,
+		HalfReport, NoRestart, NoRowBounds, AppendCompact, TornOutputs, NoInputCheck, MixPeriods,
 		AmbiguousDone, RebaseOn412, SweepAll, NoPins, PinAfterCopy, RunlessNames, EarlyPublish, DropEarly,
-		FinishEarly, ReuseNames, KeepNumbers, KeepGeneration, EagerWatermark, StagesForward,
+		FinishEarly, ReuseNames, KeepNumbers, KeepGeneration, EagerWatermark, SkipEmptyBarriers, EarlyNotice,
+		OwnRowsFirst, AnyOrder, FreezeEarly, BehindBarrier, PartialCommit, EarlyDelete, KeepShuffles, OwnSummary,
+		ClosePartial,
 	} {
 		all = append(all, mutation{rules: []string{rule}})
 	}
@@ -94,7 +100,7 @@ func TestMutations(t *testing.T) {
 // TestRulesThatOthersCover switches off all rules for which no failing history is known; see the
 // package documentation. If one of them begins to matter, this test fails.
 func TestRulesThatOthersCover(t *testing.T) {
-	rules, n := without(NoSince, NoRequestGeneration, NoSnapshotID, NoRun), int64(300)
+	rules, n := without(NoRequestGeneration, NoRun), int64(300)
 	if !tier.IsFull() {
 		n = 30
 	}

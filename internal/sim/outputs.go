@@ -10,11 +10,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// The job has two committed sinks. "raw" receives every row in the source stage. "out" is
-// downstream of stage 2, and also receives window markers.
+// The job has three committed sinks. "raw" receives every row in the source stage. "out" is
+// downstream of stage 2, and also receives window markers. "txn" gets the same rows without
+// markers. It is transactional, so its outputs are job-wide.
 const (
 	rawSink = "raw"
 	outSink = "out"
+	txnSink = "txn"
 )
 
 // destination identifies one lane's output to a sink. It has at most one open output.
@@ -29,71 +31,68 @@ type section struct {
 // emitted holds the rows that a lane has written to a sink since the last snapshot.
 type emitted struct {
 	destination
-	rows *[]row
+	rows []row
 }
 
-// emits returns the group's buffered rows for each destination. As in the engine, source lanes are
-// numbered within their group.
-func (g *group) emits() (all []emitted) {
-	for i := range g.raw {
-		all = append(all, emitted{destination{rawSink, fmt.Sprintf("s%03d", i)}, &g.raw[i]})
+// takeRawRows moves the rows that the source lanes have written into the snapshot.
+func (g *group) takeRawRows() {
+	for i, rows := range g.raw {
+		g.taking.emitted = append(g.taking.emitted, emitted{destination{rawSink, fmt.Sprint("s", g.id, ".", i)}, rows})
+		g.raw[i] = nil
 	}
+}
+
+// takeResults moves the rows that stage 2 has written into the snapshot.
+func (g *group) takeResults() {
+	f, all := g.taking, emitted{destination: destination{txnSink, checkpoint.JobRange}}
 	for _, p := range g.parts[2] {
-		all = append(all, emitted{destination{outSink, fmt.Sprintf("%08x", p.lo)}, &p.out})
+		f.emitted = append(f.emitted, emitted{destination{outSink, fmt.Sprintf("%08x", p.lo)}, p.out})
+		all.rows, p.out = append(all.rows, p.out...), nil
 	}
-	return all
+	all.rows = slices.DeleteFunc(all.rows, func(r row) bool { return r&markerBit != 0 })
+	f.emitted = append(f.emitted, all)
 }
 
-// outputs adds the rows for the sinks to a pack, and opens and closes outputs.
-func (g *group) outputs(r *pb.Report, x *pack, object uint32) {
-	live := map[destination]bool{}
-	for _, e := range g.emits() {
-		live[e.destination] = true
-		rows := *e.rows
-		*e.rows = nil
-		number, open := g.open[e.destination]
-		ro := &pb.ReportOutput{Key: &pb.OutputKey{Sink: e.sink, Range: e.rng, Number: number}}
-		if len(rows) > 0 {
+// outputs adds the rows for the sinks to the last pack of a snapshot, and opens and closes outputs.
+func (g *group) outputs(f *pendingSnapshot) {
+	r, object := f.report, len(f.packs)-1
+	x, opened := f.packs[object], map[destination]uint64{}
+	for _, o := range g.manifest.Outputs {
+		if !o.Closed && (o.Group == g.id || o.JobWide) {
+			opened[destination{o.Sink, o.Range}] = o.Number
+		}
+	}
+	for _, e := range f.emitted {
+		number, open := opened[e.destination]
+		delete(opened, e.destination)
+		key := &pb.OutputKey{Sink: e.sink, Range: e.rng, Number: number}
+		ro := &pb.ReportOutput{Key: key, JobWide: e.sink == txnSink}
+		if len(e.rows) > 0 {
 			if !open {
-				ro.Key.Number, ro.Schema = r.Snapshot, []byte("s")
-				g.open[e.destination], open = r.Snapshot, true
+				ro.Key.Number, ro.Schema, open = r.Snapshot, []byte("s"), true
 			}
-			b := encode(rows)
-			g.written[section{x.object.Key, int64(len(x.body))}] = rows
-			ro.Sections = []*pb.Section{{Object: object, Offset: int64(len(x.body)), Length: int64(len(b)),
-				Rows: int64(len(rows))}}
+			b := encode(e.rows)
+			g.written[section{x.object.Key, int64(len(x.body))}] = e.rows
+			ro.Sections = []*pb.Section{{Object: uint32(object), Offset: int64(len(x.body)), Length: int64(len(b)),
+				Rows: int64(len(e.rows))}}
 			x.body = append(x.body, b...)
 		}
 		// Closing at random replaces the rolling policy, so that outputs span snapshots and
-		// restarts. At the end of input all outputs must close, or the job could not finish.
-		ro.Close = open && (r.Ended || g.j.intn(3) == 2)
-		if g.j.rules[EarlyPublish] && ro.Close && ro.Schema != nil {
-			g.j.publish(g.manifest.Run, ro.Key, rows)
-		}
-		if ro.Close {
-			delete(g.open, e.destination)
+		// restarts. At the end of input all outputs must close, or the job could not finish. For
+		// job-wide outputs, checkpoint.Apply does that.
+		ro.Close = open && (r.Ended && !ro.JobWide || g.j.intn(3) == 2)
+		if g.j.rules[EarlyPublish] && ro.Close && ro.Schema != nil && !ro.JobWide {
+			g.j.publish(g.manifest.Run, ro.Key, e.rows)
 		}
 		if ro.Close || len(ro.Sections) > 0 {
 			r.Outputs = append(r.Outputs, ro)
 		}
 	}
+	// The lanes of the remaining outputs have moved to other groups.
 	byPlace := func(a, b destination) int { return cmp.Or(cmp.Compare(a.sink, b.sink), cmp.Compare(a.rng, b.rng)) }
-	for _, at := range slices.SortedFunc(maps.Keys(g.open), byPlace) {
-		if !live[at] { // its lane has moved to another group
-			r.Outputs = append(r.Outputs,
-				&pb.ReportOutput{Key: &pb.OutputKey{Sink: at.sink, Range: at.rng, Number: g.open[at]}, Close: true})
-			delete(g.open, at)
-		}
-	}
-}
-
-// renumber adopts the output numbers in r, after a new coordinator has renumbered the snapshot.
-func (g *group) renumber(r *pb.Report) {
-	for _, o := range r.Outputs {
-		at := destination{o.Key.Sink, o.Key.Range}
-		if _, open := g.open[at]; open {
-			g.open[at] = o.Key.Number
-		}
+	for _, at := range slices.SortedFunc(maps.Keys(opened), byPlace) {
+		r.Outputs = append(r.Outputs,
+			&pb.ReportOutput{Key: &pb.OutputKey{Sink: at.sink, Range: at.rng, Number: opened[at]}, Close: true})
 	}
 }
 
@@ -104,10 +103,13 @@ func (g *group) publish() {
 		return
 	}
 	for _, o := range g.manifest.Outputs {
+		if !o.Closed || o.Group != g.id {
+			continue
+		}
 		key := &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number}
 		id := g.j.outputName(g.manifest.Run, key)
 		// Skip outputs at random, to leave room for crashes between commit and publication.
-		if !o.Closed || o.Group != g.id || g.done[id] || g.j.intn(3) == 2 {
+		if g.done[id] || g.j.intn(3) == 2 {
 			continue
 		}
 		var rows []row
@@ -130,9 +132,10 @@ func (g *group) publish() {
 	// Sweep again at the end of input, because a zombie of an earlier run may have published since
 	// the first sweep.
 	last := g.manifest.Ended && !g.j.rules[SweepOnce]
-	sweep := fmt.Sprint("sweep/", last)
-	if owners := checkpoint.Owners(g.manifest); checkpoint.SweepDue(g.manifest) && len(owners) > 0 &&
-		owners[0] == g.id && !g.done[sweep] {
+	if !checkpoint.SweepDue(g.manifest) || checkpoint.FirstGroup(g.manifest) != g.id {
+		return
+	}
+	if sweep := fmt.Sprint("sweep/", last); !g.done[sweep] {
 		g.done[sweep] = true
 		g.j.removeRuns(g.manifest.OldRuns)
 		g.j.stats["sweeps"]++

@@ -1,55 +1,40 @@
 package sim
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/objstore"
 )
 
-// pack is an object under construction, with the references of each partition to it.
+// pack is an object under construction.
 type pack struct {
 	object *pb.Object
 	body   []byte
-	refs   map[*partition][]*pb.Reference
 }
 
 // packLimit is the size in bytes at which a new pack is started.
 const packLimit = 24
 
 func (g *group) newPack(n uint64) *pack {
-	return &pack{object: &pb.Object{Key: g.ledger.Pack(n, g.random())}, refs: map[*partition][]*pb.Reference{}}
+	return &pack{object: &pb.Object{Key: g.j.paths.Pack(g.manifest.Term, n, g.random())}}
 }
 
-// pack writes all rows since the last snapshot to the packs of snapshot n.
-func (g *group) pack(n uint64) []*pack {
-	x := g.newPack(n)
-	packs := []*pack{x}
-	for _, stage := range []uint32{1, 2} {
-		for _, p := range g.parts[stage] {
-			if len(x.body) >= packLimit {
-				x = g.newPack(n)
-				packs = append(packs, x)
-			}
-			g.packPart(x, p, n)
-			p.unflushed = nil
-		}
+// pack writes a partition's rows since the last snapshot to the packs of the current one.
+func (g *group) pack(p *partition) (refs []*pb.Reference) {
+	f, n, unflushed := g.taking, g.taking.report.Snapshot, p.unflushed
+	if len(f.packs[len(f.packs)-1].body) >= packLimit {
+		f.packs = append(f.packs, g.newPack(n))
 	}
-	if len(packs) > 1 {
-		g.j.stats["snapshots of several objects"]++
-	}
-	return packs
-}
-
-func (g *group) packPart(x *pack, p *partition, n uint64) {
+	x := f.packs[len(f.packs)-1]
+	p.unflushed = nil
 	add := func(table string, lo, hi int64, rows []row) {
 		if len(rows) == 0 {
 			return
 		}
 		b := encode(rows)
-		x.refs[p] = append(x.refs[p], &pb.Reference{
+		refs = append(refs, &pb.Reference{
+			Object:   uint32(len(f.packs) - 1),
 			Table:    table,
 			Offset:   int64(len(x.body)),
 			Length:   int64(len(b)),
@@ -64,14 +49,14 @@ func (g *group) packPart(x *pack, p *partition, n uint64) {
 	}
 	// Table "all" keeps every row, which exposes losses and duplicates. Table "last" overwrites by
 	// key, which exposes segments in the wrong order.
-	add("all", 0, 0, p.unflushed)
+	add("all", 0, 0, unflushed)
 	if p.stage == 1 {
-		add("last", 0, 0, p.unflushed)
-		return
+		add("last", 0, 0, unflushed)
+		return refs
 	}
 	// Windows get one segment per period, so that a period can expire as a whole.
 	periods := map[int64][]row{}
-	for _, r := range p.unflushed {
+	for _, r := range unflushed {
 		if r.end() > p.watermark {
 			periods[r.end()] = append(periods[r.end()], r)
 		}
@@ -83,23 +68,15 @@ func (g *group) packPart(x *pack, p *partition, n uint64) {
 			all = append(all, periods[end]...)
 		}
 		add("open", ends[0]-width, ends[0], all)
-		return
+		return refs
 	}
 	for _, end := range ends {
 		add("open", end-width, end, periods[end])
 	}
+	return refs
 }
 
 // put writes an object, and reports whether that succeeded.
 func (g *group) put(key string, body []byte) bool {
 	return (faultyBucket{g.j.bucket, g.j}).Put(g.j.ctx(), key, body) == nil
-}
-
-// tooLarge adds objects to a snapshot until it exceeds the size that a Ledger keeps.
-func tooLarge(bodies map[string]objstore.Pieces) map[string]objstore.Pieces {
-	more, nothing := maps.Clone(bodies), objstore.Pieces{make([]byte, 1<<20)}
-	for i := range 257 {
-		more[fmt.Sprint(i)] = nothing
-	}
-	return more
 }

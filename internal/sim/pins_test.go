@@ -42,7 +42,7 @@ func pinScenarios() []scenario {
 			s.savepoint()
 			r := s.frozenReport()
 			s.after(s.user.restore, "restores")
-			s.comesToNext(r, "report refused")
+			s.comesToNext(r)
 		}},
 		{"clone against garbage collection", 3, func(s *script) {
 			s.slow()
@@ -99,7 +99,9 @@ func pinScenarios() []scenario {
 			s.overrides.publish = func(*worker) bool { return false }
 			k := s.worker("an output waits for publication", func(k *worker) bool {
 				return slices.ContainsFunc(k.g.manifest.Outputs, func(o *pb.Output) bool {
-					return o.Closed && o.Group == k.g.id &&
+					name := s.outputName(s.current.Run,
+						&pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number})
+					return o.Closed && o.Group == k.g.id && !k.g.done[name] && len(o.Sections) == 1 &&
 						k.g.written[section{k.g.manifest.Objects[o.Sections[0].Object].Key, o.Sections[0].Offset}] != nil
 				})
 			})
@@ -119,7 +121,7 @@ func pinScenarios() []scenario {
 			s.shared()
 			r := s.frozenReport()
 			s.fresh()
-			s.comesToNext(r, "report refused")
+			s.comesToNext(r)
 		}},
 	}
 }
@@ -167,12 +169,12 @@ func (s *script) frozenReport() *pb.Report {
 	return k.g.pending.report
 }
 
-// comesToNext delivers a report to the next coordinator, and waits for an event.
-func (s *script) comesToNext(r *pb.Report, stat string) {
+// comesToNext delivers a report to the next coordinator.
+func (s *script) comesToNext(r *pb.Report) {
 	c := s.leads("a new coordinator leads", func(*coordinator) bool { return true })
 	c.delayed = append(c.delayed,
 		delayedMessage{coord.WorkerID("nobody"), &pb.FromWorker{Message: &pb.FromWorker_Report{Report: r}}})
-	s.after(c.deliverDelayed, stat)
+	s.after(c.deliverDelayed, staleReport)
 }
 
 // keptBy returns the packs that only the given pin keeps.
@@ -190,9 +192,4 @@ func (s *script) body() []byte {
 	b, _, err := s.bucket.Get(s.ctx(), s.paths.Current())
 	s.must("CURRENT exists", err == nil)
 	return b
-}
-
-func (s *script) exists(key string) bool {
-	_, _, err := s.bucket.Get(s.ctx(), key)
-	return err == nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -30,8 +31,8 @@ func (j *job) valid(run string) map[string][]row {
 	out := map[string][]row{}
 	for name, rows := range j.sinkFiles {
 		of, rest, _ := strings.Cut(name, "/")
-		var number uint64
-		if _, err := fmt.Sscanf(rest[strings.LastIndexByte(rest, '/')+1:], "%d", &number); err != nil {
+		number, err := strconv.ParseUint(rest[strings.LastIndexByte(rest, '/')+1:], 10, 64)
+		if err != nil {
 			j.fail("output %q has no number", name)
 		}
 		if (of == run || of == "") && !j.voided(run, number, name) {
@@ -43,16 +44,14 @@ func (j *job) valid(run string) map[string][]row {
 
 func (j *job) voided(run string, number uint64, name string) bool {
 	return slices.ContainsFunc(j.void, func(v voided) bool {
-		return v.run == run && (number > v.above && number < v.upTo || slices.Contains(v.snapshots, number) ||
-			v.listed[name])
+		return v.run == run && (number > v.above && number < v.upTo || v.listed[name])
 	})
 }
 
 // history records the manifests that create pins. If manifest restores one of them, it also records
 // which published outputs will be repeated.
 func (j *job) history(old, manifest *pb.Manifest) {
-	// A restore starts all groups again in the next term, above the old epoch.
-	restores := old != nil && isRestart(manifest) && manifest.Epoch > old.Epoch && manifest.Term == old.Term+1
+	id, restores := j.restoring[manifest.Nonce]
 	if !restores {
 		j.depart(old, manifest)
 	}
@@ -64,32 +63,30 @@ func (j *job) history(old, manifest *pb.Manifest) {
 	if !restores {
 		return
 	}
-	// Find the pin that the manifest was restored from.
-	for _, id := range slices.Sorted(maps.Keys(j.pinStates)) {
-		snap := j.pinStates[id].manifest
-		if pin := checkpoint.PinOf(old, id); pin == nil || pin.Abandoned {
-			continue
-		}
-		if !slices.EqualFunc(snap.Sources, manifest.Sources, func(a, b *pb.Source) bool { return proto.Equal(a, b) }) ||
-			!slices.EqualFunc(snap.Stages, manifest.Stages,
-				func(a, b *pb.Stage) bool { return sameStage(snap, manifest, a, b) }) ||
-			!slices.EqualFunc(snap.Outputs, manifest.Outputs, func(a, b *pb.Output) bool {
-				return a.Sink == b.Sink && a.Range == b.Range && a.Closed == b.Closed &&
-					len(a.Sections) == len(b.Sections) && (!a.Closed || a.Number == b.Number)
-			}) {
-			continue
-		}
-		_, rep, err := checkpoint.Restored(old, snap, checkpoint.PinOf(snap, id))
-		if err != nil {
-			continue // the pin belongs to an earlier run
-		}
-		j.recordRestore(old, rep)
-		j.gone.rows = maps.Clone(j.pinStates[id].gone)
-		j.stats["restores"]++
-		j.tracef("restored pin %s of epoch %d", id, snap.Epoch)
+	snap := j.pinStates[id].manifest
+	if snap == nil {
+		j.fail("pin %s is restored, but no manifest has created it", id)
 		return
 	}
-	j.fail("a manifest of term %d starts from a state that no pin has kept", manifest.Term)
+	_, rep, err := checkpoint.Restored(old, snap, checkpoint.PinOf(snap, id))
+	if err != nil || !sameState(snap, manifest) {
+		j.fail("the manifest of term %d does not have the state that pin %s has kept", manifest.Term, id)
+		return
+	}
+	j.recordRestore(old, rep)
+	j.gone.rows = maps.Clone(j.pinStates[id].gone)
+	j.stats["restores"]++
+	j.tracef("restored pin %s of epoch %d", id, snap.Epoch)
+}
+
+// sameState reports whether two manifests have the same positions, state and outputs.
+func sameState(x, y *pb.Manifest) bool {
+	return slices.EqualFunc(x.Sources, y.Sources, func(a, b *pb.Source) bool { return proto.Equal(a, b) }) &&
+		slices.EqualFunc(x.Stages, y.Stages, func(a, b *pb.Stage) bool { return sameStage(x, y, a, b) }) &&
+		slices.EqualFunc(x.Outputs, y.Outputs, func(a, b *pb.Output) bool {
+			return a.Sink == b.Sink && a.Range == b.Range && a.Closed == b.Closed &&
+				len(a.Sections) == len(b.Sections) && (!a.Closed || a.Number == b.Number)
+		})
 }
 
 // published returns, for each sink, the rows of published outputs that manifest no longer lists.
@@ -126,8 +123,7 @@ func sameStage(ra, rb *pb.Manifest, a, b *pb.Stage) bool {
 
 // recordRestore records the outputs that a restore has announced as repeated.
 func (j *job) recordRestore(old *pb.Manifest, rep checkpoint.Repeated) {
-	v := voided{run: rep.Run, above: rep.Above, snapshots: rep.Snapshots, upTo: old.Epoch + 1,
-		listed: map[string]bool{}}
+	v := voided{run: rep.Run, above: rep.Above, upTo: old.Epoch + 1, listed: map[string]bool{}}
 	for _, o := range rep.Open {
 		v.listed[j.outputName(rep.Run, o)] = true
 	}
@@ -139,14 +135,11 @@ func (j *job) describe() string {
 	if j.current == nil {
 		return "nothing has been committed"
 	}
-	s := fmt.Sprintf("term %d, epoch %d, ended %v, %d outputs, %d exchanges, %d old runs;", j.current.Term,
-		j.current.Epoch, j.current.Ended, len(j.current.Outputs),
-		len(j.current.Exchanges), len(j.current.OldRuns))
+	s := fmt.Sprintf("term %d, generation %d, epoch %d, ended %v, %d groups, %d outputs, %d old runs;", j.current.Term,
+		j.current.Generation, j.current.Epoch, j.current.Ended, len(j.current.Groups), len(j.current.Outputs),
+		len(j.current.OldRuns))
 	for _, sp := range j.current.Sources[0].Splits {
 		s += fmt.Sprintf(" %d", sp.Rows)
-	}
-	for _, g := range j.current.Groups {
-		s += fmt.Sprintf("; group %d gen %d snapshot %d ended %v", g.Id, g.Generation, g.Snapshot, g.Ended)
 	}
 	for _, k := range j.workers {
 		s += fmt.Sprintf("; %s connected %v", k.name, k.conn != nil)
@@ -155,19 +148,13 @@ func (j *job) describe() string {
 				len(k.conn.toCoord))
 		}
 		if k.g != nil {
-			_, generation := k.g.ledger.Fence()
-			s += fmt.Sprintf(" group %d gen %d %v snapshotting %v hold %v", k.g.id, generation, k.g.pos,
-				k.g.snapshotting(), k.g.hold)
+			s += fmt.Sprintf(" group %d gen %d %v aligning %v uploading %v hold %v", k.g.id, k.g.manifest.Generation,
+				k.g.pos, k.g.taking != nil, k.g.pending != nil, k.g.hold)
 		}
 	}
 	for _, c := range j.coords {
 		if !c.over() {
-			s += fmt.Sprintf("; coordinator of term %d", c.m.Status(j.now).Manifest.Term)
-			for _, x := range c.m.Status(j.now).Workers {
-				s += fmt.Sprintf(" %s as %s has %v group %d open %d leaving %v progress %v", x.Name, x.ID, x.Has,
-					x.Group, x.Open, x.Leaving, x.Progress)
-			}
-			s += fmt.Sprint(c.m.Status(j.now).Why())
+			s += fmt.Sprintf("; coordinator of term %d: %v", c.manifest.Term, c.m.Status(j.now).Why())
 		}
 	}
 	return s

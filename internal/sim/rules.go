@@ -6,16 +6,10 @@ type Rules map[string]bool
 // The mutations. Each value names a rule, and each comment describes the protocol without that
 // rule.
 const (
-	// NoBase: a report is applied regardless of its base.
-	NoBase = "base snapshot"
 	// NoGeneration: a report is applied regardless of its generation.
 	NoGeneration = "generation"
-	// NoSince: a snapshot may be numbered below the epoch at which its generation began.
-	NoSince = "snapshot above the generation's start"
 	// NoRequestGeneration: a group takes snapshots requested from its previous generation.
 	NoRequestGeneration = "generation of a request"
-	// NoSnapshotID: a base is identified by its number alone.
-	NoSnapshotID = "identity of a snapshot"
 	// NoRun: reports of earlier runs are applied.
 	NoRun = "run"
 	// HalfReport: some reports are partially applied.
@@ -24,16 +18,6 @@ const (
 	NoTerm = "term"
 	// NoFloor: snapshots, compactions and objects below the floor are accepted.
 	NoFloor = "floor"
-	// SilentHolds: a group with nothing new holds the floor at its last snapshot.
-	SilentHolds = "floor above silent groups"
-	// NoRestart: a group that was refused or declared dead continues without a restart.
-	NoRestart = "restart of refused groups"
-	// AnyClaim: any claim is accepted after a takeover.
-	AnyClaim = "claims"
-	// NoRowBounds: a reader accepts rows outside its partitions.
-	NoRowBounds = "rows bounded by the partition"
-	// ForgetsRead: a restarted group reads all exchanges again.
-	ForgetsRead = "positions of readers"
 	// WideBounds: repartitioning widens each reference to its whole partition.
 	WideBounds = "bounds"
 	// IgnoreBounds: compactions also merge rows outside the bounds of their inputs.
@@ -82,12 +66,8 @@ const (
 	ReuseNames = "new names"
 	// KeepNumbers: after a restore, open outputs keep their numbers.
 	KeepNumbers = "new output numbers after a restore"
-	// OldNumbers: a snapshot that gets a new number opens outputs under the old one.
-	OldNumbers = "new output numbers of a renumbered snapshot"
-	// KeepGeneration: after a restore, groups have the generations of the copy.
+	// KeepGeneration: after a restore, the job has the generation of the copy.
 	KeepGeneration = "new generations after a restore"
-	// MixLanes: all partitions of a group share their lowest watermark.
-	MixLanes = "lanes of one watermark"
 	// OneWatermark: a partition stores only the lowest watermark of its inputs.
 	OneWatermark = "stored watermark for each input"
 	// LowestInput: an operator restarts at the lowest watermark of its stage's inputs.
@@ -96,14 +76,8 @@ const (
 	StalePeers = "peers with the same splits"
 	// NoNonce: equal manifests have equal bytes, and therefore one version.
 	NoNonce = "nonce"
-	// StalePause: paused sources stay paused after a takeover.
-	StalePause = "hold of one coordinator"
 	// UnaskedIdle: a split can become idle while its lane is not polling it.
 	UnaskedIdle = "idle when asked"
-	// StagesForward: a single group drains stored exchanges starting with the first stage.
-	StagesForward = "last stage first"
-	// EagerWatermark: a watermark is passed on before the rows that precede it.
-	EagerWatermark = "watermark after earlier rows"
 	// ListsAgain: a source rediscovers splits that have left the manifest.
 	ListsAgain = "splits listed once"
 	// EarlySuccessors: a split is read before its predecessor has ended.
@@ -112,4 +86,54 @@ const (
 	Unsettled = "watermark until successors are known"
 	// SilentLoss: a split that disappears unread is treated as ended.
 	SilentLoss = "loss of rows reported"
+)
+
+// The mutations of the shuffle and of aligned checkpoints.
+const (
+	// SkipEmptyBarriers: a stage without rows to send sends no barrier either.
+	SkipEmptyBarriers = "barrier from every group"
+	// EarlyNotice: a notice is sent before its shuffle object is uploaded.
+	EarlyNotice = "notice after upload"
+	// OwnRowsFirst: a group's own rows bypass the inbox, and so its barrier.
+	OwnRowsFirst = "own rows are aligned too"
+	// AnyOrder: a reader takes the notices of a sender out of order.
+	AnyOrder = "order of notices"
+	// StaleNotices: notices of earlier terms and generations are forwarded.
+	StaleNotices = "generation of notices"
+	// IgnoreGaps: a missing notice goes unnoticed.
+	IgnoreGaps = "sequence gaps"
+	// KeepDuplicates: the rows of a duplicated notice are forwarded again.
+	KeepDuplicates = "duplicate notices"
+	// NoChecksum: a reader does not verify its block.
+	NoChecksum = "checksum of a block"
+	// NoRowBounds: a reader takes all blocks of a shuffle object.
+	NoRowBounds = "one block for each reader"
+	// FreezeEarly: a stage freezes while one barrier is missing.
+	FreezeEarly = "all barriers before freezing"
+	// BehindBarrier: an aligning stage takes the rows that follow a sender's barrier.
+	BehindBarrier = "no rows behind a barrier"
+	// PartialCommit: a checkpoint is committed without the report of one group.
+	PartialCommit = "all reports or none"
+	// NoRestart: a group that survives a failure keeps its uncommitted progress.
+	NoRestart = "restart of survivors"
+	// BarrierCredit: a barrier waits for a credit.
+	BarrierCredit = "barriers need no credit"
+	// SharedCredits: the stages of a group share their credits.
+	SharedCredits = "credits for each stage"
+	// EarlyDelete: a shuffle object is deleted after its first reader.
+	EarlyDelete = "shuffle objects kept for all readers"
+	// KeepShuffles: announced shuffle objects are not deleted.
+	KeepShuffles = "deletion of shuffle objects"
+	// NoSweep: the bucket is not listed after a restart.
+	NoSweep = "sweep after a restart"
+	// EagerWatermark: a watermark applies once its barriers are queued, ahead of their rows.
+	EagerWatermark = "watermark after earlier rows"
+	// OwnSummary: a stage takes its watermark from its own group alone.
+	OwnSummary = "summaries of all senders"
+	// AnyVersion: summaries of different lists of splits are merged.
+	AnyVersion = "summaries of one version"
+	// NoExtraCheckpoint: a lagging watermark does not cause a checkpoint.
+	NoExtraCheckpoint = "checkpoint for a lagging watermark"
+	// ClosePartial: a checkpoint inside a source transaction closes job-wide outputs.
+	ClosePartial = "whole transactions"
 )

@@ -3,8 +3,10 @@ package sim
 import (
 	"fmt"
 	"math/rand"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -30,8 +32,9 @@ type scenario struct {
 type halted struct{}
 
 const (
-	notReached = "not reached: "
-	forGood    = 1 << 40 // in steps
+	notReached  = "not reached: "
+	staleReport = "reports of an old generation"
+	forGood     = 1 << 40 // in steps
 )
 
 // run plays the scenario and returns the result.
@@ -129,7 +132,7 @@ func (s *script) leads(goal string, holds func(c *coordinator) bool) (found *coo
 // shared runs the job until all workers have an assignment and a snapshot is committed.
 func (s *script) shared() {
 	s.until("all workers have an assignment", func() bool {
-		ready := s.current != nil && s.current.Epoch > 0 && len(checkpoint.Owners(s.current)) == len(s.workers)
+		ready := s.current != nil && s.current.Epoch > 0 && len(s.current.Groups) == len(s.workers)
 		for _, k := range s.workers {
 			ready = ready && k.g != nil && k.g.shared
 		}
@@ -154,6 +157,27 @@ func (s *script) after(do func(), stat string) {
 	was := s.stats[stat]
 	do()
 	s.until(stat, func() bool { return s.stats[stat] > was })
+}
+
+// wait runs the job for some virtual time.
+func (s *script) wait(d time.Duration) {
+	end := s.now.Add(d)
+	s.until("time passes", func() bool { return s.now.After(end) })
+}
+
+// restarts runs the job until a checkpoint of a later generation is committed.
+func (s *script) restarts() {
+	generation := s.current.Generation
+	s.until("the generation rises", func() bool { return s.current.Generation > generation })
+	s.checkpoints(1)
+}
+
+// checkpoints runs the job until n more checkpoints are committed.
+func (s *script) checkpoints(n int) {
+	for range n {
+		epoch := s.current.Epoch
+		s.until("a checkpoint is committed", func() bool { return s.current.Epoch > epoch })
+	}
 }
 
 // slow makes the workers read few rows, so that the input does not end before the script does.
@@ -203,14 +227,8 @@ func (s *script) replace(c *coordinator) *coordinator {
 
 // gone runs the job until a worker's assignment belongs to others, which have committed since.
 func (s *script) gone(k *worker) {
-	id := k.g.id
 	s.until("other workers own the assignment", func() bool {
-		for _, owner := range checkpoint.Owners(s.current) {
-			if owner == id {
-				return false
-			}
-		}
-		return true
+		return !slices.ContainsFunc(s.current.Groups, func(g *pb.Group) bool { return g.Worker == k.name })
 	})
 	s.commits(3)
 }
@@ -236,7 +254,7 @@ func TestScenarios(t *testing.T) {
 func scenarios() (all []scenario) {
 	all = append(all, workerScenarios()...)
 	all = append(all, commitScenarios()...)
-
+	all = append(all, shuffleScenarios()...)
 	all = append(all, stateScenarios()...)
 	return append(all, pinScenarios()...)
 }

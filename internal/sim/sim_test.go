@@ -34,12 +34,15 @@ var wanted = []string{
 	"409", "412", "answers lost", "applied late", "clocks that jump", "clones", "pins of clones removed", "commits",
 	"commits refused or lost", "compactions applied", "compactions over a change of partitions",
 	"compactions too late", "compactions with two outputs", "coordinators killed", "copies",
-	"snapshots of several objects", "snapshots too large to keep", "snapshot open for too long, restarting the group",
-	"deletes", "drains", "snapshots renumbered", "applied below the epoch", "fresh", "groups that continue", "idle splits",
-	"late rows", "published", "puts refused or lost", "refused: another generation", "refused: another term",
-	"refused: committed already", "regrouped partitions to match the number of lanes", "reports duplicated",
-	"reports late", "reports lost", "rescaled", "savepoints", "splits that pause", "stale reads", "swept",
-	"takeovers", "restores", "worker is silent, reassigning its work", "workers killed",
+	"snapshots of several objects", timedOut, "deletes", "drains", "fresh", "idle splits", "late rows", "published",
+	"puts refused or lost", "reports of an old generation", "reports of a committed checkpoint",
+	"regrouped partitions to match the number of lanes", "reports duplicated", "reports late", "reports lost",
+	"rescaled", "savepoints", "splits that pause", "stale reads", "swept", "takeovers", "restores",
+	"worker is silent, reassigning its work", "workers killed", "worker is quarantined", "removing a worker",
+	"checkpoints of several groups", "checkpoints of single-stage groups", "shuffle objects", "inline notices",
+	"waits for a credit", "notices lost", "notices late", "notices duplicated", "notices of an old generation",
+	"notices out of sequence", missingNotice, "missing shuffle objects", "damaged shuffle objects",
+	"job-wide outputs kept open",
 }
 
 func TestSeeds(t *testing.T) {
@@ -53,7 +56,7 @@ func TestSeeds(t *testing.T) {
 // wantedLive lists the events that must occur in live histories.
 var wantedLive = []string{
 	"reading new splits", "splits that left", "splits lost", "jobs that end because rows are lost", "takeovers",
-	"restores", "fresh", "clones", "rescaled",
+	"restores", "fresh", "clones", "rescaled", "summaries of different versions",
 }
 
 // TestLiveSeeds runs random histories in which splits appear, end and disappear.

@@ -6,49 +6,121 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/timers"
 )
 
-// pendingSnapshot is a snapshot that has not been reported yet. Its objects are written one by one,
-// and then the report is sent.
+// pendingSnapshot is a snapshot that has not been reported yet. The stages freeze one after the
+// other. Its objects are then written one by one, and finally the report is sent.
 type pendingSnapshot struct {
-	report *pb.Report
-	bodies map[string]objstore.Pieces
-	keys   []string
+	report  *pb.Report
+	frozen  [3]bool // by stage
+	packs   []*pack
+	emitted []emitted
+
+	bodies map[string][]byte
+	keys   []string // of the objects that are not written yet
 }
 
-// snapshotting reports whether a snapshot is in progress.
-func (g *group) snapshotting() bool { return g.pending != nil }
-
-// snapshot handles a coordinator's request for a snapshot.
+// snapshot handles a coordinator's request for a snapshot: the sources emit a barrier.
 func (g *group) snapshot(c *pb.Snapshot) {
-	if g.pending != nil {
+	m := g.manifest
+	if c.Term != m.Term || c.Generation != m.Generation && !g.j.rules[NoRequestGeneration] {
 		return
 	}
-	if term, generation := g.ledger.Fence(); g.j.rules[NoRequestGeneration] && c.Term == term {
-		c = &pb.Snapshot{Term: term, Generation: generation, Snapshot: c.Snapshot, Hold: c.Hold}
-	}
-	take, again := g.ledger.Request(c)
-	if !take {
+	if g.taking != nil || g.pending != nil {
+		g.j.fail("checkpoint %d is requested while group %d is still taking another", c.Snapshot, g.id)
 		return
 	}
-	if again {
-		f := g.ledger.Resubmit(c.Snapshot, g.j.name(), g.j.name)
-		if g.j.rules[OldNumbers] {
-			for i, o := range f.Report.Outputs {
-				o.Key.Number = g.lastReport.Outputs[i].Key.Number
-			}
+	r := &pb.Report{Group: g.id, Term: m.Term, Generation: m.Generation, Run: m.Run, Snapshot: c.Snapshot}
+	r.Ended, r.Partial = g.sourcesEnded(), g.pos[changeLog]%transactionRows != 0
+	g.taking, g.hold, g.dirty = &pendingSnapshot{report: r, packs: []*pack{g.newPack(c.Snapshot)}}, c.Hold, false
+	for _, s := range slices.Sorted(maps.Keys(g.pos)) {
+		r.Splits = append(r.Splits, &pb.ReportSplit{
+			Source:       "src",
+			Id:           splitName(s),
+			Rows:         int64(g.pos[s]),
+			WatermarkUs:  g.watermark(g.splits[s]),
+			HasWatermark: true,
+			Ended:        g.pos[s] == splitRows,
+			Idle:         g.idle(s),
+			Added:        g.splits[s].Added,
+		})
+	}
+	g.takeRawRows()
+	if g.outboxes[0] != nil {
+		g.sendBarrier(0, c.Snapshot, g.summaryAtBarrier())
+	}
+	for stage := uint32(1); stage <= 2; stage++ {
+		if g.inboxes[stage] == nil { // no barrier will come, and no rows are on their way
+			g.freeze(stage)
 		}
-		g.renumber(f.Report)
-		g.pending = &pendingSnapshot{f.Report, f.Bodies, f.Keys()}
-		g.j.stats["snapshots renumbered"]++
-		return
 	}
-	g.hold = c.Hold
-	g.barrier(c.Snapshot)
 }
 
-// random returns the unique part of a pack's name.
+// freeze adds the partitions of a keyed stage to the snapshot, and passes the barrier on.
+func (g *group) freeze(stage uint32) {
+	f := g.taking
+	if f.frozen[stage] {
+		return
+	}
+	for _, p := range g.parts[stage] {
+		rp := &pb.ReportPartition{
+			Stage:        stage,
+			Lo:           p.lo,
+			Hi:           p.hi,
+			WatermarkUs:  int64(slices.Min(p.inputWatermarks())),
+			HasWatermark: true,
+			Refs:         g.pack(p),
+		}
+		if !g.j.rules[OneWatermark] {
+			rp.InputWatermarksUs = checkpoint.StoredInputWatermarks(p.inputWatermarks())
+		}
+		if stage == 2 {
+			rp.Expired = []*pb.Expiry{{Table: "open", BeforeUs: p.watermark}}
+		}
+		f.report.Partitions = append(f.report.Partitions, rp)
+		f.report.Ended = f.report.Ended && p.watermark == forever
+	}
+	if stage == 2 {
+		g.takeResults()
+	} else if g.outboxes[1] != nil {
+		g.sendBarrier(1, f.report.Snapshot, timers.At(base.Time(g.parts[1][0].watermark)))
+	}
+	if f.frozen[stage] = true; f.frozen[1] && f.frozen[2] {
+		g.completeSnapshot()
+	}
+}
+
+// completeSnapshot completes the report after the last stage has frozen.
+func (g *group) completeSnapshot() {
+	f, r := g.taking, g.taking.report
+	if len(f.packs) > 1 {
+		g.j.stats["snapshots of several objects"]++
+	}
+	// Output sections follow the state, in its last object or in one of their own.
+	if g.j.intn(3) == 2 {
+		f.packs = append(f.packs, g.newPack(r.Snapshot))
+	}
+	g.outputs(f)
+	f.bodies = map[string][]byte{}
+	for _, x := range f.packs {
+		x.object.Size = int64(len(x.body))
+		r.Objects = append(r.Objects, x.object)
+		if len(x.body) > 0 {
+			f.bodies[x.object.Key], f.keys = x.body, append(f.keys, x.object.Key)
+		}
+	}
+	// Results of compactions and publications are reported once, so the group forgets them here. If
+	// the report is lost, the group restarts.
+	g.reportCompactions(r)
+	r.Published, r.Swept, r.SweptLast = g.published, g.swept, g.sweptLast
+	g.published, g.swept, g.sweptLast = nil, false, false
+	g.taking, g.pending = nil, f
+	g.j.tracef("%s has frozen checkpoint %d of group %d, ended %v", g.k.name, r.Snapshot, g.id, r.Ended)
+}
+
+// random returns the unique part of an object's name.
 func (g *group) random() string {
 	if g.j.rules[ReuseNames] {
 		return "same"
@@ -56,129 +128,14 @@ func (g *group) random() string {
 	return g.j.name()
 }
 
-// barrier determines the contents of snapshot n. They are written later, step by step.
-func (g *group) barrier(n uint64) {
-	// State is packed first. Exchanges and output sections follow, in the last of these objects or
-	// in one of their own.
-	r := g.ledger.Begin(n, g.j.name())
-	packs := g.pack(n)
-	last := packs[len(packs)-1]
-	for _, stage := range []uint32{1, 2} {
-		for i, p := range g.parts[stage] {
-			rp := &pb.ReportPartition{
-				Stage:        stage,
-				Lo:           p.lo,
-				Hi:           p.hi,
-				WatermarkUs:  int64(slices.Min(p.inputWatermarks())),
-				HasWatermark: true,
-				Inputs:       g.read[stage].Parts[i].Inputs(),
-			}
-			if !g.j.rules[OneWatermark] {
-				rp.InputWatermarksUs = checkpoint.StoredInputWatermarks(p.inputWatermarks())
-			}
-			if stage == 2 {
-				rp.Expired = []*pb.Expiry{{Table: "open", BeforeUs: p.watermark}}
-			}
-			for at, x := range packs {
-				for _, ref := range x.refs[p] {
-					ref.Object = uint32(at)
-					rp.Refs = append(rp.Refs, ref)
-				}
-			}
-			r.Partitions = append(r.Partitions, rp)
-		}
-	}
-	for _, s := range slices.Sorted(maps.Keys(g.pos)) {
-		at := g.pos[s]
-		r.Splits = append(r.Splits, &pb.ReportSplit{
-			Source:       "src",
-			Id:           splitName(s),
-			Rows:         int64(at),
-			WatermarkUs:  g.watermark(s),
-			HasWatermark: true,
-			Ended:        at == splitRows,
-			Idle:         g.idle(s),
-			Added:        g.splits[s].Added,
-		})
-	}
-	r.Ended = g.ended()
-	sections := last
-	if g.j.intn(3) == 2 { // write sections to an object of their own
-		sections = &pack{object: &pb.Object{Key: g.ledger.Pack(n, g.random())}}
-		packs = append(packs, sections)
-	}
-	at := uint32(len(packs) - 1)
-	g.exchanges(r, sections, at)
-	g.outputs(r, sections, at)
-	g.pending = &pendingSnapshot{report: r, bodies: map[string]objstore.Pieces{}}
-	for _, x := range packs {
-		x.object.Size = int64(len(x.body))
-		r.Objects = append(r.Objects, x.object)
-		if len(x.body) > 0 {
-			g.pending.bodies[x.object.Key] = objstore.Pieces{x.body}
-			g.pending.keys = append(g.pending.keys, x.object.Key)
-		}
-	}
-	// Results of compactions and publications are reported once, so the group forgets them here. If
-	// the report is lost, the ledger repeats it, or the group restarts.
-	g.reportCompactions(r)
-	r.Published, r.Swept, r.SweptLast = g.published, g.swept, g.sweptLast
-	g.published, g.swept, g.sweptLast, g.dirty = nil, false, false, false
-	g.j.tracef("%s takes snapshot %d of group %d: splits %v, ended %v", g.k.name, n, g.id, g.pos, r.Ended)
-}
-
-// exchanges adds the rows for the keyed stages to a pack, in blocks by hash range.
-func (g *group) exchanges(r *pb.Report, x *pack, object uint32) {
-	for _, stage := range []uint32{1, 2} {
-		rows := g.sent[stage]
-		g.sent[stage] = nil
-		if len(rows) == 0 {
-			continue
-		}
-		e := &pb.Exchange{Stage: stage, Group: g.id, Snapshot: r.Snapshot, Object: object, Offset: int64(len(x.body))}
-		bounds := []uint64{0, checkpoint.HashSpace / 3, checkpoint.HashSpace * 3 / 4, checkpoint.HashSpace}
-		for i := range len(bounds) - 1 {
-			var in []row
-			for _, x := range rows {
-				if within(x.hash(stage), bounds[i], bounds[i+1]) {
-					in = append(in, x)
-				}
-			}
-			if len(in) > 0 {
-				b := encode(in)
-				x.body = append(x.body, b...)
-				e.Blocks = append(e.Blocks, &pb.Block{
-					Lo:     bounds[i],
-					Hi:     bounds[i+1],
-					Length: int64(len(b)),
-					Rows:   int64(len(in)),
-				})
-			}
-		}
-		r.Exchanges = append(r.Exchanges, e)
-	}
-}
-
-// upload writes one object of the snapshot in progress. If none is left, it sends the report.
+// upload writes one object of the frozen snapshot. If none is left, it sends the report.
 func (g *group) upload() {
-	f := g.pending
-	if f == nil {
-		return
-	}
-	if len(f.keys) > 0 {
-		if g.put(f.keys[0], f.bodies[f.keys[0]].Join()) {
-			f.keys = f.keys[1:]
-		}
-		return
-	}
-	if g.j.fault(20) {
-		g.j.stats["snapshots too large to keep"]++
-		f.bodies = tooLarge(f.bodies)
-	}
-	g.ledger.Submit(f.report, f.bodies)
-	g.lastReport = f.report
-	g.pending = nil
-	if g.k.conn != nil {
-		g.k.conn.send(&pb.FromWorker{Message: &pb.FromWorker_Report{Report: f.report}})
+	switch f := g.pending; {
+	case f == nil:
+	case len(f.keys) == 0:
+		g.pending = nil
+		g.k.send(&pb.FromWorker{Message: &pb.FromWorker_Report{Report: f.report}})
+	case g.put(f.keys[0], f.bodies[f.keys[0]]):
+		f.keys = f.keys[1:]
 	}
 }

@@ -132,8 +132,7 @@ func (j *job) resume(body *pb.Manifest) {
 		return
 	}
 	l := checkpoint.Listing{Source: "src", Now: j.list(body), Known: slices.Clone(src.Splits)}
-	owners := append(checkpoint.Owners(body), body.Groups[0].Id)
-	checkpoint.Discovered(body, l, func() uint32 { return owners[0] })
+	checkpoint.Discovered(body, l, func() uint32 { return checkpoint.GroupsIn(body, 0)[0] })
 }
 
 // exhausted reports whether all splits have left the committed manifest of a live history.
@@ -155,7 +154,7 @@ func (c *coordinator) acceptLoss(end *coord.End) bool {
 	if base.KindOf(end.Err) != base.Invalid || !c.j.vanished(ephemeral) || c.skips {
 		return false
 	}
-	if c.j.covered(c.j.current)[rowOf(ephemeral, splitRows-1)] {
+	if slices.Contains(c.j.covered(c.j.current), rowOf(ephemeral, splitRows-1)) {
 		c.j.fail("the coordinator of term %d reports the loss of a split that has been read to its end",
 			c.manifest.Term)
 	}
@@ -232,27 +231,27 @@ func readOf(manifest *pb.Manifest) map[int]int {
 	return rows
 }
 
-// covered returns the rows that the committed positions cover.
-func (j *job) covered(manifest *pb.Manifest) map[row]bool {
-	read := map[row]bool{}
+// covered returns the rows that the committed positions cover, in order.
+func (j *job) covered(manifest *pb.Manifest) (read []row) {
 	for _, rows := range []map[int]int{j.gone.rows, readOf(manifest)} {
 		for s, n := range rows {
 			for i := range n {
-				read[rowOf(s, i)] = true
+				read = append(read, rowOf(s, i))
 			}
 		}
 	}
-	return read
+	slices.Sort(read)
+	return slices.Compact(read)
 }
 
 // complete checks that a finished job has read every split to its end, unless it has disappeared.
-func (j *job) complete(read map[row]bool) {
+func (j *job) complete(read []row) {
 	for s := range allSplits {
 		if continues(s) && j.splitSchedule == nil || j.vanished(s) {
 			continue
 		}
 		for i := range splitRows {
-			if !read[rowOf(s, i)] {
+			if !slices.Contains(read, rowOf(s, i)) {
 				j.fail("the job has finished without row %d of split %d", i, s)
 				return
 			}

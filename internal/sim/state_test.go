@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -51,12 +52,12 @@ func stateScenarios() []scenario {
 		}},
 		{"compaction runs twice", 2, func(s *script) {
 			s.slow()
-			first := true
+			seen := map[*pb.CompactionTask]bool{}
 			s.overrides.compact = func(k *worker, t *pb.CompactionTask) bool {
-				if first {
+				if !seen[t] {
 					k.g.tasks = append(k.g.tasks, t)
 				}
-				first = false
+				seen[t] = true
 				return true
 			}
 			s.until("the first result is applied, and the second is rejected",
@@ -109,12 +110,13 @@ func stateScenarios() []scenario {
 		}},
 		{"compaction ends after it was given up, and its output is deleted", 2, func(s *script) {
 			s.overrides.rows = func(*worker) bool { return s.intn(30) == 0 }
+			s.shared()
 			var given *pb.CompactionTask
 			s.overrides.compact = func(_ *worker, t *pb.CompactionTask) bool {
 				if given == nil && t.Compaction.Inputs[0].Table == "all" {
 					given = t
 				}
-				return t == given && s.current.Floor > t.Compaction.Snapshot
+				return given == nil || t == given && s.current.Floor > t.Compaction.Snapshot
 			}
 			s.worker("the compaction is done, with a number below the floor",
 				func(k *worker) bool { return len(k.g.results) > 0 })
@@ -126,47 +128,23 @@ func stateScenarios() []scenario {
 			c.deletes = nil
 			s.sees("compactions too late")
 		}},
-		{"one worker gets partitions with different watermarks", 3, func(s *script) {
-			s.slow()
-			s.shared()
-			mark := func(k *worker) int64 { return minWatermark(k.g.own(s.current, 2)) }
-			k := s.worker("a worker has rows to read before its watermark rises", func(k *worker) bool {
-				return mark(k) < minWatermark(stageParts(s.current, 1)) && slices.ContainsFunc(s.current.Exchanges,
-					func(e *pb.Exchange) bool {
-						return e.Stage == 2 && slices.ContainsFunc(k.g.own(s.current, 2),
-							func(p *pb.Partition) bool { return !checkpoint.HasRead(p, e) })
-					})
-			})
-			k.frozen = forGood
-			s.until("all other partitions have higher watermarks", func() bool {
-				return !slices.ContainsFunc(stageParts(s.current, 2),
-					func(p *pb.Partition) bool { return p.Group != k.g.id && watermarkOf(p) <= mark(k) })
-			})
-			k.crash()
-			s.worker("a worker has partitions with two watermarks", func(k *worker) bool {
-				return slices.ContainsFunc(k.g.parts[2], func(p *partition) bool { return p.watermark != k.g.parts[2][0].watermark })
-			})
-			k.frozen = 0
-		}},
 	}
 	for _, x := range []struct {
 		name string
 		n    int
 	}{{"split", 6}, {"merge", 2}} {
 		all = append(all,
-			scenario{x.name + " against an unread section", 3, func(s *script) {
-				s.slow()
-				s.shared()
-				s.rescale(x.n, func() bool { return len(s.current.Exchanges) > 1 })
-			}},
-			scenario{x.name + " of partitions with different watermarks", 3, func(s *script) {
-				s.slow()
-				s.shared()
+			scenario{x.name + " against rows in flight", 3, func(s *script) {
+				s.reader()
+				s.still()
+				s.overrides.holdInput = true
+				s.wait(time.Second) // for the heartbeats
+				read := s.read()
 				s.rescale(x.n, func() bool {
-					parts := stageParts(s.current, 2)
-					return slices.ContainsFunc(parts,
-						func(p *pb.Partition) bool { return watermarkOf(p) != watermarkOf(parts[0]) })
+					s.overrides.holdInput = false
+					return true
 				})
+				s.never("a planned restart has discarded rows", len(s.covered(s.current)) < read)
 			}},
 			scenario{x.name + " while the coordinator dies", 3, func(s *script) {
 				s.slow()
@@ -178,7 +156,7 @@ func stateScenarios() []scenario {
 				s.until("the job is quiet, and the new partitions are about to be committed",
 					func() bool { return c.want != nil && len(stageParts(c.want, 1)) == x.n })
 				c.die()
-				s.sees("groups that continue")
+				s.sees("groups started")
 			}})
 	}
 	return all
@@ -246,7 +224,7 @@ func (s *script) tombstones(lo, hi uint64) map[segmentAt]bool {
 // partition.
 func (s *script) aboveOlder() *pb.CompactionTask {
 	for _, k := range s.workers {
-		if k.g == nil || k.conn == nil || k.claims {
+		if k.g == nil || k.conn == nil {
 			continue
 		}
 		for _, p := range k.g.own(s.current, 1) {

@@ -119,6 +119,8 @@ func (p *user) restore() {
 			return
 		}
 		j.mutateRestore(body, copied)
+		body.Nonce = j.name()
+		j.restoring[body.Nonce] = pin.Id
 		_, _ = s.Commit(context.Background(), body, version) // the commit may fail, or take effect later
 		return
 	}
@@ -132,13 +134,7 @@ func (j *job) mutateRestore(body, copied *pb.Manifest) {
 		}
 	}
 	if j.rules[KeepGeneration] {
-		for _, g := range body.Groups {
-			if was := checkpoint.GroupOf(copied, g.Id); was != nil {
-				g.Generation, g.Since = was.Generation, was.Since
-				g.Snapshot, g.SnapshotId = was.Snapshot, was.SnapshotId
-			}
-		}
-		body.Term--
+		body.Generation = copied.Generation
 	}
 }
 

@@ -17,6 +17,9 @@ const (
 
 // inputWatermarks returns the watermarks of both inputs of a partition.
 func (p *partition) inputWatermarks() []base.Time {
+	if p.watermark == forever {
+		return []base.Time{base.EndOfTime, base.EndOfTime}
+	}
 	return []base.Time{base.Time(p.watermark), base.Time(p.watermark - p.watermark%slowStep)}
 }
 
@@ -25,9 +28,6 @@ func watermarkOf(p *pb.Partition) int64 { return max(0, int64(checkpoint.InputWa
 
 // openWindows loads the windows of a partition that have rows and have not fired.
 func (g *group) openWindows(p *partition) {
-	if g.j.rules[MixLanes] { // all partitions share one watermark
-		p.lane = minWatermark(g.own(g.manifest, 2))
-	}
 	for _, own := range g.own(g.manifest, 2) {
 		if own.Lo != p.lo {
 			continue
@@ -48,32 +48,25 @@ func (g *group) openWindows(p *partition) {
 	}
 }
 
-// advanceWatermarks raises the watermarks of the keyed stages. A stage may adopt an upstream
-// watermark only after reading all rows that were sent before it.
+// advanceWatermarks raises the watermarks of a single group, whose rows have already reached their
+// partitions. Between groups, watermarks travel only with barriers.
 func (g *group) advanceWatermarks() {
-	raise := func(stage uint32, to int64) {
-		for _, p := range g.parts[stage] {
-			p.lane = max(p.lane, to)
-			if to > p.watermark {
-				p.watermark = to
-				g.dirty = true
-			}
-			p.fire()
-		}
-	}
 	if !g.shared {
 		watermark := g.laneWatermark()
-		raise(1, watermark)
-		raise(2, watermark)
-		return
+		g.raise(1, watermark)
+		g.raise(2, watermark)
 	}
-	watermark, known := g.sourceWatermark(g.manifest.Sources[0]) // with the splits of other groups
-	if known && (g.read[1].Next(g.manifest) == nil || g.j.rules[EagerWatermark]) {
-		raise(1, watermark)
-	}
-	if g.read[2].Next(g.manifest) == nil || g.j.rules[EagerWatermark] {
-		watermark, _ := checkpoint.Feed{Stage: 1, Inputs: []uint32{rowInput}}.Watermark(g.manifest)
-		raise(2, int64(watermark))
+}
+
+// raise raises the watermark of a keyed stage, and fires its windows.
+func (g *group) raise(stage uint32, to int64) {
+	for _, p := range g.parts[stage] {
+		if to > p.watermark {
+			p.watermark = to
+			g.dirty = g.dirty || !g.shared // otherwise the snapshot follows at once
+		}
+		p.lane = max(p.lane, to)
+		p.fire()
 	}
 }
 
@@ -87,18 +80,11 @@ func (g *group) currentSource() *pb.Source {
 			Settled:      g.splits[s].Settled,
 			Ended:        at == splitRows,
 			Idle:         g.idle(s),
-			WatermarkUs:  g.watermark(s),
+			WatermarkUs:  g.watermark(g.splits[s]),
 			HasWatermark: true,
 		})
 	}
 	return now
-}
-
-// sourceWatermark returns the watermark of the source. Known is false if all splits that have not
-// ended are idle.
-func (g *group) sourceWatermark(src *pb.Source) (watermark int64, known bool) {
-	mark, idle := checkpoint.SourceWatermark(src)
-	return min(int64(mark), forever), !idle
 }
 
 // fire writes a mark to the output for each window whose end the watermark has reached.

@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"context"
-
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/coord"
@@ -17,7 +15,7 @@ type worker struct {
 	busy    bool         // waiting for a call to return
 	frozen  int          // step until which the process is frozen
 	leaving bool         // it has asked to be drained
-	claims  bool         // it has claimed its group from a coordinator that has not answered yet
+	stage   *uint32      // the only stage that it runs; nil: all
 	gone    bool         // the coordinator has stopped it; it starts again later
 	home    *coordinator // the coordinator in the same process, if any
 }
@@ -52,30 +50,27 @@ func (k *worker) runStep() {
 		if j.intn(2) == 0 {
 			k.connect()
 		} else if k.g != nil {
-			k.g.stepOffline()
+			k.g.runStep()
 		}
 		return
 	case k.conn.broken, j.fault(300):
 		k.disconnect()
 		return
 	case len(k.conn.toWork) > 0 && j.intn(3) > 0:
-		m := k.conn.toWork[0]
-		k.conn.toWork = k.conn.toWork[1:]
-		k.handle(m)
-		return
-	case !j.healed && !j.scripted && !k.leaving && j.oneIn(600):
+		for n := 1 + j.intn(4); n > 0 && k.conn != nil && len(k.conn.toWork) > 0; n-- {
+			m := k.conn.toWork[0]
+			k.conn.toWork = k.conn.toWork[1:]
+			k.handle(m)
+		}
+	case !j.healed && !j.scripted && !k.leaving && k.stage == nil && j.oneIn(600):
 		k.leaving = true
 		j.stats["drains"]++
-		k.conn.send(&pb.FromWorker{Message: &pb.FromWorker_Leave{Leave: &pb.Leave{}}})
+		k.send(&pb.FromWorker{Message: &pb.FromWorker_Leave{Leave: &pb.Leave{}}})
 	}
-	// Until its claim is answered, a group reads no input, like the detached lanes of a real
-	// worker.
-	if k.g != nil && k.claims {
-		k.g.stepOffline()
-	} else if k.g != nil {
+	if k.g != nil {
 		k.g.runStep()
 	} else if j.intn(4) == 0 {
-		k.conn.send(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{}}}) // a heartbeat
+		k.send(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{}}}) // a heartbeat
 	}
 }
 
@@ -98,13 +93,17 @@ func (k *worker) disconnect() {
 
 func (k *worker) drop() { k.g = nil }
 
-// connect connects to a coordinator, and claims the group that the worker still runs.
+// send sends a message to the coordinator, if the worker has one.
+func (k *worker) send(m *pb.FromWorker) {
+	if k.conn != nil {
+		k.conn.send(m)
+	}
+}
+
+// connect connects to a coordinator. Its old group keeps running as a zombie until it gets a new
+// one.
 func (k *worker) connect() {
 	j := k.j
-	if k.g != nil && k.g.snapshotting() && j.intn(4) > 0 {
-		k.g.stepOffline() // usually it finishes the snapshot in progress first
-		return
-	}
 	// Deposed coordinators are deliberately included. Safety must not depend on finding the leader.
 	var up []*coordinator
 	for _, c := range j.coords {
@@ -115,82 +114,42 @@ func (k *worker) connect() {
 	if len(up) == 0 {
 		return
 	}
-	b, _, err := j.bucket.Get(context.Background(), j.paths.Current())
-	if err != nil {
-		return
-	}
-	manifest, err := checkpoint.DecodeManifest(b)
-	if err != nil {
-		j.fail("committed manifest: %v", err)
-		return
-	}
-	if k.g != nil && k.g.manifest.Run != manifest.Run && !j.rules[NoRun] {
-		k.drop()
-	}
 	c := up[j.intn(len(up))]
 	k.conn = &conn{id: coord.WorkerID(j.name()), to: c}
 	c.conns = append(c.conns, k.conn)
 	k.leaving = false
-	k.register()
+	k.register(0)
 }
 
-func (k *worker) register() {
-	r := &pb.Register{Worker: k.name, Lanes: 1}
-	k.claims = false
-	if k.g != nil && !k.g.snapshotting() {
-		r.Claim, k.claims = k.g.ledger.Claim(k.g.start), true
-	}
-	k.conn.send(&pb.FromWorker{Message: &pb.FromWorker_Register{Register: r}})
+// register announces the worker, or that its group of a generation has failed.
+func (k *worker) register(generation uint64) {
+	r := &pb.Register{Worker: k.name, Lanes: 1, Generation: generation, Stage: k.stage}
+	k.send(&pb.FromWorker{Message: &pb.FromWorker_Register{Register: r}})
 }
 
 // handle handles a message from the coordinator.
 func (k *worker) handle(m *pb.ToWorker) {
-	j, g := k.j, k.g
+	g := k.g
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Assignment:
-		a := m.Assignment
-		k.claims = false
-		if !a.Resume {
-			if j.rules[NoRestart] && g != nil && g.id == a.Group && g.owns(a.Manifest) {
-				g.ledger = checkpoint.NewLedger(a.Manifest, g.id)
-				g.committed(a.Manifest)
-				return
-			}
-			k.begin(a.Manifest, a.Group)
-			return
+		k.begin(m.Assignment.Manifest, m.Assignment.Group)
+		if k.j.rules[NoRestart] && g != nil && k.g != nil {
+			k.g.continueFrom(g)
 		}
-		// If the claim no longer holds, register again, since the coordinator believes the group
-		// runs.
-		if g == nil || g.id != a.Group || !g.ledger.Resume(a.Manifest, g.start) && !j.rules[AnyClaim] {
-			k.register()
-			return
+	case *pb.ToWorker_Notice:
+		if g != nil && !k.j.fault(150) { // or it is lost on its way to this reader
+			g.notice(m.Notice)
 		}
-		if j.rules[AnyClaim] && g.owns(a.Manifest) {
-			g.ledger = checkpoint.NewLedger(a.Manifest, g.id)
+	case *pb.ToWorker_Released:
+		if g != nil {
+			g.released(m.Released.Object)
 		}
-		j.stats["groups that continue"]++
-		j.tracef("%s continues with group %d", k.name, g.id)
-		// The new coordinator knows nothing of a pause that its predecessor requested.
-		g.hold = g.hold && j.rules[StalePause]
-		g.committed(a.Manifest)
-	case *pb.ToWorker_Refused:
-		// A refusal can arrive after the group has restarted, and must not restart it again.
-		if g == nil || !g.ledger.Last(m.Refused.SnapshotId) {
-			return
-		}
-		if j.rules[NoRestart] {
-			g.ledger = checkpoint.NewLedger(m.Refused.Manifest, g.id)
-			g.committed(m.Refused.Manifest)
-			return
-		}
-		k.begin(m.Refused.Manifest, g.id)
 	case *pb.ToWorker_Snapshot:
 		if g != nil {
 			g.snapshot(m.Snapshot)
 		}
 	case *pb.ToWorker_Committed:
 		if g != nil {
-			g.ledger.Committed(m.Committed.Manifest)
 			g.committed(m.Committed.Manifest)
 		}
 	case *pb.ToWorker_Compaction:

@@ -7,7 +7,6 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/coord"
 )
 
 // workerScenarios returns the scenarios of workers that die, freeze or return, and of their
@@ -37,23 +36,13 @@ func workerScenarios() []scenario {
 			s.shared()
 			s.reports(lost, anyReport)
 			s.sees("reports lost")
-			s.sees("snapshot open for too long, restarting the group")
+			s.sees(timedOut)
 		}},
 		{"report duplicated", 3, func(s *script) {
 			s.shared()
 			s.reports(duplicated, anyReport)
 			s.sees("reports duplicated")
-			s.sees("refused: committed already")
-		}},
-		{"reports reordered", 3, func(s *script) {
-			s.slow()
-			s.shared()
-			s.overrides.holdLate = true
-			s.reports(late, anyReport)
-			c := s.leads("a report is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
-			r := c.delayed[0].msg.GetReport()
-			s.until("a later snapshot is committed before it", func() bool { return s.current.Epoch > r.Snapshot })
-			s.after(c.deliverDelayed, "applied below the epoch")
+			s.checkpoints(1)
 		}},
 		{"report late by several manifests", 3, func(s *script) {
 			s.slow()
@@ -68,23 +57,21 @@ func workerScenarios() []scenario {
 				c.act()
 				s.commits(1)
 			}
-			s.must("the group has committed nothing since the report's base",
-				checkpoint.GroupOf(s.current, r.Group).Snapshot == r.Base)
+			s.must("the checkpoint is still open",
+				s.current.Epoch < r.Snapshot && s.current.Generation == r.Generation)
 			c.deliverDelayed()
-			s.until("the delayed report is committed",
-				func() bool { return checkpoint.GroupOf(s.current, r.Group).SnapshotId == r.SnapshotId })
+			s.until("the delayed report is committed", func() bool { return s.current.Epoch == r.Snapshot })
 		}},
-		{"a report whose base was refused", 3, func(s *script) {
+		{"a report arrives after its checkpoint was abandoned", 3, func(s *script) {
 			s.slow()
 			s.shared()
 			s.overrides.holdLate = true
 			s.reports(late, anyReport)
 			c := s.leads("a report is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
 			r := c.delayed[0].msg.GetReport()
-			s.sees("snapshot open for too long, restarting the group")
-			s.until("the group has committed another snapshot on the same base",
-				func() bool { return checkpoint.GroupOf(s.current, r.Group).Snapshot > r.Snapshot })
-			s.after(c.deliverDelayed, "refused: another generation")
+			s.sees(timedOut)
+			s.until("a later checkpoint is committed", func() bool { return s.current.Epoch > r.Snapshot })
+			s.after(c.deliverDelayed, staleReport)
 		}},
 		{"a report is repeated after the next one", 3, func(s *script) {
 			s.slow()
@@ -92,29 +79,28 @@ func workerScenarios() []scenario {
 			var again delayedMessage
 			s.overrides.report = func(c *coordinator, r *pb.Report) delivery {
 				if again.msg == nil {
-					again = delayedMessage{coord.WorkerID("nobody"),
+					again = delayedMessage{s.holder(r.Group).conn.id,
 						&pb.FromWorker{Message: &pb.FromWorker_Report{Report: r}}}
 				}
 				return delivered
 			}
 			s.until("the next snapshot is committed", func() bool {
-				return again.msg != nil && checkpoint.GroupOf(s.current,
-					again.msg.GetReport().Group).Snapshot > again.msg.GetReport().Snapshot
+				return again.msg != nil && s.current.Epoch > again.msg.GetReport().Snapshot
 			})
 			c := s.leads("a coordinator", func(*coordinator) bool { return true })
 			c.delayed = append(c.delayed, again)
-			s.sees("refused: " + checkpoint.WrongBase.String())
+			s.sees("reports of a committed checkpoint")
 		}},
-		{"half of an in-memory shuffle refused", 2, func(s *script) {
+		{"the report of a single group arrives after another has joined", 2, func(s *script) {
 			s.slow()
 			s.workers[1].frozen = forGood
 			s.overrides.holdLate = true
 			s.reports(late, func(r *pb.Report) bool { return s.current.Epoch > 0 })
 			c := s.leads("a report of all stages is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
-			s.must("rows are sent in memory", len(s.current.Exchanges) == 0 && !checkpoint.Distributed(s.current))
+			s.must("rows are sent in memory", !checkpoint.Distributed(s.current))
 			s.workers[1].frozen = 0
 			s.until("two groups share the partitions", func() bool { return checkpoint.Distributed(s.current) })
-			s.after(c.deliverDelayed, "refused: another generation")
+			s.after(c.deliverDelayed, staleReport)
 		}},
 		{"zombie worker reports after reassignment", 3, func(s *script) {
 			s.slow()
@@ -125,7 +111,7 @@ func workerScenarios() []scenario {
 			s.gone(k)
 			s.must("the coordinator still leads", !c.over())
 			k.g.upload()
-			s.sees("refused: another generation")
+			s.sees(staleReport)
 			k.frozen = 0
 		}},
 		{"zombie worker uploads after garbage collection", 3, func(s *script) {
@@ -157,37 +143,6 @@ func workerScenarios() []scenario {
 			})
 			b.frozen = 0
 		}},
-		{"a slow reader meets garbage collection", 3, func(s *script) {
-			s.slow()
-			s.shared()
-			k := s.worker("a worker has an exchange to read", func(k *worker) bool {
-				e := k.g.read[1].Next(k.g.manifest)
-				if e == nil {
-					return false
-				}
-				from, to, _, _ := k.g.read[1].Span(e)
-				return from < to
-			})
-			k.frozen = forGood
-			g := k.g
-			key := g.manifest.Objects[g.read[1].Next(g.manifest).Object].Key
-			s.until("the exchange's object is deleted",
-				func() bool { _, _, err := s.bucket.Get(s.ctx(), key); return err != nil })
-			was := s.stats["stale reads"]
-			g.readExchange(1)
-			s.must("the reader has noticed the missing object", s.stats["stale reads"] > was && k.g == nil)
-			k.frozen = 0
-		}},
-		{"a silent group against garbage collection", 3, func(s *script) {
-			s.slower()
-			s.shared()
-			k := s.workers[0]
-			k.frozen = forGood
-			for began := s.now; s.now.Sub(began) < 2*taskTimeout; { // too short to be declared dead
-				s.commits(1)
-			}
-			k.frozen = 0
-		}},
 		{"crash between commit and publish, twice", 3, func(s *script) {
 			s.shared()
 			s.overrides.publish = func(*worker) bool { return false }
@@ -215,6 +170,20 @@ func workerScenarios() []scenario {
 			s.overrides.publish = nil
 			s.until("the output is published", func() bool { return s.sinkFiles[name] != nil })
 		}},
+		{"a split is abandoned while a lost worker's group has no owner", 3, func(s *script) {
+			s.splitSchedule, s.job.gone.accepts = &splitSchedule{until: s.now.Add(time.Hour)}, true
+			for i, k := range s.workers {
+				k.stage = new(uint32(i))
+			}
+			s.still()
+			s.assigned()
+			k := s.workers[2] // no other worker can run its stage, so the reassignment waits
+			k.crash()
+			k.frozen, s.splitSchedule.until = forGood, s.now
+			s.sees("splits lost")
+			s.wait(time.Second)
+			k.frozen = 0
+		}},
 		{"clock jumps of an hour", 3, func(s *script) {
 			s.shared()
 			s.worker("a snapshot is in progress", uploading)
@@ -225,4 +194,11 @@ func workerScenarios() []scenario {
 			s.sees("published")
 		}},
 	}
+}
+
+// holder returns the worker that runs a group.
+func (s *script) holder(group uint32) *worker {
+	return s.workers[slices.IndexFunc(s.workers, func(k *worker) bool {
+		return k.g != nil && k.g.id == group && k.g.manifest.Generation == s.current.Generation
+	})]
 }

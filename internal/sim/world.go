@@ -37,6 +37,7 @@ type world struct {
 	arrived       [allSplits]arrivals // by split
 	splitSchedule *splitSchedule      // when splits appear and disappear; nil: the history is not live
 	invocations   bool                // the history is one of Invocations
+	staged        bool                // each worker runs one stage, like the tasks of a function
 }
 
 // Kind is a kind of random history.
@@ -56,6 +57,7 @@ func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
 	x := c.intn(4)
 	w.faultDivisor, w.pace = []int{1, 4, 12, 40}[x], []int{40, 20, 12, 12}[x]
 	w.newArrivals()
+	w.staged = c.fair == nil && c.oneIn(8) // scenarios choose for themselves
 	switch kind {
 	case Live:
 		w.newSplitSchedule()
@@ -166,6 +168,7 @@ func (w *world) end() {
 // heal ends all faults, and wakes up frozen processes.
 func (w *world) heal() {
 	w.healed, w.fair, w.outageUntil, w.overrides = true, rand.New(rand.NewSource(1)), 0, overrides{}
+	w.pace = min(w.pace, 12) // fast enough for every checkpoint to meet its timeout
 	w.tracef("faults end")
 	for _, j := range w.jobs {
 		for _, c := range j.coords {

@@ -21,12 +21,13 @@ type State struct {
 
 // Coordinator is the leader's view of all workers.
 type Coordinator struct {
-	Workers int            // number of connected workers
-	Wanted  int            // number of workers that the job needs; 0: unknown
-	Stuck   int            // number of reasons why the job makes no progress
-	Lag     map[string]Lag // lag of each source
-	Failed  bool           // the job or a worker has failed within the last minute
-	Stalled time.Duration  // age of uncommitted work
+	Workers  int            // number of connected workers
+	Wanted   int            // number of workers that the job needs; 0: unknown
+	Stuck    int            // number of reasons why the job makes no progress
+	Lag      map[string]Lag // lag of each source
+	Failed   bool           // the job or a worker has failed within the last minute
+	Stalled  time.Duration  // age of uncommitted work
+	Shuffled int64          // bytes of shuffle objects that some reader has not consumed
 }
 
 // Lag is the unread input of a source. Negative values are unknown and not exported.
@@ -101,6 +102,8 @@ func (g scrape) emitFor(label, value string, kind prometheus.ValueType, name, he
 }
 
 func (g scrape) coordinator(s *Coordinator) {
+	g.emit(gauge, "exchange_unread_bytes", "Bytes of rows sent between workers that some receiver has not read yet.",
+		float64(s.Shuffled))
 	g.emit(gauge, "workers", "Connected workers.", float64(s.Workers))
 	g.emit(gauge, "stuck", "Reasons why the job makes no progress; see sabot status.", float64(s.Stuck))
 	failed := 0.0
@@ -225,12 +228,6 @@ func (g scrape) manifest(manifest *pb.Manifest) {
 	g.emit(gauge, "state_bytes", "Bytes in the bucket that the last checkpoint uses.", float64(sum.Bytes))
 	g.emit(gauge, "references", "References of the last checkpoint to segments of state.", float64(sum.References))
 	g.emit(gauge, "outputs_waiting", "Committed outputs that are not published yet.", float64(sum.OutputsWaiting))
-	unread := int64(0)
-	for _, e := range manifest.Exchanges {
-		unread += checkpoint.BytesOf(e)
-	}
-	g.emit(gauge, "exchange_unread_bytes", "Bytes of rows sent between workers that some receiver has not read yet.",
-		float64(unread))
 	if watermark, _ := checkpoint.SourceWatermark(manifest.Sources...); watermark != base.NoTime &&
 		watermark != base.EndOfTime {
 		g.emit(gauge, "watermark_delay_seconds", "Delay of the committed watermark behind the clock.",

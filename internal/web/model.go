@@ -63,7 +63,7 @@ type Summary struct {
 	FinishedAt     *string        `json:"finished_at"`
 	RowsPublished  int64          `json:"rows_published"` // rows passed to committed sinks
 	StateBytes     int64          `json:"state_bytes"`    // keyed state
-	StoredBytes    int64          `json:"stored_bytes"`   // includes unpublished outputs and unread exchanges
+	StoredBytes    int64          `json:"stored_bytes"`   // includes unpublished outputs
 	Objects        int            `json:"objects"`
 	Partitions     int            `json:"partitions"`
 	Splits         int            `json:"splits"`

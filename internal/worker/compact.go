@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -19,7 +18,6 @@ import (
 // compactor runs the compactions that the coordinator schedules and holds their results for the
 // next report. It batches tasks to share requests, and runs large tasks on a separate goroutine.
 type compactor struct {
-	ledger      *checkpoint.Ledger
 	manifest    func() *pb.Manifest // the latest committed one
 	storage     *storage
 	clock       clock.Clock
@@ -61,9 +59,6 @@ func (c *compactor) serve(ctx context.Context, tasks <-chan *pb.CompactionTask) 
 				return
 			}
 			for _, batch := range gather(t, tasks) {
-				if term, _ := c.ledger.Fence(); batch[0].Compaction.Term != term {
-					continue
-				}
 				c.run(ctx, batch)
 				c.notify()
 			}

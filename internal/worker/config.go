@@ -37,8 +37,6 @@ type Config struct {
 	Memory int64
 	// Guard stops the job before the process runs out of memory. May be nil.
 	Guard *memlimit.Guard
-	// Unread limits the group's unread exchange bytes before its sources pause. 0: 256 MiB.
-	Unread int64
 
 	// OnState receives the statistics of each store when a group stops. May be nil.
 	OnState func(StateStats)
@@ -62,8 +60,8 @@ type resources struct {
 	retries retryTracker
 	// notify triggers an early heartbeat, because there is something new to commit.
 	notify func()
-	// send sends a report to the coordinator, if there is one.
-	send func(context.Context, *pb.Report)
+	// send sends a message to the coordinator.
+	send func(context.Context, *pb.FromWorker) error
 }
 
 func newResources(cfg Config) *resources {
@@ -102,8 +100,26 @@ func newResources(cfg Config) *resources {
 	return r
 }
 
-// lanes returns the options of a group's lanes.
-func (r *resources) lanes(ledger *checkpoint.Ledger) lane.Options {
+// transport implements exchange.Transport for the generation of a manifest.
+type transport struct {
+	*resources
+	term, generation uint64
+}
+
+func (t transport) PutShuffle(ctx context.Context, body objstore.Pieces) (string, error) {
+	key := t.cfg.Paths.Shuffle(t.term, t.generation, t.cfg.Clock.Random(8))
+	return key, t.storage.putPieces(ctx, key, body)
+}
+
+// GetRange bypasses the disk cache, because a block is read only once.
+func (t transport) GetRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
+	return t.storage.GetRange(ctx, key, off, n)
+}
+
+func (t transport) Send(ctx context.Context, m *pb.FromWorker) error { return t.send(ctx, m) }
+
+// lanes returns the options of the lanes of a group that starts from manifest.
+func (r *resources) lanes(manifest *pb.Manifest) lane.Options {
 	return lane.Options{
 		Graph: r.cfg.Graph,
 
@@ -116,12 +132,12 @@ func (r *resources) lanes(ledger *checkpoint.Ledger) lane.Options {
 		FailOnBad: r.cfg.FailOnBad,
 		Hold:      r.cfg.Hold,
 		Memory:    r.memory,
-		Unread:    r.cfg.Unread,
+		Transport: transport{r, manifest.Term, manifest.Generation},
 		Flows:     r.in,
 		Notify:    r.notify,
 		Guard:     r.cfg.Guard,
 		Upload: func(ctx context.Context, n exchange.Snapshot, body objstore.Pieces) (string, error) {
-			key := ledger.Pack(uint64(n), r.cfg.Clock.Random(8))
+			key := r.storage.newPack(manifest.Term, uint64(n))
 			return key, r.storage.putPieces(ctx, key, body)
 		},
 	}

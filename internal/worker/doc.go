@@ -1,6 +1,6 @@
 // Package worker implements the worker's side of the checkpoint protocol. A Worker talks to the
-// coordinator and runs one group: a set of splits and partitions that is restored from one manifest
-// and fails as a unit. Package lane processes the rows.
+// coordinator and runs one group: a set of splits and partitions that is restored from one
+// manifest. Package lane processes the rows.
 //
 // # From a barrier to published output
 //
@@ -10,7 +10,7 @@
 //   - group.snapshot receives the coordinator's request and triggers a barrier in the lanes.
 //   - reporter.write encodes the resulting lane.Snapshot into packs, uploads them and sends a
 //     pb.Report. outputs.report assigns the sink rows to outputs and decides which outputs close.
-//   - The coordinator applies the report and commits a manifest; see package coord.
+//   - The coordinator applies the reports of all groups and commits a manifest; see package coord.
 //   - group.committed passes the manifest to the lanes and to the publisher, which delivers closed
 //     outputs to their sinks under deterministic ids.
 //   - The next report acknowledges the published outputs, and the manifest drops them.
@@ -19,6 +19,6 @@
 //
 //   - At most one snapshot is in flight. Its report covers all lanes and follows its uploads.
 //   - Only committed outputs and dead letters are published.
-//   - After any failure, the whole group restarts from the committed manifest.
-//   - Without a coordinator, the group pauses until the next one resumes or restarts it.
+//   - After any failure, or without a coordinator, the group stops. All groups then restart from the
+//     committed manifest.
 package worker

@@ -21,27 +21,22 @@ const sectionBudget = 128 << 20
 // group is the part of a job that one worker runs under one generation.
 type group struct {
 	id        uint32
-	ledger    *checkpoint.Ledger
-	finished  bool  // the input had ended at startup, so only publishing is left
 	startRows int64 // rows that the job had read in the manifest that the group started from
-	ownRows   int64 // rows of the group's splits in that manifest
 
-	res          *resources
-	manifest     atomic.Pointer[pb.Manifest] // the latest committed manifest
-	lanes        *lane.Set
-	loads        *lane.Loads
-	phases       phases
-	reporter     *reporter
-	outputs      *outputs
-	publisher    *publisher
-	compactor    *compactor
-	request      atomic.Pointer[pb.Snapshot] // the latest snapshot request
-	snapshotting atomic.Bool                 // a requested snapshot has not been submitted yet
-	manifests    chan *pb.Manifest           // the latest committed manifest, for the publisher and user code; capacity 1
-	resubmits    chan uint64                 // number under which to resubmit the last snapshot; capacity 1
-	failed       chan error                  // the first failure; capacity 1
-	cancel       context.CancelFunc
-	goroutines   sync.WaitGroup
+	res        *resources
+	manifest   atomic.Pointer[pb.Manifest] // the latest committed manifest
+	lanes      *lane.Set
+	loads      *lane.Loads
+	phases     phases
+	reporter   *reporter
+	outputs    *outputs
+	publisher  *publisher
+	compactor  *compactor
+	request    atomic.Pointer[pb.Snapshot] // the latest snapshot request
+	manifests  chan *pb.Manifest           // the latest committed manifest, for the publisher and user code; capacity 1
+	failed     chan error                  // the first failure; capacity 1
+	cancel     context.CancelFunc
+	goroutines sync.WaitGroup
 }
 
 // startGroup builds a group from a manifest and starts its goroutines. They run until stop.
@@ -50,9 +45,8 @@ func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id u
 		return nil, base.WithKind(base.Internal, fmt.Errorf("the manifest has no group %d", id))
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	ledger := checkpoint.NewLedger(manifest, id)
 	// This is the last step that can fail. No goroutine runs yet, so there is none to join.
-	lanes, err := lane.New(ctx, res.lanes(ledger), manifest, id)
+	lanes, err := lane.New(ctx, res.lanes(manifest), manifest, id)
 	if err != nil {
 		cancel()
 		return nil, err
@@ -60,16 +54,12 @@ func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id u
 	clock := res.cfg.Clock
 	g := &group{
 		id:        id,
-		ledger:    ledger,
-		finished:  manifest.Ended,
 		startRows: checkpoint.RowsRead(manifest),
-		ownRows:   checkpoint.RowsOf(manifest)[id],
 		res:       res,
 		lanes:     lanes,
 		loads:     lane.NewLoads(lanes, clock.Now()),
 		phases:    phases{clock: clock, observe: res.cfg.Observe},
 		manifests: make(chan *pb.Manifest, 1),
-		resubmits: make(chan uint64, 1),
 		failed:    make(chan error, 1),
 		cancel:    cancel,
 	}
@@ -99,7 +89,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 	// outputs fills the cache and the publisher reads it, which saves downloading the rows that
 	// this worker has just uploaded.
 	cache := newSectionCache(kept)
-	g.outputs = newOutputs(manifest, g.id, g.res.sinks, cache, largest)
+	g.outputs = newOutputs(g.id, g.res.sinks, cache, largest)
 	g.publisher = &publisher{
 		run:     manifest.Run,
 		group:   g.id,
@@ -121,7 +111,6 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 		ordered: orderedOf(g.res.sinks),
 	}
 	g.compactor = &compactor{
-		ledger:   g.ledger,
 		manifest: g.manifest.Load,
 		storage:  storage,
 		clock:    cfg.Clock,
@@ -134,7 +123,8 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 	}
 	g.reporter = &reporter{
 		clock:     cfg.Clock,
-		ledger:    g.ledger,
+		group:     g.id,
+		finished:  manifest.Ended,
 		storage:   storage,
 		phases:    &g.phases,
 		outputs:   g.outputs,
@@ -182,39 +172,22 @@ func (g *group) fail(err error) {
 // running.
 func (g *group) serveSnapshots(ctx context.Context) {
 	for {
-		var err error
 		select {
 		case c := <-g.lanes.Snapshots():
-			var finished *pb.Manifest
-			if g.finished {
-				finished = g.manifest.Load()
-			}
-			err = g.reporter.write(ctx, c, finished, g.request.Load())
+			err := g.reporter.write(ctx, c, g.manifest.Load(), g.request.Load())
 			g.lanes.Written(c)
-		case n := <-g.resubmits:
-			err = g.reporter.resubmit(ctx, n)
+			if err != nil && ctx.Err() == nil {
+				g.fail(err)
+				return
+			}
 		case <-ctx.Done():
-			return
-		}
-		g.snapshotting.Store(false)
-		if err != nil && ctx.Err() == nil {
-			g.fail(err)
 			return
 		}
 	}
 }
 
-// snapshot handles a snapshot request. After a failover, it may resubmit the previous snapshot.
+// snapshot handles a snapshot request.
 func (g *group) snapshot(c *pb.Snapshot) {
-	take, resubmit := g.ledger.Request(c)
-	if !take {
-		return
-	}
-	g.snapshotting.Store(true)
-	if resubmit {
-		g.resubmits <- c.Snapshot
-		return
-	}
 	g.phases.next(Align)
 	g.request.Store(c)
 	g.lanes.Trigger(exchange.Snapshot(c.Snapshot), c.Hold)
@@ -235,38 +208,18 @@ func (g *group) serveManifests(ctx context.Context) {
 
 // committed adopts a newly committed manifest.
 func (g *group) committed(manifest *pb.Manifest) {
-	g.ledger.Committed(manifest)
 	g.manifest.Store(manifest)
-	g.outputs.layout.Store(manifest.Layout)
+	g.outputs.committed(manifest)
 	base.SendLatest(g.manifests, manifest)
 	g.lanes.Adopt(manifest)
 }
 
-// resume continues the group under a new coordinator, and returns false if it must restart.
-func (g *group) resume(manifest *pb.Manifest) bool {
-	if !g.ledger.Resume(manifest, g.ownRows) {
-		return false
-	}
-	g.committed(manifest)
-	g.lanes.Attach()
-	return true
-}
-
-// claim returns the group's claim after a failover, or nil if it has failed or is mid-snapshot.
-func (g *group) claim() *pb.Claim {
-	if g.snapshotting.Load() || len(g.failed) > 0 {
-		return nil
-	}
-	return g.ledger.Claim(g.ownRows)
-}
-
 // progress returns the group's heartbeat.
 func (g *group) progress(now time.Time) *pb.Progress {
-	_, generation := g.ledger.Fence()
 	caughtUp := g.lanes.CaughtUp() // read first, or a run could end with uncommitted changes
 	urgent := g.lanes.WantsSnapshot()
 	return &pb.Progress{
-		Generation: generation,
+		Generation: g.manifest.Load().Generation,
 		Rows:       g.lanes.Rows(),
 		Bytes:      g.lanes.Unsent(),
 		Pending:    g.pending(now) || urgent,
@@ -280,8 +233,7 @@ func (g *group) progress(now time.Time) *pb.Progress {
 
 // pending reports whether a snapshot would commit anything besides rows.
 func (g *group) pending(now time.Time) bool {
-	return g.lanes.Dirty() || g.publisher.pending() || g.compactor.finished() > 0 || g.outputs.anyDue(now) ||
-		g.ledger.NeedsResubmit()
+	return g.lanes.Dirty() || g.publisher.pending() || g.compactor.finished() > 0 || g.outputs.anyDue(now)
 }
 
 // loadEvery is how often a worker reports its load.

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -16,43 +17,39 @@ import (
 // minPart is the minimum size of an output part; see connectors.PartSink.
 const minPart = 1 << 20
 
-// outputs tracks a group's open outputs. Except for its atomics, only serveSnapshots uses it.
+// outputs decides which outputs a group's rows go to, and when they close. The committed manifest is its
+// only state, because each snapshot builds on a committed one. It is safe for concurrent use.
 type outputs struct {
-	open  map[lane.OutputSlot]*openOutput
+	group uint32
 	rolls map[string]connectors.RollPolicy // by sink
 	sinks map[string]connectors.Sink
 	cache *sectionCache
 	part  int64 // size at which an output starts another part; 0: never
-
-	nextDue atomic.Int64 // time in microseconds at which the next output closes; 0: none is open
 	// Outputs of ordered sinks also close on a layout change, because newer outputs wait for them.
 	ordered map[string]bool
-	layout  atomic.Uint64 // of the latest committed manifest
-	oldest  atomic.Uint64 // 1 + the oldest layout among open ordered outputs; 0: none
+
+	nextDue atomic.Int64 // time in microseconds at which the next output closes; 0: none is open
 }
 
 type openOutput struct {
-	rng    string // differs from the slot's range if another group opened the output
-	number uint64
-	bytes  int64
-	part   int64 // value of bytes at the start of the last part
-	opened time.Time
-	layout uint64
+	rng      string // differs from the slot's range if an earlier version opened the output
+	number   uint64
+	bytes    int64
+	part     int64 // value of bytes at the start of the last part
+	opened   time.Time
+	outdated bool // it is from an earlier layout
 }
 
-// newOutputs restores a group's open outputs. If most is not 0, it caps every sink's roll size.
-func newOutputs(
-	manifest *pb.Manifest, group uint32, sinks map[string]connectors.Sink, cache *sectionCache, most int64,
-) *outputs {
+// newOutputs returns the outputs of a group. If most is not 0, it caps every sink's roll size.
+func newOutputs(group uint32, sinks map[string]connectors.Sink, cache *sectionCache, most int64) *outputs {
 	o := &outputs{
-		open:    map[lane.OutputSlot]*openOutput{},
+		group:   group,
 		rolls:   map[string]connectors.RollPolicy{},
 		sinks:   sinks,
 		cache:   cache,
 		part:    most,
 		ordered: orderedOf(sinks),
 	}
-	o.layout.Store(manifest.Layout)
 	for name, s := range sinks {
 		policy := connectors.RollPolicyOf(s)
 		if most > 0 {
@@ -60,99 +57,93 @@ func newOutputs(
 		}
 		o.rolls[name] = policy
 	}
-	// An output closes only when a report says so. The group must adopt its open outputs, with
-	// their size and age, or their committed rows would never be published.
-	for _, out := range manifest.Outputs {
-		if out.Closed || out.Group != group {
-			continue
-		}
-		x := &openOutput{rng: out.Range, number: out.Number, opened: time.UnixMicro(out.OpenedUs), layout: out.Layout}
-		for _, s := range out.Sections {
-			x.bytes += s.Length
-		}
-		at := lane.OutputSlot{Sink: out.Sink, Range: out.Range}
-		if checkpoint.IsGroupRange(at.Range) {
-			at.Range = checkpoint.GroupRange(group) // see checkpoint.CanHandOver
-		}
-		o.open[at] = x
-	}
-	// A restored output must be able to trigger a snapshot even if no further row arrives.
-	o.noteDue()
 	return o
 }
 
-// report appends a snapshot's sink rows to the open outputs, and closes the outputs that are due.
-// At the end of input, all of them are due. request may be nil.
-func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time.Time, request *pb.Snapshot) {
-	// A slot can have several sections, but checkpoint.Apply refuses an output that is listed
-	// twice.
-	reported := map[lane.OutputSlot]*pb.ReportOutput{}
-	for _, s := range c.Outputs {
-		x, ro := o.open[s.Slot], reported[s.Slot]
-		if ro == nil {
-			ro = &pb.ReportOutput{}
-			reported[s.Slot] = ro
-		}
-		// No two committed snapshots share a number, so the number makes the output's name unique.
-		if x == nil {
-			x = &openOutput{rng: s.Slot.Range, number: r.Snapshot, opened: now, layout: o.layout.Load()}
-			o.open[s.Slot] = x
-			ro.Schema = pack.EncodeSchema(s.Schema)
-		}
-		ro.Key = &pb.OutputKey{Sink: s.Slot.Sink, Range: x.rng, Number: x.number}
-		ro.OpenedUs = x.opened.UnixMicro()
-		sec := s.Section(p)
-		sec.Signs = s.Signs
-		if o.part > 0 && x.bytes-x.part >= max(o.part, minPart) {
-			sec.StartsPart, x.part = true, x.bytes
-		}
-		ro.Sections = append(ro.Sections, sec)
-		if len(s.Records) > 0 {
-			o.cache.put(p.Objects()[sec.Object].Key, sec.Offset, s.Records, sec.Length)
-		}
-		x.bytes += sec.Length
-	}
-	// Outputs without new rows can be due too, by age or because no lane writes to their slot.
-	for at, x := range o.open {
-		written := slices.Contains(c.Slots, at) || o.rolls[at.Sink].Shared && checkpoint.IsGroupRange(at.Range)
-		if written && !r.Ended && !o.due(at, x, now) && !o.closedBy(request, at, x, now) {
+// open returns the open outputs to which the group can append.
+func (o *outputs) open(manifest *pb.Manifest) map[lane.OutputSlot]*openOutput {
+	open := map[lane.OutputSlot]*openOutput{}
+	for _, out := range manifest.Outputs {
+		if out.Closed || out.Group != o.group && !out.JobWide {
 			continue
 		}
-		if c.Partial() && connectors.IsTransactional(o.sinks[at.Sink]) && slices.Contains(c.Slots, at) {
-			continue // its readers must not see a part of a source transaction
+		x := &openOutput{
+			rng:      out.Range,
+			number:   out.Number,
+			opened:   time.UnixMicro(out.OpenedUs),
+			outdated: out.Layout != manifest.Layout,
 		}
-		if reported[at] == nil {
-			reported[at] = &pb.ReportOutput{
-				Key:      &pb.OutputKey{Sink: at.Sink, Range: x.rng, Number: x.number},
-				OpenedUs: x.opened.UnixMicro(),
+		for _, s := range out.Sections {
+			if s.StartsPart {
+				x.part = x.bytes
 			}
+			x.bytes += s.Length
 		}
-		reported[at].Close = true
-		delete(o.open, at)
+		at := lane.OutputSlot{Sink: out.Sink, Range: out.Range, JobWide: out.JobWide}
+		if at.JobWide {
+			at.Range = checkpoint.JobRange
+		}
+		open[at] = x
 	}
-	for _, ro := range reported {
-		r.Outputs = append(r.Outputs, ro)
-	}
-	o.noteDue()
-	// Map iteration is random. Sort to keep the report deterministic.
-	slices.SortFunc(r.Outputs, func(a, b *pb.ReportOutput) int {
-		return cmp.Or(cmp.Compare(a.Key.Sink, b.Key.Sink), cmp.Compare(a.Key.Range, b.Key.Range))
-	})
+	return open
 }
 
-// renumber adopts the output numbers of a resubmitted report.
-func (o *outputs) renumber(r *pb.Report) {
-	for _, ro := range r.Outputs {
-		if x := o.open[lane.OutputSlot{Sink: ro.Key.Sink, Range: ro.Key.Range}]; x != nil {
-			x.number = ro.Key.Number
+// report appends a snapshot's sink rows to the open outputs, and closes the outputs that are due.
+func (o *outputs) report(
+	r *pb.Report, p *pack.Writer, c *lane.Encoded, manifest *pb.Manifest, now time.Time, request *pb.Snapshot,
+) {
+	o.nextDue.Store(0) // until the commit shows which outputs are still open
+	// A slot can have several sections, but checkpoint.Apply refuses an output that is listed
+	// twice.
+	open, reported := o.open(manifest), map[lane.OutputSlot]*pb.ReportOutput{}
+	entry := func(at lane.OutputSlot) *pb.ReportOutput {
+		if x := open[at]; reported[at] == nil {
+			key := &pb.OutputKey{Sink: at.Sink, Range: x.rng, Number: x.number}
+			reported[at] = &pb.ReportOutput{Key: key, OpenedUs: x.opened.UnixMicro(), JobWide: at.JobWide}
+		}
+		return reported[at]
+	}
+	for _, s := range c.Outputs {
+		// No two checkpoints share a number, so the number makes the output's name unique.
+		if open[s.Slot] == nil {
+			open[s.Slot] = &openOutput{rng: s.Slot.Range, number: r.Snapshot, opened: now}
+			entry(s.Slot).Schema = pack.EncodeSchema(s.Schema)
+		}
+		x, ro, sec := open[s.Slot], entry(s.Slot), s.Section(p)
+		sec.Signs = s.Signs
+		// The sections of other groups may come in between, so each group gets a fraction of a part.
+		part, pending := max(o.part, minPart), x.bytes-x.part
+		if s.Slot.JobWide && checkpoint.Distributed(manifest) {
+			part, pending = part/int64(len(manifest.Groups)), pending+sec.Length
+		}
+		if o.part > 0 && pending >= part {
+			sec.StartsPart, x.part = true, x.bytes
+		}
+		ro.Sections, x.bytes = append(ro.Sections, sec), x.bytes+sec.Length
+		if len(s.Records) > 0 && (!s.Slot.JobWide || o.group == checkpoint.FirstGroup(manifest)) {
+			o.cache.put(p.Objects()[sec.Object].Key, sec.Offset, s.Records, sec.Length)
 		}
 	}
+	// Outputs without new rows can be due too: by age, or because nothing will be added to them.
+	for at, x := range open {
+		written := !r.Ended && (slices.Contains(c.Slots, at) || o.rolls[at.Sink].Shared && checkpoint.IsGroupRange(at.Range))
+		if at.JobWide { // checkpoint.Apply knows when all groups have ended
+			written = connectors.IsTransactional(o.sinks[at.Sink])
+		}
+		if !written || o.due(at, x, now) || o.closedBy(request, at, x, now) {
+			entry(at).Close = true
+		}
+	}
+	// Map iteration is random. Sort to keep the report deterministic.
+	r.Outputs = slices.SortedFunc(maps.Values(reported), func(a, b *pb.ReportOutput) int {
+		return cmp.Or(cmp.Compare(a.Key.Sink, b.Key.Sink), cmp.Compare(a.Key.Range, b.Key.Range))
+	})
 }
 
 // due reports whether an output has reached the size, age or layout at which it closes.
 func (o *outputs) due(at lane.OutputSlot, x *openOutput, now time.Time) bool {
 	r := o.rolls[at.Sink]
-	return o.ordered[at.Sink] && x.layout != o.layout.Load() || r.Due(x.bytes, now.Sub(x.opened))
+	return o.ordered[at.Sink] && x.outdated || r.Due(x.bytes, now.Sub(x.opened))
 }
 
 // closedBy reports whether a drain, or the end of a short run, closes an output. The coordinator
@@ -165,26 +156,24 @@ func (o *outputs) closedBy(request *pb.Snapshot, at lane.OutputSlot, x *openOutp
 	return o.due(at, x, time.UnixMicro(until+1)) || o.due(at, x, now.Add(connectors.RollGrace))
 }
 
-// anyDue reports whether an output needs a snapshot to close. It is safe for concurrent use.
+// anyDue reports whether an output needs a snapshot to close.
 func (o *outputs) anyDue(now time.Time) bool {
-	if n := o.oldest.Load(); n != 0 && n-1 < o.layout.Load() {
-		return true
-	}
 	next := o.nextDue.Load()
 	return next != 0 && now.UnixMicro() >= next
 }
 
-// noteDue updates the time and the layout at which the next output closes.
-func (o *outputs) noteDue() {
-	next, oldest := int64(0), uint64(0)
-	for at, x := range o.open {
-		if o.ordered[at.Sink] && (oldest == 0 || x.layout+1 < oldest) {
-			oldest = x.layout + 1
+// committed updates the time at which the next output closes, so that it can trigger a snapshot even if
+// no further row arrives.
+func (o *outputs) committed(manifest *pb.Manifest) {
+	next := int64(0)
+	for at, x := range o.open(manifest) {
+		due := x.opened
+		if !o.due(at, x, x.opened) {
+			due = due.Add(o.rolls[at.Sink].Age)
 		}
-		if t := x.opened.Add(o.rolls[at.Sink].Age).UnixMicro(); next == 0 || t < next {
+		if t := max(1, due.UnixMicro()); next == 0 || t < next {
 			next = t
 		}
 	}
 	o.nextDue.Store(next)
-	o.oldest.Store(oldest)
 }

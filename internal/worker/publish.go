@@ -94,12 +94,12 @@ func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 	p.nextDead(ctx)
 	// Sweep again at the end of input, in case a zombie of an old run has published since.
 	last := manifest.Ended
-	if checkpoint.SweepDue(manifest) && firstOwner(manifest) == p.group && p.begin(fmt.Sprint("sweep/", last)) {
+	if checkpoint.SweepDue(manifest) && checkpoint.FirstGroup(manifest) == p.group && p.begin(fmt.Sprint("sweep/", last)) {
 		p.work(ctx, false, func() error { return p.sweep(ctx, manifest) }, func() {
 			p.swept, p.last = true, p.last || last
 		})
 	}
-	if manifest.Swept && !last && firstOwner(manifest) == p.group && p.begin("strays") {
+	if manifest.Swept && !last && checkpoint.FirstGroup(manifest) == p.group && p.begin("strays") {
 		p.wg.Go(func() { p.removeStrays(ctx, manifest.Job, manifest.OldRuns) })
 	}
 }
@@ -127,14 +127,6 @@ func (p *publisher) next(ctx context.Context) {
 			}
 		})
 	}
-}
-
-// firstOwner elects the group that does job-wide cleanup.
-func firstOwner(manifest *pb.Manifest) uint32 {
-	if owners := checkpoint.Owners(manifest); len(owners) > 0 {
-		return owners[0]
-	}
-	return 0
 }
 
 // begin returns true the first time it is called for an action.

@@ -14,18 +14,19 @@ import (
 // reporter turns snapshots into packs and reports. Only serveSnapshots uses it.
 type reporter struct {
 	clock     clock.Clock
-	ledger    *checkpoint.Ledger
+	group     uint32
+	finished  bool // the input had ended before the group started
 	storage   *storage
 	phases    *phases
 	outputs   *outputs
 	publisher *publisher
 	compactor *compactor
-	send      func(context.Context, *pb.Report) // hands a report to the coordinator, if there is one
+	send      func(context.Context, *pb.FromWorker) error
 }
 
-// write encodes a snapshot, uploads it and sends its report. finished is the manifest if the input
-// had ended before the group started, and nil otherwise.
-func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Manifest, request *pb.Snapshot) error {
+// write encodes a snapshot, uploads it and sends its report. manifest is the committed one, on which
+// the snapshot builds.
+func (x *reporter) write(ctx context.Context, c *lane.Snapshot, manifest *pb.Manifest, request *pb.Snapshot) error {
 	align, began := x.phases.next(Encode), x.clock.Now()
 	x.phases.observe(Freeze, c.Pause())
 	e, err := c.Encode(ctx)
@@ -33,13 +34,13 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Man
 		return err
 	}
 	n := uint64(c.Number)
-	p := pack.NewWriter(e.Size(), func() string { return x.ledger.Pack(n, x.clock.Random(8)) })
-	r := x.ledger.Begin(n, x.clock.Random(8))
+	p := pack.NewWriter(e.Size(), func() string { return x.storage.newPack(request.Term, n) })
+	r := &pb.Report{Group: x.group, Term: request.Term, Generation: request.Generation, Run: manifest.Run, Snapshot: n}
 	e.AddTo(r, p)
-	if finished != nil { // no lane runs any more, but the report must cover all that the group owns
-		reportFinished(r, finished)
+	if x.finished { // no lane runs any more, but the report must cover all that the group owns
+		reportFinished(r, manifest)
 	}
-	x.outputs.report(r, p, e, x.clock.Now(), request)
+	x.outputs.report(r, p, e, manifest, x.clock.Now(), request)
 	x.publisher.report(r)
 	// This must come last, because compaction objects are indexed after all objects in p.
 	x.compactor.report(r, p)
@@ -49,42 +50,28 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Man
 		FreezeUs: c.Pause().Microseconds(),
 		EncodeUs: x.clock.Now().Sub(began).Microseconds(),
 	}
-	return x.submit(ctx, p.Submission(r))
-}
-
-// resubmit sends the snapshot that the previous coordinator did not commit, as number n.
-func (x *reporter) resubmit(ctx context.Context, n uint64) error {
-	random := func() string { return x.clock.Random(8) }
-	f := x.ledger.Resubmit(n, random(), random)
-	x.outputs.renumber(f.Report)
-	x.outputs.cache.clear() // keyed by the old object names
-	return x.submit(ctx, f)
+	return x.submit(ctx, r, p)
 }
 
 // submit uploads a report's packs and then sends it, so that a manifest never references a missing
-// object. If the coordinator is gone, the ledger keeps the report for its successor.
-func (x *reporter) submit(ctx context.Context, f *checkpoint.Submission) error {
+// object.
+func (x *reporter) submit(ctx context.Context, r *pb.Report, p *pack.Writer) error {
 	x.phases.next(Upload)
 	defer x.phases.next("")
-	began, bytes := x.clock.Now(), 0
-	for _, key := range f.Keys() {
-		if err := x.storage.putPieces(ctx, key, f.Bodies[key]); err != nil {
-			return fmt.Errorf("upload snapshot %d: %w", f.Report.Snapshot, err)
+	began := x.clock.Now()
+	for key, body := range p.Bodies {
+		if err := x.storage.putPieces(ctx, key, body); err != nil {
+			return fmt.Errorf("upload snapshot %d: %w", r.Snapshot, err)
 		}
-		bytes += f.Bodies[key].Len()
+		r.Times.Bytes += int64(body.Len())
 	}
-	if t := f.Report.Times; t != nil {
-		now := x.clock.Now()
-		t.UploadUs, t.UploadedUs, t.Bytes = now.Sub(began).Microseconds(), now.UnixMicro(), int64(bytes)
-	}
-	x.ledger.Submit(f.Report, f.Bodies)
-	x.send(ctx, f.Report)
-	return nil
+	now := x.clock.Now()
+	r.Times.UploadUs, r.Times.UploadedUs = now.Sub(began).Microseconds(), now.UnixMicro()
+	return x.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Report{Report: r}})
 }
 
 // reportFinished adds the committed splits and partitions of the group to the report.
 func reportFinished(r *pb.Report, manifest *pb.Manifest) {
-	r.Ended = true
 	for src, s := range checkpoint.SplitsOf(manifest, r.Group) {
 		r.Splits = append(r.Splits, &pb.ReportSplit{
 			Source:       src.Name,

@@ -49,17 +49,6 @@ func (c *sectionCache) get(object string, offset int64) []arrow.RecordBatch {
 	return pack.Retain(c.items[sectionAt{object, offset}].recs)
 }
 
-// clear drops all records. Their sections are then read from the bucket.
-func (c *sectionCache) clear() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, it := range c.items {
-		pack.Release(it.recs)
-		c.free += it.bytes
-	}
-	clear(c.items)
-}
-
 func (c *sectionCache) drop(object string, offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -30,6 +30,9 @@ type storage struct {
 	retries *retryTracker
 }
 
+// newPack returns the key of a new pack for checkpoint n.
+func (s *storage) newPack(term, n uint64) string { return s.paths.Pack(term, n, s.clock.Random(8)) }
+
 // put writes an object and retries until it succeeds, the context ends, or the request is invalid.
 func (s *storage) put(ctx context.Context, key string, body []byte) error {
 	return s.putPieces(ctx, key, objstore.Pieces{body})

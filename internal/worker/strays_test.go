@@ -42,7 +42,7 @@ func TestStrayFileIsRemovedAndReported(t *testing.T) {
 			begun: map[string]bool{},
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		p.start(ctx, &pb.Manifest{Job: "job", Run: "new", OldRuns: []string{"old"}, Swept: true})
+		p.start(ctx, &pb.Manifest{Groups: []*pb.Group{{}}, Job: "job", Run: "new", OldRuns: []string{"old"}, Swept: true})
 		names := <-folder.removed
 		cancel()
 		p.wg.Wait()

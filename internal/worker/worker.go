@@ -24,7 +24,7 @@ type Coordinator interface {
 	Recv(context.Context) (*pb.ToWorker, error)
 }
 
-// Worker runs the group that its coordinator assigns, and keeps it across coordinator failovers.
+// Worker runs the group that its coordinator assigns.
 type Worker struct {
 	*resources
 	notifications chan struct{}
@@ -46,11 +46,7 @@ const maxPanics = 3
 func New(cfg Config) *Worker {
 	w := &Worker{resources: newResources(cfg), notifications: make(chan struct{}, 1)}
 	w.notify = func() { base.Signal(w.notifications) }
-	w.resources.send = func(ctx context.Context, r *pb.Report) {
-		_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Report{Report: r}})
-		w.reported.Store(true)
-		w.notify()
-	}
+	w.resources.send = w.send
 	return w
 }
 
@@ -68,22 +64,16 @@ var ErrRefused = errors.New("the coordinator refuses this worker")
 var ErrLost = errors.New("the coordinator is gone")
 
 // Serve serves a coordinator until it sends Stop, the context ends, or the job cannot continue. In
-// the last case the coordinator receives the error too. After ErrLost the worker still holds its
-// group, whose sources wait, and offers it to the coordinator of the next call. The group runs
-// under the context of the call that started it, which must therefore live until Close.
+// the last case the coordinator receives the error too. The worker's group ends with the call.
 func (w *Worker) Serve(ctx context.Context, conn Coordinator) error {
-	inner, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
+	inner, cancel := context.WithCancel(ctx)
+	defer cancel()
+	w.conn.Store(&conn)
 	defer w.conn.Store(nil)
-	err := w.serve(ctx, inner, conn)
-	if errors.Is(err, ErrLost) && ctx.Err() == nil {
-		if g := w.group.Load(); g != nil {
-			g.lanes.Detach()
-		}
-		return err
-	}
+	err := w.serve(inner, conn)
 	w.stopGroup()
-	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrRefused) { // a refused worker must not end the job
+	// A refused worker must not end the job.
+	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrRefused) && !errors.Is(err, ErrLost) {
 		failed := &pb.Failed{Error: err.Error(), Kind: base.KindOf(err).String()}
 		_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: failed}})
 	}
@@ -122,7 +112,12 @@ func (w *Worker) send(ctx context.Context, m *pb.FromWorker) error {
 	if c == nil {
 		return ErrLost
 	}
-	return lost((*c).Send(ctx, m))
+	err := lost((*c).Send(ctx, m))
+	if m.GetReport() != nil {
+		w.reported.Store(true)
+		w.notify()
+	}
+	return err
 }
 
 // lost wraps a connection error in ErrLost. It leaves Invalid errors unchanged.
@@ -133,20 +128,13 @@ func lost(err error) error {
 	return base.WithKind(base.Retry, fmt.Errorf("%w: %w", ErrLost, err))
 }
 
-// serve serves one connection. Groups that it starts run under ctx, and the connection under conns.
-func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
-	inbox, recvErr := receive(conns, conn)
+// serve serves one connection.
+func (w *Worker) serve(ctx context.Context, conn Coordinator) error {
+	inbox, recvErr := receive(ctx, conn)
 	w.lastProgress = nil
-	// The claim includes the last snapshot, so an in-flight snapshot must finish first.
-	if err := w.awaitSnapshot(ctx); err != nil {
+	if err := w.register(ctx, 0); err != nil {
 		return err
 	}
-	// Registration must be the first message. An earlier report waits in the ledger for
-	// resubmission.
-	if err := lost(conn.Send(ctx, w.registration())); err != nil {
-		return err
-	}
-	w.conn.Store(&conn)
 	tick := w.cfg.Clock.NewTimer(progressEvery)
 	defer func() { tick.Stop() }()
 	var failures backoff
@@ -169,7 +157,9 @@ func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 			}
 			return lost(err)
 		case err := <-ended:
-			w.stopGroup()
+			if w.stopGroup(); errors.Is(err, ErrLost) {
+				return err
+			}
 			if full := w.cfg.Guard.Exceeded(); full != nil {
 				return g.outOfMemory(full)
 			}
@@ -218,47 +208,14 @@ func receive(ctx context.Context, conn Coordinator) (<-chan *pb.ToWorker, <-chan
 	return inbox, failed
 }
 
-// registration announces the worker to the coordinator, with a claim to the group that it holds.
-func (w *Worker) registration() *pb.FromWorker {
-	return &pb.FromWorker{Message: &pb.FromWorker_Register{Register: &pb.Register{
+// register announces the worker to the coordinator, or that its group of a generation has failed.
+func (w *Worker) register(ctx context.Context, generation uint64) error {
+	return w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Register{Register: &pb.Register{
 		Worker:      w.cfg.Name,
 		Fingerprint: w.cfg.Graph.Fingerprint(),
-		Claim:       w.claim(),
 		Lanes:       uint32(w.cfg.Lanes),
-	}}}
-}
-
-// snapshotTimeout limits how long registration waits for an in-flight snapshot.
-const snapshotTimeout = 2 * time.Second
-
-func (w *Worker) awaitSnapshot(ctx context.Context) error {
-	for until := w.cfg.Clock.Now().Add(snapshotTimeout); w.cfg.Clock.Now().Before(until); {
-		if g := w.group.Load(); g == nil || !g.snapshotting.Load() {
-			return nil
-		}
-		if err := w.cfg.Clock.Sleep(ctx, progressEvery); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// claim returns the worker's claim to the group that it holds, or nil.
-func (w *Worker) claim() *pb.Claim {
-	if g := w.group.Load(); g != nil {
-		return g.claim()
-	}
-	return nil
-}
-
-// resume continues the worker's group under a new coordinator. If the group has failed in the
-// meantime, the worker registers again, without a claim.
-func (w *Worker) resume(ctx context.Context, manifest *pb.Manifest, id uint32) error {
-	if g := w.group.Load(); g == nil || g.id != id || !g.resume(manifest) {
-		return w.send(ctx, w.registration())
-	}
-	w.cfg.Log.Info("resumed under a new coordinator", "group", id, "term", manifest.Term)
-	return nil
+		Generation:  generation,
+	}}})
 }
 
 // handle dispatches a coordinator message and reports whether the session is over.
@@ -266,19 +223,15 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 	g := w.group.Load()
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Assignment:
-		if m.Assignment.Resume {
-			return false, w.resume(ctx, m.Assignment.Manifest, m.Assignment.Group)
-		}
 		return false, w.restart(ctx, m.Assignment.Manifest, m.Assignment.Group)
-	case *pb.ToWorker_Refused:
-		if g == nil || !g.ledger.Last(m.Refused.SnapshotId) {
-			return false, nil // refers to a group that is gone
+	case *pb.ToWorker_Notice:
+		if g != nil {
+			g.lanes.Notice(m.Notice)
 		}
-		// Snapshots are incremental. The lanes have already handed over the refused changes, so
-		// continuing would leave a gap in the committed state.
-		w.cfg.Log.Warn("snapshot refused, restarting from the last commit",
-			"snapshot", m.Refused.Snapshot, "reason", m.Refused.Reason)
-		return false, w.restart(ctx, m.Refused.Manifest, g.id)
+	case *pb.ToWorker_Released:
+		if g != nil {
+			g.lanes.Released(m.Released.Object)
+		}
 	case *pb.ToWorker_Snapshot:
 		if g != nil {
 			g.snapshot(m.Snapshot)
@@ -292,7 +245,6 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 			g.compactor.offer(m.Compaction)
 		}
 	case *pb.ToWorker_Stop:
-		// ErrLost makes Serve keep the group, which the worker can then claim when it reconnects.
 		if m.Stop.Reconnect {
 			return true, lost(errors.New(m.Stop.Reason))
 		}
@@ -329,7 +281,7 @@ type backoff struct {
 	last time.Time
 }
 
-// failure is the restart strategy. Transient errors and the first few panics restart the group from
+// failure is the restart strategy. Transient errors and the first few panics restart the job from
 // the last commit, with exponential backoff. Any other error ends the job.
 func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest, err error) error {
 	if ctx.Err() != nil {
@@ -367,7 +319,7 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 	if err := w.cfg.Clock.Sleep(ctx, wait); err != nil {
 		return err
 	}
-	return w.send(ctx, w.registration())
+	return w.register(ctx, manifest.Generation)
 }
 
 // progress sends a heartbeat if one is due or the progress has changed.

@@ -72,15 +72,9 @@ func Unsupported(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "derived from it through a KeyBy")
 }
 
-// CheckCommits compares each commit of a job that had a single worker with DuckDB's answer for the rows that the job
-// had read up to then.
+// CheckCommits compares each commit with DuckDB's answer for the rows that the job had read up to
+// then.
 func (p *Trial) CheckCommits(program string) error { return p.check(program, p.snapshots()) }
-
-// CheckEnd compares the results of a job that has ended with DuckDB's.
-func (p *Trial) CheckEnd(program string) error {
-	snapshots := p.snapshots()
-	return p.check(program, snapshots[len(snapshots)-1:])
-}
 
 // String returns the queries of the job.
 func (p *Trial) String() string { return strings.Join(p.b.with, ",\n") }

@@ -1,13 +1,11 @@
 package letters
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -80,7 +78,7 @@ func Replay(ctx context.Context, w io.Writer, s deadletter.Store, f ReplayFlags,
 // await returns the first manifest in which the given number of requests is complete.
 func (f ReplayFlags) await(ctx context.Context, w io.Writer, s deadletter.Store, requests uint64,
 	run func() error) (*pb.Manifest, error) {
-	wall, at, completed := clock.Real(), s.Manifest.Replay, uint64(0)
+	wall, at := clock.Real(), s.Manifest.Replay
 	for since, try := wall.Now(), true; ; {
 		// After the first attempt, leave the job to its process unless it finishes. Otherwise this
 		// command and the invocations of a function could fence each other forever.
@@ -103,11 +101,7 @@ func (f ReplayFlags) await(ctx context.Context, w io.Writer, s deadletter.Store,
 		}
 		expired := wall.Now().Sub(since) > f.Timeout
 		if now.Replay.GetRequest() >= requests {
-			// In a cluster, late rows are counted only after they have crossed the shuffle.
-			completed = cmp.Or(completed, now.Epoch)
-			if expired || !slices.ContainsFunc(now.Exchanges, func(e *pb.Exchange) bool { return e.Snapshot <= completed }) {
-				return now, nil
-			}
+			return now, nil
 		}
 		if try = now.FinishedUs != 0; expired || try && run == nil {
 			return nil, errors.New("the replay is requested, but no process is performing it: " +

@@ -77,7 +77,6 @@ func (m *Monitor) observe(s coord.Status, now time.Time) {
 	outage("the bucket", cause, lasts)
 	pending := s.Moving || s.CommitFor > 0
 	for _, w := range s.Workers {
-		// Other workers may keep committing while this one's snapshot hangs.
 		stalled = max(stalled, w.OpenFor)
 		pending = pending || w.Open != 0 || w.Progress.GetPending()
 		for _, o := range w.Load.GetOutages() {

@@ -88,9 +88,7 @@ func Of(r *controlpb.StatusReply) *Job {
 		Partitions:     []Partition{},
 		Report:         health.Assess(r.Manifest, time.UnixMicro(r.NowUs)),
 		CommittedUs:    r.Manifest.CommittedUs,
-	}
-	for _, e := range r.Manifest.Exchanges {
-		s.ExchangeBytes += checkpoint.BytesOf(e)
+		ExchangeBytes:  r.ShuffledBytes,
 	}
 	of := map[uint32]int{} // index into s.Workers, by group
 	for _, w := range r.Workers {

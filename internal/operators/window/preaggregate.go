@@ -51,18 +51,6 @@ func NewPreAggregator(n *operator.Node) *PreAggregator {
 	return nil
 }
 
-// PartialSchema returns the schema of the partial aggregates that n can merge, or nil. They may stem
-// from an earlier version of the job, so n's aggregates need not be commutative.
-func PartialSchema(n *operator.Node) *arrow.Schema {
-	if slices.ContainsFunc(aggregatesOf(n.Spec), func(a plan.Agg) bool { return a.Func == plan.CustomAgg }) {
-		return nil
-	}
-	if p := newPreAggregator(n); p != nil {
-		return p.schema
-	}
-	return nil
-}
-
 func newPreAggregator(n *operator.Node) *PreAggregator {
 	p := &PreAggregator{}
 	specs := aggregatesOf(n.Spec)

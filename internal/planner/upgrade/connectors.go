@@ -31,7 +31,7 @@ func (d *decider) source(was, n *plan.Node) {
 		was, old = n, s.Source
 		old.ListedUs = 0 // its notifications have been ignored since
 		for _, sp := range old.Splits {
-			sp.Group = d.owner()
+			sp.Group = checkpoint.FirstGroup(d.manifest)
 		}
 	}
 	switch {
@@ -73,7 +73,7 @@ func (d *decider) source(was, n *plan.Node) {
 	// A new or replaced source starts without positions.
 	fresh := proto.Clone(now).(*pb.Source)
 	for _, sp := range fresh.Splits {
-		sp.Group = d.owner()
+		sp.Group = checkpoint.FirstGroup(d.manifest)
 	}
 	d.edit.Sources = append(d.edit.Sources, fresh)
 }
@@ -148,15 +148,6 @@ func (d *decider) sourceRemoved(n *plan.Node) {
 	}
 }
 
-// owner returns a group to which new splits and partitions are assigned until the coordinator
-// balances the load. It prefers a group that owns something already.
-func (d *decider) owner() uint32 {
-	if owners := checkpoint.Owners(d.manifest); len(owners) > 0 {
-		return owners[0]
-	}
-	return d.manifest.Groups[0].Id
-}
-
 // Splits compares a source's current splits with the committed splits. It describes each split that
 // has changed, or has disappeared before it was read to its end, and returns the ids of new splits.
 // A split with a successor does not count as changed; the successor is new if it has rows or a
@@ -200,7 +191,7 @@ func sourceOf(sources []*pb.Source, name string) *pb.Source {
 func (d *decider) sink(was, n *plan.Node) {
 	waiting := d.waiting(n.Name)
 	for _, o := range d.resume(n.Name, n.Sink.Identity).GetOutputs() {
-		o.Group = d.owner()
+		o.Group = checkpoint.FirstGroup(d.manifest)
 		d.edit.Outputs = append(d.edit.Outputs, o)
 	}
 	_, relocatable := n.Impl.(connectors.Relocatable)

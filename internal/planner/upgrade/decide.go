@@ -73,7 +73,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 			d.edit.Operators = append(d.edit.Operators, o)
 		}
 	}
-	out := Decision{Shuffles: d.shuffles(), Backfills: d.backfills, replaced: d.replaced, Resnapshot: d.routineSnapshots()}
+	out := Decision{Backfills: d.backfills, replaced: d.replaced, Resnapshot: d.routineSnapshots()}
 	for _, t := range d.tables {
 		if r := d.rewrites[t.Name]; r != nil && d.kept[t.Name] != nil {
 			out.Rewrites = append(out.Rewrites, r)

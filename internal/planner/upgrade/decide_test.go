@@ -61,14 +61,15 @@ func newWorld(t *testing.T) *world {
 		t.Fatal(err)
 	}
 	manifest := &pb.Manifest{
-		Job:     "job",
-		Run:     "run",
-		Format:  checkpoint.Format,
-		Term:    3,
-		Epoch:   9,
-		Plan:    plan,
-		Groups:  []*pb.Group{{Id: 7, Generation: 4, Snapshot: 9}},
-		Objects: []*pb.Object{{Key: "job/packs/a", Size: 100}, {Key: "job/packs/b", Size: 100}},
+		Job:        "job",
+		Run:        "run",
+		Format:     checkpoint.Format,
+		Term:       3,
+		Generation: 4,
+		Epoch:      9,
+		Plan:       plan,
+		Groups:     []*pb.Group{{Id: 7}},
+		Objects:    []*pb.Object{{Key: "job/packs/a", Size: 100}, {Key: "job/packs/b", Size: 100}},
 		Sources: []*pb.Source{{Name: "in",
 			Splits: []*pb.Split{{Id: "a", Group: 7, Rows: 10, Position: "p", HasWatermark: true, WatermarkUs: 500}}}},
 		Stages: []*pb.Stage{{Id: 1}, {Id: 2}},
@@ -168,11 +169,6 @@ func TestDecide(t *testing.T) {
 		"no tables in the manifest": {func(w *world) { w.manifest.Tables = nil }, Refused,
 			[]string{"refused: the job: its last checkpoint does not describe its tables: " +
 				"start the unchanged job once with this version, then stop it"}},
-		"unread rows": {func(w *world) {
-			w.manifest.Exchanges = []*pb.Exchange{{Blocks: []*pb.Block{{Rows: 3}, {Rows: 4}}}}
-		}, Drain,
-			[]string{"drain first: the job: 7 rows are in flight between stages, and their operator cannot " +
-				"read them after this change"}},
 		"another kind of operator": {func(w *world) { process(w.now.Plan); w.now.Tables[0] = values("n") }, Dropped,
 			[]string{
 				"new: \"w1\": it starts empty and sees only rows from now on",
@@ -266,10 +262,9 @@ func TestManifestOfRenumberedStages(t *testing.T) {
 	if err := checkpoint.Validate(manifest); err != nil {
 		t.Fatal(err)
 	}
-	g := manifest.Groups[0]
-	if manifest.Term != 4 || manifest.Fingerprint != "print" || string(manifest.Plan) != "{}" || g.Generation != 5 ||
-		g.Previous != -1 || g.Since != 9 || g.Snapshot != 9 || manifest.Epoch != 9 {
-		t.Errorf("fence: term %d, group %v, epoch %d", manifest.Term, g, manifest.Epoch)
+	if manifest.Term != 4 || manifest.Fingerprint != "print" || string(manifest.Plan) != "{}" ||
+		manifest.Generation != 5 || manifest.Epoch != 9 {
+		t.Errorf("fence: term %d, generation %d, epoch %d", manifest.Term, manifest.Generation, manifest.Epoch)
 	}
 	want := []string{"", "w2", "w1"} // tables by stage
 	for i, st := range manifest.Stages {

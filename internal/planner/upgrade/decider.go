@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
@@ -72,8 +70,7 @@ type Job struct {
 	Nodes      map[string]*operator.Node // the bound nodes, by name
 	Described  []*pb.Described           // the columns of each node
 	Resnapshot []string                  // captured tables that the user wants read again
-	// Lossy holds the reason for each operator whose stored values have failed to convert. The
-	// empty name stands for the rows in flight.
+	// Lossy holds the reason for each operator whose stored values have failed to convert.
 	Lossy map[string]string
 }
 
@@ -92,7 +89,6 @@ type Decision struct {
 	// The caller must apply these, in this order, to the result of Manifest.
 	Rewrites  []*evolve.Rewrite
 	Backfills []Backfill
-	Shuffles  []Shuffle // parallel to the exchanges of the manifest
 
 	// Resnapshot names the captured tables whose missing snapshots are a reason for the refusal, if
 	// the caller may take them unasked.
@@ -225,12 +221,4 @@ func columnsOf(nodes []*pb.Described, name string) string {
 		return nodes[i].Columns
 	}
 	return ""
-}
-
-// Shuffle describes how the rows of one committed exchange continue under the new plan.
-type Shuffle struct {
-	Stage, Input uint32
-	Columns      *arrow.Schema // of the rows, or of the partial aggregates
-	Timed        bool
-	Partials     *evolve.Rewrite // converts the accumulators of partial aggregates; nil for rows
 }

@@ -130,7 +130,7 @@ func (d *decider) rebuild(was, n *plan.Node) {
 func (d *decider) rebuildSource(was, n *plan.Node) {
 	source := proto.Clone(sourceOf(d.now.Sources, n.Name)).(*pb.Source)
 	for _, split := range source.Splits {
-		split.Group = d.owner()
+		split.Group = checkpoint.FirstGroup(d.manifest)
 	}
 	d.edit.Sources = append(d.edit.Sources, source)
 	switch events := n.Source.Capture.Events; {

@@ -71,7 +71,7 @@ func (d *decider) emptyPartitions(w base.Time) (count uint32, out []*pb.Partitio
 		st := checkpoint.NewStage(0, d.now.Partitions, checkpoint.TargetEntries(1))
 		count, out = st.Count, st.Partitions
 		for _, p := range out {
-			p.Group = d.owner()
+			p.Group = checkpoint.FirstGroup(d.manifest)
 		}
 	}
 	for _, p := range out {
@@ -96,7 +96,6 @@ func (d *decider) keptPartitions(st Stage, from []*pb.Stage) []*pb.Partition {
 			Group:        p.Group,
 			WatermarkUs:  p.WatermarkUs,
 			HasWatermark: p.HasWatermark,
-			Inputs:       proto.CloneOf(&pb.Partition{Inputs: p.Inputs}).Inputs,
 		})
 	}
 	// Stages can merge only if their windows have fired up to the same time.

@@ -6,14 +6,13 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// backlog accounts for the output rows, shuffled rows and dead letters that await upload. Its
+// backlog accounts for the output rows and dead letters that await upload. Its
 // thresholds escalate: request an early snapshot, pause the sources, spill. It is safe for
 // concurrent use.
 type backlog struct {
 	limit   int64        // 0: unbounded
 	waiting atomic.Int64 // not part of a snapshot yet
 	held    atomic.Int64 // waiting, and in the snapshot that is being written
-	unsent  atomic.Int64 // the part of waiting that is buffered in exchange senders
 }
 
 // maxHeld bounds a backlog if the process has no memory bound.
@@ -28,14 +27,18 @@ func backlogOf(memory *objstate.Memory) int64 {
 	return max(1, min(maxHeld, memory.Limit()/4))
 }
 
+// shuffleMemory derives the memory for rows to other workers from the state budget. Rows from other
+// workers get as much again.
+func shuffleMemory(memory *objstate.Memory) int64 {
+	if memory == nil {
+		return maxHeld
+	}
+	return min(maxHeld, memory.Limit()/8)
+}
+
 func (b *backlog) add(bytes int64) {
 	b.waiting.Add(bytes)
 	b.held.Add(bytes)
-}
-
-func (b *backlog) addUnsent(bytes int64) {
-	b.unsent.Add(bytes)
-	b.add(bytes)
 }
 
 // snapshot records that a snapshot has taken rows of the given size.

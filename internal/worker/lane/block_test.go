@@ -7,8 +7,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 var stringSchema = arrow.NewSchema([]arrow.Field{
@@ -23,32 +21,13 @@ func stringRow(text []byte) *batch.Batch {
 	return batch.New(stringSchema, b.Build(), 1, nil)
 }
 
-// An exchange block is refused if its schema does not match the stage.
-func TestBlockOfOtherColumns(t *testing.T) {
-	plain, err := pack.Encode(nil, stringSchema, []*batch.Batch{stringRow([]byte("a"))})
-	if err != nil {
-		t.Fatal(err)
-	}
-	records, err := pack.Decode(plain)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := pack.ToBatch(records[0], stringSchema, pack.HashField); base.KindOf(err) != base.Corrupt {
-		t.Errorf("rows without hashes: %v", err)
-	}
-	swapped := arrow.NewSchema([]arrow.Field{stringSchema.Field(0)}, nil)
-	if _, err := pack.ToBatch(records[0], swapped, pack.HashField); base.KindOf(err) != base.Corrupt {
-		t.Errorf("rows whose hashes are text: %v", err)
-	}
-}
-
 // Many output rows of one snapshot are divided among several sections.
 func TestLargeOutputHasSeveralSections(t *testing.T) {
 	var batches []*batch.Batch
 	for range 9 {
 		batches = append(batches, stringRow(make([]byte, 5<<20)))
 	}
-	rows := &pendingRows{slot: OutputSlot{"out", "all"}, schema: stringSchema, batches: batches, n: 9, bytes: 45 << 20}
+	rows := &pendingRows{slot: OutputSlot{Sink: "out", Range: "all"}, schema: stringSchema, batches: batches, n: 9, bytes: 45 << 20}
 	e, err := (&Snapshot{parts: []*part{{rows: []*pendingRows{rows}}}}).Encode(t.Context())
 	if err != nil {
 		t.Fatal(err)

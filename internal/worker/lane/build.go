@@ -1,7 +1,6 @@
 package lane
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -19,11 +18,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// inboxDepth and inboxBytes bound the messages of one producer in an inbox, and their size.
-const (
-	inboxDepth = 8
-	inboxBytes = 2 * batch.MaxBytes
-)
+// inboxBytes bounds the size of one producer's messages in an inbox.
+const inboxBytes = 2 * batch.MaxBytes
 
 // New restores a group's lanes from a manifest. They must be started under ctx, or closed. If the
 // job's input has ended, the Set has no lanes.
@@ -33,7 +29,7 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 		snapshots: newSnapshotter(opt.Hold),
 		progress:  newProgress(opt.Notify),
 	}
-	s.backpressure.memory, s.backpressure.limit = opt.Memory, cmp.Or(opt.Unread, defaultUnread)
+	s.backpressure.memory = opt.Memory
 	s.backpressure.held.limit = backlogOf(opt.Memory)
 	s.manifest.Store(manifest)
 	if manifest.Ended {
@@ -43,17 +39,26 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 		opt:       opt,
 		set:       s,
 		manifest:  manifest,
-		allSplits: checkpoint.SoleOwner(manifest, group),
+		allSplits: !checkpoint.Distributed(manifest),
 		stages:    make([]*stageLanes, len(opt.Graph.Stages)),
 	}
-	// Plan all stages first, because each lane needs the receivers downstream.
+	// Plan all stages first, because each lane needs the inboxes downstream.
+	cfg := exchange.Config{
+		Group:      group,
+		QueueBytes: b.queueBytes,
+		Memory:     shuffleMemory(opt.Memory),
+		Transport:  opt.Transport,
+		Clock:      opt.Clock,
+		Done:       ctx.Done(),
+	}
 	for _, st := range opt.Graph.Stages {
-		if !st.Keyed() {
-			b.planSources(st)
-		} else if err := b.planKeyed(ctx, st); err != nil {
-			return nil, err
+		if st.Keyed() {
+			cfg.Stages = append(cfg.Stages, b.planKeyed(st))
+		} else {
+			cfg.Stages = append(cfg.Stages, b.planSources(st))
 		}
 	}
+	s.exchange = exchange.New(cfg, manifest)
 	for _, st := range opt.Graph.Stages {
 		for i := range b.stages[st.ID].n {
 			if err := b.lane(ctx, st, i); err != nil {
@@ -97,13 +102,12 @@ func (b *builder) latest() base.Time {
 
 // stageLanes is the layout of a stage, which is planned before its lanes are created.
 type stageLanes struct {
-	n        int               // number of lanes
-	receiver exchange.Receiver // keyed stages only
-	ranges   [][]rowkey.Range  // partitions, by lane
+	n      int              // number of lanes
+	ranges [][]rowkey.Range // partitions, by lane
 }
 
 // planSources chooses the number of source lanes and creates the state that they share.
-func (b *builder) planSources(st *planner.Stage) {
+func (b *builder) planSources(st *planner.Stage) exchange.Stage {
 	splits := 0
 	for range checkpoint.SplitsOf(b.manifest, b.set.group) {
 		splits++
@@ -112,56 +116,41 @@ func (b *builder) planSources(st *planner.Stage) {
 		splits = b.opt.Lanes // more splits may be discovered
 	}
 	n := max(1, min(b.opt.Lanes, splits))
+	if !checkpoint.RunsStage(checkpoint.GroupOf(b.manifest, b.set.group), 0) {
+		n = 0
+	}
 	b.stages[st.ID] = &stageLanes{n: n}
 	b.limit, b.align = newLimiter(b.opt.Rate, b.opt.Clock), newAligner(n)
 	b.peers = map[string]*sourcePeers{}
 	for _, src := range st.Sources {
 		b.peers[src.Spec.Name] = newSourcePeers(n)
 	}
+	return exchange.Stage{Lanes: make([]uint64, n)}
 }
 
-// planKeyed assigns the group's partitions of a stage to lanes and creates the stage's receiver.
-func (b *builder) planKeyed(ctx context.Context, st *planner.Stage) error {
-	set, wake := b.set, make(chan struct{}, 1)
-	cfg := exchange.Config{
-		Stage:      uint32(st.ID),
-		Group:      set.group,
-		QueueDepth: inboxDepth,
-		QueueBytes: b.queueBytes,
-		GetRange:   b.opt.Storage.GetRange,
-		Done:       ctx.Done(),
-		Requested:  set.snapshots.requested,
-		Paused:     set.backpressure.exhausted,
-		Wake:       wake,
-		Received:   set.progress.read,
+// planKeyed assigns the group's partitions of a stage to lanes.
+func (b *builder) planKeyed(st *planner.Stage) (x exchange.Stage) {
+	all := slices.Clone(checkpoint.StageOf(b.manifest, uint32(st.ID)).GetPartitions())
+	ranges := laneRanges(slices.DeleteFunc(all, func(p *pb.Partition) bool {
+		return p.Group != b.set.group
+	}), b.opt.Lanes)
+	b.stages[st.ID] = &stageLanes{len(ranges), ranges}
+	for _, r := range ranges {
+		x.Lanes = append(x.Lanes, r[0].Lo)
 	}
 	for _, in := range st.Inputs {
-		cfg.Inputs = append(cfg.Inputs, b.exchangeInput(in))
+		x.Inputs = append(x.Inputs, b.exchangeInput(in))
 	}
-	all := slices.Clone(checkpoint.StageOf(b.manifest, cfg.Stage).GetPartitions())
-	ranges := laneRanges(slices.DeleteFunc(all, func(p *pb.Partition) bool {
-		return p.Group != set.group
-	}), b.opt.Lanes)
-	for _, r := range ranges {
-		cfg.Lanes = append(cfg.Lanes, r[0].Lo)
-	}
-	receiver, err := exchange.NewReceiver(cfg, b.manifest)
-	b.stages[st.ID] = &stageLanes{len(ranges), receiver, ranges}
-	set.receivers, set.snapshots.wakes = append(set.receivers, receiver), append(set.snapshots.wakes, wake)
-	return err
+	return x
 }
 
 func (b *builder) exchangeInput(in *planner.Input) exchange.Input {
-	x := exchange.Input{
-		Schema:    in.From.Out.Columns,
-		Partials:  in.From.PartialSchema(),
-		Key:       in.From.Out.KeyFields(),
-		Timed:     in.From.Out.Timed,
-		Producers: b.stages[in.From.Stage].n,
-		Feed:      feedOf(b.opt.Graph, in),
-		Combine:   in.From.Enabled.Has(operator.PreAggregate),
+	x := exchange.Input{Schema: in.From.Out.Columns, Key: in.From.Out.KeyFields(), Feed: feedOf(b.opt.Graph, in)}
+	// Another worker may send partial aggregates even if this one has the rule disabled.
+	if p := in.From.NewPreAggregator(); p != nil {
+		x.Partials = p.Schema()
 	}
-	if in.From.NewPreAggregator() != nil {
+	if in.From.Enabled.Has(operator.PreAggregate) {
 		x.NewCombiner = func() exchange.Combiner { return in.From.NewPreAggregator() }
 	}
 	return x
@@ -253,6 +242,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			found:        checkpoint.Discoveries(b.manifest),
 			env:          b.env(),
 		}
+		l.summary = l.summaryAtBarrier
 		l.env.MaxRows = chunkRows(b.opt.Rate)
 		if i == 0 && b.opt.Bucket != nil {
 			l.replay = newReplayer(b.opt.Bucket, &b.set.manifest, b.set.group, l)
@@ -268,8 +258,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	s := b.stages[st.ID]
 	l := &keyedLane{
 		lane:         base,
-		inbox:        s.receiver.Inboxes()[i],
-		receiver:     s.receiver,
+		inbox:        b.set.exchange.Inbox(st.ID, i),
 		clock:        b.opt.Clock,
 		progress:     b.set.progress,
 		snapshots:    b.set.snapshots,

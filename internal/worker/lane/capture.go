@@ -225,8 +225,3 @@ func (l *sourceLane) finishTransactions(ctx context.Context) error {
 	}
 	return nil
 }
-
-// Partial reports whether the snapshot falls inside a source transaction.
-func (e *Encoded) Partial() bool {
-	return slices.ContainsFunc(e.lanes, func(x *encoded) bool { return x.partial })
-}

@@ -26,5 +26,5 @@
 //
 //   - A snapshot's state and output reflect exactly the rows before its read positions.
 //   - At most one snapshot is open, and it has a part from every lane.
-//   - All lanes restart together. If one restarted alone, the others would receive its rows twice.
+//   - All lanes of all groups restart together. Otherwise some would receive rows twice.
 package lane

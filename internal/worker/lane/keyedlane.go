@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/exchange"
@@ -16,8 +17,7 @@ import (
 type keyedLane struct {
 	lane
 	inbox        *exchange.Inbox
-	receiver     exchange.Receiver // fills the inbox
-	entry        [][]target        // by input of the stage: the targets of its rows
+	entry        [][]target // by input of the stage: the targets of its rows
 	clock        clock.Clock
 	progress     *progress
 	snapshots    *snapshotter
@@ -80,18 +80,21 @@ func (l *keyedLane) announce() error {
 	return nil
 }
 
-// take handles a barrier, or a batch and its watermark.
+// take handles a barrier, a truncation, or a batch and its watermark.
 func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
 		p, err := l.freeze(ev.Barrier)
 		if err != nil {
 			return err
 		}
-		p.positions = l.receiver.Positions()
 		l.copying, l.prepares = p, 0
 		return nil
 	}
+	if ev.Truncate != nil {
+		return l.truncate(ev.Input, ev.Truncate.At)
+	}
 	if ev.Batch != nil {
+		l.meter.rows.Add(int64(ev.Batch.Len()))
 		if err := send(l.entry[ev.Input], ev.Batch); err != nil {
 			return err
 		}
@@ -108,6 +111,20 @@ func (l *keyedLane) take(ev exchange.Event) error {
 	}
 	l.meter.watermark.Store(int64(l.watermark))
 	l.noteEnd()
+	return nil
+}
+
+// truncate runs all steps of a truncation for a sender that does not drive them. No barrier can pass
+// meanwhile, so state that does not fit into memory spills.
+func (l *keyedLane) truncate(input int, at []byte) error {
+	reply := make(chan bool, 1)
+	for more := true; more; more, at = <-reply, nil {
+		b := batch.New(nil, nil, 0, nil)
+		b.Truncate, b.TruncateAt = reply, at
+		if err := send(l.entry[input], b); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -175,13 +192,8 @@ func (l *keyedLane) copySome() bool {
 	return true
 }
 
-// noteEnd records, once, that all rows have been processed and all windows have fired.
-func (l *keyedLane) noteEnd() {
-	if l.watermark == base.EndOfTime && !l.ended {
-		l.ended = true
-		l.progress.laneEnded()
-	}
-}
+// noteEnd records whether all rows have been processed and all windows have fired.
+func (l *keyedLane) noteEnd() { l.ended = l.watermark == base.EndOfTime }
 
 // tick runs the operators whose processing-time timers are due.
 func (l *keyedLane) tick() error {

@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/timers"
 )
 
 // lane is the common part of source lanes and keyed lanes: the operators of one stage, and the data
@@ -27,7 +28,8 @@ type lane struct {
 	ended     bool             // whether all input has been processed
 	dirty     *atomic.Bool     // there is more to commit than rows, such as a watermark
 
-	watermarks []base.Time // keyed stages only, by input; watermark is their minimum
+	summary    func(source string) timers.Source // source lanes only; see exchange.Producer
+	watermarks []base.Time                       // keyed stages only, by input; watermark is their minimum
 
 	passed    exchange.Snapshot // the last barrier
 	spiller   spiller
@@ -89,7 +91,7 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	return p, nil
 }
 
-// takeRows moves the lane's output rows, shuffled rows and dead letters to p.
+// takeRows moves the lane's output rows and dead letters to p.
 func (l *lane) takeRows(p *part) {
 	for _, s := range l.sinks {
 		if r := s.take(); r != nil {
@@ -100,10 +102,5 @@ func (l *lane) takeRows(p *part) {
 	}
 	p.dead, p.deadRows, p.causes = l.dead.take()
 	p.bytes += int64(len(p.dead))
-	for _, s := range l.senders {
-		p.bytes += s.Buffered()
-		l.held.unsent.Add(-s.Buffered())
-		p.shuffled = append(p.shuffled, s.Take()...)
-	}
 	l.held.snapshot(p.bytes)
 }

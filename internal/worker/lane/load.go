@@ -88,6 +88,7 @@ func recordOutage(longest map[string]*pb.Outage, s *activeSplit, now time.Time) 
 func (l *Loads) lane(of *lane, now time.Time) *pb.LaneLoad {
 	x := &pb.LaneLoad{Stage: uint32(of.stage), Lane: uint32(of.index)}
 	if d := now.Sub(l.meters[of.meter].at).Nanoseconds(); d > 0 {
+		x.RowsPerSecond = float64(of.meter.rows.Load()-l.meters[of.meter].rows) / time.Duration(d).Seconds()
 		for _, o := range of.times {
 			spent := o.nanos.Load()
 			x.Operators = append(x.Operators, &pb.OperatorLoad{Name: o.name,

@@ -21,6 +21,7 @@ const (
 type meter struct {
 	clock     clock.Clock
 	watermark atomic.Int64    // the lane's watermark
+	rows      atomic.Int64    // of input
 	spent     [4]atomic.Int64 // nanoseconds of finished waits, by reason
 	kind      atomic.Int32    // reason of the current wait; 0: none
 	since     atomic.Int64    // start of the current wait
@@ -72,7 +73,7 @@ func (m *meter) charge(now int64) {
 
 // waited returns the total time of all waits until now.
 func (m *meter) waited(now time.Time) (r meterReading) {
-	r.at = now
+	r.at, r.rows = now, m.rows.Load()
 	for k := range m.spent {
 		r.waited[k] = time.Duration(m.spent[k].Load())
 	}
@@ -85,6 +86,7 @@ func (m *meter) waited(now time.Time) (r meterReading) {
 // meterReading is the state of a meter at one time.
 type meterReading struct {
 	at     time.Time
+	rows   int64
 	waited [4]time.Duration // by reason
 }
 

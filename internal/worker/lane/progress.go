@@ -8,8 +8,8 @@ import (
 type progress struct {
 	rows   atomic.Int64  // read since the group started
 	spills atomic.Uint64 // packs uploaded ahead of their snapshots
-	lanes  int64         // set before the lanes run
-	done   atomic.Int64  // lanes that have reached the end of input
+	lanes  int64         // source lanes; set before they run
+	done   atomic.Int64  // source lanes that have reached the end of input
 	fresh  atomic.Bool   // the worker has been notified of rows since the last snapshot
 	notify func()        // makes the worker report progress soon
 }
@@ -24,7 +24,10 @@ func (p *progress) read(n int64) {
 	}
 }
 
-func (p *progress) laneEnded() { p.done.Add(1) }
+func (p *progress) laneEnded() {
+	p.done.Add(1)
+	p.notify()
+}
 
-// ended reports whether every lane has reached the end of input.
+// ended reports whether every source lane has reached the end of input.
 func (p *progress) ended() bool { return p.done.Load() == p.lanes }

@@ -16,7 +16,7 @@ func sharedManifest(r *rand.Rand, n int) *pb.Manifest {
 	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Plan: []byte("{}")})
 	manifest.Epoch, manifest.Groups = 20, nil
 	for g := range n {
-		manifest.Groups = append(manifest.Groups, &pb.Group{Id: uint32(g), Generation: 1, Snapshot: uint64(10 + r.IntN(10))})
+		manifest.Groups = append(manifest.Groups, &pb.Group{Id: uint32(g)})
 	}
 	group := func() uint32 { return uint32(r.IntN(n)) }
 	object := func() uint32 {
@@ -43,23 +43,8 @@ func sharedManifest(r *rand.Rand, n int) *pb.Manifest {
 	for _, p := range st.Partitions {
 		p.Group, p.HasWatermark, p.WatermarkUs = group(), true, r.Int64N(99)
 		p.Refs = []*pb.Reference{{Table: "t", Object: object(), Length: 9, Lo: p.Lo, Hi: p.Hi}}
-		for g := range n {
-			if r.IntN(2) == 0 {
-				p.Inputs = append(p.Inputs, &pb.Input{Group: uint32(g), Snapshot: uint64(r.IntN(12))})
-			}
-		}
 	}
 	manifest.Stages = []*pb.Stage{st}
-	for snapshot := range r.IntN(12) {
-		e := &pb.Exchange{Stage: 1, Group: group(), Snapshot: uint64(snapshot + 1), Object: object(), Offset: r.Int64N(9)}
-		for at := r.Uint64N(checkpoint.HashSpace / 4); at < checkpoint.HashSpace; {
-			b := &pb.Block{Lo: at, Length: 1 + r.Int64N(9), Rows: 1 + r.Int64N(9), Crc: r.Uint32()}
-			b.Hi = min(checkpoint.HashSpace, at+1+r.Uint64N(checkpoint.HashSpace/8))
-			at = b.Hi + r.Uint64N(2)*r.Uint64N(checkpoint.HashSpace/8)
-			e.Blocks = append(e.Blocks, b)
-		}
-		manifest.Exchanges = append(manifest.Exchanges, e)
-	}
 	for i := range r.IntN(6) {
 		manifest.Outputs = append(manifest.Outputs, &pb.Output{
 			Sink:     "out",
@@ -105,8 +90,8 @@ func TestProjectedManifest(t *testing.T) {
 func lookups(manifest *pb.Manifest, g uint32) (text string) {
 	say := func(x ...any) { text += fmt.Sprintln(x...) }
 	watermark, idle := checkpoint.SourceWatermark(manifest.Sources...)
-	say("owners", checkpoint.Owners(manifest), checkpoint.Distributed(manifest))
-	say("reading", fmt.Sprintf("%.6f", checkpoint.InputRead(manifest)), watermark, idle, checkpoint.RowsRead(manifest), unread(manifest, g))
+	say("groups", checkpoint.GroupsIn(manifest, 0), checkpoint.GroupsIn(manifest, 1), checkpoint.Distributed(manifest))
+	say("reading", fmt.Sprintf("%.6f", checkpoint.InputRead(manifest)), watermark, idle, checkpoint.RowsRead(manifest))
 	say(checkpoint.Feed{Sources: []string{"src"}}.Watermark(manifest))
 	say(checkpoint.Feed{Stage: 1}.Watermark(manifest))
 	say(checkpoint.GroupOf(manifest, g))
@@ -119,20 +104,8 @@ func lookups(manifest *pb.Manifest, g uint32) (text string) {
 	for _, p := range manifest.Stages[0].Partitions {
 		say("partition", p.Lo, p.Hi, p.Group)
 		if p.Group == g {
-			say(p.WatermarkUs, p.Inputs, manifest.Objects[p.Refs[0].Object].Key)
+			say(p.WatermarkUs, manifest.Objects[p.Refs[0].Object].Key)
 		}
-	}
-	read := checkpoint.NewExchangeCursor(manifest, 1, g)
-	for e := read.Next(manifest); e != nil; e = read.Next(manifest) {
-		from, to, off, n := read.Span(e)
-		say("exchange", e.Group, e.Snapshot, manifest.Objects[e.Object].Key, off, n, rowsOf(e))
-		for _, b := range e.Blocks[from:to] {
-			if read.Wants(e, b) {
-				say("block", b, off)
-			}
-			off += b.Length
-		}
-		read.Done(e.Group, e.Snapshot)
 	}
 	for _, o := range manifest.Outputs {
 		if o.Group == g {
@@ -163,11 +136,4 @@ func TestProjectionIsSmall(t *testing.T) {
 	if size := proto.Size(manifest); all > 2*size {
 		t.Errorf("the shares of 16 workers have %d bytes in total, and the manifest has %d", all, size)
 	}
-}
-
-func rowsOf(e *pb.Exchange) (n int64) {
-	for _, b := range e.Blocks {
-		n += b.Rows
-	}
-	return n
 }

@@ -66,14 +66,14 @@ func (r *replayer) responsible(manifest *pb.Manifest) bool {
 	}
 	// Only a sole owner can delay the end of input, so a cluster needs an endless source.
 	for _, src := range manifest.Sources {
-		if owners := checkpoint.Owners(manifest); src.Live {
-			return len(owners) == 0 || owners[0] == r.group
+		if src.Live {
+			return checkpoint.GroupsIn(manifest, 0)[0] == r.group
 		}
 		if i := slices.IndexFunc(src.Splits, func(s *pb.Split) bool { return !s.Bounded && !s.Ended }); i >= 0 {
 			return src.Splits[i].Group == r.group
 		}
 	}
-	return checkpoint.SoleOwner(manifest, r.group)
+	return !checkpoint.Distributed(manifest)
 }
 
 func (r *replayer) start(ctx context.Context) (stop func()) {

@@ -35,7 +35,7 @@ type Options struct {
 	FailOnBad bool                // stop at the first bad record
 	Hold      bool                // the sources wait until a snapshot releases them
 	Memory    *objstate.Memory    // bounds the keyed state in memory; nil: unbounded
-	Unread    int64               // unread exchange bytes at which the sources pause; 0: default
+	Transport exchange.Transport  // connects the group with others; may be nil if there are none
 	Flows     map[string]*Counter // by source
 	Notify    func()              // called when there is something new to commit
 	Guard     *memlimit.Guard     // stops the lanes when the process is out of memory; may be nil
@@ -52,11 +52,9 @@ type Storage interface {
 	State(ctx context.Context) objstate.Fetch
 	// Opener returns a function that opens objects for point reads, or nil if that saves nothing.
 	Opener(ctx context.Context) func(object string) (objstore.ObjectReader, error)
-	// GetRange reads n bytes of an object.
-	GetRange(ctx context.Context, key string, off, n int64) ([]byte, error)
 }
 
-// Set holds the lanes and exchange receivers of a group. It is safe for concurrent use.
+// Set holds the lanes of a group. It is safe for concurrent use.
 type Set struct {
 	group         uint32
 	manifest      atomic.Pointer[pb.Manifest] // the latest committed manifest
@@ -64,8 +62,8 @@ type Set struct {
 	clients       connectors.SharedClients // clients and the like, by source
 	splitAssigner *splitAssigner           // nil if the job has read all input
 	keyed         []*keyedLane
-	lanes         []*lane             // the common parts of sources and keyed
-	receivers     []exchange.Receiver // of the keyed stages, upstream first
+	lanes         []*lane            // the common parts of sources and keyed
+	exchange      *exchange.Exchange // nil if the job has read all input
 	snapshots     *snapshotter
 	backpressure  backpressure
 	progress      *progress
@@ -74,8 +72,7 @@ type Set struct {
 	goroutines sync.WaitGroup
 }
 
-// Start runs the lanes until ctx ends, and reports their errors to fail. Stages start from the
-// sinks backward, so that each has received its recovered rows before any new rows.
+// Start runs the lanes until ctx ends, and reports their errors to fail.
 func (s *Set) Start(ctx context.Context, fail func(error)) {
 	s.fail = fail
 	for _, l := range s.sources {
@@ -87,26 +84,16 @@ func (s *Set) Start(ctx context.Context, fail func(error)) {
 		}
 	}
 	s.snapshots.lanes = len(s.lanes)
-	s.progress.lanes = int64(s.snapshots.lanes)
-	s.goroutines.Go(func() {
-		// A stage's lanes must run before Recover, which would otherwise block on their full
-		// inboxes.
-		for _, r := range slices.Backward(s.receivers) {
-			for _, l := range s.keyed {
-				if l.receiver == r {
-					s.run(ctx, l.run)
-				}
-			}
-			if err := r.Recover(ctx); err != nil || ctx.Err() != nil {
-				s.failed(err)
-				return
-			}
-			s.run(ctx, r.Run)
-		}
-		for _, l := range s.sources {
-			s.run(ctx, l.run)
-		}
-	})
+	s.progress.lanes = int64(len(s.sources))
+	if s.exchange != nil {
+		s.goroutines.Go(func() { s.exchange.Run(ctx, s.failed) })
+	}
+	for _, l := range s.keyed {
+		s.run(ctx, l.run)
+	}
+	for _, l := range s.sources {
+		s.run(ctx, l.run)
+	}
 }
 
 func (s *Set) run(ctx context.Context, f func(context.Context) error) {
@@ -166,23 +153,25 @@ func (s *Set) Written(c *Snapshot) {
 	}
 }
 
-// Detach makes the sources wait while there is no coordinator.
-func (s *Set) Detach() { s.snapshots.setDetached(true) }
+// Notice passes on a notice of another group without blocking.
+func (s *Set) Notice(n *pb.Notice) {
+	if s.exchange != nil {
+		s.failed(s.exchange.Notice(n))
+	}
+}
 
-// Attach resumes the sources under a new coordinator, and cancels any hold.
-func (s *Set) Attach() { s.snapshots.setDetached(false) }
+// Released returns the credit of a shuffle object that all readers have consumed.
+func (s *Set) Released(key string) {
+	if s.exchange != nil {
+		s.exchange.Released(key)
+	}
+}
 
 // Adopt announces a committed manifest without blocking. Only one goroutine may call it.
 func (s *Set) Adopt(manifest *pb.Manifest) {
 	s.manifest.Store(manifest)
 	if s.splitAssigner != nil {
 		s.splitAssigner.committed(manifest)
-	}
-	for _, r := range s.receivers {
-		r.Committed(manifest)
-	}
-	if s.backpressure.updateUnread(manifest, s.group) {
-		s.snapshots.wake()
 	}
 	// Committed state can now be evicted, so wake idle lanes.
 	if s.backpressure.memory != nil {
@@ -217,16 +206,21 @@ func (s *Set) Dirty() bool {
 // WantsSnapshot reports whether memory pressure calls for an early snapshot.
 func (s *Set) WantsSnapshot() bool { return s.backpressure.wantsSnapshot() }
 
-// Rows returns the number of rows that the lanes have read, from sources and from other groups.
+// Rows returns the number of rows that the lanes have read from sources.
 func (s *Set) Rows() int64 { return s.progress.rows.Load() }
 
 // Spills returns the number of packs that the lanes have uploaded ahead of their snapshots.
 func (s *Set) Spills() uint64 { return s.progress.spills.Load() }
 
-// Unsent returns the bytes of rows for other groups that wait for a snapshot.
-func (s *Set) Unsent() int64 { return s.backpressure.held.unsent.Load() }
+// Unsent returns the bytes of rows for other groups that have not been sent yet.
+func (s *Set) Unsent() int64 {
+	if s.exchange == nil {
+		return 0
+	}
+	return s.exchange.Unsent()
+}
 
-// Ended reports whether every lane has reached the end of input.
+// Ended reports whether every source lane has reached the end of input.
 func (s *Set) Ended() bool { return s.progress.ended() }
 
 // TTLs returns the TTLs of a table, as the operators declare them.

@@ -2,10 +2,10 @@ package lane
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -60,9 +60,8 @@ func signSteps() []signStep {
 	}
 	for _, lanes := range []int{1, 2, 5} {
 		steps = append(steps,
-			signStep{fmt.Sprint("exchange in memory to ", lanes), throughExchange(lanes, false, false), unchanged},
-			signStep{fmt.Sprint("exchange through the bucket in ", lanes), throughExchange(lanes, true, true), unchanged},
-			signStep{fmt.Sprint("exchange left in the bucket in ", lanes), throughExchange(lanes, true, false), unchanged})
+			signStep{fmt.Sprint("exchange in memory to ", lanes), throughExchange(lanes, false), unchanged},
+			signStep{fmt.Sprint("exchange between groups to ", lanes), throughExchange(lanes, true), unchanged})
 	}
 	return steps
 }
@@ -210,56 +209,65 @@ func throughFilter(t *testing.T, in []*batch.Batch) []*batch.Batch {
 	return c.out
 }
 
-// throughExchange passes batches through an exchange. The flags say whether the job has several
-// groups when the rows are sent, and when they are received.
-func throughExchange(lanes int, atSend, atReceive bool) func(*testing.T, []*batch.Batch) []*batch.Batch {
+// loopback passes the notices of one group to another. All rows must fit into the notices.
+type loopback struct {
+	exchange.Transport
+	to *exchange.Exchange
+}
+
+func (l loopback) Send(_ context.Context, m *pb.FromWorker) error { return l.to.Notice(m.GetNotice()) }
+
+// throughExchange passes batches through an exchange, to lanes of the same group or of another one.
+func throughExchange(lanes int, remote bool) func(*testing.T, []*batch.Batch) []*batch.Batch {
 	return func(t *testing.T, in []*batch.Batch) (out []*batch.Batch) {
-		if len(in) == 0 {
-			return nil
-		}
 		check := func(err error) {
 			if t.Helper(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		var stored []byte
-		var exchanges []*pb.Exchange
+		inputs := []exchange.Input{{Schema: signedSchema, Key: signedSchema.Fields()[1:]}}
 		cfg := exchange.Config{
-			Stage: 1,
-			Inputs: []exchange.Input{
-				{Schema: signedSchema, Key: signedSchema.Fields()[1:], Timed: in[0].Times != nil, Producers: 1},
-			},
-			QueueDepth: 1000,
+			Stages:     []exchange.Stage{{Lanes: []uint64{0}}, {Inputs: inputs}},
 			QueueBytes: func(int) int64 { return 1 << 30 },
-			GetRange:   func(_ context.Context, _ string, off, n int64) ([]byte, error) { return stored[off:][:n], nil },
-			Done:       ctx.Done(),
-			Requested:  func() exchange.Snapshot { return 0 },
-			Paused:     func() bool { return false },
-			Received:   func(int64) { cancel() }, // there is only one exchange
+			Done:       t.Context().Done(),
 		}
-		stage := checkpoint.NewStage(1, lanes, lanes)
-		for _, p := range stage.Partitions {
-			cfg.Lanes = append(cfg.Lanes, p.Lo)
+		manifest := &pb.Manifest{Stages: []*pb.Stage{checkpoint.NewStage(1, lanes, lanes)}, Groups: []*pb.Group{{}}}
+		for _, p := range manifest.Stages[0].Partitions {
+			cfg.Stages[1].Lanes = append(cfg.Stages[1].Lanes, p.Lo)
 		}
-		start := func(distributed bool) exchange.Receiver {
-			m := &pb.Manifest{Stages: []*pb.Stage{stage}, Groups: []*pb.Group{{}, {Id: 1}}}
-			m.Objects, m.Exchanges = []*pb.Object{{Key: "pack"}}, exchanges
-			if distributed {
-				m.Sources = []*pb.Source{{Splits: []*pb.Split{{Group: 1}}}}
-			}
-			r, err := exchange.NewReceiver(cfg, m)
-			check(err)
-			return r
+		from := exchange.New(cfg, manifest)
+		to := from
+		if remote {
+			manifest.Groups = []*pb.Group{{Stage: new(uint32(1))}, {Id: 1}}
+			cfg.Stages = []exchange.Stage{{}, cfg.Stages[1]}
+			to = exchange.New(cfg, manifest)
+			cfg.Group, cfg.Transport, cfg.Stages = 1, loopback{to: to}, []exchange.Stage{{Lanes: []uint64{0}}, {Inputs: inputs}}
+			from = exchange.New(cfg, manifest)
+			go to.Run(t.Context(), func(err error) { t.Error(err) })
 		}
-
-		receiver, signs := start(atSend), false
-		sender, err := receiver.NewSender(0, exchange.Producer{Charge: func(int64) {}})
+		sender, err := from.NewSender(1, 0, exchange.Producer{
+			Yield: func() bool { return false },
+			Block: func(wait func() error) error { return wait() },
+		})
 		check(err)
+		go from.Run(t.Context(), func(err error) { t.Error(err) })
+		var consumers sync.WaitGroup
+		received := make([][]*batch.Batch, lanes)
+		for lane := range lanes {
+			consumers.Go(func() {
+				for inbox := to.Inbox(1, lane); ; {
+					if ev, ok := inbox.Take(); !ok {
+						<-inbox.Ready()
+					} else if ev.Barrier != 0 {
+						return
+					} else {
+						received[lane] = append(received[lane], ev.Batch)
+					}
+				}
+			})
+		}
 		for i, b := range in {
-			signs = signs || slices.ContainsFunc(signedRows(t, b), signedRow.retracts)
-			if atSend && i%2 == 1 { // the bucket transport must decode dictionaries
+			if remote && i%2 == 1 { // blocks have no dictionaries
 				dictionary := array.NewDictionaryBuilder(memory.DefaultAllocator,
 					&arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: arrow.BinaryTypes.String})
 				check(dictionary.AppendArray(b.Cols[1]))
@@ -267,25 +275,9 @@ func throughExchange(lanes int, atSend, atReceive bool) func(*testing.T, []*batc
 			}
 			check(sender.Send(b))
 		}
-		check(exchange.Encode(sender.Take(), func(e *pb.Exchange, body []byte) {
-			if e.Signs != signs {
-				t.Fatalf("the exchange says that it has signs: %t, want %t", e.Signs, signs)
-			}
-			e.Snapshot, exchanges, stored = 1, append(exchanges, e), body
-		}))
-		if len(exchanges) > 0 {
-			receiver = start(atReceive)
-			// No lane takes the recovered rows, so Recover must still be waiting when it is stopped.
-			if err := receiver.Recover(ctx); errors.Is(err, exchange.ErrStopped) == atReceive {
-				t.Fatalf("Recover returned %v", err)
-			}
-			check(receiver.Run(ctx))
-		}
-		for _, inbox := range receiver.Inboxes() {
-			for ev, ok := inbox.Take(); ok; ev, ok = inbox.Take() {
-				out = append(out, ev.Batch)
-			}
-		}
+		check(sender.Barrier(1))
+		consumers.Wait()
+		out = slices.Concat(received...)
 		return out
 	}
 }
@@ -316,9 +308,9 @@ func throughOutput(t *testing.T, in []*batch.Batch) (out []*batch.Batch) {
 			t.Fatal(err)
 		}
 		for _, rec := range recs {
-			b, err := pack.ToBatch(rec, signedSchema)
-			if err != nil {
-				t.Fatal(err)
+			b := batch.New(signedSchema, rec.Columns()[:2], int(rec.NumRows()), nil)
+			if signs {
+				b.Signs = rec.Column(2).(*array.Int8).Int8Values()
 			}
 			out = append(out, b)
 		}

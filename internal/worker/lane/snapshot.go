@@ -51,9 +51,7 @@ type part struct {
 	dropped      int64
 	ended        bool
 	partial      bool // the barrier fell inside a source transaction
-	shuffled     []exchange.Buffer
 	spilled      spilled
-	positions    map[uint64][]*pb.Input // see exchange.Receiver
 }
 
 // copy copies up to about n changed rows of each operator, and reports whether all are copied.
@@ -62,7 +60,10 @@ func (p *part) copy(n int) (done bool) {
 }
 
 // OutputSlot identifies a sequence of outputs, of which at most one is open.
-type OutputSlot struct{ Sink, Range string }
+type OutputSlot struct {
+	Sink, Range string
+	JobWide     bool // as in pb.Output
+}
 
 // splitState is the state of a split that a snapshot reports.
 type splitState struct {
@@ -102,10 +103,9 @@ func (c *Snapshot) held() (n int64) {
 
 // Encoded is a serialized snapshot.
 type Encoded struct {
-	Slots     []OutputSlot // where the lanes write output
-	Outputs   []OutputRows // in the order of the lanes
-	lanes     []*encoded   // by stage and number
-	exchanges []encodedExchange
+	Slots   []OutputSlot // where the lanes write output
+	Outputs []OutputRows // in the order of the lanes
+	lanes   []*encoded   // by stage and number
 }
 
 // encoded is the part of one lane.
@@ -143,13 +143,6 @@ func (o OutputRows) Section(p *pack.Writer) *pb.Section {
 	return p.Section(o.Data, o.Rows)
 }
 
-// encodedExchange holds the rows that a snapshot sends to one input of a stage.
-type encodedExchange struct {
-	*pb.Exchange
-	data    []byte
-	spilled *pack.Extent // replaces data
-}
-
 // Encode sorts and encodes the data of the lanes, in parallel.
 func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
 	e := &Encoded{}
@@ -166,16 +159,11 @@ func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
 	slices.SortFunc(e.lanes, func(a, b *encoded) int {
 		return cmp.Or(cmp.Compare(a.stage, b.stage), cmp.Compare(a.index, b.index))
 	})
-	var shuffled []exchange.Buffer
 	for _, x := range e.lanes {
 		e.Slots = append(e.Slots, x.slots...)
 		e.Outputs = append(e.Outputs, x.outputs...)
-		shuffled = append(shuffled, x.shuffled...)
-		e.exchanges = append(e.exchanges, x.spilled.exchanges...)
 	}
-	return e, exchange.Encode(shuffled, func(x *pb.Exchange, body []byte) {
-		e.exchanges = append(e.exchanges, encodedExchange{Exchange: x, data: body})
-	})
+	return e, nil
 }
 
 // encode encodes the state and output rows of a lane.
@@ -196,7 +184,7 @@ func (e *encoded) encode() error {
 			if err := unifyDictionaries(r.schema, r.batches[:n]); err != nil {
 				return fmt.Errorf("sink %q: %w", r.slot.Sink, err)
 			}
-			schema, signs := pack.WithMetadata(r.schema, r.batches[:n])
+			schema, signs := pack.WithSigns(r.schema, r.batches[:n])
 			data, recs, err := pack.EncodePieces(schema, r.batches[:n], keep)
 			if err != nil {
 				return fmt.Errorf("sink %q: %w", r.slot.Sink, err)
@@ -230,16 +218,13 @@ func (e *Encoded) Size() (n int) {
 	for _, s := range e.Outputs {
 		n += s.Data.Len()
 	}
-	for _, x := range e.exchanges {
-		n += len(x.data)
-	}
 	return n
 }
 
 // AddTo adds everything but the output rows to a report and its packs.
 func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 	// Each lane adds its positions, watermarks and state; counts are summed over the lanes.
-	r.Ended = len(e.lanes) > 0
+	r.Ended = true
 	ops, why := map[string]counts{}, causes{}
 	for _, x := range e.lanes {
 		x.addTo(r, p)
@@ -250,14 +235,9 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 		for _, l := range x.latest {
 			r.Latest = checkpoint.AddLatest(r.Latest, l)
 		}
-		r.Ended = r.Ended && x.ended
+		r.Ended, r.Partial = r.Ended && x.ended, r.Partial || x.partial
 	}
 	reportCounts(r, ops, why)
-	for _, x := range e.exchanges {
-		x.Object, x.Offset = p.Locate(pack.Sections, x.spilled, x.data)
-		x.Group, x.Snapshot = r.Group, r.Snapshot
-		r.Exchanges = append(r.Exchanges, x.Exchange)
-	}
 }
 
 // addTo adds the splits, partitions, state and dead letters of a lane to a report.
@@ -309,7 +289,6 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 			HasWatermark: e.watermark != base.NoTime,
 			Expired:      expired,
 			Refs:         refs[rng],
-			Inputs:       e.positions[rng.Lo],
 
 			InputWatermarksUs: checkpoint.StoredInputWatermarks(e.watermarks),
 		})
@@ -350,10 +329,9 @@ func (s segmentBytes) reference(rng rowkey.Range, object uint32, offset int64) *
 
 // spilled lists the data that a lane has uploaded since its last barrier, oldest first.
 type spilled struct {
-	segments  []segmentBytes
-	outputs   []OutputRows
-	exchanges []encodedExchange
-	dead      []spilledLetters
+	segments []segmentBytes
+	outputs  []OutputRows
+	dead     []spilledLetters
 }
 
 // spilledLetters is a section of dead letters.

@@ -15,10 +15,9 @@ type snapshotter struct {
 	buffering  []chan struct{} // wakes the lanes that buffer changes
 	triggered  atomic.Uint64   // number of the barrier for which they prepare
 	unprepared atomic.Int64    // how many of them are not prepared yet
-	wakes      []chan struct{} // wakes the source lanes and exchange receivers
+	wakes      []chan struct{} // wakes the source lanes
 	want       atomic.Uint64   // number of the last requested barrier
 	hold       atomic.Bool     // the sources pause after that barrier
-	detached   atomic.Bool     // whether the sources wait because there is no coordinator
 	complete   chan *Snapshot  // capacity 1, because one snapshot is in flight
 
 	mu    sync.Mutex
@@ -73,19 +72,6 @@ func (c *snapshotter) request() {
 	c.hold.Store(c.held)
 	c.mu.Unlock()
 	c.want.Store(c.triggered.Load())
-	c.wake()
-}
-
-// setDetached pauses or resumes the sources. Resuming cancels a hold, which the new coordinator
-// does not know about.
-func (c *snapshotter) setDetached(detached bool) {
-	c.detached.Store(detached)
-	if !detached {
-		c.mu.Lock()
-		c.held = false // of a barrier that is still to come
-		c.hold.Store(false)
-		c.mu.Unlock()
-	}
 	c.wake()
 }
 

@@ -80,6 +80,9 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 	}
 	l.countBehind()
 	for ctx.Err() == nil {
+		// Look for a barrier first. The manifest that precedes it is then adopted, so that all groups
+		// summarize the same splits.
+		barrier := l.snapshots.requested()
 		if l.adopt() {
 			l.queueSplits()
 			l.countBehind()
@@ -88,23 +91,23 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			}
 		}
 		// A barrier comes before anything else, because all other lanes wait for it.
-		if c := l.snapshots.requested(); c > last {
-			last = c
+		if barrier > last {
+			last = barrier
 			if err := l.finishTransactions(ctx); err != nil && ctx.Err() == nil {
 				return err
 			} else if ctx.Err() != nil {
 				return nil
 			}
-			if err := l.snapshot(c); err != nil {
+			if err := l.snapshot(barrier); err != nil {
 				return err
 			}
 			continue
 		}
-		// Pause at the end of input, under backpressure, during a hold, and without a coordinator.
+		// Pause at the end of input, under backpressure, and during a hold.
 		now := l.clock.Now()
 		s, watermark := l.next(now)
 		full, over := l.backpressure.blocked(), s == nil && l.over() && !l.replaying()
-		if over || full || l.snapshots.hold.Load() || l.snapshots.detached.Load() {
+		if over || full || l.snapshots.hold.Load() {
 			if over {
 				if err := l.finish(); err != nil {
 					return err
@@ -148,13 +151,14 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		}
 		l.reads++
 		s.lastRead = l.reads
-		before := s.watermark
+		before, rows := s.watermark, s.rows
 		if err := l.read(ctx, s); err != nil {
 			if ctx.Err() != nil {
 				return nil
 			}
 			return err
 		}
+		l.meter.rows.Add(s.rows - rows)
 		if s.ended && s.in.sequential {
 			l.queueSplits()
 		}
@@ -252,7 +256,7 @@ func (l *sourceLane) advance() error {
 			next = min(next, s.watermark)
 		}
 		if s.idle() != s.idling {
-			l.dirty.Store(true) // other groups learn it from the manifest
+			l.dirty.Store(true) // other groups learn it at the next barrier
 		}
 	}
 	l.front = next

@@ -19,7 +19,6 @@ import (
 
 // spiller uploads the packs of one lane.
 type spiller struct {
-	group        uint32
 	manifest     *atomic.Pointer[pb.Manifest] // the latest committed manifest
 	snapshots    *snapshotter
 	backpressure *backpressure
@@ -66,9 +65,6 @@ func (l *lane) throttle() error {
 	for _, s := range l.sinks {
 		bytes += s.bytes
 	}
-	for _, s := range l.senders {
-		bytes += s.Buffered()
-	}
 	if bytes < max(minSpill, l.held.limit/int64(2*l.spiller.snapshots.lanes)) {
 		return nil
 	}
@@ -79,17 +75,11 @@ func (l *lane) throttle() error {
 	return l.spillRows(n)
 }
 
-// spillRows uploads the lane's output rows, shuffled rows and dead letters for snapshot n.
+// spillRows uploads the lane's output rows and dead letters for snapshot n.
 func (l *lane) spillRows(n exchange.Snapshot) error {
 	e, p := &encoded{part: &part{keep: -1}}, pack.NewSpill()
 	l.takeRows(e.part)
 	if err := e.encode(); err != nil {
-		return err
-	}
-	err := exchange.Encode(e.shuffled, func(x *pb.Exchange, body []byte) {
-		l.spilled.exchanges = append(l.spilled.exchanges, encodedExchange{Exchange: x, spilled: p.Add(body)})
-	})
-	if err != nil {
 		return err
 	}
 	for _, o := range e.outputs {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -129,7 +128,7 @@ func (s *operatorState) spill() error {
 func (s *operatorState) refs() objstate.Version {
 	manifest, spilled := s.lane.spiller.manifest.Load(), s.spilled
 	committed := version(manifest, s.lane.stage, s.lane.ranges)
-	if len(spilled) == 0 || checkpoint.GroupOf(manifest, s.lane.spiller.group).Snapshot >= uint64(s.spilledFor) {
+	if len(spilled) == 0 || manifest.Epoch >= uint64(s.spilledFor) {
 		return committed
 	}
 	type version struct {

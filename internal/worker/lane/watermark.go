@@ -46,6 +46,17 @@ func (l *sourceLane) watermarkOf(in *sourceInput) base.Time {
 	return own.Watermark(in.peers.lanes...)
 }
 
+// summaryAtBarrier returns the summary that the lane has just published for a source.
+func (l *sourceLane) summaryAtBarrier(source string) timers.Source {
+	if l.replaying() { // or the replayed rows could be late
+		return timers.At(base.NoTime)
+	}
+	in := l.inputs[slices.IndexFunc(l.inputs, func(in *sourceInput) bool { return in.name == source })]
+	in.peers.mu.Lock()
+	defer in.peers.mu.Unlock()
+	return in.peers.lanes[l.index]
+}
+
 // committedWatermark returns the watermark at which an operator that reads the given inputs of the
 // lane's stage resumes. Operators of stage 0 have none.
 func (l *lane) committedWatermark(inputs []uint32) base.Time {

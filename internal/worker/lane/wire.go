@@ -69,11 +69,13 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		return b.opt.tap(n), nil
 	case spec.Publishes():
 		s := &sinkNode{
-			slot:   OutputSlot{spec.Name, l.rangeName(b.set.group)},
+			slot:   OutputSlot{Sink: spec.Name, Range: l.rangeName(b.set.group)},
 			schema: n.In[0].Columns,
 			held:   l.held,
 		}
-		if connectors.IsTransactional(spec.Impl) || connectors.RollPolicyOf(spec.Impl).Shared {
+		if s.slot.JobWide = connectors.IsTransactional(spec.Impl); s.slot.JobWide {
+			s.slot.Range = checkpoint.JobRange
+		} else if connectors.RollPolicyOf(spec.Impl).Shared {
 			s.slot.Range = checkpoint.GroupRange(b.set.group)
 		}
 		if l.sinks = append(l.sinks, s); !n.In[0].Upserts {
@@ -157,14 +159,8 @@ func (b *builder) shuffle(n *planner.Node, l *lane) (target, error) {
 		if i < 0 {
 			continue
 		}
-		to := b.stages[st.ID]
-		producer := exchange.Producer{
-			Lane:   l.index,
-			Yield:  l.copyState,
-			Block:  l.meter.blocked,
-			Charge: l.held.addUnsent,
-		}
-		sender, err := to.receiver.NewSender(i, producer)
+		producer := exchange.Producer{Lane: l.index, Yield: l.copyState, Block: l.meter.blocked, Summary: l.summary}
+		sender, err := b.set.exchange.NewSender(st.ID, i, producer)
 		l.senders = append(l.senders, sender)
 		return shuffleNode{sender}, err
 	}
@@ -184,7 +180,6 @@ func (b *builder) spiller(ctx context.Context) spiller {
 		return nil
 	}
 	return spiller{
-		group:        set.group,
 		manifest:     &set.manifest,
 		snapshots:    set.snapshots,
 		backpressure: &set.backpressure,
@@ -208,7 +203,7 @@ func (b *builder) state(ctx context.Context, l *lane, watermark base.Time) (*ope
 		Memory:    b.opt.Memory,
 		Refs:      s.refs,
 		Reserve:   l.spiller.guard.Reserve,
-		Committed: func() uint64 { return checkpoint.GroupOf(b.set.manifest.Load(), b.set.group).Snapshot },
+		Committed: func() uint64 { return b.set.manifest.Load().Epoch },
 	})
 	return s, err
 }

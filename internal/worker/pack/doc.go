@@ -3,7 +3,7 @@
 //
 // A pack is a concatenation of state segments (see objstate/segment) and sections. It has no index:
 // the manifest stores each offset, length and checksum. Sections hold dead letters as JSON lines,
-// and output or shuffled rows as Arrow IPC streams:
+// and output rows as Arrow IPC streams:
 //
 //	p := pack.NewWriter(size, name)
 //	data, _, err := pack.EncodePieces(schema, batches, false)

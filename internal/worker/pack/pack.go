@@ -12,7 +12,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -32,8 +31,13 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Checksum returns the CRC32C of b.
-func Checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+// Checksum returns the CRC32C of the concatenated pieces.
+func Checksum(pieces ...[]byte) (crc uint32) {
+	for _, piece := range pieces {
+		crc = crc32.Update(crc, castagnoli, piece)
+	}
+	return crc
+}
 
 // Writer assembles the objects of one snapshot. State lives long and sections become garbage soon,
 // so they share an object only while both are small.
@@ -53,7 +57,7 @@ type Kind int
 // The kinds.
 const (
 	State    Kind = iota // segments of keyed state
-	Sections             // output rows, shuffled rows and dead letters
+	Sections             // output rows and dead letters
 )
 
 // NewWriter returns a Writer for about size bytes. It calls name for the key of each new object.
@@ -84,22 +88,21 @@ func (p *Writer) Add(kind Kind, b ...[]byte) (object uint32, offset int64) {
 // Section appends b as a section.
 func (p *Writer) Section(b objstore.Pieces, rows int64) *pb.Section {
 	o, off := p.Add(Sections, b...)
-	return &pb.Section{Object: o, Offset: off, Length: int64(b.Len()), Crc: checksum(b), Rows: rows}
+	return &pb.Section{Object: o, Offset: off, Length: int64(b.Len()), Crc: Checksum(b...), Rows: rows}
 }
 
 // Objects returns the objects so far, in the order of their indexes.
 func (p *Writer) Objects() []*pb.Object { return p.objs }
 
-// Submission returns a report together with the bodies of the objects in p.
-func (p *Writer) Submission(r *pb.Report) *checkpoint.Submission {
-	f := &checkpoint.Submission{Report: r, Bodies: map[string]objstore.Pieces{}}
+// Bodies yields the key and body of each object that is not in the bucket yet. It forgets each body, so
+// that the garbage collector can free it after its upload.
+func (p *Writer) Bodies(yield func(string, objstore.Pieces) bool) {
 	for i, o := range p.objs {
-		if p.uploaded[o] == 0 {
-			f.Bodies[o.Key] = p.data[i]
+		body := p.data[i]
+		if p.data[i] = nil; p.uploaded[o] == 0 && !yield(o.Key, body) {
+			return
 		}
 	}
-	p.data = nil // lets the garbage collector free the pieces when the report is done
-	return f
 }
 
 // Encode appends batches to out as an Arrow IPC stream, coalescing small batches. It takes

@@ -1,8 +1,6 @@
 package pack
 
 import (
-	"hash/crc32"
-
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -25,7 +23,7 @@ type Extent struct {
 
 // Add appends b, which must not change until the pack is uploaded.
 func (s *Spill) Add(b ...[]byte) *Extent {
-	x := &Extent{s.Object, s.Object.Size, int64(objstore.Pieces(b).Len()), checksum(b)}
+	x := &Extent{s.Object, s.Object.Size, int64(objstore.Pieces(b).Len()), Checksum(b...)}
 	s.Body, s.Object.Size = append(s.Body, b...), s.Object.Size+x.Length
 	return x
 }
@@ -48,11 +46,4 @@ func (p *Writer) Locate(kind Kind, spilled *Extent, b []byte) (object uint32, of
 		return p.Add(kind, b)
 	}
 	return p.Uploaded(spilled, 0).Object, spilled.Offset
-}
-
-func checksum(b objstore.Pieces) (crc uint32) {
-	for _, piece := range b {
-		crc = crc32.Update(crc, castagnoli, piece)
-	}
-	return crc
 }

@@ -25,11 +25,6 @@ func (w *Rewriter) Upgrade(ctx context.Context, old *pb.Manifest, d upgrade.Deci
 			return conversionError(r.To.Operator, fmt.Sprintf("state %q", r.To.Name), err)
 		}
 	}
-	for i, s := range d.Shuffles {
-		if err := w.exchange(ctx, w.manifest.Exchanges[i], s); err != nil {
-			return conversionError("", "the rows between stages", err)
-		}
-	}
 	for _, b := range d.Backfills {
 		if err := w.backfill(ctx, b); err != nil {
 			return fmt.Errorf("replay the rows of %q: %w", b.Table.Name, err)

@@ -1,0 +1,229 @@
+package coord
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+)
+
+// openCheckpoint is a checkpoint that has been requested and not been applied yet.
+type openCheckpoint struct {
+	n       uint64
+	since   time.Time
+	active  time.Time             // when it was requested, or a worker last spilled into it
+	reports map[uint32]*pb.Report // by group
+}
+
+// complete reports whether all groups have reported the open checkpoint.
+func (m *Machine) complete() bool {
+	return m.open != nil && len(m.open.reports) == len(m.manifest.Groups)
+}
+
+// requestedSince reports whether a checkpoint with number n or higher has been requested.
+func (m *Machine) requestedSince(n uint64) bool { return m.next > n }
+
+// hasChanges reports whether a checkpoint would commit anything.
+func (m *Machine) hasChanges() bool {
+	return m.anyRunner(func(w *member) bool {
+		committed := m.stats().rows[w.group] - w.base // as counted by the worker, which starts from base
+		rows := w.progress.GetRows()
+		return w.progress.GetPending() || rows != w.snapshotRows && rows != committed
+	}) || m.sourcesEnded() && !m.manifest.Ended ||
+		// Between groups, watermarks travel only with barriers.
+		checkpoint.Distributed(m.manifest) && m.stats().lagging
+}
+
+func (m *Machine) sourcesEnded() bool {
+	return m.running() && !m.anyRunner(func(w *member) bool { return !w.progress.GetEnded() })
+}
+
+// wantsCheckpoint reports whether there is something to commit and a checkpoint can be taken. During
+// a stop, there is one last checkpoint, and more only while a drain is unfinished.
+func (m *Machine) wantsCheckpoint() bool {
+	if m.open != nil || !m.running() || m.anyRunner(func(w *member) bool { return w.progress == nil }) {
+		return false
+	}
+	last := m.stopping && m.requestedSince(m.stopFrom)
+	return m.hasChanges() && (!last || m.unfinished()) ||
+		m.draining && !last && (m.hasOpenOutput() || m.set.UntilIdle > 0 && m.stats().lagging)
+}
+
+// caughtUp reports whether every discovered split has reached the end of its available rows once.
+func (m *Machine) caughtUp() bool {
+	if len(m.listings) > 0 || len(m.missing) > 0 || m.reassign != nil || !m.running() {
+		return false
+	}
+	all := checkpoint.Discoveries(m.manifest) + 1
+	return !m.anyRunner(func(w *member) bool { return w.progress.GetCaughtUp() < all })
+}
+
+// inOneCheckpoint reports whether the next checkpoint will contain all effects of the rows read so far.
+func (m *Machine) inOneCheckpoint() bool { return !m.watermarksNeedCommit() && !m.compacting() }
+
+// watermarksNeedCommit reports whether some watermarks propagate only through the manifest, from
+// active sources to idle sources.
+func (m *Machine) watermarksNeedCommit() bool {
+	return slices.ContainsFunc(m.manifest.Sources, func(s *pb.Source) bool { return s.Component != "" })
+}
+
+// quiescent reports whether nothing is left to commit and all watermarks have propagated.
+func (m *Machine) quiescent() bool {
+	return m.commit == nil && m.open == nil && !m.compacting() && !m.wantsCheckpoint() && !m.stats().lagging
+}
+
+// unfinished reports whether a drain has outputs left to publish.
+func (m *Machine) unfinished() bool {
+	r := m.manifest
+	return m.draining && (slices.ContainsFunc(r.Outputs, m.awaits) || len(r.DeadSections) > 0 || checkpoint.SweepDue(r))
+}
+
+// mayStop reports whether a requested stop has nothing left to wait for.
+func (m *Machine) mayStop() bool {
+	return m.stopping && m.open == nil && !m.wantsCheckpoint() && !m.unfinished()
+}
+
+func (m *Machine) hasOpenOutput() bool {
+	return slices.ContainsFunc(m.manifest.Outputs, func(o *pb.Output) bool { return !o.Closed && m.awaits(o) })
+}
+
+// awaits reports whether the current drain must publish an output.
+func (m *Machine) awaits(o *pb.Output) bool {
+	policy, bytes := m.set.Rolls[o.Sink], int64(0)
+	if o.Closed || m.closeUntil == 0 || !policy.Explicit {
+		return true
+	}
+	for _, s := range o.Sections {
+		bytes += s.Length
+	}
+	return policy.Due(bytes, time.Duration(m.closeUntil-o.OpenedUs)*time.Microsecond)
+}
+
+// checkpointDue returns the time of the next checkpoint. The interval is skipped at the end of input,
+// during a stop, before a reassignment and under memory pressure.
+func (m *Machine) checkpointDue(now time.Time) time.Time {
+	if m.stopping || m.blocksIdleStop() || m.reassign.awaitsCheckpoint(m) ||
+		m.anyRunner(func(w *member) bool { return w.progress.Urgent }) ||
+		m.sourcesEnded() && (m.finals == 0 || m.anyRunner(func(w *member) bool { return w.progress.Pending })) {
+		return now
+	}
+	return m.requestedAt.Add(cmp.Or(m.set.Interval, DefaultInterval(len(m.manifest.Groups))))
+}
+
+// blocksIdleStop reports whether a caught-up job is waiting only for the next checkpoint. That
+// checkpoint is delayed until it can carry the results of all running compactions.
+func (m *Machine) blocksIdleStop() bool {
+	if m.set.UntilIdle == 0 || !m.caughtUp() {
+		return false
+	}
+	running := 0
+	for _, t := range m.tasks {
+		if !t.failed {
+			running++
+		}
+	}
+	for _, w := range m.members {
+		running -= int(w.progress.GetCompacted())
+	}
+	return m.watermarksNeedCommit() || running <= 0
+}
+
+// requestCheckpoint triggers a barrier in every group.
+func (m *Machine) requestCheckpoint(now time.Time) {
+	request := &pb.ToWorker{Message: &pb.ToWorker_Snapshot{Snapshot: &pb.Snapshot{
+		Term:         m.manifest.Term,
+		Generation:   m.manifest.Generation,
+		Snapshot:     m.next,
+		Hold:         m.stopping || m.reassign.awaitsCheckpoint(m), // later rows would be read again
+		Close:        m.draining,
+		CloseUntilUs: m.closeUntil,
+	}}}
+	if m.sourcesEnded() {
+		m.finals++
+	}
+	m.open, m.requestedAt = &openCheckpoint{m.next, now, now, map[uint32]*pb.Report{}}, now
+	m.next++
+	for _, w := range m.members {
+		if w.assigned {
+			w.snapshotRows = w.progress.Rows
+			m.send(w, request)
+		}
+	}
+}
+
+// receiveReport adds a report to the open checkpoint, unless it is stale or a duplicate.
+func (m *Machine) receiveReport(w *member, r *pb.Report) {
+	if o := m.open; o == nil || !m.runs(w, r.Generation) || r.Snapshot != o.n || o.reports[w.group] != nil {
+		m.discard(r)
+		return
+	}
+	m.open.reports[w.group] = r
+	// The report probably covers the pending work, so avoid a redundant checkpoint. If the work came
+	// after the barrier, the next heartbeat says so. A short run that is already stopping cannot
+	// wait for that heartbeat, and takes its last checkpoint regardless.
+	if p := w.progress; p.Pending {
+		w.progress = &pb.Progress{Generation: p.Generation, Rows: p.Rows, Bytes: p.Bytes, Ended: p.Ended}
+		w.progress.Pending = m.set.UntilIdle > 0 && m.stopping && r.Snapshot < m.stopFrom
+	}
+}
+
+// discard marks the objects of a report as garbage candidates. Collectable has the last word.
+func (m *Machine) discard(r *pb.Report) {
+	for _, o := range r.Objects {
+		m.garbage[o.Key] = true
+	}
+}
+
+// abandon gives up the open checkpoint, if there is one.
+func (m *Machine) abandon() {
+	if m.open != nil {
+		for _, r := range m.open.reports {
+			m.discard(r)
+		}
+	}
+	m.open = nil
+}
+
+// timedOut restarts the job because a checkpoint is stuck.
+func (m *Machine) timedOut(now time.Time) {
+	late := m.awaited()
+	var names []string
+	for _, w := range late {
+		names = append(names, w.name)
+	}
+	m.log(true, "checkpoint open for too long, restarting",
+		"checkpoint", m.open.n, "waiting_for", names, "after", now.Sub(m.open.since))
+	if len(late) == 1 && len(m.manifest.Groups) > 1 {
+		m.evict(late[0], "did not finish its checkpoint", now)
+	}
+	m.restart()
+}
+
+// stop finishes a graceful stop. It takes any final savepoint, and makes one more commit if raising
+// the floor would release garbage.
+func (m *Machine) stop(now time.Time) {
+	for i := range m.pins.wanted {
+		m.pins.wanted[i].last = false
+	}
+	if m.pinsDue() {
+		m.advance(now)
+		return
+	}
+	if len(m.pins.copying) > 0 {
+		return
+	}
+	if floor := checkpoint.Floor(m.manifest, m.next); len(m.garbage) > 0 && floor > m.manifest.Floor {
+		if now.Before(m.lastCommit.Add(m.set.CommitGap)) {
+			return
+		}
+		body := proto.CloneOf(m.manifest)
+		body.Nonce, body.Floor = "", floor
+		m.begin(body, commitInFlight{}, now)
+		return
+	}
+	m.finish(&End{}, "stop")
+}
