@@ -128,31 +128,35 @@ func (s scenario) planned(ctx context.Context) error {
 	}, 1)
 }
 
-// workerDies measures the time until a killed worker's splits and partitions advance again.
-// Snapshots that were in flight at the kill do not count.
+// workerDies measures the time until the job advances again after a worker is killed.
 func (s scenario) workerDies(ctx context.Context) error {
-	name := s.c.names("worker")[0]
-	lost := map[string]bool{}
-	manifest := s.w.last()
-	group := manifest.Groups[slices.IndexFunc(manifest.Groups, func(g *pb.Group) bool { return g.Worker == name })].Id
-	for _, x := range progress(manifest) {
-		lost[x.name] = x.group == group
+	took, err := s.w.replaceWorker(ctx)
+	if err == nil {
+		s.seconds("recovery_worker_"+s.state, took, 5+defaultLease)
 	}
+	return err
+}
+
+// replaceWorker kills a worker, and returns the time until the others have committed progress for all
+// splits and partitions. A checkpoint that was in flight at the kill does not count. It then starts a
+// new worker, and waits until the job is stable.
+func (w *watch) replaceWorker(ctx context.Context) (time.Duration, error) {
+	names := w.c.names("worker")
 	from := time.Now()
-	s.c.kill(name)
-	if _, err := s.w.until(ctx, "the reassignment",
-		func(manifest *pb.Manifest) bool { return !slices.Contains(checkpoint.Owners(manifest), group) }); err != nil {
-		return err
+	w.c.kill(names[0])
+	if _, err := w.until(ctx, "the reassignment", func(manifest *pb.Manifest) bool {
+		return !slices.ContainsFunc(manifest.Groups, func(g *pb.Group) bool { return g.Worker == names[0] })
+	}); err != nil {
+		return 0, err
 	}
-	to, err := s.w.beyond(ctx, s.w.last(), func(x probe) bool { return lost[x.name] })
+	to, err := w.beyond(ctx, w.last())
 	if err != nil {
-		return err
+		return 0, err
 	}
-	s.seconds("recovery_worker_"+s.state, to.Sub(from), 5+defaultLease)
-	if err := s.c.workers(1); err != nil {
-		return err
+	if err := w.c.workers(1); err != nil {
+		return 0, err
 	}
-	return s.w.settle(ctx, pauseWorkers)
+	return to.Sub(from), w.settle(ctx, len(names))
 }
 
 // coordinatorDies measures the failover time after the leader is killed.
@@ -166,7 +170,7 @@ func (s scenario) coordinatorDies(ctx context.Context) error {
 	if err := clock.Real().Sleep(ctx, 2*pollInterval); err != nil { // observe its last commit
 		return err
 	}
-	to, err := s.w.beyond(ctx, s.w.last(), everything)
+	to, err := s.w.beyond(ctx, s.w.last())
 	if err != nil {
 		return err
 	}

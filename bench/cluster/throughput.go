@@ -49,7 +49,7 @@ func (b *Bench) rate(ctx context.Context, name string, workers int) (float64, er
 	}
 	defer w.close()
 	if _, err := w.until(ctx, "rows from all workers", func(manifest *pb.Manifest) bool {
-		return len(checkpoint.Owners(manifest)) == workers && checkpoint.RowsRead(manifest) > 0
+		return len(manifest.Groups) == workers && checkpoint.RowsRead(manifest) > 0
 	}); err != nil {
 		return 0, err
 	}

@@ -160,17 +160,15 @@ func (w *watch) rows(ctx context.Context, n int64) error {
 	return err
 }
 
-// beyond waits until every chosen probe has advanced past its value in the given manifest, and
+// beyond waits until every probe has advanced past its value in the given manifest, and
 // returns the time.
-func (w *watch) beyond(ctx context.Context, was *pb.Manifest, chosen func(probe) bool) (time.Time, error) {
+func (w *watch) beyond(ctx context.Context, was *pb.Manifest) (time.Time, error) {
 	if was == nil {
 		return time.Time{}, errors.New("the measured job has no checkpoint")
 	}
 	from := map[string]int64{}
 	for _, s := range progress(was) {
-		if chosen(s) {
-			from[s.name] = s.position
-		}
+		from[s.name] = s.position
 	}
 	return w.until(ctx, "progress of all splits and partitions", func(manifest *pb.Manifest) bool {
 		return !slices.ContainsFunc(progress(manifest), func(s probe) bool {
@@ -180,18 +178,16 @@ func (w *watch) beyond(ctx context.Context, was *pb.Manifest, chosen func(probe)
 	})
 }
 
-func everything(probe) bool { return true }
-
 // settle waits until the given number of workers have assignments and every probe has then advanced
 // twice.
 func (w *watch) settle(ctx context.Context, workers int) error {
 	if _, err := w.until(ctx, fmt.Sprint("assignments for ", workers, " workers"), func(manifest *pb.Manifest) bool {
-		return len(checkpoint.Owners(manifest)) == workers
+		return len(manifest.Groups) == workers
 	}); err != nil {
 		return err
 	}
 	for range 2 {
-		if _, err := w.beyond(ctx, w.last(), everything); err != nil {
+		if _, err := w.beyond(ctx, w.last()); err != nil {
 			return err
 		}
 	}
