@@ -189,10 +189,11 @@ func (c *client) Stat(ctx context.Context, key string) (int64, objstore.Version,
 }
 
 func (c *client) Write(
-	ctx context.Context, key string, body []byte, expected *objstore.Version,
+	ctx context.Context, key string, pieces objstore.Pieces, expected *objstore.Version,
 ) (objstore.Version, error) {
+	body := newBody(pieces)
 	// With chunked signing, minio-go sends an empty body without Content-Length, which stores reject.
-	opt := minio.PutObjectOptions{DisableMultipart: true, DisableContentSha256: len(body) == 0}
+	opt := minio.PutObjectOptions{DisableMultipart: true, DisableContentSha256: body.size == 0}
 	core := c.once
 	switch {
 	case expected == nil:
@@ -204,7 +205,7 @@ func (c *client) Write(
 	}
 	var info minio.UploadInfo
 	err := c.chain.authorized(ctx, func() (err error) {
-		info, err = core.Client.PutObject(ctx, c.name, key, bytes.NewReader(body), int64(len(body)), opt)
+		info, err = core.Client.PutObject(ctx, c.name, key, io.NewSectionReader(body, 0, body.size), body.size, opt)
 		return err
 	})
 	return objstore.Version(info.ETag), err

@@ -121,8 +121,9 @@ func (c client) Stat(ctx context.Context, key string) (size int64, v objstore.Ve
 }
 
 func (c client) Write(
-	ctx context.Context, key string, body []byte, expected *objstore.Version,
+	ctx context.Context, key string, pieces objstore.Pieces, expected *objstore.Version,
 ) (v objstore.Version, err error) {
+	body := pieces.Join()
 	if expected != nil {
 		return c.Store.Write(c.Once(ctx), key, body, expected)
 	}

@@ -24,7 +24,7 @@ type Client interface {
 	// Read returns up to n bytes at off, or the whole object if n is negative.
 	Read(ctx context.Context, key string, off, n int64, expected *objstore.Version) ([]byte, objstore.Version, error)
 	Stat(ctx context.Context, key string) (size int64, v objstore.Version, err error)
-	Write(ctx context.Context, key string, body []byte, expected *objstore.Version) (objstore.Version, error)
+	Write(ctx context.Context, key string, body objstore.Pieces, expected *objstore.Version) (objstore.Version, error)
 	Delete(ctx context.Context, key string) error
 	// Classify extracts the store's response from an error, which may be nil.
 	Classify(err error) Response
@@ -153,6 +153,11 @@ func (b *Bucket) getRange(ctx context.Context, key string, off, n int64, expecte
 
 // Put implements objstore.Bucket.
 func (b *Bucket) Put(ctx context.Context, key string, body []byte) error {
+	return b.PutPieces(ctx, key, objstore.Pieces{body})
+}
+
+// PutPieces implements objstore.PieceWriter.
+func (b *Bucket) PutPieces(ctx context.Context, key string, body objstore.Pieces) error {
 	k, err := b.key(ctx, key)
 	if err != nil {
 		return err
@@ -166,6 +171,13 @@ func (b *Bucket) Put(ctx context.Context, key string, body []byte) error {
 // PutIf implements objstore.Bucket.
 func (b *Bucket) PutIf(
 	ctx context.Context, key string, body []byte, expected objstore.Version,
+) (objstore.Version, error) {
+	return b.PutPiecesIf(ctx, key, objstore.Pieces{body}, expected)
+}
+
+// PutPiecesIf implements objstore.PieceWriter.
+func (b *Bucket) PutPiecesIf(
+	ctx context.Context, key string, body objstore.Pieces, expected objstore.Version,
 ) (objstore.Version, error) {
 	k, err := b.key(ctx, key)
 	if err != nil {
