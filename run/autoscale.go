@@ -54,6 +54,8 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 		Workers: len(st.Workers),
 		Moving:  st.Moving,
 		Stale:   len(st.Workers) == 0 || st.BucketFails(),
+
+		Bottleneck: st.Bottleneck,
 	}
 	if st.Moving { // a missing worker may return, so count every worker with an assignment
 		s.Workers = max(s.Workers, len(st.Manifest.Groups))

@@ -5797,9 +5797,10 @@ type Load struct {
 	// Progress of the open snapshot: align, encode or upload; empty: no snapshot is open.
 	SnapshotPhase string `protobuf:"bytes,3,opt,name=snapshot_phase,json=snapshotPhase,proto3" json:"snapshot_phase,omitempty"`
 	// A storage request that is being retried, and its last error; empty: none.
-	Outage        string    `protobuf:"bytes,4,opt,name=outage,proto3" json:"outage,omitempty"`
-	OutageUs      int64     `protobuf:"varint,5,opt,name=outage_us,json=outageUs,proto3" json:"outage_us,omitempty"` // time since the first failure
-	Outages       []*Outage `protobuf:"bytes,6,rep,name=outages,proto3" json:"outages,omitempty"`                    // of sources and sinks
+	Outage        string       `protobuf:"bytes,4,opt,name=outage,proto3" json:"outage,omitempty"`
+	OutageUs      int64        `protobuf:"varint,5,opt,name=outage_us,json=outageUs,proto3" json:"outage_us,omitempty"`      // time since the first failure
+	Outages       []*Outage    `protobuf:"bytes,6,rep,name=outages,proto3" json:"outages,omitempty"`                         // of sources and sinks
+	KeySamples    []*KeySample `protobuf:"bytes,7,rep,name=key_samples,json=keySamples,proto3" json:"key_samples,omitempty"` // only if the job has several groups
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5876,6 +5877,135 @@ func (x *Load) GetOutages() []*Outage {
 	return nil
 }
 
+func (x *Load) GetKeySamples() []*KeySample {
+	if x != nil {
+		return x.KeySamples
+	}
+	return nil
+}
+
+// KeySample holds the keys that a group has recently sent most often to a keyed stage.
+type KeySample struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stage         uint32                 `protobuf:"varint,1,opt,name=stage,proto3" json:"stage,omitempty"`
+	Rows          float64                `protobuf:"fixed64,2,opt,name=rows,proto3" json:"rows,omitempty"` // exponentially decaying count of all rows that the group has sent to the stage
+	Keys          []*KeyShare            `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeySample) Reset() {
+	*x = KeySample{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeySample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeySample) ProtoMessage() {}
+
+func (x *KeySample) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
+func (*KeySample) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *KeySample) GetStage() uint32 {
+	if x != nil {
+		return x.Stage
+	}
+	return 0
+}
+
+func (x *KeySample) GetRows() float64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *KeySample) GetKeys() []*KeyShare {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// KeyShare describes a frequent key.
+type KeyShare struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hash          uint64                 `protobuf:"fixed64,1,opt,name=hash,proto3" json:"hash,omitempty"`
+	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`     // for people; it is user data, and must not be logged
+	Share         float64                `protobuf:"fixed64,3,opt,name=share,proto3" json:"share,omitempty"` // fraction of KeySample.rows
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyShare) Reset() {
+	*x = KeyShare{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyShare) ProtoMessage() {}
+
+func (x *KeyShare) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
+func (*KeyShare) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *KeyShare) GetHash() uint64 {
+	if x != nil {
+		return x.Hash
+	}
+	return 0
+}
+
+func (x *KeyShare) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *KeyShare) GetShare() float64 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
+}
+
 // Outage describes failing requests of a source or sink that are being retried.
 type Outage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5889,7 +6019,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5901,7 +6031,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5914,7 +6044,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Outage) GetName() string {
@@ -5963,7 +6093,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5975,7 +6105,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5988,7 +6118,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -6076,7 +6206,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6088,7 +6218,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6101,7 +6231,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -6200,7 +6330,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6212,7 +6342,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6225,7 +6355,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -6253,7 +6383,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6265,7 +6395,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6278,7 +6408,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Failed) GetError() string {
@@ -6840,14 +6970,24 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06urgent\x18\a \x01(\bR\x06urgent\x12\x1b\n" +
 	"\tcaught_up\x18\b \x01(\x04R\bcaughtUp\x12\x1c\n" +
 	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
-	"\x06spills\x187 \x01(\x04R\x06spills\"\x86\x02\n" +
+	"\x06spills\x187 \x01(\x04R\x06spills\"\xc7\x02\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +
 	"\x0esnapshot_phase\x18\x03 \x01(\tR\rsnapshotPhase\x12\x16\n" +
 	"\x06outage\x18\x04 \x01(\tR\x06outage\x12\x1b\n" +
 	"\toutage_us\x18\x05 \x01(\x03R\boutageUs\x125\n" +
-	"\aoutages\x18\x06 \x03(\v2\x1b.sabot.checkpoint.v1.OutageR\aoutages\"V\n" +
+	"\aoutages\x18\x06 \x03(\v2\x1b.sabot.checkpoint.v1.OutageR\aoutages\x12?\n" +
+	"\vkey_samples\x18\a \x03(\v2\x1e.sabot.checkpoint.v1.KeySampleR\n" +
+	"keySamples\"h\n" +
+	"\tKeySample\x12\x14\n" +
+	"\x05stage\x18\x01 \x01(\rR\x05stage\x12\x12\n" +
+	"\x04rows\x18\x02 \x01(\x01R\x04rows\x121\n" +
+	"\x04keys\x18\x03 \x03(\v2\x1d.sabot.checkpoint.v1.KeyShareR\x04keys\"H\n" +
+	"\bKeyShare\x12\x12\n" +
+	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
+	"\x05share\x18\x03 \x01(\x01R\x05share\"V\n" +
 	"\x06Outage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04sink\x18\x02 \x01(\bR\x04sink\x12\x14\n" +
@@ -6911,7 +7051,7 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),          // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),               // 1: sabot.checkpoint.v1.Role
@@ -6974,11 +7114,13 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Register)(nil),        // 58: sabot.checkpoint.v1.Register
 	(*Progress)(nil),        // 59: sabot.checkpoint.v1.Progress
 	(*Load)(nil),            // 60: sabot.checkpoint.v1.Load
-	(*Outage)(nil),          // 61: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),       // 62: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),        // 63: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),    // 64: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),          // 65: sabot.checkpoint.v1.Failed
+	(*KeySample)(nil),       // 61: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),        // 62: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),          // 63: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),       // 64: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),        // 65: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),    // 66: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),          // 67: sabot.checkpoint.v1.Failed
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	22, // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
@@ -7058,21 +7200,23 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	58, // 74: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
 	59, // 75: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
 	34, // 76: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	65, // 77: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	67, // 77: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
 	57, // 78: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
 	56, // 79: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
 	48, // 80: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
 	52, // 81: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
 	60, // 82: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	62, // 83: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	63, // 84: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	61, // 85: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	64, // 86: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	87, // [87:87] is the sub-list for method output_type
-	87, // [87:87] is the sub-list for method input_type
-	87, // [87:87] is the sub-list for extension type_name
-	87, // [87:87] is the sub-list for extension extendee
-	0,  // [0:87] is the sub-list for field type_name
+	64, // 83: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	65, // 84: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	63, // 85: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	61, // 86: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	62, // 87: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	66, // 88: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	89, // [89:89] is the sub-list for method output_type
+	89, // [89:89] is the sub-list for method input_type
+	89, // [89:89] is the sub-list for extension type_name
+	89, // [89:89] is the sub-list for extension extendee
+	0,  // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -7108,7 +7252,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   62,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -55,6 +55,9 @@ func printStatus(w io.Writer, s *status.Job) {
 	for _, why := range s.Slow {
 		printWrapped(w, "slow:  ", why)
 	}
+	for _, key := range s.HotKeys {
+		printWrapped(w, "hot:   ", key)
+	}
 	for _, warning := range s.Warnings {
 		printWrapped(w, "input: ", warning)
 	}

@@ -30,6 +30,7 @@ func (s *Server) Status(ctx context.Context, _ *controlpb.StatusRequest) (*contr
 		Moving:   st.Moving,
 
 		ShuffledBytes: st.Shuffled,
+		HotKeys:       st.DescribeHotKeys(),
 	}
 	for _, w := range st.Workers {
 		reply.Workers = append(reply.Workers, workerStatus(w))

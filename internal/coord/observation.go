@@ -14,11 +14,17 @@ type observation struct {
 	splits map[splitKey]*pb.SplitLoad
 	marks  map[any]mark    // keys are of type splitKey or laneKey
 	work   map[uint32]work // by stage
+	// Like work, these are exponentially decaying sums.
+	splitRows map[splitKey]float64 // of rows per second
+	reports   float64              // of the number of reports
 }
 
 // work holds exponentially decaying sums over the load reports of a stage. A single report says little,
 // because rows from other workers arrive in bursts.
-type work struct{ rows, busy float64 }
+type work struct {
+	rows, busy float64 // of all lanes
+	peak       float64 // utilization of the busiest lane
+}
 
 const workDecay = 0.9
 
@@ -69,18 +75,31 @@ func (t observation) next(l *pb.Load, manifest *pb.Manifest, group uint32, now t
 			put(k, mark{rows: s.Rows, watermark: s.WatermarkUs, started: s.HasWatermark})
 		}
 	}
-	n.work = map[uint32]work{}
-	for stage, w := range t.work {
-		n.work[stage] = work{w.rows * workDecay, w.busy * workDecay}
-	}
+	n.addWork(t)
 	for _, x := range l.Lanes {
-		w := n.work[x.Stage]
-		n.work[x.Stage] = work{w.rows + x.RowsPerSecond, w.busy + x.Busy - x.Throttled}
 		if x.Hi > 0 {
 			put(laneKey{x.Stage, x.Lo}, mark{watermark: x.WatermarkUs, started: x.HasWatermark})
 		}
 	}
 	return n
+}
+
+// addWork sets the decaying sums from those of the previous observation and from the new report.
+func (t *observation) addWork(was observation) {
+	t.work, t.splitRows, t.reports = map[uint32]work{}, map[splitKey]float64{}, was.reports*workDecay+1
+	for _, x := range t.load.Lanes {
+		w, busy := t.work[x.Stage], x.Busy-x.Throttled
+		t.work[x.Stage] = work{w.rows + x.RowsPerSecond, w.busy + busy, max(w.peak, busy)}
+	}
+	for stage, old := range was.work {
+		w := t.work[stage]
+		t.work[stage] = work{w.rows + old.rows*workDecay, w.busy + old.busy*workDecay, w.peak + old.peak*workDecay}
+	}
+	for k, s := range t.splits {
+		if old, seconds := was.splits[k], t.at.Sub(was.at).Seconds(); old != nil && seconds > 0 {
+			t.splitRows[k] = was.splitRows[k]*workDecay + float64(s.Rows-old.Rows)/seconds
+		}
+	}
 }
 
 // SplitStatus describes a split as of its worker's last load report, or else the last commit.

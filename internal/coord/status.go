@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/coord/scaling"
 )
 
 // Status is a read-only view of the coordinator, for display.
@@ -24,6 +25,8 @@ type Status struct {
 	// BucketError is the coordinator's current bucket error, if any, and OutageFor its duration.
 	BucketError string
 	OutageFor   time.Duration
+	HotKeys     []HotKey
+	Bottleneck  scaling.Bottleneck
 }
 
 // WorkerStatus describes a worker.
@@ -47,7 +50,8 @@ type WorkerStatus struct {
 
 // Status returns the state of the machine.
 func (m *Machine) Status(now time.Time) Status {
-	s := Status{Manifest: m.manifest, Splits: m.splits(now)}
+	s := Status{Manifest: m.manifest, Splits: m.splits(now), HotKeys: m.hotKeys()}
+	s.Bottleneck = m.bottleneck(s.HotKeys)
 	awaited := m.awaited()
 	for _, w := range m.members {
 		x := w.status(now)

@@ -106,6 +106,7 @@ type Exchange struct {
 	queues   map[edge]int // the first queue of each input in its inboxes
 	outboxes []*outbox    // by stage; nil if no other group reads its rows
 	readers  map[origin]*reader
+	samplers []*sampler // by receiving stage; nil if the group takes no samples for it
 	unsent   atomic.Int64
 }
 
@@ -148,7 +149,7 @@ func New(cfg Config, manifest *pb.Manifest) *Exchange {
 		}
 		x.inboxes = append(x.inboxes, inboxes)
 	}
-	x.outboxes = make([]*outbox, len(cfg.Stages))
+	x.outboxes, x.samplers = make([]*outbox, len(cfg.Stages)), make([]*sampler, len(cfg.Stages))
 	for stage, st := range cfg.Stages {
 		if readers := x.others(flow.Readers(manifest, uint32(stage))); len(readers) > 0 && len(st.Lanes) > 0 {
 			x.outboxes[stage] = newOutbox(x, uint32(stage), readers)
@@ -173,6 +174,9 @@ func (x *Exchange) NewSender(stage, input int, p Producer) (Sender, error) {
 	local, err := x.newMemorySender(to, x.queues[to]+p.Lane, p)
 	if err != nil || !checkpoint.Distributed(x.manifest) {
 		return local, err
+	}
+	if x.samplers[stage] == nil {
+		x.samplers[stage] = newSampler()
 	}
 	return newSplitSender(x, to, local), nil
 }

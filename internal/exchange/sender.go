@@ -70,6 +70,7 @@ func (s *splitSender) Send(b *batch.Batch) error {
 // route takes ownership of a compact batch with keys.
 func (s *splitSender) route(b *batch.Batch, partial bool) error {
 	defer b.Release()
+	s.x.samplers[s.to.stage].add(b)
 	s.router.sort(b.Hashes)
 	header, remote := s.encoder.prepare(s.to, b, partial)
 	defer remote.Release()

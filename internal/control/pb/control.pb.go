@@ -73,6 +73,7 @@ type StatusReply struct {
 	CommitUs      int64                  `protobuf:"varint,7,opt,name=commit_us,json=commitUs,proto3" json:"commit_us,omitempty"`                // duration of the commit in flight; 0: none
 	Moving        bool                   `protobuf:"varint,8,opt,name=moving,proto3" json:"moving,omitempty"`                                    // splits and partitions are being reassigned or have no worker
 	ShuffledBytes int64                  `protobuf:"varint,9,opt,name=shuffled_bytes,json=shuffledBytes,proto3" json:"shuffled_bytes,omitempty"` // in shuffle objects that some reader has not consumed yet
+	HotKeys       []string               `protobuf:"bytes,10,rep,name=hot_keys,json=hotKeys,proto3" json:"hot_keys,omitempty"`                   // keys that exceed a worker's fair share; user data
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +169,13 @@ func (x *StatusReply) GetShuffledBytes() int64 {
 		return x.ShuffledBytes
 	}
 	return 0
+}
+
+func (x *StatusReply) GetHotKeys() []string {
+	if x != nil {
+		return x.HotKeys
+	}
+	return nil
 }
 
 // SplitStatus describes a split: by its worker's last load if there is one, otherwise as committed.
@@ -1202,7 +1210,7 @@ var File_internal_control_pb_control_proto protoreflect.FileDescriptor
 const file_internal_control_pb_control_proto_rawDesc = "" +
 	"\n" +
 	"!internal/control/pb/control.proto\x12\x10sabot.control.v1\x1a\x1echeckpoint/pb/checkpoint.proto\"\x0f\n" +
-	"\rStatusRequest\"\xd6\x02\n" +
+	"\rStatusRequest\"\xf1\x02\n" +
 	"\vStatusReply\x129\n" +
 	"\bmanifest\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\x128\n" +
 	"\aworkers\x18\x02 \x03(\v2\x1e.sabot.control.v1.WorkerStatusR\aworkers\x12\x15\n" +
@@ -1212,7 +1220,9 @@ const file_internal_control_pb_control_proto_rawDesc = "" +
 	"\x04slow\x18\x06 \x03(\tR\x04slow\x12\x1b\n" +
 	"\tcommit_us\x18\a \x01(\x03R\bcommitUs\x12\x16\n" +
 	"\x06moving\x18\b \x01(\bR\x06moving\x12%\n" +
-	"\x0eshuffled_bytes\x18\t \x01(\x03R\rshuffledBytes\"\xbb\x02\n" +
+	"\x0eshuffled_bytes\x18\t \x01(\x03R\rshuffledBytes\x12\x19\n" +
+	"\bhot_keys\x18\n" +
+	" \x03(\tR\ahotKeys\"\xbb\x02\n" +
 	"\vSplitStatus\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +

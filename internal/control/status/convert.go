@@ -82,6 +82,7 @@ func Of(r *controlpb.StatusReply) *Job {
 		Moving:         r.Moving,
 		Stuck:          append([]string{}, r.Stuck...),
 		Slow:           append([]string{}, r.Slow...),
+		HotKeys:        r.HotKeys,
 		Warnings:       sum.Warnings,
 		Workers:        []Worker{},
 		Splits:         []Split{},

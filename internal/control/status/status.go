@@ -21,6 +21,7 @@ type Job struct {
 	Moving         bool        `json:"moving"` // splits and partitions are being reassigned
 	Stuck          []string    `json:"stuck"`
 	Slow           []string    `json:"slow"`
+	HotKeys        []string    `json:"hot_keys,omitempty"`
 	Warnings       []string    `json:"warnings,omitempty"` // about input files
 	Workers        []Worker    `json:"workers"`
 	Splits         []Split     `json:"splits"`

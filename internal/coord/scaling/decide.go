@@ -8,7 +8,7 @@
 //
 // To avoid flapping, the result at most doubles each minute, and falls only to the maximum of a
 // ten-minute stabilization window (see Limits.Settle). It is frozen during a rebalance and while
-// measurements are missing.
+// measurements are missing. It does not rise while the job has a Bottleneck.
 //
 // Decide is a pure function, and Tracker feeds it. An external autoscaler acts on the result.
 package scaling
@@ -26,6 +26,8 @@ const (
 	defaultSettle = 10 * time.Minute
 	// maxExcess limits the overprovisioning that Snap accepts for an even assignment.
 	maxExcess = 1.5
+	// manyPartitions is the number of partitions per worker from which one more hardly matters.
+	manyPartitions = 16
 )
 
 // Limits are set by the operator of the job.
@@ -41,6 +43,16 @@ func (l Limits) settle() time.Duration  { return cmp.Or(l.Settle, defaultSettle)
 func (l Limits) catchUp() time.Duration { return l.settle() / 2 }
 func (l Limits) upEvery() time.Duration { return l.settle() / 10 }
 
+// Bottleneck is a limit of a job's throughput that more workers would not lift.
+type Bottleneck int
+
+// The kinds of bottlenecks.
+const (
+	NoBottleneck Bottleneck = iota
+	SingleSplit             // reading one split saturates a lane
+	HotKey                  // processing one key saturates a lane
+)
+
 // Facts are the measurements at one time.
 type Facts struct {
 	At         time.Time
@@ -52,6 +64,7 @@ type Facts struct {
 	Workers    int           // number of running workers
 	Moving     bool          // partitions are being reassigned
 	Stale      bool          // some measurements are missing or too old
+	Bottleneck Bottleneck
 }
 
 // Reason explains a decision.
@@ -59,21 +72,23 @@ type Reason int
 
 // The reasons for a decision.
 const (
-	Steady    Reason = iota // the number is right
-	Up                      // increased
-	UpLimited               // increased by less than wanted, because of the limit for one step
-	UpWaits                 // not increased yet: less than a minute since the last increase
-	Down                    // decreased
-	DownWaits               // not decreased yet: more were wanted within the last ten minutes
-	Moving                  // partitions are being reassigned
-	Stale                   // measurements are missing or too old
-	Unknown                 // the rate of one worker has not been measured yet
+	Steady       Reason = iota // the number is right
+	Up                         // increased
+	UpLimited                  // increased by less than wanted, because of the limit for one step
+	UpWaits                    // not increased yet: less than a minute since the last increase
+	Down                       // decreased
+	DownWaits                  // not decreased yet: more were wanted within the last ten minutes
+	Moving                     // partitions are being reassigned
+	Stale                      // measurements are missing or too old
+	Unknown                    // the rate of one worker has not been measured yet
+	SplitLimited               // not increased: a single split is the limit
+	KeyLimited                 // not increased: a hot key is the limit
 )
 
 // String returns the reason as it appears in /v1/scaling.
 func (r Reason) String() string {
 	return [...]string{"steady", "up", "up-limited", "up-waits", "down", "down-waits", "moving", "stale",
-		"unknown-rate"}[r]
+		"unknown-rate", "single-split", "hot-key"}[r]
 }
 
 // Frozen reports whether the number was left unchanged for lack of measurements.
@@ -115,6 +130,13 @@ func Decide(l Limits, f Facts, p Past) Decision {
 	}
 	d.Required = required(l, f)
 	d.Wanted = bound(Snap(d.Required, f.Partitions))
+	if f.Bottleneck != NoBottleneck && (d.Wanted > now || d.Required > float64(now)) {
+		d.Wanted, d.Reason = now, SplitLimited
+		if f.Bottleneck == HotKey {
+			d.Reason = KeyLimited
+		}
+		return d
+	}
 	return p.step(l, d, now, max(lo, upMost*max(1, f.Workers)), f.At)
 }
 
@@ -149,8 +171,9 @@ func required(l Limits, f Facts) float64 {
 	return (f.Arrival/target + f.Lag/catchUp + f.Arrival*f.Restart.Seconds()/catchUp) / f.PerWorker
 }
 
-// Snap rounds a worker count up so that no worker is overloaded by whole partitions. It prefers a
-// divisor of the partition count within maxExcess, and never exceeds the partition count.
+// Snap rounds a worker count up so that no worker is overloaded by whole partitions. If workers have
+// few partitions each, it prefers a divisor of the partition count within maxExcess. It never exceeds
+// the partition count.
 func Snap(required float64, partitions int) int {
 	if !(required > 1) { // also true for NaN
 		return 1
@@ -160,6 +183,9 @@ func Snap(required float64, partitions int) int {
 		return partitions
 	}
 	balanced := (partitions + most - 1) / most
+	if most >= manyPartitions {
+		return balanced
+	}
 	for n := balanced; n <= partitions && float64(n) < maxExcess*float64(balanced); n++ {
 		if partitions%n == 0 {
 			return n

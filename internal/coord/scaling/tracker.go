@@ -25,6 +25,7 @@ type Sample struct {
 	Workers    int
 	Moving     bool
 	Stale      bool
+	Bottleneck Bottleneck
 }
 
 // Status is a decision with the measurements behind it.
@@ -69,6 +70,7 @@ func (t *Tracker) Observe(s Sample) Status {
 	var enough bool
 	f.Arrival, f.PerWorker, enough = t.measure(s)
 	f.Stale = f.Stale || !s.Moving && !enough
+	f.Bottleneck = t.bottleneck()
 	p := Past{Workers: t.workers, Raised: t.raised}
 	p.Highest, p.Full = t.highest(s.At)
 	d := Decide(t.limits, f, p)
@@ -124,6 +126,21 @@ func (t *Tracker) measure(s Sample) (arrival, perWorker float64, enough bool) {
 		t.rate = read / busy
 	}
 	return max(0, read+float64(s.Lag-first.Lag)/d), t.rate, true
+}
+
+// bottleneck returns the latest bottleneck if at least half of the window's samples have one. Otherwise a
+// single sample without it would raise the number of workers.
+func (t *Tracker) bottleneck() (last Bottleneck) {
+	n := 0
+	for _, s := range t.samples {
+		if s.Bottleneck != NoBottleneck {
+			n, last = n+1, s.Bottleneck
+		}
+	}
+	if 2*n < len(t.samples) {
+		return NoBottleneck
+	}
+	return last
 }
 
 // highest returns the maximum over the stabilization window, and whether the window is full.

@@ -61,6 +61,9 @@ func (l *Loads) Measure(now time.Time) *pb.Load {
 	for _, source := range slices.Sorted(maps.Keys(outages)) {
 		load.Outages = append(load.Outages, outages[source])
 	}
+	if l.set.exchange != nil {
+		load.KeySamples = l.set.exchange.KeySamples()
+	}
 	l.at = now
 	return load
 }
