@@ -9,15 +9,21 @@ import (
 // MaxPartitions is the maximum number of partitions of a stage.
 const MaxPartitions = 1 << 16
 
-// Several entries per lane let the coordinator rebalance without splitting entries.
+// Several entries per lane let the coordinator rebalance without splitting entries. Each entry has its own
+// references, so from manyEntries on, lanes get fewer.
 const (
 	entriesPerLane = 4
-	minEntries     = 16
+	minEntries     = 8
+	manyEntries    = 32
 )
 
 // TargetEntries returns the desired number of partition entries for a stage with this many lanes in
 // total. One entry can cover adjacent partitions, so the manifest's size depends on the lanes only.
-func TargetEntries(lanes int) int { return max(minEntries, entriesPerLane*lanes) }
+// The result is a multiple of lanes.
+func TargetEntries(lanes int) int {
+	lanes = max(1, lanes)
+	return max(minEntries, lanes*min(entriesPerLane, (manyEntries+lanes-1)/lanes))
+}
 
 // NewStage returns an empty stage of group 0, with count partitions in at most listed entries.
 func NewStage(id uint32, count, listed int) *pb.Stage {

@@ -34,12 +34,15 @@ func Fits(manifest *pb.Manifest, listed int) bool {
 }
 
 func fits(st *pb.Stage, listed int) bool {
-	have := len(st.Partitions)
-	return 2*have >= min(CountOf(st), listed) && have <= 4*listed
+	have, want := len(st.Partitions), min(CountOf(st), listed)
+	if want >= manyEntries { // a lane may have a single entry, and one more would double its load
+		return have%want == 0 && have <= 4*listed
+	}
+	return 2*have > want && have <= 4*listed
 }
 
-// Fit splits or merges the entries of stages that have far fewer or far more than listed. All
-// groups must restart afterwards.
+// Fit splits or merges the entries of stages that have far fewer or far more than listed, or whose
+// entries many lanes could not share evenly. All groups must restart afterwards.
 func Fit(manifest *pb.Manifest, listed int) (changed bool) {
 	for _, st := range manifest.Stages {
 		if fits(st, listed) {

@@ -357,7 +357,7 @@ func TestClusterIsRescaled(t *testing.T) {
 			co := c.coordinator()
 			have := func() int {
 				if manifest := c.manifest(); manifest != nil {
-					return len(manifest.Stages[0].Partitions)
+					return checkpoint.CountOf(manifest.Stages[0])
 				}
 				return 0
 			}

@@ -34,7 +34,7 @@ type byHour struct {
 	N, Sum                 int64
 }
 
-// A running cluster is rescaled from 8 partitions to 4,096 and back. The cost of a commit depends
+// A running cluster is rescaled to 4,096 partitions and then to 8. The cost of a commit depends
 // on the number of workers and not on the number of partitions, so the manifest stays small.
 func TestManyPartitions(t *testing.T) {
 	var mu sync.Mutex

@@ -34,7 +34,7 @@ import (
 )
 
 // defaultPartitions is the number of keyed partitions of a new run.
-const defaultPartitions = 8
+const defaultPartitions = 1024
 
 // defaultMaxBad is the fraction of bad records above which a job stops.
 const defaultMaxBad = 0.1
@@ -65,7 +65,7 @@ type Options struct {
 	// rolling policy keeps open.
 	UntilIdle   bool
 	Checkpoint  time.Duration // time between checkpoints; 0: 1s for every eight workers
-	Partitions  int           // keyed partitions; 0: 8, or the committed count; must match on resume
+	Partitions  int           // keyed partitions; 0: 1024, or the committed count; must match on resume
 	Retain      int           // number of retained checkpoints; 0: 3; negative: none
 	RetainEvery time.Duration // time between retained checkpoints; 0: 5m
 	Lanes       int           // goroutines per stage; 0: GOMAXPROCS, or fewer if Memory is low

@@ -86,7 +86,7 @@ func TestChangedJobIsRefused(t *testing.T) {
 			return nil
 		}, []string{"flights.parquet"}},
 		"partitions": {func(*testing.T, *job) []string { return []string{"--partitions", "5"} },
-			[]string{"--partitions is 5, but the job has 8", "--fresh"}},
+			[]string{"--partitions is 5, but the job has 1024", "--fresh"}},
 		"input path": {func(t *testing.T, j *job) []string {
 			copyFile(t, j.input, filepath.Join(j.dir, "other.parquet"))
 			return []string{"--input", filepath.Join(j.dir, "other.parquet")}
