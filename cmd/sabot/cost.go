@@ -17,7 +17,7 @@ type costCmd struct {
 	On            string        `help:"Platform: lambda, ecs or kubernetes (default: all)." enum:",lambda,ecs,kubernetes" default:"" placeholder:"NAME"`
 	PerCPU        amount.Rate   `name:"per-cpu" help:"Events per second per vCPU (default ${default}). Measure this with your own job." default:"200k" placeholder:"N"`
 	Every         time.Duration `help:"Time between Lambda invocations (default ${default})." default:"1m" placeholder:"DURATION"`
-	Checkpoint    time.Duration `help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`
+	Checkpoint    time.Duration `help:"Checkpoint interval (default 1s; in a large cluster, 1s for every eight workers)." placeholder:"DURATION"`
 	Files         amount.Count  `help:"Number of files in the watched S3 folder (default ${default}); 0: the job watches none." default:"1000" placeholder:"N"`
 	Watch         time.Duration `help:"Time between a cluster's listings of that folder (default ${default})." default:"10s" placeholder:"DURATION"`
 	Notifications bool          `help:"S3 notifies the Lambda function of new files."`
@@ -56,7 +56,7 @@ func (c costCmd) job() cost.Job {
 
 // Run prints a job's estimated monthly cost.
 func (c costCmd) Run(w io.Writer) error {
-	if c.PerCPU <= 0 || c.Every < time.Minute || min(c.Checkpoint, c.Watch, c.Relist) <= 0 {
+	if c.PerCPU <= 0 || c.Every < time.Minute || c.Checkpoint < 0 || min(c.Watch, c.Relist) <= 0 {
 		return errors.New("--per-cpu, --checkpoint, --watch and --relist must be positive, and --every must be at least 1m")
 	}
 	job := c.job()

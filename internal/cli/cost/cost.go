@@ -38,12 +38,13 @@ const (
 	reportBytes = 1000
 )
 
-// Job describes the load and the deployment of a job. PerCPU and all durations must be positive.
+// Job describes the load and the deployment of a job. PerCPU and all durations except Checkpoint
+// must be positive.
 type Job struct {
 	Rate       float64       // events per second
 	PerCPU     float64       // events per second per vCPU
 	Interval   time.Duration // time between Lambda invocations
-	Checkpoint time.Duration // checkpoint interval
+	Checkpoint time.Duration // checkpoint interval; 0: the default for the number of workers
 
 	Files         float64       // files in the watched S3 folder; 0 if the job watches none
 	NewFiles      float64       // files that arrive per hour, unless Rate is 0
@@ -79,6 +80,7 @@ func (j Job) Lambda() ([]Item, error) {
 		return nil, fmt.Errorf("%.0f events per second are too many for a function, which has at most %d vCPUs",
 			j.Rate, lambdaMaxCPUs)
 	}
+	j.Checkpoint = j.checkpoint(1)
 	scheduled := perMonth(j.Interval)
 	invocations, listings, busy := scheduled, scheduled, min(scheduled, j.events())
 	var notifications float64
@@ -143,16 +145,6 @@ func (j Job) pages() float64 { return math.Ceil(j.Files / keysPerListing) }
 
 func (j Job) workers(minimum float64) float64 {
 	return max(minimum, math.Ceil(j.Rate/j.PerCPU/workerCPU/targetUtilization))
-}
-
-// clusterRequests returns a cluster's S3 costs. Each checkpoint writes one pack per worker and the
-// manifest, and each worker reads shuffled rows from every other. An idle job takes no checkpoints.
-func (j Job) clusterRequests(workers float64) []Item {
-	each := (workers+1)*writeRequest + workers*(workers-1)*readRequest
-	return []Item{
-		{"S3: requests for state", min(perMonth(j.Checkpoint), j.events())*each + leaseReads*month.Hours()*readRequest},
-		{"S3: listing the input", perMonth(j.Watch) * j.pages() * writeRequest},
-	}
 }
 
 func cloudWatch(metrics, alarmMetrics, reports float64) []Item {

@@ -1,0 +1,49 @@
+package cost
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/coord"
+)
+
+const (
+	// rowBytes is the assumed size of a shuffled row.
+	rowBytes = 100
+	// The sizes of shuffle objects in package exchange.
+	maxInline        = 64 << 10
+	minFull, maxFull = 16 << 20, 64 << 20
+)
+
+func (j Job) checkpoint(workers float64) time.Duration {
+	return cmp.Or(j.Checkpoint, coord.DefaultInterval(int(workers)))
+}
+
+// clusterRequests returns a cluster's S3 costs. Each checkpoint writes one pack per worker and the
+// manifest. An idle job takes no checkpoints.
+func (j Job) clusterRequests(workers float64) []Item {
+	interval := j.checkpoint(workers)
+	checkpoints := min(perMonth(interval), j.events())
+	sent := j.Rate * interval.Seconds() * rowBytes / workers * (workers - 1) / workers
+	return []Item{
+		{"S3: requests for state", checkpoints*(workers+1)*writeRequest + leaseReads*month.Hours()*readRequest},
+		{"S3: shuffle objects", checkpoints * workers * shuffleObjects(sent, workers) * shuffleObjectPrice(workers)},
+		{"S3: listing the input", perMonth(j.Watch) * j.pages() * writeRequest},
+	}
+}
+
+// shuffleObjects returns the number of objects in which a worker sends some bytes during one checkpoint.
+func shuffleObjects(bytes, workers float64) float64 {
+	if bytes <= maxInline {
+		return 0
+	}
+	return math.Ceil(bytes / fullShuffleObject(workers))
+}
+
+func fullShuffleObject(workers float64) float64 {
+	return min(max((workers-1)*(1<<20), minFull), maxFull)
+}
+
+// shuffleObjectPrice returns the price of one write, and of a read by each of the other workers.
+func shuffleObjectPrice(workers float64) float64 { return writeRequest + (workers-1)*readRequest }
