@@ -9,8 +9,8 @@ import (
 // MaxPartitions is the maximum number of partitions of a stage.
 const MaxPartitions = 1 << 16
 
-// Several entries per lane let the coordinator rebalance without splitting entries. Each entry has its own
-// references, so from manyEntries on, lanes get fewer.
+// Several entries per lane let the coordinator rebalance without splitting entries. Each entry has
+// its own references, so from manyEntries on, lanes get fewer.
 const (
 	entriesPerLane = 4
 	minEntries     = 8

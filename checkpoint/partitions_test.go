@@ -27,7 +27,8 @@ func TestSmallJobHasTheEntriesOfEightPartitions(t *testing.T) {
 	}
 }
 
-// After any change of the number of lanes, no lane has much more than an even share of the partitions.
+// After any change of the number of lanes, no lane has much more than an even share of the
+// partitions.
 func TestFitKeepsLanesBalanced(t *testing.T) {
 	const partitions = 1024
 	for before := 1; before <= 70; before++ {

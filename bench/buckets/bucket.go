@@ -18,7 +18,11 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-const startTimeout = 30 * time.Second
+const (
+	startTimeout   = 30 * time.Second
+	bucketName     = "sabot-bench"
+	user, password = "sabot-bench", "sabot-bench-secret"
+)
 
 // StartMinIO starts a MinIO server with its data under dir, and returns the URL of a new bucket. It
 // exports the credentials to this process's environment, so that child processes inherit them. stop
@@ -28,12 +32,8 @@ func StartMinIO(ctx context.Context, program, dir string) (bucket string, stop f
 	if err != nil {
 		return "", nil, err
 	}
-	const user, password = "sabot-bench", "sabot-bench-secret"
-	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": user, "AWS_SECRET_ACCESS_KEY": password,
-		"AWS_REGION": "us-east-1"} {
-		if err := os.Setenv(name, value); err != nil {
-			return "", nil, err
-		}
+	if err := exportCredentials(); err != nil {
+		return "", nil, err
 	}
 	log, err := os.Create(filepath.Join(dir, "minio.log"))
 	if err != nil {
@@ -51,12 +51,21 @@ func StartMinIO(ctx context.Context, program, dir string) (bucket string, stop f
 		_ = cmd.Process.Kill() // it may have exited already
 		_ = cmd.Wait()         // reports that it was killed
 	}
-	bucket = fmt.Sprintf("s3://sabot-bench?endpoint=%s&path_style=true", url.QueryEscape("http://"+addr))
+	bucket = urlOf("http://" + addr)
 	if err := create(ctx, bucket); err != nil {
 		stop()
 		return "", nil, err
 	}
 	return bucket, stop, nil
+}
+
+func exportCredentials() error {
+	return errors.Join(os.Setenv("AWS_ACCESS_KEY_ID", user), os.Setenv("AWS_SECRET_ACCESS_KEY", password),
+		os.Setenv("AWS_REGION", "us-east-1"))
+}
+
+func urlOf(endpoint string) string {
+	return fmt.Sprintf("s3://%s?endpoint=%s&path_style=true", bucketName, url.QueryEscape(endpoint))
 }
 
 // FreeAddr returns a local address with a free port.

@@ -7,8 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot"
@@ -31,54 +29,13 @@ type Options struct {
 	Quick   bool      `kong:"-"` // short runs with little state
 }
 
-// parts lists the parts of the benchmark, in order.
-var parts = []struct {
-	name    string
-	measure func(*Bench, context.Context) error
-}{
-	{"throughput", (*Bench).throughput},
-	{"latency", (*Bench).latency},
-	{"requests", (*Bench).requests},
-	{"pauses", (*Bench).pauses},
-}
-
-// Parts returns the names of all parts.
-func Parts() (names []string) {
-	for _, p := range parts {
-		names = append(names, p.name)
-	}
-	return names
-}
-
 // Bench holds the state of one run of the benchmark.
 type Bench struct {
 	opt    Options
 	dir    string // folder of logs, samples and the temporary bucket
 	bucket string // URL of the bucket
-	env    []string
 	minio  func() // stops MinIO; nil: it was not started
 	failed error  // errors from writing figures
-}
-
-// Run measures the selected parts. It stops all child processes before returning.
-func Run(ctx context.Context, opt Options) error {
-	return withBench(ctx, opt, func(b *Bench) error {
-		for _, name := range opt.Only {
-			if !slices.Contains(Parts(), name) {
-				return sabot.WithKind(sabot.Invalid,
-					fmt.Errorf("unknown part %q; choose from %s", name, strings.Join(Parts(), ", ")))
-			}
-		}
-		for _, p := range parts {
-			if len(opt.Only) > 0 && !slices.Contains(opt.Only, p.name) {
-				continue
-			}
-			if err := p.measure(b, ctx); err != nil {
-				return fmt.Errorf("measure %s: %w", p.name, err)
-			}
-		}
-		return b.failed
-	})
 }
 
 // withBench sets up a bucket and a folder for logs, calls f, and cleans up.

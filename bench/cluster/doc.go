@@ -9,5 +9,7 @@
 // one hash value of a keyed stage, and a pause is the longest time that any probe does not advance.
 // A pause is never shorter than the checkpoint interval, so the undisturbed job is reported too.
 //
-// All processes share one machine, so compare figures only within a run.
+// All processes share one machine, so compare figures only within a run. The parts in ratios.go
+// imitate a real cluster with throttled workers or a bucket with S3's latency, and print such
+// ratios.
 package cluster

@@ -11,6 +11,8 @@ import (
 
 // Params configures the benchmark job, which stores Value bytes per key and emits one in Emit rows.
 type Params struct {
+	Kind    string  `help:"Job to run." enum:"latest,visits,input,sessions" default:"latest"`
+	Files   string  `help:"Folder that the input job writes and the sessions job reads." placeholder:"FOLDER"`
 	Rows    int64   `help:"Number of rows; 0: unbounded." default:"0"`
 	Keys    int64   `help:"Number of keys, a multiple of 8." default:"10000"`
 	Value   int     `help:"Bytes of state for each key." default:"100"`
@@ -68,9 +70,25 @@ type windowRow struct {
 // Main runs Job in the role that the command line selects, and exits.
 func Main() { run.Main(Job, run.About[Params]("The job that sabot-bench measures.")) }
 
-// Job builds the benchmark job: a generator, one shuffle, a process function and optional windows.
+// Job builds the job that p.Kind selects.
 func Job(p Params) *sabot.Job {
 	job := sabot.NewJob("bench")
+	switch p.Kind {
+	case "visits":
+		p.visits(job)
+	case "input":
+		p.input(job)
+	case "sessions":
+		p.sessions(job)
+	default:
+		p.latestRows(job)
+	}
+	return job
+}
+
+// latestRows builds the default job: a generator, one shuffle, a process function and optional
+// windows.
+func (p Params) latestRows(job *sabot.Job) {
 	keyed := sabot.Map(job.Source("rows", p.source(), sabot.EventTime("at")), "key", func(m sourceRow) (keyedRow, error) {
 		return keyedRow{m.Row, m.At, m.Value, m.Created, m.Row % p.Keys}, nil
 	}).KeyBy("user_key")
@@ -80,7 +98,6 @@ func Job(p Params) *sabot.Job {
 			sabot.Sum("value").As("value")).
 			Sink("counted", sampler[windowRow]{folder: p.Samples, line: windowRow.line})
 	}
-	return job
 }
 
 // latest stores Value bytes per key, derived from the key's last row.

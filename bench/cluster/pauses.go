@@ -49,7 +49,7 @@ func (b *Bench) pausesAt(ctx context.Context, state string, keys int64) error {
 	if err != nil {
 		return err
 	}
-	defer c.down(false)
+	defer c.close()
 	pace := min(40_000, keys/2) // slow enough that few keys are overwritten before shutdown
 	if err := c.prepare(ctx, fmt.Sprint("--pace=", pace), 1, 2, keys); err != nil {
 		return err
@@ -137,9 +137,9 @@ func (s scenario) workerDies(ctx context.Context) error {
 	return err
 }
 
-// replaceWorker kills a worker, and returns the time until the others have committed progress for all
-// splits and partitions. A checkpoint that was in flight at the kill does not count. It then starts a
-// new worker, and waits until the job is stable.
+// replaceWorker kills a worker, and returns the time until the others have committed progress for
+// all splits and partitions. A checkpoint that was in flight at the kill does not count. It then
+// starts a new worker, and waits until the job is stable.
 func (w *watch) replaceWorker(ctx context.Context) (time.Duration, error) {
 	names := w.c.names("worker")
 	from := time.Now()

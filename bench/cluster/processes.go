@@ -25,15 +25,24 @@ type cluster struct {
 	url        string   // URL of its bucket
 	params     []string // flags with the parameters of the job
 	checkpoint time.Duration
-	addrs      [2]string
+	addrs      []string // of the coordinators
 	procs      map[string]*process
 	next       int // number of the next worker
+
+	oneCPU     bool    // each process uses one CPU
+	share      float64 // of a core, to which each worker is throttled; 0: none
+	stopBucket func()  // nil if the cluster has no bucket of its own
 }
 
 type process struct {
 	cmd   *exec.Cmd
 	http  string
 	ended chan struct{}
+}
+
+// cpu returns the CPU time of a process that has ended.
+func (p *process) cpu() time.Duration {
+	return p.cmd.ProcessState.UserTime() + p.cmd.ProcessState.SystemTime()
 }
 
 // cluster returns a cluster with an empty bucket and without processes.
@@ -50,12 +59,6 @@ func (b *Bench) cluster(name string, checkpoint time.Duration, params ...string)
 		return nil, err
 	}
 	c.params = append([]string{"--samples", c.samples()}, params...)
-	for i := range c.addrs {
-		var err error
-		if c.addrs[i], err = buckets.FreeAddr(); err != nil {
-			return nil, err
-		}
-	}
 	return c, nil
 }
 
@@ -70,7 +73,11 @@ func (c *cluster) start(name string, flags ...string) error {
 	args := slices.Concat(c.bench.opt.Program[1:], c.params, flags,
 		[]string{"--bucket", c.url, "--http", http, "--pprof", "--log-level", "info"})
 	cmd := exec.Command(c.bench.opt.Program[0], args...)
-	cmd.Env = append(os.Environ(), c.bench.env...)
+	// As on separate machines, each process has its own disk cache.
+	cmd.Env = append(os.Environ(), "XDG_CACHE_HOME="+filepath.Join(c.dir, name+".cache"))
+	if c.oneCPU {
+		cmd.Env = append(cmd.Env, "GOMAXPROCS=1")
+	}
 	log, err := os.OpenFile(filepath.Join(c.dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
@@ -89,8 +96,16 @@ func (c *cluster) start(name string, flags ...string) error {
 	return nil
 }
 
-// coordinator starts coordinator 0 or 1.
+// coordinator starts coordinator i, at the address that it had before. The lower ones must have
+// started.
 func (c *cluster) coordinator(i int) error {
+	if i == len(c.addrs) {
+		addr, err := buckets.FreeAddr()
+		if err != nil {
+			return err
+		}
+		c.addrs = append(c.addrs, addr)
+	}
 	return c.start(fmt.Sprint("coordinator-", i), "--checkpoint", c.checkpoint.String(), "coordinator", "--listen",
 		c.addrs[i])
 }
@@ -100,8 +115,13 @@ func (c *cluster) workers(n int) error {
 	for range n {
 		name := fmt.Sprint("worker-", c.next)
 		c.next++
-		if err := c.start(name, "worker", "--coordinator", strings.Join(c.addrs[:], ","), "--name", name); err != nil {
+		if err := c.start(name, "worker", "--coordinator", strings.Join(c.addrs, ","), "--name", name); err != nil {
 			return err
+		}
+		if c.share > 0 {
+			if err := throttle(c.procs[name].cmd.Process, c.share); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -170,6 +190,13 @@ func (c *cluster) down(clean bool) {
 		for _, name := range names {
 			c.wait(name) // a second signal would skip the final checkpoint
 		}
+	}
+}
+
+// close kills all processes, and stops the cluster's own bucket.
+func (c *cluster) close() {
+	if c.down(false); c.stopBucket != nil {
+		c.stopBucket()
 	}
 }
 

@@ -44,7 +44,7 @@ func (b *Bench) requestsOf(ctx context.Context, l load) error {
 	if err != nil {
 		return err
 	}
-	defer c.down(false)
+	defer c.close()
 	if l.params == nil { // build up some state, then go idle
 		if err := c.prepare(ctx, "--pace=5000", 1, requestWorkers, 20_000); err != nil {
 			return err

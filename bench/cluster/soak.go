@@ -59,7 +59,7 @@ func Soak(ctx context.Context, opt Options, d time.Duration, keys int64) error {
 		if err != nil {
 			return err
 		}
-		defer c.down(false)
+		defer c.close()
 		w, err := c.up(ctx, 1, soakWorkers)
 		if err != nil {
 			return err

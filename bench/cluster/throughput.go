@@ -17,14 +17,17 @@ const unlimited = "--pace=1e9"
 // throughput measures committed rows per second with different numbers of single-CPU workers, and
 // reports the median of several runs.
 func (b *Bench) throughput(ctx context.Context) error {
-	b.env = []string{"GOMAXPROCS=1"}
-	defer func() { b.env = nil }()
 	rates := map[int][]float64{}
 	counts := []int{1, 2, 4}
 	for run := range pick(b, 1, 3) {
 		for _, workers := range counts {
 			b.logf("rows per second, %d workers, run %d", workers, run)
-			rate, err := b.rate(ctx, fmt.Sprintf("throughput-%d-%d", workers, run), workers)
+			c, err := b.cluster(fmt.Sprintf("throughput-%d-%d", workers, run), time.Second, unlimited, "--emit", "1000")
+			if err != nil {
+				return err
+			}
+			c.oneCPU = true
+			rate, err := c.rate(ctx, workers, pick(b, time.Second, 5*time.Second), pick(b, 2*time.Second, 15*time.Second))
 			if err != nil {
 				return err
 			}
@@ -37,27 +40,20 @@ func (b *Bench) throughput(ctx context.Context) error {
 	return nil
 }
 
-func (b *Bench) rate(ctx context.Context, name string, workers int) (float64, error) {
-	c, err := b.cluster(name, time.Second, unlimited, "--emit", "1000")
-	if err != nil {
-		return 0, err
-	}
-	defer c.down(false)
-	w, err := c.launch(ctx, 1, workers)
+// rate runs the cluster and closes it. It returns the rows per second between two commits that are
+// about d apart.
+func (c *cluster) rate(ctx context.Context, workers int, warmUp, d time.Duration) (float64, error) {
+	defer c.close()
+	w, err := c.up(ctx, 1, workers)
 	if err != nil {
 		return 0, err
 	}
 	defer w.close()
-	if _, err := w.until(ctx, "rows from all workers", func(manifest *pb.Manifest) bool {
-		return len(manifest.Groups) == workers && checkpoint.RowsRead(manifest) > 0
-	}); err != nil {
-		return 0, err
-	}
-	if err := clock.Real().Sleep(ctx, pick(b, time.Second, 5*time.Second)); err != nil {
+	if err := clock.Real().Sleep(ctx, warmUp); err != nil {
 		return 0, err
 	}
 	first := w.last()
-	if err := clock.Real().Sleep(ctx, pick(b, 2*time.Second, 15*time.Second)); err != nil {
+	if err := clock.Real().Sleep(ctx, d); err != nil {
 		return 0, err
 	}
 	if _, err := w.until(ctx, "a checkpoint",
@@ -77,7 +73,12 @@ func (b *Bench) latency(ctx context.Context) error {
 	for _, interval := range []time.Duration{200 * time.Millisecond, time.Second} {
 		for _, workers := range []int{1, 2} {
 			b.logf("latency with a checkpoint every %s, %d workers", interval, workers)
-			all, err := b.latencies(ctx, interval, workers)
+			c, err := b.cluster(fmt.Sprintf("latency-%dms-%d", interval.Milliseconds(), workers), interval,
+				"--pace=1000")
+			if err != nil {
+				return err
+			}
+			all, err := c.latencies(ctx, workers, pick(b, 3*time.Second, 20*time.Second))
 			if err != nil {
 				return err
 			}
@@ -89,19 +90,17 @@ func (b *Bench) latency(ctx context.Context) error {
 	return nil
 }
 
-func (b *Bench) latencies(ctx context.Context, interval time.Duration, workers int) ([]time.Duration, error) {
-	c, err := b.cluster(fmt.Sprintf("latency-%dms-%d", interval.Milliseconds(), workers), interval, "--pace=1000")
-	if err != nil {
-		return nil, err
-	}
-	defer c.down(false)
+// latencies runs the cluster and closes it. It returns the latencies of the rows that arrive within
+// d.
+func (c *cluster) latencies(ctx context.Context, workers int, d time.Duration) ([]time.Duration, error) {
+	defer c.close()
 	w, err := c.up(ctx, 1, workers)
 	if err != nil {
 		return nil, err
 	}
 	defer w.close()
 	from := time.Now().UnixMicro()
-	if err := clock.Real().Sleep(ctx, pick(b, 3*time.Second, 20*time.Second)); err != nil {
+	if err := clock.Real().Sleep(ctx, d); err != nil {
 		return nil, err
 	}
 	var all []time.Duration

@@ -16,7 +16,7 @@ type Figure struct {
 	Name   string   `json:"name"`
 	Unit   string   `json:"unit"`
 	Value  float64  `json:"value"`
-	Target *float64 `json:"target,omitempty"` // upper limit, or lower limit for ratios; nil: none
+	Target *float64 `json:"target,omitempty"` // upper limit, or lower limit for speeds; nil: none
 }
 
 // Print writes a figure, with an optional target, as one line of text or JSON.

@@ -13,8 +13,8 @@ import (
 const (
 	// saturated is the utilization from which a lane limits the job.
 	saturated = 0.8
-	// dominant is the fraction of a lane's work that one key or split must cause to be its limit. Moving
-	// the rest elsewhere would then gain a third at most.
+	// dominant is the fraction of a lane's work that one key or split must cause to be its limit.
+	// Moving the rest elsewhere would then gain a third at most.
 	dominant = 0.75
 	// minExcess keeps sampling errors from marking a key that has exactly a fair share.
 	minExcess = 1.1
@@ -59,11 +59,13 @@ func (m *Machine) hotKeys() (all []HotKey) {
 	return all
 }
 
-// DescribeHotKeys returns a sentence for each of the first few hot keys. The sentences contain user data.
+// DescribeHotKeys returns a sentence for each of the first few hot keys. The sentences contain user
+// data.
 func (s Status) DescribeHotKeys() (out []string) {
 	var found []string
 	for _, k := range s.HotKeys {
-		found = append(found, fmt.Sprintf("key %s has %s of the rows of stage %d, all at %s; a worker's fair share is %s",
+		found = append(found, fmt.Sprintf(
+			"key %s has %s of the rows of stage %d, all at %s; a worker's fair share is %s",
 			cmp.Or(k.Text, "(none)"), percent(k.Share), k.Stage, checkpoint.GroupOf(s.Manifest, k.Group).GetWorker(),
 			percent(k.FairShare)))
 	}
@@ -71,8 +73,9 @@ func (s Status) DescribeHotKeys() (out []string) {
 	return out
 }
 
-// bottleneck reports whether each saturated lane works mostly for one key or one split, which no other
-// worker can share. If any saturated lane has work that could move, more workers would still help.
+// bottleneck reports whether each saturated lane works mostly for one key or one split, which no
+// other worker can share. If any saturated lane has work that could move, more workers would still
+// help.
 func (m *Machine) bottleneck(hot []HotKey) (found scaling.Bottleneck) {
 	for _, w := range m.members {
 		for stage, x := range w.observed.work {
@@ -103,8 +106,8 @@ func (m *Machine) rowsOfHottestKey(w *member, stage uint32, hot []HotKey) (rows 
 	return rows
 }
 
-// rowsOfBusiestSplit returns how many of a worker's recent rows come from its busiest split. It returns 0
-// if files wait for their turn, because other workers could read them.
+// rowsOfBusiestSplit returns how many of a worker's recent rows come from its busiest split. It
+// returns 0 if files wait for their turn, because other workers could read them.
 func (m *Machine) rowsOfBusiestSplit(w *member) (most float64) {
 	rows := map[splitKey]float64{}
 	files := 0

@@ -18,8 +18,8 @@ type skewedWorker struct {
 	keyedRows             float64
 }
 
-// skewedStatus returns the status after 30 load reports of each worker. One key of the last worker has
-// the given share of all rows.
+// skewedStatus returns the status after 30 load reports of each worker. One key of the last worker
+// has the given share of all rows.
 func skewedStatus(src *pb.Source, files bool, share float64, workers []skewedWorker) Status {
 	now := time.Unix(1000, 0)
 	m := &Machine{manifest: &pb.Manifest{
@@ -65,15 +65,18 @@ func TestBottleneck(t *testing.T) {
 		"hot key": {
 			workers: []skewedWorker{{0.1, 0.1, one, 100}, {0.1, 1, one, 900}}, share: 0.8, want: scaling.HotKey,
 		},
-		"hot key that shares its lane": {workers: []skewedWorker{{0.1, 0.3, one, 200}, {0.1, 1, one, 800}}, share: 0.58},
+		"hot key that shares its lane": {workers: []skewedWorker{{0.1, 0.3, one, 200},
+			{0.1, 1, one, 800}}, share: 0.58},
 		"hot key and a saturated source": {
 			workers: []skewedWorker{{1, 0.1, two, 100}, {0.1, 1, one, 900}}, share: 0.8,
 		},
-		"single split":            {workers: []skewedWorker{{1, 0.1, one, 250}, {0, 0.1, nil, 250}}, want: scaling.SingleSplit},
+		"single split": {workers: []skewedWorker{{1, 0.1, one, 250}, {0, 0.1, nil, 250}},
+			want: scaling.SingleSplit},
 		"hot split":               {workers: []skewedWorker{{1, 0.1, skewed, 1000}}, want: scaling.SingleSplit},
 		"a split that could move": {workers: []skewedWorker{{1, 0.1, one, 500}, {1, 0.1, two, 500}}},
 		"files that wait":         {workers: []skewedWorker{{1, 0.1, []int64{500, 0, 0}, 500}}, files: true},
-		"one file":                {workers: []skewedWorker{{1, 0.1, one, 500}}, files: true, want: scaling.SingleSplit},
+		"one file": {workers: []skewedWorker{{1, 0.1, one, 500}}, files: true,
+			want: scaling.SingleSplit},
 		"files that must be read in order": {
 			workers: []skewedWorker{{1, 0.1, two, 500}}, files: true, sequential: true, want: scaling.SingleSplit,
 		},
@@ -91,7 +94,8 @@ func TestHotKeysExceedAFairShare(t *testing.T) {
 		0.25: nil,
 		0.4:  {"key user=7 has 40 % of the rows of stage 1, all at w3; a worker's fair share is 25 %"},
 	} {
-		if got := skewedStatus(&pb.Source{Name: "src"}, false, share, workers).DescribeHotKeys(); !slices.Equal(got, want) {
+		if got := skewedStatus(&pb.Source{Name: "src"},
+			false, share, workers).DescribeHotKeys(); !slices.Equal(got, want) {
 			t.Errorf("share %v: got %q, want %q", share, got, want)
 		}
 	}

@@ -242,3 +242,14 @@ func (x *Exchange) Released(key string) {
 
 // Unsent returns the bytes of rows for other groups that have not been announced yet.
 func (x *Exchange) Unsent() int64 { return x.unsent.Load() }
+
+// KeySamples returns the keys that the group has recently sent most often to each keyed stage. A
+// job with a single group takes no samples. The caller should call it about once a second.
+func (x *Exchange) KeySamples() (all []*pb.KeySample) {
+	for stage, s := range x.samplers {
+		if s != nil {
+			all = append(all, s.report(stage, x.input(edge{stage, 0}).Key))
+		}
+	}
+	return all
+}

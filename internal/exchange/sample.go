@@ -30,8 +30,8 @@ const (
 	maxValueRunes = 64
 )
 
-// sampler finds the most frequent keys that a group sends to a stage, with the Misra-Gries algorithm on a
-// sample of the rows. It is safe for concurrent use.
+// sampler finds the most frequent keys that a group sends to a stage, with the Misra-Gries
+// algorithm on a sample of the rows. It is safe for concurrent use.
 type sampler struct {
 	mu       sync.Mutex
 	counters map[uint64]counter // by hash
@@ -101,7 +101,8 @@ func (s *sampler) report(stage int, fields []arrow.Field) *pb.KeySample {
 	})
 	for _, hash := range hashes[:min(len(hashes), maxHotKeys)] {
 		if c := s.counters[hash]; s.samples >= minSamples && c.samples >= minShare*s.samples {
-			out.Keys = append(out.Keys, &pb.KeyShare{Hash: hash, Text: keyText(fields, c.key), Share: c.samples / s.samples})
+			out.Keys = append(out.Keys,
+				&pb.KeyShare{Hash: hash, Text: keyText(fields, c.key), Share: c.samples / s.samples})
 		}
 	}
 	s.reduce(func(n float64) float64 { return n * sampleDecay })
@@ -131,15 +132,4 @@ func keyText(fields []arrow.Field, key string) string {
 		parts = append(parts, fmt.Sprintf(format, fields[i].Name, maxValueRunes, c.ValueStr(0)))
 	}
 	return strings.Join(parts, ", ")
-}
-
-// KeySamples returns the keys that the group has recently sent most often to each keyed stage. A job with
-// a single group takes no samples. The caller should call it about once a second.
-func (x *Exchange) KeySamples() (all []*pb.KeySample) {
-	for stage, s := range x.samplers {
-		if s != nil {
-			all = append(all, s.report(stage, x.input(edge{stage, 0}).Key))
-		}
-	}
-	return all
 }

@@ -63,7 +63,8 @@ func TestSamplerReportsNoOtherKeys(t *testing.T) {
 }
 
 func TestKeyText(t *testing.T) {
-	fields := []arrow.Field{{Name: "shop", Type: arrow.BinaryTypes.String}, {Name: "id", Type: arrow.PrimitiveTypes.Int32}}
+	fields := []arrow.Field{{Name: "shop", Type: arrow.BinaryTypes.String},
+		{Name: "id", Type: arrow.PrimitiveTypes.Int32}}
 	key := rowkey.AppendNull(rowkey.AppendString(nil, "a\n\xff"))
 	if got, want := keyText(fields, string(key)), `shop="a\n\xff", id=(null)`; got != want {
 		t.Errorf("got %s, want %s", got, want)

@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// body reads pieces without joining them. It is an io.ReaderAt because minio-go retries a request only
-// if it can rewind the body.
+// body reads pieces without joining them. It is an io.ReaderAt because minio-go retries a request
+// only if it can rewind the body.
 type body struct {
 	pieces objstore.Pieces
 	ends   []int64 // offset of the end of each piece

@@ -18,7 +18,7 @@ import (
 )
 
 type cli struct {
-	Cluster    clusterCmd    `cmd:"" help:"Measure a cluster: throughput, latency, request cost, recovery and pauses."`
+	Cluster    clusterCmd    `cmd:"" help:"Measure a cluster: throughput, scaling, latency, request cost, recovery and pauses."`
 	Compaction compactionCmd `cmd:"" help:"Simulate an hour of snapshots and compactions, and report space, write and read amplification."`
 	Kafka      kafkaCmd      `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`
 	Micro      microCmd      `cmd:"" help:"Measure the components of a job, each compared with a plain loop or map."`

@@ -94,7 +94,7 @@ func bench(t *testing.T, args ...string) map[string]figure {
 	return all
 }
 
-var benchAll = flag.Bool("all-parts", false, "run all parts of the cluster benchmark, which takes two minutes")
+var benchAll = flag.Bool("all-parts", false, "run all parts of the cluster benchmark, which takes several minutes")
 
 // The benchmark prints every figure with a plausible value. The speed of the machine does not
 // matter.
@@ -181,6 +181,29 @@ func addOtherParts(add func(name, unit string, above0 bool), targets map[string]
 		}
 		add("recovery_worker_"+state, "s", true)
 		add("recovery_coordinator_"+state, "s", true)
+	}
+	for unit, names := range map[string]string{
+		"rows/s":    "throttled_1_workers throttled_2_workers throttled_4_workers throttled_16_workers",
+		"ns/row":    "cpu_1_worker cpu_4_workers_and_coordinator",
+		"s":         "shuffle_latency_1_workers_p50 shuffle_latency_8_workers_p50",
+		"KB":        "manifest_4_workers manifest_8_workers",
+		"MB":        "recovery_state",
+		"intervals": "recovery_median recovery_longest",
+	} {
+		for name := range strings.FieldsSeq(names) {
+			add(name, unit, true)
+		}
+	}
+	for name, target := range map[string]float64{
+		"speedup_2_workers":                1.4,
+		"speedup_4_workers":                2.5,
+		"speedup_16_workers":               9,
+		"cpu_4_workers_over_1":             2,
+		"shuffle_latency_8_workers_over_1": 1.3,
+		"manifest_8_workers_over_4":        8,
+	} {
+		add(name, "x", true)
+		targets[name] = target
 	}
 	targets["pause_rescale_small"], targets["pause_drain_large"] = 1, 1
 	targets["recovery_worker_small"], targets["recovery_coordinator_large"] = 10, 10

@@ -33,7 +33,8 @@ func (j Job) clusterRequests(workers float64) []Item {
 	}
 }
 
-// shuffleObjects returns the number of objects in which a worker sends some bytes during one checkpoint.
+// shuffleObjects returns the number of objects in which a worker sends some bytes during one
+// checkpoint.
 func shuffleObjects(bytes, workers float64) float64 {
 	if bytes <= maxInline {
 		return 0

@@ -171,9 +171,9 @@ func required(l Limits, f Facts) float64 {
 	return (f.Arrival/target + f.Lag/catchUp + f.Arrival*f.Restart.Seconds()/catchUp) / f.PerWorker
 }
 
-// Snap rounds a worker count up so that no worker is overloaded by whole partitions. If workers have
-// few partitions each, it prefers a divisor of the partition count within maxExcess. It never exceeds
-// the partition count.
+// Snap rounds a worker count up so that no worker is overloaded by whole partitions. If workers
+// have few partitions each, it prefers a divisor of the partition count within maxExcess. It never
+// exceeds the partition count.
 func Snap(required float64, partitions int) int {
 	if !(required > 1) { // also true for NaN
 		return 1

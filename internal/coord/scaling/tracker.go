@@ -128,8 +128,8 @@ func (t *Tracker) measure(s Sample) (arrival, perWorker float64, enough bool) {
 	return max(0, read+float64(s.Lag-first.Lag)/d), t.rate, true
 }
 
-// bottleneck returns the latest bottleneck if at least half of the window's samples have one. Otherwise a
-// single sample without it would raise the number of workers.
+// bottleneck returns the latest bottleneck if at least half of the window's samples have one.
+// Otherwise a single sample without it would raise the number of workers.
 func (t *Tracker) bottleneck() (last Bottleneck) {
 	n := 0
 	for _, s := range t.samples {
