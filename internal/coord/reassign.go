@@ -156,7 +156,7 @@ func (m *Machine) startSingle(now time.Time) {
 
 // redistribute gives the next manifest one group for each worker that stays, and rebalances it.
 func (m *Machine) redistribute(body *pb.Manifest) {
-	workers, loads := m.staying(), m.loads()
+	workers, loads, splits := m.staying(), m.loads(), m.splits(m.lastCommit)
 	for _, w := range m.members {
 		w.hasGroup = w.hasGroup && slices.Contains(workers, w)
 	}
@@ -194,5 +194,6 @@ func (m *Machine) redistribute(body *pb.Manifest) {
 		m.log(false, "rescaled", "partitions", n)
 	}
 	assign(body, loads)
+	dealByLag(body, splits)
 	m.reassign, m.rescale = nil, 0
 }
