@@ -36,6 +36,9 @@ func InboxFrom(ctx context.Context) *Inbox {
 // Subscribe records that a source reads the inbox. Sources call it in Describe.
 func (m *Inbox) Subscribe() { m.subscribed.Store(true) }
 
+// Subscribed reports whether a source reads the inbox.
+func (m *Inbox) Subscribed() bool { return m.subscribed.Load() }
+
 // Commit records that a checkpoint covers all messages.
 func (m *Inbox) Commit() { m.committed.Store(true) }
 

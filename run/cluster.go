@@ -184,6 +184,9 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 	if err != nil {
 		return nil, nil, "", Result{}, fmt.Errorf("read the job's last checkpoint: %w", err)
 	}
+	if err := r.yieldToFanOut(old); err != nil {
+		return nil, nil, "", r.result(old), err
+	}
 	if us := old.GetFailingSinceUs(); us != 0 {
 		r.failingSince = time.UnixMicro(us)
 	}

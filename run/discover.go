@@ -178,7 +178,7 @@ func (r *jobProcess) updateUnfinished(manifest *pb.Manifest, described map[strin
 func (r *jobProcess) applyListing(manifest *pb.Manifest, src *pb.Source, l checkpoint.Listing) {
 	l.Known, l.Starting = checkpoint.CopySplits(src), true
 	relisted := l.ListedUs != src.ListedUs
-	found := checkpoint.Discovered(manifest, l, func() uint32 { return checkpoint.FirstGroup(manifest) })
+	found := checkpoint.Discovered(manifest, l, func() uint32 { return checkpoint.GroupsIn(manifest, 0)[0] })
 	// An invocation with nothing to read takes no checkpoint. With notifications, the next one
 	// would not make this discovery again.
 	reads := slices.ContainsFunc(found.Added, func(s *pb.Split) bool { return !s.Ended })

@@ -34,7 +34,8 @@ const (
 
 // Invoke runs a job until it has caught up with its input, as with Options.UntilIdle. If ctx has a
 // deadline, Invoke takes a final checkpoint and returns before the deadline. It is intended for
-// scheduled serverless functions. Result.End reports why it returned.
+// scheduled serverless functions. Result.End reports why it returned. With Options.InvokeTask, it
+// spreads a large backlog over other processes.
 //
 // Invocations take no lease. If two overlap, one is fenced and ends with InvocationBusy. Its
 // uncommitted input is replayed, so results are unaffected.
@@ -46,6 +47,7 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	go o.invocation.watch(soft, stop)
 	res, err := Run(soft, job, o)
 	res.Lag, res.LagRows = time.Duration(o.invocation.lag.Load()), o.invocation.lagRows.Load()
+	res.Tasks, res.Workers, res.TaskError = o.invocation.tasks, o.invocation.workers, o.invocation.taskError
 	switch none := (*noInputError)(nil); {
 	case errors.As(err, &none):
 		if o.Notice != nil {
@@ -73,6 +75,9 @@ type invocation struct {
 	snapshot        atomic.Int64 // elapsed time of the current snapshot
 	driver          atomic.Pointer[coord.Driver]
 	lag, lagRows    atomic.Int64 // when the invocation stopped reading
+
+	tasks, workers int   // as in Result
+	taskError      error // why the invocation no longer fans out
 }
 
 func newInvocation(ctx context.Context, o *Options) *invocation {

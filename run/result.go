@@ -40,6 +40,11 @@ type Result struct {
 	End     InvocationEnd
 	Lag     time.Duration
 	LagRows int64
+	// Tasks counts the tasks that Invoke has run, and Workers is the size of their largest wave.
+	// TaskError is set if it gave up on tasks and continued alone.
+	Tasks, Workers int
+	TaskError      error
+
 	Sources []SourceResult
 	// Late and Dead are totals since the job's first start. NewLate and NewDead count only this
 	// call.

@@ -100,6 +100,14 @@ type Options struct {
 	// defaults to ten minutes.
 	ScaleDown time.Duration
 
+	// InvokeTask lets Invoke fan out: it must pass payload to Task in another process, and return the
+	// reply. Up to MaxWorkers calls, by default 16, run at the same time. If it is nil, Invoke always
+	// works alone.
+	InvokeTask func(ctx context.Context, payload []byte) (reply []byte, err error)
+	// CatchUp is the time in which an invocation must be able to clear its lag, or else it fans out. It
+	// defaults to one minute.
+	CatchUp time.Duration
+
 	// Memory is the process's memory limit in bytes, or 0 for no limit. Up to 30% of it caches
 	// keyed state. Other state is read from the bucket on demand.
 	Memory int64
@@ -155,6 +163,9 @@ func (o *Options) defaults() error {
 	}
 	if o.Relist < 0 {
 		errs = append(errs, errors.New("--relist cannot be negative"))
+	}
+	if o.CatchUp < 0 {
+		errs = append(errs, errors.New("Options.CatchUp cannot be negative"))
 	}
 	if o.Retain > 100 {
 		errs = append(errs, fmt.Errorf("--retain %d: it must be at most 100", o.Retain))
@@ -222,7 +233,7 @@ func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	r.opt.limitMemory()
 	defer r.openFetcher()()
 	if o.invocation != nil { // terms provide fencing; after a crash, a lease would delay the next invocation
-		return r.run(ctx, nil)
+		return r.monitored(ctx, nil, func() (Result, error) { return r.runInvocation(ctx) })
 	}
 	leader, err := r.lead(ctx)
 	if err != nil {
@@ -400,7 +411,7 @@ func (r *jobProcess) newWorker(name string, graph *planner.Graph, stop <-chan st
 }
 
 // newDriver creates this process's coordinator.
-func (r *jobProcess) newDriver(graph *planner.Graph) *coord.Driver {
+func (r *jobProcess) newDriver(graph *planner.Graph, tune ...func(*coord.Options)) *coord.Driver {
 	opt := coord.Options{
 		Committed:   r.traced,
 		Discoveries: r.discoveries(),
@@ -418,6 +429,9 @@ func (r *jobProcess) newDriver(graph *planner.Graph) *coord.Driver {
 	}
 	if r.opt.role == roleCoordinator {
 		opt.Settle, opt.Silence = settleTime, heartbeatTimeout
+	}
+	for _, f := range tune {
+		f(&opt)
 	}
 	driver := coord.NewDriver(opt, r.store)
 	r.driver.Store(driver)

@@ -1,0 +1,266 @@
+package fanout_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/fault"
+	"github.com/sabot-stream/sabot/run"
+)
+
+const timeout = 15 * time.Minute
+
+// faults replace a call of a task.
+var faults = map[string]func(*rig, context.Context, []byte) ([]byte, error){
+	"killed after an upload": func(r *rig, ctx context.Context, payload []byte) ([]byte, error) {
+		ctx, kill := context.WithCancel(ctx)
+		defer kill()
+		o, killed := r.options, errors.New("killed")
+		o.Store = fault.Wrap(r.bucket, func(c fault.Call) fault.Fault {
+			if c.Op != fault.Put {
+				return fault.Fault{}
+			}
+			time.AfterFunc(time.Millisecond, kill)
+			return fault.Fault{After: killed, Kill: true}
+		})
+		_, _ = run.Task(ctx, r.job(), o, payload)
+		return nil, killed
+	},
+	"throttled": func(*rig, context.Context, []byte) ([]byte, error) { return nil, run.ErrTaskThrottled },
+	"duplicated": func(r *rig, ctx context.Context, payload []byte) ([]byte, error) {
+		var twin sync.WaitGroup
+		defer twin.Wait()
+		twin.Go(func() { _, _ = r.task(ctx, payload) })
+		return r.task(ctx, payload)
+	},
+	"timed out": func(r *rig, ctx context.Context, payload []byte) ([]byte, error) {
+		_, _ = r.task(ctx, payload)
+		return nil, run.ErrTaskExhausted
+	},
+	"never answers": func(r *rig, ctx context.Context, payload []byte) ([]byte, error) {
+		_, _ = r.task(ctx, payload)
+		<-ctx.Done()
+		return nil, ctx.Err()
+	},
+}
+
+// Faults hit tasks of different waves. The output is exact, and no garbage remains.
+func TestFaultyTasks(t *testing.T) {
+	for job, w := range map[string]workload{"windows": windows, "changelog": changelog} {
+		for name, faulty := range faults {
+			t.Run(job+"/"+name, func(t *testing.T) {
+				if (job == "windows") == (name == "duplicated" || name == "throttled") {
+					tier.Integration(t) // the unit tier has each fault with one of the jobs
+				}
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					r := newRig(t, w)
+					var calls atomic.Int64
+					res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
+						if n := calls.Add(1); n == 2 || n == 11 || n == 24 && name != "timed out" {
+							return faulty(r, ctx, payload)
+						}
+						return r.task(ctx, payload)
+					})
+					if res.End != run.InvocationIdle || res.RowsRead != 64_000 || res.Workers != 4 || calls.Load() < 36 {
+						t.Errorf("after %d calls, the invocation ended with %#v", calls.Load(), res)
+					}
+					if res.TaskError != nil && name != "never answers" { // which makes tasks slower than one function
+						t.Error(res.TaskError)
+					}
+					r.checkBucket()
+					r.finish()
+				})
+			})
+		}
+	}
+}
+
+// Tasks compact, and may read a bounded job to its end.
+func TestJobEndsInTasks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, changelog)
+		r.input.fixed, r.options.CatchUp = true, 1500*time.Millisecond
+		compacted := false
+		res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
+			r.mu.Lock()
+			m := r.manifest()
+			compacted = compacted || m.Epoch > 12 && len(m.Stages[0].Partitions[0].Refs) < 8
+			r.mu.Unlock()
+			return r.task(ctx, payload)
+		})
+		if res.End != run.InvocationFinished || res.TaskError != nil || r.peak.Load() != 4 || !compacted {
+			t.Errorf("with %d tasks at once and compacted=%v, the invocation ended with %#v", r.peak.Load(), compacted, res)
+		}
+		r.checkBucket()
+		r.finish()
+	})
+}
+
+func TestConcurrencyOfOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, windows)
+		var busy atomic.Bool
+		res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
+			if busy.Swap(true) {
+				return nil, run.ErrTaskThrottled
+			}
+			defer busy.Store(false)
+			return r.task(ctx, payload)
+		})
+		if res.End != run.InvocationIdle || res.Tasks < 12 {
+			t.Errorf("the invocation ended with %#v", res)
+		}
+		r.finish()
+	})
+}
+
+// If no task works, the invocation does the work itself and says why.
+func TestBrokenTasks(t *testing.T) {
+	for want, task := range map[string]func(context.Context, []byte) ([]byte, error){
+		"denied": func(context.Context, []byte) ([]byte, error) {
+			return nil, sabot.WithKind(sabot.Invalid, errors.New("denied"))
+		},
+		"same program": func(context.Context, []byte) ([]byte, error) { return []byte(`{"why": "idle"}`), nil },
+		"differs from the committed one": func(ctx context.Context, payload []byte) ([]byte, error) {
+			other := newRig(t, changelog)
+			return other.task(ctx, payload)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, windows)
+			if res := r.invoke(timeout, task); res.End != run.InvocationIdle || !strings.Contains(fmt.Sprint(res.TaskError), want) {
+				t.Errorf("the invocation ended with %#v, want an error with %q", res, want)
+			}
+			r.finish()
+		})
+	}
+}
+
+func TestStaysAlone(t *testing.T) {
+	never := func(context.Context, []byte) ([]byte, error) {
+		t.Error("the invocation has fanned out")
+		return nil, sabot.WithKind(sabot.Invalid, errors.New("denied"))
+	}
+	// It can catch up in time, and sends the same requests as without tasks.
+	synctest.Test(t, func(t *testing.T) {
+		requests := func(task func(context.Context, []byte) ([]byte, error)) int {
+			r := newRig(t, windows)
+			counted := fault.Wrap(r.bucket, nil)
+			r.input.rows, r.options.Store, r.options.Checkpoint = 1200, counted, time.Hour
+			r.invoke(timeout, task)
+			return len(counted.Calls())
+		}
+		if with, without := requests(never), requests(nil); with != without {
+			t.Errorf("the invocation sent %d requests, and %d without tasks", with, without)
+		}
+	})
+	// A source reads the messages of its event.
+	synctest.Test(t, func(t *testing.T) {
+		r, inbox := newRig(t, windows), &connectors.Inbox{}
+		inbox.Subscribe()
+		r.input.rows, r.options.InvokeTask = 3000, never
+		if _, err := run.Invoke(connectors.WithInbox(t.Context(), inbox), r.job(), r.options); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// An invocation that cannot clear its backlog ends in time, and abandons no checkpoint.
+func TestDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, windows)
+		res := r.invoke(7*time.Second, r.task)
+		if res.End != run.InvocationDeadline || res.TaskError != nil || res.RowsRead < 20_000 || res.LagRows == 0 {
+			t.Errorf("the invocation ended with %#v", res)
+		}
+		r.checkBucket()
+		r.finish()
+	})
+}
+
+// An invocation dies while it has fanned out. An ordinary run continues the job, and then hands it back.
+func TestMovesBetweenTasksAndProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, changelog)
+		o, abort := r.options, make(chan struct{})
+		var calls atomic.Int64
+		o.Abort, o.InvokeTask = abort, func(ctx context.Context, payload []byte) ([]byte, error) {
+			if calls.Add(1) == 18 {
+				close(abort)
+			}
+			return r.task(ctx, payload)
+		}
+		if _, err := run.Invoke(t.Context(), r.job(), o); !errors.Is(err, run.ErrAborted) || len(r.manifest().Groups) != 12 {
+			t.Fatalf("the invocation ended with %v and %d groups", err, len(r.manifest().Groups))
+		}
+		before := checkpoint.RowsRead(r.manifest())
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if res, err := run.Run(ctx, r.job(), r.options); !errors.Is(err, context.DeadlineExceeded) || res.RowsRead <= before {
+			t.Fatalf("after %d rows, the run ended with %#v, %v", before, res, err)
+		}
+		r.checkBucket()
+		if res := r.invoke(timeout, r.task); res.Tasks == 0 || res.RowsRead != 64_000 {
+			t.Errorf("the next invocation ended with %#v", res)
+		}
+		r.checkBucket()
+		r.finish()
+	})
+}
+
+// The schedule keeps firing during a fan-out. Taking over would discard the open checkpoint each time.
+func TestLaterInvocationsYield(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, windows)
+		var calls atomic.Int64
+		res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
+			if calls.Add(1)%10 == 0 {
+				if later := r.invoke(timeout, r.task); later.End != run.InvocationBusy {
+					t.Errorf("a later invocation ended with %#v", later)
+				}
+			}
+			return r.task(ctx, payload)
+		})
+		if res.End != run.InvocationIdle || res.Tasks < 10 {
+			t.Errorf("the first invocation ended with %#v", res)
+		}
+		r.finish()
+	})
+}
+
+// Each task is shorter than the idle timeout, yet an empty partition must not hold the windows back.
+// Tasks publish the results, and acknowledge that.
+func TestStreamWithIdlePartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, windows)
+		r.input = clicks{splits: 4, rows: 16_000, open: &atomic.Bool{}}
+		r.input.open.Store(true)
+		var published, listed int
+		res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
+			r.mu.Lock()
+			published, listed = len(r.published), len(r.manifest().Outputs)
+			r.mu.Unlock()
+			return r.task(ctx, payload)
+		})
+		if res.End != run.InvocationIdle || res.Workers != 4 || res.TaskError != nil {
+			t.Errorf("the invocation ended with %#v", res)
+		}
+		if published < 4 || listed > 8 {
+			t.Errorf("before the last task, %d outputs were published and the manifest listed %d", published, listed)
+		}
+		r.input.open.Store(false)
+		r.finish()
+	})
+}

@@ -1,0 +1,240 @@
+package fanout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/coord"
+)
+
+// maxAbandoned is the number of consecutive abandoned checkpoints after which Run gives up.
+const maxAbandoned = 4
+
+// Config configures Run.
+type Config struct {
+	Policy
+	Invoke Invoker
+	Store  *checkpoint.Store
+	Flow   checkpoint.Flow
+	Lanes  int // of a task
+	Log    *slog.Logger
+}
+
+// Stats describes a fan-out.
+type Stats struct {
+	Tasks   int // calls that were not throttled
+	Workers int // tasks of the largest wave
+}
+
+// Tune adapts the options of a coordinator to Run, which decides when to take a checkpoint and when
+// to give one up.
+func Tune(o *coord.Options) {
+	o.UntilIdle, o.Settle = false, time.Millisecond
+	o.Interval, o.SnapshotTimeout = 24*time.Hour, 24*time.Hour
+}
+
+// fleet drives the checkpoints of one fan-out.
+type fleet struct {
+	Config
+	driver  *coord.Driver
+	changed chan struct{} // signaled when a slot has received a message
+	slots   []*slot       // ordered by stage
+	created int           // slots so far
+	tasks   atomic.Int64
+}
+
+// Run works off a backlog with tasks, and then stops the driver, which must be running with tuned
+// options and without workers. It returns nil if the backlog is gone, if the job has read all its
+// input, or if ctx has ended. After any other error, the job should continue without tasks.
+func Run(ctx context.Context, cfg Config, driver *coord.Driver, b Backlog) (Stats, error) {
+	f := &fleet{Config: cfg, driver: driver, changed: make(chan struct{}, 1)}
+	defer f.stop(context.WithoutCancel(ctx))
+	p := newPacer(cfg.Policy, b)
+	err := f.run(ctx, p)
+	if ctx.Err() != nil {
+		err = nil
+	}
+	return Stats{int(f.tasks.Load()), p.peak}, err
+}
+
+func (f *fleet) run(ctx context.Context, p *pacer) error {
+	if !f.Until.IsZero() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, f.Until, errors.New("the invocation has no time left"))
+		defer cancel()
+	}
+	for abandoned := 0; ; {
+		began := time.Now()
+		shape, replace := p.shape()
+		l, ok := p.limits(began)
+		if !ok {
+			return nil
+		}
+		if replace {
+			f.Log.Info("fanning out", "source_tasks", shape.sources, "tasks_per_stage", shape.workers, "lag_rows", p.Rows)
+			if err := f.replace(ctx, shape); err != nil {
+				return err
+			}
+		}
+		caughtUp, err := f.checkpoint(ctx, l)
+		if err != nil {
+			if abandoned++; abandoned == maxAbandoned || ctx.Err() != nil || base.KindOf(err) == base.Invalid {
+				return err
+			}
+			f.Log.Warn("abandoning a checkpoint", "error", err)
+			p.abandoned(errors.Is(err, ErrExhausted))
+			continue
+		}
+		abandoned = 0
+		st, err := f.driver.Status(ctx)
+		if err != nil || caughtUp || st.Manifest.Ended { // the driver returns its own error
+			return nil
+		}
+		if more, err := p.committed(backlogOf(st), time.Since(began)); !more {
+			return err
+		}
+	}
+}
+
+// replace exchanges all slots for new ones, which makes the coordinator abandon any open checkpoint
+// and deal the work out again.
+func (f *fleet) replace(ctx context.Context, to shape) error {
+	var slots []*slot
+	for stage, n := range to.tasks() {
+		for i := range n {
+			f.created++
+			s := &slot{
+				id:      coord.WorkerID(fmt.Sprint("task-", f.created)),
+				name:    fmt.Sprintf("task %d of stage %d", i, stage),
+				stage:   uint32(stage),
+				changed: f.changed,
+			}
+			if !f.driver.Attach(ctx, s.id, s) {
+				return errors.New("the coordinator has stopped")
+			}
+			slots = append(slots, s)
+		}
+	}
+	return f.driver.Do(ctx, func(m *coord.Machine, now time.Time) {
+		for _, s := range slots {
+			r := &pb.Register{Worker: s.name, Lanes: uint32(f.Lanes), Stage: &s.stage}
+			m.Step(s.id, &pb.FromWorker{Message: &pb.FromWorker_Register{Register: r}}, now)
+		}
+		for _, s := range f.slots {
+			m.Step(s.id, &pb.FromWorker{Message: &pb.FromWorker_Leave{Leave: &pb.Leave{}}}, now)
+		}
+		f.restart(m, now)
+		f.slots = slots
+	})
+}
+
+// restart ends the generation, as a worker does whose group has failed. The slots stay silent
+// afterwards, so the coordinator requests no checkpoint.
+func (f *fleet) restart(m *coord.Machine, now time.Time) {
+	if len(f.slots) > 0 {
+		r := &pb.Register{Worker: f.slots[0].name, Generation: f.slots[0].manifest.GetGeneration()}
+		m.Step(f.slots[0].id, &pb.FromWorker{Message: &pb.FromWorker_Register{Register: r}}, now)
+	}
+}
+
+func (f *fleet) stop(ctx context.Context) {
+	_ = f.driver.Do(ctx, f.restart) // fails only if the driver has returned
+	f.driver.RequestStop()
+}
+
+// checkpoint takes one checkpoint, and reports whether all source tasks have caught up.
+func (f *fleet) checkpoint(ctx context.Context, l limits) (caughtUp bool, err error) {
+	var open *pb.Snapshot
+	err = f.await(ctx, func(m *coord.Machine, now time.Time) bool {
+		if open = f.slots[0].snapshot.GetSnapshot(); open != nil {
+			return true
+		}
+		for _, s := range f.slots {
+			p := &pb.Progress{Generation: s.manifest.GetGeneration(), Pending: true, Urgent: true}
+			m.Step(s.id, &pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: p}}, now)
+		}
+		return false
+	})
+	// Stages are numbered in topological order.
+	for stage := uint32(0); stage <= f.slots[len(f.slots)-1].stage && err == nil; stage++ {
+		var results []result
+		if results, err = f.wave(ctx, stage, l); stage == 0 {
+			caughtUp = !slices.ContainsFunc(results, func(r result) bool { return !r.caughtUp })
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	var manifest *pb.Manifest
+	err = f.await(ctx, func(*coord.Machine, time.Time) bool {
+		manifest = f.slots[0].manifest
+		return manifest.Epoch >= open.Snapshot || manifest.Generation != open.Generation
+	})
+	switch {
+	case f.driver.Manifest().FinishedUs != 0:
+		return true, nil
+	case err == nil && manifest.Epoch < open.Snapshot:
+		return false, errAbandoned
+	}
+	return caughtUp, err
+}
+
+var errAbandoned = errors.New("the coordinator has abandoned the checkpoint")
+
+// await calls done between two steps of the machine, until it returns true.
+func (f *fleet) await(ctx context.Context, done func(*coord.Machine, time.Time) bool) error {
+	for {
+		var ok bool
+		if err := f.driver.Do(ctx, func(m *coord.Machine, now time.Time) { ok = done(m, now) }); ok || err != nil {
+			return err
+		}
+		select {
+		case <-f.changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// wave runs the tasks of a stage, and passes their messages to the coordinator.
+func (f *fleet) wave(ctx context.Context, stage uint32, l limits) ([]result, error) {
+	var calls []call
+	err := f.driver.Do(ctx, func(*coord.Machine, time.Time) {
+		for _, s := range f.slots {
+			if s.stage == stage && s.snapshot != nil {
+				calls = append(calls, s.take(f.driver.Manifest().Plan, f.Flow))
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	} else if len(calls) == 0 {
+		return nil, errAbandoned
+	}
+	results := make([]result, len(calls))
+	tasks, running := errgroup.WithContext(ctx)
+	for i, c := range calls {
+		tasks.Go(func() (err error) {
+			results[i], err = f.invoke(running, c, l)
+			return err
+		})
+	}
+	if err := tasks.Wait(); err != nil {
+		return nil, err
+	}
+	return results, f.driver.Do(ctx, func(m *coord.Machine, now time.Time) {
+		for i, r := range results {
+			calls[i].slot.deliver(m, r.messages, now)
+		}
+	})
+}
