@@ -11,6 +11,10 @@
 // event's SQS messages, EventBridge event or S3 notifications, and the invocation succeeds only
 // after they are committed. With SABOT_RELIST, S3 notifications tell watched folders where to look.
 //
+// If SABOT_TASK_FUNCTION names a second function with the same package and settings, an invocation
+// that falls behind spreads its backlog over up to SABOT_MAX_WORKERS invocations of that function; see
+// docs/fanout.md.
+//
 // SABOT_SECRETS sets environment variables from Secrets Manager and SSM; see docs/aws.md.
 //
 // lambda/bootstrap runs job files, and lambda/package builds the deployment zip.

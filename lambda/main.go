@@ -72,7 +72,7 @@ func (f *function) configure(ctx context.Context) (err error) {
 	if f.job, f.opt, err = f.parse(); err != nil {
 		return err
 	}
-	if err := f.prepare(); err != nil {
+	if err := cmp.Or(f.prepare(), configureTasks(ctx, &f.opt)); err != nil {
 		return err
 	}
 	f.configured = time.Now().Round(0) // the monotonic clock may stop while the function is frozen
@@ -108,7 +108,7 @@ func (f *function) prepare() error {
 // running invocation a chance to checkpoint.
 func (f *function) serve() {
 	ctx, stop := context.WithCancelCause(context.Background())
-	awslambda.StartWithOptions(f.invoke, awslambda.WithContext(ctx), awslambda.WithEnableSIGTERM(func() {
+	awslambda.StartWithOptions(f.handle, awslambda.WithContext(ctx), awslambda.WithEnableSIGTERM(func() {
 		stop(errors.New("the Lambda environment is shutting down"))
 		f.busy.Lock()
 		os.Exit(0)
@@ -123,11 +123,6 @@ type response struct {
 
 // invoke handles an event. It acknowledges notifications only if the job has caught up with them.
 func (f *function) invoke(ctx context.Context, event json.RawMessage) (response, error) {
-	f.busy.Lock()
-	defer f.busy.Unlock()
-	if err := f.configure(ctx); err != nil {
-		return response{}, reported(err)
-	}
 	var notified notifications
 	if f.opt.Relist > 0 { // otherwise every invocation lists all files
 		notified = notificationsOf(event)
@@ -179,5 +174,7 @@ func (f *function) process(ctx context.Context, pushed *connectors.Inbox) (Reply
 
 // reported converts an error to a Lambda error whose type is the error's kind.
 func reported(err error) error {
-	return messages.InvokeResponse_Error{Type: "Sabot." + sabot.KindOf(err).String(), Message: secret.Redact(err.Error())}
+	return messages.InvokeResponse_Error{Type: errorType(sabot.KindOf(err)), Message: secret.Redact(err.Error())}
 }
+
+func errorType(k sabot.Kind) string { return "Sabot." + k.String() }

@@ -29,12 +29,21 @@ type Reply struct {
 	WaitingRows int64 `json:"waiting_rows,omitempty"`
 	// Warnings describes the input that is missing from the results, see run.Result.Warnings.
 	Warnings string `json:"warnings,omitempty"`
+
+	Tasks   int `json:"tasks,omitempty"`   // invocations of the task function
+	Workers int `json:"workers,omitempty"` // tasks of the largest wave
+	// TaskError is why the invocation gave up on tasks and continued alone.
+	TaskError string `json:"task_error,omitempty"`
 }
 
 func replyOf(res run.Result) Reply {
 	waiting := int64(0)
 	for _, w := range res.Waiting {
 		waiting += w.Rows
+	}
+	taskError := ""
+	if res.TaskError != nil {
+		taskError = secret.Redact(res.TaskError.Error())
 	}
 	return Reply{
 		WaitingRows: waiting,
@@ -52,6 +61,10 @@ func replyOf(res run.Result) Reply {
 		FilesSetAside:  res.FilesSetAside,
 		StalledSeconds: res.Stalled.Seconds(),
 		Warnings:       res.Warnings(),
+
+		Tasks:     res.Tasks,
+		Workers:   res.Workers,
+		TaskError: taskError,
 	}
 }
 
@@ -84,6 +97,12 @@ func (r Reply) record(to io.Writer, job string, failure error) error {
 	}
 	if r.Warnings != "" {
 		fields["warnings"] = r.Warnings
+	}
+	if r.Tasks > 0 {
+		fields["tasks"], fields["workers"] = r.Tasks, r.Workers
+	}
+	if r.TaskError != "" {
+		fields["task_error"] = r.TaskError
 	}
 	if failure != nil {
 		fields["error"] = secret.Redact(failure.Error())

@@ -1,0 +1,70 @@
+// Package invokeapi serves Lambda's Invoke API in front of several copies of AWS's Runtime Interface
+// Emulator, each of which runs only one invocation at a time.
+package invokeapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net/http"
+)
+
+// Path is where an emulator accepts invocations.
+const Path = "/2015-03-31/functions/function/invocations"
+
+// Router passes each request to an idle emulator. If there is none, it throttles the request.
+type Router struct{ idle chan string }
+
+// NewRouter returns a router for the emulators at the given addresses.
+func NewRouter(addrs ...string) *Router {
+	r := &Router{make(chan string, len(addrs))}
+	for _, addr := range addrs {
+		r.idle <- addr
+	}
+	return r
+}
+
+// ServeHTTP implements http.Handler. It ignores the function's name and the signature.
+func (r *Router) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	var addr string
+	select {
+	case addr = <-r.idle:
+	default:
+		w.Header().Set("X-Amzn-Errortype", "TooManyRequestsException")
+		http.Error(w, `{"message": "Rate Exceeded."}`, http.StatusTooManyRequests)
+		return
+	}
+	body, err := invoke(addr, req.Body)
+	r.idle <- addr
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	// The emulator does not mark the errors of a function, and reports a timeout in plain text.
+	var failure struct {
+		Type    string `json:"errorType"`
+		Message string `json:"errorMessage"`
+	}
+	if json.Unmarshal(body, &failure) != nil {
+		failure.Type, failure.Message = "Runtime.Unknown", string(body)
+		body, _ = json.Marshal(failure) // strings cannot fail
+	}
+	if failure.Type != "" {
+		w.Header().Set("X-Amz-Function-Error", "Unhandled")
+	}
+	_, _ = w.Write(body) // the caller may have given up
+}
+
+// invoke runs an invocation to its end even if the caller gives up, as Lambda does.
+func invoke(addr string, event io.Reader) ([]byte, error) {
+	payload, err := io.ReadAll(event)
+	if err != nil {
+		return nil, err
+	}
+	response, err := http.Post("http://"+addr+Path, "application/json", bytes.NewReader(payload))
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	return io.ReadAll(response.Body)
+}
