@@ -1,6 +1,6 @@
 // Command localstack runs a job as AWS would, on one machine: its bucket in MinIO, its function
-// under AWS's Runtime Interface Emulator, and a schedule that starts an invocation every few
-// seconds. localstack/up builds the programs and starts it.
+// and its tasks under AWS's Runtime Interface Emulator, and a schedule that starts an invocation every
+// few seconds. localstack/up builds the programs and starts it.
 //
 // It prints the addresses as lines NAME=VALUE, and runs until it is interrupted. The logs of the
 // function and the store go to standard error.
@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/invokeapi"
 	"github.com/sabot-stream/sabot/objstore/s3"
 )
 
@@ -54,11 +55,9 @@ func run(ctx context.Context, bootstrap string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	var store, functions, runtime string
-	for _, addr := range []*string{&store, &functions, &runtime} {
-		if *addr, err = freeport.New(); err != nil {
-			return err
-		}
+	store, err := freeport.New()
+	if err != nil {
+		return err
 	}
 	endpoint := "http://" + store
 	for name, value := range map[string]string{
@@ -84,19 +83,16 @@ func run(ctx context.Context, bootstrap string) error {
 	if err := createBucket(ctx, endpoint); err != nil {
 		return err
 	}
-	if err := servers.start(program("SABOT_RIE", "aws-lambda-rie"),
-		[]string{"--runtime-interface-emulator-address", functions, "--runtime-api-address", runtime, bootstrap},
-		"AWS_LAMBDA_FUNCTION_NAME=flights",
-		"AWS_LAMBDA_FUNCTION_TIMEOUT="+strconv.Itoa(int(timeout.Seconds())),
-		"SABOT_BUCKET=s3://"+bucket+"/jobs",
-		"SABOT_INPUT=s3://"+bucket+"/input/",
-		"SABOT_WATCH=1s",
-		"SABOT_OUTPUT=s3://"+bucket+"/output",
-		"SABOT_CACHE_DIR="+filepath.Join(dir, "cache")); err != nil {
+	tasks, err := startTasks(ctx, servers, bootstrap, dir)
+	if err != nil {
+		return err
+	}
+	function, err := startFunction(servers, bootstrap, filepath.Join(dir, "cache"), "flights", tasks...)
+	if err != nil {
 		return err
 	}
 	// Print the addresses only after a successful invocation, so that they signal readiness.
-	s := schedule{every: every, url: "http://" + functions + "/2015-03-31/functions/function/invocations"}
+	s := schedule{every: every, url: "http://" + function + invokeapi.Path}
 	if err := untilReady(ctx, s.invoke); err != nil {
 		return err
 	}

@@ -1,0 +1,74 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/invokeapi"
+)
+
+const (
+	// maxWorkers is the number of emulators for tasks.
+	maxWorkers = 4
+	// A function reads slowly and fans out early, so that a few files make a burst.
+	rate    = "20k"
+	catchUp = "10s"
+)
+
+// startFunction starts the job under an emulator, and returns the address for invocations.
+func startFunction(s *servers, bootstrap, cache, name string, more ...string) (addr string, err error) {
+	if addr, err = freeport.New(); err != nil {
+		return "", err
+	}
+	runtime, err := freeport.New()
+	if err != nil {
+		return "", err
+	}
+	return addr, s.start(program("SABOT_RIE", "aws-lambda-rie"),
+		[]string{"--runtime-interface-emulator-address", addr, "--runtime-api-address", runtime, bootstrap},
+		append(more,
+			"AWS_LAMBDA_FUNCTION_NAME="+name,
+			"AWS_LAMBDA_FUNCTION_TIMEOUT="+strconv.Itoa(int(timeout.Seconds())),
+			"SABOT_BUCKET=s3://"+bucket+"/jobs",
+			"SABOT_INPUT=s3://"+bucket+"/input/",
+			"SABOT_WATCH=1s",
+			"SABOT_RATE="+rate,
+			"SABOT_OUTPUT=s3://"+bucket+"/output",
+			"SABOT_CACHE_DIR="+cache)...)
+}
+
+// startTasks serves the task function until ctx is done, and returns the variables that let the
+// scheduled function invoke it.
+func startTasks(ctx context.Context, s *servers, bootstrap, dir string) (env []string, err error) {
+	addrs := make([]string, maxWorkers)
+	for i := range addrs {
+		if addrs[i], err = startFunction(s, bootstrap, filepath.Join(dir, fmt.Sprint("cache-", i)), "flights-task"); err != nil {
+			return nil, err
+		}
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	router, running := invokeapi.NewRouter(addrs...), new(atomic.Int64)
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintln(os.Stderr, "tasks running:", running.Add(1))
+		router.ServeHTTP(w, r)
+		fmt.Fprintln(os.Stderr, "tasks running:", running.Add(-1))
+	})}
+	context.AfterFunc(ctx, func() { _ = server.Close() })
+	go func() { s.ended(server.Serve(l)) }()
+	return []string{
+		"AWS_ENDPOINT_URL_LAMBDA=http://" + l.Addr().String(),
+		"SABOT_TASK_FUNCTION=flights-task",
+		"SABOT_MAX_WORKERS=" + strconv.Itoa(maxWorkers),
+		"SABOT_CATCH_UP=" + catchUp,
+	}, nil
+}
