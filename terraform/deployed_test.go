@@ -153,6 +153,8 @@ func checkOptions(t *testing.T, all map[string]resource) {
 		{".aws_cloudwatch_log_group.", "kms_key_id", key},
 		{".aws_secretsmanager_secret.", "kms_key_id", key},
 		{".aws_sqs_queue.", "kms_master_key_id", key},
+		{".aws_iam_role_policy.tasks", "policy", `:function:sabot-copy_task"]`},
+		{".aws_iam_role_policy.tasks", "policy", `:function:sabot-copy"}`},
 		{".aws_lambda_function.", "kms_key_arn", key},
 		{".aws_lambda_function.", "vpc_config", all["aws_security_group.clients"].text(t, "id")},
 		{".aws_ecs_service.", "deployment_circuit_breaker", "enable:true rollback:true"},

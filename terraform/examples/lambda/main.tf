@@ -26,6 +26,8 @@ module "flights" {
   write      = [local.output]
   parameters = { input = local.input, output = local.output, watch = "10s" }
 
+  max_workers = 8 # tasks that share a backlog
+
   # Another bucket may not send its events to EventBridge.
   notifications = var.input == null
 }

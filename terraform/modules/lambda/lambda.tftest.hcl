@@ -63,3 +63,37 @@ run "package_is_required" {
   }
   expect_failures = [var.package]
 }
+
+run "fans_out" {
+  command = plan
+  variables {
+    max_workers = 64
+    parameters  = { input = "s3://flights/*.parquet" }
+  }
+  assert {
+    condition = aws_lambda_function.job.environment[0].variables == tomap(merge(
+      aws_lambda_function.task[0].environment[0].variables,
+      { SABOT_TASK_FUNCTION = "sabot-flights_task", SABOT_MAX_WORKERS = "64" },
+    ))
+    error_message = "the two functions have different settings"
+  }
+  assert {
+    condition     = !contains(keys(aws_lambda_function.task[0].environment[0].variables), "SABOT_TASK_FUNCTION")
+    error_message = "a task could fan out"
+  }
+}
+
+run "works_alone" {
+  command = plan
+  variables {
+    max_workers = 1
+  }
+  assert {
+    condition     = length(aws_lambda_function.task) + length(aws_iam_role_policy.tasks) == 0
+    error_message = "there is a task function or a permission for it"
+  }
+  assert {
+    condition     = !contains(keys(aws_lambda_function.job.environment[0].variables), "SABOT_TASK_FUNCTION")
+    error_message = "the function would invoke tasks"
+  }
+}

@@ -14,6 +14,23 @@ locals {
   kms_keys  = compact(concat([var.kms_key], var.extra_kms_keys))
   zip       = var.package.zip != null
   job_files = "job-files/${var.job}/"
+  task_name = "${local.name}_task" # a job's name has no underscore
+
+  environment = merge(
+    { SABOT_CACHE_DIR = "/tmp/sabot" },
+    length(var.job_file_parameters) == 0 ? {} : {
+      SABOT_PARAM = join(";", [for name, value in var.job_file_parameters : "${name}=${replace(value, ";", "\\;")}"])
+    },
+    { for file in aws_s3_object.job_file : "SABOT_JOB_FILE" => "s3://${file.bucket}/${file.key}" },
+    length(var.secrets) == 0 ? {} : { SABOT_SECRETS = jsonencode(var.secrets) },
+    var.notifications ? { SABOT_RELIST = var.relist } : {},
+    var.environment,
+    { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
+    {
+      SABOT_AS     = var.job # the alarms look for metrics of this name
+      SABOT_BUCKET = local.state
+    },
+  )
 }
 
 module "role" {
@@ -78,24 +95,13 @@ resource "aws_lambda_function" "job" {
   }
 
   environment {
-    variables = merge(
-      { SABOT_CACHE_DIR = "/tmp/sabot" },
-      length(var.job_file_parameters) == 0 ? {} : {
-        SABOT_PARAM = join(";", [for name, value in var.job_file_parameters : "${name}=${replace(value, ";", "\\;")}"])
-      },
-      { for file in aws_s3_object.job_file : "SABOT_JOB_FILE" => "s3://${file.bucket}/${file.key}" },
-      length(var.secrets) == 0 ? {} : { SABOT_SECRETS = jsonencode(var.secrets) },
-      var.notifications ? { SABOT_RELIST = var.relist } : {},
-      var.environment,
-      { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
-      {
-        SABOT_AS     = var.job # the alarms look for metrics of this name
-        SABOT_BUCKET = local.state
-      },
-    )
+    variables = merge(local.environment, var.max_workers == 1 ? {} : {
+      SABOT_TASK_FUNCTION = local.task_name
+      SABOT_MAX_WORKERS   = tostring(var.max_workers)
+    })
   }
 
-  depends_on = [aws_iam_role_policy.function]
+  depends_on = [aws_iam_role_policy.function, aws_iam_role_policy.tasks]
 }
 
 # Drop an invocation that has to wait for the previous one: the schedule makes new ones.

@@ -3,6 +3,11 @@ output "function" {
   value       = aws_lambda_function.job.function_name
 }
 
+output "task_function" {
+  description = "Name of the function that works off backlogs; null if max_workers is 1."
+  value       = one(aws_lambda_function.task[*].function_name)
+}
+
 output "role" {
   description = "Name of the function's role. Attach policies to it for anything else that the job uses."
   value       = module.role.name

@@ -15,7 +15,7 @@ locals {
     {
       Sid      = "Logs"
       Action   = ["logs:CreateLogStream", "logs:PutLogEvents"]
-      Resource = ["${aws_cloudwatch_log_group.job.arn}:*"]
+      Resource = [for group in concat([aws_cloudwatch_log_group.job], aws_cloudwatch_log_group.task) : "${group.arn}:*"]
     },
     {
       Sid      = "JobFile"

@@ -79,6 +79,16 @@ variable "memory" {
   default     = 1769
 }
 
+variable "max_workers" {
+  description = "How many tasks may work off a backlog at the same time. With 1, the function always works alone."
+  type        = number
+  default     = 16
+  validation {
+    condition     = var.max_workers >= 1 && var.max_workers <= 256 && floor(var.max_workers) == var.max_workers
+    error_message = "max_workers must be a whole number from 1 to 256."
+  }
+}
+
 variable "disk" {
   description = "Size of the disk for cached state in MB. The first 512 MB are free of charge."
   type        = number
@@ -145,7 +155,7 @@ variable "batch_window" {
 variable "vpc" {
   description = <<-EOT
     IDs of subnets and security groups, to reach private brokers and databases. The subnets need a NAT gateway, or VPC
-    endpoints for S3 and the other AWS services that the job uses.
+    endpoints for S3, Lambda and the other AWS services that the job uses.
   EOT
   type = object({
     subnets         = list(string)
