@@ -18,6 +18,7 @@ type costCmd struct {
 	PerCPU        amount.Rate   `name:"per-cpu" help:"Events per second per vCPU (default ${default}). Measure this with your own job." default:"200k" placeholder:"N"`
 	Every         time.Duration `help:"Time between Lambda invocations (default ${default})." default:"1m" placeholder:"DURATION"`
 	Checkpoint    time.Duration `help:"Checkpoint interval (default 1s; in a large cluster, 1s for every eight workers)." placeholder:"DURATION"`
+	MaxWorkers    amount.Count  `help:"Lambda tasks that may run at the same time (default ${default}); 1: no fan-out." default:"16" env:"-" placeholder:"N"`
 	Files         amount.Count  `help:"Number of files in the watched S3 folder (default ${default}); 0: the job watches none." default:"1000" placeholder:"N"`
 	Watch         time.Duration `help:"Time between a cluster's listings of that folder (default ${default})." default:"10s" placeholder:"DURATION"`
 	Notifications bool          `help:"S3 notifies the Lambda function of new files."`
@@ -43,6 +44,7 @@ func (c costCmd) job() cost.Job {
 		PerCPU:        float64(c.PerCPU),
 		Interval:      c.Every,
 		Checkpoint:    c.Checkpoint,
+		MaxWorkers:    float64(c.MaxWorkers),
 		Files:         float64(c.Files),
 		NewFiles:      float64(c.NewFiles),
 		Watch:         c.Watch,

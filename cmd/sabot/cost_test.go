@@ -17,7 +17,8 @@ func TestCost(t *testing.T) {
 		want []string
 	}{
 		{"--rate 1000 --on lambda", 0, []string{"lambda", "CloudWatch: alarms", "S3: requests for state"}},
-		{"--rate 1000000", 0, []string{"too many for a function", "ecs", "Fargate Spot: 7 workers"}},
+		{"--rate 1000000", 0, []string{"Lambda: 14 tasks", "S3: requests of tasks"}},
+		{"--rate 1000000 --max-workers 1", 0, []string{"too many for a function", "ecs", "Fargate Spot: 7 workers"}},
 		{"--rate 1000 --on ecs --json", 0, []string{`"on":"ecs"`}},
 		{"--rate 1 --notifications --public-ip --kms --secrets 5", 0, []string{"SQS", "IPv4", "KMS", "$2.80"}},
 		{"--rate 1 --watch 0s", 1, []string{"must be positive"}},

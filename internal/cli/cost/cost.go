@@ -26,6 +26,11 @@ const (
 	targetUtilization = 0.75
 	// lambdaMaxCPUs is the vCPU count of the largest function.
 	lambdaMaxCPUs = 6
+	// shuffleFactor is the CPU time of tasks relative to one function, which shuffles in memory.
+	shuffleFactor = 2
+	// minTasks and taskRound match package fanout: the smallest wave, and the length of a checkpoint.
+	minTasks  = 4
+	taskRound = 20 * time.Second
 	// keysPerListing is the page size of S3.
 	keysPerListing = 1000
 	// listingTime is the assumed latency of a page, which Lambda bills.
@@ -45,6 +50,7 @@ type Job struct {
 	PerCPU     float64       // events per second per vCPU
 	Interval   time.Duration // time between Lambda invocations
 	Checkpoint time.Duration // checkpoint interval; 0: the default for the number of workers
+	MaxWorkers float64       // Lambda tasks that may run at the same time
 
 	Files         float64       // files in the watched S3 folder; 0 if the job watches none
 	NewFiles      float64       // files that arrive per hour, unless Rate is 0
@@ -74,11 +80,15 @@ func Total(items []Item) (sum float64) {
 // perMonth returns how often an interval elapses in a month.
 func perMonth(interval time.Duration) float64 { return month.Seconds() / interval.Seconds() }
 
-// Lambda returns the cost of terraform/modules/lambda, or an error if a function cannot keep up.
+// Lambda returns the cost of terraform/modules/lambda, or an error if it cannot keep up. A job that
+// needs more than one vCPU fans out or, if MaxWorkers is too low for that, gets more memory.
 func (j Job) Lambda() ([]Item, error) {
-	if j.Rate/j.PerCPU > lambdaMaxCPUs*targetUtilization {
-		return nil, fmt.Errorf("%.0f events per second are too many for a function, which has at most %d vCPUs",
-			j.Rate, lambdaMaxCPUs)
+	cpus := j.Rate / j.PerCPU / targetUtilization
+	tasks := max(minTasks, math.Ceil(shuffleFactor*cpus))
+	fansOut := cpus > 1 && tasks <= j.MaxWorkers
+	if cpus > lambdaMaxCPUs && !fansOut {
+		return nil, fmt.Errorf("%.0f events per second are too many for a function, which has at most %d vCPUs: "+
+			"they need --max-workers %.0f", j.Rate, lambdaMaxCPUs, tasks)
 	}
 	j.Checkpoint = j.checkpoint(1)
 	scheduled := perMonth(j.Interval)
@@ -99,6 +109,10 @@ func (j Job) Lambda() ([]Item, error) {
 		(invocations-busy)*IdleReads*readRequest
 	// Long invocations also write a pack and a manifest at each checkpoint before their last.
 	requests += max(0, min(work, month.Seconds())/j.Checkpoint.Seconds()-busy) * 2 * writeRequest
+	var taskItems []Item
+	if fansOut { // the function then runs all the time, and the tasks write the checkpoints
+		seconds, requests, taskItems = month.Seconds(), invocations*IdleReads*readRequest, j.tasks(tasks)
+	}
 	return j.bill([]Item{
 		{"Lambda: duration", seconds * lambdaMiB / 1024 * lambdaGBSecond},
 		{"Lambda: invocations and schedule", invocations*lambdaCall + scheduled*bridgeEvent},
@@ -106,7 +120,19 @@ func (j Job) Lambda() ([]Item, error) {
 		{"S3: listing the input", pages * writeRequest},
 		{"S3: checking the output folder", invocations * (writeRequest + readRequest)},
 		{"EventBridge and SQS: notifications", notifications},
-	}, cloudWatch(healthMetrics, healthMetrics+invocationAlarmMetrics, invocations)), nil
+	}, taskItems, cloudWatch(healthMetrics, healthMetrics+invocationAlarmMetrics, invocations)), nil
+}
+
+// tasks returns the cost of two waves of n tasks in each checkpoint. A source task writes a shuffle
+// object, which every keyed task reads. A keyed task reads its state and writes a pack.
+func (j Job) tasks(n float64) []Item {
+	rounds := perMonth(taskRound)
+	calls := rounds * 2 * n
+	seconds := shuffleFactor*j.events()/j.PerCPU + calls*invocationStart.Seconds()
+	return []Item{
+		{fmt.Sprintf("Lambda: %.0f tasks", n), seconds*lambdaMiB/1024*lambdaGBSecond + calls*lambdaCall},
+		{"S3: requests of tasks", rounds * ((2*n+1)*writeRequest + n*(n+1)*readRequest)},
+	}
 }
 
 // ECS returns the cost of terraform/modules/ecs.

@@ -36,8 +36,21 @@ func TestTotals(t *testing.T) {
 }
 
 func TestTooMuchForLambda(t *testing.T) {
-	if items, err := job(1_000_000).Lambda(); err == nil {
-		t.Errorf("a million events per second cost %v on Lambda, want an error", items)
+	if items, err := job(2_000_000).Lambda(); !strings.Contains(fmt.Sprint(err), "--max-workers 27") {
+		t.Errorf("two million events per second cost %v, %v on Lambda, want an error", items, err)
+	}
+}
+
+// A million events per second need 14 tasks. The terms were computed by hand.
+func TestFanOut(t *testing.T) {
+	j := job(1_000_000)
+	items, err := j.Lambda()
+	if want := 60.53 + 0.05 + 0.02 + 0.22 + 0.24 + 627.25 + 30.09 + 2.62; err != nil || math.Abs(Total(items)-want) > 0.05 {
+		t.Errorf("with tasks, the job costs %v, %v, want %.2f", items, err, want)
+	}
+	j.MaxWorkers = 1
+	if items, err := j.Lambda(); err == nil {
+		t.Errorf("without tasks, the job costs %v, want an error", items)
 	}
 }
 

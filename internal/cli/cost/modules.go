@@ -28,11 +28,12 @@ const (
 // examples do.
 func Default() Job {
 	return Job{
-		PerCPU:   200_000,
-		Interval: time.Minute,
-		Files:    1000,
-		NewFiles: 60,
-		Watch:    10 * time.Second,
-		Relist:   time.Hour,
+		PerCPU:     200_000,
+		Interval:   time.Minute,
+		MaxWorkers: 16,
+		Files:      1000,
+		NewFiles:   60,
+		Watch:      10 * time.Second,
+		Relist:     time.Hour,
 	}
 }

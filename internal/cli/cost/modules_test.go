@@ -48,6 +48,8 @@ func TestModulesMatch(t *testing.T) {
 		{lambdaModule, variable("architecture"), "arm64"},
 		{lambdaModule, variable("every"), d.Interval.Minutes()},
 		{lambdaModule, variable("notifications"), d.Notifications},
+		{lambdaModule, variable("max_workers"), d.MaxWorkers},
+		{"internal/fanout/policy.go", `minWorkers = (\d+)`, minTasks},
 		{lambdaModule, variable("relist"), d.Relist},
 		{lambdaModule, variable("batch_window"), batchWindow.Seconds()},
 		{ecsModule, variable("architecture"), "arm64"},
@@ -105,7 +107,8 @@ func TestCountsMatch(t *testing.T) {
 
 func TestEveryResourceIsPricedOrFree(t *testing.T) {
 	priced := strings.Fields(`appautoscaling_policy cloudwatch_event_rule cloudwatch_log_group cloudwatch_log_group
-		cloudwatch_metric_alarm cloudwatch_metric_alarm ecs_service ecs_service lambda_event_source_mapping lambda_function
+		cloudwatch_log_group cloudwatch_metric_alarm cloudwatch_metric_alarm ecs_service ecs_service
+		lambda_event_source_mapping lambda_function lambda_function
 		scheduler_schedule secretsmanager_secret service_discovery_private_dns_namespace sqs_queue`)
 	free := regexp.MustCompile(`^(iam_|s3_bucket|s3_object|ecs_cluster|ecs_task_definition|eks_pod_identity|` +
 		`service_discovery_service)|security_group|(_target|_version|_invoke_config|_queue_policy)$`)
