@@ -12,8 +12,8 @@
 // after they are committed. With SABOT_RELIST, S3 notifications tell watched folders where to look.
 //
 // If SABOT_TASK_FUNCTION names a second function with the same package and settings, an invocation
-// that falls behind spreads its backlog over up to SABOT_MAX_WORKERS invocations of that function; see
-// docs/fanout.md.
+// that falls behind spreads its backlog over up to SABOT_MAX_WORKERS invocations of that function;
+// see docs/fanout.md.
 //
 // SABOT_SECRETS sets environment variables from Secrets Manager and SSM; see docs/aws.md.
 //

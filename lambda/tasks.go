@@ -34,7 +34,7 @@ func configureTasks(ctx context.Context, o *run.Options) (err error) {
 	}
 	if text := os.Getenv("SABOT_CATCH_UP"); text != "" {
 		if o.CatchUp, err = time.ParseDuration(text); err != nil || o.CatchUp <= 0 {
-			return sabot.WithKind(sabot.Invalid, fmt.Errorf("SABOT_CATCH_UP=%s: it must be a duration such as 1m", text))
+			return sabot.WithKind(sabot.Invalid, fmt.Errorf("SABOT_CATCH_UP=%s: it must be a duration, as in 1m", text))
 		}
 	}
 	session, err := awsauth.Load(ctx)

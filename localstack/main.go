@@ -1,6 +1,6 @@
 // Command localstack runs a job as AWS would, on one machine: its bucket in MinIO, its function
-// and its tasks under AWS's Runtime Interface Emulator, and a schedule that starts an invocation every
-// few seconds. localstack/up builds the programs and starts it.
+// and its tasks under AWS's Runtime Interface Emulator, and a schedule that starts an invocation
+// every few seconds. localstack/up builds the programs and starts it.
 //
 // It prints the addresses as lines NAME=VALUE, and runs until it is interrupted. The logs of the
 // function and the store go to standard error.

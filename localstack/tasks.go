@@ -49,7 +49,8 @@ func startFunction(s *servers, bootstrap, cache, name string, more ...string) (a
 func startTasks(ctx context.Context, s *servers, bootstrap, dir string) (env []string, err error) {
 	addrs := make([]string, maxWorkers)
 	for i := range addrs {
-		if addrs[i], err = startFunction(s, bootstrap, filepath.Join(dir, fmt.Sprint("cache-", i)), "flights-task"); err != nil {
+		cache := filepath.Join(dir, fmt.Sprint("cache-", i))
+		if addrs[i], err = startFunction(s, bootstrap, cache, "flights-task"); err != nil {
 			return nil, err
 		}
 	}

@@ -25,11 +25,11 @@ const (
 
 // Errors that Options.InvokeTask may wrap.
 var (
-	// ErrTaskThrottled means that the task has not started, because too many are running. The call is
-	// repeated for as long as the invocation has time.
+	// ErrTaskThrottled means that the task has not started, because too many are running. The call
+	// is repeated for as long as the invocation has time.
 	ErrTaskThrottled = fanout.ErrThrottled
-	// ErrTaskExhausted means that the task ran out of memory or time. The work is repeated in smaller
-	// pieces.
+	// ErrTaskExhausted means that the task ran out of memory or time. The work is repeated in
+	// smaller pieces.
 	ErrTaskExhausted = fanout.ErrExhausted
 )
 
@@ -96,8 +96,11 @@ func (r *jobProcess) runInvocation(ctx context.Context) (Result, error) {
 // schedule keeps firing, and a new invocation would always commit first and discard their work.
 func (r *jobProcess) yieldToFanOut(old *pb.Manifest) error {
 	if r.opt.invocation == nil || r.driver.Load() != nil || len(old.GetGroups()) == 0 || old.Groups[0].Stage == nil ||
-		old.FinishedUs != 0 || r.opt.Clock.Now().Sub(time.UnixMicro(old.CommittedUs)).Abs() >= 2*r.fanOutPolicy().CatchUp {
+		old.FinishedUs != 0 {
 		return nil
+	}
+	if age := r.opt.Clock.Now().Sub(time.UnixMicro(old.CommittedUs)); age.Abs() >= 2*r.fanOutPolicy().CatchUp {
+		return nil // it has probably died
 	}
 	return sabot.WithKind(sabot.Fenced, fmt.Errorf("job %q: another invocation is working off a backlog", r.plan.Job))
 }

@@ -100,12 +100,12 @@ type Options struct {
 	// defaults to ten minutes.
 	ScaleDown time.Duration
 
-	// InvokeTask lets Invoke fan out: it must pass payload to Task in another process, and return the
-	// reply. Up to MaxWorkers calls, by default 16, run at the same time. If it is nil, Invoke always
-	// works alone.
+	// InvokeTask lets Invoke fan out: it must pass payload to Task in another process, and return
+	// the reply. Up to MaxWorkers calls, by default 16, run at the same time. If it is nil, Invoke
+	// always works alone.
 	InvokeTask func(ctx context.Context, payload []byte) (reply []byte, err error)
-	// CatchUp is the time in which an invocation must be able to clear its lag, or else it fans out. It
-	// defaults to one minute.
+	// CatchUp is the time in which an invocation must be able to clear its lag, or else it fans
+	// out. It defaults to one minute.
 	CatchUp time.Duration
 
 	// Memory is the process's memory limit in bytes, or 0 for no limit. Up to 30% of it caches

@@ -8,8 +8,9 @@ import (
 )
 
 func TestTasksGetSplitsByLag(t *testing.T) {
+	source, keyed := uint32(0), uint32(1)
 	manifest := &pb.Manifest{
-		Groups:  []*pb.Group{{Id: 0, Stage: new(uint32(1))}, {Id: 1, Stage: new(uint32(0))}, {Id: 2, Stage: new(uint32(0))}},
+		Groups:  []*pb.Group{{Id: 0, Stage: &keyed}, {Id: 1, Stage: &source}, {Id: 2, Stage: &source}},
 		Sources: []*pb.Source{{Name: "s", Splits: []*pb.Split{{Id: "a"}, {Id: "b"}, {Id: "c"}, {Id: "d"}}}},
 	}
 	dealByLag(manifest, []SplitStatus{

@@ -8,15 +8,16 @@
 //	coord.Machine <─> slot <─ request, reply ─> session <─> worker.Worker
 //
 // A slot stands in for a worker and buffers the coordinator's messages. When the earlier waves have
-// ended, they become the request of a task. Serve replays them to a new worker, and replies with the
-// worker's messages. Watch decides when to fan out, and Run drives the checkpoints.
+// ended, they become the request of a task. Serve replays them to a new worker, and replies with
+// the worker's messages. Watch decides when to fan out, and Run drives the checkpoints.
 //
 // # Invariants
 //
 //   - Every task starts from the committed manifest and takes part in exactly one checkpoint.
 //   - One reply is accepted for each slot and checkpoint, and later waves see only its shuffle
 //     objects. A task may therefore run twice, even if user code is not deterministic.
-//   - Run ends the generation before it returns, which makes the objects of failed tasks collectable.
+//   - Run ends the generation before it returns, which makes the objects of failed tasks
+//     collectable.
 //   - A task cannot fail the job. If tasks keep failing, Run gives up, and the invocation continues
 //     alone. It then meets any real error itself.
 //

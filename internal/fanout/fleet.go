@@ -81,7 +81,7 @@ func (f *fleet) run(ctx context.Context, p *pacer) error {
 			return nil
 		}
 		if replace {
-			f.Log.Info("fanning out", "source_tasks", shape.sources, "tasks_per_stage", shape.workers, "lag_rows", p.Rows)
+			f.Log.Info("fanning out", "tasks_by_stage", shape.tasks(), "lag_rows", p.Rows)
 			if err := f.replace(ctx, shape); err != nil {
 				return err
 			}

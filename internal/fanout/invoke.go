@@ -12,7 +12,8 @@ import (
 )
 
 // Invoker passes a payload to Serve in another process, and returns the reply. It must be safe for
-// concurrent use. Calls that fail are repeated, unless the error is of kind Invalid or ErrExhausted.
+// concurrent use. Calls that fail are repeated, unless the error is of kind Invalid or
+// ErrExhausted.
 type Invoker func(ctx context.Context, payload []byte) (reply []byte, err error)
 
 // Errors that an Invoker may wrap.
@@ -26,7 +27,8 @@ var (
 const (
 	// taskTimeout is how long the fleet waits for the reply of a task.
 	taskTimeout = 2 * time.Minute
-	// maxAttempts is the number of failed calls of one task after which its checkpoint is abandoned.
+	// maxAttempts is the number of failed calls of one task after which its checkpoint is
+	// abandoned.
 	maxAttempts = 3
 	// Bounds of the exponential backoff between the calls of a task.
 	minBackoff, maxBackoff = 50 * time.Millisecond, time.Second
@@ -42,7 +44,8 @@ type result struct {
 func (f *fleet) invoke(ctx context.Context, c call, l limits) (result, error) {
 	began, read, failures := time.Now(), l.Read, 0
 	for wait := minBackoff; ; wait = min(2*wait, maxBackoff) {
-		// A task that starts late reads less. Otherwise a throttled wave could outlast the invocation.
+		// A task that starts late reads less. Otherwise a throttled wave could outlast the
+		// invocation.
 		l.Read = max(read/8, read-time.Since(began))
 		r, err := f.attempt(ctx, c, l)
 		if err == nil {

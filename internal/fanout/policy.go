@@ -58,8 +58,8 @@ func backlogOf(st coord.Status) Backlog {
 	return b
 }
 
-// Watch observes an invocation that works alone. It returns true once the invocation should fan out,
-// and false when ctx ends. It sends no requests. driver returns nil until the job has started.
+// Watch observes an invocation that works alone. It returns true once the invocation should fan
+// out, and false when ctx ends. It sends no requests. driver returns nil until the job has started.
 func (p Policy) Watch(ctx context.Context, driver func() *coord.Driver) (Backlog, bool) {
 	samples := time.NewTicker(max(time.Millisecond, p.CatchUp/30))
 	defer samples.Stop()
@@ -110,8 +110,8 @@ func (s shape) tasks() []int {
 	return n
 }
 
-// pacer chooses the shape and the limits of each checkpoint from the outcome of the earlier ones. It
-// does no I/O.
+// pacer chooses the shape and the limits of each checkpoint from the outcome of the earlier ones.
+// It does no I/O.
 type pacer struct {
 	Policy
 	Backlog
@@ -134,9 +134,9 @@ func newPacer(p Policy, b Backlog) *pacer {
 	return &pacer{Policy: p, Backlog: b, scale: 1, boost: 1, pace: 1}
 }
 
-// shape returns the shape of the next checkpoint, and whether the slots must be replaced. It aims to
-// clear the lag in one checkpoint. Replacing costs a commit and cancels compactions, so it must be
-// worth it.
+// shape returns the shape of the next checkpoint, and whether the slots must be replaced. It aims
+// to clear the lag in one checkpoint. Replacing costs a commit and cancels compactions, so it must
+// be worth it.
 func (p *pacer) shape() (s shape, replace bool) {
 	needed := math.Ceil(float64(p.Rows) / p.Rate / p.round().Seconds())
 	s.workers = int(min(max(minWorkers, needed), float64(p.MaxWorkers)))
@@ -177,7 +177,8 @@ func (p *pacer) abandoned(exhausted bool) {
 	}
 }
 
-// committed records a checkpoint and the backlog after it. It reports whether tasks should continue.
+// committed records a checkpoint and the backlog after it. It reports whether tasks should
+// continue.
 func (p *pacer) committed(b Backlog, took time.Duration) (more bool, err error) {
 	if p.rounds++; p.rounds > 1 {
 		p.rows, p.took = p.rows+b.read-p.read, p.took+took

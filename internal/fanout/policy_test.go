@@ -34,7 +34,7 @@ func TestTasksFollowTheLag(t *testing.T) {
 	} {
 		s, replace := p.shape()
 		if !slices.Equal(s.tasks(), step.tasks) || replace != step.replace {
-			t.Fatalf("checkpoint %d has tasks %v, replaced: %v; want %v, %v", i, s.tasks(), replace, step.tasks, step.replace)
+			t.Fatalf("checkpoint %d has %v, %v, want %v, %v", i, s.tasks(), replace, step.tasks, step.replace)
 		}
 		p.limits(time.Time{})
 		step.next.read = int64(i) * 8000
@@ -67,7 +67,8 @@ func TestLargeMessagesPassThroughTheBucket(t *testing.T) {
 	store := &checkpoint.Store{Bucket: mem.New(), Paths: checkpoint.NewPaths("job"), Clock: clock.Real()}
 	for _, size := range []int{maxInline - 100, 2 * maxInline} {
 		body := bytes.Repeat([]byte{7}, size)
-		sent, err := encode(t.Context(), store, &pb.Manifest{Term: 1, Generation: 1}, []*pb.Part{{Body: body}, {Last: true}})
+		parts := []*pb.Part{{Body: body}, {Last: true}}
+		sent, err := encode(t.Context(), store, &pb.Manifest{Term: 1, Generation: 1}, parts)
 		if n := len(marshal(event{&request{messages: sent}})); err != nil || n > 6_000_000 {
 			t.Fatalf("the payload for %d bytes has %d: %v", size, n, err)
 		}
@@ -76,7 +77,8 @@ func TestLargeMessagesPassThroughTheBucket(t *testing.T) {
 			t.Errorf("%d bytes have not arrived: %v", size, err)
 		}
 	}
-	if deleted, err := checkpoint.Sweep(t.Context(), store.Bucket, &pb.Manifest{Job: "job", Term: 1, Generation: 2}); len(deleted) != 1 {
+	deleted, err := checkpoint.Sweep(t.Context(), store.Bucket, &pb.Manifest{Job: "job", Term: 1, Generation: 2})
+	if len(deleted) != 1 {
 		t.Errorf("the next generation deletes %v, %v, want one object", deleted, err)
 	}
 }

@@ -36,8 +36,8 @@ type click struct {
 type clicks struct {
 	splits, rows int  // rows of each split
 	fixed        bool // the job ends with this input, even in an invocation
-	// If open is not nil, the splits are partitions of a stream that ends once it is false. One more
-	// partition is empty.
+	// If open is not nil, the splits are partitions of a stream that ends once it is false. One
+	// more partition is empty.
 	open *atomic.Bool
 }
 
@@ -59,7 +59,8 @@ func (c clicks) Fixed() bool { return c.fixed }
 func (c clicks) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	var splits []connectors.Split
 	for s := range c.splits {
-		splits = append(splits, connectors.Split{ID: connectors.SplitID(strconv.Itoa(s)), Bytes: int64(c.rows), Bounded: true})
+		id := connectors.SplitID(strconv.Itoa(s))
+		splits = append(splits, connectors.Split{ID: id, Bytes: int64(c.rows), Bounded: true})
 	}
 	if c.open != nil {
 		splits = append(splits, connectors.Split{ID: "empty", Start: connectors.Position(strconv.Itoa(c.rows))})
@@ -129,9 +130,10 @@ type workload struct {
 var (
 	windows = workload{
 		build: func(s *sabot.Stream) *sabot.Stream {
-			return s.KeyBy("user").Window(sabot.Tumbling(time.Minute)).Aggregate("minutes", sabot.Sum("amount").As("spent")).
-				Select(sabot.Col("spent")).
-				KeyBy("spent").Window(sabot.Tumbling(2*time.Minute)).Aggregate("tally", sabot.Count().As("users")).Stream
+			return s.KeyBy("user").Window(sabot.Tumbling(time.Minute)).
+				Aggregate("minutes", sabot.Sum("amount").As("spent")).Select(sabot.Col("spent")).
+				KeyBy("spent").Window(sabot.Tumbling(2*time.Minute)).
+				Aggregate("tally", sabot.Count().As("users")).Stream
 		},
 		period: func(c click) int64 { return c.At.Unix() / 60 },
 	}
@@ -163,7 +165,8 @@ type rig struct {
 func newRig(t testing.TB, w workload) *rig {
 	r := &rig{TB: t, workload: w, input: clicks{splits: 8, rows: 8000}, bucket: mem.New()}
 	r.published = map[connectors.OutputID][]tally{}
-	r.options = run.Options{Store: r.bucket, Lanes: 1, Rate: 2000, Partitions: 16, MaxWorkers: 4, CatchUp: 6 * time.Second}
+	r.options = run.Options{Store: r.bucket, Lanes: 1, Rate: 2000, Partitions: 16}
+	r.options.MaxWorkers, r.options.CatchUp = 4, 6*time.Second
 	return r
 }
 

@@ -136,8 +136,8 @@ func (s *session) run(ctx context.Context, w *worker.Worker, start, barrier []*p
 		return err
 	}
 
-	// There is no next report, so this one must acknowledge the background work. If that is slow, it
-	// is left to a later task: a sink that is down must not stop the checkpoints.
+	// There is no next report, so this one must acknowledge the background work. If that is slow,
+	// it is left to a later task: a sink that is down must not stop the checkpoints.
 	deadline, _ := ctx.Deadline()
 	return s.until(ctx, time.After(time.Until(deadline)/2), func() bool { return w.Amend(s.report, len(start)-1) })
 }
@@ -154,8 +154,8 @@ func (s *session) full() bool {
 	return s.reads && (p.GetUrgent() || p.GetRows() >= s.Rows || s.maxBytes > 0 && s.sent+p.GetBytes() >= s.maxBytes)
 }
 
-// until handles the worker's messages until done returns true or timeout fires. It also polls, because
-// the end of a publication may cause no message.
+// until handles the worker's messages until done returns true or timeout fires. It also polls,
+// because the end of a publication may cause no message.
 func (s *session) until(ctx context.Context, timeout <-chan time.Time, done func() bool) error {
 	poll := time.NewTicker(10 * time.Millisecond)
 	defer poll.Stop()

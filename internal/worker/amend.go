@@ -6,8 +6,8 @@ import (
 )
 
 // Amend is for a worker that takes only one snapshot. It adds the publications and compactions that
-// have ended since then to the report, which the caller must not have passed on yet. It returns true
-// once nothing is being published and the report has the given number of compactions.
+// have ended since then to the report, which the caller must not have passed on yet. It returns
+// true once nothing is being published and the report has the given number of compactions.
 func (w *Worker) Amend(r *pb.Report, compactions int) (complete bool) {
 	g := w.group.Load()
 	if g == nil {

@@ -28,7 +28,8 @@ const (
 	lambdaMaxCPUs = 6
 	// shuffleFactor is the CPU time of tasks relative to one function, which shuffles in memory.
 	shuffleFactor = 2
-	// minTasks and taskRound match package fanout: the smallest wave, and the length of a checkpoint.
+	// minTasks and taskRound match package fanout: the smallest wave, and the length of a
+	// checkpoint.
 	minTasks  = 4
 	taskRound = 20 * time.Second
 	// keysPerListing is the page size of S3.

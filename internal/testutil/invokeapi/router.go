@@ -1,5 +1,5 @@
-// Package invokeapi serves Lambda's Invoke API in front of several copies of AWS's Runtime Interface
-// Emulator, each of which runs only one invocation at a time.
+// Package invokeapi serves Lambda's Invoke API in front of several copies of AWS's Runtime
+// Interface Emulator, each of which runs only one invocation at a time.
 package invokeapi
 
 import (
