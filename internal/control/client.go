@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,9 +23,8 @@ import (
 const (
 	// dialTimeout bounds the attempt to connect to one address.
 	dialTimeout = 3 * time.Second
-	// responseGrace is how long Connect waits for other addresses after the first failure or
-	// standby.
-	responseGrace = 300 * time.Millisecond
+	// redialAfter is how soon Connect tries an address again while it waits for the others.
+	redialAfter = 300 * time.Millisecond
 	// A worker pings every aliveEvery, so that it detects a dead leader by the time a standby has
 	// taken over. gRPC keepalives would need 13 s, because clients may send only one every ten
 	// seconds.
@@ -69,51 +70,59 @@ type Conn struct {
 }
 
 // Connect connects a worker to the leading coordinator. It tries all addresses at once, because a
-// machine that is down may not even refuse a connection.
+// machine that is down may not even refuse a connection. It fails once every address has failed.
+// Until then it redials, so that it neither abandons a slow leader nor overlooks a new one.
 func Connect(ctx context.Context, addrs []string, sec Security) (*Conn, error) {
 	type answer struct {
-		conn *Conn
-		err  error
+		index int
+		conn  *Conn
+		err   error
 	}
-	answers := make([]chan answer, len(addrs))
-	first := make(chan *Conn, len(addrs))
+	answers := make(chan answer)
 	trying, enough := context.WithCancel(ctx)
 	defer enough()
-	var late *time.Timer
+	var dialers sync.WaitGroup
 	for i, addr := range addrs {
-		answers[i] = make(chan answer, 1)
-		go func() {
-			c, err := connect(trying, strings.TrimSpace(addr), sec)
-			answers[i] <- answer{c, err}
-			first <- c
-		}()
+		dialers.Go(func() {
+			for {
+				c, err := connect(trying, strings.TrimSpace(addr), sec)
+				answers <- answer{i, c, err}
+				if err == nil || clock.Real().Sleep(trying, redialAfter) != nil {
+					return
+				}
+			}
+		})
 	}
+	go func() {
+		dialers.Wait()
+		close(answers)
+	}()
 	var found *Conn
-	for range addrs {
-		switch c := <-first; {
-		// A standby or a failure: the leader, if there is one, should answer soon.
-		case c == nil && late == nil:
-			late = time.AfterFunc(responseGrace, enough)
-			defer late.Stop()
-		case c == nil:
+	errs := make([]error, len(addrs)) // the first error of each address
+	for a := range answers {
+		switch {
+		case a.err != nil:
+			if errs[a.index] == nil {
+				errs[a.index] = a.err
+			}
 		case found == nil:
-			found = c
-			enough()
+			found = a.conn
 		default:
-			_ = c.Close() // leaders can overlap briefly; either will do
+			_ = a.conn.Close() // leaders can overlap briefly; either will do
+		}
+		if found != nil || !slices.Contains(errs, nil) {
+			enough()
 		}
 	}
 	if found != nil {
 		return found, nil
 	}
 	// No leader was found. A rejected token or version is permanent, so it takes precedence.
-	var errs []error
-	for i, addr := range addrs {
-		a := <-answers[i]
-		if base.KindOf(a.err) == base.Invalid {
-			return nil, a.err
+	for i, err := range errs {
+		if base.KindOf(err) == base.Invalid {
+			return nil, err
 		}
-		errs = append(errs, fmt.Errorf("%s: %w", addr, a.err))
+		errs[i] = fmt.Errorf("%s: %w", addrs[i], err)
 	}
 	return nil, base.WithKind(base.Retry, fmt.Errorf("no coordinator is available: %w", errors.Join(errs...)))
 }

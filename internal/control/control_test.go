@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -268,13 +269,9 @@ func TestConnectAmongStandbys(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 	go func() { served <- standby.Serve(ctx) }()
-	began := time.Now()
 	_, err = control.Connect(t.Context(), []string{mute.Addr().String(), standby.Addr()}, control.Security{})
 	if base.KindOf(err) != base.Retry || !strings.Contains(err.Error(), "about to take over") {
 		t.Errorf("without a leader: %v, want the answer of the standby", err)
-	}
-	if took := time.Since(began); tier.IsFull() && took > 2*time.Second {
-		t.Errorf("it took %s to find out that no coordinator leads", took)
 	}
 	r := serve(t, control.Security{})
 	c, err := control.Connect(t.Context(), []string{mute.Addr().String(), standby.Addr(), r.addr}, control.Security{})
@@ -318,5 +315,50 @@ func TestOtherProtocolIsRefused(t *testing.T) {
 		if m, err := st.Recv(); err == nil || !strings.Contains(err.Error(), "run the same version") {
 			t.Errorf("a worker of version %d receives %v, %v", version, m, err)
 		}
+	}
+}
+
+// A leader that answers slowly is not abandoned because another address refuses at once.
+func TestConnectWaitsForSlowLeader(t *testing.T) {
+	refusing, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer refusing.Close()
+	slow, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer slow.Close()
+	r := serve(t, control.Security{})
+	go func() {
+		for range 2 { // the leader answers only once the other address has been redialed
+			if c, err := refusing.Accept(); err == nil {
+				_ = c.Close()
+			}
+		}
+		_ = refusing.Close()
+		worker, err := slow.Accept()
+		if err != nil {
+			return
+		}
+		defer worker.Close()
+		leader, err := net.Dial("tcp", r.addr)
+		if err != nil {
+			return
+		}
+		defer leader.Close()
+		go func() { _, _ = io.Copy(worker, leader) }()
+		_, _ = io.Copy(leader, worker)
+	}()
+	c, err := control.Connect(t.Context(), []string{refusing.Addr().String(), slow.Addr().String()}, control.Security{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Close(); err != nil {
+		t.Error(err)
+	}
+	if _, err := r.end(); err != nil {
+		t.Error(err)
 	}
 }
