@@ -54,13 +54,14 @@ type Machine struct {
 	lastCommit  time.Time
 	commitTook  time.Duration // duration of the last commit
 
-	next        uint64          // number of the next checkpoint
-	open        *openCheckpoint // nil: none
-	requestedAt time.Time       // of the last checkpoint
-	finals      int             // checkpoints of this generation since the sources ended
-	refusals    int             // consecutive checkpoints that could not be applied
-	shuffles    shuffles
-	sweepAgain  bool // list the bucket after the next checkpoint
+	next         uint64          // number of the next checkpoint
+	open         *openCheckpoint // nil: none
+	requestedAt  time.Time       // of the last checkpoint
+	finals       int             // checkpoints of this generation since the sources ended
+	refusals     int             // consecutive checkpoints that could not be applied
+	shuffles     shuffles
+	sweepAgain   bool      // list the bucket after the next checkpoint
+	excusedUntil time.Time // see noteIsolation
 
 	members    []*member     // connected workers, in the order in which they joined
 	reassign   *reassignment // pending rebalance; may be nil
@@ -207,6 +208,7 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 	}
 	w := m.member(from)
 	if w != nil {
+		m.noteIsolation(now)
 		w.seen = now
 	}
 	switch in := in.Message.(type) {

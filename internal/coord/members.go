@@ -110,9 +110,11 @@ func (m *Machine) Leave(id WorkerID, now time.Time) {
 
 // lose removes a worker that has failed, and records an incident if it had work.
 func (m *Machine) lose(w *member, kind pb.Incident_Kind, text string, now time.Time) {
-	if w.hasGroup && !w.leaving {
+	if m.noteIsolation(now); w.hasGroup && !w.leaving {
 		m.noteIncident(kind, text, now)
-		m.quarantine.crashed(w.name, now)
+		if !now.Before(m.excusedUntil) {
+			m.quarantine.crashed(w.name, now)
+		}
 	}
 	m.remove(w, now)
 }

@@ -47,6 +47,15 @@ func (q quarantine) crashed(name string, now time.Time) {
 	q[name] = f
 }
 
+// noteIsolation excuses the next failures if all workers are silent. The coordinator was then
+// probably paused or cut off, and the workers are about to reconnect.
+func (m *Machine) noteIsolation(now time.Time) {
+	heard := func(w *member) bool { return now.Sub(w.seen) < m.set.Silence }
+	if m.set.Silence > 0 && !slices.ContainsFunc(m.members, heard) {
+		m.excusedUntil = now.Add(m.set.Silence)
+	}
+}
+
 // admit reports whether a new worker may get work now. Otherwise it starts the worker's quarantine.
 func (m *Machine) admit(w *member, now time.Time) bool {
 	f := m.quarantine[w.name]

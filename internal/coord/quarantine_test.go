@@ -60,6 +60,15 @@ func TestQuarantinedWorkerCausesNoRestart(t *testing.T) {
 	c.want("a", "assign epoch=0")
 }
 
+func TestPausedCoordinatorQuarantinesNoWorker(t *testing.T) {
+	c := newClusterRig(t, "a", "b")
+	c.m.set.Silence = 5 * time.Second
+	c.wait(9 * time.Second)
+	if len(c.m.members) != 0 || len(c.m.quarantine) != 0 {
+		t.Errorf("%d workers remain, and these are blamed: %v", len(c.m.members), c.m.quarantine)
+	}
+}
+
 func TestOnlyWorkerIsNotQuarantined(t *testing.T) {
 	c := newClusterRig(t, "a")
 	for range 2 * crashLimit {
