@@ -9,14 +9,15 @@ import (
 // Change holds the manifest fields that a new plan replaces. Object indexes and group ids refer to
 // the old manifest.
 type Change struct {
-	Plan        []byte // JSON
-	Fingerprint string
-	Sources     []*pb.Source
-	Stages      []*pb.Stage
-	Tables      []*pb.Table
-	Operators   []*pb.OperatorCounts
-	Outputs     []*pb.Output
-	Suspended   []*pb.Suspended
+	Plan         []byte // JSON
+	Fingerprint  string
+	Sources      []*pb.Source
+	Stages       []*pb.Stage
+	Tables       []*pb.Table
+	Operators    []*pb.OperatorCounts
+	Outputs      []*pb.Output
+	Suspended    []*pb.Suspended
+	Destinations []string
 }
 
 // Changed returns the manifest that upgrades a job to a new plan. It starts a new term and restarts
@@ -28,7 +29,7 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest.Plan, manifest.Fingerprint = c.Plan, c.Fingerprint
 	manifest.Sources, manifest.Stages, manifest.Tables, manifest.Operators, manifest.Outputs =
 		c.Sources, c.Stages, c.Tables, c.Operators, c.Outputs
-	manifest.Suspended = c.Suspended
+	manifest.Suspended, manifest.Destinations = c.Suspended, c.Destinations
 	manifest = proto.CloneOf(manifest) // objects are renumbered below
 	forgetOperators(manifest.History)
 	BumpGeneration(manifest)

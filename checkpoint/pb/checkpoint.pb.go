@@ -290,8 +290,10 @@ type Manifest struct {
 	Described    []*Described `protobuf:"bytes,41,rep,name=described,proto3" json:"described,omitempty"`        // plan nodes, for display
 	History      *History     `protobuf:"bytes,42,opt,name=history,proto3" json:"history,omitempty"`
 	// Sinks that have received rows which a restore has undone. The next start reconciles them.
-	Rewound        []string      `protobuf:"bytes,60,rep,name=rewound,proto3" json:"rewound,omitempty"`
-	Suspended      []*Suspended  `protobuf:"bytes,90,rep,name=suspended,proto3" json:"suspended,omitempty"`
+	Rewound   []string     `protobuf:"bytes,60,rep,name=rewound,proto3" json:"rewound,omitempty"`
+	Suspended []*Suspended `protobuf:"bytes,90,rep,name=suspended,proto3" json:"suspended,omitempty"`
+	// Sorted identities of the sinks of all plans of the run. Empty until the plan first changes.
+	Destinations   []string      `protobuf:"bytes,91,rep,name=destinations,proto3" json:"destinations,omitempty"`
 	Incidents      []*Incident   `protobuf:"bytes,180,rep,name=incidents,proto3" json:"incidents,omitempty"`                                    // oldest first
 	FailingSinceUs int64         `protobuf:"varint,181,opt,name=failing_since_us,json=failingSinceUs,proto3" json:"failing_since_us,omitempty"` // start of an unresolved series of failures; 0: none
 	Latest         []*LatestRows `protobuf:"bytes,182,rep,name=latest,proto3" json:"latest,omitempty"`
@@ -594,6 +596,13 @@ func (x *Manifest) GetRewound() []string {
 func (x *Manifest) GetSuspended() []*Suspended {
 	if x != nil {
 		return x.Suspended
+	}
+	return nil
+}
+
+func (x *Manifest) GetDestinations() []string {
+	if x != nil {
+		return x.Destinations
 	}
 	return nil
 }
@@ -6429,7 +6438,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\x8e\r\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xb2\r\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -6473,7 +6482,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tdescribed\x18) \x03(\v2\x1e.sabot.checkpoint.v1.DescribedR\tdescribed\x126\n" +
 	"\ahistory\x18* \x01(\v2\x1c.sabot.checkpoint.v1.HistoryR\ahistory\x12\x18\n" +
 	"\arewound\x18< \x03(\tR\arewound\x12<\n" +
-	"\tsuspended\x18Z \x03(\v2\x1e.sabot.checkpoint.v1.SuspendedR\tsuspended\x12<\n" +
+	"\tsuspended\x18Z \x03(\v2\x1e.sabot.checkpoint.v1.SuspendedR\tsuspended\x12\"\n" +
+	"\fdestinations\x18[ \x03(\tR\fdestinations\x12<\n" +
 	"\tincidents\x18\xb4\x01 \x03(\v2\x1d.sabot.checkpoint.v1.IncidentR\tincidents\x12)\n" +
 	"\x10failing_since_us\x18\xb5\x01 \x01(\x03R\x0efailingSinceUs\x128\n" +
 	"\x06latest\x18\xb6\x01 \x03(\v2\x1f.sabot.checkpoint.v1.LatestRowsR\x06latest\x123\n" +

@@ -37,6 +37,47 @@ func TestNewLogStartsWithCurrentRows(t *testing.T) {
 	}
 }
 
+// refused expects a start to fail with a text, and to leave the old version able to continue.
+func (r *rig) refused(text string) {
+	r.Helper()
+	if _, err := r.start(run.Options{}); err == nil || !strings.Contains(err.Error(), text) {
+		r.Fatalf("got %v, want an error with %q\n%s", err, text, r.notices)
+	}
+}
+
+func TestLogThatMissedChangesIsRefused(t *testing.T) {
+	const sink = "  copy: {from: z, file: {url: DIR/copy, format: csv, changes: true}}\n"
+	r := newRig(t, job("z: {from: in, key_by: [k], aggregate: {a: count()}}; "+
+		"y: {from: in, key_by: [k], aggregate: {a: sum(m)}}",
+		changes)+"  other: {from: y, file: {url: DIR/other, format: csv, changes: true}}\n")
+	without := r.text
+	r.text += sink
+	r.run("a,1,0,1", "b,1,0,1")
+	r.edit("  copy: {from: z", "  renamed: {from: y")
+	r.refused(`has the rows of sink "copy"`)
+	r.text = without
+	r.run("a,1,0,2")
+	r.text += sink
+	r.refused("has missed the changes")
+	r.edit("  copy:", "  renamed:")
+	r.refused("has missed the changes")
+
+	r.expect("copy", "a,1+ b,1+") // this empties the folder
+	r.add("in", "b,1,0,3")
+	_, err := r.start(run.Options{AllowStateLoss: true})
+	r.must(err)
+	r.expect("copy", "a,2+ b,1+ b,1- b,2+")
+}
+
+func TestSecondLogInAFolderStartsWithCurrentRows(t *testing.T) {
+	r := newRig(t, job("z: {from: in, key_by: [k], aggregate: {a: count()}}", changes))
+	r.run("a,1,0,1")
+	r.expect("out", "a,1+")
+	r.text += "  copy: {from: z, " + changes + "}\n"
+	r.run()
+	r.expect("out", "a,1+")
+}
+
 func TestFinalResultGainsAColumn(t *testing.T) {
 	r := newRig(t, job(latest+"z: {from: d, key_by: [m], aggregate: {a: sum(n)}}",
 		"file: {url: DIR/out, format: csv, final: true}"))
@@ -114,6 +155,8 @@ func TestTableGetsUnchangedRows(t *testing.T) {
 	r.edit("table: more", "table: moved")
 	r.run()
 	db.expect("moved", "(a,2,6)(b,5,15)")
+	r.edit("table: moved", "table: more")
+	r.refused("has missed the changes")
 }
 
 func TestCapturedTableNeedsNoFlag(t *testing.T) {

@@ -95,7 +95,7 @@ func (d *decider) backfillFinal(t *pb.Table) bool {
 func (d *decider) newSink(n *plan.Node) {
 	from, _ := d.origin(n)
 	// A renamed log continues where it was, but upserts can be repeated.
-	continues := d.was.SharesDestination(n) != nil && !d.upserts(n)
+	continues := d.predecessor(n) != nil && !d.upserts(n)
 	switch {
 	case !continues && d.backfill(n):
 		d.report(n.Name, "", New, "it gets the current rows of %q, and then their changes", from.Label())

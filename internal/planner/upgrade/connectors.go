@@ -199,6 +199,7 @@ func (d *decider) sink(was, n *plan.Node) {
 	case was == nil && len(waiting) > 0:
 		d.report(n.Name, "", Drain, "%s for an earlier sink of this name", pending(waiting, ""))
 	case was == nil:
+		d.checkDestination(n)
 		d.newSink(n)
 	case moved && (len(waiting) > 0 && !relocatable || checkpoint.Unswept(d.manifest)):
 		d.report(n.Name, "", Drain, "%s before it publishes to %s", pending(waiting, was.Sink.Identity),
@@ -206,8 +207,12 @@ func (d *decider) sink(was, n *plan.Node) {
 	case slices.ContainsFunc(waiting, func(o *pb.Output) bool { return !canPublish(n, o) }):
 		d.report(n.Name, "", Drain, "%s with the old columns", pending(waiting, ""))
 	case moved:
-		d.report(n.Name, "", Changed, "it published to %s and publishes to %s%s", was.Sink.Identity, n.Sink.Identity,
-			d.resend(n))
+		d.checkDestination(n)
+		note := d.resend(n)
+		if !d.upserts(n) && d.readsChanges(n) {
+			note = "; the log continues there: rename the sink to start it with the current rows"
+		}
+		d.report(n.Name, "", Changed, "it published to %s and publishes to %s%s", was.Sink.Identity, n.Sink.Identity, note)
 	default:
 		if changed := d.published(was, n); changed != "" {
 			d.report(n.Name, "", Dropped, "rows that %q returned before may stay where they are published, and deletes may not "+

@@ -67,7 +67,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 	d.results()
 	d.stages()
 	d.outputs()
-	d.edit.Tables = d.tables
+	d.edit.Tables, d.edit.Destinations = d.tables, d.destinations()
 	for _, o := range manifest.Operators {
 		if now.Plan.Node(o.Name) != nil {
 			d.edit.Operators = append(d.edit.Operators, o)

@@ -218,6 +218,7 @@ func (d *decider) rebuildSink(was, n *plan.Node) {
 	}
 	switch {
 	case was == nil && connectors.CanTruncate(n.Impl):
+		d.checkDestination(n)
 		d.report(n.Name, "", New, "rows that its destination already has stay unless their keys come again")
 	case was == nil || was.Sink == nil || was.Sink.Identity != n.Sink.Identity:
 		if n.Publishes() {
