@@ -26,6 +26,7 @@ const (
 	drainTimeout = 3 * time.Second
 	sampleEvery  = 2 * time.Millisecond
 	watchEvery   = 20 * time.Millisecond
+	maxInterval  = 200 * time.Millisecond
 )
 
 // Guard measures the resident memory of the process. Above a threshold it pauses its callers and
@@ -103,7 +104,7 @@ func (g *Guard) drain(reserve int64) *ExceededError {
 
 // interval returns the sampling interval, which grows with the headroom of a larger limit.
 func (g *Guard) interval() time.Duration {
-	return min(watchEvery, sampleEvery*time.Duration(1+g.limit>>28))
+	return min(maxInterval, sampleEvery*time.Duration(1+g.limit>>28))
 }
 
 func (g *Guard) due() bool { return int64(g.clock.Now().Sub(g.start)) >= g.next.Load() }
@@ -132,7 +133,7 @@ func (g *Guard) Exceeded() *ExceededError {
 // Watch covers code that never calls Check, such as connectors. It returns when the context ends,
 // or after it has passed an error to fail.
 func (g *Guard) Watch(ctx context.Context, fail func(error)) {
-	for g != nil && g.clock.Sleep(ctx, watchEvery) == nil {
+	for g != nil && g.clock.Sleep(ctx, max(watchEvery, g.interval())) == nil {
 		if err := g.Check(); err != nil {
 			fail(err)
 			return

@@ -30,6 +30,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
+	"github.com/sabot-stream/sabot/arrow/uncleared"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -166,7 +167,7 @@ func (c *client) Read(
 		if getErr != nil {
 			return nil, "", getErr // minio-go has already retried
 		}
-		buf := bytes.NewBuffer(make([]byte, 0, max(info.Size, 0)+bytes.MinRead))
+		buf := bytes.NewBuffer(uncleared.Make(int(max(info.Size, 0)) + bytes.MinRead)[:0])
 		got, readErr := buf.ReadFrom(r)
 		if err = errors.Join(readErr, r.Close()); err == nil && got == info.Size {
 			return buf.Bytes(), objstore.Version(info.ETag), nil
