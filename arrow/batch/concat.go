@@ -61,6 +61,7 @@ func (r *Rows) appendRows(o *Rows, n int) {
 		}
 	}
 	r.Times, r.Hashes = append(r.Times, o.Times...), append(r.Hashes, o.Hashes...)
+	r.Positions = append(r.Positions, o.Positions...)
 	if r.Keys.Offsets == nil {
 		r.Keys.Offsets = append(make([]int32, 0, n+1), 0)
 	}

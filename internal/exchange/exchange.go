@@ -145,7 +145,9 @@ func New(cfg Config, manifest *pb.Manifest) *Exchange {
 		}
 		var inboxes []*Inbox
 		for range st.Lanes {
-			inboxes = append(inboxes, NewInbox(producers, depth, cfg.QueueBytes(queues*len(st.Lanes))))
+			inbox := NewInbox(producers, depth, cfg.QueueBytes(queues*len(st.Lanes)))
+			inbox.coalesce = checkpoint.Distributed(manifest)
+			inboxes = append(inboxes, inbox)
 		}
 		x.inboxes = append(x.inboxes, inboxes)
 	}

@@ -50,6 +50,7 @@ type Event struct {
 type Inbox struct {
 	capacity int
 	bytes    int64 // bound on the batches in one queue; the last one may exceed it
+	coalesce bool  // messages with rows carry no watermarks and no dictionaries
 
 	mu      sync.Mutex
 	queues  []queue
@@ -157,15 +158,7 @@ func (in *Inbox) Take() (Event, bool) {
 			continue
 		}
 		idle = 0
-		m := q.items[0]
-		n := copy(q.items, q.items[1:])
-		q.items[n] = Message{}
-		q.items = q.items[:n]
-		if m.Batch != nil {
-			q.bytes -= m.Batch.Bytes()
-		}
-		base.Signal(q.space)
-		if ev, ok := in.event(q, m); ok {
+		if ev, ok := in.event(q, q.pop()); ok {
 			return ev, true
 		}
 	}
@@ -175,6 +168,54 @@ func (in *Inbox) Take() (Event, bool) {
 	ev := in.aligned[0]
 	in.aligned = in.aligned[1:]
 	return ev, true
+}
+
+func (q *queue) pop() Message {
+	m := q.items[0]
+	if q.items = slices.Delete(q.items, 0, 1); m.Batch != nil {
+		q.bytes -= m.Batch.Bytes()
+	}
+	base.Signal(q.space)
+	return m
+}
+
+// Batches of fewer than smallRows are coalesced, up to these sizes.
+const (
+	smallRows      = 128
+	coalescedRows  = 4096
+	coalescedBytes = 1 << 20
+)
+
+// Coalesce returns the batch of ev, followed by the small batches that are waiting for the same input.
+// It takes ownership of ev.Batch. Only the consumer may call it, right after Take.
+//
+// An operator reads the state for all keys of a batch in one round of requests. Between groups, a
+// trickle of rows arrives in batches of one or two, so a lane with cold state would wait for the bucket
+// once per row.
+func (in *Inbox) Coalesce(ev Event) (*batch.Batch, error) {
+	first := ev.Batch
+	if !in.coalesce || first.Len() >= smallRows {
+		return first, nil
+	}
+	fits := func(b *batch.Batch) bool {
+		return b != nil && b.Len() < smallRows && b.Schema == first.Schema &&
+			(b.Times == nil) == (first.Times == nil) && (b.Positions == nil) == (first.Positions == nil)
+	}
+	parts, rows, bytes := []*batch.Batch{first}, first.Len(), first.Bytes()
+	in.mu.Lock()
+	for i := range in.queues {
+		q := &in.queues[(in.next+i)%len(in.queues)]
+		for q.input == ev.Input && !q.aligning && rows < coalescedRows && bytes < coalescedBytes &&
+			len(q.items) > 0 && fits(q.items[0].Batch) {
+			b := q.pop().Batch
+			parts, rows, bytes = append(parts, b), rows+b.Len(), bytes+b.Bytes()
+		}
+	}
+	in.mu.Unlock()
+	if len(parts) == 1 {
+		return first, nil
+	}
+	return batch.Concat(parts)
 }
 
 // event converts a message to an event. It returns false for a barrier, and for a bare watermark that

@@ -260,3 +260,39 @@ func TestQueueIsBoundedByBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallBatchesAreCoalesced(t *testing.T) {
+	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
+	keys, err := newKeyer(Input{Schema: schema, Key: schema.Fields()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	in := NewInbox([]int{2, 1}, 8, 1<<20)
+	in.coalesce = true
+	send := func(producer int, values ...int64) {
+		column := array.NewInt64Builder(memory.DefaultAllocator)
+		column.AppendValues(values, nil)
+		b := batch.New(schema, []arrow.Array{column.NewArray()}, len(values), nil)
+		b.Positions = values
+		put(t, in, producer, Message{Batch: keys.keyed(b), Watermark: base.NoTime})
+	}
+	send(0, 1)
+	send(0, 2, 3)
+	put(t, in, 0, Message{Watermark: base.NoTime, Barrier: 7})
+	send(0, 4) // behind the barrier
+	send(1, 5)
+	send(1, make([]int64, smallRows)...)
+	send(1, 6) // behind a large batch
+	send(2, 7) // another input
+
+	ev, _ := in.Take()
+	b, err := in.Coalesce(ev)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Release()
+	got := b.Cols[0].(*array.Int64).Int64Values()
+	if want := []int64{1, 5, 2, 3}; !slices.Equal(got, want) || !slices.Equal(b.Positions, want) || len(b.Hashes) != 4 {
+		t.Errorf("got rows %v at positions %v with %d hashes, want %v", got, b.Positions, len(b.Hashes), want)
+	}
+}

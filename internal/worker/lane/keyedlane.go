@@ -94,8 +94,12 @@ func (l *keyedLane) take(ev exchange.Event) error {
 		return l.truncate(ev.Input, ev.Truncate.At)
 	}
 	if ev.Batch != nil {
-		l.meter.rows.Add(int64(ev.Batch.Len()))
-		if err := send(l.entry[ev.Input], ev.Batch); err != nil {
+		b, err := l.inbox.Coalesce(ev)
+		if err != nil {
+			return err
+		}
+		l.meter.rows.Add(int64(b.Len()))
+		if err := send(l.entry[ev.Input], b); err != nil {
 			return err
 		}
 	}
