@@ -73,7 +73,7 @@ func (j *Job) MaxBadFraction() float64 { return j.maxBad }
 // building it. Column names and types are checked later, when the job starts.
 func (j *Job) Plan() (*plan.Plan, error) {
 	bad := append([]error(nil), j.problems...)
-	if j.name == "" {
+	if j.name == "" && !j.partial {
 		bad = append(bad, fmt.Errorf("%s: the job has no name", j.at))
 	}
 	used := map[int]bool{}
@@ -110,7 +110,8 @@ func (j *Job) problem(at, format string, args ...any) {
 func (j *Job) At(location string) { j.location = location }
 
 // Problem records an error for Plan to report. It is intended for front ends such as the job file
-// parser. The graph may then be incomplete, so Plan no longer reports unused streams.
+// parser. The graph may then be incomplete, so Plan no longer reports unused streams or a
+// missing name.
 func (j *Job) Problem(location string, err error) {
 	j.partial = true
 	j.problem(location, "%s", err)

@@ -26,7 +26,7 @@ func Parse(name string, content []byte, params map[string]string) *sabot.Job {
 		if line > 0 {
 			place = fmt.Sprintf("%s:%d", name, line)
 		}
-		r.job = sabot.NewJob("job")
+		r.job = sabot.NewJob("")
 		r.job.Problem(place, err)
 		return r.job
 	}
@@ -36,7 +36,7 @@ func Parse(name string, content []byte, params map[string]string) *sabot.Job {
 
 func (r *reader) read(doc *yaml.Node, params map[string]string) {
 	// The job collects all errors, so create it before validating anything.
-	name := "job"
+	name := ""
 	if n := find(mapped(doc), "job"); n != nil {
 		name = n.Value
 	}

@@ -27,7 +27,7 @@ func Load(path string, params map[string]string, schemes ...objstore.Scheme) *sa
 		err = fmt.Errorf("the file has %d bytes, but the limit is %d", len(b), maxFileBytes)
 	}
 	if err != nil {
-		job := sabot.NewJob("job")
+		job := sabot.NewJob("")
 		job.Problem(path, fmt.Errorf("read the job file: %w", err))
 		return job
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/web"
+	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -178,6 +179,29 @@ func TestSuccessorReportsTheFailure(t *testing.T) {
 	r, err := health.Log{Store: store}.Report(t.Context(), c.manifest())
 	if err != nil || strings.Count(fmt.Sprint(r.Incidents), "The job failed") != 1 {
 		t.Errorf("the page has %+v, %v; want one failure", r, err)
+	}
+}
+
+func TestJobFileWithoutNameStoresNoFailure(t *testing.T) {
+	for _, job := range []*sabot.Job{
+		jobfile.Load(filepath.Join(t.TempDir(), "missing.yaml"), nil),
+		jobfile.Parse("job.yaml", []byte("job: ["), nil),
+		jobfile.Parse("job.yaml", []byte("sources: {}"), nil),
+	} {
+		for _, as := range []string{"", "named"} {
+			bucket := mem.New()
+			_, err := Invoke(t.Context(), job, Options{Store: bucket, As: as})
+			if sabot.KindOf(err) != sabot.Invalid || strings.Contains(err.Error(), ".go:") {
+				t.Errorf("got %v, want only the errors of the job file", err)
+			}
+			stored := ""
+			for o := range bucket.List(t.Context(), "") {
+				stored += strings.TrimSuffix(o.Key, "/FAILURES")
+			}
+			if stored != as {
+				t.Errorf("with the name %q, the bucket has %q", as, stored)
+			}
+		}
 	}
 }
 

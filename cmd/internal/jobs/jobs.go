@@ -51,7 +51,7 @@ func (f Flags) Build() *sabot.Job {
 
 // invalidJob returns a job whose Plan returns err.
 func invalidJob(err error) *sabot.Job {
-	job := sabot.NewJob("job")
+	job := sabot.NewJob("")
 	job.Problem("command line", err)
 	return job
 }

@@ -55,7 +55,7 @@ func Write(to io.Writer, job string, now time.Time, fields map[string]any, metri
 		line[m.Name] = m.Value
 		units[i] = map[string]string{"Name": m.Name, "Unit": m.Unit}
 	}
-	if len(metrics) > 0 {
+	if len(metrics) > 0 && job != "" { // the name is unknown if the job file cannot be read
 		line["_aws"] = map[string]any{
 			"Timestamp": now.UnixMilli(),
 			"CloudWatchMetrics": []any{map[string]any{
