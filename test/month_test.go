@@ -206,8 +206,7 @@ func TestMonth(t *testing.T) {
 	m.runUntilNoon(16)
 	m.expireCredentials()
 	m.upload("-north", m.expect(m.orders(200)))
-	m.duringOutage(func() { m.issuerDown.Store(true) }, func() { m.issuerDown.Store(false) })
-	m.pageShows("", "failure", "credentials")
+	m.duringOutage("credentials", func() { m.issuerDown.Store(true) }, func() { m.issuerDown.Store(false) })
 
 	t.Log("day 18: third rollout, with a new sink")
 	m.runUntilNoon(18)
@@ -223,8 +222,7 @@ func TestMonth(t *testing.T) {
 	t.Log("day 24: the store is down")
 	m.runUntilNoon(24)
 	m.upload("-south", m.expect(m.orders(200)))
-	m.duringOutage(m.store.Stop, m.store.Resume)
-	m.pageShows("", "failure", "502")
+	m.duringOutage("502", m.store.Stop, m.store.Resume)
 
 	t.Log("day 27: orders arrive a week late")
 	m.runUntilNoon(27)

@@ -24,7 +24,6 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/objstore/s3"
@@ -46,7 +45,6 @@ type stack struct {
 	session     atomic.Pointer[map[string]string] // the valid credentials, by variable
 	issuerDown  atomic.Bool
 	beforeWrite atomic.Pointer[func()] // runs once, before the function's next write to the job's bucket
-	refused     atomic.Int64           // the Unix time of the last request that failed in an outage
 }
 
 func newStack(t *testing.T) *stack {
@@ -109,7 +107,6 @@ func (s *stack) expireCredentials() {
 // issue implements the container credentials endpoint.
 func (s *stack) issue(w http.ResponseWriter, _ *http.Request) {
 	if s.issuerDown.Load() {
-		s.refused.Store(time.Now().Unix())
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}
@@ -128,7 +125,6 @@ func (s *stack) gateway() http.HandlerFunc {
 			r.Out.Host = r.In.Host // which is signed
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) {
-			s.refused.Store(time.Now().Unix())
 			w.WriteHeader(http.StatusBadGateway)
 		},
 		ErrorLog: log.New(io.Discard, "", 0),
@@ -155,22 +151,15 @@ func (s *stack) killAtNextWrite() {
 	}))
 }
 
-// duringOutage invokes the function during an outage that is long enough to count as an incident.
-// The invocation may fail or wait, but the job must catch up afterwards.
-func (s *stack) duringOutage(begin, end func()) {
+// duringOutage invokes the function during an outage, which must fail with the given text. The job
+// must catch up afterwards, and the page must show the failure.
+func (s *stack) duringOutage(text string, begin, end func()) {
 	s.t.Helper()
 	begin()
-	began, done := time.Now().Unix(), make(chan struct{})
-	go func() {
-		defer close(done)
-		for s.refused.Load() < began+6 && s.t.Context().Err() == nil {
-			_, _ = s.function.invoke()
-		}
-	}()
-	tier.Wait(s.t, "the outage to last", func() bool { return s.refused.Load() >= began+6 })
+	s.mustFail(text)
 	end()
-	<-done
 	s.catchUp()
+	s.pageShows("", "failure", text)
 }
 
 // catchUp invokes the function, which must read all input.
