@@ -107,6 +107,9 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 			listener.server.Lead(ctx, d, leads)
 			return nil
 		})
+	if listener.server != nil {
+		listener.server.End(err)
+	}
 	listener.close()
 	if f.CloudWatch && err != nil && ctx.Err() == nil && sabot.KindOf(err) != sabot.Fenced {
 		// A write error must not mask the job's error.

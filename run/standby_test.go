@@ -20,9 +20,11 @@ import (
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	"github.com/sabot-stream/sabot/internal/control"
+	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fault"
+	"github.com/sabot-stream/sabot/objstore/lease"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -141,6 +143,34 @@ func TestStandbyAsksTheLeader(t *testing.T) {
 	first.dies()
 	second.says(leads)
 	second.ends()
+}
+
+func TestStopWaitsUntilTheLeaseIsFree(t *testing.T) {
+	bucket := shared{mem.New()}
+	w := startWatcher(t, bucket, time.Second, coordinatorFlags{})
+	var leader objstore.Leader
+	tier.Wait(t, "the leader's address", func() bool {
+		leader, _ = lease.Leader(t.Context(), bucket, "idle")
+		return len(leader.Addrs) > 0
+	})
+	client, err := control.Dial(leader.Addrs[0], control.Security{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	tier.Wait(t, "the leader's status", func() bool {
+		_, err := client.Status(t.Context(), &controlpb.StatusRequest{})
+		return err == nil
+	})
+	if reply, err := client.Stop(t.Context(), &controlpb.StopRequest{Wait: true}); err != nil || !reply.Stopped {
+		t.Fatalf("Stop returned %v, %v", reply, err)
+	}
+	if leader, err = lease.Leader(t.Context(), bucket, "idle"); err != nil || leader.Owner != "" {
+		t.Errorf("after the stop, the leader is %+v, %v", leader, err)
+	}
+	if code := <-w.ended; code != exitDone {
+		t.Errorf("exit code %d:\n%s", code, w.out.String())
+	}
 }
 
 // A standby without the right token cannot ask the leader. It reports this once and watches the

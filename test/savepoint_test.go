@@ -58,7 +58,7 @@ func TestClusterSavepoints(t *testing.T) {
 	c.reach(30_000)
 	mustContain(t, sabot(append([]string{"clone", "twin"}, at...)...), "Created job twin from")
 	mustContain(t, sabot("stop", "--savepoint", "--name", "last", "--coordinator", c.addrs[0]),
-		"keep it as savepoint last")
+		"kept as savepoint last")
 	if err := c.procs["coordinator-0"].Wait(); err != nil {
 		t.Errorf("the stopped coordinator: %v", err)
 	}

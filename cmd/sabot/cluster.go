@@ -29,7 +29,8 @@ func (c coordinator) call(ctx context.Context, f func(context.Context, *control.
 	var errs []error
 	for _, addr := range c.Coordinator {
 		err := c.callOne(ctx, addr, f)
-		if err == nil || sabot.KindOf(err) == sabot.Invalid {
+		_, fromLeader := errors.AsType[*control.LeaderError](err)
+		if err == nil || fromLeader || sabot.KindOf(err) == sabot.Invalid {
 			return err
 		}
 		errs = append(errs, err)
@@ -76,35 +77,62 @@ func (c drainCmd) Run(ctx context.Context, w io.Writer) error {
 
 type stopCmd struct {
 	coordinator `embed:""`
-	Drain       bool   `help:"Publish all open outputs first. Some job upgrades require this."`
-	Savepoint   bool   `help:"Keep the last checkpoint as a savepoint."`
-	Name        string `help:"Name of the savepoint (default: the current time)." placeholder:"NAME"`
+	Drain       bool          `help:"Publish all open outputs first. Some job upgrades require this."`
+	Savepoint   bool          `help:"Keep the last checkpoint as a savepoint."`
+	Name        string        `help:"Name of the savepoint (default: the current time)." placeholder:"NAME"`
+	Timeout     time.Duration `help:"How long to wait until the job has stopped (default ${default}); 0: do not wait." default:"5m" placeholder:"DURATION"`
 }
 
 func (c stopCmd) Run(ctx context.Context, w io.Writer) error {
-	req := &controlpb.StopRequest{Drain: c.Drain}
+	req := &controlpb.StopRequest{Drain: c.Drain, Wait: c.Timeout > 0}
 	if c.Savepoint {
 		req.SavepointId, req.SavepointName = clock.Real().Random(8), savepointName(c.Name)
 	} else if c.Name != "" {
 		return sabot.WithKind(sabot.Invalid, errors.New("--name needs --savepoint"))
 	}
-	err := c.call(ctx, func(ctx context.Context, client *control.Client) error {
-		_, err := client.Stop(ctx, req)
-		return err
-	})
+	reply, err := c.stop(ctx, req)
 	switch {
 	case err != nil:
 		return err
-	case c.Savepoint:
-		fmt.Fprintf(w, "The job will take a final checkpoint, keep it as savepoint %s, and stop. "+
-			"It resumes from there when it is started again.\n", req.SavepointName)
-	default:
-		if c.Drain {
-			fmt.Fprintln(w, "The job will publish its committed output before it stops.")
-		}
-		fmt.Fprintln(w, "The job will take a final checkpoint and stop. It resumes from there when it is started again.")
+	case !reply.Stopped:
+		fmt.Fprintln(w, "The job is stopping. Its coordinator exits after a final checkpoint.")
+		return nil
+	}
+	fmt.Fprintln(w, "The job has stopped. It resumes from its final checkpoint when it is started again.")
+	if c.Drain {
+		fmt.Fprintln(w, "Its committed output is published.")
+	}
+	if c.Savepoint {
+		fmt.Fprintf(w, "The checkpoint is kept as savepoint %s.\n", req.SavepointName)
 	}
 	return nil
+}
+
+// stop sends the request to the leader only. If that fails, a standby may have taken over, and the
+// user must decide whether to stop it too.
+func (c stopCmd) stop(ctx context.Context, req *controlpb.StopRequest) (reply *controlpb.StopReply, err error) {
+	findErr := c.call(ctx, func(short context.Context, client *control.Client) error {
+		if _, err := client.Status(short, &controlpb.StatusRequest{}); err != nil {
+			return err
+		}
+		if !req.Wait {
+			reply, err = client.Stop(short, req)
+			return nil
+		}
+		// A deadline would reach the server too, whose error could then win the race with the timer.
+		long, cancel := context.WithCancel(ctx)
+		defer cancel()
+		timer := time.AfterFunc(c.Timeout, cancel)
+		if reply, err = client.Stop(long, req); !timer.Stop() && err != nil {
+			err = fmt.Errorf("it is still stopping after %s; sabot status shows why, and --timeout sets a longer wait",
+				c.Timeout)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("stop the job: %w", control.ConvertError(err))
+	}
+	return reply, findErr
 }
 
 type rescaleCmd struct {

@@ -168,6 +168,10 @@ func (c *Conn) watch(life context.Context) {
 	}
 }
 
+// LeaderError is a retryable error from the leader itself. The caller need not try other
+// coordinators.
+type LeaderError struct{ error }
+
 // ConvertError converts a gRPC status to a plain message of kind Invalid or Retry. It returns nil
 // and other errors unchanged.
 func ConvertError(err error) error {
@@ -183,6 +187,8 @@ func ConvertError(err error) error {
 	case codes.Unauthenticated, codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound,
 		codes.Unimplemented, codes.ResourceExhausted:
 		return base.WithKind(base.Invalid, text)
+	case codes.Aborted:
+		return base.WithKind(base.Retry, &LeaderError{text})
 	}
 	return base.WithKind(base.Retry, text)
 }

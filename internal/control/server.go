@@ -53,6 +53,8 @@ type Server struct {
 	clock    clock.Clock
 	term     atomic.Pointer[term] // nil on a standby
 	standby  func() StandbyState  // may be nil
+	ended    chan struct{}        // closed by End
+	outcome  error                // set by End
 }
 
 // term is a period during which the process leads its job.
@@ -82,7 +84,7 @@ func Listen(addr string, sec Security, c clock.Clock, standby func() StandbyStat
 		grpc.ConnectionTimeout(authTimeout),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingAfter / 2, PermitWithoutStream: true}))
-	s := &Server{listener: l, grpc: grpc.NewServer(opts...), clock: c, standby: standby}
+	s := &Server{listener: l, grpc: grpc.NewServer(opts...), clock: c, standby: standby, ended: make(chan struct{})}
 	controlpb.RegisterControlServer(s.grpc, s)
 	return s, nil
 }
@@ -117,6 +119,13 @@ func (s *Server) Lead(ctx context.Context, d *coord.Driver, leads func(leadershi
 	for left := shutdownGrace; left > 0 && t.served.Load() > 0; left -= shutdownGrace / 50 {
 		time.Sleep(shutdownGrace / 50)
 	}
+}
+
+// End passes the coordinator's outcome to the callers that wait for the job to stop. It must be
+// called at most once, after the process has given up its leadership.
+func (s *Server) End(outcome error) {
+	s.outcome = outcome
+	close(s.ended)
 }
 
 // Close releases the address of a server for which Serve has not been called.
@@ -233,17 +242,25 @@ func (s *Server) Stop(ctx context.Context, r *controlpb.StopRequest) (*controlpb
 	if err != nil {
 		return nil, err
 	}
-	if r.SavepointId == "" {
-		if r.Drain {
-			t.driver.RequestDrain()
-		} else {
-			t.driver.RequestStop()
-		}
-		return &controlpb.StopReply{}, nil
+	switch {
+	case r.SavepointId != "":
+		err = s.do(ctx, func(m *coord.Machine, now time.Time) error {
+			return m.StopWithSavepoint(r.SavepointId, r.SavepointName, r.Drain, now, now.Add(t.driver.StopTimeout()))
+		})
+	case r.Drain:
+		t.driver.RequestDrain()
+	default:
+		t.driver.RequestStop()
 	}
-	return &controlpb.StopReply{}, s.do(ctx, func(m *coord.Machine, now time.Time) error {
-		return m.StopWithSavepoint(r.SavepointId, r.SavepointName, r.Drain, now, now.Add(t.driver.StopTimeout()))
-	})
+	if err != nil || !r.Wait {
+		return &controlpb.StopReply{}, err
+	}
+	select {
+	case <-s.ended:
+		return &controlpb.StopReply{Stopped: true}, leaderError(s.outcome)
+	case <-ctx.Done():
+		return nil, unavailable(ctx.Err())
+	}
 }
 
 // Savepoint implements controlpb.ControlServer.
@@ -283,7 +300,7 @@ func (s *Server) do(ctx context.Context, f func(*coord.Machine, time.Time) error
 	case base.KindOf(refused) == base.Invalid:
 		return status.Error(codes.InvalidArgument, refused.Error())
 	}
-	return unavailable(refused)
+	return leaderError(refused)
 }
 
 // Drain implements controlpb.ControlServer.
@@ -314,9 +331,12 @@ func (s *Server) Rescale(ctx context.Context, r *controlpb.RescaleRequest) (*con
 }
 
 // unavailable converts err to a retryable gRPC status.
-func unavailable(err error) error {
+func unavailable(err error) error { return status.Error(codes.Unavailable, err.Error()) }
+
+// leaderError converts err, which may be nil, to the gRPC status of a LeaderError.
+func leaderError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return status.Error(codes.Unavailable, err.Error())
+	return status.Error(codes.Aborted, err.Error())
 }

@@ -437,12 +437,14 @@ func (x *WorkerStatus) GetLoadUs() int64 {
 }
 
 // With an id and a name, the last checkpoint of the job is kept as a savepoint. With drain, all
-// outputs are closed and published first.
+// outputs are closed and published first. With wait, the call returns only when the coordinator has
+// given up its leadership, and fails if the job did not stop cleanly.
 type StopRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	SavepointId   string                 `protobuf:"bytes,1,opt,name=savepoint_id,json=savepointId,proto3" json:"savepoint_id,omitempty"`
 	SavepointName string                 `protobuf:"bytes,2,opt,name=savepoint_name,json=savepointName,proto3" json:"savepoint_name,omitempty"`
 	Drain         bool                   `protobuf:"varint,4,opt,name=drain,proto3" json:"drain,omitempty"`
+	Wait          bool                   `protobuf:"varint,5,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -498,8 +500,16 @@ func (x *StopRequest) GetDrain() bool {
 	return false
 }
 
+func (x *StopRequest) GetWait() bool {
+	if x != nil {
+		return x.Wait
+	}
+	return false
+}
+
 type StopReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stopped       bool                   `protobuf:"varint,1,opt,name=stopped,proto3" json:"stopped,omitempty"` // false if the coordinator did not wait
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -532,6 +542,13 @@ func (x *StopReply) ProtoReflect() protoreflect.Message {
 // Deprecated: Use StopReply.ProtoReflect.Descriptor instead.
 func (*StopReply) Descriptor() ([]byte, []int) {
 	return file_internal_control_pb_control_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *StopReply) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
 }
 
 type DrainRequest struct {
@@ -1249,12 +1266,14 @@ const file_internal_control_pb_control_proto_rawDesc = "" +
 	"\aopen_us\x18\t \x01(\x03R\x06openUs\x12-\n" +
 	"\x04load\x18\n" +
 	" \x01(\v2\x19.sabot.checkpoint.v1.LoadR\x04load\x12\x17\n" +
-	"\aload_us\x18\v \x01(\x03R\x06loadUs\"m\n" +
+	"\aload_us\x18\v \x01(\x03R\x06loadUs\"\x81\x01\n" +
 	"\vStopRequest\x12!\n" +
 	"\fsavepoint_id\x18\x01 \x01(\tR\vsavepointId\x12%\n" +
 	"\x0esavepoint_name\x18\x02 \x01(\tR\rsavepointName\x12\x14\n" +
-	"\x05drain\x18\x04 \x01(\bR\x05drain\"\v\n" +
-	"\tStopReply\"&\n" +
+	"\x05drain\x18\x04 \x01(\bR\x05drain\x12\x12\n" +
+	"\x04wait\x18\x05 \x01(\bR\x04wait\"%\n" +
+	"\tStopReply\x12\x18\n" +
+	"\astopped\x18\x01 \x01(\bR\astopped\"&\n" +
 	"\fDrainRequest\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\"\f\n" +
 	"\n" +
