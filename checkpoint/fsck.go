@@ -23,8 +23,10 @@ type FsckReport struct {
 	Objects int    `json:"objects"` // referenced by the manifest
 	Ranges  int    `json:"ranges"`  // referenced byte ranges
 	Pins    int    `json:"pins"`    // pinned manifests that were also checked
+	// Unreferenced counts the packs and shuffle objects that only await garbage collection.
+	Unreferenced int `json:"unreferenced"`
 	// LiveBytes are referenced by the manifest, and RetainedBytes only by pins. GarbageBytes are
-	// the rest of the packs, which compaction and garbage collection reclaim.
+	// the rest: unreferenced objects, and obsolete ranges of other packs, which await compaction.
 	LiveBytes     int64       `json:"live_bytes"`
 	RetainedBytes int64       `json:"retained_bytes"`
 	GarbageBytes  int64       `json:"garbage_bytes"`
@@ -71,7 +73,11 @@ func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport,
 	if err := f.pins(ctx); err != nil {
 		return nil, err
 	}
+	referenced := objectSet(manifest)
 	for key, size := range f.sizes {
+		if !referenced[key] {
+			f.rep.Unreferenced++
+		}
 		f.rep.GarbageBytes += max(0, size-f.named[key])
 	}
 	// A running job may have collected an object since the first read. That is not damage.

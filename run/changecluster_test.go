@@ -111,6 +111,11 @@ func TestClusterChangesItsGraph(t *testing.T) {
 			if strings.HasSuffix(how, "drain") && len(manifest.Outputs) > 0 {
 				t.Fatalf("%d outputs are left after the %s", len(manifest.Outputs), how)
 			}
+			if !strings.HasPrefix(how, "crash") {
+				if r, err := checkpoint.Fsck(t.Context(), c.bucket, "meters"); err != nil || r.Unreferenced > 0 {
+					t.Errorf("fsck after the %s: %+v, %v; want no unreferenced objects", how, r, err)
+				}
+			}
 
 			next := newCluster(t, func() *sabot.Job { return wider(l) })
 			next.bucket, next.opt.Partitions = c.bucket, 0

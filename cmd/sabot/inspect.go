@@ -139,6 +139,9 @@ func (c fsckCmd) Run(ctx context.Context, w io.Writer) error {
 		} else {
 			fmt.Fprintf(w, "%d bad objects\n", len(r.Bad))
 		}
+		if r.OK() && r.GarbageBytes > 0 && r.Unreferenced == 0 {
+			fmt.Fprintln(w, "Every object is in use. Compaction reclaims the obsolete data inside them.")
+		}
 	}
 	if !r.OK() {
 		return errReported
