@@ -291,15 +291,18 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 // printResult reports how a run ended and returns the exit code. An unfinished job prints onSignal
 // after a signal, and onStop after any other clean stop.
 func printResult(stdout, stderr io.Writer, res Result, err error, onSignal, onStop string) int {
-	for _, w := range res.Waiting {
-		fmt.Fprintln(stdout, w)
+	sig, signaled := errors.AsType[signalError](err)
+	if err == nil || signaled { // after an error, --drain may be refused too
+		for _, w := range res.Waiting {
+			fmt.Fprintln(stdout, w)
+		}
 	}
 	if err == nil && res.Finished {
 		fmt.Fprint(stdout, res.String())
 		return exitDone
 	}
 	fmt.Fprint(stdout, res.Warnings())
-	if sig, ok := errors.AsType[signalError](err); ok {
+	if signaled {
 		fmt.Fprintln(stdout, onSignal)
 		return exitSignals + int(sig.Signal)
 	}
