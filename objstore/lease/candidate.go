@@ -137,22 +137,24 @@ func (h *Holder) watch(ctx context.Context, seen record, v objstore.Version) (ob
 	if err := h.register(ctx, seen); err != nil {
 		return "", err
 	}
-	step, first := max(h.every, time.Duration(seen.Lease)*time.Millisecond/renewalsPerLease), time.Duration(0)
+	step, grace := max(h.every, time.Duration(seen.Lease)*time.Millisecond/renewalsPerLease), time.Duration(0)
 	if !h.answered.within(seen.Nonce, h.Clock.Now(), standbyTTL/2*h.every) {
 		// The holder has not seen this standby yet, and may still be polling at the idle interval.
-		first = time.Duration(seen.Every) * time.Millisecond
+		grace = max(0, time.Duration(seen.Every)*time.Millisecond-step)
 	}
-	for quiet := 0; quiet < quietPolls; {
-		step := step
-		if quiet == 0 {
-			step = max(step, first)
+	for quiet, left := 0, grace; quiet < quietPolls; {
+		// Polls during the grace period do not count. They find the addresses of a holder that was
+		// still starting, so that it gets a ping before it begins to renew for this standby.
+		pause := step
+		if left > 0 {
+			pause = min(step, left)
 		}
 		began := h.Clock.Now()
-		if err := h.Clock.Sleep(ctx, step); err != nil {
+		if err := h.Clock.Sleep(ctx, pause); err != nil {
 			return "", err
 		}
 		if gap := h.Clock.Now().Sub(began); gap > 2*step+time.Second || gap < 0 {
-			quiet = 0 // this process was itself paused, so the silence proves nothing
+			quiet, left = 0, grace // this process was itself paused, so the silence proves nothing
 			continue
 		}
 		now, at, err := h.read(ctx)
@@ -163,8 +165,11 @@ func (h *Holder) watch(ctx context.Context, seen record, v objstore.Version) (ob
 			return at, nil
 		case at != v:
 			return "", held(now)
+		case left > 0:
+			left -= pause
+		default:
+			quiet++
 		}
-		quiet++
 	}
 	return v, nil
 }

@@ -84,7 +84,11 @@ func (h *Holder) standbys() (waiting, silent bool) {
 	for _, at := range h.heard {
 		silent = silent || now.Sub(at) > h.every
 	}
-	return len(h.waits) > 0, silent
+	// A registration may be older than the standby's pings. If so, the next ping removes it.
+	for name := range h.waits {
+		waiting = waiting || now.Sub(h.heard[name]) > h.every
+	}
+	return waiting, silent
 }
 
 // run renews the lease while a standby polls the bucket, until the lease is lost or released.
@@ -148,11 +152,7 @@ func (h *Holder) pollStandby(ctx context.Context, seen string) string {
 	name, _, _ := strings.Cut(string(body), " ")
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	now := h.Clock.Now()
-	if at, asking := h.heard[name]; asking && now.Sub(at) <= h.every {
-		return seen // the standby is still pinging; check again at the next poll
-	}
-	h.waits[name] = now
+	h.waits[name] = h.Clock.Now()
 	return string(body)
 }
 

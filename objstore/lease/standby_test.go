@@ -331,6 +331,35 @@ func TestLeaderThatListensLater(t *testing.T) {
 	}
 }
 
+// A standby that starts together with its leader registers before the leader has an address. That
+// registration must not cause renewals, even if the standby later misses some pings.
+func TestEarlyRegistrationCausesNoRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, l := fault.Wrap(mem.New(), nil), new(line)
+		first := mustLead(t, b, false)
+		waits := standby(b, l)
+		var stall atomic.Bool
+		waits.Alive = func() {
+			if stall.Swap(false) {
+				time.Sleep(length) // as on an overloaded machine
+			}
+		}
+		var before atomic.Int64
+		time.AfterFunc(time.Second, func() {
+			l.listens(first)
+			before.Store(int64(len(b.Calls())))
+		})
+		time.AfterFunc(time.Minute, func() { stall.Store(true) })
+		if until(t, waits, 5*time.Minute) != nil {
+			t.Fatal("it took over from a live leader")
+		}
+		if writes, _ := requests(b, int(before.Load())); writes > 0 {
+			t.Errorf("%d writes after the leader announced its address, want none", writes)
+		}
+		release(t, first)
+	})
+}
+
 // The write by which a candidate takes the lease is answered ambiguously and takes effect late. The
 // candidate recognizes the lease as its own instead of waiting for a leader that does not exist.
 func TestLateEffectOfAnAttempt(t *testing.T) {
