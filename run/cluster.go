@@ -424,7 +424,7 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 	case errors.Is(err, worker.ErrRefused): // a resnapshot may have changed the schema
 		k.close(ctx)
 		return true, &graphMismatchError{err}
-	case errors.Is(err, ErrAborted), kind == sabot.Invalid, kind == sabot.Corrupt:
+	case errors.Is(err, ErrAborted), errors.Is(err, worker.ErrJobFailed), kind == sabot.Invalid, kind == sabot.Corrupt:
 		return true, err
 	}
 	k.close(ctx)

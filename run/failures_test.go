@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/web"
+	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -179,6 +180,16 @@ func TestSuccessorReportsTheFailure(t *testing.T) {
 	r, err := health.Log{Store: store}.Report(t.Context(), c.manifest())
 	if err != nil || strings.Count(fmt.Sprint(r.Incidents), "The job failed") != 1 {
 		t.Errorf("the page has %+v, %v; want one failure", r, err)
+	}
+}
+
+func TestWorkersFailWithTheJob(t *testing.T) {
+	c := newCluster(t, rejectingWorkspace(t, 1000).job)
+	c.coordinator()
+	w := c.worker("a")
+	<-w.ended
+	if !errors.Is(w.err, worker.ErrJobFailed) || !strings.Contains(w.err.Error(), "1000 of 1000 records") {
+		t.Errorf("the worker ended with %v, want the job's error", w.err)
 	}
 }
 

@@ -5260,12 +5260,14 @@ func (x *CompactionTask) GetObjects() []*Object {
 }
 
 // Stop ends a worker's session. With reconnect, the job continues and the worker should look for
-// the next coordinator. With refused, the worker cannot take part at all.
+// the next coordinator. With refused, the worker cannot take part at all. With failed, the job has
+// ended with the error in reason.
 type Stop struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	Reconnect     bool                   `protobuf:"varint,2,opt,name=reconnect,proto3" json:"reconnect,omitempty"`
 	Refused       bool                   `protobuf:"varint,3,opt,name=refused,proto3" json:"refused,omitempty"`
+	Failed        bool                   `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5317,6 +5319,13 @@ func (x *Stop) GetReconnect() bool {
 func (x *Stop) GetRefused() bool {
 	if x != nil {
 		return x.Refused
+	}
+	return false
+}
+
+func (x *Stop) GetFailed() bool {
+	if x != nil {
+		return x.Failed
 	}
 	return false
 }
@@ -6938,11 +6947,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"compaction\x18\x01 \x01(\v2\x1f.sabot.checkpoint.v1.CompactionR\n" +
 	"compaction\x125\n" +
-	"\aobjects\x18\x02 \x03(\v2\x1b.sabot.checkpoint.v1.ObjectR\aobjects\"V\n" +
+	"\aobjects\x18\x02 \x03(\v2\x1b.sabot.checkpoint.v1.ObjectR\aobjects\"n\n" +
 	"\x04Stop\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x1c\n" +
 	"\treconnect\x18\x02 \x01(\bR\treconnect\x12\x18\n" +
-	"\arefused\x18\x03 \x01(\bR\arefused\"\xd8\x03\n" +
+	"\arefused\x18\x03 \x01(\bR\arefused\x12\x16\n" +
+	"\x06failed\x18\x04 \x01(\bR\x06failed\"\xd8\x03\n" +
 	"\n" +
 	"FromWorker\x12;\n" +
 	"\bregister\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.RegisterH\x00R\bregister\x12;\n" +

@@ -33,7 +33,7 @@ func (l *loop) confirm(ctx context.Context, r *Ready) {
 	r.End = &End{Err: err}
 	for _, m := range r.Messages {
 		if stop := m.Body.GetStop(); stop != nil { // workers look for the new coordinator
-			stop.Reason, stop.Reconnect = err.Error(), true
+			stop.Reason, stop.Reconnect, stop.Failed = err.Error(), true, false
 		}
 	}
 }

@@ -261,7 +261,7 @@ func (m *Machine) Tick(now time.Time) {
 		if m.set.Silence > 0 && now.Sub(w.seen) >= m.set.Silence {
 			m.log(true, "worker is silent, reassigning its work", "worker", w.name, "after", now.Sub(w.seen))
 			m.lose(w, pb.Incident_KILLED, "worker "+w.name, now)
-			m.sendStop(w, "the worker missed its heartbeats", true)
+			m.sendStop(w, &pb.Stop{Reason: "the worker missed its heartbeats", Reconnect: true})
 		}
 	}
 	m.readmit(now)
@@ -351,11 +351,12 @@ func (m *Machine) finish(e *End, why string) {
 	m.end = e
 	kind := base.KindOf(e.Err)
 	reconnect := e.Err != nil && (kind == base.Fenced || kind == base.Retry)
-	if e.Err != nil && !reconnect {
+	failed := e.Err != nil && !reconnect
+	if failed {
 		why += ": " + e.Err.Error()
 	}
 	for _, w := range m.members {
-		m.sendStop(w, why, reconnect)
+		m.sendStop(w, &pb.Stop{Reason: why, Reconnect: reconnect, Failed: failed})
 	}
 	m.ready.End = e
 }
@@ -364,8 +365,8 @@ func (m *Machine) send(w *member, msg *pb.ToWorker) {
 	m.ready.Messages = append(m.ready.Messages, Message{w.id, msg})
 }
 
-func (m *Machine) sendStop(w *member, reason string, reconnect bool) {
-	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{Reason: reason, Reconnect: reconnect}}})
+func (m *Machine) sendStop(w *member, stop *pb.Stop) {
+	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: stop}})
 }
 
 func (m *Machine) log(warn bool, text string, args ...any) {

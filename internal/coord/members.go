@@ -162,7 +162,7 @@ func (m *Machine) dismiss(now time.Time) {
 		if w.leaving && (!w.hasGroup || last) {
 			m.log(false, "worker has gone", "worker", w.name)
 			m.remove(w, now)
-			m.sendStop(w, "drained", false)
+			m.sendStop(w, &pb.Stop{Reason: "drained"})
 		}
 	}
 }

@@ -59,6 +59,9 @@ func (w *Worker) Run(ctx context.Context, conn Coordinator) error {
 // ErrRefused is wrapped by the error of Serve if the coordinator runs another graph.
 var ErrRefused = errors.New("the coordinator refuses this worker")
 
+// ErrJobFailed is wrapped by the error of Serve if the coordinator has ended the job with an error.
+var ErrJobFailed = errors.New("the job has failed")
+
 // ErrLost means that the coordinator is gone, or has dismissed the worker, while the job continues.
 // The worker may serve the next coordinator.
 var ErrLost = errors.New("the coordinator is gone")
@@ -72,8 +75,9 @@ func (w *Worker) Serve(ctx context.Context, conn Coordinator) error {
 	defer w.conn.Store(nil)
 	err := w.serve(inner, conn)
 	w.stopGroup()
-	// A refused worker must not end the job.
-	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrRefused) && !errors.Is(err, ErrLost) {
+	// Report only the worker's own errors. In particular, a refused worker must not end the job.
+	own := !errors.Is(err, ErrRefused) && !errors.Is(err, ErrLost) && !errors.Is(err, ErrJobFailed)
+	if err != nil && ctx.Err() == nil && own {
 		failed := &pb.Failed{Error: err.Error(), Kind: base.KindOf(err).String()}
 		_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: failed}})
 	}
@@ -251,6 +255,9 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 		if m.Stop.Refused {
 			refused := fmt.Errorf("%w: %s", ErrRefused, m.Stop.Reason)
 			return true, base.WithKind(base.Invalid, refused)
+		}
+		if m.Stop.Failed {
+			return true, fmt.Errorf("%w: %s", ErrJobFailed, m.Stop.Reason)
 		}
 		w.cfg.Log.Info("stopped by the coordinator", "reason", m.Stop.Reason)
 		return true, nil
