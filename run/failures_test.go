@@ -193,6 +193,19 @@ func TestWorkersFailWithTheJob(t *testing.T) {
 	}
 }
 
+// Too few records for the bad record limit still degrade the job.
+func TestFewBadRecordsAreAProblem(t *testing.T) {
+	forRunsAndInvocations(t, func(h *healthRig) {
+		h.write("a", "2", 1)
+		h.run("delay", "")
+		h.write("b", "x", 30)
+		res := h.run("delay", "")
+		if j := h.expect(web.Stopped, "rejected 30 records"); len(j.Status.Problems) != 1 || res.NewDead != 30 {
+			h.Errorf("problems %q and %d new dead letters, want one problem and 30", j.Status.Problems, res.NewDead)
+		}
+	})
+}
+
 func TestJobFileWithoutNameStoresNoFailure(t *testing.T) {
 	for _, job := range []*sabot.Job{
 		jobfile.Load(filepath.Join(t.TempDir(), "missing.yaml"), nil),
