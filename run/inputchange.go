@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -38,6 +39,20 @@ func changedColumnTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) (di
 		}
 	}
 	return differ, nil
+}
+
+// noticeKeptTypes shows the changed column types of sources that do not declare their columns. A
+// declared type takes effect as soon as the job uses its column.
+func (r *jobProcess) noticeKeptTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) {
+	inferred := maps.Clone(now)
+	maps.DeleteFunc(inferred, func(source string, _ *arrow.Schema) bool {
+		return connectors.DeclaresColumns(r.plan.Node(source).Impl)
+	})
+	if columns, _ := changedColumnTypes(manifest, inferred); len(columns) > 0 { // the caller has checked the error
+		r.opt.Notice(fmt.Sprintf(
+			"The run keeps its original columns: %s. To use the new types, declare the source's columns.",
+			strings.Join(columns, "; ")))
+	}
 }
 
 // addedColumns lists the source columns that a new run would read but the committed schema lacks.

@@ -5,6 +5,18 @@ import (
 	"testing"
 )
 
+func TestChangedTypeOfUnusedColumnNeedsNoAdvice(t *testing.T) {
+	w := newWorkspace(t, `
+sources: {in: {file: {url: DIR/in, watch: 1s, columns: {n: int64, m: int64}}}}
+operators: {z: {from: in, select: [n]}}
+sinks: {out: {from: z, file: {url: DIR/out}}}`, map[string]string{"in/a.csv": "n,m\n1,2\n"})
+	w.expect("run --until-idle", 0)
+	w.edit("m: int64", "m: string")
+	if out := w.expect("run --until-idle", 0); strings.Contains(out, "declare") {
+		t.Errorf("the columns are already declared, but the job says:\n%s", out)
+	}
+}
+
 func TestRefusalDoesNotAdviseOnWaitingRows(t *testing.T) {
 	w := newWorkspace(t, `
 sources: {in: {file: {url: DIR/in, watch: 1s}}}

@@ -104,9 +104,7 @@ func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*pl
 		case known == nil && r.standbyFingerprint == "" && !r.opt.Drain && (len(columns) > 0 || r.splitsChanged(old, now)):
 			resume, run = false, r.opt.Clock.Random(4)
 		case len(columns) > 0 && !r.redeclared(old, now):
-			r.opt.Notice(fmt.Sprintf(
-				"The run keeps its original columns: %s. To use the new types, declare the source's columns.",
-				strings.Join(columns, "; ")))
+			r.noticeKeptTypes(old, schemas)
 		}
 	}
 	// A resumed run is bound to its committed schemas, since its state was built from them.
