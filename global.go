@@ -6,37 +6,34 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// globalKey is a constant key column, with which keyed operators compute global results.
-const globalKey = "_all"
-
 // Aggregate is [Keyed.Aggregate] over the whole stream. The result is a single, updating row. As in
 // SQL, the row exists even for empty input: counts are then 0, and sums are null.
 func (s *Stream) Aggregate(name string, aggs ...Agg) *Stream {
-	keyed := s.globalInputs(aggs).KeyBy(globalKey)
+	keyed := s.globalInputs(aggs).KeyBy(plan.GlobalKey)
 	return keyed.aggregate(name, aggs, true).Select(splitAggregates(aggs).columns()...).Label(name)
 }
 
 // Top is [Keyed.Top] over the whole stream. It runs on a single lane.
 func (s *Stream) Top(name string, n int, options ...TopOption) *Stream {
-	return s.global().Top(name, n, options...).Drop(globalKey).Label(name)
+	return s.global().Top(name, n, options...).Drop(plan.GlobalKey).Label(name)
 }
 
 // Over is [Keyed.Over] over the whole stream. It runs on a single lane.
 func (s *Stream) Over(name string, f Frame, aggs ...Agg) *Stream {
 	keyed := s.global().Over(name, f, aggs...)
-	out := keyed.Drop(globalKey)
-	s.job.lateRows[out.node] = func() *Stream { return keyed.Late().Drop(globalKey) }
+	out := keyed.Drop(plan.GlobalKey)
+	s.job.lateRows[out.node] = func() *Stream { return keyed.Late().Drop(plan.GlobalKey) }
 	return out
 }
 
-func (s *Stream) global() *Keyed { return s.Add(Lit(0).As(globalKey)).KeyBy(globalKey) }
+func (s *Stream) global() *Keyed { return s.Add(Lit(0).As(plan.GlobalKey)).KeyBy(plan.GlobalKey) }
 
 // Window is [Keyed.Window] over the whole stream.
 func (s *Stream) Window(w Window) *Windowed { return &Windowed{w: w, global: s} }
 
 func (w *Windowed) aggregateGlobal(name string, aggs []Agg) *Aggregated {
 	inputs := w.global.globalInputs(aggs)
-	out := inputs.KeyBy(globalKey).Window(w.w).Aggregate(name, aggs...)
+	out := inputs.KeyBy(plan.GlobalKey).Window(w.w).Aggregate(name, aggs...)
 	columns := []Expr{Col("window_start"), Col("window_end")}
 	columns = append(columns, splitAggregates(aggs).columns()...)
 	if w.w.spec.Lateness > 0 {
@@ -45,19 +42,19 @@ func (w *Windowed) aggregateGlobal(name string, aggs []Agg) *Aggregated {
 	results := out.Select(columns...)
 	out.job.lateRows[results.node] = func() *Stream {
 		inputs.node.Others = &plan.OthersSpec{} // late rows keep all their columns
-		return out.Late().Drop(globalKey)
+		return out.Late().Drop(plan.GlobalKey)
 	}
 	return &Aggregated{results}
 }
 
-// globalInputs projects the aggregates' input columns and globalKey.
+// globalInputs projects the aggregates' input columns and plan.GlobalKey.
 func (s *Stream) globalInputs(aggs []Agg) *Stream {
 	var reads []string
 	for _, a := range splitAggregates(aggs).calls {
 		reads = append(reads, a.Columns()...)
 	}
 	slices.Sort(reads)
-	columns := []Expr{Lit(0).As(globalKey)}
+	columns := []Expr{Lit(0).As(plan.GlobalKey)}
 	for _, c := range slices.Compact(reads) {
 		columns = append(columns, Expr{Op: plan.OpCol, Column: c, KeepName: true})
 	}

@@ -128,3 +128,11 @@ func detachAll[T any](list *[]T) (elements []*T) {
 	}
 	return elements
 }
+
+// GlobalKey is a constant key column, with which keyed operators compute global results.
+const GlobalKey = "_all"
+
+// Visible returns the column names that messages may show, which excludes GlobalKey.
+func Visible(columns []string) []string {
+	return slices.DeleteFunc(slices.Clone(columns), func(c string) bool { return c == GlobalKey })
+}

@@ -5,6 +5,20 @@ import (
 	"testing"
 )
 
+func TestMessagesHideTheGlobalKey(t *testing.T) {
+	w := newWorkspace(t, `
+sources: {in: {file: {url: DIR/in, watch: 1s, columns: {s: string, n: int64}}}}
+operators: {z: {from: in, top: {n: 1, by: [m]}}}
+sinks: {out: {from: z, file: {url: DIR/out, changes: true}}}`, map[string]string{"in/a.csv": "s,n\na,1\n"})
+	shown := w.expect("run", 2, `no column "m" among s, n`)
+	w.edit("[m]", "[n]")
+	shown += w.expect("plan", 0, "on a single lane") + w.expect("preview", 0) + w.expect("run --until-idle", 0)
+	w.edit("top:", "key_by: [s], top:")
+	if shown += w.expect("run --until-idle", 2, "its key was empty"); strings.Contains(shown, "_all") {
+		t.Errorf("the internal key column is shown:\n%s", shown)
+	}
+}
+
 func TestChangedTypeOfUnusedColumnNeedsNoAdvice(t *testing.T) {
 	w := newWorkspace(t, `
 sources: {in: {file: {url: DIR/in, watch: 1s, columns: {n: int64, m: int64}}}}

@@ -2,10 +2,15 @@ package planner
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // Fingerprint hashes the plan and its column types. Rules do not affect it.
@@ -32,14 +37,16 @@ func (g *Graph) Describe() string {
 	var b strings.Builder
 	for _, st := range g.Stages {
 		fmt.Fprintf(&b, "stage %d", st.ID)
-		if st.Keyed() {
-			fmt.Fprintf(&b, ", by %s", strings.Join(st.keys(), ", "))
+		if keys := plan.Visible(st.keys()); len(keys) > 0 {
+			fmt.Fprintf(&b, ", by %s", strings.Join(keys, ", "))
+		} else if st.Keyed() {
+			b.WriteString(", on a single lane")
 		}
 		b.WriteByte('\n')
 		for _, n := range st.Nodes {
 			fmt.Fprintf(&b, "  %-9s %s", n.Spec.Kind, n.Spec.Label())
-			if n.Out.Columns != nil {
-				fmt.Fprintf(&b, " -> %s", n.Out)
+			if shown := visible(n.Out); shown != "" {
+				fmt.Fprintf(&b, " -> %s", shown)
 			}
 			b.WriteByte('\n')
 			for _, state := range operators.Retention(&n.Node) {
@@ -51,6 +58,17 @@ func (g *Graph) Describe() string {
 		}
 	}
 	return b.String()
+}
+
+// visible lists the columns without plan.GlobalKey.
+func visible(t operator.RowType) string {
+	if t.Columns == nil {
+		return ""
+	}
+	t.Columns = arrow.NewSchema(slices.DeleteFunc(t.Columns.Fields(), func(f arrow.Field) bool {
+		return f.Name == plan.GlobalKey
+	}), nil)
+	return t.String()
 }
 
 // Described describes the nodes for the manifest, so that tools can show the graph without the

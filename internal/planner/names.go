@@ -111,8 +111,9 @@ func (s scope) resolve(e plan.Expr) (plan.Expr, error) {
 	if e.Op == plan.OpCol {
 		out, ok := s.column(e)
 		if !ok && len(e.Path) == 1 {
+			names := plan.Visible(s.names())
 			return e, fmt.Errorf("there is no column %q among %s%s; double quotes name a column, and string literals "+
-				"use single quotes: '%[1]s'", e.Column, strings.Join(s.names(), ", "), base.DidYouMean(e.Column, s.names()))
+				"use single quotes: '%[1]s'", e.Column, strings.Join(names, ", "), base.DidYouMean(e.Column, names))
 		}
 		return out.As(e.Name), nil
 	}

@@ -69,7 +69,7 @@ func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 			Kind:      o.kind(),
 			Inputs:    []string{},
 			Stage:     int(d.GetStage()),
-			Key:       append([]string{}, d.GetKey()...),
+			Key:       append([]string{}, plan.Visible(d.GetKey())...),
 			Columns:   described[o.result.Name].GetColumns(),
 			Retention: []string{},
 			RowsIn:    flow[0],

@@ -100,8 +100,9 @@ func (t RowType) ColumnsWith(name func(arrow.DataType) string) string {
 func (t RowType) Field(name string) (arrow.Field, error) {
 	f, ok := t.Columns.FieldsByName(name)
 	if !ok {
-		return arrow.Field{}, fmt.Errorf("there is no column %q among %s%s", name, strings.Join(t.Names(), ", "),
-			base.DidYouMean(name, t.Names()))
+		names := plan.Visible(t.Names())
+		return arrow.Field{}, fmt.Errorf("there is no column %q among %s%s", name, strings.Join(names, ", "),
+			base.DidYouMean(name, names))
 	}
 	if !batch.Supported(f[0].Type) {
 		return f[0], fmt.Errorf("column %q has type %s, which jobs do not support", name, types.Name(f[0].Type))

@@ -318,9 +318,11 @@ func sameColumns(a, b []*pb.Column) bool {
 }
 
 func columnList(columns []*pb.Column) string {
-	all := make([]string, len(columns))
-	for i, c := range columns {
-		all[i] = c.Name + " " + c.Type
+	var all []string
+	for _, c := range columns {
+		if c.Name != plan.GlobalKey {
+			all = append(all, c.Name+" "+c.Type)
+		}
 	}
-	return strings.Join(all, ", ")
+	return cmp.Or(strings.Join(all, ", "), "empty")
 }
