@@ -119,6 +119,20 @@ sinks: {out: {from: in, file: {url: DIR/out, format: jsonl}}}`, map[string]strin
 	w.wantOutput(`{"n":1.5}`, `{"n":1}`)
 }
 
+func TestReplayOfNonFiniteFloats(t *testing.T) {
+	w := newWorkspace(t, `
+sources: {in: {file: {url: DIR/in, format: jsonl, columns: {n: int64, x: float64, y: float32, xs: "float64[]"}}}}
+operators: {q: {from: in, select: {r: 10 % n, x: x::text, y: y::text, e: "xs[1]::text"}}}
+sinks: {out: {from: q, file: {url: DIR/out, format: jsonl}}}`, map[string]string{"in/a.jsonl": `
+{"n": 0, "x": NaN, "y": Infinity, "xs": [-Infinity, NaN]}
+{"n": 0, "x": -Infinity, "y": NaN, "xs": [NaN, Infinity]}
+`})
+	w.expect("run", 0)
+	w.edit("10 % n", "10 % (n + 4)")
+	w.expect("dead-letters replay", 0, "Replayed 2 records")
+	w.wantOutput(`{"r":2,"x":"-Infinity","y":"NaN","e":"NaN"}`, `{"r":2,"x":"NaN","y":"Infinity","e":"-Infinity"}`)
+}
+
 func TestLateRowsOfWindowWithoutKey(t *testing.T) {
 	w := newWorkspace(t, `
 sources: {in: {file: {url: DIR/in, columns: {at: timestamp, s: string, n: int64}}, event_time: at}}

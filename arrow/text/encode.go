@@ -34,7 +34,13 @@ type JSONRows struct {
 }
 
 // NewJSONRows returns an encoder for rec, which is valid until rec is released.
-func NewJSONRows(rec arrow.RecordBatch) (*JSONRows, error) {
+func NewJSONRows(rec arrow.RecordBatch) (*JSONRows, error) { return strictJSON.rows(rec) }
+
+// NewExtendedJSONRows is like NewJSONRows, but writes NaN, Infinity and -Infinity instead of null.
+// Sabot's decoder accepts these numbers, although they are not standard JSON.
+func NewExtendedJSONRows(rec arrow.RecordBatch) (*JSONRows, error) { return extendedJSON.rows(rec) }
+
+func (x dialect) rows(rec arrow.RecordBatch) (*JSONRows, error) {
 	r := &JSONRows{}
 	for i, c := range rec.Columns() {
 		name, err := json.Marshal(rec.ColumnName(i))
@@ -46,7 +52,7 @@ func NewJSONRows(rec arrow.RecordBatch) (*JSONRows, error) {
 			before = '{'
 		}
 		r.names = append(r.names, append(append([]byte{before}, name...), ':'))
-		r.columns = append(r.columns, JSONFormatter(c))
+		r.columns = append(r.columns, x.formatter(c))
 	}
 	return r, nil
 }

@@ -17,8 +17,18 @@ import (
 type Formatter func(dst []byte, i int) ([]byte, error)
 
 // JSONFormatter returns a formatter that writes the values of c, including nulls, as JSON.
-func JSONFormatter(c arrow.Array) Formatter {
-	values := nonNullJSON(c)
+func JSONFormatter(c arrow.Array) Formatter { return strictJSON.formatter(c) }
+
+// dialect selects how NaN and the infinities are written.
+type dialect bool
+
+const (
+	strictJSON   dialect = false // as null
+	extendedJSON dialect = true  // as NaN, Infinity and -Infinity
+)
+
+func (x dialect) formatter(c arrow.Array) Formatter {
+	values := x.nonNull(c)
 	if c.NullN() == 0 {
 		return values
 	}
@@ -30,23 +40,26 @@ func JSONFormatter(c arrow.Array) Formatter {
 	}
 }
 
-func nonNullJSON(c arrow.Array) Formatter {
+func (x dialect) nonNull(c arrow.Array) Formatter {
 	switch c := c.(type) {
 	case *array.String:
 		return func(dst []byte, i int) ([]byte, error) { return jsontext.AppendJSONString(dst, c.Value(i)), nil }
 	case *array.Struct:
-		return object(c)
+		return x.object(c)
 	case *array.Map:
-		return entries(c)
+		return x.entries(c)
 	case *array.List:
-		return list(c)
+		return x.list(c)
 	case *array.Dictionary:
-		entries := JSONFormatter(c.Dictionary())
+		entries := x.formatter(c.Dictionary())
 		return func(dst []byte, i int) ([]byte, error) { return entries(dst, c.GetValueIndex(i)) }
 	}
 	d := types.Describe(c.DataType())
 	if d.Layout == types.Float {
 		floats := vector.Of(c).Floats
+		if x == extendedJSON {
+			return func(dst []byte, i int) ([]byte, error) { return appendAnyFloat(dst, d, floats[i]), nil }
+		}
 		return func(dst []byte, i int) ([]byte, error) { return appendFloat(dst, d, floats[i]), nil }
 	}
 	plain := PlainFormatter(c)
@@ -86,12 +99,12 @@ func PlainFormatter(c arrow.Array) Formatter {
 }
 
 // object appends a struct with its fields in order.
-func object(c *array.Struct) Formatter {
+func (x dialect) object(c *array.Struct) Formatter {
 	names := make([][]byte, c.NumField())
 	fields := make([]Formatter, c.NumField())
 	for f := range fields {
 		names[f], _ = json.Marshal(c.DataType().(*arrow.StructType).Field(f).Name) // a string always has a JSON form
-		fields[f] = JSONFormatter(c.Field(f))
+		fields[f] = x.formatter(c.Field(f))
 	}
 	return func(dst []byte, i int) ([]byte, error) {
 		var err error
@@ -109,8 +122,8 @@ func object(c *array.Struct) Formatter {
 	}
 }
 
-func list(c *array.List) Formatter {
-	values := JSONFormatter(c.ListValues())
+func (x dialect) list(c *array.List) Formatter {
+	values := x.formatter(c.ListValues())
 	return func(dst []byte, i int) ([]byte, error) {
 		var err error
 		dst = append(dst, '[')
@@ -128,9 +141,9 @@ func list(c *array.List) Formatter {
 }
 
 // entries appends a map as an object, whose member names are the text forms of the keys.
-func entries(c *array.Map) Formatter {
+func (x dialect) entries(c *array.Map) Formatter {
 	offsets, sorted := vector.Elements(c) // on the Go heap, so it needs no release
-	keys, values := PlainFormatter(vector.Field(sorted, 0)), JSONFormatter(vector.Field(sorted, 1))
+	keys, values := PlainFormatter(vector.Field(sorted, 0)), x.formatter(vector.Field(sorted, 1))
 	var key []byte
 	return func(dst []byte, i int) (_ []byte, err error) {
 		dst = append(dst, '{')
@@ -155,6 +168,16 @@ func AppendFloat(dst []byte, v float64) []byte {
 func appendFloat(dst []byte, d *types.Descriptor, v float64) []byte {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return append(dst, "null"...)
+	}
+	return d.Format(dst, d.Type, types.Value{Float: v})
+}
+
+func appendAnyFloat(dst []byte, d *types.Descriptor, v float64) []byte {
+	switch {
+	case math.IsInf(v, 1):
+		return append(dst, "Infinity"...)
+	case math.IsInf(v, -1):
+		return append(dst, "-Infinity"...)
 	}
 	return d.Format(dst, d.Type, types.Value{Float: v})
 }

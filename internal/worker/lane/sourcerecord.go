@@ -1,7 +1,6 @@
 package lane
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"hash/crc32"
@@ -117,14 +116,18 @@ func (r *recorder) encode(row int) (string, bool) {
 		return "", false
 	}
 	defer one.Release()
-	var line bytes.Buffer
+	encoder, err := text.NewExtendedJSONRows(one)
+	if err != nil {
+		return "", false
+	}
+	line, err := encoder.Append(nil, 0)
 	back := batch.NewBuilder(r.source.Out.Columns)
-	if text.WriteJSONLines(&line, one) != nil || r.decode(back, line.Bytes()) != nil {
+	if err != nil || r.decode(back, line) != nil {
 		return "", false
 	}
 	columns := back.Build()
 	defer pack.Release(columns)
-	return strings.TrimSpace(line.String()), slices.EqualFunc(columns, one.Columns(), func(a, b arrow.Array) bool {
+	return string(line), slices.EqualFunc(columns, one.Columns(), func(a, b arrow.Array) bool {
 		return array.Equal(a, b) || array.ApproxEqual(a, b, array.WithNaNsEqual(true), array.WithAbsTolerance(0))
 	})
 }
