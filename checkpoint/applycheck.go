@@ -23,8 +23,8 @@ func (f *applier) checkContent() error {
 	return nil
 }
 
-// checkTogether checks what no single report can violate: groups share only job-wide outputs, and at
-// most one group continues the replay of dead letters.
+// checkTogether checks the invariants that span reports: groups share only job-wide outputs, and
+// at most one group continues the replay of dead letters.
 func checkTogether(manifest *pb.Manifest, reports []*pb.Report) error {
 	jobWide, replay := map[outputID]bool{}, manifest.Replay
 	for _, r := range reports {

@@ -178,8 +178,8 @@ func (s *projection) sections() {
 	}
 }
 
-// withSizesOnly returns what a group needs to append to a job-wide output that another group
-// publishes: two sections, with the sizes of the earlier parts and of the last part.
+// withSizesOnly summarizes a job-wide output for a group that appends to it but does not publish
+// it. Two sections remain, with the total size of the earlier parts and the size of the last part.
 func withSizesOnly(o *pb.Output) *pb.Output {
 	earlier, last := &pb.Section{}, &pb.Section{StartsPart: true}
 	for _, x := range o.Sections {

@@ -37,9 +37,9 @@ var (
 func IsTask(payload []byte) bool { return fanout.IsTask(payload) }
 
 // Task does a share of the work of an invocation that has fanned out. payload is the argument of
-// Options.InvokeTask, which must return the reply. The job and its bucket must be those of the
-// invocation. A task commits nothing, so it is safe to kill or repeat it. If it fails after it has
-// opened the bucket, the reply carries the error.
+// Options.InvokeTask, which must return the reply. The job and its bucket must match the
+// invocation's. A task commits nothing, so it is safe to kill or repeat it. If it fails after it
+// has opened the bucket, the reply carries the error.
 func Task(ctx context.Context, job *sabot.Job, o Options, payload []byte) (reply []byte, err error) {
 	o.role, o.UntilIdle = roleWorker, true
 	ctx = bucketurl.With(ctx, o.Buckets...)

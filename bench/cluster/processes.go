@@ -96,7 +96,7 @@ func (c *cluster) start(name string, flags ...string) error {
 	return nil
 }
 
-// coordinator starts coordinator i, at the address that it had before. The lower ones must have
+// coordinator starts coordinator i, at its previous address. Coordinators 0 to i-1 must have
 // started.
 func (c *cluster) coordinator(i int) error {
 	if i == len(c.addrs) {

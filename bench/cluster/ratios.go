@@ -33,8 +33,8 @@ func (b *Bench) remote(name string, checkpoint time.Duration, params ...string) 
 	return c, err
 }
 
-// speedup measures the rate of several throttled workers over that of one. Throttling makes each
-// worker a slow machine of its own.
+// speedup measures the throughput of several throttled workers relative to one. Throttling gives
+// each worker its own share of the CPU, like a separate slow machine.
 func (b *Bench) speedup(ctx context.Context) error {
 	var one float64
 	for _, x := range []struct {
@@ -62,7 +62,7 @@ func (b *Bench) speedup(ctx context.Context) error {
 	return nil
 }
 
-// cpu measures the CPU time of four workers and their coordinator over that of one worker, for
+// cpu measures the CPU time of four workers and their coordinator relative to one worker, for
 // sessions over the same Parquet files.
 func (b *Bench) cpu(ctx context.Context) error {
 	rows, files := pick[int64](b, 2_000_000, 32_000_000), "--files="+filepath.Join(b.dir, "files")
@@ -123,7 +123,7 @@ func (b *Bench) cpuOf(
 	return workers, procs["coordinator-0"].cpu(), nil
 }
 
-// shuffleLatency measures the median latency of eight workers over that of one, at a low rate.
+// shuffleLatency measures the median latency of eight workers relative to one, at a low rate.
 func (b *Bench) shuffleLatency(ctx context.Context) error {
 	var medians []time.Duration
 	for _, workers := range []int{1, 8} {
@@ -143,7 +143,7 @@ func (b *Bench) shuffleLatency(ctx context.Context) error {
 	return nil
 }
 
-// manifest measures the size of the manifest of 64 workers over that of four.
+// manifest measures the manifest size with 64 workers relative to four.
 func (b *Bench) manifest(ctx context.Context) error {
 	var sizes []float64
 	counts := []int{4, pick(b, 8, 64)}

@@ -18,7 +18,7 @@ func dealByLag(manifest *pb.Manifest, status []SplitStatus) {
 	for _, s := range status {
 		lags[splitKey{s.Source, s.ID}] = float64(max(s.LagRows, s.LagBytes))
 	}
-	// Sources measure lag in different units, so each is dealt by itself.
+	// Sources measure lag in different units, so each source is balanced separately.
 	groups := checkpoint.GroupsIn(manifest, 0)
 	for _, src := range manifest.Sources {
 		var open []owned

@@ -98,7 +98,7 @@ type manifestStats struct {
 	manifest *pb.Manifest
 	rows     map[uint32]int64 // by group: rows read from its splits
 	// lagging is set if a stage has not reached the watermark that the manifest implies for it. A
-	// commit can raise a source's watermark, for example that of an idle source.
+	// commit can raise a source's watermark, for example if the source is idle.
 	lagging bool
 }
 

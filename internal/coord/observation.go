@@ -84,7 +84,7 @@ func (t observation) next(l *pb.Load, manifest *pb.Manifest, group uint32, now t
 	return n
 }
 
-// addWork sets the decaying sums from those of the previous observation and from the new report.
+// addWork decays the sums of the previous observation and adds the new report to them.
 func (t *observation) addWork(was observation) {
 	t.work, t.splitRows, t.reports = map[uint32]work{}, map[splitKey]float64{}, was.reports*workDecay+1
 	for _, x := range t.load.Lanes {

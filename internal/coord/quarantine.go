@@ -20,7 +20,7 @@ const (
 	maxQuarantine = 10 * time.Minute
 
 	// A worker is slow if, for slowAfter, a stage keeps it busy although the median worker processes
-	// slowFactor times as many rows per busy second. A hot key means more rows, not slower ones.
+	// slowFactor times as many rows per busy second. A hot key adds rows but does not slow them.
 	slowFactor = 4
 	slowAfter  = 30 * time.Second
 	slowBusy   = 0.8

@@ -14,8 +14,8 @@
 // shuffle object: after any failure, all groups restart and the sources are replayed.
 //
 // Within a single group, watermarks follow each batch. Between groups they travel only with barriers.
-// The senders then summarize the same set of splits at a consistent cut, which is the only way to tell
-// whether an idle or empty sender may be ignored.
+// The senders then summarize the same set of splits at a consistent cut, and only then is it
+// safe to ignore an idle or empty sender.
 //
 // Flow control is credit-based: a stage waits while maxUnread of its objects have not been consumed.
 //

@@ -128,7 +128,7 @@ func New(cfg Config, manifest *pb.Manifest) *Exchange {
 		gates[stage] = newGate(cfg.Memory / int64(len(cfg.Stages)))
 	}
 	for stage, st := range cfg.Stages {
-		// The queues of an input are first those of the group's lanes, and then those of other groups.
+		// An input has a queue for each lane of this group, followed by queues for other groups.
 		var producers []int
 		queues := 0
 		for input, in := range st.Inputs {

@@ -86,8 +86,8 @@ func (o *outbox) maxSize() int64 {
 // size returns the bytes from which a sender must flush.
 func (o *outbox) size() int64 { return min(o.target.Load(), o.maxSize()) }
 
-// offer takes the blocks of a sender as an object. If there is no credit, or if the object would overtake
-// the sender's own barrier, it returns a channel that is closed when it is worth trying again.
+// offer accepts a sender's blocks as one object. If the sender has no credit, or if the object
+// would overtake its barrier, offer returns a channel that is closed when the sender should retry.
 func (o *outbox) offer(s *splitSender, blocks map[uint32]*block) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -80,7 +80,7 @@ func (s *sampler) count(hash uint64, key []byte) {
 	s.counters[hash] = c
 }
 
-// reduce lowers all counters, and frees those that fall below half a sample.
+// reduce applies f to each counter, and evicts any counter that falls below half a sample.
 func (s *sampler) reduce(f func(float64) float64) {
 	for hash, c := range s.counters {
 		if c.samples = f(c.samples); c.samples < 0.5 {
