@@ -40,7 +40,7 @@ func startBehind(t *testing.T, files int, api http.HandlerFunc, more ...string) 
 	return f
 }
 
-// A function that may not invoke its tasks does the work itself, and says what is missing.
+// A function that may not invoke its tasks does the work itself, and names the permission.
 func TestTasksAreDenied(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()

@@ -42,7 +42,7 @@ func (b slowBucket) Delete(ctx context.Context, key string) error {
 }
 
 // speedup returns the time that one function needs for a backlog, over the time with 16 tasks. The
-// rate limit stands in for the CPU of a function, so the result hardly depends on the machine.
+// rate limit simulates the CPU of a function, so the result hardly depends on the machine.
 func speedup(t testing.TB, backlog, catchUp time.Duration, rate int) float64 {
 	took := func(fanOut bool) time.Duration {
 		r := newRig(t, changelog)

@@ -2,12 +2,12 @@
 // no connections and may not run at the same time, so a checkpoint runs as waves, one for each
 // stage, in which no task waits for another.
 //
-// There is no second protocol. The invocation runs an ordinary coord.Driver, and a task runs an
+// Tasks use the cluster protocol. The invocation runs an ordinary coord.Driver, and a task runs an
 // ordinary worker.Worker whose group is restricted to one stage. This package sits between them:
 //
 //	coord.Machine <─> slot <─ request, reply ─> session <─> worker.Worker
 //
-// A slot stands in for a worker and buffers the coordinator's messages. When the earlier waves have
+// A slot is a proxy for a worker and buffers the coordinator's messages. When the earlier waves have
 // ended, they become the request of a task. Serve replays them to a new worker, and replies with
 // the worker's messages. Watch decides when to fan out, and Run drives the checkpoints.
 //

@@ -106,7 +106,7 @@ func (f *fleet) run(ctx context.Context, p *pacer) error {
 	}
 }
 
-// replace exchanges all slots for new ones, which makes the coordinator abandon any open checkpoint
+// replace closes and recreates all slots, which makes the coordinator abandon any open checkpoint
 // and deal the work out again.
 func (f *fleet) replace(ctx context.Context, to shape) error {
 	var slots []*slot

@@ -18,7 +18,7 @@ import (
 // stays below Lambda's limit of 6 MB.
 const maxInline = 4 << 20
 
-// event is the JSON payload of a task. Its only key tells it from the other events of a function.
+// event is the JSON payload of a task. Its only key distinguishes it from other Lambda events.
 type event struct {
 	Task *request `json:"sabot_task"`
 }
@@ -31,7 +31,7 @@ func IsTask(payload []byte) bool { return bytes.HasPrefix(payload, []byte(`{"sab
 type request struct {
 	messages
 	limits
-	Timeout time.Duration // after which nobody waits for the reply
+	Timeout time.Duration // when the caller stops waiting for the reply
 	Sends   bool          // other tasks wait for its barrier
 }
 

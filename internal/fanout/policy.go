@@ -110,7 +110,7 @@ func (s shape) tasks() []int {
 	return n
 }
 
-// pacer chooses the shape and the limits of each checkpoint from the outcome of the earlier ones.
+// pacer chooses the shape and the limits of each checkpoint from earlier checkpoints.
 // It does no I/O.
 type pacer struct {
 	Policy

@@ -136,7 +136,7 @@ func (s *session) run(ctx context.Context, w *worker.Worker, start, barrier []*p
 		return err
 	}
 
-	// There is no next report, so this one must acknowledge the background work. If that is slow,
+	// This is the last report, so it must acknowledge the background work. If that is slow,
 	// it is left to a later task: a sink that is down must not stop the checkpoints.
 	deadline, _ := ctx.Deadline()
 	return s.until(ctx, time.After(time.Until(deadline)/2), func() bool { return w.Amend(s.report, len(start)-1) })

@@ -96,7 +96,7 @@ func (j *job) spoil(key string, remove bool) {
 	_ = j.bucket.Delete(j.ctx(), key) // mem.Bucket does not fail
 	if !remove {
 		rows := decode(body)
-		for i := range rows { // other rows of the same keys, which only the checksum tells apart
+		for i := range rows { // other rows of the same keys, which only the checksum detects
 			rows[i] = rowOf(rows[i].split(), (rows[i].index()+4)%splitRows)
 		}
 		_ = j.bucket.Put(j.ctx(), key, encode(rows))

@@ -58,7 +58,7 @@ func (g *garbage) leaked(manifest *pb.Manifest) string {
 	return ""
 }
 
-// shuffleObject is what the auditor knows of a shuffle object.
+// shuffleObject is the auditor's record of a shuffle object.
 type shuffleObject struct {
 	generation uint64
 	after      uint64 // the last barrier before its rows

@@ -114,7 +114,7 @@ func (g *group) fetch(object uint32, off, n int64) []row {
 	return decode(b)
 }
 
-// abort stops a group that cannot continue, and tells the coordinator. The cause names the event.
+// abort stops a group that cannot continue, and notifies the coordinator. The cause names the event.
 func (g *group) abort(cause string) {
 	if !g.failed {
 		g.failed = true
