@@ -28,14 +28,20 @@ func (s *splitLag) complete(now time.Time, read int64, l connectors.Lag) connect
 	return l
 }
 
+// minSpan is the shortest span of arrival times that yields an arrival rate. All rows of a database
+// snapshot or transaction have the same time, so their span is only the jitter of the measurements.
+const minSpan = 50 * time.Millisecond
+
 // waiting estimates unread rows from a time lag, such as Kinesis reports, by extrapolating the
 // arrival rate of the rows read since the last call.
 func (s *splitLag) waiting(now time.Time, read int64, behind time.Duration) int64 {
 	span := now.Sub(s.at) - (behind - s.behind)
-	if !s.at.IsZero() && span > 0 && read > s.rows {
+	if !s.at.IsZero() && span >= minSpan && read > s.rows {
 		s.density = float64(read-s.rows) / span.Seconds()
 	}
-	s.at, s.rows, s.behind = now, read, behind
+	if span.Abs() >= minSpan || behind == 0 { // otherwise the next call measures a longer span
+		s.at, s.rows, s.behind = now, read, behind
+	}
 	switch {
 	case behind == 0:
 		return 0

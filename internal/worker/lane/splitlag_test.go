@@ -27,3 +27,18 @@ func TestLagFromTimeOnly(t *testing.T) {
 		t.Errorf("an unknown lag became %+v", l)
 	}
 }
+
+// Rows with equal arrival times reveal no rate. Short spans do, once they have added up.
+func TestLagFromShortSpans(t *testing.T) {
+	for span, want := range map[time.Duration]int64{3 * time.Microsecond: -1, 10 * time.Millisecond: 990_000} {
+		var s splitLag
+		var l connectors.Lag
+		for i := range int64(11) {
+			behind := time.Duration(i) * (time.Second - span)
+			l = s.complete(time.Unix(1000+i, 0), 1000*i, connectors.Lag{Rows: -1, Bytes: -1, Behind: max(1, behind)})
+		}
+		if l.Rows != want {
+			t.Errorf("with 1,000 rows in each span of %s, the lag is %d rows, want %d", span, l.Rows, want)
+		}
+	}
+}
