@@ -269,3 +269,63 @@ func TestStreamWithIdlePartition(t *testing.T) {
 		r.finish()
 	})
 }
+
+// Each user's amounts wait for a processing-time timer. Timers become due between tasks, and in a
+// task both before and after its barrier. A lost or repeated firing would change the totals.
+func TestProcessingTimeTimers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r *rig
+		var firedInTasks atomic.Int64
+		delay := func(p *sabot.Proc[int64, spending, spending]) {
+			held := sabot.NewMap[int64, int64](p, "held") // by the time of the timer
+			release := p.Timer("release", sabot.ByProcessingTime, func(at time.Time) error {
+				if time.Now().Before(at) {
+					t.Errorf("the timer for %s has fired early", at)
+				}
+				firedInTasks.Add(min(1, r.running.Load()))
+				amount, ok := held.Get(at.UnixMilli())
+				if !ok {
+					t.Errorf("the timer for %s has fired twice", at)
+				}
+				held.Remove(at.UnixMilli())
+				p.Emit(spending{p.Key(), amount})
+				return nil
+			})
+			p.OnRow(func(s spending) error {
+				at := time.Now().Add(time.Duration(s.Amount*s.Amount/2) * time.Millisecond).Truncate(time.Millisecond)
+				amount, _ := held.Get(at.UnixMilli())
+				held.Put(at.UnixMilli(), amount+s.Amount)
+				release.Set(at)
+				return nil
+			})
+		}
+		r = newRig(t, workload{period: changelog.period, build: func(s *sabot.Stream) *sabot.Stream {
+			return changelog.build(sabot.Process(s.KeyBy("user"), "delay", delay))
+		}})
+		r.input = clicks{splits: 4, rows: 10_000, open: &atomic.Bool{}}
+		r.input.open.Store(true)
+		r.options.Store = fault.Wrap(r.bucket, func(c fault.Call) fault.Fault {
+			if c.Op != fault.Put {
+				return fault.Fault{}
+			}
+			uploaded := make(chan struct{})
+			time.AfterFunc(50*time.Millisecond, func() { close(uploaded) })
+			return fault.Fault{Wait: uploaded}
+		})
+		var calls atomic.Int64
+		res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
+			if calls.Add(1)%3 == 0 {
+				return faults["duplicated"](r, ctx, payload)
+			}
+			return r.task(ctx, payload)
+		})
+		if res.End != run.InvocationIdle || res.TaskError != nil || firedInTasks.Load() < 10_000 {
+			t.Errorf("%d timers have fired in tasks, and the invocation ended with %#v", firedInTasks.Load(), res)
+		}
+		r.checkBucket()
+		time.Sleep(5 * time.Second) // the end of input would drop pending timers
+		r.invoke(timeout, r.task)
+		r.input.open.Store(false)
+		r.finish()
+	})
+}

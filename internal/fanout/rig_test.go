@@ -32,6 +32,8 @@ type click struct {
 	User, Amount int64
 }
 
+type spending struct{ User, Amount int64 }
+
 // clicks is a source of generated rows.
 type clicks struct {
 	splits, rows int  // rows of each split
@@ -151,6 +153,7 @@ var (
 type rig struct {
 	testing.TB
 	workload
+	define  func(*sabot.Job) // replaces the workload with its source and sink; may be nil
 	input   clicks
 	bucket  objstore.Bucket
 	options run.Options // of tasks too
@@ -172,6 +175,10 @@ func newRig(t testing.TB, w workload) *rig {
 
 func (r *rig) job() *sabot.Job {
 	job := sabot.NewJob("clicks")
+	if r.define != nil {
+		r.define(job)
+		return job
+	}
 	r.build(job.Source("clicks", r.input, sabot.EventTime("at", sabot.IdleAfter(3*time.Second)))).
 		Sink("out", eager{callback.Committed(func(_ context.Context, id connectors.OutputID, rows []tally) error {
 			r.mu.Lock()
@@ -236,19 +243,25 @@ func (r *rig) checkBucket() {
 	}
 }
 
+// want returns the number of users by amount.
+func (r *rig) want() map[int64]int64 {
+	spent, users := map[[2]int64]int64{}, map[int64]int64{}
+	for c := range r.input.all {
+		spent[[2]int64{c.User, r.period(c)}] += c.Amount
+	}
+	for _, amount := range spent {
+		users[amount]++
+	}
+	return users
+}
+
 // finish ends the job in an ordinary process, and compares the whole output with brute force.
 func (r *rig) finish() {
 	r.Helper()
 	if res, err := run.Run(r.Context(), r.job(), run.Options{Store: r.bucket, Lanes: 2}); err != nil || !res.Finished {
 		r.Fatalf("the run ended with %#v, %v", res, err)
 	}
-	spent, want, got := map[[2]int64]int64{}, map[int64]int64{}, map[int64]int64{}
-	for c := range r.input.all {
-		spent[[2]int64{c.User, r.period(c)}] += c.Amount
-	}
-	for _, amount := range spent {
-		want[amount]++
-	}
+	want, got := r.want(), map[int64]int64{}
 	for _, rows := range r.published {
 		for _, row := range rows {
 			got[row.Spent] += row.Users
