@@ -24,6 +24,8 @@ func TestMain(m *testing.M) {
 	switch os.Getenv("AWS_LAMBDA_FUNCTION_NAME") {
 	case "clicks":
 		lambda.Main(clicks)
+	case "tallies":
+		lambda.Main(tallies)
 	case "watched":
 		lambda.Main(watched)
 	case "orders":
@@ -39,12 +41,18 @@ type params struct {
 
 func clicks(p params) *sabot.Job {
 	job := sabot.NewJob("clicks")
-	job.Source("clicks", file.Source{URL: p.Input}, sabot.EventTime("at")).
-		KeyBy("page").
+	countMinutes(job, p)
+	return job
+}
+
+// countMinutes adds the source and the count of each minute to a job, and returns the source.
+func countMinutes(job *sabot.Job, p params) *sabot.Stream {
+	source := job.Source("clicks", file.Source{URL: p.Input}, sabot.EventTime("at"))
+	source.KeyBy("page").
 		Window(sabot.Tumbling(time.Minute)).
 		Aggregate("minutes", sabot.Count()).
 		Sink("out", file.Sink{URL: p.Output, Format: file.JSONL})
-	return job
+	return source
 }
 
 // function is a process of the job clicks that serves invocations.
