@@ -37,8 +37,11 @@
 //     and it restarts all groups, which discards their compactions.
 //   - Either the term or the generation of a report, since a takeover raises both.
 //
-// Two rules of coord.Machine cannot be disabled from outside, and are only asserted: new splits
-// wait for the open checkpoint, and a planned restart takes a checkpoint first.
+// Two rules of coord.Machine are optimizations, so they are asserted but have no mutation:
+//
+//   - New splits wait for the open checkpoint. Otherwise its barriers could summarize different
+//     splits, and the watermark would stall until the next checkpoint; see AnyVersion.
+//   - A planned restart takes a checkpoint first. Otherwise it would repeat work, as a crash does.
 //
 // # Limits
 //
