@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/url"
 	"os"
 	"os/exec"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
@@ -28,7 +28,7 @@ const (
 // exports the credentials to this process's environment, so that child processes inherit them. stop
 // kills the server but keeps its data.
 func StartMinIO(ctx context.Context, program, dir string) (bucket string, stop func(), err error) {
-	addr, err := FreeAddr()
+	addr, err := freeport.New()
 	if err != nil {
 		return "", nil, err
 	}
@@ -66,15 +66,6 @@ func exportCredentials() error {
 
 func urlOf(endpoint string) string {
 	return fmt.Sprintf("s3://%s?endpoint=%s&path_style=true", bucketName, url.QueryEscape(endpoint))
-}
-
-// FreeAddr returns a local address with a free port.
-func FreeAddr() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", fmt.Errorf("find a free port: %w", err)
-	}
-	return l.Addr().String(), l.Close()
 }
 
 // create creates a bucket, with retries while the server is starting.

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/buckets"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/pb"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 )
 
 // cluster holds the coordinators and workers of a job.
@@ -66,7 +67,7 @@ func (c *cluster) samples() string { return filepath.Join(c.dir, "samples") }
 
 // start starts a process of the job under the given name.
 func (c *cluster) start(name string, flags ...string) error {
-	http, err := buckets.FreeAddr()
+	http, err := freeport.New()
 	if err != nil {
 		return err
 	}
@@ -100,7 +101,7 @@ func (c *cluster) start(name string, flags ...string) error {
 // started.
 func (c *cluster) coordinator(i int) error {
 	if i == len(c.addrs) {
-		addr, err := buckets.FreeAddr()
+		addr, err := freeport.New()
 		if err != nil {
 			return err
 		}
