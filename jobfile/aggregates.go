@@ -145,8 +145,8 @@ func (l *aggregateLowering) result(source string) (plan.Agg, error) {
 	if err != nil {
 		return plan.Agg{}, err
 	}
-	l.outer = parser.Lowering{Source: source, Intercept: l.intercept}
-	l.inner = parser.Lowering{Source: source, Intercept: refuseNested}
+	l.outer = parser.Lowering{Source: source, Intercept: onCalls(l.intercept)}
+	l.inner = parser.Lowering{Source: source, Intercept: onCalls(refuseNested)}
 	e, err := l.outer.Lower(tree)
 	if e.Agg != nil {
 		return *e.Agg, err
@@ -158,6 +158,16 @@ func functionOf(c *parser.Call) (f plan.AggFunc, known bool) {
 	f = cmp.Or(aggregateAliases[c.Name], plan.AggFunc(c.Name))
 	_, known = signatures[f]
 	return f, known
+}
+
+// onCalls restricts an interceptor to function calls.
+func onCalls(intercept func(*parser.Call) (plan.Expr, bool, error)) func(parser.Expr) (plan.Expr, bool, error) {
+	return func(tree parser.Expr) (e plan.Expr, replaced bool, err error) {
+		if c, ok := tree.(*parser.Call); ok {
+			return intercept(c)
+		}
+		return e, false, nil
+	}
 }
 
 func refuseNested(c *parser.Call) (e plan.Expr, replaced bool, err error) {

@@ -11,8 +11,8 @@ func (s *Span) Pos() *Span { return s }
 // In returns the part of the source text that the span covers.
 func (s *Span) In(source string) string { return source[s.Start:s.End] }
 
-// Expr is a node of the syntax tree: a *Literal, *Name, *Field, *Operation, *Call, *Cast or *Case.
-// Its span includes any enclosing parentheses.
+// Expr is a node of the syntax tree: a *Literal, *Name, *Field, *Operation, *Call, *Cast or *Case, and
+// in statements also a *Subquery, *Parameter or *Star. Its span includes any enclosing parentheses.
 type Expr interface{ Pos() *Span }
 
 // LiteralKind is the syntactic class of a constant.

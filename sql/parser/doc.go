@@ -1,11 +1,11 @@
-// Package parser parses SQL expressions, as they are written in job files:
+// Package parser parses SQL statements, and expressions as they are written in job files:
 //
 //	delay > 15 and origin != 'ATL'
 //	case when delay > 60 then 'late' else 'on time' end
 //	customer.address.country, tags[1], code::int, extract(hour from at)
 //
-// [ParseExpr] returns a syntax tree with positions, and [Lowering] translates that tree to a
-// plan.Expr. [Parse] does both. Neither step needs a schema: the planner resolves names, and package
+// [ParseScript] and [ParseExpr] return syntax trees with positions, and [Lowering] translates an
+// expression to a plan.Expr. [Parse] does both. Neither step needs a schema: the planner resolves names, and package
 // kernel checks functions and types.
 //
 // The parser is recursive descent with precedence climbing (Pratt, "Top Down Operator Precedence").

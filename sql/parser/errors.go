@@ -11,6 +11,68 @@ type Error struct {
 	Source  string
 	Offset  int // in bytes
 	Message string
+	State   State
+}
+
+// State is an SQLSTATE, as in appendix A of the PostgreSQL manual.
+type State string
+
+// The states of wrong and unsupported statements.
+const (
+	SyntaxError           State = "42601"
+	Unsupported           State = "0A000"
+	UndefinedTable        State = "42P01"
+	UndefinedColumn       State = "42703"
+	UndefinedFunction     State = "42883"
+	UndefinedObject       State = "42704"
+	UndefinedParameter    State = "42P02"
+	AmbiguousColumn       State = "42702"
+	DuplicateTable        State = "42P07"
+	DuplicateColumn       State = "42701"
+	DuplicateAlias        State = "42712"
+	GroupingError         State = "42803"
+	WindowingError        State = "42P20"
+	DatatypeMismatch      State = "42804"
+	InvalidColumnRef      State = "42P10"
+	WrongObjectType       State = "42809"
+	InsufficientPrivilege State = "42501"
+	DependentObjects      State = "2BP01"
+	TooComplex            State = "54001"
+)
+
+// The states of statements that fail on their data or their environment.
+const (
+	CardinalityViolation State = "21000"
+	DataException        State = "22000"
+	OutOfRange           State = "22003"
+	DivisionByZero       State = "22012"
+	InvalidText          State = "22P02"
+	NotNullViolation     State = "23502"
+	UniqueViolation      State = "23505"
+	QueryCanceled        State = "57014"
+	SystemError          State = "58000"
+	InternalError        State = "XX000"
+)
+
+// StateOf classifies the reason for which an expression has rejected a row. Operators pass reasons on
+// only as text.
+func StateOf(reason string) State {
+	for _, c := range []struct {
+		phrase string
+		state  State
+	}{
+		{"is not a valid", InvalidText},
+		{"division by zero", DivisionByZero},
+		{"more than one row", CardinalityViolation},
+		{"does not fit", OutOfRange},
+		{"out of range", OutOfRange},
+		{"overflow", OutOfRange},
+	} {
+		if strings.Contains(reason, c.phrase) {
+			return c.state
+		}
+	}
+	return DataException
 }
 
 // excerptWidth is the number of characters that an error shows on each side of its position.
@@ -18,22 +80,33 @@ const excerptWidth = 50
 
 // Error returns the 1-based character position and the message, then the line with a caret below.
 func (e *Error) Error() string {
+	return fmt.Sprintf("at %d: %s\n%s", utf8.RuneCountInString(e.Source[:e.Offset])+1, e.Message, e.Excerpt())
+}
+
+// Excerpt returns the line of the error and a line with a caret, both indented.
+func (e *Error) Excerpt() string {
 	before := e.Source[:e.Offset]
 	after, _, _ := strings.Cut(e.Source[e.Offset:], "\n")
 	left := []rune(strings.ReplaceAll(before[strings.LastIndexByte(before, '\n')+1:], "\t", " "))
 	left = left[max(0, len(left)-excerptWidth):]
-	return fmt.Sprintf("at %d: %s\n    %s%.*s\n    %*s", utf8.RuneCountInString(before)+1, e.Message,
-		string(left), excerptWidth, after, len(left)+1, "^")
+	return fmt.Sprintf("    %s%.*s\n    %*s", string(left), excerptWidth, after, len(left)+1, "^")
 }
 
-// failAt abandons parsing or lowering. Every exported function recovers with catch, which spares
+// Position returns the line and the column of a byte offset. Both count from 1, and the column counts
+// characters.
+func Position(source string, offset int) (line, column int) {
+	before := source[:offset]
+	return strings.Count(before, "\n") + 1, utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1
+}
+
+// failAt abandons parsing or lowering. Every exported function recovers with Catch, which spares
 // the grammar an error check after each token.
 func failAt(source string, offset int, format string, args ...any) {
-	panic(&Error{source, offset, fmt.Sprintf(format, args...)})
+	panic(&Error{source, offset, fmt.Sprintf(format, args...), SyntaxError})
 }
 
-// catch stores the error of failAt in err. It must be deferred directly.
-func catch(err *error) {
+// Catch recovers from a panic with an *Error, and stores it in err. It must be deferred directly.
+func Catch(err *error) {
 	switch r := recover().(type) {
 	case nil:
 	case *Error:

@@ -2,6 +2,7 @@ package parser
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -71,13 +72,29 @@ func (p *parser) above(minPrec int) (left Expr) {
 		case prec == precMembership:
 			left = p.membership(left)
 		default:
-			o := p.binary(left, p.next().key, prec)
+			op := p.next().key
+			if s := p.quantifiedSubquery(left, op); s != nil {
+				left = s
+				continue
+			}
+			o := p.binary(left, op, prec)
 			if prec == precCompare && o.Quantifier == "" && infixPrecedence[p.peek(0).key] == precCompare {
 				p.fail("comparisons do not chain: write a < b and b < c")
 			}
 			left = o
 		}
 	}
+}
+
+// quantifiedSubquery parses ANY (query) or ALL (query) after op. It returns nil if neither follows.
+func (p *parser) quantifiedSubquery(left Expr, op string) *Subquery {
+	kind, ok := map[string]SubqueryKind{"any": AnySubquery, "some": AnySubquery, "all": AllSubquery}[p.peek(0).key]
+	if !ok || p.peek(1).key != "(" || !p.seesQuery(2) {
+		return nil
+	}
+	p.at += 2
+	q := p.subquery()
+	return &Subquery{p.spanFrom(left.Pos().Start), kind, q, left, op}
 }
 
 // binary parses the right operand of op, which may be ANY (array) or ALL (array).
@@ -104,6 +121,13 @@ func (p *parser) negatedIf(not bool, o *Operation) Expr {
 	// NOT LIKE ANY negates each comparison, so moving the negation outside swaps the quantifier.
 	o.Quantifier = dualQuantifier[o.Quantifier]
 	return p.operation(o.Start, "not", o)
+}
+
+func (p *parser) negatedSubqueryIf(not bool, s *Subquery) Expr {
+	if !not {
+		return s
+	}
+	return p.operation(s.Start, "not", s)
 }
 
 // test parses the forms of IS. For a row, IS NOT NULL is not the negation of IS NULL, so it is an
@@ -136,10 +160,19 @@ func (p *parser) membership(left Expr) Expr {
 	case "":
 		p.expected(`"like", "similar to", "in" or "between"`)
 	case "in":
-		p.expect("(")
+		if p.expect("("); p.seesQuery(0) {
+			q := p.subquery()
+			return p.negatedSubqueryIf(not, &Subquery{p.spanFrom(left.Pos().Start), AnySubquery, q, left, "="})
+		}
 		args = append(args, separated(p, p.expr)...)
 		p.expect(")")
 	case "like", "ilike", "similar to":
+		if s := p.quantifiedSubquery(left, op); s != nil {
+			if not {
+				s.Kind = AnySubquery + AllSubquery - s.Kind
+			}
+			return p.negatedSubqueryIf(not, s)
+		}
 		o := p.binary(left, op, precMembership)
 		if o.Quantifier == "" && p.take("escape") {
 			o = p.operation(o.Start, op, left, o.Args[1], p.above(precMembership))
@@ -159,6 +192,8 @@ func (p *parser) postfix(e Expr) Expr {
 		switch {
 		case p.take("::"):
 			e = &Cast{Of: e, Type: p.typeName()}
+		case p.statements && p.take(".", "*"):
+			e = &Star{Of: e}
 		case p.take("."):
 			e = &Field{Of: e, Name: p.identifier()}
 		case p.take("["):
@@ -190,6 +225,16 @@ func (p *parser) primary() (e Expr) {
 		e = &Literal{Kind: NumberLiteral, Text: p.next().text}
 	case t.kind == text:
 		e = &Literal{Kind: StringLiteral, Text: p.next().text}
+	case t.kind == parameter && p.statements:
+		n, _ := strconv.Atoi(p.next().text[1:]) // the binder checks the range
+		e = &Parameter{Number: n}
+	case t.key == "(" && p.seesQuery(1):
+		p.next()
+		e = &Subquery{Query: p.subquery()}
+	case p.sees("exists") && p.seesQuery(2) && p.take("exists", "("):
+		e = &Subquery{Kind: ExistsSubquery, Query: p.subquery()}
+	case p.sees("array") && p.seesQuery(2) && p.take("array", "("):
+		e = &Subquery{Kind: ArraySubquery, Query: p.subquery()}
 	case p.take("("):
 		items := separated(p, p.expr)
 		p.expect(")")
@@ -206,7 +251,7 @@ func (p *parser) primary() (e Expr) {
 		e = p.pairs("map", p.expr)
 	case t.kind == quoted, t.kind == word && p.peek(1).key == ".":
 		e = p.name()
-	case t.kind != word, t.key == "and", t.key == "or", t.key == "is":
+	case t.kind != word, t.key == "and", t.key == "or", t.key == "is", p.statements && clauseWords[t.key]:
 		p.expected("a value")
 	default:
 		e = p.keywordOrName()
@@ -236,7 +281,7 @@ func (p *parser) keywordOrName() Expr {
 
 func (p *parser) name() Expr {
 	n := &Name{}
-	for more := true; more; more = p.take(".") {
+	for more := true; more; more = !p.sees(".", "*") && p.take(".") {
 		n.Parts = append(n.Parts, p.identifier())
 	}
 	return n

@@ -22,9 +22,11 @@ func Parse(source string) (plan.Expr, error) {
 // Lowering translates the syntax trees of one source text to plan expressions.
 type Lowering struct {
 	Source string
-	// Intercept may replace a call before its arguments are lowered, for example an aggregate by
-	// its result column. It may see a call more than once, and may be nil.
-	Intercept func(*Call) (e plan.Expr, replaced bool, err error)
+	// Intercept may replace a node before its operands are lowered, for example an aggregate by its
+	// result column. It may see a node more than once, and may be nil.
+	Intercept func(Expr) (e plan.Expr, replaced bool, err error)
+	// Finish may rewrite the result of a node that has not been intercepted. It may be nil.
+	Finish func(Expr, plan.Expr) plan.Expr
 
 	height, size int
 }
@@ -38,7 +40,7 @@ const (
 
 // Lower translates a tree. Errors have the type *Error.
 func (l *Lowering) Lower(tree Expr) (e plan.Expr, err error) {
-	defer catch(&err)
+	defer Catch(&err)
 	return l.lower(tree), nil
 }
 
@@ -57,6 +59,19 @@ func (l *Lowering) lower(tree Expr) plan.Expr {
 	if l.height > maxHeight || l.size > maxSize {
 		l.check(tree, errors.New("the expression is too large: compute parts of it in separate columns"))
 	}
+	if l.Intercept != nil {
+		e, replaced, err := l.Intercept(tree)
+		if l.check(tree, err); replaced {
+			return e
+		}
+	}
+	if l.Finish != nil {
+		return l.Finish(tree, l.node(tree))
+	}
+	return l.node(tree)
+}
+
+func (l *Lowering) node(tree Expr) plan.Expr {
 	switch n := tree.(type) {
 	case *Literal:
 		return l.literal(n)
@@ -120,12 +135,6 @@ func (l *Lowering) lowerOr(tree Expr, absent any) plan.Expr {
 }
 
 func (l *Lowering) call(c *Call) plan.Expr {
-	if l.Intercept != nil {
-		e, replaced, err := l.Intercept(c)
-		if l.check(c, err); replaced {
-			return e
-		}
-	}
 	if c.Star || c.Distinct || c.OrderBy != nil || c.WithinGroup != nil || c.Filter != nil || c.Over != nil {
 		failAt(l.Source, c.Start, "%s is called like an aggregate, but this expression sees one row at a time: "+
 			"compute it under aggregate", c.Name)

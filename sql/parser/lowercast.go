@@ -46,6 +46,9 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 	return e
 }
 
+// Type returns the column type that t denotes.
+func (t *TypeName) Type() (arrow.DataType, error) { return t.resolve(0) }
+
 // resolve returns the column type that t denotes. depth counts the enclosing types.
 func (t *TypeName) resolve(depth int) (arrow.DataType, error) {
 	if t.Children == nil {

@@ -14,7 +14,7 @@ func ParseSortKey(source string) (SortKey, error) { return parseAll(source, (*pa
 
 // parseAll applies a rule of the grammar, which must consume the whole source.
 func parseAll[T any](source string, rule func(*parser) T) (out T, err error) {
-	defer catch(&err)
+	defer Catch(&err)
 	p := &parser{source: source, tokens: scan(source)}
 	tree := rule(p)
 	if p.peek(0).kind != end {
@@ -31,6 +31,8 @@ type parser struct {
 	tokens []token
 	at     int
 	depth  int
+
+	statements bool // the source is a script, so expressions may contain queries
 }
 
 func (p *parser) peek(ahead int) token { return p.tokens[min(p.at+ahead, len(p.tokens)-1)] }
@@ -83,6 +85,17 @@ func (p *parser) expect(keys ...string) {
 func (p *parser) expected(what string) { p.fail("expected %s, not %s", what, p.peek(0)) }
 
 func (p *parser) fail(format string, args ...any) { failAt(p.source, p.peek(0).Start, format, args...) }
+
+func (p *parser) unsupported(message string) {
+	panic(&Error{Source: p.source, Offset: p.peek(0).Start, Message: message, State: Unsupported})
+}
+
+// refuse fails if the next token is the keyword that begins an unsupported feature.
+func (p *parser) refuse(keyword, feature string) {
+	if p.sees(keyword) {
+		p.unsupported(feature + " is not supported")
+	}
+}
 
 // spanFrom returns the span from an offset to the last consumed token.
 func (p *parser) spanFrom(start int) Span { return Span{start, p.tokens[p.at-1].End} }

@@ -19,6 +19,7 @@ const (
 	number
 	text
 	symbol
+	parameter // $1
 )
 
 type token struct {
@@ -42,6 +43,7 @@ var symbols = strings.Fields(`!~~* ->> #>> !~* !~~ ~~* ||/ == != <> <= >= || -> 
 var (
 	numeral     = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?`)
 	dollarQuote = regexp.MustCompile(`^\$([\pL_][\pL\d_]*)?\$`)
+	placeholder = regexp.MustCompile(`^\$\d+`)
 	escapeCode  = regexp.MustCompile(`^([0-7]{1,3}|x[[:xdigit:]]{1,2}|u[[:xdigit:]]{4}|U[[:xdigit:]]{8})`)
 	lineBreak   = regexp.MustCompile(`^[ \t]*[\r\n]\s*'`)
 )
@@ -52,7 +54,17 @@ type scanner struct {
 }
 
 // scan tokenizes the source. The last token always has the kind end.
-func scan(source string) (out []token) {
+func scan(source string) []token {
+	tokens, err := scanPrefix(source)
+	if err != nil {
+		panic(err)
+	}
+	return tokens
+}
+
+// scanPrefix is like scan, but returns the tokens before an error.
+func scanPrefix(source string) (out []token, err error) {
+	defer Catch(&err)
 	s := scanner{source: source}
 	var last token
 	for s.skipSpace(); s.at < len(source); s.skipSpace() {
@@ -69,7 +81,7 @@ func scan(source string) (out []token) {
 		}
 		out, last = append(out, t), t
 	}
-	return append(out, token{Span: Span{len(source), len(source)}})
+	return append(out, token{Span: Span{len(source), len(source)}}), nil
 }
 
 func (s *scanner) rest() string { return s.source[s.at:] }
@@ -141,6 +153,9 @@ func (s *scanner) token(last token) (kind, string) {
 	}
 	if digits := numeral.FindString(s.rest()); digits != "" {
 		return number, s.advance(len(digits))
+	}
+	if n := placeholder.FindString(s.rest()); n != "" {
+		return parameter, s.advance(len(n))
 	}
 	if tag := dollarQuote.FindString(s.rest()); tag != "" {
 		body, _, closed := strings.Cut(s.rest()[len(tag):], tag)

@@ -1,0 +1,113 @@
+package parser
+
+import "strings"
+
+// from parses an item of FROM with its joins.
+func (p *parser) from() From {
+	defer p.descend()()
+	left := p.fromOperand()
+	for n := 0; p.seesJoin(); n++ {
+		p.limitChain(n)
+		left = p.join(left)
+	}
+	return left
+}
+
+var joinWords = wordSet("join inner left right full cross natural asof")
+
+func (p *parser) seesJoin() bool { return joinWords[p.peek(0).key] }
+
+func (p *parser) join(left From) From {
+	j := &Join{Kind: "inner", Left: left, Natural: p.take("natural"), AsOf: p.take("asof")}
+	kind := p.takeAny("cross", "inner", "left outer", "left", "right outer", "right", "full outer", "full")
+	if kind != "" && kind != "cross" {
+		j.Kind = strings.TrimSuffix(kind, " outer")
+	}
+	p.expect("join")
+	if kind == "cross" || j.Natural {
+		j.Right = p.fromOperand()
+	} else if j.Right = p.from(); p.take("using") { // a JOIN b JOIN c ON x ON y nests to the right
+		if j.Using = p.columnList(); j.Using == nil {
+			p.expected(`"("`)
+		}
+	} else if j.On = p.clause("on"); j.On == nil {
+		p.expected(`"on" or "using"`)
+	}
+	j.Span = p.spanFrom(left.Pos().Start)
+	return j
+}
+
+func (p *parser) fromOperand() (f From) {
+	first, lateral := p.peek(0), p.take("lateral")
+	switch t := p.peek(0); {
+	case t.key == "(" && p.seesQuery(1):
+		p.next()
+		f = &DerivedTable{Query: p.subquery(), Lateral: lateral, Alias: p.alias()}
+	case p.take("("):
+		f = p.from()
+		p.expect(")")
+		if j, ok := f.(*Join); ok {
+			j.Alias = p.alias()
+		}
+	case t.kind == text:
+		f = &FileRef{URL: p.next().text, Alias: p.alias()}
+	case p.take("table", "("):
+		call := p.tableFunction()
+		p.expect(")")
+		call.Alias, f = p.alias(), call
+	case reservedWords[t.key] && t.key != "order" && t.key != "group":
+		p.expected("a table")
+	case t.kind == word && p.peek(1).key == "(", p.peek(3).key == "(" && p.take("pg_catalog", "."):
+		call := p.tableFunction()
+		call.Ordinality = p.take("with", "ordinality")
+		call.Alias, f = p.alias(), call
+	default:
+		p.take("only")
+		table := &TableRef{Name: p.qualifiedName()}
+		if p.take("for", "system_time", "as", "of") {
+			table.AsOf = p.expr()
+		}
+		table.Alias, f = p.alias(), table
+	}
+	p.refuse("match_recognize", "MATCH_RECOGNIZE")
+	p.refuse("tablesample", "TABLESAMPLE")
+	*f.Pos() = p.spanFrom(first.Start)
+	return f
+}
+
+func (p *parser) alias() (a Alias) {
+	if a.Name = p.aliasName(); a.Name.Name != "" {
+		a.Columns = p.columnList()
+	}
+	return a
+}
+
+func (p *parser) tableFunction() *TableFunction {
+	f := &TableFunction{Name: strings.ToLower(p.identifier().Name)}
+	p.expect("(")
+	p.until(")", func() {
+		if p.peek(1).key == "=>" {
+			name := p.ident()
+			p.next()
+			f.Named = append(f.Named, SelectItem{p.tableArgument(), name})
+			return
+		}
+		f.Args = append(f.Args, p.tableArgument())
+		if t := p.peek(0); p.take("partition", "by") {
+			name := Ident{Span: t.Span}
+			name.Name = "partition"
+			f.Named = append(f.Named, SelectItem{p.primary(), name})
+		}
+	})
+	return f
+}
+
+func (p *parser) tableArgument() Expr {
+	if p.take("descriptor", "(") {
+		column := p.expr()
+		p.expect(")")
+		return column
+	}
+	p.take("table")
+	return p.expr()
+}

@@ -1,0 +1,158 @@
+package parser
+
+import "github.com/sabot-stream/sabot/plan"
+
+// Ident is an identifier with its position.
+type Ident struct {
+	Span
+	plan.Identifier
+}
+
+// Query is a query with the clauses that apply to its whole result.
+type Query struct {
+	Span
+	With          []CTE
+	Body          QueryBody
+	OrderBy       []SortKey
+	Limit, Offset Expr // may be nil
+	WithTies      bool
+}
+
+// CTE is a common table expression: an item of WITH.
+type CTE struct {
+	Alias
+	Query *Query
+}
+
+// Alias names a relation, and optionally its first columns. Name is empty if there is no alias.
+type Alias struct {
+	Name    Ident
+	Columns []Ident
+}
+
+// QueryBody is a *Select, *SetOperation, *Values, or a *Query in parentheses.
+type QueryBody interface{ Pos() *Span }
+
+// Select is a SELECT without ORDER BY and LIMIT. Absent clauses are nil.
+type Select struct {
+	Span
+	Distinct   bool
+	DistinctOn []Expr
+	Items      []SelectItem
+	From       []From
+	Where      Expr
+	// GroupBy has expressions, and operations named "row", "rollup", "cube" and "grouping sets".
+	GroupBy []Expr
+	Having  Expr
+	Windows []NamedWindow
+	Qualify Expr
+}
+
+// SelectItem is an output column, or several if Expr is a *Star.
+type SelectItem struct {
+	Expr  Expr
+	Alias Ident
+}
+
+// NamedWindow is an item of the WINDOW clause.
+type NamedWindow struct {
+	Name   Ident
+	Window *Window
+}
+
+// SetOperation combines two queries. Op is "union", "intersect" or "except".
+type SetOperation struct {
+	Span
+	Op          string
+	All         bool
+	Left, Right QueryBody
+}
+
+// Values is a VALUES list.
+type Values struct {
+	Span
+	Rows [][]Expr
+}
+
+// From is an item of FROM: a *TableRef, *FileRef, *DerivedTable, *TableFunction or *Join.
+type From interface{ Pos() *Span }
+
+// TableRef names a table, a view or a CTE.
+type TableRef struct {
+	Span
+	Name  []Ident
+	AsOf  Expr // of FOR SYSTEM_TIME AS OF; may be nil
+	Alias Alias
+}
+
+// FileRef is a path, URL or glob in place of a table.
+type FileRef struct {
+	Span
+	URL   string
+	Alias Alias
+}
+
+// DerivedTable is a subquery in FROM.
+type DerivedTable struct {
+	Span
+	Query   *Query
+	Lateral bool
+	Alias   Alias
+}
+
+// TableFunction is a call in FROM. Flink's TABLE(f(TABLE t, DESCRIPTOR(c))) is read as f(t, c).
+type TableFunction struct {
+	Span
+	Name       string // in lower case
+	Args       []Expr
+	Named      []SelectItem // arguments of the form name => value
+	Ordinality bool
+	Alias      Alias
+}
+
+// Join joins two items of FROM. Kind is "inner", "left", "right" or "full". A cross join is an inner
+// join without a condition.
+type Join struct {
+	Span
+	Kind        string
+	AsOf        bool
+	Natural     bool
+	Left, Right From
+	On          Expr
+	Using       []Ident
+	Alias       Alias // only after parentheses
+}
+
+// Star is *, or the columns of a table or the fields of a struct, as in t.* and (s).*.
+type Star struct {
+	Span
+	Of Expr // nil: all columns
+}
+
+// Parameter is a placeholder such as $1.
+type Parameter struct {
+	Span
+	Number int
+}
+
+// Subquery is a query in an expression.
+type Subquery struct {
+	Span
+	Kind  SubqueryKind
+	Query *Query
+	// Left and Op are the comparison of AnySubquery and AllSubquery. IN is = ANY.
+	Left Expr
+	Op   string
+}
+
+// SubqueryKind is the way in which an expression uses the rows of a query.
+type SubqueryKind uint8
+
+// The kinds of subquery.
+const (
+	ScalarSubquery SubqueryKind = iota
+	ExistsSubquery
+	ArraySubquery
+	AnySubquery
+	AllSubquery
+)

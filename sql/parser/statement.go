@@ -1,0 +1,326 @@
+package parser
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// ParseScript parses statements that are separated by semicolons. If there is an error, which has the
+// type *Error, it also returns the statements before it.
+func ParseScript(source string) (all []Statement, err error) {
+	defer Catch(&err)
+	tokens, scanErr := scanPrefix(source)
+	if scanErr != nil { // keep the complete statements
+		for len(tokens) > 0 && tokens[len(tokens)-1].key != ";" {
+			tokens = tokens[:len(tokens)-1]
+		}
+		tokens = append(tokens, token{})
+	}
+	p := &parser{source: source, tokens: tokens, statements: true}
+	for p.peek(0).kind != end {
+		if p.take(";") {
+			continue
+		}
+		s := p.statement()
+		if !p.sees(";") && p.peek(0).kind != end {
+			p.expected(`";" or the end of the statement`)
+		}
+		all = append(all, s)
+	}
+	return all, scanErr
+}
+
+var statementWords = strings.Fields(`select with values table create drop insert update delete truncate copy explain
+	describe subscribe flush set reset show`)
+
+var unsupportedStatements = wordSet(`alter analyze call cluster comment do grant import listen load lock merge notify
+	refresh reindex revoke vacuum`)
+
+func (p *parser) statement() (s Statement) {
+	defer p.descend()()
+	first := p.peek(0)
+	switch {
+	case first.key == "(", first.key == "table", p.seesQuery(0):
+		return p.query()
+	case p.take("create"):
+		s = p.create()
+	case p.take("drop"):
+		s = p.drop()
+	case p.take("insert"):
+		s = p.insert()
+	case p.sees("update"), p.sees("delete"), p.sees("truncate"):
+		s = p.update()
+	case p.take("copy"):
+		s = p.copyTo()
+	case p.take("explain"):
+		p.refuse("analyze", "EXPLAIN ANALYZE")
+		s = &Explain{Statement: p.statement()}
+	case p.takeAny("describe", "desc") != "":
+		s = &Describe{Query: p.queryOrTable()}
+	case p.takeAny("subscribe to", "subscribe") != "":
+		s = &Subscribe{Query: p.queryOrTable()}
+	case p.take("flush"):
+		s = &Flush{}
+	case p.take("set"):
+		s = p.set()
+	case p.take("reset"):
+		s = &Set{Name: p.settingName()}
+	case p.take("show"):
+		s = &Show{Name: p.settingName()}
+	case unsupportedStatements[first.key]:
+		p.refuse(first.key, strings.ToUpper(first.key))
+	default:
+		p.fail("expected a statement, not %s%s", first, base.DidYouMean(first.key, statementWords))
+	}
+	*s.Pos() = p.spanFrom(first.Start)
+	return s
+}
+
+// queryOrTable parses a query, or a table or file as the query for all its rows.
+func (p *parser) queryOrTable() *Query {
+	if p.seesQuery(0) || p.sees("(") {
+		return p.query()
+	}
+	table := p.tableOrFile()
+	at := *table.Pos()
+	return &Query{Span: at, Body: &Select{Span: at, Items: []SelectItem{{Expr: &Star{Span: at}}}, From: []From{table}}}
+}
+
+func (p *parser) tableOrFile() From {
+	first := p.peek(0)
+	if first.kind == text {
+		return &FileRef{Span: first.Span, URL: p.next().text}
+	}
+	name := p.qualifiedName()
+	return &TableRef{Span: p.spanFrom(first.Start), Name: name}
+}
+
+func (p *parser) create() Statement {
+	replace := p.take("or", "replace")
+	p.takeAny("temporary", "temp")
+	p.refuse("recursive", "CREATE RECURSIVE VIEW")
+	switch kind := p.takeAny("table", "view", "materialized view", "index"); kind {
+	case "table":
+		return p.createTable()
+	case "index":
+		return p.createIndex()
+	case "":
+		if t := p.peek(0); t.kind == word {
+			p.refuse(t.key, "CREATE "+strings.ToUpper(t.key))
+		}
+		p.expected(`"table", "view" or "materialized view"`)
+		return nil
+	default:
+		v := &CreateView{Materialized: kind != "view", Replace: replace, IfNotExists: p.take("if", "not", "exists")}
+		v.Name, v.Columns = p.qualifiedName(), p.columnList()
+		p.expect("as")
+		v.Query = p.query()
+		return v
+	}
+}
+
+func (p *parser) createIndex() Statement {
+	if p.take("if", "not", "exists"); !p.sees("on") {
+		p.ident()
+	}
+	p.expect("on")
+	index := &CreateIndex{Table: p.qualifiedName()}
+	p.expect("(")
+	separated(p, p.sortKey)
+	p.expect(")")
+	return index
+}
+
+func (p *parser) createTable() Statement {
+	t := &CreateTable{IfNotExists: p.take("if", "not", "exists"), Name: p.qualifiedName()}
+	if p.take("(") {
+		p.until(")", func() { p.tableElement(t) })
+	}
+	if p.take("with") {
+		t.Options = p.options()
+	}
+	if p.take("as") {
+		t.As = p.query()
+	}
+	return t
+}
+
+func (p *parser) tableElement(t *CreateTable) {
+	if p.take("constraint") {
+		p.ident()
+	}
+	switch {
+	case p.take("primary", "key"):
+		p.primaryKey(t, p.columnList())
+	case p.take("watermark", "for"):
+		t.Watermark = &Watermark{Column: p.ident()}
+		p.expect("as")
+		t.Watermark.Expr = p.expr()
+	case p.sees("unique", "("), p.sees("check", "("), p.sees("foreign", "key"):
+		p.refuse(p.peek(0).key, "the constraint "+strings.ToUpper(p.peek(0).key))
+	default:
+		t.Columns = append(t.Columns, p.columnDefinition(t))
+	}
+}
+
+func (p *parser) primaryKey(t *CreateTable, columns []Ident) {
+	if t.PrimaryKey != nil || columns == nil {
+		p.fail("a table has one primary key, with at least one column")
+	}
+	t.PrimaryKey = columns
+	p.take("not", "enforced")
+}
+
+func (p *parser) columnDefinition(t *CreateTable) ColumnDefinition {
+	c := ColumnDefinition{Name: p.ident()}
+	if c.Computed = p.clause("as"); c.Computed != nil {
+		return c
+	}
+	for c.Type = p.typeName(); ; {
+		switch word := p.peek(0).key; {
+		case p.take("not", "null"):
+			c.NotNull = true
+		case p.take("null"):
+		case p.take("primary", "key"):
+			p.primaryKey(t, []Ident{c.Name})
+		case p.take("default"):
+			c.Default = p.above(precMembership)
+		case slices.Contains([]string{"unique", "check", "references", "generated"}, word):
+			p.refuse(word, "the constraint "+strings.ToUpper(word))
+		default:
+			return c
+		}
+	}
+}
+
+// options parses (name = value, ...). As in COPY, the equals sign and the value are optional.
+func (p *parser) options() (all []Option) {
+	p.expect("(")
+	p.until(")", func() {
+		first, o := p.peek(0), Option{}
+		if first.kind == text {
+			o.Name = p.next().text
+		} else {
+			var parts []string
+			for _, part := range p.qualifiedName() {
+				parts = append(parts, part.Normalized())
+			}
+			o.Name = strings.Join(parts, ".")
+		}
+		if o.Span = p.spanFrom(first.Start); p.take("=") || !p.sees(",") && !p.sees(")") {
+			o.Value = p.expr()
+		}
+		all = append(all, o)
+	})
+	return all
+}
+
+// Normalized returns the name as Postgres stores it: in lower case unless it is quoted.
+func (id Ident) Normalized() string {
+	if id.Quoted {
+		return id.Name
+	}
+	return strings.ToLower(id.Name)
+}
+
+func (p *parser) drop() Statement {
+	d := &Drop{Kind: p.takeAny("table", "view", "materialized view", "index")}
+	if d.Kind == "" {
+		p.expected(`"table", "view" or "materialized view"`)
+	}
+	d.IfExists, d.Names = p.take("if", "exists"), separated(p, p.qualifiedName)
+	d.Cascade = p.takeAny("cascade", "restrict") == "cascade"
+	return d
+}
+
+func (p *parser) insert() Statement {
+	p.expect("into")
+	s := &Insert{Table: p.qualifiedName()}
+	if !p.seesQuery(1) {
+		s.Columns = p.columnList()
+	}
+	s.Query = p.query()
+	p.refuse("on", "ON CONFLICT")
+	p.refuse("returning", "RETURNING")
+	return s
+}
+
+func (p *parser) update() Statement {
+	s := &Update{Command: strings.ToUpper(p.next().key)}
+	switch s.Command {
+	case "DELETE":
+		p.expect("from")
+	case "TRUNCATE":
+		s.Command += " TABLE"
+		p.take("table")
+	}
+	start := p.peek(0).Start
+	s.Table = &TableRef{Name: p.qualifiedName(), Alias: Alias{Name: p.aliasName()}}
+	if s.Table.Span = p.spanFrom(start); s.Command == "UPDATE" {
+		p.expect("set")
+		s.Set = separated(p, func() SelectItem {
+			column := p.ident()
+			p.expect("=")
+			return SelectItem{p.expr(), column}
+		})
+	}
+	if s.Command == "UPDATE" && p.take("from") || s.Command == "DELETE" && p.take("using") {
+		s.From = separated(p, p.from)
+	}
+	s.Where = p.clause("where")
+	p.refuse("returning", "RETURNING")
+	return s
+}
+
+func (p *parser) copyTo() Statement {
+	s := &Copy{Query: p.queryOrTable()}
+	if p.sees("from") {
+		p.unsupported("COPY FROM is not supported: write INSERT INTO t SELECT * FROM 'file'")
+	}
+	p.expect("to")
+	p.refuse("stdout", "COPY TO STDOUT")
+	if p.peek(0).kind != text {
+		p.expected("a file name in single quotes")
+	}
+	if s.URL = p.next().text; p.take("with") || p.sees("(") {
+		s.Options = p.options()
+	}
+	return s
+}
+
+func (p *parser) set() Statement {
+	p.takeAny("session", "local")
+	s := &Set{Name: p.settingName()}
+	if p.takeAny("=", "to") == "" && s.Name != "timezone" {
+		p.expected(`"=" or "to"`)
+	}
+	if p.takeAny("default", "local") != "" {
+		return s
+	}
+	s.Values = separated(p, func() string {
+		sign := p.takeAny("-", "+")
+		if k := p.peek(0).kind; k == symbol || k == end {
+			p.expected("a value")
+		}
+		return sign + p.next().text
+	})
+	return s
+}
+
+func (p *parser) settingName() string {
+	switch phrase := p.takeAny("time zone", "transaction isolation level"); {
+	case phrase == "time zone":
+		return "timezone"
+	case phrase != "":
+		return "transaction_isolation"
+	case p.peek(0).kind == text:
+		return strings.ToLower(p.next().text)
+	}
+	var parts []string
+	for _, part := range p.qualifiedName() {
+		parts = append(parts, strings.ToLower(part.Name))
+	}
+	return strings.Join(parts, ".")
+}

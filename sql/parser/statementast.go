@@ -1,0 +1,122 @@
+package parser
+
+// Statement is a *Query, or a pointer to one of the statement types in this file. Its span excludes
+// the semicolon.
+type Statement interface{ Pos() *Span }
+
+// CreateTable is CREATE TABLE.
+type CreateTable struct {
+	Span
+	Name        []Ident
+	IfNotExists bool
+	Columns     []ColumnDefinition // empty if the connector or As supplies them
+	PrimaryKey  []Ident
+	Watermark   *Watermark // may be nil
+	Options     []Option
+	As          *Query // may be nil
+}
+
+// ColumnDefinition declares a column. It has either a Type, or Computed.
+type ColumnDefinition struct {
+	Name     Ident
+	Type     *TypeName
+	NotNull  bool
+	Default  Expr // may be nil
+	Computed Expr
+}
+
+// Watermark is WATERMARK FOR Column AS Expr.
+type Watermark struct {
+	Column Ident
+	Expr   Expr
+}
+
+// Option is an item of a WITH clause. Name has its dots, as in csv.comma.
+type Option struct {
+	Span
+	Name  string
+	Value Expr // nil if the name stands alone
+}
+
+// CreateView is CREATE [MATERIALIZED] VIEW.
+type CreateView struct {
+	Span
+	Name                               []Ident
+	Columns                            []Ident
+	Materialized, IfNotExists, Replace bool
+	Query                              *Query
+}
+
+// CreateIndex is CREATE INDEX without UNIQUE, which cannot change a result.
+type CreateIndex struct {
+	Span
+	Table []Ident
+}
+
+// Drop is DROP. Kind is "table", "view", "materialized view" or "index".
+type Drop struct {
+	Span
+	Kind              string
+	Names             [][]Ident
+	IfExists, Cascade bool
+}
+
+// Insert is INSERT INTO.
+type Insert struct {
+	Span
+	Table   []Ident
+	Columns []Ident
+	Query   *Query
+}
+
+// Update is UPDATE, or DELETE or TRUNCATE if Set is empty.
+type Update struct {
+	Span
+	Command string // "UPDATE", "DELETE" or "TRUNCATE TABLE"
+	Table   *TableRef
+	Set     []SelectItem // the alias is the column
+	From    []From       // of UPDATE ... FROM and DELETE ... USING
+	Where   Expr
+}
+
+// Copy is COPY (query) TO 'url', or COPY table TO 'url'.
+type Copy struct {
+	Span
+	Query   *Query
+	URL     string
+	Options []Option
+}
+
+// Explain is EXPLAIN.
+type Explain struct {
+	Span
+	Statement Statement
+}
+
+// Describe is DESCRIBE.
+type Describe struct {
+	Span
+	Query *Query
+}
+
+// Subscribe is SUBSCRIBE.
+type Subscribe struct {
+	Span
+	Query *Query
+}
+
+// Flush is FLUSH.
+type Flush struct{ Span }
+
+// Set is SET or RESET. Values is nil for the default.
+type Set struct {
+	Span
+	Name   string // in lower case; "all" for RESET ALL
+	Values []string
+}
+
+// Show is SHOW.
+type Show struct {
+	Span
+	Name string // in lower case, with single spaces between words
+}
