@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -28,6 +29,7 @@ var nestedFunctions = map[string]function{
 	"<@":              {2, 2, containmentOf(1)},
 	"&&":              {2, 2, overlapOf(false)},
 	"length":          {1, 1, cardinalityOf},
+	"single_element":  {1, 1, singleElementOf},
 	"cardinality":     {1, 1, cardinalityOf},
 	"array_length":    {1, 2, arrayLengthOf},
 	"array_position":  {2, 3, withElement(1, arrayPositionOf)},
@@ -166,4 +168,19 @@ func concatCompositeOf(args []node, argTypes []arrow.DataType) (node, arrow.Data
 		return jsonConcatOf(args, argTypes)
 	}
 	return functions["||"].bind(args, argTypes)
+}
+
+// singleElementOf compiles single_element(a), which is the value of a scalar subquery with the rows a.
+func singleElementOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if err := checkArgs(argTypes, aList); err != nil || !isList(argTypes[0]) {
+		return args[0], argTypes[0], err
+	}
+	count, _, err := cardinalityOf(args, argTypes)
+	first := rowByRow([]node{count}, types.Int64, func(a arguments) (int64, error) {
+		if a.int64(0) > 1 {
+			return 0, errors.New("a subquery that is used as a value has more than one row")
+		}
+		return 1, nil
+	})
+	return listElement(args[0], argTypes[0], first), elementType(argTypes[0]), err
 }
