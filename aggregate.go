@@ -10,6 +10,15 @@ import "github.com/sabot-stream/sabot/plan"
 // removed. The name identifies the operator's state across restarts.
 func (k *Keyed) Aggregate(name string, aggs ...Agg) *Stream { return k.aggregate(name, aggs, false) }
 
+// Distinct emits each key once, like SELECT DISTINCT in SQL. The output has the key columns. It is a
+// changelog, in which a key is retracted with its last row. The name identifies the operator's state.
+func (k *Keyed) Distinct(name string) *Stream {
+	out, n := k.stream.then(plan.KindAggregate, name, nil)
+	out.job.requireName(n, "Distinct")
+	n.Aggregate = &plan.AggregateSpec{}
+	return out
+}
+
 func (k *Keyed) aggregate(name string, aggs []Agg, global bool) *Stream {
 	out, n := k.stream.then(plan.KindAggregate, name, nil)
 	list := out.job.aggregates(n, name, aggs)

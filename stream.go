@@ -135,6 +135,9 @@ func (s *Stream) KeyBy(columns ...string) *Keyed {
 	return &Keyed{out}
 }
 
+// Stream returns the rows without a key. They stay in their lanes.
+func (k *Keyed) Stream() *Stream { return k.stream }
+
 // Union merges keyed streams with the same columns and key, however they were partitioned before.
 func (k *Keyed) Union(others ...*Keyed) *Keyed {
 	streams := make([]*Stream, len(others))

@@ -189,6 +189,8 @@ type SourceSpec struct {
 	TimeSpec
 	SkipLost bool         `json:"skip_lost,omitempty"` // continue if unread rows have been deleted
 	Capture  *CaptureSpec `json:"capture,omitempty"`   // nil: the source is append-only
+	// Retracts is set if the rows arrive with signs. Only an inline flow can feed such a source.
+	Retracts bool `json:"-"`
 }
 
 // UnnestSpec describes the expansion of lists into rows.

@@ -219,3 +219,19 @@ func countNulls(c arrow.Array) {
 		child.Release()
 	}
 }
+
+// ProjectByName is like ProjectRecord, but takes the columns of schema from rec by their names.
+func ProjectByName(rec arrow.RecordBatch, schema *arrow.Schema) (arrow.RecordBatch, error) {
+	fields, columns := schema.Fields(), make([]arrow.Array, schema.NumFields())
+	for i, f := range fields {
+		found := rec.Schema().FieldIndices(f.Name)
+		if len(found) == 0 {
+			return nil, fmt.Errorf("the rows have no column %q", f.Name)
+		}
+		columns[i] = rec.Column(found[0])
+		fields[i].Type = columns[i].DataType()
+	}
+	selected := array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, rec.NumRows())
+	defer selected.Release()
+	return ProjectRecord(selected, schema)
+}

@@ -184,7 +184,7 @@ func (x *Exchange) NewSender(stage, input int, p Producer) (Sender, error) {
 }
 
 func (x *Exchange) newMemorySender(to edge, queue int, p Producer) (*memorySender, error) {
-	keys, err := newKeyer(x.input(to))
+	keys, err := NewKeyer(x.input(to).Schema, x.input(to).Key)
 	return &memorySender{
 		Producer:  p,
 		keys:      keys,

@@ -263,7 +263,7 @@ func TestQueueIsBoundedByBytes(t *testing.T) {
 
 func TestSmallBatchesAreCoalesced(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
-	keys, err := newKeyer(Input{Schema: schema, Key: schema.Fields()})
+	keys, err := NewKeyer(schema, schema.Fields())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -274,7 +274,7 @@ func TestSmallBatchesAreCoalesced(t *testing.T) {
 		column.AppendValues(values, nil)
 		b := batch.New(schema, []arrow.Array{column.NewArray()}, len(values), nil)
 		b.Positions = values
-		put(t, in, producer, Message{Batch: keys.keyed(b), Watermark: base.NoTime})
+		put(t, in, producer, Message{Batch: keys.Keyed(b), Watermark: base.NoTime})
 	}
 	send(0, 1)
 	send(0, 2, 3)

@@ -8,7 +8,7 @@ import (
 // memorySender writes to the inboxes of this process.
 type memorySender struct {
 	Producer
-	keys      *keyer
+	keys      *Keyer
 	scatter   *batch.Scatter
 	inboxes   []*Inbox
 	queue     int // the sender's queue in each inbox
@@ -16,7 +16,7 @@ type memorySender struct {
 	watermark base.Time // sent last
 }
 
-func (s *memorySender) Send(b *batch.Batch) error { return s.route(s.keys.keyed(batch.Compact(b))) }
+func (s *memorySender) Send(b *batch.Batch) error { return s.route(s.keys.Keyed(batch.Compact(b))) }
 
 // route takes ownership of a compact batch with keys, all of which belong to this process.
 func (s *memorySender) route(b *batch.Batch) error {

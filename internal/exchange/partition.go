@@ -79,8 +79,8 @@ func (r *router) sort(hashes []uint64) {
 // rowsOf returns the rows of groups[i]. They are valid until the next sort.
 func (r *router) rowsOf(i int) []int32 { return r.rows[r.starts[i]:r.starts[i+1]] }
 
-// keyer encodes and hashes the keys of rows. Only one goroutine may use it.
-type keyer struct {
+// Keyer encodes and hashes the keys of rows. Only one goroutine may use it.
+type Keyer struct {
 	columns    []int
 	encoder    *rowkey.Encoder
 	dictionary rowkey.DictionaryEncoder // for a key that is a single dictionary column
@@ -92,17 +92,18 @@ type keyBuffer struct {
 	hashes []uint64
 }
 
-func newKeyer(in Input) (*keyer, error) {
-	encoder, err := rowkey.NewEncoder(in.Key)
-	k := &keyer{encoder: encoder, buffers: sync.Pool{New: func() any { return new(keyBuffer) }}}
-	for _, f := range in.Key {
-		k.columns = append(k.columns, in.Schema.FieldIndices(f.Name)[0])
+// NewKeyer returns a keyer for rows with a schema, of which key lists the key columns.
+func NewKeyer(schema *arrow.Schema, key []arrow.Field) (*Keyer, error) {
+	encoder, err := rowkey.NewEncoder(key)
+	k := &Keyer{encoder: encoder, buffers: sync.Pool{New: func() any { return new(keyBuffer) }}}
+	for _, f := range key {
+		k.columns = append(k.columns, schema.FieldIndices(f.Name)[0])
 	}
 	return k, err
 }
 
-// keyed attaches keys and hashes to a batch without a selection. It takes ownership of b.
-func (k *keyer) keyed(b *batch.Batch) *batch.Batch {
+// Keyed attaches keys and hashes to a batch without a selection. It takes ownership of b.
+func (k *Keyer) Keyed(b *batch.Batch) *batch.Batch {
 	buf := k.buffers.Get().(*keyBuffer)
 	cols := make([]arrow.Array, len(k.columns))
 	for i, c := range k.columns {

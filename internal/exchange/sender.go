@@ -56,7 +56,7 @@ func (s *splitSender) Send(b *batch.Batch) error {
 	if err != nil {
 		return err
 	}
-	if b = s.local.keys.keyed(b); s.combiner == nil || !s.combiner.Add(b) {
+	if b = s.local.keys.Keyed(b); s.combiner == nil || !s.combiner.Add(b) {
 		err = s.route(b, false)
 	} else if s.combiner.Bytes() >= s.out.maxSize() {
 		err = s.flushCombiner()

@@ -1,0 +1,234 @@
+// Package inline runs the operators of a job on the caller's goroutine, with their state in memory. It has
+// no lanes, checkpoints or bucket, so it starts in microseconds. SQL uses it for one-off queries, and for
+// the materialized views of a session.
+//
+// A shuffle only attaches keys to its rows. Sinks must be immediate, and the sources must have no event
+// time.
+//
+// A row that an operator rejects fails the result instead of becoming a dead letter. In a changelog, the
+// row may be an intermediate result, such as a quotient by a count that is still 0. Its retraction is
+// rejected for the same reason, so a [Flow] counts rejections by sign, and reports those that remain.
+package inline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Flow is a running plan. It is not safe for concurrent use, and must not be used after an error, unless
+// that is a *RowError with Retractable.
+type Flow struct {
+	Graph *planner.Graph
+
+	ctx      context.Context // of the current call
+	env      connectors.Env
+	clients  connectors.SharedClients
+	inputs   map[string]input // by source
+	nodes    []*node          // in the order of the plan
+	rejected map[string]int64 // rows by reason, counting retractions as -1
+}
+
+// RowError reports a row that could not be read or computed.
+type RowError struct {
+	Reason      string
+	Retractable bool // the flow has skipped the row, and is right again once the row is retracted
+}
+
+func (e *RowError) Error() string { return e.Reason }
+
+// Open describes the sources of a plan, binds it and opens its operators. The caller must close the flow.
+func Open(ctx context.Context, p *plan.Plan, now func() time.Time) (f *Flow, err error) {
+	f = &Flow{
+		env:      connectors.Env{Job: p.Job, Log: slog.New(slog.DiscardHandler), Now: now},
+		inputs:   map[string]input{},
+		rejected: map[string]int64{},
+	}
+	schemas, err := f.describe(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	if f.Graph, err = planner.Bind(p, schemas, "runtime-filter"); err != nil {
+		return nil, err
+	}
+	for _, bound := range f.Graph.Nodes {
+		n := &node{flow: f, Node: bound, open: len(bound.Spec.Inputs)}
+		if err := n.start(); err != nil {
+			return nil, fmt.Errorf("operator %q: %w", bound.Spec.Label(), err)
+		}
+		for i, id := range bound.Spec.Inputs {
+			f.nodes[id].to = append(f.nodes[id].to, edge{n, i})
+		}
+		f.nodes = append(f.nodes, n)
+	}
+	return f, nil
+}
+
+// Close releases the connections of the sources.
+func (f *Flow) Close() error { return f.clients.Close() }
+
+// Flush makes all operators emit the changes that they hold back. The sinks then have the result over
+// all input so far, unless the error is a *RowError.
+func (f *Flow) Flush(ctx context.Context) error {
+	f.ctx = ctx
+	for _, n := range f.nodes {
+		if err := n.flush(); err != nil {
+			return err
+		}
+	}
+	return f.rejection()
+}
+
+func (f *Flow) rejection() error {
+	maps.DeleteFunc(f.rejected, func(_ string, rows int64) bool { return rows == 0 })
+	if len(f.rejected) == 0 {
+		return nil
+	}
+	return &RowError{slices.Min(slices.Collect(maps.Keys(f.rejected))), true}
+}
+
+// node is an operator with its consumers. It is the operator's Collector.
+type node struct {
+	*planner.Node
+	flow  *Flow
+	op    operator.Operator // nil for sources, sinks and shuffles
+	keyer *exchange.Keyer   // of a shuffle
+	to    []edge
+	open  int // inputs that have not ended
+}
+
+type edge struct {
+	node  *node
+	input int
+}
+
+func (n *node) start() (err error) {
+	switch {
+	case n.Spec.Source != nil:
+		return nil
+	case n.Spec.Publishes():
+		return errors.New("only immediate sinks can run inline")
+	case n.Spec.Sink != nil:
+		return nil
+	case n.Shuffles():
+		n.keyer, err = exchange.NewKeyer(n.Out.Columns, n.Out.KeyFields())
+		return err
+	}
+	lane := operator.Lane{Now: n.flow.env.Now, External: func(f func(context.Context, connectors.Env) error) error {
+		env := n.flow.env
+		env.SharedClient = n.flow.clients.Of(n.Spec.Name)
+		return f(n.flow.ctx, env)
+	}}
+	if n.Stage > 0 {
+		lane.Store, err = objstate.NewStore(objstate.Options{
+			Ranges:    rowkey.Even(1),
+			Watermark: base.NoTime,
+			KeyFields: n.flow.Graph.Stages[n.Stage].KeyFields,
+			Refs:      func() objstate.Version { return objstate.Version{Of: func(string) []objstate.Ref { return nil }} },
+		})
+		if err != nil {
+			return err
+		}
+	}
+	kind, _ := operators.KindOf(n.Spec) // binding has checked it
+	n.op, err = kind.Open(&n.Node.Node, lane)
+	return err
+}
+
+// take processes a batch, and takes ownership of one reference.
+func (n *node) take(input int, b *batch.Batch) error {
+	switch {
+	case b.Len() == 0:
+		b.Release()
+		return nil
+	case n.op != nil:
+		return n.op.Batch(input, b, n)
+	case n.keyer != nil:
+		return n.Emit(n.keyer.Keyed(batch.Compact(b)))
+	}
+	b = batch.Compact(b)
+	defer b.Release()
+	rows := batch.ToRecord(b)
+	defer rows.Release()
+	return n.Spec.Impl.(connectors.ImmediateSink).Write(n.flow.ctx, rows)
+}
+
+func (n *node) flush() error {
+	if op, ok := n.op.(operator.Flusher); ok {
+		return op.Flush(n)
+	}
+	return nil
+}
+
+// end finishes a node whose inputs have all ended, and then each consumer for which that was the last.
+func (n *node) end() error {
+	if n.op != nil {
+		if err := n.op.Watermark(base.EndOfTime, n); err != nil {
+			return err
+		}
+	}
+	if err := n.flush(); err != nil {
+		return err
+	}
+	for _, e := range n.to {
+		if e.node.open--; e.node.open == 0 {
+			if err := e.node.end(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Emit implements operator.Collector. It is also where a flow notices that it has been canceled.
+func (n *node) Emit(b *batch.Batch) error {
+	defer b.Release()
+	if n.flow.ctx.Err() != nil {
+		return context.Cause(n.flow.ctx)
+	}
+	for _, e := range n.to {
+		b.Retain()
+		if err := e.node.take(e.input, b); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Dead implements operator.Collector.
+func (n *node) Dead(b *batch.Batch, i int, reason string) error {
+	if !slices.ContainsFunc(n.In, func(in operator.RowType) bool { return in.Changelog }) {
+		return &RowError{Reason: reason}
+	}
+	if n.flow.rejected[reason]++; b.Signs != nil && b.Signs[i] < 0 {
+		n.flow.rejected[reason] -= 2
+	}
+	return nil
+}
+
+// DeadKey implements operator.Collector.
+func (n *node) DeadKey(_ []byte, _ base.Time, reason string) error { return &RowError{Reason: reason} }
+
+// Late implements operator.Collector. Without watermarks, no row can be late.
+func (n *node) Late(b *batch.Batch) error {
+	b.Release()
+	return fmt.Errorf("operator %q has a late row", n.Spec.Label())
+}
+
+func (*node) CountLate(int64) {}
+func (*node) Dropped(int)     {}
