@@ -1,0 +1,237 @@
+package algebra
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Build adds an optimized plan to a job. The stream has the columns of root, and perhaps more. Operators
+// get names such as prefix.join-2, which count within the plan, so other statements do not affect them.
+func (c *Columns) Build(job *sabot.Job, prefix string, root *Node) *sabot.Stream {
+	b := &builder{Columns: c, job: job, prefix: prefix, counts: map[string]int{}, streams: map[*Node]*sabot.Stream{}}
+	for _, n := range postorder(root) {
+		b.streams[n] = b.node(n)
+	}
+	return b.streams[root]
+}
+
+type builder struct {
+	*Columns
+	job     *sabot.Job
+	prefix  string
+	counts  map[string]int // operators by kind
+	streams map[*Node]*sabot.Stream
+}
+
+func (b *builder) name(kind string) string {
+	b.counts[kind]++
+	return fmt.Sprintf("%s.%s-%d", b.prefix, kind, b.counts[kind])
+}
+
+func (b *builder) node(n *Node) *sabot.Stream {
+	if n.Op == ScanOp {
+		return b.project(n.Table.Source(b.name("scan"), b.job), n.Exprs)
+	}
+	in := b.streams[n.Inputs[0]]
+	switch n.Op {
+	case ProjectOp:
+		return b.project(in, n.Exprs)
+	case FilterOp:
+		return in.Filter(combine(plan.OpAnd, n.Exprs))
+	case JoinOp:
+		return b.join(n)
+	case AggregateOp:
+		return b.aggregate(in, n)
+	case UnionOp:
+		return b.union(n)
+	case TopOp:
+		return b.top(in, n)
+	case WindowOp:
+		return b.window(in, n)
+	}
+	return b.unnest(in, n)
+}
+
+// project selects columns. A stream needs at least one, so rows without columns get a constant.
+func (b *builder) project(in *sabot.Stream, columns []plan.Expr) *sabot.Stream {
+	if len(columns) == 0 {
+		return in.Select(b.constant())
+	}
+	return in.Select(columns...)
+}
+
+func (b *builder) constant() plan.Expr { return b.Define("zero", plan.Lit(0)) }
+
+// keyBy partitions a stream. Without keys, all rows go to one lane.
+func (b *builder) keyBy(in *sabot.Stream, keys []string) *sabot.Keyed {
+	if len(keys) > 0 {
+		return in.KeyBy(keys...)
+	}
+	key := b.constant()
+	return in.Add(key).KeyBy(key.Name)
+}
+
+func (b *builder) aggregate(in *sabot.Stream, n *Node) *sabot.Stream {
+	switch {
+	case len(n.Keys) > 0 && len(n.Aggs) == 0:
+		return in.KeyBy(n.Keys...).Distinct(b.name("distinct"))
+	case len(n.Keys) > 0:
+		return in.KeyBy(n.Keys...).Aggregate(b.name("aggregate"), n.Aggs...)
+	case len(n.Aggs) == 0:
+		return in.Aggregate(b.name("aggregate"), sabot.Count().As(b.New("count", types.Int64)))
+	}
+	return in.Aggregate(b.name("aggregate"), n.Aggs...)
+}
+
+func (b *builder) join(n *Node) *sabot.Stream {
+	var columns [2][]string
+	var computed [2][]plan.Expr
+	keys, residual := joinKeys(n)
+	for _, k := range keys {
+		sides, ok := b.keyValues(k)
+		if !ok {
+			residual = append(residual, k.condition)
+			continue
+		}
+		for i, e := range sides {
+			if e.Op != plan.OpCol || slices.Contains(columns[i], e.Column) {
+				e = b.Define("key", e)
+				computed[i], e.Column = append(computed[i], e), e.Name
+			}
+			columns[i] = append(columns[i], e.Column)
+		}
+	}
+	var inputs [2]*sabot.Keyed
+	for i, in := range n.Inputs {
+		s := b.streams[in]
+		if computed[i] != nil {
+			s = s.Add(computed[i]...)
+		}
+		inputs[i] = b.keyBy(s, columns[i])
+	}
+	output := Refs(n.Columns())
+	if len(output) == 0 {
+		output = append(output, b.constant())
+	}
+	options := []sabot.JoinOption{sabot.Names("left", "right"), sabot.Columns(output...)}
+	if residual != nil {
+		options = append(options, sabot.Where(combine(plan.OpAnd, residual)))
+	}
+	join := map[plan.JoinKind]func(string, *sabot.Keyed, ...sabot.JoinOption) *sabot.Stream{
+		plan.InnerJoin: inputs[0].Join,
+		plan.LeftJoin:  inputs[0].LeftJoin,
+		plan.FullJoin:  inputs[0].FullJoin,
+		plan.SemiJoin:  inputs[0].SemiJoin,
+		plan.AntiJoin:  inputs[0].AntiJoin,
+	}[n.Kind]
+	return join(b.name("join"), inputs[1], options...)
+}
+
+// keyValues returns expressions whose encodings are equal exactly if the condition of k is true. A key
+// with a null matches nothing, but a struct with a null field does.
+func (b *builder) keyValues(k joinKey) (sides [2]plan.Expr, ok bool) {
+	sides = k.sides
+	x, y := b.MustTypeOf(sides[0]), b.MustTypeOf(sides[1])
+	sameEncoding := rowkey.Common([]arrow.Field{{Type: x}}, []arrow.Field{{Type: y}}) != nil
+	if !arrow.TypeEqual(x, y) && (k.nullSafe || !sameEncoding) {
+		common, err := b.TypeOf(plan.Coalesce(sides[0], sides[1]))
+		if err != nil {
+			return sides, false
+		}
+		sides = [2]plan.Expr{b.Convert(sides[0], common), b.Convert(sides[1], common)}
+	}
+	if k.nullSafe {
+		sides = [2]plan.Expr{plan.Call("row", sides[0]), plan.Call("row", sides[1])}
+	}
+	return sides, types.LayoutOf(x) != types.Null && types.LayoutOf(y) != types.Null
+}
+
+// union needs its inputs in one stage. Unless all come straight from sources, it shuffles them.
+func (b *builder) union(n *Node) *sabot.Stream {
+	columns := Refs(n.Columns())
+	if len(columns) == 0 {
+		columns = append(columns, b.constant())
+	}
+	shuffles := slices.ContainsFunc(postorder(n), func(n *Node) bool {
+		return n.Op == ScanOp && n.Table.Partitioned || slices.Contains([]Op{JoinOp, AggregateOp, TopOp, WindowOp}, n.Op)
+	})
+	var streams []*sabot.Stream
+	for _, in := range n.Inputs {
+		streams = append(streams, b.streams[in].Select(columns...))
+	}
+	if !shuffles {
+		return streams[0].Union(streams[1:]...)
+	}
+	var keyed []*sabot.Keyed
+	for _, s := range streams {
+		keyed = append(keyed, s.KeyBy(columns[0].Name))
+	}
+	return keyed[0].Union(keyed[1:]...).Stream()
+}
+
+// ordered returns the sort order of n. Without ORDER BY all rows are peers, whereas the operators would
+// default to event time.
+func (b *builder) ordered(in *sabot.Stream, n *Node) (*sabot.Keyed, []sabot.Order) {
+	var order []sabot.Order
+	for _, o := range n.Order {
+		order = append(order, sabot.Order(o))
+	}
+	if order == nil {
+		peers := b.constant()
+		in, order = in.Add(peers), []sabot.Order{sabot.Asc(peers.Name)}
+	}
+	return b.keyBy(in, n.Keys), order
+}
+
+func (b *builder) top(in *sabot.Stream, n *Node) *sabot.Stream {
+	keyed, order := b.ordered(in, n)
+	var options []sabot.TopOption
+	for _, o := range order {
+		options = append(options, o)
+	}
+	if n.Ties {
+		options = append(options, sabot.Ties())
+	}
+	if n.Position != "" {
+		options = append(options, sabot.Rank(n.Position))
+	}
+	return keyed.Top(b.name("top"), n.Limit, options...)
+}
+
+func (b *builder) window(in *sabot.Stream, n *Node) *sabot.Stream {
+	keyed, order := b.ordered(in, n)
+	frame := sabot.RowsBetween(n.Frame.Start, n.Frame.End)
+	if n.Frame.Range {
+		frame = sabot.RangeBetween(n.Frame.Start, n.Frame.End)
+	}
+	return keyed.Over(b.name("over"), frame.By(order...), n.Aggs...)
+}
+
+func (b *builder) unnest(in *sabot.Stream, n *Node) *sabot.Stream {
+	// The operator removes a list that is a plain column, so it gets a copy.
+	lists := slices.Clone(n.Exprs)
+	var options []sabot.UnnestOption
+	for i, e := range lists {
+		if e.Op == plan.OpCol {
+			list := b.Define("list", e)
+			in, lists[i] = in.Add(list), plan.Col(list.Name).As(e.Name)
+		}
+		if i > 0 {
+			options = append(options, sabot.Zip(lists[i]))
+		}
+	}
+	if n.Position != "" {
+		options = append(options, sabot.Position(n.Position))
+	}
+	if n.KeepEmpty {
+		options = append(options, sabot.KeepEmpty())
+	}
+	return in.Unnest(lists[0], options...)
+}

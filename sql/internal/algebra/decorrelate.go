@@ -1,0 +1,222 @@
+package algebra
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// decorrelator evaluates a subquery for all rows of its outer query at once, as in Neumann and Kemper,
+// "Unnesting Arbitrary Queries" (BTW 2015). Each outer column that the subquery reads becomes one of its
+// own columns. The values come from the domain, which is the set of distinct values in the outer query.
+// If a filter equates the outer column with an inner one, the inner values serve instead.
+//
+// A result is right for every binding in the domain, and may have rows for other bindings. The join with
+// the outer query drops these.
+type decorrelator struct {
+	*Columns
+	left  *Node
+	outer map[string]bool // the columns of left
+}
+
+// unnested is a subquery whose rows carry the outer values for which they exist. It does not depend on
+// the outer columns that it lacks.
+type unnested struct {
+	node     *Node
+	bindings map[string]binding // by outer column
+}
+
+type binding struct {
+	column  string
+	notNull bool // there are no rows for a null
+}
+
+func (u unnested) bound() []string { return slices.Sorted(maps.Keys(u.bindings)) }
+
+func (u unnested) columns() (columns []string) {
+	for _, outer := range u.bound() {
+		columns = append(columns, u.bindings[outer].column)
+	}
+	return columns
+}
+
+// rewrite replaces the outer columns in expressions.
+func (u unnested) rewrite(exprs []plan.Expr) []plan.Expr {
+	definitions := map[string]plan.Expr{}
+	for outer, b := range u.bindings {
+		definitions[outer] = plan.Col(b.column)
+	}
+	return substitute(exprs, definitions)
+}
+
+// matches returns the conditions under which u and other have the same bindings. If other is nil, they
+// compare u with the outer query.
+func (u unnested) matches(other *unnested) (conditions []plan.Expr) {
+	for _, outer := range u.bound() {
+		a, b, ok := binding{column: outer}, u.bindings[outer], true
+		if other != nil {
+			a, ok = other.bindings[outer]
+		}
+		if x, y := plan.Col(a.column), plan.Col(b.column); ok && (a.notNull || b.notNull) {
+			conditions = append(conditions, x.Eq(y))
+		} else if ok {
+			conditions = append(conditions, NotDistinct(x, y))
+		}
+	}
+	return conditions
+}
+
+// domain returns the distinct values of outer columns, under new names.
+func (d *decorrelator) domain(outer []string) unnested {
+	u := unnested{bindings: map[string]binding{}}
+	var copies []plan.Expr
+	for _, c := range slices.Compact(slices.Sorted(slices.Values(outer))) {
+		copies = append(copies, d.Define(c, plan.Col(c)))
+		u.bindings[c] = binding{column: copies[len(copies)-1].Name}
+	}
+	u.node = d.left.Project(copies...).Aggregate(u.columns())
+	return u
+}
+
+// require makes u carry the outer columns among the given ones.
+func (d *decorrelator) require(u unnested, columns []string) unnested {
+	missing, _ := partition(columns, func(c string) bool { return d.outer[c] && u.bindings[c].column == "" })
+	if len(missing) == 0 {
+		return u
+	}
+	all := d.domain(append(u.bound(), missing...))
+	all.node = all.node.Join(plan.InnerJoin, u.node, u.matches(&all)...)
+	return all
+}
+
+func (d *decorrelator) push(n *Node) unnested {
+	switch {
+	case !dependsOn(n, d.outer):
+		return unnested{node: n}
+	case n.Op == FilterOp:
+		return d.filter(d.push(n.Inputs[0]), n.Exprs)
+	case n.Op == JoinOp:
+		return d.join(n)
+	case n.Op == UnionOp:
+		return d.union(n)
+	case n.Op == AggregateOp && len(n.Keys) == 0:
+		return d.global(n)
+	}
+	return d.grouped(n)
+}
+
+// grouped pushes into an operator with one input, which then works separately on each binding. Only
+// expressions read outer columns: keys and the arguments of aggregates are columns of the input.
+func (d *decorrelator) grouped(n *Node) unnested {
+	u := d.require(d.push(n.Inputs[0]), n.reads())
+	u.node = n.with(u.node)
+	switch u.node.Exprs = u.rewrite(n.Exprs); n.Op {
+	case ProjectOp:
+		u.node.Exprs = append(u.node.Exprs, Refs(u.columns())...)
+	case AggregateOp, TopOp, WindowOp:
+		u.node.Keys = slices.Concat(n.Keys, u.columns())
+	}
+	return u
+}
+
+// global pushes into an aggregation without keys, which has a row for each binding even without input.
+func (d *decorrelator) global(n *Node) unnested {
+	groups := d.grouped(n)
+	all := d.domain(groups.bound())
+	all.node = withZeroCounts(all.node.Join(plan.LeftJoin, groups.node, groups.matches(&all)...), n.Aggs)
+	return all
+}
+
+func (d *decorrelator) filter(u unnested, conditions []plan.Expr) unnested {
+	var rest []plan.Expr
+	u.bindings = maps.Collect(maps.All(u.bindings))
+	for _, e := range conditions {
+		outer, inner := d.boundBy(e, u)
+		if outer == "" {
+			rest = append(rest, e)
+			continue
+		}
+		inner = d.Define(outer, inner)
+		u.node, u.bindings[outer] = u.node.Extend(inner), binding{inner.Name, true}
+		rest = append(rest, plan.Col(inner.Name).IsNotNull())
+	}
+	u = d.require(u, ColumnsOf(rest...))
+	u.node = u.node.Filter(u.rewrite(rest)...)
+	return u
+}
+
+// boundBy matches a condition that equates a new outer column with an inner column of the same type.
+// An inner expression would not do, because it could fail for rows that another condition rejects.
+func (d *decorrelator) boundBy(e plan.Expr, u unnested) (outer string, inner plan.Expr) {
+	if e.Op != plan.OpEq || e.Args[0].Op != plan.OpCol || e.Args[1].Op != plan.OpCol {
+		return "", inner
+	}
+	for i, side := range e.Args {
+		a, b := side.Column, e.Args[1-i].Column
+		if d.outer[a] && u.bindings[a].column == "" && u.node.Has(b) && interchangeable(d.Type(a), d.Type(b)) {
+			return a, plan.Col(b)
+		}
+	}
+	return "", inner
+}
+
+// interchangeable reports whether equal values of two types behave the same in all expressions.
+func interchangeable(a, b arrow.DataType) bool {
+	return arrow.IsSignedInteger(a.ID()) && arrow.IsSignedInteger(b.ID()) || arrow.TypeEqual(a, b) && !types.HasKeyForm(a)
+}
+
+func (d *decorrelator) join(n *Node) unnested {
+	l, r := d.push(n.Inputs[0]), d.push(n.Inputs[1])
+	if n.Kind == plan.InnerJoin {
+		both := unnested{l.node.Join(n.Kind, r.node, r.matches(&l)...), map[string]binding{}}
+		maps.Copy(both.bindings, r.bindings)
+		maps.Copy(both.bindings, l.bindings)
+		return d.filter(both, n.Exprs)
+	}
+	// Unmatched rows are emitted for each binding, so their side must carry all outer columns.
+	needed := slices.Concat(n.reads(), l.bound(), r.bound())
+	l = d.require(l, needed)
+	if n.Kind != plan.FullJoin {
+		l.node = l.node.Join(n.Kind, r.node, append(r.matches(&l), l.rewrite(n.Exprs)...)...)
+		return l
+	}
+	r = d.require(r, needed)
+	both := unnested{l.node.Join(n.Kind, r.node, append(r.matches(&l), l.rewrite(n.Exprs)...)...), map[string]binding{}}
+	for _, outer := range l.bound() {
+		either := d.Define(outer, plan.Coalesce(plan.Col(l.bindings[outer].column), plan.Col(r.bindings[outer].column)))
+		both.node, both.bindings[outer] = both.node.Extend(either), binding{column: either.Name}
+	}
+	return both
+}
+
+func (d *decorrelator) union(n *Node) unnested {
+	needed, _ := partition(slices.Sorted(maps.Keys(n.Free())), func(c string) bool { return d.outer[c] })
+	all := unnested{bindings: map[string]binding{}}
+	for _, outer := range needed {
+		all.bindings[outer] = binding{column: d.New(outer, d.Type(outer))}
+	}
+	var inputs []*Node
+	for _, in := range n.Inputs {
+		u, columns := d.require(d.push(in), needed), Refs(n.Columns())
+		for _, outer := range needed {
+			value := d.Convert(plan.Col(u.bindings[outer].column), d.widened(outer, all))
+			columns = append(columns, value.As(all.bindings[outer].column))
+		}
+		inputs = append(inputs, u.node.Project(columns...))
+	}
+	all.node = Union(inputs...)
+	return all
+}
+
+// widened gives a binding of a union a type that holds the values of all branches, and returns it.
+func (d *decorrelator) widened(outer string, union unnested) arrow.DataType {
+	column := union.bindings[outer].column
+	if arrow.IsSignedInteger(d.Type(column).ID()) {
+		d.types[column] = types.Int64
+	}
+	return d.Type(column)
+}

@@ -1,0 +1,145 @@
+package algebra
+
+import (
+	"math"
+	"slices"
+
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// orderJoins rebuilds a tree of inner joins by greedy operator ordering (Fegaras, "A New Heuristic for
+// Optimizing Large Queries", 1998): it repeatedly joins the two inputs with the smallest result. A cross
+// product is the last resort, and ties go to the order of the text.
+func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
+	inputs, inner := o.flatten(n)
+	conditions = append(inner, conditions...)
+	for i, in := range inputs {
+		var own []plan.Expr
+		own, conditions = partition(conditions, over(in.Columns()))
+		inputs[i] = o.push(in, append(own, implied(conditions, in)...))
+	}
+	// The unit is the neutral element of a join.
+	if tables, _ := partition(inputs, func(n *Node) bool { return n.Table != unit }); len(tables) > 0 {
+		inputs = tables
+	}
+	for _, in := range inputs {
+		o.estimates.rows(in) // records the domains
+	}
+	o.estimates.equate(conditions)
+	for len(inputs) > 1 {
+		i, j := o.bestPair(inputs, conditions)
+		var on []plan.Expr
+		on, conditions = partition(conditions, over(slices.Concat(inputs[i].Columns(), inputs[j].Columns())))
+		inputs[i] = inputs[i].Join(plan.InnerJoin, inputs[j], on...)
+		inputs = slices.Delete(inputs, j, j+1)
+	}
+	return inputs[0].Filter(conditions...)
+}
+
+// flatten returns the inputs and conditions of a tree of inner joins and filters.
+func (o *optimizer) flatten(n *Node) (inputs []*Node, conditions []plan.Expr) {
+	for _, in := range n.Inputs {
+		if o.parents[in] > 1 || in.Op != FilterOp && in.Kind != plan.InnerJoin {
+			inputs = append(inputs, in)
+			continue
+		}
+		moreInputs, moreConditions := o.flatten(in)
+		inputs, conditions = append(inputs, moreInputs...), append(conditions, moreConditions...)
+	}
+	return inputs, append(conditions, simplify(n.Exprs)...)
+}
+
+// implied returns the filters on n that follow from disjunctions over several inputs.
+func implied(conditions []plan.Expr, n *Node) (filters []plan.Expr) {
+	isOwn := over(n.Columns())
+	for _, e := range conditions {
+		if e.Op != plan.OpOr {
+			continue
+		}
+		branches := operands(plan.OpOr, e)
+		var parts []plan.Expr
+		for _, b := range branches {
+			own, _ := partition(Conjuncts(b), func(e plan.Expr) bool { return isOwn(e) && cannotFail(e) })
+			if len(own) > 0 {
+				parts = append(parts, combine(plan.OpAnd, own))
+			}
+		}
+		if len(parts) == len(branches) {
+			filters = append(filters, combine(plan.OpOr, parts))
+		}
+	}
+	return filters
+}
+
+// cannotFail reports whether e only compares columns and constants.
+func cannotFail(e plan.Expr) bool {
+	switch e.Operation() {
+	case plan.OpCol:
+		return true
+	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, plan.OpIsNull, plan.OpNot, plan.OpAnd,
+		plan.OpOr, "in", "between":
+		return !slices.ContainsFunc(e.Args, func(a plan.Expr) bool { return !cannotFail(a) })
+	}
+	return len(e.Columns()) == 0
+}
+
+// bestPair returns the indices, in ascending order, of the two inputs to join next.
+func (o *optimizer) bestPair(inputs []*Node, conditions []plan.Expr) (first, second int) {
+	owner := map[string]int{}
+	for i, in := range inputs {
+		for _, c := range in.Columns() {
+			owner[c] = i
+		}
+	}
+	between := map[[2]int][]plan.Expr{}
+	for _, e := range conditions {
+		var read []int
+		for _, c := range e.Columns() {
+			read = append(read, owner[c])
+		}
+		if read = slices.Compact(slices.Sorted(slices.Values(read))); len(read) == 2 {
+			between[[2]int(read)] = append(between[[2]int(read)], e)
+		}
+	}
+	first, second = 0, 1
+	least, keyed := math.Inf(1), false
+	for j := range inputs {
+		for i := range j {
+			on := between[[2]int{i, j}]
+			if on == nil && keyed {
+				continue
+			}
+			join := inputs[i].Join(plan.InnerJoin, inputs[j], on...)
+			keys, _ := joinKeys(join)
+			if rows, hasKey := o.estimates.rows(join), len(keys) > 0; hasKey && !keyed || hasKey == keyed && rows < least {
+				first, second, least, keyed = i, j, rows, hasKey
+			}
+		}
+	}
+	return first, second
+}
+
+// joinKey is an equality between the two inputs of a join.
+type joinKey struct {
+	sides     [2]plan.Expr
+	nullSafe  bool
+	condition plan.Expr
+}
+
+// joinKeys splits the condition of a join into equalities and the residual predicate.
+func joinKeys(n *Node) (keys []joinKey, residual []plan.Expr) {
+	reads := func(input int, e plan.Expr) bool {
+		return len(e.Columns()) > 0 && n.Inputs[input].Has(e.Columns()...)
+	}
+	for _, e := range n.Exprs {
+		switch sides, nullSafe := equality(e); {
+		case sides != nil && reads(0, sides[0]) && reads(1, sides[1]):
+			keys = append(keys, joinKey{[2]plan.Expr{sides[0], sides[1]}, nullSafe, e})
+		case sides != nil && reads(0, sides[1]) && reads(1, sides[0]):
+			keys = append(keys, joinKey{[2]plan.Expr{sides[1], sides[0]}, nullSafe, e})
+		default:
+			residual = append(residual, e)
+		}
+	}
+	return keys, residual
+}

@@ -1,0 +1,233 @@
+package algebra
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Op is a relational operator. It determines which fields of a Node are set.
+type Op uint8
+
+// The operators.
+const (
+	ScanOp      Op = iota // Table, and Exprs that rename its columns
+	ProjectOp             // Exprs are all output columns
+	FilterOp              // Exprs are conjuncts
+	JoinOp                // Kind, and Exprs as conjuncts. A right join is a left join with swapped inputs
+	AggregateOp           // Keys and Aggs; without keys, there is always one row
+	UnionOp               // UNION ALL
+	TopOp                 // the first Limit rows of each of the Keys in Order, and perhaps Ties
+	WindowOp              // appends Aggs over Frame, partitioned by Keys and in Order
+	UnnestOp              // appends the elements of Exprs in step, and perhaps Position
+)
+
+// Node is an operator with its inputs.
+type Node struct {
+	Op     Op
+	Inputs []*Node
+	Exprs  []plan.Expr
+	Keys   []string
+	Aggs   []plan.Agg
+	Order  []plan.Order
+
+	Table     *Table
+	Kind      plan.JoinKind
+	Limit     int
+	Ties      bool
+	Frame     plan.Frame
+	Position  string // a column that numbers the elements, or the top rows, from 1; empty: none
+	KeepEmpty bool   // a row without elements is padded with nulls
+
+	// These caches make derived properties linear in the size of a plan with shared nodes.
+	columns []string
+	free    map[string]bool
+}
+
+// Table is a relation that a query can scan.
+type Table struct {
+	Name   string
+	Schema *arrow.Schema
+	Key    []string // the primary key; nil: none
+	// Rows estimates the number of rows. It is 0 in jobs, whose plans must not depend on their input.
+	Rows float64
+	// Partitioned is set if the stream may have passed a shuffle.
+	Partitioned bool
+
+	// The next fields describe the source of a job. A query that runs once ignores time.
+	Changing  bool             // rows may be retracted
+	EventTime string           // the column of the watermark; empty: none
+	ProcTime  string           // a column of Schema that is declared AS PROCTIME(), which Source lacks
+	Lookup    connectors.Table // for FOR SYSTEM_TIME AS OF; nil if the connector has no lookups
+
+	// Source returns the rows in a job. Build calls it for each scan, with an unused operator name.
+	Source func(name string, job *sabot.Job) *sabot.Stream
+}
+
+// Columns returns the names of the output columns. The caller must not modify them.
+func (n *Node) Columns() []string {
+	if n.columns != nil {
+		return n.columns
+	}
+	var all []string
+	switch {
+	case n.Op == AggregateOp:
+		all = n.Keys
+	case n.Op == JoinOp && !n.testsExistence():
+		all = slices.Concat(n.Inputs[0].Columns(), n.Inputs[1].Columns())
+	case n.Op != ScanOp && n.Op != ProjectOp:
+		all = n.Inputs[0].Columns()
+	}
+	n.columns = slices.Clip(slices.Concat(all, n.defines()))
+	return n.columns
+}
+
+// defines returns the columns that n computes, or lists in a projection.
+func (n *Node) defines() (names []string) {
+	if n.Op == ScanOp || n.Op == ProjectOp || n.Op == UnnestOp {
+		for _, e := range n.Exprs {
+			names = append(names, e.Name)
+		}
+	}
+	for _, a := range n.Aggs {
+		names = append(names, a.Name)
+	}
+	if n.Position != "" {
+		names = append(names, n.Position)
+	}
+	return names
+}
+
+// reads returns the columns that n itself refers to.
+func (n *Node) reads() (names []string) {
+	if n.Op == ScanOp {
+		return nil
+	}
+	names = append(ColumnsOf(n.Exprs...), n.Keys...)
+	for _, a := range n.Aggs {
+		names = append(names, a.Columns()...)
+	}
+	for _, o := range n.Order {
+		names = append(names, o.Column)
+	}
+	return names
+}
+
+// Free returns the columns of enclosing queries that n or its inputs read. The caller must not modify
+// the set.
+func (n *Node) Free() map[string]bool {
+	if n.free != nil {
+		return n.free
+	}
+	n.free = setOf(n.reads())
+	for _, in := range n.Inputs {
+		for _, c := range in.Columns() {
+			delete(n.free, c)
+		}
+	}
+	for _, in := range n.Inputs {
+		for c := range in.Free() {
+			n.free[c] = true
+		}
+	}
+	return n.free
+}
+
+func (n *Node) testsExistence() bool { return n.Kind == plan.SemiJoin || n.Kind == plan.AntiJoin }
+
+// Has reports whether n has all the given output columns.
+func (n *Node) Has(columns ...string) bool {
+	return !slices.ContainsFunc(columns, func(c string) bool { return !slices.Contains(n.Columns(), c) })
+}
+
+// with returns a copy of n with other inputs. The caller may still change its fields.
+func (n *Node) with(inputs ...*Node) *Node {
+	clone := *n
+	clone.Inputs, clone.columns, clone.free = inputs, nil, nil
+	return &clone
+}
+
+// Project returns the given named expressions over the rows of n.
+func (n *Node) Project(columns ...plan.Expr) *Node {
+	return &Node{Op: ProjectOp, Inputs: []*Node{n}, Exprs: columns}
+}
+
+// Extend appends named expressions to the rows of n.
+func (n *Node) Extend(columns ...plan.Expr) *Node {
+	if len(columns) == 0 {
+		return n
+	}
+	return n.Project(append(Refs(n.Columns()), columns...)...)
+}
+
+// Filter returns the rows of n that satisfy all conditions.
+func (n *Node) Filter(conditions ...plan.Expr) *Node {
+	if len(conditions) == 0 {
+		return n
+	}
+	return &Node{Op: FilterOp, Inputs: []*Node{n}, Exprs: Conjuncts(conditions...)}
+}
+
+// Join joins n with an input that reads none of its columns.
+func (n *Node) Join(kind plan.JoinKind, right *Node, on ...plan.Expr) *Node {
+	return &Node{Op: JoinOp, Kind: kind, Inputs: []*Node{n, right}, Exprs: Conjuncts(on...)}
+}
+
+// Aggregate groups n by columns that it has. Without aggregates, it removes duplicates.
+func (n *Node) Aggregate(keys []string, aggs ...plan.Agg) *Node {
+	return &Node{Op: AggregateOp, Inputs: []*Node{n}, Keys: keys, Aggs: aggs}
+}
+
+// Union returns the rows of all inputs, which must have the same columns.
+func Union(inputs ...*Node) *Node {
+	union := &Node{Op: UnionOp}
+	for _, in := range inputs {
+		if in.Op == UnionOp {
+			union.Inputs = append(union.Inputs, in.Inputs...)
+		} else {
+			union.Inputs = append(union.Inputs, in)
+		}
+	}
+	if len(union.Inputs) == 1 {
+		return union.Inputs[0]
+	}
+	return union
+}
+
+// AtMostOneRow reports whether n certainly has no second row, for any values of its free columns.
+func (n *Node) AtMostOneRow() bool {
+	switch n.Op {
+	case ScanOp:
+		return n.Table == unit
+	case AggregateOp:
+		return len(n.Keys) == 0 || n.Inputs[0].AtMostOneRow()
+	case TopOp:
+		return len(n.Keys) == 0 && n.Limit <= 1 && !n.Ties || n.Inputs[0].AtMostOneRow()
+	case JoinOp:
+		return n.Inputs[0].AtMostOneRow() && (n.testsExistence() || n.Kind != plan.FullJoin && n.Inputs[1].AtMostOneRow())
+	case UnionOp, UnnestOp:
+		return false
+	}
+	return n.Inputs[0].AtMostOneRow()
+}
+
+// postorder returns each node of a plan once, after its inputs.
+func postorder(root *Node) (all []*Node) {
+	seen := map[*Node]bool{}
+	var visit func(*Node)
+	visit = func(n *Node) {
+		if !seen[n] {
+			seen[n] = true
+			for _, in := range n.Inputs {
+				visit(in)
+			}
+			all = append(all, n)
+		}
+	}
+	visit(root)
+	return all
+}

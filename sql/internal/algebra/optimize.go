@@ -1,0 +1,213 @@
+package algebra
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Optimize returns an equivalent plan with only the columns in keep. The plan must not be correlated.
+func (c *Columns) Optimize(root *Node, keep []string) *Node {
+	o := &optimizer{Columns: c, parents: map[*Node]int{}, shared: map[*Node]*Node{}, estimates: newEstimator()}
+	for _, n := range postorder(root) {
+		for _, in := range n.Inputs {
+			o.parents[in]++
+		}
+	}
+	return prune(o.push(root, nil), keep)
+}
+
+// optimizer pushes predicates towards the scans, and orders the inner joins that it passes.
+type optimizer struct {
+	*Columns
+	parents   map[*Node]int
+	shared    map[*Node]*Node // the results for nodes with several parents
+	estimates *estimator
+}
+
+// push returns n filtered by conditions. A node with several parents is computed once, so it cannot take
+// the conditions of one of them.
+func (o *optimizer) push(n *Node, conditions []plan.Expr) *Node {
+	if o.parents[n] <= 1 {
+		return o.pushInto(n, conditions)
+	}
+	if o.shared[n] == nil {
+		o.shared[n] = o.pushInto(n, nil)
+	}
+	return o.shared[n].Filter(conditions...)
+}
+
+func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
+	var below, above []plan.Expr
+	switch n.Op {
+	case ScanOp:
+		return n.Filter(conditions...)
+	case FilterOp: // the inner conditions come first, because they may guard the others
+		return o.push(n.Inputs[0], append(simplify(n.Exprs), conditions...))
+	case JoinOp:
+		return o.join(n, conditions)
+	case UnionOp:
+		var inputs []*Node
+		for _, in := range n.Inputs {
+			inputs = append(inputs, o.push(in, conditions))
+		}
+		return n.with(inputs...)
+	case ProjectOp:
+		definitions := definitionsOf(n)
+		below, above = partition(conditions, func(e plan.Expr) bool { return isCheapToRepeat(e, definitions) })
+		below = substitute(below, definitions)
+	case UnnestOp:
+		below, above = partition(conditions, over(n.Inputs[0].Columns()))
+	default: // a condition on the keys removes whole groups
+		if above = conditions; len(n.Keys) > 0 {
+			below, above = partition(conditions, over(n.Keys))
+		}
+	}
+	return n.with(o.push(n.Inputs[0], below)).Filter(above...)
+}
+
+// maxRepeated bounds the size of an expression that is copied into a condition. Without a bound, nested
+// projections would make conditions grow exponentially.
+const maxRepeated = 30
+
+func isCheapToRepeat(e plan.Expr, definitions map[string]plan.Expr) bool {
+	added := 0
+	for _, c := range e.Columns() {
+		added += size(definitions[c]) - 1
+	}
+	return added == 0 || added+size(e) <= maxRepeated
+}
+
+func size(e plan.Expr) int {
+	n := 1
+	for _, a := range e.Args {
+		n += size(a)
+	}
+	return n
+}
+
+func (o *optimizer) join(n *Node, conditions []plan.Expr) *Node {
+	left, right := n.Inputs[0], n.Inputs[1]
+	switch kind := n.Kind; {
+	case kind == plan.InnerJoin:
+		return o.orderJoins(n, conditions)
+	case kind == plan.LeftJoin && rejectsPadding(conditions, right):
+		return o.orderJoins(left.Join(plan.InnerJoin, right, n.Exprs...), conditions)
+	case kind == plan.FullJoin:
+		return n.with(o.push(left, nil), o.push(right, nil)).Filter(conditions...)
+	}
+	toLeft, above := partition(conditions, over(left.Columns()))
+	toRight, on := partition(simplify(n.Exprs), over(right.Columns()))
+	if n.Kind == plan.SemiJoin {
+		var more []plan.Expr
+		more, on = partition(on, over(left.Columns()))
+		toLeft = append(toLeft, more...)
+	}
+	return o.push(left, toLeft).Join(n.Kind, o.push(right, toRight), on...).Filter(above...)
+}
+
+// rejectsPadding reports whether some condition is not true if all columns of n are null.
+func rejectsPadding(conditions []plan.Expr, n *Node) bool {
+	var isNull func(plan.Expr) bool
+	isNull = func(e plan.Expr) bool {
+		switch e.Op {
+		case plan.OpCol:
+			return n.Has(e.Column)
+		case plan.OpAdd, plan.OpSub, plan.OpMul, plan.OpDiv, plan.OpMod, plan.OpNeg, plan.OpCast, plan.OpNot,
+			plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe:
+			return slices.ContainsFunc(e.Args, isNull)
+		}
+		return false
+	}
+	return slices.ContainsFunc(conditions, func(e plan.Expr) bool {
+		return isNull(e) || e.Op == plan.OpNot && e.Args[0].Op == plan.OpIsNull && isNull(e.Args[0].Args[0])
+	})
+}
+
+// simplify drops conjuncts that are true, and factors the terms that all branches of an OR share, which
+// may be the keys of a join.
+func simplify(conjuncts []plan.Expr) (out []plan.Expr) {
+	for _, e := range conjuncts {
+		if e.Op == plan.OpOr {
+			out = append(out, factor(e)...)
+		} else if !e.Lit.Bool {
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+func factor(or plan.Expr) []plan.Expr {
+	branches := operands(plan.OpOr, or)
+	in := func(list []plan.Expr) func(plan.Expr) bool {
+		return func(e plan.Expr) bool {
+			return slices.ContainsFunc(list, func(other plan.Expr) bool { return Equal(e, other) })
+		}
+	}
+	common := Conjuncts(branches[0])
+	for _, b := range branches[1:] {
+		common, _ = partition(common, in(Conjuncts(b)))
+	}
+	// Only column equalities move, because any other term may rely on a guard that precedes it.
+	if common, _ = partition(common, equatesColumns); len(common) == 0 {
+		return []plan.Expr{or}
+	}
+	for i, b := range branches {
+		_, rest := partition(Conjuncts(b), in(common))
+		if len(rest) == 0 {
+			return common
+		}
+		branches[i] = combine(plan.OpAnd, rest)
+	}
+	return append(common, combine(plan.OpOr, branches))
+}
+
+func equatesColumns(e plan.Expr) bool {
+	return e.Op == plan.OpEq && e.Args[0].Op == plan.OpCol && e.Args[1].Op == plan.OpCol
+}
+
+// prune removes the columns that nothing reads. An expression that is not needed must not fail a query.
+func prune(root *Node, keep []string) *Node {
+	nodes, needed := postorder(root), map[*Node]map[string]bool{root: setOf(keep)}
+	own := map[*Node]*Node{}
+	for _, n := range slices.Backward(nodes) {
+		wanted, cut := needed[n], n.with()
+		if n.Op == ScanOp || n.Op == ProjectOp {
+			cut.Exprs, _ = partition(n.Exprs, func(e plan.Expr) bool { return wanted[e.Name] })
+		}
+		cut.Aggs, _ = partition(n.Aggs, func(a plan.Agg) bool { return wanted[a.Name] })
+		own[n] = cut
+		reads := setOf(cut.reads())
+		for _, in := range n.Inputs {
+			if needed[in] == nil {
+				needed[in] = map[string]bool{}
+			}
+			for _, c := range in.Columns() {
+				needed[in][c] = needed[in][c] || reads[c] || wanted[c] && n.Op != ProjectOp && n.Op != AggregateOp
+			}
+		}
+	}
+	// A filter or join passes on the columns that it reads, so a projection after it drops them.
+	narrowed := func(n *Node) *Node {
+		columns, unused := partition(own[n].Columns(), func(c string) bool { return needed[n][c] })
+		if len(unused) == 0 {
+			return own[n]
+		}
+		return own[n].Project(Refs(columns)...)
+	}
+	for _, n := range nodes {
+		for _, in := range n.Inputs {
+			input := own[in]
+			if n.Op == UnionOp { // a shared input may have more columns than the others
+				columns, _ := partition(n.Columns(), func(c string) bool { return needed[n][c] })
+				input = input.Project(Refs(columns)...)
+			}
+			own[n].Inputs = append(own[n].Inputs, input)
+		}
+		if own[n].Op == WindowOp && len(own[n].Aggs) == 0 {
+			own[n] = own[n].Inputs[0]
+		}
+		own[n] = narrowed(n)
+	}
+	return own[root]
+}

@@ -1,0 +1,256 @@
+package binder
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// aggregates maps the aggregates of SQL to the functions of the engine.
+var aggregates = map[string]plan.AggFunc{
+	"count": plan.CountAgg, "sum": plan.SumAgg, "avg": plan.AvgAgg, "min": plan.MinAgg, "max": plan.MaxAgg,
+	"stddev": plan.StdDevAgg, "stddev_samp": plan.StdDevAgg, "stddev_pop": plan.StdDevPopAgg,
+	"variance": plan.VarSampAgg, "var_samp": plan.VarSampAgg, "var_pop": plan.VarPopAgg,
+	"bool_and": plan.BoolAndAgg, "every": plan.BoolAndAgg, "bool_or": plan.BoolOrAgg,
+	"array_agg": plan.ArrayAgg, "string_agg": plan.StringAgg, "jsonb_agg": plan.JSONAgg, "json_agg": plan.JSONAgg,
+	"percentile_cont": plan.PercentileContAgg, "percentile_disc": plan.PercentileDiscAgg,
+	"arg_min": plan.ArgMinAgg, "arg_max": plan.ArgMaxAgg, "min_by": plan.ArgMinAgg, "max_by": plan.ArgMaxAgg,
+	"approx_count_distinct": plan.ApproxDistinctAgg,
+}
+
+// call is an aggregate or window function of the engine, whose arguments are not yet columns.
+type call struct {
+	at     node
+	agg    plan.Agg    // its Name is the column of the result
+	args   []plan.Expr // the value, and the key of arg_min and arg_max
+	filter *plan.Expr
+	order  []sortKey
+}
+
+func (c call) exprs() []plan.Expr {
+	all := slices.Clone(c.args)
+	for _, key := range c.order {
+		all = append(all, key.expr)
+	}
+	if c.filter != nil {
+		all = append(all, *c.filter)
+	}
+	return all
+}
+
+func (c call) equal(d call) bool {
+	a, b := c.agg, d.agg
+	return a.Func == b.Func && a.Distinct == b.Distinct && a.N == b.N && a.Quantile == b.Quantile &&
+		len(c.args) == len(d.args) && slices.EqualFunc(c.order, d.order, sameSortKey) &&
+		slices.EqualFunc(c.exprs(), d.exprs(), algebra.Equal)
+}
+
+func sameSortKey(a, b sortKey) bool {
+	return a.descending == b.descending && a.nullsFirst == b.nullsFirst && algebra.Equal(a.expr, b.expr)
+}
+
+// with returns c with another function and other arguments.
+func (c call) with(f plan.AggFunc, args ...plan.Expr) call {
+	c.agg.Func, c.args = f, args
+	return c
+}
+
+// register adds a call to a list unless it is there, and returns the column of its result.
+func (b *Binder) register(calls *[]call, c call) plan.Expr {
+	if i := slices.IndexFunc(*calls, c.equal); i >= 0 {
+		return plan.Col((*calls)[i].agg.Name)
+	}
+	t, narrow := b.resultType(c)
+	c.agg.Name = b.New(string(c.agg.Func), t)
+	*calls, b.narrow[c.agg.Name] = append(*calls, c), narrow
+	return plan.Col(c.agg.Name)
+}
+
+func (b *Binder) resultType(c call) (t arrow.DataType, narrow bool) {
+	switch f := c.agg.Func; {
+	case f == plan.PercentRankFunc || f == plan.CumeDistFunc:
+		return types.Float64, false
+	case f.IsRanking() || f == plan.CountAgg:
+		return types.Int64, f == plan.NtileFunc
+	case f.IsNavigation() && c.args == nil:
+		return types.Boolean, false
+	}
+	arg := b.MustTypeOf(c.args[0])
+	if arg.ID() == arrow.NULL {
+		arg = types.String
+	}
+	if t = arg; !c.agg.Func.IsNavigation() {
+		t = aggfunc.ResultType(c.agg.Func, arg)
+	}
+	compares := c.agg.Func == plan.MinAgg || c.agg.Func == plan.MaxAgg
+	if t == nil || compares && !types.Orderable(arg) {
+		b.fail(c.at, parser.UndefinedFunction, "%s cannot take a value of type %s", c.agg.Func, types.Name(arg))
+	}
+	return t, c.agg.Func != plan.SumAgg && !c.agg.Counts() && b.isNarrow(c.args[0])
+}
+
+// aggregateCall binds an aggregate. It belongs to the innermost query whose columns it reads.
+func (k *block) aggregateCall(tree *parser.Call) plan.Expr {
+	c := k.arguments(tree, clause{name: "another aggregate"})
+	owner, columns := k, algebra.ColumnsOf(c.exprs()...)
+	for s := k.scope; s != nil; s = s.outer {
+		if o := s.block; o != nil && slices.ContainsFunc(columns, func(c string) bool {
+			return o.input.Has(c) || o.deferred[c] != nil
+		}) {
+			owner = o
+			break
+		}
+	}
+	if !owner.clause.aggregates {
+		k.fail(tree, parser.GroupingError, "the aggregate %s is not allowed in %s", tree.Name, owner.clause.name)
+	}
+	return k.expandAggregate(tree, c, &owner.grouping.calls)
+}
+
+// arguments binds the arguments and clauses of an aggregate.
+func (k *block) arguments(tree *parser.Call, inner clause) call {
+	defer k.enter(inner)()
+	c := call{at: tree, agg: plan.Agg{Func: aggregates[tree.Name], Distinct: tree.Distinct}}
+	args, want := tree.Args, 1
+	switch f := c.agg.Func; {
+	case f == plan.CountAgg && len(args) == 0:
+		want = 0
+	case f == plan.StringAgg, f == plan.ArgMinAgg, f == plan.ArgMaxAgg:
+		want = 2
+	}
+	if len(args) != want {
+		k.fail(tree, parser.UndefinedFunction, "%s takes %d arguments, not %d", tree.Name, want, len(args))
+	}
+	if c.args = k.exprs(args); tree.Filter != nil {
+		inner.name = "FILTER"
+		c.filter = new(k.condition(inner, tree.Filter))
+	}
+	percentile := c.agg.Func == plan.PercentileContAgg || c.agg.Func == plan.PercentileDiscAgg
+	if percentile != (len(tree.WithinGroup) == 1) {
+		k.fail(tree, parser.WrongObjectType, "WITHIN GROUP (ORDER BY value) goes with percentile_cont and percentile_disc")
+	}
+	c.order = k.sortKeys(inner, slices.Concat(tree.OrderBy, tree.WithinGroup), nil)
+	for _, key := range c.order {
+		if tree.Distinct && !algebra.Equal(key.expr, c.args[0]) {
+			k.fail(key.at, parser.InvalidColumnRef, "with DISTINCT, an aggregate can only be ordered by its argument")
+		}
+	}
+	return c
+}
+
+// expandAggregate expresses an aggregate with the types of Postgres through those of the engine.
+func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.Expr {
+	switch c.agg.Func {
+	case plan.ArrayAgg:
+		return k.register(calls, c)
+	case plan.JSONAgg:
+		return plan.Call("to_jsonb", k.register(calls, c.with(plan.ArrayAgg, c.args...)))
+	case plan.StringAgg:
+		return k.stringAgg(tree, c, calls)
+	case plan.PercentileContAgg, plan.PercentileDiscAgg:
+		return k.percentile(tree, c, calls)
+	}
+	if c.order = nil; c.args == nil {
+		return k.register(calls, c)
+	}
+	x := c.args[0]
+	t := k.MustTypeOf(x)
+	exact, wide := types.IsInteger(t) || types.LayoutOf(t) == types.Decimal, x
+	if types.IsInteger(t) && !k.isNarrow(x) {
+		wide = plan.Cast(x, decimal.Computed(0))
+	}
+	numeric := func(e plan.Expr) plan.Expr {
+		return plan.Expr{Op: plan.OpCast, Args: []plan.Expr{e}, Type: plan.AnyDecimal}
+	}
+	switch f := c.agg.Func; {
+	case f == plan.SumAgg:
+		return k.register(calls, c.with(f, wide))
+	case f == plan.AvgAgg && exact:
+		sum, count := k.register(calls, c.with(plan.SumAgg, wide)), k.register(calls, c.with(plan.CountAgg, x))
+		return numeric(sum).Div(plan.Call("nullif", count, 0))
+	case exact && slices.Contains([]plan.AggFunc{plan.StdDevAgg, plan.StdDevPopAgg, plan.VarSampAgg, plan.VarPopAgg}, f):
+		return numeric(k.register(calls, c))
+	case f == plan.MinAgg || f == plan.MaxAgg || f == plan.BoolAndAgg || f == plan.BoolOrAgg:
+		c.agg.Distinct = false
+	}
+	return k.register(calls, c)
+}
+
+// stringAgg joins a list. A separator that is not constant is stored in front of its value.
+func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
+	value, separator := c.args[0], plan.Coalesce(c.args[1], "")
+	if t := k.MustTypeOf(value); t.ID() != arrow.STRING && t.ID() != arrow.NULL {
+		k.fail(tree, parser.UndefinedFunction, "string_agg takes strings, not %s: cast the value to text", types.Name(t))
+	}
+	present := value.IsNotNull()
+	if c.filter != nil {
+		present = c.filter.And(present)
+	}
+	if c.filter = &present; len(separator.Columns()) == 0 {
+		return plan.Call("array_to_string", k.register(calls, c.with(plan.ArrayAgg, value)), separator)
+	}
+	if c.agg.Distinct {
+		k.unsupported(tree, "string_agg with DISTINCT and a separator that is not a constant")
+	}
+	c.order = append(c.order, sortKey{expr: value, at: tree}, sortKey{expr: separator, at: tree})
+	parts := k.register(calls, c.with(plan.ArrayAgg, plan.Call("||", separator, value)))
+	first := k.register(calls, c.with(plan.ArrayAgg, plan.Call("length", separator))).Index(1)
+	return plan.Call("substr", plan.Call("array_to_string", parts, ""), first.Add(1))
+}
+
+func (k *block) percentile(tree *parser.Call, c call, calls *[]call) plan.Expr {
+	fraction, null := k.constant(tree.Args[0], "a percentile", types.Float64)
+	if !(fraction.Float >= 0 && fraction.Float <= 1) {
+		k.fail(tree.Args[0], parser.OutOfRange, "the percentile %v is not between 0 and 1", fraction.Float)
+	}
+	c.agg.Quantile, c.args = fraction.Float, []plan.Expr{c.order[0].expr}
+	if !c.order[0].descending {
+		c.order = nil
+	}
+	if null {
+		return plan.If(plan.Lit(false), k.register(calls, c), nil)
+	}
+	return k.register(calls, c)
+}
+
+// columnsFor computes the arguments of a call as columns of node.
+func (k *block) columnsFor(c call) plan.Agg {
+	a := c.agg
+	guarded := func(e plan.Expr) plan.Expr { // an argument must not fail for a row that the filter rejects
+		if c.filter == nil || e.Op == plan.OpCol {
+			return e
+		}
+		return plan.If(*c.filter, e, nil)
+	}
+	for i, target := range []*string{&a.Column, &a.By}[:len(c.args)] {
+		*target = k.column(c.at, "argument", k.sameType(c.args[i], guarded(c.args[i])))
+	}
+	order := slices.Clone(c.order)
+	for i := range order {
+		order[i].expr = k.sameType(order[i].expr, guarded(order[i].expr))
+	}
+	if a.OrderBy = k.orderColumns(order); c.filter != nil {
+		a.Filter = new(plan.Col(k.column(c.at, "filter", *c.filter)))
+	}
+	return a
+}
+
+// sameType returns e with the type of like.
+func (b *Binder) sameType(like, e plan.Expr) plan.Expr {
+	if t := b.MustTypeOf(like); t.ID() != arrow.NULL {
+		return b.Convert(e, t)
+	}
+	return e
+}
+
+func (k *block) unknownAggregate(c *parser.Call) {
+	k.fail(c, parser.UndefinedFunction, "there is no aggregate %q%s", c.Name, base.DidYouMean(c.Name, sortedKeys(aggregates)))
+}

@@ -1,0 +1,186 @@
+// Package binder resolves the names and types of a query, and translates it to package algebra.
+//
+// It follows the rules of PostgreSQL 15 for scopes, column names, grouping and result types. Scalar
+// expressions go through parser.Lowering and package kernel, as in job files. The binder replaces only
+// what needs a query: columns, aggregates, window functions, set-returning functions and subqueries. Each
+// of these becomes a column, and block.go adds the operators that compute it.
+//
+// Errors have the type *parser.Error. Inside the package they are panics, as in the parser.
+package binder
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/internal/worker/inline"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Catalog finds the relations that a query names. The binder adds a position to its errors, and keeps
+// the state of a *parser.Error.
+type Catalog interface {
+	// Relation returns a table or a view.
+	Relation(name []parser.Ident) (Entry, error)
+	// File returns the rows of a path, URL or glob.
+	File(url string) (*algebra.Table, error)
+}
+
+// Entry is a relation of a catalog. Exactly one field is set.
+type Entry struct {
+	Table *algebra.Table
+	View  *View
+}
+
+// View is a query that is bound again wherever its name appears.
+type View struct {
+	Source  string // the text that the positions refer to
+	Query   *parser.Query
+	Columns []parser.Ident
+}
+
+// Env is the context of a statement.
+type Env struct {
+	Catalog    Catalog
+	Now        time.Time   // the value of now(); zero in a query that is kept up to date
+	Parameters []plan.Expr // the values of $1, $2 and so on; a string literal adopts the type of its context
+}
+
+// Relation is a bound query.
+type Relation struct {
+	Node    *algebra.Node // has the columns of Outputs and Order
+	Outputs []Output
+	Order   []plan.Order
+}
+
+// Output is a column of a result. Several outputs may have the same name, or the same column.
+type Output struct {
+	Name    string
+	Column  string
+	Untyped bool // a null or a string literal, which takes the type that its context expects
+}
+
+// Columns returns the column of each output.
+func (r Relation) Columns() (columns []string) {
+	for _, o := range r.Outputs {
+		columns = append(columns, o.Column)
+	}
+	return columns
+}
+
+// Binder binds the queries of one statement.
+type Binder struct {
+	*algebra.Columns
+	env    Env
+	source string
+	narrow map[string]bool // the int64 columns that have at most 32 bits in Postgres
+	work   int             // the number of query blocks so far
+}
+
+// maxBlocks bounds the expansion of nested views, which may be exponential.
+const maxBlocks = 10_000
+
+// New returns a binder for a statement in the given text.
+func New(env Env, source string) *Binder {
+	return &Binder{Columns: algebra.NewColumns(), env: env, source: source, narrow: map[string]bool{}}
+}
+
+// Query binds a query.
+func (b *Binder) Query(q *parser.Query) (r Relation, err error) {
+	defer parser.Catch(&err)
+	return b.query(q, nil), nil
+}
+
+// Target is the table of an INSERT.
+type Target struct {
+	Schema   *arrow.Schema
+	Columns  []int         // the columns that the query supplies; nil: the first ones
+	Defaults []parser.Expr // by column, or nil for null
+	Source   string        // the text of the defaults
+}
+
+// Insert binds a query, and converts it to the columns of a table.
+func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
+	defer parser.Catch(&err)
+	var want []arrow.DataType
+	columns := t.Columns
+	for i := 0; t.Columns == nil && i < t.Schema.NumFields(); i++ {
+		columns = append(columns, i)
+	}
+	for _, c := range columns {
+		want = append(want, t.Schema.Field(c).Type)
+	}
+	if v, ok := q.Body.(*parser.Values); ok && q.With == nil && q.OrderBy == nil && q.Limit == nil && q.Offset == nil {
+		r = b.values(v, nil, want)
+	} else {
+		r = b.query(q, nil)
+	}
+	if len(r.Outputs) > len(want) || len(r.Outputs) < len(t.Columns) {
+		b.fail(q, parser.SyntaxError, "the query has %d columns, but there are %d to insert into", len(r.Outputs), len(want))
+	}
+	k := b.newBlock(q, r.Node, &scope{})
+	var items []item
+	for c, f := range t.Schema.Fields() {
+		value := plan.Cast(nil, f.Type)
+		if i := slices.Index(columns, c); i >= 0 && i < len(r.Outputs) {
+			value = b.assign(q, plan.Col(r.Outputs[i].Column), r.Outputs[i].Untyped, f.Type)
+		} else if c < len(t.Defaults) && t.Defaults[c] != nil {
+			source := b.source
+			b.source = t.Source
+			value = k.in(clause{name: "DEFAULT"}, t.Defaults[c])
+			value, b.source = b.assign(t.Defaults[c], value, isUntyped(value), f.Type), source
+		}
+		items = append(items, item{f.Name, value, q})
+	}
+	out := k.outputs(items)
+	out.Node, out.Order = k.node, r.Order
+	return out, nil
+}
+
+// narrowKey marks a field of type int64 that is a 32-bit integer in Postgres.
+const narrowKey = "sabot:narrow"
+
+// Field describes an output as a column of a table or view.
+func (b *Binder) Field(o Output) arrow.Field {
+	f := arrow.Field{Name: o.Name, Type: b.Type(o.Column), Nullable: true}
+	if b.narrow[o.Column] && hasWideInteger(f.Type) {
+		f.Metadata = arrow.NewMetadata([]string{narrowKey}, []string{""})
+	}
+	return f
+}
+
+// node is any part of a syntax tree.
+type node interface{ Pos() *parser.Span }
+
+func (b *Binder) fail(at node, state parser.State, format string, args ...any) {
+	panic(&parser.Error{Source: b.source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...), State: state})
+}
+
+func (b *Binder) unsupported(at node, feature string) {
+	b.fail(at, parser.Unsupported, "%s is not supported", feature)
+}
+
+// check fails if err is not nil. An error that has a position stays as it is.
+func (b *Binder) check(at node, state parser.State, err error) {
+	if located, ok := errors.AsType[*parser.Error](err); ok && located.Source != "" {
+		panic(located)
+	} else if ok {
+		b.fail(at, located.State, "%s", located.Message)
+	} else if row, ok := errors.AsType[*inline.RowError](err); ok {
+		b.fail(at, parser.StateOf(row.Reason), "%v", err)
+	} else if err != nil {
+		b.fail(at, state, "%v", err)
+	}
+}
+
+// define names an expression as a new column.
+func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
+	column := b.Define(hint, e)
+	b.narrow[column.Name] = b.isNarrow(e)
+	return column
+}

@@ -1,0 +1,205 @@
+package binder
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// block binds one SELECT. It first binds all expressions over the columns of FROM, and collects their
+// subqueries, aggregates and window functions. It then stacks the operators on node, in the order in which
+// SQL evaluates the clauses.
+type block struct {
+	*Binder
+	scope  *scope
+	input  *algebra.Node // the result of FROM
+	node   *algebra.Node // the operators so far
+	clause clause
+
+	replaced      map[parser.Expr]plan.Expr
+	subqueryNames map[*parser.Subquery]string
+	mentions      map[string][]node    // by column, for errors
+	deferred      map[string]*deferred // by column
+	computed      []plan.Expr          // the expressions that node has as columns
+
+	grouping grouping
+	windows  windows
+	sets     []setCall
+}
+
+// clause says what an expression may contain.
+type clause struct {
+	name                      string
+	aggregates, windows, sets bool
+}
+
+// deferred is a column that is added to the plan when an operator first reads it. A subquery therefore
+// runs before the aggregation if an aggregate reads it, and otherwise after it.
+type deferred struct {
+	at    node
+	value plan.Expr     // either this,
+	right *algebra.Node // or a subquery with at most one row
+}
+
+func (b *Binder) newBlock(at node, input *algebra.Node, s *scope) *block {
+	if b.work++; b.work > maxBlocks {
+		b.fail(at, parser.TooComplex, "the statement has more than %d queries, counting those in views", maxBlocks)
+	}
+	s.block = &block{
+		Binder:        b,
+		scope:         s,
+		input:         input,
+		node:          input,
+		replaced:      map[parser.Expr]plan.Expr{},
+		subqueryNames: map[*parser.Subquery]string{},
+		mentions:      map[string][]node{},
+		deferred:      map[string]*deferred{},
+	}
+	return s.block
+}
+
+// enter sets the current clause until the returned function is called.
+func (k *block) enter(c clause) (leave func()) {
+	was := k.clause
+	k.clause = c
+	return func() { k.clause = was }
+}
+
+// mention records a reference to a column where it would have to be grouped.
+func (k *block) mention(column string, at node) {
+	for s := k.scope; s != nil; s = s.outer {
+		if s.block != nil && s.block.clause.aggregates {
+			s.block.mentions[column] = append(s.block.mentions[column], at)
+		}
+	}
+}
+
+// ready returns e over the columns of node, after it has added the deferred columns that e reads.
+func (k *block) ready(at node, e plan.Expr) plan.Expr {
+	e = k.grouping.rewrite(e)
+	for _, c := range e.Columns() {
+		k.provide(at, c)
+	}
+	return e
+}
+
+func (k *block) provide(at node, column string) {
+	switch d := k.deferred[column]; {
+	case k.node.Has(column):
+	case d == nil:
+		if k.input.Has(column) {
+			k.ungrouped(at, column)
+		}
+	case d.right == nil:
+		value := k.ready(d.at, d.value)
+		k.node = k.node.Extend(value.As(column))
+	default:
+		k.apply(d.at, plan.LeftJoin, d.right)
+	}
+}
+
+// apply joins node with a subquery.
+func (k *block) apply(at node, kind plan.JoinKind, right *algebra.Node, on ...plan.Expr) {
+	for _, c := range sortedKeys(right.Free()) {
+		k.provide(at, c)
+	}
+	for i, e := range on {
+		on[i] = k.ready(at, e)
+	}
+	k.node = k.Apply(kind, k.node, right, on...)
+}
+
+// column returns a column of node with the value of e.
+func (k *block) column(at node, hint string, e plan.Expr) string {
+	if e = k.ready(at, e); e.Op == plan.OpCol && k.node.Has(e.Column) {
+		return e.Column
+	}
+	i := slices.IndexFunc(k.computed, func(c plan.Expr) bool { return algebra.Equal(c, e) && k.node.Has(c.Name) })
+	if i >= 0 {
+		return k.computed[i].Name
+	}
+	e = k.define(hint, e)
+	k.computed = append(k.computed, e)
+	// Independent expressions share a projection.
+	if last := k.node; last.Op == algebra.ProjectOp && passesThrough(last, e.Columns()) {
+		k.node = last.Inputs[0].Project(append(slices.Clip(last.Exprs), e)...)
+	} else {
+		k.node = last.Extend(e)
+	}
+	return e.Name
+}
+
+// passesThrough reports whether a projection leaves the columns as they are.
+func passesThrough(project *algebra.Node, columns []string) bool {
+	return !slices.ContainsFunc(project.Exprs, func(e plan.Expr) bool {
+		return e.Column != e.Name && slices.Contains(columns, e.Name)
+	})
+}
+
+func (k *block) filter(at node, condition plan.Expr) {
+	condition = k.ready(at, condition)
+	k.node = k.node.Filter(condition)
+}
+
+func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *scope) Relation {
+	input, names, inherited := b.fromList(s.From, outer)
+	k := b.newBlock(s, input, names.within(outer))
+	k.windows.named = s.Windows
+	k.where(clause{name: "WHERE"}, s.Where)
+
+	// Bind everything before the aggregation is built, because any of these clauses may add an aggregate.
+	late := clause{name: "the select list", aggregates: true, windows: true, sets: true}
+	items := k.selectList(late, s.Items)
+	k.groupBy(s.GroupBy, items)
+	var having, qualify plan.Expr
+	if s.Having != nil {
+		having = k.condition(clause{name: "HAVING", aggregates: true}, s.Having)
+	}
+	if s.Qualify != nil {
+		qualify = k.qualify(s.Qualify, items)
+	}
+	late.name = "ORDER BY"
+	order := k.sortKeys(late, orderBy, items)
+	distinctOn := k.distinctOn(s, items, order)
+
+	if s.GroupBy != nil || s.Having != nil || k.grouping.calls != nil || k.grouping.masks != nil {
+		k.aggregate()
+		inherited = nil
+	}
+	if s.Having != nil {
+		k.filter(s.Having, having)
+	}
+	if k.addWindows(); s.Qualify != nil {
+		k.filter(s.Qualify, qualify)
+	}
+	k.addSets()
+	r := k.outputs(items)
+	if r.Order = k.orderColumns(order); orderBy == nil && !s.Distinct && k.sets == nil {
+		r.Order = inherited
+	}
+	r.Node = k.distinct(s, r, distinctOn)
+	return r
+}
+
+// qualify binds QUALIFY, in which the aliases of the select list follow the columns of FROM.
+func (k *block) qualify(tree parser.Expr, items []item) plan.Expr {
+	aliases := &scope{outer: k.scope.outer}
+	for _, it := range items {
+		aliases.columns = append(aliases.columns, Output{Name: it.name, Column: k.later(it.at, it.name, it.expr).Column})
+	}
+	k.scope.outer = aliases
+	defer func() { k.scope.outer = aliases.outer }()
+	return k.condition(clause{name: "QUALIFY", aggregates: true, windows: true}, tree)
+}
+
+// later returns a column that will have the value of e.
+func (k *block) later(at node, hint string, e plan.Expr) plan.Expr {
+	if e.Op == plan.OpCol {
+		return e
+	}
+	column := k.define(hint, e)
+	k.deferred[column.Name] = &deferred{at: at, value: column}
+	return plan.Col(column.Name)
+}

@@ -1,0 +1,210 @@
+package binder
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// fromList binds FROM. If that is a single subquery, it also returns its order, which Postgres keeps in
+// practice.
+func (b *Binder) fromList(list []parser.From, outer *scope) (n *algebra.Node, names *scope, order []plan.Order) {
+	n, names = algebra.Unit(), &scope{}
+	for i, f := range list {
+		next := b.from(f, outer, names.within(outer))
+		if names = b.merge(f, names, next.names); i == 0 {
+			n, order = next.node, next.order
+		} else {
+			n, order = b.Apply(plan.InnerJoin, n, next.node), nil
+		}
+	}
+	return n, names, order
+}
+
+// source is a bound item of FROM.
+type source struct {
+	node  *algebra.Node
+	names *scope
+	order []plan.Order
+}
+
+// from binds an item of FROM. lateral also has the names of the items to its left.
+func (b *Binder) from(f parser.From, outer, lateral *scope) source {
+	switch f := f.(type) {
+	case *parser.TableRef:
+		return b.tableRef(f, outer)
+	case *parser.FileRef:
+		t, err := b.env.Catalog.File(f.URL)
+		b.check(f, parser.UndefinedTable, err)
+		return b.scan(t, t.Name, f.Alias)
+	case *parser.DerivedTable:
+		if f.Lateral {
+			outer = lateral
+		}
+		return b.derived(b.query(f.Query, outer), "", f.Alias)
+	case *parser.TableFunction:
+		return b.tableFunction(f, lateral)
+	}
+	return b.join(f.(*parser.Join), outer, lateral)
+}
+
+func (b *Binder) derived(r Relation, name string, alias parser.Alias) source {
+	return source{r.Node, b.aliased(table{name: name, columns: r.Outputs}, alias), r.Order}
+}
+
+func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
+	name := f.Name[len(f.Name)-1].Normalized()
+	if f.AsOf != nil {
+		b.unsupported(f.AsOf, "FOR SYSTEM_TIME AS OF")
+	}
+	for s := outer; s != nil && len(f.Name) == 1; s = s.outer {
+		if r, ok := s.ctes[name]; ok {
+			return b.derived(b.copyOf(r), name, f.Alias)
+		}
+	}
+	entry, err := b.env.Catalog.Relation(f.Name)
+	if b.check(f, parser.UndefinedTable, err); entry.Table != nil {
+		return b.scan(entry.Table, name, f.Alias)
+	}
+	source := b.source
+	b.source = entry.View.Source
+	r := b.query(entry.View.Query, nil)
+	r.Outputs, b.source = b.renamed(r.Outputs, entry.View.Columns), source
+	return b.derived(r, name, f.Alias)
+}
+
+// copyOf returns r with new columns, so that a query can have it twice.
+func (b *Binder) copyOf(r Relation) Relation {
+	var copies []plan.Expr
+	copied := func(column string) string {
+		copies = append(copies, b.define(column, plan.Col(column)))
+		return copies[len(copies)-1].Name
+	}
+	r.Outputs, r.Order = slices.Clone(r.Outputs), slices.Clone(r.Order)
+	for i, o := range r.Outputs {
+		r.Outputs[i].Column = copied(o.Column)
+	}
+	for i, o := range r.Order {
+		r.Order[i].Column = copied(o.Column)
+	}
+	r.Node = r.Node.Project(copies...)
+	return r
+}
+
+func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source {
+	n, names := b.Scan(t), table{name: name}
+	for i, e := range n.Exprs {
+		b.narrow[e.Name] = t.Schema.Field(i).Metadata.FindKey(narrowKey) >= 0
+		names.columns = append(names.columns, Output{Name: e.Column, Column: e.Name})
+		if slices.Contains(t.Key, e.Column) {
+			names.key = append(names.key, e.Name)
+		}
+	}
+	return source{node: n, names: b.aliased(names, alias)}
+}
+
+func (b *Binder) join(j *parser.Join, outer, lateral *scope) source {
+	if j.AsOf {
+		b.unsupported(j, "ASOF JOIN")
+	}
+	left := b.from(j.Left, outer, lateral)
+	if j.Kind == "inner" || j.Kind == "left" {
+		lateral = left.names.within(lateral)
+	}
+	right := b.from(j.Right, outer, lateral)
+	names := b.merge(j.Right, left.names, right.names)
+	on, merged := b.using(j, left.names, right.names, names)
+	if j.On != nil {
+		on = j.On
+	}
+	var n *algebra.Node
+	switch j.Kind {
+	case "inner":
+		k := b.newBlock(j, b.Apply(plan.InnerJoin, left.node, right.node), names.within(outer))
+		k.where(clause{name: "ON"}, on)
+		n = k.node
+	case "left":
+		n = b.outerJoin(j, plan.LeftJoin, left.node, right.node, on, names.within(outer))
+	case "right":
+		n = b.outerJoin(j, plan.LeftJoin, right.node, left.node, on, names.within(outer))
+	default:
+		n = b.outerJoin(j, plan.FullJoin, left.node, right.node, on, names.within(outer))
+	}
+	if j.Alias.Name.Name != "" {
+		names = b.aliased(table{columns: names.columns}, j.Alias)
+	}
+	return source{node: n.Extend(merged...), names: names}
+}
+
+// outerJoin adds the subqueries of a join condition to the input whose columns they read.
+func (b *Binder) outerJoin(at node, kind plan.JoinKind, left, right *algebra.Node, tree parser.Expr, s *scope) *algebra.Node {
+	if tree == nil {
+		return b.Apply(kind, left, right)
+	}
+	k := b.newBlock(at, algebra.Unit(), s)
+	on := k.condition(clause{name: "ON"}, tree)
+	for _, c := range on.Columns() {
+		switch {
+		case k.deferred[c] == nil:
+		case !k.reads(c, right):
+			k.node = left
+			k.provide(tree, c)
+			left = k.node
+		case kind == plan.FullJoin && k.reads(c, left):
+			b.unsupported(tree, "a subquery over both inputs in the condition of a FULL JOIN")
+		default: // this makes the right side lateral if the subquery reads both
+			k.node = right
+			k.provide(tree, c)
+			right = k.node
+		}
+	}
+	return b.Apply(kind, left, right, on)
+}
+
+// reads reports whether a column is one of n, or is deferred and depends on one.
+func (k *block) reads(column string, n *algebra.Node) bool {
+	d := k.deferred[column]
+	if d == nil {
+		return n.Has(column)
+	}
+	inputs := d.value.Columns()
+	if d.right != nil {
+		inputs = sortedKeys(d.right.Free())
+	}
+	return slices.ContainsFunc(inputs, func(c string) bool { return k.reads(c, n) })
+}
+
+// using handles USING and NATURAL. It returns the condition and any columns to compute after the join, and
+// moves the join columns to the front of both.columns.
+func (b *Binder) using(j *parser.Join, left, right, both *scope) (on parser.Expr, computed []plan.Expr) {
+	names := j.Using
+	for _, c := range left.columns {
+		if j.Natural && slices.ContainsFunc(right.columns, func(r Output) bool { return r.Name == c.Name }) {
+			names = append(names, parser.Ident{Span: j.Span, Identifier: plan.Identifier{Name: c.Name, Quoted: true}})
+		}
+	}
+	var merged []Output
+	for _, id := range names {
+		l, r := b.findColumn(&id, left.columns, id.Identifier), b.findColumn(&id, right.columns, id.Identifier)
+		if l == nil || r == nil {
+			b.fail(&id, parser.UndefinedColumn, "the column %q of USING must be in both tables", id.Name)
+		}
+		x, y := plan.Col(l.Column), plan.Col(r.Column)
+		var equal parser.Expr = &parser.Operation{Span: id.Span, Op: "=", Args: []parser.Expr{&bound{id.Span, x}, &bound{id.Span, y}}}
+		if on != nil {
+			equal = &parser.Operation{Span: id.Span, Op: "and", Args: []parser.Expr{on, equal}}
+		}
+		value := map[string]plan.Expr{"inner": x, "left": x, "right": y, "full": plan.Coalesce(x, y)}[j.Kind]
+		if value = b.Convert(value, b.commonType(&id, "USING", []plan.Expr{x, y})); value.Op != plan.OpCol {
+			computed = append(computed, b.define(l.Name, value))
+			b.narrow[computed[len(computed)-1].Name] = b.isNarrow(x) && b.isNarrow(y)
+			value = plan.Col(computed[len(computed)-1].Name)
+		}
+		on, merged = equal, append(merged, Output{Name: l.Name, Column: value.Column})
+		both.columns = slices.DeleteFunc(both.columns, func(c Output) bool { return c == *l || c == *r })
+	}
+	both.columns = append(merged, both.columns...)
+	return on, computed
+}

@@ -1,0 +1,200 @@
+package binder
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// grouping is the aggregation of a SELECT.
+type grouping struct {
+	keys    []item  // the distinct expressions of GROUP BY
+	sets    [][]int // indices into keys
+	calls   []call
+	masks   []mask
+	columns []string // of the keys, once the aggregation is built
+}
+
+// mask is a call of grouping().
+type mask struct {
+	column string
+	args   []item
+}
+
+// maxGroupingSets bounds the operators of a query, which has one aggregation for each set.
+const maxGroupingSets = 256
+
+func (k *block) groupBy(list []parser.Expr, items []item) {
+	k.grouping.sets = [][]int{nil}
+	for _, tree := range list {
+		k.grouping.sets = k.product(tree, k.grouping.sets, k.groupingSets(tree, items))
+	}
+}
+
+func (k *block) product(at node, a, b [][]int) (sets [][]int) {
+	if len(a)*len(b) > maxGroupingSets {
+		k.fail(at, parser.TooComplex, "the query has more than %d grouping sets", maxGroupingSets)
+	}
+	for _, x := range a {
+		for _, y := range b {
+			sets = append(sets, slices.Concat(x, y))
+		}
+	}
+	return sets
+}
+
+// groupingSets expands one item of GROUP BY.
+func (k *block) groupingSets(tree parser.Expr, items []item) (sets [][]int) {
+	o, ok := tree.(*parser.Operation)
+	if !ok || !slices.Contains([]string{"row", "rollup", "cube", "grouping sets"}, o.Op) {
+		return [][]int{{k.groupKey(tree, items)}}
+	}
+	prefix := [][]int{nil}
+	if o.Op != "grouping sets" {
+		sets = prefix
+	}
+	for _, arg := range o.Args {
+		switch next := k.groupingSets(arg, items); o.Op {
+		case "row":
+			sets = k.product(o, sets, next)
+		case "cube":
+			sets = k.product(o, sets, append(next, nil))
+		case "rollup":
+			prefix = k.product(o, prefix, next)
+			sets = slices.Concat(prefix, sets)
+		default:
+			sets = slices.Concat(sets, next)
+		}
+	}
+	return sets
+}
+
+// groupKey returns the index of an expression among the keys. Unlike in ORDER BY, a column of FROM takes
+// precedence over an alias.
+func (k *block) groupKey(tree parser.Expr, items []item) int {
+	if n, ok := tree.(*parser.Name); ok && Find(k.scope.columns, outputName, n.Parts[0]) != nil {
+		items = nil
+	}
+	e, g := k.outputOrExpr(clause{name: "GROUP BY"}, tree, items), &k.grouping
+	for _, c := range e.Columns() {
+		if slices.ContainsFunc(g.calls, func(a call) bool { return a.agg.Name == c }) || k.windows.defines(c) {
+			k.fail(tree, parser.GroupingError, "aggregates and window functions are not allowed in GROUP BY")
+		}
+		if slices.ContainsFunc(k.sets, func(s setCall) bool { return s.list.Name == c }) {
+			k.unsupported(tree, "a set-returning function in GROUP BY")
+		}
+	}
+	if g.index(e) < 0 {
+		g.keys = append(g.keys, item{"key", e, tree})
+	}
+	return g.index(e)
+}
+
+func (g *grouping) index(e plan.Expr) int {
+	return slices.IndexFunc(g.keys, func(key item) bool { return algebra.Equal(key.expr, e) })
+}
+
+// rewrite replaces the keys in an expression with their columns, once the aggregation is built. A constant
+// stays, unless some grouping set makes it null.
+func (g *grouping) rewrite(e plan.Expr) plan.Expr {
+	if g.columns == nil {
+		return e
+	}
+	return algebra.Rewrite(e, func(part plan.Expr) (plan.Expr, bool) {
+		i := g.index(part)
+		if i < 0 || len(part.Columns()) == 0 && (len(g.sets) == 1 || !algebra.Equal(part, e)) {
+			return part, false
+		}
+		return plan.Col(g.columns[i]), true
+	})
+}
+
+func (k *block) groupingCall(c *parser.Call) plan.Expr {
+	if !k.clause.aggregates || len(c.Args) == 0 || len(c.Args) > 31 {
+		k.fail(c, parser.GroupingError, "grouping takes 1 to 31 keys of GROUP BY, where an aggregate is allowed")
+	}
+	m := mask{column: k.New("grouping", types.Int64)}
+	for _, arg := range c.Args {
+		m.args = append(m.args, item{expr: k.in(clause{name: "grouping"}, arg), at: arg})
+	}
+	k.grouping.masks, k.narrow[m.column] = append(k.grouping.masks, m), true
+	return plan.Col(m.column)
+}
+
+// aggregate builds the aggregation. Each grouping set has its own, over the same input.
+func (k *block) aggregate() {
+	g := &k.grouping
+	k.addDependentKeys()
+	columns := []string{}
+	for _, key := range g.keys {
+		columns = append(columns, k.column(key.at, key.name, key.expr))
+	}
+	var aggs []plan.Agg
+	for _, c := range g.calls {
+		aggs = append(aggs, k.columnsFor(c))
+	}
+	var branches []*algebra.Node
+	for _, set := range g.sets {
+		var keys []string
+		var extra []plan.Expr
+		for i, c := range columns {
+			if slices.Contains(set, i) {
+				keys = append(keys, c)
+			} else {
+				extra = append(extra, plan.Cast(nil, k.Type(c)).As(c))
+			}
+		}
+		for _, m := range g.masks {
+			extra = append(extra, plan.Lit(k.maskOf(m, set)).As(m.column))
+		}
+		branches = append(branches, k.node.Aggregate(keys, aggs...).Extend(extra...))
+	}
+	k.node, k.computed, g.columns = algebra.Union(branches...), nil, columns
+}
+
+func (k *block) maskOf(m mask, set []int) (bits int64) {
+	for _, arg := range m.args {
+		i := k.grouping.index(arg.expr)
+		if i < 0 {
+			k.fail(arg.at, parser.GroupingError, "the arguments of grouping must be keys of GROUP BY")
+		}
+		if bits *= 2; !slices.Contains(set, i) {
+			bits++
+		}
+	}
+	return bits
+}
+
+// addDependentKeys groups by the other columns of a table if the query groups by its primary key.
+func (k *block) addDependentKeys() {
+	g := &k.grouping
+	for _, t := range k.scope.tables {
+		if len(g.sets) != 1 || t.key == nil || slices.ContainsFunc(t.key, func(c string) bool { return g.index(plan.Col(c)) < 0 }) {
+			continue
+		}
+		for _, c := range t.columns {
+			if e := plan.Col(c.Column); g.index(e) < 0 && k.mentions[c.Column] != nil {
+				g.sets[0], g.keys = append(g.sets[0], len(g.keys)), append(g.keys, item{c.Name, e, g.keys[0].at})
+			}
+		}
+	}
+}
+
+// ungrouped reports a column that is read after the aggregation has dropped it.
+func (k *block) ungrouped(at node, column string) {
+	name := column
+	for _, c := range k.scope.columns {
+		if c.Column == column {
+			name = c.Name
+		}
+	}
+	for _, mention := range k.mentions[column] {
+		if mention.Pos().Start >= at.Pos().Start && mention.Pos().End <= at.Pos().End {
+			at = mention
+		}
+	}
+	k.fail(at, parser.GroupingError, "the column %q must be in GROUP BY or inside an aggregate", name)
+}

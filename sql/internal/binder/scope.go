@@ -1,0 +1,200 @@
+package binder
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// scope holds the names that are visible at one level of a query. A nil scope is empty.
+type scope struct {
+	outer   *scope
+	block   *block   // the SELECT whose FROM has the columns; nil for other scopes
+	columns []Output // unqualified, in the order of *
+	tables  []table
+	ctes    map[string]Relation
+}
+
+// table is an item of FROM under its alias.
+type table struct {
+	name    string
+	columns []Output
+	key     []string // the columns of its primary key; nil: none
+	scalar  bool     // it is a function with one column, which the name of the table also denotes
+}
+
+// Find returns the indices of the items that an identifier names. An unquoted one means its lower-case
+// form, and otherwise any spelling.
+func Find[T any](items []T, nameOf func(T) string, id plan.Identifier) (found []int) {
+	want := parser.Ident{Identifier: id}.Normalized()
+	for _, matches := range []func(string) bool{
+		func(name string) bool { return name == want },
+		func(name string) bool { return !id.Quoted && strings.EqualFold(name, want) },
+	} {
+		for i, item := range items {
+			if matches(nameOf(item)) {
+				found = append(found, i)
+			}
+		}
+		if found != nil {
+			break
+		}
+	}
+	return found
+}
+
+func outputName(o Output) string { return o.Name }
+func tableName(t table) string   { return t.name }
+
+// findColumn returns the only column with a name, or nil.
+func (b *Binder) findColumn(at node, columns []Output, id plan.Identifier) *Output {
+	found := Find(columns, outputName, id)
+	if len(found) > 1 {
+		b.fail(at, parser.AmbiguousColumn, "the column name %q is ambiguous: qualify it with its table", id.Name)
+	}
+	if found == nil {
+		return nil
+	}
+	return &columns[found[0]]
+}
+
+func (s *scope) table(id plan.Identifier) *table {
+	if found := Find(s.tables, tableName, id); found != nil {
+		return &s.tables[found[0]]
+	}
+	return nil
+}
+
+// resolve returns the value that a dotted name denotes, and the name of a result column for it. Each level
+// tries [schema.]table.column, then column, and any further parts select fields. The name of a table
+// alone stands for its row.
+func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
+	for level := s; level != nil; level = level.outer {
+		for _, qualifiers := range []int{1, 2, 0} {
+			if len(n.Parts) <= qualifiers {
+				continue
+			}
+			columns := level.columns
+			if qualifiers > 0 {
+				t := level.table(n.Parts[qualifiers-1])
+				if t == nil || qualifiers == 2 && b.findColumn(n, level.columns, n.Parts[0]) != nil {
+					continue
+				}
+				columns = t.columns
+			}
+			if c := b.findColumn(n, columns, n.Parts[qualifiers]); c != nil {
+				if e, name, ok := b.fields(plan.Col(c.Column), c.Name, n.Parts[qualifiers+1:]); ok {
+					return e, name
+				}
+			} else if qualifiers == 1 && b.findColumn(n, level.columns, n.Parts[0]) == nil {
+				b.noColumn(n, &scope{columns: columns}) // the table hides outer tables with its name
+			}
+		}
+	}
+	for level := s; level != nil && len(n.Parts) == 1; level = level.outer {
+		if t := level.table(n.Parts[0]); t != nil {
+			return wholeRow(t), t.name
+		}
+	}
+	if e, ok := b.niladic(n); ok {
+		return e, strings.ToLower(n.Parts[0].Name)
+	}
+	b.noColumn(n, s)
+	return plan.Expr{}, ""
+}
+
+// fields selects nested fields. It returns false if e has none.
+func (b *Binder) fields(e plan.Expr, name string, path []plan.Identifier) (plan.Expr, string, bool) {
+	if t := b.Type(e.Column); len(path) > 0 && !types.IsNested(t) && !types.IsJSON(t) {
+		return e, name, false
+	}
+	for _, id := range path {
+		e, name = id.FieldOf(e), parser.Ident{Identifier: id}.Normalized()
+	}
+	return e, name, true
+}
+
+func wholeRow(t *table) plan.Expr {
+	if t.scalar {
+		return plan.Col(t.columns[0].Column)
+	}
+	var pairs []any
+	for _, c := range t.columns {
+		pairs = append(pairs, c.Name, plan.Col(c.Column))
+	}
+	return plan.Call("named_struct", pairs...)
+}
+
+func (b *Binder) noColumn(n *parser.Name, s *scope) {
+	var columns, tables []string
+	for ; s != nil; s = s.outer {
+		for _, c := range s.columns {
+			columns = append(columns, c.Name)
+		}
+		for _, t := range s.tables {
+			tables = append(tables, t.name)
+		}
+	}
+	first, last := n.Parts[0], n.Parts[len(n.Parts)-1]
+	if len(n.Parts) > 1 && tables != nil && !slices.Contains(tables, strings.ToLower(first.Name)) {
+		b.fail(n, parser.UndefinedTable, "FROM has no table %q here%s", first.Name, base.DidYouMean(first.Name, tables))
+	}
+	hint := base.DidYouMean(last.Name, columns)
+	if hint == "" && last.Quoted && len(n.Parts) == 1 {
+		hint = "; double quotes name a column, and string literals use single quotes"
+	}
+	b.fail(n, parser.UndefinedColumn, "there is no column %q%s", plan.ColumnPath(n.Parts...).Column, hint)
+}
+
+// merge returns the names of two items of FROM together.
+func (b *Binder) merge(at node, left, right *scope) *scope {
+	for _, t := range right.tables {
+		if slices.ContainsFunc(left.tables, func(other table) bool { return other.name == t.name }) {
+			b.fail(at, parser.DuplicateAlias, "the table name %q appears twice: give one an alias", t.name)
+		}
+	}
+	return &scope{columns: slices.Concat(left.columns, right.columns), tables: slices.Concat(left.tables, right.tables)}
+}
+
+// within returns the names of s as a level inside outer.
+func (s *scope) within(outer *scope) *scope {
+	return &scope{outer: outer, columns: s.columns, tables: s.tables}
+}
+
+// aliased returns the scope of one item of FROM. Without any name, its columns cannot be qualified.
+func (b *Binder) aliased(t table, alias parser.Alias) *scope {
+	t.columns = b.renamed(t.columns, alias.Columns)
+	if alias.Name.Name != "" {
+		t.name = alias.Name.Normalized()
+	}
+	if t.name == "" {
+		return &scope{columns: t.columns}
+	}
+	return &scope{columns: t.columns, tables: []table{t}}
+}
+
+// renamed gives the first columns new names. Outside their own SELECT, literals are strings.
+func (b *Binder) renamed(columns []Output, names []parser.Ident) []Output {
+	if len(names) > len(columns) {
+		b.fail(&names[len(columns)], parser.InvalidColumnRef, "there are %d column names for %d columns",
+			len(names), len(columns))
+	}
+	columns = slices.Clone(columns)
+	for i := range columns {
+		if columns[i].Untyped = false; i < len(names) {
+			columns[i].Name = names[i].Normalized()
+		}
+	}
+	return columns
+}
+
+// Rename gives the first outputs of a relation new names.
+func (b *Binder) Rename(r Relation, names []parser.Ident) (_ Relation, err error) {
+	defer parser.Catch(&err)
+	r.Outputs = b.renamed(r.Outputs, names)
+	return r, nil
+}

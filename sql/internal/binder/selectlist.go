@@ -1,0 +1,131 @@
+package binder
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+func (k *block) selectList(c clause, list []parser.SelectItem) []item {
+	defer k.enter(c)()
+	items := []item{}
+	for _, it := range list {
+		if star, ok := it.Expr.(*parser.Star); ok {
+			items = append(items, k.expand(star)...)
+			continue
+		}
+		e, name := k.expr(it.Expr), it.Alias.Normalized()
+		if name == "" {
+			name, _ = k.nameOf(it.Expr)
+		}
+		items = append(items, item{name, e, it.Expr})
+	}
+	return items
+}
+
+// expand returns the items for *, table.* or (struct).*.
+func (k *block) expand(star *parser.Star) (items []item) {
+	columns := k.scope.columns
+	if star.Of == nil && k.input.Table == algebra.Unit().Table {
+		k.fail(star, parser.SyntaxError, "SELECT * needs a FROM clause")
+	}
+	if star.Of != nil {
+		t := k.tableNamed(star.Of)
+		if t == nil {
+			return k.expandStruct(star)
+		}
+		columns = t.columns
+	}
+	for _, c := range columns {
+		k.mention(c.Column, star)
+		items = append(items, item{c.Name, plan.Col(c.Column), star})
+	}
+	return items
+}
+
+func (k *block) tableNamed(tree parser.Expr) *table {
+	name, ok := tree.(*parser.Name)
+	for s := k.scope; ok && len(name.Parts) <= 2 && s != nil; s = s.outer {
+		if t := s.table(name.Parts[len(name.Parts)-1]); t != nil {
+			return t
+		}
+	}
+	return nil
+}
+
+func (k *block) expandStruct(star *parser.Star) (items []item) {
+	e := k.expr(star.Of)
+	t, ok := k.MustTypeOf(e).(*arrow.StructType)
+	if !ok {
+		k.fail(star, parser.WrongObjectType, ".* needs a table or a struct")
+	}
+	for _, f := range t.Fields() {
+		items = append(items, item{f.Name, e.Field(f.Name), star})
+	}
+	return items
+}
+
+// outputs computes the select list. The caller sets the node.
+func (k *block) outputs(items []item) (r Relation) {
+	for _, it := range items {
+		untyped := isUntyped(it.expr) || k.MustTypeOf(it.expr).ID() == arrow.NULL
+		r.Outputs = append(r.Outputs, Output{it.name, k.column(it.at, it.name, it.expr), untyped})
+	}
+	return r
+}
+
+// distinctOn binds DISTINCT ON, and checks either kind of DISTINCT against ORDER BY.
+func (k *block) distinctOn(s *parser.Select, items []item, order []sortKey) (on []item) {
+	for _, tree := range s.DistinctOn {
+		c := clause{name: "DISTINCT ON", aggregates: true, windows: true}
+		on = append(on, item{"key", k.outputOrExpr(c, tree, items), tree})
+	}
+	unsorted := slices.Clone(on)
+	for _, key := range order {
+		isKey := func(it item) bool { return algebra.Equal(it.expr, key.expr) }
+		if s.Distinct && !slices.ContainsFunc(items, isKey) {
+			k.fail(key.at, parser.InvalidColumnRef, "with SELECT DISTINCT, the keys of ORDER BY must be in the select list")
+		}
+		if unsorted = slices.DeleteFunc(unsorted, isKey); len(unsorted) > 0 && !slices.ContainsFunc(on, isKey) {
+			k.fail(key.at, parser.InvalidColumnRef, "ORDER BY must begin with the expressions of DISTINCT ON")
+		}
+	}
+	return on
+}
+
+// distinct removes duplicates if the query asks for it, and drops the columns that are not in the result.
+func (k *block) distinct(s *parser.Select, r Relation, on []item) *algebra.Node {
+	columns := r.Columns()
+	if s.Distinct {
+		return k.node.Aggregate(unique(columns))
+	}
+	if on != nil {
+		top := &algebra.Node{Op: algebra.TopOp, Keys: unique(k.outputs(on).Columns()), Limit: 1}
+		top.Order = slices.DeleteFunc(slices.Clone(r.Order), func(o plan.Order) bool {
+			return slices.Contains(top.Keys, o.Column)
+		})
+		top.Inputs, k.node = []*algebra.Node{k.node}, top
+	}
+	for _, o := range r.Order {
+		columns = append(columns, o.Column)
+	}
+	return k.node.Project(algebra.Refs(unique(columns))...)
+}
+
+// unique drops repetitions, and keeps the order.
+func unique(names []string) (out []string) {
+	seen := map[string]bool{}
+	for _, name := range names {
+		if !seen[name] {
+			seen[name], out = true, append(out, name)
+		}
+	}
+	return out
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -1,0 +1,172 @@
+package binder
+
+import (
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// setFunctions maps each set-returning function to the scalar function that returns its rows as a list.
+var setFunctions = map[string]string{
+	"unnest":                    "unnest",
+	"generate_series":           "generate_series",
+	"string_to_table":           "string_to_array",
+	"regexp_split_to_table":     "regexp_split_to_array",
+	"jsonb_array_elements":      "jsonb_array_elements",
+	"jsonb_array_elements_text": "jsonb_array_elements_text",
+	"jsonb_object_keys":         "jsonb_object_keys",
+	"jsonb_each":                "jsonb_each",
+	"jsonb_each_text":           "jsonb_each_text",
+	"json_array_elements":       "jsonb_array_elements",
+	"json_array_elements_text":  "jsonb_array_elements_text",
+	"json_object_keys":          "jsonb_object_keys",
+	"json_each":                 "jsonb_each",
+	"json_each_text":            "jsonb_each_text",
+}
+
+// setCall is a list whose elements become rows.
+type setCall struct {
+	at   node
+	list plan.Expr // named after the column of its elements
+}
+
+// setCall binds a set-returning function in an expression.
+func (k *block) setCall(c *parser.Call) plan.Expr {
+	if !k.clause.sets {
+		k.fail(c, parser.Unsupported, "the set-returning function %s is not allowed in %s: move it to FROM", c.Name,
+			k.clause.name)
+	}
+	inner := k.clause
+	inner.name, inner.sets = "another set-returning function", false
+	defer k.enter(inner)()
+	lists := k.lists(c, c.Name, c.Args)
+	if len(lists) != 1 {
+		k.fail(c, parser.UndefinedFunction, "unnest takes several arrays only in FROM")
+	}
+	for _, known := range k.sets {
+		if algebra.Equal(known.list, lists[0]) {
+			return plan.Col(known.list.Name)
+		}
+	}
+	k.sets = append(k.sets, setCall{c, lists[0]})
+	return plan.Col(lists[0].Name)
+}
+
+// lists binds the arguments of a set-returning function. Each result is named after a new column for its
+// elements.
+func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
+	lists := k.exprs(args)
+	if name != "unnest" {
+		lists = []plan.Expr{{Op: plan.OpCall, Func: setFunctions[name], Args: lists}}
+	}
+	if len(lists) == 0 {
+		k.fail(at, parser.UndefinedFunction, "unnest needs an array")
+	}
+	for i, e := range lists {
+		t := k.typeOf(at, e)
+		if !types.IsJSON(t) {
+			if t.ID() != arrow.LIST && t.ID() != arrow.MAP {
+				k.fail(at, parser.UndefinedFunction, "unnest takes an array, a map or JSON, not %s", types.Name(t))
+			}
+			t = vector.ElementType(t)
+		}
+		lists[i].Name = k.New(name, t)
+		k.narrow[lists[i].Name] = k.isNarrow(e)
+	}
+	return lists
+}
+
+// addSets unnests the lists of the select list in step.
+func (k *block) addSets() {
+	var lists []plan.Expr
+	for _, s := range k.sets {
+		lists = append(lists, k.ready(s.at, s.list))
+	}
+	if lists != nil {
+		k.node = k.unnest(k.node, lists, "")
+	}
+}
+
+// seriesChunk is the longest list that generate_series returns.
+const seriesChunk = 10_000
+
+// unnest appends the elements of lists. A series of integers is generated in chunks, unless it is
+// certainly short.
+func (b *Binder) unnest(in *algebra.Node, lists []plan.Expr, position string) *algebra.Node {
+	n := &algebra.Node{Op: algebra.UnnestOp, Inputs: []*algebra.Node{in}, Exprs: lists, Position: position}
+	series := lists[0]
+	if len(lists) > 1 || series.Func != "generate_series" || !types.IsInteger(b.Type(series.Name)) {
+		return n
+	}
+	first, last, step := series.Args[0], series.Args[1], plan.Lit(1)
+	if len(series.Args) > 2 {
+		step = series.Args[2]
+	}
+	if x, y := first.Lit, last.Lit; x.Kind == "int64" && y.Kind == "int64" && max(y.Int-x.Int, x.Int-y.Int) < seriesChunk {
+		return n
+	}
+	start := plan.Col(b.New("chunk", types.Int64))
+	chunks := &algebra.Node{Op: algebra.UnnestOp, Inputs: n.Inputs}
+	chunks.Exprs = []plan.Expr{plan.Call(series.Func, first, last, step.Mul(seriesChunk)).As(start.Column)}
+	end := start.Add(plan.Call("least", last.Sub(start).Div(step), seriesChunk-1).Mul(step))
+	n.Inputs, n.Position = []*algebra.Node{chunks}, ""
+	n.Exprs = []plan.Expr{plan.Call(series.Func, start, end, step).As(series.Name)}
+	if position == "" {
+		return n
+	}
+	return n.Extend(plan.Col(series.Name).Sub(first).Div(step).Add(1).As(position))
+}
+
+// tableFunction binds a function in FROM, which may read the items to its left.
+func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
+	if f.Named != nil {
+		b.unsupported(f.Named[0].Expr, "a named argument of "+f.Name)
+	}
+	k := b.newBlock(f, algebra.Unit(), &scope{outer: lateral})
+	defer k.enter(clause{name: "FROM"})()
+	var values []plan.Expr
+	position := b.New("ordinality", types.Int64)
+	if setFunctions[f.Name] == "" { // a scalar function has one row
+		values = []plan.Expr{k.expr(&parser.Call{Span: f.Span, Name: f.Name, Args: f.Args})}
+		k.deferred[position] = &deferred{at: f, value: plan.Lit(1)}
+	} else {
+		lists := k.lists(f, f.Name, f.Args)
+		for i, e := range lists {
+			lists[i], values = k.ready(f, e), append(values, plan.Col(e.Name))
+		}
+		k.node = k.unnest(k.node, lists, map[bool]string{true: position}[f.Ordinality])
+	}
+	items := k.functionColumns(f, values)
+	scalar := len(items) == 1 && !f.Ordinality
+	if f.Ordinality {
+		items = append(items, item{"ordinality", plan.Col(position), f})
+	}
+	t := table{name: f.Name, columns: k.outputs(items).Outputs, scalar: scalar}
+	return source{node: k.node, names: b.aliased(t, f.Alias)}
+}
+
+// functionColumns names the values of a function in FROM. As in Postgres, a struct yields its fields.
+func (k *block) functionColumns(f *parser.TableFunction, values []plan.Expr) (items []item) {
+	name := f.Name
+	if list := setFunctions[f.Name]; list == "jsonb_array_elements" || list == "jsonb_array_elements_text" {
+		name = "value"
+	} else if len(values) == 1 && f.Alias.Name.Name != "" {
+		name = f.Alias.Name.Normalized()
+	}
+	for _, e := range values {
+		t, ok := k.MustTypeOf(e).(*arrow.StructType)
+		// One column name for a struct with more fields names the struct itself, as in DuckDB.
+		if named := len(f.Alias.Columns); !ok || t.NumFields() > 1 && (named == 1 || named == 2 && f.Ordinality) {
+			items = append(items, item{name, e, f})
+			continue
+		}
+		for _, field := range t.Fields() {
+			items = append(items, item{field.Name, e.Field(field.Name), f})
+		}
+	}
+	return items
+}

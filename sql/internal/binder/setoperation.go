@@ -1,0 +1,149 @@
+package binder
+
+import (
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+func (b *Binder) setOperation(s *parser.SetOperation, outer *scope) Relation {
+	operands := []Relation{b.body(s.Left, outer), b.body(s.Right, outer)}
+	inputs, r := b.unify(s.Right, strings.ToUpper(s.Op), operands)
+	if s.Op == "union" {
+		if r.Node = algebra.Union(inputs...); !s.All {
+			r.Node = r.Node.Aggregate(r.Columns())
+		}
+		return r
+	}
+	// INTERSECT and EXCEPT count the copies of each row on both sides.
+	isLeft := b.New("is_left", types.Boolean)
+	var counts []plan.Agg
+	for i, side := range []plan.Expr{plan.Col(isLeft), plan.Col(isLeft).Not()} {
+		inputs[i] = inputs[i].Extend(plan.Lit(i == 0).As(isLeft))
+		counts = append(counts, plan.Agg{Func: plan.CountAgg, Filter: &side, Name: b.New("copies", types.Int64)})
+	}
+	left, right := plan.Col(counts[0].Name), plan.Col(counts[1].Name)
+	copies := plan.Call("least", left, right)
+	if s.Op == "except" && s.All {
+		copies = left.Sub(right)
+	} else if s.Op == "except" {
+		copies = plan.If(right.Eq(0), left, 0)
+	}
+	r.Node = algebra.Union(inputs...).Aggregate(r.Columns(), counts...).Filter(copies.Gt(0))
+	if s.All {
+		series := plan.Call("generate_series", 1, copies).As(b.New("copy", types.Int64))
+		r.Node = b.unnest(r.Node, []plan.Expr{series}, "")
+	}
+	return r
+}
+
+// unify converts relations to the same columns, which get the names of the first.
+func (b *Binder) unify(at node, construct string, operands []Relation) (inputs []*algebra.Node, r Relation) {
+	projections := make([][]plan.Expr, len(operands))
+	for _, operand := range operands {
+		if len(operand.Outputs) != len(operands[0].Outputs) {
+			b.fail(at, parser.SyntaxError, "the queries of %s have %d and %d columns", construct, len(operands[0].Outputs),
+				len(operand.Outputs))
+		}
+	}
+	for i, first := range operands[0].Outputs {
+		var typed []plan.Expr
+		for _, operand := range operands {
+			if o := operand.Outputs[i]; !o.Untyped {
+				typed = append(typed, plan.Col(o.Column))
+			}
+		}
+		column := b.newCommon(first.Name, b.commonType(at, construct, typed), typed)
+		for j, operand := range operands {
+			projections[j] = append(projections[j], b.cast(at, plan.Col(operand.Outputs[i].Column), b.Type(column)).As(column))
+		}
+		r.Outputs = append(r.Outputs, Output{Name: first.Name, Column: column})
+	}
+	for j, operand := range operands {
+		inputs = append(inputs, operand.Node.Project(projections[j]...))
+	}
+	return inputs, r
+}
+
+// newCommon adds a column for several values.
+func (b *Binder) newCommon(name string, t arrow.DataType, values []plan.Expr) string {
+	column := b.New(name, t)
+	b.narrow[column] = !slices.ContainsFunc(values, func(e plan.Expr) bool { return !b.isNarrow(e) })
+	return column
+}
+
+// values binds VALUES. want has the types of the first columns if they are inserted into a table.
+func (b *Binder) values(v *parser.Values, outer *scope, want []arrow.DataType) (r Relation) {
+	k := b.newBlock(v, algebra.Unit(), &scope{outer: outer})
+	defer k.enter(clause{name: "VALUES"})()
+	rows, constant := make([][]plan.Expr, len(v.Rows)), true
+	for i, row := range v.Rows {
+		if len(row) != len(v.Rows[0]) {
+			b.fail(row[0], parser.SyntaxError, "the rows of VALUES have %d and %d columns", len(v.Rows[0]), len(row))
+		}
+		rows[i] = k.exprs(row)
+		constant = constant && len(algebra.ColumnsOf(rows[i]...)) == 0
+	}
+	for c := range v.Rows[0] {
+		var typed []plan.Expr
+		for i, row := range rows {
+			if c < len(want) {
+				row[c] = b.assign(v.Rows[i][c], row[c], isUntyped(row[c]), want[c])
+			}
+			if !isUntyped(row[c]) {
+				typed = append(typed, row[c])
+			}
+		}
+		name := fmt.Sprint("column", c+1)
+		column := b.newCommon(name, b.commonType(v.Rows[0][c], "VALUES", typed), typed)
+		r.Outputs = append(r.Outputs, Output{Name: name, Column: column})
+		for i, row := range rows {
+			row[c] = b.cast(v.Rows[i][c], row[c], b.Type(column)).As(column)
+		}
+	}
+	if constant {
+		r.Node = b.constantRows(v, rows, r.Columns())
+		return r
+	}
+	var inputs []*algebra.Node
+	for _, row := range rows {
+		k.node = k.input
+		for _, e := range row {
+			k.ready(v, e)
+		}
+		inputs = append(inputs, k.node.Project(row...))
+	}
+	r.Node = algebra.Union(inputs...)
+	return r
+}
+
+func (b *Binder) constantRows(v *parser.Values, rows [][]plan.Expr, columns []string) *algebra.Node {
+	schema, digest := b.Schema(columns), fnv.New64a()
+	builder := vector.NewBuilder(schema)
+	for i, row := range rows {
+		for c, e := range row {
+			value, null := b.evaluate(v.Rows[i][c], e)
+			if fmt.Fprintf(digest, "%t %#v\n", null, value); null {
+				builder.AppendNull(c)
+			} else {
+				builder.Append(c, value)
+			}
+		}
+	}
+	table := algebra.Constant(algebra.Records{
+		Schema:  schema,
+		Batches: []arrow.RecordBatch{array.NewRecordBatch(schema, builder.Build(), int64(len(rows)))},
+		ID:      fmt.Sprintf("values %016x", digest.Sum64()),
+	})
+	return &algebra.Node{Op: algebra.ScanOp, Table: table, Exprs: algebra.Refs(columns)}
+}

@@ -1,0 +1,125 @@
+package binder
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// typeOf type-checks an expression.
+func (b *Binder) typeOf(at node, e plan.Expr) arrow.DataType {
+	t, err := b.TypeOf(e)
+	b.check(at, parser.UndefinedFunction, err)
+	return t
+}
+
+func isUntyped(e plan.Expr) bool { return e.Lit.Kind == "string" || e.Lit.Kind == "null" }
+
+// cast converts e unless it has the type already.
+func (b *Binder) cast(at node, e plan.Expr, to arrow.DataType) plan.Expr {
+	e = b.Convert(e, to)
+	_, err := b.TypeOf(e)
+	b.check(at, parser.DatatypeMismatch, err)
+	return e
+}
+
+// assign is like cast for a value that is stored in a column. As in Postgres, a string does not become
+// another type by itself.
+func (b *Binder) assign(at node, e plan.Expr, untyped bool, to arrow.DataType) plan.Expr {
+	from := b.MustTypeOf(e)
+	if !untyped && to.ID() != arrow.STRING && (from.ID() == arrow.STRING || types.IsNumeric(from) && !types.IsNumeric(to) ||
+		from.ID() == arrow.BOOL && to.ID() != arrow.BOOL) {
+		b.fail(at, parser.DatatypeMismatch, "a value of type %s cannot be stored in a column of type %s: cast it",
+			types.Name(from), types.Name(to))
+	}
+	return b.cast(at, e, to)
+}
+
+// commonType returns the type in which the values of UNION or VALUES meet. Without values, it is string.
+func (b *Binder) commonType(at node, construct string, values []plan.Expr) (common arrow.DataType) {
+	for _, e := range values {
+		switch t := b.MustTypeOf(e); {
+		case t.ID() == arrow.NULL:
+		case common == nil:
+			common = t
+		case arrow.TypeEqual(common, t):
+			common = types.MergeVariants(common, t)
+		default:
+			both, err := b.TypeOf(plan.Coalesce(plan.Cast(nil, common), plan.Cast(nil, t)))
+			if err != nil || (common.ID() == arrow.STRING) != (t.ID() == arrow.STRING) {
+				b.fail(at, parser.DatatypeMismatch, "%s cannot combine the types %s and %s: cast one of them",
+					construct, types.Name(common), types.Name(t))
+			}
+			common = both
+		}
+	}
+	if common == nil {
+		return types.String
+	}
+	return common
+}
+
+// keepsWidth lists the functions whose integer result is as wide as their widest argument. In Postgres,
+// all others return a 32-bit integer.
+var keepsWidth = strings.Fields("abs mod nullif greatest least & | # << >> generate_series array subscript slice")
+
+// isNarrow reports whether Postgres gives e, or its elements, an integer type of at most 32 bits. Sabot
+// computes all integers with 64 bits, but the width decides whether a sum is a bigint or a numeric, and
+// so how it divides.
+func (b *Binder) isNarrow(e plan.Expr) bool {
+	operands := e.Args
+	switch op := e.Operation(); {
+	case op == plan.OpCol:
+		return b.narrow[e.Column] || !hasWideInteger(b.Type(e.Column))
+	case op == plan.OpLit:
+		return e.Lit.Kind != "int64" || e.Lit.Int >= math.MinInt32 && e.Lit.Int <= math.MaxInt32
+	case op == plan.OpCast, op == plan.OpExtract, op == "field":
+		return !hasWideInteger(b.MustTypeOf(e))
+	case op == plan.OpIf:
+		operands = e.Args[1:]
+	case op == "subscript", op == "slice":
+		operands = e.Args[:1]
+	case e.Op == plan.OpCall && !slices.Contains(keepsWidth, e.Func):
+		return true
+	}
+	return !slices.ContainsFunc(operands, func(a plan.Expr) bool { return !b.isNarrow(a) })
+}
+
+func hasWideInteger(t arrow.DataType) bool {
+	return types.Contains(t, func(t arrow.DataType) bool {
+		return t.ID() == arrow.INT64 || t.ID() == arrow.UINT64 || t.ID() == arrow.UINT32
+	})
+}
+
+// evaluate computes an expression without columns.
+func (b *Binder) evaluate(at node, e plan.Expr) (v types.Value, null bool) {
+	p, err := kernel.Compile(e, arrow.NewSchema(nil, nil))
+	b.check(at, parser.DatatypeMismatch, err)
+	result, err := p.Eval(nil, 1)
+	if failed, ok := errors.AsType[*kernel.RowErrors](err); ok {
+		b.fail(at, parser.StateOf(failed.Reasons[0]), "%s", failed.Reasons[0])
+	}
+	b.check(at, parser.DatatypeMismatch, err)
+	if result.IsNull(0) || result.DataType().ID() == arrow.NULL {
+		return v, true
+	}
+	return vector.ValueAt(result, 0), false
+}
+
+// constant binds and computes an argument that must be known before the query runs.
+func (k *block) constant(tree parser.Expr, what string, t arrow.DataType) (v types.Value, null bool) {
+	e := k.in(clause{name: what}, tree)
+	if len(e.Columns()) > 0 {
+		k.unsupported(tree, what+" that is not a constant")
+	}
+	return k.evaluate(tree, k.cast(tree, e, t))
+}

@@ -1,0 +1,211 @@
+package binder
+
+import (
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+var windowFunctions = map[string]plan.AggFunc{
+	"row_number": plan.RowNumberFunc, "rank": plan.RankFunc, "dense_rank": plan.DenseRankFunc,
+	"percent_rank": plan.PercentRankFunc, "cume_dist": plan.CumeDistFunc, "ntile": plan.NtileFunc,
+	"lag": plan.LagFunc, "lead": plan.LeadFunc,
+	"first_value": plan.FirstValueFunc, "last_value": plan.LastValueFunc, "nth_value": plan.NthValueFunc,
+}
+
+// defaultFrame is RANGE BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW.
+var defaultFrame = plan.Frame{Range: true, Start: plan.FrameBound{Unbounded: true}}
+
+// windows holds the OVER clauses of a SELECT.
+type windows struct {
+	named []parser.NamedWindow
+	all   []*window
+}
+
+// window is a distinct OVER clause with its functions.
+type window struct {
+	at        node
+	partition []plan.Expr
+	order     []sortKey
+	frame     plan.Frame
+	calls     []call
+}
+
+func (ws *windows) defines(column string) bool {
+	return slices.ContainsFunc(ws.all, func(w *window) bool {
+		return slices.ContainsFunc(w.calls, func(c call) bool { return c.agg.Name == column })
+	})
+}
+
+func (k *block) windowCall(tree *parser.Call) plan.Expr {
+	if !k.clause.windows {
+		k.fail(tree, parser.WindowingError, "the window function %s is not allowed in %s", tree.Name, k.clause.name)
+	}
+	inner := clause{name: "another window function", aggregates: true}
+	defer k.enter(inner)()
+	w := k.window(tree, inner)
+	if tree.Distinct || tree.OrderBy != nil || tree.WithinGroup != nil {
+		k.unsupported(tree, "a window function with DISTINCT, ORDER BY or WITHIN GROUP")
+	}
+	if _, ok := aggregates[tree.Name]; ok {
+		return k.expandAggregate(tree, k.arguments(tree, inner), &w.calls)
+	}
+	f := windowFunctions[tree.Name]
+	if f == "" {
+		k.fail(tree, parser.UndefinedFunction, "there is no window function %q%s", tree.Name,
+			base.DidYouMean(tree.Name, append(sortedKeys(windowFunctions), sortedKeys(aggregates)...)))
+	}
+	arity := map[plan.AggFunc][2]int{
+		plan.NtileFunc: {1, 1}, plan.LagFunc: {1, 3}, plan.LeadFunc: {1, 3},
+		plan.FirstValueFunc: {1, 1}, plan.LastValueFunc: {1, 1}, plan.NthValueFunc: {2, 2},
+	}[f]
+	if len(tree.Args) < arity[0] || len(tree.Args) > arity[1] || tree.Filter != nil {
+		k.fail(tree, parser.UndefinedFunction, "%s cannot take %d arguments or a FILTER clause", tree.Name, len(tree.Args))
+	}
+	c := call{at: tree, agg: plan.Agg{Func: f}}
+	if f.IsNavigation() {
+		c.args = k.exprs(tree.Args[:1])
+	}
+	switch f {
+	case plan.LagFunc, plan.LeadFunc:
+		return k.shift(tree, c, w)
+	case plan.NtileFunc, plan.NthValueFunc:
+		last := tree.Args[len(tree.Args)-1]
+		n, _ := k.constant(last, "an argument of "+tree.Name, arrow.PrimitiveTypes.Int32)
+		if c.agg.N = int(n.Int); n.Int < 1 {
+			k.fail(last, parser.DataException, "the argument of %s must be greater than zero", tree.Name)
+		}
+	}
+	return k.register(&w.calls, c)
+}
+
+// shift binds lag or lead.
+func (k *block) shift(tree *parser.Call, c call, w *window) plan.Expr {
+	offset, null := types.Value{Int: 1}, false
+	if len(tree.Args) > 1 {
+		offset, null = k.constant(tree.Args[1], "an offset of "+tree.Name, arrow.PrimitiveTypes.Int32)
+	}
+	if c.agg.N = int(offset.Int); c.agg.N < 0 {
+		c.agg.N, c.agg.Func = -c.agg.N, map[plan.AggFunc]plan.AggFunc{plan.LagFunc: plan.LeadFunc, plan.LeadFunc: plan.LagFunc}[c.agg.Func]
+	}
+	if c.agg.N == 0 {
+		return plan.If(plan.Lit(null), nil, c.args[0])
+	}
+	value := k.register(&w.calls, c)
+	if len(tree.Args) < 3 {
+		return value
+	}
+	return plan.If(k.register(&w.calls, c.with(c.agg.Func)), value, k.expr(tree.Args[2]))
+}
+
+// window binds the OVER clause of a call, and returns the first equal one.
+func (k *block) window(tree *parser.Call, c clause) *window {
+	spec := k.inherit(tree, *tree.Over, k.windows.named)
+	w := &window{at: tree, partition: k.exprs(spec.PartitionBy), order: k.sortKeys(c, spec.OrderBy, nil), frame: defaultFrame}
+	if spec.Frame != nil {
+		w.frame = k.frame(tree, spec.Frame, w.order)
+	}
+	for _, known := range k.windows.all {
+		if known.frame == w.frame && slices.EqualFunc(known.partition, w.partition, algebra.Equal) &&
+			slices.EqualFunc(known.order, w.order, sameSortKey) {
+			return known
+		}
+	}
+	k.windows.all = append(k.windows.all, w)
+	return w
+}
+
+// inherit completes a window from the named window that it refers to.
+func (k *block) inherit(at node, w parser.Window, named []parser.NamedWindow) parser.Window {
+	if w.Name == "" {
+		return w
+	}
+	found := Find(named, func(n parser.NamedWindow) string { return n.Name.Normalized() }, plan.Identifier{Name: w.Name})
+	if found == nil {
+		k.fail(at, parser.UndefinedObject, "there is no window %q", w.Name)
+	}
+	from := k.inherit(at, *named[found[0]].Window, named[:found[0]])
+	if w.PartitionBy != nil || w.OrderBy != nil && from.OrderBy != nil ||
+		from.Frame != nil && (w.Frame != nil || w.OrderBy != nil) {
+		k.fail(at, parser.WindowingError, "the OVER clause cannot override a clause of window %q", w.Name)
+	}
+	if w.OrderBy != nil {
+		from.OrderBy = w.OrderBy
+	}
+	if w.Frame != nil {
+		from.Frame = w.Frame
+	}
+	return from
+}
+
+func (k *block) frame(at node, f *parser.Frame, order []sortKey) plan.Frame {
+	if f.Unit == "groups" {
+		k.unsupported(at, "a frame with GROUPS")
+	}
+	if f.Start.Direction > f.End.Direction || f.Start.Direction > 0 && f.Start.Offset == nil ||
+		f.End.Direction < 0 && f.End.Offset == nil {
+		k.fail(at, parser.WindowingError, "the frame starts after its end")
+	}
+	isRange := f.Unit == "range"
+	return plan.Frame{Range: isRange, Start: k.frameBound(f.Start, isRange, order), End: k.frameBound(f.End, isRange, order)}
+}
+
+func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.FrameBound {
+	if b.Offset == nil {
+		return plan.FrameBound{Unbounded: b.Direction != 0}
+	}
+	var t arrow.DataType = types.Int64
+	if isRange {
+		if len(order) != 1 {
+			k.fail(b.Offset, parser.WindowingError, "RANGE with an offset needs exactly one key in ORDER BY")
+		}
+		if t = k.MustTypeOf(k.expr(b.Offset)); !types.IsNumeric(k.MustTypeOf(order[0].expr)) {
+			t = types.Interval
+		} else if !types.IsNumeric(t) {
+			t = k.MustTypeOf(order[0].expr)
+		}
+	}
+	v, null := k.constant(b.Offset, "a frame offset", t)
+	text, sign := types.Format(t, v), map[int]string{-1: "-"}[b.Direction]
+	if null || text[0] == '-' {
+		k.fail(b.Offset, parser.DataException, "a frame offset must not be null or negative")
+	}
+	if types.IsInterval(t) {
+		return plan.FrameBound{Time: time.Duration(b.Direction) * k.duration(b.Offset, v)}
+	}
+	if text == "0" {
+		return plan.FrameBound{}
+	}
+	return plan.FrameBound{Number: sign + text}
+}
+
+// duration converts an interval that must have a fixed length.
+func (b *Binder) duration(at node, v types.Value) time.Duration {
+	interval := types.IntervalOf(v.Bytes)
+	if interval.Months != 0 {
+		b.unsupported(at, "an interval with months here")
+	}
+	us, _ := interval.TotalMicros()
+	return time.Duration(us) * time.Microsecond
+}
+
+// addWindows builds one operator for each distinct OVER clause.
+func (k *block) addWindows() {
+	for _, w := range k.windows.all {
+		n := &algebra.Node{Op: algebra.WindowOp, Frame: w.frame, Order: k.orderColumns(w.order)}
+		for _, e := range w.partition {
+			n.Keys = append(n.Keys, k.column(w.at, "partition", e))
+		}
+		for _, c := range w.calls {
+			n.Aggs = append(n.Aggs, k.columnsFor(c))
+		}
+		n.Keys, n.Inputs, k.node = unique(n.Keys), []*algebra.Node{k.node}, n
+	}
+}
