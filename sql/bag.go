@@ -1,0 +1,224 @@
+package sql
+
+import (
+	"encoding/binary"
+	"iter"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// A batch of a table or a result ends at either of these sizes.
+const (
+	batchRows  = 8192
+	batchBytes = 1 << 20
+)
+
+// bag is a multiset of rows, which it consolidates from a changelog. Rows stay in the order of their
+// first insertion.
+//
+// A row is the sequence of its values as elements of a struct, which sort as the values do. That encoding
+// has no negative zero, so the row ends with the index of each column that has one.
+type bag struct {
+	schema  *arrow.Schema
+	entries []entry
+	index   map[string]int // into entries
+	absent  int            // entries with a count of 0
+}
+
+type entry struct {
+	row   string
+	count int64
+}
+
+func newBag(schema *arrow.Schema) *bag { return &bag{schema: schema, index: map[string]int{}} }
+
+// add applies changes. signs is nil if all rows are inserts.
+func (b *bag) add(rec arrow.RecordBatch, signs []int8) error {
+	columns := make([]vector.Vector, rec.NumCols())
+	for c := range columns {
+		columns[c].Reset(rec.Column(c))
+	}
+	var row []byte
+	for i := range int(rec.NumRows()) {
+		row = encodeRow(row[:0], columns, i)
+		at, known := b.index[string(row)]
+		if !known {
+			at = len(b.entries)
+			b.entries = append(b.entries, entry{row: string(row)})
+			b.index[b.entries[at].row] = at
+		} else if b.entries[at].count == 0 {
+			b.absent--
+		}
+		e := &b.entries[at]
+		if e.count++; signs != nil && signs[i] < 0 {
+			e.count -= 2
+		}
+		if e.count == 0 {
+			b.absent++
+		}
+	}
+	if b.absent > len(b.entries)/2 {
+		b.compact()
+	}
+	return nil
+}
+
+func encodeRow(row []byte, columns []vector.Vector, i int) []byte {
+	for c := range columns {
+		row = columns[c].AppendElement(row, i)
+	}
+	for c := range columns {
+		if v := &columns[c]; v.Layout == types.Float && !v.IsNull(i) && v.Floats[i] == 0 && math.Signbit(v.Floats[i]) {
+			row = binary.BigEndian.AppendUint32(row, uint32(c))
+		}
+	}
+	return row
+}
+
+func (b *bag) compact() {
+	b.entries, b.absent = slices.DeleteFunc(b.entries, func(e entry) bool { return e.count == 0 }), 0
+	clear(b.index)
+	for i, e := range b.entries {
+		b.index[e.row] = i
+	}
+}
+
+// sort orders the rows by the columns from first on, which order describes. The bag takes no changes
+// afterwards.
+func (b *bag) sort(first int, order []plan.Order) {
+	type keyed struct {
+		key string
+		entry
+	}
+	if b.index = nil; order == nil {
+		return
+	}
+	all := make([]keyed, len(b.entries))
+	for i, e := range b.entries {
+		all[i] = keyed{b.sortKey(e.row, first, order), e}
+	}
+	slices.SortStableFunc(all, func(x, y keyed) int { return strings.Compare(x.key, y.key) })
+	for i, k := range all {
+		b.entries[i] = k.entry
+	}
+}
+
+func (b *bag) sortKey(row string, first int, order []plan.Order) string {
+	var key []byte
+	for c := range first + len(order) {
+		v, null, rest := types.NextElement(row)
+		element := row[:len(row)-len(rest)]
+		if row = rest; c < first {
+			continue
+		}
+		o := order[c-first]
+		if key = append(key, 0); null != o.NullsFirst {
+			key[len(key)-1] = 1
+		}
+		if t := b.schema.Field(c).Type; !null && types.HasKeyForm(t) {
+			v.Bytes = string(types.AppendKeyForm(nil, t, v.Bytes))
+			element = string(types.AppendElement(nil, t, v))
+		}
+		key = append(key, element...)
+		for i := len(key) - len(element); o.Descending && i < len(key); i++ {
+			key[i] = ^key[i]
+		}
+	}
+	return string(key)
+}
+
+// batches returns the rows, each as often as it occurs.
+func (b *bag) batches() iter.Seq[arrow.RecordBatch] {
+	return func(yield func(arrow.RecordBatch) bool) {
+		for rec := range b.signed(false) {
+			if !yield(rec) {
+				return
+			}
+		}
+	}
+}
+
+// signed returns the rows with a positive count as inserts. With retractions, it first returns the rows
+// with a negative count. The sign is the same for a whole batch.
+func (b *bag) signed(retractions bool) iter.Seq2[arrow.RecordBatch, int8] {
+	return func(yield func(arrow.RecordBatch, int8) bool) {
+		builder := newRecordBuilder(b.schema)
+		for _, sign := range []int8{-1, 1} {
+			for _, e := range b.entries {
+				for n := e.count * int64(sign); n > 0 && (retractions || sign > 0); n-- {
+					if builder.appendRow(e.row); builder.full() && !yield(builder.record(), sign) {
+						return
+					}
+				}
+			}
+			if builder.rows > 0 && !yield(builder.record(), sign) {
+				return
+			}
+		}
+	}
+}
+
+// recordBuilder builds batches whose memory belongs to the garbage collector.
+type recordBuilder struct {
+	*vector.Builder
+	schema *arrow.Schema
+	rows   int
+}
+
+func newRecordBuilder(schema *arrow.Schema) *recordBuilder {
+	return &recordBuilder{Builder: vector.NewBuilder(schema), schema: schema}
+}
+
+func (r *recordBuilder) full() bool { return r.rows >= batchRows || r.StringBytes() >= batchBytes }
+
+// appendRow decodes a row of a bag.
+func (r *recordBuilder) appendRow(row string) {
+	var space [16]types.Element
+	values := space[:0]
+	for range r.schema.NumFields() {
+		var e types.Element
+		e.Value, e.Null, row = types.NextElement(row)
+		values = append(values, e)
+	}
+	for ; row != ""; row = row[4:] {
+		values[binary.BigEndian.Uint32([]byte(row))].Float = math.Copysign(0, -1)
+	}
+	for c, e := range values {
+		if e.Null {
+			r.AppendNull(c)
+		} else {
+			r.Append(c, e.Value)
+		}
+	}
+	r.rows++
+}
+
+// appendRecord copies all rows of a batch.
+func (r *recordBuilder) appendRecord(rec arrow.RecordBatch) {
+	for c := range r.schema.NumFields() {
+		v := vector.Of(rec.Column(c))
+		for i := range v.Len {
+			if v.IsNull(i) {
+				r.AppendNull(c)
+			} else {
+				r.Append(c, v.Value(i))
+			}
+		}
+	}
+	r.rows += int(rec.NumRows())
+}
+
+// record returns the rows so far, and starts a new batch.
+func (r *recordBuilder) record() arrow.RecordBatch {
+	rec := array.NewRecordBatch(r.schema, r.Build(), int64(r.rows))
+	r.rows = 0
+	return rec
+}

@@ -1,0 +1,212 @@
+package sql
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/formats/avro"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// relation is a table or a view of a DB. Exactly one of table, view and materialized is set.
+type relation struct {
+	name   string
+	schema *arrow.Schema
+	uses   []*relation // the relations that a view names
+
+	table        *memoryTable
+	view         *binder.View
+	materialized *materializedView
+}
+
+// kind returns the name of the kind in SQL.
+func (r *relation) kind() string {
+	switch {
+	case r.view != nil:
+		return "view"
+	case r.materialized != nil:
+		return "materialized view"
+	}
+	return "table"
+}
+
+func (r *relation) close() error {
+	if r.materialized == nil {
+		return nil
+	}
+	return r.materialized.flow.Close()
+}
+
+// lookup returns the relation with a name. The caller holds the lock.
+func (db *DB) lookup(name []parser.Ident) (*relation, error) {
+	id := name[len(name)-1]
+	if len(name) > 2 || len(name) == 2 && name[0].Normalized() != "public" {
+		return nil, problem(parser.UndefinedTable, "there is no schema %q", name[len(name)-2].Name)
+	}
+	if found := binder.Find(db.relations, func(r *relation) string { return r.name }, id.Identifier); len(found) == 1 {
+		return db.relations[found[0]], nil
+	}
+	var names []string
+	for _, r := range db.relations {
+		names = append(names, r.name)
+	}
+	return nil, problem(parser.UndefinedTable, "there is no table or view %q%s", id.Name, base.DidYouMean(id.Name, names))
+}
+
+// snapshot is the binder.Catalog of one statement. Its tables have the rows of the moment at which they
+// were bound, so the statement must hold the lock until it has bound them all.
+type snapshot struct {
+	*execution
+	ctx context.Context
+
+	uses []*relation
+	// scans maps the sources of the job to the relations that they read.
+	scans map[string]*relation
+	// numbered is the reference whose rows get the column rowID; it may be nil.
+	numbered *parser.TableRef
+}
+
+func (x *execution) snapshot(ctx context.Context) *snapshot {
+	return &snapshot{execution: x, ctx: ctx, scans: map[string]*relation{}}
+}
+
+// binder returns a binder for a query that runs once.
+func (s *snapshot) binder() *binder.Binder {
+	return binder.New(binder.Env{Catalog: s, Now: s.now, Parameters: s.Parameters}, s.Source)
+}
+
+// Relation implements binder.Catalog.
+func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
+	r, err := s.db.lookup(name)
+	if err != nil {
+		return binder.Entry{}, err
+	}
+	if s.uses = append(s.uses, r); r.view != nil {
+		return binder.Entry{View: r.view}, nil
+	}
+	rows, key := algebra.Records{Schema: r.schema}, []string(nil)
+	switch {
+	case r.materialized != nil:
+		if rows.Batches, err = s.db.current(s.ctx, r); err != nil {
+			return binder.Entry{}, err
+		}
+	case s.numbered != nil && &s.numbered.Name[0] == &name[0]:
+		rows = r.table.numbered()
+	default:
+		rows.Batches, key = slices.Clone(r.table.chunks), r.table.key
+	}
+	t := algebra.Constant(rows)
+	t.Name, t.Key, t.Rows = r.name, key, max(1, t.Rows)
+	t.Source = func(name string, job *sabot.Job) *sabot.Stream {
+		s.scans[name] = r
+		return job.Source(name, rows)
+	}
+	return binder.Entry{Table: t}, nil
+}
+
+// bytesPerRow converts the size of a file to an estimate of its rows.
+const bytesPerRow = 32
+
+// File implements binder.Catalog.
+func (s *snapshot) File(url string) (*algebra.Table, error) {
+	source := file.Source{URL: url, Avro: avro.Files{}}
+	schema, splits, err := source.Describe(s.ctx, connectors.Env{Log: slog.New(slog.DiscardHandler), Now: s.db.opt.Now})
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", url, err)
+	}
+	name, _, _ := strings.Cut(path.Base(url), ".")
+	t := &algebra.Table{Name: strings.ToLower(name), Schema: batch.NormalizeSchema(schema), Rows: 1}
+	for _, split := range splits {
+		t.Rows += float64(split.Bytes / bytesPerRow)
+	}
+	t.Source = func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, source) }
+	return t, nil
+}
+
+// newName returns the name of a relation to create. With ifNotExists, it returns "" if the name is taken.
+func (x *execution) newName(name []parser.Ident, ifNotExists bool) (string, error) {
+	id := name[len(name)-1]
+	if len(name) > 2 || len(name) == 2 && name[0].Normalized() != "public" {
+		return "", x.errorAt(&name[0], parser.InsufficientPrivilege, "tables and views can only be created in the schema public")
+	}
+	switch taken := slices.ContainsFunc(x.db.relations, func(r *relation) bool { return r.name == id.Normalized() }); {
+	case taken && ifNotExists:
+		return "", nil
+	case taken:
+		return "", x.errorAt(&id, parser.DuplicateTable, "there is already a table or view %q", id.Normalized())
+	}
+	return id.Normalized(), nil
+}
+
+// schemaOf returns the columns of a table or view that is defined by a query.
+func schemaOf(b *binder.Binder, r binder.Relation) (*arrow.Schema, error) {
+	var fields []arrow.Field
+	for _, o := range r.Outputs {
+		if slices.ContainsFunc(fields, func(f arrow.Field) bool { return f.Name == o.Name }) {
+			return nil, problem(parser.DuplicateColumn, "there are two columns %q: rename one with AS", o.Name)
+		}
+		fields = append(fields, b.Field(o))
+	}
+	if fields == nil {
+		return nil, problem(parser.Unsupported, "a table or view needs at least one column")
+	}
+	return arrow.NewSchema(fields, nil), nil
+}
+
+func (x *execution) drop(d *parser.Drop) (string, error) {
+	tag := "DROP " + strings.ToUpper(d.Kind)
+	if d.Kind == "index" {
+		return tag, nil
+	}
+	var dropped []*relation
+	for _, name := range d.Names {
+		r, err := x.db.lookup(name)
+		switch {
+		case err != nil && d.IfExists:
+		case err != nil:
+			return "", x.at(&name[0], err)
+		case r.kind() != d.Kind:
+			return "", x.errorAt(&name[0], parser.WrongObjectType, "%q is a %s: use DROP %s", r.name, r.kind(),
+				strings.ToUpper(r.kind()))
+		default:
+			dropped = append(dropped, r)
+		}
+	}
+	return tag, x.db.remove(dropped, d.Cascade)
+}
+
+// remove drops relations. With cascade, it also drops the views that read them.
+func (db *DB) remove(dropped []*relation, cascade bool) error {
+	isDropped := func(r *relation) bool { return slices.Contains(dropped, r) }
+	for _, r := range db.relations {
+		i := slices.IndexFunc(r.uses, isDropped)
+		if i < 0 || isDropped(r) {
+			continue
+		}
+		if !cascade {
+			return problem(parser.DependentObjects, "the %s %q reads %q: drop it first, or use DROP with CASCADE", r.kind(),
+				r.name, r.uses[i].name)
+		}
+		dropped = append(dropped, r)
+	}
+	db.relations = slices.DeleteFunc(db.relations, isDropped)
+	for _, r := range dropped {
+		if err := r.close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}

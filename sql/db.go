@@ -1,0 +1,158 @@
+package sql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Options configures a DB.
+type Options struct {
+	Now func() time.Time // defaults to time.Now
+}
+
+// DB holds the tables and views that its sessions share. It is safe for concurrent use.
+type DB struct {
+	opt Options
+
+	// mu is held throughout a statement that writes, but only while a query takes its snapshots.
+	mu        sync.Mutex
+	relations []*relation // in order of creation, so a view follows the relations that it reads
+}
+
+// Open returns a DB without tables.
+func Open(opt Options) *DB {
+	if opt.Now == nil {
+		opt.Now = time.Now
+	}
+	return &DB{opt: opt}
+}
+
+// Close releases the materialized views.
+func (db *DB) Close() error {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	var errs []error
+	for _, r := range db.relations {
+		errs = append(errs, r.close())
+	}
+	db.relations = nil
+	return errors.Join(errs...)
+}
+
+// Session runs statements one at a time. It is not safe for concurrent use.
+type Session struct {
+	db *DB
+}
+
+// Session returns a new session.
+func (db *DB) Session() *Session { return &Session{db: db} }
+
+// Statement is a parsed statement.
+type Statement struct {
+	File       string // names Source in errors
+	Source     string
+	Tree       parser.Statement
+	Parameters []plan.Expr // constants for $1, $2 and so on; a string adopts the type of its context
+}
+
+// Parse splits a script into statements. If there is an error, which has the type *Error, it also
+// returns the statements before it.
+func Parse(file, source string) (all []Statement, err error) {
+	trees, err := parser.ParseScript(source)
+	for _, tree := range trees {
+		all = append(all, Statement{File: file, Source: source, Tree: tree})
+	}
+	return all, Statement{File: file, Source: source}.locate(err)
+}
+
+// Column describes a column of a result.
+type Column struct {
+	Name string
+	Type arrow.DataType
+}
+
+// Output receives the results of statements.
+type Output interface {
+	// Begin starts the rows of a query. Other statements have none.
+	Begin(columns []Column) error
+	// Rows adds a batch, which is valid only during the call. Its columns are in the order of Begin.
+	Rows(arrow.RecordBatch) error
+	// End completes a statement with the command tag of Postgres, such as "INSERT 0 3".
+	End(tag string) error
+}
+
+// Run executes a script up to its first error, which has the type *Error.
+func (s *Session) Run(ctx context.Context, file, source string, out Output) error {
+	statements, syntaxErr := Parse(file, source)
+	for _, st := range statements {
+		if err := s.Exec(ctx, st, out); err != nil {
+			return err
+		}
+	}
+	return syntaxErr
+}
+
+// Exec executes a statement. If that fails, the statement has changed no table, but out may have received
+// some rows. Errors have the type *Error.
+func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error) {
+	defer func() {
+		if p := recover(); p != nil { // no statement may end a server
+			err = problem(parser.InternalError, "internal error: %v", p)
+		}
+		err = st.locate(err)
+	}()
+	x := &execution{Session: s, Statement: st, now: s.db.opt.Now()}
+	tag, err := x.run(ctx, out)
+	if err != nil {
+		return err
+	}
+	return out.End(tag)
+}
+
+// execution is one run of a statement.
+type execution struct {
+	*Session
+	Statement
+	now time.Time
+}
+
+// run returns the command tag.
+func (x *execution) run(ctx context.Context, out Output) (string, error) {
+	switch n := x.Tree.(type) {
+	case *parser.Query:
+		rows, err := x.query(ctx, n, out)
+		return fmt.Sprint("SELECT ", rows), err
+	case *parser.Describe:
+		return "DESCRIBE", x.describe(ctx, n, out)
+	}
+	x.db.mu.Lock()
+	defer x.db.mu.Unlock()
+	switch n := x.Tree.(type) {
+	case *parser.CreateTable:
+		return x.createTable(ctx, n)
+	case *parser.CreateView:
+		return x.createView(ctx, n)
+	case *parser.CreateIndex:
+		_, err := x.table(n.Table)
+		return "CREATE INDEX", err
+	case *parser.Drop:
+		return x.drop(n)
+	case *parser.Insert:
+		rows, err := x.insert(ctx, n)
+		return fmt.Sprint("INSERT 0 ", rows), err
+	case *parser.Update:
+		return x.update(ctx, n)
+	case *parser.Flush:
+		return "FLUSH", x.db.flush(ctx)
+	}
+	return "", problem(parser.Unsupported, "%s is not supported", strings.ToUpper(strings.Fields(x.Tree.Pos().In(x.Source))[0]))
+}

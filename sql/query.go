@@ -1,0 +1,205 @@
+package sql
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/worker/inline"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// bindOnce binds a query that runs once, over the current rows of its tables.
+func (x *execution) bindOnce(ctx context.Context, q *parser.Query) (*binder.Binder, binder.Relation, binder.Page, error) {
+	x.db.mu.Lock()
+	defer x.db.mu.Unlock()
+	b := x.snapshot(ctx).binder()
+	r, page, err := b.QueryPage(q)
+	return b, r, page, err
+}
+
+func columnsOf(b *binder.Binder, r binder.Relation) (columns []Column) {
+	for _, o := range r.Outputs {
+		columns = append(columns, Column{o.Name, b.Type(o.Column)})
+	}
+	return columns
+}
+
+// errEnough ends a query that has filled its page.
+var errEnough = errors.New("the result is complete")
+
+// query sends the result of a query to out, and returns the number of its rows.
+func (x *execution) query(ctx context.Context, q *parser.Query, out Output) (rows int64, err error) {
+	b, r, page, err := x.bindOnce(ctx, q)
+	if err != nil {
+		return 0, err
+	}
+	// The header waits for the first row, so that most failures leave no partial result.
+	begin, skip := func() error { return out.Begin(columnsOf(b, r)) }, page.Offset
+	if page.Limit != 0 {
+		err = x.compute(ctx, b, r, func(rec arrow.RecordBatch) error {
+			from, to := min(skip, rec.NumRows()), rec.NumRows()
+			if skip -= from; page.Limit > 0 {
+				to = min(to, from+page.Limit-rows)
+			}
+			if from == to {
+				return nil
+			}
+			if rows += to - from; rows == to-from {
+				if err := begin(); err != nil {
+					return err
+				}
+			}
+			part := rec.NewSlice(from, to)
+			defer part.Release()
+			if err := out.Rows(part); err != nil || rows != page.Limit {
+				return err
+			}
+			return errEnough
+		})
+	}
+	if errors.Is(err, errEnough) {
+		return rows, nil
+	}
+	if err == nil && rows == 0 {
+		err = begin()
+	}
+	return rows, err
+}
+
+// compute runs a query once, and passes its outputs to emit in the order of the query. A batch is valid
+// only during the call.
+func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Relation, emit func(arrow.RecordBatch) error) (err error) {
+	columns := r.Columns()
+	for _, o := range r.Order {
+		columns = append(columns, o.Column)
+	}
+	sink := newResultSink(b, columns)
+	flow, err := x.open(ctx, b, r, sink, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, flow.Close()) }()
+	outputs := func(rec arrow.RecordBatch) error {
+		n := len(r.Outputs)
+		rec = array.NewRecordBatch(arrow.NewSchema(rec.Schema().Fields()[:n], nil), rec.Columns()[:n], rec.NumRows())
+		defer rec.Release()
+		return emit(rec)
+	}
+	if r.Order == nil && !retracts(flow) {
+		sink.write = func(rec arrow.RecordBatch, _ []int8) error { return outputs(rec) }
+		return flow.Run(ctx)
+	}
+	result := newBag(sink.schema)
+	sink.write = result.add
+	if err := flow.Run(ctx); err != nil {
+		return err
+	}
+	result.sort(len(r.Outputs), r.Order)
+	for rec := range result.batches() {
+		if err := outputs(rec); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// open starts the job of a query. prepare may adjust its plan, and may be nil.
+func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relation, sink *resultSink,
+	prepare func(*plan.Plan)) (*inline.Flow, error) {
+	job := sabot.NewJob("query")
+	job.At(x.File)
+	rows := b.Build(job, "query", b.Optimize(r.Node, sink.columns))
+	selected := []plan.Expr{b.Define("result", plan.Lit(true))} // there may be no other column
+	for _, c := range slices.Compact(slices.Sorted(slices.Values(sink.columns))) {
+		selected = append(selected, plan.Col(c).As(c))
+	}
+	rows.Select(selected...).Changes().Immediate("result", sink)
+	p, err := job.Plan()
+	if err != nil {
+		return nil, err
+	}
+	if prepare != nil {
+		prepare(p)
+	}
+	return inline.Open(ctx, p, x.db.opt.Now)
+}
+
+// retracts reports whether the result of a flow from open is a changelog.
+func retracts(f *inline.Flow) bool {
+	nodes := f.Graph.Nodes
+	return nodes[nodes[len(nodes)-1].Spec.Inputs[0]].In[0].Changelog
+}
+
+// resultSink receives the changes of a query's result.
+type resultSink struct {
+	columns []string // may have repetitions
+	schema  *arrow.Schema
+	// write gets the columns, which are valid only during the call. signs is nil if all rows are inserts.
+	write func(rows arrow.RecordBatch, signs []int8) error
+}
+
+func newResultSink(b *binder.Binder, columns []string) *resultSink {
+	return &resultSink{columns: columns, schema: b.Schema(columns)}
+}
+
+// Write implements connectors.ImmediateSink.
+func (s *resultSink) Write(_ context.Context, rec arrow.RecordBatch) error {
+	var signs []int8
+	for i, op := 0, int(rec.NumCols())-1; i < int(rec.NumRows()); i++ {
+		if connectors.OpAt(rec, op, i) == connectors.OpDelete {
+			if signs == nil {
+				signs = slices.Repeat([]int8{1}, int(rec.NumRows()))
+			}
+			signs[i] = -1
+		}
+	}
+	columns := make([]arrow.Array, len(s.columns))
+	for i, name := range s.columns {
+		columns[i] = rec.Column(rec.Schema().FieldIndices(name)[0])
+	}
+	rows := array.NewRecordBatch(s.schema, columns, rec.NumRows())
+	defer rows.Release()
+	return s.write(rows, signs)
+}
+
+// describe lists the names and types of the columns of a query.
+func (x *execution) describe(ctx context.Context, d *parser.Describe, out Output) error {
+	b, r, _, err := x.bindOnce(ctx, d.Query)
+	if err != nil {
+		return err
+	}
+	var rows [][]string
+	for _, c := range columnsOf(b, r) {
+		rows = append(rows, []string{c.Name, TypeName(c.Type)})
+	}
+	return writeStrings(out, []string{"column", "type"}, rows)
+}
+
+// writeStrings sends a small result whose columns are all strings.
+func writeStrings(out Output, names []string, rows [][]string) error {
+	var columns []Column
+	var fields []arrow.Field
+	for _, name := range names {
+		columns, fields = append(columns, Column{name, types.String}), append(fields, arrow.Field{Name: name, Type: types.String})
+	}
+	builder := newRecordBuilder(arrow.NewSchema(fields, nil))
+	for _, row := range rows {
+		for c, s := range row {
+			builder.AppendString(c, s)
+		}
+		builder.rows++
+	}
+	if err := out.Begin(columns); err != nil {
+		return err
+	}
+	return out.Rows(builder.record())
+}

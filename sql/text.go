@@ -1,0 +1,108 @@
+package sql
+
+import (
+	"bytes"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/jsonb"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+)
+
+// AppendText appends a value in the text form of Postgres.
+func AppendText(dst []byte, t arrow.DataType, v types.Value) []byte {
+	switch {
+	case types.IsJSON(t):
+		return jsonb.AppendText(dst, []byte(v.Bytes))
+	case t.ID() == arrow.BOOL:
+		return append(dst, "ft"[v.Int])
+	case t.ID() == arrow.BINARY:
+		return hex.AppendEncode(append(dst, `\x`...), []byte(v.Bytes))
+	case t.ID() == arrow.FLOAT32:
+		return appendFloat(dst, v.Float, 32, 6)
+	case t.ID() == arrow.FLOAT64:
+		return appendFloat(dst, v.Float, 64, 15)
+	case t.ID() == arrow.TIMESTAMP && types.Infinity(v.Int, types.InfiniteTime) == "":
+		s := bytes.TrimSuffix(types.AppendTime(nil, v.Int), []byte("Z"))
+		if dst = append(dst, bytes.Replace(s, []byte("T"), []byte(" "), 1)...); hasZone(t) {
+			dst = append(dst, "+00"...)
+		}
+		return dst
+	case t.ID() == arrow.LIST:
+		return appendArray(dst, t, v)
+	}
+	return types.Describe(t).Format(dst, t, v)
+}
+
+func hasZone(t arrow.DataType) bool {
+	return !types.IsLocalTimestamp(t) && t != arrow.DataType(types.TimestampUnzoned)
+}
+
+// appendFloat appends the shortest exact form, with an exponent from the given number of digits on.
+func appendFloat(dst []byte, f float64, bits, digits int) []byte {
+	switch size := math.Abs(f); {
+	case math.IsInf(f, 0):
+		return append(dst, strings.TrimPrefix(strconv.FormatFloat(f, 'f', -1, 64), "+")+"inity"...)
+	case size != 0 && (size < 1e-4 || size >= math.Pow10(digits)):
+		return strconv.AppendFloat(dst, f, 'e', -1, bits)
+	}
+	return strconv.AppendFloat(dst, f, 'f', -1, bits)
+}
+
+func appendArray(dst []byte, t arrow.DataType, v types.Value) []byte {
+	dst = append(dst, '{')
+	for e := range types.Elements(t, v.Bytes) {
+		if e.Index > 0 {
+			dst = append(dst, ',')
+		}
+		switch {
+		case e.Null:
+			dst = append(dst, "NULL"...)
+		case e.Type.ID() == arrow.LIST:
+			dst = appendArray(dst, e.Type, e.Value)
+		default:
+			dst = text.AppendArrayElement(dst, string(AppendText(nil, e.Type, e.Value)))
+		}
+	}
+	return append(dst, '}')
+}
+
+var typeNames = map[string]string{
+	"bool": "boolean", "int8": "smallint", "int16": "smallint", "int32": "integer", "int64": "bigint",
+	"uint8": "smallint", "uint16": "integer", "uint32": "bigint", "uint64": "numeric",
+	"float32": "real", "float64": "double precision", "string": "text", "binary": "bytea", "json": "jsonb",
+	"time": "time without time zone",
+}
+
+// TypeName returns the name of a column type in SQL.
+func TypeName(t arrow.DataType) string {
+	switch t := t.(type) {
+	case *arrow.MapType:
+		return fmt.Sprintf("map(%s, %s)", TypeName(t.KeyType()), TypeName(t.ItemType()))
+	case *arrow.ListType:
+		return TypeName(t.Elem()) + "[]"
+	case *arrow.StructType:
+		var fields []string
+		for _, f := range t.Fields() {
+			fields = append(fields, f.Name+" "+TypeName(f.Type))
+		}
+		return "struct(" + strings.Join(fields, ", ") + ")"
+	case arrow.DecimalType:
+		return fmt.Sprintf("numeric(%d,%d)", t.GetPrecision(), t.GetScale())
+	case *arrow.TimestampType:
+		if hasZone(t) {
+			return "timestamp with time zone"
+		}
+		return "timestamp without time zone"
+	}
+	if name := typeNames[types.Name(t)]; name != "" {
+		return name
+	}
+	return types.Name(t)
+}

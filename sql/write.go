@@ -1,0 +1,210 @@
+package sql
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (string, error) {
+	const tag = "CREATE TABLE"
+	name, err := x.newName(c.Name, c.IfNotExists)
+	switch {
+	case name == "":
+		return tag, err
+	case c.Options != nil || c.Watermark != nil:
+		return "", problem(parser.Unsupported, "a table with a connector or a watermark is not supported")
+	case c.As != nil && c.Columns == nil:
+		return x.createTableAs(ctx, name, c.As)
+	case c.As != nil || c.Columns == nil:
+		return "", problem(parser.SyntaxError, "a table needs either a list of columns, or AS and a query")
+	}
+	t := &memoryTable{keys: map[string]bool{}, source: x.Source}
+	var fields []arrow.Field
+	for i, column := range c.Columns {
+		if column.Type == nil {
+			return "", x.errorAt(&column.Name, parser.Unsupported, "only a table with a connector can have computed columns")
+		}
+		f := arrow.Field{Name: column.Name.Normalized(), Nullable: true}
+		if f.Type, err = binder.TypeOf(column.Type); err != nil {
+			return "", x.errorAt(column.Type, parser.UndefinedObject, "%v", err)
+		}
+		if slices.ContainsFunc(fields, func(other arrow.Field) bool { return other.Name == f.Name }) {
+			return "", x.errorAt(&column.Name, parser.DuplicateColumn, "there are two columns %q", f.Name)
+		}
+		if fields, t.defaults = append(fields, f), append(t.defaults, column.Default); column.NotNull {
+			t.notNull = append(t.notNull, i)
+		}
+	}
+	t.schema = arrow.NewSchema(fields, nil)
+	key, err := x.columnsNamed(t.schema, c.PrimaryKey)
+	if err != nil {
+		return "", err
+	}
+	for _, i := range key {
+		t.key, t.notNull = append(t.key, fields[i].Name), append(t.notNull, i)
+	}
+	x.db.relations = append(x.db.relations, &relation{name: name, schema: t.schema, table: t})
+	return tag, nil
+}
+
+func (x *execution) createTableAs(ctx context.Context, name string, q *parser.Query) (string, error) {
+	b := x.snapshot(ctx).binder()
+	r, err := b.Query(q)
+	if err != nil {
+		return "", err
+	}
+	t := &memoryTable{defaults: make([]parser.Expr, len(r.Outputs))}
+	if t.schema, err = schemaOf(b, r); err != nil {
+		return "", err
+	}
+	rows := int64(0)
+	if t.chunks, rows, err = x.collect(ctx, b, r, t.schema); err != nil {
+		return "", err
+	}
+	x.db.relations = append(x.db.relations, &relation{name: name, schema: t.schema, table: t})
+	return fmt.Sprint("SELECT ", rows), nil
+}
+
+// columnsNamed returns the indices of distinct columns.
+func (x *execution) columnsNamed(schema *arrow.Schema, names []parser.Ident) (indices []int, err error) {
+	var all []string
+	for _, f := range schema.Fields() {
+		all = append(all, f.Name)
+	}
+	for _, id := range names {
+		found := binder.Find(all, func(name string) string { return name }, id.Identifier)
+		if len(found) != 1 {
+			return nil, x.errorAt(&id, parser.UndefinedColumn, "the table has no column %q%s", id.Name, base.DidYouMean(id.Name, all))
+		}
+		if slices.Contains(indices, found[0]) {
+			return nil, x.errorAt(&id, parser.DuplicateColumn, "the column %q appears twice", id.Name)
+		}
+		indices = append(indices, found[0])
+	}
+	return indices, nil
+}
+
+// table returns a table that a statement may write to.
+func (x *execution) table(name []parser.Ident) (*relation, error) {
+	r, err := x.db.lookup(name)
+	if err == nil && r.table == nil {
+		err = problem(parser.WrongObjectType, "%q is a %s, which cannot be changed", r.name, r.kind())
+	}
+	return r, x.at(&name[0], err)
+}
+
+// collect copies the first outputs of a query into chunks with the given schema.
+func (x *execution) collect(ctx context.Context, b *binder.Binder, r binder.Relation, schema *arrow.Schema) (
+	chunks []arrow.RecordBatch, rows int64, err error) {
+	builder := newRecordBuilder(schema)
+	err = x.compute(ctx, b, r, func(rec arrow.RecordBatch) error {
+		rows += rec.NumRows()
+		if builder.appendRecord(rec); builder.full() {
+			chunks = append(chunks, builder.record())
+		}
+		return nil
+	})
+	return append(chunks, builder.record()), rows, err
+}
+
+func (x *execution) insert(ctx context.Context, s *parser.Insert) (rows int64, err error) {
+	target, err := x.table(s.Table)
+	if err != nil {
+		return 0, err
+	}
+	t := target.table
+	columns, err := x.columnsNamed(t.schema, s.Columns)
+	if err != nil {
+		return 0, err
+	}
+	b := x.snapshot(ctx).binder()
+	r, err := b.Insert(s.Query, binder.Target{Schema: t.schema, Columns: columns, Defaults: t.defaults, Source: t.source})
+	if err != nil {
+		return 0, err
+	}
+	inserted, rows, err := x.collect(ctx, b, r, t.schema)
+	if err != nil {
+		return 0, err
+	}
+	return rows, x.db.change(target, nil, inserted)
+}
+
+// update runs UPDATE, DELETE or TRUNCATE as a query for the new values and the ids of the affected rows.
+func (x *execution) update(ctx context.Context, s *parser.Update) (tag string, err error) {
+	target, err := x.table(s.Table.Name)
+	if err != nil {
+		return "", err
+	}
+	q, fields, err := x.affectedRows(s, target.schema)
+	if err != nil {
+		return "", err
+	}
+	catalog := x.snapshot(ctx)
+	catalog.numbered = s.Table
+	b, schema := catalog.binder(), arrow.NewSchema(fields, nil)
+	r, err := b.Insert(q, binder.Target{Schema: schema})
+	if err != nil {
+		return "", err
+	}
+	found, rows, err := x.collect(ctx, b, r, schema)
+	if err != nil {
+		return "", err
+	}
+	var ids []int64
+	var inserted []arrow.RecordBatch
+	for _, rec := range found {
+		if ids = append(ids, batch.Int64s(rec.Column(len(fields)-1))...); s.Set != nil {
+			if rec, err = batch.ProjectByName(rec, target.schema); err != nil {
+				return "", err
+			}
+			inserted = append(inserted, rec)
+		}
+	}
+	if tag = s.Command; tag != "TRUNCATE TABLE" {
+		tag = fmt.Sprint(tag, " ", rows)
+	}
+	return tag, x.db.change(target, ids, inserted)
+}
+
+// affectedRows returns the query of an update, and its columns, of which rowID is the last.
+func (x *execution) affectedRows(s *parser.Update, schema *arrow.Schema) (*parser.Query, []arrow.Field, error) {
+	table := s.Table.Alias.Name
+	if table.Name == "" {
+		table = s.Table.Name[len(s.Table.Name)-1]
+	}
+	column := func(name string) parser.Expr {
+		return &parser.Name{Span: s.Table.Span, Parts: []plan.Identifier{table.Identifier, {Name: name, Quoted: true}}}
+	}
+	var fields []arrow.Field
+	var names []parser.Ident
+	body := &parser.Select{Span: s.Span, From: append([]parser.From{s.Table}, s.From...), Where: s.Where}
+	for _, assignment := range s.Set {
+		names, fields = append(names, assignment.Alias), schema.Fields()
+	}
+	assigned, err := x.columnsNamed(schema, names)
+	if err != nil {
+		return nil, nil, err
+	}
+	fields = append(fields, arrow.Field{Name: rowID, Type: types.Int64})
+	for i, f := range fields {
+		value := column(f.Name)
+		if at := slices.Index(assigned, i); at >= 0 && s.Set != nil {
+			value = s.Set[at].Expr
+		}
+		body.Items = append(body.Items, parser.SelectItem{Expr: value})
+	}
+	if s.From != nil { // a row with several matches changes once
+		body.DistinctOn = []parser.Expr{column(rowID)}
+	}
+	return &parser.Query{Span: s.Span, Body: body}, fields, nil
+}
