@@ -17,6 +17,9 @@ import (
 // Options configures a DB.
 type Options struct {
 	Now func() time.Time // defaults to time.Now
+
+	Variables map[string]string // the values of ${NAME} in options; they take precedence over the environment
+	Timeout   time.Duration     // for one statement; 0 means no limit
 }
 
 // DB holds the tables and views that its sessions share. It is safe for concurrent use.
@@ -51,10 +54,15 @@ func (db *DB) Close() error {
 // Session runs statements one at a time. It is not safe for concurrent use.
 type Session struct {
 	db *DB
+
+	// Restricted refuses statements that name files, URLs, connectors or variables, with SQLSTATE 42501.
+	Restricted     bool
+	User, Database string // only reported
+	Settings       Settings
 }
 
 // Session returns a new session.
-func (db *DB) Session() *Session { return &Session{db: db} }
+func (db *DB) Session() *Session { return &Session{db: db, User: "sabot", Database: "sabot"} }
 
 // Statement is a parsed statement.
 type Statement struct {
@@ -110,6 +118,13 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 		}
 		err = st.locate(err)
 	}()
+	if s.Restricted {
+		if err := st.checkRestricted(); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
+	defer cancel()
 	x := &execution{Session: s, Statement: st, now: s.db.opt.Now()}
 	tag, err := x.run(ctx, out)
 	if err != nil {
@@ -131,6 +146,8 @@ func (x *execution) run(ctx context.Context, out Output) (string, error) {
 	case *parser.Query:
 		rows, err := x.query(ctx, n, out)
 		return fmt.Sprint("SELECT ", rows), err
+	case *parser.Set, *parser.Show:
+		return setOrShow(&x.Settings, x.Statement, out)
 	case *parser.Describe:
 		return "DESCRIBE", x.describe(ctx, n, out)
 	}

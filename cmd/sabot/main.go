@@ -47,6 +47,7 @@ type cli struct {
 	Check       jobCmd         `cmd:"" help:"Test the connections, permissions and server settings of a job file without changing anything: sabot check job.yaml. Exit code 2 if there are problems."`
 	Preview     jobCmd         `cmd:"" help:"Show the types and first rows of each operator, and write nothing: sabot preview job.yaml."`
 	DeadLetters deadLettersCmd `cmd:"" help:"List, show and replay dead letters. Name the job with its job file, or with --job."`
+	SQL         sqlCmd         `cmd:"" name:"sql" help:"Run SQL statements, open a SQL shell, or serve SQL to Postgres clients."`
 	Nexmark     nexmarkCmd     `cmd:"" help:"Generate the events of the Nexmark benchmark."`
 	Cost        costCmd        `cmd:"" help:"Estimate a job's monthly cost on AWS Lambda, ECS and Kubernetes."`
 	Version     versionCmd     `cmd:"" help:"Show the version."`
@@ -79,7 +80,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if k == nil {
 		return code
 	}
+	var exit exitCode
 	switch err := k.Run(); {
+	case errors.As(err, &exit):
+		return int(exit)
 	case err == nil:
 		return 0
 	case errors.Is(err, errReported):

@@ -46,6 +46,8 @@ const (
 	DataException        State = "22000"
 	OutOfRange           State = "22003"
 	DivisionByZero       State = "22012"
+	InvalidParameter     State = "22023"
+	ReadOnlySetting      State = "55P02"
 	InvalidText          State = "22P02"
 	NotNullViolation     State = "23502"
 	UniqueViolation      State = "23505"

@@ -1,0 +1,39 @@
+package parser
+
+import "reflect"
+
+// Walk calls visit for each node of a statement that is held by a pointer, parents first, and stops at the
+// first error. It does not recurse, because a chain of operators may be as long as the text.
+func Walk(s Statement, visit func(node Statement, depth int) error) error {
+	type pending struct {
+		reflect.Value
+		depth int
+	}
+	for stack := []pending{{reflect.ValueOf(s), 0}}; len(stack) > 0; {
+		v := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
+		switch v.Kind() {
+		case reflect.Interface:
+			stack = append(stack, pending{v.Elem(), v.depth})
+		case reflect.Pointer:
+			if v.IsNil() {
+				continue
+			}
+			if node, ok := v.Interface().(Statement); ok {
+				if err := visit(node, v.depth); err != nil {
+					return err
+				}
+			}
+			stack = append(stack, pending{v.Elem(), v.depth + 1})
+		case reflect.Slice:
+			for i := v.Len() - 1; i >= 0; i-- {
+				stack = append(stack, pending{v.Index(i), v.depth})
+			}
+		case reflect.Struct:
+			for i := v.NumField() - 1; i >= 0; i-- {
+				stack = append(stack, pending{v.Field(i), v.depth})
+			}
+		}
+	}
+	return nil
+}
