@@ -27,6 +27,25 @@ func (s *Stream) Final(name string) *Stream {
 	return out
 }
 
+// View keeps the current rows of the stream in the job's state, as a materialized view. Anyone who
+// can read the bucket can query it as JOB.NAME, whether the job runs or not. The stream may be a
+// changelog, and may have duplicates.
+//
+// Queries that name a value for each key column read only the rows with these values. The key need
+// not be unique. It defaults to a unique key that the plan implies, such as the grouping columns of
+// an aggregate, and otherwise to all columns.
+//
+// A view may have the name of an operator, because its own operator is called NAME.view.
+func (s *Stream) View(name string, key ...string) {
+	if len(key) > 0 {
+		s = s.KeyBy(key...).stream
+	} else {
+		s, _ = s.then(plan.KindKeyBy, "", nil)
+	}
+	_, n := s.then(plan.KindView, name+".view", nil)
+	n.View = &plan.ViewSpec{Name: name}
+}
+
 // mayRetract conservatively reports whether s is a changelog, based only on the operator kinds.
 func (s *Stream) mayRetract() bool {
 	var change func(n *plan.Node) bool

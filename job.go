@@ -86,7 +86,7 @@ func (j *Job) Plan() (*plan.Plan, error) {
 		bad = append(bad, fmt.Errorf("%s: the job has no source", j.at))
 	}
 	for _, n := range j.nodes {
-		if n.Sink == nil && !used[n.ID] && !j.partial {
+		if !n.IsResult() && !used[n.ID] && !j.partial {
 			for j.lateRows[n] != nil { // name the operator, not its final projection
 				n = j.nodes[n.Inputs[0]]
 			}

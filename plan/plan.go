@@ -166,6 +166,7 @@ type Node struct {
 	Over      *OverSpec      `json:"over,omitempty"`
 	Changes   *ChangesSpec   `json:"changes,omitempty"`
 	Normalize *NormalizeSpec `json:"normalize,omitempty"`
+	View      *ViewSpec      `json:"view,omitempty"`
 
 	// Owner names the user's operator of which this node is a step. It is empty if the user has named
 	// the node itself. It is for display only, and not part of the fingerprint.
@@ -181,6 +182,9 @@ func (n *Node) Label() string { return cmp.Or(n.Owner, n.Name) }
 // Publishes reports whether the node is a committed sink, whose outputs are published once their
 // checkpoint is committed.
 func (n *Node) Publishes() bool { return n.Kind == KindSink }
+
+// IsResult reports whether the node is a sink or a view.
+func (n *Node) IsResult() bool { return n.Sink != nil || n.View != nil }
 
 // SourceSpec describes a source.
 type SourceSpec struct {

@@ -13,6 +13,7 @@ const (
 	KindOver      NodeKind = "over"      // Over: window functions and aggregates over frames
 	KindChanges   NodeKind = "changes"   // Changes: a changelog as rows that describe its changes
 	KindFinal     NodeKind = "final"     // the rows that remain of a changelog at the end of input
+	KindView      NodeKind = "view"      // View: the current rows of its input, stored for readers of the bucket
 
 	// The planner adds these for captured tables.
 	KindNormalize NodeKind = "normalize" // Normalize: upserts as a changelog
@@ -88,6 +89,15 @@ type ChangesSpec struct {
 	// Key identifies a result row. With a key, a checkpoint has at most one event per key. Without
 	// one, every insert and retraction is an event.
 	Key []string `json:"key,omitempty"`
+}
+
+// ViewSpec describes a materialized view. Its input is a KeyBy, whose key the planner chooses if it
+// is nil.
+type ViewSpec struct {
+	Name string `json:"name"`
+	// Columns lists the column names in order, which a stored table does not record. The planner sets
+	// them.
+	Columns []string `json:"columns,omitempty"`
 }
 
 // LookupSpec describes a join with a table that is not a stream.

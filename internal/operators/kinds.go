@@ -36,6 +36,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindProcess:   process.Kind{},
 	plan.KindChanges:   changelog.ChangesKind{},
 	plan.KindFinal:     changelog.FinalKind{},
+	plan.KindView:      changelog.ViewKind{},
 	plan.KindSink:      changelog.SinkKind{},
 	plan.KindSinkNow:   changelog.SinkKind{},
 	plan.KindJoin:      join.Kind{},
@@ -56,12 +57,13 @@ func KindOf(n *plan.Node) (operator.Kind, error) {
 		fmt.Errorf("this version of sabot does not know the kind %q of operator %q", n.Kind, n.Name))
 }
 
-// StatefulKinds returns the kinds of operator that keep state and that a job can add to a stream, in
-// alphabetical order. Tests run over this list.
+// StatefulKinds returns the kinds of operator that keep state and that a job can put before a sink,
+// in alphabetical order. Tests run over this list.
 func StatefulKinds() []plan.NodeKind {
 	return slices.Sorted(func(yield func(plan.NodeKind) bool) {
 		for name, kind := range kinds {
-			if _, ok := kind.(interface{ IsStateless() }); !ok && name != plan.KindNormalize && !yield(name) {
+			_, stateless := kind.(interface{ IsStateless() })
+			if !stateless && name != plan.KindNormalize && name != plan.KindView && !yield(name) {
 				return
 			}
 		}

@@ -34,6 +34,8 @@ func (b *binder) problem(n *plan.Node, format string, args ...any) {
 	}
 	what := fmt.Sprintf("%s %q", kind, n.Name)
 	switch {
+	case n.View != nil:
+		what = fmt.Sprintf("view %q", n.View.Name)
 	case kind == plan.KindKeyBy:
 		what = fmt.Sprintf("the key of %q", n.Label())
 	case kind == plan.KindProject && n.Owner != "":
@@ -98,8 +100,11 @@ func (b *binder) bind(n *Node) bool {
 		}
 		n.In, n.Watermarks = []operator.RowType{in}, b.plan.WatermarksOf(spec)
 	}
-	if spec.Kind == plan.KindKeyBy && spec.Key == nil { // before a union, any column will do
-		spec.Key = n.In[0].Names()[:1]
+	if spec.Kind == plan.KindKeyBy && spec.Key == nil {
+		spec.Key = b.chooseKey(n)
+	}
+	if spec.View != nil {
+		spec.View = &plan.ViewSpec{Name: spec.View.Name, Columns: n.In[0].Names()}
 	}
 	if spec.Lookup != nil {
 		table, err := join.TableOf(spec.Lookup)
@@ -145,6 +150,20 @@ func (b *binder) bind(n *Node) bool {
 		b.names.after(n)
 	}
 	return true
+}
+
+// chooseKey returns the columns of a KeyBy for which the job names none.
+func (b *binder) chooseKey(n *Node) []string {
+	in := n.In[0]
+	feedsView := func(next *plan.Node) bool { return next.View != nil && next.Inputs[0] == n.Spec.ID }
+	if !slices.ContainsFunc(b.plan.Nodes, feedsView) { // before a union, any column will do
+		return in.Names()[:1]
+	}
+	if keys := slices.DeleteFunc(slices.Clone(in.Unique), func(k []string) bool { return len(k) == 0 }); len(keys) > 0 {
+		return slices.Clone(slices.MinFunc(keys, func(a, b []string) int { return len(a) - len(b) }))
+	}
+	// Any single column might have few values, which would leave all rows in one partition.
+	return in.Names()
 }
 
 // firstPass resolves the names in a copy of p, and binds that copy to all columns of its sources.

@@ -6,6 +6,7 @@
 //	upsertBuffer  retractions to upserts             none; buffers until the barrier
 //	changes       retractions to an append-only log  none
 //	final         retractions to the final rows      key, row -> count
+//	view          retractions to a table for readers key, row -> count
 //	resultWriter  passes upserts on to a sink        key -> row
 //
 // The first two correspond to Flink's ChangelogNormalize and SinkUpsertMaterializer.

@@ -13,19 +13,16 @@ import (
 // The entries expire once they are emitted. If a later run finds more input, the multiset holds
 // only the changes since then. A negative count is then emitted as a retraction.
 type final struct {
-	keys      *objstate.Keys
+	multiset
 	due       *objstate.TimedEntries
-	rows      *rowstore.Set
 	out       *rowstore.ChangeBuilder
 	watermark base.Time
 	ended     bool // the rows have been emitted
-	slots     []uint32
-	sel       []int32
-	hashes    []uint64
 }
 
 func newFinal(n *operator.Node, lane operator.Lane) *final {
-	f := &final{keys: lane.Store.Keys(), out: rowstore.NewChangeBuilder(n.Out), watermark: lane.Store.Watermark()}
+	f := &final{out: rowstore.NewChangeBuilder(n.Out), watermark: lane.Store.Watermark()}
+	f.keys = lane.Store.Keys()
 	rows := rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
 	f.due = f.keys.TimedEntries(rows.Spec(n.Spec.Name, operator.CopiesColumn), 1, 0)
 	f.due.Sparse()
@@ -40,29 +37,7 @@ func (f *final) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		return out.Emit(b)
 	}
 	defer b.Release()
-	f.sel = operator.Selected(b, f.sel)
-	f.slots = f.keys.Slots(b.Hashes, b.Keys, b.Sel, f.slots)
-	f.rows.BindRows(b)
-	f.hashes = f.rows.Hashes(f.sel, f.hashes)
-	if f.due.Paged() {
-		f.rows.Prefetch(f.slots, f.sel, f.hashes, b.Signs)
-	}
-	for k, row := range f.sel {
-		slot, sign := f.slots[k], int64(1)
-		if b.Signs != nil {
-			sign = int64(b.Signs[row])
-		}
-		entry := f.rows.Find(slot, row, f.hashes[k])
-		if entry == objstate.NoSlot {
-			entry = f.rows.Add(slot, row)
-		}
-		copies := &f.due.Cols[f.rows.Copies].Ints[entry]
-		if *copies += sign; *copies == 0 {
-			f.rows.Remove(slot, entry)
-		} else {
-			f.due.Touch(entry)
-		}
-	}
+	f.apply(b)
 	return nil
 }
 

@@ -1,0 +1,73 @@
+package changelog
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// ViewKind keeps the current rows of its input for readers of the bucket.
+type ViewKind struct{}
+
+// Bind implements Kind. The rows pass through, so that a preview can show them.
+func (ViewKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	return operator.RowType{
+		Columns: in[0].Columns,
+		Timed:   in[0].Timed,
+		Traits:  in[0].Traits,
+		Reads:   [][]string{in[0].Names()},
+	}, nil
+}
+
+// Tables implements Kind.
+func (ViewKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	t := operator.TableOf(n, string(plan.KindView), "", "rows")
+	t.Columns = append(operator.ColumnsOf([]arrow.Field{operator.CopiesColumn}),
+		rowstore.NewColumnar(n.In[0].Columns.Fields(), 1).Columns()...)
+	return []*pb.Table{t}, nil
+}
+
+// Open implements Kind.
+func (ViewKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	keys, rows := lane.Store.Keys(), rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
+	entries := keys.Entries(rows.Spec(n.Spec.Name, operator.CopiesColumn))
+	entries.Sparse()
+	return &view{multiset: multiset{keys: keys, rows: rowstore.NewSet(rows, entries, -1, nil)}}, nil
+}
+
+// View implements Kind.
+func (ViewKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	if t.Kind != string(plan.KindView) {
+		return nil, operator.UnknownTable(n, t)
+	}
+	return rowstore.ViewRows(t, 1, false)
+}
+
+// Retention implements operator.Retainer.
+func (ViewKind) Retention(n *operator.Node) ([]string, error) {
+	rows := "all rows, forever"
+	if n.In[0].Changelog {
+		rows = "the current rows"
+	}
+	return []string{fmt.Sprintf("%s, for queries by %s; %s", rows, strings.Join(n.In[0].Key, ", "),
+		operator.SizeOfRow(n.In[0].Columns.Fields()))}, nil
+}
+
+// view is the operator of ViewKind.
+type view struct {
+	operator.Forward
+	multiset
+}
+
+// Batch implements Operator.
+func (v *view) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	v.apply(b)
+	return out.Emit(b)
+}
