@@ -168,6 +168,10 @@ type Node struct {
 	Normalize *NormalizeSpec `json:"normalize,omitempty"`
 	View      *ViewSpec      `json:"view,omitempty"`
 
+	// Bounded promises that the node runs once, to the end of its input, in an inline flow. An aggregation
+	// then emits only final results, and a join may read one input after the other.
+	Bounded bool `json:"-"`
+
 	// Owner names the user's operator of which this node is a step. It is empty if the user has named
 	// the node itself. It is for display only, and not part of the fingerprint.
 	Owner string `json:"-"`

@@ -45,6 +45,8 @@ type JoinSpec struct {
 	Within *Bounds       `json:"within,omitempty"`
 	Window *WindowSpec   `json:"window,omitempty"` // both rows must lie in the same window
 	Keep   time.Duration `json:"keep,omitempty"`   // retention; 0: forever, or as the bounds imply
+	// Smaller is the input that is expected to have fewer rows. A bounded join stores only that one.
+	Smaller int `json:"-"`
 }
 
 // Bounds limit the time from a row of the first input to a row of the second: from -Before to After.

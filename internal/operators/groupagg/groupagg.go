@@ -1,6 +1,7 @@
 package groupagg
 
 import (
+	"math"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -38,6 +39,9 @@ func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, 
 		r.values = append(r.values, e)
 	}
 	r.changed, err = newChangeBuffer(n, r)
+	if n.Spec.Bounded { // the only flush is at the end
+		r.SetRoundSize(math.MaxInt)
+	}
 	if err == nil && n.Spec.Aggregate.Global {
 		return newGlobalAggregate(r, lane.Store), nil
 	}

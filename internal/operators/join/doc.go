@@ -26,6 +26,8 @@
 // filtered.go drops rows that can never match. log.go and runtimefilter.go are optimizations that
 // planner rules enable; skip them on a first reading.
 //
+// In a bounded plan, one input ends before the other begins, and only the first is stored (twophase.go).
+//
 // # State
 //
 //	NAME.left, NAME.right   key | [expiry time] | sequence number -> [:time] [:matches] columns in use

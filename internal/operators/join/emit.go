@@ -250,7 +250,10 @@ func newUnmatchedRows(rows *rowstore.Rows) *unmatchedRows {
 // add copies entry e, which is about to be deleted.
 func (w *unmatchedRows) add(s *joinState, e uint32, hash uint64, key []byte) {
 	w.rows.AppendRow(w.columns, 0, s.table.Cols, e)
-	at := int64(s.expires.Time(e))
+	var at int64
+	if s.expires != nil {
+		at = int64(s.expires.Time(e))
+	}
 	w.ends = append(w.ends, at)
 	w.meta.Add(at-1, hash, key) // the last time at which it could have matched
 }
@@ -276,7 +279,9 @@ func (e *pairEmitter) emitUnmatched(j *join, side int, out operator.Collector) e
 	}
 	release(stored)
 	d := batch.New(e.columns.schema, cols, n, nil)
-	d.Rows = w.meta
+	if d.Rows = w.meta; !j.timed {
+		d.Times = nil
+	}
 	w.ends, w.meta = nil, batch.Rows{}
 	return e.send(d, out)
 }

@@ -22,22 +22,26 @@ func (j *join) Watermark(watermark base.Time, out operator.Collector) error {
 			s.expires.Expire(watermark)
 			continue
 		}
-		err := s.expires.Advance(watermark, func(slot, e uint32) error {
-			if s.table.Cols[s.degree].Ints[e] > 0 {
-				return nil
-			}
-			s.unmatched.add(s, e, j.keys.Hash(slot), j.keys.Key(slot))
-			if operator.BatchFull(len(s.unmatched.ends), s.unmatched.columns.StringBytes()) {
-				return j.emitter.emitUnmatched(j, i, out)
-			}
-			return nil
-		})
+		err := s.expires.Advance(watermark, func(slot, e uint32) error { return j.addUnmatched(i, slot, e, out) })
 		if err != nil {
 			return err
 		}
 		if err := j.emitter.emitUnmatched(j, i, out); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// addUnmatched buffers entry e of an outer side unless it has matched, and emits the buffer if it is full.
+func (j *join) addUnmatched(side int, slot, e uint32, out operator.Collector) error {
+	s := j.state[side]
+	if s.table.Cols[s.degree].Ints[e] > 0 {
+		return nil
+	}
+	s.unmatched.add(s, e, j.keys.Hash(slot), j.keys.Key(slot))
+	if operator.BatchFull(len(s.unmatched.ends), s.unmatched.columns.StringBytes()) {
+		return j.emitter.emitUnmatched(j, side, out)
 	}
 	return nil
 }

@@ -29,6 +29,8 @@ type join struct {
 	closed           base.Time // see Lane.Closed
 	latest           base.Time // see operator.Finalizer
 
+	canceled func() error // may be nil
+
 	// the probe side: 0 or 1
 	in int
 	b  *batch.Batch
@@ -89,7 +91,7 @@ func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 		return nil, err
 	}
 	j := &join{joinPlan: p, keys: lane.Store.Keys(), watermark: lane.Store.Watermark(), timed: n.Out.Timed}
-	j.closed, j.latest = lane.ClosedAt(), base.NoTime
+	j.closed, j.latest, j.canceled = lane.ClosedAt(), base.NoTime, lane.Canceled
 	for i, t := range p.tables(n) {
 		if j.state[i], err = j.open(t, i, n); err != nil {
 			return nil, err
@@ -109,7 +111,9 @@ func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 			return nil, err
 		}
 	}
-	j.emitter, err = newPairEmitter(p, n, lane.Filter)
+	if j.emitter, err = newPairEmitter(p, n, lane.Filter); p.build >= 0 {
+		return twoPhaseJoin{j}, err
+	}
 	return j, err
 }
 
@@ -139,7 +143,9 @@ func (j *join) Batch(in int, b *batch.Batch, out operator.Collector) error {
 // process joins one batch: it probes, emits, and inserts the rows or lists them in j.logged.
 func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	j.in, j.b, j.logged = in, b, j.logged[:0]
-	j.serial++
+	if j.serial++; j.build == 1-in {
+		return j.probeOnly(out)
+	}
 	// Logged rows need no key slot, so only look the keys up. That is valid only while all keys are
 	// in memory.
 	if j.logs = j.state[in].log != nil && j.keys.Complete(); j.logs {

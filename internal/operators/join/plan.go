@@ -28,6 +28,8 @@ type joinPlan struct {
 	// defersOuter is set if an outer row is emitted when it expires. Otherwise it is emitted at
 	// once, and retracted when a match arrives.
 	defersOuter bool
+	// build is the input that comes first in a twoPhaseJoin, and -1 in a symmetric join.
+	build int
 	// bounded is set for an interval join. reach[i] is then how much later than a row of side i its
 	// partner may be.
 	bounded bool
@@ -70,6 +72,9 @@ func (e expiry) ends() bool { return e.window || e.timed || e.until != "" }
 func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	s := n.Join
 	j := &joinPlan{spec: s, names: scope{names: s.Names, in: [2]operator.RowType(in), bounds: s.Window != nil}}
+	if j.build = -1; n.Bounded && !in[0].Changelog && !in[1].Changelog && !in[0].Timed && !in[1].Timed {
+		j.build = s.Smaller
+	}
 	if s.Window != nil {
 		var err error
 		if j.windows, err = s.Window.Bounds(); err != nil {
@@ -119,7 +124,7 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	// Outer rows can be deferred only if they expire; otherwise they would never be emitted.
 	j.defersOuter = s.Keep == 0
 	for i := range j.sides {
-		j.defersOuter = j.defersOuter && (!outer[i] || j.sides[i].expiry.ends())
+		j.defersOuter = j.defersOuter && (!outer[i] || j.sides[i].expiry.ends() || j.build >= 0)
 	}
 	return j, nil
 }
@@ -154,6 +159,9 @@ func (j *joinPlan) side(i int, outer bool) {
 	me.unique = !of.Changelog && of.IsUnique(of.Key)
 	exists := j.isExistence()
 	me.uniquePartner = !other.Changelog && other.IsUnique(other.Key) && j.spec.Window == nil
+	if j.build >= 0 { // nothing is gained by dropping rows early
+		me.unique, me.uniquePartner = false, false
+	}
 	me.existenceOnly = exists && i == 1 && j.spec.Where == nil && !of.Changelog && j.spec.Within == nil && j.spec.Keep == 0
 	me.tracksDegree = outer || exists && i == 0
 	me.dropOnMatch = exists && i == 0 && !other.Changelog

@@ -45,6 +45,11 @@ func (j *join) probe(out operator.Collector) error {
 // emitMatches applies the residual predicate to the candidates, updates the degrees of both sides,
 // and emits the matches.
 func (j *join) emitMatches(out operator.Collector) error {
+	if j.canceled != nil { // the condition of a cross join may reject pairs for hours
+		if err := j.canceled(); err != nil {
+			return err
+		}
+	}
 	other := j.state[1-j.in]
 	if j.spec.How == plan.InnerJoin {
 		j.candidates = other.withoutMarkers(j.candidates)
@@ -159,13 +164,17 @@ func (j *join) emitAndStore(out operator.Collector) error {
 	if err := j.flush(out); err != nil {
 		return err
 	}
-	// Delete last, because the pairs that were just emitted referred to these entries.
+	j.deleteObsolete()
+	return nil
+}
+
+// deleteObsolete must come last, because the pairs of the batch refer to these entries.
+func (j *join) deleteObsolete() {
 	slices.Sort(j.obsolete)
 	for _, e := range slices.Compact(j.obsolete) {
-		other.table.Delete(e)
+		j.state[1-j.in].table.Delete(e)
 	}
 	j.obsolete = j.obsolete[:0]
-	return nil
 }
 
 // release marks the build entries of x's key for deletion, because x was their only possible

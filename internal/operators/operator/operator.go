@@ -45,6 +45,17 @@ type EarlyFlusher interface {
 	FlushEarly(out Collector) error
 }
 
+// TwoPhase is implemented by a join of a bounded plan. It must get all rows of its build input before
+// the first row of the other.
+type TwoPhase interface {
+	// BuildInput returns the input that comes first.
+	BuildInput() int
+	// DropsUnmatched reports whether a row of the other input has no effect unless the build input has its key.
+	DropsUnmatched() bool
+	// Finish is called when both inputs have ended.
+	Finish(out Collector) error
+}
+
 // Buffering is implemented by operators that may hold a lot of memory outside of their state.
 type Buffering interface {
 	// Buffered estimates these bytes, for the message of a job that runs out of memory.

@@ -1,0 +1,55 @@
+package join
+
+import (
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// twoPhaseJoin is the classic hash join, for a bounded plan. It stores the build input, which ends
+// before the first row of the other arrives, and only probes with the other. No row is ever retracted.
+type twoPhaseJoin struct{ *join }
+
+// BuildInput implements operator.TwoPhase.
+func (j twoPhaseJoin) BuildInput() int { return j.build }
+
+// DropsUnmatched implements operator.TwoPhase.
+func (j twoPhaseJoin) DropsUnmatched() bool { return !j.sides[1-j.build].outer }
+
+// Finish implements operator.TwoPhase. It emits the outer rows of the build input.
+func (j twoPhaseJoin) Finish(out operator.Collector) error {
+	s := j.state[j.build]
+	if !s.outer {
+		return nil
+	}
+	s.unmatched = newUnmatchedRows(s.rows)
+	for slot := range uint32(j.keys.Limit()) {
+		for e := s.table.First(slot); e != objstate.NoSlot; e = s.table.Next(e) {
+			if err := j.addUnmatched(j.build, slot, e, out); err != nil {
+				return err
+			}
+		}
+	}
+	return j.emitter.emitUnmatched(j.join, j.build, out)
+}
+
+// probeOnly joins a batch of the second input, and stores nothing.
+func (j *join) probeOnly(out operator.Collector) error {
+	j.slots = j.keys.Find(j.b.Hashes, j.b.Keys, j.b.Sel, j.slots)
+	if err := j.prepareProbes(out); err != nil {
+		return err
+	}
+	if err := j.probe(out); err != nil {
+		return err
+	}
+	semi := j.in == 0 && j.isExistence() && !j.sides[0].outer
+	if !semi && !j.sides[j.in].outer {
+		j.deleteObsolete()
+		return nil
+	}
+	for v := range j.probes {
+		if x := &j.probes[v]; semi == (x.degree > 0) {
+			j.add(&pair{probe: int32(v), row: x.row, stored: objstate.NoSlot, sign: 1})
+		}
+	}
+	return j.flush(out)
+}
