@@ -94,6 +94,31 @@ func (s *Store) Trim() {
 	s.measure()
 }
 
+// TrimVolatile is Trim for a store that is never frozen. Deleted rows leave stale elements in the lists of
+// dirty slots, which otherwise only a barrier removes.
+func (s *Store) TrimVolatile() {
+	s.Trim()
+	for _, k := range s.keys {
+		k.dropStale()
+		for _, e := range k.entries {
+			e.t.dropStale()
+		}
+	}
+}
+
+// dropStale rebuilds t.dirty once most of it is stale.
+func (t *Table) dropStale() {
+	if len(t.dirty) <= 2*len(t.flags) {
+		return
+	}
+	t.dirty = t.dirty[:0]
+	for slot, f := range t.flags {
+		if f&flagDirty != 0 {
+			t.dirty = append(t.dirty, uint32(slot))
+		}
+	}
+}
+
 const (
 	// evictionTarget is the fraction of a table's allowance that remains occupied after eviction.
 	evictionTarget = 0.9

@@ -5,6 +5,9 @@
 // A shuffle only attaches keys to its rows. Sinks must be immediate, and the sources must have no event
 // time.
 //
+// In a plan whose nodes are bounded, [Flow.Run] reads the smaller input of each join first. The keys of
+// that input then filter the other one at its source, and the join stores none of its rows.
+//
 // A row that an operator rejects fails the result instead of becoming a dead letter. In a changelog, the
 // row may be an intermediate result, such as a quotient by a count that is still 0. Its retraction is
 // rejected for the same reason, so a [Flow] counts rejections by sign, and reports those that remain.
@@ -34,7 +37,8 @@ import (
 // Flow is a running plan. It is not safe for concurrent use, and must not be used after an error, unless
 // that is a *RowError with Retractable.
 type Flow struct {
-	Graph *planner.Graph
+	Graph  *planner.Graph
+	Memory *Budget // may be set between calls; nil: no limit
 
 	ctx      context.Context // of the current call
 	env      connectors.Env
@@ -63,18 +67,20 @@ func Open(ctx context.Context, p *plan.Plan, now func() time.Time) (f *Flow, err
 	if err != nil {
 		return nil, err
 	}
-	if f.Graph, err = planner.Bind(p, schemas, "runtime-filter"); err != nil {
+	if f.Graph, err = planner.Bind(p, schemas); err != nil {
 		return nil, err
 	}
 	for _, bound := range f.Graph.Nodes {
 		n := &node{flow: f, Node: bound, open: len(bound.Spec.Inputs)}
-		if err := n.start(); err != nil {
-			return nil, fmt.Errorf("operator %q: %w", bound.Spec.Label(), err)
-		}
 		for i, id := range bound.Spec.Inputs {
-			f.nodes[id].to = append(f.nodes[id].to, edge{n, i})
+			f.nodes[id].to, n.from = append(f.nodes[id].to, edge{n, i}), append(n.from, f.nodes[id])
 		}
 		f.nodes = append(f.nodes, n)
+	}
+	for _, n := range slices.Backward(f.nodes) { // an operator may need the runtime filter of its consumer
+		if err := n.start(); err != nil {
+			return nil, fmt.Errorf("operator %q: %w", n.Spec.Label(), err)
+		}
 	}
 	return f, nil
 }
@@ -108,8 +114,17 @@ type node struct {
 	flow  *Flow
 	op    operator.Operator // nil for sources, sinks and shuffles
 	keyer *exchange.Keyer   // of a shuffle
+	store *objstate.Store   // nil before the first shuffle
+	from  []*node
 	to    []edge
 	open  int // inputs that have not ended
+
+	join    *twoPhase    // nil unless the operator is one
+	filters []*keyFilter // on the output
+	all     operator.Selection
+	started bool  // it has taken a batch
+	visited bool  // by Run
+	held    int64 // bytes charged to the budget
 }
 
 type edge struct {
@@ -134,6 +149,7 @@ func (n *node) start() (err error) {
 		env.SharedClient = n.flow.clients.Of(n.Spec.Name)
 		return f(n.flow.ctx, env)
 	}}
+	lane.Canceled, lane.Filter = n.flow.canceled, n.runtimeFilter()
 	if n.Stage > 0 {
 		lane.Store, err = objstate.NewStore(objstate.Options{
 			Ranges:    rowkey.Even(1),
@@ -146,18 +162,43 @@ func (n *node) start() (err error) {
 		}
 	}
 	kind, _ := operators.KindOf(n.Spec) // binding has checked it
+	n.store = lane.Store
 	n.op, err = kind.Open(&n.Node.Node, lane)
+	if op, ok := n.op.(operator.TwoPhase); ok && err == nil {
+		n.join = newTwoPhase(op, n.In)
+	}
 	return err
+}
+
+// runtimeFilter returns the filter that the planner has pushed into n, or nil.
+func (n *node) runtimeFilter() (filter operator.RuntimeFilter) {
+	for at := n; n.Enabled.Has(operator.MaterializeLate) && filter == nil; {
+		at = at.to[0].node
+		filter, _ = at.op.(operator.RuntimeFilter)
+	}
+	return filter
+}
+
+func (f *Flow) canceled() error {
+	if f.ctx.Err() != nil {
+		return context.Cause(f.ctx)
+	}
+	return nil
 }
 
 // take processes a batch, and takes ownership of one reference.
 func (n *node) take(input int, b *batch.Batch) error {
-	switch {
+	switch n.started = true; {
 	case b.Len() == 0:
 		b.Release()
 		return nil
+	case n.join != nil && n.join.holds(n, input, b):
+		return n.settle()
 	case n.op != nil:
-		return n.op.Batch(input, b, n)
+		if err := n.op.Batch(input, b, n); err != nil {
+			return err
+		}
+		return n.settle()
 	case n.keyer != nil:
 		return n.Emit(n.keyer.Keyed(batch.Compact(b)))
 	}
@@ -170,7 +211,10 @@ func (n *node) take(input int, b *batch.Batch) error {
 
 func (n *node) flush() error {
 	if op, ok := n.op.(operator.Flusher); ok {
-		return op.Flush(n)
+		if err := op.Flush(n); err != nil {
+			return err
+		}
+		return n.settle()
 	}
 	return nil
 }
@@ -182,24 +226,49 @@ func (n *node) end() error {
 			return err
 		}
 	}
+	if n.join != nil {
+		if err := n.join.op.Finish(n); err != nil {
+			return err
+		}
+	}
 	if err := n.flush(); err != nil {
 		return err
 	}
+	n.op, n.store, n.join, n.filters = nil, nil, nil, nil // frees the state
+	if err := n.settle(); err != nil {
+		return err
+	}
 	for _, e := range n.to {
-		if e.node.open--; e.node.open == 0 {
-			if err := e.node.end(); err != nil {
-				return err
-			}
+		if err := e.node.endInput(e.input); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
+func (n *node) endInput(input int) error {
+	if n.join != nil && input == n.join.build {
+		if err := n.join.endBuild(n); err != nil {
+			return err
+		}
+	}
+	if n.open--; n.open > 0 {
+		return nil
+	}
+	return n.end()
+}
+
 // Emit implements operator.Collector. It is also where a flow notices that it has been canceled.
 func (n *node) Emit(b *batch.Batch) error {
+	for _, f := range n.filters {
+		b = f.apply(b, n.all.Of(b))
+	}
 	defer b.Release()
-	if n.flow.ctx.Err() != nil {
-		return context.Cause(n.flow.ctx)
+	if err := n.flow.canceled(); err != nil {
+		return err
+	}
+	if m := n.flow.Memory; m != nil && m.used+b.Bytes() > m.Limit {
+		return &MemoryError{m.Limit}
 	}
 	for _, e := range n.to {
 		b.Retain()

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/internal/worker/pushdown"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -41,33 +42,72 @@ func (f *Flow) describe(ctx context.Context, p *plan.Plan) (map[string]*arrow.Sc
 
 // Run reads all sources to their end, and finishes the operators. The flow takes no input afterwards.
 func (f *Flow) Run(ctx context.Context) error {
-	if err := f.readAll(ctx, (*node).end); err != nil {
-		return err
+	f.ctx = ctx
+	for _, n := range f.nodes {
+		if len(n.to) > 0 {
+			continue
+		}
+		if err := n.drain(); err != nil {
+			return err
+		}
 	}
 	return f.rejection()
 }
 
-// Load reads all sources to their end. Push can add more rows afterwards.
-func (f *Flow) Load(ctx context.Context) error {
-	return f.readAll(ctx, func(*node) error { return nil })
-}
-
-func (f *Flow) readAll(ctx context.Context, after func(source *node) error) error {
-	f.ctx = ctx
-	for _, n := range f.nodes {
-		if n.Spec.Source == nil {
-			continue
+// drain reads and ends the sources of n, beginning with those of a build input.
+func (n *node) drain() error {
+	if n.visited {
+		return nil
+	}
+	if n.visited = true; n.Spec.Source != nil {
+		if err := n.readAll(); err != nil {
+			return err
 		}
-		for _, split := range f.inputs[n.Spec.Name].splits {
-			if err := n.read(split); err != nil {
-				return err
-			}
-		}
-		if err := after(n); err != nil {
+		return n.end()
+	}
+	inputs := n.from
+	if n.join != nil {
+		inputs = []*node{n.from[n.join.build], n.from[1-n.join.build]}
+	}
+	for _, in := range inputs {
+		if err := in.drain(); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Load reads all sources to their end. Push can add more rows afterwards. The plan must not be bounded.
+func (f *Flow) Load(ctx context.Context) error {
+	f.ctx = ctx
+	for _, n := range f.nodes {
+		if err := n.readAll(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readAll passes on the rows of a source. Other nodes have no splits.
+func (n *node) readAll() error {
+	for _, split := range n.flow.inputs[n.Spec.Name].splits {
+		if err := n.read(split); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// predicate returns the filter for the reader of a source, or nil. A reader that filters keeps no
+// dictionaries, and saves time only on strings, so the filter must leave some for later.
+func (n *node) predicate() (*connectors.Predicate, error) {
+	p, err := pushdown.Predicate(n.Where, n.Spec.Source, n.Out.Columns, n.flow.env.Now())
+	if p == nil || !slices.ContainsFunc(n.Out.Columns.Fields(), func(f arrow.Field) bool {
+		return operator.IsBytes(f.Type) && !slices.Contains(p.Columns, f.Name)
+	}) {
+		return nil, err
+	}
+	return p, nil
 }
 
 // read passes on the rows of one split of a source.
@@ -83,6 +123,9 @@ func (n *node) read(split connectors.Split) (err error) {
 	env, in := n.flow.env, n.flow.inputs[n.Spec.Name]
 	env.Described, env.Columns = in.schema, operator.RowType{Columns: in.schema}.Names()
 	env.SharedClient, env.Dictionaries = n.flow.clients.Of(n.Spec.Name), n.Enabled.Has(operator.EmitDictionaries)
+	if env.Predicate, err = n.predicate(); err != nil {
+		return err
+	}
 	reader, err := n.Spec.Impl.(connectors.Source).Open(n.flow.ctx, env, n.Out.Columns, split, split.Start)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", split.ID, err)
@@ -98,7 +141,7 @@ func (n *node) read(split connectors.Split) (err error) {
 		case len(chunk.Bad) > 0:
 			return &RowError{Reason: fmt.Sprintf("%s, %s: %s", split.ID, chunk.Bad[0].Position, chunk.Bad[0].Reason)}
 		case chunk.Rows != nil:
-			err := n.feed(chunk.Rows, nil)
+			err := n.feed(chunk.Rows, chunk.Selection, nil)
 			if chunk.Rows.Release(); err != nil {
 				return err
 			}
@@ -110,10 +153,10 @@ func (n *node) read(split connectors.Split) (err error) {
 // have plan.SourceSpec.Retracts. The caller keeps its reference to rows.
 func (f *Flow) Push(ctx context.Context, source string, rows arrow.RecordBatch, signs []int8) error {
 	f.ctx = ctx
-	return f.nodes[f.Graph.Plan.Node(source).ID].feed(rows, signs)
+	return f.nodes[f.Graph.Plan.Node(source).ID].feed(rows, nil, signs)
 }
 
-func (n *node) feed(rows arrow.RecordBatch, signs []int8) error {
+func (n *node) feed(rows arrow.RecordBatch, sel []int32, signs []int8) error {
 	normalize := batch.Normalize
 	if n.Enabled.Has(operator.EmitDictionaries) {
 		normalize = batch.NormalizeKeepDictionaries
@@ -130,6 +173,6 @@ func (n *node) feed(rows arrow.RecordBatch, signs []int8) error {
 		defer rows.Release()
 	}
 	b := batch.FromRecord(rows)
-	b.Signs = signs
+	b.Sel, b.Signs = sel, signs
 	return n.Emit(b)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/internal/worker/pushdown"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -168,7 +169,7 @@ func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 // open opens the split at its position.
 func (s *activeSplit) open(ctx context.Context, env connectors.Env, wake chan struct{}) error {
 	env.Columns, env.Described, env.SharedClient = s.in.columns, s.in.described, s.in.sharedClient
-	predicate, err := s.in.predicate(env.Now())
+	predicate, err := pushdown.Predicate(s.in.where, s.in.spec, s.in.schema, env.Now())
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
 	}
@@ -301,4 +302,13 @@ const (
 type sourcePeers struct {
 	mu    sync.Mutex
 	lanes []timers.Source // Version is 0 until the lane has started
+}
+
+// dropped credits rows that the reader filtered out to the input counts of the filters.
+func (in *sourceInput) dropped(rows int) {
+	for _, t := range in.to {
+		if filter, ok := t.(*node); ok {
+			filter.counts.in += int64(rows)
+		}
+	}
 }

@@ -1,4 +1,5 @@
-package lane
+// Package pushdown compiles the filter that the planner has pushed into a source.
+package pushdown
 
 import (
 	"errors"
@@ -18,15 +19,16 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// predicate builds the filter that is pushed down to the reader for late materialization, or nil if
-// it would read every column anyway. It keeps rows that would become dead letters.
-func (in *sourceInput) predicate(now time.Time) (*connectors.Predicate, error) {
-	if in.where == nil {
+// Predicate builds the filter that a reader of the given columns applies for late materialization. It
+// returns nil if pushed is nil or reads every column anyway. It keeps rows that would become dead letters.
+func Predicate(pushed *plan.Expr, spec *plan.SourceSpec, schema *arrow.Schema,
+	now time.Time) (*connectors.Predicate, error) {
+	if pushed == nil {
 		return nil, nil
 	}
 	var at plan.Expr
-	limit, where := now.Add(in.spec.MaxFuture), *in.where
-	t, timed := in.spec.EventTime()
+	limit, where := now.Add(spec.MaxFuture), *pushed
+	t, timed := spec.EventTime()
 	// Event times are validated before the filter runs. A row with an invalid time must be decoded
 	// for its dead letter, even if the filter would drop it.
 	if timed {
@@ -36,12 +38,12 @@ func (in *sourceInput) predicate(now time.Time) (*connectors.Predicate, error) {
 	// The reader passes only the predicate's columns, so compile against that narrower schema.
 	var fields []arrow.Field
 	var names []string
-	for _, f := range in.schema.Fields() {
+	for _, f := range schema.Fields() {
 		if slices.Contains(where.Columns(), f.Name) {
 			fields, names = append(fields, f), append(names, f.Name)
 		}
 	}
-	if len(fields) == in.schema.NumFields() {
+	if len(fields) == schema.NumFields() {
 		return nil, nil
 	}
 	var err error
@@ -55,7 +57,7 @@ func (in *sourceInput) predicate(now time.Time) (*connectors.Predicate, error) {
 		times = compile(at)
 	}
 	// The event time checks are evaluated only for the rare batch that has an invalid time.
-	filter, all := compile(*in.where), compile(where)
+	filter, all := compile(*pushed), compile(where)
 	if err != nil {
 		return nil, fmt.Errorf("compile the pushed-down filter: %w", err)
 	}
@@ -95,13 +97,4 @@ func usable(times *kernel.Program, columns []arrow.Array, n int, limit base.Time
 		top, bottom = max(top, t), min(bottom, t)
 	}
 	return col.NullN() == 0 && top <= int64(limit) && bottom >= stateless.Earliest
-}
-
-// dropped credits rows that the reader filtered out to the input counts of the filters.
-func (in *sourceInput) dropped(rows int) {
-	for _, t := range in.to {
-		if filter, ok := t.(*node); ok {
-			filter.counts.in += int64(rows)
-		}
-	}
 }

@@ -1,4 +1,4 @@
-package lane
+package pushdown
 
 import (
 	"slices"
@@ -23,8 +23,8 @@ func TestPredicateSelectsDeadLetters(t *testing.T) {
 	}, nil)
 	now := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
 	where := plan.Lit(100).Div(plan.Col("n")).Gt(20)
-	in := &sourceInput{schema: schema, where: &where, spec: &plan.SourceSpec{TimeSpec: plan.TimeSpec{TimeCol: "at", MaxFuture: time.Hour}}}
-	predicate, err := in.predicate(now)
+	spec := &plan.SourceSpec{TimeSpec: plan.TimeSpec{TimeCol: "at", MaxFuture: time.Hour}}
+	predicate, err := Predicate(&where, spec, schema, now)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,55 @@
+package inline
+
+import (
+	"fmt"
+
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+)
+
+// Budget limits the memory of a flow and of its results. It counts the state of operators and the batches
+// in flight, but not garbage. A nil Budget has no limit. It is not safe for concurrent use.
+type Budget struct {
+	Limit int64 // in bytes
+	used  int64
+}
+
+// MemoryError reports that a Budget is exceeded.
+type MemoryError struct{ Limit int64 }
+
+func (e *MemoryError) Error() string {
+	return fmt.Sprintf("out of memory: the statement needs more than its limit of %.4g MiB; "+
+		"select fewer rows or columns, or raise the limit", float64(e.Limit)/(1<<20))
+}
+
+// Resize changes the size of one holder of memory, which it records in held. It returns a *MemoryError if
+// the total then exceeds the limit.
+func (b *Budget) Resize(held *int64, bytes int64) error {
+	if b == nil {
+		return nil
+	}
+	if b.used, *held = b.used+bytes-*held, bytes; b.used > b.Limit {
+		return &MemoryError{b.Limit}
+	}
+	return nil
+}
+
+// settle frees the state that an operator has deleted, and charges the rest to the budget.
+func (n *node) settle() error {
+	if n.store != nil {
+		n.store.TrimVolatile()
+	}
+	if n.flow.Memory == nil {
+		return nil
+	}
+	var bytes int64
+	if n.store != nil {
+		bytes = n.store.Bytes()
+	}
+	if op, ok := n.op.(operator.Buffering); ok {
+		bytes += op.Buffered()
+	}
+	if n.join != nil {
+		bytes += n.join.bytes
+	}
+	return n.flow.Memory.Resize(&n.held, bytes)
+}
