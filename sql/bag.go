@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"encoding/binary"
 	"iter"
 	"math"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -29,9 +31,15 @@ const (
 type bag struct {
 	schema  *arrow.Schema
 	entries []entry
-	index   map[string]int // into entries
+	index   map[string]int // into entries; nil if rows are only appended
 	absent  int            // entries with a count of 0
+
+	memory      *inline.Budget // may be nil
+	bytes, held int64          // of the rows; charged to memory
 }
+
+// entryBytes is the memory of an entry apart from its row, including its place in the index or in a sort.
+const entryBytes = 80
 
 type entry struct {
 	row   string
@@ -53,7 +61,9 @@ func (b *bag) add(rec arrow.RecordBatch, signs []int8) error {
 		if !known {
 			at = len(b.entries)
 			b.entries = append(b.entries, entry{row: string(row)})
-			b.index[b.entries[at].row] = at
+			if b.bytes += int64(len(row)) + entryBytes; b.index != nil {
+				b.index[b.entries[at].row] = at
+			}
 		} else if b.entries[at].count == 0 {
 			b.absent--
 		}
@@ -68,7 +78,7 @@ func (b *bag) add(rec arrow.RecordBatch, signs []int8) error {
 	if b.absent > len(b.entries)/2 {
 		b.compact()
 	}
-	return nil
+	return b.memory.Resize(&b.held, b.bytes)
 }
 
 func encodeRow(row []byte, columns []vector.Vector, i int) []byte {
@@ -86,8 +96,9 @@ func encodeRow(row []byte, columns []vector.Vector, i int) []byte {
 func (b *bag) compact() {
 	b.entries, b.absent = slices.DeleteFunc(b.entries, func(e entry) bool { return e.count == 0 }), 0
 	clear(b.index)
+	b.bytes = 0
 	for i, e := range b.entries {
-		b.index[e.row] = i
+		b.index[e.row], b.bytes = i, b.bytes+int64(len(e.row))+entryBytes
 	}
 }
 
@@ -96,23 +107,26 @@ func (b *bag) compact() {
 func (b *bag) sort(first int, order []plan.Order) {
 	type keyed struct {
 		key string
-		entry
+		at  int // breaks ties, because a stable sort is several times slower
 	}
 	if b.index = nil; order == nil {
 		return
 	}
 	all := make([]keyed, len(b.entries))
+	var key []byte
 	for i, e := range b.entries {
-		all[i] = keyed{b.sortKey(e.row, first, order), e}
+		key = b.appendSortKey(key[:0], e.row, first, order)
+		all[i] = keyed{string(key), i}
 	}
-	slices.SortStableFunc(all, func(x, y keyed) int { return strings.Compare(x.key, y.key) })
+	slices.SortFunc(all, func(x, y keyed) int { return cmp.Or(strings.Compare(x.key, y.key), x.at-y.at) })
+	sorted := make([]entry, len(all))
 	for i, k := range all {
-		b.entries[i] = k.entry
+		sorted[i] = b.entries[k.at]
 	}
+	b.entries = sorted
 }
 
-func (b *bag) sortKey(row string, first int, order []plan.Order) string {
-	var key []byte
+func (b *bag) appendSortKey(key []byte, row string, first int, order []plan.Order) []byte {
 	for c := range first + len(order) {
 		v, null, rest := types.NextElement(row)
 		element := row[:len(row)-len(rest)]
@@ -132,7 +146,7 @@ func (b *bag) sortKey(row string, first int, order []plan.Order) string {
 			key[i] = ^key[i]
 		}
 	}
-	return string(key)
+	return key
 }
 
 // batches returns the rows, each as often as it occurs.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -17,6 +18,11 @@ import (
 // Options configures a DB.
 type Options struct {
 	Now func() time.Time // defaults to time.Now
+	// Memory limits the bytes that one statement, or one materialized view, holds in operators and results.
+	// The process may need twice as much, because of garbage. 0 means no limit.
+	Memory int64
+
+	incremental bool // one-off queries run on the plans of views, which tests compare with bounded plans
 
 	Variables map[string]string // the values of ${NAME} in options; they take precedence over the environment
 	Timeout   time.Duration     // for one statement; 0 means no limit
@@ -126,6 +132,9 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()
 	x := &execution{Session: s, Statement: st, now: s.db.opt.Now()}
+	if limit := s.db.opt.Memory; limit > 0 {
+		x.memory = &inline.Budget{Limit: limit}
+	}
 	tag, err := x.run(ctx, out)
 	if err != nil {
 		return err
@@ -137,7 +146,8 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 type execution struct {
 	*Session
 	Statement
-	now time.Time
+	now    time.Time
+	memory *inline.Budget // nil without a limit
 }
 
 // run returns the command tag.

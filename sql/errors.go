@@ -62,6 +62,8 @@ func (s Statement) locate(err error) error {
 		}
 	} else if row, ok := errors.AsType[*inline.RowError](err); ok {
 		e.State = parser.StateOf(row.Reason)
+	} else if _, ok := errors.AsType[*inline.MemoryError](err); ok {
+		e.State = parser.OutOfMemory
 	} else if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		e.State = parser.QueryCanceled
 	} else if sabot.KindOf(err) == sabot.Invalid {

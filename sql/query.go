@@ -83,7 +83,11 @@ func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Rela
 		columns = append(columns, o.Column)
 	}
 	sink := newResultSink(b, columns)
-	flow, err := x.open(ctx, b, r, sink, nil)
+	flow, err := x.open(ctx, b, r, sink, func(p *plan.Plan) {
+		if !x.db.opt.incremental {
+			b.Bound(p)
+		}
+	})
 	if err != nil {
 		return err
 	}
@@ -99,6 +103,9 @@ func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Rela
 		return flow.Run(ctx)
 	}
 	result := newBag(sink.schema)
+	if result.memory = x.memory; !retracts(flow) {
+		result.index = nil
+	}
 	sink.write = result.add
 	if err := flow.Run(ctx); err != nil {
 		return err
@@ -112,7 +119,7 @@ func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Rela
 	return nil
 }
 
-// open starts the job of a query. prepare may adjust its plan, and may be nil.
+// open starts the job of a query. prepare adjusts its plan.
 func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relation, sink *resultSink,
 	prepare func(*plan.Plan)) (*inline.Flow, error) {
 	job := sabot.NewJob("query")
@@ -127,10 +134,12 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 	if err != nil {
 		return nil, err
 	}
-	if prepare != nil {
-		prepare(p)
+	prepare(p)
+	flow, err := inline.Open(ctx, p, x.db.opt.Now)
+	if err == nil {
+		flow.Memory = x.memory
 	}
-	return inline.Open(ctx, p, x.db.opt.Now)
+	return flow, err
 }
 
 // retracts reports whether the result of a flow from open is a changelog.

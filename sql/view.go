@@ -83,7 +83,7 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 func (x *execution) materialize(ctx context.Context, b *binder.Binder, query binder.Relation, r *relation) (err error) {
 	v := r.materialized
 	v.rows, v.sink = newBag(r.schema), newResultSink(b, query.Columns())
-	v.sink.write = v.rows.add
+	v.sink.write, v.rows.memory = v.rows.add, x.memory
 	v.flow, err = x.open(ctx, b, query, v.sink, func(p *plan.Plan) {
 		for name := range v.scans {
 			p.Node(name).Source.Retracts = true

@@ -106,11 +106,12 @@ func (x *execution) table(name []parser.Ident) (*relation, error) {
 // collect copies the first outputs of a query into chunks with the given schema.
 func (x *execution) collect(ctx context.Context, b *binder.Binder, r binder.Relation, schema *arrow.Schema) (
 	chunks []arrow.RecordBatch, rows int64, err error) {
-	builder := newRecordBuilder(schema)
+	builder, held := newRecordBuilder(schema), int64(0)
 	err = x.compute(ctx, b, r, func(rec arrow.RecordBatch) error {
 		rows += rec.NumRows()
 		if builder.appendRecord(rec); builder.full() {
 			chunks = append(chunks, builder.record())
+			return x.memory.Resize(&held, held+batch.Bytes(chunks[len(chunks)-1].Columns()))
 		}
 		return nil
 	})

@@ -51,6 +51,7 @@ const (
 	InvalidText          State = "22P02"
 	NotNullViolation     State = "23502"
 	UniqueViolation      State = "23505"
+	OutOfMemory          State = "53200"
 	QueryCanceled        State = "57014"
 	SystemError          State = "58000"
 	InternalError        State = "XX000"

@@ -16,10 +16,20 @@ import (
 // get names such as prefix.join-2, which count within the plan, so other statements do not affect them.
 func (c *Columns) Build(job *sabot.Job, prefix string, root *Node) *sabot.Stream {
 	b := &builder{Columns: c, job: job, prefix: prefix, counts: map[string]int{}, streams: map[*Node]*sabot.Stream{}}
+	b.parents = parentsOf(root)
 	for _, n := range postorder(root) {
 		b.streams[n] = b.node(n)
 	}
 	return b.streams[root]
+}
+
+// Bound declares that the plan of a job, to which Build has added a query, runs once.
+func (c *Columns) Bound(p *plan.Plan) {
+	for _, n := range p.Nodes {
+		if n.Bounded = true; n.Join != nil {
+			n.Join.Smaller = c.smaller[n.Name]
+		}
+	}
 }
 
 type builder struct {
@@ -28,6 +38,7 @@ type builder struct {
 	prefix  string
 	counts  map[string]int // operators by kind
 	streams map[*Node]*sabot.Stream
+	parents map[*Node][]*Node
 }
 
 func (b *builder) name(kind string) string {
@@ -37,13 +48,16 @@ func (b *builder) name(kind string) string {
 
 func (b *builder) node(n *Node) *sabot.Stream {
 	if n.Op == ScanOp {
-		return b.project(n.Table.Source(b.name("scan"), b.job), n.Exprs)
+		return b.scan(n)
 	}
 	in := b.streams[n.Inputs[0]]
 	switch n.Op {
 	case ProjectOp:
 		return b.project(in, n.Exprs)
 	case FilterOp:
+		if b.scanFilter(n.Inputs[0]) == n {
+			return in
+		}
 		return in.Filter(combine(plan.OpAnd, n.Exprs))
 	case JoinOp:
 		return b.join(n)
@@ -57,6 +71,33 @@ func (b *builder) node(n *Node) *sabot.Stream {
 		return b.window(in, n)
 	}
 	return b.unnest(in, n)
+}
+
+// scan filters before it renames the columns, so that the planner can push the filter into the source.
+func (b *builder) scan(n *Node) *sabot.Stream {
+	rows := n.Table.Source(b.name("scan"), b.job)
+	if filter := b.scanFilter(n); filter != nil {
+		rows = rows.Filter(combine(plan.OpAnd, substitute(filter.Exprs, definitionsOf(n))))
+	}
+	return b.project(rows, n.Exprs)
+}
+
+// scanFilter returns the filter that is the only parent of a scan, or nil.
+func (b *builder) scanFilter(n *Node) *Node {
+	if parents := b.parents[n]; n.Op == ScanOp && len(parents) == 1 && parents[0].Op == FilterOp {
+		return parents[0]
+	}
+	return nil
+}
+
+func parentsOf(root *Node) map[*Node][]*Node {
+	parents := map[*Node][]*Node{}
+	for _, n := range postorder(root) {
+		for _, in := range n.Inputs {
+			parents[in] = append(parents[in], n)
+		}
+	}
+	return parents
 }
 
 // project selects columns. A stream needs at least one, so rows without columns get a constant.
@@ -131,7 +172,11 @@ func (b *builder) join(n *Node) *sabot.Stream {
 		plan.SemiJoin:  inputs[0].SemiJoin,
 		plan.AntiJoin:  inputs[0].AntiJoin,
 	}[n.Kind]
-	return join(b.name("join"), inputs[1], options...)
+	name := b.name("join")
+	if b.estimates.rows(n.Inputs[1]) <= b.estimates.rows(n.Inputs[0]) {
+		b.smaller[name] = 1
+	}
+	return join(name, inputs[1], options...)
 }
 
 // keyValues returns expressions whose encodings are equal exactly if the condition of k is true. A key

@@ -19,11 +19,15 @@ import (
 type Columns struct {
 	types map[string]arrow.DataType
 	taken map[string]int // by name in lower case: the last suffix that was tried for it
+
+	smaller   map[string]int // by name of a join that Build has added: its input with fewer rows
+	estimates *estimator
 }
 
 // NewColumns returns a set without columns.
 func NewColumns() *Columns {
-	c := &Columns{types: map[string]arrow.DataType{}, taken: map[string]int{}}
+	c := &Columns{types: map[string]arrow.DataType{}, taken: map[string]int{}, smaller: map[string]int{}}
+	c.estimates = newEstimator()
 	for _, name := range []string{"_all", "_op", "op", "pane", "window_start", "window_end"} { // operators add these
 		c.taken[name] = 1
 	}

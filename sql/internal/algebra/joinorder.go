@@ -1,6 +1,7 @@
 package algebra
 
 import (
+	"maps"
 	"math"
 	"slices"
 
@@ -142,4 +143,34 @@ func joinKeys(n *Node) (keys []joinKey, residual []plan.Expr) {
 		}
 	}
 	return keys, residual
+}
+
+// placeExistenceJoin applies a semi or anti join to the smallest part of an optimized plan that has the
+// columns of its condition. It passes only inner joins and renames, and only with a condition that cannot
+// fail for the rows that they would drop.
+func (o *optimizer) placeExistenceJoin(left *Node, kind plan.JoinKind, right *Node, on []plan.Expr) *Node {
+	best, bestOn, path, depth := left, on, []*Node{left}, 0
+	shared := slices.Collect(maps.Values(o.shared))
+	for n := left; !slices.Contains(shared, n); {
+		if n.Op == ProjectOp {
+			on = substitute(on, definitionsOf(n))
+		} else if n.Op != JoinOp || n.Kind != plan.InnerJoin {
+			break
+		}
+		own, _ := partition(ColumnsOf(on...), func(c string) bool { return !right.Has(c) })
+		i := slices.IndexFunc(n.Inputs, func(in *Node) bool { return in.Has(own...) })
+		if i < 0 || len(own) == 0 || slices.ContainsFunc(on, func(e plan.Expr) bool { return !cannotFail(e) }) {
+			break
+		}
+		if n, path = n.Inputs[i], append(path, n.Inputs[i]); o.estimates.rows(n) <= o.estimates.rows(best) {
+			best, bestOn, depth = n, on, len(path)-1
+		}
+	}
+	result := best.Join(kind, right, bestOn...)
+	for i := depth - 1; i >= 0; i-- {
+		inputs := slices.Clone(path[i].Inputs)
+		inputs[slices.Index(inputs, path[i+1])] = result
+		result = path[i].with(inputs...)
+	}
+	return result
 }

@@ -8,7 +8,7 @@ import (
 
 // Optimize returns an equivalent plan with only the columns in keep. The plan must not be correlated.
 func (c *Columns) Optimize(root *Node, keep []string) *Node {
-	o := &optimizer{Columns: c, parents: map[*Node]int{}, shared: map[*Node]*Node{}, estimates: newEstimator()}
+	o := &optimizer{Columns: c, parents: map[*Node]int{}, shared: map[*Node]*Node{}}
 	for _, n := range postorder(root) {
 		for _, in := range n.Inputs {
 			o.parents[in]++
@@ -20,9 +20,8 @@ func (c *Columns) Optimize(root *Node, keep []string) *Node {
 // optimizer pushes predicates towards the scans, and orders the inner joins that it passes.
 type optimizer struct {
 	*Columns
-	parents   map[*Node]int
-	shared    map[*Node]*Node // the results for nodes with several parents
-	estimates *estimator
+	parents map[*Node]int
+	shared  map[*Node]*Node // the results for nodes with several parents
 }
 
 // push returns n filtered by conditions. A node with several parents is computed once, so it cannot take
@@ -103,7 +102,11 @@ func (o *optimizer) join(n *Node, conditions []plan.Expr) *Node {
 		more, on = partition(on, over(left.Columns()))
 		toLeft = append(toLeft, more...)
 	}
-	return o.push(left, toLeft).Join(n.Kind, o.push(right, toRight), on...).Filter(above...)
+	left, right = o.push(left, toLeft), o.push(right, toRight)
+	if n.testsExistence() {
+		return o.placeExistenceJoin(left, n.Kind, right, on).Filter(above...)
+	}
+	return left.Join(n.Kind, right, on...).Filter(above...)
 }
 
 // rejectsPadding reports whether some condition is not true if all columns of n are null.
