@@ -59,7 +59,7 @@ func (n *Node) Editable() (*Node, References) {
 	detach(&n)
 	r.optional(&n.Filter)
 	r.Exprs = append(r.Exprs, detachAll(&n.Project)...)
-	r.Columns = detachAll(&n.Key)
+	r.Columns = append(detachAll(&n.Key), detachAll(&n.Period)...)
 	if detach(&n.Source) {
 		r.optional(&n.Source.TimeExpr)
 	}

@@ -166,6 +166,7 @@ type Node struct {
 	Over      *OverSpec      `json:"over,omitempty"`
 	Changes   *ChangesSpec   `json:"changes,omitempty"`
 	Normalize *NormalizeSpec `json:"normalize,omitempty"`
+	Period    []string       `json:"period,omitempty"` // the columns of its inclusive start and its exclusive end
 	View      *ViewSpec      `json:"view,omitempty"`
 
 	// Bounded promises that the node runs once, to the end of its input, in an inline flow. An aggregation
@@ -343,9 +344,12 @@ type Expr struct {
 	Name   string        `json:"name,omitempty"`   // output name in a projection
 	Agg    *Agg          `json:"-"`                // OpAggregate
 	// KeepName stops the planner from naming a selected path after its last field.
-	KeepName bool         `json:"-"`
-	Try      bool         `json:"try,omitempty"` // OpCast: a value that cannot be converted becomes null
-	Path     []Identifier `json:"-"`             // OpCol: the parts of Column if any is quoted; nil after binding
+	KeepName bool `json:"-"`
+	Try      bool `json:"try,omitempty"` // OpCast: a value that cannot be converted becomes null
+	// KeepsTime marks a cast of a column to a timestamp type, whose result stands for the event time
+	// if the column does.
+	KeepsTime bool         `json:"keeps_time,omitempty"`
+	Path      []Identifier `json:"-"` // OpCol: the parts of Column if any is quoted; nil after binding
 }
 
 // AnyDecimal is the Type of a cast to a decimal without a declared scale. The result keeps the

@@ -14,6 +14,7 @@ const (
 	KindChanges   NodeKind = "changes"   // Changes: a changelog as rows that describe its changes
 	KindFinal     NodeKind = "final"     // the rows that remain of a changelog at the end of input
 	KindView      NodeKind = "view"      // View: the current rows of its input, stored for readers of the bucket
+	KindDuring    NodeKind = "during"    // Period: the rows whose period contains the processing time
 
 	// The planner adds these for captured tables.
 	KindNormalize NodeKind = "normalize" // Normalize: upserts as a changelog

@@ -35,6 +35,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindLateRows:  stateless.LateKind{},
 	plan.KindProcess:   process.Kind{},
 	plan.KindChanges:   changelog.ChangesKind{},
+	plan.KindDuring:    changelog.DuringKind{},
 	plan.KindFinal:     changelog.FinalKind{},
 	plan.KindView:      changelog.ViewKind{},
 	plan.KindSink:      changelog.SinkKind{},

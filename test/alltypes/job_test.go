@@ -93,6 +93,8 @@ func aggregations(in, table *sabot.Stream, by order) []*sabot.Stream {
 	keyed := in.KeyBy("k")
 	return []*sabot.Stream{
 		keyed.Aggregate("running", timed...).Final("final"),
+		in.Add(sabot.Lit(time.Unix(0, 0)).As("from"), sabot.Lit(time.Unix(1<<35, 0)).As("until")).KeyBy("k").
+			During("during", "from", "until").Select(id, v),
 		table.KeyBy("g").Aggregate("retracting", untimed...),
 		in.KeyBy("w").Window(sabot.Tumbling(time.Minute)).Aggregate("tumbling", timed...).Stream,
 		keyed.Window(sabot.Hopping(20*time.Second, 10*time.Second)).Aggregate("hopping", untimed...).Stream,

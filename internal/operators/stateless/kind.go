@@ -96,6 +96,12 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	out.Traits = in[0].Project(func(c string) []string { return names[c] })
 	out.Firings.Columns = append(out.Firings.Columns, firings...)
 	for i, e := range columns {
+		if e.KeepsTime && slices.Contains(in[0].Time, e.Args[0].Column) {
+			out.Time = append(out.Time, e.Name)
+		}
+		if e.KeepsTime && slices.Contains(in[0].TimeKeys, e.Args[0].Column) {
+			out.TimeKeys = append(out.TimeKeys, e.Name)
+		}
 		if in[0].TimeField != nil && slices.Equal(fieldPath(e), in[0].TimeField) {
 			addTimeColumn(&out.Traits, fields[i])
 		}

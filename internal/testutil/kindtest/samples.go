@@ -17,6 +17,7 @@ var samples = map[plan.NodeKind][]Sample{
 	plan.KindTop:       {topSample},
 	plan.KindOver:      {overSample, appendOnlyOverSample},
 	plan.KindFinal:     {finalSample},
+	plan.KindDuring:    {duringSample},
 	plan.KindClock:     {clockSample},
 	plan.KindCount:     {countSample},
 }

@@ -92,12 +92,33 @@ func (f *Flow) Close() error { return f.clients.Close() }
 // all input so far, unless the error is a *RowError.
 func (f *Flow) Flush(ctx context.Context) error {
 	f.ctx = ctx
+	now := base.TimeOf(f.env.Now())
 	for _, n := range f.nodes {
+		if n.due(now) {
+			if err := n.op.(operator.Ticker).Tick(now, n); err != nil {
+				return err
+			}
+		}
 		if err := n.flush(); err != nil {
 			return err
 		}
 	}
 	return f.rejection()
+}
+
+// Due reports whether time has passed that may change the result at the next Flush.
+func (f *Flow) Due() bool {
+	now := base.TimeOf(f.env.Now())
+	return slices.ContainsFunc(f.nodes, func(n *node) bool { return n.due(now) })
+}
+
+func (n *node) due(now base.Time) bool {
+	op, ok := n.op.(operator.Ticker)
+	if !ok {
+		return false
+	}
+	at, waits := op.NextTick()
+	return waits && at <= now
 }
 
 func (f *Flow) rejection() error {
