@@ -130,7 +130,7 @@ func (db *DB) flush(ctx context.Context) (err error) {
 	ctx = context.WithoutCancel(ctx)
 	for _, r := range db.relations {
 		v := r.materialized
-		if v == nil || v.pending == nil {
+		if v == nil || v.broken || v.pending == nil && !v.flow.Due() {
 			continue
 		}
 		changes := newBag(r.schema)

@@ -275,3 +275,18 @@ func castToStrings(args []node, argTypes []arrow.DataType) (out []node, err erro
 	}
 	return out, nil
 }
+
+// splitIndex is Flink's variant of splitPart, which counts from 0 and is null beyond the last field.
+func splitIndex(a arguments) (string, error) {
+	s, separator, n := a.str(0), a.str(1), a.int(2)
+	for ; n != 0; n-- {
+		var found bool
+		if _, s, found = strings.Cut(s, separator); !found || n < 0 || separator == "" {
+			return "", errNullResult
+		}
+	}
+	if separator != "" {
+		s, _, _ = strings.Cut(s, separator)
+	}
+	return s, nil
+}

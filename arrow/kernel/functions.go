@@ -56,6 +56,7 @@ var functions = map[string]function{
 	"ascii":            rowFunction(types.Int64, firstCodePoint, textParam),
 	"chr":              rowFunction(types.String, fromCodePoint, intParam),
 	"split_part":       rowFunction(types.String, splitPart, textParam, textParam, intParam),
+	"split_index":      rowFunction(types.String, splitIndex, textParam, textParam, intParam),
 	"concat":           {1, many, concatOf},
 	"concat_ws":        {2, many, concatSeparatedOf},
 	"||":               {2, 2, joinOf},

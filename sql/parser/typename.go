@@ -15,8 +15,14 @@ func (p *parser) typeName() *TypeName {
 	} else if t.Name == "" {
 		t.Name = strings.ToLower(p.identifier().Name)
 	}
+	if t.Name == "row" {
+		t.Name = "struct"
+	}
 	if p.take("(") {
 		p.until(")", func() { p.typeArgument(t) })
+	} else if nestedTypes[t.Name] && p.statements && p.take("<") { // as in Flink
+		separated(p, func() any { p.typeArgument(t); return nil })
+		p.closeAngle()
 	}
 	if zone := p.takeAny("with time zone", "without time zone"); zone != "" {
 		t.Name += " " + zone
@@ -34,12 +40,24 @@ func (p *parser) typeName() *TypeName {
 	return t
 }
 
+var nestedTypes = wordSet("struct map array")
+
+// closeAngle consumes a >, which may be the first half of the token >>.
+func (p *parser) closeAngle() {
+	if p.sees(">>") {
+		t := &p.tokens[p.at]
+		t.Start, t.text, t.key = t.Start+1, ">", ">"
+		return
+	}
+	p.expect(">")
+}
+
 func (p *parser) typeArgument(t *TypeName) {
 	switch t.Name {
 	case "struct":
 		t.Fields = append(t.Fields, p.identifier().Name)
 		t.Children = append(t.Children, p.typeName())
-	case "map":
+	case "map", "array":
 		t.Children = append(t.Children, p.typeName())
 	default:
 		n, err := strconv.Atoi(p.peek(0).text)

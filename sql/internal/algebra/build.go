@@ -17,6 +17,9 @@ import (
 func (c *Columns) Build(job *sabot.Job, prefix string, root *Node) *sabot.Stream {
 	b := &builder{Columns: c, job: job, prefix: prefix, counts: map[string]int{}, streams: map[*Node]*sabot.Stream{}}
 	b.parents = parentsOf(root)
+	if err := checkClock(root); err != nil {
+		job.Problem(prefix, err)
+	}
 	for _, n := range postorder(root) {
 		b.streams[n] = b.node(n)
 	}
@@ -47,6 +50,9 @@ func (b *builder) name(kind string) string {
 }
 
 func (b *builder) node(n *Node) *sabot.Stream {
+	if n.Lookup {
+		return nil
+	}
 	if n.Op == ScanOp {
 		return b.scan(n)
 	}
@@ -63,6 +69,12 @@ func (b *builder) node(n *Node) *sabot.Stream {
 		return b.join(n)
 	case AggregateOp:
 		return b.aggregate(in, n)
+	case AsOfOp:
+		return b.asOf(n)
+	case LookupOp:
+		return b.lookup(n)
+	case DuringOp:
+		return in.KeyBy(n.Keys...).During(b.name("clock"), n.Keys[0], n.Keys[1])
 	case UnionOp:
 		return b.union(n)
 	case TopOp:
@@ -105,7 +117,7 @@ func (b *builder) project(in *sabot.Stream, columns []plan.Expr) *sabot.Stream {
 	if len(columns) == 0 {
 		return in.Select(b.constant())
 	}
-	return in.Select(columns...)
+	return in.Select(relabeled(columns)...)
 }
 
 func (b *builder) constant() plan.Expr { return b.Define("zero", plan.Lit(0)) }
@@ -121,6 +133,8 @@ func (b *builder) keyBy(in *sabot.Stream, keys []string) *sabot.Keyed {
 
 func (b *builder) aggregate(in *sabot.Stream, n *Node) *sabot.Stream {
 	switch {
+	case n.Window != nil:
+		return b.aggregateWindows(in, n)
 	case len(n.Keys) > 0 && len(n.Aggs) == 0:
 		return in.KeyBy(n.Keys...).Distinct(b.name("distinct"))
 	case len(n.Keys) > 0:
@@ -131,7 +145,9 @@ func (b *builder) aggregate(in *sabot.Stream, n *Node) *sabot.Stream {
 	return in.Aggregate(b.name("aggregate"), n.Aggs...)
 }
 
-func (b *builder) join(n *Node) *sabot.Stream {
+// joinInputs partitions the inputs of a join by its equalities, and returns the rest of its condition and
+// its columns as options.
+func (b *builder) joinInputs(n *Node) ([2]*sabot.Keyed, []sabot.JoinOption) {
 	var columns [2][]string
 	var computed [2][]plan.Expr
 	keys, residual := joinKeys(n)
@@ -164,6 +180,14 @@ func (b *builder) join(n *Node) *sabot.Stream {
 	options := []sabot.JoinOption{sabot.Names("left", "right"), sabot.Columns(output...)}
 	if residual != nil {
 		options = append(options, sabot.Where(combine(plan.OpAnd, residual)))
+	}
+	return inputs, options
+}
+
+func (b *builder) join(n *Node) *sabot.Stream {
+	inputs, options := b.joinInputs(n)
+	if n.Within != nil {
+		options = append(options, sabot.Between(n.Within.Before, n.Within.After))
 	}
 	join := map[plan.JoinKind]func(string, *sabot.Keyed, ...sabot.JoinOption) *sabot.Stream{
 		plan.InnerJoin: inputs[0].Join,
@@ -205,7 +229,8 @@ func (b *builder) union(n *Node) *sabot.Stream {
 		columns = append(columns, b.constant())
 	}
 	shuffles := slices.ContainsFunc(postorder(n), func(n *Node) bool {
-		return n.Op == ScanOp && n.Table.Partitioned || slices.Contains([]Op{JoinOp, AggregateOp, TopOp, WindowOp}, n.Op)
+		return n.Op == ScanOp && n.Table.Partitioned ||
+			!slices.Contains([]Op{ScanOp, ProjectOp, FilterOp, UnnestOp, UnionOp, LookupOp}, n.Op)
 	})
 	var streams []*sabot.Stream
 	for _, in := range n.Inputs {
@@ -236,6 +261,9 @@ func (b *builder) ordered(in *sabot.Stream, n *Node) (*sabot.Keyed, []sabot.Orde
 }
 
 func (b *builder) top(in *sabot.Stream, n *Node) *sabot.Stream {
+	if n.KeepFirst {
+		return b.keyBy(in, n.Keys).KeepFirst(b.name("first"), 0)
+	}
 	keyed, order := b.ordered(in, n)
 	var options []sabot.TopOption
 	for _, o := range order {

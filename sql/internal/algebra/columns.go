@@ -31,6 +31,9 @@ func NewColumns() *Columns {
 	for _, name := range []string{"_all", "_op", "op", "pane", "window_start", "window_end"} { // operators add these
 		c.taken[name] = 1
 	}
+	for _, clock := range []string{Now, ProcTime} {
+		c.types[clock], c.taken[clock] = types.TimestampTZ, 1
+	}
 	return c
 }
 
@@ -224,9 +227,10 @@ func partition[T any](items []T, is func(T) bool) (yes, no []T) {
 	return yes, no
 }
 
-// over returns a predicate for the expressions that read only the given columns.
+// over returns a predicate for the expressions that read only the given columns and the clock.
 func over(columns []string) func(plan.Expr) bool {
 	set := setOf(columns)
+	set[Now] = true
 	return func(e plan.Expr) bool {
 		return !slices.ContainsFunc(e.Columns(), func(c string) bool { return !set[c] })
 	}

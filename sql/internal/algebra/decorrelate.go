@@ -117,7 +117,7 @@ func (d *decorrelator) grouped(n *Node) unnested {
 	switch u.node.Exprs = u.rewrite(n.Exprs); n.Op {
 	case ProjectOp:
 		u.node.Exprs = append(u.node.Exprs, Refs(u.columns())...)
-	case AggregateOp, TopOp, WindowOp:
+	case AggregateOp, TopOp, WindowOp, TimeWindowOp:
 		u.node.Keys = slices.Concat(n.Keys, u.columns())
 	}
 	return u

@@ -24,6 +24,12 @@ const (
 	TopOp                 // the first Limit rows of each of the Keys in Order, and perhaps Ties
 	WindowOp              // appends Aggs over Frame, partitioned by Keys and in Order
 	UnnestOp              // appends the elements of Exprs in step, and perhaps Position
+
+	// These operators use time. Only the time planner, in time.go, creates or removes them.
+	TimeWindowOp // appends the bounds of Window; sessions are partitioned by Keys
+	AsOfOp       // see AsOf
+	LookupOp     // see Lookup
+	DuringOp     // keeps a row while the clock is between the two Keys
 )
 
 // Node is an operator with its inputs.
@@ -42,6 +48,11 @@ type Node struct {
 	Frame     plan.Frame
 	Position  string // a column that numbers the elements, or the top rows, from 1; empty: none
 	KeepEmpty bool   // a row without elements is padded with nulls
+
+	Window    *TimeWindow  // also of an aggregation that is a window operator
+	Within    *plan.Bounds // of an interval join
+	KeepFirst bool         // the top row is the earliest in event time
+	Lookup    bool         // the scan is the right input of a LookupOp
 
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
@@ -77,7 +88,7 @@ func (n *Node) Columns() []string {
 	switch {
 	case n.Op == AggregateOp:
 		all = n.Keys
-	case n.Op == JoinOp && !n.testsExistence():
+	case n.Op == JoinOp && !n.testsExistence(), n.Op == AsOfOp, n.Op == LookupOp:
 		all = slices.Concat(n.Inputs[0].Columns(), n.Inputs[1].Columns())
 	case n.Op != ScanOp && n.Op != ProjectOp:
 		all = n.Inputs[0].Columns()
@@ -99,6 +110,9 @@ func (n *Node) defines() (names []string) {
 	if n.Position != "" {
 		names = append(names, n.Position)
 	}
+	if n.Window != nil && n.Window.Start != "" {
+		names = append(names, n.Window.Start, n.Window.End)
+	}
 	return names
 }
 
@@ -110,6 +124,9 @@ func (n *Node) reads() (names []string) {
 	names = append(ColumnsOf(n.Exprs...), n.Keys...)
 	for _, a := range n.Aggs {
 		names = append(names, a.Columns()...)
+	}
+	if n.Op == TimeWindowOp {
+		names = append(names, n.Window.Time)
 	}
 	for _, o := range n.Order {
 		names = append(names, o.Column)
@@ -209,7 +226,7 @@ func (n *Node) AtMostOneRow() bool {
 		return len(n.Keys) == 0 && n.Limit <= 1 && !n.Ties || n.Inputs[0].AtMostOneRow()
 	case JoinOp:
 		return n.Inputs[0].AtMostOneRow() && (n.testsExistence() || n.Kind != plan.FullJoin && n.Inputs[1].AtMostOneRow())
-	case UnionOp, UnnestOp:
+	case UnionOp, UnnestOp, TimeWindowOp, LookupOp:
 		return false
 	}
 	return n.Inputs[0].AtMostOneRow()

@@ -14,7 +14,7 @@ func (c *Columns) Optimize(root *Node, keep []string) *Node {
 			o.parents[in]++
 		}
 	}
-	return prune(o.push(root, nil), keep)
+	return prune(c.planTime(o.push(root, nil)), keep)
 }
 
 // optimizer pushes predicates towards the scans, and orders the inner joins that it passes.
@@ -57,6 +57,13 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 		below = substitute(below, definitions)
 	case UnnestOp:
 		below, above = partition(conditions, over(n.Inputs[0].Columns()))
+	case AsOfOp, LookupOp:
+		below, above = partition(conditions, over(n.Inputs[0].Columns()))
+		return n.with(o.push(n.Inputs[0], below), o.push(n.Inputs[1], nil)).Filter(above...)
+	case TimeWindowOp:
+		if below, above = partition(conditions, over(n.Inputs[0].Columns())); n.Window.Kind == plan.SessionWindow {
+			below, above = partition(conditions, over(n.Keys))
+		}
 	default: // a condition on the keys removes whole groups
 		if above = conditions; len(n.Keys) > 0 {
 			below, above = partition(conditions, over(n.Keys))
@@ -179,6 +186,9 @@ func prune(root *Node, keep []string) *Node {
 			cut.Exprs, _ = partition(n.Exprs, func(e plan.Expr) bool { return wanted[e.Name] })
 		}
 		cut.Aggs, _ = partition(n.Aggs, func(a plan.Agg) bool { return wanted[a.Name] })
+		if !wanted[n.Position] {
+			cut.Position = ""
+		}
 		own[n] = cut
 		reads := setOf(cut.reads())
 		for _, in := range n.Inputs {

@@ -79,7 +79,9 @@ type Binder struct {
 	env    Env
 	source string
 	narrow map[string]bool // the int64 columns that have at most 32 bits in Postgres
-	work   int             // the number of query blocks so far
+	// These columns hold the event time of a table with a watermark, and proctime().
+	eventTimes, procTimes map[string]bool
+	work                  int // the number of query blocks so far
 }
 
 // maxBlocks bounds the expansion of nested views, which may be exponential.
@@ -87,7 +89,8 @@ const maxBlocks = 10_000
 
 // New returns a binder for a statement in the given text.
 func New(env Env, source string) *Binder {
-	return &Binder{Columns: algebra.NewColumns(), env: env, source: source, narrow: map[string]bool{}}
+	return &Binder{Columns: algebra.NewColumns(), env: env, source: source, narrow: map[string]bool{},
+		eventTimes: map[string]bool{}, procTimes: map[string]bool{}}
 }
 
 // Query binds a query.
@@ -181,6 +184,7 @@ func (b *Binder) check(at node, state parser.State, err error) {
 // define names an expression as a new column.
 func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 	column := b.Define(hint, e)
-	b.narrow[column.Name] = b.isNarrow(e)
+	b.narrow[column.Name], b.eventTimes[column.Name] = b.isNarrow(e), b.eventTimes[e.Column]
+	b.procTimes[column.Name] = b.procTimes[e.Column] || e.Column == algebra.ProcTime
 	return column
 }

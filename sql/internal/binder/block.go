@@ -24,9 +24,10 @@ type block struct {
 	deferred      map[string]*deferred // by column
 	computed      []plan.Expr          // the expressions that node has as columns
 
-	grouping grouping
-	windows  windows
-	sets     []setCall
+	groupedBy groupWindow
+	grouping  grouping
+	windows   windows
+	sets      []setCall
 }
 
 // clause says what an expression may contain.
@@ -148,11 +149,12 @@ func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *
 	k := b.newBlock(s, input, names.within(outer))
 	k.windows.named = s.Windows
 	k.where(clause{name: "WHERE"}, s.Where)
+	groupBy := k.groupWindow(s.GroupBy)
 
 	// Bind everything before the aggregation is built, because any of these clauses may add an aggregate.
 	late := clause{name: "the select list", aggregates: true, windows: true, sets: true}
 	items := k.selectList(late, s.Items)
-	k.groupBy(s.GroupBy, items)
+	k.groupBy(groupBy, items)
 	var having, qualify plan.Expr
 	if s.Having != nil {
 		having = k.condition(clause{name: "HAVING", aggregates: true}, s.Having)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -115,9 +116,9 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 	case setFunctions[c.Name] != "":
 		return k.setCall(c), true
 	case len(c.Args) == 0 && (c.Name == "now" || c.Name == "transaction_timestamp" || c.Name == "statement_timestamp"):
-		return k.now(c), true
+		return k.now(), true
 	}
-	return e, false
+	return k.flinkCall(c)
 }
 
 // finish adjusts a lowered node in which SQL differs from job files.
@@ -144,9 +145,9 @@ func TypeOf(name *parser.TypeName) (arrow.DataType, error) {
 	}), nil
 }
 
-func (b *Binder) now(at node) plan.Expr {
+func (b *Binder) now() plan.Expr {
 	if b.env.Now.IsZero() {
-		b.unsupported(at, "the current time in a query that is kept up to date")
+		return plan.Col(algebra.Now)
 	}
 	return plan.Cast(plan.Lit(b.env.Now), types.TimestampTZ)
 }
@@ -162,7 +163,7 @@ func (b *Binder) niladic(n *parser.Name) (e plan.Expr, ok bool) {
 	if t == nil || len(n.Parts) > 1 || n.Parts[0].Quoted {
 		return e, false
 	}
-	return b.Convert(b.now(n), t), true
+	return b.Convert(b.now(), t), true
 }
 
 // nameOf returns the name that Postgres gives a result column, and whether an enclosing cast keeps it.

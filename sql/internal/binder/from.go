@@ -34,6 +34,9 @@ type source struct {
 func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 	switch f := f.(type) {
 	case *parser.TableRef:
+		if f.AsOf != nil {
+			b.unsupported(f.AsOf, "FOR SYSTEM_TIME AS OF anywhere but on the right of a JOIN")
+		}
 		return b.tableRef(f, outer)
 	case *parser.FileRef:
 		t, err := b.env.Catalog.File(f.URL)
@@ -45,6 +48,9 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		}
 		return b.derived(b.query(f.Query, outer), "", f.Alias)
 	case *parser.TableFunction:
+		if timeWindows[f.Name].kind != "" {
+			return b.windowFunction(f, outer)
+		}
 		return b.tableFunction(f, lateral)
 	}
 	return b.join(f.(*parser.Join), outer, lateral)
@@ -56,9 +62,6 @@ func (b *Binder) derived(r Relation, name string, alias parser.Alias) source {
 
 func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	name := f.Name[len(f.Name)-1].Normalized()
-	if f.AsOf != nil {
-		b.unsupported(f.AsOf, "FOR SYSTEM_TIME AS OF")
-	}
 	for s := outer; s != nil && len(f.Name) == 1; s = s.outer {
 		if r, ok := s.ctes[name]; ok {
 			return b.derived(b.copyOf(r), name, f.Alias)
@@ -97,37 +100,46 @@ func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source 
 	n, names := b.Scan(t), table{name: name}
 	for i, e := range n.Exprs {
 		b.narrow[e.Name] = t.Schema.Field(i).Metadata.FindKey(narrowKey) >= 0
+		b.eventTimes[e.Name] = e.Column == t.EventTime
 		names.columns = append(names.columns, Output{Name: e.Column, Column: e.Name})
 		if slices.Contains(t.Key, e.Column) {
 			names.key = append(names.key, e.Name)
 		}
 	}
+	if i := slices.IndexFunc(n.Exprs, func(e plan.Expr) bool { return e.Column == t.ProcTime }); i >= 0 {
+		clock := b.procTime().As(n.Exprs[i].Name)
+		n.Exprs, b.procTimes[clock.Name] = slices.Delete(n.Exprs, i, i+1), true
+		n = n.Extend(b.Convert(clock, b.Type(clock.Name)).As(clock.Name))
+	}
 	return source{node: n, names: b.aliased(names, alias)}
 }
 
 func (b *Binder) join(j *parser.Join, outer, lateral *scope) source {
-	if j.AsOf {
-		b.unsupported(j, "ASOF JOIN")
-	}
 	left := b.from(j.Left, outer, lateral)
 	if j.Kind == "inner" || j.Kind == "left" {
 		lateral = left.names.within(lateral)
 	}
-	right := b.from(j.Right, outer, lateral)
+	var right source
+	if ref, ok := j.Right.(*parser.TableRef); ok { // it may have FOR SYSTEM_TIME AS OF
+		right = b.tableRef(ref, outer)
+	} else {
+		right = b.from(j.Right, outer, lateral)
+	}
 	names := b.merge(j.Right, left.names, right.names)
 	on, merged := b.using(j, left.names, right.names, names)
 	if j.On != nil {
 		on = j.On
 	}
-	var n *algebra.Node
-	switch j.Kind {
-	case "inner":
+	n := b.timeJoin(j, left.node, right.node, on, names.within(outer))
+	switch {
+	case n != nil:
+	case j.Kind == "inner":
 		k := b.newBlock(j, b.Apply(plan.InnerJoin, left.node, right.node), names.within(outer))
 		k.where(clause{name: "ON"}, on)
 		n = k.node
-	case "left":
+	case j.Kind == "left":
 		n = b.outerJoin(j, plan.LeftJoin, left.node, right.node, on, names.within(outer))
-	case "right":
+	case j.Kind == "right":
 		n = b.outerJoin(j, plan.LeftJoin, right.node, left.node, on, names.within(outer))
 	default:
 		n = b.outerJoin(j, plan.FullJoin, left.node, right.node, on, names.within(outer))

@@ -102,15 +102,12 @@ func (k *block) count(tree parser.Expr, what string, absent int64) int64 {
 	return min(v.Int, math.MaxInt64/2)
 }
 
-// maxTop is the largest limit for a top-N operator. Beyond it, rows are numbered by a window function.
-const maxTop = 1 << 20
-
 func (b *Binder) limited(q *parser.Query, r Relation, p Page) Relation {
 	last := p.Offset + p.Limit
 	switch {
 	case p.Limit == 0:
 		r.Node = r.Node.Filter(plan.Lit(false))
-	case p.Limit > 0 && last <= maxTop && (p.Offset == 0 || !q.WithTies):
+	case p.Limit > 0 && last <= algebra.MaxTop && (p.Offset == 0 || !q.WithTies):
 		top := &algebra.Node{Op: algebra.TopOp, Inputs: []*algebra.Node{r.Node}, Order: r.Order, Limit: int(last)}
 		if r.Node, top.Ties = top, q.WithTies; p.Offset > 0 {
 			top.Position = b.New("row_number", types.Int64)

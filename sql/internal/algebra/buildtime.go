@@ -1,0 +1,94 @@
+package algebra
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// checkClock returns an error if an optimized plan uses the clock in a way that cannot be kept up to date.
+func checkClock(root *Node) error {
+	switch free := root.Free(); {
+	case free[Now]:
+		return errors.New("in a query that is kept up to date, now() and current_date can only be compared with a " +
+			"column in WHERE, as in at > now() - interval '1 day'; months and OR are not supported there")
+	case free[ProcTime]:
+		return errors.New("proctime() can only be the time of tumbling windows that are aggregated, or follow " +
+			"FOR SYSTEM_TIME AS OF")
+	}
+	return nil
+}
+
+func (b *builder) aggregateWindows(in *sabot.Stream, n *Node) *sabot.Stream {
+	w := n.Window
+	window := map[plan.WindowKind]sabot.Window{
+		plan.TumblingWindow:   sabot.Tumbling(w.Size),
+		plan.ClockWindow:      sabot.Tumbling(w.Size).ByClock(),
+		plan.HoppingWindow:    sabot.Hopping(w.Size, w.Slide),
+		plan.CumulatingWindow: sabot.Cumulating(w.Size, w.Slide),
+		plan.SessionWindow:    sabot.Session(w.Gap),
+	}[w.Kind]
+	aggs := n.Aggs
+	if aggs == nil {
+		aggs = []plan.Agg{sabot.Count().As(b.Define("count", plan.Lit(0)).Name)}
+	}
+	out := b.keyBy(in, n.Keys).Window(window).Aggregate(b.name("window"), aggs...).Stream
+	if w.Start == "" {
+		return b.project(out, Refs(n.Columns()))
+	}
+	columns := Refs(slices.DeleteFunc(slices.Clone(n.Columns()), func(c string) bool { return c == w.Start || c == w.End }))
+	return b.project(out, append(columns, plan.Cast(plan.Col("window_start"), b.Type(w.Start)).As(w.Start),
+		plan.Cast(plan.Col("window_end"), b.Type(w.End)).As(w.End)))
+}
+
+func (b *builder) asOf(n *Node) *sabot.Stream {
+	equalities := n.with(n.Inputs...)
+	equalities.Exprs = n.Exprs[1:]
+	inputs, options := b.joinInputs(equalities)
+	if n.KeepEmpty {
+		return inputs[0].LeftAsOfJoin(b.name("asof"), inputs[1], options...)
+	}
+	return inputs[0].AsOfJoin(b.name("asof"), inputs[1], options...)
+}
+
+func (b *builder) lookup(n *Node) *sabot.Stream {
+	in, scan := b.streams[n.Inputs[0]], n.Inputs[1]
+	fields := map[string]plan.Expr{}
+	for _, e := range scan.Exprs {
+		fields[e.Name] = plan.Col("right." + e.Column)
+	}
+	for _, c := range n.Inputs[0].Columns() {
+		fields[c] = plan.Col("left." + c)
+	}
+	output := substitute(Refs(n.Columns()), fields)
+	options := []sabot.JoinOption{sabot.Names("left", "right"), sabot.Columns(output...)}
+	keys, residual := joinKeys(n)
+	for _, k := range keys {
+		i := slices.IndexFunc(scan.Exprs, func(e plan.Expr) bool { return e.Name == k.sides[1].Column })
+		if i < 0 || k.nullSafe {
+			residual = append(residual, k.condition)
+			continue
+		}
+		key := b.Define("key", k.sides[0])
+		in, options = in.Add(key), append(options, sabot.On(key.Name, scan.Exprs[i].Column))
+	}
+	if residual != nil {
+		options = append(options, sabot.Where(combine(plan.OpAnd, substitute(residual, fields))))
+	}
+	if n.KeepEmpty {
+		return in.LeftLookup(b.name("lookup"), scan.Table.Lookup, options...)
+	}
+	return in.Lookup(b.name("lookup"), scan.Table.Lookup, options...)
+}
+
+// relabeled marks the casts between timestamp types, so that the planner still knows the event time.
+func relabeled(columns []plan.Expr) []plan.Expr {
+	columns = slices.Clone(columns)
+	for i, e := range columns {
+		columns[i].KeepsTime = e.Op == plan.OpCast && e.Args[0].Op == plan.OpCol && strings.HasPrefix(e.Type, "timestamp")
+	}
+	return columns
+}

@@ -1,0 +1,210 @@
+package algebra
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// boundJoin makes a join an interval join if its condition limits the distance between the event times of
+// its inputs. The condition itself stays.
+func (p *timePlanner) boundJoin(n *Node) *Node {
+	left, right := p.traits[n.Inputs[0]], p.traits[n.Inputs[1]]
+	appends := n.Kind == plan.InnerJoin || n.Kind == plan.SemiJoin
+	p.traits[n] = traits{changes: left.changes || right.changes || !appends, clock: slices.Concat(left.clock, right.clock)}
+	if left.offsets == nil || right.offsets == nil {
+		return n
+	}
+	distance := span{math.MinInt64, math.MaxInt64} // from the left event time to the right one
+	for _, e := range comparisons(n.Exprs...) {
+		a, aShift := shifted(e.Args[0])
+		b, bShift := shifted(e.Args[1])
+		if x, y, ok := offsetsOf(left, a, right, b); ok {
+			distance.lo = max(distance.lo, x.lo+aShift-y.hi-bShift)
+		} else if x, y, ok := offsetsOf(right, a, left, b); ok {
+			distance.hi = min(distance.hi, y.hi+bShift-x.lo-aShift)
+		}
+	}
+	bounded := distance.lo > math.MinInt64 && distance.hi < math.MaxInt64 && distance.lo <= distance.hi
+	if bounded {
+		n.Within = &plan.Bounds{Before: -distance.lo, After: distance.hi}
+	}
+	t := p.traits[n]
+	if t.changes = t.changes && !bounded; !t.changes {
+		t.offsets = map[string]span{}
+	}
+	// A pair has the later of its event times.
+	if n.Kind == plan.InnerJoin {
+		if t.windowed = left.windowed && right.windowed; distance.hi <= 0 {
+			maps.Copy(t.offsets, left.offsets)
+		}
+		if distance.lo >= 0 {
+			maps.Copy(t.offsets, right.offsets)
+		}
+	}
+	p.traits[n] = t
+	return n
+}
+
+func offsetsOf(first traits, a plan.Expr, second traits, b plan.Expr) (x, y span, ok bool) {
+	x, okA := first.offsets[a.Column]
+	y, okB := second.offsets[b.Column]
+	return x, y, okA && okB
+}
+
+// AsOf returns an as-of join, which matches each left row with the nearest right row. keys has the equated
+// columns of both inputs. compare has the form left op right, for two columns and one of < <= > >=.
+func AsOf(left, right *Node, keys [2][]string, compare plan.Expr, keepUnmatched bool) *Node {
+	n := &Node{Op: AsOfOp, Inputs: []*Node{left, right}, Exprs: []plan.Expr{compare}, KeepEmpty: keepUnmatched}
+	for i := range keys[0] {
+		n.Exprs = append(n.Exprs, plan.Col(keys[0][i]).Eq(plan.Col(keys[1][i])))
+	}
+	return n
+}
+
+// Lookup returns a join with the rows that a table has when each left row arrives. right must be a scan of
+// a table with lookups.
+func Lookup(left, right *Node, on []plan.Expr, keepUnmatched bool) *Node {
+	right = right.with()
+	right.Lookup = true
+	return &Node{Op: LookupOp, Inputs: []*Node{left, right}, Exprs: Conjuncts(on...), KeepEmpty: keepUnmatched}
+}
+
+// asOf keeps an as-of join over event times. For other inputs, it sorts both inputs together to find the
+// time of each match, and joins on that time.
+func (p *timePlanner) asOf(n *Node) *Node {
+	left, right, compare := n.Inputs[0], n.Inputs[1], n.Exprs[0]
+	at, version := compare.Args[0].Column, compare.Args[1].Column
+	if compare.Op == plan.OpGe && p.traits[left].isEventTime(at) && p.traits[right].isEventTime(version) {
+		p.traits[n] = p.traits[left]
+		return n
+	}
+	t := p.Type(at)
+	key, match, isLeft := p.New("time", t), p.New("version", t), p.New("is_left", types.Boolean)
+	sides := [2][]plan.Expr{
+		append(Refs(left.Columns()), plan.Col(at).As(key), plan.Cast(nil, t).As(match), plan.Lit(true).As(isLeft)),
+		{plan.Col(version).As(key), plan.Col(version).As(match), plan.Lit(false).As(isLeft)},
+	}
+	sorted := &Node{Op: WindowOp, Frame: plan.Frame{Start: plan.FrameBound{Unbounded: true}}}
+	newest := &Node{Op: TopOp, Inputs: []*Node{right}, Keys: []string{version}, Limit: 1}
+	for _, c := range left.Columns() {
+		sides[1] = append(sides[1], plan.Cast(nil, p.Type(c)).As(c))
+	}
+	for _, e := range n.Exprs[1:] {
+		shared := p.New("key", p.Type(e.Args[0].Column))
+		sides[0], sides[1] = append(sides[0], e.Args[0].As(shared)), append(sides[1], e.Args[1].As(shared))
+		if sorted.Keys = append(sorted.Keys, shared); !slices.Contains(newest.Keys, e.Args[1].Column) {
+			newest.Keys = append(newest.Keys, e.Args[1].Column)
+		}
+	}
+	for _, c := range right.Columns() { // as in the operator, the greatest of the rows with one time wins
+		if !slices.Contains(newest.Keys, c) && types.Orderable(p.Type(c)) {
+			newest.Order = append(newest.Order, plan.Order{Column: c, Descending: true})
+		}
+	}
+	// Null times come first, so a left row with one sees no version. Among equal times, the versions come
+	// first unless the comparison is strict.
+	forward, strict := compare.Op == plan.OpLt || compare.Op == plan.OpLe, compare.Op == plan.OpLt || compare.Op == plan.OpGt
+	sorted.Inputs = []*Node{Union(left.Project(sides[0]...), right.Project(sides[1]...))}
+	sorted.Order = []plan.Order{{Column: key, Descending: forward, NullsFirst: true}, {Column: isLeft, Descending: strict}}
+	nearest := plan.Agg{Func: plan.MaxAgg, Column: match, Name: p.New("nearest", t)}
+	if forward {
+		nearest.Func = plan.MinAgg
+	}
+	sorted.Aggs = []plan.Agg{nearest}
+	kind := map[bool]plan.JoinKind{false: plan.InnerJoin, true: plan.LeftJoin}[n.KeepEmpty]
+	on := append(slices.Clone(n.Exprs[1:]), plan.Col(nearest.Name).Eq(plan.Col(version)))
+	return p.derive(sorted.Filter(plan.Col(isLeft)).Join(kind, newest, on...))
+}
+
+// filterByClock turns comparisons with now() into the period in which each row passes the filter. It leaves
+// other uses of the clock, which Build then reports.
+func (p *timePlanner) filterByClock(n *Node) *Node {
+	if n.Op != FilterOp || !slices.Contains(n.reads(), Now) {
+		return p.derive(n)
+	}
+	var bounds [2][]any // from and until
+	var before, after []plan.Expr
+	for _, condition := range n.Exprs {
+		if !readsClock(condition) {
+			before = append(before, condition)
+			continue
+		}
+		found, present, ok := periodOf(condition)
+		if !ok {
+			after = append(after, condition)
+			continue
+		}
+		bounds[0], bounds[1], before = append(bounds[0], found[0]...), append(bounds[1], found[1]...), append(before, present...)
+	}
+	var period []plan.Expr
+	for i, tightest := range []string{"greatest", "least"} {
+		bound := plan.Lit(nil)
+		if bounds[i] != nil {
+			bound = plan.Call(tightest, bounds[i]...)
+		}
+		period = append(period, p.Define([]string{"from", "until"}[i], plan.Cast(bound, types.TimestampTZ)))
+	}
+	during := &Node{Op: DuringOp, Inputs: []*Node{n.Inputs[0].Filter(before...).Extend(period...)}}
+	during.Keys = []string{period[0].Name, period[1].Name}
+	return p.derive(during.Filter(after...))
+}
+
+func readsClock(e plan.Expr) bool { return slices.Contains(e.Columns(), Now) }
+
+// periodOf returns the times from which and until which a condition holds. They are valid for the rows that
+// satisfy present.
+func periodOf(condition plan.Expr) (bounds [2][]any, present []plan.Expr, ok bool) {
+	all := comparisons(condition)
+	for _, e := range all {
+		// value <= clock holds from some time on, and clock < value until some time.
+		side, value, clock := 0, e.Args[0], e.Args[1]
+		if readsClock(value) {
+			side, value, clock = 1, clock, value
+		}
+		if readsClock(value) || !readsClock(clock) {
+			return bounds, nil, false
+		}
+		value = plan.Cast(value, types.TimestampTZ)
+		if present = append(present, value.IsNotNull()); (e.Op == plan.OpLt) == (side == 0) {
+			value = value.Add(time.Microsecond)
+		}
+		if value, ok = reaches(clock, value); !ok {
+			return bounds, nil, false
+		}
+		bounds[side] = append(bounds[side], value)
+	}
+	return bounds, present, all != nil
+}
+
+// reaches returns the earliest time at which an expression of the clock is at least value. It returns false
+// unless it knows that the expression never decreases.
+func reaches(clock, value plan.Expr) (plan.Expr, bool) {
+	const day = 24 * time.Hour
+	clock, shift := shifted(clock)
+	if shift != 0 {
+		value = value.Sub(shift)
+	}
+	before := value.Sub(time.Microsecond)
+	switch a := clock.Args; {
+	case clock.Column == Now:
+		return value, true
+	case clock.Op == plan.OpCast && clock.Type == types.CastName(types.Date):
+		return reaches(a[0], plan.TruncateTime(before, day).Add(day))
+	case clock.Op == plan.OpAdd && a[1].Lit.Kind == "int64": // a date
+		return reaches(a[0], value.Sub(plan.Lit(day).Mul(a[1])))
+	case clock.Op == plan.OpSub && a[1].Lit.Kind == "int64":
+		return reaches(a[0], value.Add(plan.Lit(day).Mul(a[1])))
+	case clock.Func == "date_trunc" && len(a) == 2 && a[0].Lit.Kind == "string":
+		unit := "1 " + a[0].Lit.Str
+		if a[0].Lit.Str == "quarter" {
+			unit = "3 months"
+		}
+		return reaches(a[1], plan.Call(clock.Func, a[0], before).Add(plan.Cast(unit, types.Interval)))
+	}
+	return value, false
+}

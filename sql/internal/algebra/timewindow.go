@@ -1,0 +1,169 @@
+package algebra
+
+import (
+	"slices"
+	"time"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// TimeWindow assigns rows to tumbling, hopping, cumulating or session windows. A row appears once for each
+// of its windows, and not at all if its time is null.
+type TimeWindow struct {
+	plan.WindowSpec        // Kind, and Size and Slide, or Gap
+	Time            string // the column with the time of a row
+	Start, End      string // the new columns, which have the type of Time
+}
+
+// aggregateWindows returns an aggregation by the bounds of a time window as one window operator, or nil if
+// that would compute something else. Such an operator emits each result once, and then drops its state.
+func (p *timePlanner) aggregateWindows(n *Node) *Node {
+	var steps []*Node
+	at := n.Inputs[0]
+	for ; at.Op == ProjectOp || at.Op == FilterOp; at = at.Inputs[0] {
+		steps = append(steps, at)
+	}
+	if at.Op != TimeWindowOp {
+		return nil
+	}
+	w, in := at.Window, p.plan(at.Inputs[0])
+	spec, t := w.WindowSpec, p.traits[in]
+	switch {
+	case slices.Contains(t.clock, w.Time) && spec.Kind == plan.TumblingWindow && !t.changes:
+		spec.Kind = plan.ClockWindow
+	case !t.isEventTime(w.Time):
+		return nil
+	}
+	bounds, partition := map[string]string{w.Start: w.Start, w.End: w.End}, at.Keys
+	for _, step := range slices.Backward(steps) {
+		if in, bounds = withoutBounds(step, in, bounds, spec.Kind); in == nil {
+			return nil
+		}
+	}
+	named, keys := splitKeys(n.Keys, bounds)
+	hasEnd := slices.ContainsFunc(named, func(c string) bool { return bounds[c] == w.End })
+	switch {
+	case named == nil, spec.Kind == plan.CumulatingWindow && !hasEnd,
+		spec.Kind == plan.SessionWindow && !(len(keys) == len(partition) && over(keys)(combineColumns(partition))),
+		slices.ContainsFunc(n.Aggs, func(a plan.Agg) bool { return readsAny(a.Columns(), bounds) }):
+		return nil
+	}
+	out := in.Aggregate(keys, n.Aggs...)
+	out.Window = &TimeWindow{WindowSpec: spec, Start: p.New("start", p.Type(w.Start)), End: p.New("end", p.Type(w.End))}
+	p.traits[out] = windowResults(out.Window)
+	var aliases []plan.Expr
+	for _, c := range named {
+		aliases = append(aliases, plan.Col(map[bool]string{false: out.Window.Start, true: out.Window.End}[bounds[c] == w.End]).As(c))
+	}
+	return p.derive(out.Extend(aliases...))
+}
+
+func splitKeys(keys []string, bounds map[string]string) (named, others []string) {
+	return partition(keys, func(c string) bool { return bounds[c] != "" })
+}
+
+func readsAny(columns []string, bounds map[string]string) bool {
+	return slices.ContainsFunc(columns, func(c string) bool { return bounds[c] != "" })
+}
+
+// combineColumns returns an expression that reads the given columns.
+func combineColumns(columns []string) plan.Expr { return plan.Expr{Args: Refs(columns)} }
+
+// withoutBounds applies a projection or filter to rows that have no window yet, and returns the columns
+// that would hold a bound afterwards. It returns nil if the step needs the windows.
+func withoutBounds(step, in *Node, bounds map[string]string, kind plan.WindowKind) (*Node, map[string]string) {
+	if step.Op == FilterOp { // sessions are formed before the filter
+		if kind == plan.SessionWindow || readsAny(step.reads(), bounds) {
+			return nil, nil
+		}
+		return step.with(in), bounds
+	}
+	out, after := in.Project(), map[string]string{}
+	for _, e := range step.Exprs {
+		switch {
+		case bounds[e.Column] != "":
+			after[e.Name] = bounds[e.Column]
+		case readsAny(e.Columns(), bounds):
+			return nil, nil
+		default:
+			out.Exprs = append(out.Exprs, e)
+		}
+	}
+	return out, after
+}
+
+// expandWindows computes the bounds as ordinary columns, which works for any input.
+func (p *timePlanner) expandWindows(n, in *Node) *Node {
+	w, t := n.Window, plan.Col(n.Window.Time)
+	in = p.derive(in.Filter(t.IsNotNull()))
+	bound := func(e plan.Expr, name string) plan.Expr { return p.Convert(e, p.Type(name)).As(name) }
+	unnest := func(in *Node, first, last plan.Expr) (*Node, plan.Expr) {
+		series := plan.Call("generate_series", first, last, w.Slide).As(p.New("bound", p.MustTypeOf(first)))
+		return &Node{Op: UnnestOp, Inputs: []*Node{in}, Exprs: []plan.Expr{series}}, plan.Col(series.Name)
+	}
+	out, start := in, plan.TruncateTime(t, w.Size)
+	end := start.Add(w.Size)
+	switch slice := plan.TruncateTime(t, w.Slide); w.Kind {
+	case plan.SessionWindow:
+		return p.expandSessions(n, in)
+	case plan.HoppingWindow:
+		out, start = unnest(in, slice.Sub(w.Size-w.Slide), slice)
+		end = start.Add(w.Size)
+	case plan.CumulatingWindow:
+		out, end = unnest(in, slice.Add(w.Slide), end)
+	}
+	out = out.Extend(bound(start, w.Start), bound(end, w.End))
+	traits := p.traits[in].clone()
+	if s, ok := traits.offsets[w.Time]; ok {
+		traits.offsets[w.Start], traits.offsets[w.End] = span{s.lo - w.Size, s.hi}, span{s.lo, s.hi + w.Size}
+	}
+	p.traits[out] = traits
+	return out
+}
+
+// expandSessions numbers the sessions of each partition by counting the gaps before each row.
+func (p *timePlanner) expandSessions(n, in *Node) *Node {
+	w, t := n.Window, plan.Col(n.Window.Time)
+	byTime := func(in *Node, a plan.Agg) *Node {
+		return &Node{Op: WindowOp, Inputs: []*Node{in}, Keys: n.Keys, Order: []plan.Order{{Column: w.Time}},
+			Frame: plan.Frame{Range: true, Start: plan.FrameBound{Unbounded: true}}, Aggs: []plan.Agg{a}}
+	}
+	previous := plan.Agg{Func: plan.LagFunc, N: 1, Column: w.Time, Name: p.New("previous", p.Type(w.Time))}
+	gap := p.Define("gap", t.Gt(plan.Col(previous.Name).Add(w.Gap)))
+	session := plan.Agg{Func: plan.CountAgg, Filter: new(plan.Col(gap.Name)), Name: p.New("session", types.Int64)}
+	numbered, last := byTime(byTime(in, previous).Extend(gap), session), p.New("last", p.Type(w.Time))
+	whole := plan.FrameBound{Unbounded: true}
+	bounds := &Node{Op: WindowOp, Inputs: []*Node{numbered}, Keys: append(slices.Clip(n.Keys), session.Name),
+		Frame: plan.Frame{Start: whole, End: whole},
+		Aggs:  []plan.Agg{{Func: plan.MinAgg, Column: w.Time, Name: w.Start}, {Func: plan.MaxAgg, Column: w.Time, Name: last}}}
+	out := bounds.Extend(p.Convert(plan.Col(last).Add(w.Gap), p.Type(w.End)).As(w.End))
+	p.traits[out] = traits{changes: true}
+	return out
+}
+
+// regroup returns an aggregation of window results by their window as a window operator, or nil for any
+// other aggregation. All rows of such a group have the same event time, and none is late.
+func (p *timePlanner) regroup(n *Node) *Node {
+	t := p.traits[n.Inputs[0]]
+	if !t.windowed || !slices.ContainsFunc(n.Keys, t.determinesTime) {
+		return nil
+	}
+	out := n.with(n.Inputs...)
+	out.Window = &TimeWindow{WindowSpec: plan.WindowSpec{Kind: plan.TumblingWindow, Size: time.Microsecond}}
+	p.traits[out] = t.only(n.Keys)
+	return out
+}
+
+// windowResults returns the traits of the output of a window operator. The event time of a result is the
+// last microsecond of its window.
+func windowResults(w *TimeWindow) traits {
+	if w.Kind == plan.ClockWindow {
+		return traits{}
+	}
+	t := traits{windowed: true, offsets: map[string]span{w.End: {time.Microsecond, time.Microsecond}}}
+	if w.Kind == plan.TumblingWindow || w.Kind == plan.HoppingWindow {
+		t.offsets[w.Start] = span{time.Microsecond - w.Size, time.Microsecond - w.Size}
+	}
+	return t
+}
