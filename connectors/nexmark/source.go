@@ -119,19 +119,21 @@ func (s Source) Open(
 		return nil, sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("nexmark: there is no split %q: Splits is %d", split.ID, s.Splits))
 	}
-	r := &reader{gen: newGenerator(s), schema: schema, assigned: newAssignment(s, number), maxRows: env.MaxRows}
+	r := &reader{gen: newGenerator(s), assigned: newAssignment(s, number), maxRows: env.MaxRows}
 	if r.maxRows <= 0 {
 		r.maxRows = defaultRows
 	}
-	rowBytes := 0
-	for _, f := range schema.Fields() {
+	rowBytes, fields := 0, schema.Fields()
+	for c, f := range fields {
 		i := slices.IndexFunc(columnsOf[s.Table], func(c column) bool { return c.name == f.Name })
 		if i < 0 {
 			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("nexmark: table %s has no column %q", s.Table, f.Name))
 		}
 		r.columns = append(r.columns, columnsOf[s.Table][i])
 		rowBytes += columnsOf[s.Table][i].bytes
+		fields[c].Type = columnsOf[s.Table][i].kind // the engine asks for the normalized type
 	}
+	r.schema = arrow.NewSchema(fields, nil)
 	// Row width depends on the table and the projection, so a row limit alone does not bound
 	// memory.
 	r.maxRows = min(r.maxRows, max(1, chunkBytes/max(1, rowBytes)))
