@@ -47,13 +47,15 @@ func (s *Stream) Final(name string) *Stream {
 // an aggregate, and otherwise to all columns.
 //
 // A view may have the name of an operator, because its own operator is called NAME.view.
-func (s *Stream) View(name string, key ...string) {
+func (s *Stream) View(name string, key ...string) { s.view(name, name+".view", key) }
+
+func (s *Stream) view(name, operator string, key []string) {
 	if len(key) > 0 {
 		s = s.KeyBy(key...).stream
 	} else {
 		s, _ = s.then(plan.KindKeyBy, "", nil)
 	}
-	_, n := s.then(plan.KindView, name+".view", nil)
+	_, n := s.then(plan.KindView, operator, nil)
 	n.View = &plan.ViewSpec{Name: name}
 }
 
@@ -66,7 +68,7 @@ func (s *Stream) mayRetract() bool {
 			return connectors.IsChangelog(n.Impl)
 		case plan.KindAggregate, plan.KindTop, plan.KindOver, plan.KindDuring:
 			return true
-		case plan.KindWindow, plan.KindSession, plan.KindProcess, plan.KindChanges, plan.KindFinal:
+		case plan.KindWindow, plan.KindSession, plan.KindProcess, plan.KindChanges, plan.KindFinal, plan.KindDeferred:
 			return false
 		case plan.KindJoin:
 			if n.Join.How != plan.InnerJoin && n.Join.How != plan.SemiJoin {

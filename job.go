@@ -30,7 +30,9 @@ type Job struct {
 	// automatic marks the nodes with generated names.
 	automatic map[*plan.Node]bool
 	// lateRows overrides Stream.Late for projections that are part of an operator.
-	lateRows map[*plan.Node]func() *Stream
+	lateRows  map[*plan.Node]func() *Stream
+	decisions map[string]string // set by Resolve
+	owner     string            // set by Expansion.Own
 }
 
 // NewJob returns an empty job. Its name is the prefix of its objects in the bucket, and may
@@ -70,7 +72,8 @@ func (j *Job) MaxBad(fraction float64) {
 func (j *Job) MaxBadFraction() float64 { return j.maxBad }
 
 // Plan returns the job's logical plan, or an [Invalid] error that lists every problem found while
-// building it. Column names and types are checked later, when the job starts.
+// building it. Column names and types are checked later, when the job starts. If the job has
+// deferred parts, the plan is only an outline; see [Job.Resolve].
 func (j *Job) Plan() (*plan.Plan, error) {
 	bad := append([]error(nil), j.problems...)
 	if j.name == "" && !j.partial {
@@ -86,7 +89,7 @@ func (j *Job) Plan() (*plan.Plan, error) {
 		bad = append(bad, fmt.Errorf("%s: the job has no source", j.at))
 	}
 	for _, n := range j.nodes {
-		if !n.IsResult() && !used[n.ID] && !j.partial {
+		if !n.IsResult() && n.Kind != plan.KindDeferred && !used[n.ID] && !j.partial {
 			for j.lateRows[n] != nil { // name the operator, not its final projection
 				n = j.nodes[n.Inputs[0]]
 			}
@@ -98,7 +101,7 @@ func (j *Job) Plan() (*plan.Plan, error) {
 		return nil, WithKind(Invalid, errors.Join(bad...))
 	}
 	j.assignOwners()
-	return &plan.Plan{Job: j.name, Nodes: j.nodes}, nil
+	return &plan.Plan{Job: j.name, Nodes: j.nodes, Decisions: j.decisions}, nil
 }
 
 func (j *Job) problem(at, format string, args ...any) {
@@ -121,6 +124,9 @@ func (j *Job) Problem(location string, err error) {
 // edited. Stateful nodes therefore need an explicit name.
 func (j *Job) add(kind plan.NodeKind, name string, impl any, inputs ...*Stream) *plan.Node {
 	n := &plan.Node{ID: len(j.nodes), Name: name, Kind: kind, At: cmp.Or(j.location, caller()), Impl: impl}
+	if name != j.owner {
+		n.Owner = j.owner
+	}
 	if name == "" {
 		j.unnamed[kind]++
 		j.automatic[n] = true

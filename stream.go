@@ -86,14 +86,19 @@ func (s *Stream) Union(others ...*Stream) *Stream {
 // A changelog needs a sink with a key, such as a Postgres table or a compacted Kafka topic. For
 // other sinks, convert it with [Stream.Changes] or [Stream.Final].
 func (s *Stream) Sink(name string, sink connectors.Sink) {
-	if keyed, ok := sink.(connectors.UpsertSink); ok && s.mayRetract() && len(keyed.UpsertKey()) > 0 {
-		s = s.upserts(keyed.UpsertKey())
-	}
-	_, n := s.then(plan.KindSink, name, sink)
+	_, n := s.forSink(sink).then(plan.KindSink, name, sink)
 	n.Sink = &plan.SinkSpec{Identity: identity(sink)}
 	if sink == nil {
 		s.job.problem(n.At, "sink %q is nil", name)
 	}
+}
+
+// forSink returns upserts if s may be a changelog and the sink has a key, and otherwise s.
+func (s *Stream) forSink(sink any) *Stream {
+	if keyed, ok := sink.(connectors.UpsertSink); ok && s.mayRetract() && len(keyed.UpsertKey()) > 0 {
+		return s.upserts(keyed.UpsertKey())
+	}
+	return s
 }
 
 // Immediate writes rows as soon as they are produced, before they are committed. Delivery is

@@ -25,6 +25,9 @@ type Plan struct {
 	// Language is the version of the expression language with which a stored plan ran. It is not
 	// part of the fingerprint, so that jobs without affected expressions resume unchanged.
 	Language int `json:"language,omitempty"`
+	// Decisions records what the deferred parts of the job were built from, so that every process
+	// builds them alike. It is not part of the fingerprint.
+	Decisions map[string]string `json:"decisions,omitempty"`
 }
 
 // Language is the current version of the expression language. Version 1 follows Postgres.
@@ -402,3 +405,7 @@ func (l *Literal) UnmarshalJSON(b []byte) error {
 	l.Float, l.Str = f, ""
 	return nil
 }
+
+// KindDeferred stands for operators that are built once the columns of the sources are known. It occurs only
+// in the outline of a job, which cannot be bound.
+const KindDeferred NodeKind = "deferred"

@@ -68,6 +68,9 @@ func executePreview(ctx context.Context, f preflight.PreviewFlags, o Options, st
 	ctx = dryrun.With(bucketurl.With(ctx, o.Buckets...), nil)
 	inputs := map[string]preflight.Input{}
 	err = preflight.Within(ctx, f.Timeout, func(ctx context.Context) error {
+		if err := r.resolve(ctx, nil); err != nil {
+			return err
+		}
 		described, err := r.describe(ctx, r.dryEnv(), nil)
 		for name, d := range described {
 			source := r.plan.Node(name).Impl.(connectors.Source)
@@ -117,14 +120,18 @@ func (c *checker) section(n *plan.Node) *preflight.Section {
 // checkAll runs two rounds of concurrent checks. The second needs the columns that the first finds.
 func (c *checker) checkAll(ctx context.Context) {
 	name, _, _ := strings.Cut(c.opt.Bucket, "?")
-	bucket, nodes := c.report.Section("bucket "+name), slices.Clone(c.plan.Nodes)
-	if sink := c.job.DeadLetterSink(); sink != nil {
-		nodes = append(nodes, &plan.Node{Name: deadLetters, Sink: &plan.SinkSpec{}, Impl: sink})
-	}
+	bucket := c.report.Section("bucket " + name)
 	// Sources are checked at their committed positions, so the manifest comes first.
 	c.report.Go(ctx, bucket, c.readBucket)
 	c.report.Wait()
 	unread, _ := bucket.State()
+	c.report.Section("job").Problem(preflight.Within(ctx, c.report.Timeout, func(ctx context.Context) error {
+		return c.resolve(dryrun.With(ctx, nil), c.old)
+	}))
+	nodes := slices.Clone(c.plan.Nodes)
+	if sink := c.job.DeadLetterSink(); sink != nil {
+		nodes = append(nodes, &plan.Node{Name: deadLetters, Sink: &plan.SinkSpec{}, Impl: sink})
+	}
 	c.report.Go(ctx, bucket, c.checkBucket)
 	for _, n := range nodes {
 		if n.Source != nil || n.Lookup != nil || n.Sink != nil {

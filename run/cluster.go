@@ -451,7 +451,11 @@ func (k *clusterWorker) ensureWorker(ctx context.Context, manifest *pb.Manifest)
 	if err != nil {
 		return err
 	}
-	graph, err := planner.Bind(withTables(k.plan, was).KeepChangelogs(was), schemas, k.opt.DisableRules...)
+	p, err := resolveAs(k.job, was)
+	if err != nil {
+		return &graphMismatchError{err}
+	}
+	graph, err := planner.Bind(withTables(p, was).KeepChangelogs(was), schemas, k.opt.DisableRules...)
 	if err == nil && (!graph.Matches(manifest) || graph.ChangedMeanings(was) != nil) {
 		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("the graph of worker %q differs from the committed one: "+
 			"start it with the same program and parameters as the coordinator", k.name))

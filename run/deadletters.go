@@ -43,6 +43,11 @@ func executeDeadLetters(ctx context.Context, f deadLetterFlags, verb string, o O
 	case o.Fresh || o.Drain:
 		return sabot.WithKind(sabot.Invalid, errors.New("a replay continues the current run: omit --fresh and --drain"))
 	}
+	if was, err := committedPlan(s.Manifest); err != nil {
+		return err
+	} else if resolved, err := resolveAs(job, was); err == nil { // otherwise the job has changed, and Run decides
+		p = resolved
+	}
 	// A job with bounded input runs to its end, so that it emits its final results.
 	o.UntilIdle = o.UntilIdle || isEndless(s.Manifest, p)
 	return letters.Replay(ctx, stdout, s, f.Replay, func() error {

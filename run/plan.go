@@ -69,6 +69,9 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 
 // bindToInput binds the job as a new run would.
 func (r *jobProcess) bindToInput(ctx context.Context) (*planner.Graph, error) {
+	if err := r.resolve(ctx, nil); err != nil {
+		return nil, err
+	}
 	now, err := r.describe(ctx, connectors.Env{Job: r.plan.Job, Log: r.opt.Log, Now: r.opt.Clock.Now}, nil)
 	if err != nil {
 		return nil, err

@@ -41,6 +41,9 @@ func schemasOf(now map[string]sourceInfo) map[string]*arrow.Schema {
 // prepare binds the job and returns the first manifest to commit for a new or resumed run. The
 // manifest is nil if the job has already finished.
 func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Graph, *pb.Manifest, error) {
+	if err := r.resolve(ctx, old); err != nil {
+		return nil, nil, err
+	}
 	if err := cmp.Or(r.checkResnapshot(), r.findReplay(ctx, old)); err != nil {
 		return nil, nil, err
 	}

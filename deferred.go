@@ -1,0 +1,140 @@
+package sabot
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Defer adds operators that can be built only when the columns of the sources are known, and returns a
+// stream that stands for their result. It is intended for front ends such as SQL. Inputs lists the streams
+// that build may read.
+//
+// Build is called at least once in every process, and must depend only on its argument. It returns nil if
+// it has no result, or has reported a problem.
+func (j *Job) Defer(build func(*Expansion) *Stream, inputs ...*Stream) *Stream {
+	return &Stream{j, j.add(plan.KindDeferred, "", build, inputs...)}
+}
+
+// Deferred reports whether the job needs Resolve.
+func (j *Job) Deferred() bool {
+	return slices.ContainsFunc(j.nodes, func(n *plan.Node) bool { return n.Kind == plan.KindDeferred })
+}
+
+// DescribeFunc returns the columns of a source or a lookup table, whose connector is n.Impl.
+type DescribeFunc func(n *plan.Node) (*arrow.Schema, error)
+
+// Expansion is one pass over the deferred parts of a job.
+type Expansion struct {
+	Job      *Job // receives the operators
+	Describe DescribeFunc
+	// Earlier has the decisions of the last checkpoint. Whatever is not determined by the program, such
+	// as a result of Describe, must be taken from there if possible, and be stored in Decisions.
+	Earlier, Decisions map[string]string
+	Shared             map[any]any // for the parts of one front end
+
+	streams map[*plan.Node]*Stream // by node of the outline
+}
+
+// Stream returns the counterpart in x.Job of an input of Defer, or nil after a problem.
+func (x *Expansion) Stream(s *Stream) *Stream { return x.streams[s.node] }
+
+// Own attributes the operators that are added from now on to a label and a source location, until the
+// returned function is called.
+func (x *Expansion) Own(label, location string) (restore func()) {
+	j := x.Job
+	owner, at := j.owner, j.location
+	j.owner, j.location = label, location
+	return func() { j.owner, j.location = owner, at }
+}
+
+// View is like Stream.View, but also names the operator, whose state is the view.
+func (x *Expansion) View(s *Stream, name, operator string, key ...string) {
+	s.view(name, operator, key)
+}
+
+// Upstream returns a copy of the plan that computes s, which is its last node.
+func (x *Expansion) Upstream(s *Stream) *plan.Plan {
+	nodes, _ := x.Job.needed(func(n *plan.Node) bool { return n == s.node })
+	return &plan.Plan{Job: x.Job.name, Nodes: nodes}
+}
+
+// Resolve returns the complete plan of a job with deferred parts, which package run does at every start.
+// Earlier has the decisions of the committed plan, and is nil for a new run. The job is not modified.
+func (j *Job) Resolve(earlier map[string]string, describe DescribeFunc) (*plan.Plan, error) {
+	p, err := j.expand(earlier, describe)
+	if err != nil || maps.Equal(p.Decisions, earlier) {
+		return p, err
+	}
+	// Other processes start from the new decisions, and must arrive at the same plan.
+	return j.expand(p.Decisions, describe)
+}
+
+func (j *Job) expand(earlier map[string]string, describe DescribeFunc) (*plan.Plan, error) {
+	if _, err := j.Plan(); err != nil {
+		return nil, err
+	}
+	out := NewJob(j.name)
+	out.at, out.unnamed, out.decisions = j.at, maps.Clone(j.unnamed), map[string]string{}
+	x := &Expansion{Job: out, Describe: describe, Earlier: earlier, Decisions: out.decisions, Shared: map[any]any{},
+		streams: map[*plan.Node]*Stream{}}
+	for _, n := range j.nodes {
+		var inputs []*Stream
+		for _, in := range n.Inputs {
+			inputs = append(inputs, x.streams[j.nodes[in]])
+		}
+		if !slices.Contains(inputs, nil) {
+			x.streams[n] = x.repeat(n, inputs)
+		}
+	}
+	// A part may have built operators only to learn their columns.
+	nodes, copies := out.needed((*plan.Node).IsResult)
+	for n, c := range copies {
+		out.automatic[c], out.lateRows[c] = out.automatic[n], out.lateRows[n]
+	}
+	out.nodes = nodes
+	return out.Plan()
+}
+
+// repeat adds the counterpart of a node of the outline.
+func (x *Expansion) repeat(n *plan.Node, inputs []*Stream) *Stream {
+	defer x.Own(n.Owner, n.At)()
+	if build, ok := n.Impl.(func(*Expansion) *Stream); ok {
+		return build(x)
+	}
+	if n.Kind == plan.KindSink && (inputs[0].node.Changes == nil || inputs[0].node.Changes.Key == nil) {
+		inputs[0] = inputs[0].forSink(n.Impl) // only now is it known whether the input retracts
+	}
+	added := x.Job.add(n.Kind, n.Name, n.Impl, inputs...)
+	id, from := added.ID, added.Inputs
+	*added = *n
+	added.ID, added.Inputs = id, from
+	return &Stream{x.Job, added}
+}
+
+// needed returns renumbered copies of the given nodes and of all nodes upstream, and each copy by its
+// original.
+func (j *Job) needed(root func(*plan.Node) bool) (nodes []*plan.Node, copies map[*plan.Node]*plan.Node) {
+	copies = map[*plan.Node]*plan.Node{}
+	for _, n := range slices.Backward(j.nodes) {
+		if root(n) || copies[n] != nil {
+			copies[n] = new(*n)
+			for _, in := range n.Inputs {
+				copies[j.nodes[in]] = j.nodes[in] // until it is visited
+			}
+		}
+	}
+	for _, n := range j.nodes {
+		if c := copies[n]; c != nil {
+			c.ID, c.Inputs = len(nodes), nil
+			for _, in := range n.Inputs {
+				c.Inputs = append(c.Inputs, copies[j.nodes[in]].ID)
+			}
+			nodes = append(nodes, c)
+		}
+	}
+	return nodes, copies
+}
