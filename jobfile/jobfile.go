@@ -4,15 +4,22 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 // Parse compiles the content of a job file. Errors are reported by the job's Plan method, with the
-// given file name. The params override the defaults in the file.
+// given file name. The params override the defaults in the file. A SQL script goes to
+// [sqljob.Parse].
 func Parse(name string, content []byte, params map[string]string) *sabot.Job {
+	if strings.HasSuffix(name, ".sql") || sqljob.IsScript(string(content)) {
+		return sqljob.Parse(name, string(content), params)
+	}
 	r := reader{
 		file:    name,
 		failed:  map[string]bool{},
@@ -77,7 +84,7 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 	}
 	if n := find(top, "max_bad"); n != nil {
 		r.job.At(r.place(n))
-		r.job.MaxBad(r.percentage(n))
+		r.job.MaxBad(frontend.Percentage(r.value(n, "a percentage")))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -222,8 +223,8 @@ func (r *reader) stateless(s *sabot.Stream, es []entry) *sabot.Stream {
 		s = s.Add(r.added(n)...)
 	}
 	if n := find(es, "event_time"); n != nil {
-		e, _, opts := r.timeOptions(n)
-		s = s.EventTime(e, opts...)
+		t := frontend.DecodeEventTime(r.value(n, "event_time"))
+		s = s.EventTime(t.Expr, t.Options...)
 	}
 	if n := find(es, "drop"); n != nil {
 		s = s.Drop(r.list(n, "drop")...)

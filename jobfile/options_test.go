@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/kinesis"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/frontend"
 )
 
 // declaredOptions returns the names of all options below a path. It finds them by decoding an unknown
@@ -40,7 +41,7 @@ func declaredOptions(decode func(option.Value), path ...string) (names []string)
 // Every option appears on its connector's page, and the option tables list only declared options.
 func TestOptionsMatchDocs(t *testing.T) {
 	pages := map[string][]string{}
-	for _, c := range allConnectors {
+	for _, c := range frontend.Connectors {
 		page := "connectors/" + c.Name
 		if c.Name == "file" || c.Name == "stdout" {
 			page = "jobfile"
@@ -52,7 +53,7 @@ func TestOptionsMatchDocs(t *testing.T) {
 			pages[page] = append(pages[page], declaredOptions(func(v option.Value) { c.Sink(v) })...)
 		}
 	}
-	for _, decode := range messageFormats {
+	for _, decode := range frontend.Formats {
 		const page = "connectors/formats"
 		pages[page] = append(pages[page], declaredOptions(func(v option.Value) { decode(v) })...)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -93,7 +94,7 @@ func keyHint(n *yaml.Node, key string, allowed []string) string {
 		return fmt.Sprintf(" (use %s)", synonyms[key])
 	}
 	parent := parentKeys[key]
-	for _, c := range allConnectors {
+	for _, c := range frontend.Connectors {
 		if parent == "file" && find(mapped(n), c.Name) != nil {
 			parent = c.Name // suggest the connector in use
 		}
@@ -155,7 +156,7 @@ func find(es []entry, key string) *yaml.Node {
 
 // value prepares a node for typed decoding. Errors refer to it by name.
 func (r *reader) value(n *yaml.Node, name string) option.Value {
-	d := &option.Decoder{Formats: messageFormats, Report: r.job.Problem}
+	d := &option.Decoder{Formats: frontend.Formats, Report: r.job.Problem}
 	return d.Value(name, r.convert(n, map[*yaml.Node]*option.Node{}))
 }
 

@@ -7,10 +7,11 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/frontend"
 )
 
 func (r *reader) sink(e entry) {
-	es := r.entries(e.value, "sink "+e.key, append([]string{"from", "late"}, sinkKeys...)...)
+	es := r.entries(e.value, "sink "+e.key, append([]string{"from", "late"}, frontend.SinkNames...)...)
 	in := r.from(e, es)
 	if in == nil {
 		return
@@ -38,7 +39,7 @@ func (r *reader) sink(e entry) {
 }
 
 func (r *reader) deadLetters(n *yaml.Node) {
-	if s := r.destination(r.entries(n, "dead_letters", sinkKeys...), n); s.Committed != nil {
+	if s := r.destination(r.entries(n, "dead_letters", frontend.SinkNames...), n); s.Committed != nil {
 		r.job.DeadLetters(s.Committed)
 	} else if s.Immediate != nil {
 		r.problem(n, "dead_letters needs a sink that stores rows, such as file: {url: ...}")
@@ -48,7 +49,7 @@ func (r *reader) deadLetters(n *yaml.Node) {
 // destination decodes the one connector among a sink's entries.
 func (r *reader) destination(es []entry, at *yaml.Node) (s option.Sink) {
 	found := ""
-	for _, c := range allConnectors {
+	for _, c := range frontend.Connectors {
 		if n := find(es, c.Name); n != nil && found == "" {
 			s, found = c.Sink(r.value(n, c.Name)), c.Name
 		} else if n != nil {
@@ -65,20 +66,16 @@ func (r *reader) destination(es []entry, at *yaml.Node) (s option.Sink) {
 // them from the entries, so that connectors need not declare them.
 func (r *reader) applyEmitMode(in *sabot.Stream, name string, es []entry) *sabot.Stream {
 	for i, e := range es {
-		if !slices.Contains(sinkKeys, e.key) || mapped(e.value) == nil {
+		if !slices.Contains(frontend.SinkNames, e.key) || mapped(e.value) == nil {
 			continue
 		}
 		rest := *target(e.value) // other sinks may alias the node
 		rest.Content = nil
 		for _, o := range mapped(e.value) {
-			switch {
-			case o.key != "changes" && o.key != "final":
+			if mode := frontend.EmitModes[o.key]; mode == nil {
 				rest.Content = append(rest.Content, o.at, o.value)
-			case !r.flag(o.value, o.key):
-			case o.key == "changes":
-				in = in.Changes()
-			default:
-				in = in.Final(name + ".final")
+			} else if r.flag(o.value, o.key) {
+				in = mode(in, name)
 			}
 		}
 		es[i].value = &rest

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -115,7 +116,7 @@ func (c runCmd) Run() error {
 
 // withJobFile lets a job file be the first argument, as in sabot run job.yaml.
 func withJobFile(args []string) []string {
-	if len(args) > 0 && (strings.HasSuffix(args[0], ".yaml") || strings.HasSuffix(args[0], ".yml")) {
+	if len(args) > 0 && slices.Contains([]string{".yaml", ".yml", ".sql"}, path.Ext(args[0])) {
 		return append([]string{"--job-file"}, args...)
 	}
 	return args

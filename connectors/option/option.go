@@ -45,6 +45,8 @@ type Node struct {
 	Text    string  // Null, Scalar
 	Items   []*Node // List
 	Entries []Entry // Mapping, in source order
+	// Schema is set for the column list of a SQL table. The node is then a List of its names.
+	Schema *arrow.Schema
 }
 
 // Entry is a key-value pair of a mapping.

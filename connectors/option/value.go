@@ -135,7 +135,12 @@ func (v Value) character() rune {
 
 // Columns parses a mapping from column name to type. A type is a name, a mapping for a struct, or a
 // list of one type for a list. All columns are nullable.
-func (v Value) Columns() *arrow.Schema { return arrow.NewSchema(v.fields(""), nil) }
+func (v Value) Columns() *arrow.Schema {
+	if v.node.Schema != nil {
+		return v.node.Schema
+	}
+	return arrow.NewSchema(v.fields(""), nil)
+}
 
 func (v Value) fields(prefix string) (fields []arrow.Field) {
 	for _, c := range v.Entries() {

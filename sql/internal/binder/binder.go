@@ -16,6 +16,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -187,4 +188,33 @@ func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 	b.narrow[column.Name], b.eventTimes[column.Name] = b.isNarrow(e), b.eventTimes[e.Column]
 	b.procTimes[column.Name] = b.procTimes[e.Column] || e.Column == algebra.ProcTime
 	return column
+}
+
+// Computed binds a computed column of a table. Columns has a named expression for each field of the table,
+// and the result is in terms of those expressions.
+func (b *Binder) Computed(t *algebra.Table, columns []plan.Expr, tree parser.Expr) (_ plan.Expr, _ arrow.DataType, err error) {
+	defer parser.Catch(&err)
+	from := b.scan(t, t.Name, parser.Alias{})
+	k := b.newBlock(tree, from.node, from.names)
+	value := b.define("computed", k.in(clause{name: "a computed column"}, tree))
+	return algebra.Rewrite(value, func(e plan.Expr) (plan.Expr, bool) {
+		if e.Op != plan.OpCol {
+			return e, false
+		}
+		i := slices.Index(from.node.Columns(), e.Column)
+		if i < 0 {
+			b.unsupported(tree, "a subquery or a set-returning function in a computed column")
+		}
+		return columns[i].As(""), true
+	}), b.Type(value.Name), nil
+}
+
+// FixedInterval evaluates a constant interval without months.
+func (b *Binder) FixedInterval(tree parser.Expr) (d time.Duration, err error) {
+	defer parser.Catch(&err)
+	v, null := b.newBlock(tree, algebra.Unit(), &scope{}).constant(tree, "an interval", types.Interval)
+	if null {
+		b.unsupported(tree, "a null interval")
+	}
+	return b.duration(tree, v), nil
 }

@@ -1,4 +1,4 @@
-package jobfile
+package frontend
 
 import (
 	"github.com/sabot-stream/sabot/connectors/file"
@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/formats/registry"
 )
 
-// allConnectors lists the connectors that a job file can name.
-var allConnectors = []option.Connector{
+// Connectors lists the connectors that a job file or SQL can name.
+var Connectors = []option.Connector{
 	file.Connector(avro.Files{}),
 	kafka.Connector(),
 	postgres.Connector(),
@@ -24,9 +24,9 @@ var allConnectors = []option.Connector{
 	stdout.Connector(),
 }
 
-// messageFormats lists the formats by name. Connectors must not import the list, or every Go job
+// Formats lists the formats by name. Connectors must not import the list, or every Go job
 // would link Avro and Protobuf.
-var messageFormats = map[string]func(option.Value) formats.Format{
+var Formats = map[string]func(option.Value) formats.Format{
 	"json":   withoutOptions(formats.JSON{}),
 	"lines":  withoutOptions(formats.Lines{}),
 	"binary": withoutOptions(formats.Binary{}),
@@ -86,7 +86,7 @@ func decodeRegistry(v option.Value) *registry.Client {
 
 // connectorNames returns the names of the connectors that can read, and that can write.
 func connectorNames() (sources, sinks []string) {
-	for _, c := range allConnectors {
+	for _, c := range Connectors {
 		if c.Source != nil {
 			sources = append(sources, c.Name)
 		}
@@ -97,4 +97,5 @@ func connectorNames() (sources, sinks []string) {
 	return sources, sinks
 }
 
-var sourceKeys, sinkKeys = connectorNames()
+// SourceNames and SinkNames list the connectors that can read, and that can write.
+var SourceNames, SinkNames = connectorNames()

@@ -1,0 +1,44 @@
+package declared
+
+import (
+	"regexp"
+
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+var reference = regexp.MustCompile(`\$\{([^}]*)\}`)
+
+// Substitute replaces ${NAME} in the strings of a syntax tree. Since that follows parsing, a value cannot
+// change the structure of a statement.
+func Substitute(text string, tree parser.Statement, lookup func(name string) (string, bool)) error {
+	o := &Options{Source: text}
+	seen := map[*string]bool{} // nodes may be shared, and a value must not be expanded again
+	expand := func(at parser.Span, s *string) {
+		if seen[s] {
+			return
+		}
+		seen[s] = true
+		*s = reference.ReplaceAllStringFunc(*s, func(ref string) string {
+			value, ok := lookup(ref[2 : len(ref)-1])
+			if !ok {
+				o.Fail(at.Start, "parameter %q is not defined: set the environment variable, or in a job pass --param "+
+					"%[1]s=VALUE or add SET params.%[1]s = 'VALUE'", ref[2:len(ref)-1])
+			}
+			return value
+		})
+	}
+	_ = parser.Walk(tree, func(node parser.Statement, _ int) error { // o keeps the error
+		switch n := node.(type) {
+		case *parser.Literal:
+			expand(n.Span, &n.Text)
+		case *parser.FileRef:
+			expand(n.Span, &n.URL)
+		case *parser.Set:
+			for i := range n.Values {
+				expand(n.Span, &n.Values[i])
+			}
+		}
+		return nil
+	})
+	return o.Err
+}

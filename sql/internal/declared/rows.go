@@ -1,0 +1,186 @@
+package declared
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Rows is a source whose connector has described its columns.
+type Rows struct {
+	algebra.Table             // without Source
+	Columns       []plan.Expr // in terms of the connector's columns; without ProcTime
+	Time          plan.Expr   // the event time in the same terms, if there is one
+	Options       []sabot.SourceOption
+}
+
+// Bind derives the columns of the table from those of its connector.
+func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
+	o := &Options{Source: s.Text}
+	r := &Rows{Options: slices.Clone(s.sourceOptions)}
+	r.Name, r.Changing = s.Name, connectors.IsChangelog(s.Input)
+	stored := slices.DeleteFunc(described.Fields(), func(f arrow.Field) bool {
+		return r.Changing && (f.Name == connectors.OpColumn || f.Name == connectors.VersionColumn)
+	})
+	fields, columns := s.storedColumns(o, stored)
+	if o.Err != nil {
+		return nil, o.Err
+	}
+	if err := s.compute(r, fields, columns, env); err != nil {
+		return nil, err
+	}
+	if len(r.added()) == 0 && !r.Changing {
+		r.Lookup = sabot.TableOf(s.Input)
+	}
+	s.setKey(r, described)
+	s.setEventTime(o, r)
+	return r, o.Err
+}
+
+// Convert adds the columns that the connector's stream lacks, or has with other types.
+func (r *Rows) Convert(s *sabot.Stream) *sabot.Stream {
+	if added := r.added(); len(added) > 0 {
+		return s.Add(added...)
+	}
+	return s
+}
+
+func (r *Rows) added() []plan.Expr {
+	return slices.DeleteFunc(slices.Clone(r.Columns), func(e plan.Expr) bool { return e.Op == plan.OpCol && e.Column == e.Name })
+}
+
+// storedColumns returns the columns that are not computed. A declared type wins over the connector's.
+func (s *Source) storedColumns(o *Options, stored []arrow.Field) (fields []arrow.Field, columns []plan.Expr) {
+	var names []string
+	for _, f := range stored {
+		names, columns = append(names, f.Name), append(columns, plan.Col(f.Name).As(f.Name))
+	}
+	if s.Table.Columns == nil {
+		return stored, columns
+	}
+	fields, columns = s.Table.Columns.Fields(), nil
+	for _, c := range s.Tree.Columns {
+		if c.Type == nil {
+			continue
+		}
+		f, i := fields[len(columns)], indexOf(names, s.columnName(c.Name))
+		if i < 0 {
+			o.Fail(c.Name.Start, "the input has no column %q%s", f.Name, base.DidYouMean(f.Name, names))
+			return nil, nil
+		}
+		value := plan.Col(names[i])
+		if !arrow.TypeEqual(stored[i].Type, f.Type) {
+			value = plan.Cast(value, f.Type)
+		}
+		columns = append(columns, value.As(f.Name))
+	}
+	return fields, columns
+}
+
+// indexOf finds a name, or else one that differs only in case. It returns -1 if there is none.
+func indexOf(names []string, name string) int {
+	if i := slices.Index(names, name); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(names, func(s string) bool { return strings.EqualFold(s, name) })
+}
+
+// compute sets the schema and the columns of r, with the computed columns at their declared positions.
+func (s *Source) compute(r *Rows, stored []arrow.Field, columns []plan.Expr, env binder.Env) error {
+	input := &algebra.Table{Name: s.Name, Schema: arrow.NewSchema(stored, nil)}
+	fields, all := slices.Clone(stored), slices.Clone(columns)
+	for i, c := range s.Tree.Columns {
+		if c.Computed == nil {
+			continue
+		}
+		f, value := arrow.Field{Name: s.columnName(c.Name), Type: types.TimestampTZ, Nullable: true}, plan.Expr{}
+		if call, _ := c.Computed.(*parser.Call); call != nil && call.Name == "proctime" && r.ProcTime == "" {
+			r.ProcTime = f.Name
+		} else {
+			var err error
+			if value, f.Type, err = binder.New(env, s.Text).Computed(input, columns, c.Computed); err != nil {
+				return err
+			}
+		}
+		if s.Table.Columns == nil {
+			i = len(fields)
+		}
+		fields, all = slices.Insert(fields, i, f), slices.Insert(all, i, value.As(f.Name))
+	}
+	r.Schema = arrow.NewSchema(fields, nil)
+	r.Columns = slices.DeleteFunc(all, func(e plan.Expr) bool { return e.Name == r.ProcTime })
+	return nil
+}
+
+// setKey uses the key of a captured table, or else declares the primary key to the source.
+func (s *Source) setKey(r *Rows, described *arrow.Schema) {
+	key, _ := connectors.ChangeKey(described)
+	if !r.Changing {
+		if key = s.unique; key != nil {
+			r.Options = append(r.Options, sabot.Unique(key...))
+		}
+	}
+	for _, name := range key { // a cast may make different keys equal
+		if !slices.ContainsFunc(r.Columns, func(e plan.Expr) bool { return e.Name == name && e.Column == name }) {
+			return
+		}
+	}
+	r.Key = key
+}
+
+func (s *Source) setEventTime(o *Options, r *Rows) {
+	if s.time == nil {
+		return
+	}
+	t := *s.time
+	var names []string
+	for _, e := range r.Columns {
+		names = append(names, e.Name)
+	}
+	if t.IsColumn {
+		i := indexOf(names, t.Expr.Column)
+		if at := s.Tree.Start; i < 0 {
+			if s.Tree.Watermark != nil {
+				at = s.Tree.Watermark.Column.Start
+			}
+			o.Fail(at, "the table has no column %q for the event time%s", t.Expr.Column, base.DidYouMean(t.Expr.Column, names))
+			return
+		}
+		if id := r.Schema.Field(r.Schema.FieldIndices(names[i])[0]).Type.ID(); id == arrow.TIMESTAMP || id == arrow.DATE32 {
+			r.EventTime = names[i]
+		}
+		t.Expr, t.IsColumn = r.Columns[i].As(""), r.Columns[i].Op == plan.OpCol
+	}
+	r.Time, r.Options = t.Expr, append(r.Options, t.SourceOption())
+}
+
+// BindInsert binds an INSERT in the given text. If the table declares no columns, it gets those of the query.
+func (t *Table) BindInsert(b *binder.Binder, text string, insert *parser.Insert) (binder.Relation, error) {
+	if t.Columns == nil {
+		query, err := b.Query(insert.Query)
+		if err != nil {
+			return query, err
+		}
+		return b.Rename(query, insert.Columns)
+	}
+	o, target := &Options{Source: text}, binder.Target{Schema: t.Columns, Defaults: t.Defaults, Source: t.Text}
+	for _, id := range insert.Columns {
+		found := binder.Find(t.Columns.Fields(), func(f arrow.Field) string { return f.Name }, id.Identifier)
+		if len(found) != 1 || slices.Contains(target.Columns, found[0]) {
+			o.Fail(id.Start, "the column %q is not in the table, or appears twice", id.Name)
+			return binder.Relation{}, o.Err
+		}
+		target.Columns = append(target.Columns, found[0])
+	}
+	return b.Insert(insert.Query, target)
+}

@@ -1,0 +1,207 @@
+// Package declared interprets CREATE TABLE ... WITH, for jobs and for sessions. It does no I/O.
+//
+// Whether a table is a source or a sink depends on its use, so its options are decoded only then.
+package declared
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Table is a table with a connector. Errors of its methods have the type *parser.Error.
+type Table struct {
+	Name      string
+	Connector string
+	Columns   *arrow.Schema // the declared columns that are not computed; nil if the connector supplies them
+	Defaults  []parser.Expr // parallel to Columns
+	Text      string        // of the script
+	Tree      *parser.CreateTable
+
+	options *option.Node
+	key     []string
+}
+
+// New checks the declaration of a table.
+func New(text string, c *parser.CreateTable) (*Table, error) {
+	o := &Options{Source: text}
+	t := &Table{Name: c.Name[len(c.Name)-1].Normalized(), Text: text, Tree: c, options: o.Tree(c.Start, c.Options)}
+	if c.As != nil {
+		o.Fail(c.As.Start, "a table with a connector cannot be created with AS: fill it with INSERT INTO")
+	}
+	if name := find(t.options, "connector"); name != nil {
+		t.Connector = name.Text
+	}
+	var fields []arrow.Field
+	var names []string
+	for _, column := range c.Columns {
+		name := t.columnName(column.Name)
+		if slices.ContainsFunc(c.Columns[:len(names)], func(other parser.ColumnDefinition) bool {
+			return other.Name.Normalized() == column.Name.Normalized()
+		}) {
+			o.Fail(column.Name.Start, "there are two columns %q", name)
+		}
+		if names = append(names, name); column.Type == nil {
+			continue
+		}
+		typ, err := binder.TypeOf(column.Type)
+		if err != nil {
+			o.Fail(column.Type.Start, "%v", err)
+			return nil, o.Err
+		}
+		fields, t.Defaults = append(fields, arrow.Field{Name: name, Type: typ, Nullable: true}), append(t.Defaults, column.Default)
+	}
+	for _, id := range c.PrimaryKey {
+		name := t.columnName(id)
+		if found := binder.Find(names, func(s string) string { return s }, id.Identifier); found != nil {
+			name = names[found[0]]
+		} else if fields != nil {
+			o.Fail(id.Start, "the table has no column %q", id.Name)
+		}
+		t.key = append(t.key, name)
+	}
+	if fields != nil {
+		t.Columns = arrow.NewSchema(fields, nil)
+	}
+	return t, o.Err
+}
+
+// columnName keeps the case of a name, because JSON and other formats distinguish it. Postgres folds it.
+func (t *Table) columnName(id parser.Ident) string {
+	if t.Connector == "postgres" {
+		return id.Normalized()
+	}
+	return id.Name
+}
+
+// File returns the table for a path or URL in a statement. The options may be nil.
+func File(text string, at parser.Span, url string, options []parser.Option) (*Table, error) {
+	literal := func(name, value string) parser.Option {
+		return parser.Option{Span: at, Name: name, Value: &parser.Literal{Span: at, Kind: parser.StringLiteral, Text: value}}
+	}
+	id := parser.Ident{Span: at}
+	id.Name, _, _ = strings.Cut(path.Base(url), ".")
+	options = append([]parser.Option{literal("connector", "file"), literal("url", url)}, options...)
+	return New(text, &parser.CreateTable{Span: at, Name: []parser.Ident{id}, Options: options})
+}
+
+func (t *Table) list(names []string) *option.Node {
+	list := Scalar(t.Tree.Start, "")
+	list.Kind = option.List
+	for _, name := range names {
+		list.Items = append(list.Items, Scalar(t.Tree.Start, name))
+	}
+	return list
+}
+
+// Sink is a table that INSERT writes.
+type Sink struct {
+	option.Sink
+	Modes []string // keys of frontend.EmitModes
+}
+
+// Upserts reports whether the sink can replace and delete rows.
+func (s Sink) Upserts() bool {
+	keyed, ok := s.Committed.(connectors.UpsertSink)
+	return ok && s.Immediate == nil && len(keyed.UpsertKey()) > 0
+}
+
+// Sink decodes the options for writing.
+func (t *Table) Sink() (s Sink, err error) {
+	o, n := &Options{Source: t.Text}, *t.options
+	for _, mode := range []string{"final", "changes"} {
+		if flag := take(&n, mode); flag != nil && o.Value(mode, flag).Bool() {
+			s.Modes = append(s.Modes, mode)
+		}
+	}
+	if t.key != nil && find(&n, "key") == nil && slices.Contains([]string{"postgres", "kafka", "kinesis"}, t.Connector) {
+		o.Set(&n, t.Tree.Start, "key", t.list(t.key))
+	}
+	s.Sink = o.Destination(n)
+	return s, o.Err
+}
+
+// Source is a table that queries read.
+type Source struct {
+	*Table
+	Input connectors.Source
+
+	sourceOptions []sabot.SourceOption
+	unique        []string
+	time          *frontend.EventTime // may be nil
+}
+
+// Source decodes the options for reading.
+func (t *Table) Source() (*Source, error) {
+	s, o, n := &Source{Table: t, unique: t.key}, &Options{Source: t.Text}, *t.options
+	for _, mode := range []string{"final", "changes"} { // the table may also be written
+		take(&n, mode)
+	}
+	if unique := find(&n, "unique"); unique != nil {
+		s.unique = o.Value("unique", take(&n, "unique")).Strings()
+	}
+	for name, decode := range frontend.SourceOptions {
+		if value := take(&n, name); value != nil {
+			s.sourceOptions = append(s.sourceOptions, decode(o.Value(name, value))...)
+		}
+	}
+	if eventTime := t.eventTime(o, take(&n, "event_time")); eventTime != nil {
+		s.time = new(frontend.DecodeEventTime(o.Value("event_time", eventTime)))
+	}
+	if t.key != nil && find(&n, "key") == nil && slices.ContainsFunc([]string{"debezium", "compacted"}, func(name string) bool {
+		return find(&n, name) != nil && o.Value(name, find(&n, name)).Bool()
+	}) {
+		o.Set(&n, t.Tree.Start, "key", t.list(t.key))
+	}
+	var columns *option.Node
+	if t.Columns != nil {
+		var names []string
+		for _, f := range t.Columns.Fields() {
+			names = append(names, f.Name)
+		}
+		columns = t.list(names)
+		columns.Schema = t.Columns
+	}
+	s.Input = o.input(n, columns)
+	return s, o.Err
+}
+
+// eventTime merges WATERMARK into the option event_time, which may be nil.
+func (t *Table) eventTime(o *Options, given *option.Node) *option.Node {
+	w := t.Tree.Watermark
+	if w == nil {
+		return given
+	}
+	merged, at := o.Tree(w.Column.Start, nil), w.Expr.Pos().Start
+	if given != nil {
+		merged.Entries = slices.Clone(given.Entries)
+	}
+	column, delay, ok := w.Expr, time.Duration(0), true
+	if minus, _ := w.Expr.(*parser.Operation); minus != nil && minus.Op == "-" && len(minus.Args) == 2 {
+		column = minus.Args[0]
+		delay, ok = duration(t.Text, minus.Args[1])
+	}
+	if name, _ := column.(*parser.Name); !ok || name == nil || len(name.Parts) != 1 || !strings.EqualFold(name.Parts[0].Name, w.Column.Name) {
+		o.Fail(at, "a watermark must be its column minus a fixed interval, such as %s - INTERVAL '5 minutes'", w.Column.Name)
+	}
+	o.Set(merged, w.Column.Start, "column", Scalar(w.Column.Start, w.Column.Name))
+	o.Set(merged, at, "max_delay", Scalar(at, fmt.Sprint(delay)))
+	return merged
+}
+
+// duration evaluates a constant interval without months.
+func duration(text string, tree parser.Expr) (time.Duration, bool) {
+	d, err := binder.New(binder.Env{}, text).FixedInterval(tree)
+	return d, err == nil
+}

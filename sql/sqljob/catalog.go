@@ -1,0 +1,235 @@
+package sqljob
+
+import (
+	"cmp"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/stdout"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// catalog is the binder.Catalog of one generation.
+type catalog struct {
+	*compiler
+	generation int
+}
+
+// maxInlined ends the recursion of a view that reads itself.
+const maxInlined = 1000
+
+// Relation implements binder.Catalog.
+func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
+	r, err := c.script.lookup(name)
+	if err != nil {
+		return binder.Entry{}, err
+	}
+	if r.view != nil && !r.view.Materialized {
+		if c.inlined++; c.inlined > maxInlined {
+			return binder.Entry{}, fmt.Errorf("the view %q reads itself, or is read too often", r.name)
+		}
+		return binder.Entry{View: &binder.View{Source: r.text, Query: r.view.Query, Columns: r.view.Columns}}, nil
+	}
+	if r.stream != nil || r.table != nil && r.table.Connector == "http" { // these cannot be read twice
+		c.generation = 1
+	}
+	key := instance{r.name, c.generation}
+	switch {
+	case c.tables[key] != nil:
+	case r.stream != nil:
+		c.tables[key], err = c.streamTable(r)
+	case r.view != nil:
+		c.tables[key], err = c.viewTable(r)
+	case r.inserts != nil: // the sink has the table's name
+		c.tables[key], err = c.sourceTable(operatorName(r.name)+".source", r.source, r.table)
+	default:
+		c.tables[key], err = c.sourceTable(operatorName(r.name), r.source, r.table)
+	}
+	return binder.Entry{Table: c.tables[key]}, err
+}
+
+// File implements binder.Catalog.
+func (c catalog) File(url string) (_ *algebra.Table, err error) {
+	key := instance{"'" + url, c.generation}
+	if r := c.binding[len(c.binding)-1]; c.tables[key] == nil {
+		t, err := declared.File(r.text, parser.Span{Start: r.offset}, url, nil)
+		if err != nil {
+			return nil, err
+		}
+		name := fmt.Sprintf("%s.%.6s", operatorName(cmp.Or(strings.Trim(t.Name, "*"), "file")), hash(url))
+		if c.tables[key], err = c.sourceTable(name, r.source, t); err != nil {
+			return nil, err
+		}
+	}
+	return c.tables[key], nil
+}
+
+func (c catalog) sourceTable(name string, src *source, t *declared.Table) (*algebra.Table, error) {
+	if c.generation > 1 {
+		name = fmt.Sprint(name, ".", c.generation)
+	}
+	s, err := t.Source()
+	if err != nil {
+		return nil, err
+	}
+	n := &plan.Node{Name: name, Kind: plan.KindSource, Source: &plan.SourceSpec{}, Impl: s.Input, At: src.place(t.Tree.Start)}
+	if id, ok := s.Input.(connectors.Identifier); ok {
+		n.Source.Identity = id.Identity()
+	}
+	described, err := c.columnsOf(n, hash(fmt.Sprint(t.Columns)))
+	if err != nil {
+		return nil, err
+	}
+	rows, err := s.Bind(described, binder.Env{Catalog: c})
+	if err != nil {
+		return nil, err
+	}
+	var stream *sabot.Stream
+	rows.Source = func(string, *sabot.Job) *sabot.Stream {
+		if stream == nil {
+			defer c.Own(name, n.At)()
+			stream = rows.Convert(c.Job.Source(name, s.Input, rows.Options...))
+		}
+		return stream
+	}
+	rows.Partitioned = rows.Changing
+	c.meanings[&rows.Table] = func(column string) any {
+		i := slices.IndexFunc(rows.Columns, func(e plan.Expr) bool { return e.Name == column })
+		return []any{t.Name, n.Source.Identity, rows.Time, rows.Columns[max(i, 0)]}
+	}
+	return &rows.Table, nil
+}
+
+// columnsOf returns the columns of a source or a lookup table. They stay as they were first described,
+// until the input or its declaration changes. An empty declaration matches any other.
+func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, error) {
+	key := "sql columns " + n.Name
+	identity := hash(cmp.Or(n.Source, &plan.SourceSpec{}).Identity, cmp.Or(n.Lookup, &plan.LookupSpec{}).Identity)
+	stored := cmp.Or(c.Decisions[key], c.Earlier[key])
+	if was := strings.Split(stored, " "); len(was) == 3 && was[0] == identity && (declaration == "" || declaration == was[1]) {
+		c.Decisions[key] = stored
+		encoded, err := base64.StdEncoding.DecodeString(was[2])
+		if err != nil {
+			return nil, err
+		}
+		return pack.DecodeSchema(encoded)
+	}
+	schema, err := c.Describe(n)
+	if err != nil {
+		return nil, err
+	}
+	c.Decisions[key] = identity + " " + declaration + " " + base64.StdEncoding.EncodeToString(pack.EncodeSourceSchema(schema))
+	return schema, nil
+}
+
+func (c catalog) viewTable(r *relation) (*algebra.Table, error) {
+	q, err := c.bind(r, c.generation)
+	if err != nil {
+		return nil, err
+	}
+	t, err := c.inspect(c.build(q))
+	if err != nil {
+		return nil, err
+	}
+	t.Name, t.Schema, t.EventTime = r.name, q.schema, ""
+	for _, e := range slices.Backward(q.columns) {
+		if isEventTime(q.root, e.Column) {
+			t.EventTime = e.Name
+		}
+	}
+	c.meanings[t] = func(string) any { return q.digest }
+	return t, nil
+}
+
+// isEventTime reports whether a column of n is a copy of the event time of its rows.
+func isEventTime(n *algebra.Node, column string) bool {
+	i := slices.IndexFunc(n.Exprs, func(e plan.Expr) bool { return e.Name == column && e.Op == plan.OpCol })
+	switch n.Op {
+	case algebra.ScanOp:
+		return i >= 0 && n.Exprs[i].Column == n.Table.EventTime
+	case algebra.ProjectOp:
+		return i >= 0 && isEventTime(n.Inputs[0], n.Exprs[i].Column)
+	case algebra.FilterOp, algebra.UnionOp, algebra.UnnestOp:
+		return !slices.ContainsFunc(n.Inputs, func(in *algebra.Node) bool { return !isEventTime(in, column) })
+	}
+	return false
+}
+
+func (c catalog) streamTable(r *relation) (*algebra.Table, error) {
+	rows := c.Stream(r.stream)
+	if rows == nil {
+		return nil, errors.New("the table must be added before the statements that read it")
+	}
+	t, err := c.inspect(rows)
+	if err == nil {
+		t.Name, c.meanings[t] = r.name, func(string) any { return r.name }
+	}
+	return t, err
+}
+
+// inspect asks the planner about a stream, and returns it as a table.
+func (c *compiler) inspect(rows *sabot.Stream) (*algebra.Table, error) {
+	p, schemas := c.Upstream(rows), map[string]*arrow.Schema{}
+	for i, n := range p.Nodes {
+		if n.Source == nil && n.Lookup == nil {
+			continue
+		}
+		schema, err := c.columnsOf(n, "")
+		if err != nil {
+			return nil, err
+		} else if n.Lookup != nil {
+			p.Nodes[i] = planner.WithTable(n, planner.TableColumns(schema), "")
+		} else {
+			schemas[n.Name] = schema
+		}
+	}
+	// The sink makes the planner keep all columns, and the step before it accepts a changelog.
+	const probe = "_probe"
+	last := len(p.Nodes) - 1
+	t := &algebra.Table{EventTime: eventTimeOf(p, p.Nodes[last]), Source: func(string, *sabot.Job) *sabot.Stream { return rows }}
+	p.Nodes = append(p.Nodes,
+		&plan.Node{ID: last + 1, Name: probe, Kind: plan.KindChanges, Inputs: []int{last}, Changes: &plan.ChangesSpec{Op: probe}},
+		&plan.Node{ID: last + 2, Name: "_sink", Kind: plan.KindSinkNow, Inputs: []int{last + 1}, Sink: &plan.SinkSpec{}, Impl: stdout.Sink{}})
+	graph, err := planner.Bind(p, schemas)
+	if err != nil {
+		return nil, err
+	}
+	n := graph.Nodes[graph.Plan.Node(probe).ID]
+	t.Schema, t.Changing, t.Partitioned = n.In[0].Columns, n.In[0].Changelog, n.Stage > 0
+	return t, nil
+}
+
+// eventTimeOf returns the column of a stream of the Go program that is its event time, or "".
+func eventTimeOf(p *plan.Plan, n *plan.Node) string {
+	switch n.Kind {
+	case plan.KindSource, plan.KindEventTime:
+		if e, ok := n.TimeSpec().EventTime(); ok && e.Op == plan.OpCol {
+			return e.Column
+		}
+	case plan.KindFilter, plan.KindKeyBy:
+		return eventTimeOf(p, p.Nodes[n.Inputs[0]])
+	case plan.KindProject:
+		column := eventTimeOf(p, p.Nodes[n.Inputs[0]])
+		if i := slices.IndexFunc(n.Project, func(e plan.Expr) bool { return e.Op == plan.OpCol && e.Column == column }); i >= 0 {
+			return n.Project[i].Name
+		}
+		replaced := slices.ContainsFunc(n.Project, func(e plan.Expr) bool { return e.Name == column })
+		if n.Others != nil && !replaced && !slices.Contains(n.Others.Without, column) {
+			return column
+		}
+	}
+	return ""
+}

@@ -1,0 +1,270 @@
+package sqljob
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+var scriptStart = regexp.MustCompile(`^(?is)(\s|--[^\n]*\n|/\*.*?\*/)*(create|set|insert)\s+[\w'"]`)
+
+// IsScript reports whether the text of a job is SQL, for deployments that pass it without a file name.
+func IsScript(text string) bool { return scriptStart.MatchString(text) }
+
+// Parse compiles a script into a job that is named after the file, unless the script has SET job. The
+// job's Plan method reports errors. The params are values for ${NAME}.
+func Parse(file, text string, params map[string]string) *sabot.Job {
+	src := &source{file, text}
+	statements, err := src.parse(params)
+	name := strings.ToLower(strings.TrimSuffix(path.Base(strings.TrimPrefix(file, "env:")), path.Ext(file)))
+	for _, s := range statements {
+		if set, ok := s.(*parser.Set); ok && set.Name == "job" && len(set.Values) == 1 {
+			name = set.Values[0]
+		}
+	}
+	job := sabot.NewJob(name)
+	if err != nil {
+		src.report(job, 0, err)
+	} else if New(job).add(src, statements) == 0 {
+		src.report(job, 0, errors.New("the job has no result: add CREATE MATERIALIZED VIEW or INSERT INTO"))
+	}
+	return job
+}
+
+// Script is the SQL of one job. Like the job, it does no I/O, and leaves errors to the job's Plan method
+// or to its start.
+type Script struct {
+	job       *sabot.Job
+	relations []*relation
+	streams   []*sabot.Stream // of Table
+}
+
+// New returns a script without tables, which adds its operators to a job.
+func New(job *sabot.Job) *Script { return &Script{job: job} }
+
+// relation is a name in a script. Exactly one of table, view and stream is set.
+type relation struct {
+	name string
+	*source
+	offset int
+
+	table   *declared.Table
+	inserts []*parser.Insert
+	view    *parser.CreateView
+	stream  *sabot.Stream
+}
+
+// Table makes a stream of the job available to later statements.
+func (s *Script) Table(name string, rows *sabot.Stream) {
+	if s.declare(&relation{name: name, source: &source{file: name}, stream: rows}, false) {
+		s.streams = append(s.streams, rows)
+	}
+}
+
+// Exec adds statements, as in a .sql job. The file names them in errors.
+func (s *Script) Exec(file, text string) {
+	src := &source{file, text}
+	if statements, err := src.parse(nil); err != nil {
+		src.report(s.job, 0, err)
+	} else {
+		s.add(src, statements)
+	}
+}
+
+// Query returns the result of a query as a stream, which is a changelog if its rows can change. The name
+// identifies its state.
+func (s *Script) Query(name, query string) *sabot.Stream {
+	r := &relation{name: name, source: &source{name, query}}
+	statements, err := r.parse(nil)
+	if len(statements) == 1 {
+		if q, ok := statements[0].(*parser.Query); ok {
+			r.view = &parser.CreateView{Query: q}
+		}
+	}
+	if err == nil && r.view == nil {
+		err = errors.New("expected one query")
+	}
+	if err != nil {
+		r.report(s.job, 0, err)
+	}
+	return s.later(r, (*compiler).query)
+}
+
+// later defers the operators of a statement until the job starts.
+func (s *Script) later(r *relation, build func(*compiler, *relation) (*sabot.Stream, error)) *sabot.Stream {
+	return s.job.Defer(func(x *sabot.Expansion) *sabot.Stream {
+		rows, err := build(compilerOf(s, x), r)
+		if err != nil {
+			r.report(x.Job, r.offset, err)
+			return nil
+		}
+		return rows
+	}, s.streams...)
+}
+
+func (s *Script) declare(r *relation, ifNotExists bool) bool {
+	if !slices.ContainsFunc(s.relations, func(other *relation) bool { return other.name == r.name }) {
+		s.relations = append(s.relations, r)
+		return true
+	}
+	if !ifNotExists {
+		r.report(s.job, r.offset, fmt.Errorf("there is already a table or view %q", r.name))
+	}
+	return false
+}
+
+func (s *Script) lookup(name []parser.Ident) (*relation, error) {
+	id := name[len(name)-1]
+	if len(name) > 2 || len(name) == 2 && name[0].Normalized() != "public" {
+		return nil, fmt.Errorf("there is no schema %q", name[len(name)-2].Name)
+	}
+	if found := binder.Find(s.relations, func(r *relation) string { return r.name }, id.Identifier); len(found) == 1 {
+		return s.relations[found[0]], nil
+	}
+	var names []string
+	for _, r := range s.relations {
+		names = append(names, r.name)
+	}
+	return nil, fmt.Errorf("there is no table or view %q%s", id.Name, base.DidYouMean(id.Name, names))
+}
+
+// add declares all names before it adds any result, and adds results in the order of their names, so that
+// the order of the statements has no effect on the plan. It returns the number of results and errors.
+func (s *Script) add(src *source, statements []parser.Statement) (count int) {
+	results := map[string]*relation{}
+	options := &declared.Options{Source: src.text}
+	settings := options.Tree(0, nil)
+	for _, inserts := range []bool{false, true} {
+		for _, statement := range statements {
+			var err error
+			if insert, ok := statement.(*parser.Insert); ok != inserts {
+				continue
+			} else if ok {
+				err = s.insert(src, insert, results)
+			} else if set, ok := statement.(*parser.Set); ok {
+				options.Set(settings, set.Start, set.Name, settingValue(set))
+			} else {
+				err = s.create(src, statement, results)
+			}
+			if err != nil {
+				src.report(s.job, statement.Pos().Start, err)
+				count++
+			}
+		}
+	}
+	if s.configure(options, settings); options.Err != nil {
+		src.report(s.job, 0, options.Err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(results)) {
+		s.publish(results[name])
+	}
+	return count + len(results)
+}
+
+func (s *Script) create(src *source, statement parser.Statement, results map[string]*relation) (err error) {
+	r := &relation{source: src, offset: statement.Pos().Start}
+	switch c := statement.(type) {
+	case *parser.CreateTable:
+		if c.Options == nil {
+			return errors.New("a table in a job needs a connector: add WITH (connector = 'file', url = '...'), " +
+				"or use CREATE MATERIALIZED VIEW")
+		}
+		if r.table, err = declared.New(src.text, c); err == nil {
+			r.name = r.table.Name
+			s.declare(r, c.IfNotExists)
+		}
+		return err
+	case *parser.CreateView:
+		if r.name, r.view = c.Name[len(c.Name)-1].Normalized(), c; s.declare(r, c.IfNotExists) && c.Materialized {
+			results[r.name] = r
+		}
+		return nil
+	case *parser.Query:
+		return errors.New("the result of this query goes nowhere: put CREATE MATERIALIZED VIEW name AS or " +
+			"INSERT INTO table before it, or run it once with sabot sql")
+	case *parser.Explain:
+		return errors.New("a job cannot have EXPLAIN: use sabot plan, or sabot sql -f")
+	}
+	return fmt.Errorf("a job cannot have %s: it takes CREATE TABLE, CREATE [MATERIALIZED] VIEW, INSERT INTO and SET",
+		strings.ToUpper(strings.Fields(statement.Pos().In(src.text))[0]))
+}
+
+func (s *Script) insert(src *source, insert *parser.Insert, results map[string]*relation) error {
+	target, err := s.lookup(insert.Table)
+	switch {
+	case err != nil:
+		return err
+	case target.table == nil:
+		return fmt.Errorf("%q is not a table with a connector, so it takes no INSERT", target.name)
+	case results[target.name] == nil:
+		results[target.name] = &relation{name: target.name, source: src, offset: insert.Start, table: target.table}
+	}
+	target.inserts = append(target.inserts, insert)
+	results[target.name].inserts = append(results[target.name].inserts, insert)
+	return nil
+}
+
+// publish adds a materialized view, or the sink of a table.
+func (s *Script) publish(r *relation) {
+	s.job.At(r.place(r.offset))
+	defer s.job.At("")
+	if r.view != nil {
+		s.later(r, (*compiler).materialize)
+		return
+	}
+	sink, err := r.table.Sink()
+	if err != nil {
+		r.report(s.job, r.offset, err)
+		return
+	}
+	rows := s.later(r, func(c *compiler, r *relation) (*sabot.Stream, error) { return c.insert(r, sink) })
+	if sink.Immediate != nil {
+		rows.Immediate(operatorName(r.name), sink.Immediate)
+	} else {
+		rows.Sink(operatorName(r.name), sink.Committed)
+	}
+}
+
+func settingValue(set *parser.Set) *option.Node {
+	value := declared.Scalar(set.Start, strings.Join(set.Values, ""))
+	if len(set.Values) > 1 {
+		value.Kind = option.List
+		for _, item := range set.Values {
+			value.Items = append(value.Items, declared.Scalar(set.Start, item))
+		}
+	}
+	return value
+}
+
+// configure applies the SET statements, which have the top-level keys of job files.
+func (s *Script) configure(o *declared.Options, settings *option.Node) {
+	for _, e := range settings.Entries {
+		if e.Key.Text != "dead_letters" {
+			continue
+		}
+		if sink := o.Destination(*e.Value); sink.Committed != nil {
+			s.job.DeadLetters(sink.Committed)
+		} else {
+			o.Value("", e.Key).Errorf("dead_letters needs a sink that stores rows, such as a file")
+		}
+	}
+	handled := func(option.Value) {}
+	o.Value("SET", settings).Decode(option.Fields{
+		"job":          handled,
+		"params":       handled,
+		"dead_letters": handled,
+		"max_bad":      func(v option.Value) { s.job.MaxBad(frontend.Percentage(v)) },
+	})
+}

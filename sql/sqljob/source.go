@@ -1,0 +1,68 @@
+package sqljob
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// source is the text of some statements.
+type source struct{ file, text string }
+
+func (s *source) place(offset int) string {
+	line, column := parser.Position(s.text, offset)
+	return fmt.Sprintf("%s:%d:%d", s.file, line, column)
+}
+
+// report adds an error to a job. The offset applies unless the error has a position.
+func (s *source) report(job *sabot.Job, offset int, err error) {
+	at, message := parser.Error{Source: s.text, Offset: offset}, err.Error()
+	if located, ok := errors.AsType[*parser.Error](err); ok {
+		if message = located.Message; located.Source != "" {
+			at = *located
+		}
+	}
+	job.Problem((&source{s.file, at.Source}).place(at.Offset), fmt.Errorf("%s\n%s", message, at.Excerpt()))
+}
+
+// parse returns the statements, with their parameters replaced. A given value overrides SET params.NAME,
+// which overrides the environment.
+func (s *source) parse(given map[string]string) ([]parser.Statement, error) {
+	statements, err := parser.ParseScript(s.text)
+	if err != nil {
+		return nil, err
+	}
+	defaults, unused := map[string]string{}, maps.Clone(given)
+	for _, statement := range statements {
+		if set, ok := statement.(*parser.Set); ok && strings.HasPrefix(set.Name, "params.") {
+			defaults[strings.TrimPrefix(set.Name, "params.")] = strings.Join(set.Values, ",")
+		}
+	}
+	lookup := func(name string) (string, bool) {
+		if value, ok := given[name]; ok {
+			delete(unused, name)
+			return value, true
+		}
+		if value, ok := defaults[strings.ToLower(name)]; ok {
+			return value, true
+		}
+		return os.LookupEnv(name)
+	}
+	for _, statement := range statements {
+		if err := declared.Substitute(s.text, statement, lookup); err != nil {
+			return nil, err
+		}
+	}
+	if len(unused) > 0 { // a misspelled name would silently leave the default in effect
+		name := slices.Min(slices.Collect(maps.Keys(unused)))
+		return nil, fmt.Errorf("the job has no parameter %q: use ${%[1]s} in a string, or omit it", name)
+	}
+	return statements, nil
+}
