@@ -85,7 +85,7 @@ func (x *execution) snapshot(ctx context.Context) *snapshot {
 
 // binder returns a binder for a query that runs once.
 func (s *snapshot) binder() *binder.Binder {
-	return binder.New(binder.Env{Catalog: s, Now: s.now, Parameters: s.Parameters}, s.Source)
+	return binder.New(binder.Env{Catalog: s, Now: s.now, Parameters: s.Parameters, Zone: s.timeZone()}, s.Source)
 }
 
 // Relation implements binder.Catalog.

@@ -37,7 +37,7 @@ func (o *csvOutput) Rows(rec arrow.RecordBatch) error {
 			if vectors[c].IsNull(i) {
 				o.field(c, nil)
 			} else {
-				value = AppendText(value[:0], o.columns[c].Type, vectors[c].Value(i))
+				value = o.columns[c].AppendText(value[:0], vectors[c].Value(i))
 				o.field(c, value)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -92,6 +93,7 @@ func Parse(file, source string) (all []Statement, err error) {
 type Column struct {
 	Name string
 	Type arrow.DataType
+	Zone *calendar.Zone // in which instants are written; nil: UTC
 }
 
 // Output receives the results of statements.

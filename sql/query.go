@@ -28,7 +28,7 @@ func (x *execution) bindOnce(ctx context.Context, q *parser.Query) (*binder.Bind
 
 func columnsOf(b *binder.Binder, r binder.Relation) (columns []Column) {
 	for _, o := range r.Outputs {
-		columns = append(columns, Column{o.Name, b.Type(o.Column)})
+		columns = append(columns, Column{Name: o.Name, Type: b.Type(o.Column), Zone: b.Zone()})
 	}
 	return columns
 }
@@ -198,7 +198,8 @@ func writeStrings(out Output, names []string, rows [][]string) error {
 	var columns []Column
 	var fields []arrow.Field
 	for _, name := range names {
-		columns, fields = append(columns, Column{name, types.String}), append(fields, arrow.Field{Name: name, Type: types.String})
+		columns = append(columns, Column{Name: name, Type: types.String})
+		fields = append(fields, arrow.Field{Name: name, Type: types.String})
 	}
 	builder := newRecordBuilder(arrow.NewSchema(fields, nil))
 	for _, row := range rows {

@@ -1,7 +1,7 @@
 package sql
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"math"
@@ -10,13 +10,23 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/jsonb"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// AppendText appends a value in the text form of Postgres.
+// AppendText appends a value in the text form of Postgres, with instants in UTC.
 func AppendText(dst []byte, t arrow.DataType, v types.Value) []byte {
+	return appendText(dst, t, v, calendar.UTC)
+}
+
+// AppendText appends a value of the column in the text form of Postgres.
+func (c Column) AppendText(dst []byte, v types.Value) []byte {
+	return appendText(dst, c.Type, v, cmp.Or(c.Zone, calendar.UTC))
+}
+
+func appendText(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zone) []byte {
 	switch {
 	case types.IsJSON(t):
 		return jsonb.AppendText(dst, []byte(v.Bytes))
@@ -28,20 +38,45 @@ func AppendText(dst []byte, t arrow.DataType, v types.Value) []byte {
 		return appendFloat(dst, v.Float, 32, 6)
 	case t.ID() == arrow.FLOAT64:
 		return appendFloat(dst, v.Float, 64, 15)
-	case t.ID() == arrow.TIMESTAMP && types.Infinity(v.Int, types.InfiniteTime) == "":
-		s := bytes.TrimSuffix(types.AppendTime(nil, v.Int), []byte("Z"))
-		if dst = append(dst, bytes.Replace(s, []byte("T"), []byte(" "), 1)...); hasZone(t) {
-			dst = append(dst, "+00"...)
-		}
-		return dst
+	case t.ID() == arrow.TIMESTAMP:
+		return types.AppendPostgresTime(dst, t, v.Int, zone, false)
 	case t.ID() == arrow.LIST:
-		return appendArray(dst, t, v)
+		return appendArray(dst, t, v, zone)
+	case isRecord(t):
+		return appendRecord(dst, t, v, zone)
+	case types.IsNested(t):
+		return appendJSON(dst, t, v, zone)
 	}
 	return types.Describe(t).Format(dst, t, v)
 }
 
-func hasZone(t arrow.DataType) bool {
-	return !types.IsLocalTimestamp(t) && t != arrow.DataType(types.TimestampUnzoned)
+func hasZone(t arrow.DataType) bool { return types.HasZone(t) }
+
+// isRecord reports whether t is the type of ROW(...), whose fields have no names of their own.
+func isRecord(t arrow.DataType) bool {
+	s, ok := t.(*arrow.StructType)
+	for i := 0; ok && i < s.NumFields(); i++ {
+		ok = s.Field(i).Name == "f"+strconv.Itoa(i+1)
+	}
+	return ok
+}
+
+func appendRecord(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zone) []byte {
+	dst = append(dst, '(')
+	for e := range types.Elements(t, v.Bytes) {
+		if e.Index > 0 {
+			dst = append(dst, ',')
+		}
+		if e.Null {
+			continue
+		}
+		s := string(appendText(nil, e.Type, e.Value, zone))
+		if s == "" || strings.ContainsAny(s, "\"\\(), \t\n\r\v\f") {
+			s = `"` + strings.NewReplacer(`"`, `""`, `\`, `\\`).Replace(s) + `"`
+		}
+		dst = append(dst, s...)
+	}
+	return append(dst, ')')
 }
 
 // appendFloat appends the shortest exact form, with an exponent from the given number of digits on.
@@ -55,7 +90,7 @@ func appendFloat(dst []byte, f float64, bits, digits int) []byte {
 	return strconv.AppendFloat(dst, f, 'f', -1, bits)
 }
 
-func appendArray(dst []byte, t arrow.DataType, v types.Value) []byte {
+func appendArray(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zone) []byte {
 	dst = append(dst, '{')
 	for e := range types.Elements(t, v.Bytes) {
 		if e.Index > 0 {
@@ -65,9 +100,9 @@ func appendArray(dst []byte, t arrow.DataType, v types.Value) []byte {
 		case e.Null:
 			dst = append(dst, "NULL"...)
 		case e.Type.ID() == arrow.LIST:
-			dst = appendArray(dst, e.Type, e.Value)
+			dst = appendArray(dst, e.Type, e.Value, zone)
 		default:
-			dst = text.AppendArrayElement(dst, string(AppendText(nil, e.Type, e.Value)))
+			dst = text.AppendArrayElement(dst, string(appendText(nil, e.Type, e.Value, zone)))
 		}
 	}
 	return append(dst, '}')

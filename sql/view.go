@@ -38,7 +38,7 @@ type change struct {
 
 func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag string, err error) {
 	catalog := x.snapshot(ctx)
-	env := binder.Env{Catalog: catalog}
+	env := binder.Env{Catalog: catalog, Zone: x.timeZone()}
 	if !c.Materialized {
 		env.Now = x.now
 	}

@@ -21,7 +21,7 @@ func FuzzTimestamp(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s, format string) {
 		template := NewTemplate(format)
 		local, zone, _ := ParseTimestamp(s)
-		template.Format(zone.Instant(local), true)
+		template.Format(zone.Instant(local), zone)
 		if local, _, err := template.Parse(s); err == nil && !InRange(local) {
 			t.Errorf("%q with the format %q is out of range", s, format)
 		}

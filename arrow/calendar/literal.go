@@ -87,7 +87,10 @@ func CutClock(s string) (micros int64, rest string, ok bool) {
 
 // ParseTimestamp parses a date with its year first, an optional time of day, and an optional zone,
 // as in 2024-1-2 10:00 America/New_York. The zone defaults to UTC.
-func ParseTimestamp(s string) (local int64, zone *Zone, ok bool) {
+func ParseTimestamp(s string) (local int64, zone *Zone, ok bool) { return ParseTimestampIn(s, UTC) }
+
+// ParseTimestampIn is like ParseTimestamp with another default zone.
+func ParseTimestampIn(s string, absent *Zone) (local int64, zone *Zone, ok bool) {
 	m := dateLiteral.FindStringSubmatch(s)
 	if m == nil {
 		return 0, UTC, s == "epoch"
@@ -98,7 +101,7 @@ func ParseTimestamp(s string) (local int64, zone *Zone, ok bool) {
 		local, rest = local+clock, after
 	}
 	if rest == "" || !ok {
-		return local, UTC, ok
+		return local, absent, ok
 	}
 	zone, err := LiteralZone(rest)
 	if err != nil {

@@ -6,8 +6,14 @@ import (
 	"strings"
 )
 
-// Format formats a local time. If utc is true, the pattern TZ writes UTC, and otherwise nothing.
-func (t *Template) Format(local int64, utc bool) string {
+// Format formats an instant in a zone. If z is nil, it formats a local time, and the pattern TZ writes
+// nothing.
+func (t *Template) Format(instant int64, z *Zone) string {
+	var zone span
+	if z != nil {
+		zone = z.spanAt(instant)
+	}
+	local := instant + zone.offset
 	at, v := civil(local), clockComponents(ClockOf(local))
 	year, month, day := at.Date()
 	isoYear, isoWeek := at.ISOWeek()
@@ -20,10 +26,8 @@ func (t *Template) Format(local int64, utc bool) string {
 	if v[ofEra] = 1; year <= 0 {
 		v[ofEra] = 2
 	}
-	if v[ofZone] = 1; utc {
-		v[ofZone] = 2
-	}
-	return t.format(&v)
+	v[ofZone], v[ofZoneHour], v[ofZoneMinute] = zone.offset, zone.offset, abs(zone.offset)/Minute%60
+	return t.format(&v, zone.abbreviation)
 }
 
 // FormatInterval formats an interval. It fails if a pattern needs a calendar date.
@@ -36,7 +40,7 @@ func (t *Template) FormatInterval(interval Interval) (string, error) {
 	v, months := clockComponents(interval.Micros), int64(interval.Months)
 	v[ofCentury], v[ofYear], v[ofMonth], v[ofDay] = months/1200, months/12, months%12, int64(interval.Days)
 	v[ofYearDay] = months*30 + v[ofDay]
-	return t.format(&v), nil
+	return t.format(&v, ""), nil
 }
 
 func clockComponents(us int64) (v [components]int64) {
@@ -48,12 +52,16 @@ func clockComponents(us int64) (v [components]int64) {
 	return v
 }
 
-func (t *Template) format(values *[components]int64) string {
+func (t *Template) format(values *[components]int64, zone string) string {
 	out := make([]byte, 0, 64)
 	for i := range t.items {
 		switch item := &t.items[i]; {
 		case item.pattern == nil:
 			out = append(out, item.text...)
+		case item.names != nil && item.of == ofZone:
+			out = item.appendName(out, zone)
+		case item.of == ofZone && values[ofZoneMinute] != 0:
+			out = fmt.Appendf(item.appendNumber(out, values[ofZone]), ":%02d", values[ofZoneMinute])
 		case item.names != nil:
 			out = item.appendName(out, item.names[values[item.of]-1])
 		default:
@@ -83,7 +91,10 @@ func (item *templateItem) appendNumber(out []byte, n int64) []byte {
 	}
 	switch isYear := item.of == ofYear || item.of == ofISOYear; {
 	case item.of == ofZone || item.of == ofZoneHour:
-		out, n = append(out, '+'), 0
+		if out = append(out, '+'); n < 0 {
+			out[len(out)-1] = '-'
+		}
+		n = abs(n) / Hour
 	case item.of == ofFraction:
 		n /= powersOfTen[6-width]
 	case isYear && item.width == len("Y,YYY"):

@@ -1,6 +1,7 @@
 package calendar
 
 import (
+	"fmt"
 	"math"
 	"time"
 )
@@ -87,6 +88,23 @@ func (z *Zone) Checksum() uint32 { return z.checksum }
 
 // Local returns the local time at the instant t.
 func (z *Zone) Local(t int64) int64 { return t + z.spanAt(t).offset }
+
+// AppendOffset appends the offset at the instant t, such as +01 or +05:30. If minutes is true, whole
+// hours have the form +01:00.
+func (z *Zone) AppendOffset(dst []byte, t int64, minutes bool) []byte {
+	offset := z.spanAt(t).offset
+	dst = append(dst, '+')
+	if offset < 0 {
+		dst[len(dst)-1], offset = '-', -offset
+	}
+	if dst = fmt.Appendf(dst, "%02d", offset/Hour); minutes || offset%Hour != 0 {
+		dst = fmt.Appendf(dst, ":%02d", offset/Minute%60)
+	}
+	if offset%Minute != 0 {
+		dst = fmt.Appendf(dst, ":%02d", offset/Second%60)
+	}
+	return dst
+}
 
 // Time returns the instant t with the offset and abbreviation that apply to it.
 func (z *Zone) Time(t int64) time.Time {

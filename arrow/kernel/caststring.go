@@ -131,3 +131,12 @@ func coerceLiteral(n node, t, other arrow.DataType) (node, arrow.DataType, error
 	}
 	return temporalLiteral(c.v, other)
 }
+
+// toVarchar checks a value for a column of type varchar(n). Only trailing spaces may be dropped.
+func toVarchar(a arguments) (string, error) {
+	s, err := leftChars(a)
+	if err == nil && strings.Trim(a.str(0)[len(s):], " ") != "" {
+		err = fmt.Errorf("%.40q is too long for varchar(%d)", a.str(0), a.int(1))
+	}
+	return s, err
+}

@@ -165,10 +165,14 @@ const maxSeries = 10_000
 var errLongSeries = fmt.Errorf("the series has more than %d elements: use a larger step, or unnest two series",
 	maxSeries)
 
-// seriesOf compiles generate_series(first, last, step) to a list.
+// seriesOf compiles generate_series(first, last, step, zone) to a list.
 func seriesOf(args []node, argTypes []arrow.DataType) (_ node, t arrow.DataType, err error) {
 	if len(args) == 2 {
 		args, argTypes = append(args, &constInt{1}), append(argTypes, types.Int64)
+	}
+	zone, err := zoneArgument(args, 3)
+	if err != nil {
+		return nil, nil, err
 	}
 	step := arrow.DataType(types.Interval)
 	if slices.ContainsFunc(argTypes, isInstant) || types.IsInterval(argTypes[2]) {
@@ -184,7 +188,7 @@ func seriesOf(args []node, argTypes []arrow.DataType) (_ node, t arrow.DataType,
 				return nil, nil, err
 			}
 		}
-		return series(args, t, step), types.ListOf(t), nil
+		return series(args[:3], t, step, zone), types.ListOf(t), nil
 	}
 	exact := kind{"an integer or a decimal", func(t arrow.DataType) bool { return isInt(t) || isDecimal(t) }}
 	all := append(args, &allNull{}) // widens narrow integers
@@ -192,11 +196,11 @@ func seriesOf(args []node, argTypes []arrow.DataType) (_ node, t arrow.DataType,
 	if err = cmp.Or(checkArgs(argTypes, exact), err); err != nil {
 		return nil, nil, err
 	}
-	return series(all[:3], t, t), types.ListOf(t), nil
+	return series(all[:3], t, t, zone), types.ListOf(t), nil
 }
 
 // series lists the values of type t from args[0] to args[1], in steps of args[2].
-func series(args []node, t, stepType arrow.DataType) node {
+func series(args []node, t, stepType arrow.DataType, zone *calendar.Zone) node {
 	compare := func(a, b types.Value) int { return cmp.Or(cmp.Compare(a.Int, b.Int), a.Decimal.Cmp(b.Decimal)) }
 	return bytesFunc(func(r *rowCall) error {
 		x, last, step := r.value(0, t), r.value(1, t), r.value(2, stepType)
@@ -216,7 +220,7 @@ func series(args []node, t, stepType arrow.DataType) node {
 			}
 			switch r.dst = types.AppendElement(r.dst, t, x); {
 			case step.Bytes != "":
-				x.Int, ok = calendar.UTC.Add(x.Int, types.IntervalOf(step.Bytes))
+				x.Int, ok = zone.Add(x.Int, types.IntervalOf(step.Bytes))
 			case step.Int != 0:
 				x.Int, ok = x.Int+step.Int, cmp.Compare(x.Int+step.Int, x.Int) == direction
 			default:

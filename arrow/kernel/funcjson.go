@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/hex"
 	"errors"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/jsonb"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
@@ -319,12 +319,13 @@ func jsonEach(t arrow.DataType, addValue func(r *rowCall, name, value []byte)) f
 }
 
 func toJSONOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	return toJSON(spellLeaves(args[0], argTypes[0])), types.JSON, nil
+	zone, err := zoneArgument(args, 1)
+	return toJSON(spellLeaves(args[0], argTypes[0], zone, true)), types.JSON, err
 }
 
 // spellLeaves replaces timestamps and binary values, at any depth, with the strings that
-// PostgreSQL's to_jsonb gives them. These differ from the forms that sinks write.
-func spellLeaves(n node, t arrow.DataType) (node, arrow.DataType) {
+// PostgreSQL gives them in JSON or in text. These differ from the forms that sinks write.
+func spellLeaves(n node, t arrow.DataType, zone *calendar.Zone, json bool) (node, arrow.DataType) {
 	switch {
 	case t.ID() == arrow.BINARY:
 		return bytesFunc(func(r *rowCall) error {
@@ -332,12 +333,8 @@ func spellLeaves(n node, t arrow.DataType) (node, arrow.DataType) {
 			return nil
 		}, n), types.String
 	case t.ID() == arrow.TIMESTAMP:
-		zoned := t != types.TimestampUnzoned && !types.IsLocalTimestamp(t)
 		return bytesFunc(func(r *rowCall) error {
-			spelled, finite := bytes.CutSuffix(types.AppendTime(r.dst, r.args[0].Ints[r.i]), []byte("Z"))
-			if r.dst = spelled; finite && zoned {
-				r.dst = append(r.dst, "+00:00"...)
-			}
+			r.dst = types.AppendPostgresTime(r.dst, t, r.args[0].Ints[r.i], zone, json)
 			return nil
 		}, n), types.String
 	case !types.IsNested(t):
@@ -346,7 +343,7 @@ func spellLeaves(n node, t arrow.DataType) (node, arrow.DataType) {
 	children := types.Children(t)
 	casts := make([]node, len(children))
 	for k := range children {
-		casts[k], children[k] = spellLeaves(&column{k}, children[k])
+		casts[k], children[k] = spellLeaves(&column{k}, children[k], zone, json)
 	}
 	if u := types.WithChildren(t, children); !arrow.TypeEqual(t, u) {
 		return mapChildren(n, t, u, casts), u
@@ -362,7 +359,8 @@ func jsonBuildOf(brackets string) binder {
 			return nil, nil, errOddArguments
 		}
 		for k, t := range argTypes {
-			args[k] = &coalesce{[]node{toJSON(spellLeaves(args[k], t)), &constString{"null"}}, types.Bytes}
+			value := toJSON(spellLeaves(args[k], t, calendar.UTC, true))
+			args[k] = &coalesce{[]node{value, &constString{"null"}}, types.Bytes}
 		}
 		return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
 			dst = append(dst, brackets[0])

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -23,6 +24,9 @@ var epochUnits = map[string]int32{"s": 6, "ms": 3, "us": 0, "ns": -3}
 // toTimestampOf compiles to_timestamp, which converts Unix time in seconds or in the given unit,
 // or parses a string with a template.
 func toTimestampOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if len(args) == 3 {
+		return parseTemplateOf(types.TimestampTZ)(args, argTypes)
+	}
 	if len(args) == 2 && !types.IsNumeric(argTypes[0]) {
 		if _, err := named(args[1], "unit", epochUnits); err != nil {
 			return parseTemplateOf(types.TimestampTZ)(args, argTypes)
@@ -193,7 +197,13 @@ func formatTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType,
 
 // toCharOf formats a value with one of PostgreSQL's templates.
 func toCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	utc := !isLocalTime(argTypes[0])
+	zone, err := zoneArgument(args, 2)
+	if err != nil {
+		return nil, nil, err
+	}
+	if args, argTypes = args[:2], argTypes[:2]; isLocalTime(argTypes[0]) {
+		zone = nil
+	}
 	formatInterval := func(r *timeRow, v calendar.Interval) {
 		s, err := r.template(1).FormatInterval(v)
 		if r.setString(s); err != nil {
@@ -207,7 +217,7 @@ func toCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 			if calendar.Infinite(r.int(0)) || r.string(1) == "" {
 				r.setNull()
 			} else {
-				r.setString(r.template(1).Format(r.int(0), utc))
+				r.setString(r.template(1).Format(r.int(0), zone))
 			}
 		}},
 		overload{"interval format", types.String, func(r *timeRow) { formatInterval(r, r.interval(0)) }},
@@ -217,14 +227,56 @@ func toCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 
 // parseTemplateOf compiles to_date, or to_timestamp with a template.
 func parseTemplateOf(result arrow.DataType) binder {
-	return firstOverload(overload{"string format", result, func(r *timeRow) {
+	parse := func(r *timeRow) {
 		switch local, offset, err := r.template(1).Parse(r.string(0)); {
 		case err != nil:
 			r.fail("%.60q is not a time of the format %.60s: %v", r.string(0), r.string(1), err)
 		case isDate(result):
 			r.setInt(dateOf(local), true)
+		case len(r.in) == 3 && !strings.Contains(strings.ToUpper(r.string(1)), "TZH"):
+			r.setInt(r.zone(2).Instant(local), true)
 		default:
 			r.setInt(local-offset, true)
 		}
-	}})
+	}
+	return firstOverload(overload{"string format", result, parse}, overload{"string format zone", result, parse})
 }
+
+// zoneArgument returns the zone in the optional argument k, which must be a literal. It defaults to UTC,
+// and is UTC after an error.
+func zoneArgument(args []node, k int) (*calendar.Zone, error) {
+	if k >= len(args) {
+		return calendar.UTC, nil
+	}
+	name, ok := args[k].(*constString)
+	if !ok {
+		return calendar.UTC, errors.New("the zone must be a string literal, such as 'Europe/Berlin'")
+	}
+	zone, err := calendar.SQLZone(name.v)
+	return cmp.Or(zone, calendar.UTC), err
+}
+
+// toTextOf compiles a cast to a string that writes instants in a zone, at any depth.
+func toTextOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	zone, err := zoneArgument(args, 1)
+	if err != nil {
+		return nil, nil, err
+	}
+	leaf := argTypes[0]
+	for isList(leaf) {
+		leaf = elementType(leaf)
+	}
+	n, t := spellLeaves(args[0], argTypes[0], zone, types.IsNested(leaf)) // structs and maps are JSON
+	return castOf(n, t, "utf8")
+}
+
+// toTimestampTZOf compiles a cast from a string with a default zone.
+var toTimestampTZOf = firstOverload(overload{"string zone", types.TimestampTZ, func(r *timeRow) {
+	if local, zone, ok := calendar.ParseTimestampIn(strings.TrimSpace(r.string(0)), r.zone(1)); ok {
+		r.setInt(zone.Instant(local), true)
+	} else if v, ok := types.Parse(types.TimestampTZ, r.string(0)); ok {
+		r.setInt(v.Int, true)
+	} else {
+		r.fail("%.40q is not a valid timestamp", r.string(0))
+	}
+}})

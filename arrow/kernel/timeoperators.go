@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 
@@ -278,12 +277,6 @@ func isLocalTime(t arrow.DataType) bool {
 // timestampText writes PostgreSQL's text form, such as 2024-01-02 10:00:00+00.
 func timestampText(n node, t arrow.DataType) node {
 	return &timeCall{args: []node{n}, typ: types.String, run: func(r *timeRow) {
-		text, finite := bytes.CutSuffix(types.AppendTime(r.out.Data, r.int(0)), []byte("Z"))
-		if r.out.Data = text; !finite {
-			return
-		}
-		if text[bytes.LastIndexByte(text, 'T')] = ' '; !isLocalTime(t) {
-			r.setString("+00")
-		}
+		r.out.Data = types.AppendPostgresTime(r.out.Data, t, r.int(0), calendar.UTC, false)
 	}}
 }

@@ -57,3 +57,27 @@ func parseLocalTimestamp(_ arrow.DataType, s string) (Value, bool) {
 func formatLocalTimestamp(dst []byte, _ arrow.DataType, v Value) []byte {
 	return bytes.TrimSuffix(AppendTime(dst, v.Int), []byte("Z"))
 }
+
+// HasZone reports whether a timestamp type is SQL's timestamptz rather than its timestamp.
+func HasZone(t arrow.DataType) bool {
+	return t.ID() == arrow.TIMESTAMP && t != arrow.DataType(TimestampUnzoned) && !IsLocalTimestamp(t)
+}
+
+// AppendPostgresTime appends a timestamp of type t as PostgreSQL writes it in the session time zone z:
+// as 2024-01-02 10:00:00+01, or in JSON as 2024-01-02T10:00:00+01:00.
+func AppendPostgresTime(dst []byte, t arrow.DataType, us int64, z *calendar.Zone, json bool) []byte {
+	if Infinity(us, InfiniteTime) != "" {
+		return AppendTime(dst, us)
+	}
+	local := us
+	if HasZone(t) {
+		local = z.Local(us)
+	}
+	if dst = bytes.TrimSuffix(AppendTime(dst, local), []byte("Z")); !json {
+		dst[bytes.LastIndexByte(dst, 'T')] = ' '
+	}
+	if HasZone(t) {
+		dst = z.AppendOffset(dst, us, json)
+	}
+	return dst
+}

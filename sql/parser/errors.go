@@ -48,6 +48,7 @@ const (
 	DivisionByZero       State = "22012"
 	InvalidParameter     State = "22023"
 	ReadOnlySetting      State = "55P02"
+	TooLong              State = "22001"
 	InvalidText          State = "22P02"
 	NotNullViolation     State = "23502"
 	UniqueViolation      State = "23505"
@@ -65,6 +66,7 @@ func StateOf(reason string) State {
 		state  State
 	}{
 		{"is not a valid", InvalidText},
+		{"is too long for", TooLong},
 		{"division by zero", DivisionByZero},
 		{"more than one row", CardinalityViolation},
 		{"does not fit", OutOfRange},

@@ -49,7 +49,7 @@ func (o *Output) Rows(rec arrow.RecordBatch) error {
 		row := make([]string, len(vectors))
 		for c := range vectors {
 			if !vectors[c].IsNull(i) {
-				row[c] = printable(string(sql.AppendText(nil, o.columns[c].Type, vectors[c].Value(i))))
+				row[c] = printable(string(o.columns[c].AppendText(nil, vectors[c].Value(i))))
 			}
 		}
 		o.page = append(o.page, row)

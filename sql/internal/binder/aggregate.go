@@ -152,7 +152,7 @@ func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.E
 	case plan.ArrayAgg:
 		return k.register(calls, c)
 	case plan.JSONAgg:
-		return plan.Call("to_jsonb", k.register(calls, c.with(plan.ArrayAgg, c.args...)))
+		return k.zoned(plan.Call("to_jsonb", k.register(calls, c.with(plan.ArrayAgg, c.args...))))
 	case plan.StringAgg:
 		return k.stringAgg(tree, c, calls)
 	case plan.PercentileContAgg, plan.PercentileDiscAgg:
@@ -166,9 +166,6 @@ func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.E
 	exact, wide := types.IsInteger(t) || types.LayoutOf(t) == types.Decimal, x
 	if types.IsInteger(t) && !k.isNarrow(x) {
 		wide = plan.Cast(x, decimal.Computed(0))
-	}
-	numeric := func(e plan.Expr) plan.Expr {
-		return plan.Expr{Op: plan.OpCast, Args: []plan.Expr{e}, Type: plan.AnyDecimal}
 	}
 	switch f := c.agg.Func; {
 	case f == plan.SumAgg:

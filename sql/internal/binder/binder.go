@@ -49,6 +49,7 @@ type View struct {
 type Env struct {
 	Catalog    Catalog
 	Now        time.Time   // the value of now(); zero in a query that is kept up to date
+	Zone       string      // the session time zone, as calendar.SQLZone takes it; empty: UTC
 	Parameters []plan.Expr // the values of $1, $2 and so on; a string literal adopts the type of its context
 }
 

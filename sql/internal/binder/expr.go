@@ -128,7 +128,7 @@ func (k *block) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 			e.Type = types.CastName(t)
 		}
 	}
-	return e
+	return k.zoned(e)
 }
 
 // TypeOf returns the column type for a type of SQL, in which a plain timestamp has no time zone.
@@ -163,7 +163,7 @@ func (b *Binder) niladic(n *parser.Name) (e plan.Expr, ok bool) {
 	if t == nil || len(n.Parts) > 1 || n.Parts[0].Quoted {
 		return e, false
 	}
-	return b.Convert(b.now(), t), true
+	return b.cast(n, b.now(), t), true
 }
 
 // nameOf returns the name that Postgres gives a result column, and whether an enclosing cast keeps it.

@@ -61,7 +61,7 @@ func (k *block) setCall(c *parser.Call) plan.Expr {
 func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 	lists := k.exprs(args)
 	if name != "unnest" {
-		lists = []plan.Expr{{Op: plan.OpCall, Func: setFunctions[name], Args: lists}}
+		lists = []plan.Expr{k.zoned(plan.Expr{Op: plan.OpCall, Func: setFunctions[name], Args: lists})}
 	}
 	if len(lists) == 0 {
 		k.fail(at, parser.UndefinedFunction, "unnest needs an array")

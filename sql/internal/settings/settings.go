@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	_ "time/tzdata" // images have no zone files
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -106,8 +106,11 @@ func zoneName(s string) (string, bool) {
 	if strings.EqualFold(s, "utc") {
 		return "UTC", true
 	}
-	_, err := time.LoadLocation(s)
-	return s, err == nil && s != "" && s != "Local"
+	if hours, err := strconv.Atoi(s); err == nil { // a plain number counts east, and a POSIX offset west
+		s = fmt.Sprintf("UTC%+d", -hours)
+	}
+	_, err := calendar.SQLZone(s)
+	return s, err == nil
 }
 
 // Values are the settings of a session. The zero value has the defaults. A change replaces the maps, so a

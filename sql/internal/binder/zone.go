@@ -1,0 +1,242 @@
+package binder
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// The kernel computes in UTC unless a function is given a zone. This file passes the session time zone
+// wherever Postgres uses it. Operators may also forget whether a timestamp is an instant, so every
+// function that depends on that gets its argument through a cast to the type that the binder knows.
+
+// Zone returns the session time zone.
+func (b *Binder) Zone() *calendar.Zone {
+	if b.env.Zone == "" {
+		return calendar.UTC
+	}
+	zone, _ := calendar.SQLZone(b.env.Zone) // the session has checked it
+	return zone
+}
+
+// instantVariant names the timestamps in t so that a cast to it keeps their meaning.
+func instantVariant(t arrow.DataType) arrow.DataType {
+	return types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
+		if types.HasZone(leaf) {
+			return types.TimestampTZ
+		}
+		return leaf
+	})
+}
+
+// typeOrNull returns the null type for an invalid expression, which its caller reports later.
+func (b *Binder) typeOrNull(e plan.Expr) arrow.DataType {
+	if t, err := b.TypeOf(e); err == nil {
+		return t
+	}
+	return arrow.Null
+}
+
+// pinned casts a timestamp to its own type.
+func (b *Binder) pinned(e plan.Expr) plan.Expr {
+	switch t := b.typeOrNull(e); {
+	case e.Op == plan.OpCast && e.Type == types.CastName(types.TimestampTZ):
+	case types.HasZone(t):
+		return plan.Cast(e, types.TimestampTZ)
+	case t == arrow.DataType(types.TimestampUnzoned):
+		return plan.Cast(e, types.LocalTimestamp)
+	}
+	return e
+}
+
+// local converts an instant to the local time of the session, and returns other values unchanged.
+func (b *Binder) local(e plan.Expr) plan.Expr {
+	if !types.HasZone(b.typeOrNull(e)) {
+		return e
+	}
+	return plan.Call("timezone", b.env.Zone, b.pinned(e))
+}
+
+// instant converts a date, a local time or a string literal to an instant, and returns other values
+// unchanged.
+func (b *Binder) instant(e plan.Expr) plan.Expr {
+	switch t := b.typeOrNull(e); {
+	case e.Lit.Kind == "string":
+		return plan.Call("to_timestamptz", e, b.env.Zone)
+	case t.ID() == arrow.DATE32, t.ID() == arrow.TIMESTAMP && !types.HasZone(t):
+		return plan.Call("timezone", b.env.Zone, plan.Cast(e, types.LocalTimestamp))
+	}
+	return e
+}
+
+// spelled converts a value with instants by to_text or to_jsonb, and returns other values unchanged.
+func (b *Binder) spelled(function string, e plan.Expr) plan.Expr {
+	if e = b.pinned(e); b.env.Zone != "" && types.Contains(b.typeOrNull(e), types.HasZone) {
+		return plan.Call(function, e, b.env.Zone)
+	}
+	return e
+}
+
+func mapped(exprs []plan.Expr, f func(plan.Expr) plan.Expr) (out []plan.Expr) {
+	for _, e := range exprs {
+		out = append(out, f(e))
+	}
+	return out
+}
+
+// zoned adjusts the outermost operation of e.
+func (b *Binder) zoned(e plan.Expr) plan.Expr {
+	switch e.Op {
+	case plan.OpCast:
+		return b.zonedCast(e)
+	case plan.OpAdd, plan.OpSub:
+		return b.zonedSum(e)
+	}
+	switch name := strings.Replace(e.Func, "jsonb", "json", 1); name {
+	case "timezone", "to_char":
+		e.Args = mapped(e.Args, b.pinned)
+	case "concat", "concat_ws", "||":
+		if name != "||" || !slices.ContainsFunc(e.Args, func(a plan.Expr) bool { return types.IsNested(b.typeOrNull(a)) }) {
+			e.Args = mapped(e.Args, func(a plan.Expr) plan.Expr { return b.spelled("to_text", a) })
+		}
+	case "to_json", "json_build_object", "json_build_array":
+		e.Args = mapped(e.Args, func(a plan.Expr) plan.Expr { return b.spelled("to_jsonb", a) })
+	}
+	if b.env.Zone == "" {
+		return e
+	}
+	return b.zonedCall(b.zonedOperands(e))
+}
+
+func (b *Binder) zonedCast(e plan.Expr) plan.Expr {
+	to, x := types.Named(e.Type), e.Args[0]
+	if to != nil && to.ID() == arrow.STRING {
+		e.Args = []plan.Expr{b.spelled("to_text", x)}
+	}
+	if to == nil || b.env.Zone == "" {
+		return e
+	}
+	switch isInstant := to == arrow.DataType(types.TimestampTZ); {
+	case isInstant && b.typeOrNull(x).ID() == arrow.STRING && e.Try:
+		return plan.If(e.IsNull(), nil, plan.Call("to_timestamptz", x, b.env.Zone))
+	case isInstant && b.typeOrNull(x).ID() == arrow.STRING:
+		return plan.Call("to_timestamptz", x, b.env.Zone)
+	case isInstant:
+		e.Args = []plan.Expr{b.instant(x)}
+	case to.ID() == arrow.TIMESTAMP, to.ID() == arrow.DATE32, to.ID() == arrow.TIME64:
+		e.Args = []plan.Expr{b.local(x)}
+	}
+	return e
+}
+
+// zonedSum adds days and months on the clock of the session.
+func (b *Binder) zonedSum(e plan.Expr) plan.Expr {
+	x, y := e.Args[0], e.Args[1]
+	u := b.typeOrNull(y) // a long sum is deep on the left, so most calls must return before they type x
+	if types.IsNumeric(u) {
+		return e
+	}
+	t := b.typeOrNull(x)
+	if types.IsInterval(t) && e.Op == plan.OpAdd {
+		x, y, t, u = y, x, u, t
+	}
+	switch {
+	case t.ID() == arrow.DATE32 || t.ID() == arrow.TIME64:
+		if b.typeOrNull(e).ID() == arrow.TIMESTAMP {
+			return b.pinned(e)
+		}
+	case b.env.Zone == "" || !types.HasZone(t):
+	case types.IsInterval(u) || y.Lit.Kind == "string" && e.Op == plan.OpAdd:
+		return plan.Call(map[plan.ExprOp]string{plan.OpAdd: "date_add", plan.OpSub: "date_subtract"}[e.Op], x, y, b.env.Zone)
+	}
+	if b.env.Zone != "" && types.IsInterval(b.typeOrNull(e)) {
+		e.Args = b.comparable(e.Args)
+	}
+	return e
+}
+
+// comparable converts all values to instants if one of them is an instant.
+func (b *Binder) comparable(values []plan.Expr) []plan.Expr {
+	if !slices.ContainsFunc(values, func(e plan.Expr) bool { return types.HasZone(b.typeOrNull(e)) }) {
+		return values
+	}
+	return mapped(values, b.instant)
+}
+
+// zonedOperands converts the operands that must have a common type.
+func (b *Binder) zonedOperands(e plan.Expr) plan.Expr {
+	switch e.Operation() {
+	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, plan.OpCoalesce, "in", "between", "nullif",
+		"greatest", "least", "is distinct from", "array", "age":
+		e.Args = b.comparable(e.Args)
+	case plan.OpIf, "date_bin":
+		if len(e.Args) == 3 {
+			e.Args = slices.Concat(e.Args[:1], b.comparable(e.Args[1:]))
+		}
+	}
+	return e
+}
+
+func (b *Binder) zonedCall(e plan.Expr) plan.Expr {
+	a, zone := slices.Clone(e.Args), plan.Lit(b.env.Zone)
+	// As in Postgres, a date is an instant unless the function takes dates.
+	instantAt := func(i int) bool {
+		if t := b.typeOrNull(a[i]); t.ID() == arrow.DATE32 || a[i].Lit.Kind == "string" {
+			a[i] = b.instant(a[i])
+		}
+		return types.HasZone(b.typeOrNull(a[i]))
+	}
+	switch name, n := string(e.Operation()), len(a); {
+	case name == "date_trunc" && n == 2 && instantAt(1), name == "to_char" && n == 2 && instantAt(0),
+		name == "to_timestamp" && n == 2 && b.typeOrNull(a[0]).ID() == arrow.STRING,
+		(name == "date_add" || name == "date_subtract") && n == 2:
+		a = append(a, zone)
+	case name == "date_trunc" && n == 3, name == "timezone" && n == 2 && b.typeOrNull(a[1]).ID() != arrow.TIMESTAMP:
+		a[1] = b.instant(a[1])
+	case name == "age" && n == 2:
+		a = mapped(a, b.local)
+	case name == "make_timestamptz" && n == 6:
+		e.Func = "make_timestamp"
+		return b.instant(e)
+	case name == "generate_series" && n == 3 && types.Contains(b.typeOrNull(e), types.HasZone):
+		a = []plan.Expr{b.instant(a[0]), b.instant(a[1]), a[2], zone}
+	case name == "array_to_string" && n > 0 && types.Contains(b.typeOrNull(a[0]), types.HasZone):
+		a[0] = plan.Cast(b.spelled("to_text", a[0]), types.ListOf(types.String))
+	case (name == "extract" || name == "date_part") && n > 0 && types.HasZone(b.typeOrNull(a[n-1])):
+		part := strings.ToLower(cmp.Or(e.Part, a[0].Lit.Str))
+		if strings.HasPrefix(part, "timezone") {
+			return b.offsetPart(name, part, a[n-1])
+		}
+		if part != "epoch" {
+			a[n-1] = b.local(a[n-1])
+		}
+	}
+	e.Args = a
+	return e
+}
+
+// offsetPart extracts timezone, timezone_hour or timezone_minute from an instant.
+func (b *Binder) offsetPart(function, part string, t plan.Expr) plan.Expr {
+	value := plan.Extract("epoch", b.local(t)).Sub(plan.Extract("epoch", t))
+	switch part {
+	case "timezone_hour":
+		value = value.Div(3600)
+	case "timezone_minute":
+		value = value.Div(60).Mod(60)
+	}
+	if function == "date_part" {
+		return plan.Cast(value, types.Float64)
+	}
+	return numeric(value)
+}
+
+// numeric converts a number to a decimal.
+func numeric(e plan.Expr) plan.Expr {
+	return plan.Expr{Op: plan.OpCast, Args: []plan.Expr{e}, Type: plan.AnyDecimal}
+}
