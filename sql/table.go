@@ -24,6 +24,7 @@ type memoryTable struct {
 	key      []string
 	keys     map[string]bool // the encoded primary keys
 	defaults []parser.Expr   // by column; nil for null
+	lengths  []int           // by column: the n of varchar(n), or 0
 	source   string          // the text of the defaults
 }
 

@@ -41,6 +41,7 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 		if slices.ContainsFunc(fields, func(other arrow.Field) bool { return other.Name == f.Name }) {
 			return "", x.errorAt(&column.Name, parser.DuplicateColumn, "there are two columns %q", f.Name)
 		}
+		t.lengths = append(t.lengths, column.Type.Length())
 		if fields, t.defaults = append(fields, f), append(t.defaults, column.Default); column.NotNull {
 			t.notNull = append(t.notNull, i)
 		}
@@ -129,7 +130,7 @@ func (x *execution) insert(ctx context.Context, s *parser.Insert) (rows int64, e
 		return 0, err
 	}
 	b := x.snapshot(ctx).binder()
-	r, err := b.Insert(s.Query, binder.Target{Schema: t.schema, Columns: columns, Defaults: t.defaults, Source: t.source})
+	r, err := b.Insert(s.Query, t.target(t.schema, columns))
 	if err != nil {
 		return 0, err
 	}
@@ -138,6 +139,11 @@ func (x *execution) insert(ctx context.Context, s *parser.Insert) (rows int64, e
 		return 0, err
 	}
 	return rows, x.db.change(target, nil, inserted)
+}
+
+// target describes the table to the binder. schema begins with the columns of the table.
+func (t *memoryTable) target(schema *arrow.Schema, columns []int) binder.Target {
+	return binder.Target{Schema: schema, Columns: columns, Defaults: t.defaults, Source: t.source, Lengths: t.lengths}
 }
 
 // update runs UPDATE, DELETE or TRUNCATE as a query for the new values and the ids of the affected rows.
@@ -153,7 +159,7 @@ func (x *execution) update(ctx context.Context, s *parser.Update) (tag string, e
 	catalog := x.snapshot(ctx)
 	catalog.numbered = s.Table
 	b, schema := catalog.binder(), arrow.NewSchema(fields, nil)
-	r, err := b.Insert(q, binder.Target{Schema: schema})
+	r, err := b.Insert(q, target.table.target(schema, nil))
 	if err != nil {
 		return "", err
 	}

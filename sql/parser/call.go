@@ -186,6 +186,9 @@ func (p *parser) window() *Window {
 			p.expect("and")
 			w.Frame.End = p.bound()
 		}
+		if !p.take("exclude", "no", "others") {
+			p.refuse("exclude", "a frame with EXCLUDE")
+		}
 	}
 	p.expect(")")
 	return w

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -48,6 +49,14 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 
 // Type returns the column type that t denotes.
 func (t *TypeName) Type() (arrow.DataType, error) { return t.resolve(0) }
+
+// Length returns the n of varchar(n), and otherwise 0.
+func (t *TypeName) Length() int {
+	if t.canonical() == "varchar" && len(t.Modifiers) == 1 {
+		return t.Modifiers[0]
+	}
+	return 0
+}
 
 // resolve returns the column type that t denotes. depth counts the enclosing types.
 func (t *TypeName) resolve(depth int) (arrow.DataType, error) {
@@ -93,6 +102,8 @@ func (t *TypeName) scalar() (arrow.DataType, error) {
 		if m[0] <= 24 {
 			name = "float32"
 		}
+	case name == "varchar" && len(m) == 1 && m[0] > 0: // see Length
+	case len(m) == 1 && m[0] == 6 && strings.HasPrefix(name, "time"): // microseconds
 	case len(m) > 0 && types.Named(name) != nil:
 		return nil, fmt.Errorf("the type %s takes no such length or precision here: omit it", t.Name)
 	}

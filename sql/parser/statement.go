@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // ParseScript parses statements that are separated by semicolons. If there is an error, which has the
@@ -241,7 +242,12 @@ func (p *parser) insert() Statement {
 	if !p.seesQuery(1) {
 		s.Columns = p.columnList()
 	}
-	s.Query = p.query()
+	if at := p.peek(0).Span; p.take("default", "values") { // the other columns have their defaults anyway
+		row := []Expr{&Name{at, []plan.Identifier{{Name: "default"}}}}
+		s.Query = &Query{Span: at, Body: &Values{at, [][]Expr{row}}}
+	} else {
+		s.Query = p.query()
+	}
 	p.refuse("on", "ON CONFLICT")
 	p.refuse("returning", "RETURNING")
 	return s

@@ -112,9 +112,9 @@ func (d *decorrelator) push(n *Node) unnested {
 // grouped pushes into an operator with one input, which then works separately on each binding. Only
 // expressions read outer columns: keys and the arguments of aggregates are columns of the input.
 func (d *decorrelator) grouped(n *Node) unnested {
-	u := d.require(d.push(n.Inputs[0]), n.reads())
+	u, exprs := d.confine(d.require(d.push(n.Inputs[0]), n.reads()), n.Exprs)
 	u.node = n.with(u.node)
-	switch u.node.Exprs = u.rewrite(n.Exprs); n.Op {
+	switch u.node.Exprs = u.rewrite(exprs); n.Op {
 	case ProjectOp:
 		u.node.Exprs = append(u.node.Exprs, Refs(u.columns())...)
 	case AggregateOp, TopOp, WindowOp, TimeWindowOp:
@@ -144,9 +144,52 @@ func (d *decorrelator) filter(u unnested, conditions []plan.Expr) unnested {
 		u.node, u.bindings[outer] = u.node.Extend(inner), binding{inner.Name, true}
 		rest = append(rest, plan.Col(inner.Name).IsNotNull())
 	}
-	u = d.require(u, ColumnsOf(rest...))
+	u, rest = d.confine(d.require(u, ColumnsOf(rest...)), rest)
 	u.node = u.node.Filter(u.rewrite(rest)...)
 	return u
+}
+
+// confine keeps expressions from failing for bindings outside the domain. It joins u with the domain, and
+// makes each operation that may fail read a column of it, so that no rewrite moves it below that join.
+func (d *decorrelator) confine(u unnested, exprs []plan.Expr) (unnested, []plan.Expr) {
+	var marker plan.Expr
+	exprs = slices.Clone(exprs)
+	for i := 0; i < len(exprs) && len(u.bindings) > 0; i++ {
+		exprs[i] = Rewrite(exprs[i], func(e plan.Expr) (plan.Expr, bool) {
+			if !d.MayFail(e) {
+				return e, false
+			}
+			if marker.Name == "" {
+				all := d.domain(u.bound())
+				marker = d.Define("in_domain", plan.Lit(true))
+				all.node = all.node.Extend(marker).Join(plan.InnerJoin, u.node, u.matches(&all)...)
+				u = all
+			}
+			return d.Convert(plan.If(plan.Col(marker.Name), e.As(""), nil), d.MustTypeOf(e)), true
+		})
+	}
+	return u, exprs
+}
+
+// MayFail reports whether the outermost operation of e rejects ordinary values, as a division rejects 0.
+// It ignores overflow.
+func (c *Columns) MayFail(e plan.Expr) bool {
+	switch e.Operation() {
+	case plan.OpDiv, plan.OpMod, "mod":
+		return len(e.Args) == 2 && len(e.Args[1].Columns()) > 0 && c.isTyped(e)
+	case plan.OpCast:
+		from, _ := c.TypeOf(e.Args[0]) // nil after an error
+		return from != nil && (types.IsString(from) || types.IsJSON(from)) && e.Type != types.CastName(types.String) &&
+			len(e.Columns()) > 0 && c.isTyped(e)
+	case "single_element", "sqrt", "ln", "log", "log10", "to_date", "make_date", "jsonb_array_length":
+		return len(e.Columns()) > 0 && c.isTyped(e)
+	}
+	return false
+}
+
+func (c *Columns) isTyped(e plan.Expr) bool {
+	_, err := c.TypeOf(e)
+	return err == nil
 }
 
 // boundBy matches a condition that equates a new outer column with an inner column of the same type.

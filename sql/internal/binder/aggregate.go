@@ -143,6 +143,9 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 			k.fail(key.at, parser.InvalidColumnRef, "with DISTINCT, an aggregate can only be ordered by its argument")
 		}
 	}
+	if tree.Distinct && c.order == nil && c.args != nil && types.Orderable(k.MustTypeOf(c.args[0])) {
+		c.order = []sortKey{{expr: c.args[0], at: tree}} // Postgres sorts to find the duplicates
+	}
 	return c
 }
 
@@ -168,6 +171,10 @@ func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.E
 		wide = plan.Cast(x, decimal.Computed(0))
 	}
 	switch f := c.agg.Func; {
+	case f == plan.SumAgg && t.ID() == arrow.FLOAT32:
+		return plan.Cast(k.register(calls, c), t)
+	case (f == plan.VarSampAgg || f == plan.VarPopAgg) && types.IsInteger(t) && k.isNarrow(x):
+		return k.exactVariance(c, calls)
 	case f == plan.SumAgg:
 		return k.register(calls, c.with(f, wide))
 	case f == plan.AvgAgg && exact:
@@ -179,6 +186,21 @@ func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.E
 		c.agg.Distinct = false
 	}
 	return k.register(calls, c)
+}
+
+// exactVariance computes the variance of 32-bit integers from decimal sums. Larger squares could overflow.
+func (k *block) exactVariance(c call, calls *[]call) plan.Expr {
+	x := plan.Cast(c.args[0], decimal.Computed(0))
+	if c.agg.Distinct { // two values may have the same square
+		return numeric(k.register(calls, c))
+	}
+	sum, squares := k.register(calls, c.with(plan.SumAgg, x)), k.register(calls, c.with(plan.SumAgg, x.Mul(x)))
+	n := k.register(calls, c.with(plan.CountAgg, x))
+	degrees := n
+	if c.agg.Func == plan.VarSampAgg {
+		degrees = n.Sub(1)
+	}
+	return squares.Mul(n).Sub(sum.Mul(sum)).Div(plan.Call("nullif", numeric(n).Mul(degrees), 0))
 }
 
 // stringAgg joins a list. A separator that is not constant is stored in front of its value.
@@ -204,6 +226,15 @@ func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
 }
 
 func (k *block) percentile(tree *parser.Call, c call, calls *[]call) plan.Expr {
+	if list, ok := tree.Args[0].(*parser.Operation); ok && list.Op == "array" && list.Args != nil {
+		var values []any
+		for _, fraction := range list.Args {
+			values = append(values, k.percentile(&parser.Call{Args: []parser.Expr{fraction}}, c, calls))
+		}
+		rows := c.with(plan.CountAgg, c.order[0].expr)
+		rows.order = nil
+		return plan.If(k.register(calls, rows).Gt(0), plan.Call("array", values...), nil)
+	}
 	fraction, null := k.constant(tree.Args[0], "a percentile", types.Float64)
 	if !(fraction.Float >= 0 && fraction.Float <= 1) {
 		k.fail(tree.Args[0], parser.OutOfRange, "the percentile %v is not between 0 and 1", fraction.Float)

@@ -81,6 +81,7 @@ type Binder struct {
 	env    Env
 	source string
 	narrow map[string]bool // the int64 columns that have at most 32 bits in Postgres
+	guards []*guard        // of the enclosing subqueries
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool
 	work                  int // the number of query blocks so far
@@ -107,6 +108,7 @@ type Target struct {
 	Columns  []int         // the columns that the query supplies; nil: the first ones
 	Defaults []parser.Expr // by column, or nil for null
 	Source   string        // the text of the defaults
+	Lengths  []int         // by column: the n of varchar(n), or 0
 }
 
 // Insert binds a query, and converts it to the columns of a table.
@@ -120,6 +122,7 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 	for _, c := range columns {
 		want = append(want, t.Schema.Field(c).Type)
 	}
+	q = b.withDefaults(q, t, columns)
 	if v, ok := q.Body.(*parser.Values); ok && q.With == nil && q.OrderBy == nil && q.Limit == nil && q.Offset == nil {
 		r = b.values(v, nil, want)
 	} else {
@@ -131,14 +134,14 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 	k := b.newBlock(q, r.Node, &scope{})
 	var items []item
 	for c, f := range t.Schema.Fields() {
-		value := plan.Cast(nil, f.Type)
+		var value plan.Expr
 		if i := slices.Index(columns, c); i >= 0 && i < len(r.Outputs) {
 			value = b.assign(q, plan.Col(r.Outputs[i].Column), r.Outputs[i].Untyped, f.Type)
-		} else if c < len(t.Defaults) && t.Defaults[c] != nil {
-			source := b.source
-			b.source = t.Source
-			value = k.in(clause{name: "DEFAULT"}, t.Defaults[c])
-			value, b.source = b.assign(t.Defaults[c], value, isUntyped(value), f.Type), source
+		} else {
+			value = b.defaultOf(t, c)
+		}
+		if c < len(t.Lengths) && t.Lengths[c] > 0 {
+			value = plan.Call("to_varchar", value, t.Lengths[c])
 		}
 		items = append(items, item{f.Name, value, q})
 	}
@@ -172,12 +175,18 @@ func (b *Binder) unsupported(at node, feature string) {
 
 // check fails if err is not nil. An error that has a position stays as it is.
 func (b *Binder) check(at node, state parser.State, err error) {
+	invalidLiteral := err != nil && parser.StateOf(err.Error()) == parser.InvalidText
 	if located, ok := errors.AsType[*parser.Error](err); ok && located.Source != "" {
+		if parser.StateOf(located.Message) == parser.InvalidText {
+			located.State = parser.InvalidText
+		}
 		panic(located)
 	} else if ok {
 		b.fail(at, located.State, "%s", located.Message)
 	} else if row, ok := errors.AsType[*inline.RowError](err); ok {
 		b.fail(at, parser.StateOf(row.Reason), "%v", err)
+	} else if invalidLiteral {
+		b.fail(at, parser.InvalidText, "%v", err)
 	} else if err != nil {
 		b.fail(at, state, "%v", err)
 	}

@@ -24,6 +24,7 @@ type block struct {
 	deferred      map[string]*deferred // by column
 	computed      []plan.Expr          // the expressions that node has as columns
 
+	branches  []branch
 	groupedBy groupWindow
 	grouping  grouping
 	windows   windows

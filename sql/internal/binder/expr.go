@@ -25,6 +25,7 @@ func (k *block) expr(tree parser.Expr) plan.Expr {
 		Intercept: func(tree parser.Expr) (plan.Expr, bool, error) {
 			e, ok := k.replaced[tree] // the lowering repeats some operands
 			if !ok {
+				k.noteBranches(tree)
 				if e, ok = k.replace(tree); ok {
 					k.replaced[tree] = e
 				}
@@ -32,7 +33,7 @@ func (k *block) expr(tree parser.Expr) plan.Expr {
 			return e, ok, nil
 		},
 		Finish: func(tree parser.Expr, e plan.Expr) plan.Expr {
-			e = k.finish(tree, e)
+			e = k.guarded(k.finish(tree, e))
 			parts = append(parts, bound{*tree.Pos(), e})
 			return e
 		},
@@ -45,6 +46,7 @@ func (k *block) expr(tree parser.Expr) plan.Expr {
 		}
 		k.typeOf(tree, e)
 	}
+	k.checkConstants(tree, e, false)
 	return e
 }
 
@@ -93,6 +95,8 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 		k.fail(n, parser.SyntaxError, "* can only be an item of the select list")
 	case *parser.Subquery:
 		return k.subquery(n), true
+	case *parser.Operation:
+		return k.rowComparison(n)
 	case *parser.Call:
 		return k.call(n)
 	}

@@ -127,7 +127,7 @@ func (k *block) quantified(s *parser.Subquery, r Relation) quantifier {
 
 // subquery binds a subquery whose value is needed.
 func (k *block) subquery(s *parser.Subquery) plan.Expr {
-	r := k.query(s.Query, k.scope)
+	r := k.guardedQuery(s)
 	switch s.Kind {
 	case parser.ExistsSubquery:
 		k.subqueryNames[s] = "exists"
@@ -156,7 +156,7 @@ func (k *block) subquery(s *parser.Subquery) plan.Expr {
 		return plan.Coalesce(k.join(s, r.Node.Aggregate(nil, list))[0], plan.Cast("{}", t))
 	}
 	// The check follows the join, so it fails only for the rows that need the value.
-	return plan.Call("single_element", k.join(s, r.Node.Aggregate(nil, list))[0])
+	return k.guarded(plan.Call("single_element", k.join(s, r.Node.Aggregate(nil, list))[0]))
 }
 
 func (k *block) exists(at node, rows *algebra.Node) plan.Expr {
@@ -169,4 +169,29 @@ func (k *block) join(at node, right *algebra.Node) (columns []plan.Expr) {
 		k.deferred[c], columns = &deferred{at: at, right: right}, append(columns, plan.Col(c))
 	}
 	return columns
+}
+
+// rowComparison binds a comparison of a row constructor with the only row of a subquery.
+func (k *block) rowComparison(o *parser.Operation) (e plan.Expr, ok bool) {
+	if len(o.Args) != 2 || o.Quantifier != "" {
+		return e, false
+	}
+	row, _ := o.Args[0].(*parser.Operation)
+	s, _ := o.Args[1].(*parser.Subquery)
+	if row == nil || row.Op != "row" || len(row.Args) < 2 || s == nil || s.Kind != parser.ScalarSubquery {
+		return e, false
+	}
+	r := k.guardedQuery(s)
+	if len(r.Outputs) != len(row.Args) {
+		k.fail(s, parser.SyntaxError, "the subquery has %d columns, but is compared with %d", len(r.Outputs), len(row.Args))
+	}
+	var lists []plan.Agg
+	for _, c := range r.Columns() {
+		lists = append(lists, plan.Agg{Func: plan.ArrayAgg, Column: c, Name: k.New("values", types.ListOf(k.Type(c)))})
+	}
+	values := &parser.Operation{Span: s.Span, Op: "row"}
+	for _, list := range k.join(s, r.Node.Aggregate(nil, lists...)) {
+		values.Args = append(values.Args, &bound{s.Span, k.guarded(plan.Call("single_element", list))})
+	}
+	return k.expr(&parser.Operation{Span: o.Span, Op: o.Op, Args: []parser.Expr{row, values}}), true
 }

@@ -2,6 +2,7 @@ package binder
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -18,6 +20,15 @@ import (
 // typeOf type-checks an expression.
 func (b *Binder) typeOf(at node, e plan.Expr) arrow.DataType {
 	t, err := b.TypeOf(e)
+	if err != nil && strings.HasPrefix(err.Error(), fmt.Sprintf("unknown function %q", e.Func)) {
+		message, list, _ := strings.Cut(err.Error(), "; the functions are ")
+		if list != "" {
+			names := slices.Concat(strings.Split(list, ", "), sortedKeys(aggregates), sortedKeys(windowFunctions),
+				sortedKeys(setFunctions), []string{"coalesce", "now"})
+			message = fmt.Sprintf("there is no function %q%s", e.Func, base.DidYouMean(e.Func, names))
+		}
+		b.fail(at, parser.UndefinedFunction, "%s", message)
+	}
 	b.check(at, parser.UndefinedFunction, err)
 	return t
 }
@@ -72,7 +83,8 @@ func (b *Binder) commonType(at node, construct string, values []plan.Expr) (comm
 
 // keepsWidth lists the functions whose integer result is as wide as their widest argument. In Postgres,
 // all others return a 32-bit integer.
-var keepsWidth = strings.Fields("abs mod nullif greatest least & | # << >> generate_series array subscript slice")
+var keepsWidth = strings.Fields(`abs mod nullif greatest least & | # << >> generate_series array subscript slice
+	single_element || array_cat array_append array_prepend array_remove array_sort array_distinct array_min array_max`)
 
 // isNarrow reports whether Postgres gives e, or its elements, an integer type of at most 32 bits. Sabot
 // computes all integers with 64 bits, but the width decides whether a sum is a bigint or a numeric, and
@@ -124,4 +136,12 @@ func (k *block) constant(tree parser.Expr, what string, t arrow.DataType) (v typ
 		k.unsupported(tree, what+" that is not a constant")
 	}
 	return k.evaluate(tree, k.cast(tree, e, t))
+}
+
+// asInt4 gives an integer literal that fits the type integer, as in Postgres.
+func (b *Binder) asInt4(e plan.Expr) plan.Expr {
+	if e.Lit.Kind == "int64" && b.isNarrow(e) {
+		return plan.Cast(e, arrow.PrimitiveTypes.Int32)
+	}
+	return e
 }

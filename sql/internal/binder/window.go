@@ -73,6 +73,9 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 	if f.IsNavigation() {
 		c.args = k.exprs(tree.Args[:1])
 	}
+	if at := min(1, len(tree.Args)-1); (at == 1 || f == plan.NtileFunc) && len(k.expr(tree.Args[at]).Columns()) > 0 {
+		return k.varying(c, w, k.exprs(tree.Args))
+	}
 	switch f {
 	case plan.LagFunc, plan.LeadFunc:
 		return k.shift(tree, c, w)
@@ -84,6 +87,37 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 		}
 	}
 	return k.register(&w.calls, c)
+}
+
+// varying binds lag, lead, nth_value or ntile with a number that depends on the row. All but ntile select from
+// a list of the values in the frame, so they take quadratic time.
+func (k *block) varying(c call, w *window, args []plan.Expr) plan.Expr {
+	f, n := c.agg.Func, args[min(1, len(args)-1)]
+	if t := k.MustTypeOf(n); !types.IsInteger(t) {
+		k.fail(c.at, parser.UndefinedFunction, "%s takes an integer, not %s", f, types.Name(t))
+	}
+	// Division by zero rejects a number below 1.
+	positive := func(e plan.Expr) plan.Expr { return e.Div(plan.If(e.Lt(1), 0, 1)) }
+	if f == plan.NthValueFunc {
+		return plan.Call("subscript", k.register(&w.calls, c.with(plan.ArrayAgg, args[0])), positive(n))
+	}
+	whole := plan.FrameBound{Unbounded: true}
+	w = k.known(&window{at: w.at, partition: w.partition, order: w.order, frame: plan.Frame{Start: whole, End: whole}})
+	position, rows := k.register(&w.calls, c.with(plan.RowNumberFunc)), k.register(&w.calls, c.with(plan.CountAgg))
+	if f == plan.NtileFunc { // the first buckets have one more row
+		n = positive(k.register(&w.calls, c.with(plan.FirstValueFunc, n)))
+		size, larger, before := rows.Div(n), rows.Mod(n), position.Sub(1)
+		return plan.If(before.Lt(larger.Mul(size.Add(1))), before.Div(size.Add(1)), before.Sub(larger).Div(size)).Add(1)
+	}
+	target := position.Add(n)
+	if f == plan.LagFunc {
+		target = position.Sub(n)
+	}
+	value := plan.Call("subscript", k.register(&w.calls, c.with(plan.ArrayAgg, args[0])), target)
+	if len(args) < 3 {
+		return value
+	}
+	return plan.If(target.Lt(1).Or(target.Gt(rows)), args[2], value)
 }
 
 // shift binds lag or lead.
@@ -109,9 +143,21 @@ func (k *block) shift(tree *parser.Call, c call, w *window) plan.Expr {
 func (k *block) window(tree *parser.Call, c clause) *window {
 	spec := k.inherit(tree, *tree.Over, k.windows.named)
 	w := &window{at: tree, partition: k.exprs(spec.PartitionBy), order: k.sortKeys(c, spec.OrderBy, nil), frame: defaultFrame}
+	if spec.Frame != nil && spec.Frame.Unit == "groups" { // that is a range of dense ranks
+		if w.order == nil {
+			k.fail(tree, parser.WindowingError, "GROUPS needs an ORDER BY clause")
+		}
+		rank := k.register(&k.known(w).calls, call{at: tree, agg: plan.Agg{Func: plan.DenseRankFunc}})
+		w = &window{at: tree, partition: w.partition, order: []sortKey{{expr: rank, at: tree}}}
+	}
 	if spec.Frame != nil {
 		w.frame = k.frame(tree, spec.Frame, w.order)
 	}
+	return k.known(w)
+}
+
+// known returns the first window that equals w, which it adds if necessary.
+func (k *block) known(w *window) *window {
 	for _, known := range k.windows.all {
 		if known.frame == w.frame && slices.EqualFunc(known.partition, w.partition, algebra.Equal) &&
 			slices.EqualFunc(known.order, w.order, sameSortKey) {
@@ -146,14 +192,11 @@ func (k *block) inherit(at node, w parser.Window, named []parser.NamedWindow) pa
 }
 
 func (k *block) frame(at node, f *parser.Frame, order []sortKey) plan.Frame {
-	if f.Unit == "groups" {
-		k.unsupported(at, "a frame with GROUPS")
-	}
 	if f.Start.Direction > f.End.Direction || f.Start.Direction > 0 && f.Start.Offset == nil ||
 		f.End.Direction < 0 && f.End.Offset == nil {
 		k.fail(at, parser.WindowingError, "the frame starts after its end")
 	}
-	isRange := f.Unit == "range"
+	isRange := f.Unit != "rows"
 	return plan.Frame{Range: isRange, Start: k.frameBound(f.Start, isRange, order), End: k.frameBound(f.End, isRange, order)}
 }
 
@@ -199,6 +242,9 @@ func (b *Binder) duration(at node, v types.Value) time.Duration {
 // addWindows builds one operator for each distinct OVER clause.
 func (k *block) addWindows() {
 	for _, w := range k.windows.all {
+		if w.calls == nil {
+			continue
+		}
 		n := &algebra.Node{Op: algebra.WindowOp, Frame: w.frame, Order: k.orderColumns(w.order)}
 		for _, e := range w.partition {
 			n.Keys = append(n.Keys, k.column(w.at, "partition", e))

@@ -151,7 +151,7 @@ func (b *Binder) zonedSum(e plan.Expr) plan.Expr {
 		if b.typeOrNull(e).ID() == arrow.TIMESTAMP {
 			return b.pinned(e)
 		}
-	case b.env.Zone == "" || !types.HasZone(t):
+	case b.env.Zone == "", !types.HasZone(t), y.Lit.Kind == "duration" && y.Lit.Int/calendar.Day == 0:
 	case types.IsInterval(u) || y.Lit.Kind == "string" && e.Op == plan.OpAdd:
 		return plan.Call(map[plan.ExprOp]string{plan.OpAdd: "date_add", plan.OpSub: "date_subtract"}[e.Op], x, y, b.env.Zone)
 	}
