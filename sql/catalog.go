@@ -123,7 +123,9 @@ const bytesPerRow = 32
 // File implements binder.Catalog.
 func (s *snapshot) File(url string) (*algebra.Table, error) {
 	source := file.Source{URL: url, Avro: avro.Files{}}
-	schema, splits, err := source.Describe(s.ctx, connectors.Env{Log: slog.New(slog.DiscardHandler), Now: s.db.opt.Now})
+	env := connectors.Env{Log: slog.New(slog.DiscardHandler), Now: s.db.opt.Now}
+	env.Schemaless, env.JSONMembers = s.schemaless()
+	schema, splits, err := source.Describe(s.ctx, env)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", url, err)
 	}

@@ -175,7 +175,7 @@ func (d *decorrelator) confine(u unnested, exprs []plan.Expr) (unnested, []plan.
 // It ignores overflow.
 func (c *Columns) MayFail(e plan.Expr) bool {
 	switch e.Operation() {
-	case plan.OpDiv, plan.OpMod, "mod":
+	case plan.OpDiv, plan.OpMod:
 		return len(e.Args) == 2 && len(e.Args[1].Columns()) > 0 && c.isTyped(e)
 	case plan.OpCast:
 		from, _ := c.TypeOf(e.Args[0]) // nil after an error
