@@ -253,6 +253,11 @@ func (b *builder) ordered(in *sabot.Stream, n *Node) (*sabot.Keyed, []sabot.Orde
 	for _, o := range n.Order {
 		order = append(order, sabot.Order(o))
 	}
+	for _, c := range n.Inputs[0].Columns() {
+		if n.Greatest && !slices.Contains(n.Keys, c) && types.Orderable(b.Type(c)) {
+			order = append(order, sabot.Desc(c))
+		}
+	}
 	if order == nil {
 		peers := b.constant()
 		in, order = in.Add(peers), []sabot.Order{sabot.Asc(peers.Name)}

@@ -52,6 +52,7 @@ type Node struct {
 	Window    *TimeWindow  // also of an aggregation that is a window operator
 	Within    *plan.Bounds // of an interval join
 	KeepFirst bool         // the top row is the earliest in event time
+	Greatest  bool         // the top row has the greatest values in the columns in use, as in the as-of operator
 	Lookup    bool         // the scan is the right input of a LookupOp
 
 	// These caches make derived properties linear in the size of a plan with shared nodes.

@@ -90,7 +90,7 @@ func (p *timePlanner) asOf(n *Node) *Node {
 		{plan.Col(version).As(key), plan.Col(version).As(match), plan.Lit(false).As(isLeft)},
 	}
 	sorted := &Node{Op: WindowOp, Frame: plan.Frame{Start: plan.FrameBound{Unbounded: true}}}
-	newest := &Node{Op: TopOp, Inputs: []*Node{right}, Keys: []string{version}, Limit: 1}
+	newest := &Node{Op: TopOp, Inputs: []*Node{right}, Keys: []string{version}, Limit: 1, Greatest: true}
 	for _, c := range left.Columns() {
 		sides[1] = append(sides[1], plan.Cast(nil, p.Type(c)).As(c))
 	}
@@ -99,11 +99,6 @@ func (p *timePlanner) asOf(n *Node) *Node {
 		sides[0], sides[1] = append(sides[0], e.Args[0].As(shared)), append(sides[1], e.Args[1].As(shared))
 		if sorted.Keys = append(sorted.Keys, shared); !slices.Contains(newest.Keys, e.Args[1].Column) {
 			newest.Keys = append(newest.Keys, e.Args[1].Column)
-		}
-	}
-	for _, c := range right.Columns() { // as in the operator, the greatest of the rows with one time wins
-		if !slices.Contains(newest.Keys, c) && types.Orderable(p.Type(c)) {
-			newest.Order = append(newest.Order, plan.Order{Column: c, Descending: true})
 		}
 	}
 	// Null times come first, so a left row with one sees no version. Among equal times, the versions come

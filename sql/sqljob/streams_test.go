@@ -1,0 +1,92 @@
+package sqljob_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/sqljob"
+)
+
+// writeTicks writes rows that are up to 20 seconds out of order. All values differ, but not all times.
+func writeTicks(t *testing.T, path string, r *rand.Rand) {
+	text, at := "k,at,v\n", time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for v := range 300 {
+		at = at.Add(time.Duration(r.IntN(4)) * 5 * time.Second)
+		text += fmt.Sprintf("%s,%s,%d\n", []string{"", "1", "2", "3"}[r.IntN(4)],
+			at.Add(-time.Duration(r.IntN(5))*5*time.Second).Format(time.DateTime), v)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func answer(t *testing.T, script string) []string {
+	t.Helper()
+	var out strings.Builder
+	if err := sql.Open(sql.Options{}).Session().Run(t.Context(), "oracle", script, sql.CSV(&out)); err != nil {
+		t.Fatal(err)
+	}
+	return slices.Sorted(strings.Lines(out.String()))
+}
+
+// Over a watermark, these queries use the operators that emit once, so a sink that only appends accepts
+// them. Their rows must equal the relational form, which a query over plain tables computes.
+func TestTimeOperatorsEqualTheirRelationalForms(t *testing.T) {
+	dir, r := t.TempDir(), rand.New(rand.NewPCG(5, 6))
+	var sources, tables string
+	for _, name := range []string{"a", "b"} {
+		path := filepath.Join(dir, name+".csv")
+		writeTicks(t, path, r)
+		sources += fmt.Sprintf(`create table %s (k int, at timestamp, v int, watermark for at as at - interval '20 seconds')
+			with (connector = 'file', url = '%s');`, name, path)
+		tables += fmt.Sprintf("create table %s as select k::int, at::timestamp, v::int from '%s';", name, path)
+	}
+	const counts = "(select k, window_start s, window_end e, count(*) n from hop(a, '30 seconds', '1 minute') group by 1, 2, 3)"
+	for i, query := range []string{
+		"select window_start, k, sum(v), count(distinct v % 5) n from tumble(a, '1 minute') where v > 3 group by 1, 2",
+		"select window_end, avg(v * 2) from hop(a, '20 seconds', '1 minute') group by 1 having count(*) > 6",
+		"select window_start, window_end, max(v) from cumulate(a, '30 seconds', '2 minutes') group by 1, 2",
+		"select k, window_start, window_end, count(*) from session(a, '30 seconds', partition => k) group by 1, 2, 3",
+		"select window_start, count(*) from session(a, '10 seconds') group by 1",
+		"select distinct k, window_end from tumble(a, '1 minute')",
+		"select k, tumble_end(at, interval '1' minute) e, min(v) from a group by k, tumble(at, interval '1' minute)",
+		"select * from " + counts + " qualify rank() over (partition by e order by n desc) <= 2",
+		"select x.k, x.e from " + counts + " x join (select e, max(n) n from " + counts + " group by e) y using (e, n)",
+		"select a.v, b.v w from a join b on a.k = b.k and b.at between a.at - interval '10 seconds' and a.at + interval '1 minute'",
+		"select a.v, b.v w from a left join b on a.k = b.k and b.at > a.at and b.at - a.at < interval '15 seconds'",
+		"select a.v, b.v w from a full join b on a.k = b.k and a.at = b.at",
+		"select v from a where not exists (select from b where k = a.k and at between a.at and a.at + interval '20 seconds')",
+		"select a.v, b.v w from tumble(a, '20 seconds') a join tumble(b, '20 seconds') b using (k, window_start)",
+		"select window_end, count(*) from tumble((select b.at from a join b on a.k = b.k and b.at >= a.at " +
+			"and b.at < a.at + interval '1 minute'), at, '2 minutes') group by 1",
+		"select a.v, b.v w from a asof join b on a.k = b.k and a.at >= b.at",
+		"select a.v, b.v w from a asof left join b on a.at >= b.at",
+		"select v, sum(v) over (partition by k order by at range interval '1 minute' preceding) from a",
+		"select window_end, count(*) from tumble((select k, at from a qualify row_number() over " +
+			"(partition by v % 50 order by at) = 1), at, '1 minute') group by 1",
+		"select window_end, sum(v) from tumble((select at, v from a union all select at, -v from b), at, '1 minute') group by 1",
+	} {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			out := t.TempDir()
+			job := sqljob.Parse("j.sql", fmt.Sprintf("%s create table o with (connector = 'file', url = '%s', format = 'parquet'); "+
+				"insert into o %s", sources, out, query), nil)
+			if _, err := run.Run(t.Context(), job, run.Options{Store: mem.New(), Lanes: 2}); err != nil {
+				t.Fatalf("%s: %v", query, err)
+			}
+			want := answer(t, tables+query)
+			if got := answer(t, "select * from '"+out+"/*.parquet'"); !slices.Equal(got, want) || len(want) < 3 {
+				t.Errorf("%s\ngot  %d rows: %.600q\nwant %d rows: %.600q", query, len(got), strings.Join(got, ""), len(want),
+					strings.Join(want, ""))
+			}
+		})
+	}
+}
