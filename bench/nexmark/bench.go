@@ -31,6 +31,7 @@ type Options struct {
 	Dir        string        `help:"Folder for the generated events, reused by later runs of the same size (default: a temporary folder)." placeholder:"DIR"`
 	Check      bool          `help:"Check the results against a reference implementation, which needs several GB of memory for 10M events (default: true)." default:"true" negatable:""`
 	Profile    string        `name:"cpuprofile" help:"Folder for CPU profiles, one for each query." placeholder:"FOLDER"`
+	SQL        bool          `name:"sql" help:"Compare the CPU time of each query in SQL with its version in Go."`
 	JSON       bool          `help:"Print one JSON object per query."`
 
 	Program []string  `kong:"-"` // command that calls RunMeasured with its last argument
@@ -62,6 +63,9 @@ func Bench(ctx context.Context, o Options) (err error) {
 	events, err := Input(ctx, cmp.Or(o.Dir, work), o.Events)
 	if err != nil {
 		return err
+	}
+	if o.SQL {
+		return o.compareSQL(ctx, events, work)
 	}
 	if !o.JSON {
 		fmt.Fprintf(o.Figures, "%-5s %11s %8s %10s %8s %12s %10s %10s %10s %9s\n", "query", "events/s", "CPU s",

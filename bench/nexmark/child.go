@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"
+	nexmarksql "github.com/sabot-stream/sabot/examples/nexmark/sql"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/objstore"
@@ -29,6 +30,7 @@ type request struct {
 	Cores      int
 	Checkpoint time.Duration
 	Profile    string // file for a CPU profile; empty: none
+	SQL        bool   // run the SQL version
 	Reading    bool   // only read the columns that the query uses
 }
 
@@ -72,7 +74,11 @@ func (m request) run(ctx context.Context) (f figures, err error) {
 	defer func() { err = errors.Join(err, plain.Close()) }()
 	began := time.Now()
 	seen := &observed{requests: map[metered.Op]int64{}}
-	res, err := run.Run(ctx, queries.Job(m.Params), run.Options{
+	job := queries.Job
+	if m.SQL {
+		job = nexmarksql.Job
+	}
+	res, err := run.Run(ctx, job(m.Params), run.Options{
 		Memory:          memlimit.Default(),
 		Store:           commitObserver{metered.Wrap(plain, clock.Real(), seen.request, nil), seen},
 		Bucket:          m.Bucket,

@@ -1,0 +1,3 @@
+-- All bids.
+INSERT INTO result
+SELECT auction, bidder, price, dateTime, extra FROM bid;

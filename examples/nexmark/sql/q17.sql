@@ -1,0 +1,11 @@
+-- The prices of each auction's bids by day.
+INSERT INTO changes
+SELECT auction, format_time(dateTime, '%Y-%m-%d') AS day,
+  count(*) AS total_bids,
+  count(*) FILTER (WHERE price < 10000) AS rank1_bids,
+  count(*) FILTER (WHERE price >= 10000 AND price < 1000000) AS rank2_bids,
+  count(*) FILTER (WHERE price >= 1000000) AS rank3_bids,
+  min(price) AS min_price, max(price) AS max_price, sum(price)::bigint / count(*) AS avg_price,
+  sum(price)::bigint AS sum_price
+FROM bid
+GROUP BY auction, day;

@@ -1,0 +1,7 @@
+-- Each bid in category 10 with its auction.
+INSERT INTO result
+SELECT b.auction, b.bidder, b.price, b.channel, b.url, b.dateTime AS "bid_dateTime", b.extra AS bid_extra,
+  a.itemName, a.description, a.initialBid, a.reserve, a.dateTime AS "auction_dateTime", a.expires, a.seller,
+  a.category, a.extra AS auction_extra
+FROM bid b JOIN auction a ON b.auction = a.id
+WHERE a.category = 10;
