@@ -10,7 +10,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 
 .PHONY: help run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	kinesis terraform providers moto duckdb proto clean image release lambda lambda-local rie
-.PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes
+.PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
 .PHONY: cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
@@ -72,6 +72,7 @@ integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb)
 
 full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
+full-tools: $(if $(SABOT_PSYCOPG),,psycopg) $(if $(SABOT_JDBC),,jdbc)
 full-tools: $(if $(SABOT_PROVIDERS),,providers) $(if $(SABOT_KUBERNETES),,kubernetes)
 full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
 	@.ci/need chromium chromium chromium-browser google-chrome
@@ -227,6 +228,18 @@ moto: .tools/moto/bin/moto_server ## install moto, which imitates AWS, for tests
 .tools/moto/bin/moto_server:
 	python3 -m venv --system-site-packages .tools/moto
 	.tools/moto/bin/pip install -q --disable-pip-version-check 'moto[server]==$(MOTO_VERSION)'
+
+psycopg: .tools/psycopg/installed ## install psycopg, for the tests of the SQL server; needs Python
+
+.tools/psycopg/installed:
+	python3 -m venv .tools/psycopg
+	.tools/psycopg/bin/pip install -q --disable-pip-version-check 'psycopg[binary]>=3.2,<4'
+	@touch $@
+
+jdbc: .tools/postgresql.jar ## install the JDBC driver of Postgres, for the tests of the SQL server; needs Maven
+
+.tools/postgresql.jar:
+	mvn -q dependency:copy -Dartifact=org.postgresql:postgresql:42.7.4 -DoutputDirectory=.tools -Dmdep.stripVersion
 
 DUCKDB_VERSION = 1.5.1
 

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -77,6 +78,8 @@ type snapshot struct {
 	scans map[string]*relation
 	// numbered is the reference whose rows get the column rowID; it may be nil.
 	numbered *parser.TableRef
+
+	pgCatalog *pgcatalog.Catalog // nil until it is needed
 }
 
 func (x *execution) snapshot(ctx context.Context) *snapshot {
@@ -85,11 +88,15 @@ func (x *execution) snapshot(ctx context.Context) *snapshot {
 
 // binder returns a binder for a query that runs once.
 func (s *snapshot) binder() *binder.Binder {
-	return binder.New(binder.Env{Catalog: s, Now: s.now, Parameters: s.Parameters, Zone: s.timeZone()}, s.Source)
+	env := binder.Env{Catalog: s, Now: s.now, Parameters: s.Parameters, Zone: s.timeZone(), Inferred: s.inferred}
+	return binder.New(env, s.Source)
 }
 
 // Relation implements binder.Catalog.
 func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
+	if entry, found, err := s.systemTable(name); found {
+		return entry, err
+	}
 	r, err := s.db.lookup(name)
 	if err != nil {
 		return binder.Entry{}, err

@@ -150,6 +150,8 @@ type execution struct {
 	Statement
 	now    time.Time
 	memory *inline.Budget // nil without a limit
+
+	inferred map[int]arrow.DataType // the types of parameters by number; nil unless the statement is being prepared
 }
 
 // run returns the command tag.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/cli/screen"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/pb"
@@ -28,7 +29,7 @@ const watchInterval = 2 * time.Second
 // Run prints the status of a job. If no coordinator responds, the exit code is 1, so that scripts
 // can wait for a leader.
 func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
-	on := newScreen(w)
+	on := screen.New(w)
 	var last *status.Job
 	for {
 		var text bytes.Buffer
@@ -49,7 +50,7 @@ func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 		if err != nil { // may be transient: a standby takes over, or the job is restarted
 			printWrapped(&text, "", err.Error())
 		}
-		if err := on.show(text.String()); err != nil {
+		if err := on.Show(text.String()); err != nil {
 			return err
 		}
 		if !c.Watch && now.FromBucket {

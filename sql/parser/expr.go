@@ -62,6 +62,7 @@ func (p *parser) above(minPrec int) (left Expr) {
 		left = p.postfix(p.primary())
 	}
 	for {
+		p.unwrapOperator()
 		switch prec := infixPrecedence[p.peek(0).key]; {
 		case precZone > minPrec && p.take("at", "time", "zone"):
 			left = p.operation(first.Start, "timezone", p.above(precZone), left)
@@ -192,6 +193,8 @@ func (p *parser) postfix(e Expr) Expr {
 		switch {
 		case p.take("::"):
 			e = &Cast{Of: e, Type: p.typeName()}
+		case p.statements && p.take("collate"):
+			p.collation()
 		case p.statements && p.take(".", "*"):
 			e = &Star{Of: e}
 		case p.take("."):
@@ -249,6 +252,8 @@ func (p *parser) primary() (e Expr) {
 		e = p.pairs("named_struct", p.label)
 	case p.take("map", "{"):
 		e = p.pairs("map", p.expr)
+	case p.statements && p.peek(3).key == "(" && p.take("pg_catalog", "."):
+		e = p.call()
 	case t.kind == quoted, t.kind == word && p.peek(1).key == ".":
 		e = p.name()
 	case t.kind != word, t.key == "and", t.key == "or", t.key == "is", p.statements && clauseWords[t.key]:

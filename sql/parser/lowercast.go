@@ -20,6 +20,7 @@ var sqlTypes = map[string]string{
 	"int":     "int32", "integer": "int32", "int8": "int64",
 	"numeric": "decimal", "dec": "decimal",
 	"character varying": "varchar", "jsonb": "json",
+	"oid": "int64", "name": "text",
 
 	"timestamp without time zone": "timestamp_ntz",
 	"timestamp with time zone":    "timestamptz",

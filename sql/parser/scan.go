@@ -48,6 +48,9 @@ var (
 	lineBreak   = regexp.MustCompile(`^[ \t]*[\r\n]\s*'`)
 )
 
+// notClosed ends the messages about tokens that more text could complete.
+const notClosed = "is not closed"
+
 type scanner struct {
 	source string
 	at     int
@@ -122,7 +125,7 @@ func (s *scanner) skipSpace() {
 			case s.take("*/"):
 				depth--
 			case s.rest() == "":
-				failAt(s.source, start, "the comment is not closed")
+				failAt(s.source, start, "the comment "+notClosed)
 			default:
 				s.at++
 			}
@@ -160,7 +163,7 @@ func (s *scanner) token(last token) (kind, string) {
 	if tag := dollarQuote.FindString(s.rest()); tag != "" {
 		body, _, closed := strings.Cut(s.rest()[len(tag):], tag)
 		if !closed {
-			failAt(s.source, start, "the quote is not closed")
+			failAt(s.source, start, "the quote "+notClosed)
 		}
 		s.at += len(body) + 2*len(tag)
 		return text, body
@@ -180,7 +183,7 @@ func (s *scanner) quotation(start int, quote string, escapes bool) string {
 	for {
 		switch {
 		case s.rest() == "":
-			failAt(s.source, start, "the quote is not closed")
+			failAt(s.source, start, "the quote "+notClosed)
 		case s.take(quote + quote):
 			b = append(b, quote...)
 		case s.take(quote):

@@ -42,7 +42,8 @@ var unsupportedStatements = wordSet(`alter analyze call cluster comment do grant
 func (p *parser) statement() (s Statement) {
 	defer p.descend()()
 	first := p.peek(0)
-	switch {
+	switch s = p.sessionStatement(); {
+	case s != nil:
 	case first.key == "(", first.key == "table", p.seesQuery(0):
 		return p.query()
 	case p.take("create"):
@@ -297,8 +298,7 @@ func (p *parser) copyTo() Statement {
 }
 
 func (p *parser) set() Statement {
-	p.takeAny("session", "local")
-	s := &Set{Name: p.settingName()}
+	s := &Set{Local: p.takeAny("session", "local") == "local", Name: p.settingName()}
 	if p.takeAny("=", "to") == "" && s.Name != "timezone" {
 		p.expected(`"=" or "to"`)
 	}

@@ -113,6 +113,7 @@ type Set struct {
 	Span
 	Name   string // in lower case; "all" for RESET ALL
 	Values []string
+	Local  bool // until the end of the transaction
 }
 
 // Show is SHOW.

@@ -9,6 +9,9 @@ import (
 func (p *parser) typeName() *TypeName {
 	defer p.descend()()
 	start := p.peek(0).Start
+	if p.take("pg_catalog", "."); p.peek(0).kind == quoted && p.peek(0).text == "char" {
+		return &TypeName{Span: p.next().Span, Name: "text"}
+	}
 	t := &TypeName{Name: p.takeAny("double precision", "character varying")}
 	if t.Name == "" && p.peek(0).kind == text {
 		t.Name = strings.ToLower(p.next().text)

@@ -11,10 +11,15 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dustin/go-humanize"
+	"golang.org/x/term"
+
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/cli/sqltable"
+	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
+	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/backend"
 )
 
 // Flags is the command line of sabot sql.
@@ -22,8 +27,16 @@ type Flags struct {
 	Command *string           `short:"c" xor:"input" env:"-" help:"Run these statements (default: standard input, or the shell on a terminal)." placeholder:"TEXT"`
 	File    string            `short:"f" xor:"input" env:"-" help:"Run the statements in this file." placeholder:"FILE"`
 	CSV     bool              `xor:"format" help:"Print the results of queries as CSV with a header, and nothing else."`
+	JSON    bool              `xor:"format" help:"Print each row of a query as a line of JSON, and nothing else."`
 	Param   map[string]string `help:"Parameters for the options of connectors." placeholder:"NAME=VALUE;..."`
-	Timeout time.Duration     `help:"Time limit of a statement." placeholder:"DURATION"`
+	Timeout *time.Duration    `help:"Time limit of a statement. 0 means no limit (default: 0, or 1m with --listen)." placeholder:"DURATION"`
+	Memory  string            `help:"Memory limit of a statement or a materialized view, such as 512MiB. 0 means no limit (default: a third of the container's or machine's memory, or an eighth with --listen)." placeholder:"SIZE"`
+
+	Listen         string `group:"Server" env:"-" help:"Serve Postgres clients at this address, after running -f or -c." placeholder:"HOST:PORT"`
+	PasswordFile   string `group:"Server" help:"File whose first line is the password. Required beyond loopback." placeholder:"FILE"`
+	TLSCert        string `group:"Server" name:"tls-cert" and:"tls" help:"Certificate in PEM format. Clients must then use TLS. Required beyond loopback." placeholder:"FILE"`
+	TLSKey         string `group:"Server" name:"tls-key" and:"tls" help:"Private key of the certificate." placeholder:"FILE"`
+	MaxConnections int    `group:"Server" help:"Maximum number of clients (default ${default})." default:"100" placeholder:"N"`
 }
 
 // Process is the environment of the command.
@@ -51,34 +64,69 @@ func Run(ctx context.Context, f Flags, p Process) int {
 	return 1
 }
 
+func usage(format string, args ...any) error {
+	return sabot.WithKind(sabot.Invalid, fmt.Errorf(format, args...))
+}
+
 func (f Flags) run(ctx context.Context, p Process) (err error) {
-	db := sql.Open(sql.Options{Variables: f.Param, Timeout: f.Timeout})
-	defer func() { err = errors.Join(err, db.Close()) }()
-	name, source, err := f.script(p.In)
+	opt, err := f.options()
 	if err != nil {
 		return err
 	}
+	db := sql.Open(opt)
+	defer func() { err = errors.Join(err, db.Close()) }()
+	r := &sqlshell.Runner{Session: backend.New(db.Session(), opt.Memory), Out: p.Out, Err: p.Err}
+	if f.CSV {
+		r.Format = sql.CSV
+	} else if f.JSON {
+		r.Format = sql.JSON
+	}
+	if in, ok := p.In.(*os.File); ok && f.Command == nil && f.File == "" && f.Listen == "" && term.IsTerminal(int(in.Fd())) {
+		return r.Shell(ctx)
+	}
+	if f.Listen == "" {
+		return f.runScript(ctx, r, p.In)
+	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	out := sql.Output(sqltable.New(p.Out))
-	if f.CSV {
-		out = sql.CSV(p.Out)
-	}
-	return db.Session().Run(ctx, name, source, out)
+	return f.serve(ctx, db, r, opt.Memory)
 }
 
-// script returns the statements to run, and their name in errors.
-func (f Flags) script(in io.Reader) (name, source string, err error) {
+// options resolves the limits. Those of a server are lower, because its clients share the machine.
+func (f Flags) options() (sql.Options, error) {
+	opt := sql.Options{Variables: f.Param, Memory: memlimit.Available() / 3}
+	if f.Listen != "" {
+		opt.Timeout, opt.Memory = time.Minute, memlimit.Available()/8
+	}
+	if f.Timeout != nil {
+		opt.Timeout = max(0, *f.Timeout)
+	}
+	if f.Memory != "" {
+		bytes, err := humanize.ParseBytes(f.Memory)
+		if opt.Memory = int64(bytes); err != nil || opt.Memory < 0 {
+			return opt, usage("--memory: %q is not a size such as 512MiB", f.Memory)
+		}
+	}
+	return opt, nil
+}
+
+// runScript runs the statements of -c, -f or the input.
+func (f Flags) runScript(ctx context.Context, r *sqlshell.Runner, in io.Reader) (err error) {
+	name, text := "<stdin>", []byte(nil)
 	switch {
 	case f.Command != nil:
-		return "<command>", *f.Command, nil
+		name, text = "<command>", []byte(*f.Command)
 	case f.File != "" && f.File != "-":
-		text, err := os.ReadFile(f.File)
-		if err != nil {
-			err = sabot.WithKind(sabot.Invalid, err)
-		}
-		return f.File, string(text), err
+		name = f.File
+		text, err = os.ReadFile(name)
+	default:
+		text, err = io.ReadAll(in)
 	}
-	text, err := io.ReadAll(in)
-	return "<stdin>", string(text), err
+	if err != nil {
+		return usage("%w", err)
+	}
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(ctx, stop) // a second signal ends the process
+	return r.Script(ctx, name, string(text))
 }

@@ -51,6 +51,8 @@ type Env struct {
 	Now        time.Time   // the value of now(); zero in a query that is kept up to date
 	Zone       string      // the session time zone, as calendar.SQLZone takes it; empty: UTC
 	Parameters []plan.Expr // the values of $1, $2 and so on; a string literal adopts the type of its context
+
+	Inferred map[int]arrow.DataType // receives the type of each Placeholder by number; may be nil
 }
 
 // Relation is a bound query.

@@ -33,7 +33,7 @@ func (k *block) expr(tree parser.Expr) plan.Expr {
 			return e, ok, nil
 		},
 		Finish: func(tree parser.Expr, e plan.Expr) plan.Expr {
-			e = k.guarded(k.finish(tree, e))
+			e = k.guarded(k.finish(tree, k.inferOperands(tree, e)))
 			parts = append(parts, bound{*tree.Pos(), e})
 			return e
 		},
@@ -74,6 +74,9 @@ func (k *block) condition(c clause, tree parser.Expr) plan.Expr {
 
 // replace binds the nodes that have no meaning outside a query.
 func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
+	if e, ok := k.system(tree); ok {
+		return e, true
+	}
 	switch n := tree.(type) {
 	case *bound:
 		return n.expr, true
@@ -87,7 +90,7 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 		if n.Number < 1 || n.Number > len(k.env.Parameters) {
 			k.fail(n, parser.UndefinedParameter, "there is no parameter $%d", n.Number)
 		}
-		return k.env.Parameters[n.Number-1], true
+		return k.zoned(k.env.Parameters[n.Number-1]), true
 	case *parser.Star:
 		if name, ok := n.Of.(*parser.Name); ok {
 			return k.expr(name), true
@@ -165,7 +168,7 @@ func (b *Binder) niladic(n *parser.Name) (e plan.Expr, ok bool) {
 		"localtime":         types.Time,
 	}[strings.ToLower(n.Parts[0].Name)]
 	if t == nil || len(n.Parts) > 1 || n.Parts[0].Quoted {
-		return e, false
+		return b.sessionValue(n)
 	}
 	return b.cast(n, b.now(), t), true
 }

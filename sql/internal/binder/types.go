@@ -37,6 +37,7 @@ func isUntyped(e plan.Expr) bool { return e.Lit.Kind == "string" || e.Lit.Kind =
 
 // cast converts e unless it has the type already.
 func (b *Binder) cast(at node, e plan.Expr, to arrow.DataType) plan.Expr {
+	e = b.infer(e, to)
 	if from := b.MustTypeOf(e); !arrow.TypeEqual(from, to) || types.HasZone(from) != types.HasZone(to) {
 		e = b.zoned(plan.Cast(e.As(""), instantVariant(to)))
 	}

@@ -1,4 +1,4 @@
-package main
+package screen
 
 import (
 	"bytes"
@@ -8,9 +8,9 @@ import (
 
 func TestScreen(t *testing.T) {
 	var b bytes.Buffer
-	s := screen{w: &b}
+	s := Screen{w: &b}
 	for _, text := range []string{"one\n", "two\n"} {
-		if err := s.show(text); err != nil {
+		if err := s.Show(text); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -18,7 +18,7 @@ func TestScreen(t *testing.T) {
 		t.Errorf("the output without a terminal is %q", got)
 	}
 	b.Reset()
-	s = screen{w: &b, size: func() (int, int) { return 10, 4 }}
+	s = Screen{w: &b, size: func() (int, int) { return 10, 4 }}
 	for _, c := range []struct{ text, want string }{
 		{"a\nb\n", "\x1b[Ja\nb\n"},
 		{"a line that is too long\n", "\x1b[2F\x1b[Ja line th…\n"},
@@ -26,7 +26,7 @@ func TestScreen(t *testing.T) {
 		{"b\n", "\x1b[3F\x1b[Jb\n"},
 	} {
 		b.Reset()
-		if err := s.show(c.text); err != nil || b.String() != c.want {
+		if err := s.Show(c.text); err != nil || b.String() != c.want {
 			t.Errorf("%q is shown as %q, %v, want %q", c.text, b.String(), err, c.want)
 		}
 	}

@@ -1,4 +1,5 @@
-package main
+// Package screen redraws text in place on a terminal.
+package screen
 
 import (
 	"fmt"
@@ -9,17 +10,18 @@ import (
 	"golang.org/x/term"
 )
 
-// screen displays a sequence of frames. On a terminal each frame overwrites the last; otherwise
+// Screen displays a sequence of frames. On a terminal each frame overwrites the last; otherwise
 // frames are appended.
-type screen struct {
+type Screen struct {
 	w    io.Writer
 	size func() (columns, rows int) // nil: w is not a terminal
 
 	lines int // height of the current frame
 }
 
-func newScreen(w io.Writer) *screen {
-	s := &screen{w: w}
+// New returns a screen that writes to w.
+func New(w io.Writer) *Screen {
+	s := &Screen{w: w}
 	if f, ok := w.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		s.size = func() (int, int) {
 			columns, rows, err := term.GetSize(int(f.Fd()))
@@ -32,9 +34,9 @@ func newScreen(w io.Writer) *screen {
 	return s
 }
 
-// show draws a frame. On a terminal it truncates the frame to the window, because wrapped or
+// Show draws a frame. On a terminal it truncates the frame to the window, because wrapped or
 // scrolled lines cannot be overwritten.
-func (s *screen) show(text string) error {
+func (s *Screen) Show(text string) error {
 	if s.size == nil {
 		_, err := io.WriteString(s.w, text)
 		return err
@@ -59,4 +61,15 @@ func (s *screen) show(text string) error {
 	s.lines = len(lines)
 	_, err := io.WriteString(s.w, out.String())
 	return err
+}
+
+// IsTerminal reports whether frames overwrite each other.
+func (s *Screen) IsTerminal() bool { return s.size != nil }
+
+// Clear erases the current frame from a terminal.
+func (s *Screen) Clear() {
+	if s.lines > 0 {
+		fmt.Fprintf(s.w, "\x1b[%dF\x1b[J", s.lines)
+	}
+	s.lines = 0
 }

@@ -1,0 +1,91 @@
+package sqlcmd
+
+import (
+	"bufio"
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"io"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/internal/cli/command"
+)
+
+func runWith(ctx context.Context, p Process, args ...string) int {
+	var f Flags
+	if k, code := command.Parse(&f, args, p.Out, p.Err); k == nil {
+		return code
+	}
+	return Run(ctx, f, p)
+}
+
+func TestScripts(t *testing.T) {
+	for _, c := range []struct {
+		args, input string
+		code        int
+		out, err    string
+	}{
+		{"", "create table t (a int); select 12 as n, 'é' as name, null as x", 0,
+			"CREATE TABLE\n n  | name | x\n----+------+---\n 12 | é    | \n(1 row)\n\n", ""},
+		{"--csv", "begin; select '' as a, null as b; commit; show timezone", 0, "a,b\n\"\",\nTimeZone\nUTC\n", ""},
+		{"--csv", "select 1 as a;\nselect b; select 2", 2, "a\n1\n", "<stdin>:2:8: "},
+		{"--json", "create table t (a int); select 1 as a", 0, "{\"a\":1}\n", ""},
+		{"--csv", "select 1 / 0", 1, "", "division by zero"},
+		{"--timeout 1ms", "select count(*) from generate_series(1, 90000000) a, generate_series(1, 9000) b where a % b < b", 1, "", "timeout of 1ms"},
+		{"--memory 1MiB", "select * from generate_series(1, 9000000) order by 1 desc", 1, "", "memory"},
+		{"--memory much", "", 2, "", "--memory"},
+		{"-f missing.sql", "", 2, "", "missing.sql"},
+		{"--listen :0", "", 2, "", "--password-file, and TLS with --tls-cert and --tls-key"},
+	} {
+		var out, errs strings.Builder
+		code := runWith(t.Context(), Process{In: strings.NewReader(c.input), Out: &out, Err: &errs}, strings.Fields(c.args)...)
+		if code != c.code || out.String() != c.out || !strings.Contains(errs.String(), c.err) {
+			t.Errorf("%s %q: got %d, %q, %q, want %d, %q, %q", c.args, c.input, code, &out, &errs, c.code, c.out, c.err)
+		}
+	}
+}
+
+func TestServerWithTLS(t *testing.T) {
+	t.Chdir(t.TempDir())
+	donor := httptest.NewTLSServer(nil)
+	donor.Close()
+	certificate := donor.TLS.Certificates[0]
+	key, _ := x509.MarshalPKCS8PrivateKey(certificate.PrivateKey)
+	for name, content := range map[string][]byte{
+		"cert":     pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Certificate[0]}),
+		"key":      pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
+		"password": []byte("secret\nignored\n"),
+	} {
+		if err := os.WriteFile(name, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	messages, w := io.Pipe()
+	code := make(chan int)
+	go func() {
+		code <- runWith(ctx, Process{Out: io.Discard, Err: w}, "--listen", "127.0.0.1:0", "-c", "create table t (a int)",
+			"--password-file", "password", "--tls-cert", "cert", "--tls-key", "key")
+	}()
+	line, _ := bufio.NewReader(messages).ReadString('\n')
+	url := "postgres://ann:secret@" + strings.TrimSpace(strings.TrimPrefix(line, "Listening on ")) + "?sslmode="
+	if _, err := pgx.Connect(ctx, url+"disable"); err == nil || !strings.Contains(err.Error(), "requires TLS") {
+		t.Errorf("without TLS: %v", err)
+	}
+	c, err := pgx.Connect(ctx, url+"require")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Exec(ctx, "insert into t values ($1)", 1); err != nil {
+		t.Error(err)
+	}
+	if stop(); <-code != 0 {
+		t.Error("the server has failed")
+	}
+}

@@ -1,0 +1,67 @@
+package sqlcmd
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"strings"
+
+	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/server"
+)
+
+// serve runs the script of the flags, if there is one, and then serves clients until ctx ends.
+func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, memory int64) error {
+	address, err := net.ResolveTCPAddr("tcp", f.Listen)
+	if err != nil {
+		return usage("--listen: %v", err)
+	}
+	opt := server.Options{Connections: f.MaxConnections, Memory: memory, Log: slog.New(slog.NewTextHandler(r.Err, nil))}
+	if err := f.secure(address, &opt); err != nil {
+		return err
+	}
+	if f.Command != nil || f.File != "" {
+		if err := f.runScript(ctx, r, os.Stdin); err != nil {
+			return err
+		}
+	}
+	l, err := net.ListenTCP("tcp", address)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(r.Err, "Listening on %s\n", l.Addr())
+	return server.Serve(ctx, l, db, opt)
+}
+
+// secure loads the password and the certificate. Both are required unless the address is loopback.
+func (f Flags) secure(address *net.TCPAddr, opt *server.Options) error {
+	switch {
+	case !address.IP.IsLoopback() && (f.PasswordFile == "" || f.TLSCert == ""):
+		return usage("other machines can reach %s, so the server needs --password-file, and TLS with --tls-cert and "+
+			"--tls-key. To serve only this machine, listen on 127.0.0.1", f.Listen)
+	case f.MaxConnections < 1:
+		return usage("--max-connections must be at least 1")
+	}
+	if f.PasswordFile != "" {
+		text, err := os.ReadFile(f.PasswordFile)
+		if err != nil {
+			return usage("--password-file: %v", err)
+		}
+		line, _, _ := strings.Cut(string(text), "\n")
+		if opt.Password = strings.TrimSuffix(line, "\r"); opt.Password == "" {
+			return usage("--password-file: the first line of %s is empty", f.PasswordFile)
+		}
+	}
+	if f.TLSCert != "" {
+		certificate, err := tls.LoadX509KeyPair(f.TLSCert, f.TLSKey)
+		if err != nil {
+			return usage("--tls-cert and --tls-key: %v", err)
+		}
+		opt.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
+	}
+	return nil
+}

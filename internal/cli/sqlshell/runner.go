@@ -1,0 +1,99 @@
+// Package sqlshell runs SQL statements for a person: from a script, or from an interactive shell with
+// history and completion. It also implements SUBSCRIBE.
+package sqlshell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/internal/cli/screen"
+	"github.com/sabot-stream/sabot/internal/cli/sqltable"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/backend"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Runner runs the statements of one session, and prints their results.
+type Runner struct {
+	Session  *backend.Session
+	Out, Err io.Writer
+	Format   func(io.Writer) sql.Output // nil: aligned tables
+}
+
+func (r *Runner) output(w io.Writer) sql.Output {
+	if r.Format == nil {
+		return sqltable.New(w)
+	}
+	return r.Format(w)
+}
+
+// Script runs statements up to the first error.
+func (r *Runner) Script(ctx context.Context, file, source string) error {
+	statements, syntaxErr := sql.Parse(file, source)
+	for _, st := range statements {
+		if err := r.exec(ctx, st, r.Out); err != nil {
+			return err
+		}
+	}
+	return syntaxErr
+}
+
+// exec runs a statement. All but SUBSCRIBE print to w.
+func (r *Runner) exec(ctx context.Context, st sql.Statement, w io.Writer) error {
+	if s, ok := st.Tree.(*parser.Subscribe); ok {
+		st.Tree = s.Query
+		err := r.subscribe(ctx, st)
+		if ctx.Err() != nil { // an interrupt is the normal end
+			return nil
+		}
+		return err
+	}
+	return r.Session.Exec(ctx, st, r.output(w))
+}
+
+// pollInterval is the shortest pause between two runs of a subscribed query.
+const pollInterval = 250 * time.Millisecond
+
+// subscribe runs a query repeatedly, and shows the result whenever it differs. A slow query pauses for as
+// long as it has run. A terminal gets the whole result in place, and anything else gets the changes.
+func (r *Runner) subscribe(ctx context.Context, st sql.Statement) error {
+	display, out, now := screen.New(r.Out), r.output(r.Out), clock.Real().Now
+	for last := (&backend.Result{}); ; {
+		began, result := now(), &backend.Result{}
+		if err := r.Session.Exec(ctx, st, result); err != nil {
+			return err
+		}
+		first := last.Columns == nil
+		if !first && !slices.EqualFunc(last.Columns, result.Columns, sameColumn) {
+			return errors.New("the columns of the query have changed: subscribe again")
+		}
+		var err error
+		switch changes := result.Since(last); {
+		case !first && changes.Batches == nil:
+		case r.Format == nil && display.IsTerminal():
+			var frame strings.Builder
+			fmt.Fprintf(&frame, "Last change at %s. Press Ctrl-C to stop.\n", now().Format(time.TimeOnly))
+			err = errors.Join(result.Send(sqltable.New(&frame)), display.Show(frame.String()))
+		case first || r.Format == nil:
+			err = changes.Send(out)
+		default: // without another header
+			err = errors.Join(out.Rows(changes.Batches[0]), out.End(""))
+		}
+		if err == nil {
+			last, err = result, clock.Real().Sleep(ctx, max(pollInterval, now().Sub(began)))
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func sameColumn(a, b sql.Column) bool { return a.Name == b.Name && arrow.TypeEqual(a.Type, b.Type) }

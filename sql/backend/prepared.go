@@ -1,0 +1,167 @@
+package backend
+
+import (
+	"context"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Prepared is a prepared statement. Its Tree is nil if it is empty.
+type Prepared struct {
+	sql.Statement
+	Types   []arrow.DataType // of the parameters
+	Columns []sql.Column     // nil if it returns no rows
+	// OIDs are the types of the parameters on the wire. Only the server uses them.
+	OIDs []uint32
+}
+
+// size estimates the memory of a statement with its syntax tree.
+func (p *Prepared) size() int64 { return int64(1024 + 32*(len(p.Source)+len(p.Types))) }
+
+// With returns the statement with values for its parameters, in their text form. A nil value is null.
+func (p *Prepared) With(values []*string) (sql.Statement, error) {
+	st := p.Statement
+	if len(values) != len(p.Types) {
+		return st, fail(st, parser.SyntaxError, "the statement has %d parameters, not %d", len(p.Types), len(values))
+	}
+	st.Parameters = nil
+	for i, v := range values {
+		st.Parameters = append(st.Parameters, sql.Parameter(p.Types[i], v))
+	}
+	return st, nil
+}
+
+// Prepare checks a statement, and keeps it under a name. Only the empty name may be in use already.
+func (s *Session) Prepare(ctx context.Context, name string, st sql.Statement, declared []arrow.DataType) (*Prepared, error) {
+	if name != "" && s.prepared[name] != nil {
+		return nil, fail(st, duplicateStatement, "there is already a prepared statement %q", name)
+	}
+	s.CloseStatement(name)
+	p := &Prepared{Statement: st}
+	if st.Tree != nil {
+		if err := s.describe(ctx, p, declared); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.reserve(st, p.size()+int64(len(name))); err != nil {
+		return nil, err
+	}
+	s.prepared[name] = p
+	return p, nil
+}
+
+// describe finds the types and the columns of a statement.
+func (s *Session) describe(ctx context.Context, p *Prepared, declared []arrow.DataType) (err error) {
+	st := p.Statement
+	if err := s.admit(st); err != nil {
+		return err
+	}
+	switch n := st.Tree.(type) {
+	case *parser.Declare:
+		st.Tree = n.Query
+		p.Types, _, err = s.Session.Prepare(ctx, st, declared)
+		return err
+	case *parser.Prepare: // the parameters belong to its statement
+		return nil
+	}
+	if p.Types, p.Columns, err = s.Session.Prepare(ctx, st, declared); err != nil {
+		return err
+	}
+	switch n := st.Tree.(type) {
+	case *parser.Show, *parser.Describe, *parser.Explain: // they have no effect
+		var r Result
+		if st, err = p.With(make([]*string, len(p.Types))); err == nil {
+			err = s.Session.Exec(ctx, st, &r)
+		}
+		p.Columns = r.Columns
+	case *parser.Execute:
+		if other := s.prepared[n.Name]; other != nil {
+			p.Columns = other.Columns
+		}
+	case *parser.Fetch:
+		if cursor := s.portals[n.Name]; cursor != nil && !n.Move {
+			p.Columns = cursor.Columns
+		}
+	}
+	return err
+}
+
+// Statement returns a prepared statement.
+func (s *Session) Statement(name string) (*Prepared, error) {
+	return s.statement(sql.Statement{}, name)
+}
+
+func (s *Session) statement(at sql.Statement, name string) (*Prepared, error) {
+	if p := s.prepared[name]; p != nil {
+		return p, nil
+	}
+	return nil, fail(at, undefinedStatement, "prepared statement %q does not exist", name)
+}
+
+// CloseStatement forgets a prepared statement, if it exists.
+func (s *Session) CloseStatement(name string) {
+	if p := s.prepared[name]; p != nil {
+		s.held -= p.size() + int64(len(name))
+		delete(s.prepared, name)
+	}
+}
+
+func (s *Session) prepare(ctx context.Context, st sql.Statement, n *parser.Prepare) error {
+	var declared []arrow.DataType
+	for _, name := range n.Types {
+		t, err := binder.TypeOf(name)
+		if err != nil {
+			return fail(st, parser.UndefinedObject, "%v", err)
+		}
+		declared = append(declared, t)
+	}
+	switch st.Tree = n.Statement; st.Tree.(type) {
+	case *parser.Query, *parser.Insert, *parser.Update:
+		_, err := s.Prepare(ctx, n.Name, st, declared)
+		return err
+	}
+	return fail(st, parser.SyntaxError, "PREPARE takes a query, INSERT, UPDATE or DELETE")
+}
+
+func (s *Session) execute(ctx context.Context, st sql.Statement, n *parser.Execute, out sql.Output) error {
+	p, err := s.statement(st, n.Name)
+	if err != nil {
+		return err
+	}
+	if _, recursive := p.Tree.(*parser.Execute); recursive || p.Tree == nil {
+		return fail(st, parser.Unsupported, "the prepared statement %q is not a query or a write", n.Name)
+	}
+	values, err := s.evaluate(ctx, st, n.Args)
+	if err == nil {
+		st, err = p.With(values)
+	}
+	if err != nil {
+		return err
+	}
+	return s.Exec(ctx, st, out)
+}
+
+// evaluate returns the text forms of constant expressions.
+func (s *Session) evaluate(ctx context.Context, st sql.Statement, args []parser.Expr) (values []*string, err error) {
+	if args == nil {
+		return nil, nil
+	}
+	at := *st.Tree.Pos()
+	st.Tree = &parser.Query{Span: at, Body: &parser.Values{Span: at, Rows: [][]parser.Expr{slices.Clone(args)}}}
+	var r Result
+	if err := s.Session.Exec(ctx, st, &r); err != nil {
+		return nil, err
+	}
+	for c, column := range r.Batches[0].Columns() {
+		if values = append(values, nil); !column.IsNull(0) {
+			values[c] = new(string(sql.AppendText(nil, r.Columns[c].Type, vector.ValueAt(column, 0))))
+		}
+	}
+	return values, nil
+}

@@ -1,0 +1,130 @@
+package backend
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/sql"
+)
+
+// Result is a sql.Output that keeps a copy of one result. Its memory belongs to the garbage collector.
+type Result struct {
+	Columns []sql.Column
+	Batches []arrow.RecordBatch
+	Tag     string
+
+	reserve func(bytes int64) error // may be nil
+}
+
+// Begin implements sql.Output.
+func (r *Result) Begin(columns []sql.Column) error {
+	r.Columns = append([]sql.Column{}, columns...)
+	return nil
+}
+
+// Rows implements sql.Output.
+func (r *Result) Rows(rec arrow.RecordBatch) error {
+	builder := vector.NewBuilder(rec.Schema())
+	for c, column := range rec.Columns() {
+		v := vector.Of(column)
+		for i := range v.Len {
+			if v.IsNull(i) {
+				builder.AppendNull(c)
+			} else {
+				builder.Append(c, v.Value(i))
+			}
+		}
+	}
+	rec = array.NewRecordBatch(rec.Schema(), builder.Build(), rec.NumRows())
+	if r.Batches = append(r.Batches, rec); r.reserve != nil {
+		return r.reserve(int64(batch.Bytes(rec.Columns())))
+	}
+	return nil
+}
+
+// End implements sql.Output.
+func (r *Result) End(tag string) error {
+	r.Tag = tag
+	return nil
+}
+
+// Send passes the result to another output.
+func (r *Result) Send(out sql.Output) error {
+	err := out.Begin(r.Columns)
+	for i := 0; err == nil && i < len(r.Batches); i++ {
+		err = out.Rows(r.Batches[i])
+	}
+	if err != nil {
+		return err
+	}
+	return out.End(r.Tag)
+}
+
+// Since returns the changes that turn an earlier result with the same columns into r: first the deleted rows,
+// and then the inserted ones, with the operation in a last column. There are no batches if nothing has changed.
+func (r *Result) Since(earlier *Result) *Result {
+	surplus := map[string]int{}
+	r.eachRow(func(row string) { surplus[row]++ })
+	earlier.eachRow(func(row string) { surplus[row]-- })
+	changes := &Result{Columns: append(slices.Clone(r.Columns), sql.Column{Name: connectors.OpColumn, Type: types.String})}
+	var fields []arrow.Field
+	for _, c := range changes.Columns {
+		fields = append(fields, arrow.Field{Name: c.Name, Type: c.Type, Nullable: true})
+	}
+	schema := arrow.NewSchema(fields, nil)
+	builder := vector.NewBuilder(schema)
+	add := func(sign int, op string) func(string) {
+		return func(row string) {
+			if surplus[row]*sign <= 0 {
+				return
+			}
+			surplus[row] -= sign
+			for c := range r.Columns {
+				v, null, rest := types.NextElement(row)
+				if row = rest; null {
+					builder.AppendNull(c)
+				} else {
+					builder.Append(c, v)
+				}
+			}
+			builder.AppendString(len(r.Columns), op)
+		}
+	}
+	earlier.eachRow(add(-1, string(connectors.OpDelete)))
+	r.eachRow(add(1, string(connectors.OpInsert)))
+	if rows := int64(builder.Len()); rows > 0 {
+		changes.Batches = []arrow.RecordBatch{array.NewRecordBatch(schema, builder.Build(), rows)}
+	}
+	return changes
+}
+
+// eachRow passes each row as the elements of a struct.
+func (r *Result) eachRow(visit func(row string)) {
+	var row []byte
+	for _, rec := range r.Batches {
+		columns := make([]vector.Vector, rec.NumCols())
+		for c := range columns {
+			columns[c].Reset(rec.Column(c))
+		}
+		for i := range int(rec.NumRows()) {
+			row = row[:0]
+			for c := range columns {
+				row = columns[c].AppendElement(row, i)
+			}
+			visit(string(row))
+		}
+	}
+}
+
+// discard is an output that drops the rows.
+type discard struct{}
+
+func (discard) Begin([]sql.Column) error     { return nil }
+func (discard) Rows(arrow.RecordBatch) error { return nil }
+func (discard) End(string) error             { return nil }

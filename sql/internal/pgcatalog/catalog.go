@@ -1,0 +1,157 @@
+// Package pgcatalog generates the parts of pg_catalog and information_schema that Postgres clients read.
+//
+// They are ordinary tables, which are built when a statement names them, and functions that expand to
+// expressions over constants. OIDs are bigint columns, and names are text. The OID of a relation is a hash
+// of its name, so it is the same in every statement.
+package pgcatalog
+
+import (
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/sql/internal/settings"
+)
+
+// Relation describes a table or a view.
+type Relation struct {
+	Schema, Name string
+	Kind         string // "table", "view" or "materialized view"
+	Columns      *arrow.Schema
+	Key          []string
+	NotNull      []int
+	Defaults     []string // by column, in SQL; may be nil
+	Query        string   // of a view
+
+	oid, indexOID int64
+}
+
+// Catalog is the state of a database, as one statement sees it.
+type Catalog struct {
+	User, Database string
+	Settings       settings.Values
+	// List returns the relations of the user. It is called at most once.
+	List func() ([]Relation, error)
+
+	relations []Relation
+	schemas   []string
+	oids      map[string]int64 // of the schemas
+}
+
+// The fixed OIDs of Postgres.
+const (
+	ownerOID      = 10
+	catalogOID    = 11
+	publicOID     = 2200
+	firstUserOID  = 16384
+	catalogSchema = "pg_catalog"
+)
+
+// load lists the relations, adds those of the system, and assigns the OIDs.
+func (c *Catalog) load() (err error) {
+	if c.oids != nil {
+		return nil
+	}
+	if c.relations, err = c.List(); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(tables)) {
+		r := Relation{Kind: "table"}
+		r.Schema, r.Name, _ = strings.Cut(name, ".")
+		r.Columns, _ = parseColumns(tables[name].columns)
+		c.relations = append(c.relations, r)
+	}
+	taken := map[int64]bool{}
+	assign := func(name string) int64 {
+		oid := firstUserOID + int64(crc32.ChecksumIEEE([]byte(name))>>2)
+		for taken[oid] {
+			oid++
+		}
+		taken[oid] = true
+		return oid
+	}
+	c.schemas, c.oids = []string{catalogSchema, "public"}, map[string]int64{catalogSchema: catalogOID, "public": publicOID}
+	for i := range c.relations {
+		r := &c.relations[i]
+		if c.oids[r.Schema] == 0 {
+			c.schemas, c.oids[r.Schema] = append(c.schemas, r.Schema), assign(r.Schema)
+		}
+		r.oid, r.indexOID = assign(r.Schema+"."+r.Name), assign(r.Schema+"."+r.Name+" key")
+	}
+	return nil
+}
+
+// path returns the schemas of the search path that exist.
+func (c *Catalog) path() []string {
+	return slices.DeleteFunc(c.Settings.SearchPath(), func(schema string) bool { return c.oids[schema] == 0 })
+}
+
+// find returns the relation that a name without a schema means, or nil.
+func (c *Catalog) find(name string) *Relation {
+	for _, schema := range append([]string{catalogSchema}, c.path()...) {
+		if i := slices.IndexFunc(c.relations, func(r Relation) bool { return r.Schema == schema && r.Name == name }); i >= 0 {
+			return &c.relations[i]
+		}
+	}
+	return nil
+}
+
+// Has reports whether there is a system table with that name.
+func Has(schema, name string) bool { return tables[schema+"."+name].columns != "" }
+
+// Table returns the rows of a table for which Has is true.
+func (c *Catalog) Table(schema, name string) (arrow.RecordBatch, error) {
+	t := tables[schema+"."+name]
+	columns, defaults := parseColumns(t.columns)
+	builder, rows := vector.NewBuilder(columns), int64(0)
+	if t.rows != nil {
+		if err := c.load(); err != nil {
+			return nil, err
+		}
+		t.rows(c, func(values ...any) {
+			for i, f := range columns.Fields() {
+				value := defaults[i]
+				if i < len(values) {
+					value = values[i]
+				}
+				if v, ok := types.Parse(f.Type, fmt.Sprint(value)); ok && value != nil {
+					builder.Append(i, v)
+				} else {
+					builder.AppendNull(i)
+				}
+			}
+			rows++
+		})
+	}
+	return array.NewRecordBatch(columns, builder.Build(), rows), nil
+}
+
+var columnTypes = map[string]arrow.DataType{
+	"": types.String, "oid": types.Int64, "int": arrow.PrimitiveTypes.Int32, "bool": types.Boolean,
+	"real": arrow.PrimitiveTypes.Float32,
+}
+
+// parseColumns reads a list of name[:type][=default]. The type defaults to text, and the default to null.
+func parseColumns(list string) (_ *arrow.Schema, defaults []any) {
+	var fields []arrow.Field
+	for column := range strings.FieldsSeq(list) {
+		column, value, hasDefault := strings.Cut(column, "=")
+		name, typeName, _ := strings.Cut(column, ":")
+		element, isList := strings.CutSuffix(typeName, "[]")
+		f := arrow.Field{Name: name, Type: columnTypes[element], Nullable: true}
+		if isList {
+			f.Type = types.ListOf(f.Type)
+		}
+		if fields, defaults = append(fields, f), append(defaults, nil); hasDefault {
+			defaults[len(defaults)-1] = value
+		}
+	}
+	return arrow.NewSchema(fields, nil), defaults
+}

@@ -1,0 +1,134 @@
+package sql
+
+import (
+	"context"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Parameter returns the value of a parameter from its text form. A nil value is null.
+func Parameter(t arrow.DataType, value *string) plan.Expr {
+	e := plan.Lit(nil)
+	if value != nil {
+		if e = plan.Lit(*value); t.ID() == arrow.STRING {
+			return e
+		}
+	}
+	cast := plan.Expr{Op: plan.OpCast, Args: []plan.Expr{e}, Type: types.CastName(t)}
+	if _, ok := t.(arrow.DecimalType); ok {
+		cast.Type = plan.AnyDecimal
+	}
+	return cast
+}
+
+// maxParameters is the most that the protocol of Postgres can bind.
+const maxParameters = 65535
+
+// Prepare checks a statement without running it. It completes the declared types of the parameters, in which
+// nil means unknown, from their use. If the statement is a query, it also returns its columns.
+func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.DataType) (
+	parameters []arrow.DataType, columns []Column, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = problem(parser.InternalError, "internal error: %v", p)
+		}
+		err = st.locate(err)
+	}()
+	if s.Restricted {
+		if err := st.checkRestricted(); err != nil {
+			return nil, nil, err
+		}
+	}
+	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
+	defer cancel()
+	parameters = slices.Clone(declared)
+	_ = parser.Walk(st.Tree, func(node parser.Statement, _ int) error {
+		for p, ok := node.(*parser.Parameter); ok && len(parameters) < min(p.Number, maxParameters); {
+			parameters = append(parameters, nil)
+		}
+		return nil
+	})
+	// The first pass infers types. The second finds the columns that the statement has with these types.
+	for again := true; again && err == nil; {
+		again = slices.Contains(parameters, nil)
+		x := &execution{Session: s, Statement: st, now: s.db.opt.Now(), inferred: map[int]arrow.DataType{}}
+		x.Parameters = make([]plan.Expr, len(parameters))
+		for i, t := range parameters {
+			if x.Parameters[i] = binder.Placeholder(i + 1); t != nil {
+				x.Parameters[i] = Parameter(t, nil)
+			}
+		}
+		columns, err = x.check(ctx)
+		for i := range parameters {
+			if parameters[i] == nil {
+				if parameters[i] = x.inferred[i+1]; parameters[i] == nil {
+					parameters[i] = types.String
+				}
+			}
+		}
+		_, isQuery := st.Tree.(*parser.Query)
+		again = again && isQuery
+	}
+	return parameters, columns, err
+}
+
+// check binds a statement that may have parameters.
+func (x *execution) check(ctx context.Context) ([]Column, error) {
+	q, _ := x.Tree.(*parser.Query)
+	if q != nil {
+		b, r, _, err := x.bindOnce(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		return append([]Column{}, columnsOf(b, r)...), nil
+	}
+	if len(x.Parameters) == 0 {
+		return nil, nil
+	}
+	x.db.mu.Lock()
+	defer x.db.mu.Unlock()
+	var target binder.Target
+	catalog := x.snapshot(ctx)
+	switch n := x.Tree.(type) {
+	case *parser.Insert:
+		r, err := x.table(n.Table)
+		if err == nil {
+			q, target.Schema = n.Query, r.schema
+			target.Columns, err = x.columnsNamed(r.schema, n.Columns)
+		}
+		if err != nil {
+			return nil, err
+		}
+	case *parser.Update:
+		r, err := x.table(n.Table.Name)
+		var fields []arrow.Field
+		if err == nil {
+			q, fields, err = x.affectedRows(n, r.schema)
+		}
+		if err != nil {
+			return nil, err
+		}
+		catalog.numbered, target.Schema = n.Table, arrow.NewSchema(fields, nil)
+	default:
+		return nil, nil
+	}
+	// A parameter that is a whole output takes the type of its column.
+	if body, ok := q.Body.(*parser.Select); ok {
+		for i, item := range body.Items {
+			if i < len(target.Columns) {
+				i = target.Columns[i]
+			}
+			if p, ok := item.Expr.(*parser.Parameter); ok && i < target.Schema.NumFields() {
+				x.inferred[p.Number] = target.Schema.Field(i).Type
+			}
+		}
+	}
+	_, err := catalog.binder().Insert(q, target)
+	return nil, err
+}

@@ -1,0 +1,292 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"unicode/utf8"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jeroenrinzema/psql-wire/pkg/buffer"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/backend"
+	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+const protocolViolation parser.State = "08P01"
+
+// connection is the state of one client. Other goroutines use only cancel.
+type connection struct {
+	*backend.Session
+	*sender
+	reader   *buffer.Reader
+	cancel   atomic.Pointer[context.CancelCauseFunc] // of the current message
+	reported map[string]string                       // the settings as the client knows them
+	source   string                                  // the text that the positions of errors refer to
+}
+
+func newConnection(stream net.Conn, reader *buffer.Reader, session *backend.Session) *connection {
+	return &connection{Session: session, sender: &sender{stream: stream}, reader: reader, reported: map[string]string{}}
+}
+
+func refusal(state parser.State, format string, args ...any) error {
+	return &parser.Error{State: state, Message: fmt.Sprintf(format, args...)}
+}
+
+// run handles messages until the client leaves or violates the protocol.
+func (c *connection) run(ctx context.Context) {
+	c.ready()
+	for skipping := false; c.err == nil; {
+		message, err := c.receive()
+		if _, done := message.(*pgproto3.Terminate); done {
+			return
+		} else if err != nil {
+			c.sendError("FATAL", err)
+			return
+		}
+		// After an error in an extended query, the protocol ignores all messages up to Sync.
+		_, isSync := message.(*pgproto3.Sync)
+		if skipping && !isSync {
+			continue
+		}
+		if err = c.handle(ctx, message); err != nil {
+			c.Fail()
+			c.sendError("ERROR", err)
+			c.flush()
+		}
+		_, isQuery := message.(*pgproto3.Query)
+		if skipping = err != nil && !isQuery; isSync || isQuery {
+			c.ready()
+		}
+	}
+}
+
+func (c *connection) receive() (m pgproto3.FrontendMessage, err error) {
+	kind, _, err := c.reader.ReadTypedMsg()
+	if errors.Is(err, buffer.ErrMessageSizeExceeded) {
+		return nil, refusal("54000", "a message may have at most %d bytes", maxMessage)
+	} else if err != nil {
+		return nil, err
+	}
+	switch kind {
+	case 'Q':
+		m = &pgproto3.Query{}
+	case 'P':
+		m = &pgproto3.Parse{}
+	case 'B':
+		m = &pgproto3.Bind{}
+	case 'D':
+		m = &pgproto3.Describe{}
+	case 'E':
+		m = &pgproto3.Execute{}
+	case 'C':
+		m = &pgproto3.Close{}
+	case 'H':
+		m = &pgproto3.Flush{}
+	case 'S':
+		m = &pgproto3.Sync{}
+	case 'X':
+		m = &pgproto3.Terminate{}
+	}
+	if m == nil || m.Decode(c.reader.Msg) != nil {
+		return nil, refusal(protocolViolation, "invalid message of type %q", rune(kind))
+	}
+	return m, nil
+}
+
+func (c *connection) handle(ctx context.Context, message pgproto3.FrontendMessage) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	c.cancel.Store(&cancel)
+	c.source = ""
+	switch m := message.(type) {
+	case *pgproto3.Query:
+		return c.query(ctx, m.String)
+	case *pgproto3.Parse:
+		return c.parse(ctx, m)
+	case *pgproto3.Bind:
+		return c.bind(m)
+	case *pgproto3.Describe:
+		return c.describe(m)
+	case *pgproto3.Execute:
+		return c.execute(ctx, m)
+	case *pgproto3.Close:
+		if c.send(&pgproto3.CloseComplete{}); m.ObjectType == 'S' {
+			c.CloseStatement(m.Name)
+		} else {
+			c.ClosePortal(m.Name)
+		}
+	case *pgproto3.Flush:
+		c.flush()
+	}
+	return nil
+}
+
+// reportedSettings are those whose changes Postgres announces.
+var reportedSettings = strings.Fields(`application_name client_encoding DateStyle default_transaction_read_only
+	in_hot_standby integer_datetimes IntervalStyle is_superuser server_encoding server_version
+	standard_conforming_strings TimeZone`)
+
+func (c *connection) ready() {
+	c.Sync()
+	for _, name := range reportedSettings {
+		value := c.Settings.Value(name)
+		if known, ok := c.reported[name]; !ok || known != value {
+			c.reported[name] = value
+			c.send(&pgproto3.ParameterStatus{Name: name, Value: strings.ReplaceAll(value, "\x00", "")})
+		}
+	}
+	c.send(&pgproto3.ReadyForQuery{TxStatus: c.Status()})
+	c.flush()
+}
+
+func (c *connection) sendError(severity string, err error) {
+	m := &pgproto3.ErrorResponse{Severity: severity, SeverityUnlocalized: severity, Code: "08006", Message: err.Error()}
+	if e, ok := errors.AsType[*sql.Error](err); ok {
+		m.Code, m.Message = string(e.State), e.Message
+		if e.Source == c.source && c.source != "" && (e.WrongStatement() || e.State == parser.InvalidText && e.Offset > 0) {
+			m.Position = int32(utf8.RuneCountInString(e.Source[:e.Offset]) + 1)
+		}
+	} else if e, ok := errors.AsType[*parser.Error](err); ok {
+		m.Code, m.Message = string(e.State), e.Message
+	}
+	m.Message = strings.ToValidUTF8(strings.ReplaceAll(m.Message, "\x00", `\0`), "?")
+	c.send(m)
+}
+
+// query runs a simple query. As in Postgres, a syntax error prevents all its statements.
+func (c *connection) query(ctx context.Context, text string) error {
+	c.source = text
+	statements, err := sql.Parse("query", text)
+	if err == nil && statements == nil {
+		c.send(&pgproto3.EmptyQueryResponse{})
+	}
+	for i := 0; err == nil && i < len(statements); i++ {
+		if err = context.Cause(ctx); err == nil {
+			err = c.Exec(ctx, statements[i], &rows{sender: c.sender, session: c.Session.Session})
+		}
+	}
+	return err
+}
+
+func (c *connection) parse(ctx context.Context, m *pgproto3.Parse) error {
+	c.source = m.Query
+	statements, err := sql.Parse("query", m.Query)
+	if err != nil {
+		return err
+	} else if len(statements) > 1 {
+		return refusal(parser.SyntaxError, "cannot insert multiple commands into a prepared statement")
+	}
+	declared := make([]arrow.DataType, len(m.ParameterOIDs))
+	for i, oid := range m.ParameterOIDs {
+		const unknown = 705
+		switch t, isArray := pgtypes.Find(oid); {
+		case oid == 0 || oid == unknown:
+			m.ParameterOIDs[i] = 0
+		case t.OID == 0:
+			return refusal(parser.Unsupported, "the type of parameter $%d is not supported: it has the OID %d", i+1, oid)
+		case isArray:
+			declared[i] = types.ListOf(t.Column)
+		default:
+			declared[i] = t.Column
+		}
+	}
+	p, err := c.Prepare(ctx, m.Name, append(statements, sql.Statement{})[0], declared)
+	if err != nil {
+		return err
+	}
+	p.OIDs = m.ParameterOIDs
+	c.send(&pgproto3.ParseComplete{})
+	return nil
+}
+
+// parameterOID returns the declared type of a parameter, or else the inferred one.
+func parameterOID(p *backend.Prepared, i int) uint32 {
+	oid, _, _ := pgtypes.Describe(p.Types[i])
+	if i < len(p.OIDs) {
+		return cmp.Or(p.OIDs[i], oid)
+	}
+	return oid
+}
+
+func (c *connection) bind(m *pgproto3.Bind) error {
+	p, err := c.Statement(m.PreparedStatement)
+	if err != nil {
+		return err
+	}
+	if len(m.Parameters) != len(p.Types) {
+		return refusal(protocolViolation, "the statement has %d parameters, not %d", len(p.Types), len(m.Parameters))
+	}
+	if !validFormats(m.ParameterFormatCodes, len(p.Types)) || p.Columns != nil && !validFormats(m.ResultFormatCodes, len(p.Columns)) {
+		return refusal(protocolViolation, "the format codes do not match the parameters and columns")
+	}
+	values := make([]*string, len(m.Parameters))
+	for i, data := range m.Parameters {
+		if data == nil {
+			continue
+		}
+		text, ok := string(data), true
+		if isBinary(m.ParameterFormatCodes, i) {
+			if text, ok = decode(parameterOID(p, i), data); !ok {
+				return refusal("22P03", "parameter $%d has an invalid binary form", i+1)
+			}
+		}
+		if !utf8.ValidString(text) || strings.Contains(text, "\x00") {
+			return refusal("22021", "parameter $%d is not valid UTF-8 text", i+1)
+		}
+		values[i] = &text
+	}
+	portal, err := c.Bind(m.DestinationPortal, p, values)
+	if err != nil {
+		return err
+	}
+	portal.Formats = m.ResultFormatCodes
+	c.send(&pgproto3.BindComplete{})
+	return nil
+}
+
+func (c *connection) describe(m *pgproto3.Describe) error {
+	if m.ObjectType != 'S' {
+		p, err := c.Portal(m.Name)
+		if err == nil {
+			c.describeRows(p.Columns, p.Formats)
+		}
+		return err
+	}
+	p, err := c.Statement(m.Name)
+	if err != nil {
+		return err
+	}
+	oids := make([]uint32, len(p.Types))
+	for i := range oids {
+		oids[i] = parameterOID(p, i)
+	}
+	c.send(&pgproto3.ParameterDescription{ParameterOIDs: oids})
+	c.describeRows(p.Columns, nil)
+	return nil
+}
+
+func (c *connection) execute(ctx context.Context, m *pgproto3.Execute) error {
+	p, err := c.Portal(m.Portal)
+	if err != nil {
+		return err
+	} else if p.Tree == nil {
+		c.send(&pgproto3.EmptyQueryResponse{})
+		return nil
+	}
+	c.source = p.Source
+	out := &rows{sender: c.sender, session: c.Session.Session, described: true, columns: p.Columns, formats: p.Formats}
+	suspended, err := c.Execute(ctx, p, int64(max(0, int32(m.MaxRows))), out)
+	if suspended {
+		c.send(&pgproto3.PortalSuspended{})
+	}
+	return err
+}

@@ -1,0 +1,243 @@
+// Package server answers Postgres clients from a sql.DB.
+//
+// psql-wire negotiates TLS, asks for the password and frames the messages. The loop over the messages is our
+// own: see ADR 180. Each connection has a goroutine and a restricted session. A panic ends only its connection.
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"log/slog"
+	"net"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+	wire "github.com/jeroenrinzema/psql-wire"
+	"github.com/jeroenrinzema/psql-wire/pkg/buffer"
+	"github.com/jeroenrinzema/psql-wire/pkg/types"
+
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/backend"
+)
+
+// Options configures a server.
+type Options struct {
+	Password    string       // empty: clients need none
+	TLS         *tls.Config  // if set, clients must use TLS
+	Connections int          // the most sessions at a time; must be positive
+	Memory      int64        // bytes for the cursors and prepared statements of a session; 0 means no limit
+	Log         *slog.Logger // for defects of the server
+}
+
+const (
+	maxStartupMessage = 10_000
+	maxMessage        = 4 << 20
+	startupTimeout    = 10 * time.Second
+	writeTimeout      = time.Minute // for a client that does not read its result
+	// maxStartupWrites bounds the rounds of negotiation, for each of which psql-wire recurses.
+	maxStartupWrites = 32
+	// spareSockets are accepted beyond the sessions, for clients that start up or cancel.
+	spareSockets = 100
+)
+
+type server struct {
+	Options
+	db    *sql.DB
+	quiet *slog.Logger // psql-wire would log queries
+
+	mu       sync.Mutex
+	sessions map[uint64]*connection // by their key for cancel requests
+}
+
+// Serve accepts clients until ctx ends. It then closes the listener and all connections.
+func Serve(ctx context.Context, l net.Listener, db *sql.DB, opt Options) error {
+	s := &server{Options: opt, db: db, quiet: slog.New(slog.DiscardHandler), sessions: map[uint64]*connection{}}
+	var connections sync.WaitGroup
+	defer connections.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { l.Close() })
+	for sockets := make(chan struct{}, opt.Connections+spareSockets); ; {
+		conn, err := l.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return nil
+		} else if err != nil { // such as a lack of file descriptors, which passes
+			s.Log.Warn("cannot accept a connection", "error", err)
+			_ = clock.Real().Sleep(ctx, 100*time.Millisecond)
+			continue
+		}
+		select {
+		case sockets <- struct{}{}:
+			connections.Go(func() {
+				s.serve(ctx, conn)
+				<-sockets
+			})
+		default:
+			conn.Close()
+		}
+	}
+}
+
+// socket limits the writes before a client has authenticated, and the time of each write.
+type socket struct {
+	net.Conn
+	writesLeft int // negative: any number
+}
+
+func (s *socket) Write(p []byte) (int, error) {
+	if s.writesLeft == 0 {
+		return 0, errors.New("the startup takes too many rounds")
+	} else if s.writesLeft > 0 {
+		s.writesLeft--
+	} else if err := s.SetWriteDeadline(clock.Real().Now().Add(writeTimeout)); err != nil {
+		return 0, err
+	}
+	return s.Conn.Write(p)
+}
+
+func (s *server) serve(ctx context.Context, conn net.Conn) {
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	defer func() {
+		if p := recover(); p != nil {
+			s.Log.Error("a connection has panicked", "panic", p, "stack", string(debug.Stack()))
+		}
+	}()
+	_ = conn.SetDeadline(clock.Real().Now().Add(startupTimeout)) // a closed connection fails below
+	raw := &socket{conn, maxStartupWrites}
+	handshake, _ := wire.NewServer(nil, wire.Logger(s.quiet)) // the option cannot fail
+	handshake.BufferedMsgSize, handshake.TLSConfig, handshake.CancelRequest = maxStartupMessage, s.TLS, s.cancel
+	stream, version, reader, err := handshake.Handshake(raw)
+	if version == types.VersionCancel && err != nil && len(reader.Msg) == 8 {
+		// psql-wire refuses a cancel request that follows a declined offer of TLS, as libpq 17 sends it.
+		_ = s.cancel(ctx, int32(binary.BigEndian.Uint32(reader.Msg)), int32(binary.BigEndian.Uint32(reader.Msg[4:])))
+	}
+	if version == types.VersionCancel || err != nil {
+		return
+	}
+	c := newConnection(stream, reader, backend.New(s.db.Session(), s.Memory))
+	defer c.flush()
+	key, err := s.start(ctx, c, version, stream != net.Conn(raw))
+	if err != nil {
+		c.sendError("FATAL", err)
+		return
+	}
+	defer s.leave(key)
+	raw.writesLeft, reader.MaxMessageSize = -1, maxMessage
+	_ = conn.SetDeadline(time.Time{})
+	c.run(ctx)
+}
+
+// start authenticates a client, and applies the settings of its startup message.
+func (s *server) start(ctx context.Context, c *connection, version types.Version, encrypted bool) (key uint64, err error) {
+	if version.Major() != 3 {
+		return 0, refusal("0A000", "unsupported frontend protocol %d.%d", version.Major(), version.Minor())
+	} else if s.TLS != nil && !encrypted {
+		return 0, refusal("28000", "this server requires TLS: connect with sslmode=require")
+	}
+	fields := strings.Split(string(c.reader.Msg), "\x00")
+	var unknown []string
+	for i := 0; i+1 < len(fields); i += 2 {
+		if strings.HasPrefix(fields[i], "_pq_.") {
+			unknown = append(unknown, fields[i])
+		}
+	}
+	if version.Minor() > 0 || unknown != nil {
+		c.send(&pgproto3.NegotiateProtocolVersion{NewestMinorProtocol: 3 << 16, UnrecognizedOptions: unknown})
+	}
+	if err := s.authenticate(ctx, c); err != nil {
+		return 0, err
+	}
+	c.Restricted, c.Database = true, ""
+	for i := 0; i+1 < len(fields) && fields[i] != ""; i += 2 {
+		if err := c.startupParameter(fields[i], fields[i+1]); err != nil {
+			return 0, err
+		}
+	}
+	if c.Settings.Keep(); c.Database == "" {
+		c.Database = c.User
+	}
+	return s.join(c)
+}
+
+func (s *server) authenticate(ctx context.Context, c *connection) error {
+	if s.Password == "" {
+		c.send(&pgproto3.AuthenticationOk{})
+		return nil
+	}
+	c.flush()
+	ask := wire.ClearTextPassword(func(ctx context.Context, _, _, password string) (context.Context, bool, error) {
+		got, want := sha256.Sum256([]byte(password)), sha256.Sum256([]byte(s.Password))
+		if subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
+			return ctx, false, refusal("28P01", "password authentication failed")
+		}
+		return ctx, true, nil
+	})
+	_, err := ask(ctx, buffer.NewWriter(s.quiet, c.stream), c.reader)
+	return err
+}
+
+func (c *connection) startupParameter(name, value string) error {
+	switch {
+	case name == "user":
+		c.User = strings.ToValidUTF8(value, "?")
+	case name == "database":
+		c.Database = strings.ToValidUTF8(value, "?")
+	case name == "options": // as in -c name=value --name=value
+		for option := range strings.FieldsSeq(strings.ReplaceAll(value, `\ `, "\x00")) {
+			option = strings.TrimPrefix(strings.TrimPrefix(option, "--"), "-c")
+			if name, value, _ := strings.Cut(strings.ReplaceAll(option, "\x00", " "), "="); option != "" {
+				if err := c.Settings.Set(strings.ReplaceAll(name, "-", "_"), value); err != nil {
+					return err
+				}
+			}
+		}
+	case !strings.HasPrefix(name, "_pq_."):
+		return c.Settings.Set(name, strings.ToValidUTF8(value, "?"))
+	}
+	return nil
+}
+
+// join registers a session, and tells the client its key.
+func (s *server) join(c *connection) (key uint64, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.sessions) >= s.Connections {
+		return 0, refusal("53300", "the server has reached its limit of %d connections", s.Connections)
+	}
+	var secret [8]byte
+	for key == 0 || s.sessions[key] != nil {
+		rand.Read(secret[:])
+		key = binary.BigEndian.Uint64(secret[:]) >> 1 // a process id is positive
+	}
+	s.sessions[key] = c
+	c.send(&pgproto3.BackendKeyData{ProcessID: uint32(key >> 32), SecretKey: binary.BigEndian.AppendUint32(nil, uint32(key))})
+	return key, nil
+}
+
+func (s *server) leave(key uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.sessions, key)
+}
+
+// cancel interrupts the statement of a session, if it has one.
+func (s *server) cancel(_ context.Context, process, secret int32) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := s.sessions[uint64(uint32(process))<<32|uint64(uint32(secret))]; c != nil {
+		if cancel := c.cancel.Load(); cancel != nil {
+			(*cancel)(refusal("57014", "canceling statement due to user request"))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,261 @@
+package server
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
+)
+
+// Postgres counts from 2000-01-01.
+const (
+	epochDays   = 10957
+	epochMicros = epochDays * types.MicrosPerDay
+)
+
+var be = binary.BigEndian
+
+// encoder appends a value that is not null.
+type encoder func(dst []byte, v types.Value) []byte
+
+func (e encoder) appendWithLength(dst []byte, v types.Value) []byte {
+	start := len(dst)
+	dst = e(append(dst, 0, 0, 0, 0), v)
+	be.PutUint32(dst[start:], uint32(len(dst)-start-4))
+	return dst
+}
+
+func appendNull(dst []byte) []byte { return be.AppendUint32(dst, math.MaxUint32) }
+
+// textEncoder rounds floats unless extra_float_digits is positive.
+func textEncoder(c sql.Column, settings sql.Settings) encoder {
+	extra, _ := strconv.Atoi(settings.Value("extra_float_digits"))
+	digits := map[arrow.Type]int{arrow.FLOAT32: 6, arrow.FLOAT64: 15}[c.Type.ID()]
+	if digits == 0 || extra > 0 {
+		return c.AppendText
+	}
+	return func(dst []byte, v types.Value) []byte {
+		if math.IsInf(v.Float, 0) {
+			return c.AppendText(dst, v)
+		}
+		return strconv.AppendFloat(dst, v.Float, 'g', max(1, digits+extra), 64)
+	}
+}
+
+func binaryEncoder(t arrow.DataType) encoder {
+	pg, isArray := pgtypes.Of(t)
+	if isArray {
+		return arrayEncoder(t, pg.OID)
+	}
+	switch pg.Name {
+	case "bool":
+		return func(dst []byte, v types.Value) []byte { return append(dst, byte(v.Int)) }
+	case "int2":
+		return func(dst []byte, v types.Value) []byte { return be.AppendUint16(dst, uint16(v.Int)) }
+	case "int4":
+		return func(dst []byte, v types.Value) []byte { return be.AppendUint32(dst, uint32(v.Int)) }
+	case "int8", "time":
+		return func(dst []byte, v types.Value) []byte { return be.AppendUint64(dst, uint64(v.Int)) }
+	case "float4":
+		return func(dst []byte, v types.Value) []byte {
+			return be.AppendUint32(dst, math.Float32bits(float32(v.Float)))
+		}
+	case "float8":
+		return func(dst []byte, v types.Value) []byte { return be.AppendUint64(dst, math.Float64bits(v.Float)) }
+	case "bytea":
+		return func(dst []byte, v types.Value) []byte { return append(dst, v.Bytes...) }
+	case "date":
+		return func(dst []byte, v types.Value) []byte {
+			return be.AppendUint32(dst, uint32(sinceEpoch(v.Int, types.InfiniteDate, epochDays, math.MaxInt32)))
+		}
+	case "timestamp", "timestamptz":
+		return func(dst []byte, v types.Value) []byte {
+			return be.AppendUint64(dst, uint64(sinceEpoch(v.Int, types.InfiniteTime, epochMicros, math.MaxInt64)))
+		}
+	case "interval":
+		return func(dst []byte, v types.Value) []byte {
+			i := types.IntervalOf(v.Bytes)
+			return be.AppendUint32(be.AppendUint32(be.AppendUint64(dst, uint64(i.Micros)), uint32(i.Days)), uint32(i.Months))
+		}
+	case "numeric":
+		return func(dst []byte, v types.Value) []byte { return appendNumeric(dst, string(sql.AppendText(nil, t, v))) }
+	case "jsonb":
+		return func(dst []byte, v types.Value) []byte { return sql.AppendText(append(dst, 1), t, v) }
+	}
+	return func(dst []byte, v types.Value) []byte { return sql.AppendText(dst, t, v) }
+}
+
+// sinceEpoch moves a date or a time to the epoch of Postgres, where the extremes are the infinities.
+func sinceEpoch(v, infinite, epoch, extreme int64) int64 {
+	switch {
+	case v >= infinite:
+		return extreme
+	case v <= -infinite:
+		return -extreme - 1
+	}
+	return v - epoch
+}
+
+// appendNumeric converts a decimal to digits in base 10,000.
+func appendNumeric(dst []byte, s string) []byte {
+	s, negative := strings.CutPrefix(s, "-")
+	whole, fraction, _ := strings.Cut(s, ".")
+	digits := "000"[:-len(whole)&3] + whole + fraction + "000"[:-len(fraction)&3]
+	weight, sign := (len(whole)+3)/4-1, uint16(0)
+	for strings.HasPrefix(digits, "0000") {
+		digits, weight = digits[4:], weight-1
+	}
+	for strings.HasSuffix(digits, "0000") {
+		digits = digits[:len(digits)-4]
+	}
+	if digits == "" {
+		weight = 0
+	} else if negative {
+		sign = 0x4000
+	}
+	for _, field := range []uint16{uint16(len(digits) / 4), uint16(weight), sign, uint16(len(fraction))} {
+		dst = be.AppendUint16(dst, field)
+	}
+	for ; digits != ""; digits = digits[4:] {
+		n, _ := strconv.Atoi(digits[:4])
+		dst = be.AppendUint16(dst, uint16(n))
+	}
+	return dst
+}
+
+func arrayEncoder(t arrow.DataType, oid uint32) encoder {
+	element := binaryEncoder(t.(*arrow.ListType).Elem())
+	return func(dst []byte, v types.Value) []byte {
+		var length, hasNull uint32
+		for e := range types.Elements(t, v.Bytes) {
+			if length++; e.Null {
+				hasNull = 1
+			}
+		}
+		if dst = be.AppendUint32(be.AppendUint32(be.AppendUint32(dst, min(length, 1)), hasNull), oid); length > 0 {
+			dst = be.AppendUint32(be.AppendUint32(dst, length), 1)
+		}
+		for e := range types.Elements(t, v.Bytes) {
+			if e.Null {
+				dst = appendNull(dst)
+			} else {
+				dst = element.appendWithLength(dst, e.Value)
+			}
+		}
+		return dst
+	}
+}
+
+// decode converts a parameter from its binary form to its text form.
+func decode(oid uint32, data []byte) (s string, ok bool) {
+	t, isArray := pgtypes.Find(oid)
+	if isArray {
+		return decodeArray(t.OID, data)
+	} else if t.Size > 0 && t.Name != "name" && len(data) != int(t.Size) {
+		return "", false
+	}
+	var v types.Value
+	for i := 0; t.Size > 0 && i < min(8, len(data)); i++ {
+		if v.Int = v.Int<<8 | int64(data[i]); i == 0 && t.Name != "oid" {
+			v.Int = int64(int8(data[0]))
+		}
+	}
+	switch t.Name {
+	case "int2", "int4", "int8", "oid":
+	case "bool":
+		v.Int = int64(min(data[0], 1))
+	case "float4":
+		v.Float = float64(math.Float32frombits(uint32(v.Int)))
+	case "float8":
+		v.Float = math.Float64frombits(uint64(v.Int))
+	case "bytea":
+		v.Bytes = string(data)
+	case "time":
+		if v.Int < 0 || v.Int > types.MicrosPerDay {
+			return "", false
+		}
+	case "date", "timestamp", "timestamptz":
+		return decodeTime(t, v.Int)
+	case "interval":
+		return fmt.Sprintf("%+d months %+d days %+d microseconds", int32(be.Uint32(data[12:])), int32(be.Uint32(data[8:])), v.Int), true
+	case "numeric":
+		return decodeNumeric(data)
+	case "jsonb":
+		return strings.CutPrefix(string(data), "\x01")
+	case "uuid":
+		h := hex.EncodeToString(data)
+		return strings.Join([]string{h[:8], h[8:12], h[12:16], h[16:20], h[20:]}, "-"), true
+	default:
+		return string(data), true
+	}
+	return string(sql.AppendText(nil, t.Column, v)), true
+}
+
+func decodeTime(t pgtypes.Type, v int64) (s string, ok bool) {
+	epoch, extreme := int64(epochMicros), int64(math.MaxInt64)
+	if t.Name == "date" {
+		epoch, extreme = epochDays, math.MaxInt32
+	}
+	switch {
+	case v == extreme:
+		return "infinity", true
+	case v == -extreme-1:
+		return "-infinity", true
+	case v >= extreme-epoch:
+		return "", false
+	}
+	return string(sql.AppendText(nil, t.Column, types.Value{Int: v + epoch})), true
+}
+
+func decodeNumeric(data []byte) (s string, ok bool) {
+	// The weight and the scale decide the length of the text, so they must be small.
+	const limit = 1000
+	if len(data) < 8 || len(data) > limit || be.Uint16(data[2:])+limit > 2*limit || be.Uint16(data[6:]) > limit {
+		return "", false
+	}
+	if be.Uint16(data) == 0 && be.Uint16(data[4:]) == 0 { // pgtype would drop the scale of zero
+		return strconv.FormatFloat(0, 'f', int(be.Uint16(data[6:])), 64), true
+	}
+	var n pgtype.Numeric
+	if (pgtype.NumericCodec{}).PlanScan(nil, pgtype.NumericOID, pgtype.BinaryFormatCode, &n).Scan(data, &n) != nil {
+		return "", false
+	}
+	value, err := n.Value()
+	s, ok = value.(string)
+	return s, ok && err == nil
+}
+
+// decodeArray accepts at most one dimension.
+func decodeArray(oid uint32, data []byte) (s string, ok bool) {
+	if len(data) == 12 && be.Uint32(data) == 0 {
+		return "{}", true
+	} else if len(data) < 20 || be.Uint32(data) != 1 {
+		return "", false
+	}
+	out, length := []byte("{"), be.Uint32(data[12:])
+	for data = data[20:]; length > 0 && len(data) >= 4 && len(out) < maxMessage; length-- {
+		size := int(int32(be.Uint32(data)))
+		if data = data[4:]; size == -1 {
+			out = append(out, "NULL,"...)
+			continue
+		} else if size < 0 || size > len(data) {
+			return "", false
+		}
+		element, ok := decode(oid, data[:size])
+		if !ok {
+			return "", false
+		}
+		out, data = append(text.AppendArrayElement(out, element), ','), data[size:]
+	}
+	return strings.TrimSuffix(string(out), ",") + "}", length == 0 && len(data) == 0
+}

@@ -1,0 +1,66 @@
+package sql
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// system returns the statement's copy of pg_catalog.
+func (s *snapshot) system() *pgcatalog.Catalog {
+	if s.pgCatalog == nil {
+		s.pgCatalog = &pgcatalog.Catalog{User: s.User, Database: s.Database, Settings: s.Settings,
+			List: func() ([]pgcatalog.Relation, error) { return s.db.list(s.ctx) }}
+	}
+	return s.pgCatalog
+}
+
+// SystemFunction implements binder.SystemCatalog.
+func (s *snapshot) SystemFunction(name string) func([]plan.Expr) (plan.Expr, error) {
+	return s.system().Function(name)
+}
+
+// systemTable returns a table of pg_catalog or information_schema, if the name is one.
+func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found bool, err error) {
+	schema, table := "pg_catalog", name[len(name)-1].Normalized()
+	if len(name) > 1 {
+		schema = name[len(name)-2].Normalized()
+	}
+	if !pgcatalog.Has(schema, table) {
+		return entry, false, nil
+	}
+	if v, ok := s.Tree.(*parser.CreateView); ok && v.Materialized {
+		return entry, true, problem(parser.Unsupported, "a materialized view cannot read the system table %s", table)
+	}
+	rows, err := s.system().Table(schema, table)
+	if err == nil {
+		entry.Table = algebra.Constant(algebra.Records{Schema: rows.Schema(), Batches: []arrow.RecordBatch{rows}})
+		entry.Table.Name, entry.Table.Rows = table, max(1, entry.Table.Rows)
+	}
+	return entry, true, err
+}
+
+// list describes all relations. The caller holds the lock.
+func (db *DB) list(ctx context.Context) (all []pgcatalog.Relation, err error) {
+	for _, r := range db.relations {
+		described := pgcatalog.Relation{Schema: "public", Name: r.name, Kind: r.kind(), Columns: r.schema}
+		if r.view != nil {
+			described.Query = r.view.Query.In(r.view.Source)
+		} else if t := r.table; t != nil {
+			described.Key, described.NotNull, described.Defaults = t.key, t.notNull, make([]string, len(t.defaults))
+			for c, value := range t.defaults {
+				if value != nil {
+					described.Defaults[c] = value.Pos().In(t.source)
+				}
+			}
+		}
+		all = append(all, described)
+	}
+	return all, nil
+}
