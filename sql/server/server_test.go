@@ -113,7 +113,7 @@ func TestSession(t *testing.T) {
 		{"execute p(1 + 1)", "bob SELECT 1 I"},
 		{"deallocate p; execute p(1)", "26000 I"},
 		{"declare big cursor with hold for select * from generate_series(1, 1000000)", "53200 I"},
-		{"set statement_timeout = 1; select count(*) from generate_series(1, 90000000) a, generate_series(1, 9000) b where a % b < b", "57014 I"},
+		{"set statement_timeout = 1; select count(*) from generate_series(1, 9000000000)", "57014 I"},
 		{"discard all; show statement_timeout", "0 SHOW I"},
 		{"set extra_float_digits = 0; select 0.1::float8 + 0.2::float8", "0.3 SELECT 1 I"},
 		{"set time zone 'Asia/Tokyo'; prepare z(timestamptz) as select $1; execute z('2024-05-17 12:00')",

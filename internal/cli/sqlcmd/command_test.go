@@ -36,7 +36,7 @@ func TestScripts(t *testing.T) {
 		{"--csv", "select 1 as a;\nselect b; select 2", 2, "a\n1\n", "<stdin>:2:8: "},
 		{"--json", "create table t (a int); select 1 as a", 0, "{\"a\":1}\n", ""},
 		{"--csv", "select 1 / 0", 1, "", "division by zero"},
-		{"--timeout 1ms", "select count(*) from generate_series(1, 90000000) a, generate_series(1, 9000) b where a % b < b", 1, "", "timeout of 1ms"},
+		{"--timeout 1ms", "select count(*) from generate_series(1, 9000000000)", 1, "", "timeout of 1ms"},
 		{"--memory 1MiB", "select * from generate_series(1, 9000000) order by 1 desc", 1, "", "memory"},
 		{"--memory much", "", 2, "", "--memory"},
 		{"-f missing.sql", "", 2, "", "missing.sql"},

@@ -109,12 +109,18 @@ func (b *Binder) unnest(in *algebra.Node, lists []plan.Expr, position string) *a
 	if x, y := first.Lit, last.Lit; x.Kind == "int64" && y.Kind == "int64" && max(y.Int-x.Int, x.Int-y.Int) < seriesChunk {
 		return n
 	}
-	start := plan.Col(b.New("chunk", types.Int64))
-	chunks := &algebra.Node{Op: algebra.UnnestOp, Inputs: n.Inputs}
-	chunks.Exprs = []plan.Expr{plan.Call(series.Func, first, last, step.Mul(seriesChunk)).As(start.Column)}
-	end := start.Add(plan.Call("least", last.Sub(start).Div(step), seriesChunk-1).Mul(step))
-	n.Inputs, n.Position = []*algebra.Node{chunks}, ""
-	n.Exprs = []plan.Expr{plan.Call(series.Func, start, end, step).As(series.Name)}
+	// An operator holds the lists of a whole batch at once, so each level splits a chunk into only 100 parts.
+	start, end, name := first, last, ""
+	n = in
+	for _, stride := range []int{1_000_000, 10_000, 100, 1} {
+		if name = series.Name; stride > 1 {
+			name = b.New("chunk", types.Int64)
+		}
+		list := plan.Call(series.Func, start, end, step.Mul(stride)).As(name)
+		n = &algebra.Node{Op: algebra.UnnestOp, Inputs: []*algebra.Node{n}, Exprs: []plan.Expr{list}}
+		start = plan.Col(name)
+		end = start.Add(plan.Call("least", last.Sub(start).Div(step), stride-1).Mul(step))
+	}
 	if position == "" {
 		return n
 	}

@@ -36,7 +36,7 @@ with psycopg.connect(sys.argv[1]) as c:
     canceler = threading.Thread(target=cancel)
     canceler.start()
     try:
-        c.execute("select count(*) from generate_series(1, 90000000) a, generate_series(1, 9000) b where a % b < b")
+        c.execute("select count(*) from generate_series(1, 9000000000)")
         assert False
     except psycopg.errors.QueryCanceled as e:
         assert "user request" in str(e), e
