@@ -90,8 +90,8 @@ func TestSession(t *testing.T) {
 		{"declare c cursor with hold for select * from '" + file + "'", "42501 I"},
 		{"copy users to '" + file + "'", "42501 I"},
 		{"create table t with (connector = 'file', url = '${HOME}')", "42501 I"},
-		{"select 1" + strings.Repeat("+1", 100_000), "54001 I"},
-		{"select " + strings.Repeat("(", 100_000), "42601 I"},
+		{"select 1" + strings.Repeat("+1", 10_000), "54001 I"},
+		{"select " + strings.Repeat("(", 10_000), "42601 I"},
 		{"insert into users values (1)", "23505 I"},
 		{"begin", "BEGIN T"},
 		{"set application_name = 'a'; set local extra_float_digits = 3", "SET T"},
@@ -222,7 +222,7 @@ func TestCancel(t *testing.T) {
 	if err := c.CancelRequest(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := reader.Close(); stateOf(err) != "57014" {
+	if _, err := reader.Close(); stateOf(err) != "57014" || !strings.Contains(err.Error(), "user request") {
 		t.Errorf("got %v", err)
 	}
 	if err := c.Ping(t.Context()); err != nil {
