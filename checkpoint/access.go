@@ -69,7 +69,7 @@ func References(manifest *pb.Manifest) iter.Seq2[*pb.Partition, *pb.Reference] {
 	}
 }
 
-// segments iterates over the references of all partitions and outputs.
+// segments iterates over the references of all partitions, outputs and held views.
 func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 	return func(yield func(*pb.Reference) bool) {
 		for _, r := range References(manifest) {
@@ -82,6 +82,11 @@ func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 				if !yield(r) {
 					return
 				}
+			}
+		}
+		for _, r := range References(&pb.Manifest{Stages: manifest.Held.GetStages()}) {
+			if !yield(r) {
+				return
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 func applyAll(manifest *pb.Manifest, all []*applier) {
 	index := newObjectIndex(manifest)
 	partial := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Partial })
+	holdViews(manifest, partial)
 	ended := !slices.ContainsFunc(manifest.Sources, (*pb.Source).GetLive)
 	for _, f := range all {
 		f.index = index

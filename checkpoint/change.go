@@ -30,6 +30,9 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest.Sources, manifest.Stages, manifest.Tables, manifest.Operators, manifest.Outputs =
 		c.Sources, c.Stages, c.Tables, c.Operators, c.Outputs
 	manifest.Suspended, manifest.Destinations = c.Suspended, c.Destinations
+	if manifest.Held != nil { // the held rows may not fit the new plan
+		manifest.Held.Stages = nil
+	}
 	manifest = proto.CloneOf(manifest) // objects are renumbered below
 	forgetOperators(manifest.History)
 	BumpGeneration(manifest)

@@ -26,7 +26,7 @@ func Validate(manifest *pb.Manifest) error {
 	}
 	v := validator{manifest: manifest, groups: map[uint32]bool{}}
 	for _, check := range []func() error{
-		v.checkObjects, v.checkGroups, v.sources, v.stages, v.outputs, v.deadSections, v.exchanges, v.pins,
+		v.checkObjects, v.checkGroups, v.sources, v.stages, v.outputs, v.deadSections, v.exchanges, v.pins, v.held,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -107,20 +107,30 @@ func (v *validator) stages() error {
 			return fmt.Errorf("stage %d is listed twice", st.Id)
 		}
 		ids[st.Id] = true
-		if err := v.partitions(st); err != nil {
+		if err := v.partitions(st, true); err != nil {
 			return fmt.Errorf("stage %d: %w", st.Id, err)
 		}
 	}
 	return nil
 }
 
-func (v *validator) partitions(st *pb.Stage) error {
+func (v *validator) held() error {
+	for _, st := range v.manifest.Held.GetStages() {
+		if err := v.partitions(st, false); err != nil {
+			return fmt.Errorf("held views of stage %d: %w", st.Id, err)
+		}
+	}
+	return nil
+}
+
+// partitions checks the ranges and references of a stage. If owned is set, it also checks their groups.
+func (v *validator) partitions(st *pb.Stage, owned bool) error {
 	at := uint64(0)
 	for _, p := range st.Partitions {
 		switch {
 		case p.Lo != at || p.Hi <= p.Lo || p.Hi > HashSpace:
 			return fmt.Errorf("partition [%d,%d) should begin at %d", p.Lo, p.Hi, at)
-		case !v.groups[p.Group]:
+		case owned && !v.groups[p.Group]:
 			return fmt.Errorf("partition [%d,%d) belongs to group %d, which is not listed", p.Lo, p.Hi, p.Group)
 		}
 		at = p.Hi

@@ -1,0 +1,59 @@
+package checkpoint
+
+import (
+	"fmt"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// ViewKind is the kind of table that holds the rows of a materialized view.
+const ViewKind = string(plan.KindView)
+
+// holdViews runs before a checkpoint is applied. If the checkpoint is the first one inside a source
+// transaction, it keeps the current segments of all views for readers, until the transaction is complete.
+func holdViews(manifest *pb.Manifest, partial bool) {
+	if !partial {
+		manifest.Held = nil
+	}
+	if !partial || manifest.Held != nil {
+		return
+	}
+	manifest.Held = &pb.HeldViews{Epoch: manifest.Epoch}
+	isView, hasViews := map[string]bool{}, map[uint32]bool{}
+	for _, t := range manifest.Tables {
+		if t.Kind == ViewKind {
+			isView[t.Name], hasViews[t.Stage] = true, true
+		}
+	}
+	for _, st := range manifest.Stages {
+		if !hasViews[st.Id] {
+			continue
+		}
+		held := &pb.Stage{Id: st.Id}
+		for _, p := range st.Partitions {
+			part := &pb.Partition{Lo: p.Lo, Hi: p.Hi}
+			for _, r := range p.Refs {
+				if isView[r.Table] {
+					part.Refs = append(part.Refs, CopyReference(r))
+				}
+			}
+			held.Partitions = append(held.Partitions, part)
+		}
+		manifest.Held.Stages = append(manifest.Held.Stages, held)
+	}
+}
+
+// ViewPartitions returns the partitions from which readers take the rows of a view. They reflect whole
+// source transactions. If the manifest has no such rows, the error is of kind Retry.
+func ViewPartitions(manifest *pb.Manifest, stage uint32) ([]*pb.Partition, error) {
+	if manifest.Held == nil {
+		return StageOf(manifest, stage).GetPartitions(), nil
+	}
+	if st := find(manifest.Held.Stages, func(s *pb.Stage) bool { return s.Id == stage }); st != nil {
+		return st.Partitions, nil
+	}
+	return nil, base.WithKind(base.Retry, fmt.Errorf("job %s was changed in the middle of a source transaction: "+
+		"its views can be read once it has committed the rest", manifest.Job))
+}
