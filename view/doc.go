@@ -37,6 +37,12 @@
 // ReadableRows turns them into Arrow structs and lists. Map keys of type time.Time appear as
 // integers, in microseconds, because the checkpoint does not distinguish them from integers.
 //
+// # Materialized views
+//
+// View.Materialized returns the streams that the job publishes with Stream.View. Unlike the tables
+// above, they have exactly the columns of their stream, and never show part of a source transaction.
+// Package sql queries them.
+//
 // # Lifetime
 //
 // A job deletes objects that neither its newest checkpoint nor a kept one needs. A view whose

@@ -40,6 +40,9 @@ type table struct {
 	schema  *arrow.Schema
 	decoder *rowkey.Decoder
 	rows    operator.RowView
+
+	published *plan.ViewSpec // nil unless the table is a materialized view
+	fields    []arrow.Field  // of such a view: the fields of its stored rows
 }
 
 // newTable prepares a checkpointed table for reading. N is the plan node that owns the table.
@@ -66,6 +69,9 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 		return nil, err
 	}
 	out.More, out.Values, out.rows = v.Subkey, v.Values, v.Rows
+	if out.published = n.View; n.View != nil {
+		out.fields = slices.Clone(v.Values[:len(v.Values)-1]) // without the number of copies
+	}
 	if v.Stored != nil {
 		out.stored = v.Stored
 	}

@@ -1,0 +1,264 @@
+package view
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
+)
+
+// Materialized is a stream that a job has published with Stream.View, as of one checkpoint. Its rows
+// always reflect whole source transactions. It is valid until its View is closed.
+type Materialized struct {
+	Name   string
+	Schema *arrow.Schema // the columns of the stream, all nullable
+	Key    []arrow.Field // the columns by which rows can be looked up
+	// Rows is the number of stored rows. It includes old versions, and counts duplicates once.
+	Rows int64
+
+	view  *View
+	snap  *version
+	table *table
+}
+
+// Materialized returns the job's materialized views, in the order of its graph. A later Refresh does
+// not affect them.
+func (v *View) Materialized() (all []*Materialized, err error) {
+	s := v.current()
+	sizes := checkpoint.TableSizes(s.manifest)
+	for _, t := range s.tables {
+		if t.published == nil {
+			continue
+		}
+		var fields []arrow.Field
+		for _, name := range t.published.Columns {
+			f := arrow.Field{Name: name, Type: arrow.Null, Nullable: true} // columns of this type are not stored
+			if i := slices.IndexFunc(t.fields, named(name)); i >= 0 {
+				f.Type = t.fields[i].Type
+			}
+			fields = append(fields, f)
+		}
+		key := slices.Clone(t.Key)
+		for i := range key {
+			key[i].Nullable = true
+		}
+		all = append(all, &Materialized{t.published.Name, arrow.NewSchema(fields, nil), key, sizes[t.Name].Rows, v, s, t})
+	}
+	return all, s.err
+}
+
+func named(name string) func(arrow.Field) bool {
+	return func(f arrow.Field) bool { return f.Name == name }
+}
+
+// Scan iterates over all rows, in no particular order. It fetches whole blocks, but builds only the
+// given columns. The batches need no release. An error ends the iteration; ErrStale means that the
+// checkpoint is no longer retained.
+func (m *Materialized) Scan(ctx context.Context, columns ...string) iter.Seq2[arrow.RecordBatch, error] {
+	return m.read(ctx, columns, func(r *rowReader, p *pb.Partition) error {
+		return r.scan(ctx, p, rowkey.Range{Lo: p.Lo, Hi: p.Hi}, nil)
+	})
+}
+
+// Lookup is like Scan, but reads only the blocks with the given keys. keys has a column for each field
+// of Key, with the same type. A key that is repeated counts once.
+func (m *Materialized) Lookup(ctx context.Context, keys []arrow.Array, columns ...string) iter.Seq2[arrow.RecordBatch, error] {
+	wanted, err := m.encode(keys)
+	if err != nil {
+		return func(yield func(arrow.RecordBatch, error) bool) { yield(nil, err) }
+	}
+	return m.read(ctx, columns, func(r *rowReader, p *pb.Partition) error {
+		return r.lookup(ctx, p, slices.DeleteFunc(slices.Clone(wanted), func(k objstate.LookupKey) bool {
+			hash := uint64(rowkey.Hash32(k.Hash))
+			return hash < p.Lo || hash >= p.Hi
+		}))
+	})
+}
+
+func (m *Materialized) encode(keys []arrow.Array) (wanted []objstate.LookupKey, err error) {
+	if !slices.EqualFunc(keys, m.Key, func(c arrow.Array, f arrow.Field) bool {
+		return arrow.TypeEqual(c.DataType(), f.Type) && c.Len() == keys[0].Len()
+	}) {
+		return nil, m.table.badKey("must have the columns %s", m.table.keyText())
+	}
+	encoder, err := rowkey.NewEncoder(m.Key)
+	if err != nil {
+		return nil, err
+	}
+	var encoded rowkey.Column
+	encoder.Encode(keys, keys[0].Len(), &encoded)
+	seen := map[string]bool{}
+	for i := range keys[0].Len() {
+		if key := encoded.At(i); !seen[string(key)] {
+			seen[string(key)], wanted = true, append(wanted, objstate.LookupKey{Hash: rowkey.HashOf(key), Key: key})
+		}
+	}
+	return wanted, nil
+}
+
+// read calls each for every partition, and yields the rows that it adds to the reader.
+func (m *Materialized) read(ctx context.Context, columns []string,
+	each func(*rowReader, *pb.Partition) error) iter.Seq2[arrow.RecordBatch, error] {
+	return func(yield func(arrow.RecordBatch, error) bool) {
+		partitions, err := checkpoint.ViewPartitions(m.snap.manifest, m.table.stage)
+		r, unknown := m.newRowReader(columns, yield)
+		if err = errors.Join(err, unknown); err != nil {
+			yield(nil, err)
+			return
+		}
+		for i := 0; i < len(partitions) && err == nil; i++ {
+			err = each(r, partitions[i])
+		}
+		if err == nil {
+			err = r.flush()
+		}
+		if err != nil && !errors.Is(err, errStopped) {
+			yield(nil, m.view.readError(ctx, m.snap, m.table.Name, err))
+		}
+	}
+}
+
+// rowReader converts stored rows to batches.
+type rowReader struct {
+	*Materialized
+	narrow  *table // the table with only the stored columns in use
+	stored  *rowstore.Rows
+	out     *arrow.Schema
+	builder *batch.Builder // of the fields of stored
+	pending int
+	yield   func(arrow.RecordBatch, error) bool
+}
+
+func (m *Materialized) newRowReader(columns []string, yield func(arrow.RecordBatch, error) bool) (*rowReader, error) {
+	var out []arrow.Field
+	for _, name := range columns {
+		f, ok := m.Schema.FieldsByName(name)
+		if !ok {
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("view %q has no column %q", m.Name, name))
+		}
+		out = append(out, f[0])
+	}
+	variable := func(f arrow.Field) bool { return types.LayoutOf(f.Type) == types.Bytes }
+	needsVariable := slices.ContainsFunc(out, variable)
+	fields := slices.DeleteFunc(slices.Clone(m.table.fields), func(f arrow.Field) bool {
+		return !slices.Contains(columns, f.Name) && !(needsVariable && variable(f))
+	})
+	stored, narrow := rowstore.NewColumnar(fields, 1), *m.table
+	narrow.stored = stored.Spec(narrow.Name, operator.CopiesColumn).Schema
+	return &rowReader{
+		Materialized: m,
+		narrow:       &narrow,
+		stored:       stored,
+		out:          arrow.NewSchema(out, nil),
+		builder:      batch.NewBuilder(arrow.NewSchema(fields, nil)),
+		yield:        yield,
+	}, nil
+}
+
+// scan adds the rows in a range of hashes. Unless key is nil, it adds only the rows of that key.
+func (r *rowReader) scan(ctx context.Context, meta *pb.Partition, hashes rowkey.Range, key []byte) error {
+	p, err := newPartitionReader(r.narrow, &pb.Partition{Lo: hashes.Lo, Hi: hashes.Hi}, 1)
+	if err != nil {
+		return err
+	}
+	p.use(r.snap, meta, fetchFunc(ctx, r.view.fetcher.Scan))
+	return p.reader.Scan(func(found, _ []byte, rows *segment.Rows, i int) error {
+		if key != nil && string(found) != string(key) {
+			return nil
+		}
+		return r.add(rows, i)
+	})
+}
+
+// maxFoundBytes limits the rows that a lookup collects from one partition.
+const maxFoundBytes = 4 << 20
+
+// lookup adds the rows of keys in one partition.
+func (r *rowReader) lookup(ctx context.Context, meta *pb.Partition, keys []objstate.LookupKey) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	p, err := newPartitionReader(r.narrow, meta, 1)
+	if err != nil {
+		return err
+	}
+	p.use(r.snap, meta, fetchFunc(ctx, r.view.fetcher.Fetch))
+	p.found.begin(r.narrow.stored)
+	fits := func() bool { return p.found.rows.Bytes() < maxFoundBytes }
+	if err := p.reader.Find(keys, func(key, suffix []byte, rows *segment.Rows, i int) {
+		if fits() {
+			p.found.add(key, suffix, rows, i)
+		}
+	}); err != nil {
+		return err
+	}
+	if fits() {
+		for _, i := range p.found.newest {
+			if err := r.add(p.found.rows, i); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	// The key need not be unique, so its rows may be too many to collect. A scan merges them as a stream.
+	for _, k := range keys {
+		hash := uint64(rowkey.Hash32(k.Hash))
+		if err := r.scan(ctx, meta, rowkey.Range{Lo: hash, Hi: hash + 1}, k.Key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// add adds all copies of a stored row.
+func (r *rowReader) add(rows *segment.Rows, i int) error {
+	if rows.Ops[i] == segment.Delete {
+		return nil
+	}
+	copies := rows.Cols[0].Ints[i]
+	if copies < 0 {
+		return base.WithKind(base.Corrupt, fmt.Errorf("view %q has lost a row more often than it has gained it", r.Name))
+	}
+	for range copies {
+		r.stored.AppendRow(r.builder, 0, rows.Cols, uint32(i))
+		if r.pending++; operator.BatchFull(r.pending, r.builder.StringBytes()) {
+			if err := r.flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r *rowReader) flush() error {
+	if r.pending == 0 {
+		return nil
+	}
+	n, built, columns := r.pending, r.builder.Build(), make([]arrow.Array, r.out.NumFields())
+	for c, f := range r.out.Fields() {
+		if i := slices.IndexFunc(r.stored.Fields, named(f.Name)); i >= 0 {
+			columns[c] = built[i]
+		} else {
+			columns[c] = batch.Nulls(f.Type, n)
+		}
+	}
+	if r.pending = 0; !r.yield(array.NewRecordBatch(r.out, columns, int64(n)), nil) {
+		return errStopped
+	}
+	return nil
+}
