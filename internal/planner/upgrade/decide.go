@@ -116,6 +116,8 @@ func (d *decider) node(n *plan.Node) {
 		d.source(was, n)
 	case n.Publishes():
 		d.sink(was, n)
+	case n.View != nil:
+		d.view(was, n)
 	case slices.ContainsFunc(d.now.Tables, hasState) || was != nil && slices.ContainsFunc(d.manifest.Tables, hasState):
 		d.stateful(was, n)
 	default:

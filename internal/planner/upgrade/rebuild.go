@@ -31,7 +31,7 @@ func (d *decider) planRebuild() {
 	for before := -1; len(d.rebuilt) > before; {
 		before = len(d.rebuilt)
 		for _, n := range d.now.Plan.Nodes {
-			if n.Sink == nil || !d.rebuilds(n) && (d.intact(d.was.Node(n.Name), n) || d.canBackfill(n)) {
+			if !n.IsResult() || !d.rebuilds(n) && (d.intact(d.was.Node(n.Name), n) || d.canBackfill(n)) {
 				continue
 			}
 			for _, source := range d.now.Plan.SourcesOf(n) {
@@ -43,13 +43,13 @@ func (d *decider) planRebuild() {
 	}
 }
 
-// canBackfill reports whether n is a new sink that a Backfill can bring up to date.
+// canBackfill reports whether n is a view or a new sink that a Backfill can bring up to date.
 func (d *decider) canBackfill(n *plan.Node) bool {
 	from, _ := d.origin(n)
 	if from.Kind == plan.KindFinal {
 		from, _ = d.origin(from)
 	}
-	return d.avoidRebuild && d.was.Node(n.Name) == nil && n.Publishes() && d.replays(from) &&
+	return d.avoidRebuild && (n.View != nil || d.was.Node(n.Name) == nil && n.Publishes()) && d.replays(from) &&
 		d.intact(d.was.Node(from.Name), from)
 }
 
@@ -163,7 +163,7 @@ func (d *decider) routineSnapshots() (tables []string) {
 		switch {
 		case !d.rebuilds(n):
 		case n.Source != nil && n.Source.Capture.Events,
-			n.Sink != nil && was != nil && (!d.selectsSameRows(was, n) || result != nil && !result.Exclusive):
+			n.IsResult() && was != nil && (!d.selectsSameRows(was, n) || result != nil && !result.Exclusive):
 			return nil
 		case n.Source != nil && was != nil:
 			tables = append(tables, n.Name)

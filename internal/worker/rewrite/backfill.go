@@ -153,8 +153,11 @@ func openPath(path []*operator.Node, lane operator.Lane, out collector) (p pipel
 			return p, err
 		}
 		p.input = func(b *batch.Batch) error { return op.Batch(0, b, next.input) }
-		if f, ok := op.(operator.Flusher); ok {
+		f, flushes := op.(operator.Flusher)
+		if flushes || n.Spec.View != nil {
 			p.input = owned(lane.Store, p.input)
+		}
+		if flushes {
 			p.flush = func() error {
 				if err := f.Flush(next.input); err != nil {
 					return err
