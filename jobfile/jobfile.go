@@ -48,7 +48,8 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 		name = n.Value
 	}
 	r.job = sabot.NewJob(name)
-	top := r.entries(doc, "a job file", "job", "params", "sources", "operators", "sinks", "dead_letters", "max_bad")
+	top := r.entries(doc, "a job file", "job", "params", "sources", "operators", "views", "sinks",
+		"dead_letters", "max_bad")
 	if find(top, "job") == nil {
 		r.problem(doc, "the job has no name: add job: NAME")
 	}
@@ -63,7 +64,7 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 	for _, section := range []struct {
 		key  string
 		each func(entry)
-	}{{"sources", r.source}, {"operators", r.operator}, {"sinks", r.sink}} {
+	}{{"sources", r.source}, {"operators", r.operator}, {"views", r.view}, {"sinks", r.sink}} {
 		n := find(top, section.key)
 		if n == nil {
 			continue

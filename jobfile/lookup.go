@@ -28,7 +28,7 @@ func (r *reader) findUses(top []entry) {
 		}
 		return r.used[n.Value]
 	}
-	for _, section := range []string{"operators", "sinks"} {
+	for _, section := range []string{"operators", "views", "sinks"} {
 		for _, e := range mapped(find(top, section)) {
 			es := mapped(e.value)
 			if from := find(es, "from"); from != nil {

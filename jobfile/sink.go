@@ -38,6 +38,17 @@ func (r *reader) sink(e entry) {
 	}
 }
 
+func (r *reader) view(e entry) {
+	es := r.entries(e.value, "view "+e.key, "from", "key")
+	var key []string
+	if n := find(es, "key"); n != nil {
+		key = r.columnNames(n, "key")
+	}
+	if in := r.from(e, es); in != nil {
+		in.View(e.key, key...)
+	}
+}
+
 func (r *reader) deadLetters(n *yaml.Node) {
 	if s := r.destination(r.entries(n, "dead_letters", frontend.SinkNames...), n); s.Committed != nil {
 		r.job.DeadLetters(s.Committed)
