@@ -97,6 +97,9 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	if entry, found, err := s.systemTable(name); found {
 		return entry, err
 	}
+	if t, err := s.jobView(s.ctx, name); t != nil || err != nil {
+		return binder.Entry{Table: t}, err
+	}
 	r, err := s.db.lookup(name)
 	if err != nil {
 		return binder.Entry{}, err

@@ -12,7 +12,9 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
+	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/published"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -22,6 +24,11 @@ type Options struct {
 	// Memory limits the bytes that one statement, or one materialized view, holds in operators and results.
 	// The process may need twice as much, because of garbage. 0 means no limit.
 	Memory int64
+
+	// Bucket makes each of its jobs a read-only schema with the job's materialized views. It may be nil.
+	Bucket objstore.Bucket
+	// Job hides the other jobs of the bucket. The views of this one then need no schema. It may be empty.
+	Job string
 
 	incremental bool // one-off queries run on the plans of views, which tests compare with bounded plans
 
@@ -137,7 +144,7 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 	if limit := s.db.opt.Memory; limit > 0 {
 		x.memory = &inline.Budget{Limit: limit}
 	}
-	tag, err := x.run(ctx, out)
+	tag, err := x.runOnJobs(ctx, out)
 	if err != nil {
 		return err
 	}
@@ -150,6 +157,7 @@ type execution struct {
 	Statement
 	now    time.Time
 	memory *inline.Budget // nil without a limit
+	jobs   *published.Jobs
 
 	inferred map[int]arrow.DataType // the types of parameters by number; nil unless the statement is being prepared
 }

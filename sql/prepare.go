@@ -54,10 +54,13 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 		}
 		return nil
 	})
+	jobs := s.db.jobs()
+	defer jobs.Close()
 	// The first pass infers types. The second finds the columns that the statement has with these types.
 	for again := true; again && err == nil; {
 		again = slices.Contains(parameters, nil)
-		x := &execution{Session: s, Statement: st, now: s.db.opt.Now(), inferred: map[int]arrow.DataType{}}
+		x := &execution{Session: s, Statement: st, now: s.db.opt.Now(), inferred: map[int]arrow.DataType{}, jobs: jobs}
+		x.openJobs(ctx)
 		x.Parameters = make([]plan.Expr, len(parameters))
 		for i, t := range parameters {
 			if x.Parameters[i] = binder.Placeholder(i + 1); t != nil {

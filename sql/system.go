@@ -62,5 +62,6 @@ func (db *DB) list(ctx context.Context) (all []pgcatalog.Relation, err error) {
 		}
 		all = append(all, described)
 	}
-	return all, nil
+	views, err := db.listJobViews(ctx)
+	return append(all, views...), err
 }

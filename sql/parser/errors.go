@@ -53,6 +53,7 @@ const (
 	NotNullViolation     State = "23502"
 	UniqueViolation      State = "23505"
 	OutOfMemory          State = "53200"
+	SerializationFailure State = "40001"
 	QueryCanceled        State = "57014"
 	SystemError          State = "58000"
 	InternalError        State = "XX000"

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/backend"
 )
@@ -28,6 +29,7 @@ type Flags struct {
 	File    string            `short:"f" xor:"input" env:"-" help:"Run the statements in this file." placeholder:"FILE"`
 	CSV     bool              `xor:"format" help:"Print the results of queries as CSV with a header, and nothing else."`
 	JSON    bool              `xor:"format" help:"Print each row of a query as a line of JSON, and nothing else."`
+	Bucket  string            `help:"Bucket of jobs, a folder or URL. Each job is a read-only schema with its materialized views." placeholder:"URL"`
 	Param   map[string]string `help:"Parameters for the options of connectors." placeholder:"NAME=VALUE;..."`
 	Timeout *time.Duration    `help:"Time limit of a statement. 0 means no limit (default: 0, or 1m with --listen)." placeholder:"DURATION"`
 	Memory  string            `help:"Memory limit of a statement or a materialized view, such as 512MiB. 0 means no limit (default: a third of the container's or machine's memory, or an eighth with --listen)." placeholder:"SIZE"`
@@ -72,6 +74,12 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	opt, err := f.options()
 	if err != nil {
 		return err
+	}
+	if f.Bucket != "" {
+		if opt.Bucket, err = bucketurl.OpenExisting(ctx, f.Bucket, p.Buckets...); err != nil {
+			return err
+		}
+		defer opt.Bucket.Close()
 	}
 	db := sql.Open(opt)
 	defer func() { err = errors.Join(err, db.Close()) }()

@@ -76,6 +76,10 @@ type Table struct {
 	ProcTime  string           // a column of Schema that is declared AS PROCTIME(), which Source lacks
 	Lookup    connectors.Table // for FOR SYSTEM_TIME AS OF; nil if the connector has no lookups
 
+	// Narrow returns a table that may lack rows which fail the conditions. They name columns of Schema.
+	// It may be nil.
+	Narrow func(conditions []plan.Expr) *Table
+
 	// Source returns the rows in a job. Build calls it for each scan, with an unused operator name.
 	Source func(name string, job *sabot.Job) *sabot.Stream
 }

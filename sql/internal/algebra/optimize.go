@@ -40,6 +40,9 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 	var below, above []plan.Expr
 	switch n.Op {
 	case ScanOp:
+		if n.Table.Narrow != nil {
+			n = &Node{Op: ScanOp, Exprs: n.Exprs, Table: n.Table.Narrow(substitute(conditions, definitionsOf(n)))}
+		}
 		return n.Filter(conditions...)
 	case FilterOp: // the inner conditions come first, because they may guard the others
 		return o.push(n.Inputs[0], append(simplify(n.Exprs), conditions...))

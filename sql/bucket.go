@@ -1,0 +1,178 @@
+package sql
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
+	"github.com/sabot-stream/sabot/sql/internal/published"
+	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// listJobViews describes the views of all jobs. It lists all objects of the bucket.
+func (db *DB) listJobViews(ctx context.Context) (all []pgcatalog.Relation, err error) {
+	jobs := db.jobs()
+	defer jobs.Close()
+	names, err := jobs.Names(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, job := range names {
+		views, _, err := jobs.Views(ctx, job)
+		if kind := base.KindOf(err); err != nil && kind != base.Invalid && kind != base.Corrupt {
+			return nil, err // a single unreadable job fails only the queries that name it
+		}
+		for _, v := range views {
+			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view", Columns: v.Schema})
+		}
+	}
+	return all, nil
+}
+
+func (db *DB) jobs() *published.Jobs { return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job} }
+
+// jobView returns the view of a job that a name denotes, or nil if the name is not in the schema of a job.
+func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.Table, error) {
+	id, schemas := name[len(name)-1], append(x.Settings.SearchPath(), x.db.opt.Job)
+	if len(name) > 1 {
+		schemas = []string{name[len(name)-2].Normalized()}
+	}
+	var missing error
+	for _, job := range schemas {
+		if job == "public" {
+			if _, err := x.db.lookup(name); err == nil {
+				return nil, nil
+			}
+		}
+		if job == "public" && len(name) == 1 && x.db.opt.Job != job || len(name) > 2 {
+			continue
+		}
+		views, exists, err := x.jobs.Views(ctx, job)
+		if err != nil {
+			return nil, err
+		}
+		var names []string
+		for _, v := range views {
+			names = append(names, v.Name)
+		}
+		if found := binder.Find(names, func(name string) string { return name }, id.Identifier); len(found) == 1 {
+			return published.Table(views[found[0]]), x.checkOnce(job, names[found[0]])
+		}
+		if exists && (len(name) > 1 || job == x.db.opt.Job) {
+			missing = problem(parser.UndefinedTable, "job %s has no view %q among %q%s", job, id.Name, names,
+				base.DidYouMean(id.Name, names))
+		}
+	}
+	return nil, missing
+}
+
+// checkOnce refuses a statement that would have to follow the changes of a job's view.
+func (x *execution) checkOnce(job, name string) error {
+	if c, ok := x.Tree.(*parser.CreateView); ok && c.Materialized {
+		return problem(parser.Unsupported, "a materialized view cannot follow %s.%s, which is in the bucket: "+
+			"use CREATE VIEW, or add the materialized view to the job", job, name)
+	}
+	return nil
+}
+
+// maxAttempts limits how often a statement starts over on a newer commit.
+const maxAttempts = 20
+
+// runOnJobs is like run, but starts over if a job has deleted the commit that the statement reads.
+func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err error) {
+	x.jobs = x.db.jobs()
+	if x.jobs.Bucket == nil {
+		return x.run(ctx, out)
+	}
+	defer x.jobs.Close()
+	memory := x.memory
+	for range maxAttempts {
+		if memory != nil {
+			x.memory = new(*memory)
+		}
+		x.openJobs(ctx)
+		held := &heldOutput{Output: out, jobs: x.jobs}
+		if tag, err = x.run(ctx, held); err == nil {
+			return tag, held.release()
+		}
+		if !errors.Is(err, view.ErrStale) {
+			return "", err
+		}
+		if x.jobs.Close(); held.released {
+			break
+		}
+	}
+	return "", problem(parser.SerializationFailure, "a job has deleted the commit that this statement was reading: "+
+		"run it again, or ask for fewer rows")
+}
+
+// openJobs reads the manifests of the jobs that the statement names, so that binding need not wait for
+// the bucket while it holds the lock. Binding reports any errors.
+func (x *execution) openJobs(ctx context.Context) {
+	_ = parser.Walk(x.Tree, func(node parser.Statement, _ int) (err error) {
+		if ref, ok := node.(*parser.TableRef); ok && len(ref.Name) == 2 {
+			if schema := ref.Name[0].Normalized(); !slices.Contains([]string{"public", "pg_catalog"}, schema) {
+				_, _, err = x.jobs.Views(ctx, schema)
+			}
+		}
+		return err
+	})
+}
+
+// maxHeldBytes is the size up to which the result of a query over a job is held back.
+const maxHeldBytes = 16 << 20
+
+// heldOutput delays a result, because a statement can start over only as long as it has sent nothing.
+type heldOutput struct {
+	Output
+	jobs     *published.Jobs
+	columns  *[]Column // nil before Begin
+	batches  []arrow.RecordBatch
+	bytes    int64
+	released bool
+}
+
+func (h *heldOutput) Begin(columns []Column) error {
+	if h.columns = &columns; !h.jobs.InUse() {
+		return h.release()
+	}
+	return nil
+}
+
+func (h *heldOutput) Rows(rows arrow.RecordBatch) error {
+	if h.released {
+		return h.Output.Rows(rows)
+	}
+	copies, all := make([]arrow.Array, rows.NumCols()), operator.Iota(int(rows.NumRows()))
+	for i, c := range rows.Columns() {
+		copies[i] = batch.Take(c, all)
+	}
+	h.batches = append(h.batches, array.NewRecordBatch(rows.Schema(), copies, rows.NumRows()))
+	if h.bytes += batch.Bytes(copies) + rows.NumRows(); h.bytes > maxHeldBytes {
+		return h.release()
+	}
+	return nil
+}
+
+func (h *heldOutput) release() error {
+	if h.released || h.columns == nil {
+		return nil
+	}
+	h.released = true
+	err := h.Output.Begin(*h.columns)
+	for i := 0; i < len(h.batches) && err == nil; i++ {
+		err = h.Output.Rows(h.batches[i])
+	}
+	h.batches = nil
+	return err
+}

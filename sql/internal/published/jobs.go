@@ -1,0 +1,153 @@
+// Package published presents the materialized views that jobs keep in a bucket as tables of a query.
+package published
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// Jobs gives one statement one commit of each job: the newest at the time that it first asks for the job.
+// The caller must close it.
+type Jobs struct {
+	Bucket objstore.Bucket // nil: there are no jobs
+	Only   string          // hides all other jobs; may be empty
+
+	opened map[string]*view.View // nil for a job that does not exist
+}
+
+// Names lists the jobs.
+func (j *Jobs) Names(ctx context.Context) ([]string, error) {
+	switch {
+	case j.Bucket == nil:
+		return nil, nil
+	case j.Only != "":
+		return []string{j.Only}, nil
+	}
+	return checkpoint.ListJobs(ctx, j.Bucket)
+}
+
+// Views returns the views of a job, and reports whether the job exists.
+func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialized, exists bool, err error) {
+	if j.Bucket == nil || j.Only != "" && job != j.Only || checkpoint.CheckName(job) != nil {
+		return nil, false, nil
+	}
+	v, known := j.opened[job]
+	if !known {
+		if v, err = view.Open(ctx, j.Bucket, job); err != nil && !errors.Is(err, objstore.ErrNotFound) {
+			return nil, false, err
+		}
+		if j.opened == nil {
+			j.opened = map[string]*view.View{}
+		}
+		j.opened[job] = v
+	}
+	if v == nil {
+		return nil, false, nil
+	}
+	views, err = v.Materialized()
+	return views, true, err
+}
+
+// InUse reports whether the statement has found a job.
+func (j *Jobs) InUse() bool {
+	for _, v := range j.opened {
+		if v != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// Close forgets the commits. Later calls see newer ones.
+func (j *Jobs) Close() {
+	for _, v := range j.opened {
+		if v != nil {
+			v.Close()
+		}
+	}
+	j.opened = nil
+}
+
+// Table returns a view as a table. A scan under conditions on the view's key becomes a lookup.
+func Table(v *view.Materialized) *algebra.Table {
+	t := source{view: v}.table(v.Rows)
+	t.Narrow = func(conditions []plan.Expr) *algebra.Table {
+		if keys := keysOf(conditions, v.Key); keys != nil {
+			return source{v, keys}.table(min(v.Rows, int64(keys[0].Len())))
+		}
+		return t
+	}
+	return t
+}
+
+// source reads a view in a query that runs once. It has no positions.
+type source struct {
+	view *view.Materialized
+	keys []arrow.Array // nil: all rows
+}
+
+func (s source) table(rows int64) *algebra.Table {
+	return &algebra.Table{
+		Name:   s.view.Name,
+		Schema: s.view.Schema,
+		Rows:   float64(max(1, rows)),
+		Source: func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, s) },
+	}
+}
+
+// Describe implements connectors.Source.
+func (s source) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	return s.view.Schema, []connectors.Split{{ID: connectors.SplitID(s.view.Name), Bounded: true}}, nil
+}
+
+// Open implements connectors.Source.
+func (s source) Open(ctx context.Context, _ connectors.Env, schema *arrow.Schema, _ connectors.Split,
+	_ connectors.Position) (connectors.Reader, error) {
+	columns := operator.RowType{Columns: schema}.Names()
+	batches := s.view.Scan(ctx, columns...)
+	if s.keys != nil {
+		batches = s.view.Lookup(ctx, s.keys, columns...)
+	}
+	r := &reader{schema: schema}
+	r.next, r.stop = iter.Pull2(batches)
+	return r, nil
+}
+
+type reader struct {
+	schema *arrow.Schema // may lack fields of structs
+	next   func() (arrow.RecordBatch, error, bool)
+	stop   func()
+}
+
+func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
+	rows, err, more := r.next()
+	if !more {
+		return connectors.Chunk{}, io.EOF
+	}
+	if err == nil {
+		err = ctx.Err()
+	}
+	if err == nil {
+		rows, err = batch.ProjectByName(rows, r.schema)
+	}
+	return connectors.Chunk{Rows: rows}, err
+}
+
+func (r *reader) Close() error {
+	r.stop()
+	return nil
+}

@@ -1,0 +1,71 @@
+package sql
+
+import (
+	"context"
+	"errors"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// QueryJob is the view.QueryFunc behind the query tab of the web page. A Go job enables that tab with
+// run.Queries.
+func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
+	statements, err := Parse("query", q.Text)
+	if err != nil {
+		return view.Answer{}, base.WithKind(base.Invalid, err)
+	}
+	isQuery := false
+	if len(statements) == 1 {
+		_, isQuery = statements[0].Tree.(*parser.Query)
+	}
+	if !isQuery {
+		return view.Answer{}, base.WithKind(base.Invalid, errors.New("only a single query, such as SELECT, is allowed here"))
+	}
+	db := Open(Options{Bucket: q.Bucket, Job: q.Job, Memory: q.Memory})
+	defer db.Close()
+	session, out := db.Session(), &answerOutput{limits: q}
+	session.Restricted = true
+	err = session.Exec(ctx, statements[0], out)
+	if out.More {
+		return out.Answer, nil
+	}
+	if e, ok := errors.AsType[*Error](err); ok && e.State != parser.SystemError && e.State != parser.InternalError {
+		err = base.WithKind(base.Invalid, err)
+	}
+	return out.Answer, err
+}
+
+// answerOutput collects a result up to the limits of its query.
+type answerOutput struct {
+	view.Answer
+	limits view.Query
+	bytes  int
+}
+
+func (a *answerOutput) Begin(columns []Column) error {
+	for _, c := range columns {
+		a.Columns = append(a.Columns, arrow.Field{Name: c.Name, Type: c.Type})
+	}
+	return nil
+}
+
+func (a *answerOutput) Rows(rows arrow.RecordBatch) error {
+	for i := range int(rows.NumRows()) {
+		if a.More = len(a.Answer.Rows) >= a.limits.Rows || a.bytes > a.limits.Bytes; a.More {
+			return errEnough
+		}
+		row := make([]string, rows.NumCols())
+		for c := range row {
+			row[c] = view.Text(rows.Column(c), i)
+			a.bytes += len(row[c])
+		}
+		a.Answer.Rows = append(a.Answer.Rows, row)
+	}
+	return nil
+}
+
+func (*answerOutput) End(string) error { return nil }
