@@ -23,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/telemetry"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/view"
 )
 
 // Exit codes.
@@ -40,6 +41,7 @@ type mainOptions[P any] struct {
 	afterEnd func(context.Context, P, io.Writer) error
 	about    string
 	buckets  []objstore.Scheme
+	query    view.QueryFunc
 }
 
 // AfterEnd makes Main call f once the job has finished and published all output, even if it
@@ -58,6 +60,12 @@ func About[P any](text string) Option[P] {
 // opt-in because their client libraries are large.
 func Buckets[P any](schemes ...objstore.Scheme) Option[P] {
 	return func(o *mainOptions[P]) { o.buckets = append(o.buckets, schemes...) }
+}
+
+// Queries enables the query tab of the job's web page. Pass sql.QueryJob. The tab is opt-in because it
+// links the SQL planner.
+func Queries[P any](f view.QueryFunc) Option[P] {
+	return func(o *mainOptions[P]) { o.query = f }
 }
 
 // flags are the engine's flags. They control execution and never change results.
@@ -173,6 +181,7 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 		stdout = stderr
 	}
 	opt := cl.Engine.options(stdout, stderr, o.buckets)
+	opt.Query = o.query
 	switch name, _, _ := strings.Cut(parsed.Command(), " "); name {
 	case "check":
 		return executeCheck(ctx, cl.Check, opt, stdout, job)

@@ -98,6 +98,7 @@ func (r *jobProcess) serve(ctx context.Context, token secret.Token) (stop func()
 		URL:          r.opt.Bucket,
 		Job:          r.plan.Job,
 		Control:      r.control,
+		Query:        r.opt.Query,
 		ReadToken:    token,
 		ControlToken: act,
 		Clock:        r.opt.Clock,

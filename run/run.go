@@ -31,6 +31,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/fetch"
 	"github.com/sabot-stream/sabot/objstore/metered"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/view"
 )
 
 // defaultPartitions is the number of keyed partitions of a new run.
@@ -50,6 +51,7 @@ type Options struct {
 	Bucket  string            // URL or folder; empty: .sabot
 	Buckets []objstore.Scheme // additional object stores, for the bucket and for connectors
 	Store   objstore.Bucket   // replaces Bucket if set; the caller closes it
+	Query   view.QueryFunc    // enables the query tab of the web page, see Queries; may be nil
 	As      string            // overrides the job's name, for example to run a clone
 
 	Fresh             bool   // start a new run with empty state

@@ -24,6 +24,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/sql"
 )
 
 type uiCmd struct {
@@ -56,6 +57,7 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 		URL:          c.Bucket,
 		Job:          c.Job,
 		Control:      func(job string) web.Control { return jobControl{c.coordinator, job} },
+		Query:        sql.QueryJob,
 		ReadToken:    read,
 		ControlToken: act,
 		Clock:        clock.Real(),

@@ -229,6 +229,13 @@ type Rows struct {
 	More    bool       `json:"more"` // the table has further rows
 }
 
+// Answer is the reply of GET /v1/jobs/NAME/query?sql=.
+type Answer struct {
+	Columns []Column   `json:"columns"`
+	Strings [][]string `json:"texts"` // as in Rows
+	More    bool       `json:"more"`  // the result has further rows
+}
+
 // Failure is the body of every reply with an error.
 type Failure struct {
 	Error string `json:"error"`

@@ -7,6 +7,7 @@ import (
 // New returns a server.
 func New(o Options) *Server {
 	s := &Server{opt: o, mux: http.NewServeMux(), views: map[string]*openView{}, plans: map[string]cachedPlan{}}
+	s.queries = make(chan struct{}, queriesAtOnce)
 	for pattern, reply := range map[string]func(*http.Request) (any, error){
 		"GET /v1/jobs":                     s.jobs,
 		"GET /v1/jobs/{job}":               s.job,
@@ -15,6 +16,7 @@ func New(o Options) *Server {
 		"GET /v1/jobs/{job}/output":        s.output,
 		"GET /v1/jobs/{job}/state":         s.tables,
 		"GET /v1/jobs/{job}/state/{table}": s.rows,
+		"GET /v1/jobs/{job}/query":         s.query,
 		"POST /v1/jobs/{job}/savepoint":    s.savepoint,
 		"POST /v1/jobs/{job}/rescale":      s.rescale,
 		"POST /v1/jobs/{job}/drain":        s.drain,

@@ -38,6 +38,8 @@ type Options struct {
 	// Control returns the coordinator of a job, or nil if this process cannot reach it. It is
 	// called for each request, from any goroutine. May be nil.
 	Control func(job string) Control
+	// Query answers queries over the views of a job. If it is nil, the page says how to get them.
+	Query view.QueryFunc
 	// ReadToken authorizes reads. If it is unset, only loopback clients may read.
 	ReadToken secret.Token
 	// ControlToken authorizes actions. If it is unset, actions are disabled.
@@ -53,6 +55,8 @@ type Server struct {
 	views map[string]*openView
 	plans map[string]cachedPlan
 	names jobNames
+
+	queries chan struct{} // a semaphore
 }
 
 // openView is a cached view of a job's latest checkpoint.

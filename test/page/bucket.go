@@ -60,7 +60,20 @@ func (b bucket) replies() http.Handler {
 	})
 	about("/shares", func(j *job, _ url.Values) any { return j.assignments })
 	about("/dead-letters", func(j *job, _ url.Values) any { return j.dead })
-	about("/state", func(j *job, _ url.Values) any { return web.Tables{Checkpoint: 812, Tables: j.tables} })
+	about("/state", func(j *job, _ url.Values) any {
+		tables := append([]web.Table{}, j.tables...)
+		if j.name == "orders" {
+			region := []web.Column{{Name: "region", Type: "utf8"}}
+			tables = append(tables, web.Table{Name: "totals.view", Operator: "totals.view", Kind: "view", Key: region})
+		}
+		return web.Tables{Checkpoint: 812, Tables: tables}
+	})
+	about("/query", func(*job, url.Values) any {
+		return web.Answer{
+			Columns: []web.Column{{Name: "region", Type: "utf8"}, {Name: "total", Type: "decimal(18, 2)"}},
+			Strings: [][]string{{"north", "1250.50"}, {"south", "310.00"}},
+		}
+	})
 	about("/state/{table}", func(j *job, q url.Values) any {
 		if key := q["key"]; len(key) > 0 {
 			return j.lookup(key[0])

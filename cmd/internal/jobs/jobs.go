@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/azure"
 	"github.com/sabot-stream/sabot/objstore/gcs"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql"
 )
 
 // Flags select the job.
@@ -24,7 +25,8 @@ type Flags struct {
 
 // Main runs the job that the command line selects, and exits.
 func Main() {
-	run.Main(Flags.Build, run.About[Flags]("Runs a job file or an example."), run.Buckets[Flags](Buckets()...))
+	run.Main(Flags.Build, run.About[Flags]("Runs a job file or an example."), run.Buckets[Flags](Buckets()...),
+		run.Queries[Flags](sql.QueryJob))
 }
 
 // Serve runs the job that the environment selects as a Lambda function. It does not return.

@@ -69,7 +69,8 @@ export class Feed {
     }
     entry.busy = false;
     if (this.#entries.get(path) !== entry) return; // no longer wanted
-    const again = this.failing || entry.error ? Math.max(1, entry.every) : entry.every;
+    const final = [400, 501].includes(entry.error?.status); // the same request would fail again
+    const again = this.failing || (entry.error && !final) ? Math.max(1, entry.every) : entry.every;
     if (again) entry.timer = setTimeout(() => this.#request(path, entry), 1000 * again);
     this.#changed();
   }

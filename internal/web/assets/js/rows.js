@@ -2,7 +2,8 @@
 
 import { h } from "./dom.js";
 
-const numeric = (column) => /^(u?int\d|float|decimal)/.test(column.type);
+/** numeric reports whether a column holds numbers. */
+export const numeric = (column) => /^(u?int\d|float|decimal)/.test(column.type);
 const nested = (column) => /^(struct|list|map)|json/.test(column.type);
 const inline = 48; // longer values are collapsed to this many characters
 

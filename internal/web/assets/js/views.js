@@ -9,6 +9,7 @@ import * as incidents from "./views/incidents.js";
 import * as output from "./views/output.js";
 import * as overview from "./views/overview.js";
 import * as partitions from "./views/partitions.js";
+import * as query from "./views/query.js";
 import * as state from "./views/state.js";
 
 export const views = {
@@ -19,5 +20,6 @@ export const views = {
   checkpoints: checkpoints,
   "dead-letters": deadLetters,
   state: state,
+  query: query,
   actions: actions,
 };
