@@ -23,11 +23,12 @@ import (
 
 const protocolViolation parser.State = "08P01"
 
-// connection is the state of one client. Other goroutines use only cancel.
+// connection is the state of one client. Other goroutines only call interrupt.
 type connection struct {
 	*backend.Session
 	*sender
 	reader   *buffer.Reader
+	heapFull *atomic.Bool
 	cancel   atomic.Pointer[context.CancelCauseFunc] // of the current message
 	reported map[string]string                       // the settings as the client knows them
 	source   string                                  // the text that the positions of errors refer to
@@ -35,6 +36,13 @@ type connection struct {
 
 func newConnection(stream net.Conn, reader *buffer.Reader, session *backend.Session) *connection {
 	return &connection{Session: session, sender: &sender{stream: stream}, reader: reader, reported: map[string]string{}}
+}
+
+// interrupt cancels the current statement, if there is one.
+func (c *connection) interrupt(cause error) {
+	if cancel := c.cancel.Load(); cancel != nil {
+		(*cancel)(cause)
+	}
 }
 
 func refusal(state parser.State, format string, args ...any) error {
@@ -105,7 +113,9 @@ func (c *connection) receive() (m pgproto3.FrontendMessage, err error) {
 func (c *connection) handle(ctx context.Context, message pgproto3.FrontendMessage) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	c.cancel.Store(&cancel)
+	if c.cancel.Store(&cancel); c.heapFull.Load() {
+		cancel(errHeapFull)
+	}
 	c.source = ""
 	switch m := message.(type) {
 	case *pgproto3.Query:
@@ -170,7 +180,7 @@ func (c *connection) query(ctx context.Context, text string) error {
 		c.send(&pgproto3.EmptyQueryResponse{})
 	}
 	for i := 0; err == nil && i < len(statements); i++ {
-		if err = context.Cause(ctx); err == nil {
+		if err = context.Cause(ctx); err == nil || i == 0 {
 			err = c.Exec(ctx, statements[i], &rows{sender: c.sender, session: c.Session.Session})
 		}
 	}

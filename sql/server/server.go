@@ -17,6 +17,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -35,6 +36,7 @@ type Options struct {
 	TLS         *tls.Config  // if set, clients must use TLS
 	Connections int          // the most sessions at a time; must be positive
 	Memory      int64        // bytes for the cursors and prepared statements of a session; 0 means no limit
+	Heap        int64        // live bytes of the process above which statements fail; 0 means no limit
 	Log         *slog.Logger // for defects of the server
 }
 
@@ -54,6 +56,7 @@ type server struct {
 	db    *sql.DB
 	quiet *slog.Logger // psql-wire would log queries
 
+	heapFull atomic.Bool
 	mu       sync.Mutex
 	sessions map[uint64]*connection // by their key for cancel requests
 }
@@ -66,6 +69,7 @@ func Serve(ctx context.Context, l net.Listener, db *sql.DB, opt Options) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { l.Close() })
+	connections.Go(func() { s.watchHeap(ctx) })
 	for sockets := make(chan struct{}, opt.Connections+spareSockets); ; {
 		conn, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -125,6 +129,7 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 		return
 	}
 	c := newConnection(stream, reader, backend.New(s.db.Session(), s.Memory))
+	c.heapFull = &s.heapFull
 	defer c.flush()
 	key, err := s.start(ctx, c, version, stream != net.Conn(raw))
 	if err != nil {
@@ -235,9 +240,7 @@ func (s *server) cancel(_ context.Context, process, secret int32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.sessions[uint64(uint32(process))<<32|uint64(uint32(secret))]; c != nil {
-		if cancel := c.cancel.Load(); cancel != nil {
-			(*cancel)(refusal("57014", "canceling statement due to user request"))
-		}
+		c.interrupt(refusal("57014", "canceling statement due to user request"))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -286,4 +287,18 @@ func FuzzProtocol(f *testing.F) {
 			t.Errorf("got %q, %v", reply, err)
 		}
 	})
+}
+
+func TestFullHeapAllowsOnlyDrop(t *testing.T) {
+	runtime.GC()
+	c := connect(t, start(t, shop, Options{Heap: 1})).PgConn()
+	for _, step := range [][2]string{
+		{"select count(*) from generate_series(1, 9000000000)", "53200"},
+		{"insert into users values (9)", "53200"},
+		{"drop table users cascade", "<nil>"},
+	} {
+		if err := c.Exec(t.Context(), step[0]).Close(); stateOf(err) != step[1] {
+			t.Errorf("%s: got %v, want %s", step[0], err, step[1])
+		}
+	}
 }

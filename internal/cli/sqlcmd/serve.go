@@ -7,9 +7,11 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"runtime/debug"
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
+	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/server"
 )
@@ -21,6 +23,10 @@ func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, memory
 		return usage("--listen: %v", err)
 	}
 	opt := server.Options{Connections: f.MaxConnections, Memory: memory, Log: slog.New(slog.NewTextHandler(r.Err, nil))}
+	opt.Heap = memlimit.Available() / 2
+	if limit := memlimit.Default(); limit > 0 {
+		debug.SetMemoryLimit(min(limit, debug.SetMemoryLimit(-1))) // collect garbage before it doubles the heap
+	}
 	if err := f.secure(address, &opt); err != nil {
 		return err
 	}

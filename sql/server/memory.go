@@ -1,0 +1,33 @@
+package server
+
+import (
+	"context"
+	"runtime"
+	"runtime/metrics"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/clock"
+)
+
+const heapInterval = 100 * time.Millisecond
+
+var errHeapFull = refusal("53200", "the server is out of memory: try again later, or drop tables and views")
+
+// watchHeap bounds the sum of all tables and statements. While the heap exceeds its limit, it cancels the
+// running statements, and new ones start canceled. DROP has nothing to interrupt, so it still works.
+func (s *server) watchHeap(ctx context.Context) {
+	for s.Heap > 0 && clock.Real().Sleep(ctx, heapInterval) == nil {
+		if s.heapFull.Load() {
+			runtime.GC() // an idle server would not notice that memory has been freed
+		}
+		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+		metrics.Read(live)
+		if s.heapFull.Store(int64(live[0].Value.Uint64()) > s.Heap); s.heapFull.Load() {
+			s.mu.Lock()
+			for _, c := range s.sessions {
+				c.interrupt(errHeapFull)
+			}
+			s.mu.Unlock()
+		}
+	}
+}
