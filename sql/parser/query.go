@@ -178,6 +178,7 @@ func (p *parser) selectClauses() *Select {
 	}
 	s.Where = p.clause("where")
 	if p.take("group", "by") {
+		p.refuse("distinct", "GROUP BY DISTINCT")
 		s.GroupBy = separated(p, p.groupingItem)
 	}
 	s.Having = p.clause("having")

@@ -100,7 +100,8 @@ func (b *Binder) resultType(c call) (t arrow.DataType, narrow bool) {
 // aggregateCall binds an aggregate. It belongs to the innermost query whose columns it reads.
 func (k *block) aggregateCall(tree *parser.Call) plan.Expr {
 	c := k.arguments(tree, clause{name: "another aggregate"})
-	owner, columns := k, algebra.ColumnsOf(c.exprs()...)
+	owner := k
+	columns, subqueries := k.inputsOf(algebra.ColumnsOf(c.exprs()...))
 	for s := k.scope; s != nil; s = s.outer {
 		if o := s.block; o != nil && slices.ContainsFunc(columns, func(c string) bool {
 			return o.input.Has(c) || o.deferred[c] != nil
@@ -109,10 +110,29 @@ func (k *block) aggregateCall(tree *parser.Call) plan.Expr {
 			break
 		}
 	}
+	for _, column := range subqueries {
+		owner.deferred[column] = k.deferred[column]
+	}
 	if !owner.clause.aggregates {
 		k.fail(tree, parser.GroupingError, "the aggregate %s is not allowed in %s", tree.Name, owner.clause.name)
 	}
 	return k.expandAggregate(tree, c, &owner.grouping.calls)
+}
+
+// inputsOf replaces the deferred columns in a list with the columns that they read, at any depth.
+func (k *block) inputsOf(columns []string) (inputs, deferred []string) {
+	for i := 0; i < len(columns); i++ {
+		switch c, d := columns[i], k.deferred[columns[i]]; {
+		case d == nil:
+			inputs = append(inputs, c)
+		case slices.Contains(deferred, c):
+		case d.right != nil:
+			deferred, columns = append(deferred, c), append(columns, sortedKeys(d.right.Free())...)
+		default:
+			deferred, columns = append(deferred, c), append(columns, d.value.Columns()...)
+		}
+	}
+	return inputs, deferred
 }
 
 // arguments binds the arguments and clauses of an aggregate.

@@ -83,9 +83,6 @@ func (k *block) groupKey(tree parser.Expr, items []item) int {
 		if slices.ContainsFunc(g.calls, func(a call) bool { return a.agg.Name == c }) || k.windows.defines(c) {
 			k.fail(tree, parser.GroupingError, "aggregates and window functions are not allowed in GROUP BY")
 		}
-		if slices.ContainsFunc(k.sets, func(s setCall) bool { return s.list.Name == c }) {
-			k.unsupported(tree, "a set-returning function in GROUP BY")
-		}
 	}
 	if g.index(e) < 0 {
 		g.keys = append(g.keys, item{"key", e, tree})
@@ -127,6 +124,7 @@ func (k *block) groupingCall(c *parser.Call) plan.Expr {
 // aggregate builds the aggregation. Each grouping set has its own, over the same input.
 func (k *block) aggregate() {
 	g := &k.grouping
+	k.addGroupedSets()
 	k.addDependentKeys()
 	columns := []string{}
 	for _, key := range g.keys {

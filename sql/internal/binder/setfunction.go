@@ -1,6 +1,8 @@
 package binder
 
 import (
+	"slices"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -89,6 +91,21 @@ func (k *block) addSets() {
 	if lists != nil {
 		k.node = k.unnest(k.node, lists, "")
 	}
+}
+
+// addGroupedSets unnests the lists that GROUP BY reads, which precedes the aggregation.
+func (k *block) addGroupedSets() {
+	var early, late []setCall
+	for _, s := range k.sets {
+		if slices.ContainsFunc(k.grouping.keys, func(key item) bool { return slices.Contains(key.expr.Columns(), s.list.Name) }) {
+			early = append(early, s)
+		} else {
+			late = append(late, s)
+		}
+	}
+	k.sets = early
+	k.addSets()
+	k.sets = late
 }
 
 // seriesChunk is the longest list that generate_series returns.
