@@ -1,0 +1,129 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// filled returns a session with the tables of the corpus.
+func filled(t testing.TB) *sql.Session {
+	s, data := sql.Open(sql.Options{}).Session(), sections(t, "testdata/tables.sql")
+	if a := ask(t.Context(), s, strings.Join(append(data["create"], data["fill"]...), ";")); a.err != nil {
+		t.Fatal(a.err)
+	}
+	return s
+}
+
+func TestErrorsPointAtTheirCause(t *testing.T) {
+	s := filled(t)
+	for _, c := range []struct {
+		statement string // ‸ marks the position
+		state     parser.State
+		message   string
+		exit      int
+	}{
+		{"‸selct 1", parser.SyntaxError, `did you mean "select"`, 2},
+		{"select a\nfrom t where ‸", parser.SyntaxError, "expected a value", 2},
+		{"select 1,\n  ‸idd from t", parser.UndefinedColumn, `did you mean "id"`, 2},
+		{"select * from ‸tt", parser.UndefinedTable, `"tt"`, 2},
+		{"select 1 + ‸lenght(s) from t", parser.UndefinedFunction, `did you mean "length"`, 2},
+		{"select ‸cont(a) from t", parser.UndefinedFunction, `did you mean "count"`, 2},
+		{"select ‸a from t, u", parser.AmbiguousColumn, "ambiguous", 2},
+		{"select count(*), ‸a from t", parser.GroupingError, "GROUP BY", 2},
+		{"select sum(a) over (order by a rows 1 preceding ‸exclude ties) from t", parser.Unsupported, "EXCLUDE", 2},
+		{"select ‸'x'::int", parser.InvalidText, `"x"`, 1},
+		{"‸select 1 / a from t", parser.DivisionByZero, "division by zero", 1},
+		{"‸select (select a from u)", parser.CardinalityViolation, "more than one row", 1},
+		{"‸insert into t (id) values (1)", parser.UniqueViolation, "(id) = (1)", 1},
+		{"‸insert into u (s) values ('123456789')", parser.TooLong, "varchar(8)", 1},
+	} {
+		before, after, _ := strings.Cut(c.statement, "‸")
+		a := ask(t.Context(), s, before+after)
+		line, column := parser.Position(before, len(before))
+		e, _ := errors.AsType[*sql.Error](a.err)
+		if e == nil || e.State != c.state || a.exit != c.exit || !strings.Contains(e.Message, c.message) ||
+			!strings.HasPrefix(e.Error(), fmt.Sprintf("test:%d:%d: ", line, column)) ||
+			!strings.HasSuffix(e.Error(), "\n"+strings.Repeat(" ", 3+column)+"^") {
+			t.Errorf("%s: got %v with exit code %d, want %s with %q", c.statement, a.err, a.exit, c.state, c.message)
+		}
+	}
+}
+
+// These need no Postgres: it lacks the feature, or the answer is plain.
+func TestAnswers(t *testing.T) {
+	s := filled(t)
+	for query, want := range map[string]string{
+		"select id, (select count(*) from u where u.a = t.a) from t where id in (1, 4) order by 1":                     "[[1 2] [4 0]]",
+		"select count(*) from t where a not in (select a from u)":                                                      "[[0]]",
+		"select (select (select t.a + u.a) from u where u.id = t.id) from t where id = 3":                              "[[4]]",
+		"select case when a <> 0 then (select 1 / a) end from t where id = 6":                                          "[[∅]]",
+		"select (select sum(10 / c) from u where u.a = t.a) from t where id = 1":                                       "[[4]]",
+		"select id from t qualify row_number() over (order by id desc) = 1":                                            "[[6]]",
+		"select x.a, (x).a, m['k'], x, m from (select {a: 1} x, map('k', 2) m)":                                        `[[1 1 2 {"a":1} {"k":2}]]`,
+		"select x, count(*) from (select {p: p} x from t where p) join (select {p: true} x) using (x) group by x":      `[[{"p":true} 3]]`,
+		"create table n (s struct(a double), m map(string, int)); insert into n values ({a: 1}, map('k', 2)); table n": `[[{"a":1} {"k":2}]]`,
+		"select current_date = now()::date":                                                                            "[[t]]",
+	} {
+		if a := ask(t.Context(), s, query); a.err != nil || fmt.Sprint(a.rows) != want {
+			t.Errorf("%s: got %v and error %v, want %s", query, a.rows, a.err, want)
+		}
+	}
+}
+
+func TestJSONOutput(t *testing.T) {
+	var out strings.Builder
+	err := filled(t).Run(t.Context(), "test", "set time zone 'Asia/Kolkata'; select *, 'nan'::real n from w where id = 1", sql.JSON(&out))
+	want := `{"id":1,"day":"2024-03-10","clock":"01:30:00","ts":"2024-03-10T01:30:00","tz":"2024-03-09T22:30:00+05:30",` +
+		`"v":"1 day 02:00:00","j":{"a": 1, "b": [1, 2, {"c": null}], "s": "x y"},"l":[1,2,3],"m":["a","b c",null],` +
+		`"y":"\\x00ff","r":1.5,"n":"NaN"}` + "\n"
+	if err != nil || out.String() != want {
+		t.Errorf("got %s and error %v, want %s", &out, err, want)
+	}
+}
+
+func TestRowsBeyondTheSampleOfAFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.jsonl")
+	rows := strings.Repeat(`{"n": 1, "p": {"a": 1}}`+"\n", 100_000) + `{"n": "x", "p": {"late": 7}}` + "\n"
+	if err := os.WriteFile(path, []byte(rows), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := sql.Open(sql.Options{}).Session()
+	if a := ask(t.Context(), s, "select max(p ->> 'late') from '"+path+"'"); fmt.Sprint(a.rows) != "[[7]]" {
+		t.Errorf("got %v and error %v, want the late member", a.rows, a.err)
+	}
+	if a := ask(t.Context(), s, "select sum(n) from '"+path+"'"); a.err == nil {
+		t.Errorf("got %v, want an error for the last row", a.rows)
+	}
+}
+
+// FuzzBind parses and binds queries without running them.
+func FuzzBind(f *testing.F) {
+	for name, statements := range sections(f, "testdata/corpus.sql") {
+		for i := 0; i < len(statements) && name != "writes"; i++ {
+			f.Add(statements[i])
+		}
+	}
+	s := filled(f)
+	s.Restricted = true // no files
+	f.Fuzz(func(t *testing.T, query string) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		statements, _ := sql.Parse("test", "describe "+query) // an error leaves no statement
+		if len(statements) == 0 {
+			return
+		}
+		err := s.Exec(ctx, statements[0], &answer{})
+		if err != nil && strings.Contains(err.Error(), ": internal error: ") || ctx.Err() != nil {
+			t.Errorf("%s: %v", query, err)
+		}
+	})
+}

@@ -1,0 +1,286 @@
+package conformance
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+var server servertest.SharedPostgres
+
+func TestMain(m *testing.M) {
+	code := m.Run()
+	server.Stop()
+	os.Exit(code)
+}
+
+const null = "∅"
+
+// answer is the outcome of a statement, with values in their text form. It is a sql.Output.
+type answer struct {
+	columns []sql.Column
+	kinds   []string // the type of each column, without width or precision
+	rows    [][]string
+	err     error
+	exit    int // the exit code of sabot sql
+}
+
+var width = regexp.MustCompile(`\(\d+,\d+\)`)
+
+func (a *answer) Begin(columns []sql.Column) error {
+	a.columns = columns
+	for _, c := range columns {
+		kind := width.ReplaceAllString(sql.TypeName(c.Type), "")
+		a.kinds = append(a.kinds, strings.NewReplacer("smallint", "integer", "bigint", "integer").Replace(kind))
+	}
+	return nil
+}
+
+func (a *answer) Rows(rec arrow.RecordBatch) error {
+	for i := range int(rec.NumRows()) {
+		row := slices.Repeat([]string{null}, len(a.columns))
+		for c, column := range a.columns {
+			if !rec.Column(c).IsNull(i) {
+				row[c] = string(column.AppendText(nil, vector.ValueAt(rec.Column(c), i)))
+			}
+		}
+		a.rows = append(a.rows, row)
+	}
+	return nil
+}
+
+func (*answer) End(string) error { return nil }
+
+func ask(ctx context.Context, s *sql.Session, statement string) (a answer) {
+	a.err = s.Run(ctx, "test", statement, &a)
+	if e, ok := errors.AsType[*sql.Error](a.err); ok {
+		if a.exit = 1; e.WrongStatement() {
+			a.exit = 2
+		} else if e.State == parser.InternalError || e.State == parser.SystemError {
+			a.exit = -1 // agrees with no answer of Postgres
+		}
+	}
+	return a
+}
+
+var postgresKinds = map[uint32]string{
+	pgtype.BoolOID: "boolean", pgtype.Int2OID: "integer", pgtype.Int4OID: "integer", pgtype.Int8OID: "integer",
+	pgtype.Float4OID: "real", pgtype.Float8OID: "double precision", pgtype.NumericOID: "numeric",
+	pgtype.TextOID: "text", pgtype.VarcharOID: "text", pgtype.DateOID: "date", pgtype.IntervalOID: "interval",
+	pgtype.TimestampOID: "timestamp without time zone", pgtype.TimestamptzOID: "timestamp with time zone",
+}
+
+// oracle runs statements in both systems.
+type oracle struct {
+	t        *testing.T
+	postgres *pgconn.PgConn
+	session  *sql.Session
+}
+
+func newOracle(t *testing.T) *oracle {
+	conn, err := pgconn.Connect(t.Context(), server.Get(t).Database(t).URL+"?timezone=UTC&jit=off")
+	if err != nil {
+		t.Fatal(err)
+	}
+	db := sql.Open(sql.Options{})
+	t.Cleanup(func() {
+		if err := errors.Join(db.Close(), conn.Close(context.Background())); err != nil {
+			t.Error(err)
+		}
+	})
+	return &oracle{t, conn, db.Session()}
+}
+
+func (o *oracle) expected(statement string) (a answer) {
+	r := o.postgres.ExecParams(o.t.Context(), statement, nil, nil, nil, nil)
+	for _, f := range r.FieldDescriptions() {
+		a.columns, a.kinds = append(a.columns, sql.Column{Name: f.Name}), append(a.kinds, postgresKinds[f.DataTypeOID])
+	}
+	for r.NextRow() {
+		row := slices.Repeat([]string{null}, len(a.columns))
+		for c, v := range r.Values() {
+			if v != nil {
+				row[c] = string(v)
+			}
+		}
+		a.rows = append(a.rows, row)
+	}
+	_, a.err = r.Close()
+	if e, ok := errors.AsType[*pgconn.PgError](a.err); ok {
+		if a.exit = 1; (&sql.Error{State: parser.State(e.Code)}).WrongStatement() {
+			a.exit = 2
+		}
+	} else if a.err != nil {
+		o.t.Fatal(a.err)
+	}
+	return a
+}
+
+// exec runs statements that must succeed in both systems.
+func (o *oracle) exec(statements ...string) {
+	o.t.Helper()
+	for _, s := range statements {
+		if err := cmp.Or(o.expected(s).err, ask(o.t.Context(), o.session, s).err); err != nil {
+			o.t.Fatalf("%s: %v", s, err)
+		}
+	}
+}
+
+// sortedByText matches a query whose last clause is ORDER BY, perhaps with a page.
+var sortedByText = regexp.MustCompile(`order by [^()]*$`)
+
+// once compares the answers to a statement, and returns that of Postgres.
+func (o *oracle) once(statement string) (want answer, agree bool) {
+	want, got := o.expected(statement), ask(o.t.Context(), o.session, statement)
+	d := difference(want, got, sortedByText.MatchString(statement))
+	if d == "" && want.err == nil && !slices.EqualFunc(want.columns, got.columns, sameName) {
+		d = fmt.Sprintf("the columns are %v, want %v", got.columns, want.columns)
+	}
+	if d != "" {
+		o.t.Errorf("%s\n%s", statement, d)
+	}
+	return want, d == ""
+}
+
+func sameName(a, b sql.Column) bool { return a.Name == b.Name }
+
+// check compares each query once. It then compares it as a view, which it fills, changes and empties. The
+// first step adds the rows for which the queries are written, and the last one deletes all rows.
+func (o *oracle) check(queries []string, steps [][]string) {
+	o.exec(steps[0]...)
+	views := make([]string, len(queries))
+	definitions := slices.Clone(views)
+	for i, q := range queries {
+		if want, agree := o.once(q); agree && want.err == nil {
+			var names []string
+			for c := range want.columns {
+				names = append(names, fmt.Sprint("c", c))
+			}
+			views[i] = fmt.Sprint("view", i)
+			definitions[i] = fmt.Sprintf("create materialized view %s (%s) as %s", views[i], strings.Join(names, ", "), q)
+		}
+	}
+	create := func(parity int) {
+		for i := parity; i < len(queries); i += 2 {
+			if a := ask(o.t.Context(), o.session, definitions[i]); a.err != nil {
+				o.t.Errorf("%s\n%v", definitions[i], a.err)
+				views[i] = ""
+			}
+		}
+	}
+	create(0) // half of the views start from existing rows
+	o.exec(steps[len(steps)-1]...)
+	create(1)
+	for n, step := range steps {
+		o.exec(step...)
+		for i, view := range views {
+			if view == "" {
+				continue
+			}
+			got := ask(o.t.Context(), o.session, "select * from "+view)
+			if d := difference(o.expected(queries[i]), got, false); d != "" {
+				o.t.Errorf("%s\nas a view after step %d: %s", queries[i], n, d)
+				views[i] = ""
+			}
+		}
+	}
+	for i := range queries {
+		if a := ask(o.t.Context(), o.session, fmt.Sprint("drop materialized view if exists view", i)); a.err != nil {
+			o.t.Fatal(a.err)
+		}
+	}
+}
+
+// difference describes how got differs from want, or returns "".
+func difference(want, got answer, ordered bool) string {
+	if want.exit != got.exit {
+		return fmt.Sprintf("exit code %d (%v), want %d (%v)", got.exit, got.err, want.exit, want.err)
+	}
+	if want.err != nil {
+		return ""
+	}
+	// Roots, powers and logarithms of decimals are floats.
+	if !slices.EqualFunc(want.kinds, got.kinds, func(w, g string) bool {
+		return w == "" || w == g || w == "numeric" && g == "double precision"
+	}) {
+		return fmt.Sprintf("the types are %q, want %q", got.kinds, want.kinds)
+	}
+	w, g := want.comparable(want.kinds, ordered), got.comparable(want.kinds, ordered)
+	for i := range max(len(w), len(g)) {
+		if i >= min(len(w), len(g)) || w[i] != g[i] {
+			return fmt.Sprintf("%d rows, want %d; from row %d:\n got %q\nwant %q", len(g), len(w), i,
+				g[i:min(i+2, len(g))], w[i:min(i+2, len(w))])
+		}
+	}
+	return ""
+}
+
+// comparable returns the rows as lines. It rounds fractions, because a decimal column has one scale and the
+// order of a sum of floats is unspecified.
+func (a answer) comparable(kinds []string, ordered bool) (lines []string) {
+	for _, row := range a.rows {
+		row = slices.Clone(row)
+		for c, kind := range kinds {
+			x, err := strconv.ParseFloat(row[c], 64)
+			if err == nil && (kind == "numeric" || kind == "double precision") && math.Abs(x) < 1e15 {
+				row[c] = strconv.FormatFloat(x+math.Pi*1e-7, 'f', 6, 64) // the offset avoids ties
+			}
+		}
+		lines = append(lines, strings.Join(row, "|"))
+	}
+	if !ordered {
+		slices.Sort(lines)
+	}
+	return lines
+}
+
+// sections reads a file with one statement on each line, under headings that begin with "--".
+func sections(t testing.TB, path string) map[string][]string {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, heading := map[string][]string{}, ""
+	for line := range strings.Lines(string(text)) {
+		if name, ok := strings.CutPrefix(line, "-- "); ok {
+			heading = strings.TrimSpace(name)
+		} else if line = strings.TrimSpace(line); line != "" {
+			all[heading] = append(all[heading], line)
+		}
+	}
+	return all
+}
+
+func TestCorpus(t *testing.T) {
+	o, data, corpus := newOracle(t), sections(t, "testdata/tables.sql"), sections(t, "testdata/corpus.sql")
+	steps := [][]string{data["fill"], data["change"], data["empty"]}
+	o.exec(data["create"]...)
+	for _, name := range []string{"types", "queries", "expressions", "aggregates", "over", "functions", "time", "arrays",
+		"json", "errors"} {
+		o.check(corpus[name], steps)
+	}
+	for _, zone := range []string{"America/New_York", "Asia/Kolkata"} {
+		o.exec("set time zone '" + zone + "'")
+		o.check(corpus["time"], steps)
+	}
+	for _, statement := range corpus["writes"] {
+		o.once(statement)
+	}
+}

@@ -1,0 +1,251 @@
+package conformance
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+var (
+	seeds     = flag.Int("seeds", 4, "the number of random databases, each with 25 queries")
+	firstSeed = flag.Int("seed", 1, "the first seed")
+)
+
+func TestRandomQueries(t *testing.T) {
+	o := newOracle(t)
+	for _, name := range tables {
+		o.exec("create table " + name + " (i int, j bigint, n numeric(6, 2), s text, b boolean)")
+	}
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		g := &generator{Rand: rand.New(rand.NewPCG(uint64(seed), 0))}
+		var queries []string
+		for len(queries) < 25 {
+			// Postgres refuses a few, such as a lateral reference across a full join.
+			if q := g.query(nil, g.kinds(), 3); len(q) < 1500 && o.expected(q).err == nil {
+				queries = append(queries, q)
+			}
+		}
+		failed := t.Failed()
+		if o.check(queries, g.steps()); t.Failed() && !failed {
+			t.Logf("to repeat the first failure: -seed %d -seeds 1", seed)
+		}
+	}
+}
+
+var tables = []string{"r", "q", "p"}
+
+// A kind is a letter for a type: i for integers, n for numeric, s for text and b for boolean.
+var literals = map[byte][]string{
+	'i': {"0", "1", "2", "3", "(-1)", "1", "2", "null::int"},
+	'n': {"0.50", "1.00", "2.00", "(-1.25)", "null::numeric(6, 2)"},
+	's': {"'a'::text", "'b'::text", "''::text", "'ab'::text", "null::text"},
+	'b': {"true", "false", "true", "null::boolean"},
+}
+
+// forms lists expressions by kind. $ and a kind stand for an operand.
+var forms = map[byte][]string{
+	'i': {"($i + $i)", "($i - $i)", "($i * $i)", "($i / nullif($i, 0))", "abs($i)", "length($s)", "$n::int"},
+	'n': {"($n + $i)", "($n - $n)", "($n * $i)", "round($n, 1)", "coalesce($n, $i)"},
+	's': {"($s || $s)", "upper($s)", "$i::text", "left($s, 1)"},
+	'b': {"($i = $i)", "($i = $i)", "($i < $i)", "($i <> $n)", "($s = $s)", "($n >= $i)", "($b and $b)", "($b or $b)",
+		"(not $b)", "($i is null)", "($s is distinct from $s)", "($i in ($i, $i))", "($i between $i and $i)",
+		"(($i, $s) < ($i, $s))"},
+}
+
+var aggregateForms = map[byte][]string{
+	'i': {"count(*)", "count($s)", "sum($i::int)", "min($i)", "max($i)", "count(*) filter (where $b)"},
+	'n': {"sum($n)", "max($n)", "sum($i::bigint)", "sum($n) filter (where $b)"},
+	's': {"min($s)", "max($s)"},
+	'b': {"bool_and($b)", "bool_or($b)"},
+}
+
+// column is a value that a query can refer to.
+type column struct {
+	text string
+	kind byte
+}
+
+// generator writes queries whose results do not depend on the order of rows, and that cannot fail.
+type generator struct {
+	*rand.Rand
+	aliases int
+}
+
+func (g *generator) pick(choices ...string) string { return choices[g.IntN(len(choices))] }
+func (g *generator) oneIn(n int) bool              { return g.IntN(n) == 0 }
+func (g *generator) kind() byte                    { return "iiinsb"[g.IntN(6)] }
+
+func (g *generator) kinds() string {
+	return string([]byte{g.kind(), g.kind(), g.kind()}[:1+g.IntN(3)])
+}
+
+// fill replaces the operands of a form.
+func (g *generator) fill(form string, scope []column, depth int) string {
+	parts := strings.Split(form, "$")
+	for i, part := range parts[1:] {
+		parts[i+1] = g.expr(scope, part[0], depth) + part[1:]
+	}
+	return strings.Join(parts, "")
+}
+
+func (g *generator) steps() [][]string {
+	steps := make([][]string, 4)
+	for _, name := range tables {
+		insert := func(n int) string {
+			rows := make([]string, n)
+			for i := range rows {
+				rows[i] = g.fill("($i, $i, $n, $s, $b)", nil, 0)
+			}
+			return "insert into " + name + " values " + strings.Join(rows, ", ")
+		}
+		columns := columnsOf(name)
+		steps[0] = append(steps[0], insert(2+g.IntN(5)))
+		steps[1] = append(steps[1], g.fill("update "+name+" set i = $i, s = $s where $b", columns, 0), insert(2))
+		steps[2] = append(steps[2], g.fill("delete from "+name+" where $i < $i", columns, 0))
+		steps[3] = append(steps[3], "delete from "+name)
+	}
+	return steps
+}
+
+func columnsOf(alias string) (columns []column) {
+	for i, name := range "ijnsb" {
+		columns = append(columns, column{alias + "." + string(name), "iinsb"[i]})
+	}
+	return columns
+}
+
+func (g *generator) expr(scope []column, kind byte, depth int) string {
+	k := string(kind)
+	switch choice := g.IntN(10); {
+	case depth <= 0 || choice < 3 && kind != 'b' || choice == 0:
+		candidates := slices.DeleteFunc(slices.Clone(scope), func(c column) bool { return c.kind != kind })
+		if len(candidates) == 0 || g.oneIn(6) {
+			return g.pick(literals[kind]...)
+		}
+		return candidates[max(g.IntN(len(candidates)), g.IntN(len(candidates)))].text // inner columns come last
+	case choice == 3:
+		return g.fill(strings.ReplaceAll(g.pick("coalesce(?, ?)", "case when $b then ? else ? end", "nullif(?, ?)",
+			"greatest(?, ?)"), "?", "$"+k), scope, depth-1)
+	case choice < 7 && depth > 1 && kind == 'b':
+		other := g.pick("i", "i", "s", "n", "is")
+		if g.oneIn(3) {
+			return "(" + g.pick("", "not ") + "exists (" + g.query(scope, other, depth-1) + "))"
+		}
+		left := g.fill("($"+strings.Join(strings.Split(other, ""), ", $")+")", scope, depth-2)
+		return fmt.Sprintf("(%s %s (%s))", left, g.pick("in", "not in", "< any", ">= all", "<> any"), g.query(scope, other, depth-1))
+	case choice < 6 && depth > 1 && g.oneIn(2):
+		return "((" + g.query(scope, k, depth-1) + ") union all select null order by 1 limit 1)"
+	case choice < 6 && depth > 1:
+		from, own := g.from(scope, depth-2)
+		return fmt.Sprintf("(select %s from %s where %s)", g.fill(g.pick(aggregateForms[kind]...), own, 1), from,
+			g.expr(slices.Concat(scope, own), 'b', depth-1))
+	}
+	return g.fill(g.pick(forms[kind]...), scope, depth-1)
+}
+
+// from returns an item of FROM and its columns.
+func (g *generator) from(outer []column, depth int) (text string, columns []column) {
+	g.aliases++
+	alias := fmt.Sprint("t", g.aliases)
+	switch choice := g.IntN(6); {
+	case depth <= 0 || choice < 3:
+		return g.pick(tables...) + " " + alias, columnsOf(alias)
+	case choice == 3:
+		kinds := "i" + g.kinds()
+		for i := range kinds {
+			columns = append(columns, column{fmt.Sprint(alias, ".c", i), kinds[i]})
+		}
+		return "lateral (" + g.query(outer, kinds, depth-1) + ") " + alias, columns
+	}
+	kind := g.pick("join", "left join", "left join", "right join", "full join")
+	left, x := g.from(outer, depth-1)
+	visible := outer
+	if kind == "join" || kind == "left join" {
+		visible = slices.Concat(outer, x)
+	}
+	right, y := g.from(visible, depth)
+	columns = slices.Concat(x, y)
+	on := g.expr(slices.Concat(outer, columns), 'b', depth)
+	if equal := x[0].text + " = " + y[0].text; g.oneIn(3) {
+		on = equal
+	} else if kind == "full join" || g.oneIn(2) {
+		on = equal + " and " + on
+	}
+	return fmt.Sprintf("(%s %s %s on %s)", left, kind, right, on), columns
+}
+
+// query returns a query with columns c0, c1 and so on of the given kinds.
+func (g *generator) query(outer []column, kinds string, depth int) string {
+	q := g.selection(outer, kinds, depth)
+	if depth > 0 && g.oneIn(6) {
+		q = fmt.Sprintf("%s %s%s (%s)", q, g.pick("union", "intersect", "except"), g.pick("", " all"), g.query(outer, kinds, depth-1))
+	} else if g.oneIn(10) {
+		return strings.Replace(q, "select ", "select distinct on (1) ", 1) + g.orderByAll(len(kinds))
+	} else if g.oneIn(8) {
+		q = strings.Replace(q, "select ", "select distinct ", 1)
+	}
+	if g.oneIn(6) {
+		q += g.orderByAll(len(kinds)) + g.pick("", " limit 1", " limit 3", " limit 2 offset 1", " offset 2")
+	}
+	return q
+}
+
+func (g *generator) direction() string {
+	return g.pick("", "", " desc", " nulls first", " desc nulls last")
+}
+
+func (g *generator) orderByAll(columns int) string {
+	keys := make([]string, columns)
+	for i := range keys {
+		keys[i] = strconv.Itoa(i+1) + g.direction()
+	}
+	return " order by " + strings.Join(keys, ", ")
+}
+
+func (g *generator) selection(outer []column, kinds string, depth int) string {
+	from, own := g.from(outer, depth)
+	if !g.oneIn(3) {
+		from += " where " + g.expr(slices.Concat(outer, own), 'b', max(1, depth))
+	}
+	var results []column
+	if g.oneIn(3) {
+		a, b := own[g.IntN(len(own))], own[g.IntN(len(own))]
+		for i := range 3 {
+			kind := kinds[i%len(kinds)]
+			results = append(results, column{g.fill(g.pick(aggregateForms[kind]...), own, min(depth, 2)), kind})
+		}
+		results = append(results, column{g.fill("count(distinct $i)", own, 0), 'i'})
+		grouping := g.pick("()", "%s, %s", "%s, %s", "rollup (%s, %s)", "cube (%s, %s)", "grouping sets (%s, %s, ())")
+		if own = nil; grouping != "()" {
+			own, grouping = []column{a, b}, fmt.Sprintf(grouping, a.text, b.text)
+			results = append(results, column{"grouping(" + a.text + ")", 'i'})
+		}
+		if from += " group by " + grouping; g.oneIn(3) {
+			from += " having " + g.expr(slices.Concat(outer, own, results), 'b', depth)
+		}
+	}
+	items := make([]string, len(kinds))
+	for i := range items {
+		if items[i] = g.expr(slices.Concat(outer, own, results), kinds[i], depth-g.IntN(2)); g.oneIn(7) && own != nil {
+			items[i] = g.window(own, kinds[i])
+		}
+		items[i] += fmt.Sprint(" as c", i)
+	}
+	return "select " + strings.Join(items, ", ") + " from " + from
+}
+
+// window returns a window function that has the same value for all peers.
+func (g *generator) window(own []column, kind byte) string {
+	call := g.fill(g.pick(aggregateForms[kind]...), own, 0)
+	partition := g.pick("", "partition by "+own[g.IntN(len(own))].text)
+	if kind == 'i' && g.oneIn(3) {
+		call = g.pick("rank()", "dense_rank()")
+	}
+	return fmt.Sprintf("%s over (%s order by %s%s %s)", call, partition, g.expr(own, 'i', 0)+" + 0", g.direction(),
+		g.pick("", "", "range between 1 preceding and 1 following", "range between current row and unbounded following",
+			"groups 1 preceding", "rows between unbounded preceding and unbounded following"))
+}

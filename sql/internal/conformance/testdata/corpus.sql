@@ -1,0 +1,194 @@
+-- types
+select * from t
+select * from w
+select day::text, clock::text, ts::text, tz::text, v::text, j::text, l::text, m::text, y::text, r::text from w
+select a::text, d::text, f::text, p::text, p::int, d::int, f::int, a::numeric / 4, f::numeric(8, 1), s::varchar(2) from t
+select 1, 1.0::text, 'a', null, true, 1e3::text, 1e20::float8, 'nan'::float8, '-infinity'::real, 2.5::int, 3.5::float8::int, 7 / 2
+select array[ts]::text, array[tz]::text, array[r, 1e7::real], array[v], array[y], array[day], array[j] from w
+select cast(1 as bigint), int '1', date '2024-01-02', interval '1' day, timestamp '2024-01-02 3:04', time '1:02', 'a'::bytea, '1'::jsonb
+select row(a, s), (a, p, d) from t
+select ts::timestamp(6), tz::timestamptz(6) from w
+select l, j -> 'b', count(*) from w group by 1, 2
+select x.id, z.id from w x join w z on x.l = z.l and x.j = z.j
+-- queries
+with x as (select a, count(*) n from t group by a), y (k) as (select max(n) from x) select * from x, y where n = k
+with x as materialized (select * from t) select x.id, z.id from x join x z on x.a < z.a
+values (1, 'a'), (2.5, null)
+select * from (values (1, 'a'), (2, 'b')) v (k, n) left join t on a = k
+table u
+select distinct on (a) a, id from t order by a, id desc
+select distinct a, p from t order by a desc nulls last, p
+select id from t order by d desc, id limit 3 offset 1
+select id from t order by id offset 2 rows fetch first 2 rows only
+select a from t order by a fetch first 2 rows with ties
+select id from t order by id limit all
+select * from t natural join u
+select * from t full join u using (a)
+select * from t right join u using (id, a)
+select t.id, u.id from t full join u on t.a = u.a and t.id < u.c
+select t.id, u.id from t left join u on t.a > u.a or u.s = t.s
+select t.id, u.id from t cross join u where t.a is not distinct from u.a
+select t.id, x.* from t, lateral (select c from u where u.a = t.a order by c, id limit 1) x
+select t.id, x.* from t left join lateral (select count(*), sum(c) from u where u.a < t.a having count(*) > 1) x on true
+select id, (select max(c) from u where u.a = t.a and exists (select from w where w.id = u.id and w.id <> t.id)) from t
+select id, a in (select a from u), a not in (select a from u where a > 1), a > all (select c from u), a = any (select c from u where u.id = t.id) from t
+select id from t where (a, s) not in (select a, s from u where a is not null)
+select id from t where (a, s) = (select a, s from u where id = 1)
+select id from t where a in ((select a from u) union (select 3))
+select a, (select count(*) from u where u.c > sum(t.id)) from t group by a
+select a from t group by a having count(*) > (select count(*) from u where u.a = t.a)
+select id from t order by (select count(*) from u where u.a = t.a), id
+select (select sum(t.id)) from t
+select (select max((select min(c) from u where u.a = t.a))) from t
+select distinct 0, a from t order by 1, 2 limit 3
+select id, case when a <> 0 then (select max(10 / t.a + c) from u) end from t
+select id, case when a = 3 then (select c from u where u.a = t.a) else 0 end from t
+select id, a = 0 or (select 10 / a) > 4, coalesce(nullif(a, 1), (select 1 / a)) from t
+select id, (select sum(10 / c) from u where u.a = t.a) from t
+select id from t where (select max(id) from u where u.a = t.a and 10 / c > 1) > 0
+select a from t union select c from u order by 1
+select a from t intersect all select a from u
+select a from t except all select a from u
+(select s from t except select s from u) union all (select 'q' order by 1 limit 1)
+select null union all select d from t union all select '1.5'
+select a, p, count(*), grouping(a, p) from t group by cube (a, p)
+select a, s, sum(b) from t group by rollup (a, s) having grouping(a) = 0 or sum(b) > 0
+select a + 1, p, max(s) from t group by grouping sets ((a + 1), (p), ())
+select a, count(all - b) from t group by rollup (a), rollup (a)
+select id, s, count(*) from t group by id
+select a % 2 as k, count(*) from t group by k order by count(*), k
+select 1 from t having count(*) > 100
+select exists (select 1 from u), count(*) from t where false
+select x.* from (t join u using (id, a, s)) x
+select t.*, a from t order by a + id, id limit 2
+-- expressions
+select a + b, a - d, a * f, b / 3, b % 3, -d, d * d, d / 3, d % 1, a ^ 2, +a from t
+select a between 1 and 2, a not between symmetric 2 and 1, a in (1, null), s like '_', s ilike 'h%', s ~ '^[ab]', s similar to '(a|b)%' from t
+select p and a > 1, p or null, not p, p is true, p is not false, p is unknown, a is distinct from 1, a isnull from t
+select coalesce(a, d, 0), nullif(a, 1), greatest(a, b, 2), least(s, 'b'), case a when 1 then 'x' when 2 then s end from t
+select (a, b) < (1, 20), (a, s) = (1, 'a'), (a, b) in ((1, 10), (2, null)), (a, b) is null, (a, b) is not null from t
+select a & 1, a | 4, a # 3, a << 2, ~a, s || a, d || s, p || s, f || '' from t
+select E'a\nb', $$it's$$, 'it''s', .5::text, 5.::text, "id", id as "A b", id value from t
+select s collate "C" < 'b', a = '1', d > '1.2', p = 't' from t
+-- aggregates
+select count(*), count(a), sum(a), sum(b), sum(d), sum(f), avg(a), avg(b), avg(d), avg(f), min(s), max(d), sum(a) / 2, sum(b) / 7 from t
+select stddev_samp(a), stddev_pop(d), var_samp(a), var_pop(a), var_pop(d), variance(f), stddev(id) from t
+select var_pop(a + 1000000000), var_samp(a * 100000)::numeric(20, 2)::text from t
+select p, bool_and(a > 0), bool_or(a > 2), every(p), stddev(a) from t group by p
+select string_agg(s, ';' order by id desc), string_agg(distinct s, '' order by s), string_agg(s, id::text order by id) from t
+select array_agg(a order by a desc), array_agg(distinct a order by a), array_agg(s order by id) filter (where p), jsonb_agg(d order by id) from t
+select array_agg(distinct a), string_agg(distinct s, ',') from t
+select count(distinct a), sum(distinct b), avg(distinct d), count(*) filter (where a > 1), count(distinct (a, p)) from t
+select percentile_cont(0.3) within group (order by d), percentile_disc(0.5) within group (order by s desc), percentile_cont(0.25) within group (order by a desc) from t
+select percentile_cont(array[0.25, 0.5]) within group (order by a) from t
+select sum(r), avg(r), sum(v), avg(v), min(day), max(ts), min(tz), max(clock), min(l), jsonb_agg(j order by id) from w
+select sum((select max(b) from t where t.a = u.a)) / 7, sum(c), avg(c), max('a'), count(null) from u
+-- over
+select id, row_number() over (order by a, id), rank() over x, dense_rank() over x, percent_rank() over x, cume_dist() over x from t window x as (order by a)
+select id, ntile(4) over (order by id), lag(s) over x, lead(a, 2, -1) over x, lag(d, -1) over x from t window x as (partition by p order by id)
+select id, lag(id, a) over x, lead(s, a, 'none') over x, nth_value(id, a + 1) over x, ntile(a + 2) over x from t window x as (order by id)
+select id, first_value(s) over x, last_value(s) over x, nth_value(s, 2) over x from t window x as (order by id rows between 1 preceding and 1 following)
+select id, sum(b) over (order by a), avg(a) over (), count(*) over (partition by p), min(s) over (order by id desc) from t
+select id, sum(id) over (order by a range between 1 preceding and 1 following), max(id) over (order by d desc range 1.5 preceding) from t
+select id, sum(id) over (order by a groups between 1 preceding and current row), count(*) over (order by s desc groups between 1 following and 2 following) from t
+select id, count(*) over (order by tz range between interval '40 days' preceding and current row), count(*) over (order by day range '10 days' preceding) from w
+select id, array_agg(a) over x, string_agg(s, '-') over x, bool_or(p) over x, stddev(a) over x, sum(a) filter (where p) over x from t window x as (order by id rows 2 preceding)
+select a, sum(count(*)) over (order by a), rank() over (order by sum(id) desc) from t group by a
+select * from (select id, row_number() over (partition by a order by id desc) n from t) x where n = 1
+-- functions
+select lower(s), upper(s), initcap(s), length(s), octet_length(s), trim(s), substring(s from 2 for 2), left(s, -1), position('c' in s), strpos(s, 'l') from t
+select concat(s, a, p), concat_ws('-', s, d, f), lpad(s, 3, '*'), rpad(s, 2), repeat(s, 2), translate(s, 'ab', 'X'), md5(s), replace(s, 'a', 'b'), split_part(s, ',', 2) from t
+select regexp_match(s, '(\w)(,)?'), regexp_replace(s, 'l+', 'L'), regexp_split_to_array(s, ','), reverse(s), starts_with(s, 'a') from t
+select abs(a), sign(d), sign(f), mod(b, 3), round(d, 1), round(f), floor(d), ceil(f), trunc(d), sqrt(id), power(a, 2), log(id), ln(id), exp(a), round(a), round(a, 1), floor(a), sign(a) from t
+select round(avg(a), 2)::text, round(sum(d) / 3, 1)::text, round(sqrt(sum(id)::numeric), 3)::text from t
+select encode(y, 'hex'), length(y), md5(y), y || 'a' from w
+-- time
+select ts, tz, ts::timestamptz, tz::timestamp, tz::date, tz::time, day::timestamptz, tz::text, tz || '', array[tz], to_jsonb(tz), jsonb_build_object('t', tz) from w
+select tz + v, tz - interval '1 day', interval '1 mon' + tz, ts + v, day + 1, day + v, day + clock, day - date '2024-01-01', tz - ts, age(tz, ts), v * 2, clock + v from w
+select tz at time zone 'Asia/Tokyo', ts at time zone 'Europe/Paris', (day + v) at time zone 'UTC', day at time zone 'UTC' from w
+select date_trunc('day', tz), date_trunc('month', ts), date_trunc('week', day), date_trunc('day', tz, 'Asia/Tokyo'), date_bin('15 min', tz, '2001-01-01') from w
+select extract(hour from tz), extract(epoch from tz), extract(dow from day), date_part('day', tz), extract(timezone_hour from tz), extract(second from ts), extract(epoch from v) from w
+select to_char(tz, 'YYYY-MM-DD HH24:MI TZ OF'), to_char(ts, 'Dy Mon DD'), to_char(day, 'IYYY-IW'), to_date('05 Dec 2000', 'DD Mon YYYY'), to_timestamp('2024-07-01 12', 'YYYY-MM-DD HH24'), to_timestamp(id) from w
+select make_date(2024, id, 1), make_timestamptz(2024, 7, 1, 0, 0, 0), timestamptz '2024-07-01 12:00', '2024-07-01 12:00+02'::timestamptz, tz > '2024-03-09 15:00', tz < ts, tz between day and ts, coalesce(tz, ts), greatest(day, tz) from w
+select * from generate_series(timestamptz '2024-03-09', '2024-03-12', '1 day')
+select g, g::date from generate_series(date '2024-01-31', date '2024-04-01', interval '1 month') g
+select tz from w union select ts from w union select day from w
+select m::text, n::text, m at time zone 'UTC', n at time zone 'UTC', o::text from (select max(tz) m, min(ts) n, max(day + v) o from w group by id) x
+select k::text, k at time zone 'UTC', l::text from (select tz k, lag(tz) over (order by id) l from w) x join w on tz = k
+select x.id, z.id from w x join w z on x.day = z.tz::date
+-- arrays
+select id, unnest(l), unnest(m) from w
+select id, e, n from w, unnest(l) with ordinality x (e, n)
+select id, e from w left join unnest(m) e on true
+select * from unnest(array[1, 2], array['a']) x (a, b)
+select l[1], l[2:], l[:1], m[2], 2 = any (l), 0 < all (l), cardinality(l), array_length(l, 1), array_position(m, 'x'), l || id, l @> '{2}', l && array[1] from w
+select array_to_string(m, ',', '*'), string_to_array('a,b,', ','), array[id, null], array(select a from t where t.id <= w.id order by id), array[]::int[] from w
+select id, generate_series(1, a), sum(a) over () from t
+select count(*), sum(g) from generate_series(1, 25000) g
+select unnest(l) e, count(*) from w group by 1
+select e, count(*) from w, unnest(l) e where e in (select a from t) group by e
+-- json
+select j -> 'a', j ->> 'a', j -> 'b' -> 0, j #> '{b,2}', j #>> '{b,0}', j ? 's', j @> '{"a": 1}', (j ->> 'a')::int + 1, j['a'], j -> 'n' from w
+select to_jsonb(l), to_jsonb(m), to_jsonb(day), to_jsonb(r), to_jsonb(v), jsonb_typeof(j -> 'a'), jsonb_array_length(j -> 'b'), jsonb_build_object('k', id, 'j', j) from w
+select id, e, value from w, jsonb_array_elements(j -> 'b') e
+select id, key, value from w, jsonb_each_text(j)
+select id, jsonb_array_elements_text(j -> 'b') from w
+select to_jsonb(u), jsonb_agg(u.a) over (partition by id) from u
+select id from w order by j ->> 'a', id
+-- errors
+select 1 / 0
+select 1 / 0 from t where false
+select 'x'::int
+select 'x'::int from t where false
+select a from t where a = 'x'
+select interval 'x'
+select date '2024-02-30'
+select day from w where day > 'x'
+select '{'::jsonb
+select 10 / a from t
+select s::int from t
+select b::int from t
+select b * b * b from t
+select (select a from u) from t
+select sqrt(f) from t
+select id from t limit -1
+select nope from t
+select nope(a) from t
+select a from nope
+select a from t, u
+select a, count(*) from t
+select sum(sum(a)) from t
+select a from t where count(*) > 1
+select a from t where rank() over () > 1
+select a + s from t
+select a from t where a
+select sum(s) from t
+select a from t union select s from t
+select a::nope from t
+select a from t order by 2
+select a from t where s = 1
+-- writes
+create table n (id int primary key, s varchar(3) default 'x', k int not null default 7, d numeric(4, 1), tz timestamptz)
+insert into n values (1, default, default, 1.25, '2024-01-01'), (2, 'abc   ', 2.5, '3', date '2024-06-01')
+insert into n (id, s) values (3, 'abcd')
+insert into n (id, s) select 3, repeat('a', 4)
+insert into n (id) values (1)
+insert into n (id, k) values (4, null)
+insert into n (id, d) values (4, 1000)
+insert into n (id) values ('x')
+insert into n (id) values (true)
+insert into n (id) values (3000000000)
+insert into n (id, nope) values (4, 1)
+insert into n (id) values (4, 1)
+insert into n default values
+insert into n (k, id) select g, g from generate_series(5, 7) g
+update n set k = default, s = default where id = 2
+update n set s = 'long'
+update n set id = 1
+update n set k = 1 / (id - 5)
+update n set nope = 1
+update n set k = s
+update n set k = count(*)
+update n x set k = z.id from n z where z.id = x.id + 1
+delete from n where id in (select max(id) from n)
+select * from n
