@@ -155,7 +155,7 @@ func (b *Binder) outerJoin(at node, kind plan.JoinKind, left, right *algebra.Nod
 	if tree == nil {
 		return b.Apply(kind, left, right)
 	}
-	k := b.newBlock(at, algebra.Unit(), s)
+	k, given := b.newBlock(at, algebra.Unit(), s), [2]*algebra.Node{left, right}
 	on := k.condition(clause{name: "ON"}, tree)
 	for _, c := range on.Columns() {
 		switch {
@@ -165,7 +165,7 @@ func (b *Binder) outerJoin(at node, kind plan.JoinKind, left, right *algebra.Nod
 			k.provide(tree, c)
 			left = k.node
 		case kind == plan.FullJoin && k.reads(c, left):
-			b.unsupported(tree, "a subquery over both inputs in the condition of a FULL JOIN")
+			return b.fullJoinInParts(at, given[0], given[1], tree, s)
 		default: // this makes the right side lateral if the subquery reads both
 			k.node = right
 			k.provide(tree, c)
@@ -173,6 +173,19 @@ func (b *Binder) outerJoin(at node, kind plan.JoinKind, left, right *algebra.Nod
 		}
 	}
 	return b.Apply(kind, left, right, on)
+}
+
+// fullJoinInParts computes a full join as a left join and the unmatched rows on the right. Unlike a full
+// join, these may have a lateral input.
+func (b *Binder) fullJoinInParts(at node, left, right *algebra.Node, tree parser.Expr, s *scope) *algebra.Node {
+	matched := b.outerJoin(at, plan.LeftJoin, left, right, tree, s)
+	unmatched := b.outerJoin(at, plan.AntiJoin, right, left, tree, s)
+	var padding []plan.Expr
+	for _, c := range left.Columns() {
+		padding = append(padding, plan.Cast(nil, b.Type(c)).As(c))
+	}
+	columns := algebra.Refs(slices.Concat(left.Columns(), right.Columns()))
+	return algebra.Union(matched.Project(columns...), unmatched.Extend(padding...).Project(columns...))
 }
 
 // reads reports whether a column is one of n, or is deferred and depends on one.

@@ -100,7 +100,7 @@ func TestRowsBeyondTheSampleOfAFile(t *testing.T) {
 	if a := ask(t.Context(), s, "select max(p ->> 'late') from '"+path+"'"); fmt.Sprint(a.rows) != "[[7]]" {
 		t.Errorf("got %v and error %v, want the late member", a.rows, a.err)
 	}
-	if a := ask(t.Context(), s, "select sum(n) from '"+path+"'"); a.err == nil {
+	if a := ask(t.Context(), s, "select sum(n) from '"+path+"'"); a.exit != 1 {
 		t.Errorf("got %v, want an error for the last row", a.rows)
 	}
 }

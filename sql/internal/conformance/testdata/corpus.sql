@@ -23,6 +23,7 @@ select id from t order by id offset 2 rows fetch first 2 rows only
 select a from t order by a fetch first 2 rows with ties
 select id from t order by id limit all
 select * from t natural join u
+select t.id, u.id from t full join u on t.a = u.a and exists (select from w where w.id = t.id + u.id)
 select * from t full join u using (a)
 select * from t right join u using (id, a)
 select t.id, u.id from t full join u on t.a = u.a and t.id < u.c
