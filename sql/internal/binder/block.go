@@ -115,7 +115,7 @@ func (k *block) apply(at node, kind plan.JoinKind, right *algebra.Node, on ...pl
 
 // column returns a column of node with the value of e.
 func (k *block) column(at node, hint string, e plan.Expr) string {
-	if e = k.asInt4(k.ready(at, e)); e.Op == plan.OpCol && k.node.Has(e.Column) {
+	if e = k.ready(at, e); e.Op == plan.OpCol && k.node.Has(e.Column) {
 		return e.Column
 	}
 	i := slices.IndexFunc(k.computed, func(c plan.Expr) bool { return algebra.Equal(c, e) && k.node.Has(c.Name) })

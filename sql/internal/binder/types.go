@@ -139,10 +139,10 @@ func (k *block) constant(tree parser.Expr, what string, t arrow.DataType) (v typ
 	return k.evaluate(tree, k.cast(tree, e, t))
 }
 
-// asInt4 gives an integer literal that fits the type integer, as in Postgres.
-func (b *Binder) asInt4(e plan.Expr) plan.Expr {
-	if e.Lit.Kind == "int64" && b.isNarrow(e) {
-		return plan.Cast(e, arrow.PrimitiveTypes.Int32)
+// result is like column for an output or a sort key. As in Postgres, a small integer literal has 32 bits.
+func (k *block) result(at node, hint string, e plan.Expr) string {
+	if e = k.ready(at, e); e.Lit.Kind == "int64" && k.isNarrow(e) {
+		e = plan.Cast(e, arrow.PrimitiveTypes.Int32)
 	}
-	return e
+	return k.column(at, hint, e)
 }

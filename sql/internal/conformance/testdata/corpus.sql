@@ -84,6 +84,7 @@ select percentile_cont(0.3) within group (order by d), percentile_disc(0.5) with
 select percentile_cont(array[0.25, 0.5]) within group (order by a) from t
 select sum(r), avg(r), sum(v), avg(v), min(day), max(ts), min(tz), max(clock), min(l), jsonb_agg(j order by id) from w
 select sum((select max(b) from t where t.a = u.a)) / 7, sum(c), avg(c), max('a'), count(null) from u
+select min(1), max(2), array_agg(1), 1 from t
 -- over
 select id, row_number() over (order by a, id), rank() over x, dense_rank() over x, percent_rank() over x, cume_dist() over x from t window x as (order by a)
 select id, ntile(4) over (order by id), lag(s) over x, lead(a, 2, -1) over x, lag(d, -1) over x from t window x as (partition by p order by id)
