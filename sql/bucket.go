@@ -66,6 +66,7 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 			names = append(names, v.Name)
 		}
 		if found := binder.Find(names, func(name string) string { return name }, id.Identifier); len(found) == 1 {
+			x.foundIn(job, name)
 			return published.Table(views[found[0]]), x.checkOnce(job, names[found[0]])
 		}
 		if exists && (len(name) > 1 || job == x.db.opt.Job) {

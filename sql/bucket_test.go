@@ -171,3 +171,18 @@ func TestQueryJobIsConfined(t *testing.T) {
 		}
 	}
 }
+
+func TestJobsInTheCatalogAndTheSearchPath(t *testing.T) {
+	bucket := mem.New()
+	finishShop(t, bucket, 14)
+	for text, want := range map[string]string{
+		"select table_name from information_schema.tables where table_schema = 'shop' order by 1":  "table_name blanks orders thirds",
+		"set search_path = shop; select current_schema() as s, 'shop.thirds'::regclass::text as t": "s,t shop,thirds",
+		`create table orders (a int); create view mine as select count(*) as n from orders; set search_path = shop;
+		create view theirs as select count(*) as n from orders; table mine; reset search_path; table theirs`: "n 0 n 14",
+	} {
+		if got, err := askBucket(t, bucket, text); got != want || err != nil {
+			t.Errorf("%s: got %q, %v, want %q", text, got, err, want)
+		}
+	}
+}

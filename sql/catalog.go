@@ -104,6 +104,7 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	if err != nil {
 		return binder.Entry{}, err
 	}
+	s.foundIn("public", name)
 	if s.uses = append(s.uses, r); r.view != nil {
 		return binder.Entry{View: r.view}, nil
 	}

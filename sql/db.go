@@ -159,7 +159,8 @@ type execution struct {
 	memory *inline.Budget // nil without a limit
 	jobs   *published.Jobs
 
-	inferred map[int]arrow.DataType // the types of parameters by number; nil unless the statement is being prepared
+	schemas  map[*parser.Ident]string // of the names that have been resolved
+	inferred map[int]arrow.DataType   // the types of parameters by number; nil unless the statement is being prepared
 }
 
 // run returns the command tag.

@@ -65,3 +65,23 @@ func (db *DB) list(ctx context.Context) (all []pgcatalog.Relation, err error) {
 	views, err := db.listJobViews(ctx)
 	return append(all, views...), err
 }
+
+// pinSchemas adds its schema to each name that the statement has found along the search path, so that a view
+// means the same in every session.
+func (x *execution) pinSchemas(q *parser.Query) {
+	_ = parser.Walk(q, func(node parser.Statement, _ int) error {
+		if ref, ok := node.(*parser.TableRef); ok && len(ref.Name) == 1 && x.schemas[&ref.Name[0]] != "" {
+			schema := plan.Identifier{Name: x.schemas[&ref.Name[0]], Quoted: true}
+			ref.Name = []parser.Ident{{Span: ref.Name[0].Span, Identifier: schema}, ref.Name[0]}
+		}
+		return nil
+	})
+}
+
+// foundIn records the schema of a name for pinSchemas.
+func (x *execution) foundIn(schema string, name []parser.Ident) {
+	if x.schemas == nil {
+		x.schemas = map[*parser.Ident]string{}
+	}
+	x.schemas[&name[0]] = schema
+}

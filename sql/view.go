@@ -50,6 +50,7 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 	if err != nil {
 		return "", err
 	}
+	x.pinSchemas(c.Query)
 	r := &relation{uses: catalog.uses, view: &binder.View{Source: x.Source, Query: c.Query, Columns: c.Columns}}
 	if r.schema, err = schemaOf(b, query); err != nil {
 		return "", err

@@ -95,7 +95,7 @@ func (c *Catalog) path() []string {
 
 // find returns the relation that a name without a schema means, or nil.
 func (c *Catalog) find(name string) *Relation {
-	for _, schema := range append([]string{catalogSchema}, c.path()...) {
+	for _, schema := range slices.Concat([]string{catalogSchema}, c.path(), []string{"public"}) {
 		if i := slices.IndexFunc(c.relations, func(r Relation) bool { return r.Schema == schema && r.Name == name }); i >= 0 {
 			return &c.relations[i]
 		}
