@@ -158,6 +158,30 @@ func patternFunction[T string | int64 | bool](returns arrow.DataType, d dialect,
 	return function{max(2, len(params)-1), len(params), bind}
 }
 
+// likeFunction defines LIKE. A constant pattern whose only wildcard is % needs just a search for its parts,
+// which is many times faster than a regular expression.
+func likeFunction() function {
+	general := patternFunction(types.Boolean, likeDialect, matchesPattern, textParam)
+	return function{general.min, general.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		pattern, _ := args[1].(*constString)
+		if len(args) > 2 || pattern == nil || strings.ContainsAny(pattern.v, `_\`) || !strings.Contains(pattern.v, "%") {
+			return general.bind(args, argTypes)
+		}
+		parts := strings.Split(pattern.v, "%")
+		matches := func(a arguments) (bool, error) { return consistsOf(a.str(0), parts), nil }
+		return rowFunction(types.Boolean, matches, textParam, textParam).bind(args, argTypes)
+	}}
+}
+
+// consistsOf reports whether s is two or more parts in order, with anything between them.
+func consistsOf(s string, parts []string) bool {
+	s, ok := strings.CutPrefix(s, parts[0])
+	for i := 1; ok && i < len(parts)-1; i++ {
+		_, s, ok = strings.Cut(s, parts[i])
+	}
+	return ok && strings.HasSuffix(s, parts[len(parts)-1])
+}
+
 func matchesPattern(re *regexp.Regexp, a arguments) (bool, error) {
 	return re.MatchString(a.str(0)), nil
 }

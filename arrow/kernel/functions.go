@@ -65,7 +65,7 @@ var functions = map[string]function{
 	"ends_with":        stringPredicate(strings.HasSuffix),
 	"contains":         stringPredicate(strings.Contains),
 
-	"like":                  patternFunction(types.Boolean, likeDialect, matchesPattern, textParam),
+	"like":                  likeFunction(),
 	"ilike":                 patternFunction(types.Boolean, ilikeDialect, matchesPattern, textParam),
 	"similar to":            patternFunction(types.Boolean, similarDialect, matchesPattern, textParam),
 	"~":                     patternFunction(types.Boolean, regexpDialect, matchesPattern),
