@@ -1,10 +1,16 @@
 package parquet
 
 import (
+	"cmp"
+
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/apache/arrow-go/v18/parquet"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/parquet/assembly"
 	"github.com/sabot-stream/sabot/internal/parquet/columnreader"
 )
@@ -26,8 +32,9 @@ func (g *rowGroup) column(i int) (columnReader, arrow.Field, error) {
 	node, file := g.columns[i], g.file.raw
 	f, leaf := node.Field, node.Leaves()[0]
 	of := file.MetaData().Schema.Column(leaf)
-	if t := columnreader.TypeOf(of.PhysicalType(), f.Type); t != nil && !g.fallback[i] {
-		f.Type = batch.Canonical(t)
+	t, integers := columnreader.TypeOf(of.PhysicalType(), f.Type), decimalStorage(of.PhysicalType(), f.Type)
+	if (t != nil || integers != nil) && !g.fallback[i] {
+		f.Type, t = batch.Canonical(cmp.Or(t, f.Type)), cmp.Or(t, integers)
 		// Verification reads the pages, so it is part of the deferred work. A column without
 		// selected rows is then never fetched.
 		open := func() (columnReader, error) {
@@ -41,6 +48,9 @@ func (g *rowGroup) column(i int) (columnReader, arrow.Field, error) {
 			r := columnreader.NewReader(pages, t, of.MaxDefinitionLevel() == 1, unclearedAllocator{g.file.mem})
 			if g.opts.Dictionaries {
 				r.KeepDictionaries()
+			}
+			if integers != nil {
+				return decimalColumn{fastColumn{r}, f.Type, unclearedAllocator{g.file.mem}}, nil
 			}
 			return fastColumn{r}, nil
 		}
@@ -90,6 +100,43 @@ func (c fastColumn) skip(n int64) error {
 	return err
 }
 func (c fastColumn) close() { _ = c.Close() } // releases memory only
+
+// decimalStorage returns the type of the integers in which a decimal column is stored, or nil.
+func decimalStorage(physical parquet.Type, t arrow.DataType) arrow.DataType {
+	if t.ID() != arrow.DECIMAL128 {
+		return nil
+	}
+	return cmp.Or(columnreader.TypeOf(physical, arrow.PrimitiveTypes.Int64),
+		columnreader.TypeOf(physical, arrow.PrimitiveTypes.Int32))
+}
+
+// decimalColumn widens integers to decimals.
+type decimalColumn struct {
+	fastColumn
+	typ arrow.DataType
+	mem memory.Allocator
+}
+
+func (c decimalColumn) next(n int64) (arrow.Array, error) { return c.widen(c.Next(int(n))) }
+func (c decimalColumn) nextSelected(n int64, rows []int32) (arrow.Array, error) {
+	return c.widen(c.Select(int(n), rows))
+}
+
+func (c decimalColumn) widen(integers arrow.Array, err error) (arrow.Array, error) {
+	if err != nil {
+		return nil, err
+	}
+	defer integers.Release()
+	values := c.mem.Allocate(arrow.Decimal128SizeBytes * integers.Len())
+	out := vector.FromBytes[decimal128.Num](values)
+	for i, v := range vector.Of(integers).Ints {
+		out[i] = decimal128.New(v>>63, uint64(v))
+	}
+	buffers := []*memory.Buffer{integers.Data().Buffers()[0], memory.NewBufferBytes(values)}
+	data := array.NewData(c.typ, integers.Len(), buffers, nil, integers.NullN(), 0)
+	defer data.Release()
+	return array.MakeFromData(data), nil
+}
 
 // assembledColumn adapts package assembly.
 type assembledColumn struct{ *assembly.Reader }
