@@ -4,7 +4,6 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
-	"sync"
 
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/memlimit"
@@ -54,7 +53,7 @@ func (o Options) limitMemory() {
 		return
 	}
 	if o.ownsProcess && (o.Memory <= 0 || o.Memory >= largeMemory) {
-		ballast()
+		memlimit.Ballast()
 		hugePages()
 	}
 	if m := float64(o.Memory); m > 0 {
@@ -70,10 +69,3 @@ func (o Options) guard() *memlimit.Guard {
 	}
 	return memlimit.NewGuard(o.Memory, memlimit.Available(), clock.Real())
 }
-
-// ballast is a GC ballast: it delays collection until the heap reaches twice ballastBytes. Without
-// it, a heap of a few MB is collected many times a second. Its pages are never touched, so they
-// never become resident.
-var ballast = sync.OnceValue(func() []byte { return make([]byte, ballastBytes) })
-
-const ballastBytes = 32 << 20

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/cmd/internal/jobs"
 	"github.com/sabot-stream/sabot/internal/cli/sqlcmd"
+	"github.com/sabot-stream/sabot/internal/memlimit"
 )
 
 type sqlCmd struct {
@@ -17,6 +18,7 @@ type sqlCmd struct {
 
 // Run runs the statements, the shell or the server.
 func (c sqlCmd) Run(ctx context.Context, k *kong.Context) error {
+	memlimit.Ballast()
 	return exitCode(sqlcmd.Run(ctx, c.Flags, sqlcmd.Process{In: os.Stdin, Out: k.Stdout, Err: k.Stderr, Buckets: jobs.Buckets()}))
 }
 
