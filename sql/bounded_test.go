@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -94,6 +95,16 @@ func TestMemoryLimit(t *testing.T) {
 	got := sortedLines(t, s, "select count(*) from t a, generate_series(0, 99) g where a.i + g * 10000 in (select i from t)")
 	if got[0] != "10000\n" {
 		t.Errorf("the count is %q", got)
+	}
+}
+
+func TestLongSeriesNeedsLittleMemory(t *testing.T) {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	got := sortedLines(t, Open(Options{}).Session(), "select * from generate_series(1, 1000000000) limit 1")
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; got[0] != "1\n" || allocated > 100<<20 {
+		t.Errorf("the result %q took %d MiB", got, allocated>>20)
 	}
 }
 

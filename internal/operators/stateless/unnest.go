@@ -79,7 +79,9 @@ func (UnnestKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, er
 		if err != nil {
 			return nil, err
 		}
-		u.lists.programs = append(u.lists.programs, p)
+		if u.lists.programs = append(u.lists.programs, p); e.Func == "generate_series" {
+			u.step = 1
+		}
 	}
 	return u, nil
 }
@@ -89,6 +91,9 @@ type unnest struct {
 	spec    *plan.UnnestSpec
 	in, out *arrow.Schema
 	lists   project
+	// step is the number of rows whose lists are computed at once, or 0 for all. Unlike the lists of the
+	// input, the series of one batch may take gigabytes.
+	step int
 }
 
 // expansion is an input batch that is being unnested.
@@ -121,6 +126,22 @@ func (e extents) length(row int32) int32 {
 
 // Batch emits the elements in order. Each inherits the event time, key and sign of its row.
 func (u *unnest) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	if u.step == 0 || u.step >= b.N {
+		return u.expandAll(b, out)
+	}
+	defer b.Release()
+	for rows := operator.Selected(b, nil); len(rows) > 0; {
+		n := min(u.step, len(rows))
+		b.Retain()
+		if err := u.expandAll(batch.Compact(batch.Select(b, rows[:n])), out); err != nil {
+			return err
+		}
+		rows = rows[n:]
+	}
+	return nil
+}
+
+func (u *unnest) expandAll(b *batch.Batch, out operator.Collector) error {
 	lists, bad, err := u.lists.columns(b, b.Cols, nil, out)
 	b = batch.Select(b, operator.Without(b, bad))
 	defer b.Release()
@@ -128,6 +149,9 @@ func (u *unnest) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		return err
 	}
 	defer vector.Release(lists)
+	if u.step > 0 {
+		u.step = max(1, min(8*u.step, operator.EmitRows, int(batch.MaxBytes*int64(b.N)/(1+batch.Bytes(lists)))))
+	}
 	x := &expansion{unnest: u, input: b}
 	defer func() { vector.Release(x.values) }()
 	if err := x.bind(lists); err != nil {
