@@ -128,9 +128,6 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	return binder.Entry{Table: t}, nil
 }
 
-// bytesPerRow converts the size of a file to an estimate of its rows.
-const bytesPerRow = 32
-
 // File implements binder.Catalog.
 func (s *snapshot) File(url string) (*algebra.Table, error) {
 	source := file.Source{URL: url, Avro: avro.Files{}}
@@ -142,10 +139,9 @@ func (s *snapshot) File(url string) (*algebra.Table, error) {
 	}
 	name, _, _ := strings.Cut(path.Base(url), ".")
 	t := &algebra.Table{Name: strings.ToLower(name), Schema: batch.NormalizeSchema(schema), Rows: 1}
-	for _, split := range splits {
-		t.Rows += float64(split.Bytes / bytesPerRow)
-	}
-	t.Source = func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, source) }
+	files := describedFiles{source, schema, splits}
+	t.Rows = max(1, files.rows(s.ctx, env))
+	t.Source = func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, files) }
 	return t, nil
 }
 

@@ -1,0 +1,50 @@
+package sql
+
+import (
+	"context"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/file"
+)
+
+// describedFiles is a source that has been described. A statement lists its files and infers their
+// columns once, so the flow reads exactly what the binder has seen.
+type describedFiles struct {
+	file.Source
+	schema *arrow.Schema
+	splits []connectors.Split
+}
+
+// Describe implements connectors.Source.
+func (d describedFiles) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	return d.schema, d.splits, nil
+}
+
+// defaultRowBytes converts the size of a file to rows if the file does not count them.
+const defaultRowBytes = 32
+
+// rows estimates the number of rows. It extrapolates from the footer of the largest Parquet file.
+func (d describedFiles) rows(ctx context.Context, env connectors.Env) float64 {
+	var largest connectors.Split
+	var bytes float64
+	for _, s := range d.splits {
+		if bytes += float64(s.Bytes); s.Bytes > largest.Bytes && strings.HasSuffix(string(s.ID), ".parquet") {
+			largest = s
+		}
+	}
+	if largest.Bytes == 0 {
+		return bytes / defaultRowBytes
+	}
+	r, err := d.Open(ctx, env, d.schema, largest, largest.Start)
+	if err != nil { // the query reports it
+		return bytes / defaultRowBytes
+	}
+	defer r.Close()
+	if l, ok := r.(connectors.Lagger); ok && l.Lag().Rows >= 0 {
+		return float64(l.Lag().Rows) * bytes / float64(largest.Bytes)
+	}
+	return bytes / defaultRowBytes
+}
