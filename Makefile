@@ -9,7 +9,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l'
 
 .PHONY: help run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
-	kinesis terraform providers moto duckdb proto clean image release lambda lambda-local rie
+	kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
 .PHONY: cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
@@ -68,7 +68,7 @@ fuzz: ## run each fuzz target: make fuzz FUZZTIME=1m
 
 # A tool that a variable names is not installed again.
 integration-tools: postgres $(if $(SABOT_MINIO),,minio) $(if $(SABOT_KAFKA),,kafka)
-integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb)
+integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb) $(if $(SABOT_TPCH),,tpch)
 
 full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
@@ -253,6 +253,19 @@ duckdb: .tools/duckdb ## install DuckDB, which computes the expected answers of 
 	else \
 		echo "Install DuckDB (https://duckdb.org/docs/installation): tests find it in PATH." >&2; exit 1; \
 	fi
+
+TPCHGEN_VERSION = 4.0.0
+TPCH_DUCKDB = $(or $(SABOT_DUCKDB),.tools/duckdb)
+
+tpch: .tools/tpch/queries.json ## install the data generator and the queries of TPC-H, for tests; needs Python
+
+# The queries come from DuckDB's extension, whose signature DuckDB checks. Its version must be DuckDB's.
+.tools/tpch/queries.json: | $(TPCH_DUCKDB)
+	python3 -m venv .tools/tpch
+	.tools/tpch/bin/pip install -q --disable-pip-version-check --no-deps \
+		tpchgen-cli==$(TPCHGEN_VERSION) duckdb-extension-tpch==$(DUCKDB_VERSION)
+	$(TPCH_DUCKDB) -bail -json -c "LOAD '$$(find $(CURDIR)/.tools/tpch -name tpch.duckdb_extension)'; FROM tpch_queries()" >$@.tmp
+	mv $@.tmp $@
 
 RIE_VERSION = v0.0.0-20261030222936-bef5c4ba774d
 

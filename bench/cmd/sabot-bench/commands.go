@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/nested"
 	"github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/bench/state"
+	"github.com/sabot-stream/sabot/bench/tpch"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
 
@@ -216,6 +217,22 @@ type nestedCmd struct {
 
 func (c nestedCmd) Run(ctx context.Context, w io.Writer, self executable) error {
 	return nested.Bench(ctx, c.Options, self.command("unnest"), w)
+}
+
+type tpchCmd struct {
+	tpch.Options `embed:""`
+}
+
+func (c tpchCmd) Run(ctx context.Context, w io.Writer, self executable) error {
+	return tpch.Bench(ctx, c.Options, self.command("statements"), w)
+}
+
+type statementsCmd struct {
+	Request string `arg:"" help:"The tables and queries, as JSON."`
+}
+
+func (c statementsCmd) Run(ctx context.Context, w io.Writer) error {
+	return tpch.RunMeasured(ctx, c.Request, w)
 }
 
 type unnestCmd struct {
