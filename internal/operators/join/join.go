@@ -40,6 +40,7 @@ type join struct {
 	candidates []pair   // equal keys; not yet checked by condition
 	ready      []pair   // not yet emitted
 	obsolete   []uint32 // build-side entries to delete after the batch
+	removals   removalIndex
 	late       []int32
 	replaying  bool     // the batch is replayed from the log, so its late rows are already counted
 	logs       bool     // new rows go to the log instead of the table

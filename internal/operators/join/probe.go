@@ -3,7 +3,6 @@ package join
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
@@ -161,6 +160,7 @@ func (j *join) emitAndStore(out operator.Collector) error {
 		}
 	}
 	j.writeValues(me)
+	j.removals = removalIndex{}
 	if err := j.flush(out); err != nil {
 		return err
 	}
@@ -218,17 +218,4 @@ func (j *join) insert(me *joinState, x *probeRow) {
 func (j *join) writeValues(me *joinState) {
 	me.rows.Put(me.table.Cols, me.newRows, me.newEntries)
 	me.newRows, me.newEntries = me.newRows[:0], me.newEntries[:0]
-}
-
-// remove deletes the entry that a retraction refers to, if it was stored.
-func (j *join) remove(me *joinState, x *probeRow) {
-	for e := me.table.First(x.slot); e != objstate.NoSlot; e = me.table.Next(e) {
-		if me.expires != nil && me.expires.Time(e) != x.at || me.time >= 0 && me.timeOf(e) != base.Time(j.b.Times[x.row]) {
-			continue
-		}
-		if me.rows.Same(me.table.Cols, e, x.row) {
-			me.table.Delete(e)
-			return
-		}
-	}
 }
