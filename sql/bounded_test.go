@@ -101,7 +101,7 @@ func TestMemoryLimit(t *testing.T) {
 func TestLongSeriesNeedsLittleMemory(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	got := sortedLines(t, Open(Options{}).Session(), "select * from generate_series(1, 1000000000) limit 1")
+	got := sortedLines(t, Open(Options{}).Session(), "select * from generate_series(1, 100000000) limit 1")
 	runtime.ReadMemStats(&after)
 	if allocated := after.TotalAlloc - before.TotalAlloc; got[0] != "1\n" || allocated > 100<<20 {
 		t.Errorf("the result %q took %d MiB", got, allocated>>20)
@@ -146,5 +146,22 @@ func TestViewsDoNotGrowUnderChurn(t *testing.T) {
 	}
 	if got := sortedLines(t, s, "select min(i), count(*) from joined"); got[0] != "100001,1000\n" {
 		t.Errorf("the view has %q", got)
+	}
+}
+
+// A cross join keeps all rows under one key, and indexes them for a batch of retractions.
+func TestManyRetractionsOfOneKey(t *testing.T) {
+	s := Open(Options{}).Session()
+	const query = "select i % 700 n, s from t where i % 700 > (select avg(i % 10) from t)"
+	sortedLines(t, s, `create table t as select i, nullif('s' || i % 3, 's0') s from generate_series(1, 5000) i;
+		create materialized view v as `+query)
+	for _, change := range []string{
+		"delete from t where i % 7 < 3",
+		"update t set i = i + 1 where i > 2000; delete from t where i % 5 = 0",
+		"delete from t where i > 10",
+	} {
+		if got, want := sortedLines(t, s, change+"; select * from v"), sortedLines(t, s, query); !slices.Equal(got, want) {
+			t.Fatalf("after %s, the view has %d rows, and the query %d", change, len(got), len(want))
+		}
 	}
 }

@@ -58,3 +58,23 @@ func TestPatternSurvivesReusedMemory(t *testing.T) {
 		}
 	}
 }
+
+// An explicit escape character selects the regular expression, which is the reference.
+func TestLikeWithOnlyPercentSigns(t *testing.T) {
+	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: types.String}}, nil)
+	v := vector.Vector{Type: types.String, Offsets: []int32{0}}
+	for _, s := range []string{"", "a", "aa", "ab", "ba", "aba", "abab", "a\nb", "äb", "a%"} {
+		v.Data = append(v.Data, s...)
+		v.Len, v.Offsets = v.Len+1, append(v.Offsets, int32(len(v.Data)))
+	}
+	for _, pattern := range []string{"%", "%%", "a%", "%a", "%a%", "a%a", "ab%ba", "%ab%ab%", "%b%a", "ä%", "a%b%b"} {
+		fast, general := plan.Call("like", plan.Col("s"), pattern), plan.Call("like", plan.Col("s"), pattern, `\`)
+		p, err := Compile(fast.Ne(general), schema)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if rows, err := p.Select([]arrow.Array{v.Array()}, v.Len, nil, nil); err != nil || len(rows) > 0 {
+			t.Errorf("%q: the rows %v differ: %v", pattern, rows, err)
+		}
+	}
+}
