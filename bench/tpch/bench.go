@@ -22,7 +22,7 @@ import (
 
 // Options are the flags of the benchmark.
 type Options struct {
-	Scale   float64 `default:"1" help:"Scale factor. Views need about 8 GiB of memory at scale 1."`
+	Scale   float64 `default:"1" help:"Scale factor. Views need several GiB of memory at scale 1."`
 	Only    []int   `help:"Numbers of the queries to run; all by default."`
 	Once    bool    `default:"true" negatable:"" help:"Measure one-off queries over Parquet files."`
 	Views   bool    `default:"true" negatable:"" help:"Measure materialized views over tables in memory."`
