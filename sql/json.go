@@ -15,7 +15,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// JSON returns an output that prints each row of a query on a line, as row_to_json does in Postgres.
+// JSON returns an output that prints each row of a query on a line, as row_to_json does in
+// Postgres.
 func JSON(w io.Writer) Output { return &jsonOutput{w: bufio.NewWriter(w)} }
 
 type jsonOutput struct {

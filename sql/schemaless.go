@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// schemaless is plan.Plan.Schemaless for a statement whose files have not been described yet. It keeps JSON
-// operators from losing the members that the sample of a file lacks.
+// schemaless is plan.Plan.Schemaless for a statement whose files have not been described yet. It
+// keeps JSON operators from losing the members that the sample of a file lacks.
 func (s Statement) schemaless() (names []string, members map[string]map[string]bool) {
 	var exprs []plan.Expr
 	add := func(tree parser.Expr, name string) {
@@ -49,8 +49,8 @@ func (s Statement) schemaless() (names []string, members map[string]map[string]b
 	return (&plan.Plan{Nodes: []*plan.Node{{Project: exprs}}}).Schemaless()
 }
 
-// lowerByName lowers an optional expression without resolving names. It omits subqueries and the clauses
-// of calls.
+// lowerByName lowers an optional expression without resolving names. It omits subqueries and the
+// clauses of calls.
 func (s Statement) lowerByName(tree parser.Expr) (plan.Expr, error) {
 	l := &parser.Lowering{Source: s.Source}
 	l.Intercept = func(tree parser.Expr) (plan.Expr, bool, error) {

@@ -25,12 +25,13 @@ func (b *Binder) defaultOf(t Target, column int) plan.Expr {
 	return b.assign(tree, value, isUntyped(value), to)
 }
 
-// withDefaults returns a copy of q with values in place of the keyword DEFAULT. An UPDATE has that keyword
-// in the select list of its query.
+// withDefaults returns a copy of q with values in place of the keyword DEFAULT. An UPDATE has that
+// keyword in the select list of its query.
 func (b *Binder) withDefaults(q *parser.Query, t Target, columns []int) *parser.Query {
 	replace := func(i int, tree *parser.Expr) {
 		n, ok := (*tree).(*parser.Name)
-		if ok && i < len(columns) && len(n.Parts) == 1 && !n.Parts[0].Quoted && strings.EqualFold(n.Parts[0].Name, "default") {
+		if ok && i < len(columns) && len(n.Parts) == 1 && !n.Parts[0].Quoted &&
+			strings.EqualFold(n.Parts[0].Name, "default") {
 			*tree = &bound{n.Span, b.defaultOf(t, columns[i])}
 		}
 	}

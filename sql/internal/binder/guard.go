@@ -8,9 +8,9 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// A subquery becomes a join, which runs for all rows, even if it is in a branch that some do not take. The
-// binder therefore makes each operation that may fail in such a subquery depend on the condition of the
-// branch. Decorrelation treats that condition like any other outer column.
+// A subquery becomes a join, which runs for all rows, even if it is in a branch that some do not
+// take. The binder therefore makes each operation that may fail in such a subquery depend on the
+// condition of the branch. Decorrelation treats that condition like any other outer column.
 
 // branch is a part of an expression that is evaluated only under a condition.
 type branch struct {
@@ -66,7 +66,8 @@ func (k *block) guardedQuery(s *parser.Subquery) Relation {
 	return k.query(s.Query, k.scope)
 }
 
-// guarded makes e null where an enclosing subquery is not needed, if its outermost operation may fail.
+// guarded makes e null where an enclosing subquery is not needed, if its outermost operation may
+// fail.
 func (b *Binder) guarded(e plan.Expr) plan.Expr {
 	if len(b.guards) == 0 || !b.MayFail(e) {
 		return e
@@ -99,11 +100,12 @@ func (g *guard) bind() plan.Expr {
 	return g.block.later(g.subquery, "needed", all)
 }
 
-// checkConstants fails if e has a constant quotient or a cast of a literal that fails. As in Postgres, that
-// does not depend on the rows.
+// checkConstants fails if e has a constant quotient or a cast of a literal that fails. As in
+// Postgres, that does not depend on the rows.
 func (b *Binder) checkConstants(at node, e plan.Expr, conditional bool) {
 	if e.Op == plan.OpCast && e.Args[0].Lit.Kind == "string" ||
-		(e.Op == plan.OpDiv || e.Op == plan.OpMod) && !conditional && e.Args[0].Op == plan.OpLit && e.Args[1].Op == plan.OpLit {
+		(e.Op == plan.OpDiv || e.Op == plan.OpMod) && !conditional &&
+			e.Args[0].Op == plan.OpLit && e.Args[1].Op == plan.OpLit {
 		b.evaluate(at, e)
 		return
 	}

@@ -12,9 +12,10 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// The kernel computes in UTC unless a function is given a zone. This file passes the session time zone
-// wherever Postgres uses it. Operators may also forget whether a timestamp is an instant, so every
-// function that depends on that gets its argument through a cast to the type that the binder knows.
+// The kernel computes in UTC unless a function is given a zone. This file passes the session time
+// zone wherever Postgres uses it. Operators may also forget whether a timestamp is an instant, so
+// every function that depends on that gets its argument through a cast to the type that the binder
+// knows.
 
 // Zone returns the session time zone.
 func (b *Binder) Zone() *calendar.Zone {
@@ -75,7 +76,8 @@ func (b *Binder) instant(e plan.Expr) plan.Expr {
 	return e
 }
 
-// spelled converts a value with instants by to_text or to_jsonb, and returns other values unchanged.
+// spelled converts a value with instants by to_text or to_jsonb, and returns other values
+// unchanged.
 func (b *Binder) spelled(function string, e plan.Expr) plan.Expr {
 	if e = b.pinned(e); b.env.Zone != "" && types.Contains(b.typeOrNull(e), types.HasZone) {
 		return plan.Call(function, e, b.env.Zone)

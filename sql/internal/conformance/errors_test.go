@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -62,16 +63,19 @@ func TestErrorsPointAtTheirCause(t *testing.T) {
 func TestAnswers(t *testing.T) {
 	s := filled(t)
 	for query, want := range map[string]string{
-		"select id, (select count(*) from u where u.a = t.a) from t where id in (1, 4) order by 1":                     "[[1 2] [4 0]]",
-		"select count(*) from t where a not in (select a from u)":                                                      "[[0]]",
-		"select (select (select t.a + u.a) from u where u.id = t.id) from t where id = 3":                              "[[4]]",
-		"select case when a <> 0 then (select 1 / a) end from t where id = 6":                                          "[[∅]]",
-		"select (select sum(10 / c) from u where u.a = t.a) from t where id = 1":                                       "[[4]]",
-		"select id from t qualify row_number() over (order by id desc) = 1":                                            "[[6]]",
-		"select x.a, (x).a, m['k'], x, m from (select {a: 1} x, map('k', 2) m)":                                        `[[1 1 2 {"a":1} {"k":2}]]`,
-		"select x, count(*) from (select {p: p} x from t where p) join (select {p: true} x) using (x) group by x":      `[[{"p":true} 3]]`,
-		"create table n (s struct(a double), m map(string, int)); insert into n values ({a: 1}, map('k', 2)); table n": `[[{"a":1} {"k":2}]]`,
-		"select current_date = now()::date":                                                                            "[[t]]",
+		"select id, (select count(*) from u where u.a = t.a) from t where id in (1, 4) order by 1": "[[1 2] [4 0]]",
+		"select count(*) from t where a not in (select a from u)":                                  "[[0]]",
+		"select (select (select t.a + u.a) from u where u.id = t.id) from t where id = 3":          "[[4]]",
+		"select case when a <> 0 then (select 1 / a) end from t where id = 6":                      "[[∅]]",
+		"select (select sum(10 / c) from u where u.a = t.a) from t where id = 1":                   "[[4]]",
+		"select id from t qualify row_number() over (order by id desc) = 1":                        "[[6]]",
+		"select x.a, (x).a, m['k'], x, m from (select {a: 1} x, map('k', 2) m)":                    `[[1 1 2 {"a":1} {"k":2}]]`,
+
+		"select x, count(*) from (select {p: p} x from t where p) " +
+			"join (select {p: true} x) using (x) group by x": `[[{"p":true} 3]]`,
+		"create table n (s struct(a double), m map(string, int)); " +
+			"insert into n values ({a: 1}, map('k', 2)); table n": `[[{"a":1} {"k":2}]]`,
+		"select current_date = now()::date": "[[t]]",
 	} {
 		if a := ask(t.Context(), s, query); a.err != nil || fmt.Sprint(a.rows) != want {
 			t.Errorf("%s: got %v and error %v, want %s", query, a.rows, a.err, want)
@@ -81,7 +85,8 @@ func TestAnswers(t *testing.T) {
 
 func TestJSONOutput(t *testing.T) {
 	var out strings.Builder
-	err := filled(t).Run(t.Context(), "test", "set time zone 'Asia/Kolkata'; select *, 'nan'::real n from w where id = 1", sql.JSON(&out))
+	err := filled(t).Run(t.Context(), "test",
+		"set time zone 'Asia/Kolkata'; select *, 'nan'::real n from w where id = 1", sql.JSON(&out))
 	want := `{"id":1,"day":"2024-03-10","clock":"01:30:00","ts":"2024-03-10T01:30:00","tz":"2024-03-09T22:30:00+05:30",` +
 		`"v":"1 day 02:00:00","j":{"a": 1, "b": [1, 2, {"c": null}], "s": "x y"},"l":[1,2,3],"m":["a","b c",null],` +
 		`"y":"\\x00ff","r":1.5,"n":"NaN"}` + "\n"
@@ -91,8 +96,11 @@ func TestJSONOutput(t *testing.T) {
 }
 
 func TestRowsBeyondTheSampleOfAFile(t *testing.T) {
+	tier.Integration(t)
 	path := filepath.Join(t.TempDir(), "events.jsonl")
-	rows := strings.Repeat(`{"n": 1, "p": {"a": 1}}`+"\n", 100_000) + `{"n": "x", "p": {"late": 7}}` + "\n"
+	// The sample consists of evenly spaced ranges. The odd row lies between the first two.
+	row := `{"n": 1, "p": {"a": 1}, "pad": "` + strings.Repeat("x", 1000) + `"}` + "\n"
+	rows := strings.Repeat(row, 350) + `{"n": "x", "p": {"late": 7}}` + "\n" + strings.Repeat(row, 24_000)
 	if err := os.WriteFile(path, []byte(rows), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +109,7 @@ func TestRowsBeyondTheSampleOfAFile(t *testing.T) {
 		t.Errorf("got %v and error %v, want the late member", a.rows, a.err)
 	}
 	if a := ask(t.Context(), s, "select sum(n) from '"+path+"'"); a.exit != 1 {
-		t.Errorf("got %v, want an error for the last row", a.rows)
+		t.Errorf("got %v, want a failure on the odd row", a.err)
 	}
 }
 

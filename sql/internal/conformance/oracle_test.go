@@ -161,8 +161,9 @@ func (o *oracle) once(statement string) (want answer, agree bool) {
 
 func sameName(a, b sql.Column) bool { return a.Name == b.Name }
 
-// check compares each query once. It then compares it as a view, which it fills, changes and empties. The
-// first step adds the rows for which the queries are written, and the last one deletes all rows.
+// check compares each query once. It then compares it as a view, which it fills, changes and
+// empties. The first step adds the rows for which the queries are written, and the last one deletes
+// all rows.
 func (o *oracle) check(queries []string, steps [][]string) {
 	o.exec(steps[0]...)
 	views := make([]string, len(queries))
@@ -232,8 +233,8 @@ func difference(want, got answer, ordered bool) string {
 	return ""
 }
 
-// comparable returns the rows as lines. It rounds fractions, because a decimal column has one scale and the
-// order of a sum of floats is unspecified.
+// comparable returns the rows as lines. It rounds fractions, because a decimal column has one scale
+// and the order of a sum of floats is unspecified.
 func (a answer) comparable(kinds []string, ordered bool) (lines []string) {
 	for _, row := range a.rows {
 		row = slices.Clone(row)

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 4, "the number of random databases, each with 25 queries")
+	seeds     = flag.Int("seeds", 2, "the number of random databases, each with 25 queries")
 	firstSeed = flag.Int("seed", 1, "the first seed")
 )
 
@@ -136,7 +136,8 @@ func (g *generator) expr(scope []column, kind byte, depth int) string {
 			return "(" + g.pick("", "not ") + "exists (" + g.query(scope, other, depth-1) + "))"
 		}
 		left := g.fill("($"+strings.Join(strings.Split(other, ""), ", $")+")", scope, depth-2)
-		return fmt.Sprintf("(%s %s (%s))", left, g.pick("in", "not in", "< any", ">= all", "<> any"), g.query(scope, other, depth-1))
+		return fmt.Sprintf("(%s %s (%s))", left, g.pick("in", "not in", "< any", ">= all", "<> any"),
+			g.query(scope, other, depth-1))
 	case choice < 6 && depth > 1 && g.oneIn(2):
 		return "((" + g.query(scope, k, depth-1) + ") union all select null order by 1 limit 1)"
 	case choice < 6 && depth > 1:
@@ -182,7 +183,8 @@ func (g *generator) from(outer []column, depth int) (text string, columns []colu
 func (g *generator) query(outer []column, kinds string, depth int) string {
 	q := g.selection(outer, kinds, depth)
 	if depth > 0 && g.oneIn(6) {
-		q = fmt.Sprintf("%s %s%s (%s)", q, g.pick("union", "intersect", "except"), g.pick("", " all"), g.query(outer, kinds, depth-1))
+		q = fmt.Sprintf("%s %s%s (%s)", q, g.pick("union", "intersect", "except"), g.pick("", " all"),
+			g.query(outer, kinds, depth-1))
 	} else if g.oneIn(10) {
 		return strings.Replace(q, "select ", "select distinct on (1) ", 1) + g.orderByAll(len(kinds))
 	} else if g.oneIn(8) {

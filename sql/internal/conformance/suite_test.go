@@ -23,8 +23,8 @@ var (
 	asViews = flag.Bool("views", false, "run the queries of a suite as materialized views")
 )
 
-// TestSuite logs the pass rate of an outside suite. A refusal only lowers that rate, and a wrong answer
-// fails the test.
+// TestSuite logs the pass rate of an outside suite. A refusal only lowers that rate, and a wrong
+// answer fails the test.
 func TestSuite(t *testing.T) {
 	if *suite == "" {
 		t.Skip("needs -suite")
