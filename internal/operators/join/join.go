@@ -112,9 +112,7 @@ func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 			return nil, err
 		}
 	}
-	if j.emitter, err = newPairEmitter(p, n, lane.Filter); p.build >= 0 {
-		return twoPhaseJoin{j}, err
-	}
+	j.emitter, err = newPairEmitter(p, n, lane.Filter)
 	return j, err
 }
 

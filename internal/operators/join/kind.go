@@ -104,7 +104,11 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 
 // Open implements Kind.
 func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	return newJoin(n, lane)
+	op, err := newJoin(n, lane)
+	if j, ok := op.(*join); ok && j.build >= 0 {
+		return twoPhaseJoin{j}, err
+	}
+	return op, err
 }
 
 // View implements Kind.

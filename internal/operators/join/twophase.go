@@ -31,25 +31,3 @@ func (j twoPhaseJoin) Finish(out operator.Collector) error {
 	}
 	return j.emitter.emitUnmatched(j.join, j.build, out)
 }
-
-// probeOnly joins a batch of the second input, and stores nothing.
-func (j *join) probeOnly(out operator.Collector) error {
-	j.slots = j.keys.Find(j.b.Hashes, j.b.Keys, j.b.Sel, j.slots)
-	if err := j.prepareProbes(out); err != nil {
-		return err
-	}
-	if err := j.probe(out); err != nil {
-		return err
-	}
-	semi := j.in == 0 && j.isExistence() && !j.sides[0].outer
-	if !semi && !j.sides[j.in].outer {
-		j.deleteObsolete()
-		return nil
-	}
-	for v := range j.probes {
-		if x := &j.probes[v]; semi == (x.degree > 0) {
-			j.add(&pair{probe: int32(v), row: x.row, stored: objstate.NoSlot, sign: 1})
-		}
-	}
-	return j.flush(out)
-}
