@@ -77,7 +77,8 @@ func (m *Materialized) Scan(ctx context.Context, columns ...string) iter.Seq2[ar
 
 // Lookup is like Scan, but reads only the blocks with the given keys. keys has a column for each field
 // of Key, with the same type. A key that is repeated counts once.
-func (m *Materialized) Lookup(ctx context.Context, keys []arrow.Array, columns ...string) iter.Seq2[arrow.RecordBatch, error] {
+func (m *Materialized) Lookup(ctx context.Context, keys []arrow.Array,
+	columns ...string) iter.Seq2[arrow.RecordBatch, error] {
 	wanted, err := m.encode(keys)
 	if err != nil {
 		return func(yield func(arrow.RecordBatch, error) bool) { yield(nil, err) }

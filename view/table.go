@@ -21,6 +21,7 @@ type Table struct {
 	Name     string
 	Operator string        // name of the operator that keeps the state
 	Kind     string        // window, session, values, entries or timers; see the package documentation
+	View     string        // name of the materialized view whose rows the table holds; usually empty
 	Key      []arrow.Field // columns of the stream's key
 	More     []arrow.Field // at most one column: the subkey that distinguishes a key's rows
 	Values   []arrow.Field // all other columns
@@ -70,6 +71,7 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 	}
 	out.More, out.Values, out.rows = v.Subkey, v.Values, v.Rows
 	if out.published = n.View; n.View != nil {
+		out.View = n.View.Name
 		out.fields = slices.Clone(v.Values[:len(v.Values)-1]) // without the number of copies
 	}
 	if v.Stored != nil {

@@ -204,9 +204,10 @@ type Table struct {
 	Name     string   `json:"name"`
 	Operator string   `json:"operator"`
 	Kind     string   `json:"kind"`
-	Key      []Column `json:"key"`    // one ?key= for each
-	Subkey   []Column `json:"more"`   // optional extra ?key=, such as a map key or a window end
-	Values   []Column `json:"values"` // the remaining columns
+	View     string   `json:"view,omitempty"` // its name, if it is a materialized view
+	Key      []Column `json:"key"`            // one ?key= for each
+	Subkey   []Column `json:"more"`           // optional extra ?key=, such as a map key or a window end
+	Values   []Column `json:"values"`         // the remaining columns
 	Bytes    int64    `json:"bytes"`
 	Rows     int64    `json:"rows"` // upper bound: puts and deletes in all segments
 }

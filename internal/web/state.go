@@ -69,6 +69,7 @@ func (s *Server) tables(r *http.Request) (any, error) {
 			Name:     t.Name,
 			Operator: checkpoint.LabelOf(v.Manifest(), t.Operator),
 			Kind:     t.Kind,
+			View:     t.View,
 			Key:      columnsOf(t.Key),
 			Subkey:   columnsOf(t.More),
 			Values:   columnsOf(t.Values),

@@ -64,7 +64,7 @@ func (b bucket) replies() http.Handler {
 		tables := append([]web.Table{}, j.tables...)
 		if j.name == "orders" {
 			region := []web.Column{{Name: "region", Type: "utf8"}}
-			tables = append(tables, web.Table{Name: "totals.view", Operator: "totals.view", Kind: "view", Key: region})
+			tables = append(tables, web.Table{Name: "totals.view", Kind: "view", View: "totals", Key: region})
 		}
 		return web.Tables{Checkpoint: 812, Tables: tables}
 	})

@@ -24,7 +24,7 @@ export function draw({ address, feed }) {
   if (answer.error?.status === 501) return notice("No queries here", answer.error.message);
   if (tables.error) return h("section", { class: "panel empty" }, h("p", { class: "bad" }, `■ ${tables.error.message}`));
   if (!tables.data) return null;
-  const views = tables.data.tables.filter((t) => t.kind === "view");
+  const views = tables.data.tables.filter((t) => t.view);
   if (!views.length) {
     return notice("No views", "Add one to the job with CREATE MATERIALIZED VIEW, views: in a job file, or View in Go.");
   }
@@ -39,19 +39,17 @@ export function draw({ address, feed }) {
 const run = (sql) => change({ sql, run: String(Date.now()) });
 
 function list(views) {
-  const item = (t) => {
-    const name = t.name.replace(/\.view$/, "");
-    return h(
+  const item = (t) =>
+    h(
       "li",
-      { key: name },
+      { key: t.name },
       h(
         "button",
-        { type: "button", class: "plain", onclick: () => run(`SELECT * FROM "${name}" LIMIT 100`) },
-        h("b", null, name),
+        { type: "button", class: "plain", onclick: () => run(`SELECT * FROM "${t.view.replaceAll('"', '""')}" LIMIT 100`) },
+        h("b", null, t.view),
         h("span", { class: "muted" }, `by ${t.key.map((c) => c.name).join(", ")}`),
       ),
     );
-  };
   return h("ul", { class: "tables" }, views.map(item));
 }
 
