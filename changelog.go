@@ -39,14 +39,14 @@ func (s *Stream) Final(name string) *Stream {
 }
 
 // View keeps the current rows of the stream in the job's state, as a materialized view. Anyone who
-// can read the bucket can query it as JOB.NAME, whether the job runs or not. The stream may be a
+// can read the bucket can query it in SQL, whether the job runs or not. The stream may be a
 // changelog, and may have duplicates.
 //
 // Queries that name a value for each key column read only the rows with these values. The key need
 // not be unique. It defaults to a unique key that the plan implies, such as the grouping columns of
 // an aggregate, and otherwise to all columns.
 //
-// A view may have the name of an operator, because its own operator is called NAME.view.
+// A view may have the name of an operator, because its own operator gets the suffix ".view".
 func (s *Stream) View(name string, key ...string) { s.view(name, name+".view", key) }
 
 func (s *Stream) view(name, operator string, key []string) {
