@@ -110,12 +110,21 @@ func (g *grouping) rewrite(e plan.Expr) plan.Expr {
 }
 
 func (k *block) groupingCall(c *parser.Call) plan.Expr {
-	if !k.clause.aggregates || len(c.Args) == 0 || len(c.Args) > 31 {
-		k.fail(c, parser.GroupingError, "grouping takes 1 to 31 keys of GROUP BY, where an aggregate is allowed")
-	}
 	m := mask{column: k.New("grouping", types.Int64)}
 	for _, arg := range c.Args {
 		m.args = append(m.args, item{expr: k.in(clause{name: "grouping"}, arg), at: arg})
+	}
+	// Like an aggregate, the call belongs to the innermost query whose columns it reads.
+	for s := k.scope; s != nil; s = s.outer {
+		if s.block != nil && slices.ContainsFunc(m.args, func(arg item) bool {
+			return slices.ContainsFunc(arg.expr.Columns(), func(c string) bool { return s.block.input.Has(c) })
+		}) {
+			k = s.block
+			break
+		}
+	}
+	if !k.clause.aggregates || len(c.Args) == 0 || len(c.Args) > 31 {
+		k.fail(c, parser.GroupingError, "grouping takes 1 to 31 keys of GROUP BY, where an aggregate is allowed")
 	}
 	k.grouping.masks, k.narrow[m.column] = append(k.grouping.masks, m), true
 	return plan.Col(m.column)

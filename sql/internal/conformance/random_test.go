@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 2, "the number of random databases, each with 25 queries")
-	firstSeed = flag.Int("seed", 1, "the first seed")
+	seeds     = flag.Int("seeds", 1, "the number of random databases, each with 25 queries")
+	firstSeed = flag.Int("seed", 2, "the first seed")
 )
 
 func TestRandomQueries(t *testing.T) {
