@@ -206,6 +206,11 @@ func (r *jobProcess) finishedWithoutInput(old *pb.Manifest, missing error) error
 		return err
 	}
 	differs := plan.Diff(was, r.plan)
+	if schemas, err := committedSchemas(old); err == nil { // binding completes a plan, as with the key of a view
+		if graph, err := planner.Bind(r.plan, schemas, r.opt.DisableRules...); err == nil && graph.Matches(old) {
+			differs = nil
+		}
+	}
 	if fatal := (*connectors.Fatal)(nil); len(differs) == 0 && errors.As(missing, &fatal) {
 		return missing // the input is not missing but unreadable
 	}
