@@ -80,6 +80,9 @@ var nestedFunctions = map[string]function{
 // findFunction resolves a name. If both tables have it, the types of the arguments decide. In
 // names, json is an alias of jsonb.
 func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
+	if f, ok := registered.Load(name); ok {
+		return f.(function), true
+	}
 	f, scalar := functions[name]
 	if !scalar || slices.ContainsFunc(argTypes, isComposite) {
 		for _, name := range []string{name, strings.Replace(name, "json", "jsonb", 1)} {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/frontend"
@@ -42,6 +43,12 @@ func Parse(file, text string, params map[string]string) *sabot.Job {
 	}
 	return job
 }
+
+// Function makes a Go function callable from SQL, in all jobs of this process. Its parameters are string,
+// int64 or float64. It returns one of these or bool, and perhaps an error, which makes the row a dead
+// letter. If an argument is null, so is the result. The function must be safe for concurrent use, and must
+// always return the same result for the same arguments, because a retraction calls it again.
+func Function(name string, f any) error { return kernel.Register(name, f) }
 
 // Script is the SQL of one job. Like the job, it does no I/O, and leaves errors to the job's Plan method
 // or to its start.
