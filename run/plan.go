@@ -64,6 +64,9 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 	if err == nil {
 		fmt.Fprint(stdout, graph.Describe())
 	}
+	if err == nil && job.Deferred() { // SQL does not show which operators it needs
+		fmt.Fprint(stdout, graph.StateNotes())
+	}
 	return exitDone, err
 }
 

@@ -18,11 +18,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// relation is a table or a view of a DB. Exactly one of table, view and materialized is set.
+// relation is a table or a view of a DB. Exactly one of table, view, materialized and external is set.
 type relation struct {
 	name   string
 	schema *arrow.Schema
@@ -31,6 +32,7 @@ type relation struct {
 	table        *memoryTable
 	view         *binder.View
 	materialized *materializedView
+	external     *declared.Table
 }
 
 // kind returns the name of the kind in SQL.
@@ -80,6 +82,7 @@ type snapshot struct {
 	numbered *parser.TableRef
 
 	pgCatalog *pgcatalog.Catalog // nil until it is needed
+	asJob     bool               // tables with connectors are sources that do not end
 }
 
 func (x *execution) snapshot(ctx context.Context) *snapshot {
@@ -107,6 +110,10 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	s.foundIn("public", name)
 	if s.uses = append(s.uses, r); r.view != nil {
 		return binder.Entry{View: r.view}, nil
+	}
+	if r.external != nil {
+		t, err := s.externalTable(r.external)
+		return binder.Entry{Table: t}, err
 	}
 	rows, key := algebra.Records{Schema: r.schema}, []string(nil)
 	switch {

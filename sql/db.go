@@ -191,6 +191,10 @@ func (x *execution) run(ctx context.Context, out Output) (string, error) {
 		return fmt.Sprint("INSERT 0 ", rows), err
 	case *parser.Update:
 		return x.update(ctx, n)
+	case *parser.Copy:
+		return x.copyTo(ctx, n)
+	case *parser.Explain:
+		return "EXPLAIN", x.explain(ctx, n, out)
 	case *parser.Flush:
 		return "FLUSH", x.db.flush(ctx)
 	}

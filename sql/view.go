@@ -82,6 +82,12 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 
 // materialize starts the job of a view, and fills the view from the current rows of its inputs.
 func (x *execution) materialize(ctx context.Context, b *binder.Binder, query binder.Relation, r *relation) (err error) {
+	for _, used := range r.uses {
+		if used.external != nil && used.external.Connector != "file" {
+			return problem(parser.Unsupported, "only a job can follow the changes of %q: use sabot run, or copy its "+
+				"rows with CREATE TABLE AS", used.name)
+		}
+	}
 	v := r.materialized
 	v.rows, v.sink = newBag(r.schema), newResultSink(b, query.Columns())
 	v.sink.write, v.rows.memory = v.rows.add, x.memory

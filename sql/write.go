@@ -22,7 +22,7 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 	case name == "":
 		return tag, err
 	case c.Options != nil || c.Watermark != nil:
-		return "", problem(parser.Unsupported, "a table with a connector or a watermark is not supported")
+		return tag, x.createExternal(name, c)
 	case c.As != nil && c.Columns == nil:
 		return x.createTableAs(ctx, name, c.As)
 	case c.As != nil || c.Columns == nil:
@@ -98,7 +98,9 @@ func (x *execution) columnsNamed(schema *arrow.Schema, names []parser.Ident) (in
 // table returns a table that a statement may write to.
 func (x *execution) table(name []parser.Ident) (*relation, error) {
 	r, err := x.db.lookup(name)
-	if err == nil && r.table == nil {
+	if err == nil && r.external != nil {
+		err = problem(parser.WrongObjectType, "%q has a connector, so it only takes INSERT", r.name)
+	} else if err == nil && r.table == nil {
 		err = problem(parser.WrongObjectType, "%q is a %s, which cannot be changed", r.name, r.kind())
 	}
 	return r, x.at(&name[0], err)
@@ -120,6 +122,9 @@ func (x *execution) collect(ctx context.Context, b *binder.Binder, r binder.Rela
 }
 
 func (x *execution) insert(ctx context.Context, s *parser.Insert) (rows int64, err error) {
+	if r, _ := x.db.lookup(s.Table); r != nil && r.external != nil {
+		return x.insertExternal(ctx, s, r.external)
+	}
 	target, err := x.table(s.Table)
 	if err != nil {
 		return 0, err

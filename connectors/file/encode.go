@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -21,6 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/parquet"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
 // encode serializes rows deterministically.
@@ -34,6 +36,26 @@ func (s Sink) encode(rows array.RecordReader) (objstore.Pieces, error) {
 // It neither closes w nor releases the reader.
 func Write(w io.Writer, f Format, rows array.RecordReader) error {
 	return Sink{Format: f}.encodeTo(w, rows)
+}
+
+// WriteFile creates or replaces one file, whose name is the sink's URL.
+func (s Sink) WriteFile(ctx context.Context, rows array.RecordReader) error {
+	if _, err := formatOf("", s.format()); err != nil || s.Format == Lines {
+		return invalidf("cannot write the format %q: use parquet, csv, jsonl, arrow or avro", s.Format)
+	}
+	var body bytes.Buffer
+	if err := s.encodeTo(&body, rows); err != nil {
+		return invalidf("encode as %s: %w", s.format(), err)
+	}
+	if !strings.Contains(s.URL, "://") {
+		return os.WriteFile(s.URL, body.Bytes(), 0o666)
+	}
+	folder, key := bucketurl.Split(s.URL)
+	b, err := bucketurl.Open(ctx, folder)
+	if err != nil {
+		return err
+	}
+	return errors.Join(b.Put(ctx, key, body.Bytes()), b.Close())
 }
 
 func (s Sink) encodeTo(w io.Writer, rows array.RecordReader) error {

@@ -60,6 +60,23 @@ func (g *Graph) Describe() string {
 	return b.String()
 }
 
+// StateNotes returns a warning for each operator whose state has no time limit, and a note for each window.
+func (g *Graph) StateNotes() string {
+	var b strings.Builder
+	for _, n := range g.Nodes {
+		if n.Spec.Kind == plan.KindWindow || n.Spec.Kind == plan.KindSession {
+			fmt.Fprintf(&b, "note: %q keeps one result for each key and window, until the watermark passes its end\n", n.Spec.Label())
+		}
+		oneGroup := n.Spec.Aggregate != nil && len(plan.Visible(g.Stages[n.Stage].keys())) == 0
+		for _, state := range operators.Retention(&n.Node) {
+			if what, _, forever := strings.Cut(state, ", forever"); forever && !oneGroup {
+				fmt.Fprintf(&b, "warning: the state of the %s in %q can grow forever: it keeps %s\n", n.Spec.Kind, n.Spec.Label(), what)
+			}
+		}
+	}
+	return b.String()
+}
+
 // visible lists the columns without plan.GlobalKey.
 func visible(t operator.RowType) string {
 	if t.Columns == nil {

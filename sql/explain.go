@@ -1,0 +1,80 @@
+package sql
+
+import (
+	"context"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// explain shows the operators that would keep the query of a statement up to date, and their state.
+func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) error {
+	q, _ := e.Statement.(*parser.Query)
+	view := false
+	switch s := e.Statement.(type) {
+	case *parser.CreateView:
+		q, view = s.Query, s.Materialized
+	case *parser.Insert:
+		q = s.Query
+	}
+	if q == nil {
+		return x.errorAt(e.Statement, parser.Unsupported, "EXPLAIN takes a query, CREATE VIEW or INSERT")
+	}
+	catalog := x.snapshot(ctx)
+	catalog.asJob = true
+	b := binder.New(binder.Env{Catalog: catalog, Parameters: x.Parameters}, x.Source)
+	r, err := b.Query(q)
+	if err != nil {
+		return err
+	}
+	job := sabot.NewJob("query")
+	job.At(x.File)
+	if rows := b.Build(job, "query", b.Optimize(r.Node, r.Columns())); view {
+		rows.View("result")
+	} else {
+		rows.Changes().Immediate("result", &resultSink{})
+	}
+	p, err := job.Plan()
+	if err != nil {
+		return err
+	}
+	graph, err := catalog.bindPlan(p)
+	if err != nil {
+		return err
+	}
+	var lines [][]string
+	for line := range strings.Lines(graph.Describe() + graph.StateNotes()) {
+		lines = append(lines, []string{strings.TrimSuffix(line, "\n")})
+	}
+	return writeStrings(out, []string{"QUERY PLAN"}, lines)
+}
+
+// bindPlan describes the inputs of a plan, without reading or changing them, and binds it.
+func (s *snapshot) bindPlan(p *plan.Plan) (_ *planner.Graph, err error) {
+	ctx, schemas := dryrun.With(s.ctx, nil), map[string]*arrow.Schema{}
+	for i, n := range p.Nodes {
+		var schema *arrow.Schema
+		if n.Lookup != nil {
+			if schema, _, err = n.Impl.(connectors.Table).Describe(ctx, s.env()); err != nil {
+				return nil, err
+			}
+			p.Nodes[i] = planner.WithTable(n, planner.TableColumns(schema), "")
+		} else if n.Source != nil {
+			if schema, _, err = n.Impl.(connectors.Source).Describe(ctx, s.env()); err != nil {
+				return nil, err
+			}
+			schemas[n.Name] = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
+			n.Source.Retracts = s.scans[n.Name] != nil
+		}
+	}
+	return planner.Bind(p, schemas)
+}

@@ -1,0 +1,157 @@
+package sql
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+func (x *execution) env() connectors.Env {
+	return connectors.Env{Job: "sql", Log: slog.New(slog.DiscardHandler), Now: x.db.opt.Now}
+}
+
+// createExternal declares a table with a connector, which is not contacted until the table is used.
+func (x *execution) createExternal(name string, c *parser.CreateTable) error {
+	if c.Options == nil {
+		return x.errorAt(&c.Watermark.Column, parser.Unsupported, "only a table with a connector can have a watermark")
+	}
+	if err := declared.Substitute(x.Source, c, os.LookupEnv); err != nil {
+		return err
+	}
+	t, err := declared.New(x.Source, c)
+	if err == nil {
+		r := &relation{name: name, schema: t.Columns, external: t}
+		if r.schema == nil {
+			r.schema = arrow.NewSchema(nil, nil)
+		}
+		x.db.relations = append(x.db.relations, r)
+	}
+	return err
+}
+
+// externalTable returns the rows that a connector has now, or for EXPLAIN the source of a job.
+func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
+	source, err := t.Source()
+	if err != nil {
+		return nil, err
+	}
+	if !s.asJob {
+		if err := source.Once(); err != nil {
+			return nil, err
+		}
+	}
+	schema, splits, err := source.Input.Describe(dryrun.With(s.ctx, nil), s.env())
+	if err != nil {
+		return nil, problem(parser.SystemError, "read the table %q: %v", t.Name, err)
+	}
+	rows, err := source.Bind(connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), binder.Env{Catalog: s, Now: s.now})
+	if err != nil {
+		return nil, err
+	}
+	if !s.asJob {
+		rows.Rows, rows.EventTime, rows.Options, rows.Key = 1, "", nil, nil // nothing enforces the key
+		for _, split := range splits {
+			rows.Rows += float64(split.Bytes / bytesPerRow)
+		}
+	}
+	rows.Source = func(name string, job *sabot.Job) *sabot.Stream {
+		return rows.Convert(job.Source(name, source.Input, rows.Options...))
+	}
+	return &rows.Table, nil
+}
+
+// insertExternal computes the rows of an INSERT, and then publishes them as one output.
+func (x *execution) insertExternal(ctx context.Context, s *parser.Insert, t *declared.Table) (int64, error) {
+	if x.Restricted {
+		return 0, x.errorAt(&s.Table[0], parser.InsufficientPrivilege, "permission denied: a client cannot write to a connector")
+	}
+	sink, err := t.Sink()
+	if err != nil {
+		return 0, err
+	}
+	if len(sink.Modes) > 0 && sink.Modes[len(sink.Modes)-1] == "changes" {
+		return 0, problem(parser.Unsupported, "only a job can write to a table with changes = true")
+	}
+	b := x.snapshot(ctx).binder()
+	r, err := t.BindInsert(b, x.Source, s)
+	if err != nil {
+		return 0, err
+	}
+	return x.export(ctx, b, r, func(rows array.RecordReader) error {
+		if c, ok := sink.Committed.(connectors.Checker); ok {
+			if err := c.Check(ctx, x.env(), rows.Schema()); err != nil {
+				return err
+			}
+		}
+		id := connectors.OutputID{Job: "sql", Run: strings.ToLower(rand.Text()[:8]), Sink: "insert", Range: "0", Opened: x.now}
+		return declared.Publish(ctx, sink, id, rows)
+	})
+}
+
+// copyTo writes the result of a query to one file.
+func (x *execution) copyTo(ctx context.Context, c *parser.Copy) (string, error) {
+	var options []parser.Option
+	for _, o := range c.Options {
+		switch value, _ := o.Value.(*parser.Literal); {
+		case o.Name == "format":
+			options = append(options, o)
+		case o.Name != "header" || o.Value != nil && (value == nil || !strings.EqualFold(value.Text, "true")):
+			return "", x.errorAt(&o, parser.Unsupported, "COPY takes only the options FORMAT and HEADER, which is always on")
+		}
+	}
+	if _, err := file.FormatOf(c.URL); options == nil && err != nil {
+		return "", problem(parser.SyntaxError, "the name %q implies no format: add (FORMAT csv), jsonl or parquet", c.URL)
+	}
+	t, err := declared.File(x.Source, c.Span, c.URL, options)
+	if err != nil {
+		return "", err
+	}
+	sink, err := t.Sink()
+	if err != nil {
+		return "", err
+	}
+	b := x.snapshot(ctx).binder()
+	r, err := b.Query(c.Query)
+	if err != nil {
+		return "", err
+	}
+	n, err := x.export(ctx, b, r, func(rows array.RecordReader) error { return sink.Committed.(file.Sink).WriteFile(ctx, rows) })
+	return fmt.Sprint("COPY ", n), err
+}
+
+// export passes the whole result of a query to write, so that a query that fails writes nothing.
+func (x *execution) export(ctx context.Context, b *binder.Binder, r binder.Relation, write func(array.RecordReader) error) (int64, error) {
+	schema, err := schemaOf(b, r)
+	if err != nil {
+		return 0, err
+	}
+	fields := schema.Fields()
+	for i := range fields {
+		fields[i].Metadata = arrow.Metadata{}
+	}
+	schema = arrow.NewSchema(fields, nil)
+	chunks, n, collectErr := x.collect(ctx, b, r, schema)
+	rows, err := array.NewRecordReader(schema, chunks)
+	if err = errors.Join(collectErr, err); err != nil {
+		return 0, err
+	}
+	defer rows.Release()
+	return n, write(rows)
+}

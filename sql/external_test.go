@@ -1,0 +1,77 @@
+package sql_test
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+func csvOf(t *testing.T, s *sql.Session, script string) string {
+	t.Helper()
+	var out strings.Builder
+	if err := s.Run(t.Context(), "test.sql", script, sql.CSV(&out)); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func TestFilesAreReadAndWrittenOnce(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("FOLDER", "out")
+	db := sql.Open(sql.Options{})
+	got := csvOf(t, db.Session(), `
+		copy (select i, i * 2 twice from generate_series(1, 3) i order by 1 desc) to 'a.csv';
+		create table a (i int, half as i / 2.0::float8, twice text) with (connector = 'file', url = '*.csv', watch = '1s');
+		create table b with (connector = 'file', url = '${FOLDER}', format = 'parquet');
+		insert into b select half, twice || '!' t from a;
+		select * from 'out/*.parquet' order by 1`)
+	if want := "half,t\n0.5,2!\n1,4!\n1.5,6!\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if text, _ := os.ReadFile("a.csv"); string(text) != "i,twice\n3,6\n2,4\n1,2\n" {
+		t.Errorf("COPY wrote %q", text)
+	}
+	client := db.Session()
+	client.Restricted = true
+	for _, statement := range []string{"insert into b values (1)", "copy a to 'c.csv'", "explain select * from 'a.csv'",
+		"create table c with (connector = 'file', url = 'a.csv')"} {
+		err := client.Run(t.Context(), "client", statement, sql.CSV(os.Stdout))
+		if e, _ := errors.AsType[*sql.Error](err); e == nil || e.State != parser.InsufficientPrivilege {
+			t.Errorf("%s: error %v, want 42501", statement, err)
+		}
+	}
+}
+
+func TestExplainWarnsOfStateWithoutLimit(t *testing.T) {
+	s := sql.Open(sql.Options{}).Session()
+	csvOf(t, s, `create table bid (watermark for dateTime as dateTime - interval '4 seconds') with (connector = 'nexmark', table = 'bid')`)
+	for query, warns := range map[string]bool{
+		"select auction, count(*) from bid group by 1": true,
+		"select count(*) from bid":                     false,
+		"select auction, window_end, count(*) from tumble(bid, interval '1 minute') group by 1, 2": false,
+	} {
+		if got := csvOf(t, s, "explain "+query); !strings.Contains(got, "keeps ") || strings.Contains(got, "can grow forever") != warns {
+			t.Errorf("%s:\n%s", query, got)
+		}
+	}
+}
+
+func TestPostgresIsReadAndWrittenOnce(t *testing.T) {
+	tier.Integration(t)
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec("create table a (id int primary key, v text); insert into a select i, 'v' || i % 2 from generate_series(1, 20000) i")
+	t.Setenv("PGURL", db.URL)
+	csvOf(t, sql.Open(sql.Options{}).Session(), `
+		create table a with (connector = 'postgres', url = '${PGURL}', table = 'a');
+		create table b (v text primary key, n bigint) with (connector = 'postgres', url = '${PGURL}', table = 'b', create = true);
+		insert into b select v, count(*) from a group by v`)
+	if n := db.Int("select count(*) from b where n = 10000"); n != 2 || db.Int("select count(*) from pg_replication_slots") > 0 {
+		t.Errorf("b has %q, or a slot is left", db.Rows("table b"))
+	}
+}

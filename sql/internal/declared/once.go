@@ -1,0 +1,111 @@
+package declared
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/connectors/kafka"
+	"github.com/sabot-stream/sabot/connectors/nexmark"
+	"github.com/sabot-stream/sabot/connectors/postgres"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Once makes the source end after the rows that its input has now.
+func (s *Source) Once() error {
+	switch in := s.Input.(type) {
+	case postgres.Source:
+		in.InsertsOnly, in.ChangesOnly = true, false // the rows of a snapshot need no operation
+		s.Input = currentRows{in}
+	case file.Source:
+		in.Watch, in.Settle, in.Order = 0, 0, ""
+		s.Input = in
+	case kafka.Source:
+		s.Input = currentRows{in}
+	case nexmark.Source:
+	default:
+		return &parser.Error{State: parser.Unsupported, Message: "this table has no end, so only a job can read it"}
+	}
+	if connectors.IsChangelog(s.Input) || s.Connector == "kafka" && connectors.IsChangelog(s.Input.(currentRows).source) {
+		return &parser.Error{State: parser.Unsupported, Message: "only a job can read a table with debezium or compacted"}
+	}
+	return nil
+}
+
+// currentRows reads a source until it has caught up. As in a preview, it leaves no trace in the source,
+// such as a replication slot or committed offsets.
+type currentRows struct{ source connectors.Source }
+
+// Describe implements connectors.Source.
+func (c currentRows) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	schema, splits, err := c.source.Describe(dryrun.With(ctx, nil), env)
+	splits = slices.Clone(splits)
+	for i := range splits {
+		splits[i].Bounded = true
+	}
+	return schema, splits, err
+}
+
+// Open implements connectors.Source.
+func (c currentRows) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
+	r, err := c.source.Open(dryrun.With(ctx, nil), env, schema, split, at)
+	if _, endless := c.source.(kafka.Source); endless && err == nil {
+		return untilCaughtUp{r, r.(connectors.Lagger)}, nil
+	}
+	return r, err
+}
+
+type untilCaughtUp struct {
+	connectors.Reader
+	connectors.Lagger
+}
+
+// poll is the wait for a reader that is behind, but has no rows yet.
+const poll = 5 * time.Millisecond
+
+// Read implements connectors.Reader.
+func (r untilCaughtUp) Read(ctx context.Context) (connectors.Chunk, error) {
+	for r.Lag().Rows != 0 { // negative until the end is known
+		attempt, cancel := context.WithTimeout(ctx, poll)
+		chunk, err := r.Reader.Read(attempt)
+		empty := chunk.Rows == nil && chunk.Bad == nil && (err == nil || errors.Is(err, context.DeadlineExceeded))
+		if empty {
+			<-attempt.Done()
+		}
+		if cancel(); !empty {
+			return chunk, err
+		} else if ctx.Err() != nil {
+			return chunk, context.Cause(ctx)
+		}
+	}
+	return connectors.Chunk{}, io.EOF
+}
+
+// Publish writes rows to a sink outside of a job, and closes it.
+func Publish(ctx context.Context, s Sink, id connectors.OutputID, rows array.RecordReader) (err error) {
+	if c, ok := s.Committed.(io.Closer); ok {
+		defer func() { err = errors.Join(err, c.Close()) }()
+	}
+	if all, ok := s.Committed.(connectors.StreamSink); ok && s.Immediate == nil {
+		return all.PublishAll(ctx, id, rows)
+	}
+	for id.Number = 1; err == nil && rows.Next(); id.Number++ {
+		switch rec := rows.RecordBatch(); {
+		case rec.NumRows() == 0:
+		case s.Immediate != nil:
+			err = s.Immediate.Write(ctx, rec)
+		default:
+			err = s.Committed.Publish(ctx, id, rec)
+		}
+	}
+	return err
+}
