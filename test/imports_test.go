@@ -28,7 +28,7 @@ var layers = []struct {
 	{"operators", []string{"internal/planner", "internal/operators", "internal/udf"}},
 	{"runtime", []string{"internal/worker", "internal/coord", "internal/sim", "internal/control", "internal/telemetry",
 		"internal/exchange", "internal/fanout", "internal/web", "view"}},
-	{"front ends", []string{"", "jobfile", "run", "connectors/", "sql", "internal/cli"}},
+	{"front ends", []string{"", "jobfile", "run", "connectors/", "sql", "internal/cli", "internal/frontend"}},
 	{"programs", []string{"cmd", "lambda", "examples", "sabottest", "bench", "localstack", "terraform", "test",
 		"internal/testutil", "connectors/conntest"}},
 }
@@ -159,6 +159,19 @@ func TestHeavyImports(t *testing.T) {
 					t.Errorf("%s imports %s, which only %v may import", pkg, imp, where)
 				}
 			}
+		}
+	}
+}
+
+// A job in Go pays for SQL only if it uses it.
+func TestImportsOfAGoJobExcludeSQL(t *testing.T) {
+	out, err := exec.Command("go", "list", "-deps", module+"/examples/flights", module+"/run", module+"/lambda").Output()
+	if err != nil || !strings.Contains(string(out), module+"/internal/planner\n") {
+		t.Fatalf("go list: %v\n%s", err, out)
+	}
+	for _, pkg := range strings.Fields(string(out)) {
+		if within(pkg, module+"/sql") && pkg != module+"/sql/parser" || strings.Contains(pkg, "psql-wire") {
+			t.Errorf("a job without SQL links %s", pkg)
 		}
 	}
 }

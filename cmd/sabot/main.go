@@ -43,7 +43,7 @@ type cli struct {
 	Clone     cloneCmd     `cmd:"" help:"Create a job from another job's latest checkpoint, without copying state."`
 
 	Plan        planCmd        `cmd:"" help:"Show the graph of a job file (sabot plan job.yaml) or, with --diff, which state the job would keep if it were started."`
-	Run         runCmd         `cmd:"" help:"Run a job file in this process: sabot run job.yaml."`
+	Run         runCmd         `cmd:"" help:"Run a job file in this process: sabot run job.yaml, or job.sql."`
 	Check       jobCmd         `cmd:"" help:"Test the connections, permissions and server settings of a job file without changing anything: sabot check job.yaml. Exit code 2 if there are problems."`
 	Preview     jobCmd         `cmd:"" help:"Show the types and first rows of each operator, and write nothing: sabot preview job.yaml."`
 	DeadLetters deadLettersCmd `cmd:"" help:"List, show and replay dead letters. Name the job with its job file, or with --job."`

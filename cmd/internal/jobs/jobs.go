@@ -18,7 +18,7 @@ import (
 
 // Flags select the job.
 type Flags struct {
-	JobFile string            `help:"Job file to run: a path or the URL of an object. docs/jobfile.md describes the format." placeholder:"FILE"`
+	JobFile string            `help:"Job file to run: a path or the URL of an object. docs/jobfile.md and docs/sqljobs.md describe the formats." placeholder:"FILE"`
 	Example string            `help:"Example to run instead of a job file: flights." placeholder:"NAME"`
 	Param   map[string]string `help:"Parameters of the job file." placeholder:"NAME=VALUE;..."`
 }

@@ -1,0 +1,91 @@
+package run
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"testing"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/sql/sqljob"
+)
+
+// The example shop.sql has Postgres' own answers through random transactions: in short runs, and in a
+// cluster with kills. Halfway, it gains a result over one of its views.
+func TestSQLJobOverCapturedTables(t *testing.T) {
+	tier.Integration(t)
+	example, err := os.ReadFile("../examples/shop/shop.sql")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const cities = `select city, count(*) orders, sum(amount) revenue from orders o, customers c where c.id = customer group by 1`
+	const best = `select city from (` + cities + `) c where revenue > (select avg(revenue) from (` + cities + `) c)`
+	const added = `CREATE TABLE best (city text PRIMARY KEY) WITH (connector = 'postgres', url = '${PGURL}', table = 'best');
+		INSERT INTO best SELECT city FROM cities WHERE revenue > (SELECT avg(revenue) FROM cities);`
+	server := servertest.StartPostgres(t)
+	for _, mode := range []string{"short", "cluster"} {
+		t.Run(mode, func(t *testing.T) {
+			db, text, answers := server.Database(t), string(example), map[string]string{"city_totals": cities}
+			db.Exec(`create table customers (id int primary key, city text);
+				create table orders (id int primary key, customer int, amount numeric(10, 2));
+				create table best (city text primary key);
+				insert into customers select i, 'city ' || i % 4 from generate_series(0, 9) i;
+				insert into orders select i, i % 10, i from generate_series(0, 30) i`)
+			c := &capturedTrial{mode: mode, r: rand.New(rand.NewPCG(1, 2)), db: db}
+			c.cluster = newCluster(t, func() *sabot.Job {
+				return sqljob.Parse("meters.sql", text, map[string]string{"PGURL": db.URL})
+			})
+			c.opt.UntilIdle = mode == "short"
+			c.start()
+			for round := range 8 {
+				c.agree(answers)
+				if round == 3 {
+					for _, p := range append(c.workers, c.leader) {
+						p.kill()
+					}
+					c.workers, text, answers["best"] = nil, added+text, best
+					c.start()
+					c.agree(answers)
+				}
+				db.Exec(fmt.Sprintf(`update customers set city = 'city %d' where id = %d; delete from orders where id = %d;
+					insert into orders values (%d, %[2]d, %[3]d.25)`, c.r.IntN(6), c.r.IntN(10), c.r.IntN(30), 100+round))
+				if c.disturb(); mode == "short" {
+					c.start()
+				}
+			}
+			c.agree(answers)
+		})
+	}
+}
+
+// agree waits until each table has the rows of its query.
+func (c *capturedTrial) agree(answers map[string]string) {
+	difference := func() string {
+		for table, query := range answers {
+			if c.db.Int("select count(*) from pg_tables where tablename = '"+table+"'") == 0 {
+				return "there is no table " + table
+			}
+			if got, want := c.db.Rows(digest("table " + table))[0], c.db.Rows(digest(query))[0]; got != want {
+				return fmt.Sprintf("%s has %s, want %s", table, got, want)
+			}
+		}
+		return ""
+	}
+	tier.Wait(c.t, "the results to agree with Postgres", func() bool {
+		var alive []*process
+		for _, p := range append([]*process{c.leader}, c.workers...) {
+			if running := p.running(); !running && p.err != nil && !errors.Is(p.err, ErrAborted) {
+				c.t.Fatal(p.err)
+			} else if running && p != c.leader {
+				alive = append(alive, p)
+			}
+		}
+		for c.workers = alive; c.mode == "cluster" && len(c.workers) < 2; {
+			c.workers = append(c.workers, c.worker(fmt.Sprint("worker-", c.ids.Add(1))))
+		}
+		return (c.mode == "cluster" || !c.leader.running()) && difference() == ""
+	}, difference)
+}

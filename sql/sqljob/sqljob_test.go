@@ -1,0 +1,154 @@
+package sqljob_test
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/view"
+)
+
+func write(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func start(t *testing.T, job *sabot.Job, allowLoss bool) error {
+	_, err := run.Run(t.Context(), job, run.Options{Bucket: "state", Partitions: 2, UntilIdle: true, AllowStateLoss: allowLoss,
+		Log: slog.New(slog.DiscardHandler), Notice: func(text string) { t.Log(text) }})
+	return err
+}
+
+// expect compares the given columns of a view's distinct rows, in sorted order.
+func expect(t *testing.T, name, columns, want string) {
+	t.Helper()
+	bucket, err := bucketurl.OpenExisting(t.Context(), "state")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer bucket.Close()
+	state, err := view.Open(t.Context(), bucket, "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer state.Close()
+	var rows []string
+	for _, table := range state.Tables() {
+		if !strings.HasPrefix(table.Name, name+".") || !strings.HasSuffix(table.Name, ".view") {
+			continue
+		}
+		for row, err := range state.Scan(t.Context(), table.Name) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			var values []string
+			for _, column := range strings.Fields(columns) {
+				values = append(values, fmt.Sprint(row.Value(column)))
+			}
+			rows = append(rows, strings.Join(values, ","))
+		}
+	}
+	if slices.Sort(rows); strings.Join(rows, " ") != want {
+		t.Fatalf("the view %s has %q, want %q", name, rows, want)
+	}
+}
+
+func TestEditsKeepOtherViews(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const table = "CREATE TABLE t WITH (connector = 'file', url = '*.csv', watch = '1s');\n"
+	const sums = "CREATE MATERIALIZED VIEW sums AS SELECT k, sum(v)::int s FROM t GROUP BY k;\n"
+	const more = `create materialized view a as select count(*) n from t;
+		create materialized view big as select k from sums where s > 4;`
+	play := func(text string, allowLoss bool) {
+		t.Helper()
+		if err := start(t, sqljob.Parse("shop.sql", text, nil), allowLoss); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(t, "1.csv", "k,v\na,1\nb,2\n")
+	write(t, "2.csv", "k,v\nb,5\n")
+	play(table+sums, false)
+	os.Remove("1.csv")
+	write(t, "3.csv", "k,v\na,10\n")
+	play("create materialized view SUMS as\n select K, SUM( v )::int as s -- reformatted\n from t group by k;"+table, false)
+	expect(t, "sums", "k s", "a,11 b,7")
+
+	play(table+more+sums, false)
+	expect(t, "sums", "k s", "a,11 b,7")
+	expect(t, "a", "n", "2")
+	expect(t, "big", "k", "a b")
+
+	// The edited view has the same operators, whose state would be wrong for it.
+	edited := table + more + strings.Replace(sums, "FROM t", "FROM t WHERE v < 10", 1)
+	if err := start(t, sqljob.Parse("shop.sql", edited, nil), false); err == nil || !strings.Contains(err.Error(), "--allow-state-loss") {
+		t.Fatalf("an edited view starts with the error %v", err)
+	}
+	play(edited, true)
+	os.Remove("2.csv")
+	write(t, "4.csv", "k,v\nb,1\n")
+	play(edited, false)
+	expect(t, "sums", "k s", "b,6")
+	expect(t, "big", "k", "b")
+	expect(t, "a", "n", "3")
+}
+
+func TestAFinishedJobNeedsNoInput(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "in.jsonl", `{"p": {"a": 1}}`+"\n")
+	for range 2 {
+		job := sqljob.Parse("shop.sql", "create materialized view v as select p->>'a' a from '${in}'", map[string]string{"in": "in.jsonl"})
+		if _, err := run.Run(t.Context(), job, run.Options{Bucket: "state", Partitions: 2}); err != nil {
+			t.Fatal(err)
+		}
+		expect(t, "v", "a", "1")
+		os.Remove("in.jsonl")
+	}
+}
+
+func TestSQLInAGoJob(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "in.csv", "k,v\na,1\nb,2\nb,3\n")
+	if err := sqljob.Function("shout", func(s string) string { return strings.ToUpper(s) + "!" }); err != nil {
+		t.Fatal(err)
+	}
+	job := sabot.NewJob("shop")
+	script := sqljob.New(job)
+	script.Table("t", job.Source("in", file.Source{URL: "in.csv"}).Filter(sabot.Col("v").Gt(0)))
+	script.Table("large", script.Query("sums", "select shout(k) k, sum(v)::int s from t group by 1").Filter(sabot.Col("s").Gt(1)))
+	script.Exec("more.sql", "create materialized view v as select * from large")
+	if err := start(t, job, false); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "v", "k s", "B!,5")
+}
+
+func TestErrorsHavePositions(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "in.csv", "k,v\na,1\n")
+	const out = "create table o with (connector = 'file', url = 'out');\n"
+	for text, want := range map[string]string{
+		out + "insert into o select count(*) from 'in.csv'": "a.sql:2:1: the rows of this query can change",
+		out + "insert into o select kk from 'in.csv'":       "a.sql:2:22: ",
+		out + "select 1": "a.sql:2:1: the result of this query goes nowhere",
+		out + "insert into o select * from '${missing}'":                              `a.sql:2:29: parameter "missing" is not defined`,
+		out + "insert into o select 1; set max_bat = '1%'":                            `did you mean "max_bad"`,
+		"create table o with (connector = 'file', uri = 'x'); insert into o select 1": `a.sql:1:42: file cannot have the key "uri"`,
+		"create view v as table v; create materialized view m as table v":             "reads itself",
+		"create materialized view m as table m":                                       "reads itself",
+		out:                                                                           "the job has no result",
+	} {
+		if err := start(t, sqljob.Parse("a.sql", text, nil), false); sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error %v, want %q", text, err, want)
+		}
+	}
+}
