@@ -23,6 +23,9 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
+// bytesPerTableRow converts the size of a table's splits to an estimate of its rows.
+const bytesPerTableRow = 32
+
 func (x *execution) env() connectors.Env {
 	return connectors.Env{Job: "sql", Log: slog.New(slog.DiscardHandler), Now: x.db.opt.Now}
 }
@@ -68,7 +71,7 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 	if !s.asJob {
 		rows.Rows, rows.EventTime, rows.Options, rows.Key = 1, "", nil, nil // nothing enforces the key
 		for _, split := range splits {
-			rows.Rows += float64(split.Bytes / bytesPerRow)
+			rows.Rows += float64(split.Bytes / bytesPerTableRow)
 		}
 	}
 	rows.Source = func(name string, job *sabot.Job) *sabot.Stream {
