@@ -32,7 +32,7 @@ func (s *source) report(job *sabot.Job, offset int, err error) {
 	job.Problem((&source{s.file, at.Source}).place(at.Offset), fmt.Errorf("%s\n%s", message, at.Excerpt()))
 }
 
-// parse returns the statements, with their parameters replaced. A given value overrides SET params.NAME,
+// parse returns the statements, with their parameters replaced. A given value overrides the default from SET,
 // which overrides the environment.
 func (s *source) parse(given map[string]string) ([]parser.Statement, error) {
 	statements, err := parser.ParseScript(s.text)
