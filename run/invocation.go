@@ -73,6 +73,7 @@ type invocation struct {
 	began, deadline time.Time // deadline is zero if there is none
 	slowest         atomic.Int64
 	snapshot        atomic.Int64 // elapsed time of the current snapshot
+	overdue         atomic.Bool  // only the margin is left
 	driver          atomic.Pointer[coord.Driver]
 	lag, lagRows    atomic.Int64 // when the invocation stopped reading
 
@@ -94,6 +95,14 @@ func newInvocation(ctx context.Context, o *Options) *invocation {
 		}
 	}
 	return t
+}
+
+// overdueFlag returns nil if the run is not an invocation.
+func (t *invocation) overdueFlag() *atomic.Bool {
+	if t == nil {
+		return nil
+	}
+	return &t.overdue
 }
 
 // margin returns the time reserved for the final checkpoint: three times the slowest snapshot so
@@ -120,6 +129,7 @@ func (t *invocation) watch(ctx context.Context, stop context.CancelCauseFunc) {
 		}
 	}
 	t.measure(ctx)
+	t.overdue.Store(true)
 	stop(errInvocationOver)
 }
 

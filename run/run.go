@@ -402,6 +402,7 @@ func (r *jobProcess) newWorker(name string, graph *planner.Graph, stop <-chan st
 		Memory:      r.opt.stateMemory(),
 		Guard:       r.opt.guard(),
 		Hold:        r.opt.Drain,
+		Overdue:     r.opt.invocation.overdueFlag(),
 		Observe:     r.snapshotObserver(),
 		Outage:      r.watch.Outage,
 		OnState:     r.opt.onState,

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -42,6 +43,8 @@ type Config struct {
 	OnState func(StateStats)
 	// Hold makes the sources wait until a snapshot releases them.
 	Hold bool
+	// Overdue is set when the run has only the time for its last checkpoint left. May be nil.
+	Overdue *atomic.Bool
 	// Observe receives the duration of each snapshot phase, on any goroutine. May be nil.
 	Observe func(SnapshotPhase, time.Duration)
 	// Outage returns the current problem with the bucket and its duration, or "". May be nil.
@@ -131,6 +134,7 @@ func (r *resources) lanes(manifest *pb.Manifest) lane.Options {
 		Rate:      r.cfg.Rate,
 		FailOnBad: r.cfg.FailOnBad,
 		Hold:      r.cfg.Hold,
+		Overdue:   r.cfg.Overdue,
 		Memory:    r.memory,
 		Transport: transport{r, manifest.Term, manifest.Generation},
 		Flows:     r.in,

@@ -37,7 +37,7 @@ func TestNewLogStartsWithCurrentRows(t *testing.T) {
 	}
 }
 
-// refused expects a start to fail with a text, and to leave the old version able to continue.
+// refused checks that a start fails with an error that contains text.
 func (r *rig) refused(text string) {
 	r.Helper()
 	if _, err := r.start(run.Options{}); err == nil || !strings.Contains(err.Error(), text) {

@@ -233,6 +233,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			lane:         base,
 			clock:        b.opt.Clock,
 			limit:        b.limit,
+			overdue:      b.opt.Overdue,
 			align:        b.align,
 			progress:     b.set.progress,
 			snapshots:    b.set.snapshots,

@@ -201,13 +201,16 @@ func (l *sourceLane) openTransaction() *changeLog {
 }
 
 // finishTransactions delays a barrier until all change logs are at a transaction boundary. It gives
-// up after a timeout, and under backpressure, which only a checkpoint relieves.
+// up after a timeout, under backpressure, which only a checkpoint relieves, and if the barrier delays
+// the last checkpoint of a run with a deadline.
 func (l *sourceLane) finishTransactions(ctx context.Context) error {
 	began, timeout := l.clock.Now(), transactionTimeout
+	overdue := l.overdue
 	if l.snapshots.hold.Load() {
-		timeout = stoppingTimeout
+		timeout, overdue = stoppingTimeout, nil
 	}
-	for ctx.Err() == nil && !l.backpressure.blocked() && l.clock.Now().Sub(began) < timeout {
+	for ctx.Err() == nil && !l.backpressure.blocked() && l.clock.Now().Sub(began) < timeout &&
+		(overdue == nil || !overdue.Load()) {
 		c := l.openTransaction()
 		if c == nil {
 			break

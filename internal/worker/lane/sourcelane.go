@@ -27,6 +27,7 @@ type sourceLane struct {
 	env          connectors.Env
 	clock        clock.Clock
 	limit        *limiter
+	overdue      *atomic.Bool // see Options.Overdue
 	align        *aligner
 	progress     *progress
 	snapshots    *snapshotter
