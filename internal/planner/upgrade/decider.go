@@ -222,3 +222,8 @@ func columnsOf(nodes []*pb.Described, name string) string {
 	}
 	return ""
 }
+
+// mirrors reports whether n is a source that can read its whole table again.
+func mirrors(n *plan.Node) bool {
+	return n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly
+}

@@ -12,11 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// mirrors reports whether n is a source that can read its whole table again.
-func mirrors(n *plan.Node) bool {
-	return n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly
-}
-
 // planRebuild finds the captured tables whose results must be computed again. A result over a table must
 // equal the query over all its rows, so a new or changed operator cannot just apply to future changes.
 // Everything downstream of such a table starts empty, which in turn needs all rows of the tables that it
