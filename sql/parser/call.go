@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// ParseSortKey parses one item of ORDER BY, such as "amount desc nulls last".
+func ParseSortKey(source string) (SortKey, error) { return parseAll(source, (*parser).sortKey) }
+
 // call parses a function call with its clauses.
 func (p *parser) call() Expr {
 	c := &Call{Name: p.next().key}

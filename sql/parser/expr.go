@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// ParseExpr returns the syntax tree of an expression. Errors have the type *Error.
+func ParseExpr(source string) (Expr, error) { return parseAll(source, (*parser).expr) }
+
 // Precedence of operators, from low to high.
 const (
 	precOr = iota + 1
@@ -353,4 +356,21 @@ func (p *parser) caseExpr() Expr {
 	}
 	p.expect("end")
 	return c
+}
+
+// collation parses the name after COLLATE. Text is always in byte order.
+func (p *parser) collation() {
+	p.take("pg_catalog", ".")
+	if name := p.peek(0).text; !wordSet("default c posix ucs_basic")[strings.ToLower(name)] {
+		p.unsupported("the collation " + strconv.Quote(name) + ` is not supported: text is in byte order, as with "C"`)
+	}
+	p.next()
+}
+
+// unwrapOperator replaces the tokens OPERATOR(pg_catalog.op), if they come next, by op.
+func (p *parser) unwrapOperator() {
+	if p.statements && p.sees("operator", "(", "pg_catalog", ".") && p.peek(5).key == ")" {
+		p.at += 5
+		p.tokens[p.at] = p.tokens[p.at-1]
+	}
 }

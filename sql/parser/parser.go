@@ -6,12 +6,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// ParseExpr returns the syntax tree of an expression. Errors have the type *Error.
-func ParseExpr(source string) (Expr, error) { return parseAll(source, (*parser).expr) }
-
-// ParseSortKey parses one item of ORDER BY, such as "amount desc nulls last".
-func ParseSortKey(source string) (SortKey, error) { return parseAll(source, (*parser).sortKey) }
-
 // parseAll applies a rule of the grammar, which must consume the whole source.
 func parseAll[T any](source string, rule func(*parser) T) (out T, err error) {
 	defer Catch(&err)
@@ -133,4 +127,31 @@ func (p *parser) until(closing string, item func()) {
 		}
 		item()
 	}
+}
+
+func (p *parser) ident() Ident { return Ident{p.peek(0).Span, p.identifier()} }
+
+func (p *parser) qualifiedName() (parts []Ident) {
+	for more := true; more; more = p.take(".") {
+		parts = append(parts, p.ident())
+	}
+	return parts
+}
+
+// columnList parses an optional list of names in parentheses.
+func (p *parser) columnList() []Ident {
+	if !p.take("(") {
+		return nil
+	}
+	names := separated(p, p.ident)
+	p.expect(")")
+	return names
+}
+
+func wordSet(words string) map[string]bool {
+	set := map[string]bool{}
+	for w := range strings.FieldsSeq(words) {
+		set[w] = true
+	}
+	return set
 }

@@ -5,14 +5,6 @@ import (
 	"strings"
 )
 
-func wordSet(words string) map[string]bool {
-	set := map[string]bool{}
-	for w := range strings.FieldsSeq(words) {
-		set[w] = true
-	}
-	return set
-}
-
 var (
 	// clauseWords need quotes as column names in a statement.
 	clauseWords = wordSet("select from where having union intersect except")
@@ -230,23 +222,4 @@ func (p *parser) groupingItem() Expr {
 	items := separated(p, p.groupingItem)
 	p.expect(")")
 	return p.operation(start, strings.TrimSuffix(op, " ("), items...)
-}
-
-func (p *parser) ident() Ident { return Ident{p.peek(0).Span, p.identifier()} }
-
-func (p *parser) qualifiedName() (parts []Ident) {
-	for more := true; more; more = p.take(".") {
-		parts = append(parts, p.ident())
-	}
-	return parts
-}
-
-// columnList parses an optional list of names in parentheses.
-func (p *parser) columnList() []Ident {
-	if !p.take("(") {
-		return nil
-	}
-	names := separated(p, p.ident)
-	p.expect(")")
-	return names
 }

@@ -148,23 +148,6 @@ func (p *parser) fetchRows(move bool) Statement {
 	return s
 }
 
-// collation parses the name after COLLATE. Text is always in byte order.
-func (p *parser) collation() {
-	p.take("pg_catalog", ".")
-	if name := p.peek(0).text; !wordSet("default c posix ucs_basic")[strings.ToLower(name)] {
-		p.unsupported("the collation " + strconv.Quote(name) + ` is not supported: text is in byte order, as with "C"`)
-	}
-	p.next()
-}
-
-// unwrapOperator replaces the tokens OPERATOR(pg_catalog.op), if they come next, by op.
-func (p *parser) unwrapOperator() {
-	if p.statements && p.sees("operator", "(", "pg_catalog", ".") && p.peek(5).key == ")" {
-		p.at += 5
-		p.tokens[p.at] = p.tokens[p.at-1]
-	}
-}
-
 // EndsStatement reports whether more text could not complete a script: it ends with a semicolon outside
 // quotes and comments, or it has an invalid token.
 func EndsStatement(source string) bool {
