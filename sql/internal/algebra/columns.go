@@ -14,6 +14,13 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
+// These pseudo-columns stand for the clock in a query that is kept up to date. No operator has them, so
+// planTime must replace every use.
+const (
+	Now      = "now()"
+	ProcTime = "proctime()"
+)
+
 // Columns names and types the columns of one statement. Names depend only on the order of the calls,
 // so a statement gets the same plan however it is formatted. It is not safe for concurrent use.
 type Columns struct {

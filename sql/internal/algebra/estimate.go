@@ -145,3 +145,32 @@ func selectivity(conditions ...plan.Expr) float64 {
 	}
 	return all
 }
+
+// joinKey is an equality between the two inputs of a join.
+type joinKey struct {
+	sides     [2]plan.Expr
+	nullSafe  bool
+	condition plan.Expr
+}
+
+// joinKeys splits the condition of a join into equalities and the residual predicate.
+func joinKeys(n *Node) (keys []joinKey, residual []plan.Expr) {
+	reads := func(input int, e plan.Expr) bool {
+		return len(e.Columns()) > 0 && n.Inputs[input].Has(e.Columns()...)
+	}
+	for _, e := range n.Exprs {
+		switch sides, nullSafe := equality(e); {
+		case sides != nil && reads(0, sides[0]) && reads(1, sides[1]):
+			keys = append(keys, joinKey{[2]plan.Expr{sides[0], sides[1]}, nullSafe, e})
+		case sides != nil && reads(0, sides[1]) && reads(1, sides[0]):
+			keys = append(keys, joinKey{[2]plan.Expr{sides[1], sides[0]}, nullSafe, e})
+		default:
+			residual = append(residual, e)
+		}
+	}
+	return keys, residual
+}
+
+func equatesColumns(e plan.Expr) bool {
+	return e.Op == plan.OpEq && e.Args[0].Op == plan.OpCol && e.Args[1].Op == plan.OpCol
+}

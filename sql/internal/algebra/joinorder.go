@@ -120,31 +120,6 @@ func (o *optimizer) bestPair(inputs []*Node, conditions []plan.Expr) (first, sec
 	return first, second
 }
 
-// joinKey is an equality between the two inputs of a join.
-type joinKey struct {
-	sides     [2]plan.Expr
-	nullSafe  bool
-	condition plan.Expr
-}
-
-// joinKeys splits the condition of a join into equalities and the residual predicate.
-func joinKeys(n *Node) (keys []joinKey, residual []plan.Expr) {
-	reads := func(input int, e plan.Expr) bool {
-		return len(e.Columns()) > 0 && n.Inputs[input].Has(e.Columns()...)
-	}
-	for _, e := range n.Exprs {
-		switch sides, nullSafe := equality(e); {
-		case sides != nil && reads(0, sides[0]) && reads(1, sides[1]):
-			keys = append(keys, joinKey{[2]plan.Expr{sides[0], sides[1]}, nullSafe, e})
-		case sides != nil && reads(0, sides[1]) && reads(1, sides[0]):
-			keys = append(keys, joinKey{[2]plan.Expr{sides[1], sides[0]}, nullSafe, e})
-		default:
-			residual = append(residual, e)
-		}
-	}
-	return keys, residual
-}
-
 // placeExistenceJoin applies a semi or anti join to the smallest part of an optimized plan that has the
 // columns of its condition. It passes only inner joins and renames, and only with a condition that cannot
 // fail for the rows that they would drop.

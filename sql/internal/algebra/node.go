@@ -253,3 +253,11 @@ func postorder(root *Node) (all []*Node) {
 	visit(root)
 	return all
 }
+
+// TimeWindow assigns rows to tumbling, hopping, cumulating or session windows. A row appears once for each
+// of its windows, and not at all if its time is null.
+type TimeWindow struct {
+	plan.WindowSpec        // Kind, and Size and Slide, or Gap
+	Time            string // the column with the time of a row
+	Start, End      string // the new columns, which have the type of Time
+}

@@ -175,10 +175,6 @@ func factor(or plan.Expr) []plan.Expr {
 	return append(common, combine(plan.OpOr, branches))
 }
 
-func equatesColumns(e plan.Expr) bool {
-	return e.Op == plan.OpEq && e.Args[0].Op == plan.OpCol && e.Args[1].Op == plan.OpCol
-}
-
 // prune removes the columns that nothing reads. An expression that is not needed must not fail a query.
 func prune(root *Node, keep []string) *Node {
 	nodes, needed := postorder(root), map[*Node]map[string]bool{root: setOf(keep)}

@@ -9,13 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// These pseudo-columns stand for the clock in a query that is kept up to date. No operator has them, so
-// planTime must replace every use.
-const (
-	Now      = "now()"
-	ProcTime = "proctime()"
-)
-
 // traits describe a relation in time.
 type traits struct {
 	changes bool // rows may be retracted

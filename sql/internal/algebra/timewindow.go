@@ -8,14 +8,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// TimeWindow assigns rows to tumbling, hopping, cumulating or session windows. A row appears once for each
-// of its windows, and not at all if its time is null.
-type TimeWindow struct {
-	plan.WindowSpec        // Kind, and Size and Slide, or Gap
-	Time            string // the column with the time of a row
-	Start, End      string // the new columns, which have the type of Time
-}
-
 // aggregateWindows returns an aggregation by the bounds of a time window as one window operator, or nil if
 // that would compute something else. Such an operator emits each result once, and then drops its state.
 func (p *timePlanner) aggregateWindows(n *Node) *Node {
