@@ -14,55 +14,6 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// aggregates maps the aggregates of SQL to the functions of the engine.
-var aggregates = map[string]plan.AggFunc{
-	"count": plan.CountAgg, "sum": plan.SumAgg, "avg": plan.AvgAgg, "min": plan.MinAgg, "max": plan.MaxAgg,
-	"stddev": plan.StdDevAgg, "stddev_samp": plan.StdDevAgg, "stddev_pop": plan.StdDevPopAgg,
-	"variance": plan.VarSampAgg, "var_samp": plan.VarSampAgg, "var_pop": plan.VarPopAgg,
-	"bool_and": plan.BoolAndAgg, "every": plan.BoolAndAgg, "bool_or": plan.BoolOrAgg,
-	"array_agg": plan.ArrayAgg, "string_agg": plan.StringAgg, "jsonb_agg": plan.JSONAgg, "json_agg": plan.JSONAgg,
-	"percentile_cont": plan.PercentileContAgg, "percentile_disc": plan.PercentileDiscAgg,
-	"arg_min": plan.ArgMinAgg, "arg_max": plan.ArgMaxAgg, "min_by": plan.ArgMinAgg, "max_by": plan.ArgMaxAgg,
-	"approx_count_distinct": plan.ApproxDistinctAgg,
-}
-
-// call is an aggregate or window function of the engine, whose arguments are not yet columns.
-type call struct {
-	at     node
-	agg    plan.Agg    // its Name is the column of the result
-	args   []plan.Expr // the value, and the key of arg_min and arg_max
-	filter *plan.Expr
-	order  []sortKey
-}
-
-func (c call) exprs() []plan.Expr {
-	all := slices.Clone(c.args)
-	for _, key := range c.order {
-		all = append(all, key.expr)
-	}
-	if c.filter != nil {
-		all = append(all, *c.filter)
-	}
-	return all
-}
-
-func (c call) equal(d call) bool {
-	a, b := c.agg, d.agg
-	return a.Func == b.Func && a.Distinct == b.Distinct && a.N == b.N && a.Quantile == b.Quantile &&
-		len(c.args) == len(d.args) && slices.EqualFunc(c.order, d.order, sameSortKey) &&
-		slices.EqualFunc(c.exprs(), d.exprs(), algebra.Equal)
-}
-
-func sameSortKey(a, b sortKey) bool {
-	return a.descending == b.descending && a.nullsFirst == b.nullsFirst && algebra.Equal(a.expr, b.expr)
-}
-
-// with returns c with another function and other arguments.
-func (c call) with(f plan.AggFunc, args ...plan.Expr) call {
-	c.agg.Func, c.args = f, args
-	return c
-}
-
 // register adds a call to a list unless it is there, and returns the column of its result.
 func (b *Binder) register(calls *[]call, c call) plan.Expr {
 	if i := slices.IndexFunc(*calls, c.equal); i >= 0 {
@@ -155,7 +106,8 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 	}
 	percentile := c.agg.Func == plan.PercentileContAgg || c.agg.Func == plan.PercentileDiscAgg
 	if percentile != (len(tree.WithinGroup) == 1) {
-		k.fail(tree, parser.WrongObjectType, "WITHIN GROUP (ORDER BY value) goes with percentile_cont and percentile_disc")
+		k.fail(tree, parser.WrongObjectType,
+			"WITHIN GROUP (ORDER BY value) goes with percentile_cont and percentile_disc")
 	}
 	c.order = k.sortKeys(inner, slices.Concat(tree.OrderBy, tree.WithinGroup), nil)
 	for _, key := range c.order {
@@ -200,7 +152,7 @@ func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.E
 	case f == plan.AvgAgg && exact:
 		sum, count := k.register(calls, c.with(plan.SumAgg, wide)), k.register(calls, c.with(plan.CountAgg, x))
 		return numeric(sum).Div(plan.Call("nullif", count, 0))
-	case exact && slices.Contains([]plan.AggFunc{plan.StdDevAgg, plan.StdDevPopAgg, plan.VarSampAgg, plan.VarPopAgg}, f):
+	case exact && (f == plan.StdDevAgg || f == plan.StdDevPopAgg || f == plan.VarSampAgg || f == plan.VarPopAgg):
 		return numeric(k.register(calls, c))
 	case f == plan.MinAgg || f == plan.MaxAgg || f == plan.BoolAndAgg || f == plan.BoolOrAgg:
 		c.agg.Distinct = false
@@ -227,7 +179,8 @@ func (k *block) exactVariance(c call, calls *[]call) plan.Expr {
 func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	value, separator := c.args[0], plan.Coalesce(c.args[1], "")
 	if t := k.MustTypeOf(value); t.ID() != arrow.STRING && t.ID() != arrow.NULL {
-		k.fail(tree, parser.UndefinedFunction, "string_agg takes strings, not %s: cast the value to text", types.Name(t))
+		k.fail(tree, parser.UndefinedFunction, "string_agg takes strings, not %s: cast the value to text",
+			types.Name(t))
 	}
 	present := value.IsNotNull()
 	if c.filter != nil {
@@ -291,14 +244,7 @@ func (k *block) columnsFor(c call) plan.Agg {
 	return a
 }
 
-// sameType returns e with the type of like.
-func (b *Binder) sameType(like, e plan.Expr) plan.Expr {
-	if t := b.MustTypeOf(like); t.ID() != arrow.NULL {
-		return b.Convert(e, t)
-	}
-	return e
-}
-
 func (k *block) unknownAggregate(c *parser.Call) {
-	k.fail(c, parser.UndefinedFunction, "there is no aggregate %q%s", c.Name, base.DidYouMean(c.Name, sortedKeys(aggregates)))
+	k.fail(c, parser.UndefinedFunction, "there is no aggregate %q%s",
+		c.Name, base.DidYouMean(c.Name, sortedKeys(aggregates)))
 }

@@ -3,7 +3,7 @@
 // It follows the rules of PostgreSQL 15 for scopes, column names, grouping and result types. Scalar
 // expressions go through parser.Lowering and package kernel, as in job files. The binder replaces only
 // what needs a query: columns, aggregates, window functions, set-returning functions and subqueries. Each
-// of these becomes a column, and block.go adds the operators that compute it.
+// of these becomes a column, and select.go adds the operators that compute it.
 //
 // Errors have the type *parser.Error. Inside the package they are panics, as in the parser.
 package binder
@@ -11,12 +11,10 @@ package binder
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -87,70 +85,15 @@ type Binder struct {
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool
 	work                  int // the number of query blocks so far
+
+	// bindExpr is block.lower. The grammar is recursive: an expression may contain any construct, and each
+	// construct contains expressions. The constructs recurse through this field, so that they do not depend
+	// on each other.
+	bindExpr func(*block, parser.Expr) plan.Expr
 }
 
 // maxBlocks bounds the expansion of nested views, which may be exponential.
 const maxBlocks = 10_000
-
-// New returns a binder for a statement in the given text.
-func New(env Env, source string) *Binder {
-	return &Binder{Columns: algebra.NewColumns(), env: env, source: source, narrow: map[string]bool{},
-		eventTimes: map[string]bool{}, procTimes: map[string]bool{}}
-}
-
-// Query binds a query.
-func (b *Binder) Query(q *parser.Query) (r Relation, err error) {
-	defer parser.Catch(&err)
-	return b.query(q, nil), nil
-}
-
-// Target is the table of an INSERT.
-type Target struct {
-	Schema   *arrow.Schema
-	Columns  []int         // the columns that the query supplies; nil: the first ones
-	Defaults []parser.Expr // by column, or nil for null
-	Source   string        // the text of the defaults
-	Lengths  []int         // by column: the n of varchar(n), or 0
-}
-
-// Insert binds a query, and converts it to the columns of a table.
-func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
-	defer parser.Catch(&err)
-	var want []arrow.DataType
-	columns := t.Columns
-	for i := 0; t.Columns == nil && i < t.Schema.NumFields(); i++ {
-		columns = append(columns, i)
-	}
-	for _, c := range columns {
-		want = append(want, t.Schema.Field(c).Type)
-	}
-	q = b.withDefaults(q, t, columns)
-	if v, ok := q.Body.(*parser.Values); ok && q.With == nil && q.OrderBy == nil && q.Limit == nil && q.Offset == nil {
-		r = b.values(v, nil, want)
-	} else {
-		r = b.query(q, nil)
-	}
-	if len(r.Outputs) > len(want) || len(r.Outputs) < len(t.Columns) {
-		b.fail(q, parser.SyntaxError, "the query has %d columns, but there are %d to insert into", len(r.Outputs), len(want))
-	}
-	k := b.newBlock(q, r.Node, &scope{})
-	var items []item
-	for c, f := range t.Schema.Fields() {
-		var value plan.Expr
-		if i := slices.Index(columns, c); i >= 0 && i < len(r.Outputs) {
-			value = b.assign(q, plan.Col(r.Outputs[i].Column), r.Outputs[i].Untyped, f.Type)
-		} else {
-			value = b.defaultOf(t, c)
-		}
-		if c < len(t.Lengths) && t.Lengths[c] > 0 {
-			value = plan.Call("to_varchar", value, t.Lengths[c])
-		}
-		items = append(items, item{f.Name, value, q})
-	}
-	out := k.outputs(items)
-	out.Node, out.Order = k.node, r.Order
-	return out, nil
-}
 
 // narrowKey marks a field of type int64 that is a 32-bit integer in Postgres.
 const narrowKey = "sabot:narrow"
@@ -163,9 +106,6 @@ func (b *Binder) Field(o Output) arrow.Field {
 	}
 	return f
 }
-
-// node is any part of a syntax tree.
-type node interface{ Pos() *parser.Span }
 
 func (b *Binder) fail(at node, state parser.State, format string, args ...any) {
 	panic(&parser.Error{Source: b.source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...), State: state})
@@ -200,33 +140,4 @@ func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 	b.narrow[column.Name], b.eventTimes[column.Name] = b.isNarrow(e), b.eventTimes[e.Column]
 	b.procTimes[column.Name] = b.procTimes[e.Column] || e.Column == algebra.ProcTime
 	return column
-}
-
-// Computed binds a computed column of a table. Columns has a named expression for each field of the table,
-// and the result is in terms of those expressions.
-func (b *Binder) Computed(t *algebra.Table, columns []plan.Expr, tree parser.Expr) (_ plan.Expr, _ arrow.DataType, err error) {
-	defer parser.Catch(&err)
-	from := b.scan(t, t.Name, parser.Alias{})
-	k := b.newBlock(tree, from.node, from.names)
-	value := b.define("computed", k.in(clause{name: "a computed column"}, tree))
-	return algebra.Rewrite(value, func(e plan.Expr) (plan.Expr, bool) {
-		if e.Op != plan.OpCol {
-			return e, false
-		}
-		i := slices.Index(from.node.Columns(), e.Column)
-		if i < 0 {
-			b.unsupported(tree, "a subquery or a set-returning function in a computed column")
-		}
-		return columns[i].As(""), true
-	}), b.Type(value.Name), nil
-}
-
-// FixedInterval evaluates a constant interval without months.
-func (b *Binder) FixedInterval(tree parser.Expr) (d time.Duration, err error) {
-	defer parser.Catch(&err)
-	v, null := b.newBlock(tree, algebra.Unit(), &scope{}).constant(tree, "an interval", types.Interval)
-	if null {
-		b.unsupported(tree, "a null interval")
-	}
-	return b.duration(tree, v), nil
 }

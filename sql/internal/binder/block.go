@@ -145,58 +145,6 @@ func (k *block) filter(at node, condition plan.Expr) {
 	k.node = k.node.Filter(condition)
 }
 
-func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *scope) Relation {
-	input, names, inherited := b.fromList(s.From, outer)
-	k := b.newBlock(s, input, names.within(outer))
-	k.windows.named = s.Windows
-	k.where(clause{name: "WHERE"}, s.Where)
-	groupBy := k.groupWindow(s.GroupBy)
-
-	// Bind everything before the aggregation is built, because any of these clauses may add an aggregate.
-	late := clause{name: "the select list", aggregates: true, windows: true, sets: true}
-	items := k.selectList(late, s.Items)
-	k.groupBy(groupBy, items)
-	var having, qualify plan.Expr
-	if s.Having != nil {
-		having = k.condition(clause{name: "HAVING", aggregates: true}, s.Having)
-	}
-	if s.Qualify != nil {
-		qualify = k.qualify(s.Qualify, items)
-	}
-	late.name = "ORDER BY"
-	order := k.sortKeys(late, orderBy, items)
-	distinctOn := k.distinctOn(s, items, order)
-
-	if s.GroupBy != nil || s.Having != nil || k.grouping.calls != nil || k.grouping.masks != nil {
-		k.aggregate()
-		inherited = nil
-	}
-	if s.Having != nil {
-		k.filter(s.Having, having)
-	}
-	if k.addWindows(); s.Qualify != nil {
-		k.filter(s.Qualify, qualify)
-	}
-	k.addSets()
-	r := k.outputs(items)
-	if r.Order = k.orderColumns(order); orderBy == nil && !s.Distinct && k.sets == nil {
-		r.Order = inherited
-	}
-	r.Node = k.distinct(s, r, distinctOn)
-	return r
-}
-
-// qualify binds QUALIFY, in which the aliases of the select list follow the columns of FROM.
-func (k *block) qualify(tree parser.Expr, items []item) plan.Expr {
-	aliases := &scope{outer: k.scope.outer}
-	for _, it := range items {
-		aliases.columns = append(aliases.columns, Output{Name: it.name, Column: k.later(it.at, it.name, it.expr).Column})
-	}
-	k.scope.outer = aliases
-	defer func() { k.scope.outer = aliases.outer }()
-	return k.condition(clause{name: "QUALIFY", aggregates: true, windows: true}, tree)
-}
-
 // later returns a column that will have the value of e.
 func (k *block) later(at node, hint string, e plan.Expr) plan.Expr {
 	if e.Op == plan.OpCol {
@@ -205,4 +153,34 @@ func (k *block) later(at node, hint string, e plan.Expr) plan.Expr {
 	column := k.define(hint, e)
 	k.deferred[column.Name] = &deferred{at: at, value: column}
 	return plan.Col(column.Name)
+}
+
+// branch is a part of an expression that is evaluated only under a condition.
+type branch struct {
+	parser.Span
+	condition func() plan.Expr
+}
+
+// guard is the condition under which a subquery is needed.
+type guard struct {
+	block     *block
+	subquery  *parser.Subquery
+	source    string
+	condition *plan.Expr // bound on first use
+}
+
+// ungrouped reports a column that is read after the aggregation has dropped it.
+func (k *block) ungrouped(at node, column string) {
+	name := column
+	for _, c := range k.scope.columns {
+		if c.Column == column {
+			name = c.Name
+		}
+	}
+	for _, mention := range k.mentions[column] {
+		if mention.Pos().Start >= at.Pos().Start && mention.Pos().End <= at.Pos().End {
+			at = mention
+		}
+	}
+	k.fail(at, parser.GroupingError, "the column %q must be in GROUP BY or inside an aggregate", name)
 }

@@ -1,24 +1,13 @@
 package binder
 
 import (
-	"strings"
-
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
-	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// bound is a part of a syntax tree that has been bound already.
-type bound struct {
-	parser.Span
-	expr plan.Expr
-}
-
-// expr binds and type-checks an expression of the current clause.
-func (k *block) expr(tree parser.Expr) plan.Expr {
+// lower implements expr.
+func (k *block) lower(tree parser.Expr) plan.Expr {
 	var parts []bound // operands come before their operators
 	l := parser.Lowering{
 		Source: k.source,
@@ -48,28 +37,6 @@ func (k *block) expr(tree parser.Expr) plan.Expr {
 	}
 	k.checkConstants(tree, e, false)
 	return e
-}
-
-func (k *block) exprs(trees []parser.Expr) (all []plan.Expr) {
-	for _, tree := range trees {
-		all = append(all, k.expr(tree))
-	}
-	return all
-}
-
-// in binds an expression of a clause.
-func (k *block) in(c clause, tree parser.Expr) plan.Expr {
-	defer k.enter(c)()
-	return k.expr(tree)
-}
-
-// condition binds an expression that must be a bool.
-func (k *block) condition(c clause, tree parser.Expr) plan.Expr {
-	e := k.in(c, tree)
-	if t := k.MustTypeOf(e); t.ID() != arrow.BOOL && !isUntyped(e) && t.ID() != arrow.NULL {
-		k.fail(tree, parser.DatatypeMismatch, "the condition of %s must be a bool, not %s", c.name, types.Name(t))
-	}
-	return k.cast(tree, e, types.Boolean)
 }
 
 // replace binds the nodes that have no meaning outside a query.
@@ -136,94 +103,4 @@ func (k *block) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 		}
 	}
 	return k.zoned(e)
-}
-
-// TypeOf returns the column type for a type of SQL, in which a plain timestamp has no time zone.
-func TypeOf(name *parser.TypeName) (arrow.DataType, error) {
-	t, err := name.Type()
-	if err != nil {
-		return nil, err
-	}
-	return types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
-		if leaf == arrow.DataType(types.Timestamp) {
-			return types.LocalTimestamp
-		}
-		return leaf
-	}), nil
-}
-
-func (b *Binder) now() plan.Expr {
-	if b.env.Now.IsZero() {
-		return plan.Col(algebra.Now)
-	}
-	return plan.Cast(plan.Lit(b.env.Now), types.TimestampTZ)
-}
-
-// niladic binds the functions that SQL writes without parentheses.
-func (b *Binder) niladic(n *parser.Name) (e plan.Expr, ok bool) {
-	t := map[string]arrow.DataType{
-		"current_timestamp": types.TimestampTZ,
-		"current_date":      types.Date,
-		"localtimestamp":    types.LocalTimestamp,
-		"localtime":         types.Time,
-	}[strings.ToLower(n.Parts[0].Name)]
-	if t == nil || len(n.Parts) > 1 || n.Parts[0].Quoted {
-		return b.sessionValue(n)
-	}
-	return b.cast(n, b.now(), t), true
-}
-
-// nameOf returns the name that Postgres gives a result column, and whether an enclosing cast keeps it.
-func (k *block) nameOf(tree parser.Expr) (name string, strong bool) {
-	switch n := tree.(type) {
-	case *parser.Name:
-		_, name = k.resolve(k.scope, n)
-		return name, true
-	case *parser.Field:
-		return parser.Ident{Identifier: n.Name}.Normalized(), true
-	case *parser.Call:
-		if n.Name == "trim" {
-			return "btrim", true
-		}
-		return n.Name, true
-	case *parser.Cast:
-		if name, strong = k.nameOf(n.Of); !strong {
-			name = typeLabel(n.Type)
-		}
-		return name, strong
-	case *parser.Case:
-		if name, strong = k.nameOf(n.Else); !strong {
-			name = "case"
-		}
-		return name, strong
-	case *parser.Subquery:
-		if name = k.subqueryNames[n]; name != "" {
-			return name, true
-		}
-	case *parser.Operation:
-		switch n.Op {
-		case "subscript", "slice":
-			return k.nameOf(n.Args[0])
-		case "array", "row", "extract", "timezone", "make_interval":
-			return n.Op, true
-		}
-	}
-	return "?column?", false
-}
-
-var typeLabels = map[string]string{
-	"smallint": "int2", "int": "int4", "integer": "int4", "bigint": "int8", "real": "float4", "float": "float8",
-	"double precision": "float8", "decimal": "numeric", "dec": "numeric", "boolean": "bool",
-	"character varying": "varchar", "time without time zone": "time",
-	"timestamp without time zone": "timestamp", "timestamp with time zone": "timestamptz",
-}
-
-func typeLabel(t *parser.TypeName) string {
-	for t.Name == "array" {
-		t = t.Children[0]
-	}
-	if label := typeLabels[t.Name]; label != "" {
-		return label
-	}
-	return t.Name
 }

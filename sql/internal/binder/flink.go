@@ -38,14 +38,6 @@ func (k *block) flinkCall(c *parser.Call) (e plan.Expr, ok bool) {
 	return e, true
 }
 
-// procTime returns the time at which a row is processed. In a query that runs once, that is now().
-func (b *Binder) procTime() plan.Expr {
-	if b.env.Now.IsZero() {
-		return plan.Col(algebra.ProcTime)
-	}
-	return b.now()
-}
-
 var (
 	javaToken  = regexp.MustCompile(`'[^']*'|%|y+|M+|d+|H+|h+|m+|s+|S+|E+|[A-Za-z]`)
 	javaFields = map[string]string{
@@ -54,7 +46,7 @@ var (
 	}
 )
 
-// strftime translates a pattern of Java's SimpleDateFormat.
+// strftime translates one of Java's date patterns.
 func (k *block) strftime(tree parser.Expr) string {
 	pattern, _ := k.constant(tree, "a pattern of date_format", types.String)
 	return javaToken.ReplaceAllStringFunc(pattern.Bytes, func(token string) string {

@@ -23,13 +23,6 @@ func (b *Binder) fromList(list []parser.From, outer *scope) (n *algebra.Node, na
 	return n, names, order
 }
 
-// source is a bound item of FROM.
-type source struct {
-	node  *algebra.Node
-	names *scope
-	order []plan.Order
-}
-
 // from binds an item of FROM. lateral also has the names of the items to its left.
 func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 	switch f := f.(type) {
@@ -151,7 +144,8 @@ func (b *Binder) join(j *parser.Join, outer, lateral *scope) source {
 }
 
 // outerJoin adds the subqueries of a join condition to the input whose columns they read.
-func (b *Binder) outerJoin(at node, kind plan.JoinKind, left, right *algebra.Node, tree parser.Expr, s *scope) *algebra.Node {
+func (b *Binder) outerJoin(at node, kind plan.JoinKind, left, right *algebra.Node, tree parser.Expr,
+	s *scope) *algebra.Node {
 	if tree == nil {
 		return b.Apply(kind, left, right)
 	}
@@ -217,7 +211,8 @@ func (b *Binder) using(j *parser.Join, left, right, both *scope) (on parser.Expr
 			b.fail(&id, parser.UndefinedColumn, "the column %q of USING must be in both tables", id.Name)
 		}
 		x, y := plan.Col(l.Column), plan.Col(r.Column)
-		var equal parser.Expr = &parser.Operation{Span: id.Span, Op: "=", Args: []parser.Expr{&bound{id.Span, x}, &bound{id.Span, y}}}
+		var equal parser.Expr = &parser.Operation{Span: id.Span, Op: "=",
+			Args: []parser.Expr{&bound{id.Span, x}, &bound{id.Span, y}}}
 		if on != nil {
 			equal = &parser.Operation{Span: id.Span, Op: "and", Args: []parser.Expr{on, equal}}
 		}
@@ -232,4 +227,33 @@ func (b *Binder) using(j *parser.Join, left, right, both *scope) (on parser.Expr
 	}
 	both.columns = append(merged, both.columns...)
 	return on, computed
+}
+
+// windowFunction binds tumble, hop, cumulate or session in FROM.
+func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
+	args, partition := b.windowArguments(f)
+	var table parser.From
+	switch t := args[0].(type) {
+	case *parser.Name:
+		ref := &parser.TableRef{Span: t.Span}
+		for _, part := range t.Parts {
+			ref.Name = append(ref.Name, parser.Ident{Span: t.Span, Identifier: part})
+		}
+		table = ref
+	case *parser.Subquery:
+		table = &parser.DerivedTable{Span: t.Span, Query: t.Query}
+	case *parser.Literal:
+		table = &parser.FileRef{Span: t.Span, URL: t.Text}
+	default:
+		b.fail(t, parser.SyntaxError, "the first argument of %s must be a table, a file or a subquery", f.Name)
+	}
+	in := b.from(table, outer, outer)
+	k := b.newBlock(f, in.node, in.names.within(outer))
+	defer k.enter(clause{name: f.Name})()
+	if args[1] == nil {
+		args[1] = k.eventTime(f)
+	}
+	w := k.assignWindows(f, f.Name, args[1:], k.exprs(partition))
+	t := windowedTable(in.names, w)
+	return source{node: k.node, names: b.aliased(t, f.Alias)}
 }

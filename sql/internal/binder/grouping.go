@@ -9,21 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// grouping is the aggregation of a SELECT.
-type grouping struct {
-	keys    []item  // the distinct expressions of GROUP BY
-	sets    [][]int // indices into keys
-	calls   []call
-	masks   []mask
-	columns []string // of the keys, once the aggregation is built
-}
-
-// mask is a call of grouping().
-type mask struct {
-	column string
-	args   []item
-}
-
 // maxGroupingSets bounds the operators of a query, which has one aggregation for each set.
 const maxGroupingSets = 256
 
@@ -88,25 +73,6 @@ func (k *block) groupKey(tree parser.Expr, items []item) int {
 		g.keys = append(g.keys, item{"key", e, tree})
 	}
 	return g.index(e)
-}
-
-func (g *grouping) index(e plan.Expr) int {
-	return slices.IndexFunc(g.keys, func(key item) bool { return algebra.Equal(key.expr, e) })
-}
-
-// rewrite replaces the keys in an expression with their columns, once the aggregation is built. A constant
-// stays, unless some grouping set makes it null.
-func (g *grouping) rewrite(e plan.Expr) plan.Expr {
-	if g.columns == nil {
-		return e
-	}
-	return algebra.Rewrite(e, func(part plan.Expr) (plan.Expr, bool) {
-		i := g.index(part)
-		if i < 0 || len(part.Columns()) == 0 && (len(g.sets) == 1 || !algebra.Equal(part, e)) {
-			return part, false
-		}
-		return plan.Col(g.columns[i]), true
-	})
 }
 
 func (k *block) groupingCall(c *parser.Call) plan.Expr {
@@ -179,7 +145,8 @@ func (k *block) maskOf(m mask, set []int) (bits int64) {
 func (k *block) addDependentKeys() {
 	g := &k.grouping
 	for _, t := range k.scope.tables {
-		if len(g.sets) != 1 || t.key == nil || slices.ContainsFunc(t.key, func(c string) bool { return g.index(plan.Col(c)) < 0 }) {
+		if len(g.sets) != 1 || t.key == nil ||
+			slices.ContainsFunc(t.key, func(c string) bool { return g.index(plan.Col(c)) < 0 }) {
 			continue
 		}
 		for _, c := range t.columns {
@@ -188,20 +155,4 @@ func (k *block) addDependentKeys() {
 			}
 		}
 	}
-}
-
-// ungrouped reports a column that is read after the aggregation has dropped it.
-func (k *block) ungrouped(at node, column string) {
-	name := column
-	for _, c := range k.scope.columns {
-		if c.Column == column {
-			name = c.Name
-		}
-	}
-	for _, mention := range k.mentions[column] {
-		if mention.Pos().Start >= at.Pos().Start && mention.Pos().End <= at.Pos().End {
-			at = mention
-		}
-	}
-	k.fail(at, parser.GroupingError, "the column %q must be in GROUP BY or inside an aggregate", name)
 }

@@ -12,12 +12,6 @@ import (
 // take. The binder therefore makes each operation that may fail in such a subquery depend on the
 // condition of the branch. Decorrelation treats that condition like any other outer column.
 
-// branch is a part of an expression that is evaluated only under a condition.
-type branch struct {
-	parser.Span
-	condition func() plan.Expr
-}
-
 // noteBranches records the branches of CASE, COALESCE, AND or OR.
 func (k *block) noteBranches(tree parser.Expr) {
 	add := func(test parser.Expr, first parser.Expr, last node, holds func(plan.Expr) plan.Expr) {
@@ -48,14 +42,6 @@ func (k *block) noteBranches(tree parser.Expr) {
 			add(n.Args[0], n.Args[1], n, func(e plan.Expr) plan.Expr { return notTrue(e.Not()) })
 		}
 	}
-}
-
-// guard is the condition under which a subquery is needed.
-type guard struct {
-	block     *block
-	subquery  *parser.Subquery
-	source    string
-	condition *plan.Expr // bound on first use
 }
 
 // guardedQuery binds the query of a subquery.

@@ -80,6 +80,6 @@ func (b *Binder) candidates(e plan.Expr, i int) (all []arrow.DataType) {
 		}
 		all = append(all, t)
 	}
-	return append(all, types.String, types.Boolean, types.Float64, types.Int64, types.TimestampTZ, types.Interval, types.JSON,
-		types.ListOf(types.String))
+	return append(all, types.String, types.Boolean, types.Float64, types.Int64, types.TimestampTZ,
+		types.Interval, types.JSON, types.ListOf(types.String))
 }

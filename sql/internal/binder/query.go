@@ -2,8 +2,6 @@ package binder
 
 import (
 	"math"
-	"slices"
-	"strconv"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
@@ -20,16 +18,6 @@ func (b *Binder) query(q *parser.Query, outer *scope) Relation {
 type Page struct {
 	Offset int64
 	Limit  int64 // negative: all
-}
-
-// QueryPage is like Query for a caller that reads the result once. If the query has no order, that caller
-// applies the page itself. It then gets the first rows of the input, and can stop early.
-func (b *Binder) QueryPage(q *parser.Query) (r Relation, page Page, err error) {
-	defer parser.Catch(&err)
-	if r, page = b.sorted(q, nil); !q.WithTies && (r.Order == nil || page.Limit < 0) {
-		return r, page, nil
-	}
-	return b.limited(q, r, page), Page{Limit: -1}, nil
 }
 
 // sorted binds a query up to its ORDER BY.
@@ -116,7 +104,8 @@ func (b *Binder) limited(q *parser.Query, r Relation, p Page) Relation {
 	case p.Limit > 0 || p.Offset > 0:
 		number := plan.Agg{Func: plan.RowNumberFunc, Name: b.New("row_number", types.Int64)}
 		bounded := number
-		window := &algebra.Node{Op: algebra.WindowOp, Inputs: []*algebra.Node{r.Node}, Order: r.Order, Frame: defaultFrame}
+		window := &algebra.Node{Op: algebra.WindowOp, Inputs: []*algebra.Node{r.Node}, Order: r.Order,
+			Frame: defaultFrame}
 		if window.Aggs = []plan.Agg{number}; q.WithTies {
 			bounded = plan.Agg{Func: plan.RankFunc, Name: b.New("rank", types.Int64)}
 			window.Aggs = append(window.Aggs, bounded)
@@ -126,69 +115,4 @@ func (b *Binder) limited(q *parser.Query, r Relation, p Page) Relation {
 		}
 	}
 	return r
-}
-
-// item is a bound item of a select list.
-type item struct {
-	name string
-	expr plan.Expr
-	at   node
-}
-
-// sortKey is a bound item of ORDER BY.
-type sortKey struct {
-	expr                   plan.Expr
-	descending, nullsFirst bool
-	at                     node
-}
-
-func (k *block) sortKeys(c clause, keys []parser.SortKey, items []item) (all []sortKey) {
-	for _, key := range keys {
-		e := k.outputOrExpr(c, key.Expr, items)
-		if t := k.MustTypeOf(e); !types.Orderable(t) {
-			k.fail(key.Expr, parser.UndefinedFunction, "values of type %s have no order: cast them", types.Name(t))
-		}
-		all = append(all, sortKey{e, key.Descending, key.NullsFirst, key.Expr})
-	}
-	return all
-}
-
-// outputOrExpr binds an expression in which a number or a plain name may denote an item of the select
-// list. items is nil where that is not so.
-func (k *block) outputOrExpr(c clause, tree parser.Expr, items []item) plan.Expr {
-	switch n := tree.(type) {
-	case *parser.Literal:
-		if items == nil {
-			break
-		}
-		position, err := strconv.Atoi(n.Text)
-		if err != nil || n.Kind != parser.NumberLiteral {
-			k.fail(n, parser.SyntaxError, "a constant in %s must be the position of a column", c.name)
-		}
-		if position < 1 || position > len(items) {
-			k.fail(n, parser.InvalidColumnRef, "%s position %d is not in the select list", c.name, position)
-		}
-		return items[position-1].expr
-	case *parser.Name:
-		found := Find(items, func(i item) string { return i.name }, n.Parts[0])
-		if len(n.Parts) > 1 || found == nil {
-			break
-		}
-		if slices.ContainsFunc(found, func(i int) bool { return !algebra.Equal(items[i].expr, items[found[0]].expr) }) {
-			k.fail(n, parser.AmbiguousColumn, "%s %q is ambiguous", c.name, n.Parts[0].Name)
-		}
-		return items[found[0]].expr
-	}
-	return k.in(c, tree)
-}
-
-// orderColumns computes sort keys as columns. A repeated key has no effect, and is dropped.
-func (k *block) orderColumns(keys []sortKey) (order []plan.Order) {
-	for _, key := range keys {
-		column := k.result(key.at, "order", key.expr)
-		if !slices.ContainsFunc(order, func(o plan.Order) bool { return o.Column == column }) {
-			order = append(order, plan.Order{Column: column, Descending: key.descending, NullsFirst: key.nullsFirst})
-		}
-	}
-	return order
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -197,4 +198,11 @@ func (b *Binder) Rename(r Relation, names []parser.Ident) (_ Relation, err error
 	defer parser.Catch(&err)
 	r.Outputs = b.renamed(r.Outputs, names)
 	return r, nil
+}
+
+// source is a bound item of FROM.
+type source struct {
+	node  *algebra.Node
+	names *scope
+	order []plan.Order
 }

@@ -1,7 +1,6 @@
 package binder
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -89,7 +88,8 @@ func (k *block) distinctOn(s *parser.Select, items []item, order []sortKey) (on 
 	for _, key := range order {
 		isKey := func(it item) bool { return algebra.Equal(it.expr, key.expr) }
 		if s.Distinct && !slices.ContainsFunc(items, isKey) {
-			k.fail(key.at, parser.InvalidColumnRef, "with SELECT DISTINCT, the keys of ORDER BY must be in the select list")
+			k.fail(key.at, parser.InvalidColumnRef,
+				"with SELECT DISTINCT, the keys of ORDER BY must be in the select list")
 		}
 		if unsorted = slices.DeleteFunc(unsorted, isKey); len(unsorted) > 0 && !slices.ContainsFunc(on, isKey) {
 			k.fail(key.at, parser.InvalidColumnRef, "ORDER BY must begin with the expressions of DISTINCT ON")
@@ -117,15 +117,57 @@ func (k *block) distinct(s *parser.Select, r Relation, on []item) *algebra.Node 
 	return k.node.Project(algebra.Refs(unique(columns))...)
 }
 
-// unique drops repetitions, and keeps the order.
-func unique(names []string) (out []string) {
-	seen := map[string]bool{}
-	for _, name := range names {
-		if !seen[name] {
-			seen[name], out = true, append(out, name)
+// nameOf returns the name that Postgres gives a result column, and whether an enclosing cast keeps it.
+func (k *block) nameOf(tree parser.Expr) (name string, strong bool) {
+	switch n := tree.(type) {
+	case *parser.Name:
+		_, name = k.resolve(k.scope, n)
+		return name, true
+	case *parser.Field:
+		return parser.Ident{Identifier: n.Name}.Normalized(), true
+	case *parser.Call:
+		if n.Name == "trim" {
+			return "btrim", true
+		}
+		return n.Name, true
+	case *parser.Cast:
+		if name, strong = k.nameOf(n.Of); !strong {
+			name = typeLabel(n.Type)
+		}
+		return name, strong
+	case *parser.Case:
+		if name, strong = k.nameOf(n.Else); !strong {
+			name = "case"
+		}
+		return name, strong
+	case *parser.Subquery:
+		if name = k.subqueryNames[n]; name != "" {
+			return name, true
+		}
+	case *parser.Operation:
+		switch n.Op {
+		case "subscript", "slice":
+			return k.nameOf(n.Args[0])
+		case "array", "row", "extract", "timezone", "make_interval":
+			return n.Op, true
 		}
 	}
-	return out
+	return "?column?", false
 }
 
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+var typeLabels = map[string]string{
+	"smallint": "int2", "int": "int4", "integer": "int4", "bigint": "int8", "real": "float4", "float": "float8",
+	"double precision": "float8", "decimal": "numeric", "dec": "numeric", "boolean": "bool",
+	"character varying": "varchar", "time without time zone": "time",
+	"timestamp without time zone": "timestamp", "timestamp with time zone": "timestamptz",
+}
+
+func typeLabel(t *parser.TypeName) string {
+	for t.Name == "array" {
+		t = t.Children[0]
+	}
+	if label := typeLabels[t.Name]; label != "" {
+		return label
+	}
+	return t.Name
+}

@@ -12,30 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// setFunctions maps each set-returning function to the scalar function that returns its rows as a list.
-var setFunctions = map[string]string{
-	"unnest":                    "unnest",
-	"generate_series":           "generate_series",
-	"string_to_table":           "string_to_array",
-	"regexp_split_to_table":     "regexp_split_to_array",
-	"jsonb_array_elements":      "jsonb_array_elements",
-	"jsonb_array_elements_text": "jsonb_array_elements_text",
-	"jsonb_object_keys":         "jsonb_object_keys",
-	"jsonb_each":                "jsonb_each",
-	"jsonb_each_text":           "jsonb_each_text",
-	"json_array_elements":       "jsonb_array_elements",
-	"json_array_elements_text":  "jsonb_array_elements_text",
-	"json_object_keys":          "jsonb_object_keys",
-	"json_each":                 "jsonb_each",
-	"json_each_text":            "jsonb_each_text",
-}
-
-// setCall is a list whose elements become rows.
-type setCall struct {
-	at   node
-	list plan.Expr // named after the column of its elements
-}
-
 // setCall binds a set-returning function in an expression.
 func (k *block) setCall(c *parser.Call) plan.Expr {
 	if !k.clause.sets {
@@ -97,7 +73,8 @@ func (k *block) addSets() {
 func (k *block) addGroupedSets() {
 	var early, late []setCall
 	for _, s := range k.sets {
-		if slices.ContainsFunc(k.grouping.keys, func(key item) bool { return slices.Contains(key.expr.Columns(), s.list.Name) }) {
+		readsSet := func(key item) bool { return slices.Contains(key.expr.Columns(), s.list.Name) }
+		if slices.ContainsFunc(k.grouping.keys, readsSet) {
 			early = append(early, s)
 		} else {
 			late = append(late, s)
@@ -123,7 +100,8 @@ func (b *Binder) unnest(in *algebra.Node, lists []plan.Expr, position string) *a
 	if len(series.Args) > 2 {
 		step = series.Args[2]
 	}
-	if x, y := first.Lit, last.Lit; x.Kind == "int64" && y.Kind == "int64" && max(y.Int-x.Int, x.Int-y.Int) < seriesChunk {
+	if x, y := first.Lit, last.Lit; x.Kind == "int64" && y.Kind == "int64" &&
+		max(y.Int-x.Int, x.Int-y.Int) < seriesChunk {
 		return n
 	}
 	// An operator holds the lists of a whole batch at once, so each level splits a chunk into only 100 parts.

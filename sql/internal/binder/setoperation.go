@@ -52,8 +52,8 @@ func (b *Binder) unify(at node, construct string, operands []Relation) (inputs [
 	projections := make([][]plan.Expr, len(operands))
 	for _, operand := range operands {
 		if len(operand.Outputs) != len(operands[0].Outputs) {
-			b.fail(at, parser.SyntaxError, "the queries of %s have %d and %d columns", construct, len(operands[0].Outputs),
-				len(operand.Outputs))
+			b.fail(at, parser.SyntaxError, "the queries of %s have %d and %d columns",
+				construct, len(operands[0].Outputs), len(operand.Outputs))
 		}
 	}
 	for i, first := range operands[0].Outputs {
@@ -65,7 +65,8 @@ func (b *Binder) unify(at node, construct string, operands []Relation) (inputs [
 		}
 		column := b.newCommon(first.Name, b.commonType(at, construct, typed), typed)
 		for j, operand := range operands {
-			projections[j] = append(projections[j], b.cast(at, plan.Col(operand.Outputs[i].Column), b.Type(column)).As(column))
+			projections[j] = append(projections[j],
+				b.cast(at, plan.Col(operand.Outputs[i].Column), b.Type(column)).As(column))
 		}
 		r.Outputs = append(r.Outputs, Output{Name: first.Name, Column: column})
 	}

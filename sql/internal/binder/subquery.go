@@ -183,7 +183,8 @@ func (k *block) rowComparison(o *parser.Operation) (e plan.Expr, ok bool) {
 	}
 	r := k.guardedQuery(s)
 	if len(r.Outputs) != len(row.Args) {
-		k.fail(s, parser.SyntaxError, "the subquery has %d columns, but is compared with %d", len(r.Outputs), len(row.Args))
+		k.fail(s, parser.SyntaxError, "the subquery has %d columns, but is compared with %d",
+			len(r.Outputs), len(row.Args))
 	}
 	var lists []plan.Agg
 	for _, c := range r.Columns() {

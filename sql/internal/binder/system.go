@@ -7,19 +7,6 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// SystemCatalog is a Catalog that has the functions of pg_catalog.
-type SystemCatalog interface {
-	// SystemFunction returns nil if there is no such function.
-	SystemFunction(name string) func(args []plan.Expr) (plan.Expr, error)
-}
-
-func (b *Binder) systemFunction(name string) func([]plan.Expr) (plan.Expr, error) {
-	if c, ok := b.env.Catalog.(SystemCatalog); ok {
-		return c.SystemFunction(name)
-	}
-	return nil
-}
-
 // system binds a call of a system function, or a cast to a type such as regclass, which is the function
 // with the name of the type.
 func (k *block) system(tree parser.Expr) (e plan.Expr, ok bool) {
@@ -45,17 +32,4 @@ func (k *block) system(tree parser.Expr) (e plan.Expr, ok bool) {
 	e, err := f(k.exprs(args))
 	k.check(tree, parser.UndefinedFunction, err)
 	return e, true
-}
-
-// sessionValue binds current_user and the like.
-func (b *Binder) sessionValue(n *parser.Name) (e plan.Expr, ok bool) {
-	name := strings.ToLower(n.Parts[0].Name)
-	switch f := b.systemFunction(name); name {
-	case "current_user", "session_user", "current_role", "user", "current_schema", "current_catalog":
-		if f != nil && len(n.Parts) == 1 && !n.Parts[0].Quoted {
-			e, err := f(nil)
-			return e, err == nil
-		}
-	}
-	return e, false
 }

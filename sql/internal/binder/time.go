@@ -29,35 +29,6 @@ var timeWindows = map[string]timeWindow{
 // maxOverlap is the largest number of windows that a row may be in.
 const maxOverlap = 10_000
 
-// windowFunction binds tumble, hop, cumulate or session in FROM.
-func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
-	args, partition := b.windowArguments(f)
-	var table parser.From
-	switch t := args[0].(type) {
-	case *parser.Name:
-		ref := &parser.TableRef{Span: t.Span}
-		for _, part := range t.Parts {
-			ref.Name = append(ref.Name, parser.Ident{Span: t.Span, Identifier: part})
-		}
-		table = ref
-	case *parser.Subquery:
-		table = &parser.DerivedTable{Span: t.Span, Query: t.Query}
-	case *parser.Literal:
-		table = &parser.FileRef{Span: t.Span, URL: t.Text}
-	default:
-		b.fail(t, parser.SyntaxError, "the first argument of %s must be a table, a file or a subquery", f.Name)
-	}
-	in := b.from(table, outer, outer)
-	k := b.newBlock(f, in.node, in.names.within(outer))
-	defer k.enter(clause{name: f.Name})()
-	if args[1] == nil {
-		args[1] = k.eventTime(f)
-	}
-	w := k.assignWindows(f, f.Name, args[1:], k.exprs(partition))
-	t := windowedTable(in.names, w)
-	return source{node: k.node, names: b.aliased(t, f.Alias)}
-}
-
 // windowedTable returns the columns of a table with the bounds of its windows, which hide older bounds.
 func windowedTable(of *scope, w *algebra.TimeWindow) (t table) {
 	if of.tables != nil {
@@ -66,7 +37,8 @@ func windowedTable(of *scope, w *algebra.TimeWindow) (t table) {
 	t.columns = slices.DeleteFunc(slices.Clone(of.columns), func(c Output) bool {
 		return c.Name == "window_start" || c.Name == "window_end"
 	})
-	t.columns = append(t.columns, Output{Name: "window_start", Column: w.Start}, Output{Name: "window_end", Column: w.End})
+	t.columns = append(t.columns,
+		Output{Name: "window_start", Column: w.Start}, Output{Name: "window_end", Column: w.End})
 	return t
 }
 
@@ -112,7 +84,8 @@ func (k *block) eventTime(f *parser.TableFunction) parser.Expr {
 		}
 	}
 	if len(times) != 1 {
-		k.fail(f, parser.UndefinedColumn, "the table has no WATERMARK: name its time column, as in %s(t, at, ...)", f.Name)
+		k.fail(f, parser.UndefinedColumn, "the table has no WATERMARK: name its time column, as in %s(t, at, ...)",
+			f.Name)
 	}
 	return &bound{f.Span, plan.Col(times[0].Column)}
 }
@@ -123,7 +96,8 @@ func (k *block) assignWindows(at node, function string, args []parser.Expr, part
 	if id := k.MustTypeOf(t).ID(); id == arrow.DATE32 {
 		t = plan.Cast(t, types.LocalTimestamp)
 	} else if id != arrow.TIMESTAMP {
-		k.fail(args[0], parser.DatatypeMismatch, "the time of %s must be a timestamp, not %s", function, types.Name(k.MustTypeOf(t)))
+		k.fail(args[0], parser.DatatypeMismatch, "the time of %s must be a timestamp, not %s",
+			function, types.Name(k.MustTypeOf(t)))
 	}
 	var lengths []time.Duration
 	for _, tree := range args[1:] {
@@ -172,13 +146,6 @@ func (k *block) groupWindow(groupBy []parser.Expr) []parser.Expr {
 	w := k.assignWindows(c, c.Name, c.Args, partition)
 	k.groupedBy = groupWindow{c.Name, k.exprs(c.Args), w}
 	return append(others, &bound{c.Span, plan.Col(w.Start)}, &bound{c.Span, plan.Col(w.End)})
-}
-
-// groupWindow is a window function in GROUP BY.
-type groupWindow struct {
-	function string
-	args     []plan.Expr
-	*algebra.TimeWindow
 }
 
 // windowBound binds a function such as tumble_start, or returns false for any other.
@@ -238,7 +205,9 @@ func (b *Binder) currentRows(ref *parser.TableRef) *algebra.Node {
 }
 
 func correlated(n *algebra.Node) bool {
-	return slices.ContainsFunc(sortedKeys(n.Free()), func(c string) bool { return c != algebra.Now && c != algebra.ProcTime })
+	return slices.ContainsFunc(sortedKeys(n.Free()), func(c string) bool {
+		return c != algebra.Now && c != algebra.ProcTime
+	})
 }
 
 // asOf computes the operands of the conditions as columns of one type.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -50,8 +51,8 @@ func (b *Binder) cast(at node, e plan.Expr, to arrow.DataType) plan.Expr {
 // another type by itself.
 func (b *Binder) assign(at node, e plan.Expr, untyped bool, to arrow.DataType) plan.Expr {
 	from := b.MustTypeOf(e)
-	if !untyped && to.ID() != arrow.STRING && (from.ID() == arrow.STRING || types.IsNumeric(from) && !types.IsNumeric(to) ||
-		from.ID() == arrow.BOOL && to.ID() != arrow.BOOL) {
+	if !untyped && to.ID() != arrow.STRING && (from.ID() == arrow.STRING ||
+		types.IsNumeric(from) && !types.IsNumeric(to) || from.ID() == arrow.BOOL && to.ID() != arrow.BOOL) {
 		b.fail(at, parser.DatatypeMismatch, "a value of type %s cannot be stored in a column of type %s: cast it",
 			types.Name(from), types.Name(to))
 	}
@@ -130,19 +131,42 @@ func (b *Binder) evaluate(at node, e plan.Expr) (v types.Value, null bool) {
 	return vector.ValueAt(result, 0), false
 }
 
-// constant binds and computes an argument that must be known before the query runs.
-func (k *block) constant(tree parser.Expr, what string, t arrow.DataType) (v types.Value, null bool) {
-	e := k.in(clause{name: what}, tree)
-	if len(e.Columns()) > 0 {
-		k.unsupported(tree, what+" that is not a constant")
-	}
-	return k.evaluate(tree, k.cast(tree, e, t))
-}
-
 // result is like column for an output or a sort key. As in Postgres, a small integer literal has 32 bits.
 func (k *block) result(at node, hint string, e plan.Expr) string {
 	if e = k.ready(at, e); e.Lit.Kind == "int64" && k.isNarrow(e) {
 		e = plan.Cast(e, arrow.PrimitiveTypes.Int32)
 	}
 	return k.column(at, hint, e)
+}
+
+// sameType returns e with the type of like.
+func (b *Binder) sameType(like, e plan.Expr) plan.Expr {
+	if t := b.MustTypeOf(like); t.ID() != arrow.NULL {
+		return b.Convert(e, t)
+	}
+	return e
+}
+
+// duration converts an interval that must have a fixed length.
+func (b *Binder) duration(at node, v types.Value) time.Duration {
+	interval := types.IntervalOf(v.Bytes)
+	if interval.Months != 0 {
+		b.unsupported(at, "an interval with months here")
+	}
+	us, _ := interval.TotalMicros()
+	return time.Duration(us) * time.Microsecond
+}
+
+// TypeOf returns the column type for a type of SQL, in which a plain timestamp has no time zone.
+func TypeOf(name *parser.TypeName) (arrow.DataType, error) {
+	t, err := name.Type()
+	if err != nil {
+		return nil, err
+	}
+	return types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
+		if leaf == arrow.DataType(types.Timestamp) {
+			return types.LocalTimestamp
+		}
+		return leaf
+	}), nil
 }

@@ -13,36 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-var windowFunctions = map[string]plan.AggFunc{
-	"row_number": plan.RowNumberFunc, "rank": plan.RankFunc, "dense_rank": plan.DenseRankFunc,
-	"percent_rank": plan.PercentRankFunc, "cume_dist": plan.CumeDistFunc, "ntile": plan.NtileFunc,
-	"lag": plan.LagFunc, "lead": plan.LeadFunc,
-	"first_value": plan.FirstValueFunc, "last_value": plan.LastValueFunc, "nth_value": plan.NthValueFunc,
-}
-
 // defaultFrame is RANGE BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW.
 var defaultFrame = plan.Frame{Range: true, Start: plan.FrameBound{Unbounded: true}}
-
-// windows holds the OVER clauses of a SELECT.
-type windows struct {
-	named []parser.NamedWindow
-	all   []*window
-}
-
-// window is a distinct OVER clause with its functions.
-type window struct {
-	at        node
-	partition []plan.Expr
-	order     []sortKey
-	frame     plan.Frame
-	calls     []call
-}
-
-func (ws *windows) defines(column string) bool {
-	return slices.ContainsFunc(ws.all, func(w *window) bool {
-		return slices.ContainsFunc(w.calls, func(c call) bool { return c.agg.Name == column })
-	})
-}
 
 func (k *block) windowCall(tree *parser.Call) plan.Expr {
 	if !k.clause.windows {
@@ -67,7 +39,8 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 		plan.FirstValueFunc: {1, 1}, plan.LastValueFunc: {1, 1}, plan.NthValueFunc: {2, 2},
 	}[f]
 	if len(tree.Args) < arity[0] || len(tree.Args) > arity[1] || tree.Filter != nil {
-		k.fail(tree, parser.UndefinedFunction, "%s cannot take %d arguments or a FILTER clause", tree.Name, len(tree.Args))
+		k.fail(tree, parser.UndefinedFunction, "%s cannot take %d arguments or a FILTER clause",
+			tree.Name, len(tree.Args))
 	}
 	c := call{at: tree, agg: plan.Agg{Func: f}}
 	if f.IsNavigation() {
@@ -127,7 +100,8 @@ func (k *block) shift(tree *parser.Call, c call, w *window) plan.Expr {
 		offset, null = k.constant(tree.Args[1], "an offset of "+tree.Name, arrow.PrimitiveTypes.Int32)
 	}
 	if c.agg.N = int(offset.Int); c.agg.N < 0 {
-		c.agg.N, c.agg.Func = -c.agg.N, map[plan.AggFunc]plan.AggFunc{plan.LagFunc: plan.LeadFunc, plan.LeadFunc: plan.LagFunc}[c.agg.Func]
+		opposite := map[plan.AggFunc]plan.AggFunc{plan.LagFunc: plan.LeadFunc, plan.LeadFunc: plan.LagFunc}
+		c.agg.N, c.agg.Func = -c.agg.N, opposite[c.agg.Func]
 	}
 	if c.agg.N == 0 {
 		return plan.If(plan.Lit(null), nil, c.args[0])
@@ -142,7 +116,8 @@ func (k *block) shift(tree *parser.Call, c call, w *window) plan.Expr {
 // window binds the OVER clause of a call, and returns the first equal one.
 func (k *block) window(tree *parser.Call, c clause) *window {
 	spec := k.inherit(tree, *tree.Over, k.windows.named)
-	w := &window{at: tree, partition: k.exprs(spec.PartitionBy), order: k.sortKeys(c, spec.OrderBy, nil), frame: defaultFrame}
+	w := &window{at: tree, partition: k.exprs(spec.PartitionBy), order: k.sortKeys(c, spec.OrderBy, nil),
+		frame: defaultFrame}
 	if spec.Frame != nil && spec.Frame.Unit == "groups" { // that is a range of dense ranks
 		if w.order == nil {
 			k.fail(tree, parser.WindowingError, "GROUPS needs an ORDER BY clause")
@@ -173,7 +148,8 @@ func (k *block) inherit(at node, w parser.Window, named []parser.NamedWindow) pa
 	if w.Name == "" {
 		return w
 	}
-	found := Find(named, func(n parser.NamedWindow) string { return n.Name.Normalized() }, plan.Identifier{Name: w.Name})
+	found := Find(named, func(n parser.NamedWindow) string { return n.Name.Normalized() },
+		plan.Identifier{Name: w.Name})
 	if found == nil {
 		k.fail(at, parser.UndefinedObject, "there is no window %q", w.Name)
 	}
@@ -197,7 +173,8 @@ func (k *block) frame(at node, f *parser.Frame, order []sortKey) plan.Frame {
 		k.fail(at, parser.WindowingError, "the frame starts after its end")
 	}
 	isRange := f.Unit != "rows"
-	return plan.Frame{Range: isRange, Start: k.frameBound(f.Start, isRange, order), End: k.frameBound(f.End, isRange, order)}
+	return plan.Frame{Range: isRange, Start: k.frameBound(f.Start, isRange, order),
+		End: k.frameBound(f.End, isRange, order)}
 }
 
 func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.FrameBound {
@@ -227,16 +204,6 @@ func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.F
 		return plan.FrameBound{}
 	}
 	return plan.FrameBound{Number: sign + text}
-}
-
-// duration converts an interval that must have a fixed length.
-func (b *Binder) duration(at node, v types.Value) time.Duration {
-	interval := types.IntervalOf(v.Bytes)
-	if interval.Months != 0 {
-		b.unsupported(at, "an interval with months here")
-	}
-	us, _ := interval.TotalMicros()
-	return time.Duration(us) * time.Microsecond
 }
 
 // addWindows builds one operator for each distinct OVER clause.

@@ -104,7 +104,8 @@ func (b *Binder) zoned(e plan.Expr) plan.Expr {
 	case "timezone", "to_char":
 		e.Args = mapped(e.Args, b.pinned)
 	case "concat", "concat_ws", "||":
-		if name != "||" || !slices.ContainsFunc(e.Args, func(a plan.Expr) bool { return types.IsNested(b.typeOrNull(a)) }) {
+		nested := func(a plan.Expr) bool { return types.IsNested(b.typeOrNull(a)) }
+		if name != "||" || !slices.ContainsFunc(e.Args, nested) {
 			e.Args = mapped(e.Args, func(a plan.Expr) plan.Expr { return b.spelled("to_text", a) })
 		}
 	case "to_json", "json_build_object", "json_build_array":
@@ -155,7 +156,8 @@ func (b *Binder) zonedSum(e plan.Expr) plan.Expr {
 		}
 	case b.env.Zone == "", !types.HasZone(t), y.Lit.Kind == "duration" && y.Lit.Int/calendar.Day == 0:
 	case types.IsInterval(u) || y.Lit.Kind == "string" && e.Op == plan.OpAdd:
-		return plan.Call(map[plan.ExprOp]string{plan.OpAdd: "date_add", plan.OpSub: "date_subtract"}[e.Op], x, y, b.env.Zone)
+		function := map[plan.ExprOp]string{plan.OpAdd: "date_add", plan.OpSub: "date_subtract"}[e.Op]
+		return plan.Call(function, x, y, b.env.Zone)
 	}
 	if b.env.Zone != "" && types.IsInterval(b.typeOrNull(e)) {
 		e.Args = b.comparable(e.Args)

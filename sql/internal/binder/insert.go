@@ -1,0 +1,109 @@
+package binder
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Target is the table of an INSERT.
+type Target struct {
+	Schema   *arrow.Schema
+	Columns  []int         // the columns that the query supplies; nil: the first ones
+	Defaults []parser.Expr // by column, or nil for null
+	Source   string        // the text of the defaults
+	Lengths  []int         // by column: the n of varchar(n), or 0
+}
+
+// Insert binds a query, and converts it to the columns of a table.
+func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
+	defer parser.Catch(&err)
+	var want []arrow.DataType
+	columns := t.Columns
+	for i := 0; t.Columns == nil && i < t.Schema.NumFields(); i++ {
+		columns = append(columns, i)
+	}
+	for _, c := range columns {
+		want = append(want, t.Schema.Field(c).Type)
+	}
+	q = b.withDefaults(q, t, columns)
+	if v, ok := q.Body.(*parser.Values); ok && q.With == nil && q.OrderBy == nil && q.Limit == nil && q.Offset == nil {
+		r = b.values(v, nil, want)
+	} else {
+		r = b.query(q, nil)
+	}
+	if len(r.Outputs) > len(want) || len(r.Outputs) < len(t.Columns) {
+		b.fail(q, parser.SyntaxError, "the query has %d columns, but there are %d to insert into",
+			len(r.Outputs), len(want))
+	}
+	k := b.newBlock(q, r.Node, &scope{})
+	var items []item
+	for c, f := range t.Schema.Fields() {
+		var value plan.Expr
+		if i := slices.Index(columns, c); i >= 0 && i < len(r.Outputs) {
+			value = b.assign(q, plan.Col(r.Outputs[i].Column), r.Outputs[i].Untyped, f.Type)
+		} else {
+			value = b.defaultOf(t, c)
+		}
+		if c < len(t.Lengths) && t.Lengths[c] > 0 {
+			value = plan.Call("to_varchar", value, t.Lengths[c])
+		}
+		items = append(items, item{f.Name, value, q})
+	}
+	out := k.outputs(items)
+	out.Node, out.Order = k.node, r.Order
+	return out, nil
+}
+
+// defaultOf returns the default value of a column.
+func (b *Binder) defaultOf(t Target, column int) plan.Expr {
+	to := t.Schema.Field(column).Type
+	if column >= len(t.Defaults) || t.Defaults[column] == nil {
+		return plan.Cast(nil, to)
+	}
+	tree, source := t.Defaults[column], b.source
+	b.source = t.Source
+	defer func() { b.source, b.work = source, b.work-1 }()
+	value := b.newBlock(tree, algebra.Unit(), &scope{}).in(clause{name: "DEFAULT"}, tree)
+	if len(value.Columns()) > 0 {
+		b.unsupported(tree, "a subquery in DEFAULT")
+	}
+	return b.assign(tree, value, isUntyped(value), to)
+}
+
+// withDefaults returns a copy of q with values in place of the keyword DEFAULT. An UPDATE has that
+// keyword in the select list of its query.
+func (b *Binder) withDefaults(q *parser.Query, t Target, columns []int) *parser.Query {
+	replace := func(i int, tree *parser.Expr) {
+		n, ok := (*tree).(*parser.Name)
+		if ok && i < len(columns) && len(n.Parts) == 1 && !n.Parts[0].Quoted &&
+			strings.EqualFold(n.Parts[0].Name, "default") {
+			*tree = &bound{n.Span, b.defaultOf(t, columns[i])}
+		}
+	}
+	out := *q
+	switch body := q.Body.(type) {
+	case *parser.Values:
+		values := &parser.Values{Span: body.Span}
+		for _, row := range body.Rows {
+			row = slices.Clone(row)
+			for i := range row {
+				replace(i, &row[i])
+			}
+			values.Rows = append(values.Rows, row)
+		}
+		out.Body = values
+	case *parser.Select:
+		s := *body
+		s.Items, out.Body = slices.Clone(s.Items), &s
+		for i := range s.Items {
+			replace(i, &s.Items[i].Expr)
+		}
+	}
+	return &out
+}

@@ -1,0 +1,59 @@
+package binder
+
+import (
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *scope) Relation {
+	input, names, inherited := b.fromList(s.From, outer)
+	k := b.newBlock(s, input, names.within(outer))
+	k.windows.named = s.Windows
+	k.where(clause{name: "WHERE"}, s.Where)
+	groupBy := k.groupWindow(s.GroupBy)
+
+	// Bind everything before the aggregation is built, because any of these clauses may add an aggregate.
+	late := clause{name: "the select list", aggregates: true, windows: true, sets: true}
+	items := k.selectList(late, s.Items)
+	k.groupBy(groupBy, items)
+	var having, qualify plan.Expr
+	if s.Having != nil {
+		having = k.condition(clause{name: "HAVING", aggregates: true}, s.Having)
+	}
+	if s.Qualify != nil {
+		qualify = k.qualify(s.Qualify, items)
+	}
+	late.name = "ORDER BY"
+	order := k.sortKeys(late, orderBy, items)
+	distinctOn := k.distinctOn(s, items, order)
+
+	if s.GroupBy != nil || s.Having != nil || k.grouping.calls != nil || k.grouping.masks != nil {
+		k.aggregate()
+		inherited = nil
+	}
+	if s.Having != nil {
+		k.filter(s.Having, having)
+	}
+	if k.addWindows(); s.Qualify != nil {
+		k.filter(s.Qualify, qualify)
+	}
+	k.addSets()
+	r := k.outputs(items)
+	if r.Order = k.orderColumns(order); orderBy == nil && !s.Distinct && k.sets == nil {
+		r.Order = inherited
+	}
+	r.Node = k.distinct(s, r, distinctOn)
+	return r
+}
+
+// qualify binds QUALIFY, in which the aliases of the select list follow the columns of FROM.
+func (k *block) qualify(tree parser.Expr, items []item) plan.Expr {
+	aliases := &scope{outer: k.scope.outer}
+	for _, it := range items {
+		column := k.later(it.at, it.name, it.expr).Column
+		aliases.columns = append(aliases.columns, Output{Name: it.name, Column: column})
+	}
+	k.scope.outer = aliases
+	defer func() { k.scope.outer = aliases.outer }()
+	return k.condition(clause{name: "QUALIFY", aggregates: true, windows: true}, tree)
+}
