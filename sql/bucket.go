@@ -2,7 +2,6 @@ package sql
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -16,7 +15,6 @@ import (
 	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
 	"github.com/sabot-stream/sabot/sql/internal/published"
 	"github.com/sabot-stream/sabot/sql/parser"
-	"github.com/sabot-stream/sabot/view"
 )
 
 // listJobViews describes the views of all jobs. It lists all objects of the bucket.
@@ -84,37 +82,6 @@ func (x *execution) checkOnce(job, name string) error {
 			"use CREATE VIEW, or add the materialized view to the job", job, name)
 	}
 	return nil
-}
-
-// maxAttempts limits how often a statement starts over on a newer commit.
-const maxAttempts = 20
-
-// runOnJobs is like run, but starts over if a job has deleted the commit that the statement reads.
-func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err error) {
-	x.jobs = x.db.jobs()
-	if x.jobs.Bucket == nil {
-		return x.run(ctx, out)
-	}
-	defer x.jobs.Close()
-	memory := x.memory
-	for range maxAttempts {
-		if memory != nil {
-			x.memory = new(*memory)
-		}
-		x.openJobs(ctx)
-		held := &heldOutput{Output: out, jobs: x.jobs}
-		if tag, err = x.run(ctx, held); err == nil {
-			return tag, held.release()
-		}
-		if !errors.Is(err, view.ErrStale) {
-			return "", err
-		}
-		if x.jobs.Close(); held.released {
-			break
-		}
-	}
-	return "", problem(parser.SerializationFailure, "a job has deleted the commit that this statement was reading: "+
-		"run it again, or ask for fewer rows")
 }
 
 // openJobs reads the manifests of the jobs that the statement names, so that binding need not wait for

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/internal/declared"
@@ -225,4 +226,38 @@ func (db *DB) remove(dropped []*relation, cascade bool) error {
 		}
 	}
 	return nil
+}
+
+// bytesPerTableRow converts the size of a table's splits to an estimate of its rows.
+const bytesPerTableRow = 32
+
+// externalTable returns the rows that a connector has now, or for EXPLAIN the source of a job.
+func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
+	source, err := t.Source()
+	if err != nil {
+		return nil, err
+	}
+	if !s.asJob {
+		if err := source.Once(); err != nil {
+			return nil, err
+		}
+	}
+	schema, splits, err := source.Input.Describe(dryrun.With(s.ctx, nil), s.env())
+	if err != nil {
+		return nil, problem(parser.SystemError, "read the table %q: %v", t.Name, err)
+	}
+	rows, err := source.Bind(connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), binder.Env{Catalog: s, Now: s.now})
+	if err != nil {
+		return nil, err
+	}
+	if !s.asJob {
+		rows.Rows, rows.EventTime, rows.Options, rows.Key = 1, "", nil, nil // nothing enforces the key
+		for _, split := range splits {
+			rows.Rows += float64(split.Bytes / bytesPerTableRow)
+		}
+	}
+	rows.Source = func(name string, job *sabot.Job) *sabot.Stream {
+		return rows.Convert(job.Source(name, source.Input, rows.Options...))
+	}
+	return &rows.Table, nil
 }

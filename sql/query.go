@@ -3,15 +3,10 @@ package sql
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -119,67 +114,6 @@ func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Rela
 	return nil
 }
 
-// open starts the job of a query. prepare adjusts its plan.
-func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relation, sink *resultSink,
-	prepare func(*plan.Plan)) (*inline.Flow, error) {
-	job := sabot.NewJob("query")
-	job.At(x.File)
-	rows := b.Build(job, "query", b.Optimize(r.Node, sink.columns))
-	selected := []plan.Expr{b.Define("result", plan.Lit(true))} // there may be no other column
-	for _, c := range slices.Compact(slices.Sorted(slices.Values(sink.columns))) {
-		selected = append(selected, plan.Col(c).As(c))
-	}
-	rows.Select(selected...).Changes().Immediate("result", sink)
-	p, err := job.Plan()
-	if err != nil {
-		return nil, err
-	}
-	prepare(p)
-	flow, err := inline.Open(ctx, p, x.db.opt.Now)
-	if err == nil {
-		flow.Memory = x.memory
-	}
-	return flow, err
-}
-
-// retracts reports whether the result of a flow from open is a changelog.
-func retracts(f *inline.Flow) bool {
-	nodes := f.Graph.Nodes
-	return nodes[nodes[len(nodes)-1].Spec.Inputs[0]].In[0].Changelog
-}
-
-// resultSink receives the changes of a query's result.
-type resultSink struct {
-	columns []string // may have repetitions
-	schema  *arrow.Schema
-	// write gets the columns, which are valid only during the call. signs is nil if all rows are inserts.
-	write func(rows arrow.RecordBatch, signs []int8) error
-}
-
-func newResultSink(b *binder.Binder, columns []string) *resultSink {
-	return &resultSink{columns: columns, schema: b.Schema(columns)}
-}
-
-// Write implements connectors.ImmediateSink.
-func (s *resultSink) Write(_ context.Context, rec arrow.RecordBatch) error {
-	var signs []int8
-	for i, op := 0, int(rec.NumCols())-1; i < int(rec.NumRows()); i++ {
-		if connectors.OpAt(rec, op, i) == connectors.OpDelete {
-			if signs == nil {
-				signs = slices.Repeat([]int8{1}, int(rec.NumRows()))
-			}
-			signs[i] = -1
-		}
-	}
-	columns := make([]arrow.Array, len(s.columns))
-	for i, name := range s.columns {
-		columns[i] = rec.Column(rec.Schema().FieldIndices(name)[0])
-	}
-	rows := array.NewRecordBatch(s.schema, columns, rec.NumRows())
-	defer rows.Release()
-	return s.write(rows, signs)
-}
-
 // describe lists the names and types of the columns of a query.
 func (x *execution) describe(ctx context.Context, d *parser.Describe, out Output) error {
 	b, r, _, err := x.bindOnce(ctx, d.Query)
@@ -191,25 +125,4 @@ func (x *execution) describe(ctx context.Context, d *parser.Describe, out Output
 		rows = append(rows, []string{c.Name, TypeName(c.Type)})
 	}
 	return writeStrings(out, []string{"column", "type"}, rows)
-}
-
-// writeStrings sends a small result whose columns are all strings.
-func writeStrings(out Output, names []string, rows [][]string) error {
-	var columns []Column
-	var fields []arrow.Field
-	for _, name := range names {
-		columns = append(columns, Column{Name: name, Type: types.String})
-		fields = append(fields, arrow.Field{Name: name, Type: types.String})
-	}
-	builder := newRecordBuilder(arrow.NewSchema(fields, nil))
-	for _, row := range rows {
-		for c, s := range row {
-			builder.AppendString(c, s)
-		}
-		builder.rows++
-	}
-	if err := out.Begin(columns); err != nil {
-		return err
-	}
-	return out.Rows(builder.record())
 }

@@ -41,12 +41,3 @@ func withTimeout(ctx context.Context, limit, other time.Duration) (context.Conte
 	return context.WithTimeoutCause(ctx, limit,
 		problem(parser.QueryCanceled, "the statement was canceled at its timeout of %v", limit))
 }
-
-// timeZone returns the session time zone for binder.Env. A materialized view keeps the zone in which it
-// was created.
-func (s *Session) timeZone() string {
-	if _, zone, _ := s.Settings.Get("timezone"); zone != "UTC" { // the setting exists
-		return zone
-	}
-	return ""
-}

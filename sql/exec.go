@@ -1,0 +1,119 @@
+package sql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/sabot-stream/sabot/internal/worker/inline"
+	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// Run executes a script up to its first error, which has the type *Error.
+func (s *Session) Run(ctx context.Context, file, source string, out Output) error {
+	statements, syntaxErr := Parse(file, source)
+	for _, st := range statements {
+		if err := s.Exec(ctx, st, out); err != nil {
+			return err
+		}
+	}
+	return syntaxErr
+}
+
+// Exec executes a statement. If that fails, the statement has changed no table, but out may have received
+// some rows. Errors have the type *Error.
+func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error) {
+	defer func() {
+		if p := recover(); p != nil { // no statement may end a server
+			err = problem(parser.InternalError, "internal error: %v", p)
+		}
+		err = st.locate(err)
+	}()
+	if s.Restricted {
+		if err := st.checkRestricted(); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
+	defer cancel()
+	x := &execution{Session: s, Statement: st, now: s.db.opt.Now()}
+	if limit := s.db.opt.Memory; limit > 0 {
+		x.memory = &inline.Budget{Limit: limit}
+	}
+	tag, err := x.runOnJobs(ctx, out)
+	if err != nil {
+		return err
+	}
+	return out.End(tag)
+}
+
+// run returns the command tag.
+func (x *execution) run(ctx context.Context, out Output) (string, error) {
+	switch n := x.Tree.(type) {
+	case *parser.Query:
+		rows, err := x.query(ctx, n, out)
+		return fmt.Sprint("SELECT ", rows), err
+	case *parser.Set, *parser.Show:
+		return setOrShow(&x.Settings, x.Statement, out)
+	case *parser.Describe:
+		return "DESCRIBE", x.describe(ctx, n, out)
+	}
+	x.db.mu.Lock()
+	defer x.db.mu.Unlock()
+	switch n := x.Tree.(type) {
+	case *parser.CreateTable:
+		return x.createTable(ctx, n)
+	case *parser.CreateView:
+		return x.createView(ctx, n)
+	case *parser.CreateIndex:
+		_, err := x.table(n.Table)
+		return "CREATE INDEX", err
+	case *parser.Drop:
+		return x.drop(n)
+	case *parser.Insert:
+		rows, err := x.insert(ctx, n)
+		return fmt.Sprint("INSERT 0 ", rows), err
+	case *parser.Update:
+		return x.update(ctx, n)
+	case *parser.Copy:
+		return x.copyTo(ctx, n)
+	case *parser.Explain:
+		return "EXPLAIN", x.explain(ctx, n, out)
+	case *parser.Flush:
+		return "FLUSH", x.db.flush(ctx)
+	}
+	return "", problem(parser.Unsupported, "%s is not supported", strings.ToUpper(strings.Fields(x.Tree.Pos().In(x.Source))[0]))
+}
+
+// maxAttempts limits how often a statement starts over on a newer commit.
+const maxAttempts = 20
+
+// runOnJobs is like run, but starts over if a job has deleted the commit that the statement reads.
+func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err error) {
+	x.jobs = x.db.jobs()
+	if x.jobs.Bucket == nil {
+		return x.run(ctx, out)
+	}
+	defer x.jobs.Close()
+	memory := x.memory
+	for range maxAttempts {
+		if memory != nil {
+			x.memory = new(*memory)
+		}
+		x.openJobs(ctx)
+		held := &heldOutput{Output: out, jobs: x.jobs}
+		if tag, err = x.run(ctx, held); err == nil {
+			return tag, held.release()
+		}
+		if !errors.Is(err, view.ErrStale) {
+			return "", err
+		}
+		if x.jobs.Close(); held.released {
+			break
+		}
+	}
+	return "", problem(parser.SerializationFailure, "a job has deleted the commit that this statement was reading: "+
+		"run it again, or ask for fewer rows")
+}

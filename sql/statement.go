@@ -1,0 +1,24 @@
+package sql
+
+import (
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Statement is a parsed statement.
+type Statement struct {
+	File       string // names Source in errors
+	Source     string
+	Tree       parser.Statement
+	Parameters []plan.Expr // constants for $1, $2 and so on; a string adopts the type of its context
+}
+
+// Parse splits a script into statements. If there is an error, which has the type *Error, it also
+// returns the statements before it.
+func Parse(file, source string) (all []Statement, err error) {
+	trees, err := parser.ParseScript(source)
+	for _, tree := range trees {
+		all = append(all, Statement{File: file, Source: source, Tree: tree})
+	}
+	return all, Statement{File: file, Source: source}.locate(err)
+}
