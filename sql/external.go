@@ -18,12 +18,20 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
+// variable returns the value of ${name} in an option.
+func (db *DB) variable(name string) (string, bool) {
+	if value, ok := db.opt.Variables[name]; ok {
+		return value, true
+	}
+	return os.LookupEnv(name)
+}
+
 // createExternal declares a table with a connector, which is not contacted until the table is used.
 func (x *execution) createExternal(name string, c *parser.CreateTable) error {
 	if c.Options == nil {
 		return x.errorAt(&c.Watermark.Column, parser.Unsupported, "only a table with a connector can have a watermark")
 	}
-	if err := declared.Substitute(x.Source, c, os.LookupEnv); err != nil {
+	if err := declared.Substitute(x.Source, c, x.db.variable); err != nil {
 		return err
 	}
 	t, err := declared.New(x.Source, c)

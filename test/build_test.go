@@ -3,6 +3,7 @@ package test
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -52,9 +53,18 @@ func TestProgramsLinkOnlyProductionCode(t *testing.T) {
 
 // A job links the Google Cloud and Azure clients, Avro and Protobuf only if it imports them.
 func TestHeavyPackagesAreOptIn(t *testing.T) {
-	mustNotLink(t, []string{"./run", "./sabottest", "./connectors/...", "./examples/..."},
-		"gocloud.dev", "cloud.google.com/go", "github.com/Azure/",
-		module+"/objstore/gcs", module+"/objstore/azure", module+"/formats/avro", module+"/formats/protobuf")
+	packages := []string{"./run", "./sabottest", "./connectors/..."}
+	mustNotLink(t, append(packages, "./examples/..."),
+		"gocloud.dev", "cloud.google.com/go", "github.com/Azure/", module+"/objstore/gcs", module+"/objstore/azure")
+	// SQL, like a job file, can name any format, so this leaves out examples/nexmark/sql.
+	examples, _ := filepath.Glob("../examples/*/main.go")
+	if len(examples) == 0 {
+		t.Fatal("found no examples")
+	}
+	for _, path := range examples {
+		packages = append(packages, strings.TrimSuffix(path[1:], "/main.go"))
+	}
+	mustNotLink(t, packages, module+"/formats/avro", module+"/formats/protobuf")
 }
 
 // A job links a database or broker client only if it imports that connector.

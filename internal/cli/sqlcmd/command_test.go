@@ -38,6 +38,8 @@ func TestScripts(t *testing.T) {
 		{"--csv", "select 1 / 0", 1, "", "division by zero"},
 		{"--timeout 1ms", "select count(*) from generate_series(1, 9000000000)", 1, "", "timeout of 1ms"},
 		{"--memory 1MiB", "select * from generate_series(1, 9000000) order by 1 desc", 1, "", "memory"},
+		{"--csv --param DIR=absent", "create table t with (connector = 'file', url = '${DIR}/a.csv'); table t", 1, "",
+			"absent/a.csv"},
 		{"--memory much", "", 2, "", "--memory"},
 		{"-f missing.sql", "", 2, "", "missing.sql"},
 		{"--listen :0", "", 2, "", "--password-file, and TLS with --tls-cert and --tls-key"},

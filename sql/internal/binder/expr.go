@@ -102,5 +102,6 @@ func (k *block) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 			e.Type = types.CastName(t)
 		}
 	}
+	k.checkNestedZones(tree, e)
 	return k.zoned(e)
 }

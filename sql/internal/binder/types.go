@@ -40,7 +40,9 @@ func isUntyped(e plan.Expr) bool { return e.Lit.Kind == "string" || e.Lit.Kind =
 func (b *Binder) cast(at node, e plan.Expr, to arrow.DataType) plan.Expr {
 	e = b.infer(e, to)
 	if from := b.MustTypeOf(e); !arrow.TypeEqual(from, to) || types.HasZone(from) != types.HasZone(to) {
-		e = b.zoned(plan.Cast(e.As(""), instantVariant(to)))
+		e = plan.Cast(e.As(""), instantVariant(to))
+		b.checkNestedZones(at, e)
+		e = b.zoned(e)
 	}
 	_, err := b.TypeOf(e)
 	b.check(at, parser.DatatypeMismatch, err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
@@ -198,6 +199,10 @@ func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.F
 		k.fail(b.Offset, parser.DataException, "a frame offset must not be null or negative")
 	}
 	if types.IsInterval(t) {
+		if types.IntervalOf(v.Bytes).Days != 0 && k.Zone() != calendar.UTC && types.HasZone(k.MustTypeOf(order[0].expr)) {
+			k.fail(b.Offset, parser.Unsupported,
+				"a frame offset in days needs the time zone UTC, where all days are equally long: write it in hours")
+		}
 		return plan.FrameBound{Time: time.Duration(b.Direction) * k.duration(b.Offset, v)}
 	}
 	if text == "0" {

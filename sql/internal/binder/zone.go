@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // The kernel computes in UTC unless a function is given a zone. This file passes the session time
@@ -115,6 +116,49 @@ func (b *Binder) zoned(e plan.Expr) plan.Expr {
 		return e
 	}
 	return b.zonedCall(b.zonedOperands(e))
+}
+
+// checkNestedZones refuses an operation that converts between local times and instants inside an
+// array or struct, because the kernel does that only in UTC.
+func (b *Binder) checkNestedZones(at node, e plan.Expr) {
+	if b.env.Zone == "" || b.Zone() == calendar.UTC {
+		return
+	}
+	var operands []arrow.DataType
+	args, nested := e.Args, false
+	switch e.Operation() {
+	case plan.OpCast:
+		to := types.Named(e.Type)
+		if to == nil || !types.IsNested(to) {
+			return
+		}
+		operands = append(operands, to)
+	case "any", "all":
+		args, nested = args[1:], true
+	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, plan.OpCoalesce, plan.OpIf, "in", "between",
+		"nullif", "greatest", "least", "is distinct from", "array", "||", "@>", "<@", "&&", "array_position",
+		"array_contains", "contains", "array_append", "array_prepend", "array_cat", "array_remove":
+	default:
+		return
+	}
+	for _, a := range args {
+		operands = append(operands, b.typeOrNull(a))
+	}
+	var instant, local bool
+	for _, t := range operands {
+		nested = nested || types.IsNested(t)
+		if types.Contains(t, types.HasZone) {
+			instant = true
+		} else if types.Contains(t, func(leaf arrow.DataType) bool {
+			return slices.Contains([]arrow.Type{arrow.STRING, arrow.DATE32, arrow.TIME64, arrow.TIMESTAMP}, leaf.ID())
+		}) {
+			local = true
+		}
+	}
+	if nested && instant && local {
+		b.fail(at, parser.Unsupported, "an array or struct converts to or from timestamptz only in the time zone UTC: "+
+			"cast each element, as in array['2020-01-01 12:00'::timestamptz]")
+	}
 }
 
 func (b *Binder) zonedCast(e plan.Expr) plan.Expr {

@@ -26,6 +26,7 @@ func filled(t testing.TB) *sql.Session {
 
 func TestErrorsPointAtTheirCause(t *testing.T) {
 	s := filled(t)
+	const zoned = "set time zone 'Japan'; "
 	for _, c := range []struct {
 		statement string // ‸ marks the position
 		state     parser.State
@@ -46,6 +47,11 @@ func TestErrorsPointAtTheirCause(t *testing.T) {
 		{"‸select (select a from u)", parser.CardinalityViolation, "more than one row", 1},
 		{"‸insert into t (id) values (1)", parser.UniqueViolation, "(id) = (1)", 1},
 		{"‸insert into u (s) values ('123456789')", parser.TooLong, "varchar(8)", 1},
+		{zoned + "select ‸'{2020-01-01 12:00}'::timestamptz[]", parser.Unsupported, "UTC", 2},
+		{zoned + "select ‸tz = any('{2020-01-01}') from w", parser.Unsupported, "UTC", 2},
+		{zoned + "select ‸array_append(array[tz], ts) from w", parser.Unsupported, "UTC", 2},
+		{zoned + "select max(id) over (order by tz range\n‸'1 day' preceding) from w",
+			parser.Unsupported, "in hours", 2},
 	} {
 		before, after, _ := strings.Cut(c.statement, "‸")
 		a := ask(t.Context(), s, before+after)
