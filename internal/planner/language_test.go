@@ -1,4 +1,4 @@
-package planner
+package planner_test
 
 import (
 	"cmp"
@@ -8,19 +8,20 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 func TestChangedMeanings(t *testing.T) {
-	bind := func(options string) *Graph {
+	bind := func(options string) *planner.Graph {
 		text := "job: j\nsources: {s: {file: s.parquet}}\noperators: {o: {from: s, " + options + "}}\n" +
 			"sinks: {out: {from: o, file: {url: out, format: jsonl, final: true}}}"
 		p, err := jobfile.Parse("job.yaml", []byte(text), nil).Plan()
 		if err != nil {
 			t.Fatal(err)
 		}
-		g, err := Bind(p, map[string]*arrow.Schema{"s": events})
+		g, err := planner.Bind(p, map[string]*arrow.Schema{"s": planner.Events})
 		if err != nil {
 			t.Fatal(err)
 		}

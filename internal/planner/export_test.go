@@ -1,0 +1,4 @@
+package planner
+
+// Events is for the tests that import jobfile, which imports this package.
+var Events = events
