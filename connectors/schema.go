@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // Schema metadata keys. Their values are JSON, and are checkpointed with the source's schema.
@@ -52,10 +53,7 @@ func ChangeKey(s *arrow.Schema) (key []string, ok bool) { return annotation[[]st
 
 // TextualType is a type that a source returns as strings which do not sort like its values. The
 // planner refuses to order such a column without a cast.
-type TextualType struct {
-	Name      string
-	Canonical bool // equal values have equal text, so the column may be grouped, joined and tested for equality
-}
+type TextualType = plan.TextualType
 
 // WithTextualColumns returns s with the types that its string columns stand for, by column name.
 func WithTextualColumns(s *arrow.Schema, types map[string]TextualType) *arrow.Schema {

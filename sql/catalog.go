@@ -29,6 +29,8 @@ type relation struct {
 	name   string
 	schema *arrow.Schema
 	uses   []*relation // the relations that a view names
+	// textual has the stored columns that are strings standing for another type.
+	textual map[string]connectors.TextualType
 
 	table        *memoryTable
 	view         *binder.View
@@ -127,6 +129,7 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	default:
 		rows.Batches, key = slices.Clone(r.table.chunks), r.table.key
 	}
+	rows.Schema = connectors.WithTextualColumns(rows.Schema, r.textual)
 	t := algebra.Constant(rows)
 	t.Name, t.Key, t.Rows = r.name, key, max(1, t.Rows)
 	t.Source = func(name string, job *sabot.Job) *sabot.Stream {
@@ -137,7 +140,10 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 }
 
 // File implements binder.Catalog.
-func (s *snapshot) File(url string) (*algebra.Table, error) {
+func (s *snapshot) File(url string, inView bool) (*algebra.Table, error) {
+	if s.Restricted && !inView { // every path to a file ends here, whatever its syntax
+		return nil, problem(parser.InsufficientPrivilege, deniedToClients)
+	}
 	source := file.Source{URL: url, Avro: avro.Files{}}
 	env := connectors.Env{Log: slog.New(slog.DiscardHandler), Now: s.db.opt.Now}
 	env.Schemaless, env.JSONMembers = s.schemaless()

@@ -85,6 +85,8 @@ type execution struct {
 
 	schemas  map[*parser.Ident]string // of the names that have been resolved
 	inferred map[int]arrow.DataType   // the types of parameters by number; nil unless the statement is being prepared
+	// textual has the outputs of the latest query that are strings standing for another type.
+	textual map[string]connectors.TextualType
 }
 
 // timeZone returns the session time zone for binder.Env. A materialized view keeps the zone in which it

@@ -2,14 +2,18 @@ package sql_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 func csvOf(t *testing.T, s *sql.Session, script string) string {
@@ -73,5 +77,45 @@ func TestPostgresIsReadAndWrittenOnce(t *testing.T) {
 		insert into b select v, count(*) from a group by v`)
 	if n := db.Int("select count(*) from b where n = 10000"); n != 2 || db.Int("select count(*) from pg_replication_slots") > 0 {
 		t.Errorf("b has %q, or a slot is left", db.Rows("table b"))
+	}
+}
+
+// A numeric without a scale is read as text, and a timestamp has no time zone. Both hold wherever the
+// rows are stored.
+func TestPostgresTypesSurviveViews(t *testing.T) {
+	tier.Integration(t)
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec(`create table a (id int primary key, n numeric, ts timestamp);
+		insert into a values (1, 9.5, '2024-05-01 23:30'), (2, 100, null)`)
+	t.Setenv("PGURL", db.URL)
+	const table = "create table a with (connector = 'postgres', url = '${PGURL}', table = 'a', create = true);"
+	bucket := mem.New()
+	job := sqljob.Parse("shop.sql", table+"create materialized view v as select * from a", nil)
+	if _, err := run.Run(t.Context(), job, run.Options{Store: bucket, UntilIdle: true}); err != nil {
+		t.Fatal(err)
+	}
+	for _, query := range []string{
+		table + "select n from a order by n",
+		table + "create table b as table a; select max(n) from b",
+		table + "create table b as table a; create materialized view c as table b; select id from c order by n",
+		"select max(n) from shop.v",
+	} {
+		if got, err := askBucket(t, bucket, query); !strings.Contains(fmt.Sprint(err), "has type numeric") {
+			t.Errorf("%s: got %q and the error %v, want a refusal", query, got, err)
+		}
+	}
+	got, err := askBucket(t, bucket, "set time zone 'Japan'; select max(n::numeric(9, 1)) n, max(ts) ts from shop.v")
+	if want := "n,ts 100.0,2024-05-01 23:30:00"; got != want || err != nil {
+		t.Errorf("got %q and the error %v, want %q", got, err, want)
+	}
+}
+
+func TestOnlyAJobFollowsFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, err := askBucket(t, nil, `copy (select 1 a) to 'a.csv';
+		create table a with (connector = 'file', url = '*.csv', watch = '1s');
+		create materialized view v as table a`)
+	if !strings.Contains(fmt.Sprint(err), "only a job can follow") {
+		t.Errorf("got the error %v, want a refusal", err)
 	}
 }

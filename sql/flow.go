@@ -2,6 +2,7 @@ package sql
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
@@ -31,10 +34,23 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 	}
 	prepare(p)
 	flow, err := inline.Open(ctx, p, x.db.opt.Now)
-	if err == nil {
-		flow.Memory = x.memory
+	if err != nil {
+		return nil, err
 	}
-	return flow, err
+	nodes := flow.Graph.Nodes
+	textual := nodes[nodes[len(nodes)-1].Spec.Inputs[0]].Textual
+	flow.Memory, x.textual = x.memory, map[string]connectors.TextualType{}
+	for _, o := range r.Outputs {
+		if t, ok := textual[o.Column]; ok {
+			x.textual[o.Name] = t
+		}
+	}
+	for _, o := range r.Order { // the final sort is not an operator, so the planner has not checked it
+		if t, ok := textual[o.Column]; ok {
+			return nil, errors.Join(base.WithKind(base.Invalid, planner.TextualError(o.Column, t)), flow.Close())
+		}
+	}
+	return flow, nil
 }
 
 // retracts reports whether the result of a flow from open is a changelog.

@@ -5,6 +5,9 @@ import "github.com/sabot-stream/sabot/sql/parser"
 // maxHeight bounds the syntax trees of clients, and so the recursion of all later passes.
 const maxHeight = 2500
 
+const deniedToClients = "permission denied: a client cannot name files or connectors. " +
+	"Declare a table or view for them in the file that the server runs with -f"
+
 // checkRestricted refuses a statement that names a file, a URL or a connector. Only the options of a
 // connector can name variables. The check reads the text of the statement alone, so the views and tables
 // that other sessions have declared remain readable.
@@ -18,8 +21,7 @@ func (s Statement) checkRestricted() error {
 			outside = n.Options != nil
 		}
 		if outside {
-			return s.errorAt(node, parser.InsufficientPrivilege, "permission denied: a client cannot name files or "+
-				"connectors. Declare a table or view for them in the file that the server runs with -f")
+			return s.errorAt(node, parser.InsufficientPrivilege, deniedToClients)
 		}
 		if depth > maxHeight {
 			return s.errorAt(node, parser.TooComplex, "the statement nests deeper than %d", maxHeight)

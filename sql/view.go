@@ -83,7 +83,8 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 // materialize starts the job of a view, and fills the view from the current rows of its inputs.
 func (x *execution) materialize(ctx context.Context, b *binder.Binder, query binder.Relation, r *relation) (err error) {
 	for _, used := range r.uses {
-		if used.external != nil && used.external.Connector != "file" {
+		if t := used.external; t != nil && (t.Connector != "file" ||
+			slices.ContainsFunc(t.Tree.Options, func(o parser.Option) bool { return o.Name == "watch" })) {
 			return problem(parser.Unsupported, "only a job can follow the changes of %q: use sabot run, or copy its "+
 				"rows with CREATE TABLE AS", used.name)
 		}
@@ -99,6 +100,7 @@ func (x *execution) materialize(ctx context.Context, b *binder.Binder, query bin
 	if err != nil {
 		return err
 	}
+	r.textual = x.textual
 	if err = v.flow.Load(ctx); err == nil {
 		err = v.flow.Flush(ctx)
 	}

@@ -72,7 +72,7 @@ func (x *execution) createTableAs(ctx context.Context, name string, q *parser.Qu
 	if t.chunks, rows, err = x.collect(ctx, b, r, t.schema); err != nil {
 		return "", err
 	}
-	x.db.relations = append(x.db.relations, &relation{name: name, schema: t.schema, table: t})
+	x.db.relations = append(x.db.relations, &relation{name: name, schema: t.schema, textual: x.textual, table: t})
 	return fmt.Sprint("SELECT ", rows), nil
 }
 

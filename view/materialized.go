@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -57,7 +58,8 @@ func (v *View) Materialized() (all []*Materialized, err error) {
 		for i := range key {
 			key[i].Nullable = true
 		}
-		all = append(all, &Materialized{t.published.Name, arrow.NewSchema(fields, nil), key, sizes[t.Name].Rows, v, s, t})
+		schema := connectors.WithTextualColumns(arrow.NewSchema(fields, nil), t.published.Textual)
+		all = append(all, &Materialized{t.published.Name, schema, key, sizes[t.Name].Rows, v, s, t})
 	}
 	return all, s.err
 }

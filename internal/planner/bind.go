@@ -200,7 +200,7 @@ func bind(plan *plan.Plan, schemas map[string]*arrow.Schema, wide map[string]boo
 	if len(first.bad) > 0 {
 		return nil, base.WithKind(base.Invalid, errors.Join(first.bad...))
 	}
-	first.checkTextual()
+	textual := first.checkTextual()
 	// Bind again with only the columns in use. An error in this pass is a bug in the planner.
 	first.wide = wide
 	live := first.used()
@@ -213,6 +213,11 @@ func bind(plan *plan.Plan, schemas map[string]*arrow.Schema, wide map[string]boo
 	again.run()
 	if len(again.bad) > 0 {
 		return nil, base.WithKind(base.Internal, fmt.Errorf("bind the columns in use: %w", errors.Join(again.bad...)))
+	}
+	for id, n := range again.nodes {
+		if n.Textual = textual[id]; n.Spec.View != nil && len(n.Textual) > 0 {
+			n.Spec.View.Textual = n.Textual
+		}
 	}
 	g := &Graph{Plan: plan, Nodes: again.nodes}
 	if err := g.divide(); err != nil {

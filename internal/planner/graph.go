@@ -30,6 +30,8 @@ type Node struct {
 	Inputs    []uint32
 	Consumers []*Node // the nodes that read its output, once per input
 	Applied   []AppliedRule
+	// Textual has the string columns of its output that stand for another type.
+	Textual map[string]plan.TextualType
 
 	Watermarks plan.Watermarks // of a source
 }

@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -13,8 +14,9 @@ import (
 type textual map[string]connectors.TextualType
 
 // checkTextual refuses operators that compare such columns if their text compares differently from their
-// values: as a string, the numeric 9 is greater than 100. Any cast states the user's intent.
-func (b *binder) checkTextual() {
+// values: as a string, the numeric 9 is greater than 100. Any cast states the user's intent. It returns such columns in the
+// output of each node.
+func (b *binder) checkTextual() []textual {
 	outputs := make([]textual, len(b.nodes))
 	for id, n := range b.nodes {
 		if n.Spec.Source != nil {
@@ -37,13 +39,19 @@ func (b *binder) checkTextual() {
 		use := usesOf(n)
 		for _, name := range slices.Sorted(maps.Keys(in)) {
 			if t := in[name]; slices.Contains(use.ordered, name) || !t.Canonical && slices.Contains(use.equated, name) {
-				b.problem(n.Spec, "column %q has type %s in its source and is read as a string, which compares differently: "+
-					"convert it first, as in cast(%[1]s as decimal(18, 2)) for a number, or cast(%[1]s as string) to compare its text",
-					name, t.Name)
+				b.problem(n.Spec, "%v", TextualError(name, t))
 			}
 		}
 		outputs[id] = in.through(n, use.selected)
 	}
+	return outputs
+}
+
+// TextualError describes the comparison of a string column that stands for another type.
+func TextualError(column string, t connectors.TextualType) error {
+	return fmt.Errorf("column %q has type %s in its source and is read as a string, which compares differently: "+
+		"convert it first, as in cast(%[1]s as decimal(18, 2)) for a number, "+
+		"or cast(%[1]s as string) to compare its text", column, t.Name)
 }
 
 // comparisons lists the columns that an operator compares, and the expressions of its output columns.

@@ -86,6 +86,8 @@ func TestSession(t *testing.T) {
 	for _, step := range [][2]string{
 		{"select a from declared", "1 SELECT 1 I"},
 		{"select * from '" + file + "'", "42501 I"},
+		{"select * from tumble('" + file + "', timestamp '2024-01-01', interval '1 hour')", "42501 I"},
+		{"create view v as select * from tumble('" + file + "', now(), interval '1 hour')", "42501 I"},
 		{"with unused as (select * from 's3://b/k') select 1", "42501 I"},
 		{"prepare p as select (select 1 from '" + file + "')", "42501 I"},
 		{"declare c cursor with hold for select * from '" + file + "'", "42501 I"},

@@ -62,7 +62,7 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 }
 
 // File implements binder.Catalog.
-func (c catalog) File(url string) (_ *algebra.Table, err error) {
+func (c catalog) File(url string, _ bool) (_ *algebra.Table, err error) {
 	key := instance{"'" + url, c.generation}
 	if r := c.binding[len(c.binding)-1]; c.tables[key] == nil {
 		t, err := declared.File(r.text, parser.Span{Start: r.offset}, url, nil)
@@ -105,7 +105,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table) (*alge
 		}
 		return stream
 	}
-	rows.Partitioned = rows.Changing
+	rows.Partitioned, c.sources[&rows.Table] = rows.Changing, name
 	c.meanings[&rows.Table] = func(column string) any {
 		i := slices.IndexFunc(rows.Columns, func(e plan.Expr) bool { return e.Name == column })
 		return []any{t.Name, n.Source.Identity, rows.Time, rows.Columns[max(i, 0)]}
@@ -116,7 +116,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table) (*alge
 // columnsOf returns the columns of a source or a lookup table. They stay as they were first described,
 // until the input or its declaration changes. An empty declaration matches any other.
 func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, error) {
-	key := "sql columns " + n.Name
+	key := columnsKey + n.Name
 	identity := hash(cmp.Or(n.Source, &plan.SourceSpec{}).Identity, cmp.Or(n.Lookup, &plan.LookupSpec{}).Identity)
 	stored := cmp.Or(c.Decisions[key], c.Earlier[key])
 	if was := strings.Split(stored, " "); len(was) == 3 && was[0] == identity && (declaration == "" || declaration == was[1]) {

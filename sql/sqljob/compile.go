@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -26,6 +27,7 @@ type compiler struct {
 
 	tables   map[instance]*algebra.Table
 	meanings map[*algebra.Table]func(column string) any // what the digest of a scan depends on
+	sources  map[*algebra.Table]string                  // the names of their operators
 	flows    map[string]*sabot.Stream                   // by prefix
 	binding  []*relation                                // the views that are being bound
 	inlined  int                                        // plain views in the current statement
@@ -37,12 +39,16 @@ type instance struct {
 	generation int
 }
 
-const newestKey = "sql generation"
+// The keys of decisions.
+const (
+	newestKey  = "sql generation"
+	columnsKey = "sql columns " // and the name of a source
+)
 
 func compilerOf(s *Script, x *sabot.Expansion) *compiler {
 	if x.Shared[s] == nil {
 		c := &compiler{Expansion: x, script: s, tables: map[instance]*algebra.Table{}, flows: map[string]*sabot.Stream{},
-			meanings: map[*algebra.Table]func(string) any{}}
+			meanings: map[*algebra.Table]func(string) any{}, sources: map[*algebra.Table]string{}}
 		c.newest, _ = strconv.Atoi(x.Earlier[newestKey])
 		x.Shared[s] = c
 	}
@@ -163,12 +169,77 @@ func (c *compiler) materialize(r *relation) (*sabot.Stream, error) {
 		return nil, err
 	}
 	defer c.Own(operatorName(r.name), r.place(r.offset))()
-	c.View(c.build(q), r.name, q.prefix+".view")
+	c.View(withLocalTimestamps(c.build(q), q.schema), r.name, q.prefix+".view")
 	return nil, nil
 }
 
+// withLocalTimestamps gives the timestamps without a time zone a type that says so in stored state.
+func withLocalTimestamps(rows *sabot.Stream, schema *arrow.Schema) *sabot.Stream {
+	var columns []plan.Expr
+	changed := false
+	for _, f := range schema.Fields() {
+		column := plan.Col(f.Name)
+		t := types.MapLeaves(f.Type, func(leaf arrow.DataType) arrow.DataType {
+			if leaf == arrow.DataType(types.TimestampUnzoned) {
+				return types.LocalTimestamp
+			}
+			return leaf
+		})
+		if !arrow.TypeEqual(t, f.Type) {
+			column, changed = plan.Cast(column, t), true
+		}
+		columns = append(columns, column.As(f.Name))
+	}
+	if !changed {
+		return rows
+	}
+	return rows.Select(columns...)
+}
+
+// checkInputs refuses an INSERT that continues at its position, but has gained an input that the job has
+// read before: it would miss the earlier rows. A captured table is exempt, because it is read again.
+func (c *compiler) checkInputs(q *result) (err error) {
+	key := "sql inputs " + q.name
+	earlier, resumes := c.Earlier[key]
+	before, inputs, seen := strings.Fields(earlier), []string(nil), map[*algebra.Node]bool{}
+	var visit func(n *algebra.Node)
+	visit = func(n *algebra.Node) {
+		if seen[n] {
+			return
+		}
+		seen[n] = true
+		for _, in := range n.Inputs {
+			visit(in)
+		}
+		if c.meanings[n.Table] == nil {
+			return
+		}
+		source, isSource := c.sources[n.Table]
+		input := hash(source)
+		if !isSource {
+			input = hash(c.meanings[n.Table](""))
+		}
+		inputs = append(inputs, input)
+		if i := slices.Index(before, input); i >= 0 {
+			before = slices.Delete(before, i, i+1)
+		} else if resumes && (!isSource || !n.Table.Changing && c.Earlier[columnsKey+source] != "") {
+			err = fmt.Errorf("the INSERT into %q continues at its position, so it would miss the earlier rows of "+
+				"%q, which is a new or changed input: insert into a table with another name and destination, "+
+				"or start over with --fresh", q.name, n.Table.Name)
+		}
+	}
+	visit(q.root)
+	slices.Sort(inputs)
+	c.Decisions[key] = strings.Join(inputs, " ")
+	return err
+}
+
 func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error) {
-	q, err := c.decide(r, !sink.Upserts() || sink.Modes != nil)
+	continues := !sink.Upserts() || sink.Modes != nil
+	q, err := c.decide(r, continues)
+	if err == nil && continues {
+		err = c.checkInputs(q)
+	}
 	if err != nil {
 		return nil, err
 	}

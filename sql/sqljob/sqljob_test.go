@@ -102,6 +102,35 @@ func TestEditsKeepOtherViews(t *testing.T) {
 	expect(t, "a", "n", "3")
 }
 
+func TestAnAppendingInsertCannotGainInputs(t *testing.T) {
+	const job = `create table t with (connector = 'file', url = 't*.csv', watch = '1s');
+		create table d with (connector = 'file', url = 'd*.csv', watch = '1s');
+		create table unread with (connector = 'file', url = 'd*.csv', watch = '1s');
+		create table o (v int) with (connector = 'file', url = 'o', format = 'csv');
+		create table log with (connector = 'file', url = 'log', format = 'csv', changes = true);
+		create materialized view a as select k, count(*) n from d group by k;
+		insert into log select * from a;
+		insert into o select v from t;`
+	for _, c := range []struct{ was, now, refused string }{
+		{"select v from t;", "select v from t; insert into o select 2 * v from t;", `rows of "t"`},
+		{"from t;", "from t join d using (k);", `rows of "d"`},
+		{"count(*)", "2 * count(*)", `rows of "a"`},
+		{"from t;", "from t join unread using (k);", ""},
+		{"select v from t;", "select v + 1 from t where v > 0;", ""},
+	} {
+		t.Chdir(t.TempDir())
+		write(t, "t1.csv", "k,v\na,1\n")
+		write(t, "d1.csv", "k\na\n")
+		if err := start(t, sqljob.Parse("shop.sql", job, nil), false); err != nil {
+			t.Fatal(err)
+		}
+		err := start(t, sqljob.Parse("shop.sql", strings.Replace(job, c.was, c.now, 1), nil), true)
+		if (err == nil) != (c.refused == "") || !strings.Contains(fmt.Sprint(err), c.refused) {
+			t.Errorf("%s: got the error %v, want %q", c.now, err, c.refused)
+		}
+	}
+}
+
 func TestAFinishedJobNeedsNoInput(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "in.jsonl", `{"p": {"a": 1}}`+"\n")

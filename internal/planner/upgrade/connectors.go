@@ -34,7 +34,13 @@ func (d *decider) source(was, n *plan.Node) {
 			sp.Group = checkpoint.FirstGroup(d.manifest)
 		}
 	}
+	twin := slices.IndexFunc(d.was.Nodes, func(o *plan.Node) bool {
+		return o.Source != nil && o.Source.Capture == nil && o.Source.Identity != "" && o.Source.Identity == n.Source.Identity
+	})
 	switch {
+	case was == nil && twin >= 0:
+		d.report(n.Name, "", New, "it is read from the beginning; its results lack any input that has been deleted "+
+			"since %q read it", d.was.Nodes[twin].Name)
 	case was == nil || old == nil:
 		d.report(n.Name, "", New, "it is read from the beginning")
 	case was.Source.Identity != n.Source.Identity:

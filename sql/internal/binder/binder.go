@@ -26,8 +26,9 @@ import (
 type Catalog interface {
 	// Relation returns a table or a view.
 	Relation(name []parser.Ident) (Entry, error)
-	// File returns the rows of a path, URL or glob.
-	File(url string) (*algebra.Table, error)
+	// File returns the rows of a path, URL or glob. inView is set if a view names it, and not the
+	// statement itself.
+	File(url string, inView bool) (*algebra.Table, error)
 }
 
 // Entry is a relation of a catalog. Exactly one field is set.
@@ -80,6 +81,7 @@ type Binder struct {
 	*algebra.Columns
 	env    Env
 	source string
+	inView bool            // the source is that of a view
 	narrow map[string]bool // the int64 columns that have at most 32 bits in Postgres
 	guards []*guard        // of the enclosing subqueries
 	// These columns hold the event time of a table with a watermark, and proctime().

@@ -32,7 +32,7 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		}
 		return b.tableRef(f, outer)
 	case *parser.FileRef:
-		t, err := b.env.Catalog.File(f.URL)
+		t, err := b.env.Catalog.File(f.URL, b.inView)
 		b.check(f, parser.UndefinedTable, err)
 		return b.scan(t, t.Name, f.Alias)
 	case *parser.DerivedTable:
@@ -64,10 +64,10 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	if b.check(f, parser.UndefinedTable, err); entry.Table != nil {
 		return b.scan(entry.Table, name, f.Alias)
 	}
-	source := b.source
-	b.source = entry.View.Source
+	source, inView := b.source, b.inView
+	b.source, b.inView = entry.View.Source, true
 	r := b.query(entry.View.Query, nil)
-	r.Outputs, b.source = b.renamed(r.Outputs, entry.View.Columns), source
+	r.Outputs, b.source, b.inView = b.renamed(r.Outputs, entry.View.Columns), source, inView
 	return b.derived(r, name, f.Alias)
 }
 
