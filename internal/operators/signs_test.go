@@ -81,6 +81,7 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 		plan.KindEventTime: {{plan.Node{Time: &plan.TimeSpec{TimeExpr: new(sabot.Call("to_timestamp", sabot.Col("n"), "us"))}}, same}},
 		plan.KindUnion:     {{plan.Node{}, same}},
 		plan.KindLateRows:  {{plan.Node{}, same}},
+		plan.KindView:      {{plan.Node{View: &plan.ViewSpec{Name: "v"}}, same}},
 		plan.KindWindow: {{spec: plan.Node{Window: &plan.WindowSpec{
 			Size:  time.Hour,
 			Slide: time.Hour,
