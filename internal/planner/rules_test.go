@@ -1,4 +1,4 @@
-package planner
+package planner_test
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/jobfile"
 )
 
@@ -36,13 +37,13 @@ func TestPlans(t *testing.T) {
 }
 
 func runCommand(t *testing.T, d *datadriven.TestData) string {
-	columns := events
+	columns := planner.Events
 	if d.HasArg("numeric") {
-		columns = connectors.WithTextualColumns(events, map[string]connectors.TextualType{"list": {Name: "numeric"}})
+		columns = connectors.WithTextualColumns(columns, map[string]connectors.TextualType{"list": {Name: "numeric"}})
 	}
 	if d.HasArg("nested") {
 		doc := types.Named("struct(id int64, buyer struct(name string, city string), items struct(sku string, n int64)[])")
-		columns = arrow.NewSchema(append(events.Fields()[:2], arrow.Field{Name: "doc", Type: doc, Nullable: true}), nil)
+		columns = arrow.NewSchema(append(planner.Events.Fields()[:2], arrow.Field{Name: "doc", Type: doc, Nullable: true}), nil)
 	}
 	yaml, schemas := "job: test\nsources:\n", map[string]*arrow.Schema{}
 	for _, name := range []string{"events", "users"} {
@@ -55,13 +56,13 @@ func runCommand(t *testing.T, d *datadriven.TestData) string {
 		d.Fatalf(t, "%v", err)
 	}
 	disabled, _ := d.Arg("disable")
-	g, err := Bind(p, schemas, disabled.Vals...)
+	g, err := planner.Bind(p, schemas, disabled.Vals...)
 	switch {
 	case err != nil:
 		return "error: " + err.Error()
 	case d.Cmd == "plan":
 		return g.Describe()
-	case d.Cmd != "rule" || !slices.Contains(Rules(), d.CmdArgs[0].Key):
+	case d.Cmd != "rule" || !slices.Contains(planner.Rules(), d.CmdArgs[0].Key):
 		d.Fatalf(t, "unknown command or rule")
 	}
 	var out string
