@@ -19,7 +19,11 @@ func TestDecimalsStoredAsIntegers(t *testing.T) {
 		var content bytes.Buffer
 		w := pq.NewParquetWriter(&content,
 			schema.MustGroup(schema.NewGroupNode("schema", parquet.Repetitions.Required, schema.FieldList{column}, -1)))
-		c, err := w.AppendRowGroup().NextColumn()
+		group, err := w.AppendRowGroupChecked()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := group.NextColumn()
 		levels := []int16{1, 1, 0, 1}
 		switch c := c.(type) {
 		case *pq.Int32ColumnChunkWriter:
