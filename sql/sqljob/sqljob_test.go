@@ -102,6 +102,23 @@ func TestEditsKeepOtherViews(t *testing.T) {
 	expect(t, "a", "n", "3")
 }
 
+func TestAnAddedViewAnnouncesThatDeletedInputIsMissing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const job = `create table t with (connector = 'file', url = '*.csv', watch = '1s');
+		create materialized view a as select k, sum(v) s from t group by k;`
+	write(t, "1.csv", "k,v\na,1\n")
+	if err := start(t, sqljob.Parse("shop.sql", job, nil), false); err != nil {
+		t.Fatal(err)
+	}
+	var notices strings.Builder
+	added := sqljob.Parse("shop.sql", job+"create materialized view b as select sum(s) from a", nil)
+	_, err := run.Run(t.Context(), added, run.Options{Bucket: "state", Partitions: 2, UntilIdle: true,
+		Log: slog.New(slog.DiscardHandler), Notice: func(text string) { notices.WriteString(text) }})
+	if want := `deleted since "t" read it`; err != nil || !strings.Contains(notices.String(), want) {
+		t.Errorf("got the notices %q and the error %v, want %q", &notices, err, want)
+	}
+}
+
 func TestAnAppendingInsertCannotGainInputs(t *testing.T) {
 	const job = `create table t with (connector = 'file', url = 't*.csv', watch = '1s');
 		create table d with (connector = 'file', url = 'd*.csv', watch = '1s');
