@@ -51,8 +51,8 @@ func ChangeSchema(columns []arrow.Field, key []string) *arrow.Schema {
 // ChangeKey returns the key of a ChangeSchema. For any other schema, ok is false.
 func ChangeKey(s *arrow.Schema) (key []string, ok bool) { return annotation[[]string](s, keyMetadata) }
 
-// TextualType is a type that a source returns as strings which do not sort like its values. The
-// planner refuses to order such a column without a cast.
+// TextualType is a type that a source returns as strings which do not compare like its values. The
+// planner refuses the comparisons that would differ, unless the column is cast.
 type TextualType = plan.TextualType
 
 // WithTextualColumns returns s with the types that its string columns stand for, by column name.

@@ -110,6 +110,29 @@ func TestPostgresTypesSurviveViews(t *testing.T) {
 	}
 }
 
+func TestLiteralsThatCannotMatchAreRefused(t *testing.T) {
+	tier.Integration(t)
+	const id = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec("create table a (u uuid primary key, c char(4)); insert into a values ('" + id + "', 'ab')")
+	t.Setenv("PGURL", db.URL)
+	const query = "create table a with (connector = 'postgres', url = '${PGURL}', table = 'a'); select c from a where "
+	upper := strings.ToUpper(id)
+	for _, condition := range []string{"u = '" + upper + "'", "u in ('" + id + "', '" + upper + "')",
+		"u >= '" + strings.ReplaceAll(id, "-", "") + "'", "u = '{" + id + "}'", "u = any('{" + upper + "}')",
+		"u = any(array['" + upper + "'])", "c = 'ab  '"} {
+		if got, err := askBucket(t, nil, query+condition); !strings.Contains(fmt.Sprint(err), "never spelled like") {
+			t.Errorf("%s: got %q and the error %v, want a refusal", condition, got, err)
+		}
+	}
+	for _, condition := range []string{"u = '" + id + "'", "u = any('{" + id + ", " + id + "}')",
+		"c = 'ab' and c < 'b' order by u, c"} {
+		if got, err := askBucket(t, nil, query+condition); got != "c ab" || err != nil {
+			t.Errorf("%s: got %q and the error %v, want the row", condition, got, err)
+		}
+	}
+}
+
 func TestOnlyAJobFollowsFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
 	_, err := askBucket(t, nil, `copy (select 1 a) to 'a.csv';

@@ -46,7 +46,7 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 		}
 	}
 	for _, o := range r.Order { // the final sort is not an operator, so the planner has not checked it
-		if t, ok := textual[o.Column]; ok {
+		if t, ok := textual[o.Column]; ok && !planner.SortsAsText(t) {
 			return nil, errors.Join(base.WithKind(base.Invalid, planner.TextualError(o.Column, t)), flow.Close())
 		}
 	}

@@ -81,7 +81,7 @@ func (c *sourceColumn) hasLabels(value []byte) bool {
 		!slices.ContainsFunc(labels, func(l pgtype.Text) bool { return l.Valid && !slices.Contains(c.Enum, l.String) })
 }
 
-// textual returns the column's type if it is read as strings that do not sort like its values.
+// textual returns the column's type if it is read as strings that do not compare like its values.
 func (c *sourceColumn) textual(as arrow.DataType) (t connectors.TextualType, ok bool) {
 	if as.ID() == arrow.LIST {
 		return c.Element.column().textual(leafType(as))
@@ -90,7 +90,7 @@ func (c *sourceColumn) textual(as arrow.DataType) (t connectors.TextualType, ok 
 		return t, false
 	}
 	switch c.BaseName {
-	case "text", "varchar", "bpchar", "char", "name", "uuid":
+	case "text", "varchar", "char", "name":
 		return t, false
 	case "numeric", "_numeric":
 		return connectors.TextualType{Name: c.BaseName, Canonical: c.Modifier >= 0}, true

@@ -3,7 +3,9 @@ package planner
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -12,6 +14,28 @@ import (
 
 // textual maps the string columns of a node that stand for another type to that type.
 type textual map[string]connectors.TextualType
+
+// spellings has the types whose text sorts like their values, but whose literals have other spellings too.
+var spellings = map[string]struct {
+	differs func(literal string) bool
+	advice  string
+}{
+	"uuid":   {isOtherUUIDSpelling, "in lower case, in groups of 8-4-4-4-12 digits"},
+	"bpchar": {func(s string) bool { return strings.HasSuffix(s, " ") }, "without trailing spaces"},
+}
+
+var (
+	anyUUID       = regexp.MustCompile(`(?i)[0-9a-f]{4}(-?[0-9a-f]{4}){7}`)
+	canonicalUUID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+)
+
+// isOtherUUIDSpelling reports whether a literal has a UUID that Postgres would print differently.
+func isOtherUUIDSpelling(literal string) bool {
+	return anyUUID.MatchString(literal) && !canonicalUUID.MatchString(literal)
+}
+
+// SortsAsText reports whether the values of t have the same order as their text.
+func SortsAsText(t connectors.TextualType) bool { return spellings[t.Name].differs != nil }
 
 // checkTextual refuses operators that compare such columns if their text compares differently from their
 // values: as a string, the numeric 9 is greater than 100. Any cast states the user's intent. It returns such columns in the
@@ -38,8 +62,15 @@ func (b *binder) checkTextual() []textual {
 		}
 		use := usesOf(n)
 		for _, name := range slices.Sorted(maps.Keys(in)) {
-			if t := in[name]; slices.Contains(use.ordered, name) || !t.Canonical && slices.Contains(use.equated, name) {
+			t := in[name]
+			if slices.Contains(use.ordered, name) && !SortsAsText(t) || !t.Canonical && slices.Contains(use.equated, name) {
 				b.problem(n.Spec, "%v", TextualError(name, t))
+			}
+			for _, literal := range use.literals[name] {
+				if s := spellings[t.Name]; s.differs != nil && s.differs(literal) {
+					b.problem(n.Spec, "column %q has type %s in its source and is read as a string, which is never "+
+						"spelled like %q: write the value %s", name, t.Name, literal, s.advice)
+				}
 			}
 		}
 		outputs[id] = in.through(n, use.selected)
@@ -58,10 +89,12 @@ func TextualError(column string, t connectors.TextualType) error {
 type comparisons struct {
 	ordered, equated []string
 	selected         []plan.Expr
+	literals         map[string][]string // the strings that each column is compared with
 }
 
 func usesOf(n *Node) (c comparisons) {
 	spec := n.Spec
+	c.literals = map[string][]string{}
 	var aggs []plan.Agg
 	var by []plan.Order
 	switch {
@@ -132,8 +165,35 @@ func (c *comparisons) expr(e *plan.Expr) {
 			c.ordered = append(c.ordered, returned(arg)...)
 		case plan.OpEq, plan.OpNe, "in", "nullif", "is distinct from":
 			c.equated = append(c.equated, returned(arg)...)
+		case "any", "all":
+		default:
+			continue
+		}
+		for _, column := range returned(arg) {
+			c.literals[column] = append(c.literals[column], stringLiterals(e.Args, e.Func == "any" || e.Func == "all")...)
 		}
 	}
+}
+
+// stringLiterals lists the operands that are string literals, also inside casts and arrays.
+// With lists, a literal is the text of an array, and yields its elements.
+func stringLiterals(operands []plan.Expr, lists bool) (all []string) {
+	isSyntax := func(r rune) bool { return strings.ContainsRune(`{},"`, r) }
+	for _, e := range operands {
+		switch op := e.Operation(); {
+		case e.Lit.Kind == "string" && lists:
+			for _, element := range strings.FieldsFunc(e.Lit.Str, isSyntax) {
+				if element = strings.TrimLeft(element, " "); element != "" {
+					all = append(all, element)
+				}
+			}
+		case e.Lit.Kind == "string":
+			all = append(all, e.Lit.Str)
+		case op == plan.OpCast || op == "array":
+			all = append(all, stringLiterals(e.Args, lists && op != "array")...)
+		}
+	}
+	return all
 }
 
 // returned lists the columns whose values an expression may return unchanged.
