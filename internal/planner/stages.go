@@ -16,8 +16,9 @@ import (
 // the stages that feed the same operator.
 type stager struct {
 	g       *Graph
-	keyedBy []int // by node: the KeyBy that has partitioned its output, or unkeyed
-	parent  []int // by KeyBy: its union-find parent
+	keyedBy []int   // by node: the KeyBy that has partitioned its output, or unkeyed
+	parent  []int   // by KeyBy: its union-find parent
+	from    [][]int // by representative: the keyedBy of the inputs of the stage's KeyBys
 }
 
 // unkeyed marks rows that no KeyBy has partitioned.
@@ -25,7 +26,8 @@ const unkeyed = -1
 
 // divide assigns the nodes to stages, which it numbers in topological order.
 func (g *Graph) divide() error {
-	s := &stager{g: g, keyedBy: make([]int, len(g.Nodes)), parent: make([]int, len(g.Nodes))}
+	size := len(g.Nodes)
+	s := &stager{g: g, keyedBy: make([]int, size), parent: make([]int, size), from: make([][]int, size)}
 	for i := range s.parent {
 		s.parent[i] = i
 	}
@@ -81,10 +83,10 @@ func (s *stager) unify(n *Node) error {
 		if s.feeds(a, b) || s.feeds(b, a) {
 			return errors.New("a stream with another that is derived from it through a KeyBy")
 		}
-		s.parent[max(a, b)] = min(a, b)
+		s.parent[max(a, b)], s.from[min(a, b)] = min(a, b), append(s.from[a], s.from[b]...)
 	}
 	if n.Shuffles() {
-		s.keyedBy[id] = id
+		s.keyedBy[id], s.from[id] = id, []int{s.keyedBy[id]}
 	}
 	return nil
 }
@@ -120,11 +122,7 @@ func (s *stager) stage(k int) int {
 
 // senders returns the stages that send rows to a stage; unkeyed stands for stage 0.
 func (s *stager) senders(stage int) (out []int) {
-	for _, n := range s.g.Nodes {
-		if !n.Shuffles() || s.stage(n.Spec.ID) != stage {
-			continue
-		}
-		from := s.keyedBy[n.Spec.Inputs[0]]
+	for _, from := range s.from[stage] {
 		if from != unkeyed {
 			from = s.stage(from)
 		}

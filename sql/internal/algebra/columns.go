@@ -29,12 +29,13 @@ type Columns struct {
 
 	smaller   map[string]int // by name of a join that Build has added: its input with fewer rows
 	estimates *estimator
+	derived   map[derivation]unnested
 }
 
 // NewColumns returns a set without columns.
 func NewColumns() *Columns {
 	c := &Columns{types: map[string]arrow.DataType{}, taken: map[string]int{}, smaller: map[string]int{}}
-	c.estimates = newEstimator()
+	c.estimates, c.derived = newEstimator(), map[derivation]unnested{}
 	for _, name := range []string{"_all", "_op", "op", "pane", "window_start", "window_end"} { // operators add these
 		c.taken[name] = 1
 	}

@@ -3,6 +3,7 @@ package algebra
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -70,16 +71,66 @@ func (u unnested) matches(other *unnested) (conditions []plan.Expr) {
 	return conditions
 }
 
+// derivation identifies a result that is shared by all its uses, without which a plan would grow
+// exponentially with the nesting of its subqueries.
+type derivation struct {
+	origin  *Node  // of the outer values
+	columns string // the outer columns
+	pushed  *Node  // nil for the domain itself
+}
+
+// once returns the result of derive for the outer columns, which must be sorted. A later use gets
+// its bindings under new names, because it may be joined with the first.
+func (d *decorrelator) once(n *Node, outer []string, derive func(origin *Node) unnested) unnested {
+	key := derivation{origin(d.left, outer), strings.Join(outer, "\x00"), n}
+	first, ok := d.derived[key]
+	if !ok {
+		d.derived[key] = derive(key.origin)
+		return d.derived[key]
+	}
+	var columns []plan.Expr
+	if n != nil {
+		columns = Refs(n.Columns())
+	}
+	u := unnested{bindings: map[string]binding{}}
+	for _, c := range first.bound() {
+		b := first.bindings[c]
+		columns = append(columns, d.Define(c, plan.Col(b.column)))
+		u.bindings[c] = binding{columns[len(columns)-1].Name, b.notNull}
+	}
+	u.node = first.node.Project(columns...)
+	return u
+}
+
+// origin returns the earliest input of n that has the same values in the columns, so that a subquery
+// does not depend on the subqueries that were joined before it.
+func origin(n *Node, columns []string) *Node {
+	for len(n.Inputs) > 0 && n.Inputs[0].Has(columns...) &&
+		(n.Op == ProjectOp && n.PassesThrough(columns) || n.Op == WindowOp || n.Op == JoinOp && n.Kind == plan.LeftJoin) {
+		n = n.Inputs[0]
+	}
+	return n
+}
+
 // domain returns the distinct values of outer columns, under new names.
 func (d *decorrelator) domain(outer []string) unnested {
-	u := unnested{bindings: map[string]binding{}}
-	var copies []plan.Expr
-	for _, c := range slices.Compact(slices.Sorted(slices.Values(outer))) {
-		copies = append(copies, d.Define(c, plan.Col(c)))
-		u.bindings[c] = binding{column: copies[len(copies)-1].Name}
-	}
-	u.node = d.left.Project(copies...).Aggregate(u.columns())
-	return u
+	outer = slices.Compact(slices.Sorted(slices.Values(outer)))
+	return d.once(nil, outer, func(origin *Node) unnested {
+		u := unnested{bindings: map[string]binding{}}
+		var copies []plan.Expr
+		for _, c := range outer {
+			copies = append(copies, d.Define(c, plan.Col(c)))
+			u.bindings[c] = binding{column: copies[len(copies)-1].Name}
+		}
+		u.node = origin.Project(copies...).Aggregate(u.columns())
+		return u
+	})
+}
+
+// readBy returns the outer columns that n depends on, sorted.
+func (d *decorrelator) readBy(n *Node) []string {
+	outer, _ := partition(slices.Sorted(maps.Keys(n.Free())), func(c string) bool { return d.outer[c] })
+	return outer
 }
 
 // require makes u carry the outer columns among the given ones.
@@ -94,19 +145,22 @@ func (d *decorrelator) require(u unnested, columns []string) unnested {
 }
 
 func (d *decorrelator) push(n *Node) unnested {
-	switch {
-	case !dependsOn(n, d.outer):
+	if !dependsOn(n, d.outer) {
 		return unnested{node: n}
-	case n.Op == FilterOp:
-		return d.filter(d.push(n.Inputs[0]), n.Exprs)
-	case n.Op == JoinOp:
-		return d.join(n)
-	case n.Op == UnionOp:
-		return d.union(n)
-	case n.Op == AggregateOp && len(n.Keys) == 0:
-		return d.global(n)
 	}
-	return d.grouped(n)
+	return d.once(n, d.readBy(n), func(*Node) unnested {
+		switch {
+		case n.Op == FilterOp:
+			return d.filter(d.push(n.Inputs[0]), n.Exprs)
+		case n.Op == JoinOp:
+			return d.join(n)
+		case n.Op == UnionOp:
+			return d.union(n)
+		case n.Op == AggregateOp && len(n.Keys) == 0:
+			return d.global(n)
+		}
+		return d.grouped(n)
+	})
 }
 
 // grouped pushes into an operator with one input, which then works separately on each binding. Only
@@ -237,7 +291,7 @@ func (d *decorrelator) join(n *Node) unnested {
 }
 
 func (d *decorrelator) union(n *Node) unnested {
-	needed, _ := partition(slices.Sorted(maps.Keys(n.Free())), func(c string) bool { return d.outer[c] })
+	needed := d.readBy(n)
 	all := unnested{bindings: map[string]binding{}}
 	for _, outer := range needed {
 		all.bindings[outer] = binding{column: d.New(outer, d.Type(outer))}

@@ -166,6 +166,13 @@ func (n *Node) Has(columns ...string) bool {
 	return !slices.ContainsFunc(columns, func(c string) bool { return !slices.Contains(n.Columns(), c) })
 }
 
+// PassesThrough reports whether a projection leaves the columns as they are.
+func (n *Node) PassesThrough(columns []string) bool {
+	return !slices.ContainsFunc(n.Exprs, func(e plan.Expr) bool {
+		return e.Column != e.Name && slices.Contains(columns, e.Name)
+	})
+}
+
 // with returns a copy of n with other inputs. The caller may still change its fields.
 func (n *Node) with(inputs ...*Node) *Node {
 	clone := *n

@@ -125,19 +125,12 @@ func (k *block) column(at node, hint string, e plan.Expr) string {
 	e = k.define(hint, e)
 	k.computed = append(k.computed, e)
 	// Independent expressions share a projection.
-	if last := k.node; last.Op == algebra.ProjectOp && passesThrough(last, e.Columns()) {
+	if last := k.node; last.Op == algebra.ProjectOp && last.PassesThrough(e.Columns()) {
 		k.node = last.Inputs[0].Project(append(slices.Clip(last.Exprs), e)...)
 	} else {
 		k.node = last.Extend(e)
 	}
 	return e.Name
-}
-
-// passesThrough reports whether a projection leaves the columns as they are.
-func passesThrough(project *algebra.Node, columns []string) bool {
-	return !slices.ContainsFunc(project.Exprs, func(e plan.Expr) bool {
-		return e.Column != e.Name && slices.Contains(columns, e.Name)
-	})
 }
 
 func (k *block) filter(at node, condition plan.Expr) {

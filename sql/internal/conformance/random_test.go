@@ -12,7 +12,7 @@ import (
 
 var (
 	seeds     = flag.Int("seeds", 1, "the number of random databases, each with 25 queries")
-	firstSeed = flag.Int("seed", 2, "the first seed")
+	firstSeed = flag.Int("seed", 1, "the first seed")
 )
 
 func TestRandomQueries(t *testing.T) {
