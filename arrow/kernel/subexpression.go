@@ -1,7 +1,9 @@
 package kernel
 
 import (
-	"fmt"
+	"encoding/binary"
+	"math"
+	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -65,12 +67,27 @@ func findSubexpressions(e plan.Expr) subexpressions {
 	return r
 }
 
+// appendKey appends bytes that are equal for two bound expressions only if they compute the same.
+func appendKey(key []byte, e plan.Expr) []byte {
+	for _, s := range [...]string{string(e.Op), e.Column, e.Type, e.Part, e.Func, e.Name, e.Lit.Kind, e.Lit.Str} {
+		key = append(binary.AppendUvarint(key, uint64(len(s))), s...)
+	}
+	for _, n := range [...]int64{e.Lit.Int, int64(math.Float64bits(e.Lit.Float)), int64(e.Width), int64(len(e.Args))} {
+		key = binary.AppendVarint(key, n)
+	}
+	key = strconv.AppendBool(strconv.AppendBool(key, e.Lit.Bool), e.Try)
+	for _, a := range e.Args {
+		key = appendKey(key, a)
+	}
+	return key
+}
+
 // count counts the occurrences of each non-constant subexpression of e.
 func (r subexpressions) count(e plan.Expr) {
 	if len(e.Args) == 0 || len(e.Columns()) == 0 {
 		return
 	}
-	text := fmt.Sprintf("%#v", e)
+	text := string(appendKey(nil, e))
 	if r.counts[text]++; r.counts[text] > 1 {
 		return // the first occurrence has counted the operands
 	}
@@ -83,7 +100,7 @@ func (r subexpressions) count(e plan.Expr) {
 func (r subexpressions) once(e plan.Expr, compile func() (node, arrow.DataType, error)) (node, arrow.DataType, error) {
 	text := ""
 	if len(e.Args) > 0 {
-		text = fmt.Sprintf("%#v", e)
+		text = string(appendKey(nil, e))
 	}
 	if r.counts[text] < 2 {
 		return compile()
