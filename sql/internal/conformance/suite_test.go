@@ -59,7 +59,10 @@ type script struct {
 	seen, queries, passed int
 }
 
-var ignored = regexp.MustCompile(`(?i)^\s*(set|explain|(create|drop) (unique )?index)\b`)
+var (
+	ignored = regexp.MustCompile(`(?i)^\s*(set|explain|(create|drop) (unique )?index)\b`)
+	include = regexp.MustCompile(`(?m)^include .*$`) // a record of its own, even without an empty line
+)
 
 func (s *script) run(path string) {
 	text, err := os.ReadFile(path)
@@ -67,7 +70,8 @@ func (s *script) run(path string) {
 		s.t.Logf("refused: %v", err)
 		s.refused = true
 	}
-	for record := range strings.SplitSeq(strings.ReplaceAll(string(text), "\r", ""), "\n\n") {
+	records := include.ReplaceAllString(strings.ReplaceAll(string(text), "\r", ""), "$0\n")
+	for record := range strings.SplitSeq(records, "\n\n") {
 		lines := applicable(record)
 		if len(lines) == 0 {
 			continue
