@@ -218,5 +218,5 @@ func (x *execution) affectedRows(s *parser.Update, schema *arrow.Schema) (*parse
 	if s.From != nil { // a row with several matches changes once
 		body.DistinctOn = []parser.Expr{column(rowID)}
 	}
-	return &parser.Query{Span: s.Span, Body: body}, fields, nil
+	return &parser.Query{Span: s.Span, With: s.With, Body: body}, fields, nil
 }

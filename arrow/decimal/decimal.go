@@ -88,6 +88,25 @@ func Mul(a, b Num) (product Num, ok bool) {
 	return product, Fits(product, MaxDigits)
 }
 
+// MulRounded returns a * b without its last digits, rounded half away from zero. ok reports whether the
+// result fits. It allocates only if the exact product does not.
+func MulRounded(a, b Num, dropped int32) (product Num, ok bool) {
+	if product, ok = Mul(a, b); ok {
+		product, _, ok = Rescale(product, dropped, 0)
+		return product, ok
+	}
+	exact, unit := new(big.Int).Mul(a.BigInt(), b.BigInt()), pow(dropped).BigInt()
+	half := new(big.Int).Rsh(unit, 1)
+	if exact.Sign() < 0 {
+		half.Neg(half)
+	}
+	if exact.Quo(exact.Add(exact, half), unit).BitLen() > 127 {
+		return Num{}, false
+	}
+	product = decimal128.FromBigInt(exact)
+	return product, Fits(product, MaxDigits)
+}
+
 // MulInts returns x * y. The product is at most 2^126, which has 38 digits.
 func MulInts(x, y int64) Num {
 	hi, lo := bits.Mul64(uint64(x), uint64(y))

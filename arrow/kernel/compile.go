@@ -183,7 +183,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 		return &intArithmetic{e.Op, args[0], args[1]}, t, nil
 	case plan.OpNeg:
 		if isDecimal(argTypes[0]) {
-			return &decimalArithmetic{plan.OpSub, &constDecimal{}, args[0]}, argTypes[0], nil
+			return &decimalArithmetic{op: plan.OpSub, a: &constDecimal{}, b: args[0]}, argTypes[0], nil
 		}
 		if isFloat(argTypes[0]) {
 			return &floatArithmetic{plan.OpMul, args[0], &constFloat{-1}}, argTypes[0], nil // 0 becomes -0

@@ -102,21 +102,20 @@ func decimalOperation(op plan.ExprOp, args []node, argTypes []arrow.DataType) (n
 		return floatOperation(op, args, argTypes)
 	}
 	scale := max(scaleA, scaleB)
-	if op == plan.OpMul {
-		scale = scaleA + scaleB
-	} else {
+	if op != plan.OpMul {
 		a, b = withScale(a, scaleA, scale), withScale(b, scaleB, scale)
+		return &decimalArithmetic{op: op, a: a, b: b}, decimal.Computed(scale), nil
 	}
-	if scale > decimal.MaxDigits {
-		return nil, nil, fmt.Errorf("%s of %s and %s has %d digits after the decimal point, "+
-			"and a decimal has at most %d: cast one of them to fewer",
-			op, argTypes[0], argTypes[1], scale, decimal.MaxDigits)
-	}
-	if n := cmp.Or(scaledIntOf(a, b), scaledIntOf(b, a)); n != nil && op == plan.OpMul {
+	scale = max(scale, min(scaleA+scaleB, maxProductScale))
+	if n := cmp.Or(scaledIntOf(a, b), scaledIntOf(b, a)); n != nil {
 		return n, decimal.Computed(scale), nil
 	}
-	return &decimalArithmetic{op, a, b}, decimal.Computed(scale), nil
+	return &decimalArithmetic{op, a, b, scaleA + scaleB - scale}, decimal.Computed(scale), nil
 }
+
+// maxProductScale bounds the decimal places that a product gains, so that a product of several quotients
+// keeps 14 digits before the point.
+const maxProductScale = 24
 
 // decimalComparison compiles a comparison with at least one decimal operand.
 func decimalComparison(op plan.ExprOp, args []node, argTypes []arrow.DataType) node {
@@ -322,8 +321,9 @@ func (o *decimalToInt) eval(f *frame) *result {
 
 // decimalArithmetic is +, - or % on decimals of the same scale, or * on decimals of any scale.
 type decimalArithmetic struct {
-	op   plan.ExprOp
-	a, b node
+	op      plan.ExprOp
+	a, b    node
+	dropped int32 // the last digits of a product, which are rounded away
 }
 
 func (o *decimalArithmetic) eval(f *frame) *result {
@@ -341,7 +341,11 @@ func (o *decimalArithmetic) eval(f *frame) *result {
 		case plan.OpSub:
 			x, ok = decimal.Add(x, y.Negate())
 		case plan.OpMul:
-			x, ok = decimal.Mul(x, y)
+			if o.dropped == 0 {
+				x, ok = decimal.Mul(x, y)
+			} else {
+				x, ok = decimal.MulRounded(x, y, o.dropped)
+			}
 		default:
 			if y.Sign() == 0 {
 				f.fail(i, "division by zero")

@@ -243,9 +243,7 @@ func checkExact(t *testing.T, what string, got arrow.Array, i int, want *big.Rat
 
 func TestDecimalErrors(t *testing.T) {
 	p, r := sabot.Col("p"), sabot.Col("r")
-	wide := sabot.Cast(p, &arrow.Decimal128Type{Precision: 38, Scale: 30})
 	for want, e := range map[string]sabot.Expr{
-		"mul of decimal(38, 30) and decimal(38, 30) has 60 digits after the decimal point, and a decimal has at most 38: cast one of them to fewer": wide.Mul(wide),
 		"> does not compare decimal(10, 2) with string":                               p.Gt(sabot.Col("s")),
 		"+ does not take decimal(10, 2) and string: cast(a as TYPE) converts a value": p.Add(sabot.Col("s")),
 		"bool cannot be cast to decimal(10, 2)":                                       sabot.Cast(true, moneySchema.Field(0).Type),

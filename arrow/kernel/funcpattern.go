@@ -230,18 +230,31 @@ func capturedGroups(onlyNamed bool) func(*regexp.Regexp, arguments) (string, err
 		if match == nil {
 			return "", errNullResult
 		}
-		out := make([]byte, 0, 256)
-		for group := min(1, re.NumSubexp()); group <= re.NumSubexp(); group++ {
-			switch text, err := captured(s, match, group); {
-			case onlyNamed && re.SubexpNames()[group] == "":
-			case err != nil:
-				out = types.AppendNullElement(out)
-			default:
-				out = types.AppendElement(out, types.String, types.Value{Bytes: text})
-			}
-		}
-		return string(out), nil
+		return groupList(re, s, match, onlyNamed), nil
 	}
+}
+
+func groupsOfAll(re *regexp.Regexp, a arguments) (string, error) {
+	var out []byte
+	for _, match := range allMatches(re, a.str(0), -1) {
+		groups := types.Value{Bytes: groupList(re, a.str(0), match, false)}
+		out = types.AppendElement(out, types.ListOf(types.String), groups)
+	}
+	return string(out), nil
+}
+
+func groupList(re *regexp.Regexp, s string, match []int, onlyNamed bool) string {
+	out := make([]byte, 0, 256)
+	for group := min(1, re.NumSubexp()); group <= re.NumSubexp(); group++ {
+		switch text, err := captured(s, match, group); {
+		case onlyNamed && re.SubexpNames()[group] == "":
+		case err != nil:
+			out = types.AppendNullElement(out)
+		default:
+			out = types.AppendElement(out, types.String, types.Value{Bytes: text})
+		}
+	}
+	return string(out)
 }
 
 // regexpGroupsOf compiles regexp_groups, whose result has one field for each named group.

@@ -77,6 +77,7 @@ var functions = map[string]function{
 	"regexp_extract":        patternFunction(types.String, re2Dialect, extractGroup, intParam),
 	"regexp_replace":        patternFunction(types.String, replaceDialect, replaceMatches, textParam, textParam),
 	"regexp_match":          patternFunction(types.ListOf(types.String), regexpDialect, capturedGroups(false), textParam),
+	"regexp_match_all":      patternFunction(types.ListOf(types.ListOf(types.String)), regexpDialect, groupsOfAll, textParam),
 	"regexp_split_to_array": patternFunction(types.ListOf(types.String), regexpDialect, splitByPattern, textParam),
 	"regexp_groups":         {2, 3, regexpGroupsOf},
 

@@ -56,10 +56,7 @@ func (p *parser) subquery() *Query {
 func (p *parser) query() *Query {
 	defer p.descend()()
 	q, start := &Query{}, p.peek(0).Start
-	if p.take("with") {
-		p.refuse("recursive", "WITH RECURSIVE")
-		q.With = separated(p, p.cte)
-	}
+	q.With = p.with()
 	q.Body = p.setOperations(p.intersections, "union", "except")
 	q.OrderBy = p.orderBy()
 	for p.limit(q) {
@@ -68,6 +65,14 @@ func (p *parser) query() *Query {
 	p.refuse("emit", "EMIT")
 	q.Span = p.spanFrom(start)
 	return q
+}
+
+func (p *parser) with() []CTE {
+	if !p.take("with") {
+		return nil
+	}
+	p.refuse("recursive", "WITH RECURSIVE")
+	return separated(p, p.cte)
 }
 
 func (p *parser) cte() CTE {

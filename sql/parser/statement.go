@@ -44,6 +44,8 @@ func (p *parser) statement() (s Statement) {
 	first := p.peek(0)
 	switch s = p.sessionStatement(); {
 	case s != nil:
+	case p.seesWriteAfterWith():
+		s = p.writeAfterWith()
 	case first.key == "(", first.key == "table", p.seesQuery(0):
 		return p.query()
 	case p.take("create"):
@@ -77,6 +79,32 @@ func (p *parser) statement() (s Statement) {
 		p.fail("expected a statement, not %s%s", first, base.DidYouMean(first.key, statementWords))
 	}
 	*s.Pos() = p.spanFrom(first.Start)
+	return s
+}
+
+// seesWriteAfterWith reports whether a WITH clause belongs to an INSERT, UPDATE or DELETE.
+func (p *parser) seesWriteAfterWith() bool {
+	for i, depth := 1, 0; p.sees("with") && p.peek(i).kind != end && p.peek(i).key != ";"; i++ {
+		if key := p.peek(i).key; key == "(" {
+			depth++
+		} else if key == ")" {
+			if depth--; depth == 0 && p.peek(i+1).key != "," && p.peek(i+1).key != "as" {
+				return slices.Contains([]string{"insert", "update", "delete"}, p.peek(i+1).key)
+			}
+		}
+	}
+	return false
+}
+
+func (p *parser) writeAfterWith() Statement {
+	with := p.with()
+	if !p.take("insert") {
+		s := p.update()
+		s.With = with
+		return s
+	}
+	s := p.insert()
+	s.Query.With = append(with, s.Query.With...)
 	return s
 }
 
@@ -119,6 +147,8 @@ func (p *parser) create() Statement {
 		v.Name, v.Columns = p.qualifiedName(), p.columnList()
 		p.expect("as")
 		v.Query = p.query()
+		p.take("with", "data")
+		p.refuse("with", "WITH NO DATA")
 		return v
 	}
 }
@@ -160,6 +190,8 @@ func (p *parser) tableElement(t *CreateTable) {
 		t.Watermark = &Watermark{Column: p.ident()}
 		p.expect("as")
 		t.Watermark.Expr = p.expr()
+	case p.sees("like") && p.peek(2).key == ")":
+		p.refuse("like", "LIKE in CREATE TABLE")
 	case p.sees("unique", "("), p.sees("check", "("), p.sees("foreign", "key"):
 		p.refuse(p.peek(0).key, "the constraint "+strings.ToUpper(p.peek(0).key))
 	default:
@@ -237,7 +269,7 @@ func (p *parser) drop() Statement {
 	return d
 }
 
-func (p *parser) insert() Statement {
+func (p *parser) insert() *Insert {
 	p.expect("into")
 	s := &Insert{Table: p.qualifiedName()}
 	if !p.seesQuery(1) {
@@ -254,7 +286,7 @@ func (p *parser) insert() Statement {
 	return s
 }
 
-func (p *parser) update() Statement {
+func (p *parser) update() *Update {
 	s := &Update{Command: strings.ToUpper(p.next().key)}
 	switch s.Command {
 	case "DELETE":
@@ -267,18 +299,34 @@ func (p *parser) update() Statement {
 	s.Table = &TableRef{Name: p.qualifiedName(), Alias: Alias{Name: p.aliasName()}}
 	if s.Table.Span = p.spanFrom(start); s.Command == "UPDATE" {
 		p.expect("set")
-		s.Set = separated(p, func() SelectItem {
-			column := p.ident()
-			p.expect("=")
-			return SelectItem{p.expr(), column}
-		})
+		s.Set = slices.Concat(separated(p, p.assignments)...)
 	}
+	p.refuse(",", s.Command+" with several tables")
 	if s.Command == "UPDATE" && p.take("from") || s.Command == "DELETE" && p.take("using") {
 		s.From = separated(p, p.from)
 	}
 	s.Where = p.clause("where")
 	p.refuse("returning", "RETURNING")
 	return s
+}
+
+// assignments parses a = x, or (a, b) = (x, y).
+func (p *parser) assignments() (all []SelectItem) {
+	columns := p.columnList()
+	if columns == nil {
+		column := p.ident()
+		p.expect("=")
+		return []SelectItem{{p.expr(), column}}
+	}
+	p.expect("=")
+	row := p.expr()
+	if len(fieldsOf(row)) != len(columns) {
+		failAt(p.source, row.Pos().Start, "%d columns need a row of as many values, as in (a, b) = (1, 2)", len(columns))
+	}
+	for i, value := range fieldsOf(row) {
+		all = append(all, SelectItem{value, columns[i]})
+	}
+	return all
 }
 
 func (p *parser) copyTo() Statement {

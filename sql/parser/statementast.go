@@ -72,6 +72,7 @@ type Insert struct {
 // Update is UPDATE, or DELETE or TRUNCATE if Set is empty.
 type Update struct {
 	Span
+	With    []CTE
 	Command string // "UPDATE", "DELETE" or "TRUNCATE TABLE"
 	Table   *TableRef
 	Set     []SelectItem // the alias is the column

@@ -12,7 +12,7 @@ import (
 // The general method is in decorrelate.go. The other cases need less state, or none.
 func (c *Columns) Apply(kind plan.JoinKind, left, right *Node, on ...plan.Expr) *Node {
 	outer := setOf(left.Columns())
-	if !dependsOn(right, outer) {
+	if !dependsOn(right, outer) && !(kind == plan.LeftJoin && c.projectionMayFail(right)) {
 		return left.Join(kind, right, on...)
 	}
 	if kind == plan.InnerJoin {
@@ -33,6 +33,20 @@ func (c *Columns) Apply(kind plan.JoinKind, left, right *Node, on ...plan.Expr) 
 	d := &decorrelator{Columns: c, left: left, outer: outer}
 	r := d.push(right)
 	return left.Join(kind, r.node, append(r.matches(nil), on...)...)
+}
+
+// projectionMayFail reports whether the projections at the top of n may fail. Those of a scalar subquery
+// then follow the join, because Postgres does not compute a subquery that no row needs.
+func (c *Columns) projectionMayFail(n *Node) (fails bool) {
+	for ; n.Op == ProjectOp; n = n.Inputs[0] {
+		for _, e := range n.Exprs {
+			Rewrite(e, func(e plan.Expr) (plan.Expr, bool) {
+				fails = fails || c.MayFail(e)
+				return e, fails
+			})
+		}
+	}
+	return fails
 }
 
 func dependsOn(n *Node, columns map[string]bool) bool {

@@ -230,7 +230,7 @@ func (d *decorrelator) confine(u unnested, exprs []plan.Expr) (unnested, []plan.
 func (c *Columns) MayFail(e plan.Expr) bool {
 	switch e.Operation() {
 	case plan.OpDiv, plan.OpMod:
-		return len(e.Args) == 2 && len(e.Args[1].Columns()) > 0 && c.isTyped(e)
+		return len(e.Args) == 2 && len(e.Args[1].Columns()) > 0 && !excludesZero(e.Args[1]) && c.isTyped(e)
 	case plan.OpCast:
 		from, _ := c.TypeOf(e.Args[0]) // nil after an error
 		return from != nil && (types.IsString(from) || types.IsJSON(from)) && e.Type != types.CastName(types.String) &&
@@ -239,6 +239,10 @@ func (c *Columns) MayFail(e plan.Expr) bool {
 		return len(e.Columns()) > 0 && c.isTyped(e)
 	}
 	return false
+}
+
+func excludesZero(e plan.Expr) bool {
+	return e.Func == "nullif" && len(e.Args) == 2 && Equal(e.Args[1], plan.Lit(0))
 }
 
 func (c *Columns) isTyped(e plan.Expr) bool {

@@ -67,6 +67,10 @@ func (k *block) aggregateCall(tree *parser.Call) plan.Expr {
 	if !owner.clause.aggregates {
 		k.fail(tree, parser.GroupingError, "the aggregate %s is not allowed in %s", tree.Name, owner.clause.name)
 	}
+	for i := 0; tree.OrderBy == nil && tree.WithinGroup == nil && !tree.Distinct && i < len(owner.order); i++ {
+		o := owner.order[i]
+		c.order = append(c.order, sortKey{plan.Col(o.Column), o.Descending, o.NullsFirst, tree})
+	}
 	return k.expandAggregate(tree, c, &owner.grouping.calls)
 }
 
@@ -94,7 +98,7 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 	switch f := c.agg.Func; {
 	case f == plan.CountAgg && len(args) == 0:
 		want = 0
-	case f == plan.StringAgg, f == plan.ArgMinAgg, f == plan.ArgMaxAgg:
+	case f == plan.StringAgg, f == jsonObjectAgg, f == plan.ArgMinAgg, f == plan.ArgMaxAgg:
 		want = 2
 	}
 	if len(args) != want {
@@ -128,6 +132,8 @@ func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.E
 		return k.register(calls, c)
 	case plan.JSONAgg:
 		return k.zoned(plan.Call("to_jsonb", k.register(calls, c.with(plan.ArrayAgg, c.args...))))
+	case jsonObjectAgg:
+		return k.jsonObject(c, calls)
 	case plan.StringAgg:
 		return k.stringAgg(tree, c, calls)
 	case plan.PercentileContAgg, plan.PercentileDiscAgg:
@@ -196,6 +202,17 @@ func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	parts := k.register(calls, c.with(plan.ArrayAgg, plan.Call("||", separator, value)))
 	first := k.register(calls, c.with(plan.ArrayAgg, plan.Call("length", separator))).Index(1)
 	return plan.Call("substr", plan.Call("array_to_string", parts, ""), first.Add(1))
+}
+
+// jsonObject parses the text of the members, of which the last wins among those with the same key. A
+// null key leaves the text invalid, which is an error as in Postgres.
+func (k *block) jsonObject(c call, calls *[]call) plan.Expr {
+	text := func(e plan.Expr) plan.Expr {
+		return plan.Coalesce(plan.Cast(k.zoned(plan.Call("to_jsonb", e)), types.String), "null")
+	}
+	member := plan.Call("concat", text(k.cast(c.at, c.args[0], types.String)), ":", text(c.args[1]))
+	members := plan.Call("array_to_string", k.register(calls, c.with(plan.ArrayAgg, member)), ",")
+	return plan.Cast(plan.Call("||", "{", plan.Call("||", members, "}")), types.JSON)
 }
 
 func (k *block) percentile(tree *parser.Call, c call, calls *[]call) plan.Expr {

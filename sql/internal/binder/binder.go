@@ -59,6 +59,18 @@ type Relation struct {
 	Node    *algebra.Node // has the columns of Outputs and Order
 	Outputs []Output
 	Order   []plan.Order
+
+	// incidental is set if no ORDER BY asks for the order, which Postgres has by the way it produces the
+	// rows, as with unnest. Order-sensitive operators follow it, but a result is not sorted for it.
+	incidental bool
+}
+
+// result returns r as the result of a statement.
+func (r Relation) result() Relation {
+	if r.incidental {
+		r.Order, r.incidental = nil, false
+	}
+	return r
 }
 
 // Output is a column of a result. Several outputs may have the same name, or the same column.
@@ -83,6 +95,7 @@ type Binder struct {
 	source string
 	inView bool            // the source is that of a view
 	narrow map[string]bool // the int64 columns that have at most 32 bits in Postgres
+	bare   map[string]bool // the names that stand alone somewhere, and so may denote the row of a table
 	guards []*guard        // of the enclosing subqueries
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool

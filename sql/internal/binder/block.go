@@ -17,6 +17,7 @@ type block struct {
 	input  *algebra.Node // the result of FROM
 	node   *algebra.Node // the operators so far
 	clause clause
+	order  []plan.Order // of the rows of node, for operators without an order of their own
 
 	replaced      map[parser.Expr]plan.Expr
 	subqueryNames map[*parser.Subquery]string

@@ -66,11 +66,58 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 	case *parser.Subquery:
 		return k.subquery(n), true
 	case *parser.Operation:
+		if expanded := k.expandRows(n); expanded != nil {
+			return k.expr(expanded), true
+		}
 		return k.rowComparison(n)
 	case *parser.Call:
 		return k.call(n)
 	}
 	return e, false
+}
+
+// expandRows writes the rows of tables in o as their columns: in a row constructor, and in a test for
+// null, which Postgres applies to the fields. It returns nil if there are none.
+func (k *block) expandRows(o *parser.Operation) *parser.Operation {
+	var args []parser.Expr
+	expanded := false
+	for _, arg := range o.Args {
+		inner, _ := arg.(*parser.Operation)
+		_, isStar := arg.(*parser.Star)
+		if inner != nil && inner.Op == "row" {
+			if inner = k.expandRows(inner); inner != nil {
+				arg, expanded = inner, true
+			}
+		} else if isStar && o.Op == "row" {
+			args, expanded = append(args, k.fieldsOf(arg)...), true
+			continue
+		} else if o.Op == "is null" || o.Op == "is not null" {
+			if fields := k.fieldsOf(arg); fields != nil {
+				arg, expanded = &parser.Operation{Span: *arg.Pos(), Op: "row", Args: fields}, true
+			}
+		}
+		args = append(args, arg)
+	}
+	if !expanded {
+		return nil
+	}
+	return &parser.Operation{Span: o.Span, Op: o.Op, Quantifier: o.Quantifier, Args: args}
+}
+
+// fieldsOf returns the columns that a star or the name of a table stands for, and otherwise nil.
+func (k *block) fieldsOf(tree parser.Expr) (fields []parser.Expr) {
+	star, ok := tree.(*parser.Star)
+	if name, isName := tree.(*parser.Name); isName && k.tableNamed(name) != nil && k.expr(name).Op != plan.OpCol &&
+		len(name.Parts) == 1 {
+		star, ok = &parser.Star{Span: name.Span, Of: name}, true
+	}
+	if !ok {
+		return nil
+	}
+	for _, it := range k.expand(star) {
+		fields = append(fields, &bound{star.Span, it.expr})
+	}
+	return fields
 }
 
 // call binds a function call unless it is a scalar function of package kernel.
@@ -87,6 +134,8 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 		k.unknownAggregate(c)
 	case c.Name == "grouping":
 		return k.groupingCall(c), true
+	case c.Name == "regexp_matches" && !k.clause.sets: // in a condition, it is the predicate of job files
+		return e, false
 	case setFunctions[c.Name] != "":
 		return k.setCall(c), true
 	case len(c.Args) == 0 && (c.Name == "now" || c.Name == "transaction_timestamp" || c.Name == "statement_timestamp"):

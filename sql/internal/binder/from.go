@@ -8,19 +8,17 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// fromList binds FROM. If that is a single subquery, it also returns its order, which Postgres keeps in
-// practice.
-func (b *Binder) fromList(list []parser.From, outer *scope) (n *algebra.Node, names *scope, order []plan.Order) {
-	n, names = algebra.Unit(), &scope{}
+// fromList binds FROM. A single subquery keeps its order, as it does in Postgres in practice.
+func (b *Binder) fromList(list []parser.From, outer *scope) source {
+	all := source{node: algebra.Unit(), names: &scope{}}
 	for i, f := range list {
-		next := b.from(f, outer, names.within(outer))
-		if names = b.merge(f, names, next.names); i == 0 {
-			n, order = next.node, next.order
-		} else {
-			n, order = b.Apply(plan.InnerJoin, n, next.node), nil
+		next := b.from(f, outer, all.names.within(outer))
+		if next.names = b.merge(f, all.names, next.names); i > 0 {
+			next = source{b.Apply(plan.InnerJoin, all.node, next.node), next.names, slices.Concat(all.order, next.order), true}
 		}
+		all = next
 	}
-	return n, names, order
+	return all
 }
 
 // from binds an item of FROM. lateral also has the names of the items to its left.
@@ -50,7 +48,7 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 }
 
 func (b *Binder) derived(r Relation, name string, alias parser.Alias) source {
-	return source{r.Node, b.aliased(table{name: name, columns: r.Outputs}, alias), r.Order}
+	return source{r.Node, b.aliased(table{name: name, columns: r.Outputs}, alias), r.Order, r.incidental}
 }
 
 func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
@@ -66,6 +64,7 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	}
 	source, inView := b.source, b.inView
 	b.source, b.inView = entry.View.Source, true
+	b.noteBareNames(entry.View.Query)
 	r := b.query(entry.View.Query, nil)
 	r.Outputs, b.source, b.inView = b.renamed(r.Outputs, entry.View.Columns), source, inView
 	return b.derived(r, name, f.Alias)
@@ -118,6 +117,12 @@ func (b *Binder) join(j *parser.Join, outer, lateral *scope) source {
 	} else {
 		right = b.from(j.Right, outer, lateral)
 	}
+	if j.Kind == "right" || j.Kind == "full" {
+		left = b.padded(left)
+	}
+	if j.Kind == "left" || j.Kind == "full" {
+		right = b.padded(right)
+	}
 	names := b.merge(j.Right, left.names, right.names)
 	on, merged := b.using(j, left.names, right.names, names)
 	if j.On != nil {
@@ -140,7 +145,7 @@ func (b *Binder) join(j *parser.Join, outer, lateral *scope) source {
 	if j.Alias.Name.Name != "" {
 		names = b.aliased(table{columns: names.columns}, j.Alias)
 	}
-	return source{node: n.Extend(merged...), names: names}
+	return source{n.Extend(merged...), names, slices.Concat(left.order, right.order), true}
 }
 
 // outerJoin adds the subqueries of a join condition to the input whose columns they read.

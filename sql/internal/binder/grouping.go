@@ -149,7 +149,7 @@ func (k *block) addDependentKeys() {
 			slices.ContainsFunc(t.key, func(c string) bool { return g.index(plan.Col(c)) < 0 }) {
 			continue
 		}
-		for _, c := range t.columns {
+		for _, c := range append(slices.Clip(t.columns), Output{Name: "present", Column: t.present}) {
 			if e := plan.Col(c.Column); g.index(e) < 0 && k.mentions[c.Column] != nil {
 				g.sets[0], g.keys = append(g.sets[0], len(g.keys)), append(g.keys, item{c.Name, e, g.keys[0].at})
 			}

@@ -31,6 +31,7 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 	for _, c := range columns {
 		want = append(want, t.Schema.Field(c).Type)
 	}
+	b.noteBareNames(q)
 	q = b.withDefaults(q, t, columns)
 	if v, ok := q.Body.(*parser.Values); ok && q.With == nil && q.OrderBy == nil && q.Limit == nil && q.Offset == nil {
 		r = b.values(v, nil, want)
@@ -56,7 +57,7 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 		items = append(items, item{f.Name, value, q})
 	}
 	out := k.outputs(items)
-	out.Node, out.Order = k.node, r.Order
+	out.Node, out.Order = k.node, r.result().Order
 	return out, nil
 }
 

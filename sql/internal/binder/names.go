@@ -7,6 +7,9 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
+// jsonObjectAgg is no function of the engine. The binder expands it.
+const jsonObjectAgg plan.AggFunc = "jsonb_object_agg"
+
 // aggregates maps the aggregates of SQL to the functions of the engine.
 var aggregates = map[string]plan.AggFunc{
 	"count": plan.CountAgg, "sum": plan.SumAgg, "avg": plan.AvgAgg, "min": plan.MinAgg, "max": plan.MaxAgg,
@@ -14,6 +17,7 @@ var aggregates = map[string]plan.AggFunc{
 	"variance": plan.VarSampAgg, "var_samp": plan.VarSampAgg, "var_pop": plan.VarPopAgg,
 	"bool_and": plan.BoolAndAgg, "every": plan.BoolAndAgg, "bool_or": plan.BoolOrAgg,
 	"array_agg": plan.ArrayAgg, "string_agg": plan.StringAgg, "jsonb_agg": plan.JSONAgg, "json_agg": plan.JSONAgg,
+	"jsonb_object_agg": jsonObjectAgg, "json_object_agg": jsonObjectAgg,
 	"percentile_cont": plan.PercentileContAgg, "percentile_disc": plan.PercentileDiscAgg,
 	"arg_min": plan.ArgMinAgg, "arg_max": plan.ArgMaxAgg, "min_by": plan.ArgMinAgg, "max_by": plan.ArgMaxAgg,
 	"approx_count_distinct": plan.ApproxDistinctAgg,
@@ -31,6 +35,7 @@ var setFunctions = map[string]string{
 	"unnest":                    "unnest",
 	"generate_series":           "generate_series",
 	"string_to_table":           "string_to_array",
+	"regexp_matches":            "regexp_match_all",
 	"regexp_split_to_table":     "regexp_split_to_array",
 	"jsonb_array_elements":      "jsonb_array_elements",
 	"jsonb_array_elements_text": "jsonb_array_elements_text",

@@ -34,6 +34,9 @@ func (b *Binder) sorted(q *parser.Query, outer *scope) (r Relation, page Page) {
 		b.fail(q, parser.SyntaxError, "WITH TIES needs an ORDER BY clause")
 	}
 	k := b.newBlock(q, algebra.Unit(), &scope{outer: outer})
+	if hasColumns(q.Offset) || hasColumns(q.Limit) {
+		return b.limitedByRow(q, r, outer), Page{Limit: -1}
+	}
 	return r, Page{Offset: k.count(q.Offset, "an OFFSET", 0), Limit: k.count(q.Limit, "a LIMIT", -1)}
 }
 
@@ -70,7 +73,7 @@ func (b *Binder) orderOutputs(r Relation, keys []parser.SortKey, outer *scope) R
 		items = append(items, item{o.Name, plan.Col(o.Column), keys[0].Expr})
 	}
 	order := k.sortKeys(clause{name: "ORDER BY"}, keys, items)
-	r.Order = k.orderColumns(order)
+	r.Order, r.incidental = k.orderColumns(order), false
 	r.Node = k.node
 	return r
 }
@@ -90,6 +93,44 @@ func (k *block) count(tree parser.Expr, what string, absent int64) int64 {
 	return min(v.Int, math.MaxInt64/2)
 }
 
+// hasColumns reports whether an expression, which may be nil, has a subquery or a name.
+func hasColumns(tree parser.Expr) (found bool) {
+	_ = parser.Walk(tree, func(n parser.Statement, _ int) error { // the visitor never fails
+		switch n.(type) {
+		case *parser.Name, *parser.Subquery:
+			found = true
+		}
+		return nil
+	})
+	return found
+}
+
+// limitedByRow applies a LIMIT or OFFSET that is not a constant, by numbering the rows.
+func (b *Binder) limitedByRow(q *parser.Query, r Relation, outer *scope) Relation {
+	window, number, bounded := b.numbered(q, r)
+	k := b.newBlock(q, window, &scope{outer: outer})
+	count := func(tree parser.Expr, absent int64) plan.Expr {
+		if tree == nil {
+			return plan.Lit(absent)
+		}
+		n := plan.Coalesce(k.cast(tree, k.in(clause{name: "LIMIT or OFFSET"}, tree), types.Int64), absent)
+		return n.Div(plan.If(n.Lt(0), 0, 1)) // division by zero rejects a negative number
+	}
+	offset := count(q.Offset, 0)
+	k.filter(q, number.Gt(offset).And(bounded.Sub(offset).Le(count(q.Limit, math.MaxInt64))))
+	r.Node = k.node
+	return r
+}
+
+// numbered returns the rows of r with their numbers, and the value that LIMIT bounds.
+func (b *Binder) numbered(q *parser.Query, r Relation) (window *algebra.Node, number, bounded plan.Expr) {
+	window = &algebra.Node{Op: algebra.WindowOp, Inputs: []*algebra.Node{r.Node}, Order: r.Order, Frame: defaultFrame}
+	if window.Aggs = []plan.Agg{{Func: plan.RowNumberFunc, Name: b.New("row_number", types.Int64)}}; q.WithTies {
+		window.Aggs = append(window.Aggs, plan.Agg{Func: plan.RankFunc, Name: b.New("rank", types.Int64)})
+	}
+	return window, plan.Col(window.Aggs[0].Name), plan.Col(window.Aggs[len(window.Aggs)-1].Name)
+}
+
 func (b *Binder) limited(q *parser.Query, r Relation, p Page) Relation {
 	last := p.Offset + p.Limit
 	switch {
@@ -102,16 +143,9 @@ func (b *Binder) limited(q *parser.Query, r Relation, p Page) Relation {
 			r.Node = top.Filter(plan.Col(top.Position).Gt(p.Offset))
 		}
 	case p.Limit > 0 || p.Offset > 0:
-		number := plan.Agg{Func: plan.RowNumberFunc, Name: b.New("row_number", types.Int64)}
-		bounded := number
-		window := &algebra.Node{Op: algebra.WindowOp, Inputs: []*algebra.Node{r.Node}, Order: r.Order,
-			Frame: defaultFrame}
-		if window.Aggs = []plan.Agg{number}; q.WithTies {
-			bounded = plan.Agg{Func: plan.RankFunc, Name: b.New("rank", types.Int64)}
-			window.Aggs = append(window.Aggs, bounded)
-		}
-		if r.Node = window.Filter(plan.Col(number.Name).Gt(p.Offset)); p.Limit > 0 {
-			r.Node = r.Node.Filter(plan.Col(bounded.Name).Le(last))
+		window, number, bounded := b.numbered(q, r)
+		if r.Node = window.Filter(number.Gt(p.Offset)); p.Limit > 0 {
+			r.Node = r.Node.Filter(bounded.Le(last))
 		}
 	}
 	return r

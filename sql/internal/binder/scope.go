@@ -25,6 +25,7 @@ type table struct {
 	name    string
 	columns []Output
 	key     []string // the columns of its primary key; nil: none
+	present string   // a column that is null where an outer join has padded the row; empty: none
 	scalar  bool     // it is a function with one column, which the name of the table also denotes
 }
 
@@ -127,7 +128,44 @@ func wholeRow(t *table) plan.Expr {
 	for _, c := range t.columns {
 		pairs = append(pairs, c.Name, plan.Col(c.Column))
 	}
+	if t.present != "" {
+		return plan.If(plan.Col(t.present), plan.Call("named_struct", pairs...), nil)
+	}
 	return plan.Call("named_struct", pairs...)
+}
+
+// noteBareNames records the names in a query that may denote the row of a table.
+func (b *Binder) noteBareNames(q *parser.Query) {
+	expanded := map[parser.Expr]bool{}
+	_ = parser.Walk(q, func(n parser.Statement, _ int) error { // the visitor never fails
+		switch n := n.(type) {
+		case *parser.Select:
+			for _, it := range n.Items {
+				if star, ok := it.Expr.(*parser.Star); ok {
+					expanded[star.Of] = true
+				}
+			}
+		case *parser.Name:
+			if len(n.Parts) == 1 && !expanded[n] {
+				b.bare[strings.ToLower(n.Parts[0].Name)] = true
+			}
+		}
+		return nil
+	})
+}
+
+// padded prepares an input that an outer join pads with nulls. The row of a table is then null, which
+// differs from a row of nulls.
+func (b *Binder) padded(s source) source {
+	tables := slices.Clone(s.names.tables)
+	for i, t := range tables {
+		if t.present == "" && !t.scalar && b.bare[strings.ToLower(t.name)] {
+			present := b.Define("present", plan.Lit(true))
+			s.node, tables[i].present = s.node.Extend(present), present.Name
+		}
+	}
+	s.names = &scope{columns: s.names.columns, tables: tables}
+	return s
 }
 
 func (b *Binder) noColumn(n *parser.Name, s *scope) {
@@ -202,7 +240,8 @@ func (b *Binder) Rename(r Relation, names []parser.Ident) (_ Relation, err error
 
 // source is a bound item of FROM.
 type source struct {
-	node  *algebra.Node
-	names *scope
-	order []plan.Order
+	node       *algebra.Node
+	names      *scope
+	order      []plan.Order
+	incidental bool // see Relation
 }

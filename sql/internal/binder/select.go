@@ -6,9 +6,9 @@ import (
 )
 
 func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *scope) Relation {
-	input, names, inherited := b.fromList(s.From, outer)
-	k := b.newBlock(s, input, names.within(outer))
-	k.windows.named = s.Windows
+	from := b.fromList(s.From, outer)
+	k := b.newBlock(s, from.node, from.names.within(outer))
+	k.windows.named, k.order = s.Windows, from.order
 	k.where(clause{name: "WHERE"}, s.Where)
 	groupBy := k.groupWindow(s.GroupBy)
 
@@ -29,7 +29,7 @@ func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *
 
 	if s.GroupBy != nil || s.Having != nil || k.grouping.calls != nil || k.grouping.masks != nil {
 		k.aggregate()
-		inherited = nil
+		k.order = nil
 	}
 	if s.Having != nil {
 		k.filter(s.Having, having)
@@ -39,8 +39,8 @@ func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *
 	}
 	k.addSets()
 	r := k.outputs(items)
-	if r.Order = k.orderColumns(order); orderBy == nil && !s.Distinct && k.sets == nil {
-		r.Order = inherited
+	if r.Order = k.orderColumns(order); orderBy == nil && !s.Distinct {
+		r.Order, r.incidental = k.order, from.incidental || k.sets != nil
 	}
 	r.Node = k.distinct(s, r, distinctOn)
 	return r

@@ -1,6 +1,7 @@
 package binder
 
 import (
+	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -38,7 +39,9 @@ func (k *block) setCall(c *parser.Call) plan.Expr {
 // elements.
 func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 	lists := k.exprs(args)
-	if name != "unnest" {
+	if name == "regexp_matches" {
+		lists = []plan.Expr{regexpMatches(lists)}
+	} else if name != "unnest" {
 		lists = []plan.Expr{k.zoned(plan.Expr{Op: plan.OpCall, Func: setFunctions[name], Args: lists})}
 	}
 	if len(lists) == 0 {
@@ -58,6 +61,15 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 	return lists
 }
 
+// regexpMatches returns the groups of the first match, or of all matches with the flag g.
+func regexpMatches(args []plan.Expr) plan.Expr {
+	last := plan.Lit(1)
+	if args = slices.Clone(args); len(args) == 3 {
+		last, args[2] = plan.If(plan.Call("contains", args[2], "g"), math.MaxInt32, 1), plan.Call("replace", args[2], "g", "")
+	}
+	return plan.Call("slice", plan.Expr{Op: plan.OpCall, Func: setFunctions["regexp_matches"], Args: args}, 1, last)
+}
+
 // addSets unnests the lists of the select list in step.
 func (k *block) addSets() {
 	var lists []plan.Expr
@@ -65,8 +77,20 @@ func (k *block) addSets() {
 		lists = append(lists, k.ready(s.at, s.list))
 	}
 	if lists != nil {
-		k.node = k.unnest(k.node, lists, "")
+		k.unnestInOrder(lists, "")
 	}
+}
+
+// unnestInOrder appends the elements of lists to node, and their positions to its order.
+func (k *block) unnestInOrder(lists []plan.Expr, position string) {
+	key := position
+	if first := lists[0]; len(lists) == 1 && first.Func == "generate_series" && len(first.Args) == 2 {
+		key = first.Name
+	} else if position == "" {
+		position = k.New("position", types.Int64)
+		key = position
+	}
+	k.node, k.order = k.unnest(k.node, lists, position), append(slices.Clip(k.order), plan.Order{Column: key})
 }
 
 // addGroupedSets unnests the lists that GROUP BY reads, which precedes the aggregation.
@@ -139,7 +163,7 @@ func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
 		for i, e := range lists {
 			lists[i], values = k.ready(f, e), append(values, plan.Col(e.Name))
 		}
-		k.node = k.unnest(k.node, lists, map[bool]string{true: position}[f.Ordinality])
+		k.unnestInOrder(lists, map[bool]string{true: position}[f.Ordinality])
 	}
 	items := k.functionColumns(f, values)
 	scalar := len(items) == 1 && !f.Ordinality
@@ -147,7 +171,7 @@ func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
 		items = append(items, item{"ordinality", plan.Col(position), f})
 	}
 	t := table{name: f.Name, columns: k.outputs(items).Outputs, scalar: scalar}
-	return source{node: k.node, names: b.aliased(t, f.Alias)}
+	return source{k.node, b.aliased(t, f.Alias), k.order, true}
 }
 
 // functionColumns names the values of a function in FROM. As in Postgres, a struct yields its fields.

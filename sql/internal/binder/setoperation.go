@@ -112,8 +112,16 @@ func (b *Binder) values(v *parser.Values, outer *scope, want []arrow.DataType) (
 			row[c] = b.cast(v.Rows[i][c], row[c], b.Type(column)).As(column)
 		}
 	}
+	columns := r.Columns()
+	if len(rows) > 1 && want == nil {
+		position := b.New("position", types.Int64)
+		for i := range rows {
+			rows[i] = append(rows[i], plan.Lit(i).As(position))
+		}
+		columns, r.Order, r.incidental = append(columns, position), []plan.Order{{Column: position}}, true
+	}
 	if constant {
-		r.Node = b.constantRows(v, rows, r.Columns())
+		r.Node = b.constantRows(v, rows, columns)
 		return r
 	}
 	var inputs []*algebra.Node
@@ -133,7 +141,7 @@ func (b *Binder) constantRows(v *parser.Values, rows [][]plan.Expr, columns []st
 	builder := vector.NewBuilder(schema)
 	for i, row := range rows {
 		for c, e := range row {
-			value, null := b.evaluate(v.Rows[i][c], e)
+			value, null := b.evaluate(v.Rows[i][min(c, len(v.Rows[i])-1)], e)
 			if fmt.Fprintf(digest, "%t %#v\n", null, value); null {
 				builder.AppendNull(c)
 			} else {

@@ -15,23 +15,25 @@ import (
 // New returns a binder for a statement in the given text.
 func New(env Env, source string) *Binder {
 	return &Binder{Columns: algebra.NewColumns(), env: env, source: source, narrow: map[string]bool{},
-		eventTimes: map[string]bool{}, procTimes: map[string]bool{}, bindExpr: (*block).lower}
+		bare: map[string]bool{}, eventTimes: map[string]bool{}, procTimes: map[string]bool{}, bindExpr: (*block).lower}
 }
 
 // Query binds a query.
 func (b *Binder) Query(q *parser.Query) (r Relation, err error) {
 	defer parser.Catch(&err)
-	return b.query(q, nil), nil
+	b.noteBareNames(q)
+	return b.query(q, nil).result(), nil
 }
 
 // QueryPage is like Query for a caller that reads the result once. If the query has no order, that caller
 // applies the page itself. It then gets the first rows of the input, and can stop early.
 func (b *Binder) QueryPage(q *parser.Query) (r Relation, page Page, err error) {
 	defer parser.Catch(&err)
-	if r, page = b.sorted(q, nil); !q.WithTies && (r.Order == nil || page.Limit < 0) {
-		return r, page, nil
+	b.noteBareNames(q)
+	if r, page = b.sorted(q, nil); !q.WithTies && (r.result().Order == nil || page.Limit < 0) {
+		return r.result(), page, nil
 	}
-	return b.limited(q, r, page), Page{Limit: -1}, nil
+	return b.limited(q, r, page).result(), Page{Limit: -1}, nil
 }
 
 // Computed binds a computed column of a table. Columns has a named expression for each field of the table,

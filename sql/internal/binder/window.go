@@ -211,6 +211,20 @@ func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.F
 	return plan.FrameBound{Number: sign + text}
 }
 
+// followsInput reports whether a window without ORDER BY depends on the order of its input, and not on
+// its rows being peers.
+func (w *window) followsInput() (follows bool) {
+	for _, c := range w.calls {
+		switch f := c.agg.Func; {
+		case f == plan.RowNumberFunc, f == plan.NtileFunc, f.IsNavigation(), f == plan.ArrayAgg:
+			follows = true
+		case f.IsRanking():
+			return false
+		}
+	}
+	return follows || !w.frame.Range && !(w.frame.Start.Unbounded && w.frame.End.Unbounded)
+}
+
 // addWindows builds one operator for each distinct OVER clause.
 func (k *block) addWindows() {
 	for _, w := range k.windows.all {
@@ -218,6 +232,11 @@ func (k *block) addWindows() {
 			continue
 		}
 		n := &algebra.Node{Op: algebra.WindowOp, Frame: w.frame, Order: k.orderColumns(w.order)}
+		if w.order == nil && k.order != nil && w.followsInput() {
+			if n.Order = k.order; w.frame.Range { // all rows are peers
+				n.Frame = plan.Frame{Start: plan.FrameBound{Unbounded: true}, End: plan.FrameBound{Unbounded: true}}
+			}
+		}
 		for _, e := range w.partition {
 			n.Keys = append(n.Keys, k.column(w.at, "partition", e))
 		}

@@ -90,12 +90,14 @@ var postgresKinds = map[uint32]string{
 // oracle runs statements in both systems.
 type oracle struct {
 	t        *testing.T
+	url      string // of the database in Postgres
 	postgres *pgconn.PgConn
 	session  *sql.Session
 }
 
 func newOracle(t *testing.T) *oracle {
-	conn, err := pgconn.Connect(t.Context(), server.Get(t).Database(t).URL+"?timezone=UTC&jit=off")
+	url := server.Get(t).Database(t).URL
+	conn, err := pgconn.Connect(t.Context(), url+"?timezone=UTC&jit=off")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +107,7 @@ func newOracle(t *testing.T) *oracle {
 			t.Error(err)
 		}
 	})
-	return &oracle{t, conn, db.Session()}
+	return &oracle{t, url, conn, db.Session()}
 }
 
 func (o *oracle) expected(statement string) (a answer) {
@@ -170,12 +172,8 @@ func (o *oracle) check(queries []string, steps [][]string) {
 	definitions := slices.Clone(views)
 	for i, q := range queries {
 		if want, agree := o.once(q); agree && want.err == nil {
-			var names []string
-			for c := range want.columns {
-				names = append(names, fmt.Sprint("c", c))
-			}
 			views[i] = fmt.Sprint("view", i)
-			definitions[i] = fmt.Sprintf("create materialized view %s (%s) as %s", views[i], strings.Join(names, ", "), q)
+			definitions[i] = createView(views[i], len(want.columns), q)
 		}
 	}
 	create := func(parity int) {
@@ -207,6 +205,14 @@ func (o *oracle) check(queries []string, steps [][]string) {
 			o.t.Fatal(a.err)
 		}
 	}
+}
+
+func createView(name string, columns int, query string) string {
+	var names []string
+	for c := range columns {
+		names = append(names, fmt.Sprint("c", c))
+	}
+	return fmt.Sprintf("create materialized view %s (%s) as %s", name, strings.Join(names, ", "), query)
 }
 
 // difference describes how got differs from want, or returns "".

@@ -11,55 +11,71 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 1, "the number of random databases, each with 25 queries")
+	seeds     = flag.Int("seeds", 1, "the number of random databases")
 	firstSeed = flag.Int("seed", 1, "the first seed")
 )
 
-func TestRandomQueries(t *testing.T) {
-	o := newOracle(t)
-	for _, name := range tables {
-		o.exec("create table " + name + " (i int, j bigint, n numeric(6, 2), s text, b boolean)")
-	}
+const definition = " (i int, j bigint, n numeric(6, 2), s text, b boolean, d date, l int[])"
+
+// forEachSeed calls check with random queries that Postgres accepts, and with steps as for oracle.check.
+func forEachSeed(o *oracle, count int, check func(queries []string, steps [][]string)) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		g := &generator{Rand: rand.New(rand.NewPCG(uint64(seed), 0))}
 		var queries []string
-		for len(queries) < 25 {
+		for len(queries) < count {
 			// Postgres refuses a few, such as a lateral reference across a full join.
 			if q := g.query(nil, g.kinds(), 3); len(q) < 1500 && o.expected(q).err == nil {
 				queries = append(queries, q)
 			}
 		}
-		failed := t.Failed()
-		if o.check(queries, g.steps()); t.Failed() && !failed {
-			t.Logf("to repeat the first failure: -seed %d -seeds 1", seed)
+		failed := o.t.Failed()
+		if check(queries, g.steps()); o.t.Failed() && !failed {
+			o.t.Logf("to repeat the first failure: -seed %d -seeds 1", seed)
 		}
 	}
 }
 
+func TestRandomQueries(t *testing.T) {
+	o := newOracle(t)
+	for _, name := range tables {
+		o.exec("create table " + name + definition)
+	}
+	forEachSeed(o, 25, o.check)
+}
+
 var tables = []string{"r", "q", "p"}
 
-// A kind is a letter for a type: i for integers, n for numeric, s for text and b for boolean.
+// A kind is a letter for a type: i for integers, n for numeric, s for text, b for boolean, d for
+// date and l for an array of integers.
 var literals = map[byte][]string{
 	'i': {"0", "1", "2", "3", "(-1)", "1", "2", "null::int"},
 	'n': {"0.50", "1.00", "2.00", "(-1.25)", "null::numeric(6, 2)"},
 	's': {"'a'::text", "'b'::text", "''::text", "'ab'::text", "null::text"},
 	'b': {"true", "false", "true", "null::boolean"},
+	'd': {"date '2024-02-28'", "date '2024-02-29'", "date '2024-03-01'", "null::date"},
+	'l': {"array[1]", "array[2, 1, 2]", "array[3, null]", "'{}'::int[]", "null::int[]"},
 }
 
-// forms lists expressions by kind. $ and a kind stand for an operand.
+// forms lists expressions by kind. $ and a kind stand for an operand, and # repeats the previous one.
 var forms = map[byte][]string{
-	'i': {"($i + $i)", "($i - $i)", "($i * $i)", "($i / nullif($i, 0))", "abs($i)", "length($s)", "$n::int"},
+	'i': {"($i + $i)", "($i - $i)", "($i * $i)", "($i / nullif($i, 0))", "abs($i)", "length($s)", "$n::int",
+		"($d - $d)", "cardinality($l)", "($l)[$i]"},
+	'd': {"($d + $i::int)", "date_trunc('month', $d)::date"},
+	'l': {"($l || $i::int)", "array[$i::int, $i::int]", "($l)[2:]"},
 	'n': {"($n + $i)", "($n - $n)", "($n * $i)", "round($n, 1)", "coalesce($n, $i)"},
 	's': {"($s || $s)", "upper($s)", "$i::text", "left($s, 1)"},
 	'b': {"($i = $i)", "($i = $i)", "($i < $i)", "($i <> $n)", "($s = $s)", "($n >= $i)", "($b and $b)", "($b or $b)",
 		"(not $b)", "($i is null)", "($s is distinct from $s)", "($i in ($i, $i))", "($i between $i and $i)",
-		"(($i, $s) < ($i, $s))"},
+		"(($i, $s) < ($i, $s))", "($d <= $d)", "($l = $l)", "($i = any($l))"},
 }
 
 var aggregateForms = map[byte][]string{
-	'i': {"count(*)", "count($s)", "sum($i::int)", "min($i)", "max($i)", "count(*) filter (where $b)"},
-	'n': {"sum($n)", "max($n)", "sum($i::bigint)", "sum($n) filter (where $b)"},
-	's': {"min($s)", "max($s)"},
+	'i': {"count(*)", "count($s)", "sum($i::int)", "min($i)", "max($i)", "count(*) filter (where $b)",
+		"percentile_disc(0.5) within group (order by $i)", "sum(distinct $i::int)"},
+	'd': {"min($d)", "max($d) filter (where $b)"},
+	'l': {"array_agg($i::int order by #::int desc)", "array_agg(distinct $i::int)", "max($l)"},
+	'n': {"sum($n)", "max($n)", "sum($i::bigint)", "sum($n) filter (where $b)", "round(avg($n), 2)"},
+	's': {"min($s)", "max($s)", "string_agg($s, ',' order by #)"},
 	'b': {"bool_and($b)", "bool_or($b)"},
 }
 
@@ -77,7 +93,7 @@ type generator struct {
 
 func (g *generator) pick(choices ...string) string { return choices[g.IntN(len(choices))] }
 func (g *generator) oneIn(n int) bool              { return g.IntN(n) == 0 }
-func (g *generator) kind() byte                    { return "iiinsb"[g.IntN(6)] }
+func (g *generator) kind() byte                    { return "iiiinsbdl"[g.IntN(9)] }
 
 func (g *generator) kinds() string {
 	return string([]byte{g.kind(), g.kind(), g.kind()}[:1+g.IntN(3)])
@@ -87,7 +103,8 @@ func (g *generator) kinds() string {
 func (g *generator) fill(form string, scope []column, depth int) string {
 	parts := strings.Split(form, "$")
 	for i, part := range parts[1:] {
-		parts[i+1] = g.expr(scope, part[0], depth) + part[1:]
+		operand := g.expr(scope, part[0], depth)
+		parts[i+1] = operand + strings.ReplaceAll(part[1:], "#", operand)
 	}
 	return strings.Join(parts, "")
 }
@@ -98,7 +115,7 @@ func (g *generator) steps() [][]string {
 		insert := func(n int) string {
 			rows := make([]string, n)
 			for i := range rows {
-				rows[i] = g.fill("($i, $i, $n, $s, $b)", nil, 0)
+				rows[i] = g.fill("($i, $i, $n, $s, $b, $d, $l)", nil, 0)
 			}
 			return "insert into " + name + " values " + strings.Join(rows, ", ")
 		}
@@ -112,8 +129,8 @@ func (g *generator) steps() [][]string {
 }
 
 func columnsOf(alias string) (columns []column) {
-	for i, name := range "ijnsb" {
-		columns = append(columns, column{alias + "." + string(name), "iinsb"[i]})
+	for i, name := range "ijnsbdl" {
+		columns = append(columns, column{alias + "." + string(name), "iinsbdl"[i]})
 	}
 	return columns
 }
@@ -155,12 +172,20 @@ func (g *generator) from(outer []column, depth int) (text string, columns []colu
 	switch choice := g.IntN(6); {
 	case depth <= 0 || choice < 3:
 		return g.pick(tables...) + " " + alias, columnsOf(alias)
+	case outer != nil && g.oneIn(5):
+		rows := g.fill(g.pick("unnest($l)", "generate_series($i, $i)"), outer, 1)
+		return fmt.Sprintf("%s with ordinality %s (x, n)", rows, alias), []column{{alias + ".x", 'i'}, {alias + ".n", 'i'}}
 	case choice == 3:
 		kinds := "i" + g.kinds()
 		for i := range kinds {
 			columns = append(columns, column{fmt.Sprint(alias, ".c", i), kinds[i]})
 		}
-		return "lateral (" + g.query(outer, kinds, depth-1) + ") " + alias, columns
+		q := g.query(outer, kinds, depth-1)
+		if g.oneIn(4) {
+			q = fmt.Sprintf("with w as (%s) select y.* from w x %s w y %s", q, g.pick("join", "left join", "full join"),
+				g.pick("using (c0)", "on x.c0 = y.c0 + 1"))
+		}
+		return "lateral (" + q + ") " + alias, columns
 	}
 	kind := g.pick("join", "left join", "left join", "right join", "full join")
 	left, x := g.from(outer, depth-1)
@@ -234,6 +259,8 @@ func (g *generator) selection(outer []column, kinds string, depth int) string {
 	for i := range items {
 		if items[i] = g.expr(slices.Concat(outer, own, results), kinds[i], depth-g.IntN(2)); g.oneIn(7) && own != nil {
 			items[i] = g.window(own, kinds[i])
+		} else if i == 0 && results == nil && g.oneIn(8) {
+			items[i] = g.rowWindow(own, kinds[i])
 		}
 		items[i] += fmt.Sprint(" as c", i)
 	}
@@ -250,4 +277,20 @@ func (g *generator) window(own []column, kind byte) string {
 	return fmt.Sprintf("%s over (%s order by %s%s %s)", call, partition, g.expr(own, 'i', 0)+" + 0", g.direction(),
 		g.pick("", "", "range between 1 preceding and 1 following", "range between current row and unbounded following",
 			"groups 1 preceding", "rows between unbounded preceding and unbounded following"))
+}
+
+// rowWindow returns a window function that tells peers apart. Only equal rows are peers, so the result is
+// certain as long as a query has only one such function.
+func (g *generator) rowWindow(own []column, kind byte) string {
+	calls := []string{"lag(?)", "lead(?, 2)", "first_value(?)", "last_value(?)", "nth_value(?, 2)"}
+	call := g.fill(strings.ReplaceAll(g.pick(calls...), "?", "$"+string(kind)), own, 0)
+	if kind == 'i' && g.oneIn(2) {
+		call = g.fill(g.pick("row_number()", "ntile(3)", "sum($i::int)"), own, 0)
+	}
+	var keys []string
+	for _, i := range g.Perm(len(own)) {
+		keys = append(keys, own[i].text+g.direction())
+	}
+	return fmt.Sprintf("%s over (%s order by %s %s)", call, g.pick("", "partition by "+own[g.IntN(len(own))].text),
+		strings.Join(keys, ", "), g.pick("", "rows 1 preceding", "rows between 1 following and 2 following"))
 }

@@ -121,13 +121,9 @@ func (s *script) query(path string, head []string, query, want string) {
 	s.queries++
 	sorted := head[2] == "rowsort" || s.byRow
 	if *asViews {
-		var names []string
-		for c := range len(head[1]) {
-			names = append(names, fmt.Sprint("c", c))
-		}
 		// A view has no order, so its rows are compared with those of the query, which must also be right.
-		got := ask(s.t.Context(), s.session, fmt.Sprintf("drop materialized view if exists v; "+
-			"create materialized view v (%s) as %s; table v", strings.Join(names, ", "), query))
+		got := ask(s.t.Context(), s.session, "drop materialized view if exists v; "+
+			createView("v", len(head[1]), query)+"; table v")
 		if d := difference(ask(s.t.Context(), s.session, query), got, false); d != "" {
 			s.t.Errorf("%s: %s\nas a view: %s", path, query, d)
 			return

@@ -62,6 +62,26 @@ select 1 from t having count(*) > 100
 select exists (select 1 from u), count(*) from t where false
 select x.* from (t join u using (id, a, s)) x
 select t.*, a from t order by a + id, id limit 2
+select id, array(select x + 1 from unnest(l) x), (select array_agg(x) from unnest(l) x), (select x from unnest(m) x limit 1), array(select unnest(m)) from w
+select string_agg(x::text, ','), (select jsonb_agg(y) from generate_series(12, 1, -5) y) from generate_series(1, 12) x
+select array_agg(id), string_agg(s, ','), string_agg(s, id::text), sum(id) from (select id, s from t order by id desc) y
+select id, row_number() over (), lag(s) over (), last_value(id) over (), sum(id) over (rows 1 preceding) from (select * from t order by id desc) y
+select id, array_agg(x) from w, unnest(m) x group by id
+select id, jsonb_agg(e) from w left join lateral jsonb_array_elements(j -> 'b') e on true group by id
+select string_agg(x, ',') from (values ('b'), ('c'), ('a')) v (x)
+with x as (select * from (values (3), (1), (2)) v (n) limit 2) select x.n, array_agg(y.n) from x, x y group by 1
+select count(t.*), count(u.*), count(u) from t left join u on t.id = u.id
+select t.id, u is null, u is not null, t is not null, to_jsonb(u), row(t.*, 1) is not null from t full join u on t.id = u.id
+select u.id, to_jsonb(t) from u left join t on t.id = u.a group by u.id, t.id
+select a from t group by a having count(*) >= (select count(*) / count(distinct a) from u)
+select id, (select 10 / count(*) from u), (select 10 / c from u order by id desc, c limit 1 offset 1) from t
+select avg(d) * avg(d) * avg(d) * avg(d), -avg(id) * avg(id) * avg(b) * avg(d) / 1000 from t
+select id, regexp_matches(s, '(l)(l)'), regexp_matches(s, '\w', 'g') from t
+select id, m[1] from t, regexp_matches(s, '([a-z])(,)?', 'gi') m
+select jsonb_object_agg(id, s), jsonb_object_agg(p::text, d order by id) filter (where p is not null) from t
+select id from t order by id limit (select count(*) from u where a = 1) offset (select min(a) from u)
+select t.id, x.id from t, lateral (select id from u order by id limit t.a) x
+select t.id, x.id from t, lateral (select id from u order by id offset t.a fetch first 2 rows with ties) x
 -- expressions
 select a + b, a - d, a * f, b / 3, b % 3, -d, d * d, d / 3, d % 1, a ^ 2, +a from t
 select a between 1 and 2, a not between symmetric 2 and 1, a in (1, null), s like '_', s ilike 'h%', s ~ '^[ab]', s similar to '(a|b)%' from t
@@ -169,7 +189,16 @@ select a from t union select s from t
 select a::nope from t
 select a from t order by 2
 select a from t where s = 1
+select jsonb_object_agg(s, id) from t
+select id from t order by id limit (select -1)
 -- writes
+create table later (a int not null default 3, b text default 'x', primary key (a))
+with x (a) as (select 20), y as (select 5 a) insert into later (a) select a from x union all table y
+update later set (a, b) = (a + 10, 'q') where a = 5
+with x as (select 20 a) update later set a = a + 100 where a not in (select a from x)
+with x as (select 20 a) delete from later using x where x.a = later.a
+select a, b from later
+create materialized view later_view as select * from later with data
 create table n (id int primary key, s varchar(3) default 'x', k int not null default 7, d numeric(4, 1), tz timestamptz)
 insert into n values (1, default, default, 1.25, '2024-01-01'), (2, 'abc   ', 2.5, '3', date '2024-06-01')
 insert into n (id, s) values (3, 'abcd')
