@@ -70,6 +70,8 @@ func (x *execution) run(ctx context.Context, out Output) (string, error) {
 	case *parser.CreateIndex:
 		_, err := x.table(n.Table)
 		return "CREATE INDEX", err
+	case *parser.CreateFunction:
+		return "", problem(parser.Unsupported, "CREATE FUNCTION is supported only in the jobs of a Go program")
 	case *parser.Drop:
 		return x.drop(n)
 	case *parser.Insert:

@@ -51,7 +51,7 @@ func TestTimeConstructsOverTables(t *testing.T) {
 
 // At every moment, a view that reads the clock equals its query.
 func TestRowsComeAndGoWithTheClock(t *testing.T) {
-	start := time.Date(2026, 1, 30, 0, 0, 0, 0, time.UTC)
+	start := time.Date(2026, 3, 28, 0, 0, 0, 0, time.UTC)
 	now, r := start, rand.New(rand.NewPCG(3, 4))
 	s := Open(Options{Now: func() time.Time { return now }}).Session()
 	sortedLines(t, s, "create table t (id int, a timestamptz, b timestamp, d date)")
@@ -60,12 +60,17 @@ func TestRowsComeAndGoWithTheClock(t *testing.T) {
 		"a > now() - interval '1 day'", "a <= now()", "now() between a and b", "now() - a < interval '12 hours'",
 		"a + interval '6 hours' >= now() and a < now() and id % 2 = 0", "d = current_date", "d > current_date - 1",
 		"b >= date_trunc('month', now())", "date_trunc('day', current_timestamp) > a", "localtimestamp = b",
+		"a > now() or id = 1 or b < now() - interval '1 day' * id", "d <> current_date", "not (a > now() and b < now())",
+		"a > now() - interval '1 month'", "b <= now() - interval '1 month 6 hours'", "d >= current_date - interval '1 month'",
+		"a < now() + interval '1 month'", "a + interval '1 month' > now()", "now() - a > interval '6 hours' * id",
+		"case when id < 9 then a else b end <= now() or a is null",
 	} {
 		queries = append(queries, "select id % 3 k, count(*) from t where "+condition+" group by 1")
 		sortedLines(t, s, fmt.Sprintf("create materialized view m%d as %s", i, queries[i]))
 	}
 	moment := func() string {
-		return "'" + start.Add(time.Duration(r.IntN(16))*6*time.Hour).Format(time.DateTime) + "'"
+		days := []int{0, 0, -29, 31}[r.IntN(4)] // the ends of February and April repeat in a sum with a month
+		return "'" + start.AddDate(0, 0, days).Add(time.Duration(r.IntN(16))*6*time.Hour).Format(time.DateTime) + "'"
 	}
 	for step := range 60 {
 		sortedLines(t, s, fmt.Sprintf("insert into t values (%d, %s, %s, %s::timestamp), (%[1]d, null, null, null), "+
@@ -86,8 +91,8 @@ func TestOtherUsesOfTheClockAreRefused(t *testing.T) {
 	s := Open(Options{}).Session()
 	sortedLines(t, s, ticks)
 	for _, query := range []string{
-		"select now() from t", "select v from t where at > now() or v = 1", "select proctime() from t",
-		"select v from t where at > now() - interval '1 month'", "select count(*) from t group by now() - at",
+		"select now() from t", "select v from t where extract(hour from now()) = v", "select proctime() from t",
+		"select v from t where now() + interval '1 day' > now() + v * interval '1 hour'", "select count(*) from t group by now() - at",
 	} {
 		err := s.Run(t.Context(), "test", "create materialized view m as "+query, CSV(&strings.Builder{}))
 		if e, ok := err.(*Error); !ok || !e.WrongStatement() || !strings.Contains(e.Message, "() ") {

@@ -57,6 +57,12 @@ func Register(name string, f any) error {
 	return nil
 }
 
+// IsRegistered reports whether Register has added a function.
+func IsRegistered(name string) bool {
+	_, ok := registered.Load(strings.ToLower(name))
+	return ok
+}
+
 func callGo[T any](f reflect.Value) func(arguments) (T, error) {
 	return func(a arguments) (result T, err error) {
 		in := make([]reflect.Value, len(a.values))

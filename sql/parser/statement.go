@@ -131,6 +131,13 @@ func (p *parser) create() Statement {
 	replace := p.take("or", "replace")
 	p.takeAny("temporary", "temp")
 	p.refuse("recursive", "CREATE RECURSIVE VIEW")
+	if p.sees("function") && p.peek(2).key == "as" && p.peek(3).kind == text {
+		p.next()
+		f := &CreateFunction{Name: p.ident()}
+		p.expect("as")
+		p.next()
+		return f
+	}
 	switch kind := p.takeAny("table", "view", "materialized view", "index"); kind {
 	case "table":
 		return p.createTable()

@@ -53,6 +53,13 @@ type CreateIndex struct {
 	Table []Ident
 }
 
+// CreateFunction is Flink's CREATE FUNCTION name AS 'class', which declares a function that is
+// implemented elsewhere.
+type CreateFunction struct {
+	Span
+	Name Ident
+}
+
 // Drop is DROP. Kind is "table", "view", "materialized view" or "index".
 type Drop struct {
 	Span

@@ -198,6 +198,11 @@ func (s *Script) create(src *source, statement parser.Statement, results map[str
 			results[r.name] = r
 		}
 		return nil
+	case *parser.CreateFunction:
+		if !kernel.IsRegistered(c.Name.Name) {
+			return fmt.Errorf("a Java class cannot run here: write %q in Go, and register it with sqljob.Function", c.Name.Name)
+		}
+		return nil
 	case *parser.Query:
 		return errors.New("the result of this query goes nowhere: put CREATE MATERIALIZED VIEW name AS or " +
 			"INSERT INTO table before it, or run it once with sabot sql")

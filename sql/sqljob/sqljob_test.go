@@ -198,3 +198,16 @@ func TestErrorsHavePositions(t *testing.T) {
 		}
 	}
 }
+
+func TestAFlinkFunctionMustBeRegistered(t *testing.T) {
+	const job = "create function twice as 'com.example.Twice'; create materialized view v as select twice(1)"
+	if _, err := sqljob.Parse("shop.sql", job, nil).Plan(); err == nil || !strings.Contains(err.Error(), "sqljob.Function") {
+		t.Fatalf("an unknown function gives the error %v", err)
+	}
+	if err := sqljob.Function("thrice", func(n int64) int64 { return 3 * n }); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := sqljob.Parse("shop.sql", strings.ReplaceAll(job, "twice", "thrice"), nil).Plan(); err != nil {
+		t.Fatal(err)
+	}
+}

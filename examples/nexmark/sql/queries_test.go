@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 var official = flag.String("official", "", "folder with Flink's q0.sql to q23.sql from the repository nexmark/nexmark")
@@ -61,6 +62,9 @@ var forOracle = strings.NewReplacer("AVG(Q.final)", "trunc(AVG(Q.final))", "avg(
 func TestOfficialQueries(t *testing.T) {
 	if *official == "" {
 		t.Skip("-official names no folder")
+	}
+	if err := sqljob.Function("count_char", func(s, c string) int64 { return int64(strings.Count(s, c)) }); err != nil {
+		t.Fatal(err)
 	}
 	definitions := regexp.MustCompile(`(?s)CREATE TABLE.*?\);`)
 	types := strings.NewReplacer(" int", `" bigint`, " text", `" text`, " time", `" timestamptz`,

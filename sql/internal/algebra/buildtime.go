@@ -14,7 +14,7 @@ func checkClock(root *Node) error {
 	switch free := root.Free(); {
 	case free[Now]:
 		return errors.New("in a query that is kept up to date, now() and current_date can only be compared with a " +
-			"column in WHERE, as in at > now() - interval '1 day'; months and OR are not supported there")
+			"column in WHERE, as in at > now() - interval '1 day', and only in the time zone UTC if days are involved")
 	case free[ProcTime]:
 		return errors.New("proctime() can only be the time of tumbling windows that are aggregated, or follow " +
 			"FOR SYSTEM_TIME AS OF")

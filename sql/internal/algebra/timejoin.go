@@ -4,7 +4,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
@@ -114,92 +113,4 @@ func (p *timePlanner) asOf(n *Node) *Node {
 	kind := map[bool]plan.JoinKind{false: plan.InnerJoin, true: plan.LeftJoin}[n.KeepEmpty]
 	on := append(slices.Clone(n.Exprs[1:]), plan.Col(nearest.Name).Eq(plan.Col(version)))
 	return p.derive(sorted.Filter(plan.Col(isLeft)).Join(kind, newest, on...))
-}
-
-// filterByClock turns comparisons with now() into the period in which each row passes the filter. It leaves
-// other uses of the clock, which Build then reports.
-func (p *timePlanner) filterByClock(n *Node) *Node {
-	if n.Op != FilterOp || !slices.Contains(n.reads(), Now) {
-		return p.derive(n)
-	}
-	var bounds [2][]any // from and until
-	var before, after []plan.Expr
-	for _, condition := range n.Exprs {
-		if !readsClock(condition) {
-			before = append(before, condition)
-			continue
-		}
-		found, present, ok := periodOf(condition)
-		if !ok {
-			after = append(after, condition)
-			continue
-		}
-		bounds[0], bounds[1], before = append(bounds[0], found[0]...), append(bounds[1], found[1]...), append(before, present...)
-	}
-	var period []plan.Expr
-	for i, tightest := range []string{"greatest", "least"} {
-		bound := plan.Lit(nil)
-		if bounds[i] != nil {
-			bound = plan.Call(tightest, bounds[i]...)
-		}
-		period = append(period, p.Define([]string{"from", "until"}[i], plan.Cast(bound, types.TimestampTZ)))
-	}
-	during := &Node{Op: DuringOp, Inputs: []*Node{n.Inputs[0].Filter(before...).Extend(period...)}}
-	during.Keys = []string{period[0].Name, period[1].Name}
-	return p.derive(during.Filter(after...))
-}
-
-func readsClock(e plan.Expr) bool { return slices.Contains(e.Columns(), Now) }
-
-// periodOf returns the times from which and until which a condition holds. They are valid for the rows that
-// satisfy present.
-func periodOf(condition plan.Expr) (bounds [2][]any, present []plan.Expr, ok bool) {
-	all := comparisons(condition)
-	for _, e := range all {
-		// value <= clock holds from some time on, and clock < value until some time.
-		side, value, clock := 0, e.Args[0], e.Args[1]
-		if readsClock(value) {
-			side, value, clock = 1, clock, value
-		}
-		if readsClock(value) || !readsClock(clock) {
-			return bounds, nil, false
-		}
-		value = plan.Cast(value, types.TimestampTZ)
-		if present = append(present, value.IsNotNull()); (e.Op == plan.OpLt) == (side == 0) {
-			value = value.Add(time.Microsecond)
-		}
-		if value, ok = reaches(clock, value); !ok {
-			return bounds, nil, false
-		}
-		bounds[side] = append(bounds[side], value)
-	}
-	return bounds, present, all != nil
-}
-
-// reaches returns the earliest time at which an expression of the clock is at least value. It returns false
-// unless it knows that the expression never decreases.
-func reaches(clock, value plan.Expr) (plan.Expr, bool) {
-	const day = 24 * time.Hour
-	clock, shift := shifted(clock)
-	if shift != 0 {
-		value = value.Sub(shift)
-	}
-	before := value.Sub(time.Microsecond)
-	switch a := clock.Args; {
-	case clock.Column == Now:
-		return value, true
-	case clock.Op == plan.OpCast && clock.Type == types.CastName(types.Date):
-		return reaches(a[0], plan.TruncateTime(before, day).Add(day))
-	case clock.Op == plan.OpAdd && a[1].Lit.Kind == "int64": // a date
-		return reaches(a[0], value.Sub(plan.Lit(day).Mul(a[1])))
-	case clock.Op == plan.OpSub && a[1].Lit.Kind == "int64":
-		return reaches(a[0], value.Add(plan.Lit(day).Mul(a[1])))
-	case clock.Func == "date_trunc" && len(a) == 2 && a[0].Lit.Kind == "string":
-		unit := "1 " + a[0].Lit.Str
-		if a[0].Lit.Str == "quarter" {
-			unit = "3 months"
-		}
-		return reaches(a[1], plan.Call(clock.Func, a[0], before).Add(plan.Cast(unit, types.Interval)))
-	}
-	return value, false
 }

@@ -21,6 +21,7 @@ type block struct {
 
 	replaced      map[parser.Expr]plan.Expr
 	subqueryNames map[*parser.Subquery]string
+	subqueries    map[string]plan.Expr // by text
 	mentions      map[string][]node    // by column, for errors
 	deferred      map[string]*deferred // by column
 	computed      []plan.Expr          // the expressions that node has as columns
@@ -57,6 +58,7 @@ func (b *Binder) newBlock(at node, input *algebra.Node, s *scope) *block {
 		node:          input,
 		replaced:      map[parser.Expr]plan.Expr{},
 		subqueryNames: map[*parser.Subquery]string{},
+		subqueries:    map[string]plan.Expr{},
 		mentions:      map[string][]node{},
 		deferred:      map[string]*deferred{},
 	}

@@ -125,8 +125,21 @@ func (k *block) quantified(s *parser.Subquery, r Relation) quantifier {
 	return quantifier{match, []unknownCase{{r.Node.Filter(y.IsNull()), plan.Lit(true)}, {r.Node, x.IsNull()}}}
 }
 
-// subquery binds a subquery whose value is needed.
+// subquery binds a subquery whose value is needed. One in GROUP BY is the same as the first with its text,
+// because keys are recognized by their columns.
 func (k *block) subquery(s *parser.Subquery) plan.Expr {
+	text := s.In(k.source)
+	if first, ok := k.subqueries[text]; ok && k.clause.name == "GROUP BY" {
+		return first
+	}
+	e := k.subqueryValue(s)
+	if _, ok := k.subqueries[text]; !ok {
+		k.subqueries[text] = e
+	}
+	return e
+}
+
+func (k *block) subqueryValue(s *parser.Subquery) plan.Expr {
 	r := k.guardedQuery(s)
 	switch s.Kind {
 	case parser.ExistsSubquery:

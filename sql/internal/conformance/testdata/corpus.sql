@@ -22,6 +22,8 @@ select id from t order by d desc, id limit 3 offset 1
 select id from t order by id offset 2 rows fetch first 2 rows only
 select a from t order by a fetch first 2 rows with ties
 select id from t order by id limit all
+select a in (select a from u), (select max(c) from u where u.a = t.a), count(*) from t group by a in (select a from u), (select max(c) from u where u.a = t.a)
+select id from w where tz > now() - interval '100 years' and (ts < now() + interval '1 day' * 365 or id = 3) and tz::date <> current_date
 select * from t natural join u
 select t.id, u.id from t full join u on t.a = u.a and exists (select from w where w.id = t.id + u.id)
 select * from t full join u using (a)
