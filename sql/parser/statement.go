@@ -328,7 +328,8 @@ func (p *parser) assignments() (all []SelectItem) {
 	p.expect("=")
 	row := p.expr()
 	if len(fieldsOf(row)) != len(columns) {
-		failAt(p.source, row.Pos().Start, "%d columns need a row of as many values, as in (a, b) = (1, 2)", len(columns))
+		failAt(p.source, row.Pos().Start, "%d columns need a row of as many values, as in (a, b) = (1, 2)",
+			len(columns))
 	}
 	for i, value := range fieldsOf(row) {
 		all = append(all, SelectItem{value, columns[i]})

@@ -35,8 +35,8 @@ func (c *Columns) Apply(kind plan.JoinKind, left, right *Node, on ...plan.Expr) 
 	return left.Join(kind, r.node, append(r.matches(nil), on...)...)
 }
 
-// projectionMayFail reports whether the projections at the top of n may fail. Those of a scalar subquery
-// then follow the join, because Postgres does not compute a subquery that no row needs.
+// projectionMayFail reports whether the projections at the top of n may fail. In a scalar subquery,
+// they then follow the join, because Postgres does not compute a subquery that no row needs.
 func (c *Columns) projectionMayFail(n *Node) (fails bool) {
 	for ; n.Op == ProjectOp; n = n.Inputs[0] {
 		for _, e := range n.Exprs {
@@ -143,7 +143,7 @@ func withZeroCounts(n *Node, aggs []plan.Agg) *Node {
 }
 
 // pullUp moves the correlated filters at the top of the right side of a semi or anti join into the join
-// condition. It returns what is left of the right side.
+// condition. It returns the rest of the right side.
 func pullUp(right *Node, outer map[string]bool, on []plan.Expr) (*Node, []plan.Expr) {
 	for ; dependsOn(right, outer); right = right.Inputs[0] {
 		switch {

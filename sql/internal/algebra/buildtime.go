@@ -39,7 +39,8 @@ func (b *builder) aggregateWindows(in *sabot.Stream, n *Node) *sabot.Stream {
 	if w.Start == "" {
 		return b.project(out, Refs(n.Columns()))
 	}
-	columns := Refs(slices.DeleteFunc(slices.Clone(n.Columns()), func(c string) bool { return c == w.Start || c == w.End }))
+	columns := Refs(slices.DeleteFunc(slices.Clone(n.Columns()),
+		func(c string) bool { return c == w.Start || c == w.End }))
 	return b.project(out, append(columns, plan.Cast(plan.Col("window_start"), b.Type(w.Start)).As(w.Start),
 		plan.Cast(plan.Col("window_end"), b.Type(w.End)).As(w.End)))
 }
@@ -88,7 +89,8 @@ func (b *builder) lookup(n *Node) *sabot.Stream {
 func relabeled(columns []plan.Expr) []plan.Expr {
 	columns = slices.Clone(columns)
 	for i, e := range columns {
-		columns[i].KeepsTime = e.Op == plan.OpCast && e.Args[0].Op == plan.OpCol && strings.HasPrefix(e.Type, "timestamp")
+		columns[i].KeepsTime = e.Op == plan.OpCast && e.Args[0].Op == plan.OpCol &&
+			strings.HasPrefix(e.Type, "timestamp")
 	}
 	return columns
 }

@@ -126,7 +126,8 @@ func (c *Columns) sumCrossings(clock, addend, value plan.Expr) (times []plan.Exp
 	for days := range time.Duration(3) {
 		again := first.Add((days + 1) * day)
 		repeats := again.Add(months).Eq(value)
-		candidates = append(candidates, plan.If(repeats, again, nil), plan.If(repeats, plan.TruncateTime(again, day), nil))
+		candidates = append(candidates, plan.If(repeats, again, nil),
+			plan.If(repeats, plan.TruncateTime(again, day), nil))
 	}
 	for _, candidate := range candidates {
 		found := c.crossings(clock, candidate)

@@ -105,8 +105,8 @@ func (d *decorrelator) once(n *Node, outer []string, derive func(origin *Node) u
 // origin returns the earliest input of n that has the same values in the columns, so that a subquery
 // does not depend on the subqueries that were joined before it.
 func origin(n *Node, columns []string) *Node {
-	for len(n.Inputs) > 0 && n.Inputs[0].Has(columns...) &&
-		(n.Op == ProjectOp && n.PassesThrough(columns) || n.Op == WindowOp || n.Op == JoinOp && n.Kind == plan.LeftJoin) {
+	for len(n.Inputs) > 0 && n.Inputs[0].Has(columns...) && (n.Op == ProjectOp && n.PassesThrough(columns) ||
+		n.Op == WindowOp || n.Op == JoinOp && n.Kind == plan.LeftJoin) {
 		n = n.Inputs[0]
 	}
 	return n
@@ -267,7 +267,8 @@ func (d *decorrelator) boundBy(e plan.Expr, u unnested) (outer string, inner pla
 
 // interchangeable reports whether equal values of two types behave the same in all expressions.
 func interchangeable(a, b arrow.DataType) bool {
-	return arrow.IsSignedInteger(a.ID()) && arrow.IsSignedInteger(b.ID()) || arrow.TypeEqual(a, b) && !types.HasKeyForm(a)
+	return arrow.IsSignedInteger(a.ID()) && arrow.IsSignedInteger(b.ID()) ||
+		arrow.TypeEqual(a, b) && !types.HasKeyForm(a)
 }
 
 func (d *decorrelator) join(n *Node) unnested {

@@ -237,7 +237,8 @@ func (n *Node) AtMostOneRow() bool {
 	case TopOp:
 		return len(n.Keys) == 0 && n.Limit <= 1 && !n.Ties || n.Inputs[0].AtMostOneRow()
 	case JoinOp:
-		return n.Inputs[0].AtMostOneRow() && (n.testsExistence() || n.Kind != plan.FullJoin && n.Inputs[1].AtMostOneRow())
+		return n.Inputs[0].AtMostOneRow() &&
+			(n.testsExistence() || n.Kind != plan.FullJoin && n.Inputs[1].AtMostOneRow())
 	case UnionOp, UnnestOp, TimeWindowOp, LookupOp:
 		return false
 	}

@@ -142,7 +142,8 @@ func scanTraits(n *Node) traits {
 func looksBack(n *Node) bool {
 	return n.Frame.End == plan.FrameBound{} && (!n.Frame.Range || n.Frame.Start.Number == "") &&
 		!slices.ContainsFunc(n.Aggs, func(a plan.Agg) bool {
-			return slices.Contains([]plan.AggFunc{plan.LeadFunc, plan.NtileFunc, plan.PercentRankFunc, plan.CumeDistFunc}, a.Func)
+			return slices.Contains([]plan.AggFunc{plan.LeadFunc, plan.NtileFunc, plan.PercentRankFunc,
+				plan.CumeDistFunc}, a.Func)
 		})
 }
 
@@ -232,7 +233,9 @@ func (p *timePlanner) topN(filter *Node) *Node {
 	rank, in := w.Aggs[0].Name, w.Inputs[0]
 	for i, condition := range filter.Exprs {
 		bounds := comparisons(condition)
-		at := slices.IndexFunc(bounds, func(e plan.Expr) bool { return e.Args[0].Column == rank && e.Args[1].Lit.Kind == "int64" })
+		at := slices.IndexFunc(bounds, func(e plan.Expr) bool {
+			return e.Args[0].Column == rank && e.Args[1].Lit.Kind == "int64"
+		})
 		if at < 0 {
 			continue
 		}
@@ -252,7 +255,8 @@ func (p *timePlanner) topN(filter *Node) *Node {
 			return top.Filter(rest...)
 		}
 		top.Position = ""
-		top.KeepFirst = !top.Ties && len(w.Order) == 1 && !w.Order[0].Descending && p.traits[in].isEventTime(w.Order[0].Column)
+		top.KeepFirst = !top.Ties && len(w.Order) == 1 && !w.Order[0].Descending &&
+			p.traits[in].isEventTime(w.Order[0].Column)
 		return top.Extend(plan.Lit(1).As(rank)).Filter(rest...)
 	}
 	return filter

@@ -14,7 +14,8 @@ import (
 func (p *timePlanner) boundJoin(n *Node) *Node {
 	left, right := p.traits[n.Inputs[0]], p.traits[n.Inputs[1]]
 	appends := n.Kind == plan.InnerJoin || n.Kind == plan.SemiJoin
-	p.traits[n] = traits{changes: left.changes || right.changes || !appends, clock: slices.Concat(left.clock, right.clock)}
+	p.traits[n] = traits{changes: left.changes || right.changes || !appends,
+		clock: slices.Concat(left.clock, right.clock)}
 	if left.offsets == nil || right.offsets == nil {
 		return n
 	}
@@ -102,9 +103,11 @@ func (p *timePlanner) asOf(n *Node) *Node {
 	}
 	// Null times come first, so a left row with one sees no version. Among equal times, the versions come
 	// first unless the comparison is strict.
-	forward, strict := compare.Op == plan.OpLt || compare.Op == plan.OpLe, compare.Op == plan.OpLt || compare.Op == plan.OpGt
+	forward := compare.Op == plan.OpLt || compare.Op == plan.OpLe
+	strict := compare.Op == plan.OpLt || compare.Op == plan.OpGt
 	sorted.Inputs = []*Node{Union(left.Project(sides[0]...), right.Project(sides[1]...))}
-	sorted.Order = []plan.Order{{Column: key, Descending: forward, NullsFirst: true}, {Column: isLeft, Descending: strict}}
+	sorted.Order = []plan.Order{{Column: key, Descending: forward, NullsFirst: true},
+		{Column: isLeft, Descending: strict}}
 	nearest := plan.Agg{Func: plan.MaxAgg, Column: match, Name: p.New("nearest", t)}
 	if forward {
 		nearest.Func = plan.MinAgg

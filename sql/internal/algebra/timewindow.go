@@ -46,7 +46,8 @@ func (p *timePlanner) aggregateWindows(n *Node) *Node {
 	p.traits[out] = windowResults(out.Window)
 	var aliases []plan.Expr
 	for _, c := range named {
-		aliases = append(aliases, plan.Col(map[bool]string{false: out.Window.Start, true: out.Window.End}[bounds[c] == w.End]).As(c))
+		bound := map[bool]string{false: out.Window.Start, true: out.Window.End}[bounds[c] == w.End]
+		aliases = append(aliases, plan.Col(bound).As(c))
 	}
 	return p.derive(out.Extend(aliases...))
 }
@@ -128,7 +129,8 @@ func (p *timePlanner) expandSessions(n, in *Node) *Node {
 	whole := plan.FrameBound{Unbounded: true}
 	bounds := &Node{Op: WindowOp, Inputs: []*Node{numbered}, Keys: append(slices.Clip(n.Keys), session.Name),
 		Frame: plan.Frame{Start: whole, End: whole},
-		Aggs:  []plan.Agg{{Func: plan.MinAgg, Column: w.Time, Name: w.Start}, {Func: plan.MaxAgg, Column: w.Time, Name: last}}}
+		Aggs: []plan.Agg{{Func: plan.MinAgg, Column: w.Time, Name: w.Start},
+			{Func: plan.MaxAgg, Column: w.Time, Name: last}}}
 	out := bounds.Extend(p.Convert(plan.Col(last).Add(w.Gap), p.Type(w.End)).As(w.End))
 	p.traits[out] = traits{changes: true}
 	return out

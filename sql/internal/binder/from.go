@@ -14,7 +14,8 @@ func (b *Binder) fromList(list []parser.From, outer *scope) source {
 	for i, f := range list {
 		next := b.from(f, outer, all.names.within(outer))
 		if next.names = b.merge(f, all.names, next.names); i > 0 {
-			next = source{b.Apply(plan.InnerJoin, all.node, next.node), next.names, slices.Concat(all.order, next.order), true}
+			joined := b.Apply(plan.InnerJoin, all.node, next.node)
+			next = source{joined, next.names, slices.Concat(all.order, next.order), true}
 		}
 		all = next
 	}

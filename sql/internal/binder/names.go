@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// jsonObjectAgg is no function of the engine. The binder expands it.
+// jsonObjectAgg exists only in the binder, which expands it to array_agg.
 const jsonObjectAgg plan.AggFunc = "jsonb_object_agg"
 
 // aggregates maps the aggregates of SQL to the functions of the engine.

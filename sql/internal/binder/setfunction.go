@@ -65,7 +65,8 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 func regexpMatches(args []plan.Expr) plan.Expr {
 	last := plan.Lit(1)
 	if args = slices.Clone(args); len(args) == 3 {
-		last, args[2] = plan.If(plan.Call("contains", args[2], "g"), math.MaxInt32, 1), plan.Call("replace", args[2], "g", "")
+		last = plan.If(plan.Call("contains", args[2], "g"), math.MaxInt32, 1)
+		args[2] = plan.Call("replace", args[2], "g", "")
 	}
 	return plan.Call("slice", plan.Expr{Op: plan.OpCall, Func: setFunctions["regexp_matches"], Args: args}, 1, last)
 }

@@ -199,7 +199,8 @@ func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.F
 		k.fail(b.Offset, parser.DataException, "a frame offset must not be null or negative")
 	}
 	if types.IsInterval(t) {
-		if types.IntervalOf(v.Bytes).Days != 0 && k.Zone() != calendar.UTC && types.HasZone(k.MustTypeOf(order[0].expr)) {
+		if types.IntervalOf(v.Bytes).Days != 0 && k.Zone() != calendar.UTC &&
+			types.HasZone(k.MustTypeOf(order[0].expr)) {
 			k.fail(b.Offset, parser.Unsupported,
 				"a frame offset in days needs the time zone UTC, where all days are equally long: write it in hours")
 		}
