@@ -194,6 +194,9 @@ func (d *decorrelator) filter(u unnested, conditions []plan.Expr) unnested {
 			rest = append(rest, e)
 			continue
 		}
+		if inner = d.Convert(inner, d.Type(outer)); inner.Op == plan.OpCast {
+			inner.Try = true // an integer that does not fit equals no outer value
+		}
 		inner = d.Define(outer, inner)
 		u.node, u.bindings[outer] = u.node.Extend(inner), binding{inner.Name, true}
 		rest = append(rest, plan.Col(inner.Name).IsNotNull())
@@ -305,8 +308,7 @@ func (d *decorrelator) union(n *Node) unnested {
 	for _, in := range n.Inputs {
 		u, columns := d.require(d.push(in), needed), Refs(n.Columns())
 		for _, outer := range needed {
-			value := d.Convert(plan.Col(u.bindings[outer].column), d.widened(outer, all))
-			columns = append(columns, value.As(all.bindings[outer].column))
+			columns = append(columns, plan.Col(u.bindings[outer].column).As(all.bindings[outer].column))
 		}
 		inputs = append(inputs, u.node.Project(columns...))
 	}
@@ -314,11 +316,3 @@ func (d *decorrelator) union(n *Node) unnested {
 	return all
 }
 
-// widened gives a binding of a union a type that holds the values of all branches, and returns it.
-func (d *decorrelator) widened(outer string, union unnested) arrow.DataType {
-	column := union.bindings[outer].column
-	if arrow.IsSignedInteger(d.Type(column).ID()) {
-		d.types[column] = types.Int64
-	}
-	return d.Type(column)
-}
