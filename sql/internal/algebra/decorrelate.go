@@ -292,7 +292,8 @@ func (d *decorrelator) join(n *Node) unnested {
 	r = d.require(r, needed)
 	both := unnested{l.node.Join(n.Kind, r.node, append(r.matches(&l), l.rewrite(n.Exprs)...)...), map[string]binding{}}
 	for _, outer := range l.bound() {
-		either := d.Define(outer, plan.Coalesce(plan.Col(l.bindings[outer].column), plan.Col(r.bindings[outer].column)))
+		either := plan.Coalesce(plan.Col(l.bindings[outer].column), plan.Col(r.bindings[outer].column))
+		either = d.Define(outer, d.Convert(either, d.Type(outer)))
 		both.node, both.bindings[outer] = both.node.Extend(either), binding{column: either.Name}
 	}
 	return both
