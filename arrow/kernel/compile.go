@@ -15,6 +15,8 @@ import (
 
 // Program is a compiled expression. It is not safe for concurrent use.
 type Program struct {
+	Limit Limit // applies to each evaluation
+
 	root        node
 	typ         arrow.DataType
 	reads       []int // indices of the input columns
@@ -40,8 +42,12 @@ type node interface {
 func (p *Program) Type() arrow.DataType { return p.typ }
 
 // Compile type-checks e against the schema in, and compiles it. Errors are of kind Invalid.
-func Compile(e plan.Expr, in *arrow.Schema) (*Program, error) {
-	c := compiler{in, findSubexpressions(e)}
+func Compile(e plan.Expr, in *arrow.Schema) (*Program, error) { return CompileWithin(nil, e, in) }
+
+// CompileWithin is like Compile, but applies a limit to the compilation and to the program.
+func CompileWithin(limit Limit, e plan.Expr, in *arrow.Schema) (_ *Program, err error) {
+	defer catchStop(&err)
+	c := compiler{in, findSubexpressions(e, newMeter(limit))}
 	n, t, err := c.compile(e)
 	if err == nil && e.Op != plan.OpCol {
 		n, err = convert(n, t, withoutNullTypes(t))
@@ -50,7 +56,7 @@ func Compile(e plan.Expr, in *arrow.Schema) (*Program, error) {
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}
-	p := &Program{root: n, typ: t}
+	p := &Program{Limit: limit, root: n, typ: t}
 	if c, ok := n.(*column); ok {
 		p.passthrough = arrow.TypeEqual(t, in.Field(c.i).Type)
 	}
@@ -87,6 +93,7 @@ func (c compiler) compile(e plan.Expr) (node, arrow.DataType, error) {
 	case plan.OpLit:
 		return literal(e.Lit)
 	}
+	c.meter.check(0)
 	return c.once(e, func() (node, arrow.DataType, error) {
 		n, t, err := c.function(e)
 		if err != nil {

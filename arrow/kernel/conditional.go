@@ -29,6 +29,7 @@ type coalesce struct {
 }
 
 func (o *coalesce) eval(f *frame) *result {
+	f.holdOperands(o.args)
 	vs := make([]*result, 1, len(o.args))
 	vs[0] = o.args[0].eval(f)
 	from := make([]int, f.n) // each row's first non-null argument so far

@@ -14,13 +14,19 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// checkDepth passes on a constructor whose type is not too deeply nested.
+// checkDepth passes on a constructor whose type is neither too deep nor too large.
 func checkDepth(n node, t arrow.DataType) (node, arrow.DataType, error) {
 	if types.Depth(t) > types.MaxDepth {
 		return nil, nil, fmt.Errorf("the value has more than %d levels: use json", types.MaxDepth)
 	}
+	parts := 0 // a struct of two copies of a struct doubles with each level
+	if types.Contains(t, func(arrow.DataType) bool { parts++; return parts > maxTypeParts }) {
+		return nil, nil, fmt.Errorf("the value has more than %d fields: use json", maxTypeParts)
+	}
 	return n, t, nil
 }
+
+const maxTypeParts = 10_000
 
 // arrayOf compiles ARRAY[a, ...].
 func arrayOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {

@@ -45,7 +45,7 @@ func (c compiler) withDictionaryCache(e plan.Expr, n node, t arrow.DataType) nod
 
 func (o *dictionaryCache) eval(f *frame) *result {
 	d, ok := f.cols[o.column].(*array.Dictionary)
-	if !ok || !o.prepare(d, f.n) {
+	if !ok || !o.prepare(f.meter, d, f.n) {
 		return o.node.eval(f)
 	}
 	rows := rowkey.DictionaryIndices(d)
@@ -62,7 +62,7 @@ func (o *dictionaryCache) eval(f *frame) *result {
 
 // prepare accounts for n more rows of d, and reports whether cached results are available. It fills
 // the cache only after seeing as many rows as d has entries, which amortizes the cost.
-func (o *dictionaryCache) prepare(d *array.Dictionary, n int) bool {
+func (o *dictionaryCache) prepare(m *meter, d *array.Dictionary, n int) bool {
 	entries := d.Dictionary()
 	if o.source != entries.Data() {
 		o.source, o.rows, o.values, o.entries = entries.Data(), 0, nil, nil
@@ -73,7 +73,7 @@ func (o *dictionaryCache) prepare(d *array.Dictionary, n int) bool {
 	if o.rows += n; o.rows < entries.Len() {
 		return false
 	}
-	unmasked := &frame{cols: make([]arrow.Array, o.column+1), n: entries.Len() + 1}
+	unmasked := &frame{meter: m, cols: make([]arrow.Array, o.column+1), n: entries.Len() + 1}
 	unmasked.cols[o.column] = withNull(entries)
 	o.values = o.node.eval(unmasked)
 	o.failed = unmasked.failed
@@ -117,9 +117,9 @@ func pick[T any](from []T, rows []int32) []T {
 
 // dictionary returns the result as a dictionary that reuses the indices and validity of c. It
 // returns nil unless the expression maps every entry to a string, and null to null.
-func (o *dictionaryCache) dictionary(c arrow.Array) arrow.Array {
+func (o *dictionaryCache) dictionary(m *meter, c arrow.Array) arrow.Array {
 	d, ok := c.(*array.Dictionary)
-	if !ok || !types.IsString(o.typ) || !o.prepare(d, d.Len()) || len(o.failed) > 0 {
+	if !ok || !types.IsString(o.typ) || !o.prepare(m, d, d.Len()) || len(o.failed) > 0 {
 		return nil
 	}
 	n := d.Dictionary().Len()
@@ -132,7 +132,7 @@ func (o *dictionaryCache) dictionary(c arrow.Array) arrow.Array {
 		return nil
 	}
 	if o.entries == nil {
-		o.entries = toArray(&result{str: o.values.str}, o.typ, n)
+		o.entries = m.toArray(&result{str: o.values.str}, o.typ, n)
 	}
 	from := d.Data()
 	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: o.typ}

@@ -13,6 +13,8 @@
 // by zero or invalid text, the result is null there, and the returned *RowErrors names the row. The
 // caller can then drop that row alone.
 //
+// A [Limit] bounds the temporary values of an evaluation, and can interrupt it between two rows.
+//
 // Integers are computed as int64; a uint64 above its range fails its row. An operation on
 // an integer and a float is computed as float64. Types, rounding and errors follow Postgres 15.
 // Scalar functions are listed in functions.go, one line each.

@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -26,6 +27,7 @@ func lazyStrings(nulls []bool, str func(i int) string) *result {
 
 // frame is the state of one evaluation.
 type frame struct {
+	*meter
 	cols   []arrow.Array
 	n      int
 	failed map[int32]string   // the reason for each failed row
@@ -84,18 +86,19 @@ func (f *frame) errors() error {
 // Eval evaluates the expression for n rows. The caller must release the result, which may be a
 // dictionary if an input column is. If the error is a *RowErrors, the result is valid, and null in
 // the failed rows.
-func (p *Program) Eval(cols []arrow.Array, n int) (arrow.Array, error) {
+func (p *Program) Eval(cols []arrow.Array, n int) (_ arrow.Array, err error) {
 	if p.passthrough {
 		c := cols[p.root.(*column).i]
 		c.Retain()
 		return c, nil
 	}
+	defer catchStop(&err)
+	f := &frame{meter: newMeter(p.Limit), cols: cols, n: n}
 	if c, ok := p.root.(*dictionaryCache); ok {
-		if a := c.dictionary(cols[c.column]); a != nil {
+		if a := c.dictionary(f.meter, cols[c.column]); a != nil {
 			return a, nil
 		}
 	}
-	f := &frame{cols: cols, n: n}
 	if _, ok := p.root.(*columnar); ok {
 		c := f.array(p.root, p.typ)
 		return vector.WithNulls(c, f.failures()), f.errors()
@@ -107,7 +110,7 @@ func (p *Program) Eval(cols []arrow.Array, n int) (arrow.Array, error) {
 		}
 		v.Nulls[i] = true
 	}
-	return toArray(v, p.typ, n), f.errors()
+	return f.toArray(v, p.typ, n), f.errors()
 }
 
 // Select evaluates a predicate for the rows in sel, or for all n rows if sel is nil, and appends
@@ -176,7 +179,8 @@ func (p *Program) Test(cols []arrow.Array, n int, dst []bool) ([]bool, error) {
 
 // test evaluates a predicate. pass is undefined for null rows, and may be nil if all rows are null.
 func (p *Program) test(cols []arrow.Array, n int) (pass, null []bool, err error) {
-	f := &frame{cols: cols, n: n}
+	defer catchStop(&err)
+	f := &frame{meter: newMeter(p.Limit), cols: cols, n: n}
 	v := p.root.eval(f)
 	if pass = v.Bools; pass != nil && f.failed != nil {
 		pass = make([]bool, f.n)
@@ -217,23 +221,27 @@ func appendTrue(dst []int32, pass, null []bool) []int32 {
 const sampleRows = 64
 
 // toArray converts a vector to a column of type t.
-func toArray(v *result, t arrow.DataType, n int) arrow.Array {
+func (m *meter) toArray(v *result, t arrow.DataType, n int) arrow.Array {
 	out := v.Vector
 	out.Type, out.Len = t, n
 	switch {
 	case layoutOf(t) != types.Bytes:
 	case v.runs != nil && v.Nulls == nil:
-		out.Offsets, out.Data = runsToBuffers(v.runs, n)
+		out.Offsets, out.Data = runsToBuffers(m, v.runs, n)
 	default:
 		out.Offsets, out.Data = make([]int32, n+1), nil
 		for i := range n {
 			if i == sampleRows {
-				out.Data = slices.Grow(out.Data, len(out.Data)/sampleRows*(n-i)*9/8)
+				out.Data = slices.Grow(out.Data, min(len(out.Data)/sampleRows*(n-i)*9/8, maxGrowth))
 			}
 			if !v.IsNull(i) {
-				out.Data = append(out.Data, v.str(i)...)
+				s := v.str(i)
+				m.hold(len(s))
+				out.Data = append(out.Data, s...)
 			}
-			out.Offsets[i+1] = int32(len(out.Data))
+			if out.Offsets[i+1] = int32(len(out.Data)); len(out.Data) > math.MaxInt32 {
+				panic(stop{errors.New("the values of one column exceed 2 GiB in one batch")})
+			}
 		}
 	}
 	return out.Array()
@@ -313,6 +321,7 @@ func (*allNull) eval(f *frame) *result {
 // newResult returns a result with the given nulls and zeroed values. For the layout Bytes, the
 // caller must set str.
 func (f *frame) newResult(layout types.Layout, nulls []bool) *result {
+	f.spend(f.n)
 	out := &result{Vector: vector.Vector{Layout: layout, Len: f.n, Nulls: nulls}}
 	switch layout {
 	case types.Int, types.Uint:

@@ -119,6 +119,7 @@ type extreme struct {
 }
 
 func (o *extreme) eval(f *frame) *result {
+	f.holdOperands(o.args)
 	vs := make([]*result, len(o.args))
 	for i, a := range o.args {
 		vs[i] = a.eval(f)

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/hex"
 	"errors"
@@ -176,8 +177,11 @@ func jsonHasKeysOf(all bool) binder {
 func jsonContainsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	doc, docErr := document(args[0], argTypes[0])
 	part, err := document(args[1], argTypes[1])
-	return boolFunc(func(r *rowCall) bool { return jsonb.Contains(r.bytes(0), r.bytes(1)) },
-		keysOf(doc, types.JSON), keysOf(part, types.JSON)), types.Boolean, cmp.Or(docErr, err)
+	return boolFunc(func(r *rowCall) bool {
+		whole, wanted := r.bytes(0), r.bytes(1)
+		r.admit("@>", len(whole), bytes.Count(wanted, []byte{','})+1)
+		return jsonb.Contains(whole, wanted)
+	}, keysOf(doc, types.JSON), keysOf(part, types.JSON)), types.Boolean, cmp.Or(docErr, err)
 }
 
 func jsonConcatOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {

@@ -143,19 +143,60 @@ func patternFunction[T string | int64 | bool](returns arrow.DataType, d dialect,
 		if err != nil {
 			return nil, nil, err
 		}
-		varies, pattern, option := re == nil, "", ""
+		varies, pattern, option, size := re == nil, "", "", 0
 		return rowFunction(returns, func(a arguments) (none T, err error) {
 			if varies && (re == nil || a.str(1) != pattern || a.strOr(d.optionAt, d.option) != option) {
 				// The batch's memory may be reused.
 				pattern, option = strings.Clone(a.str(1)), strings.Clone(a.strOr(d.optionAt, d.option))
+				a.reserve(len(pattern) * bytesPerPatternByte)
 				if re, err = d.compile(pattern, option); err != nil {
 					return none, err
 				}
+				size = 0
 			}
+			if n := len(a.str(0)); n > shortSubject && a.limit != nil {
+				if size == 0 {
+					tree, _ := syntax.Parse(re.String(), syntax.Perl) // it has been compiled
+					size = programSize(tree)
+				}
+				a.admit("a pattern match", n, size)
+			}
+			a.check(0)
 			return of(re, a)
 		}, params...).bind(args, argTypes)
 	}
 	return function{max(2, len(params)-1), len(params), bind}
+}
+
+const (
+	bytesPerPatternByte = 256 // while a pattern is compiled
+	shortSubject        = 256 // bytes that any pattern matches quickly enough
+)
+
+// programSize estimates the instructions of a pattern. A match may run each of them for each byte.
+func programSize(re *syntax.Regexp) int {
+	size := 1 + len(re.Rune)
+	if re.Op == syntax.OpCharClass {
+		size = 1
+	}
+	for _, sub := range re.Sub {
+		size += programSize(sub) * max(1, re.Min, re.Max)
+	}
+	return size
+}
+
+// findAll returns all matches. They may take much more memory than s, and quadratic time, so it
+// searches a long string in rounds of growing size, and checks the limit before each.
+func (m *meter) findAll(re *regexp.Regexp, s string) [][]int {
+	if m.limit == nil || len(s) <= shortSubject {
+		return re.FindAllStringSubmatchIndex(s, -1)
+	}
+	for n := 64; ; n *= 4 {
+		m.check(n * (48 + 16*re.NumSubexp()))
+		if found := re.FindAllStringSubmatchIndex(s, n); len(found) < n {
+			return found
+		}
+	}
 }
 
 // likeFunction defines LIKE. A constant pattern whose only wildcard is % needs just a search for its parts,
@@ -187,7 +228,7 @@ func matchesPattern(re *regexp.Regexp, a arguments) (bool, error) {
 }
 
 func countMatches(re *regexp.Regexp, a arguments) (int64, error) {
-	return int64(len(allMatches(re, a.str(0), -1))), nil
+	return int64(len(a.allMatches(re, a.str(0), -1))), nil
 }
 
 // extractGroup implements regexp_extract, which returns an empty string without a match.
@@ -236,9 +277,10 @@ func capturedGroups(onlyNamed bool) func(*regexp.Regexp, arguments) (string, err
 
 func groupsOfAll(re *regexp.Regexp, a arguments) (string, error) {
 	var out []byte
-	for _, match := range allMatches(re, a.str(0), -1) {
+	for _, match := range a.allMatches(re, a.str(0), -1) {
 		groups := types.Value{Bytes: groupList(re, a.str(0), match, false)}
 		out = types.AppendElement(out, types.ListOf(types.String), groups)
+		a.reserve(len(out))
 	}
 	return string(out), nil
 }
@@ -286,7 +328,7 @@ func regexpGroupsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTyp
 func splitByPattern(re *regexp.Regexp, a arguments) (string, error) {
 	s, from := a.str(0), 0
 	var out []byte
-	for _, m := range re.FindAllStringIndex(s, -1) {
+	for _, m := range a.findAll(re, s) {
 		if m[0] < len(s) && m[1] > from {
 			out, from = types.AppendElement(out, types.String, types.Value{Bytes: s[from:m[0]]}), m[1]
 		}
@@ -296,9 +338,12 @@ func splitByPattern(re *regexp.Regexp, a arguments) (string, error) {
 
 // allMatches returns the first match if limit is 1, or all if it is -1. Postgres also counts an empty
 // match directly after another match, which package regexp skips, so we add those.
-func allMatches(re *regexp.Regexp, s string, limit int) (out [][]int) {
-	found := re.FindAllStringSubmatchIndex(s, limit)
-	if limit == 1 || len(found) == 0 || !re.MatchString("") {
+func (a arguments) allMatches(re *regexp.Regexp, s string, limit int) (out [][]int) {
+	if limit == 1 {
+		return re.FindAllStringSubmatchIndex(s, 1)
+	}
+	found := a.findAll(re, s)
+	if len(found) == 0 || !re.MatchString("") {
 		return found
 	}
 	tree, _ := syntax.Parse(re.String(), syntax.Perl) // it has been compiled
@@ -348,11 +393,12 @@ func replaceMatches(re *regexp.Regexp, a arguments) (string, error) {
 		limit = -1
 	}
 	var out []byte
-	for _, m := range allMatches(re, s, limit) {
+	for _, m := range a.allMatches(re, s, limit) {
 		if out = appendReplacement(append(out, s[from:m[0]]...), a.str(2), s, m); len(out) > len(s)+maxGrowth {
 			return "", errTooLong
 		}
 		from = m[1]
+		a.reserve(len(out))
 	}
 	return string(out) + s[from:], nil
 }

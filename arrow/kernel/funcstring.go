@@ -27,7 +27,11 @@ func stringPredicate(of func(a, b string) bool) function {
 // trimFunction defines a trim function. Its optional second argument lists the characters to
 // remove.
 func trimFunction(of func(s, chars string) string) function {
-	trim := func(a arguments) (string, error) { return of(a.str(0), a.strOr(1, " ")), nil }
+	trim := func(a arguments) (string, error) {
+		s, chars := a.str(0), a.strOr(1, " ")
+		a.admit("trim", len(s), len(chars))
+		return of(s, chars), nil
+	}
 	return rowFunction(types.String, trim, textParam, textParam).optional(1)
 }
 
@@ -136,6 +140,8 @@ func replaceAll(a arguments) (string, error) {
 	}
 	if more := len(with) - len(old); more*len(s) > maxGrowth && more*strings.Count(s, old) > maxGrowth {
 		return "", errTooLong
+	} else if more*len(s) > checkEvery {
+		a.reserve(more * strings.Count(s, old))
 	}
 	return strings.ReplaceAll(s, old, with), nil
 }
@@ -143,6 +149,7 @@ func replaceAll(a arguments) (string, error) {
 // translate maps the characters of its second argument to those of the third, or deletes them.
 func translate(a arguments) (string, error) {
 	from, to := []rune(a.str(1)), []rune(a.str(2))
+	a.admit("translate", len(a.str(0)), len(from))
 	return strings.Map(func(r rune) rune {
 		switch i := slices.Index(from, r); {
 		case i < 0:
@@ -154,12 +161,13 @@ func translate(a arguments) (string, error) {
 	}, a.str(0)), nil
 }
 
-func repeatString(a arguments) (string, error) { return repeatWithinLimit(a.str(0), a.int(1)) }
+func repeatString(a arguments) (string, error) { return a.repeat(a.str(0), a.int(1)) }
 
-func repeatWithinLimit(s string, n int) (string, error) {
+func (m *meter) repeat(s string, n int) (string, error) {
 	if s != "" && n-1 > maxGrowth/len(s) {
 		return "", errTooLong
 	}
+	m.reserve(len(s) * n)
 	return strings.Repeat(s, max(n, 0)), nil
 }
 
@@ -171,7 +179,7 @@ func padFunction(left bool) function {
 		if missing <= 0 || unit == 0 {
 			return s[:charOffset(s, a.int(1))], nil
 		}
-		padding, err := repeatWithinLimit(filler, missing/unit)
+		padding, err := a.repeat(filler, missing/unit)
 		if padding += filler[:charOffset(filler, missing%unit)]; left {
 			return padding + s, err
 		}
@@ -238,19 +246,23 @@ func concatSeparatedOf(args []node, argTypes []arrow.DataType) (node, arrow.Data
 type concatenation struct{ args []node }
 
 func (o *concatenation) eval(f *frame) *result {
+	f.holdOperands(o.args)
 	var values []*result
 	for _, arg := range o.args[1:] {
 		values = append(values, arg.eval(f))
 	}
 	parts := make([]string, 0, len(values))
 	return rowByRow(o.args[:1], types.String, func(a arguments) (string, error) {
+		separator, size := a.str(0), 0
 		parts = parts[:0]
 		for _, v := range values {
 			if !v.IsNull(a.row) {
 				parts = append(parts, v.str(a.row))
+				size += len(parts[len(parts)-1]) + len(separator)
+				a.reserve(size)
 			}
 		}
-		return strings.Join(parts, a.str(0)), nil
+		return strings.Join(parts, separator), nil
 	}).eval(f)
 }
 

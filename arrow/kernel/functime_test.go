@@ -18,7 +18,7 @@ func TestFormattedTimes(t *testing.T) {
 		"%C %y %e %h %b %B %-d %%"} {
 		runs := formatRuns(format, times)
 		text := expandRuns(runs)
-		offsets, column := runsToBuffers(runs, len(times))
+		offsets, column := runsToBuffers(newMeter(nil), runs, len(times))
 		ends := offsets
 		for i, at := range times {
 			if got := string(column[ends[i]:ends[i+1]]); got != text(i) {

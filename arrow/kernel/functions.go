@@ -284,6 +284,7 @@ type strict struct {
 }
 
 func (o *strict) eval(f *frame) *result {
+	f.holdOperands(o.args)
 	args, out := make([]*result, len(o.args)), f.newResult(o.layout, nil)
 	for i, a := range o.args {
 		args[i] = a.eval(f)

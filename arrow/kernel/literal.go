@@ -42,9 +42,8 @@ func fold(n node, t arrow.DataType) node {
 	if !types.IsInteger(t) && !isDecimal(t) {
 		return n
 	}
-	f := &frame{n: 1}
-	switch v := n.eval(f); {
-	case f.failed != nil || v.IsNull(0):
+	switch v, f := evalConstant(n); {
+	case v == nil || f.failed != nil || v.IsNull(0):
 		return n
 	case isDecimal(t):
 		return &constDecimal{v.Decimals[0]}
@@ -77,7 +76,7 @@ func adoptType(n node, t, other arrow.DataType) (node, arrow.DataType, error) {
 		return n, t, nil
 	}
 	n = castFromString(n, other)
-	f := &frame{n: 1}
+	f := &frame{meter: newMeter(nil), n: 1}
 	v := n.eval(f)
 	if f.failed != nil {
 		return nil, nil, errors.New(f.failed[0])

@@ -153,7 +153,7 @@ func takeOrNull(c arrow.Array, n int, index func(i int) int) arrow.Array {
 			v.Floats[i] = 0 // nested values have no -0
 		}
 	}
-	return toArray(v, c.DataType(), n)
+	return newMeter(nil).toArray(v, c.DataType(), n)
 }
 
 // takeNested implements takeOrNull for a nested column.

@@ -68,14 +68,14 @@ func (f *frame) array(n node, t arrow.DataType) arrow.Array {
 			return c
 		}
 		defer c.Release()
-		return toArray(f.operand(&result{Vector: vector.Of(c)}), t, f.n)
+		return f.toArray(f.operand(&result{Vector: vector.Of(c)}), t, f.n)
 	case *column:
 		if c := f.cols[n.i]; arrow.TypeEqual(c.DataType(), t) {
 			c.Retain()
 			return c
 		}
 	}
-	return toArray(n.eval(f), t, f.n)
+	return f.toArray(n.eval(f), t, f.n)
 }
 
 // unpacked is a nested column, taken apart as by vector.Children.
@@ -119,7 +119,8 @@ func (f *frame) withChildren(u unpacked, eval func(inner *frame, parents []int32
 			parents[j], needed[j] = int32(i), needs
 		}
 	}
-	inner := &frame{cols: u.children, n: n, needed: []func(int) bool{func(j int) bool { return needed[j] }}}
+	inner := &frame{meter: f.meter, cols: u.children, n: n}
+	inner.needed = []func(int) bool{func(j int) bool { return needed[j] }}
 	eval(inner, parents)
 	for j := 0; j < n && inner.failed != nil; j++ {
 		if why, ok := inner.failed[int32(j)]; ok {
@@ -155,15 +156,24 @@ var errNull = errors.New("null")
 
 // rowCall holds the arguments and the result of a rowwise function for row i.
 type rowCall struct {
+	*meter
 	args []*result
 	i    int
 	out  *result // receives a fixed-width result
 	dst  []byte  // receives a result of the layout Bytes; initially empty
 }
 
-func (r *rowCall) null(k int) bool  { return r.args[k].IsNull(r.i) }
-func (r *rowCall) str(k int) string { return r.args[k].str(r.i) }
-func (r *rowCall) int(k int) int    { return clampInt(r.args[k].Ints[r.i]) }
+func (r *rowCall) null(k int) bool { return r.args[k].IsNull(r.i) }
+func (r *rowCall) int(k int) int   { return clampInt(r.args[k].Ints[r.i]) }
+
+// str also checks the limit, because a result may consist of any number of copies of an argument.
+func (r *rowCall) str(k int) string {
+	s := r.args[k].str(r.i)
+	if r.work += len(s); r.work > checkEvery {
+		r.check(len(r.dst) + len(s))
+	}
+	return s
+}
 
 func (r *rowCall) bytes(k int) []byte {
 	s := r.str(k)
@@ -188,7 +198,8 @@ func (r *rowCall) addString(s string, null bool) {
 }
 
 func (o *rowwise) eval(f *frame) *result {
-	r := &rowCall{args: make([]*result, len(o.args)), out: f.newResult(o.layout, make([]bool, f.n))}
+	f.holdOperands(o.args)
+	r := &rowCall{meter: f.meter, args: make([]*result, len(o.args)), out: f.newResult(o.layout, make([]bool, f.n))}
 	var nulls []bool
 	for k, a := range o.args {
 		if r.args[k] = a.eval(f); k < o.required {
@@ -212,6 +223,7 @@ func (o *rowwise) eval(f *frame) *result {
 		switch r.out.Nulls[r.i] = err != nil; {
 		case err == nil && values != nil:
 			values[r.i] = text.UnsafeString(r.dst)
+			f.hold(len(r.dst))
 		case err != nil && err != errNull:
 			f.fail(r.i, err.Error())
 		}
@@ -247,7 +259,7 @@ func isLiteral(n node) bool {
 // precompute evaluates n, which has type t and reads no column, and returns a constant if t is
 // composite. If the evaluation fails, it returns n and the error.
 func precompute(n node, t arrow.DataType) (node, error) {
-	f := &frame{n: 1}
+	f := &frame{meter: newMeter(nil), n: 1} // its operands are literals, which bound its cost
 	switch v := n.eval(f); {
 	case len(f.failed) > 0:
 		return n, errors.New(f.failed[0])

@@ -10,16 +10,28 @@ import (
 )
 
 // arguments are the non-null arguments of a function in one row.
+// It is passed by value for each row, and so must be small enough to stay in registers.
 type arguments struct {
+	*operands
+	row int
+}
+
+// operands are the arguments of a function in all rows.
+type operands struct {
+	*meter
 	values []*result
-	row    int
 }
 
 func (a arguments) has(k int) bool      { return k < len(a.values) }
-func (a arguments) str(k int) string    { return a.values[k].str(a.row) }
 func (a arguments) int64(k int) int64   { return a.values[k].Ints[a.row] }
 func (a arguments) int(k int) int       { return clampInt(a.int64(k)) }
 func (a arguments) float(k int) float64 { return a.values[k].Floats[a.row] }
+
+func (a arguments) str(k int) string {
+	s := a.values[k].str(a.row)
+	a.spend(len(s))
+	return s
+}
 
 // strOr returns an optional argument or its default.
 func (a arguments) strOr(k int, absent string) string {
@@ -90,12 +102,14 @@ func rowByRow[T string | int64 | float64 | bool](args []node, returns arrow.Data
 	return &strict{args, types.Null, func(f *frame, a []*result, out *result) {
 		values, ownsNulls, size := make([]T, f.n), false, 0
 		strs, _ := any(values).([]string)
+		all := &operands{f.meter, a}
 		for i := range values {
 			if out.IsNull(i) || !f.needs(i) {
 				continue
 			}
 			var err error
-			if values[i], err = of(arguments{a, i}); strs != nil {
+			if values[i], err = of(arguments{all, i}); strs != nil {
+				f.hold(len(strs[i]))
 				if size += len(strs[i]); size > maxColumnBytes {
 					size, strs[i], err = size-len(strs[i]), "", errors.New("the results of one batch exceed 1 GiB")
 				}

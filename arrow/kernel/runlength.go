@@ -47,12 +47,13 @@ func expandRuns(runs []stringRun) func(i int) string {
 }
 
 // runsToBuffers expands runs into the offsets and data of a string column.
-func runsToBuffers(runs []stringRun, n int) (offsets []int32, data []byte) {
+func runsToBuffers(m *meter, runs []stringRun, n int) (offsets []int32, data []byte) {
 	size, from := 0, 0
 	for _, r := range runs {
 		size += len(r.value) * (r.end - from)
 		from = r.end
 	}
+	m.hold(size)
 	offs, b, at := uncleared.WithCap[int32](n + 1)[:n+1], uncleared.Make(size), 0
 	offs[0], from = 0, 0
 	for _, r := range runs {

@@ -39,7 +39,7 @@ func (o *commonExpr) eval(f *frame) *result {
 		if f.cache == nil {
 			f.cache = map[*commonExpr]cachedResult{}
 		}
-		unmasked := &frame{cols: f.cols, n: f.n, cache: f.cache}
+		unmasked := &frame{meter: f.meter, cols: f.cols, n: f.n, cache: f.cache}
 		k.v = o.of.eval(unmasked)
 		k.failed = unmasked.failed
 		f.cache[o] = k
@@ -54,6 +54,7 @@ func (o *commonExpr) eval(f *frame) *result {
 type subexpressions struct {
 	counts map[string]int
 	nodes  map[string]compiled
+	meter  *meter
 }
 
 type compiled struct {
@@ -61,8 +62,8 @@ type compiled struct {
 	typ arrow.DataType
 }
 
-func findSubexpressions(e plan.Expr) subexpressions {
-	r := subexpressions{counts: map[string]int{}, nodes: map[string]compiled{}}
+func findSubexpressions(e plan.Expr, m *meter) subexpressions {
+	r := subexpressions{counts: map[string]int{}, nodes: map[string]compiled{}, meter: m}
 	r.count(e)
 	return r
 }
@@ -91,6 +92,7 @@ func (r subexpressions) count(e plan.Expr) {
 	if r.counts[text]++; r.counts[text] > 1 {
 		return // the first occurrence has counted the operands
 	}
+	r.meter.hold(len(text))
 	for _, a := range e.Args {
 		r.count(a)
 	}

@@ -143,9 +143,15 @@ type lookupCache struct {
 // maxLookups bounds a lookupCache. It exceeds the number of zones.
 const maxLookups = 1024
 
+// maxLookupBytes bounds the time and memory of one lookup.
+const maxLookupBytes = 4096
+
 func (c *lookupCache) load(s string) (err error) {
 	if c.value != nil && s == c.text {
 		return nil
+	}
+	if len(s) > maxLookupBytes {
+		return fmt.Errorf("a format, unit or zone may have at most %d bytes", maxLookupBytes)
 	}
 	s = strings.Clone(s) // it aliases the batch
 	v, ok := c.known[s]
@@ -191,11 +197,13 @@ func (c *timeCall) eval(f *frame) *result {
 		out.Offsets, out.Data, out.str = make([]int32, f.n+1), make([]byte, 0, f.n*types.IntervalSize), out.String
 	}
 	for ; r.i < f.n; r.i++ {
+		before := len(out.Data)
 		if !out.IsNull(r.i) && r.loadLookups() {
 			c.run(r)
 		}
 		if out.Offsets != nil {
 			out.Offsets[r.i+1] = int32(len(out.Data))
+			f.hold(len(out.Data) - before)
 		}
 	}
 	out.Nulls = f.eitherNull(out.Nulls, r.nulls)

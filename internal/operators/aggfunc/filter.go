@@ -157,3 +157,10 @@ func byteMasks(filters []*filter, always byte, dst []uint64) {
 		}
 	}
 }
+
+// LimitFilters applies a limit to the evaluation of the filters.
+func (g *List) LimitFilters(limit kernel.Limit) {
+	for _, c := range g.filters {
+		c.program.Limit = limit
+	}
+}

@@ -30,6 +30,7 @@ func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, 
 		return nil, err
 	}
 	aggs.Store = lane.Store
+	aggs.LimitFilters(lane.Limit)
 	r := &hashAggregate{aggs: aggs, keys: lane.Store.Keys(), rows: len(aggs.Schema)}
 	schema := append(slices.Clone(aggs.Schema), groupColumns()...)
 	r.keys.Values(objstate.Spec{Name: n.Spec.Name, Schema: schema})

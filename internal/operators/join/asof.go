@@ -84,7 +84,7 @@ func newAsOf(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	a.order = rowstore.NewOrder(nil, t.right.rows, -1, false)
 	a.due.columns = batch.NewBuilder(arrow.NewSchema(p.sides[0].fields, nil))
 	a.columns = p.columnsFor(p.out.exprs...)
-	a.project, err = stateless.NewProject(p.out.exprs, a.columns.schema, n.Out.Columns)
+	a.project, err = stateless.NewProject(p.out.exprs, a.columns.schema, n.Out.Columns, nil)
 	return a, err
 }
 

@@ -178,15 +178,15 @@ type pairEmitter struct {
 	filter  *pairFilter       // nil without a runtime filter
 }
 
-func newPairEmitter(j *joinPlan, n *operator.Node, filter operator.RuntimeFilter) (e *pairEmitter, err error) {
+func newPairEmitter(j *joinPlan, n *operator.Node, lane operator.Lane) (e *pairEmitter, err error) {
 	e = &pairEmitter{columns: j.columnsFor(j.out.exprs...)}
 	if j.computesColumns() {
-		e.project, err = stateless.NewProject(j.out.exprs, e.columns.schema, n.Out.Columns)
+		e.project, err = stateless.NewProject(j.out.exprs, e.columns.schema, n.Out.Columns, lane.Limit)
 		return e, err
 	}
 	e.columns.schema = n.Out.Columns
-	if filter != nil {
-		e.filter = newPairFilter(filter, e.columns)
+	if lane.Filter != nil {
+		e.filter = newPairFilter(lane.Filter, e.columns)
 	}
 	if n.Enabled.Has(operator.EmitDictionaries) {
 		e.columns.encodeStrings(j.dimension())

@@ -25,7 +25,7 @@ type sideFilter struct {
 }
 
 // newSideFilter returns the filter of a side, or nil if it has none.
-func newSideFilter(j *joinPlan, side int) (*sideFilter, error) {
+func newSideFilter(j *joinPlan, side int, limit kernel.Limit) (*sideFilter, error) {
 	if j.spec.How != plan.InnerJoin || j.spec.Where == nil || j.names.in[side].Changelog {
 		return nil, nil
 	}
@@ -42,7 +42,7 @@ func newSideFilter(j *joinPlan, side int) (*sideFilter, error) {
 	}
 	f := &sideFilter{columns: j.columnsFor(all)}
 	var err error
-	f.predicate, err = kernel.Compile(all, f.columns.schema)
+	f.predicate, err = kernel.CompileWithin(limit, all, f.columns.schema)
 	return f, err
 }
 

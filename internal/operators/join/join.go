@@ -29,7 +29,7 @@ type join struct {
 	closed           base.Time // see Lane.Closed
 	latest           base.Time // see operator.Finalizer
 
-	canceled func() error // may be nil
+	limit kernel.Limit
 
 	// the probe side: 0 or 1
 	in int
@@ -92,7 +92,7 @@ func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 		return nil, err
 	}
 	j := &join{joinPlan: p, keys: lane.Store.Keys(), watermark: lane.Store.Watermark(), timed: n.Out.Timed}
-	j.closed, j.latest, j.canceled = lane.ClosedAt(), base.NoTime, lane.Canceled
+	j.closed, j.latest, j.limit = lane.ClosedAt(), base.NoTime, lane.Limit
 	for i, t := range p.tables(n) {
 		if j.state[i], err = j.open(t, i, n); err != nil {
 			return nil, err
@@ -102,17 +102,17 @@ func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 		if n.Enabled.Has(operator.IndexLazily) && p.canLog(i) {
 			s.log = newBatchLog(s, j.watermark)
 		}
-		if s.filter, err = newSideFilter(p, i); err != nil {
+		if s.filter, err = newSideFilter(p, i, lane.Limit); err != nil {
 			return nil, err
 		}
 	}
 	if p.spec.Where != nil {
 		j.conditionColumns = p.columnsFor(p.where)
-		if j.condition, err = kernel.Compile(p.where, j.conditionColumns.schema); err != nil {
+		if j.condition, err = kernel.CompileWithin(lane.Limit, p.where, j.conditionColumns.schema); err != nil {
 			return nil, err
 		}
 	}
-	j.emitter, err = newPairEmitter(p, n, lane.Filter)
+	j.emitter, err = newPairEmitter(p, n, lane)
 	return j, err
 }
 

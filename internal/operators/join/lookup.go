@@ -84,7 +84,7 @@ func newLookup(n *operator.Node, lane operator.Lane) (operator.Operator, error) 
 			return nil, err
 		}
 	}
-	if l.project, err = stateless.NewProject(p.out.exprs, l.columns.schema, n.Out.Columns); err != nil {
+	if l.project, err = stateless.NewProject(p.out.exprs, l.columns.schema, n.Out.Columns, nil); err != nil {
 		return nil, err
 	}
 	l.finder, err = newFinder(n, p, lane)
@@ -136,7 +136,7 @@ func (l *lookup) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	for _, i := range l.probes {
 		for r := l.heads[i]; r != noRow; r = table.next[r] {
 			l.rows, l.found = append(l.rows, i), append(l.found, r)
-			if n := len(l.rows); n%operator.WidthEvery == 0 && operator.FullOfPairs(n, b, width) {
+			if n := len(l.rows); operator.EstimatesWidth(n) && operator.FullOfPairs(n, b, width) {
 				if err := l.emit(b, table, true, out); err != nil {
 					return err
 				}

@@ -30,7 +30,7 @@ func (j *join) probe(out operator.Collector) error {
 			p := &j.candidates[len(j.candidates)-1] // filled in place; see addProbe
 			p.probe, p.row, p.stored, p.sign, p.end = int32(v), x.row, e, j.sign(x.row), int64(x.at)
 			// Emit in chunks, so that a key with many rows cannot exhaust memory.
-			if n := len(j.candidates); n%operator.WidthEvery == 0 && operator.FullOfPairs(n, j.b, other.width(e)) {
+			if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(e)) {
 				if err := j.emitMatches(out); err != nil {
 					return err
 				}
@@ -46,10 +46,8 @@ func (j *join) probe(out operator.Collector) error {
 // emitMatches applies the residual predicate to the candidates, updates the degrees of both sides,
 // and emits the matches.
 func (j *join) emitMatches(out operator.Collector) error {
-	if j.canceled != nil { // the condition of a cross join may reject pairs for hours
-		if err := j.canceled(); err != nil {
-			return err
-		}
+	if err := j.limit.Check(0); err != nil { // the condition of a cross join may reject pairs for hours
+		return err
 	}
 	other := j.state[1-j.in]
 	if j.spec.How == plan.InnerJoin {

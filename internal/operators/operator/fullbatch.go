@@ -23,8 +23,9 @@ func (n *ChunkSizer) Built(results, stringBytes int) {
 	*n = ChunkSizer(min(2*n.Next(), maxChunk, batch.MaxBytes*max(1, results)/max(1, stringBytes)))
 }
 
-// WidthEvery is how often a join or lookup estimates the size of the pairs that it has collected.
-const WidthEvery = 64
+// EstimatesWidth reports whether a join or lookup that has collected n pairs should call FullOfPairs.
+// It does so more often at first, because a few wide rows may fill a batch.
+func EstimatesWidth(n int) bool { return n%64 == 0 || n&(n-1) == 0 }
 
 // FullOfPairs reports whether n pairs fill a batch. Each joins a row of b to a row of the given bytes.
 func FullOfPairs(n int, b *batch.Batch, other int64) bool {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
@@ -22,9 +23,9 @@ type Lane struct {
 	// External calls f with the environment for I/O, such as a lookup. The context ends when the
 	// lane stops.
 	External func(f func(context.Context, connectors.Env) error) error
-	// Canceled returns an error once the operator should stop. An operator calls it during work that may
-	// take long without emitting a row. It may be nil.
-	Canceled func() error
+	// Limit bounds the operator's expressions. The operator also checks it during work that may take
+	// long without emitting a row. It may be nil.
+	Limit kernel.Limit
 	// Filter is the runtime filter of the operator downstream. It is nil unless MaterializeLate is enabled.
 	Filter RuntimeFilter
 	// Truncations gives a normalize operator the committed truncations of its source.

@@ -148,6 +148,9 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	if err != nil {
 		return nil, err
 	}
+	for _, g := range e.aggregates {
+		g.list.LimitFilters(lane.Limit)
+	}
 	if w.AppendOnly {
 		return newStreaming(e, n.Spec.Name, lane), nil
 	}

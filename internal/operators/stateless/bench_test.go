@@ -57,7 +57,7 @@ func BenchmarkStateless(b *testing.B) {
 		}
 	}
 
-	run("filter", func() (operator.Operator, error) { return NewFilter(sabot.Col("v").Lt(500_000), in.Feed.Schema) }, kept)
+	run("filter", func() (operator.Operator, error) { return NewFilter(sabot.Col("v").Lt(500_000), in.Feed.Schema, nil) }, kept)
 	plain("filter", func(_, values []int64) int {
 		sel := make([]int32, 0, len(values))
 		for i, v := range values {
@@ -70,7 +70,7 @@ func BenchmarkStateless(b *testing.B) {
 
 	run("project", func() (operator.Operator, error) {
 		return NewProject([]sabot.Expr{sabot.Col("key"), sabot.Col("v").Mul(908).As("v")}, in.Feed.Schema,
-			in.Feed.Schema)
+			in.Feed.Schema, nil)
 	}, optest.BenchRows)
 	plain("project", func(_, values []int64) int {
 		out := make([]int64, len(values))

@@ -23,8 +23,8 @@ type filter struct {
 
 // NewFilter returns a filter by an expression. Rows for which the expression fails go to the dead
 // letters.
-func NewFilter(e plan.Expr, in *arrow.Schema) (operator.Operator, error) {
-	p, err := kernel.Compile(e, in)
+func NewFilter(e plan.Expr, in *arrow.Schema, limit kernel.Limit) (operator.Operator, error) {
+	p, err := kernel.CompileWithin(limit, e, in)
 	if err != nil {
 		return nil, fmt.Errorf("compile filter: %w", err)
 	}
@@ -81,12 +81,12 @@ func ComputedType(t arrow.DataType) arrow.DataType {
 
 // NewProject returns a projection to schema out, with one expression for each column. A row for
 // which any expression fails goes to the dead letters.
-func NewProject(exprs []plan.Expr, in, out *arrow.Schema) (operator.Operator, error) {
+func NewProject(exprs []plan.Expr, in, out *arrow.Schema, limit kernel.Limit) (operator.Operator, error) {
 	p := &project{out: out}
 	for _, e := range exprs {
-		c, err := kernel.Compile(e, in)
+		c, err := kernel.CompileWithin(limit, e, in)
 		if err == nil && c.Type().ID() == arrow.NULL {
-			c, err = kernel.Compile(plan.Cast(e, arrow.BinaryTypes.String), in)
+			c, err = kernel.CompileWithin(limit, plan.Cast(e, arrow.BinaryTypes.String), in)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("compile column %q: %w", e.Name, err)
@@ -142,7 +142,7 @@ func (p *project) sparse(b *batch.Batch, out operator.Collector) error {
 // returns the rows of b that failed.
 func (p *project) columns(b *batch.Batch, from []arrow.Array, sel []int32,
 	out operator.Collector) (cols []arrow.Array, bad []int32, err error) {
-	n := b.N
+	n, held := b.N, int64(0)
 	if sel != nil {
 		n = len(sel)
 	}
@@ -157,7 +157,12 @@ func (p *project) columns(b *batch.Batch, from []arrow.Array, sel []int32,
 		if bad, err = operator.DeadLetters(err, b, bad, out); err != nil {
 			return nil, nil, err
 		}
-		cols = append(cols, c)
+		if cols = append(cols, c); prog.Limit != nil {
+			held += batch.Bytes(cols[len(cols)-1:])
+			if err := prog.Limit(held); err != nil {
+				return nil, nil, err
+			}
+		}
 	}
 	return cols, bad, nil
 }

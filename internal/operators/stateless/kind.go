@@ -41,8 +41,8 @@ func (FilterKind) Features(*operator.Node) operator.Features {
 }
 
 // Open implements Kind.
-func (FilterKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
-	return NewFilter(*n.Spec.Filter, n.In[0].Columns)
+func (FilterKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	return NewFilter(*n.Spec.Filter, n.In[0].Columns, lane.Limit)
 }
 
 // ProjectKind computes new columns from expressions.
@@ -146,8 +146,8 @@ func columnsOfProject(n *plan.Node, in operator.RowType) (columns []plan.Expr) {
 func (ProjectKind) Features(*operator.Node) operator.Features { return operator.ForwardsDictionaries }
 
 // Open implements Kind.
-func (ProjectKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
-	op, err := NewProject(columnsOfProject(n.Spec, n.In[0]), n.In[0].Columns, n.Out.Columns)
+func (ProjectKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	op, err := NewProject(columnsOfProject(n.Spec, n.In[0]), n.In[0].Columns, n.Out.Columns, lane.Limit)
 	if err == nil && n.Spec.Others != nil {
 		op.(*project).lenient = n.Spec.Others.Results && n.In[0].Changelog
 	}

@@ -16,7 +16,7 @@ import (
 func TestProjectOfSelectedRows(t *testing.T) {
 	in := arrow.NewSchema([]arrow.Field{{Name: "text", Type: arrow.BinaryTypes.String}, {Name: "n", Type: types.Int64}}, nil)
 	out := arrow.NewSchema([]arrow.Field{{Name: "q", Type: types.Int64}, {Name: "n", Type: types.Int64}}, nil)
-	p, err := NewProject([]sabot.Expr{sabot.Lit(100).Div(sabot.Col("n").Mod(7)).As("q"), sabot.Col("n")}, in, out)
+	p, err := NewProject([]sabot.Expr{sabot.Lit(100).Div(sabot.Col("n").Mod(7)).As("q"), sabot.Col("n")}, in, out, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func TestFilterAsRuntimeFilter(t *testing.T) {
 		{"none", sabot.Col("n").Gt(9), nil},
 		{"all, because one fails", sabot.Lit(10).Div(sabot.Col("n").Sub(5)).Gt(9), []int32{0, 1, 2}},
 	} {
-		f, err := NewFilter(c.keep, schema)
+		f, err := NewFilter(c.keep, schema, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -72,13 +72,14 @@ func compileList(e plan.Expr, in operator.RowType) (*kernel.Program, error) {
 }
 
 // Open implements Kind. The planner may have removed unused columns and fields from the output.
-func (UnnestKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
+func (UnnestKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	u := &unnest{spec: n.Spec.Unnest, in: n.In[0].Columns, out: n.Out.Columns}
 	for _, e := range u.spec.Lists {
 		p, err := compileList(e, n.In[0])
 		if err != nil {
 			return nil, err
 		}
+		p.Limit = lane.Limit
 		if u.lists.programs = append(u.lists.programs, p); e.Func == "generate_series" {
 			u.step = 1
 		}

@@ -20,6 +20,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -39,6 +40,8 @@ import (
 type Flow struct {
 	Graph  *planner.Graph
 	Memory *Budget // may be set between calls; nil: no limit
+	// Read counts the rows that Run and Load take from sources. It may be nil.
+	Read *atomic.Int64
 
 	ctx      context.Context // of the current call
 	env      connectors.Env
@@ -59,6 +62,7 @@ func (e *RowError) Error() string { return e.Reason }
 // Open describes the sources of a plan, binds it and opens its operators. The caller must close the flow.
 func Open(ctx context.Context, p *plan.Plan, now func() time.Time) (f *Flow, err error) {
 	f = &Flow{
+		ctx:      ctx,
 		env:      connectors.Env{Job: p.Job, Log: slog.New(slog.DiscardHandler), Now: now},
 		inputs:   map[string]input{},
 		rejected: map[string]int64{},
@@ -78,6 +82,9 @@ func Open(ctx context.Context, p *plan.Plan, now func() time.Time) (f *Flow, err
 		f.nodes = append(f.nodes, n)
 	}
 	for _, n := range slices.Backward(f.nodes) { // an operator may need the runtime filter of its consumer
+		if err := f.limit(0); err != nil {
+			return nil, err
+		}
 		if err := n.start(); err != nil {
 			return nil, fmt.Errorf("operator %q: %w", n.Spec.Label(), err)
 		}
@@ -170,7 +177,7 @@ func (n *node) start() (err error) {
 		env.SharedClient = n.flow.clients.Of(n.Spec.Name)
 		return f(n.flow.ctx, env)
 	}}
-	lane.Canceled, lane.Filter = n.flow.canceled, n.runtimeFilter()
+	lane.Limit, lane.Filter = n.flow.limit, n.runtimeFilter()
 	if n.Stage > 0 {
 		lane.Store, err = objstate.NewStore(objstate.Options{
 			Ranges:    rowkey.Even(1),
@@ -200,12 +207,8 @@ func (n *node) runtimeFilter() (filter operator.RuntimeFilter) {
 	return filter
 }
 
-func (f *Flow) canceled() error {
-	if f.ctx.Err() != nil {
-		return context.Cause(f.ctx)
-	}
-	return nil
-}
+// limit is the kernel.Limit of the current call.
+func (f *Flow) limit(bytes int64) error { return f.Memory.Check(f.ctx, bytes) }
 
 // take processes a batch, and takes ownership of one reference.
 func (n *node) take(input int, b *batch.Batch) error {
@@ -285,11 +288,8 @@ func (n *node) Emit(b *batch.Batch) error {
 		b = f.apply(b, n.all.Of(b))
 	}
 	defer b.Release()
-	if err := n.flow.canceled(); err != nil {
+	if err := n.flow.limit(b.Bytes()); err != nil {
 		return err
-	}
-	if m := n.flow.Memory; m != nil && m.used+b.Bytes() > m.Limit {
-		return &MemoryError{m.Limit}
 	}
 	for _, e := range n.to {
 		b.Retain()

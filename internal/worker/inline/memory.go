@@ -1,6 +1,7 @@
 package inline
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -28,6 +29,18 @@ func (b *Budget) Resize(held *int64, bytes int64) error {
 		return nil
 	}
 	if b.used, *held = b.used+bytes-*held, bytes; b.used > b.Limit {
+		return &MemoryError{b.Limit}
+	}
+	return nil
+}
+
+// Check returns the cause of ctx if it has ended, or a *MemoryError unless there is room for
+// temporary values of the given size.
+func (b *Budget) Check(ctx context.Context, bytes int64) error {
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case b != nil && b.used+bytes > b.Limit:
 		return &MemoryError{b.Limit}
 	}
 	return nil

@@ -101,7 +101,7 @@ func (n *node) readAll() error {
 // predicate returns the filter for the reader of a source, or nil. A reader that filters keeps no
 // dictionaries, and saves time only on strings, so the filter must leave some for later.
 func (n *node) predicate() (*connectors.Predicate, error) {
-	p, err := pushdown.Predicate(n.Where, n.Spec.Source, n.Out.Columns, n.flow.env.Now())
+	p, err := pushdown.Predicate(n.Where, n.Spec.Source, n.Out.Columns, n.flow.env.Now(), n.flow.limit)
 	if p == nil || !slices.ContainsFunc(n.Out.Columns.Fields(), func(f arrow.Field) bool {
 		return operator.IsBytes(f.Type) && !slices.Contains(p.Columns, f.Name)
 	}) {
@@ -141,6 +141,9 @@ func (n *node) read(split connectors.Split) (err error) {
 		case len(chunk.Bad) > 0:
 			return &RowError{Reason: fmt.Sprintf("%s, %s: %s", split.ID, chunk.Bad[0].Position, chunk.Bad[0].Reason)}
 		case chunk.Rows != nil:
+			if n.flow.Read != nil {
+				n.flow.Read.Add(chunk.Rows.NumRows())
+			}
 			err := n.feed(chunk.Rows, chunk.Selection, nil)
 			if chunk.Rows.Release(); err != nil {
 				return err

@@ -196,7 +196,7 @@ type collected struct {
 func (c *collected) Emit(b *batch.Batch) error { c.out = append(c.out, b); return nil }
 
 func throughFilter(t *testing.T, in []*batch.Batch) []*batch.Batch {
-	op, err := stateless.NewFilter(sabot.Col("n").Gt(20), signedSchema)
+	op, err := stateless.NewFilter(sabot.Col("n").Gt(20), signedSchema, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -169,7 +169,7 @@ func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 // open opens the split at its position.
 func (s *activeSplit) open(ctx context.Context, env connectors.Env, wake chan struct{}) error {
 	env.Columns, env.Described, env.SharedClient = s.in.columns, s.in.described, s.in.sharedClient
-	predicate, err := pushdown.Predicate(s.in.where, s.in.spec, s.in.schema, env.Now())
+	predicate, err := pushdown.Predicate(s.in.where, s.in.spec, s.in.schema, env.Now(), nil)
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
 	}

@@ -22,7 +22,7 @@ import (
 // Predicate builds the filter that a reader of the given columns applies for late materialization. It
 // returns nil if pushed is nil or reads every column anyway. It keeps rows that would become dead letters.
 func Predicate(pushed *plan.Expr, spec *plan.SourceSpec, schema *arrow.Schema,
-	now time.Time) (*connectors.Predicate, error) {
+	now time.Time, within kernel.Limit) (*connectors.Predicate, error) {
 	if pushed == nil {
 		return nil, nil
 	}
@@ -48,7 +48,7 @@ func Predicate(pushed *plan.Expr, spec *plan.SourceSpec, schema *arrow.Schema,
 	}
 	var err error
 	compile := func(x plan.Expr) *kernel.Program {
-		p, e := kernel.Compile(x, arrow.NewSchema(fields, nil))
+		p, e := kernel.CompileWithin(within, x, arrow.NewSchema(fields, nil))
 		err = errors.Join(err, e)
 		return p
 	}
@@ -80,6 +80,8 @@ func Predicate(pushed *plan.Expr, spec *plan.SourceSpec, schema *arrow.Schema,
 			rows = append(rows, failed.Rows...)
 			slices.Sort(rows)
 			rows = slices.Compact(rows)
+		} else if err != nil { // it has reached its limit, as the filter operator will
+			return operator.Iota(n)
 		}
 		return rows
 	}}, nil
