@@ -2,7 +2,9 @@ package parser
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
+	"sync"
 	"unicode/utf8"
 )
 
@@ -50,6 +52,10 @@ const (
 	ReadOnlySetting      State = "55P02"
 	TooLong              State = "22001"
 	InvalidText          State = "22P02"
+	InvalidTime          State = "22007"
+	TimeOverflow         State = "22008"
+	NegativeLimit        State = "2201W"
+	NegativeOffset       State = "2201X"
 	NotNullViolation     State = "23502"
 	UniqueViolation      State = "23505"
 	OutOfMemory          State = "53200"
@@ -59,23 +65,42 @@ const (
 	InternalError        State = "XX000"
 )
 
-// StateOf classifies the reason for which an expression has rejected a row. Operators pass reasons on
-// only as text.
-func StateOf(reason string) State {
-	for _, c := range []struct {
-		phrase string
-		state  State
-	}{
-		{"is not a valid", InvalidText},
-		{"is too long for", TooLong},
-		{"division by zero", DivisionByZero},
-		{"more than one row", CardinalityViolation},
-		{"does not fit", OutOfRange},
-		{"out of range", OutOfRange},
-		{"overflow", OutOfRange},
+// IsInvalidInput reports whether the state is that of text which is not a value of its type.
+func (s State) IsInvalidInput() bool {
+	return s == InvalidText || s == InvalidTime || s == TimeOverflow
+}
+
+// reasons classifies the messages of expressions. The first match decides.
+var reasons = sync.OnceValue(func() (all []reasonPattern) {
+	for _, r := range [][2]string{
+		{`\d+-\d+-\d+[\d :.]*"? is not a valid (date|timestamp)`, string(TimeOverflow)},
+		{`is not a valid (date|time|interval)`, string(InvalidTime)},
+		{`is not a valid|invalid JSON`, string(InvalidText)},
+		{`is too long for`, string(TooLong)},
+		{`division by zero`, string(DivisionByZero)},
+		{`more than one row`, string(CardinalityViolation)},
+		{`^(sqrt\(|power\(0, -)`, "2201F"},
+		{`^(ln|log)\(`, "2201E"},
+		{`does not fit|out of range|overflow`, string(OutOfRange)},
+		{`the length of a substring`, "22011"},
+		{`the step of a series`, string(InvalidParameter)},
 	} {
-		if strings.Contains(reason, c.phrase) {
-			return c.state
+		all = append(all, reasonPattern{regexp.MustCompile(r[0]), State(r[1])})
+	}
+	return all
+})
+
+type reasonPattern struct {
+	*regexp.Regexp
+	state State
+}
+
+// StateOf classifies the reason for which an expression has rejected a row. Operators pass reasons
+// on only as text.
+func StateOf(reason string) State {
+	for _, r := range reasons() {
+		if r.MatchString(reason) {
+			return r.state
 		}
 	}
 	return DataException

@@ -42,7 +42,9 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 		return plan.Expr{Op: plan.OpCast, Args: []plan.Expr{value}, Type: plan.AnyDecimal, Try: c.Try}
 	}
 	to, err := t.resolve(0)
-	l.check(t, err)
+	if err != nil {
+		panic(&Error{Source: l.Source, Offset: t.Start, Message: err.Error(), State: UndefinedObject})
+	}
 	e := plan.Cast(value, to)
 	e.Try = c.Try
 	return e

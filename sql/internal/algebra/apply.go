@@ -11,6 +11,7 @@ import (
 //
 // The general method is in decorrelate.go. The other cases need less state, or none.
 func (c *Columns) Apply(kind plan.JoinKind, left, right *Node, on ...plan.Expr) *Node {
+	c.Spend(len(left.Columns()) + len(right.Columns()))
 	outer := setOf(left.Columns())
 	if !dependsOn(right, outer) && !(kind == plan.LeftJoin && c.projectionMayFail(right)) {
 		return left.Join(kind, right, on...)

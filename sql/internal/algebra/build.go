@@ -21,6 +21,7 @@ func (c *Columns) Build(job *sabot.Job, prefix string, root *Node) *sabot.Stream
 		job.Problem(prefix, err)
 	}
 	for _, n := range postorder(root) {
+		b.Spend(len(n.Columns()))
 		b.streams[n] = b.node(n)
 	}
 	return b.streams[root]

@@ -9,7 +9,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -24,6 +23,11 @@ const (
 // Columns names and types the columns of one statement. Names depend only on the order of the calls,
 // so a statement gets the same plan however it is formatted. It is not safe for concurrent use.
 type Columns struct {
+	// Check is called often, with an estimate of the memory that planning has allocated. It may panic
+	// to abandon the statement. It may be nil.
+	Check func(bytes int64)
+	spent int64
+
 	types map[string]arrow.DataType
 	taken map[string]int // by name in lower case: the last suffix that was tried for it
 
@@ -47,6 +51,7 @@ func NewColumns() *Columns {
 
 // New adds a column whose name resembles hint.
 func (c *Columns) New(hint string, t arrow.DataType) string {
+	c.Spend(2)
 	hint = cmp.Or(strings.ReplaceAll(hint, ".", "_"), "column")
 	name, lower := hint, strings.ToLower(hint)
 	for c.taken[strings.ToLower(name)] > 0 {
@@ -74,7 +79,7 @@ func (c *Columns) TypeOf(e plan.Expr) (arrow.DataType, error) {
 	if e.Op == plan.OpCol {
 		return c.types[e.Column], nil
 	}
-	p, err := kernel.Compile(e, c.Schema(slices.Compact(slices.Sorted(slices.Values(e.Columns())))))
+	p, err := c.Compile(e, c.Schema(slices.Compact(slices.Sorted(slices.Values(e.Columns())))))
 	if err != nil {
 		return nil, err
 	}
@@ -162,6 +167,7 @@ func substitute(exprs []plan.Expr, definitions map[string]plan.Expr) []plan.Expr
 			to, ok := definitions[e.Column]
 			return to, ok && e.Op == plan.OpCol
 		})
+		CheckSize(out[i])
 	}
 	return out
 }
@@ -194,6 +200,9 @@ func operands(op plan.ExprOp, exprs ...plan.Expr) (all []plan.Expr) {
 
 // combine is the inverse of operands. It needs at least one operand.
 func combine(op plan.ExprOp, exprs []plan.Expr) plan.Expr {
+	if half := len(exprs) / 2; half > 32 { // a long chain would overflow the stack
+		exprs = []plan.Expr{combine(op, exprs[:half]), combine(op, exprs[half:])}
+	}
 	e := exprs[0]
 	for _, next := range exprs[1:] {
 		e = plan.Expr{Op: op, Args: []plan.Expr{e, next}}

@@ -145,6 +145,7 @@ func (d *decorrelator) require(u unnested, columns []string) unnested {
 }
 
 func (d *decorrelator) push(n *Node) unnested {
+	d.Spend(1 + len(n.Exprs))
 	if !dependsOn(n, d.outer) {
 		return unnested{node: n}
 	}

@@ -15,6 +15,7 @@ func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 	inputs, inner := o.flatten(n)
 	conditions = append(inner, conditions...)
 	for i, in := range inputs {
+		o.Spend(0)
 		var own []plan.Expr
 		own, conditions = partition(conditions, over(in.Columns()))
 		inputs[i] = o.push(in, append(own, implied(conditions, in)...))
@@ -110,6 +111,7 @@ func (o *optimizer) bestPair(inputs []*Node, conditions []plan.Expr) (first, sec
 			if on == nil && keyed {
 				continue
 			}
+			o.Spend(1)
 			join := inputs[i].Join(plan.InnerJoin, inputs[j], on...)
 			keys, _ := joinKeys(join)
 			if rows, hasKey := o.estimates.rows(join), len(keys) > 0; hasKey && !keyed || hasKey == keyed && rows < least {

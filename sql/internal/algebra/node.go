@@ -58,6 +58,7 @@ type Node struct {
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
 	free    map[string]bool
+	single  *bool // AtMostOneRow
 }
 
 // Table is a relation that a query can scan.
@@ -176,7 +177,7 @@ func (n *Node) PassesThrough(columns []string) bool {
 // with returns a copy of n with other inputs. The caller may still change its fields.
 func (n *Node) with(inputs ...*Node) *Node {
 	clone := *n
-	clone.Inputs, clone.columns, clone.free = inputs, nil, nil
+	clone.Inputs, clone.columns, clone.free, clone.single = inputs, nil, nil, nil
 	return &clone
 }
 
@@ -229,6 +230,13 @@ func Union(inputs ...*Node) *Node {
 
 // AtMostOneRow reports whether n certainly has no second row, for any values of its free columns.
 func (n *Node) AtMostOneRow() bool {
+	if n.single == nil { // inputs may be shared, so a plain recursion could take exponential time
+		n.single = new(n.atMostOneRow())
+	}
+	return *n.single
+}
+
+func (n *Node) atMostOneRow() bool {
 	switch n.Op {
 	case ScanOp:
 		return n.Table == unit

@@ -37,6 +37,7 @@ func (o *optimizer) push(n *Node, conditions []plan.Expr) *Node {
 }
 
 func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
+	o.Spend(1 + len(conditions))
 	var below, above []plan.Expr
 	switch n.Op {
 	case ScanOp:

@@ -91,11 +91,14 @@ func (r Relation) Columns() (columns []string) {
 // Binder binds the queries of one statement.
 type Binder struct {
 	*algebra.Columns
+	ReadsClock bool // a query depends on Env.Now
+
 	env    Env
 	source string
 	inView bool            // the source is that of a view
 	narrow map[string]bool // the int64 columns that have at most 32 bits in Postgres
 	bare   map[string]bool // the names that stand alone somewhere, and so may denote the row of a table
+	small  map[string]bool // the narrow columns for which isSmall holds
 	guards []*guard        // of the enclosing subqueries
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool
@@ -132,18 +135,17 @@ func (b *Binder) unsupported(at node, feature string) {
 
 // check fails if err is not nil. An error that has a position stays as it is.
 func (b *Binder) check(at node, state parser.State, err error) {
-	invalidLiteral := err != nil && parser.StateOf(err.Error()) == parser.InvalidText
 	if located, ok := errors.AsType[*parser.Error](err); ok && located.Source != "" {
-		if parser.StateOf(located.Message) == parser.InvalidText {
-			located.State = parser.InvalidText
+		if s := parser.StateOf(located.Message); s.IsInvalidInput() {
+			located.State = s
 		}
 		panic(located)
 	} else if ok {
 		b.fail(at, located.State, "%s", located.Message)
 	} else if row, ok := errors.AsType[*inline.RowError](err); ok {
 		b.fail(at, parser.StateOf(row.Reason), "%v", err)
-	} else if invalidLiteral {
-		b.fail(at, parser.InvalidText, "%v", err)
+	} else if err != nil && parser.StateOf(err.Error()).IsInvalidInput() {
+		b.fail(at, parser.StateOf(err.Error()), "%v", err)
 	} else if err != nil {
 		b.fail(at, state, "%v", err)
 	}
@@ -153,6 +155,7 @@ func (b *Binder) check(at node, state parser.State, err error) {
 func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 	column := b.Define(hint, e)
 	b.narrow[column.Name], b.eventTimes[column.Name] = b.isNarrow(e), b.eventTimes[e.Column]
+	b.small[column.Name] = b.isSmall(e)
 	b.procTimes[column.Name] = b.procTimes[e.Column] || e.Column == algebra.ProcTime
 	return column
 }

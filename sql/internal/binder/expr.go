@@ -3,6 +3,7 @@ package binder
 import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -19,10 +20,15 @@ func (k *block) lower(tree parser.Expr) plan.Expr {
 					k.replaced[tree] = e
 				}
 			}
+			if ok {
+				algebra.CheckSize(e)
+			}
 			return e, ok, nil
 		},
 		Finish: func(tree parser.Expr, e plan.Expr) plan.Expr {
 			e = k.guarded(k.finish(tree, k.inferOperands(tree, e)))
+			algebra.CheckSize(e)
+			k.Spend(len(e.Args))
 			parts = append(parts, bound{*tree.Pos(), e})
 			return e
 		},

@@ -37,7 +37,8 @@ func (b *Binder) sorted(q *parser.Query, outer *scope) (r Relation, page Page) {
 	if hasColumns(q.Offset) || hasColumns(q.Limit) {
 		return b.limitedByRow(q, r, outer), Page{Limit: -1}
 	}
-	return r, Page{Offset: k.count(q.Offset, "an OFFSET", 0), Limit: k.count(q.Limit, "a LIMIT", -1)}
+	return r, Page{Offset: k.count(q.Offset, "an OFFSET", 0, parser.NegativeOffset),
+		Limit: k.count(q.Limit, "a LIMIT", -1, parser.NegativeLimit)}
 }
 
 func (b *Binder) with(ctes []parser.CTE, outer *scope) *scope {
@@ -79,7 +80,7 @@ func (b *Binder) orderOutputs(r Relation, keys []parser.SortKey, outer *scope) R
 }
 
 // count binds the argument of LIMIT or OFFSET.
-func (k *block) count(tree parser.Expr, what string, absent int64) int64 {
+func (k *block) count(tree parser.Expr, what string, absent int64, negative parser.State) int64 {
 	if tree == nil {
 		return absent
 	}
@@ -88,7 +89,7 @@ func (k *block) count(tree parser.Expr, what string, absent int64) int64 {
 		return absent
 	}
 	if v.Int < 0 {
-		k.fail(tree, parser.DataException, "%s must not be negative", what)
+		k.fail(tree, negative, "%s must not be negative", what)
 	}
 	return min(v.Int, math.MaxInt64/2)
 }

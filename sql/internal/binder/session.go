@@ -38,7 +38,7 @@ func (b *Binder) sessionValue(n *parser.Name) (e plan.Expr, ok bool) {
 }
 
 func (b *Binder) now() plan.Expr {
-	if b.env.Now.IsZero() {
+	if b.ReadsClock = true; b.env.Now.IsZero() {
 		return plan.Col(algebra.Now)
 	}
 	return plan.Cast(plan.Lit(b.env.Now), types.TimestampTZ)

@@ -56,7 +56,7 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 			t = vector.ElementType(t)
 		}
 		lists[i].Name = k.New(name, t)
-		k.narrow[lists[i].Name] = k.isNarrow(e)
+		k.narrow[lists[i].Name], k.small[lists[i].Name] = k.isNarrow(e), k.isSmall(e)
 	}
 	return lists
 }

@@ -100,6 +100,8 @@ func (b *Binder) values(v *parser.Values, outer *scope, want []arrow.DataType) (
 		for i, row := range rows {
 			if c < len(want) {
 				row[c] = b.assign(v.Rows[i][c], row[c], isUntyped(row[c]), want[c])
+			} else {
+				row[c] = b.withSmallType(row[c])
 			}
 			if !isUntyped(row[c]) {
 				typed = append(typed, row[c])

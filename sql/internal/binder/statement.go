@@ -15,7 +15,8 @@ import (
 // New returns a binder for a statement in the given text.
 func New(env Env, source string) *Binder {
 	return &Binder{Columns: algebra.NewColumns(), env: env, source: source, narrow: map[string]bool{},
-		bare: map[string]bool{}, eventTimes: map[string]bool{}, procTimes: map[string]bool{}, bindExpr: (*block).lower}
+		small: map[string]bool{}, bare: map[string]bool{}, eventTimes: map[string]bool{},
+		procTimes: map[string]bool{}, bindExpr: (*block).lower}
 }
 
 // Query binds a query.

@@ -120,7 +120,7 @@ func hasWideInteger(t arrow.DataType) bool {
 
 // evaluate computes an expression without columns.
 func (b *Binder) evaluate(at node, e plan.Expr) (v types.Value, null bool) {
-	p, err := kernel.Compile(e, arrow.NewSchema(nil, nil))
+	p, err := b.Compile(e, arrow.NewSchema(nil, nil))
 	b.check(at, parser.DatatypeMismatch, err)
 	result, err := p.Eval(nil, 1)
 	if failed, ok := errors.AsType[*kernel.RowErrors](err); ok {
@@ -133,12 +133,47 @@ func (b *Binder) evaluate(at node, e plan.Expr) (v types.Value, null bool) {
 	return vector.ValueAt(result, 0), false
 }
 
-// result is like column for an output or a sort key. As in Postgres, a small integer literal has 32 bits.
+// result is like column for an output or a sort key.
 func (k *block) result(at node, hint string, e plan.Expr) string {
-	if e = k.ready(at, e); e.Lit.Kind == "int64" && k.isNarrow(e) {
-		e = plan.Cast(e, arrow.PrimitiveTypes.Int32)
+	return k.column(at, hint, k.withSmallType(k.ready(at, e)))
+}
+
+// These functions return a length or a position, or values in the range of their arguments.
+var (
+	measures = strings.Fields(`length char_length character_length octet_length position strpos ascii
+		cardinality array_length array_position jsonb_array_length`)
+	selections = strings.Fields(`coalesce nullif greatest least array generate_series`)
+)
+
+// isSmall is like isNarrow, but also requires that e cannot exceed 32 bits, unlike arithmetic.
+func (b *Binder) isSmall(e plan.Expr) bool {
+	operands := e.Args
+	switch op := e.Operation(); {
+	case op == plan.OpCol:
+		return b.small[e.Column] || !hasWideInteger(b.Type(e.Column))
+	case op == plan.OpLit, op == plan.OpCast:
+		return b.isNarrow(e)
+	case op == plan.OpNeg && e.Args[0].Op == plan.OpLit:
+	case op == plan.OpIf:
+		operands = e.Args[1:]
+	case !slices.Contains(selections, string(op)):
+		return slices.Contains(measures, e.Func)
 	}
-	return k.column(at, hint, e)
+	return !slices.ContainsFunc(operands, func(a plan.Expr) bool { return !b.isSmall(a) })
+}
+
+// withSmallType gives a small integer, or a list of them, the 32 bits that it has in Postgres.
+func (b *Binder) withSmallType(e plan.Expr) plan.Expr {
+	if !b.isSmall(e) {
+		return e
+	}
+	switch t := b.MustTypeOf(e); {
+	case t.ID() == arrow.INT64:
+		return plan.Cast(e, arrow.PrimitiveTypes.Int32)
+	case t.ID() == arrow.LIST && vector.ElementType(t).ID() == arrow.INT64:
+		return plan.Cast(e, types.ListOf(arrow.PrimitiveTypes.Int32))
+	}
+	return e
 }
 
 // sameType returns e with the type of like.
