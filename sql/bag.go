@@ -36,6 +36,7 @@ type bag struct {
 
 	memory      *inline.Budget // may be nil
 	bytes, held int64          // of the rows; charged to memory
+	expanded    int64          // bytes of all copies of the rows, as batches returns them
 }
 
 // entryBytes is the memory of an entry apart from its row, including its place in the index or in a sort.
@@ -68,17 +69,27 @@ func (b *bag) add(rec arrow.RecordBatch, signs []int8) error {
 			b.absent--
 		}
 		e := &b.entries[at]
-		if e.count++; signs != nil && signs[i] < 0 {
-			e.count -= 2
+		sign := int64(1)
+		if signs != nil {
+			sign = int64(signs[i])
 		}
-		if e.count == 0 {
+		b.expanded += sign * int64(len(row))
+		if e.count += sign; e.count == 0 {
 			b.absent++
 		}
 	}
 	if b.absent > len(b.entries)/2 {
 		b.compact()
 	}
-	return b.memory.Resize(&b.held, b.bytes)
+	return b.memory.Resize(&b.held, max(b.bytes, b.expanded))
+}
+
+// count returns the number of rows, including duplicates.
+func (b *bag) count() (rows int64) {
+	for _, e := range b.entries {
+		rows += e.count
+	}
+	return rows
 }
 
 func encodeRow(row []byte, columns []vector.Vector, i int) []byte {

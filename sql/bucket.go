@@ -2,7 +2,6 @@ package sql
 
 import (
 	"context"
-	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -15,18 +14,22 @@ import (
 	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
 	"github.com/sabot-stream/sabot/sql/internal/published"
 	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/view"
 )
 
 // listJobViews describes the views of all jobs. It lists all objects of the bucket.
-func (db *DB) listJobViews(ctx context.Context) (all []pgcatalog.Relation, err error) {
-	jobs := db.jobs()
-	defer jobs.Close()
-	names, err := jobs.Names(ctx)
+func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation, err error) {
+	if x.jobs.Bucket == nil {
+		return nil, nil
+	}
+	x.watch(always)
+	type jobNames struct{}
+	names, err := fetch(x, jobNames{}, func() ([]string, error) { return x.jobs.Names(ctx) })
 	if err != nil {
 		return nil, err
 	}
 	for _, job := range names {
-		views, _, err := jobs.Views(ctx, job)
+		views, _, err := x.viewsOf(ctx, job)
 		if kind := base.KindOf(err); err != nil && kind != base.Invalid && kind != base.Corrupt {
 			return nil, err // a single unreadable job fails only the queries that name it
 		}
@@ -55,7 +58,7 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 		if job == "public" && len(name) == 1 && x.db.opt.Job != job || len(name) > 2 {
 			continue
 		}
-		views, exists, err := x.jobs.Views(ctx, job)
+		views, exists, err := x.viewsOf(ctx, job)
 		if err != nil {
 			return nil, err
 		}
@@ -84,17 +87,22 @@ func (x *execution) checkOnce(job, name string) error {
 	return nil
 }
 
-// openJobs reads the manifests of the jobs that the statement names, so that binding need not wait for
-// the bucket while it holds the lock. Binding reports any errors.
-func (x *execution) openJobs(ctx context.Context) {
-	_ = parser.Walk(x.Tree, func(node parser.Statement, _ int) (err error) {
-		if ref, ok := node.(*parser.TableRef); ok && len(ref.Name) == 2 {
-			if schema := ref.Name[0].Normalized(); !slices.Contains([]string{"public", "pg_catalog"}, schema) {
-				_, _, err = x.jobs.Views(ctx, schema)
-			}
-		}
-		return err
+// viewsOf is published.Jobs.Views for a caller that holds the lock.
+func (x *execution) viewsOf(ctx context.Context, job string) (_ []*view.Materialized, exists bool, _ error) {
+	if x.jobs.Bucket == nil {
+		return nil, false, nil
+	}
+	type jobName string
+	type jobViews struct {
+		views  []*view.Materialized
+		exists bool
+	}
+	found, err := fetch(x, jobName(job), func() (j jobViews, err error) {
+		j.views, j.exists, err = x.jobs.Views(ctx, job)
+		x.watchJob(job)
+		return j, err
 	})
+	return found.views, found.exists, err
 }
 
 // maxHeldBytes is the size up to which the result of a query over a job is held back.

@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -144,6 +148,70 @@ func TestStatementStartsOverIfItsCommitIsCollected(t *testing.T) {
 	got, err := askBucket(t, bucket, "select 0 as n union all select n from shop.thirds")
 	if err != nil || got != "n 0 2 2 2" {
 		t.Errorf("got %q, %v, want only the rows of the second commit", got, err)
+	}
+}
+
+// The table changes between the two snapshots of the first attempt to bind the query.
+func TestBindingReadsTheBucketWithoutTheLock(t *testing.T) {
+	bucket := mem.New()
+	finishShop(t, bucket, 3)
+	var db *sql.DB
+	exec := func(text string) string {
+		var out strings.Builder
+		if err := db.Session().Run(t.Context(), "test", text, sql.CSV(&out)); err != nil {
+			t.Error(err)
+		}
+		return out.String()
+	}
+	insert := func(metered.Call) { exec("insert into t values (1)") }
+	db = sql.Open(sql.Options{Bucket: metered.Wrap(bucket, clock.Real(), insert, nil), Timeout: 10 * time.Second})
+	exec("create table t (a int)")
+	got := exec(`select (select count(*) from t) as a, (select count(*) from pg_matviews), (select count(*) from t)`)
+	if n := strings.Fields(exec("select count(*) from t"))[1]; n == "0" || got != "a,count,count\n"+n+",3,"+n+"\n" {
+		t.Errorf("got %q, but the table has %s rows", got, n)
+	}
+}
+
+func TestInputsOfAQuery(t *testing.T) {
+	bucket, path := mem.New(), filepath.Join(t.TempDir(), "a.csv")
+	s := sql.Open(sql.Options{Bucket: bucket}).Session()
+	exec := func(text string, inputs *sql.Inputs) {
+		statements, err := sql.Parse("test", text)
+		if err == nil {
+			statements[0].Inputs = inputs
+			err = s.Exec(t.Context(), statements[0], sql.CSV(io.Discard))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	content := "a\n"
+	appendRow := func() {
+		if content += "1\n"; os.WriteFile(path, []byte(content), 0o600) != nil {
+			t.Fatal("cannot write", path)
+		}
+	}
+	appendRow()
+	finishShop(t, bucket, 3)
+	exec("create table t (a int)", nil)
+	exec("create table declared with (connector = 'file', url = '"+path+"')", nil)
+	for from, change := range map[string]func(){
+		"t":              func() { exec("insert into t values (1)", nil) },
+		"'" + path + "'": appendRow,
+		"declared":       appendRow,
+		"shop.thirds":    func() { finishShop(t, bucket, 6) },
+		"now()":          nil,
+	} {
+		var inputs sql.Inputs
+		if exec("select * from "+from, &inputs); change != nil {
+			if inputs.Changed(t.Context()) {
+				t.Errorf("%s has changed by itself", from)
+			}
+			change()
+		}
+		if !inputs.Changed(t.Context()) {
+			t.Errorf("%s has not changed", from)
+		}
 	}
 }
 

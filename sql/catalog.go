@@ -26,9 +26,10 @@ import (
 
 // relation is a table or a view of a DB. Exactly one of table, view, materialized and external is set.
 type relation struct {
-	name   string
-	schema *arrow.Schema
-	uses   []*relation // the relations that a view names
+	name      string
+	schema    *arrow.Schema
+	uses      []*relation // the relations that a view names
+	protected bool        // restricted sessions cannot drop or replace it
 	// textual has the stored columns that are strings standing for another type.
 	textual map[string]connectors.TextualType
 
@@ -94,8 +95,22 @@ func (x *execution) snapshot(ctx context.Context) *snapshot {
 
 // binder returns a binder for a query that runs once.
 func (s *snapshot) binder() *binder.Binder {
-	env := binder.Env{Catalog: s, Now: s.now, Parameters: s.Parameters, Zone: s.timeZone(), Inferred: s.inferred}
-	return binder.New(env, s.Source)
+	return s.binderFor(binder.Env{Now: s.now, Parameters: s.Parameters, Zone: s.timeZone(), Inferred: s.inferred})
+}
+
+// binderFor returns a binder over the snapshot. Its work counts against the limits of the statement.
+func (s *snapshot) binderFor(env binder.Env) *binder.Binder {
+	env.Catalog = s
+	b := binder.New(env, s.Source)
+	b.Check = s.check
+	return b
+}
+
+// check abandons the statement if it has been canceled, or has no room for that many more bytes.
+func (s *snapshot) check(bytes int64) {
+	if err := s.memory.Check(s.ctx, bytes); err != nil {
+		panic(abort{err})
+	}
 }
 
 // Relation implements binder.Catalog.
@@ -104,6 +119,7 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 		return entry, err
 	}
 	if t, err := s.jobView(s.ctx, name); t != nil || err != nil {
+		s.check(0)
 		return binder.Entry{Table: t}, err
 	}
 	r, err := s.db.lookup(name)
@@ -122,6 +138,7 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	switch {
 	case r.materialized != nil:
 		if rows.Batches, err = s.db.current(s.ctx, r); err != nil {
+			s.check(0)
 			return binder.Entry{}, err
 		}
 	case s.numbered != nil && &s.numbered.Name[0] == &name[0]:
@@ -144,7 +161,18 @@ func (s *snapshot) File(url string, inView bool) (*algebra.Table, error) {
 	if s.Restricted && !inView { // every path to a file ends here, whatever its syntax
 		return nil, problem(parser.InsufficientPrivilege, deniedToClients)
 	}
+	type fileURL string
+	t, err := fetch(s.execution, fileURL(url), func() (*algebra.Table, error) { return s.describeFile(url) })
+	if err != nil {
+		s.check(0)
+		return nil, err
+	}
+	return new(*t), nil
+}
+
+func (s *snapshot) describeFile(url string) (*algebra.Table, error) {
 	source := file.Source{URL: url, Avro: avro.Files{}}
+	s.watchSource(s.ctx, source)
 	env := connectors.Env{Log: slog.New(slog.DiscardHandler), Now: s.db.opt.Now}
 	env.Schemaless, env.JSONMembers = s.schemaless()
 	schema, splits, err := source.Describe(s.ctx, env)
@@ -153,7 +181,7 @@ func (s *snapshot) File(url string, inView bool) (*algebra.Table, error) {
 	}
 	name, _, _ := strings.Cut(path.Base(url), ".")
 	t := &algebra.Table{Name: strings.ToLower(name), Schema: batch.NormalizeSchema(schema), Rows: 1}
-	files := describedFiles{source, schema, splits}
+	files := describedFiles{source, description{schema, splits}}
 	t.Rows = max(1, files.rows(s.ctx, env))
 	t.Source = func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, files) }
 	return t, nil
@@ -172,6 +200,21 @@ func (x *execution) newName(name []parser.Ident, ifNotExists bool) (string, erro
 		return "", x.errorAt(&id, parser.DuplicateTable, "there is already a table or view %q", id.Normalized())
 	}
 	return id.Normalized(), nil
+}
+
+// add adds a relation to the DB.
+func (x *execution) add(r *relation) {
+	r.protected = !x.Restricted
+	x.db.relations = append(x.db.relations, r)
+}
+
+// checkOwner returns an error unless the session may drop or replace a relation.
+func (x *execution) checkOwner(r *relation) error {
+	if r.protected && x.Restricted {
+		return problem(parser.InsufficientPrivilege, "permission denied: the server has declared the %s %q, so a "+
+			"client cannot drop or replace it", r.kind(), r.name)
+	}
+	return nil
 }
 
 // schemaOf returns the columns of a table or view that is defined by a query.
@@ -208,15 +251,19 @@ func (x *execution) drop(d *parser.Drop) (string, error) {
 			dropped = append(dropped, r)
 		}
 	}
-	return tag, x.db.remove(dropped, d.Cascade)
+	return tag, x.remove(dropped, d.Cascade)
 }
 
 // remove drops relations. With cascade, it also drops the views that read them.
-func (db *DB) remove(dropped []*relation, cascade bool) error {
+func (x *execution) remove(dropped []*relation, cascade bool) error {
 	isDropped := func(r *relation) bool { return slices.Contains(dropped, r) }
-	for _, r := range db.relations {
+	for _, r := range x.db.relations {
 		i := slices.IndexFunc(r.uses, isDropped)
-		if i < 0 || isDropped(r) {
+		if i < 0 && !isDropped(r) {
+			continue
+		} else if err := x.checkOwner(r); err != nil {
+			return err
+		} else if isDropped(r) {
 			continue
 		}
 		if !cascade {
@@ -225,7 +272,7 @@ func (db *DB) remove(dropped []*relation, cascade bool) error {
 		}
 		dropped = append(dropped, r)
 	}
-	db.relations = slices.DeleteFunc(db.relations, isDropped)
+	x.db.relations = slices.DeleteFunc(x.db.relations, isDropped)
 	for _, r := range dropped {
 		if err := r.close(); err != nil {
 			return err
@@ -248,8 +295,13 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 			return nil, err
 		}
 	}
-	schema, splits, err := source.Input.Describe(dryrun.With(s.ctx, nil), s.env())
-	if err != nil {
+	described, err := fetch(s.execution, t, func() (d description, err error) {
+		s.watchSource(s.ctx, source.Input)
+		d.schema, d.splits, err = source.Input.Describe(dryrun.With(s.ctx, nil), s.env())
+		return d, err
+	})
+	schema, splits := described.schema, described.splits
+	if s.check(0); err != nil {
 		return nil, problem(parser.SystemError, "read the table %q: %v", t.Name, err)
 	}
 	rows, err := source.Bind(connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), binder.Env{Catalog: s, Now: s.now})

@@ -1,9 +1,10 @@
 package sql
 
 import (
+	"context"
 	"errors"
 	"log/slog"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -37,8 +38,10 @@ type Options struct {
 type DB struct {
 	opt Options
 
-	// mu is held throughout a statement that writes, but only while a query takes its snapshots.
-	mu        sync.Mutex
+	// mu has an element while the lock is held: throughout a statement that writes, but only while a
+	// query takes its snapshots.
+	mu        chan struct{}
+	version   int64       // increases whenever relations or their rows may have changed
 	relations []*relation // in order of creation, so a view follows the relations that it reads
 }
 
@@ -47,13 +50,13 @@ func Open(opt Options) *DB {
 	if opt.Now == nil {
 		opt.Now = time.Now
 	}
-	return &DB{opt: opt}
+	return &DB{opt: opt, mu: make(chan struct{}, 1)}
 }
 
 // Close releases the materialized views.
 func (db *DB) Close() error {
-	db.mu.Lock()
-	defer db.mu.Unlock()
+	_ = db.lock(context.Background()) // it cannot fail
+	defer db.unlock()
 	var errs []error
 	for _, r := range db.relations {
 		errs = append(errs, r.close())
@@ -66,10 +69,13 @@ func (db *DB) Close() error {
 type Session struct {
 	db *DB
 
-	// Restricted refuses statements that name files, URLs, connectors or variables, with SQLSTATE 42501.
+	// Restricted refuses statements that name files, URLs, connectors or variables, or that drop or
+	// replace a relation of an unrestricted session. The SQLSTATE is 42501.
 	Restricted     bool
 	User, Database string // only reported
 	Settings       Settings
+	// RowsRead counts the rows that all statements have read. Any goroutine may load it.
+	RowsRead atomic.Int64
 }
 
 // Session returns a new session.
@@ -83,10 +89,22 @@ type execution struct {
 	memory *inline.Budget // nil without a limit
 	jobs   *published.Jobs
 
+	fetched  map[any]fetched
+	outdated bool // see fetch
+
 	schemas  map[*parser.Ident]string // of the names that have been resolved
 	inferred map[int]arrow.DataType   // the types of parameters by number; nil unless the statement is being prepared
 	// textual has the outputs of the latest query that are strings standing for another type.
 	textual map[string]connectors.TextualType
+}
+
+// begin starts a run of a statement. The caller must close its jobs.
+func (s *Session) begin(st Statement) *execution {
+	x := &execution{Session: s, Statement: st, now: s.db.opt.Now(), jobs: s.db.jobs(), fetched: map[any]fetched{}}
+	if limit := s.db.opt.Memory; limit > 0 {
+		x.memory = &inline.Budget{Limit: limit}
+	}
+	return x
 }
 
 // timeZone returns the session time zone for binder.Env. A materialized view keeps the zone in which it

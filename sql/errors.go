@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -47,6 +48,24 @@ func (s Statement) errorAt(at interface{ Pos() *parser.Span }, state parser.Stat
 	return &Error{File: s.File, Source: s.Source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...), State: state}
 }
 
+// abort is the panic with which a limit ends the planning of a statement.
+type abort struct{ err error }
+
+// finish must be deferred by each entry point. It turns a panic into an error, because no statement
+// may end a server, and locates the error.
+func (s Statement) finish(err *error) {
+	switch p := recover().(type) {
+	case nil:
+	case abort:
+		*err = p.err
+	case *parser.Error:
+		*err = p
+	default:
+		*err = problem(parser.InternalError, "internal error: %v", p)
+	}
+	*err = s.locate(*err)
+}
+
 // locate converts any error of a statement to an *Error.
 func (s Statement) locate(err error) error {
 	if _, done := errors.AsType[*Error](err); done || err == nil {
@@ -66,6 +85,8 @@ func (s Statement) locate(err error) error {
 		e.State = parser.OutOfMemory
 	} else if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		e.State = parser.QueryCanceled
+	} else if errors.Is(err, kernel.ErrTooCostly) {
+		e.State = parser.TooComplex
 	} else if sabot.KindOf(err) == sabot.Invalid {
 		e.State = parser.Unsupported
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/sql/parser"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -25,12 +24,7 @@ func (s *Session) Run(ctx context.Context, file, source string, out Output) erro
 // Exec executes a statement. If that fails, the statement has changed no table, but out may have received
 // some rows. Errors have the type *Error.
 func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error) {
-	defer func() {
-		if p := recover(); p != nil { // no statement may end a server
-			err = problem(parser.InternalError, "internal error: %v", p)
-		}
-		err = st.locate(err)
-	}()
+	defer st.finish(&err)
 	if s.Restricted {
 		if err := st.checkRestricted(); err != nil {
 			return err
@@ -38,11 +32,7 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 	}
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()
-	x := &execution{Session: s, Statement: st, now: s.db.opt.Now()}
-	if limit := s.db.opt.Memory; limit > 0 {
-		x.memory = &inline.Budget{Limit: limit}
-	}
-	tag, err := x.runOnJobs(ctx, out)
+	tag, err := s.begin(st).runOnJobs(ctx, out)
 	if err != nil {
 		return err
 	}
@@ -50,7 +40,7 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 }
 
 // run returns the command tag.
-func (x *execution) run(ctx context.Context, out Output) (string, error) {
+func (x *execution) run(ctx context.Context, out Output) (tag string, err error) {
 	switch n := x.Tree.(type) {
 	case *parser.Query:
 		rows, err := x.query(ctx, n, out)
@@ -60,8 +50,15 @@ func (x *execution) run(ctx context.Context, out Output) (string, error) {
 	case *parser.Describe:
 		return "DESCRIBE", x.describe(ctx, n, out)
 	}
-	x.db.mu.Lock()
-	defer x.db.mu.Unlock()
+	err = x.locked(ctx, func() error {
+		defer func() { x.db.version++ }()
+		tag, err = x.runLocked(ctx, out)
+		return err
+	})
+	return tag, err
+}
+
+func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 	switch n := x.Tree.(type) {
 	case *parser.CreateTable:
 		return x.createTable(ctx, n)
@@ -86,7 +83,8 @@ func (x *execution) run(ctx context.Context, out Output) (string, error) {
 	case *parser.Flush:
 		return "FLUSH", x.db.flush(ctx)
 	}
-	return "", problem(parser.Unsupported, "%s is not supported", strings.ToUpper(strings.Fields(x.Tree.Pos().In(x.Source))[0]))
+	keyword := strings.Fields(x.Tree.Pos().In(x.Source))[0]
+	return "", problem(parser.Unsupported, "%s is not supported", strings.ToUpper(keyword))
 }
 
 // maxAttempts limits how often a statement starts over on a newer commit.
@@ -94,7 +92,6 @@ const maxAttempts = 20
 
 // runOnJobs is like run, but starts over if a job has deleted the commit that the statement reads.
 func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err error) {
-	x.jobs = x.db.jobs()
 	if x.jobs.Bucket == nil {
 		return x.run(ctx, out)
 	}
@@ -104,7 +101,7 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 		if memory != nil {
 			x.memory = new(*memory)
 		}
-		x.openJobs(ctx)
+		clear(x.fetched)
 		held := &heldOutput{Output: out, jobs: x.jobs}
 		if tag, err = x.run(ctx, held); err == nil {
 			return tag, held.release()

@@ -31,7 +31,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	}
 	catalog := x.snapshot(ctx)
 	catalog.asJob = true
-	b := binder.New(binder.Env{Catalog: catalog, Parameters: x.Parameters}, x.Source)
+	b := catalog.binderFor(binder.Env{Parameters: x.Parameters})
 	r, err := b.Query(q)
 	if err != nil {
 		return err

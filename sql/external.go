@@ -40,7 +40,7 @@ func (x *execution) createExternal(name string, c *parser.CreateTable) error {
 		if r.schema == nil {
 			r.schema = arrow.NewSchema(nil, nil)
 		}
-		x.db.relations = append(x.db.relations, r)
+		x.add(r)
 	}
 	return err
 }

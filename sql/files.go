@@ -14,6 +14,11 @@ import (
 // columns once, so the flow reads exactly what the binder has seen.
 type describedFiles struct {
 	file.Source
+	description
+}
+
+// description is the result of connectors.Source.Describe.
+type description struct {
 	schema *arrow.Schema
 	splits []connectors.Split
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -39,7 +40,8 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 	}
 	nodes := flow.Graph.Nodes
 	textual := nodes[nodes[len(nodes)-1].Spec.Inputs[0]].Textual
-	flow.Memory, x.textual = x.memory, map[string]connectors.TextualType{}
+	sink.memory = x.memory
+	flow.Memory, flow.Read, x.textual = x.memory, &x.RowsRead, map[string]connectors.TextualType{}
 	for _, o := range r.Outputs {
 		if t, ok := textual[o.Column]; ok {
 			x.textual[o.Name] = t
@@ -63,6 +65,7 @@ func retracts(f *inline.Flow) bool {
 type resultSink struct {
 	columns []string // may have repetitions
 	schema  *arrow.Schema
+	memory  *inline.Budget // may be nil
 	// write gets the columns, which are valid only during the call. signs is nil if all rows are inserts.
 	write func(rows arrow.RecordBatch, signs []int8) error
 }
@@ -72,7 +75,7 @@ func newResultSink(b *binder.Binder, columns []string) *resultSink {
 }
 
 // Write implements connectors.ImmediateSink.
-func (s *resultSink) Write(_ context.Context, rec arrow.RecordBatch) error {
+func (s *resultSink) Write(ctx context.Context, rec arrow.RecordBatch) error {
 	var signs []int8
 	for i, op := 0, int(rec.NumCols())-1; i < int(rec.NumRows()); i++ {
 		if connectors.OpAt(rec, op, i) == connectors.OpDelete {
@@ -85,6 +88,9 @@ func (s *resultSink) Write(_ context.Context, rec arrow.RecordBatch) error {
 	columns := make([]arrow.Array, len(s.columns))
 	for i, name := range s.columns {
 		columns[i] = rec.Column(rec.Schema().FieldIndices(name)[0])
+	}
+	if err := s.memory.Check(ctx, batch.Bytes(columns)); err != nil { // the receiver copies each repetition
+		return err
 	}
 	rows := array.NewRecordBatch(s.schema, columns, rec.NumRows())
 	defer rows.Release()

@@ -34,12 +34,7 @@ const maxParameters = 65535
 // nil means unknown, from their use. If the statement is a query, it also returns its columns.
 func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.DataType) (
 	parameters []arrow.DataType, columns []Column, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = problem(parser.InternalError, "internal error: %v", p)
-		}
-		err = st.locate(err)
-	}()
+	defer st.finish(&err)
 	if s.Restricted {
 		if err := st.checkRestricted(); err != nil {
 			return nil, nil, err
@@ -54,14 +49,12 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 		}
 		return nil
 	})
-	jobs := s.db.jobs()
-	defer jobs.Close()
+	x := s.begin(st)
+	defer x.jobs.Close()
 	// The first pass infers types. The second finds the columns that the statement has with these types.
 	for again := true; again && err == nil; {
 		again = slices.Contains(parameters, nil)
-		x := &execution{Session: s, Statement: st, now: s.db.opt.Now(), inferred: map[int]arrow.DataType{}, jobs: jobs}
-		x.openJobs(ctx)
-		x.Parameters = make([]plan.Expr, len(parameters))
+		x.Parameters, x.inferred = make([]plan.Expr, len(parameters)), map[int]arrow.DataType{}
 		for i, t := range parameters {
 			if x.Parameters[i] = binder.Placeholder(i + 1); t != nil {
 				x.Parameters[i] = Parameter(t, nil)
@@ -83,8 +76,7 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 
 // check binds a statement that may have parameters.
 func (x *execution) check(ctx context.Context) ([]Column, error) {
-	q, _ := x.Tree.(*parser.Query)
-	if q != nil {
+	if q, ok := x.Tree.(*parser.Query); ok {
 		b, r, _, err := x.bindOnce(ctx, q)
 		if err != nil {
 			return nil, err
@@ -94,8 +86,12 @@ func (x *execution) check(ctx context.Context) ([]Column, error) {
 	if len(x.Parameters) == 0 {
 		return nil, nil
 	}
-	x.db.mu.Lock()
-	defer x.db.mu.Unlock()
+	return nil, x.locked(ctx, func() error { return x.checkWrite(ctx) })
+}
+
+// checkWrite binds an INSERT, UPDATE or DELETE, and ignores other statements.
+func (x *execution) checkWrite(ctx context.Context) error {
+	var q *parser.Query
 	var target binder.Target
 	catalog := x.snapshot(ctx)
 	switch n := x.Tree.(type) {
@@ -106,7 +102,7 @@ func (x *execution) check(ctx context.Context) ([]Column, error) {
 			target.Columns, err = x.columnsNamed(r.schema, n.Columns)
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 	case *parser.Update:
 		r, err := x.table(n.Table.Name)
@@ -115,11 +111,11 @@ func (x *execution) check(ctx context.Context) ([]Column, error) {
 			q, fields, err = x.affectedRows(n, r.schema)
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 		catalog.numbered, target.Schema = n.Table, arrow.NewSchema(fields, nil)
 	default:
-		return nil, nil
+		return nil
 	}
 	// A parameter that is a whole output takes the type of its column.
 	if body, ok := q.Body.(*parser.Select); ok {
@@ -133,5 +129,5 @@ func (x *execution) check(ctx context.Context) ([]Column, error) {
 		}
 	}
 	_, err := catalog.binder().Insert(q, target)
-	return nil, err
+	return err
 }

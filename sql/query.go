@@ -13,11 +13,16 @@ import (
 )
 
 // bindOnce binds a query that runs once, over the current rows of its tables.
-func (x *execution) bindOnce(ctx context.Context, q *parser.Query) (*binder.Binder, binder.Relation, binder.Page, error) {
-	x.db.mu.Lock()
-	defer x.db.mu.Unlock()
-	b := x.snapshot(ctx).binder()
-	r, page, err := b.QueryPage(q)
+func (x *execution) bindOnce(ctx context.Context, q *parser.Query) (
+	b *binder.Binder, r binder.Relation, page binder.Page, err error) {
+	err = x.locked(ctx, func() error {
+		b = x.snapshot(ctx).binder()
+		if r, page, err = b.QueryPage(q); b.ReadsClock {
+			x.watch(always)
+		}
+		x.watchTables()
+		return err
+	})
 	return b, r, page, err
 }
 
@@ -88,6 +93,9 @@ func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Rela
 	}
 	defer func() { err = errors.Join(err, flow.Close()) }()
 	outputs := func(rec arrow.RecordBatch) error {
+		if err := x.memory.Check(ctx, 0); err != nil {
+			return err
+		}
 		n := len(r.Outputs)
 		rec = array.NewRecordBatch(arrow.NewSchema(rec.Schema().Fields()[:n], nil), rec.Columns()[:n], rec.NumRows())
 		defer rec.Release()

@@ -11,6 +11,7 @@ type Statement struct {
 	Source     string
 	Tree       parser.Statement
 	Parameters []plan.Expr // constants for $1, $2 and so on; a string adopts the type of its context
+	Inputs     *Inputs     // receives the inputs of a query; may be nil
 }
 
 // Parse splits a script into statements. If there is an error, which has the type *Error, it also

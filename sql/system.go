@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
@@ -16,7 +17,7 @@ import (
 func (s *snapshot) system() *pgcatalog.Catalog {
 	if s.pgCatalog == nil {
 		s.pgCatalog = &pgcatalog.Catalog{User: s.User, Database: s.Database, Settings: s.Settings,
-			List: func() ([]pgcatalog.Relation, error) { return s.db.list(s.ctx) }}
+			List: func() ([]pgcatalog.Relation, error) { return s.list(s.ctx) }}
 	}
 	return s.pgCatalog
 }
@@ -33,6 +34,9 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 		schema = name[len(name)-2].Normalized()
 	}
 	if !pgcatalog.Has(schema, table) {
+		if len(name) > 1 && (schema == "pg_catalog" || schema == "information_schema") {
+			return entry, true, problem(parser.UndefinedTable, "the system table %s.%s is not supported", schema, table)
+		}
 		return entry, false, nil
 	}
 	if v, ok := s.Tree.(*parser.CreateView); ok && v.Materialized {
@@ -47,23 +51,34 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 }
 
 // list describes all relations. The caller holds the lock.
-func (db *DB) list(ctx context.Context) (all []pgcatalog.Relation, err error) {
-	for _, r := range db.relations {
-		described := pgcatalog.Relation{Schema: "public", Name: r.name, Kind: r.kind(), Columns: r.schema}
-		if r.view != nil {
-			described.Query = r.view.Query.In(r.view.Source)
-		} else if t := r.table; t != nil {
-			described.Key, described.NotNull, described.Defaults = t.key, t.notNull, make([]string, len(t.defaults))
-			for c, value := range t.defaults {
-				if value != nil {
-					described.Defaults[c] = value.Pos().In(t.source)
-				}
+func (x *execution) list(ctx context.Context) (all []pgcatalog.Relation, err error) {
+	for _, r := range x.db.relations {
+		all = append(all, r.describe())
+	}
+	views, err := x.listJobViews(ctx)
+	return append(all, views...), err
+}
+
+func (r *relation) describe() pgcatalog.Relation {
+	d := pgcatalog.Relation{Schema: "public", Name: r.name, Kind: r.kind(), Columns: r.schema}
+	switch t := r.table; {
+	case r.view != nil:
+		d.Query = r.view.Query.In(r.view.Source)
+	case r.materialized != nil:
+		d.Query, d.Bytes = r.materialized.query, new(r.materialized.rows.bytes)
+	case t != nil:
+		d.Key, d.NotNull, d.Lengths, d.Bytes = t.key, t.notNull, t.lengths, new(int64)
+		for _, chunk := range t.chunks {
+			*d.Bytes += batch.Bytes(chunk.Columns())
+		}
+		d.Defaults = make([]string, len(t.defaults))
+		for c, value := range t.defaults {
+			if value != nil {
+				d.Defaults[c] = value.Pos().In(t.source)
 			}
 		}
-		all = append(all, described)
 	}
-	views, err := db.listJobViews(ctx)
-	return append(all, views...), err
+	return d
 }
 
 // pinSchemas adds its schema to each name that the statement has found along the search path, so that a view

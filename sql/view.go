@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
@@ -18,6 +20,7 @@ import (
 // materializedView is a query whose job stays open. Writes only queue their changes. The view takes them
 // at the next FLUSH, or when it is read.
 type materializedView struct {
+	query   string
 	flow    *inline.Flow
 	sink    *resultSink
 	scans   map[string]*relation // by source of the job
@@ -38,11 +41,11 @@ type change struct {
 
 func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag string, err error) {
 	catalog := x.snapshot(ctx)
-	env := binder.Env{Catalog: catalog, Zone: x.timeZone()}
+	env := binder.Env{Zone: x.timeZone()}
 	if !c.Materialized {
 		env.Now = x.now
 	}
-	b := binder.New(env, x.Source)
+	b := catalog.binderFor(env)
 	query, err := b.Query(c.Query)
 	if err == nil {
 		query, err = b.Rename(query, c.Columns)
@@ -56,26 +59,31 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 		return "", err
 	}
 	if c.Materialized {
-		r.view, r.materialized = nil, &materializedView{scans: catalog.scans}
+		r.view, r.materialized = nil, &materializedView{query: c.Query.In(x.Source), scans: catalog.scans}
 	}
 	tag = "CREATE " + strings.ToUpper(r.kind())
 	old, _ := x.db.lookup(c.Name)
 	replaces := c.Replace && old != nil && old.kind() == r.kind() && !slices.Contains(r.uses, old)
 	if replaces {
-		r.name = old.name
-	} else if r.name, err = x.newName(c.Name, c.IfNotExists); r.name == "" {
+		r.name, err = old.name, x.checkOwner(old)
+	} else {
+		r.name, err = x.newName(c.Name, c.IfNotExists)
+	}
+	if err != nil || r.name == "" {
 		return tag, err
 	}
 	if c.Materialized {
-		err = x.materialize(ctx, b, query, r)
+		if err = x.materialize(ctx, b, query, r); err == nil {
+			tag = fmt.Sprint("SELECT ", r.materialized.rows.count()) // as in Postgres
+		}
 	}
 	if err == nil && replaces {
-		if err = x.db.remove([]*relation{old}, false); err != nil {
+		if err = x.remove([]*relation{old}, false); err != nil {
 			err = errors.Join(err, r.close())
 		}
 	}
 	if err == nil {
-		x.db.relations = append(x.db.relations, r)
+		x.add(r)
 	}
 	return tag, err
 }
@@ -133,22 +141,24 @@ func (db *DB) announce(c change) {
 	}
 }
 
-// flush brings all views up to date. It returns the first failure that is new.
+// flush brings all views up to date. It returns the first failure that is new. If ctx has ended,
+// it still updates one view, so that FLUSH can free memory on a server whose heap is full.
 func (db *DB) flush(ctx context.Context) (err error) {
-	// A canceled flow could not continue, so the work is not interrupted.
-	ctx = context.WithoutCancel(ctx)
+	before := db.version
 	for _, r := range db.relations {
-		v := r.materialized
-		if v == nil || v.broken || v.pending == nil && !v.flow.Due() {
+		if !r.isBehind() {
 			continue
+		} else if ctx.Err() != nil && db.version > before {
+			return context.Cause(ctx)
 		}
-		changes := newBag(r.schema)
+		db.version++
+		v, changes := r.materialized, newBag(r.schema)
 		v.sink.write = func(rows arrow.RecordBatch, signs []int8) error {
 			v.cached = nil
 			return errors.Join(v.rows.add(rows, signs), changes.add(rows, signs))
 		}
 		failed := v.failure != nil
-		if v.advance(ctx); !failed && err == nil {
+		if db.advance(ctx, r); !failed && err == nil {
 			err = r.failure()
 		}
 		for rows, sign := range changes.signed(true) {
@@ -158,8 +168,36 @@ func (db *DB) flush(ctx context.Context) (err error) {
 	return err
 }
 
-// advance takes the pending changes.
-func (v *materializedView) advance(ctx context.Context) {
+// isBehind reports whether r is a materialized view that has changes to take.
+func (r *relation) isBehind() bool {
+	v := r.materialized
+	return v != nil && !v.broken && (v.pending != nil || v.flow.Due())
+}
+
+// cancelGrace is how long the update of a view may outlast a canceled statement without a timeout.
+const cancelGrace = 10 * time.Second
+
+// updateContext returns the context for the update of one view. A view that is interrupted fails for
+// good, so a session cannot shorten the timeout of the DB.
+func (db *DB) updateContext(statement context.Context, view string) (context.Context, func()) {
+	cause := problem(parser.QueryCanceled,
+		"an update of the materialized view %q took too long: drop the view, and create it again", view)
+	if db.opt.Timeout > 0 {
+		return context.WithTimeoutCause(context.WithoutCancel(statement), db.opt.Timeout, cause)
+	}
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(statement))
+	stop := context.AfterFunc(statement, func() {
+		_ = clock.Real().Sleep(ctx, cancelGrace) // it ends early if the update does
+		cancel(cause)
+	})
+	return ctx, func() { stop(); cancel(nil) }
+}
+
+// advance passes the pending changes to a view.
+func (db *DB) advance(ctx context.Context, r *relation) {
+	ctx, cancel := db.updateContext(ctx, r.name)
+	defer cancel()
+	v := r.materialized
 	pending := v.pending
 	v.pending, v.broken, v.failure = nil, true, errors.New("its last update was aborted") // in case of a panic
 	for _, c := range pending {
@@ -200,6 +238,8 @@ func (db *DB) current(ctx context.Context, r *relation) ([]arrow.RecordBatch, er
 	_ = db.flush(ctx) // the failures of other views do not concern this one
 	if err := r.failure(); err != nil {
 		return nil, err
+	} else if ctx.Err() != nil { // the flush may have stopped before this view
+		return nil, context.Cause(ctx)
 	}
 	v := r.materialized
 	if v.cached == nil {

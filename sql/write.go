@@ -19,6 +19,8 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 	const tag = "CREATE TABLE"
 	name, err := x.newName(c.Name, c.IfNotExists)
 	switch {
+	case name == "" && c.As != nil:
+		return "CREATE TABLE AS", err
 	case name == "":
 		return tag, err
 	case c.Options != nil || c.Watermark != nil:
@@ -54,7 +56,7 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 	for _, i := range key {
 		t.key, t.notNull = append(t.key, fields[i].Name), append(t.notNull, i)
 	}
-	x.db.relations = append(x.db.relations, &relation{name: name, schema: t.schema, table: t})
+	x.add(&relation{name: name, schema: t.schema, table: t})
 	return tag, nil
 }
 
@@ -72,7 +74,7 @@ func (x *execution) createTableAs(ctx context.Context, name string, q *parser.Qu
 	if t.chunks, rows, err = x.collect(ctx, b, r, t.schema); err != nil {
 		return "", err
 	}
-	x.db.relations = append(x.db.relations, &relation{name: name, schema: t.schema, textual: x.textual, table: t})
+	x.add(&relation{name: name, schema: t.schema, textual: x.textual, table: t})
 	return fmt.Sprint("SELECT ", rows), nil
 }
 
@@ -151,11 +153,23 @@ func (t *memoryTable) target(schema *arrow.Schema, columns []int) binder.Target 
 	return binder.Target{Schema: schema, Columns: columns, Defaults: t.defaults, Source: t.source, Lengths: t.lengths}
 }
 
-// update runs UPDATE, DELETE or TRUNCATE as a query for the new values and the ids of the affected rows.
+// truncate needs neither a query nor memory, so it also works on a server whose heap is full.
+func (db *DB) truncate(r *relation) {
+	for _, rows := range r.table.chunks {
+		db.announce(change{r, rows, -1})
+	}
+	r.table.chunks, r.table.keys = nil, map[string]bool{}
+}
+
+// update runs UPDATE or DELETE as a query for the new values and the ids of the affected rows.
 func (x *execution) update(ctx context.Context, s *parser.Update) (tag string, err error) {
 	target, err := x.table(s.Table.Name)
 	if err != nil {
 		return "", err
+	}
+	if s.Command == "TRUNCATE TABLE" {
+		x.db.truncate(target)
+		return s.Command, nil
 	}
 	q, fields, err := x.affectedRows(s, target.schema)
 	if err != nil {
@@ -182,10 +196,7 @@ func (x *execution) update(ctx context.Context, s *parser.Update) (tag string, e
 			inserted = append(inserted, rec)
 		}
 	}
-	if tag = s.Command; tag != "TRUNCATE TABLE" {
-		tag = fmt.Sprint(tag, " ", rows)
-	}
-	return tag, x.db.change(target, ids, inserted)
+	return fmt.Sprint(s.Command, " ", rows), x.db.change(target, ids, inserted)
 }
 
 // affectedRows returns the query of an update, and its columns, of which rowID is the last.

@@ -56,6 +56,11 @@ func (s Source) describeUnwatched(ctx context.Context, env connectors.Env) (*arr
 	return nil, nil, sabot.WithKind(sabot.Invalid, &noMatchError{err})
 }
 
+// Versions lists the files without reading them, so that a caller can notice changes.
+func (s Source) Versions(ctx context.Context) ([]connectors.Split, error) {
+	return s.unwatchedSplits(ctx, connectors.Env{Lookup: true})
+}
+
 // unwatchedSplits returns the splits sorted by name.
 func (s Source) unwatchedSplits(ctx context.Context, env connectors.Env) (splits []connectors.Split, err error) {
 	if env.Lookup { // a lookup table is never resumed, so it needs no fingerprints

@@ -36,7 +36,7 @@ func tool(t *testing.T, variable, installed, target string) string {
 func TestPsql(t *testing.T) {
 	tier.Integration(t)
 	args := []string{"-XAt", "postgres://ann@" + start(t, shop, Options{}) + "/shop"}
-	for command := range strings.SplitSeq(`\d,\d users,\d totals,\dt,\dm,\dn,\l,\di`, ",") {
+	for command := range strings.SplitSeq(`\d,\d users,\d totals,\dt,\dm,\dn,\l,\di,\dm+,\d+ totals`, ",") {
 		args = append(args, "-c", command)
 	}
 	want := `public|totals|materialized view|ann
@@ -51,6 +51,8 @@ public|totals|materialized view|ann
 public|ann
 shop|ann|UTF8|C|C||libc|
 public|users_pkey|index|ann|users
+public|totals|materialized view|ann|permanent||82 bytes|
+n|bigint||||plain|||
 `
 	if diff := cmp.Diff(want, runClient(t, "psql", args...)); diff != "" {
 		t.Error(diff)

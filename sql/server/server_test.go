@@ -93,6 +93,15 @@ func TestSession(t *testing.T) {
 		{"declare c cursor with hold for select * from '" + file + "'", "42501 I"},
 		{"copy users to '" + file + "'", "42501 I"},
 		{"create table t with (connector = 'file', url = '${HOME}')", "42501 I"},
+		{"drop table users cascade", "42501 I"},
+		{"create or replace view declared as select 1", "42501 I"},
+		{"create materialized view own as table users", "SELECT 3 I"},
+		{"drop materialized view own, totals", "42501 I"},
+		{"drop materialized view own", "DROP MATERIALIZED VIEW I"},
+		{"select 'x'::date", "22007 I"},
+		{"select '2024-13-01'::date", "22008 I"},
+		{"select sqrt(-1)", "2201F I"},
+		{"select 1::nope", "42704 I"},
 		{"select 1" + strings.Repeat("+1", 10_000), "54001 I"},
 		{"select " + strings.Repeat("(", 10_000), "42601 I"},
 		{"insert into users values (1)", "23505 I"},
@@ -115,7 +124,7 @@ func TestSession(t *testing.T) {
 		{"prepare p as select name from users where id = $1", "PREPARE I"},
 		{"execute p(1 + 1)", "bob SELECT 1 I"},
 		{"deallocate p; execute p(1)", "26000 I"},
-		{"declare big cursor with hold for select * from generate_series(1, 1000000)", "53200 I"},
+		{"declare big cursor with hold for select * from generate_series(1, 2000000)", "53200 I"},
 		{"set statement_timeout = 1; select count(*) from generate_series(1, 9000000000)", "57014 I"},
 		{"discard all; show statement_timeout", "0 SHOW I"},
 		{"set extra_float_digits = 0; select 0.1::float8 + 0.2::float8", "0.3 SELECT 1 I"},
@@ -162,6 +171,21 @@ func TestInferredParameterTypes(t *testing.T) {
 	} {
 		if d, err := c.Prepare(t.Context(), "", query, nil); err != nil || !slices.Equal(d.ParamOIDs, want) {
 			t.Errorf("%s: got %v, %v, want %v", query, d, err, want)
+		}
+	}
+}
+
+func TestIntegerResultTypes(t *testing.T) {
+	c := connect(t, start(t, shop, Options{})).PgConn()
+	const query = `select length(name), coalesce(id, 0), array[1, -2], n, v, id + 1, coalesce(id, 3000000000)
+		from users, generate_series(1, 2) n, (values (1)) x (v)`
+	d, err := c.Prepare(t.Context(), "", query, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []uint32{23, 23, 1007, 23, 23, 20, 20} {
+		if got := d.Fields[i].DataTypeOID; got != want {
+			t.Errorf("column %d has the OID %d, want %d", i+1, got, want)
 		}
 	}
 }
@@ -291,13 +315,16 @@ func FuzzProtocol(f *testing.F) {
 	})
 }
 
-func TestFullHeapAllowsOnlyDrop(t *testing.T) {
+func TestFullHeapAllowsOnlyFreeing(t *testing.T) {
 	runtime.GC()
 	c := connect(t, start(t, shop, Options{Heap: 1})).PgConn()
 	for _, step := range [][2]string{
+		{"create table own (a int)", "<nil>"},
 		{"select count(*) from generate_series(1, 9000000000)", "53200"},
 		{"insert into users values (9)", "53200"},
-		{"drop table users cascade", "<nil>"},
+		{"drop table own", "<nil>"},
+		{"truncate users", "<nil>"},
+		{"flush", "<nil>"},
 	} {
 		if err := c.Exec(t.Context(), step[0]).Close(); stateOf(err) != step[1] {
 			t.Errorf("%s: got %v, want %s", step[0], err, step[1])

@@ -59,15 +59,16 @@ func (r *Runner) exec(ctx context.Context, st sql.Statement, w io.Writer) error 
 	return r.Session.Exec(ctx, st, r.output(w))
 }
 
-// pollInterval is the shortest pause between two runs of a subscribed query.
+// pollInterval is the pause between two checks of the inputs of a subscribed query.
 const pollInterval = 250 * time.Millisecond
 
-// subscribe runs a query repeatedly, and shows the result whenever it differs. A slow query pauses for as
-// long as it has run. A terminal gets the whole result in place, and anything else gets the changes.
+// subscribe runs a query whenever its inputs have changed, and shows the result if it differs. A
+// terminal gets the whole result in place, and any other output gets the changes.
 func (r *Runner) subscribe(ctx context.Context, st sql.Statement) error {
 	display, out, now := screen.New(r.Out), r.output(r.Out), clock.Real().Now
 	for last := (&backend.Result{}); ; {
 		began, result := now(), &backend.Result{}
+		st.Inputs = &sql.Inputs{}
 		if err := r.Session.Exec(ctx, st, result); err != nil {
 			return err
 		}
@@ -88,9 +89,19 @@ func (r *Runner) subscribe(ctx context.Context, st sql.Statement) error {
 			err = errors.Join(out.Rows(changes.Batches[0]), out.End(""))
 		}
 		if err == nil {
-			last, err = result, clock.Real().Sleep(ctx, max(pollInterval, now().Sub(began)))
+			last, err = result, awaitChange(ctx, st.Inputs, now().Sub(began))
 		}
 		if err != nil {
+			return err
+		}
+	}
+}
+
+// awaitChange polls the inputs of a query. It first pauses for as long as the query has run, so that
+// a slow query takes at most half of the time.
+func awaitChange(ctx context.Context, inputs *sql.Inputs, ran time.Duration) error {
+	for pause := max(pollInterval, ran); ; pause = pollInterval {
+		if err := clock.Real().Sleep(ctx, pause); err != nil || inputs.Changed(ctx) {
 			return err
 		}
 	}

@@ -10,8 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/reeflective/readline"
 
 	"github.com/sabot-stream/sabot/internal/cli/screen"
@@ -95,7 +97,7 @@ func (r *Runner) interact(ctx context.Context, source string, timing bool) {
 		began := clock.Real().Now()
 		p := &progress{out: r.Out, screen: screen.New(r.Err)}
 		if _, live := statements[i].Tree.(*parser.Subscribe); !live && p.screen.IsTerminal() {
-			p.start(began)
+			p.start(began, &r.Session.RowsRead)
 		}
 		err = r.exec(ctx, statements[i], p)
 		if p.stop(); timing && err == nil {
@@ -124,13 +126,18 @@ type progress struct {
 
 const progressInterval = 500 * time.Millisecond
 
-func (p *progress) start(began time.Time) {
+func (p *progress) start(began time.Time, rowsRead *atomic.Int64) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
+	earlier := rowsRead.Load()
 	p.drawing.Go(func() {
 		defer p.screen.Clear()
 		for clock.Real().Sleep(ctx, progressInterval) == nil {
-			_ = p.screen.Show(fmt.Sprintf("Running for %.1f s. Press Ctrl-C to cancel.", clock.Real().Now().Sub(began).Seconds()))
+			status := fmt.Sprintf("Running for %.1f s", clock.Real().Now().Sub(began).Seconds())
+			if rows := rowsRead.Load() - earlier; rows > 1 { // a query without a table reads one row
+				status += ", " + humanize.Comma(rows) + " rows read"
+			}
+			_ = p.screen.Show(status + ". Press Ctrl-C to cancel.")
 		}
 	})
 }

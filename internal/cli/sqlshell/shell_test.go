@@ -88,7 +88,8 @@ func TestShell(t *testing.T) {
 	user.press("\\d\r", "public | fruits | table", prompt)
 	user.press("\\d fruits\r", "variety | text", prompt)
 	user.press("select varity from fruits;\r", `did you mean "variety"`, prompt)
-	user.press("select count(*) from generate_series(1, 9000000000);\r", "Running for")
+	user.press("select count(*) from fruits, (values (1), (2)), generate_series(1, 9000000000);\r", "Running for",
+		"rows read")
 	user.press("\x03", "Canceled.", prompt)
 
 	replaceFile(t, filepath.Join(cmd.Dir, "n.csv"), "n\n41\n")

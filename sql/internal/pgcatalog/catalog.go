@@ -29,6 +29,8 @@ type Relation struct {
 	NotNull      []int
 	Defaults     []string // by column, in SQL; may be nil
 	Query        string   // of a view
+	Lengths      []int    // by column: the n of varchar(n), or 0; may be nil
+	Bytes        *int64   // of the rows in memory; nil if they are elsewhere
 
 	oid, indexOID int64
 }
@@ -50,6 +52,7 @@ const (
 	ownerOID      = 10
 	catalogOID    = 11
 	publicOID     = 2200
+	varcharOID    = 1043
 	firstUserOID  = 16384
 	catalogSchema = "pg_catalog"
 )

@@ -73,7 +73,11 @@ var functions = map[string]function{
 	"array_upper": {2, 2, false, func(_ *Catalog, a []plan.Expr) (plan.Expr, error) {
 		return plan.Call("array_length", a[0], a[1]), nil // arrays start at 1
 	}},
-	"format_type": {2, 2, false, formatType},
+	"pg_table_size":          {1, 1, true, relationSize},
+	"pg_relation_size":       {1, 1, true, relationSize},
+	"pg_total_relation_size": {1, 1, true, relationSize},
+	"pg_size_pretty":         {1, 1, false, prettySize},
+	"format_type":            {2, 2, false, formatType},
 
 	"regclass":        reference(relationNames, parser.UndefinedTable),
 	"regnamespace":    reference(schemaNames, parser.UndefinedObject),
@@ -162,7 +166,39 @@ func definition(maxArgs int, of func(Relation) (oid int64, text string)) functio
 func formatType(c *Catalog, a []plan.Expr) (plan.Expr, error) {
 	modifier := plan.Cast(a[1], types.Int64).Sub(4)
 	numeric := plan.Call("concat", "numeric(", modifier.Div(1<<16), ",", modifier.Mod(1<<16), ")")
-	return plan.If(modifier.Ge(1<<16), numeric, typeNames(c).at(a[0])), nil
+	name := plan.If(modifier.Gt(0), plan.Call("concat", "character varying(", modifier, ")"), typeNames(c).at(a[0]))
+	return plan.If(modifier.Ge(1<<16), numeric, name), nil
+}
+
+// relationSize is null for a relation whose rows are not in memory.
+func relationSize(c *Catalog, a []plan.Expr) (plan.Expr, error) {
+	if a[0].Lit.Kind == "string" {
+		oid, err := reference(relationNames, parser.UndefinedTable).expand(c, a)
+		if a = []plan.Expr{oid}; err != nil {
+			return oid, err
+		}
+	}
+	sizes := mapping{[]any{0}, []any{plan.Cast(nil, types.Int64)}} // an empty array would have no type
+	for _, r := range c.relations {
+		if r.Bytes != nil {
+			sizes.add(r.oid, *r.Bytes)
+		}
+	}
+	return plan.Cast(sizes.at(a[0]), types.Int64), nil
+}
+
+// prettySize uses the smallest unit in which a size is below 10,240.
+func prettySize(_ *Catalog, a []plan.Expr) (text plan.Expr, _ error) {
+	for i, unit := range []string{" TB", " GB", " MB", " kB", " bytes"} {
+		scale := int64(1) << (40 - 10*i)
+		n := plan.Cast(a[0], types.Int64).Add(scale / 2).Div(scale)
+		if in := plan.Call("||", n, unit); i == 0 {
+			text = in
+		} else {
+			text = plan.If(n.Lt(10240), in, text)
+		}
+	}
+	return text, nil
 }
 
 // reference defines a cast to a type such as regclass. A constant name yields its OID, and an OID its name.

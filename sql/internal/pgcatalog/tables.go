@@ -30,11 +30,15 @@ var tables = map[string]table{
 			relforcerowsecurity:bool=false relispartition:bool=false relispopulated:bool=true relacl:[] reloptions:[]
 			relpartbound`, classes},
 	"pg_catalog.pg_attribute": {`attrelid:oid attname attnum:int atttypid:oid attlen:int atttypmod:int attnotnull:bool
-			atthasdef:bool attisdropped:bool=false attidentity= attgenerated= attcollation:oid=0 attstorage=p
+			atthasdef:bool attstorage attisdropped:bool=false attidentity= attgenerated= attcollation:oid=0
 			attcompression= attstattarget:int=-1 attislocal:bool=true attinhcount:int=0 attacl:[] attoptions:[]`,
 		eachColumn(func(_ *Catalog, a attribute, row func(...any)) {
 			oid, size, modifier := pgtypes.Describe(a.Type)
-			row(a.of.oid, a.Name, a.number, oid, size, modifier, a.notNull, a.value != nil)
+			if a.length > 0 {
+				oid, modifier = varcharOID, int32(a.length+4)
+			}
+			storage := map[bool]string{true: "x", false: "p"}[size < 0]
+			row(a.of.oid, a.Name, a.number, oid, size, modifier, a.notNull, a.value != nil, storage)
 		})},
 	"pg_catalog.pg_attrdef": {`adrelid:oid adnum:int adbin oid:oid=0`,
 		eachColumn(func(_ *Catalog, a attribute, row func(...any)) {
@@ -96,8 +100,9 @@ var tables = map[string]table{
 	}},
 	"information_schema.tables": {`table_catalog table_schema table_name table_type`, standardTables},
 	"information_schema.columns": {`table_catalog table_schema table_name column_name ordinal_position:int
-			column_default is_nullable data_type udt_name numeric_precision:int numeric_scale:int udt_schema=pg_catalog
-			character_maximum_length:int is_identity=NO is_generated=NEVER`, eachColumn(standardColumn)},
+			column_default is_nullable data_type udt_name numeric_precision:int numeric_scale:int
+			character_maximum_length:int datetime_precision:int udt_schema=pg_catalog
+			is_identity=NO is_generated=NEVER`, eachColumn(standardColumn)},
 }
 
 func classes(c *Catalog, row func(...any)) {
@@ -131,10 +136,15 @@ func standardTables(c *Catalog, row func(...any)) {
 }
 
 func standardColumn(c *Catalog, a attribute, row func(...any)) {
+	var length any
 	t, isArray := pgtypes.Of(a.Type)
 	if isArray {
 		t.Name, t.SQLName = "_"+t.Name, "ARRAY"
+	} else if a.length > 0 {
+		t, _ = pgtypes.Find(varcharOID)
+		length = a.length
 	}
+	fraction := map[string]any{"date": 0, "time": 6, "timestamp": 6, "timestamptz": 6, "interval": 6}[t.Name]
 	precision := map[string]any{"int2": 16, "int4": 32, "int8": 64, "float4": 24, "float8": 53}[t.Name]
 	var scale any
 	if d, ok := a.Type.(arrow.DecimalType); ok {
@@ -143,7 +153,8 @@ func standardColumn(c *Catalog, a attribute, row func(...any)) {
 		scale = 0
 	}
 	nullable := map[bool]string{true: "NO", false: "YES"}[a.notNull]
-	row(c.Database, a.of.Schema, a.of.Name, a.Name, a.number, a.value, nullable, t.SQLName, t.Name, precision, scale)
+	row(c.Database, a.of.Schema, a.of.Name, a.Name, a.number, a.value, nullable, t.SQLName, t.Name, precision, scale,
+		length, fraction)
 }
 
 // attribute is a column of a relation.
@@ -151,6 +162,7 @@ type attribute struct {
 	arrow.Field
 	of      Relation
 	number  int // from 1
+	length  int // of a varchar, or 0
 	notNull bool
 	value   any // the default in SQL, or nil
 }
@@ -162,6 +174,9 @@ func eachColumn(add func(*Catalog, attribute, func(...any))) func(*Catalog, func
 				a := attribute{Field: f, of: r, number: i + 1, notNull: slices.Contains(r.NotNull, i)}
 				if r.Defaults != nil && r.Defaults[i] != "" {
 					a.value = r.Defaults[i]
+				}
+				if r.Lengths != nil {
+					a.length = r.Lengths[i]
 				}
 				add(c, a, row)
 			}

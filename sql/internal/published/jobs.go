@@ -62,6 +62,14 @@ func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialize
 	return views, true, err
 }
 
+// Commit identifies the commit of a job that Views has opened. It is zero if there is none.
+func (j *Jobs) Commit(job string) (id [3]uint64) {
+	if v := j.opened[job]; v != nil {
+		id = [3]uint64{uint64(v.Manifest().Term), v.Epoch(), uint64(v.Manifest().CommittedUs)}
+	}
+	return id
+}
+
 // InUse reports whether the statement has found a job.
 func (j *Jobs) InUse() bool {
 	for _, v := range j.opened {

@@ -10,8 +10,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// maxKeys limits a lookup. More keys would touch most blocks anyway.
-const maxKeys = 10_000
+// These limit a lookup. More keys would touch most blocks anyway.
+const (
+	maxKeys     = 10_000
+	maxKeyBytes = 1 << 20 // to compute one constant
+)
 
 // keysOf returns keys that include those of all rows which satisfy the conditions, as one column for each
 // field of the key. It returns nil if the conditions do not limit every field to a few constants.
@@ -96,7 +99,7 @@ func constants(exprs []plan.Expr, to arrow.DataType) (values []arrow.Array) {
 		if err != nil || !untyped && !convertsExactly(own.Type(), to) {
 			return nil
 		}
-		converted, err := kernel.Compile(plan.Cast(e.As(""), to), none)
+		converted, err := kernel.CompileWithin(kernel.AtMost(maxKeyBytes), plan.Cast(e.As(""), to), none)
 		if err != nil {
 			return nil
 		}
