@@ -23,11 +23,11 @@ const (
 	batchBytes = 1 << 20
 )
 
-// bag is a multiset of rows, which it consolidates from a changelog. Rows stay in the order of their
-// first insertion.
+// bag is a multiset of rows, which it consolidates from a changelog. Rows stay in the order of
+// their first insertion.
 //
-// A row is the sequence of its values as elements of a struct, which sort as the values do. That encoding
-// has no negative zero, so the row ends with the index of each column that has one.
+// A row is the sequence of its values as elements of a struct, which sort as the values do. That
+// encoding has no negative zero, so the row ends with the index of each column that has one.
 type bag struct {
 	schema  *arrow.Schema
 	entries []entry
@@ -39,7 +39,8 @@ type bag struct {
 	expanded    int64          // bytes of all copies of the rows, as batches returns them
 }
 
-// entryBytes is the memory of an entry apart from its row, including its place in the index or in a sort.
+// entryBytes is the memory of an entry apart from its row, including its place in the index or in a
+// sort.
 const entryBytes = 80
 
 type entry struct {
@@ -113,8 +114,8 @@ func (b *bag) compact() {
 	}
 }
 
-// sort orders the rows by the columns from first on, which order describes. The bag takes no changes
-// afterwards.
+// sort orders the rows by the columns from first on, which order describes. The bag takes no
+// changes afterwards.
 func (b *bag) sort(first int, order []plan.Order) {
 	type keyed struct {
 		key string
@@ -171,8 +172,8 @@ func (b *bag) batches() iter.Seq[arrow.RecordBatch] {
 	}
 }
 
-// signed returns the rows with a positive count as inserts. With retractions, it first returns the rows
-// with a negative count. The sign is the same for a whole batch.
+// signed returns the rows with a positive count as inserts. With retractions, it first returns the
+// rows with a negative count. The sign is the same for a whole batch.
 func (b *bag) signed(retractions bool) iter.Seq2[arrow.RecordBatch, int8] {
 	return func(yield func(arrow.RecordBatch, int8) bool) {
 		builder := newRecordBuilder(b.schema)

@@ -92,7 +92,8 @@ func TestMemoryLimit(t *testing.T) {
 		}
 	}
 	// The larger input of a join is not stored.
-	got := sortedLines(t, s, "select count(*) from t a, generate_series(0, 99) g where a.i + g * 10000 in (select i from t)")
+	got := sortedLines(t, s,
+		"select count(*) from t a, generate_series(0, 99) g where a.i + g * 10000 in (select i from t)")
 	if got[0] != "10000\n" {
 		t.Errorf("the count is %q", got)
 	}
@@ -160,7 +161,8 @@ func TestManyRetractionsOfOneKey(t *testing.T) {
 		"update t set i = i + 1 where i > 2000; delete from t where i % 5 = 0",
 		"delete from t where i > 10",
 	} {
-		if got, want := sortedLines(t, s, change+"; select * from v"), sortedLines(t, s, query); !slices.Equal(got, want) {
+		got, want := sortedLines(t, s, change+"; select * from v"), sortedLines(t, s, query)
+		if !slices.Equal(got, want) {
 			t.Fatalf("after %s, the view has %d rows, and the query %d", change, len(got), len(want))
 		}
 	}

@@ -34,7 +34,8 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 			return nil, err // a single unreadable job fails only the queries that name it
 		}
 		for _, v := range views {
-			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view", Columns: v.Schema})
+			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
+				Columns: v.Schema})
 		}
 	}
 	return all, nil
@@ -42,7 +43,8 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 
 func (db *DB) jobs() *published.Jobs { return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job} }
 
-// jobView returns the view of a job that a name denotes, or nil if the name is not in the schema of a job.
+// jobView returns the view of a job that a name denotes, or nil if the name is not in the schema of
+// a job.
 func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.Table, error) {
 	id, schemas := name[len(name)-1], append(x.Settings.SearchPath(), x.db.opt.Job)
 	if len(name) > 1 {
@@ -108,7 +110,8 @@ func (x *execution) viewsOf(ctx context.Context, job string) (_ []*view.Material
 // maxHeldBytes is the size up to which the result of a query over a job is held back.
 const maxHeldBytes = 16 << 20
 
-// heldOutput delays a result, because a statement can start over only as long as it has sent nothing.
+// heldOutput delays a result, because a statement can start over only as long as it has sent
+// nothing.
 type heldOutput struct {
 	Output
 	jobs     *published.Jobs

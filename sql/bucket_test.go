@@ -29,7 +29,8 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// finishShop runs the job "shop" to its end. Its source has n orders, of which each customer has four.
+// finishShop runs the job "shop" to its end. Its source has n orders, of which each customer has
+// four.
 func finishShop(t *testing.T, bucket objstore.Bucket, n int) {
 	t.Helper()
 	schema := arrow.NewSchema([]arrow.Field{
@@ -54,7 +55,8 @@ func finishShop(t *testing.T, bucket objstore.Bucket, n int) {
 	})
 	orders.View("orders", "customer")
 	orders.Select(sabot.Col("note").IsNull().As("blank"), sabot.Lit(nil).As("nothing")).View("blanks")
-	orders.Add(sabot.Col("id").Mod(3).As("third")).KeyBy("third").Aggregate("thirds", sabot.Count().As("n")).View("thirds")
+	orders.Add(sabot.Col("id").Mod(3).As("third")).KeyBy("third").
+		Aggregate("thirds", sabot.Count().As("n")).View("thirds")
 	if res, err := run.Run(t.Context(), job, run.Options{Store: bucket, Fresh: true}); err != nil || !res.Finished {
 		t.Fatalf("the job ended with %+v, %v", res, err)
 	}
@@ -74,14 +76,17 @@ func TestViewsOfAFinishedJob(t *testing.T) {
 	for _, c := range [][2]string{
 		{"select * from shop.thirds order by 1", "third,n 0,5 1,5 2,4"},
 		{"select * from shop.orders where customer = 0 and note is null", "note,id,customer ,0,0"},
-		{"select blank, count(*), count(nothing) from shop.blanks group by 1 order by 1", "blank,count,count f,12,0 t,2,0"},
+		{"select blank, count(*), count(nothing) from shop.blanks group by 1 order by 1",
+			"blank,count,count f,12,0 t,2,0"},
 		{"select count(*) from shop.orders a join shop.orders b using (customer)", "count 52"},
 		{"select count(*) from shop.orders where customer in (1, 1, 3, 99, null)", "count 6"},
 		{"select count(*) from shop.orders where customer = 1 or id = 0", "count 5"},
 		{"select count(*) from shop.orders where customer = 0.5 or customer is null", "count 0"},
 		{"set search_path = public, shop; select count(*) from thirds", "count 3"},
-		{"create view v as select n from shop.thirds; create table t as select * from v; select sum(n) from t", "sum 14"},
-		{"select table_name, count(*) from information_schema.columns where table_schema = 'shop' group by 1 order by 1",
+		{"create view v as select n from shop.thirds; create table t as select * from v; select sum(n) from t",
+			"sum 14"},
+		{"select table_name, count(*) from information_schema.columns " +
+			"where table_schema = 'shop' group by 1 order by 1",
 			"table_name,count blanks,2 orders,3 thirds,2"},
 		{"select * from shop.third", `error did you mean "thirds"`},
 		{"select * from shops.thirds", `error no schema "shops"`},
@@ -219,7 +224,8 @@ func TestQueryJobIsConfined(t *testing.T) {
 	bucket := mem.New()
 	finishShop(t, bucket, 2000)
 	ask := func(job, text string) (view.Answer, error) {
-		return sql.QueryJob(t.Context(), view.Query{Bucket: bucket, Job: job, Text: text, Memory: 1 << 20, Rows: 5, Bytes: 1000})
+		return sql.QueryJob(t.Context(),
+			view.Query{Bucket: bucket, Job: job, Text: text, Memory: 1 << 20, Rows: 5, Bytes: 1000})
 	}
 	if a, err := ask("shop", "select * from orders"); err != nil || len(a.Rows) != 5 || !a.More {
 		t.Errorf("got %+v, %v, want five rows of more", a, err)
@@ -244,10 +250,12 @@ func TestJobsInTheCatalogAndTheSearchPath(t *testing.T) {
 	bucket := mem.New()
 	finishShop(t, bucket, 14)
 	for text, want := range map[string]string{
-		"select table_name from information_schema.tables where table_schema = 'shop' order by 1":  "table_name blanks orders thirds",
+		"select table_name from information_schema.tables " +
+			"where table_schema = 'shop' order by 1": "table_name blanks orders thirds",
 		"set search_path = shop; select current_schema() as s, 'shop.thirds'::regclass::text as t": "s,t shop,thirds",
 		`create table orders (a int); create view mine as select count(*) as n from orders; set search_path = shop;
-		create view theirs as select count(*) as n from orders; table mine; reset search_path; table theirs`: "n 0 n 14",
+		create view theirs as select count(*) as n from orders;
+		table mine; reset search_path; table theirs`: "n 0 n 14",
 	} {
 		if got, err := askBucket(t, bucket, text); got != want || err != nil {
 			t.Errorf("%s: got %q, %v, want %q", text, got, err, want)

@@ -24,7 +24,8 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// relation is a table or a view of a DB. Exactly one of table, view, materialized and external is set.
+// relation is a table or a view of a DB. Exactly one of table, view, materialized and external is
+// set.
 type relation struct {
 	name      string
 	schema    *arrow.Schema
@@ -70,11 +71,12 @@ func (db *DB) lookup(name []parser.Ident) (*relation, error) {
 	for _, r := range db.relations {
 		names = append(names, r.name)
 	}
-	return nil, problem(parser.UndefinedTable, "there is no table or view %q%s", id.Name, base.DidYouMean(id.Name, names))
+	return nil, problem(parser.UndefinedTable, "there is no table or view %q%s", id.Name,
+		base.DidYouMean(id.Name, names))
 }
 
-// snapshot is the binder.Catalog of one statement. Its tables have the rows of the moment at which they
-// were bound, so the statement must hold the lock until it has bound them all.
+// snapshot is the binder.Catalog of one statement. Its tables have the rows of the moment at which
+// they were bound, so the statement must hold the lock until it has bound them all.
 type snapshot struct {
 	*execution
 	ctx context.Context
@@ -98,7 +100,8 @@ func (s *snapshot) binder() *binder.Binder {
 	return s.binderFor(binder.Env{Now: s.now, Parameters: s.Parameters, Zone: s.timeZone(), Inferred: s.inferred})
 }
 
-// binderFor returns a binder over the snapshot. Its work counts against the limits of the statement.
+// binderFor returns a binder over the snapshot. Its work counts against the limits of the
+// statement.
 func (s *snapshot) binderFor(env binder.Env) *binder.Binder {
 	env.Catalog = s
 	b := binder.New(env, s.Source)
@@ -158,7 +161,7 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 
 // File implements binder.Catalog.
 func (s *snapshot) File(url string, inView bool) (*algebra.Table, error) {
-	if s.Restricted && !inView { // every path to a file ends here, whatever its syntax
+	if s.Restricted && !inView { // all syntax that names a file leads here
 		return nil, problem(parser.InsufficientPrivilege, deniedToClients)
 	}
 	type fileURL string
@@ -187,11 +190,13 @@ func (s *snapshot) describeFile(url string) (*algebra.Table, error) {
 	return t, nil
 }
 
-// newName returns the name of a relation to create. With ifNotExists, it returns "" if the name is taken.
+// newName returns the name of a relation to create. With ifNotExists, it returns "" if the name is
+// taken.
 func (x *execution) newName(name []parser.Ident, ifNotExists bool) (string, error) {
 	id := name[len(name)-1]
 	if len(name) > 2 || len(name) == 2 && name[0].Normalized() != "public" {
-		return "", x.errorAt(&name[0], parser.InsufficientPrivilege, "tables and views can only be created in the schema public")
+		return "", x.errorAt(&name[0], parser.InsufficientPrivilege,
+			"tables and views can only be created in the schema public")
 	}
 	switch taken := slices.ContainsFunc(x.db.relations, func(r *relation) bool { return r.name == id.Normalized() }); {
 	case taken && ifNotExists:
@@ -267,8 +272,8 @@ func (x *execution) remove(dropped []*relation, cascade bool) error {
 			continue
 		}
 		if !cascade {
-			return problem(parser.DependentObjects, "the %s %q reads %q: drop it first, or use DROP with CASCADE", r.kind(),
-				r.name, r.uses[i].name)
+			return problem(parser.DependentObjects, "the %s %q reads %q: drop it first, or use DROP with CASCADE",
+				r.kind(), r.name, r.uses[i].name)
 		}
 		dropped = append(dropped, r)
 	}
@@ -304,7 +309,8 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 	if s.check(0); err != nil {
 		return nil, problem(parser.SystemError, "read the table %q: %v", t.Name, err)
 	}
-	rows, err := source.Bind(connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), binder.Env{Catalog: s, Now: s.now})
+	schema = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
+	rows, err := source.Bind(schema, binder.Env{Catalog: s, Now: s.now})
 	if err != nil {
 		return nil, err
 	}

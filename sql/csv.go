@@ -10,7 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// CSV returns an output that prints the results of queries as COPY (FORMAT csv, HEADER) does in Postgres.
+// CSV returns an output that prints the results of queries as COPY (FORMAT csv, HEADER) does in
+// Postgres.
 func CSV(w io.Writer) Output { return &csvOutput{w: bufio.NewWriter(w)} }
 
 type csvOutput struct {

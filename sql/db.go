@@ -19,13 +19,15 @@ import (
 // Options configures a DB.
 type Options struct {
 	Now func() time.Time // defaults to time.Now
-	// Memory limits the bytes that one statement, or one materialized view, holds in operators and results.
-	// The process may need twice as much, because of garbage. 0 means no limit.
+	// Memory limits the bytes that one statement, or one materialized view, holds in operators and
+	// results. The process may need twice as much, because of garbage. 0 means no limit.
 	Memory int64
 
-	// Bucket makes each of its jobs a read-only schema with the job's materialized views. It may be nil.
+	// Bucket makes each of its jobs a read-only schema with the job's materialized views. It may be
+	// nil.
 	Bucket objstore.Bucket
-	// Job hides the other jobs of the bucket. The views of this one then need no schema. It may be empty.
+	// Job hides the other jobs of the bucket. The views of this one then need no schema. It may be
+	// empty.
 	Job string
 
 	incremental bool // one-off queries run on the plans of views, which tests compare with bounded plans
@@ -38,8 +40,8 @@ type Options struct {
 type DB struct {
 	opt Options
 
-	// mu has an element while the lock is held: throughout a statement that writes, but only while a
-	// query takes its snapshots.
+	// mu has an element while the lock is held: throughout a statement that writes, but only while
+	// a query takes its snapshots.
 	mu        chan struct{}
 	version   int64       // increases whenever relations or their rows may have changed
 	relations []*relation // in order of creation, so a view follows the relations that it reads
@@ -107,8 +109,8 @@ func (s *Session) begin(st Statement) *execution {
 	return x
 }
 
-// timeZone returns the session time zone for binder.Env. A materialized view keeps the zone in which it
-// was created.
+// timeZone returns the session time zone for binder.Env. A materialized view keeps the zone in
+// which it was created.
 func (s *Session) timeZone() string {
 	if _, zone, _ := s.Settings.Get("timezone"); zone != "UTC" { // the setting exists
 		return zone

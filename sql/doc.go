@@ -1,9 +1,10 @@
 // Package sql runs SQL on the operators of Sabot. docs/sql.md describes the language.
 //
 //	db := sql.Open(sql.Options{})
-//	err := db.Session().Run(ctx, "query.sql", "select count(*) from 'flights.parquet'", sql.CSV(os.Stdout))
+//	query := "select count(*) from 'flights.parquet'"
+//	err := db.Session().Run(ctx, "query.sql", query, sql.CSV(os.Stdout))
 //
-// A [DB] holds tables and materialized views in memory. A query is bound and optimized by the packages in
-// sql/internal, becomes an ordinary job, and runs on the caller's goroutine. A materialized view is such a
-// job that stays open, and receives the changes of its tables.
+// A [DB] holds tables and materialized views in memory. A query is bound and optimized by the
+// packages in sql/internal, becomes an ordinary job, and runs on the caller's goroutine. A
+// materialized view is such a job that stays open, and receives the changes of its tables.
 package sql

@@ -31,8 +31,8 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.cause }
 
-// WrongStatement reports whether the statement is invalid or unsupported, as opposed to having failed on
-// its data or its environment.
+// WrongStatement reports whether the statement is invalid or unsupported, as opposed to having
+// failed on its data or its environment.
 func (e *Error) WrongStatement() bool {
 	class := string(e.State[:2])
 	return strings.Contains("0A 2B 42 54", class)
@@ -45,7 +45,8 @@ func problem(state parser.State, format string, args ...any) error {
 
 // errorAt returns an error at a part of a statement.
 func (s Statement) errorAt(at interface{ Pos() *parser.Span }, state parser.State, format string, args ...any) error {
-	return &Error{File: s.File, Source: s.Source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...), State: state}
+	return &Error{File: s.File, Source: s.Source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...),
+		State: state}
 }
 
 // abort is the panic with which a limit ends the planning of a statement.

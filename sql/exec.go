@@ -21,8 +21,8 @@ func (s *Session) Run(ctx context.Context, file, source string, out Output) erro
 	return syntaxErr
 }
 
-// Exec executes a statement. If that fails, the statement has changed no table, but out may have received
-// some rows. Errors have the type *Error.
+// Exec executes a statement. If that fails, the statement has changed no table, but out may have
+// received some rows. Errors have the type *Error.
 func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error) {
 	defer st.finish(&err)
 	if s.Restricted {

@@ -48,7 +48,8 @@ func (x *execution) createExternal(name string, c *parser.CreateTable) error {
 // insertExternal computes the rows of an INSERT, and then publishes them as one output.
 func (x *execution) insertExternal(ctx context.Context, s *parser.Insert, t *declared.Table) (int64, error) {
 	if x.Restricted {
-		return 0, x.errorAt(&s.Table[0], parser.InsufficientPrivilege, "permission denied: a client cannot write to a connector")
+		return 0, x.errorAt(&s.Table[0], parser.InsufficientPrivilege,
+			"permission denied: a client cannot write to a connector")
 	}
 	sink, err := t.Sink()
 	if err != nil {
@@ -68,7 +69,8 @@ func (x *execution) insertExternal(ctx context.Context, s *parser.Insert, t *dec
 				return err
 			}
 		}
-		id := connectors.OutputID{Job: "sql", Run: strings.ToLower(rand.Text()[:8]), Sink: "insert", Range: "0", Opened: x.now}
+		id := connectors.OutputID{Job: "sql", Run: strings.ToLower(rand.Text()[:8]), Sink: "insert", Range: "0",
+			Opened: x.now}
 		return declared.Publish(ctx, sink, id, rows)
 	})
 }
@@ -81,11 +83,13 @@ func (x *execution) copyTo(ctx context.Context, c *parser.Copy) (string, error) 
 		case o.Name == "format":
 			options = append(options, o)
 		case o.Name != "header" || o.Value != nil && (value == nil || !strings.EqualFold(value.Text, "true")):
-			return "", x.errorAt(&o, parser.Unsupported, "COPY takes only the options FORMAT and HEADER, which is always on")
+			return "", x.errorAt(&o, parser.Unsupported,
+				"COPY takes only the options FORMAT and HEADER, which is always on")
 		}
 	}
 	if _, err := file.FormatOf(c.URL); options == nil && err != nil {
-		return "", problem(parser.SyntaxError, "the name %q implies no format: add (FORMAT csv), jsonl or parquet", c.URL)
+		return "", problem(parser.SyntaxError, "the name %q implies no format: add (FORMAT csv), jsonl or parquet",
+			c.URL)
 	}
 	t, err := declared.File(x.Source, c.Span, c.URL, options)
 	if err != nil {
@@ -100,12 +104,15 @@ func (x *execution) copyTo(ctx context.Context, c *parser.Copy) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	n, err := x.export(ctx, b, r, func(rows array.RecordReader) error { return sink.Committed.(file.Sink).WriteFile(ctx, rows) })
+	n, err := x.export(ctx, b, r, func(rows array.RecordReader) error {
+		return sink.Committed.(file.Sink).WriteFile(ctx, rows)
+	})
 	return fmt.Sprint("COPY ", n), err
 }
 
 // export passes the whole result of a query to write, so that a query that fails writes nothing.
-func (x *execution) export(ctx context.Context, b *binder.Binder, r binder.Relation, write func(array.RecordReader) error) (int64, error) {
+func (x *execution) export(ctx context.Context, b *binder.Binder, r binder.Relation,
+	write func(array.RecordReader) error) (int64, error) {
 	schema, err := schemaOf(b, r)
 	if err != nil {
 		return 0, err

@@ -31,7 +31,8 @@ func TestFilesAreReadAndWrittenOnce(t *testing.T) {
 	db := sql.Open(sql.Options{})
 	got := csvOf(t, db.Session(), `
 		copy (select i, i * 2 twice from generate_series(1, 3) i order by 1 desc) to 'a.csv';
-		create table a (i int, half as i / 2.0::float8, twice text) with (connector = 'file', url = '*.csv', watch = '1s');
+		create table a (i int, half as i / 2.0::float8, twice text)
+			with (connector = 'file', url = '*.csv', watch = '1s');
 		create table b with (connector = 'file', url = '${FOLDER}', format = 'parquet');
 		insert into b select half, twice || '!' t from a;
 		select * from 'out/*.parquet' order by 1`)
@@ -54,13 +55,15 @@ func TestFilesAreReadAndWrittenOnce(t *testing.T) {
 
 func TestExplainWarnsOfStateWithoutLimit(t *testing.T) {
 	s := sql.Open(sql.Options{}).Session()
-	csvOf(t, s, `create table bid (watermark for dateTime as dateTime - interval '4 seconds') with (connector = 'nexmark', table = 'bid')`)
+	csvOf(t, s, `create table bid (watermark for dateTime as dateTime - interval '4 seconds')
+		with (connector = 'nexmark', table = 'bid')`)
 	for query, warns := range map[string]bool{
 		"select auction, count(*) from bid group by 1": true,
 		"select count(*) from bid":                     false,
 		"select auction, window_end, count(*) from tumble(bid, interval '1 minute') group by 1, 2": false,
 	} {
-		if got := csvOf(t, s, "explain "+query); !strings.Contains(got, "keeps ") || strings.Contains(got, "can grow forever") != warns {
+		got := csvOf(t, s, "explain "+query)
+		if !strings.Contains(got, "keeps ") || strings.Contains(got, "can grow forever") != warns {
 			t.Errorf("%s:\n%s", query, got)
 		}
 	}
@@ -69,19 +72,22 @@ func TestExplainWarnsOfStateWithoutLimit(t *testing.T) {
 func TestPostgresIsReadAndWrittenOnce(t *testing.T) {
 	tier.Integration(t)
 	db := servertest.StartPostgres(t).Database(t)
-	db.Exec("create table a (id int primary key, v text); insert into a select i, 'v' || i % 2 from generate_series(1, 20000) i")
+	db.Exec("create table a (id int primary key, v text);" +
+		"insert into a select i, 'v' || i % 2 from generate_series(1, 20000) i")
 	t.Setenv("PGURL", db.URL)
 	csvOf(t, sql.Open(sql.Options{}).Session(), `
 		create table a with (connector = 'postgres', url = '${PGURL}', table = 'a');
-		create table b (v text primary key, n bigint) with (connector = 'postgres', url = '${PGURL}', table = 'b', create = true);
+		create table b (v text primary key, n bigint)
+			with (connector = 'postgres', url = '${PGURL}', table = 'b', create = true);
 		insert into b select v, count(*) from a group by v`)
-	if n := db.Int("select count(*) from b where n = 10000"); n != 2 || db.Int("select count(*) from pg_replication_slots") > 0 {
+	n := db.Int("select count(*) from b where n = 10000")
+	if n != 2 || db.Int("select count(*) from pg_replication_slots") > 0 {
 		t.Errorf("b has %q, or a slot is left", db.Rows("table b"))
 	}
 }
 
-// A numeric without a scale is read as text, and a timestamp has no time zone. Both hold wherever the
-// rows are stored.
+// A numeric without a scale is read as text, and a timestamp has no time zone. Both hold wherever
+// the rows are stored.
 func TestPostgresTypesSurviveViews(t *testing.T) {
 	tier.Integration(t)
 	db := servertest.StartPostgres(t).Database(t)

@@ -11,7 +11,7 @@ import (
 )
 
 // describedFiles is a source that has been described. A statement lists its files and infers their
-// columns once, so the flow reads exactly what the binder has seen.
+// columns once, so the flow reads exactly the files that the binder has seen.
 type describedFiles struct {
 	file.Source
 	description

@@ -66,7 +66,8 @@ type resultSink struct {
 	columns []string // may have repetitions
 	schema  *arrow.Schema
 	memory  *inline.Budget // may be nil
-	// write gets the columns, which are valid only during the call. signs is nil if all rows are inserts.
+	// write gets the columns, which are valid only during the call. signs is nil if all rows are
+	// inserts.
 	write func(rows arrow.RecordBatch, signs []int8) error
 }
 

@@ -52,7 +52,8 @@ func (x *execution) watchJob(job string) {
 	})
 }
 
-// watchSource adds a source. It must precede the description of the source, or it could miss a change.
+// watchSource adds a source. It must precede the description of the source, or it could miss a
+// change.
 func (x *execution) watchSource(ctx context.Context, source connectors.Source) {
 	files, ok := source.(file.Source)
 	if !ok || x.Inputs == nil {

@@ -78,7 +78,8 @@ func TestCancelPlanningAndOneBatch(t *testing.T) {
 		"select sum(strpos('" + strings.Repeat("ab", 500_000) + "', 'a' || n)) from generate_series(1, 8000) n",
 	} {
 		ctx := &countdown{Context: t.Context(), checks: 2000}
-		if err := Open(Options{}).Session().Run(ctx, "test", st, CSV(io.Discard)); stateOf(err) != parser.QueryCanceled {
+		err := Open(Options{}).Session().Run(ctx, "test", st, CSV(io.Discard))
+		if stateOf(err) != parser.QueryCanceled {
 			t.Errorf("%.80s: the error is %.200v", st, err)
 		}
 	}

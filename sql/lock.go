@@ -22,7 +22,8 @@ func (db *DB) lock(ctx context.Context) error {
 
 func (db *DB) unlock() { <-db.mu }
 
-// locked calls f with the lock. If fetch fails f because the relations have changed, it calls f again.
+// locked calls f with the lock. If fetch fails f because the relations have changed, it calls f
+// again.
 func (x *execution) locked(ctx context.Context, f func() error) error {
 	if err := x.db.lock(ctx); err != nil {
 		return err
@@ -43,8 +44,8 @@ type fetched struct {
 }
 
 // fetch does the I/O of binding, once for each key. The caller holds the lock, which fetch releases
-// in the meantime. If another statement then writes, the earlier snapshots of this one are outdated:
-// fetch returns an error, and locked starts over with the results so far.
+// in the meantime. If another statement then writes, the earlier snapshots of this one are
+// outdated: fetch returns an error, and locked starts over with the results so far.
 func fetch[T any](x *execution, key any, load func() (T, error)) (value T, err error) {
 	if f, ok := x.fetched[key]; ok {
 		return f.value.(T), f.err

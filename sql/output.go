@@ -18,7 +18,8 @@ type Column struct {
 type Output interface {
 	// Begin starts the rows of a query. Other statements have none.
 	Begin(columns []Column) error
-	// Rows adds a batch, which is valid only during the call. Its columns are in the order of Begin.
+	// Rows adds a batch, which is valid only during the call. Its columns are in the order of
+	// Begin.
 	Rows(arrow.RecordBatch) error
 	// End completes a statement with the command tag of Postgres, such as "INSERT 0 3".
 	End(tag string) error

@@ -30,8 +30,9 @@ func Parameter(t arrow.DataType, value *string) plan.Expr {
 // maxParameters is the most that the protocol of Postgres can bind.
 const maxParameters = 65535
 
-// Prepare checks a statement without running it. It completes the declared types of the parameters, in which
-// nil means unknown, from their use. If the statement is a query, it also returns its columns.
+// Prepare checks a statement without running it. It completes the declared types of the parameters,
+// in which nil means unknown, from their use. If the statement is a query, it also returns its
+// columns.
 func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.DataType) (
 	parameters []arrow.DataType, columns []Column, err error) {
 	defer st.finish(&err)
@@ -51,7 +52,8 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 	})
 	x := s.begin(st)
 	defer x.jobs.Close()
-	// The first pass infers types. The second finds the columns that the statement has with these types.
+	// The first pass infers types. The second finds the columns that the statement has with these
+	// types.
 	for again := true; again && err == nil; {
 		again = slices.Contains(parameters, nil)
 		x.Parameters, x.inferred = make([]plan.Expr, len(parameters)), map[int]arrow.DataType{}

@@ -75,9 +75,10 @@ func (x *execution) query(ctx context.Context, q *parser.Query, out Output) (row
 	return rows, err
 }
 
-// compute runs a query once, and passes its outputs to emit in the order of the query. A batch is valid
-// only during the call.
-func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Relation, emit func(arrow.RecordBatch) error) (err error) {
+// compute runs a query once, and passes its outputs to emit in the order of the query. A batch is
+// valid only during the call.
+func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Relation,
+	emit func(arrow.RecordBatch) error) (err error) {
 	columns := r.Columns()
 	for _, o := range r.Order {
 		columns = append(columns, o.Column)

@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// QueryJob is the view.QueryFunc behind the query tab of the web page. A Go job enables that tab with
-// run.Queries.
+// QueryJob is the view.QueryFunc behind the query tab of the web page. A Go job enables that tab
+// with run.Queries.
 func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 	statements, err := Parse("query", q.Text)
 	if err != nil {
@@ -23,7 +23,8 @@ func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 		_, isQuery = statements[0].Tree.(*parser.Query)
 	}
 	if !isQuery {
-		return view.Answer{}, base.WithKind(base.Invalid, errors.New("only a single query, such as SELECT, is allowed here"))
+		return view.Answer{}, base.WithKind(base.Invalid,
+			errors.New("only a single query, such as SELECT, is allowed here"))
 	}
 	db := Open(Options{Bucket: q.Bucket, Job: q.Job, Memory: q.Memory})
 	defer db.Close()

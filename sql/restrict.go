@@ -8,9 +8,9 @@ const maxHeight = 2500
 const deniedToClients = "permission denied: a client cannot name files or connectors. " +
 	"Declare a table or view for them in the file that the server runs with -f"
 
-// checkRestricted refuses a statement that names a file, a URL or a connector. Only the options of a
-// connector can name variables. The check reads the text of the statement alone, so the views and tables
-// that other sessions have declared remain readable.
+// checkRestricted refuses a statement that names a file, a URL or a connector. Only the options of
+// a connector can name variables. The check reads the text of the statement alone, so the views and
+// tables that other sessions have declared remain readable.
 func (s Statement) checkRestricted() error {
 	return parser.Walk(s.Tree, func(node parser.Statement, depth int) error {
 		outside := false

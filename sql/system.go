@@ -81,8 +81,8 @@ func (r *relation) describe() pgcatalog.Relation {
 	return d
 }
 
-// pinSchemas adds its schema to each name that the statement has found along the search path, so that a view
-// means the same in every session.
+// pinSchemas adds its schema to each name that the statement has found along the search path, so
+// that a view means the same in every session.
 func (x *execution) pinSchemas(q *parser.Query) {
 	_ = parser.Walk(q, func(node parser.Statement, _ int) error {
 		if ref, ok := node.(*parser.TableRef); ok && len(ref.Name) == 1 && x.schemas[&ref.Name[0]] != "" {

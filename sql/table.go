@@ -28,13 +28,14 @@ type memoryTable struct {
 	source   string          // the text of the defaults
 }
 
-// rowID names the column that locates a row for UPDATE and DELETE. It has the index of the chunk in its
-// upper half, and the index of the row in its lower half.
+// rowID names the column that locates a row for UPDATE and DELETE. It has the index of the chunk in
+// its upper half, and the index of the row in its lower half.
 const rowID = "#row"
 
 // numbered returns the rows with rowID as their last column.
 func (t *memoryTable) numbered() algebra.Records {
-	out := algebra.Records{Schema: arrow.NewSchema(append(t.schema.Fields(), arrow.Field{Name: rowID, Type: types.Int64}), nil)}
+	fields := append(t.schema.Fields(), arrow.Field{Name: rowID, Type: types.Int64})
+	out := algebra.Records{Schema: arrow.NewSchema(fields, nil)}
 	for c, chunk := range t.chunks {
 		ids := vector.Vector{Type: types.Int64, Layout: types.Int, Len: int(chunk.NumRows())}
 		ids.Ints = make([]int64, ids.Len)
@@ -47,8 +48,8 @@ func (t *memoryTable) numbered() algebra.Records {
 	return out
 }
 
-// change deletes the rows with the given ids and inserts others. It returns the deleted rows. If that
-// would violate a constraint, it returns an error and changes nothing.
+// change deletes the rows with the given ids and inserts others. It returns the deleted rows. If
+// that would violate a constraint, it returns an error and changes nothing.
 func (t *memoryTable) change(ids []int64, inserted []arrow.RecordBatch) (deleted []arrow.RecordBatch, err error) {
 	chunks := slices.Clone(t.chunks)
 	for slices.Sort(ids); len(ids) > 0; {
@@ -82,8 +83,8 @@ func take(rec arrow.RecordBatch, rows []int32) arrow.RecordBatch {
 	return array.NewRecordBatch(rec.Schema(), columns, int64(len(rows)))
 }
 
-// mergeLast merges the last two chunks while they have similar sizes. Single inserts then leave only a
-// logarithmic number of small chunks.
+// mergeLast merges the last two chunks while they have similar sizes. Single inserts then leave
+// only a logarithmic number of small chunks.
 func (t *memoryTable) mergeLast(chunks []arrow.RecordBatch) []arrow.RecordBatch {
 	for n := len(chunks); n > 1; n-- {
 		a, b := chunks[n-2], chunks[n-1]

@@ -17,8 +17,8 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// materializedView is a query whose job stays open. Writes only queue their changes. The view takes them
-// at the next FLUSH, or when it is read.
+// materializedView is a query whose job stays open. Writes only queue their changes. The view takes
+// them at the next FLUSH, or when it is read.
 type materializedView struct {
 	query   string
 	flow    *inline.Flow
@@ -177,8 +177,8 @@ func (r *relation) isBehind() bool {
 // cancelGrace is how long the update of a view may outlast a canceled statement without a timeout.
 const cancelGrace = 10 * time.Second
 
-// updateContext returns the context for the update of one view. A view that is interrupted fails for
-// good, so a session cannot shorten the timeout of the DB.
+// updateContext returns the context for the update of one view. A view that is interrupted fails
+// for good, so a session cannot shorten the timeout of the DB.
 func (db *DB) updateContext(statement context.Context, view string) (context.Context, func()) {
 	cause := problem(parser.QueryCanceled,
 		"an update of the materialized view %q took too long: drop the view, and create it again", view)

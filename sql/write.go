@@ -34,7 +34,8 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 	var fields []arrow.Field
 	for i, column := range c.Columns {
 		if column.Type == nil {
-			return "", x.errorAt(&column.Name, parser.Unsupported, "only a table with a connector can have computed columns")
+			return "", x.errorAt(&column.Name, parser.Unsupported,
+				"only a table with a connector can have computed columns")
 		}
 		f := arrow.Field{Name: column.Name.Normalized(), Nullable: true}
 		if f.Type, err = binder.TypeOf(column.Type); err != nil {
@@ -87,7 +88,8 @@ func (x *execution) columnsNamed(schema *arrow.Schema, names []parser.Ident) (in
 	for _, id := range names {
 		found := binder.Find(all, func(name string) string { return name }, id.Identifier)
 		if len(found) != 1 {
-			return nil, x.errorAt(&id, parser.UndefinedColumn, "the table has no column %q%s", id.Name, base.DidYouMean(id.Name, all))
+			return nil, x.errorAt(&id, parser.UndefinedColumn, "the table has no column %q%s", id.Name,
+				base.DidYouMean(id.Name, all))
 		}
 		if slices.Contains(indices, found[0]) {
 			return nil, x.errorAt(&id, parser.DuplicateColumn, "the column %q appears twice", id.Name)

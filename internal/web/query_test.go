@@ -36,7 +36,8 @@ func TestQueryAccess(t *testing.T) {
 	if code := ask(t, s, "GET", path, "", "", nil); code != http.StatusUnauthorized {
 		t.Errorf("without the token: got %d", code)
 	}
-	if code := ask(t, s, "GET", strings.Replace(path, "visits", "other", 1), readToken, "", nil); code != http.StatusNotFound {
+	code := ask(t, s, "GET", strings.Replace(path, "visits", "other", 1), readToken, "", nil)
+	if code != http.StatusNotFound {
 		t.Errorf("for another job: got %d", code)
 	}
 	r, w := httptest.NewRequestWithContext(t.Context(), "GET", path, nil), httptest.NewRecorder()

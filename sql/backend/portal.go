@@ -68,8 +68,8 @@ func (s *Session) ClosePortal(name string) {
 	}
 }
 
-// Execute sends the next rows of a portal, or all of them if limit is 0. If it stops at the limit, it reports
-// that the portal is suspended, and does not call End.
+// Execute sends the next rows of a portal, or all of them if limit is 0. If it stops at the limit,
+// it reports that the portal is suspended, and does not call End.
 func (s *Session) Execute(ctx context.Context, p *Portal, limit int64, out sql.Output) (suspended bool, err error) {
 	if err := s.admit(p.Statement); err != nil {
 		return false, err
@@ -148,7 +148,8 @@ func (s *Session) declare(ctx context.Context, st sql.Statement, n *parser.Decla
 	return err
 }
 
-func (s *Session) fetch(ctx context.Context, st sql.Statement, n *parser.Fetch, out sql.Output) (tag string, err error) {
+func (s *Session) fetch(ctx context.Context, st sql.Statement, n *parser.Fetch,
+	out sql.Output) (tag string, err error) {
 	p, err := s.portal(st, n.Name)
 	if err != nil {
 		return "", err

@@ -24,7 +24,8 @@ type Prepared struct {
 // size estimates the memory of a statement with its syntax tree.
 func (p *Prepared) size() int64 { return int64(1024 + 32*(len(p.Source)+len(p.Types))) }
 
-// With returns the statement with values for its parameters, in their text form. A nil value is null.
+// With returns the statement with values for its parameters, in their text form. A nil value is
+// null.
 func (p *Prepared) With(values []*string) (sql.Statement, error) {
 	st := p.Statement
 	if len(values) != len(p.Types) {
@@ -38,7 +39,8 @@ func (p *Prepared) With(values []*string) (sql.Statement, error) {
 }
 
 // Prepare checks a statement, and keeps it under a name. Only the empty name may be in use already.
-func (s *Session) Prepare(ctx context.Context, name string, st sql.Statement, declared []arrow.DataType) (*Prepared, error) {
+func (s *Session) Prepare(ctx context.Context, name string, st sql.Statement,
+	declared []arrow.DataType) (*Prepared, error) {
 	if name != "" && s.prepared[name] != nil {
 		return nil, fail(st, duplicateStatement, "there is already a prepared statement %q", name)
 	}

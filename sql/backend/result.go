@@ -13,7 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/sql"
 )
 
-// Result is a sql.Output that keeps a copy of one result. Its memory belongs to the garbage collector.
+// Result is a sql.Output that keeps a copy of one result. Its memory belongs to the garbage
+// collector.
 type Result struct {
 	Columns []sql.Column
 	Batches []arrow.RecordBatch
@@ -66,13 +67,15 @@ func (r *Result) Send(out sql.Output) error {
 	return out.End(r.Tag)
 }
 
-// Since returns the changes that turn an earlier result with the same columns into r: first the deleted rows,
-// and then the inserted ones, with the operation in a last column. There are no batches if nothing has changed.
+// Since returns the changes that turn an earlier result with the same columns into r: first the
+// deleted rows, and then the inserted rows, with the operation in a last column. There are no
+// batches if nothing has changed.
 func (r *Result) Since(earlier *Result) *Result {
 	surplus := map[string]int{}
 	r.eachRow(func(row string) { surplus[row]++ })
 	earlier.eachRow(func(row string) { surplus[row]-- })
-	changes := &Result{Columns: append(slices.Clone(r.Columns), sql.Column{Name: connectors.OpColumn, Type: types.String})}
+	changes := &Result{Columns: append(slices.Clone(r.Columns),
+		sql.Column{Name: connectors.OpColumn, Type: types.String})}
 	var fields []arrow.Field
 	for _, c := range changes.Columns {
 		fields = append(fields, arrow.Field{Name: c.Name, Type: c.Type, Nullable: true})

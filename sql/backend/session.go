@@ -1,8 +1,8 @@
-// Package backend adds to a SQL session the state that a Postgres backend keeps between statements: the
-// transaction, prepared statements and portals. A cursor is a portal.
+// Package backend adds to a SQL session the state that a Postgres backend keeps between statements:
+// the transaction, prepared statements and portals. A cursor is a portal.
 //
-// A transaction neither isolates nor undoes writes. Each statement sees the newest rows, and its writes take
-// effect at once, so ROLLBACK fails if the transaction has written.
+// A transaction neither isolates nor undoes writes. Each statement sees the newest rows, and its
+// writes take effect at once, so ROLLBACK fails if the transaction has written.
 package backend
 
 import (
@@ -27,7 +27,8 @@ const (
 	outOfMemory         parser.State = "53200"
 )
 
-// Session runs statements one at a time. It is not safe for concurrent use. Errors have the type *sql.Error.
+// Session runs statements one at a time. It is not safe for concurrent use. Errors have the type
+// *sql.Error.
 type Session struct {
 	*sql.Session
 	memory   int64        // limits held; 0 means no limit
@@ -39,11 +40,13 @@ type Session struct {
 
 type transaction struct {
 	failed, wrote bool
-	// before and after are the settings after ROLLBACK and after COMMIT. They differ by SET, but not SET LOCAL.
+	// before and after are the settings after ROLLBACK and after COMMIT. They differ by SET, but
+	// not SET LOCAL.
 	before, after sql.Settings
 }
 
-// New wraps a session. Its prepared statements and portals may hold that many bytes; 0 means no limit.
+// New wraps a session. Its prepared statements and portals may hold that many bytes; 0 means no
+// limit.
 func New(s *sql.Session, memory int64) *Session {
 	return &Session{Session: s, memory: memory, prepared: map[string]*Prepared{}, portals: map[string]*Portal{}}
 }
@@ -59,8 +62,9 @@ func fail(st sql.Statement, state parser.State, format string, args ...any) erro
 // reserve counts bytes against the limit.
 func (s *Session) reserve(st sql.Statement, bytes int64) error {
 	if s.memory > 0 && s.held+bytes > s.memory {
-		return fail(st, outOfMemory, "the cursors and prepared statements of this session exceed the memory limit of %d "+
-			"bytes: close some, or select fewer rows", s.memory)
+		return fail(st, outOfMemory,
+			"the cursors and prepared statements of this session exceed the memory limit of %d "+
+				"bytes: close some, or select fewer rows", s.memory)
 	}
 	s.held += bytes
 	return nil
@@ -77,8 +81,8 @@ func (s *Session) Status() byte {
 	return 'T'
 }
 
-// Fail marks the transaction as failed, if there is one. The caller must call it after each error that it
-// survives.
+// Fail marks the transaction as failed, if there is one. The caller must call it after each error
+// that it survives.
 func (s *Session) Fail() {
 	if s.tx != nil {
 		s.tx.failed = true
@@ -96,10 +100,12 @@ func (s *Session) Sync() {
 
 // admit refuses a statement that does not end a failed transaction.
 func (s *Session) admit(st sql.Statement) error {
-	if t, ok := st.Tree.(*parser.Transaction); s.Status() != 'E' || ok && (t.Command == "COMMIT" || t.Command == "ROLLBACK") {
+	t, ok := st.Tree.(*parser.Transaction)
+	if s.Status() != 'E' || ok && (t.Command == "COMMIT" || t.Command == "ROLLBACK") {
 		return nil
 	}
-	return fail(st, failedTransaction, "current transaction is aborted, commands ignored until end of transaction block")
+	return fail(st, failedTransaction,
+		"current transaction is aborted, commands ignored until end of transaction block")
 }
 
 // Exec executes a statement.
@@ -125,7 +131,8 @@ func (s *Session) Exec(ctx context.Context, st sql.Statement, out sql.Output) er
 	case *parser.Set:
 		return s.set(ctx, st, n, out)
 	case *parser.Subscribe:
-		return fail(st, parser.Unsupported, "SUBSCRIBE is only supported by the command sabot sql: in psql, use \\watch")
+		return fail(st, parser.Unsupported,
+			"SUBSCRIBE is only supported by the command sabot sql: in psql, use \\watch")
 	case *parser.Query, *parser.Show, *parser.Describe, *parser.Explain, *parser.Flush:
 		return s.Session.Exec(ctx, st, out)
 	default:
@@ -192,7 +199,8 @@ func (s *Session) end(st sql.Statement, command string) (tag string, err error) 
 		return command, nil
 	}
 	if s.Settings = tx.before; tx.wrote {
-		err = fail(st, parser.Unsupported, "rolling back writes is not supported: the transaction has ended, and its writes remain")
+		err = fail(st, parser.Unsupported,
+			"rolling back writes is not supported: the transaction has ended, and its writes remain")
 	}
 	return "ROLLBACK", err
 }

@@ -20,7 +20,8 @@ func runClient(t *testing.T, program string, args ...string) string {
 	return string(out)
 }
 
-// tool returns the path of a client: the value of a variable, or else the file that make has installed.
+// tool returns the path of a client: the value of a variable, or else the file that make has
+// installed.
 func tool(t *testing.T, variable, installed, target string) string {
 	t.Helper()
 	path := os.Getenv(variable)

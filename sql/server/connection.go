@@ -202,7 +202,8 @@ func (c *connection) parse(ctx context.Context, m *pgproto3.Parse) error {
 		case oid == 0 || oid == unknown:
 			m.ParameterOIDs[i] = 0
 		case t.OID == 0:
-			return refusal(parser.Unsupported, "the type of parameter $%d is not supported: it has the OID %d", i+1, oid)
+			return refusal(parser.Unsupported, "the type of parameter $%d is not supported: it has the OID %d",
+				i+1, oid)
 		case isArray:
 			declared[i] = types.ListOf(t.Column)
 		default:
@@ -235,7 +236,8 @@ func (c *connection) bind(m *pgproto3.Bind) error {
 	if len(m.Parameters) != len(p.Types) {
 		return refusal(protocolViolation, "the statement has %d parameters, not %d", len(p.Types), len(m.Parameters))
 	}
-	if !validFormats(m.ParameterFormatCodes, len(p.Types)) || p.Columns != nil && !validFormats(m.ResultFormatCodes, len(p.Columns)) {
+	if !validFormats(m.ParameterFormatCodes, len(p.Types)) ||
+		p.Columns != nil && !validFormats(m.ResultFormatCodes, len(p.Columns)) {
 		return refusal(protocolViolation, "the format codes do not match the parameters and columns")
 	}
 	values := make([]*string, len(m.Parameters))

@@ -13,8 +13,9 @@ const heapInterval = 100 * time.Millisecond
 
 var errHeapFull = refusal("53200", "the server is out of memory: try again later, or drop or truncate tables")
 
-// watchHeap bounds the sum of all tables and statements. While the heap exceeds its limit, it cancels the
-// running statements, and new ones start canceled. DROP and TRUNCATE have nothing to interrupt, so they still work.
+// watchHeap bounds the sum of all tables and statements. While the heap exceeds its limit, it
+// cancels the running statements, and new statements start canceled. DROP and TRUNCATE have nothing
+// to interrupt, so they still work.
 func (s *server) watchHeap(ctx context.Context) {
 	for s.Heap > 0 && clock.Real().Sleep(ctx, heapInterval) == nil {
 		if s.heapFull.Load() {

@@ -62,7 +62,8 @@ func (s *sender) describeRows(columns []sql.Column, formats []int16) {
 
 // validFormats reports whether there are no format codes, one for all values, or one for each.
 func validFormats(codes []int16, values int) bool {
-	return (len(codes) <= 1 || len(codes) == values) && !slices.ContainsFunc(codes, func(c int16) bool { return c&^1 != 0 })
+	return (len(codes) <= 1 || len(codes) == values) &&
+		!slices.ContainsFunc(codes, func(c int16) bool { return c&^1 != 0 })
 }
 
 func isBinary(codes []int16, i int) bool {

@@ -1,7 +1,8 @@
 // Package server answers Postgres clients from a sql.DB.
 //
-// psql-wire negotiates TLS, asks for the password and frames the messages. The loop over the messages is our
-// own: see ADR 180. Each connection has a goroutine and a restricted session. A panic ends only its connection.
+// psql-wire negotiates TLS, asks for the password and frames the messages. The loop over the
+// messages is our own: see ADR 180. Each connection has a goroutine and a restricted session. A
+// panic ends only its connection.
 package server
 
 import (
@@ -122,7 +123,8 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 	handshake.BufferedMsgSize, handshake.TLSConfig, handshake.CancelRequest = maxStartupMessage, s.TLS, s.cancel
 	stream, version, reader, err := handshake.Handshake(raw)
 	if version == types.VersionCancel && err != nil && len(reader.Msg) == 8 {
-		// psql-wire refuses a cancel request that follows a declined offer of TLS, as libpq 17 sends it.
+		// psql-wire refuses a cancel request that follows a declined offer of TLS, as libpq 17
+		// sends it.
 		_ = s.cancel(ctx, int32(binary.BigEndian.Uint32(reader.Msg)), int32(binary.BigEndian.Uint32(reader.Msg[4:])))
 	}
 	if version == types.VersionCancel || err != nil {
@@ -143,7 +145,8 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 }
 
 // start authenticates a client, and applies the settings of its startup message.
-func (s *server) start(ctx context.Context, c *connection, version types.Version, encrypted bool) (key uint64, err error) {
+func (s *server) start(ctx context.Context, c *connection, version types.Version,
+	encrypted bool) (key uint64, err error) {
 	if version.Major() != 3 {
 		return 0, refusal("0A000", "unsupported frontend protocol %d.%d", version.Major(), version.Minor())
 	} else if s.TLS != nil && !encrypted {
@@ -212,7 +215,7 @@ func (c *connection) startupParameter(name, value string) error {
 	return nil
 }
 
-// join registers a session, and tells the client its key.
+// join registers a session, and sends its key to the client.
 func (s *server) join(c *connection) (key uint64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -225,7 +228,8 @@ func (s *server) join(c *connection) (key uint64, err error) {
 		key = binary.BigEndian.Uint64(secret[:]) >> 1 // a process id is positive
 	}
 	s.sessions[key] = c
-	c.send(&pgproto3.BackendKeyData{ProcessID: uint32(key >> 32), SecretKey: binary.BigEndian.AppendUint32(nil, uint32(key))})
+	c.send(&pgproto3.BackendKeyData{ProcessID: uint32(key >> 32),
+		SecretKey: binary.BigEndian.AppendUint32(nil, uint32(key))})
 	return key, nil
 }
 

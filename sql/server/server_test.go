@@ -23,7 +23,8 @@ import (
 	"github.com/sabot-stream/sabot/sql"
 )
 
-const shop = `create table users (id int primary key, name text not null default 'x', score numeric(10, 2), tags text[]);
+const shop = `
+	create table users (id int primary key, name text not null default 'x', score numeric(10, 2), tags text[]);
 	insert into users values (1, 'ann', 1.5, array['a']), (2, 'bob', null, null), (3, 'cy', 30, array['b', 'c']);
 	create materialized view totals as select count(*) as n from users;`
 
@@ -76,13 +77,15 @@ func stateOf(err error) string {
 	return fmt.Sprint(err)
 }
 
-// Each step is a simple query, and its rows and tag or its SQLSTATE, with the status of the transaction.
+// Each step is a simple query, and its rows and tag or its SQLSTATE, with the status of the
+// transaction.
 func TestSession(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "a.csv")
 	if err := os.WriteFile(file, []byte("a,secret\n1,2\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := connect(t, start(t, shop+"create view declared as select a from '"+file+"'", Options{Memory: 4 << 20})).PgConn()
+	script := shop + "create view declared as select a from '" + file + "'"
+	c := connect(t, start(t, script, Options{Memory: 4 << 20})).PgConn()
 	for _, step := range [][2]string{
 		{"select a from declared", "1 SELECT 1 I"},
 		{"select * from '" + file + "'", "42501 I"},
@@ -131,11 +134,14 @@ func TestSession(t *testing.T) {
 		{"set time zone 'Asia/Tokyo'; prepare z(timestamptz) as select $1; execute z('2024-05-17 12:00')",
 			"2024-05-17 12:00:00+09 SELECT 1 I"},
 		{"set timezone = 'Mars'", "22023 I"},
-		{"select left(version(), 13), current_schema(), current_user, current_database()", "PostgreSQL 15 public ann shop SELECT 1 I"},
-		{"select table_name from information_schema.tables where table_schema = 'public' order by 1", "declared totals users SELECT 3 I"},
+		{"select left(version(), 13), current_schema(), current_user, current_database()",
+			"PostgreSQL 15 public ann shop SELECT 1 I"},
+		{"select table_name from information_schema.tables where table_schema = 'public' order by 1",
+			"declared totals users SELECT 3 I"},
 		{"select data_type from information_schema.columns where table_name = 'users' order by ordinal_position",
 			"integer text numeric ARRAY SELECT 4 I"},
-		{"select 'users'::regclass::text, conkey from pg_constraint where conrelid = 'public.users'::regclass", "users {1} SELECT 1 I"},
+		{"select 'users'::regclass::text, conkey from pg_constraint where conrelid = 'public.users'::regclass",
+			"users {1} SELECT 1 I"},
 	} {
 		results, err := c.Exec(t.Context(), step[0]).ReadAll()
 		got := stateOf(err)
@@ -190,8 +196,8 @@ func TestIntegerResultTypes(t *testing.T) {
 	}
 }
 
-// A value that leaves in binary form and returns as a binary parameter keeps its text form. pgx judges the
-// binary form in between.
+// A value that leaves in binary form and returns as a binary parameter keeps its text form. pgx
+// judges the binary form in between.
 func TestValuesRoundTrip(t *testing.T) {
 	conn := connect(t, start(t, "", Options{}))
 	for typeName, values := range map[string][]string{
@@ -236,7 +242,8 @@ func TestPgx(t *testing.T) {
 	}
 	var score float64
 	var tags []string
-	err := connect(t, address).QueryRow(t.Context(), "select score, tags from users where name = $1", "dee").Scan(&score, &tags)
+	err := connect(t, address).QueryRow(t.Context(), "select score, tags from users where name = $1",
+		"dee").Scan(&score, &tags)
 	if err != nil || score != -4.5 || len(tags) != 2 {
 		t.Errorf("got %v, %v, %v", score, tags, err)
 	}
@@ -289,7 +296,8 @@ func FuzzProtocol(f *testing.F) {
 		f.Add(true, encode(
 			&pgproto3.Parse{Name: "s", Query: "select $1, * from users", ParameterOIDs: []uint32{oid}},
 			&pgproto3.Describe{ObjectType: 'S', Name: "s"},
-			&pgproto3.Bind{PreparedStatement: "s", ParameterFormatCodes: []int16{1}, Parameters: [][]byte{make([]byte, oid%5*4)},
+			&pgproto3.Bind{PreparedStatement: "s", ParameterFormatCodes: []int16{1},
+				Parameters:        [][]byte{make([]byte, oid%5*4)},
 				ResultFormatCodes: []int16{1}},
 			&pgproto3.Execute{MaxRows: 2}, &pgproto3.Execute{MaxRows: math.MaxUint32},
 			&pgproto3.Close{ObjectType: 'P'}, &pgproto3.Sync{}))

@@ -85,7 +85,8 @@ func binaryEncoder(t arrow.DataType) encoder {
 	case "interval":
 		return func(dst []byte, v types.Value) []byte {
 			i := types.IntervalOf(v.Bytes)
-			return be.AppendUint32(be.AppendUint32(be.AppendUint64(dst, uint64(i.Micros)), uint32(i.Days)), uint32(i.Months))
+			return be.AppendUint32(be.AppendUint32(be.AppendUint64(dst, uint64(i.Micros)), uint32(i.Days)),
+				uint32(i.Months))
 		}
 	case "numeric":
 		return func(dst []byte, v types.Value) []byte { return appendNumeric(dst, string(sql.AppendText(nil, t, v))) }
@@ -95,7 +96,8 @@ func binaryEncoder(t arrow.DataType) encoder {
 	return func(dst []byte, v types.Value) []byte { return sql.AppendText(dst, t, v) }
 }
 
-// sinceEpoch moves a date or a time to the epoch of Postgres, where the extremes are the infinities.
+// sinceEpoch moves a date or a time to the epoch of Postgres, where the extremes are the
+// infinities.
 func sinceEpoch(v, infinite, epoch, extreme int64) int64 {
 	switch {
 	case v >= infinite:
@@ -187,7 +189,8 @@ func decode(oid uint32, data []byte) (s string, ok bool) {
 	case "date", "timestamp", "timestamptz":
 		return decodeTime(t, v.Int)
 	case "interval":
-		return fmt.Sprintf("%+d months %+d days %+d microseconds", int32(be.Uint32(data[12:])), int32(be.Uint32(data[8:])), v.Int), true
+		return fmt.Sprintf("%+d months %+d days %+d microseconds", int32(be.Uint32(data[12:])),
+			int32(be.Uint32(data[8:])), v.Int), true
 	case "numeric":
 		return decodeNumeric(data)
 	case "jsonb":

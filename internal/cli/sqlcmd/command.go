@@ -89,7 +89,8 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	} else if f.JSON {
 		r.Format = sql.JSON
 	}
-	if in, ok := p.In.(*os.File); ok && f.Command == nil && f.File == "" && f.Listen == "" && term.IsTerminal(int(in.Fd())) {
+	in, ok := p.In.(*os.File)
+	if ok && f.Command == nil && f.File == "" && f.Listen == "" && term.IsTerminal(int(in.Fd())) {
 		return r.Shell(ctx)
 	}
 	if f.Listen == "" {
@@ -100,7 +101,7 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	return f.serve(ctx, db, r, opt.Memory)
 }
 
-// options resolves the limits. Those of a server are lower, because its clients share the machine.
+// options resolves the limits. A server has lower limits, because its clients share the machine.
 func (f Flags) options() (sql.Options, error) {
 	opt := sql.Options{Variables: f.Param, Memory: memlimit.Available() / 3}
 	if f.Listen != "" {

@@ -45,7 +45,8 @@ func TestScripts(t *testing.T) {
 		{"--listen :0", "", 2, "", "--password-file, and TLS with --tls-cert and --tls-key"},
 	} {
 		var out, errs strings.Builder
-		code := runWith(t.Context(), Process{In: strings.NewReader(c.input), Out: &out, Err: &errs}, strings.Fields(c.args)...)
+		code := runWith(t.Context(), Process{In: strings.NewReader(c.input), Out: &out, Err: &errs},
+			strings.Fields(c.args)...)
 		if code != c.code || out.String() != c.out || !strings.Contains(errs.String(), c.err) {
 			t.Errorf("%s %q: got %d, %q, %q, want %d, %q, %q", c.args, c.input, code, &out, &errs, c.code, c.out, c.err)
 		}
@@ -72,8 +73,8 @@ func TestServerWithTLS(t *testing.T) {
 	messages, w := io.Pipe()
 	code := make(chan int)
 	go func() {
-		code <- runWith(ctx, Process{Out: io.Discard, Err: w}, "--listen", "127.0.0.1:0", "-c", "create table t (a int)",
-			"--password-file", "password", "--tls-cert", "cert", "--tls-key", "key")
+		code <- runWith(ctx, Process{Out: io.Discard, Err: w}, "--listen", "127.0.0.1:0", "-c",
+			"create table t (a int)", "--password-file", "password", "--tls-cert", "cert", "--tls-key", "key")
 	}()
 	line, _ := bufio.NewReader(messages).ReadString('\n')
 	url := "postgres://ann:secret@" + strings.TrimSpace(strings.TrimPrefix(line, "Listening on ")) + "?sslmode="

@@ -11,11 +11,12 @@ import (
 	"github.com/sabot-stream/sabot/sql/backend"
 )
 
-var keywords = strings.Fields(`all and array as asc asof avg begin between by case cast coalesce commit copy count create
-	cross cube delete desc describe distinct drop else end except exists explain false filter flush from full group having
-	ilike inner insert intersect interval into is join lateral left like limit materialized max min not null offset on or
-	order over partition qualify reset right rollup select set show subscribe sum table then true union update using
-	values view when where window with`)
+var keywords = strings.Fields(`
+	all and array as asc asof avg begin between by case cast coalesce commit copy count create cross cube delete
+	desc describe distinct drop else end except exists explain false filter flush from full group having ilike
+	inner insert intersect interval into is join lateral left like limit materialized max min not null offset on or
+	order over partition qualify reset right rollup select set show subscribe sum table then true union update
+	using values view when where window with`)
 
 const listColumns = `select table_schema, table_name, column_name from information_schema.columns
 	where table_schema not in ('pg_catalog', 'information_schema')`
@@ -27,8 +28,9 @@ var (
 	plainName = regexp.MustCompile(`^[\pL_][\pL\d_]*$`)
 )
 
-// complete returns the replacements for the word that ends the text before the cursor. Words end only at
-// white space, as the editor sees them. It offers the columns of the tables that the line names, if any.
+// complete returns the replacements for the word that ends the text before the cursor. Words end
+// only at white space, as the editor sees them. It offers the columns of the tables that the line
+// names, if any.
 func (r *Runner) complete(ctx context.Context, line, before string) (words []string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

@@ -1,5 +1,5 @@
-// Package sqlshell runs SQL statements for a person: from a script, or from an interactive shell with
-// history and completion. It also implements SUBSCRIBE.
+// Package sqlshell runs SQL statements for a person: from a script, or from an interactive shell
+// with history and completion. It also implements SUBSCRIBE.
 package sqlshell
 
 import (
@@ -46,7 +46,7 @@ func (r *Runner) Script(ctx context.Context, file, source string) error {
 	return syntaxErr
 }
 
-// exec runs a statement. All but SUBSCRIBE print to w.
+// exec runs a statement. It prints to w, except for SUBSCRIBE.
 func (r *Runner) exec(ctx context.Context, st sql.Statement, w io.Writer) error {
 	if s, ok := st.Tree.(*parser.Subscribe); ok {
 		st.Tree = s.Query
@@ -97,8 +97,8 @@ func (r *Runner) subscribe(ctx context.Context, st sql.Statement) error {
 	}
 }
 
-// awaitChange polls the inputs of a query. It first pauses for as long as the query has run, so that
-// a slow query takes at most half of the time.
+// awaitChange polls the inputs of a query. It first pauses for as long as the query has run, so
+// that a slow query takes at most half of the time.
 func awaitChange(ctx context.Context, inputs *sql.Inputs, ran time.Duration) error {
 	for pause := max(pollInterval, ran); ; pause = pollInterval {
 		if err := clock.Real().Sleep(ctx, pause); err != nil || inputs.Changed(ctx) {

@@ -35,8 +35,8 @@ const listRelations = `select nspname as schema, relname as name,
 	from pg_class c join pg_namespace n on n.oid = c.relnamespace
 	where relkind <> 'i' and nspname not in ('pg_catalog', 'information_schema') order by 1, 2`
 
-// Shell reads statements from the terminal of the process until the user quits. Errors of statements do not
-// end it.
+// Shell reads statements from the terminal of the process until the user quits. Errors of
+// statements do not end it.
 func (r *Runner) Shell(ctx context.Context) error {
 	editor := readline.NewShell()
 	// The editor would drop keys that arrive while it asks for the cursor's position.

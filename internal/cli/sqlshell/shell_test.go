@@ -42,7 +42,7 @@ type terminal struct {
 // prompt is where the editor, which has put the terminal into raw mode, starts to read.
 const prompt = "sabot> "
 
-// press types keys, and waits for each of the texts in turn.
+// press types keys, and waits for each of the strings in turn.
 func (t *terminal) press(keys string, texts ...string) {
 	t.Helper()
 	t.file.WriteString(keys)
@@ -102,7 +102,8 @@ func TestShell(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
 	}
-	if history, err := os.ReadFile(filepath.Join(cmd.Dir, ".sabot_history")); !bytes.Contains(history, []byte("alive")) {
+	history, err := os.ReadFile(filepath.Join(cmd.Dir, ".sabot_history"))
+	if !bytes.Contains(history, []byte("alive")) {
 		t.Errorf("the history is %q, %v", history, err)
 	}
 }
@@ -126,8 +127,10 @@ func TestSubscribePrintsChanges(t *testing.T) {
 			t.Error(err)
 		}
 	})}
-	err := r.Script(ctx, "", "create table t (a int); insert into t values (1), (2), (2); subscribe select a from t order by a")
-	if want := "a,_op\n1,insert\n2,insert\n2,insert\n2,delete\n2,delete\n5,insert\n5,insert\n"; got != want || err != nil {
+	err := r.Script(ctx, "",
+		"create table t (a int); insert into t values (1), (2), (2); subscribe select a from t order by a")
+	want := "a,_op\n1,insert\n2,insert\n2,insert\n2,delete\n2,delete\n5,insert\n5,insert\n"
+	if got != want || err != nil {
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
 }

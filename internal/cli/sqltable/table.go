@@ -109,7 +109,8 @@ func (o *Output) printRow(cells []string, header bool) {
 	o.w.WriteByte('\n')
 }
 
-// printable escapes control characters, so that a row stays on one line and cannot control the terminal.
+// printable escapes control characters, so that a row stays on one line and cannot control the
+// terminal.
 func printable(s string) string {
 	if !strings.ContainsFunc(s, unicode.IsControl) {
 		return s

@@ -1,8 +1,9 @@
-// Package pgcatalog generates the parts of pg_catalog and information_schema that Postgres clients read.
+// Package pgcatalog generates the parts of pg_catalog and information_schema that Postgres clients
+// read.
 //
-// They are ordinary tables, which are built when a statement names them, and functions that expand to
-// expressions over constants. OIDs are bigint columns, and names are text. The OID of a relation is a hash
-// of its name, so it is the same in every statement.
+// They are ordinary tables, which are built when a statement names them, and functions that expand
+// to expressions over constants. OIDs are bigint columns, and names are text. The OID of a relation
+// is a hash of its name, so it is the same in every statement.
 package pgcatalog
 
 import (
@@ -57,7 +58,7 @@ const (
 	catalogSchema = "pg_catalog"
 )
 
-// load lists the relations, adds those of the system, and assigns the OIDs.
+// load lists the relations, adds the system tables, and assigns the OIDs.
 func (c *Catalog) load() (err error) {
 	if c.oids != nil {
 		return nil
@@ -80,7 +81,8 @@ func (c *Catalog) load() (err error) {
 		taken[oid] = true
 		return oid
 	}
-	c.schemas, c.oids = []string{catalogSchema, "public"}, map[string]int64{catalogSchema: catalogOID, "public": publicOID}
+	c.schemas = []string{catalogSchema, "public"}
+	c.oids = map[string]int64{catalogSchema: catalogOID, "public": publicOID}
 	for i := range c.relations {
 		r := &c.relations[i]
 		if c.oids[r.Schema] == 0 {
@@ -99,7 +101,8 @@ func (c *Catalog) path() []string {
 // find returns the relation that a name without a schema means, or nil.
 func (c *Catalog) find(name string) *Relation {
 	for _, schema := range slices.Concat([]string{catalogSchema}, c.path(), []string{"public"}) {
-		if i := slices.IndexFunc(c.relations, func(r Relation) bool { return r.Schema == schema && r.Name == name }); i >= 0 {
+		i := slices.IndexFunc(c.relations, func(r Relation) bool { return r.Schema == schema && r.Name == name })
+		if i >= 0 {
 			return &c.relations[i]
 		}
 	}
@@ -141,7 +144,8 @@ var columnTypes = map[string]arrow.DataType{
 	"real": arrow.PrimitiveTypes.Float32,
 }
 
-// parseColumns reads a list of name[:type][=default]. The type defaults to text, and the default to null.
+// parseColumns reads a list of name[:type][=default]. The type defaults to text, and the default to
+// null.
 func parseColumns(list string) (_ *arrow.Schema, defaults []any) {
 	var fields []arrow.Field
 	for column := range strings.FieldsSeq(list) {

@@ -67,8 +67,8 @@ var functions = map[string]function{
 		return r.indexOID, fmt.Sprintf("PRIMARY KEY (%s)", strings.Join(r.Key, ", "))
 	}),
 	"pg_get_indexdef": definition(3, func(r Relation) (int64, string) {
-		return r.indexOID, fmt.Sprintf("CREATE UNIQUE INDEX %s ON %s USING hash (%s)", quote(r.Name+"_pkey"), quote(r.Name),
-			strings.Join(r.Key, ", "))
+		return r.indexOID, fmt.Sprintf("CREATE UNIQUE INDEX %s ON %s USING hash (%s)", quote(r.Name+"_pkey"),
+			quote(r.Name), strings.Join(r.Key, ", "))
 	}),
 	"array_upper": {2, 2, false, func(_ *Catalog, a []plan.Expr) (plan.Expr, error) {
 		return plan.Call("array_length", a[0], a[1]), nil // arrays start at 1
@@ -98,7 +98,8 @@ func (c *Catalog) Function(name string) func(args []plan.Expr) (plan.Expr, error
 	}
 	return func(args []plan.Expr) (plan.Expr, error) {
 		if len(args) < f.min || len(args) > f.max {
-			return plan.Expr{}, fmt.Errorf("%s takes %d arguments, not %d", name, min(max(len(args), f.min), f.max), len(args))
+			return plan.Expr{}, fmt.Errorf("%s takes %d arguments, not %d", name, min(max(len(args), f.min), f.max),
+				len(args))
 		}
 		if f.loads {
 			if err := c.load(); err != nil {
@@ -114,7 +115,9 @@ func user(c *Catalog) any { return c.User }
 func null(*Catalog, []plan.Expr) (plan.Expr, error) { return noText, nil }
 
 func constant(args int, value func(*Catalog) any) function {
-	return function{args, args, false, func(c *Catalog, _ []plan.Expr) (plan.Expr, error) { return plan.Lit(value(c)), nil }}
+	return function{args, args, false, func(c *Catalog, _ []plan.Expr) (plan.Expr, error) {
+		return plan.Lit(value(c)), nil
+	}}
 }
 
 func list(values []string) plan.Expr {
@@ -201,8 +204,8 @@ func prettySize(_ *Catalog, a []plan.Expr) (text plan.Expr, _ error) {
 	return text, nil
 }
 
-// reference defines a cast to a type such as regclass. A constant name yields its OID, and an OID its name.
-// An unknown name is an error with the given state, or null if that is empty.
+// reference defines a cast to a type such as regclass. A constant name yields its OID, and an OID
+// its name. An unknown name is an error with the given state, or null if that is empty.
 func reference(names func(*Catalog) mapping, state parser.State) function {
 	return function{1, 1, true, func(c *Catalog, a []plan.Expr) (plan.Expr, error) {
 		m, name := names(c), a[0].Lit.Str
@@ -228,7 +231,8 @@ func reference(names func(*Catalog) mapping, state parser.State) function {
 	}}
 }
 
-// relationNames, schemaNames and typeNames map each OID to its names, of which the first is for printing.
+// relationNames, schemaNames and typeNames map each OID to its names, of which the first is for
+// printing.
 func relationNames(c *Catalog) (m mapping) {
 	for _, r := range c.relations {
 		if found := c.find(r.Name); found != nil && found.oid == r.oid {

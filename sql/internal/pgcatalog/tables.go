@@ -10,8 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 )
 
-// table defines a system table. Its columns are in the format of parseColumns. A row has values for the
-// first columns, and the defaults in the others.
+// table defines a system table. Its columns are in the format of parseColumns. A row has values for
+// the first columns, and the defaults in the others.
 type table struct {
 	columns string
 	rows    func(c *Catalog, row func(...any)) // nil: none
@@ -54,16 +54,18 @@ var tables = map[string]table{
 			row(t.ArrayOID, "_"+t.Name, -1, t.OID, 0, "array_in")
 		}
 	}},
-	"pg_catalog.pg_index": {`indexrelid:oid indrelid:oid indnatts:int indnkeyatts:int indkey:int[] indisprimary:bool=true
-			indisunique:bool=true indisclustered:bool=false indisvalid:bool=true indisreplident:bool=false indpred indexprs`,
+	"pg_catalog.pg_index": {`indexrelid:oid indrelid:oid indnatts:int indnkeyatts:int indkey:int[]
+			indisprimary:bool=true indisunique:bool=true indisclustered:bool=false indisvalid:bool=true
+			indisreplident:bool=false indpred indexprs`,
 		eachKey(func(_ *Catalog, r Relation, numbers string, row func(...any)) {
 			row(r.indexOID, r.oid, len(r.Key), len(r.Key), numbers)
 		})},
 	"pg_catalog.pg_constraint": {`oid:oid conindid:oid conname connamespace:oid conrelid:oid conkey:int[] contype=p
 			condeferrable:bool=false condeferred:bool=false convalidated:bool=true confrelid:oid=0 conparentid:oid=0
-			confkey:int[] confupdtype confdeltype`, eachKey(func(c *Catalog, r Relation, numbers string, row func(...any)) {
-		row(r.indexOID, r.indexOID, r.Name+"_pkey", c.oids[r.Schema], r.oid, numbers)
-	})},
+			confkey:int[] confupdtype confdeltype`,
+		eachKey(func(c *Catalog, r Relation, numbers string, row func(...any)) {
+			row(r.indexOID, r.indexOID, r.Name+"_pkey", c.oids[r.Schema], r.oid, numbers)
+		})},
 	"pg_catalog.pg_database": {`datname oid:oid=5 datdba:oid=10 encoding:int=6 datcollate=C datctype=C
 			datlocprovider=c daticulocale datistemplate:bool=false datallowconn:bool=true datconnlimit:int=-1
 			dattablespace:oid=0 datacl:[]`, func(c *Catalog, row func(...any)) { row(c.Database) }},
@@ -124,7 +126,8 @@ func ofKind(kind string) func(*Catalog, func(...any)) {
 	}
 }
 
-// standardTables includes materialized views, unlike Postgres: they are all that a bucket has to offer.
+// standardTables includes materialized views, unlike Postgres: they are all that a bucket has to
+// offer.
 func standardTables(c *Catalog, row func(...any)) {
 	for _, r := range c.relations {
 		if r.Kind == "table" {

@@ -76,7 +76,8 @@ func Of(t arrow.DataType) (element Type, isArray bool) {
 	return All[slices.IndexFunc(All, func(t Type) bool { return t.Name == name })], isArray
 }
 
-// Describe returns the OID, the size and the modifier of a column type. The last two are -1 if there is none.
+// Describe returns the OID, the size and the modifier of a column type. The last two are -1 if
+// there is none.
 func Describe(t arrow.DataType) (oid uint32, size int16, modifier int32) {
 	modifier = -1
 	if d, ok := t.(arrow.DecimalType); ok {
@@ -89,7 +90,8 @@ func Describe(t arrow.DataType) (oid uint32, size int16, modifier int32) {
 	return element.OID, element.Size, modifier
 }
 
-// Find returns the type with an OID, or the type of its elements. The OID of the result is 0 if there is none.
+// Find returns the type with an OID, or the type of its elements. The OID of the result is 0 if
+// there is none.
 func Find(oid uint32) (element Type, isArray bool) {
 	for _, t := range All {
 		if t.OID == oid || t.ArrayOID == oid {

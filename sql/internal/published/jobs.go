@@ -1,4 +1,5 @@
-// Package published presents the materialized views that jobs keep in a bucket as tables of a query.
+// Package published presents the materialized views that jobs keep in a bucket as tables of a
+// query.
 package published
 
 import (
@@ -20,8 +21,8 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// Jobs gives one statement one commit of each job: the newest at the time that it first asks for the job.
-// The caller must close it.
+// Jobs gives one statement one commit of each job: the newest at the time that it first asks for
+// the job. The caller must close it.
 type Jobs struct {
 	Bucket objstore.Bucket // nil: there are no jobs
 	Only   string          // hides all other jobs; may be empty
@@ -80,7 +81,7 @@ func (j *Jobs) InUse() bool {
 	return false
 }
 
-// Close forgets the commits. Later calls see newer ones.
+// Close forgets the commits. Later calls see newer commits.
 func (j *Jobs) Close() {
 	for _, v := range j.opened {
 		if v != nil {

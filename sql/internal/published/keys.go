@@ -16,8 +16,9 @@ const (
 	maxKeyBytes = 1 << 20 // to compute one constant
 )
 
-// keysOf returns keys that include those of all rows which satisfy the conditions, as one column for each
-// field of the key. It returns nil if the conditions do not limit every field to a few constants.
+// keysOf returns a superset of the keys of the rows that satisfy the conditions, as one column for
+// each field of the key. It returns nil if the conditions do not limit every field to a few
+// constants.
 func keysOf(conditions []plan.Expr, key []arrow.Field) []arrow.Array {
 	all, rows := make([][]arrow.Array, len(key)), 1
 	for i, f := range key {
@@ -45,8 +46,8 @@ func keysOf(conditions []plan.Expr, key []arrow.Field) []arrow.Array {
 	return b.Build()
 }
 
-// valuesOf returns the values that a column may have if a condition is true, each as a column of one row.
-// It returns nil if there may be others.
+// valuesOf returns the values that a column may have if a condition is true, each as a column of
+// one row. It returns nil if there may be others.
 func valuesOf(e plan.Expr, column arrow.Field) (values []arrow.Array) {
 	isColumn := func(e plan.Expr) bool { return e.Op == plan.OpCol && e.Column == column.Name }
 	switch {
@@ -89,8 +90,8 @@ func columnOf(element types.Element, column arrow.Field) arrow.Array {
 	return b.Build()[0]
 }
 
-// constants converts expressions to the type of the column with which they are compared. It returns nil
-// unless all are constant, and none can equal another value of the column than its conversion.
+// constants converts expressions to the type of the column with which they are compared. It returns
+// nil unless all are constant, and none can equal another value of the column than its conversion.
 func constants(exprs []plan.Expr, to arrow.DataType) (values []arrow.Array) {
 	none := arrow.NewSchema(nil, nil)
 	for _, e := range exprs {
@@ -112,7 +113,7 @@ func constants(exprs []plan.Expr, to arrow.DataType) (values []arrow.Array) {
 	return values
 }
 
-// convertsExactly excludes comparisons that round the column, as that of a bigint with a float does.
+// convertsExactly excludes comparisons that round the column, such as a bigint with a float.
 func convertsExactly(from, to arrow.DataType) bool {
 	if from.ID() == arrow.LIST && to.ID() == arrow.LIST {
 		return convertsExactly(types.Children(from)[0], types.Children(to)[0])

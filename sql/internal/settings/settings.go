@@ -1,7 +1,7 @@
 // Package settings holds the values of SET and SHOW for one session.
 //
-// A few settings have an effect. Most others exist because drivers send them: they accept any value if that
-// cannot change a result, and otherwise only the value that Sabot implements.
+// A few settings have an effect. Most others exist because drivers send them: they accept any value
+// if that cannot change a result, and otherwise only the value that Sabot implements.
 package settings
 
 import (
@@ -113,8 +113,8 @@ func zoneName(s string) (string, bool) {
 	return s, err == nil
 }
 
-// Values are the settings of a session. The zero value has the defaults. A change replaces the maps, so a
-// copy is a snapshot.
+// Values are the settings of a session. The zero value has the defaults. A change replaces the
+// maps, so a copy is a snapshot.
 type Values struct {
 	initial, changed map[string]string // by the name of the definition
 }
@@ -166,7 +166,8 @@ func (v *Values) Set(name string, values ...string) error {
 	if err != nil {
 		return err
 	} else if d.parse == nil {
-		return &parser.Error{State: parser.ReadOnlySetting, Message: fmt.Sprintf("the setting %q cannot be changed", d.name)}
+		return &parser.Error{State: parser.ReadOnlySetting,
+			Message: fmt.Sprintf("the setting %q cannot be changed", d.name)}
 	}
 	changed := map[string]string{}
 	maps.Copy(changed, v.changed)
