@@ -91,14 +91,19 @@ function chart(columns, rows) {
   if (column < 1 || rows.length < 2) return null;
   const shown = rows.slice(0, bars);
   const values = shown.map((row) => Number(row[column])).map((v) => (Number.isFinite(v) ? v : 0));
-  const [least, most] = [Math.min(0, ...values), Math.max(0, ...values)];
+  const max = String(Math.max(...values.map(Math.abs)) || 1);
   return h(
     "figure",
     { class: "result-chart" },
     h("figcaption", null, `${columns[column].name} by ${columns[0].name}`, rows.length > bars && `, first ${bars} rows`),
     shown.map((row, i) => [
       h("span", { title: row[0] }, row[0]),
-      h("progress", { max: String(most - least || 1), value: String(values[i] - least), "aria-label": row[0] }),
+      h("progress", {
+        class: values[i] < 0 ? "negative" : "",
+        max,
+        value: String(Math.abs(values[i])),
+        "aria-label": row[0],
+      }),
       h("span", { class: "number" }, row[column]),
     ]),
   );
