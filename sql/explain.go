@@ -43,7 +43,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	} else {
 		rows.Changes().Immediate("result", &resultSink{})
 	}
-	p, err := job.Plan()
+	p, err := x.plan(job)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 		selected = append(selected, plan.Col(c).As(c))
 	}
 	rows.Select(selected...).Changes().Immediate("result", sink)
-	p, err := job.Plan()
+	p, err := x.plan(job)
 	if err != nil {
 		return nil, err
 	}

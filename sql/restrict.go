@@ -1,6 +1,12 @@
 package sql
 
-import "github.com/sabot-stream/sabot/sql/parser"
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
 
 // maxHeight bounds the syntax trees of clients, and so the recursion of all later passes.
 const maxHeight = 2500
@@ -28,4 +34,21 @@ func (s Statement) checkRestricted() error {
 		}
 		return nil
 	})
+}
+
+// These bound the plans of clients. Package planner cannot be canceled, and its time is quadratic.
+const (
+	maxOperators       = 2000
+	maxOperatorColumns = 5000
+)
+
+// plan returns the plan of a statement's job.
+func (x *execution) plan(job *sabot.Job) (*plan.Plan, error) {
+	p, err := job.Plan()
+	isWide := func(n *plan.Node) bool { return len(n.Project) > maxOperatorColumns }
+	if err == nil && x.Restricted && (len(p.Nodes) > maxOperators || slices.ContainsFunc(p.Nodes, isWide)) {
+		err = problem(parser.TooComplex, "the statement needs more than %d operators, or one with more than %d "+
+			"columns: store a part of it with CREATE TABLE AS", maxOperators, maxOperatorColumns)
+	}
+	return p, err
 }

@@ -15,6 +15,9 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
+// maxDeclaredColumns is the limit of Postgres.
+const maxDeclaredColumns = 1600
+
 func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (string, error) {
 	const tag = "CREATE TABLE"
 	name, err := x.newName(c.Name, c.IfNotExists)
@@ -23,6 +26,8 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 		return "CREATE TABLE AS", err
 	case name == "":
 		return tag, err
+	case len(c.Columns) > maxDeclaredColumns && c.Options == nil:
+		return "", problem(parser.TooComplex, "a table may have at most %d columns", maxDeclaredColumns)
 	case c.Options != nil || c.Watermark != nil:
 		return tag, x.createExternal(name, c)
 	case c.As != nil && c.Columns == nil:

@@ -106,6 +106,8 @@ func TestSession(t *testing.T) {
 		{"select sqrt(-1)", "2201F I"},
 		{"select 1::nope", "42704 I"},
 		{"select 1" + strings.Repeat("+1", 10_000), "54001 I"},
+		{"select 1" + strings.Repeat(" union all select id + 1 from users", 900), "54001 I"},
+		{"create table wide (a int" + strings.Repeat(", a int", 2000) + ")", "54001 I"},
 		{"select " + strings.Repeat("(", 10_000), "42601 I"},
 		{"insert into users values (1)", "23505 I"},
 		{"begin", "BEGIN T"},

@@ -96,11 +96,14 @@ func (r *Runner) interact(ctx context.Context, source string, timing bool) {
 	for i := 0; err == nil && ctx.Err() == nil && i < len(statements); i++ {
 		began := clock.Real().Now()
 		p := &progress{out: r.Out, screen: screen.New(r.Err)}
-		if _, live := statements[i].Tree.(*parser.Subscribe); !live && p.screen.IsTerminal() {
+		_, live := statements[i].Tree.(*parser.Subscribe)
+		if !live && p.screen.IsTerminal() {
 			p.start(began, &r.Session.RowsRead)
 		}
 		err = r.exec(ctx, statements[i], p)
-		if p.stop(); timing && err == nil {
+		if p.stop(); live {
+			fmt.Fprintln(r.Err) // after the echo of Ctrl-C
+		} else if timing && err == nil {
 			fmt.Fprintf(r.Err, "Time: %.1f ms\n", clock.Real().Now().Sub(began).Seconds()*1000)
 		}
 	}
