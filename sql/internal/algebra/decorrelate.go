@@ -317,4 +317,3 @@ func (d *decorrelator) union(n *Node) unnested {
 	all.node = Union(inputs...)
 	return all
 }
-
