@@ -19,6 +19,9 @@ func FuzzTimestamp(f *testing.F) {
 	f.Add("2024-01-02 10:00 -03:30", "YYYY-MM-DD HH24:MI TZH:TZM")
 	f.Add("Friday, 1st May 1,999 x", `FXFMDay, DDth Mon Y,YYY "\x`)
 	f.Fuzz(func(t *testing.T, s, format string) {
+		if local, _, ok := ParseLenient(s, UTC); ok && !InRange(local+Rounding(s)) {
+			t.Errorf("%q is out of range", s)
+		}
 		template := NewTemplate(format)
 		local, zone, _ := ParseTimestamp(s)
 		template.Format(zone.Instant(local), zone)

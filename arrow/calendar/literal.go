@@ -75,14 +75,20 @@ func CutClock(s string) (micros int64, rest string, ok bool) {
 	if m == nil {
 		return 0, s, false
 	}
-	hour := number(m[1])
-	ok = hour < 24
+	micros, ok = clockOf(m)
+	return micros, s[len(m[0]):], ok && micros < Day
+}
+
+// clockOf converts a match of timeLiteral or anyClock. The range includes 24:00:00.
+func clockOf(m []string) (micros int64, ok bool) {
+	hour, ok := number(m[1]), true
 	if m[5] != "" {
 		if ok, hour = hour <= 12, hour%12; strings.EqualFold(m[5], "p") {
 			hour += 12
 		}
 	}
-	return hour*Hour + number(m[2])*Minute + number(m[3])*Second + number((m[4] + "000000")[:6]), s[len(m[0]):], ok
+	micros = hour*Hour + number(m[2])*Minute + number(m[3])*Second + number((m[4] + "000000")[:6])
+	return micros, ok && number(m[2]) < 60 && number(m[3]) <= 60 && micros <= Day
 }
 
 // ParseTimestamp parses a date with its year first, an optional time of day, and an optional zone,
