@@ -96,6 +96,21 @@ func AppendSet(dst, m []byte, path []Step, value []byte, create bool) (_ []byte,
 	return dst, err
 }
 
+// AppendInsert is like AppendSet with create, but inserts the value before or after an existing
+// element. It does not replace a member.
+func AppendInsert(dst, m []byte, path []Step, value []byte, after bool) ([]byte, error) {
+	switch old := Get(m, path...); {
+	case old == nil || len(path) == 0:
+	case Get(m, path[:len(path)-1]...)[0] == '{':
+		return dst, fmt.Errorf("the member %.40q exists already: use jsonb_set to replace it", path[len(path)-1].Name)
+	case after:
+		value = fmt.Appendf(nil, "%s,%s", old, value)
+	default:
+		value = fmt.Appendf(nil, "%s,%s", value, old)
+	}
+	return AppendSet(dst, m, path, value, true)
+}
+
 // appendCreated adds a member to an object, or an element to the nearer end of an array.
 func appendCreated(dst, m []byte, s Step, value []byte) []byte {
 	switch {

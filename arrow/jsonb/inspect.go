@@ -110,6 +110,23 @@ func AppendText(dst, m []byte) []byte {
 	return dst
 }
 
+// AppendPretty is like AppendText, but puts each child on a line of its own. newline includes the
+// indentation of m.
+func AppendPretty(dst, m []byte, newline string) []byte {
+	if IsScalar(m) {
+		return AppendText(dst, m)
+	}
+	dst = append(dst, m[0])
+	inner, separator := newline+"    ", ""
+	for name, value := range jsontext.Children(m) {
+		if dst, separator = append(append(dst, separator...), inner...), ","; m[0] == '{' {
+			dst = append(AppendText(dst, jsontext.AppendJSONString(nil, string(name))), ": "...)
+		}
+		dst = AppendPretty(dst, value, inner)
+	}
+	return append(append(dst, newline...), m[len(m)-1])
+}
+
 // AppendCompact appends m, which need not be canonical, without white space between its tokens.
 func AppendCompact(dst, m []byte) []byte {
 	for at := 0; at < len(m); {
