@@ -58,7 +58,7 @@ func appendJSON(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zone
 	switch {
 	case t.ID() == arrow.BOOL:
 		return types.AppendJSON(dst, t, v)
-	case t.ID() == arrow.TIMESTAMP:
+	case t.ID() == arrow.TIMESTAMP, t.ID() == arrow.DATE32:
 		return append(types.AppendPostgresTime(append(dst, '"'), t, v.Int, zone, true), '"')
 	case types.IsJSON(t), types.IsNumeric(t) && !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0):
 		return appendText(dst, t, v, zone)

@@ -38,7 +38,7 @@ func appendText(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zone
 		return appendFloat(dst, v.Float, 32, 6)
 	case t.ID() == arrow.FLOAT64:
 		return appendFloat(dst, v.Float, 64, 15)
-	case t.ID() == arrow.TIMESTAMP:
+	case t.ID() == arrow.TIMESTAMP, t.ID() == arrow.DATE32:
 		return types.AppendPostgresTime(dst, t, v.Int, zone, false)
 	case t.ID() == arrow.LIST:
 		return appendArray(dst, t, v, zone)

@@ -126,9 +126,6 @@ func coerceLiteral(n node, t, other arrow.DataType) (node, arrow.DataType, error
 	if !ok || !isTemporal(other) {
 		return n, t, nil
 	}
-	if isDate(other) { // a date may be compared with a timestamp
-		other = types.Timestamp
-	}
 	return temporalLiteral(c.v, other)
 }
 

@@ -182,10 +182,7 @@ func seriesOf(args []node, argTypes []arrow.DataType) (_ node, t arrow.DataType,
 	}
 	step := arrow.DataType(types.Interval)
 	if slices.ContainsFunc(argTypes, isInstant) || types.IsInterval(argTypes[2]) {
-		t = types.TimestampTZ
-		if k := slices.IndexFunc(argTypes, func(t arrow.DataType) bool { return t.ID() == arrow.TIMESTAMP }); k >= 0 {
-			t = argTypes[k]
-		}
+		t = commonTimestamp(argTypes)
 		if slices.ContainsFunc(argTypes, types.IsNumeric) {
 			return nil, nil, errors.New("a series of times takes two times and an interval, such as interval '1 day'")
 		}

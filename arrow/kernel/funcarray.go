@@ -40,7 +40,13 @@ func withElement(element int, bind binder) binder {
 		if err != nil {
 			return nil, nil, err
 		}
+		if isNull(common) && types.IsString(argTypes[list]) {
+			common = types.String
+		}
 		t := types.ListOf(common)
+		if wider := widenedFor(common, args[list]); !arrow.TypeEqual(wider, common) {
+			pair[1], t = withScale(pair[1], types.Scale(common), types.Scale(wider)), types.ListOf(wider)
+		}
 		if args[list], err = coerce(args[list], argTypes[list], t); err != nil {
 			return nil, nil, err
 		}
@@ -64,6 +70,7 @@ func editList(edit func(r *rowCall, elements []string) []string, args ...node) n
 
 // sliceOf compiles a[from:to], whose one-based bounds are inclusive and clipped to the list.
 func sliceOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	roundIndices(args, argTypes)
 	return editList(func(r *rowCall, elements []string) []string {
 		to := max(0, min(r.int(2), len(elements)))
 		return elements[max(0, min(r.int(1)-1, to)):to]
@@ -90,6 +97,26 @@ func arrayRemoveOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType
 		unwanted := key(r.str(1))
 		return slices.DeleteFunc(elements, func(e string) bool { return key(e) == unwanted })
 	}, args...), argTypes[0], nil
+}
+
+// arrayReplaceOf compiles array_replace(a, old, new), which also replaces nulls.
+func arrayReplaceOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	pair := []node{&column{}, args[1], args[2]}
+	element, err := unifyValues(pair, []arrow.DataType{elementType(argTypes[0]), argTypes[1], argTypes[2]})
+	if err != nil {
+		return nil, nil, err
+	}
+	t := types.ListOf(element)
+	list, err := coerce(args[0], argTypes[0], t)
+	key := keyFunc(t)
+	return editList(func(r *rowCall, elements []string) []string {
+		for j, e := range elements {
+			if key(e) == key(r.str(1)) {
+				elements[j] = r.str(2)
+			}
+		}
+		return elements
+	}, list, collect(t, pair[1]), collect(t, pair[2])), t, err
 }
 
 // arrayDistinctOf keeps the first of equal elements, including one null.
@@ -191,6 +218,17 @@ func arrayPositionOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 	}}, types.Int64, checkArgs(argTypes, aList, aList, anInt)
 }
 
+func arrayPositionsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return bytesFunc(func(r *rowCall) error {
+		for j, e := range splitElements(nil, r.str(0)) {
+			if e == r.str(1) {
+				r.dst = types.AppendElement(r.dst, types.Int64, types.Value{Int: int64(j + 1)})
+			}
+		}
+		return nil
+	}, keysOf(args[0], argTypes[0]), keysOf(args[1], argTypes[0])), types.ListOf(types.Int64), nil
+}
+
 // arrayContainsOf is like x = ANY(a), but ignores null elements.
 func arrayContainsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	element := bytesFunc(func(r *rowCall) error {
@@ -261,6 +299,11 @@ func arrayLengthOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType
 	}}, t, checkArgs(argTypes, aList, anInt)
 }
 
+func arrayLowerOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	n, t, err := arrayLengthOf(args, argTypes)
+	return rowByRow([]node{n}, types.Int64, func(arguments) (int64, error) { return 1, nil }), t, err
+}
+
 // arrayToStringOf compiles array_to_string(a, separator, null_string).
 func arrayToStringOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
 	args[0], err = elementTexts(args[0], argTypes[0])
@@ -303,7 +346,7 @@ func stringToArrayOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 func quantified(all bool, op binder, args []node, argTypes []arrow.DataType) (_ node, err error) {
 	list, t := args[1], argTypes[1]
 	if _, literal := list.(*constString); literal || isNull(t) {
-		t = withoutNullTypes(types.ListOf(argTypes[0]))
+		t = widenedFor(withoutNullTypes(types.ListOf(argTypes[0])), list)
 		list, err = coerce(list, argTypes[1], t)
 	} else if !isList(t) {
 		err = fmt.Errorf("the argument has type %s, but must be %s", types.Name(t), aList.name)

@@ -14,7 +14,7 @@ import (
 
 // nullifOf returns null if both arguments are equal, and otherwise the first.
 func nullifOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	if err := adoptTypes(args, argTypes); err != nil {
+	if err := cmp.Or(adoptTypes(args, argTypes), coerceBranches(args, argTypes)); err != nil {
 		return nil, nil, err
 	}
 	// The result has the type in which the arguments are compared.
@@ -69,6 +69,10 @@ func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) 
 	args[0] = shared(args[0], argTypes[0])
 	var any node
 	for i := 1; i < len(args); i++ {
+		// Unlike a single value, a list of constants takes the type of a real.
+		if c, ok := args[i].(*constDecimal); ok && len(args) > 2 && argTypes[0].ID() == arrow.FLOAT32 {
+			args[i], argTypes[i] = narrow(toFloat(c, argTypes[i]), argTypes[0]), argTypes[0]
+		}
 		equal, _, err := compiler{}.comparison(plan.OpEq, []node{args[0], args[i]},
 			[]arrow.DataType{argTypes[0], argTypes[i]})
 		if err != nil {
@@ -162,4 +166,23 @@ func (o *extreme) compare(a, b *result, i int) int {
 		return -1
 	}
 	return cmp.Compare(a.Ints[i], b.Ints[i])
+}
+
+// countNullsOf compiles num_nulls if null is set, and otherwise num_nonnulls.
+func countNullsOf(null bool) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		for k, t := range argTypes {
+			args[k] = verbatim(args[k], t)
+		}
+		return &rowwise{args, 0, types.Int, func(r *rowCall) error {
+			n := int64(0)
+			for k := range args {
+				if r.null(k) == null {
+					n++
+				}
+			}
+			r.out.Ints[r.i] = n
+			return nil
+		}}, types.Int64, nil
+	}
 }

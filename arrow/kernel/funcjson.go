@@ -254,6 +254,20 @@ func jsonSetOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType
 	}, args...), types.JSON, cmp.Or(err, checkArgs(argTypes, aDocument, aDocument, aDocument, aFlag))
 }
 
+// jsonInsertOf compiles jsonb_insert(j, path, value, after).
+func jsonInsertOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
+	if args[0], args[1], err = documentAndKeys(args, argTypes); err == nil {
+		args[2], err = document(args[2], argTypes[2])
+	}
+	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
+		path, ok := pathSteps(nil, r.str(1))
+		if err := expectJSON(r.bytes(0), "object", "array"); err != nil || !ok {
+			return dst, cmp.Or(err, errors.New("an element of the path is null"))
+		}
+		return jsonb.AppendInsert(dst, r.bytes(0), path, r.bytes(2), len(args) == 4 && r.args[3].Bools[r.i])
+	}, args...), types.JSON, cmp.Or(err, checkArgs(argTypes, aDocument, aDocument, aDocument, aFlag))
+}
+
 // ofDocument defines a function of one document with the result type t.
 func ofDocument(t arrow.DataType, of func(doc node) node) function {
 	return function{1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
@@ -265,6 +279,13 @@ func ofDocument(t arrow.DataType, of func(doc node) node) function {
 func stripNulls(doc node) node {
 	return bytesFunc(func(r *rowCall) error {
 		r.dst = jsonb.AppendWithoutNulls(r.dst, r.bytes(0))
+		return nil
+	}, doc)
+}
+
+func prettyJSON(doc node) node {
+	return bytesFunc(func(r *rowCall) error {
+		r.dst = jsonb.AppendPretty(r.dst, r.bytes(0), "\n")
 		return nil
 	}, doc)
 }
@@ -327,7 +348,7 @@ func toJSONOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 	return toJSON(spellLeaves(args[0], argTypes[0], zone, true)), types.JSON, err
 }
 
-// spellLeaves replaces timestamps and binary values, at any depth, with the strings that
+// spellLeaves replaces dates, timestamps and binary values, at any depth, with the strings that
 // PostgreSQL gives them in JSON or in text. These differ from the forms that sinks write.
 func spellLeaves(n node, t arrow.DataType, zone *calendar.Zone, json bool) (node, arrow.DataType) {
 	switch {
@@ -336,7 +357,7 @@ func spellLeaves(n node, t arrow.DataType, zone *calendar.Zone, json bool) (node
 			r.dst = hex.AppendEncode(append(r.dst, `\x`...), r.bytes(0))
 			return nil
 		}, n), types.String
-	case t.ID() == arrow.TIMESTAMP:
+	case isInstant(t):
 		return bytesFunc(func(r *rowCall) error {
 			r.dst = types.AppendPostgresTime(r.dst, t, r.args[0].Ints[r.i], zone, json)
 			return nil

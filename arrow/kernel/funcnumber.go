@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/bits"
+	"slices"
+	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
@@ -79,6 +82,8 @@ func power(a arguments) (float64, error) {
 
 func arcTangent2(a arguments) (float64, error) { return math.Atan2(a.float(0), a.float(1)), nil }
 
+func cotangent(a arguments) (float64, error) { return 1 / math.Tan(a.float(0)), nil }
+
 func floatSign(x float64) float64 {
 	if x == 0 || math.IsNaN(x) {
 		return 0
@@ -130,11 +135,100 @@ func modOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error)
 	}
 }
 
+// asDecimals converts integers, decimals and literals in place to decimals of one scale.
+func asDecimals(args []node, argTypes []arrow.DataType) error {
+	all := append(slices.Clone(args), &constDecimal{})
+	t, _, err := unify("the function", all, append(slices.Clone(argTypes), decimal.Computed(0)))
+	if copy(args, all); err != nil || !isDecimal(t) {
+		return fmt.Errorf("it takes integers or decimals, not %s", types.Names(argTypes))
+	}
+	return nil
+}
+
+// divOf compiles div, which truncates the exact quotient.
+func divOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	err := asDecimals(args, argTypes)
+	return &rowwise{args, 2, types.Decimal, func(r *rowCall) error {
+		x, y := r.args[0].Decimals[r.i], r.args[1].Decimals[r.i]
+		if y.Sign() == 0 {
+			return errors.New("division by zero")
+		}
+		r.out.Decimals[r.i], _ = decimal.QuoRem(x, y)
+		return nil
+	}}, decimal.Computed(0), err
+}
+
+func greatestDivisor(a arguments) (int64, error) {
+	x, y := a.int64(0), a.int64(1)
+	for y != 0 {
+		x, y = y, x%y
+	}
+	if x == math.MinInt64 {
+		return 0, errors.New(overflow)
+	}
+	return abs(x), nil
+}
+
+func leastMultiple(a arguments) (int64, error) {
+	if a.int64(0) == 0 || a.int64(1) == 0 {
+		return 0, nil
+	}
+	divisor, err := greatestDivisor(a)
+	if err != nil {
+		return 0, err
+	}
+	high, low := bits.Mul64(uint64(abs(a.int64(0)/divisor)), uint64(abs(a.int64(1))))
+	if high != 0 || low > math.MaxInt64 {
+		return 0, errors.New(overflow)
+	}
+	return int64(low), nil
+}
+
+func hexDigits(a arguments) (string, error) { return strconv.FormatUint(uint64(a.int64(0)), 16), nil }
+
+// widthBucketOf compiles width_bucket(x, from, to, count). It is exact for decimals, whose bounds
+// would otherwise fall into either bucket.
+func widthBucketOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	exact := anyDecimal(argTypes) && !slices.ContainsFunc(argTypes, isFloat)
+	operands, err := bindParameters(args, argTypes, []parameter{floatParam, floatParam, floatParam, intParam})
+	if err == nil && exact {
+		err = asDecimals(args[:3], argTypes[:3])
+		operands = append(args[:3], operands[3])
+	}
+	return rowByRow(operands, types.Int64, func(a arguments) (int64, error) {
+		var offset, width float64
+		count, distance := a.int64(3), func(k int) decimal.Num { return a.decimal(k).Sub(a.decimal(1)) }
+		if exact {
+			offset, width = decimal.Float(distance(0), 0), decimal.Float(distance(2), 0)
+		} else {
+			offset, width = a.float(0)-a.float(1), a.float(2)-a.float(1)
+		}
+		switch share := offset / width; {
+		case count <= 0 || count >= math.MaxInt32 || width == 0 || math.IsNaN(share) || !isFinite(width):
+			return 0, errors.New("width_bucket needs a number, two different finite bounds and a positive count")
+		case share < 0:
+			return 0, nil
+		case share >= 1:
+			return count + 1, nil
+		case !exact:
+			return int64(float64(count)*offset/width + 1), nil
+		}
+		scaled, ok := decimal.Mul(distance(0), decimal128.FromI64(count))
+		if !ok {
+			return 0, errors.New(decimalOverflow)
+		}
+		bucket, _ := decimal.QuoRem(scaled, distance(2))
+		return int64(bucket.LowBits()) + 1, nil
+	}), types.Int64, err
+}
+
 // bitOperator defines an operator on two integers, which are widened to 64 bits.
 func bitOperator(of func(a, b int64) int64) function {
 	apply := func(a arguments) (int64, error) { return of(a.int64(0), a.int64(1)), nil }
 	return rowFunction(types.Int64, apply, intParam, intParam)
 }
+
+var roundFunction = function{1, 2, roundingOf(math.RoundToEven, math.Round)}
 
 // roundingOf compiles round, trunc, floor or ceil. As in Postgres, a lone integer or float argument
 // is rounded as a float, by whole. Decimals, and calls with a number of digits, use direction.

@@ -114,11 +114,14 @@ func translateLike(flags string) func(pattern, escape string) (string, error) {
 
 // translateSimilar translates SIMILAR TO, which adds groups, classes and repetition to LIKE.
 func translateSimilar(pattern, escape string) (string, error) {
-	brackets := 0
+	brackets, markers := 0, 0
 	expr, err := translateWildcards(pattern, escape, func(c string, escaped bool) string {
 		switch {
 		case escaped && c == `"`: // marks the part that substring returns
-			return ""
+			markers++
+			return map[int]string{1: ")(?-U)(", 2: ")(?:"}[markers]
+		case !escaped && brackets == 0 && c == "(":
+			return "(?:"
 		case escaped && len(c) == 1, c == `\`:
 			return `\` + c
 		case c == "[":
@@ -130,7 +133,10 @@ func translateSimilar(pattern, escape string) (string, error) {
 		}
 		return c
 	})
-	return "(?s)" + expr, err
+	if markers > 2 {
+		err = errors.New("the pattern has more than two escaped double quotes")
+	}
+	return "(?sU)" + expr, err // the part before the first marker is as short as possible
 }
 
 // patternFunction defines a function of a string, a pattern and more parameters, of which the last
@@ -197,6 +203,18 @@ func (m *meter) findAll(re *regexp.Regexp, s string) [][]int {
 			return found
 		}
 	}
+}
+
+// substringOf compiles substring, which takes positions, a regular expression, or a pattern of
+// SIMILAR TO and its escape character.
+func substringOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	switch {
+	case isBinary(argTypes[0]) || !types.IsString(argTypes[1]) || len(args) == 3 && !types.IsString(argTypes[2]):
+		return substrFunction.bind(args, argTypes)
+	case len(args) == 2:
+		return patternFunction(types.String, regexpDialect, firstGroup).bind(args, argTypes)
+	}
+	return patternFunction(types.String, similarDialect, firstGroup, textParam).bind(args, argTypes)
 }
 
 // likeFunction defines LIKE. A constant pattern whose only wildcard is % needs just a search for its parts,

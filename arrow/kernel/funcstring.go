@@ -32,7 +32,29 @@ func trimFunction(of func(s, chars string) string) function {
 		a.admit("trim", len(s), len(chars))
 		return of(s, chars), nil
 	}
-	return rowFunction(types.String, trim, textParam, textParam).optional(1)
+	return rowFunction(types.String, trim, textParam, textParam).optional(1).bytewise()
+}
+
+// bytewise extends a function of strings to binary values, whose bytes it sees as characters.
+func (f function) bytewise() function {
+	return function{f.min, f.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		if !slices.ContainsFunc(argTypes, isBinary) {
+			return f.bind(args, argTypes)
+		}
+		if err := adoptAll(args[:min(2, len(args))], argTypes, types.Binary); err != nil {
+			return nil, nil, err
+		}
+		for i, t := range argTypes {
+			if types.IsString(t) {
+				args[i], argTypes[i] = rowByRow([]node{args[i]}, types.String, codec(fromLatin1).apply), types.String
+			}
+		}
+		n, t, err := f.bind(args, argTypes)
+		if err == nil && types.IsString(t) {
+			n, t = rowByRow([]node{n}, types.Binary, codec(toLatin1).apply), types.Binary
+		}
+		return n, t, err
+	}}
 }
 
 func reversed(s string) string {
@@ -60,6 +82,8 @@ var (
 	charLength  = rowFunction(types.Int64, func(a arguments) (int64, error) {
 		return int64(utf8.RuneCountInString(a.str(0))), nil
 	}, textParam)
+
+	overlayFunction = rowFunction(types.String, overlay, textParam, textParam, intParam, intParam).optional(1)
 
 	substrFunction = overloaded(
 		rowFunction(types.String, substringBy(charOffset), textParam, intParam, intParam).optional(1), 0, isBinary,
@@ -187,6 +211,15 @@ func padFunction(left bool) function {
 	}, textParam, intParam, textParam).optional(1)
 }
 
+func bitLength(a arguments) (int64, error) { return 8 * int64(len(a.str(0))), nil }
+
+func byteAt(a arguments) (int64, error) {
+	if i := a.int(1); i >= 0 && i < len(a.str(0)) {
+		return int64(a.str(0)[i]), nil
+	}
+	return 0, fmt.Errorf("the index %d is out of range for %d bytes: the first is 0", a.int64(1), len(a.str(0)))
+}
+
 func firstCodePoint(a arguments) (int64, error) {
 	for _, r := range a.str(0) {
 		return int64(r), nil
@@ -233,13 +266,19 @@ func concatOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 
 // concatSeparatedOf compiles concat_ws, whose first argument is the separator.
 func concatSeparatedOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	parts, err := outputTexts(args, argTypes)
+	return &concatenation{parts}, types.String, errors.Join(err, checkArgs(argTypes[:1], aString))
+}
+
+// outputTexts is like castToStrings, but abbreviates true and false.
+func outputTexts(args []node, argTypes []arrow.DataType) ([]node, error) {
 	parts, err := castToStrings(args, argTypes)
 	for i := range parts {
-		if isBool(argTypes[i]) { // unlike a cast, these functions abbreviate true and false
+		if isBool(argTypes[i]) {
 			parts[i] = rowByRow([]node{parts[i], &constInt{1}}, types.String, leftChars)
 		}
 	}
-	return &concatenation{parts}, types.String, errors.Join(err, checkArgs(argTypes[:1], aString))
+	return parts, err
 }
 
 // concatenation joins the non-null values of its arguments, separated by the first argument.

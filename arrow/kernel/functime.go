@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // named looks up a string literal in a table. name describes the argument in errors.
@@ -253,4 +254,62 @@ func (o *truncate) eval(f *frame) *result {
 		out.Ints[i] = floorDiv(x, o.width) * o.width
 	}
 	return out
+}
+
+// roundTimeOf compiles round(t, digits), which implements types such as timestamp(0). As in
+// PostgreSQL, ties are rounded away from zero, which for a timestamp is the start of the year 2000.
+func roundTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	const year2000 = 10_957 * calendar.Day
+	round := func(r *timeRow, us int64) int64 {
+		unit := int64(math.Pow10(6 - int(max(0, min(r.int(1), 6)))))
+		return us - us%unit + us%unit*2/unit*unit
+	}
+	return firstOverload(
+		overload{"timestamp integer", nil, func(r *timeRow) {
+			r.mapTime(0, func(t int64) int64 { return round(r, t-year2000) + year2000 })
+		}},
+		overload{"time integer", types.Time, func(r *timeRow) { r.setInt(round(r, r.int(0)), true) }},
+		overload{"interval integer", types.Interval, func(r *timeRow) {
+			v := r.interval(0)
+			r.setInterval(v.Add(microsInterval(round(r, v.Micros%calendar.Second) - v.Micros%calendar.Second)))
+		}},
+	)(args, argTypes)
+}
+
+// overlapsOf compiles (a, b) OVERLAPS (c, d). A period includes only its earlier end, and may be
+// given as a start and an interval.
+func overlapsOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
+	for k := 1; k < len(args); k += 2 {
+		if types.IsInterval(argTypes[k]) {
+			args[k-1] = shared(args[k-1], argTypes[k-1])
+			if args[k], argTypes[k], err = temporalArithmetic(plan.OpAdd, args[k-1:k+1], argTypes[k-1:k+1]); err != nil {
+				return nil, nil, err
+			}
+		}
+	}
+	if t, _, err := unify("overlaps", args, argTypes); err != nil || !isInstant(t) && !isTimeOfDay(t) {
+		return nil, nil, fmt.Errorf("it takes two periods of dates, times or timestamps, not %s", types.Names(argTypes))
+	}
+	return &rowwise{args, 0, types.Bool, func(r *rowCall) error {
+		// If one end is null, the other counts as the start, and the period may have any length.
+		var start, end [2]int64
+		var open [2]bool
+		for p := range 2 {
+			a, b := r.args[2*p].Ints[r.i], r.args[2*p+1].Ints[r.i]
+			switch open[p] = r.null(2*p) || r.null(2*p+1); {
+			case r.null(2*p) && r.null(2*p+1):
+				return errNull
+			case r.null(2 * p):
+				a = b
+			case open[p]:
+				b = a
+			}
+			start[p], end[p] = min(a, b), max(a, b)
+		}
+		inside := start[0] < start[1] && start[1] < end[0] || start[1] < start[0] && start[0] < end[1]
+		if r.out.Bools[r.i] = inside || start[0] == start[1]; !inside && (open[0] || open[1]) {
+			return errNull
+		}
+		return nil
+	}}, types.Boolean, nil
 }

@@ -52,6 +52,9 @@ func toTimestampOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType
 		if !ok {
 			return nil, nil, fmt.Errorf("argument 1 has type %s, but must be a number", types.Name(t))
 		}
+		if len(args) == 1 && scale > power { // Postgres rounds
+			d, scale = withScale(d, scale, power), power
+		}
 		since.a, since.scale = d, scale
 	}
 	return since, types.TimestampTZ, nil
@@ -272,10 +275,8 @@ func toTextOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 
 // toTimestampTZOf compiles a cast from a string with a default zone.
 var toTimestampTZOf = firstOverload(overload{"string zone", types.TimestampTZ, func(r *timeRow) {
-	if local, zone, ok := calendar.ParseTimestampIn(strings.TrimSpace(r.string(0)), r.zone(1)); ok {
-		r.setInt(zone.Instant(local), true)
-	} else if v, ok := types.Parse(types.TimestampTZ, r.string(0)); ok {
-		r.setInt(v.Int, true)
+	if t, ok := parseTimestampIn(r.string(0), r.zone(1)); ok {
+		r.setInt(t+calendar.Rounding(r.string(0)), true)
 	} else {
 		r.fail("%.40q is not a valid timestamp", r.string(0))
 	}

@@ -41,12 +41,13 @@ var functions = map[string]function{
 	"char_length":      charLength,
 	"character_length": charLength,
 	"octet_length":     octetLength,
+	"bit_length":       rowFunction(types.Int64, bitLength, textParam),
 	"substr":           substrFunction,
-	"substring":        overloaded(substrFunction, 1, types.IsString, patternFunction(types.String, regexpDialect, firstGroup)),
+	"substring":        {2, 3, substringOf},
 	"left":             rowFunction(types.String, leftChars, textParam, intParam),
 	"right":            rowFunction(types.String, rightChars, textParam, intParam),
-	"overlay":          rowFunction(types.String, overlay, textParam, textParam, intParam, intParam).optional(1),
-	"position":         searchFunction(1, 0),
+	"overlay":          overlayFunction.bytewise(),
+	"position":         searchFunction(1, 0).bytewise(),
 	"strpos":           searchFunction(0, 1),
 	"replace":          rowFunction(types.String, replaceAll, textParam, textParam, textParam),
 	"translate":        rowFunction(types.String, translate, textParam, textParam, textParam),
@@ -61,6 +62,10 @@ var functions = map[string]function{
 	"concat":           {1, many, concatOf},
 	"concat_ws":        {2, many, concatSeparatedOf},
 	"||":               {2, 2, joinOf},
+	"format":           {1, many, formatOf},
+	"quote_ident":      stringFunction(quoteIdentifier),
+	"quote_literal":    {1, 1, quoteLiteralOf},
+	"quote_nullable":   {1, 1, quoteNullableOf},
 	"starts_with":      stringPredicate(strings.HasPrefix),
 	"ends_with":        stringPredicate(strings.HasSuffix),
 	"contains":         stringPredicate(strings.Contains),
@@ -87,6 +92,8 @@ var functions = map[string]function{
 	"decode":       codecFunction(types.Binary, decoders, textParam),
 	"convert_from": codecFunction(types.String, fromCharset, binaryParam),
 	"convert_to":   codecFunction(types.Binary, toCharset, textParam),
+	"get_byte":     rowFunction(types.Int64, byteAt, binaryParam, intParam),
+	"to_hex":       rowFunction(types.String, hexDigits, intParam),
 	"to_base64":    rowFunction(types.String, codec(toBase64).apply, textParam),
 	"from_base64":  rowFunction(types.Binary, codec(fromAnyBase64).apply, textParam),
 
@@ -103,7 +110,10 @@ var functions = map[string]function{
 	"abs":     {1, 1, absOf},
 	"sign":    {1, 1, signOf},
 	"mod":     {2, 2, modOf},
-	"round":   {1, 2, roundingOf(math.RoundToEven, math.Round)},
+	"div":     {2, 2, divOf},
+	"gcd":     rowFunction(types.Int64, greatestDivisor, intParam, intParam),
+	"lcm":     rowFunction(types.Int64, leastMultiple, intParam, intParam),
+	"round":   overloaded(roundFunction, 0, isTemporal, function{2, 2, roundTimeOf}),
 	"trunc":   {1, 2, roundingOf(math.Trunc, math.Trunc)},
 	"floor":   {1, 1, roundingOf(math.Floor, math.Floor)},
 	"ceil":    {1, 1, roundingOf(math.Ceil, math.Ceil)},
@@ -119,6 +129,10 @@ var functions = map[string]function{
 	"sin":     floatFunction("sin", math.Sin),
 	"cos":     floatFunction("cos", math.Cos),
 	"tan":     floatFunction("tan", math.Tan),
+	"cot":     rowFunction(types.Float64, cotangent, floatParam),
+	"sinh":    floatFunction("sinh", math.Sinh),
+	"cosh":    floatFunction("cosh", math.Cosh),
+	"tanh":    floatFunction("tanh", math.Tanh),
 	"asin":    floatFunction("asin", math.Asin),
 	"acos":    floatFunction("acos", math.Acos),
 	"atan":    floatFunction("atan", math.Atan),
@@ -132,6 +146,9 @@ var functions = map[string]function{
 	"<<":      bitOperator(func(a, b int64) int64 { return a << (b & 63) }),
 	">>":      bitOperator(func(a, b int64) int64 { return a >> (b & 63) }),
 
+	"to_number":    {2, 2, toNumberOf},
+	"width_bucket": {4, 4, widthBucketOf},
+
 	"timezone":         {2, 2, timezoneOf},
 	"date_trunc":       {2, 3, dateTruncOf},
 	"date_bin":         {3, 3, dateBinOf},
@@ -140,6 +157,7 @@ var functions = map[string]function{
 	"date_add":         {2, 3, dateAddOf(1)},
 	"date_subtract":    {2, 3, dateAddOf(-1)},
 	"age":              {2, 2, ageOf},
+	"overlaps":         {4, 4, overlapsOf},
 	"isfinite":         {1, 1, isFiniteOf},
 	"justify_hours":    {1, 1, justifyOf(calendar.Interval.JustifyHours)},
 	"justify_days":     {1, 1, justifyOf(calendar.Interval.JustifyDays)},
@@ -149,7 +167,7 @@ var functions = map[string]function{
 	"make_timestamp":   {6, 6, makeTimestampOf},
 	"make_timestamptz": {6, 7, makeTimestampTZOf},
 	"make_interval":    {0, 7, makeIntervalOf},
-	"to_char":          {2, 3, toCharOf},
+	"to_char":          overloaded(function{2, 3, toCharOf}, 0, types.IsNumeric, function{2, 2, numberToCharOf}),
 	"to_date":          {2, 2, parseTemplateOf(types.Date)},
 	"to_timestamp":     {1, 3, toTimestampOf},
 	"to_timestamptz":   {2, 2, toTimestampTZOf},
@@ -162,12 +180,13 @@ var functions = map[string]function{
 	"in":       {2, many, inOf},
 	"between":  {3, 3, betweenOf},
 
+	"num_nulls":        {1, many, countNullsOf(true)},
+	"num_nonnulls":     {1, many, countNullsOf(false)},
 	"is distinct from": {2, 2, distinctOf},
 }
 
 // functionHints suggests replacements for functions from other SQL dialects.
 var functionHints = map[string]string{
-	"date":                "cast(t as date)",
 	"date_diff":           "t - u, which compares with intervals",
 	"date_format":         "format_time(t, '%Y-%m-%d')",
 	"datediff":            "t - u, which compares with intervals",
@@ -192,12 +211,8 @@ var functionHints = map[string]string{
 	"unix_timestamp":      "extract('epoch', t)",
 	"year":                "extract('year', t)",
 
-	"array_to_json": "to_jsonb(a)",
-	"array_upper":   "array_length(a, 1)",
-	"explode":       unnestInstead,
-	"format":        "concat(a, b, ...) or ||",
-	"row_to_json":   "to_jsonb(s)",
-	"unnest":        unnestInstead,
+	"explode": unnestInstead,
+	"unnest":  unnestInstead,
 
 	"base64":    "to_base64(s)",
 	"parse_url": "url_host(s), url_path(s), url_query(s) or url_parameter(s, name)",
@@ -232,11 +247,27 @@ func call(name string, args []node, argTypes []arrow.DataType) (node, arrow.Data
 	if len(args) < f.min || len(args) > f.max {
 		return nil, nil, fmt.Errorf("%s takes %s, not %d", name, f.arity(), len(args))
 	}
-	n, t, err := f.bind(args, argTypes)
-	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", name, err)
+	n, t, err := f.bind(slices.Clone(args), slices.Clone(argTypes))
+	if err == nil {
+		return n, t, nil
 	}
-	return n, t, nil
+	if numericLiterals(args, argTypes) {
+		if n, t, err := f.bind(args, argTypes); err == nil {
+			return n, t, nil
+		}
+	}
+	return nil, nil, fmt.Errorf("%s: %w", name, err)
+}
+
+// numericLiterals converts the string literals that spell integers in place, as in
+// make_date('2024', 1, 1), and reports whether there are any.
+func numericLiterals(args []node, argTypes []arrow.DataType) (found bool) {
+	for i, a := range args {
+		if n, t, err := adoptType(a, argTypes[i], types.Int64); err == nil && t != argTypes[i] {
+			args[i], argTypes[i], found = fold(n, t), t, true
+		}
+	}
+	return found
 }
 
 // arity describes the number of arguments in errors.

@@ -82,6 +82,7 @@ func subscriptOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 	case isStruct(t):
 		return fieldOf(args, argTypes)
 	case isList(t):
+		roundIndices(args, argTypes)
 		return listElement(args[0], t, args[1]), elementType(t), checkArgs(argTypes, aList, anInt)
 	case isMap(t):
 		n, err := mapValue(args[0], t, args[1], argTypes[1])
@@ -93,6 +94,15 @@ func subscriptOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 		}, args[0], key), t, cmp.Or(checkArgs(argTypes, aDocument, aJSONKey), err)
 	}
 	return nil, nil, fmt.Errorf("%s is not an array, a map, a struct or json", types.Name(argTypes[0]))
+}
+
+// roundIndices casts the floats and decimals among subscripts to integers, in place.
+func roundIndices(args []node, argTypes []arrow.DataType) {
+	for k, t := range argTypes {
+		if isFloat(t) || isDecimal(t) {
+			args[k], argTypes[k], _ = castOf(args[k], t, "int64") // numbers always convert
+		}
+	}
 }
 
 // listElement selects the element at a one-based index.

@@ -2,11 +2,13 @@ package kernel
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/plan"
@@ -38,7 +40,7 @@ func unifyValues(args []node, argTypes []arrow.DataType) (t arrow.DataType, err 
 	if literals && isNull(t) {
 		t = types.String
 	} else if literals {
-		t = withoutNullTypes(t)
+		t = widenedFor(withoutNullTypes(t), args...)
 	}
 	for i, u := range argTypes {
 		if args[i], err = coerce(args[i], u, t); err != nil {
@@ -46,6 +48,25 @@ func unifyValues(args []node, argTypes []arrow.DataType) (t arrow.DataType, err 
 		}
 	}
 	return t, nil
+}
+
+var numeral = regexp.MustCompile(`[\d.]+([eE][+-]?\d+)?`)
+
+// widenedFor widens a decimal, or a list of decimals, so that the string literals among args take
+// that type without rounding.
+func widenedFor(t arrow.DataType, args ...node) arrow.DataType {
+	if isList(t) {
+		return types.ListOf(widenedFor(elementType(t), args...))
+	}
+	for _, n := range args {
+		if c, ok := n.(*constString); ok && isDecimal(t) {
+			for _, digits := range numeral.FindAllString(c.v, -1) {
+				_, scale, _ := decimal.Parse(digits) // the cast reports an invalid number
+				t = decimal.Computed(max(scale, types.Scale(t)))
+			}
+		}
+	}
+	return t
 }
 
 // withoutNullTypes gives the type string to the untyped children of t, as in ARRAY[] or {a: null}.

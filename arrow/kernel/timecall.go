@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +22,7 @@ func isTemporal(t arrow.DataType) bool  { return isInstant(t) || isTimeOfDay(t) 
 // argument is null.
 type overload struct {
 	params string         // space-separated keys of timeParameters
-	result arrow.DataType // nil for the type of the first timestamp argument
+	result arrow.DataType // nil for the common type of the timestamp arguments
 	run    func(r *timeRow)
 }
 
@@ -75,28 +76,48 @@ func (o overload) accepts(args []node, argTypes []arrow.DataType) bool {
 // bind converts the arguments, and reports invalid literals before any row is read.
 func (o overload) bind(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	c := &timeCall{args: slices.Clone(args), lookups: make([]lookupCache, len(args)), run: o.run, typ: o.result}
+	common := commonTimestamp(argTypes)
+	if c.typ == nil {
+		c.typ = common
+	}
 	for i, name := range strings.Fields(o.params) {
 		p, t := timeParameters[name], argTypes[i]
+		if name == "timestamp" {
+			p.literal = common
+		}
 		c.lookups[i].lookup = p.lookup
 		var err error
 		switch text, literal := args[i].(*constString); {
 		case literal && p.literal != nil && types.IsString(t):
-			c.args[i], t, err = temporalLiteral(text.v, p.literal)
+			c.args[i], _, err = temporalLiteral(text.v, p.literal)
 		case literal && p.lookup != nil:
 			err = c.lookups[i].load(text.v)
 		case name == "number":
 			c.args[i] = toFloat(args[i], t)
 		case name == "timestamp" && !isTimestamp(t):
-			c.args[i], t = alignUnits(args[i], t, types.Timestamp), types.TimestampTZ
+			c.args[i] = alignUnits(args[i], t, types.Timestamp)
 		}
 		if err != nil {
 			return nil, nil, err
 		}
-		if c.typ == nil && name == "timestamp" {
-			c.typ = t
-		}
 	}
 	return c, c.typ, nil
+}
+
+// commonTimestamp returns the common type of the timestamps in a list. As in PostgreSQL, dates and
+// literals on their own count as instants.
+func commonTimestamp(list []arrow.DataType) (common arrow.DataType) {
+	for _, t := range list {
+		if isTimestamp(t) && common == nil {
+			common = t
+		} else if isTimestamp(t) {
+			common = commonInstant(common, t)
+		}
+	}
+	if common == nil {
+		return types.TimestampTZ
+	}
+	return common
 }
 
 // temporalLiteral parses a constant of a temporal type.
@@ -111,22 +132,57 @@ func temporalLiteral(s string, t arrow.DataType) (node, arrow.DataType, error) {
 	return &constInt{v.Int}, t, nil
 }
 
-// parseTemporalValue extends types.Parse for casts, which may take only the date or the time of day
-// from a timestamp. They take it as written, regardless of the offset.
-func parseTemporalValue(t arrow.DataType, s string) (types.Value, bool) {
+// parseTemporalValue extends types.Parse for casts, which accept more forms, round to microseconds,
+// and may take only the date or the time of day from a timestamp. They take it as written,
+// regardless of the offset.
+func parseTemporalValue(t arrow.DataType, s string) (v types.Value, ok bool) {
 	if !isDate(t) || len(s) <= len(time.DateOnly) {
-		if v, ok := types.Parse(t, s); ok {
-			return v, true
+		v, ok = types.Parse(t, s)
+	}
+	switch {
+	case types.IsInterval(t):
+		return v, ok
+	case ok:
+	case isTimeOfDay(t):
+		v.Int, _, ok = calendar.ParseLenient("19700101 "+strings.TrimSpace(s), calendar.UTC)
+		if !ok || !strings.ContainsAny(s, "0123456789") {
+			v.Int, ok = parseTimestampIn(s, nil)
+			v.Int, ok = calendar.ClockOf(v.Int), ok && strings.Contains(s, ":")
 		}
+	case isDate(t):
+		if v, ok = types.Parse(types.LocalTimestamp, s); !ok {
+			v.Int, ok = parseTimestampIn(endOfDay.ReplaceAllString(s, ""), nil)
+		}
+		v.Int = dateOf(v.Int)
+	case types.IsLocalTimestamp(t):
+		v.Int, ok = parseTimestampIn(s, nil)
+	default:
+		v.Int, ok = parseTimestampIn(s, calendar.UTC)
 	}
-	if clock, rest, ok := calendar.CutClock(strings.TrimSpace(s)); ok && rest == "" {
-		return types.Value{Int: clock}, isTimeOfDay(t)
+	if !isDate(t) {
+		v.Int += calendar.Rounding(s)
 	}
-	v, ok := types.Parse(types.LocalTimestamp, s)
-	if isDate(t) {
-		return types.Value{Int: dateOf(v.Int)}, ok
+	return v, ok
+}
+
+var endOfDay = regexp.MustCompile(`[ T](24:00(:00)?|23:59:60)\b`)
+
+// parseTimestampIn parses an instant with a default zone. If that is nil, it returns the local
+// time.
+func parseTimestampIn(s string, absent *calendar.Zone) (int64, bool) {
+	s = strings.TrimSpace(s)
+	t, zone, ok := calendar.ParseTimestampIn(s, absent)
+	if !ok {
+		t, zone, ok = calendar.ParseLenient(s, absent)
 	}
-	return types.Value{Int: calendar.ClockOf(v.Int)}, ok && isTimeOfDay(t) && strings.Contains(s, ":")
+	if !ok {
+		v, ok := types.Parse(types.LocalTimestamp, strings.ToLower(s)) // a word, such as Infinity
+		return v.Int, ok
+	}
+	if absent != nil {
+		t = zone.Instant(t)
+	}
+	return t, true
 }
 
 // constInterval holds a physical value, which must not pass for a string literal.

@@ -77,6 +77,11 @@ func (r *timeRow) addDays(n int64) {
 
 // temporalArithmetic compiles an operator of temporalOperators.
 func temporalArithmetic(op plan.ExprOp, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if op == plan.OpMul || op == plan.OpDiv {
+		if err := adoptAll(args, argTypes, types.Float64); err != nil {
+			return nil, nil, err
+		}
+	}
 	for _, o := range temporalOperators[op] {
 		a, ts := args, argTypes
 		if (op == plan.OpAdd || op == plan.OpMul) && !o.accepts(a, ts) {
@@ -238,7 +243,7 @@ func castTemporal(n node, t, u arrow.DataType) (node, arrow.DataType) {
 		return constant, u
 	case types.IsString(t) && isTemporal(u):
 		return parseTemporal(n, u), u
-	case isTimestamp(t) && u.ID() == arrow.STRING:
+	case isInstant(t) && u.ID() == arrow.STRING:
 		return timestampText(n, t), u
 	case types.IsInterval(t) && u.ID() == arrow.STRING:
 		return &timeCall{args: []node{n}, typ: u, run: func(r *timeRow) {

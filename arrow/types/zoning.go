@@ -2,6 +2,8 @@ package types
 
 import (
 	"bytes"
+	"strconv"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -63,21 +65,30 @@ func HasZone(t arrow.DataType) bool {
 	return t.ID() == arrow.TIMESTAMP && t != arrow.DataType(TimestampUnzoned) && !IsLocalTimestamp(t)
 }
 
-// AppendPostgresTime appends a timestamp of type t as PostgreSQL writes it in the session time zone z:
-// as 2024-01-02 10:00:00+01, or in JSON as 2024-01-02T10:00:00+01:00.
-func AppendPostgresTime(dst []byte, t arrow.DataType, us int64, z *calendar.Zone, json bool) []byte {
-	if Infinity(us, InfiniteTime) != "" {
-		return AppendTime(dst, us)
+// AppendPostgresTime appends a date or timestamp of type t as PostgreSQL writes it in the session
+// time zone z: as 2024-01-02 10:00:00+01, or in JSON as 2024-01-02T10:00:00+01:00.
+func AppendPostgresTime(dst []byte, t arrow.DataType, v int64, z *calendar.Zone, json bool) []byte {
+	at, layout, limit := time.UnixMicro(v), "-01-02 15:04:05.999999", int64(InfiniteTime)
+	if t.ID() == arrow.DATE32 {
+		at, layout, limit = time.Unix(v*86400, 0), "-01-02", InfiniteDate
+	} else if json {
+		layout = "-01-02T15:04:05.999999"
 	}
-	local := us
+	if word := Infinity(v, limit); word != "" {
+		return append(dst, word...)
+	}
 	if HasZone(t) {
-		local = z.Local(us)
+		at = time.UnixMicro(z.Local(v))
 	}
-	if dst = bytes.TrimSuffix(AppendTime(dst, local), []byte("Z")); !json {
-		dst[bytes.LastIndexByte(dst, 'T')] = ' '
+	year, era := at.UTC().Year(), ""
+	if year < 1 {
+		year, era = 1-year, " BC"
 	}
-	if HasZone(t) {
-		dst = z.AppendOffset(dst, us, json)
+	for limit := 1000; year < limit; limit /= 10 {
+		dst = append(dst, '0')
 	}
-	return dst
+	if dst = at.UTC().AppendFormat(strconv.AppendInt(dst, int64(year), 10), layout); HasZone(t) {
+		dst = z.AppendOffset(dst, v, json)
+	}
+	return append(dst, era...)
 }

@@ -165,6 +165,15 @@ var changedMeanings = []changedMeaning{{
 	was:  "a string with an offset was converted to UTC first",
 	now:  "its date is taken as written",
 	keep: "write s::timestamptz::date",
+}, {
+	applies: func(u usage) bool {
+		return u.is(plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, "in", "between") &&
+			slices.Contains(u.operands, arrow.DataType(types.Date)) &&
+			slices.ContainsFunc(u.Args, func(a plan.Expr) bool { return strings.Contains(a.Lit.Str, ":") })
+	},
+	was:  "a date was compared with the time of day in the string",
+	now:  "the string is a date, and its time of day is ignored",
+	keep: "cast the string, as in '2024-01-02 10:00'::timestamptz",
 }}
 
 // usage is a valid expression with its context and its types under the current rules.

@@ -70,9 +70,6 @@ var functions = map[string]function{
 		return r.indexOID, fmt.Sprintf("CREATE UNIQUE INDEX %s ON %s USING hash (%s)", quote(r.Name+"_pkey"),
 			quote(r.Name), strings.Join(r.Key, ", "))
 	}),
-	"array_upper": {2, 2, false, func(_ *Catalog, a []plan.Expr) (plan.Expr, error) {
-		return plan.Call("array_length", a[0], a[1]), nil // arrays start at 1
-	}},
 	"pg_table_size":          {1, 1, true, relationSize},
 	"pg_relation_size":       {1, 1, true, relationSize},
 	"pg_total_relation_size": {1, 1, true, relationSize},
