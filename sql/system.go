@@ -67,7 +67,10 @@ func (r *relation) describe() pgcatalog.Relation {
 	case r.materialized != nil:
 		d.Query, d.Bytes = r.materialized.query, new(r.materialized.rows.bytes)
 	case t != nil:
-		d.Key, d.NotNull, d.Lengths, d.Bytes = t.key, t.notNull, t.lengths, new(int64)
+		d.Key, d.NotNull, d.Bytes = t.key, t.notNull, new(int64)
+		for _, name := range t.declared {
+			d.Lengths = append(d.Lengths, name.Length())
+		}
 		for _, chunk := range t.chunks {
 			*d.Bytes += batch.Bytes(chunk.Columns())
 		}

@@ -22,10 +22,10 @@ type memoryTable struct {
 	chunks   []arrow.RecordBatch
 	notNull  []int // columns
 	key      []string
-	keys     map[string]bool // the encoded primary keys
-	defaults []parser.Expr   // by column; nil for null
-	lengths  []int           // by column: the n of varchar(n), or 0
-	source   string          // the text of the defaults
+	keys     map[string]bool    // the encoded primary keys
+	defaults []parser.Expr      // by column; nil for null
+	declared []*parser.TypeName // by column; nil after CREATE TABLE AS
+	source   string             // the text of the defaults
 }
 
 // rowID names the column that locates a row for UPDATE and DELETE. It has the index of the chunk in

@@ -49,7 +49,7 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 		if slices.ContainsFunc(fields, func(other arrow.Field) bool { return other.Name == f.Name }) {
 			return "", x.errorAt(&column.Name, parser.DuplicateColumn, "there are two columns %q", f.Name)
 		}
-		t.lengths = append(t.lengths, column.Type.Length())
+		t.declared = append(t.declared, column.Type)
 		if fields, t.defaults = append(fields, f), append(t.defaults, column.Default); column.NotNull {
 			t.notNull = append(t.notNull, i)
 		}
@@ -157,7 +157,7 @@ func (x *execution) insert(ctx context.Context, s *parser.Insert) (rows int64, e
 
 // target describes the table to the binder. schema begins with the columns of the table.
 func (t *memoryTable) target(schema *arrow.Schema, columns []int) binder.Target {
-	return binder.Target{Schema: schema, Columns: columns, Defaults: t.defaults, Source: t.source, Lengths: t.lengths}
+	return binder.Target{Schema: schema, Columns: columns, Defaults: t.defaults, Source: t.source, Declared: t.declared}
 }
 
 // truncate needs neither a query nor memory, so it also works on a server whose heap is full.

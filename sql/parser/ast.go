@@ -81,8 +81,9 @@ type Cast struct {
 // TypeName is a type as written. An array has the name "array" and one child.
 type TypeName struct {
 	Span
-	Name      string // in lower case, with single spaces between words
-	Modifiers []int  // as in numeric(10, 2)
+	Name      string   // in lower case, with single spaces between words
+	Modifiers []int    // as in numeric(10, 2)
+	Units     []string // of an interval, as in interval day to minute
 	Children  []*TypeName
 	Fields    []string // of a struct, parallel to Children
 }

@@ -76,6 +76,12 @@ func (p *parser) substringArguments(c *Call) {
 		c.Args = append(c.Args, from, count)
 		return
 	}
+	if p.sees("similar") {
+		p.keywordArguments(c, "similar")
+		p.expect("escape")
+		c.Args = append(c.Args, p.expr())
+		return
+	}
 	p.keywordArguments(c, "from", "for")
 }
 

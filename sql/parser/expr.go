@@ -32,7 +32,7 @@ var infixPrecedence = func() map[string]int {
 		precAnd:        "and",
 		precIs:         "is isnull notnull",
 		precCompare:    "= == != <> < <= > >=",
-		precMembership: "not between in like ilike similar",
+		precMembership: "not between in like ilike similar overlaps",
 		precOther:      "|| -> ->> #> #>> #- ? ?| ?& @> <@ && ~ ~* !~ !~* ~~ ~~* !~~ !~~* ^@ & | # << >>",
 		precSum:        "+ -",
 		precProduct:    "* / %",
@@ -71,6 +71,14 @@ func (p *parser) above(minPrec int) (left Expr) {
 			left = p.operation(first.Start, "timezone", p.above(precZone), left)
 		case prec <= minPrec:
 			return left
+		case p.sees("overlaps") && fieldsOf(left) == nil, p.sees("similar") && p.peek(1).key != "to":
+			return left // an alias, or the syntax of substring
+		case p.take("overlaps"):
+			right := p.primary()
+			if len(fieldsOf(left)) != 2 || len(fieldsOf(right)) != 2 {
+				failAt(p.source, first.Start, "OVERLAPS takes two pairs, as in (a, b) overlaps (c, d)")
+			}
+			left = p.operation(first.Start, "overlaps", slices.Concat(fieldsOf(left), fieldsOf(right))...)
 		case prec == precIs:
 			left = p.test(left)
 		case prec == precMembership:
@@ -207,7 +215,9 @@ func (p *parser) postfix(e Expr) Expr {
 			if p.take(":") {
 				o.Op, o.Args = "slice", append(o.Args, p.exprUnless("]"))
 			}
-			p.expect("]")
+			if p.expect("]"); p.statements && o.Op == "slice" && p.sees("[") {
+				p.unsupported("a multidimensional slice is not supported: write (a[1:2])[1]")
+			}
 			e = o
 		default:
 			return e

@@ -30,35 +30,48 @@ func intervalLiteral(s string) (plan.Expr, error) {
 
 var intervalUnits = strings.Fields("year quarter month week day hour minute second millisecond microsecond")
 
-// intervalFields parses the units after an interval literal, as in '90' minute or '1 12:30' day to
-// minute, and returns an equivalent literal. As in SQL, smaller fields than the last are dropped.
-func (p *parser) intervalFields(s string) string {
+var standardUnits = wordSet("year month day hour minute second")
+
+// intervalFields parses the units of an interval, as in minute, day to hour or second(3).
+func (p *parser) intervalFields(t *TypeName) {
 	isUnit := func(ahead int) bool {
 		return slices.Contains(intervalUnits, strings.TrimSuffix(p.peek(ahead).key, "s"))
 	}
 	if !isUnit(0) {
+		return
+	}
+	if t.Units = []string{p.next().key}; isUnit(1) && p.take("to") {
+		t.Units = append(t.Units, p.next().key)
+	}
+	if t.Units[len(t.Units)-1] == "second" && p.take("(") {
+		p.typeArgument(t)
+		p.expect(")")
+	}
+}
+
+// withUnits returns a literal that is equivalent to s with the units of t, as in '90' minute or
+// '1 12:30' day to minute. As in SQL, smaller fields than the last are dropped.
+func (t *TypeName) withUnits(s string) string {
+	if t.Units == nil {
 		return s
 	}
-	last := p.next().key
-	if isUnit(1) && p.take("to") {
-		if last == "minute" && strings.Count(s, ":") == 1 {
-			hours := strings.LastIndexAny(s, " +-") + 1
-			s = s[:hours] + "0:" + s[hours:]
-		}
-		last = p.next().key
+	last := t.Units[len(t.Units)-1]
+	if len(t.Units) == 2 && t.Units[0] == "minute" && strings.Count(s, ":") == 1 {
+		hours := strings.LastIndexAny(s, " +-") + 1
+		s = s[:hours] + "0:" + s[hours:]
 	}
 	withUnit := s + " " + last
 	if last == "hour" { // a preceding number counts days
 		withUnit = strings.Replace(strings.TrimSpace(s), " ", " day ", 1) + " hour"
 	}
 	v, ok := calendar.ParseInterval(withUnit)
-	if !ok && strings.ContainsAny(strings.TrimLeft(s, " +-"), ":-") {
+	if !ok && strings.Trim(strings.TrimLeft(s, " +-"), " .0123456789") != "" {
 		v, ok = calendar.ParseInterval(s)
 	}
 	if !ok {
 		return withUnit // lowering reports it
 	}
-	if slices.Contains([]string{"year", "month", "day", "hour", "minute"}, last) {
+	if standardUnits[last] && last != "second" {
 		unit, _ := calendar.UnitNamed(last)
 		v, _ = unit.TruncateInterval(v)
 	}

@@ -134,10 +134,16 @@ func (l *Lowering) lowerOr(tree Expr, absent any) plan.Expr {
 	return l.lower(tree)
 }
 
+// castFunctions lists the types whose names Postgres also accepts as functions, as in date(t).
+var castFunctions = wordSet("bool int2 int4 int8 float4 float8 text date timestamptz jsonb")
+
 func (l *Lowering) call(c *Call) plan.Expr {
 	if c.Star || c.Distinct || c.OrderBy != nil || c.WithinGroup != nil || c.Filter != nil || c.Over != nil {
 		failAt(l.Source, c.Start, "%s is called like an aggregate, but this expression sees one row at a time: "+
 			"compute it under aggregate", c.Name)
+	}
+	if castFunctions[c.Name] && len(c.Args) == 1 {
+		return l.lower(&Cast{Span: c.Span, Of: c.Args[0], Type: &TypeName{Span: c.Span, Name: c.Name}})
 	}
 	e, err := function(c.Name, l.lowerAll(c.Args))
 	l.check(c, err)

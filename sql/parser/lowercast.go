@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	arraytext "github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -30,14 +31,27 @@ var sqlTypes = map[string]string{
 func (t *TypeName) canonical() string { return cmp.Or(sqlTypes[t.Name], t.Name) }
 
 func (l *Lowering) cast(c *Cast) plan.Expr {
-	value, t := l.lower(c.Of), c.Type
+	t := c.Type
+	plain := *t
+	plain.Modifiers = nil
+	if digits, ok := t.precision(); ok {
+		return plan.Call("round", l.lower(&Cast{c.Span, c.Of, &plain, c.Try}), digits)
+	}
+	if t.Length() > 0 {
+		return plan.Call("left", l.lower(&Cast{c.Span, c.Of, &plain, c.Try}), t.Length())
+	}
+	if elements := castElements(c); elements != nil {
+		return l.lower(derived(c, "array", elements...))
+	}
+	value := l.lower(c.Of)
 	switch name := t.canonical(); {
-	case name == "interval" && value.Lit.Kind == "string" && !c.Try && t.Modifiers == nil:
-		e, err := intervalLiteral(value.Lit.Str)
+	case name == "interval" && value.Lit.Kind == "string" && (!c.Try || t.Units != nil):
+		e, err := intervalLiteral(t.withUnits(value.Lit.Str))
 		l.check(c.Of, err)
 		return e
-	case name == "varchar" && len(t.Modifiers) == 1 && t.Modifiers[0] > 0:
-		return plan.Call("left", plan.Cast(value, types.String), t.Modifiers[0])
+	case name == "array" && len(t.Children) == 1 && (value.Op == plan.OpCol || len(value.Args) > 0) &&
+		t.Children[0].Fit(plan.Lit(nil)).Op == plan.OpCall:
+		l.check(t, errors.New("only a literal or array[...] takes a length or precision for its elements: omit it"))
 	case name == "decimal" && t.Modifiers == nil:
 		return plan.Expr{Op: plan.OpCast, Args: []plan.Expr{value}, Type: plan.AnyDecimal, Try: c.Try}
 	}
@@ -50,6 +64,32 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 	return e
 }
 
+// castElements casts each element of an array constructor or literal, so that lengths and scales
+// apply as they do to scalars. It returns nil if c needs no such rewrite.
+func castElements(c *Cast) (elements []Expr) {
+	if c.Type.Name != "array" || len(c.Type.Children) != 1 || c.Try {
+		return nil
+	}
+	t := c.Type.Children[0]
+	if t.Modifiers == nil && t.canonical() != "decimal" {
+		return nil
+	}
+	add := func(e Expr) { elements = append(elements, &Cast{Span: *e.Pos(), Of: e, Type: t}) }
+	switch n := c.Of.(type) {
+	case *Operation:
+		for i := 0; n.Op == "array" && i < len(n.Args); i++ {
+			add(n.Args[i])
+		}
+	case *Literal:
+		if !arraytext.ParseArray(n.Text, false, func(s string, null bool) {
+			add(&Literal{n.Span, map[bool]LiteralKind{true: NullLiteral, false: StringLiteral}[null], strings.Clone(s)})
+		}) {
+			return nil
+		}
+	}
+	return elements
+}
+
 // Type returns the column type that t denotes.
 func (t *TypeName) Type() (arrow.DataType, error) { return t.resolve(0) }
 
@@ -59,6 +99,29 @@ func (t *TypeName) Length() int {
 		return t.Modifiers[0]
 	}
 	return 0
+}
+
+// precision returns the p of timestamp(p) and the like, if it is less than that of microseconds.
+func (t *TypeName) precision() (int, bool) {
+	if len(t.Modifiers) == 1 && t.Modifiers[0] < 6 && t.isTemporal() {
+		return t.Modifiers[0], true
+	}
+	return 0, false
+}
+
+func (t *TypeName) isTemporal() bool {
+	return strings.HasPrefix(t.Name, "time") || t.Name == "interval"
+}
+
+// Fit applies the length or precision of t to a value that is stored in a column of that type.
+func (t *TypeName) Fit(value plan.Expr) plan.Expr {
+	switch digits, rounds := t.precision(); {
+	case rounds:
+		return plan.Call("round", value, digits)
+	case t.Length() > 0:
+		return plan.Call("to_varchar", value, t.Length())
+	}
+	return value
 }
 
 // resolve returns the column type that t denotes. depth counts the enclosing types.
@@ -95,6 +158,9 @@ func (t *TypeName) resolve(depth int) (arrow.DataType, error) {
 func (t *TypeName) scalar() (arrow.DataType, error) {
 	name, m := t.canonical(), t.Modifiers
 	switch {
+	case t.Units != nil:
+		return nil, errors.New("only an interval literal can have units: omit them, and write n * interval '1 day' " +
+			"or date_trunc('day', v)")
 	case name == "decimal" && len(m) == 0:
 		name = fmt.Sprintf("decimal(38, %d)", plan.DefaultScale)
 	case name == "decimal" && len(m) == 1:
@@ -105,13 +171,18 @@ func (t *TypeName) scalar() (arrow.DataType, error) {
 		if m[0] <= 24 {
 			name = "float32"
 		}
-	case name == "varchar" && len(m) == 1 && m[0] > 0: // see Length
-	case len(m) == 1 && m[0] == 6 && strings.HasPrefix(name, "time"): // microseconds
+	case name == "varchar" && len(m) == 1 && m[0] > 0: // see Fit
+	case len(m) == 1 && t.isTemporal():
 	case len(m) > 0 && types.Named(name) != nil:
 		return nil, fmt.Errorf("the type %s takes no such length or precision here: omit it", t.Name)
 	}
 	if found := types.Named(name); found != nil {
 		return found, nil
 	}
-	return nil, fmt.Errorf("unknown type %q: use one of %s", name, types.AllNames())
+	if t.canonical() == "decimal" {
+		return nil, errors.New("numeric(p, s) takes a precision from 1 to 38, and a scale of at most the precision")
+	}
+	return nil, fmt.Errorf("unknown type %q: use one of boolean, smallint, int, bigint, real, double precision, "+
+		"numeric(p, s), text, varchar(n), bytea, date, time, timestamp, timestamptz, interval, jsonb, type[], "+
+		"struct(name type, ...), map(key, value)", name)
 }

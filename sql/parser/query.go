@@ -208,6 +208,9 @@ func (p *parser) selectItem() SelectItem {
 
 // aliasName parses an optional alias.
 func (p *parser) aliasName() Ident {
+	if last := p.tokens[p.at-1]; last.kind == number && p.peek(0).kind == word && last.End == p.peek(0).Start {
+		p.fail("a number cannot contain letters or underscores: put a space before a name")
+	}
 	if t := p.peek(0); p.take("as") || t.kind == quoted || t.kind == word && !reservedWords[t.key] {
 		return p.ident()
 	}

@@ -30,6 +30,9 @@ func (p *parser) typeName() *TypeName {
 	if zone := p.takeAny("with time zone", "without time zone"); zone != "" {
 		t.Name += " " + zone
 	}
+	if t.Name == "interval" && standardUnits[p.peek(0).key] { // any other word may be an alias
+		p.intervalFields(t)
+	}
 	// As in Postgres, the declared length of an array is ignored.
 	for t.Span = p.spanFrom(start); p.sees("[") || p.take("array"); {
 		if p.take("[") {
@@ -72,14 +75,19 @@ func (p *parser) typeArgument(t *TypeName) {
 	}
 }
 
+var modifiableTypes = wordSet("time timestamp timestamptz interval varchar")
+
 // seesTypedLiteral reports whether a type and a string follow, as in date '2024-02-29'.
 func (p *parser) seesTypedLiteral() bool {
 	next := p.peek(1)
+	if next.key == "(" && p.peek(2).kind == number && p.peek(3).key == ")" && modifiableTypes[p.peek(0).key] {
+		return p.peek(4).kind == text || p.peek(5).key == "time" && strings.HasPrefix(p.peek(4).key, "with")
+	}
 	return next.kind == text || p.sees("interval") && next.kind == number || p.sees("double", "precision") ||
 		(next.key == "with" || next.key == "without") && p.peek(2).key == "time"
 }
 
-// typedLiteral parses a type and a string. A unit after an interval becomes part of the string.
+// typedLiteral parses a type and a string. The units of an interval follow the string.
 func (p *parser) typedLiteral() Expr {
 	t := p.typeName()
 	if k := p.peek(0).kind; k != text && k != number {
@@ -87,7 +95,7 @@ func (p *parser) typedLiteral() Expr {
 	}
 	value := p.next()
 	if t.Name == "interval" {
-		value.text = p.intervalFields(value.text)
+		p.intervalFields(t)
 	}
 	return &Cast{Of: &Literal{value.Span, StringLiteral, value.text}, Type: t}
 }

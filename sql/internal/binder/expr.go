@@ -146,6 +146,8 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 		return k.setCall(c), true
 	case len(c.Args) == 0 && (c.Name == "now" || c.Name == "transaction_timestamp" || c.Name == "statement_timestamp"):
 		return k.now(), true
+	case len(c.Args) == 1 && clockTypes[c.Name] != nil:
+		return plan.Call("round", k.cast(c, k.now(), clockTypes[c.Name]), k.expr(c.Args[0])), true
 	}
 	return k.flinkCall(c)
 }
@@ -157,6 +159,7 @@ func (k *block) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 			e.Type = types.CastName(t)
 		}
 	}
+	e = k.scalar(tree, e)
 	k.checkNestedZones(tree, e)
 	return k.zoned(e)
 }

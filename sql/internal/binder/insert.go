@@ -14,10 +14,10 @@ import (
 // Target is the table of an INSERT.
 type Target struct {
 	Schema   *arrow.Schema
-	Columns  []int         // the columns that the query supplies; nil: the first ones
-	Defaults []parser.Expr // by column, or nil for null
-	Source   string        // the text of the defaults
-	Lengths  []int         // by column: the n of varchar(n), or 0
+	Columns  []int              // the columns that the query supplies; nil: the first ones
+	Defaults []parser.Expr      // by column, or nil for null
+	Source   string             // the text of the defaults
+	Declared []*parser.TypeName // by column; may be nil
 }
 
 // Insert binds a query, and converts it to the columns of a table.
@@ -51,8 +51,8 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 		} else {
 			value = b.defaultOf(t, c)
 		}
-		if c < len(t.Lengths) && t.Lengths[c] > 0 {
-			value = plan.Call("to_varchar", value, t.Lengths[c])
+		if c < len(t.Declared) {
+			value = t.Declared[c].Fit(value)
 		}
 		items = append(items, item{f.Name, value, q})
 	}

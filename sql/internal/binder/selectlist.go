@@ -148,7 +148,7 @@ func (k *block) nameOf(tree parser.Expr) (name string, strong bool) {
 		switch n.Op {
 		case "subscript", "slice":
 			return k.nameOf(n.Args[0])
-		case "array", "row", "extract", "timezone", "make_interval":
+		case "array", "row", "extract", "timezone", "make_interval", "overlaps":
 			return n.Op, true
 		}
 	}

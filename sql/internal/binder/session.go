@@ -44,14 +44,20 @@ func (b *Binder) now() plan.Expr {
 	return plan.Cast(plan.Lit(b.env.Now), types.TimestampTZ)
 }
 
+var clockTypes = map[string]arrow.DataType{
+	"current_timestamp": types.TimestampTZ,
+	"current_date":      types.Date,
+	"localtimestamp":    types.LocalTimestamp,
+	"localtime":         types.Time,
+}
+
 // niladic binds the functions that SQL writes without parentheses.
 func (b *Binder) niladic(n *parser.Name) (e plan.Expr, ok bool) {
-	t := map[string]arrow.DataType{
-		"current_timestamp": types.TimestampTZ,
-		"current_date":      types.Date,
-		"localtimestamp":    types.LocalTimestamp,
-		"localtime":         types.Time,
-	}[strings.ToLower(n.Parts[0].Name)]
+	name := strings.ToLower(n.Parts[0].Name)
+	if name == "current_time" && len(n.Parts) == 1 {
+		b.fail(n, parser.Unsupported, "current_time is not supported: use localtime or now()")
+	}
+	t := clockTypes[name]
 	if t == nil || len(n.Parts) > 1 || n.Parts[0].Quoted {
 		return b.sessionValue(n)
 	}

@@ -24,7 +24,7 @@ func (b *Binder) typeOf(at node, e plan.Expr) arrow.DataType {
 	if err != nil && strings.HasPrefix(err.Error(), fmt.Sprintf("unknown function %q", e.Func)) {
 		message, list, _ := strings.Cut(err.Error(), "; the functions are ")
 		if list != "" {
-			names := slices.Concat(strings.Split(list, ", "), sortedKeys(aggregates), sortedKeys(windowFunctions),
+			names := slices.Concat(sortedKeys(aggregates), strings.Split(list, ", "), sortedKeys(windowFunctions),
 				sortedKeys(setFunctions), []string{"coalesce", "now"})
 			message = fmt.Sprintf("there is no function %q%s", e.Func, base.DidYouMean(e.Func, names))
 		}
@@ -87,8 +87,9 @@ func (b *Binder) commonType(at node, construct string, values []plan.Expr) (comm
 
 // keepsWidth lists the functions whose integer result is as wide as their widest argument. In Postgres,
 // all others return a 32-bit integer.
-var keepsWidth = strings.Fields(`abs mod nullif greatest least & | # << >> generate_series array subscript slice
-	single_element || array_cat array_append array_prepend array_remove array_sort array_distinct array_min array_max`)
+var keepsWidth = strings.Fields(`abs mod gcd lcm nullif greatest least & | # << >> generate_series array subscript slice
+	single_element || array_cat array_append array_prepend array_remove array_sort array_distinct array_min array_max
+	array_replace`)
 
 // isNarrow reports whether Postgres gives e, or its elements, an integer type of at most 32 bits. Sabot
 // computes all integers with 64 bits, but the width decides whether a sum is a bigint or a numeric, and

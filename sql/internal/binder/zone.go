@@ -71,6 +71,8 @@ func (b *Binder) instant(e plan.Expr) plan.Expr {
 	switch t := b.typeOrNull(e); {
 	case e.Lit.Kind == "string":
 		return plan.Call("to_timestamptz", e, b.env.Zone)
+	case e.Op == plan.OpIf && t.ID() == arrow.STRING: // the later branches of a CASE
+		return plan.If(e.Args[0], b.instant(e.Args[1]), b.instant(e.Args[2]))
 	case t.ID() == arrow.DATE32, t.ID() == arrow.TIMESTAMP && !types.HasZone(t):
 		return plan.Call("timezone", b.env.Zone, plan.Cast(e, types.LocalTimestamp))
 	}
@@ -104,12 +106,12 @@ func (b *Binder) zoned(e plan.Expr) plan.Expr {
 	switch name := strings.Replace(e.Func, "jsonb", "json", 1); name {
 	case "timezone", "to_char":
 		e.Args = mapped(e.Args, b.pinned)
-	case "concat", "concat_ws", "||":
+	case "concat", "concat_ws", "||", "format", "quote_literal", "quote_nullable":
 		nested := func(a plan.Expr) bool { return types.IsNested(b.typeOrNull(a)) }
 		if name != "||" || !slices.ContainsFunc(e.Args, nested) {
 			e.Args = mapped(e.Args, func(a plan.Expr) plan.Expr { return b.spelled("to_text", a) })
 		}
-	case "to_json", "json_build_object", "json_build_array":
+	case "to_json", "row_to_json", "array_to_json", "json_build_object", "json_build_array":
 		e.Args = mapped(e.Args, func(a plan.Expr) plan.Expr { return b.spelled("to_jsonb", a) })
 	}
 	if b.env.Zone == "" {
@@ -137,7 +139,8 @@ func (b *Binder) checkNestedZones(at node, e plan.Expr) {
 		args, nested = args[1:], true
 	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, plan.OpCoalesce, plan.OpIf, "in", "between",
 		"nullif", "greatest", "least", "is distinct from", "array", "||", "@>", "<@", "&&", "array_position",
-		"array_contains", "contains", "array_append", "array_prepend", "array_cat", "array_remove":
+		"array_contains", "contains", "array_append", "array_prepend", "array_cat", "array_remove", "array_replace",
+		"array_positions":
 	default:
 		return
 	}
@@ -223,6 +226,14 @@ func (b *Binder) zonedOperands(e plan.Expr) plan.Expr {
 	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, plan.OpCoalesce, "in", "between", "nullif",
 		"greatest", "least", "is distinct from", "array", "age":
 		e.Args = b.comparable(e.Args)
+	case "overlaps":
+		e.Args = slices.Clone(e.Args)
+		for i := 1; i < len(e.Args); i += 2 {
+			if types.IsInterval(b.typeOrNull(e.Args[i])) {
+				e.Args[i] = b.zonedSum(e.Args[i-1].Add(e.Args[i]))
+			}
+		}
+		e.Args = b.comparable(e.Args)
 	case plan.OpIf, "date_bin":
 		if len(e.Args) == 3 {
 			e.Args = slices.Concat(e.Args[:1], b.comparable(e.Args[1:]))
@@ -247,6 +258,8 @@ func (b *Binder) zonedCall(e plan.Expr) plan.Expr {
 		a = append(a, zone)
 	case name == "date_trunc" && n == 3, name == "timezone" && n == 2 && b.typeOrNull(a[1]).ID() != arrow.TIMESTAMP:
 		a[1] = b.instant(a[1])
+	case name == "date_bin" && n == 3 && types.HasZone(b.typeOrNull(e)):
+		a[1], a[2] = b.instant(a[1]), b.instant(a[2])
 	case name == "age" && n == 2:
 		a = mapped(a, b.local)
 	case name == "make_timestamptz" && n == 6:

@@ -10,6 +10,13 @@ select row(a, s), (a, p, d) from t
 select ts::timestamp(6), tz::timestamptz(6) from w
 select l, j -> 'b', count(*) from w group by 1, 2
 select x.id, z.id from w x join w z on x.l = z.l and x.j = z.j
+select ts::timestamp(0), tz::timestamptz(1), clock::time(0), v::interval(0), timestamp(0) '1999-12-31 23:59:59.5', time(0) without time zone '1:00:00.6' from w
+select interval '1:30' hour to minute, interval '1 year 2 months' year, interval '1 day' hour, interval '2:30.55' minute to second(1), '5'::interval day, '90'::interval minutes, interval(0) '-1.5 s'
+select '20240105'::date, '240105'::date, 'Jan 5 2024'::date, '05-Jan-24'::date, '2024 January 5'::date, '1/5/99'::date, '2024.01.05'::date, '10000-01-01'::date, 'Infinity'::date, '2024-01-05 24:00'::date
+select 'January 5, 2024 10:00'::timestamp, 'Fri Jan 5 10:00:00 2024'::timestamp, '20240105T103000'::timestamp, '2024-01-05 23:59:60'::timestamp, 'Epoch'::timestamp, '10:00+02'::time, '103000'::time
+select '2024-01-05 10:00:00.1234567'::timestamp, '2024-01-05T10:00:00.9999999Z'::timestamptz, '23:59:59.9999999'::time, '10:00:00.0000005'::time, 'Jan 5 2024 23:59:59.9999999'::date, to_timestamp(1.9999999)
+select date '0001-01-01' - 1, '0044-03-15 12:00 BC'::timestamp::text, to_jsonb(make_date(-1, 1, 1)), array[make_date(-1, 1, 1)], to_timestamp('1:05 pm', 'HH:MI am')
+select text(a), int4(d), float8(a), bool(a), array[d]::numeric(5, 1)[], array[s]::varchar(1)[], array[1.5]::numeric[], '{1.50,2.25,null}'::numeric[] from t
 -- queries
 with x as (select a, count(*) n from t group by a), y (k) as (select max(n) from x) select * from x, y where n = k
 with x as materialized (select * from t) select x.id, z.id from x join x z on x.a < z.a
@@ -96,6 +103,8 @@ select (a, b) < (1, 20), (a, s) = (1, 'a'), (a, b) in ((1, 10), (2, null)), (a, 
 select a & 1, a | 4, a # 3, a << 2, ~a, s || a, d || s, p || s, f || '' from t
 select E'a\nb', $$it's$$, 'it''s', .5::text, 5.::text, "id", id as "A b", id value from t
 select s collate "C" < 'b', a = '1', d > '1.2', p = 't' from t
+select @ d, |/ id, ||/ 8, 0.1::real in (0.1, 0.2), num_nulls(a, s, null), num_nonnulls(a, d, f, p) from t
+select day = '2024-03-10 10:00', day < '2024-03-10 10:00', day in ('2024-02-29 1:00'), nullif('2024-03-10', day), v * '1.5', make_date('2024', '1', id) from w
 -- aggregates
 select count(*), count(a), sum(a), sum(b), sum(d), sum(f), avg(a), avg(b), avg(d), avg(f), min(s), max(d), sum(a) / 2, sum(b) / 7 from t
 select stddev_samp(a), stddev_pop(d), var_samp(a), var_pop(a), var_pop(d), variance(f), stddev(id) from t
@@ -129,6 +138,13 @@ select regexp_match(s, '(\w)(,)?'), regexp_replace(s, 'l+', 'L'), regexp_split_t
 select abs(a), sign(d), sign(f), mod(b, 3), round(d, 1), round(f), floor(d), ceil(f), trunc(d), sqrt(id), power(a, 2), log(id), ln(id), exp(a), round(a), round(a, 1), floor(a), sign(a) from t
 select round(avg(a), 2)::text, round(sum(d) / 3, 1)::text, round(sqrt(sum(id)::numeric), 3)::text from t
 select encode(y, 'hex'), length(y), md5(y), y || 'a' from w
+select format('%s %I %L %%', a, 'A b', s), format('%2$s %s %1$5s|%-5s|', s, p, d), quote_ident(s), quote_ident('user'), quote_literal('a\b'), quote_literal(p), quote_nullable(s) from t
+select width_bucket(d, 0, 10, 4), width_bucket(f, 0, 10, 4), width_bucket(a, 3, 0, id), width_bucket(0.7, 0.1, 1.1, 10), div(d, 0.7), div(b, 3), gcd(b, -18), lcm(a, 6), to_hex(b), to_hex(a - 2), sinh(a), cosh(a), tanh(f), cot(id) from t
+select to_char(d, '999.9'), to_char(d, 'FM990.99'), to_char(d, 'S00.00'), to_char(d, '9.99MI'), to_char(d, '.99S'), to_char(b, 'FM$9,999,999,999'), to_char(b, '9G999'), to_char(f, '9990D0%'), to_char(-0.004, '9.9') from t
+select to_number('$1,234.56', '$9,999.99'), to_number('12,454.8-', '99G999D9S'), to_number('-12', '999'), to_number('12-', '99MI'), to_number('1.239', '9.99')
+select round(sqrt(abs(d)) * 2, 2)::text, round(power(1.05, a) * d, 2)::text, round(power(1.005, 1), 2)::text from t
+select substring(s similar '%#",_#"' escape '#'), substring('aaab' from 'a*#"a*#"b' for '#'), substring('abc' similar '(a)%' escape '#'), bit_length(s) from t
+select position('\xff' in y), position('\x02'::bytea in '\xc3a902'::bytea), btrim(y, '\x00'), overlay(y placing 'x' from 2), substring(y, '2'), get_byte(y || 'a', 0) from w
 -- time
 select ts, tz, ts::timestamptz, tz::timestamp, tz::date, tz::time, day::timestamptz, tz::text, tz || '', array[tz], to_jsonb(tz), jsonb_build_object('t', tz) from w
 select tz + v, tz - interval '1 day', interval '1 mon' + tz, ts + v, day + 1, day + v, day + clock, day - date '2024-01-01', tz - ts, age(tz, ts), v * 2, clock + v from w
@@ -143,6 +159,10 @@ select tz from w union select ts from w union select day from w
 select m::text, n::text, m at time zone 'UTC', n at time zone 'UTC', o::text from (select max(tz) m, min(ts) n, max(day + v) o from w group by id) x
 select k::text, k at time zone 'UTC', l::text from (select tz k, lag(tz) over (order by id) l from w) x join w on tz = k
 select x.id, z.id from w x join w z on x.day = z.tz::date
+select date(tz), text(tz), timestamptz(ts), tz::varchar(30), tz::timestamp(0), format('%s', tz), quote_literal(tz), 'Jan 5 2024'::timestamptz, '1/5/2024 3:04 PM -05:30'::timestamptz, tz > '1/31/2024 11pm' from w
+select (ts, v) overlaps (day, tz), (day, day + 1) overlaps ('2024-01-01', '2024-03-01'), (clock, interval '1 h') overlaps (time '2:00', time '12:00'), (day, null) overlaps (date '2024-01-01', date '2024-03-01'), (tz, interval '1 day') overlaps (timestamp '2024-03-10 12:30', interval '1 h') from w
+select ts - '2024-01-01 00:00+02', date_bin('1 h', ts, '2001-01-01 00:00+05:30'), date_bin('1 day', day, date '2024-01-01'), date_bin('1 day', day, ts), date_bin('1 day', ts, tz), case when id = 1 then tz when id = 2 then '2024-01-01' else '2024-01-02' end from w
+select * from generate_series(timestamp '2024-01-01', timestamptz '2024-01-02', '1 day')
 -- arrays
 select id, unnest(l), unnest(m) from w
 select id, e, n from w, unnest(l) with ordinality x (e, n)
@@ -154,6 +174,8 @@ select id, generate_series(1, a), sum(a) over () from t
 select count(*), sum(g) from generate_series(1, 25000) g
 select unnest(l) e, count(*) from w group by 1
 select e, count(*) from w, unnest(l) e where e in (select a from t) group by e
+select d = any ('{1.504, 10.05}'), array[d] = '{1.504}', array_position('{1.504, 1.5}', d), array[d] && '{1.499}' from t
+select array_lower(l, 1), array_upper(l, 1), array_replace(l, 2, null), array_replace(m, null, 'x'), array_positions(l, 2), array_positions(m, null), l[ceil(id / 2.0)], l['1':1.5], array_append('{a}', null) from w
 -- json
 select j -> 'a', j ->> 'a', j -> 'b' -> 0, j #> '{b,2}', j #>> '{b,0}', j ? 's', j @> '{"a": 1}', (j ->> 'a')::int + 1, j['a'], j -> 'n' from w
 select to_jsonb(l), to_jsonb(m), to_jsonb(day), to_jsonb(r), to_jsonb(v), jsonb_typeof(j -> 'a'), jsonb_array_length(j -> 'b'), jsonb_build_object('k', id, 'j', j) from w
@@ -162,6 +184,8 @@ select id, key, value from w, jsonb_each_text(j)
 select id, jsonb_array_elements_text(j -> 'b') from w
 select to_jsonb(u), jsonb_agg(u.a) over (partition by id) from u
 select id from w order by j ->> 'a', id
+select jsonb_pretty(j), jsonb_pretty('{"a": {}, "b": [[]]}'), jsonb_insert(j, '{b,0}', '9'), jsonb_insert(j, '{b,-1}', '9', true), jsonb_insert(j, '{z}', '9'), array_to_json(l)::jsonb from w
+select row_to_json(u)::jsonb from u
 -- errors
 select 1 / 0
 select 1 / 0 from t where false
@@ -196,6 +220,14 @@ select a from t order by 2
 select a from t where s = 1
 select jsonb_object_agg(s, id) from t
 select id from t order by id limit (select -1)
+select 1_000
+select ts + 1 from w
+select j = 'a' from w
+select '13/5/2024'::date
+select ''::time
+select format('%s')
+select to_number('1234.5', '999.99')
+select jsonb_insert('{"a": 1}', '{a}', '2')
 -- writes
 create table later (a int not null default 3, b text default 'x', primary key (a))
 with x (a) as (select 20), y as (select 5 a) insert into later (a) select a from x union all table y
@@ -228,3 +260,8 @@ update n set k = count(*)
 update n x set k = z.id from n z where z.id = x.id + 1
 delete from n where id in (select max(id) from n)
 select * from n
+create table rounded (a timestamp(0), b time(1), c interval(0), d timestamptz(3))
+insert into rounded values ('2024-01-01 0:00:00.5', '1:00:00.55', '1.5 s', '2024-01-01 0:00:00.12345')
+select * from rounded
+select 'today'::date = current_date, 'now'::timestamptz = now(), 'tomorrow'::date - 'yesterday'::date, current_date > 'yesterday'
+select age(date '2020-01-01') = age(current_date, date '2020-01-01'), extract(microseconds from current_timestamp(0)) % 1000000
