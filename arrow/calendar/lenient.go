@@ -15,7 +15,7 @@ var (
 )
 
 // ParseLenient is like ParseTimestampIn for the other forms that PostgreSQL accepts with its
-// default DateStyle, such as 20240105, 1/5/24 and "Friday, January 5, 2024 10:00 PM EST". It is
+// default settings, such as 20240105, 1/5/24 and "Friday, January 5, 2024 10:00 PM EST". It is
 // meant for explicit casts: type inference must not guess the order of month and day.
 func ParseLenient(s string, absent *Zone) (local int64, zone *Zone, ok bool) {
 	if m := compactClock.FindStringSubmatch(strings.Replace(s, "Z", " Z", 1)); m != nil {

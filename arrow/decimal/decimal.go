@@ -337,3 +337,36 @@ func TypeNamed(name string) *arrow.Decimal128Type {
 	}
 	return &arrow.Decimal128Type{Precision: int32(p), Scale: int32(s)}
 }
+
+// DropDigits divides x by 10^n, and rounds in the direction of a function such as math.Floor.
+func DropDigits(x Num, n int32, direction func(float64) float64) Num {
+	if n > MaxDigits {
+		return Num{}
+	}
+	unit := decimal128.GetScaleMultiplier(int(n))
+	whole, rest := QuoRem(x, unit)
+	// Only the sign of the remainder and its side of one half matter, so a float can stand in for it.
+	fraction := 0.75
+	if rest.Abs().Less(unit.Sub(rest.Abs())) {
+		fraction = 0.25
+	}
+	return whole.Add(decimal128.FromI64(int64(direction(fraction * float64(rest.Sign())))))
+}
+
+// ShiftedInt returns v times a power of ten, rounded down. ok reports whether the result fits into
+// int64.
+func ShiftedInt(v Num, power int32) (n int64, ok bool) {
+	switch {
+	case power > 0:
+		if v, _, ok = Rescale(v, 0, power); !ok {
+			return 0, false
+		}
+	case power < 0:
+		whole, rest := v.Div(decimal128.GetScaleMultiplier(int(-power)))
+		if v = whole; rest.Sign() < 0 {
+			v = v.Sub(decimal128.FromI64(1))
+		}
+	}
+	n = int64(v.LowBits())
+	return n, v == decimal128.FromI64(n)
+}

@@ -115,24 +115,11 @@ func (o *intArithmetic) overConst(f *frame, c int64) *result {
 
 func abs(x int64) int64 { return max(x, -x) }
 
-// commonFloat returns float32 if that is the only float type in the list, and otherwise float64.
-func commonFloat(list []arrow.DataType) arrow.DataType {
-	common := types.Float64
-	for _, t := range list {
-		if t.ID() == arrow.FLOAT64 {
-			return t
-		} else if isFloat(t) {
-			common = t
-		}
-	}
-	return common
-}
-
 // floatOperation compiles arithmetic on floats. The result is a float32 only if both operands are.
 func floatOperation(op plan.ExprOp, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	t := types.Float64
 	if isFloat(argTypes[0]) && isFloat(argTypes[1]) {
-		t = commonFloat(argTypes)
+		t = types.CommonFloat(argTypes)
 	}
 	return narrow(&floatArithmetic{op, toFloat(args[0], argTypes[0]), toFloat(args[1], argTypes[1])}, t), t, nil
 }

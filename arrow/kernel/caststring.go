@@ -10,12 +10,13 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 func castFromString(n node, to arrow.DataType) node {
 	if isBinary(to) {
-		return rowByRow([]node{n}, to, codec(parseBytea).apply)
+		return rowByRow([]node{n}, to, codec(strfunc.ParseBytea).apply)
 	}
 	return &parseString{n, to}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -190,7 +191,7 @@ func (o *logic) eval(f *frame) *result {
 	b := f.evalWhere(o.b, func(i int) bool { return a.IsNull(i) || a.Bools[i] != o.or })
 	out := f.newResult(types.Bool, nil)
 	if a.Nulls == nil && b.Nulls == nil {
-		combine(o.or, a.Bools, b.Bools, out.Bools)
+		vector.CombineBools(o.or, a.Bools, b.Bools, out.Bools)
 		return out
 	}
 	out.Nulls = make([]bool, f.n)

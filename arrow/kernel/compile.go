@@ -50,8 +50,8 @@ func CompileWithin(limit Limit, e plan.Expr, in *arrow.Schema) (_ *Program, err 
 	c := compiler{in, findSubexpressions(e, newMeter(limit))}
 	n, t, err := c.compile(e)
 	if err == nil && e.Op != plan.OpCol {
-		n, err = convert(n, t, withoutNullTypes(t))
-		t = withoutNullTypes(t)
+		n, err = convert(n, t, types.WithoutNulls(t))
+		t = types.WithoutNulls(t)
 	}
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, err)
@@ -223,7 +223,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	case plan.OpTruncate:
 		if isInstant(argTypes[0]) && e.Width.Microseconds() > 0 {
 			micros := alignUnits(args[0], argTypes[0], types.Timestamp)
-			return &truncate{micros, e.Width.Microseconds()}, commonInstant(argTypes[0], types.TimestampUnzoned), nil
+			return &truncate{micros, e.Width.Microseconds()}, types.CommonInstant(argTypes[0], types.TimestampUnzoned), nil
 		}
 		if isInstant(argTypes[0]) {
 			return nil, nil, fmt.Errorf("truncate: the width %s is not positive", e.Width)
@@ -333,7 +333,7 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 	if err := errors.Join(adoptTypes(args, argTypes), coerceBranches(args, argTypes)); err != nil {
 		return nil, 0, err
 	}
-	if t := commonFloat(argTypes); t.ID() == arrow.FLOAT32 && checkArgs(argTypes, aNumber) == nil {
+	if t := types.CommonFloat(argTypes); t.ID() == arrow.FLOAT32 && checkArgs(argTypes, aNumber) == nil {
 		for i, u := range argTypes {
 			args[i] = narrow(toFloat(args[i], u), t)
 		}
@@ -354,7 +354,7 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 		case isInt(t) && isInt(u):
 			t = types.Int64
 		case isInstant(t) && isInstant(u):
-			t = commonInstant(t, u)
+			t = types.CommonInstant(t, u)
 		case !arrow.TypeEqual(t, u):
 			return nil, 0, fmt.Errorf("%s cannot return %s in one row and %s in another",
 				symbolOf(op), types.Name(t), types.Name(u))

@@ -182,7 +182,7 @@ func seriesOf(args []node, argTypes []arrow.DataType) (_ node, t arrow.DataType,
 	}
 	step := arrow.DataType(types.Interval)
 	if slices.ContainsFunc(argTypes, isInstant) || types.IsInterval(argTypes[2]) {
-		t = commonTimestamp(argTypes)
+		t = types.CommonTimestamp(argTypes)
 		if slices.ContainsFunc(argTypes, types.IsNumeric) {
 			return nil, nil, errors.New("a series of times takes two times and an interval, such as interval '1 day'")
 		}

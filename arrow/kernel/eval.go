@@ -124,7 +124,7 @@ func (p *Program) Select(cols []arrow.Array, n int, sel, dst []int32) ([]int32, 
 		return dst, err
 	}
 	if sel == nil {
-		return appendTrue(dst, pass, null), err
+		return vector.AppendTrue(dst, pass, null), err
 	}
 	for _, i := range sel {
 		if pass[i] && (null == nil || !null[i]) {
@@ -190,31 +190,6 @@ func (p *Program) test(cols []arrow.Array, n int) (pass, null []bool, err error)
 		}
 	}
 	return pass, v.Nulls, f.errors()
-}
-
-// appendTrue appends the indices of the rows that are true and not null. To avoid unpredictable
-// branches, it writes every index and advances only after a match.
-func appendTrue(dst []int32, pass, null []bool) []int32 {
-	dst = slices.Grow(dst, len(pass)+1)
-	k := len(dst)
-	out := dst[:k+len(pass)+1]
-	if null == nil {
-		for i, b := range pass {
-			out[k] = int32(i)
-			if b {
-				k++
-			}
-		}
-		return out[:k]
-	}
-	null = null[:len(pass)]
-	for i, b := range pass {
-		out[k] = int32(i)
-		if b && !null[i] {
-			k++
-		}
-	}
-	return out[:k]
 }
 
 // sampleRows is the number of strings from which the size of a column is extrapolated.

@@ -346,7 +346,7 @@ func stringToArrayOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 func quantified(all bool, op binder, args []node, argTypes []arrow.DataType) (_ node, err error) {
 	list, t := args[1], argTypes[1]
 	if _, literal := list.(*constString); literal || isNull(t) {
-		t = widenedFor(withoutNullTypes(types.ListOf(argTypes[0])), list)
+		t = widenedFor(types.WithoutNulls(types.ListOf(argTypes[0])), list)
 		list, err = coerce(list, argTypes[1], t)
 	} else if !isList(t) {
 		err = fmt.Errorf("the argument has type %s, but must be %s", types.Name(t), aList.name)

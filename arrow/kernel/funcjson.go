@@ -210,7 +210,7 @@ func jsonMinusOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 			dst, err := jsonb.AppendSet(dst, r.bytes(0), []jsonb.Step{jsonb.Element(r.int(1))}, nil, false)
 			return dst, cmp.Or(expectJSON(r.bytes(0), "array"), err)
 		}, doc, args[1]), types.JSON, err
-	case !isNull(t) && !types.IsString(t) && !arrow.TypeEqual(withoutNullTypes(t), stringList):
+	case !isNull(t) && !types.IsString(t) && !arrow.TypeEqual(types.WithoutNulls(t), stringList):
 		return nil, nil, operandTypeError(plan.OpSub, argTypes)
 	}
 	var keys []string

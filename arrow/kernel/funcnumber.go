@@ -114,7 +114,7 @@ func absOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error)
 	}
 	if !isInt(argTypes[0]) {
 		n, _, err := floatFunction("abs", math.Abs).bind(args, argTypes)
-		return n, commonFloat(argTypes), err
+		return n, types.CommonFloat(argTypes), err
 	}
 	x := shared(args[0], argTypes[0])
 	negative := &intCompare{plan.OpLt, x, &constInt{0}}
@@ -260,28 +260,13 @@ func roundingOf(whole, direction func(float64) float64) binder {
 		return &strict{[]node{x, args[1]}, types.Decimal, func(f *frame, a []*result, out *result) {
 			out.each(f.n, func(i int) {
 				digits, ok := int32(max(-2*decimal.MaxDigits, min(a[1].Ints[i], int64(from)))), false
-				v := dropDigits(a[0].Decimals[i], from-digits, direction)
+				v := decimal.DropDigits(a[0].Decimals[i], from-digits, direction)
 				if out.Decimals[i], _, ok = decimal.Rescale(v, digits, to); !ok {
 					f.fail(i, decimalOverflow)
 				}
 			})
 		}}, decimal.Computed(to), checkArgs(argTypes, aNumber, anInt)
 	}
-}
-
-// dropDigits divides x by 10^n, and rounds in the direction of a function such as math.Floor.
-func dropDigits(x decimal.Num, n int32, direction func(float64) float64) decimal.Num {
-	if n > decimal.MaxDigits {
-		return decimal.Num{}
-	}
-	unit := decimal128.GetScaleMultiplier(int(n))
-	whole, rest := decimal.QuoRem(x, unit)
-	// Only the sign of the remainder and its side of one half matter, so a float can stand in for it.
-	fraction := 0.75
-	if rest.Abs().Less(unit.Sub(rest.Abs())) {
-		fraction = 0.25
-	}
-	return whole.Add(decimal128.FromI64(int64(direction(fraction * float64(rest.Sign())))))
 }
 
 // constantInt returns the value of a constant integer expression.

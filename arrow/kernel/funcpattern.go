@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"regexp"
 	"regexp/syntax"
-	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -22,14 +21,14 @@ type dialect struct {
 }
 
 var (
-	likeDialect    = dialect{translateLike("(?s)"), 2, `\`}
-	ilikeDialect   = dialect{translateLike("(?is)"), 2, `\`}
-	similarDialect = dialect{translateSimilar, 2, `\`}
-	regexpDialect  = dialect{applyFlags, 2, ""}
-	foldedDialect  = dialect{applyFlags, 2, "i"}
-	re2Dialect     = dialect{applyFlags, many, "p"} // for DuckDB's functions: . excludes line breaks
+	likeDialect    = dialect{strfunc.TranslateLike("(?s)"), 2, `\`}
+	ilikeDialect   = dialect{strfunc.TranslateLike("(?is)"), 2, `\`}
+	similarDialect = dialect{strfunc.TranslateSimilar, 2, `\`}
+	regexpDialect  = dialect{strfunc.ApplyFlags, 2, ""}
+	foldedDialect  = dialect{strfunc.ApplyFlags, 2, "i"}
+	re2Dialect     = dialect{strfunc.ApplyFlags, many, "p"} // for DuckDB's functions: . excludes line breaks
 	replaceDialect = dialect{func(pattern, flags string) (string, error) {
-		return applyFlags(pattern, strings.ReplaceAll(flags, "g", ""))
+		return strfunc.ApplyFlags(pattern, strings.ReplaceAll(flags, "g", ""))
 	}, 3, ""}
 )
 
@@ -52,91 +51,6 @@ func (d dialect) constant(args []node) (*regexp.Regexp, error) {
 		return nil, nil
 	}
 	return d.compile(pattern.v, option.v)
-}
-
-// applyFlags translates Postgres' flags. By default, a dot also matches a line break.
-func applyFlags(pattern, flags string) (string, error) {
-	fold, lines := "", "(?s)"
-	for _, flag := range flags {
-		switch flag {
-		case 'i':
-			fold = "(?i)"
-		case 'c':
-			fold = ""
-		case 's', 'm', 'n', 'p', 'w':
-			lines = map[rune]string{'s': "(?s)", 'm': "(?m)", 'n': "(?m)", 'w': "(?ms)"}[flag]
-		case 'q':
-			pattern = regexp.QuoteMeta(pattern)
-		default:
-			return "", fmt.Errorf("unsupported flag %q: use i, c, s, m, n, p, w or q, or g in regexp_replace", flag)
-		}
-	}
-	return fold + lines + pattern, nil
-}
-
-// translateWildcards anchors a pattern and translates it character by character.
-func translateWildcards(pattern, escape string, of func(c string, escaped bool) string) (string, error) {
-	if utf8.RuneCountInString(escape) > 1 {
-		return "", fmt.Errorf("the escape %.40q must be one character or empty", escape)
-	}
-	var b strings.Builder
-	escaped := false
-	for c := range strings.SplitSeq(pattern, "") {
-		if c == escape && !escaped {
-			escaped = true
-			continue
-		}
-		b.WriteString(of(c, escaped))
-		escaped = false
-	}
-	if escaped {
-		return "", fmt.Errorf("the pattern ends with the escape character %s: double it, or add escape ''", escape)
-	}
-	return "^(?:" + b.String() + ")$", nil
-}
-
-func likeCharacter(c string, escaped bool) string {
-	switch {
-	case c == "%" && !escaped:
-		return ".*"
-	case c == "_" && !escaped:
-		return "."
-	}
-	return regexp.QuoteMeta(c)
-}
-
-func translateLike(flags string) func(pattern, escape string) (string, error) {
-	return func(pattern, escape string) (string, error) {
-		expr, err := translateWildcards(pattern, escape, likeCharacter)
-		return flags + expr, err
-	}
-}
-
-// translateSimilar translates SIMILAR TO, which adds groups, classes and repetition to LIKE.
-func translateSimilar(pattern, escape string) (string, error) {
-	brackets, markers := 0, 0
-	expr, err := translateWildcards(pattern, escape, func(c string, escaped bool) string {
-		switch {
-		case escaped && c == `"`: // marks the part that substring returns
-			markers++
-			return map[int]string{1: ")(?-U)(", 2: ")(?:"}[markers]
-		case !escaped && brackets == 0 && c == "(":
-			return "(?:"
-		case escaped && len(c) == 1, c == `\`:
-			return `\` + c
-		case c == "[":
-			brackets++
-		case c == "]":
-			brackets = max(0, brackets-1)
-		case brackets == 0 && strings.Contains("%_.^$", c):
-			return likeCharacter(c, false)
-		}
-		return c
-	})
-	if markers > 2 {
-		err = errors.New("the pattern has more than two escaped double quotes")
-	}
-	return "(?sU)" + expr, err // the part before the first marker is as short as possible
 }
 
 // patternFunction defines a function of a string, a pattern and more parameters, of which the last
@@ -163,7 +77,7 @@ func patternFunction[T string | int64 | bool](returns arrow.DataType, d dialect,
 			if n := len(a.str(0)); n > shortSubject && a.limit != nil {
 				if size == 0 {
 					tree, _ := syntax.Parse(re.String(), syntax.Perl) // it has been compiled
-					size = programSize(tree)
+					size = strfunc.ProgramSize(tree)
 				}
 				a.admit("a pattern match", n, size)
 			}
@@ -178,18 +92,6 @@ const (
 	bytesPerPatternByte = 256 // while a pattern is compiled
 	shortSubject        = 256 // bytes that any pattern matches quickly enough
 )
-
-// programSize estimates the instructions of a pattern. A match may run each of them for each byte.
-func programSize(re *syntax.Regexp) int {
-	size := 1 + len(re.Rune)
-	if re.Op == syntax.OpCharClass {
-		size = 1
-	}
-	for _, sub := range re.Sub {
-		size += programSize(sub) * max(1, re.Min, re.Max)
-	}
-	return size
-}
 
 // findAll returns all matches. They may take much more memory than s, and quadratic time, so it
 // searches a long string in rounds of growing size, and checks the limit before each.
@@ -354,54 +256,12 @@ func splitByPattern(re *regexp.Regexp, a arguments) (string, error) {
 	return string(types.AppendElement(out, types.String, types.Value{Bytes: s[from:]})), nil
 }
 
-// allMatches returns the first match if limit is 1, or all if it is -1. Postgres also counts an empty
-// match directly after another match, which package regexp skips, so we add those.
-func (a arguments) allMatches(re *regexp.Regexp, s string, limit int) (out [][]int) {
+// allMatches returns the first match if limit is 1, or all if it is -1.
+func (a arguments) allMatches(re *regexp.Regexp, s string, limit int) [][]int {
 	if limit == 1 {
 		return re.FindAllStringSubmatchIndex(s, 1)
 	}
-	found := a.findAll(re, s)
-	if len(found) == 0 || !re.MatchString("") {
-		return found
-	}
-	tree, _ := syntax.Parse(re.String(), syntax.Perl) // it has been compiled
-	for k, m := range found {
-		out = append(out, m)
-		if m[0] == m[1] || k+1 < len(found) && found[k+1][0] == m[1] {
-			continue
-		}
-		before, _ := utf8.DecodeLastRuneInString(s[:m[1]])
-		after, size := utf8.DecodeRuneInString(s[m[1]:])
-		if size == 0 {
-			after = -1
-		}
-		if matchesEmpty(tree, syntax.EmptyOpContext(before, after)) {
-			out = append(out, []int{m[1], m[1]})
-		}
-	}
-	return out
-}
-
-var assertions = map[syntax.Op]syntax.EmptyOp{
-	syntax.OpBeginLine: syntax.EmptyBeginLine, syntax.OpEndLine: syntax.EmptyEndLine,
-	syntax.OpBeginText: syntax.EmptyBeginText, syntax.OpEndText: syntax.EmptyEndText,
-	syntax.OpWordBoundary: syntax.EmptyWordBoundary, syntax.OpNoWordBoundary: syntax.EmptyNoWordBoundary,
-}
-
-// matchesEmpty reports whether re matches the empty string at a position where the given
-// assertions hold.
-func matchesEmpty(re *syntax.Regexp, holds syntax.EmptyOp) bool {
-	switch re.Op {
-	case syntax.OpEmptyMatch, syntax.OpStar, syntax.OpQuest:
-		return true
-	case syntax.OpRepeat:
-		return re.Min == 0 || matchesEmpty(re.Sub[0], holds)
-	case syntax.OpAlternate, syntax.OpCapture, syntax.OpPlus:
-		return slices.ContainsFunc(re.Sub, func(sub *syntax.Regexp) bool { return matchesEmpty(sub, holds) })
-	case syntax.OpConcat:
-		return !slices.ContainsFunc(re.Sub, func(sub *syntax.Regexp) bool { return !matchesEmpty(sub, holds) })
-	}
-	return assertions[re.Op]&holds != 0
+	return strfunc.WithEmptyMatches(re, s, a.findAll(re, s))
 }
 
 // replaceMatches replaces the first match, or with the flag g all matches.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -46,12 +47,13 @@ func (f function) bytewise() function {
 		}
 		for i, t := range argTypes {
 			if types.IsString(t) {
-				args[i], argTypes[i] = rowByRow([]node{args[i]}, types.String, codec(fromLatin1).apply), types.String
+				args[i] = rowByRow([]node{args[i]}, types.String, codec(strfunc.FromLatin1).apply)
+				argTypes[i] = types.String
 			}
 		}
 		n, t, err := f.bind(args, argTypes)
 		if err == nil && types.IsString(t) {
-			n, t = rowByRow([]node{n}, types.Binary, codec(toLatin1).apply), types.Binary
+			n, t = rowByRow([]node{n}, types.Binary, codec(strfunc.ToLatin1).apply), types.Binary
 		}
 		return n, t, err
 	}}
@@ -61,20 +63,6 @@ func reversed(s string) string {
 	r := []rune(s)
 	slices.Reverse(r)
 	return string(r)
-}
-
-// capitalized converts the first character of each alphanumeric run to upper case, and the others
-// to lower case.
-func capitalized(s string) string {
-	inWord := false
-	return strings.Map(func(r rune) rune {
-		convert := unicode.ToUpper
-		if inWord {
-			convert = unicode.ToLower
-		}
-		inWord = unicode.IsLetter(r) || unicode.IsDigit(r)
-		return convert(r)
-	}, s)
 }
 
 var (

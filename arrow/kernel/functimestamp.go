@@ -7,14 +7,13 @@ import (
 	"math"
 	"regexp"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/ncruces/go-strftime"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -86,7 +85,7 @@ func (o *sinceEpoch) eval(f *frame) *result {
 			out.Ints[i] = int64(us)
 			continue
 		}
-		us, ok := shifted(a.Decimals[i], o.power-o.scale)
+		us, ok := decimal.ShiftedInt(a.Decimals[i], o.power-o.scale)
 		if !ok {
 			f.fail(i, fmt.Sprintf("%s %s since 1970 is out of range for a timestamp",
 				decimal.Format(a.Decimals[i], o.scale), o.unit))
@@ -94,24 +93,6 @@ func (o *sinceEpoch) eval(f *frame) *result {
 		out.Ints[i] = us
 	}
 	return out
-}
-
-// shifted returns v times a power of ten, rounded down. ok reports whether the result fits into
-// int64.
-func shifted(v decimal.Num, power int32) (n int64, ok bool) {
-	switch {
-	case power > 0:
-		if v, _, ok = decimal.Rescale(v, 0, power); !ok {
-			return 0, false
-		}
-	case power < 0:
-		whole, rest := v.Div(decimal128.GetScaleMultiplier(int(-power)))
-		if v = whole; rest.Sign() < 0 {
-			v = v.Sub(decimal128.FromI64(1))
-		}
-	}
-	n = int64(v.LowBits())
-	return n, v == decimal128.FromI64(n)
 }
 
 // parseTimeOf parses a time with a format such as %Y-%m-%d. Without %z, the time is in the zone of
@@ -124,7 +105,7 @@ func parseTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 	if !ok {
 		return nil, nil, errors.New("the format must be a string literal, such as '%Y-%m-%d'")
 	}
-	formats, err := timeFormats(c.v)
+	formats, err := strfunc.TimeFormats(c.v)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -154,24 +135,6 @@ func parseTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 }
 
 var literalZone = regexp.MustCompile(`Z|[A-Z]{3}|\+0`)
-
-// timeFormats expands a user's format into the variants to try: a zone offset may or may not have a
-// colon. It drops fractional-second directives, because the parser then accepts any number of
-// digits.
-func timeFormats(format string) ([]string, error) {
-	if strings.Contains(format, "%Z") || strings.Contains(format, "%+") {
-		return nil, errors.New("names of time zones are ambiguous: use %z, which reads offsets such as +01:00")
-	}
-	plain := strings.NewReplacer("%S.%f", "%S", "%S.%L", "%S", "%S.%N", "%S", "%T.%f", "%T").Replace(format)
-	var mismatch *time.ParseError
-	if _, err := strftime.Parse(plain, ""); err != nil && !errors.As(err, &mismatch) {
-		return nil, fmt.Errorf("invalid format %q: %s", format, strings.TrimPrefix(err.Error(), "strftime: "))
-	}
-	if strings.Contains(plain, "%z") {
-		return []string{plain, strings.ReplaceAll(plain, "%z", "%:z")}, nil
-	}
-	return []string{plain}, nil
-}
 
 // formatTimeOf formats a time with a format such as %Y-%m-%d, by default in RFC 3339 and in UTC.
 func formatTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {

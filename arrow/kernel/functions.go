@@ -10,7 +10,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -36,7 +38,7 @@ var functions = map[string]function{
 	"ltrim":            trimFunction(strings.TrimLeft),
 	"rtrim":            trimFunction(strings.TrimRight),
 	"btrim":            trimFunction(strings.Trim),
-	"initcap":          stringFunction(capitalized),
+	"initcap":          stringFunction(strfunc.Capitalize),
 	"length":           overloaded(charLength, 0, isBinary, octetLength),
 	"char_length":      charLength,
 	"character_length": charLength,
@@ -63,7 +65,7 @@ var functions = map[string]function{
 	"concat_ws":        {2, many, concatSeparatedOf},
 	"||":               {2, 2, joinOf},
 	"format":           {1, many, formatOf},
-	"quote_ident":      stringFunction(quoteIdentifier),
+	"quote_ident":      stringFunction(strfunc.QuoteIdentifier),
 	"quote_literal":    {1, 1, quoteLiteralOf},
 	"quote_nullable":   {1, 1, quoteNullableOf},
 	"starts_with":      stringPredicate(strings.HasPrefix),
@@ -94,18 +96,18 @@ var functions = map[string]function{
 	"convert_to":   codecFunction(types.Binary, toCharset, textParam),
 	"get_byte":     rowFunction(types.Int64, byteAt, binaryParam, intParam),
 	"to_hex":       rowFunction(types.String, hexDigits, intParam),
-	"to_base64":    rowFunction(types.String, codec(toBase64).apply, textParam),
-	"from_base64":  rowFunction(types.Binary, codec(fromAnyBase64).apply, textParam),
+	"to_base64":    rowFunction(types.String, codec(strfunc.ToBase64).apply, textParam),
+	"from_base64":  rowFunction(types.Binary, codec(strfunc.FromAnyBase64).apply, textParam),
 
-	"url_scheme":    urlFunction(func(u urlParts) string { return strings.ToLower(u.scheme) }),
-	"url_host":      urlFunction(func(u urlParts) string { return strings.ToLower(u.host) }),
-	"url_path":      urlFunction(func(u urlParts) string { return u.path }),
-	"url_query":     urlFunction(func(u urlParts) string { return u.query }),
-	"url_fragment":  urlFunction(func(u urlParts) string { return u.fragment }),
+	"url_scheme":    urlFunction(func(u strfunc.URL) string { return strings.ToLower(u.Scheme) }),
+	"url_host":      urlFunction(func(u strfunc.URL) string { return strings.ToLower(u.Host) }),
+	"url_path":      urlFunction(func(u strfunc.URL) string { return u.Path }),
+	"url_query":     urlFunction(func(u strfunc.URL) string { return u.Query }),
+	"url_fragment":  urlFunction(func(u strfunc.URL) string { return u.Fragment }),
 	"url_port":      rowFunction(types.Int64, urlPort, textParam),
 	"url_parameter": rowFunction(types.String, urlParameter, textParam, textParam),
-	"url_decode":    stringFunction(urlDecode),
-	"url_encode":    stringFunction(urlEncode),
+	"url_decode":    stringFunction(strfunc.DecodeURL),
+	"url_encode":    stringFunction(strfunc.EncodeURL),
 
 	"abs":     {1, 1, absOf},
 	"sign":    {1, 1, signOf},
@@ -334,7 +336,7 @@ func (f *frame) eitherNull(a, b []bool) []bool {
 		return a
 	}
 	out := make([]bool, f.n)
-	combine(true, a, b, out)
+	vector.CombineBools(true, a, b, out)
 	return out
 }
 

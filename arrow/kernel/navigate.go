@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -13,7 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/jsonb"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -26,7 +23,7 @@ func fieldOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, erro
 	switch t := argTypes[0]; {
 	case isStruct(t):
 		ignoreCase, _ := args[len(args)-1].(*constBool)
-		i, err := findField(t.(*arrow.StructType), name.v, ignoreCase != nil && ignoreCase.v)
+		i, err := types.FindField(t.(*arrow.StructType), name.v, ignoreCase != nil && ignoreCase.v)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -42,27 +39,6 @@ func fieldOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, erro
 		return nil, nil, fmt.Errorf("a string has no field %q: if it holds JSON, use s ->> '%[1]s'", name.v)
 	}
 	return nil, nil, fmt.Errorf("%s has no field %q", types.Name(argTypes[0]), name.v)
-}
-
-// findField returns the index of a field. An exact match wins over one that differs in case.
-func findField(t *arrow.StructType, name string, ignoreCase bool) (int, error) {
-	var names, similar []string
-	for i, f := range t.Fields() {
-		if f.Name == name {
-			return i, nil
-		}
-		if names = append(names, f.Name); ignoreCase && strings.EqualFold(f.Name, name) {
-			similar = append(similar, f.Name)
-		}
-	}
-	switch len(similar) {
-	case 0:
-		return 0, fmt.Errorf("there is no field %q%s; the fields are %s",
-			name, base.DidYouMean(name, names), strings.Join(names, ", "))
-	case 1:
-		return slices.Index(names, similar[0]), nil
-	}
-	return 0, fmt.Errorf("the field %s is ambiguous: write %q or %q", name, similar[0], similar[1])
 }
 
 // structField selects field i of a struct of type t, without copying its values.

@@ -40,7 +40,7 @@ func unifyValues(args []node, argTypes []arrow.DataType) (t arrow.DataType, err 
 	if literals && isNull(t) {
 		t = types.String
 	} else if literals {
-		t = widenedFor(withoutNullTypes(t), args...)
+		t = widenedFor(types.WithoutNulls(t), args...)
 	}
 	for i, u := range argTypes {
 		if args[i], err = coerce(args[i], u, t); err != nil {
@@ -67,20 +67,6 @@ func widenedFor(t arrow.DataType, args ...node) arrow.DataType {
 		}
 	}
 	return t
-}
-
-// withoutNullTypes gives the type string to the untyped children of t, as in ARRAY[] or {a: null}.
-func withoutNullTypes(t arrow.DataType) arrow.DataType {
-	if !types.IsNested(t) {
-		return t
-	}
-	children := types.Children(t)
-	for i, c := range children {
-		if children[i] = withoutNullTypes(c); isNull(c) {
-			children[i] = types.String
-		}
-	}
-	return types.WithChildren(t, children)
 }
 
 // commonType returns the type to which values of both a and b convert implicitly.

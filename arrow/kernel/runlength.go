@@ -1,11 +1,11 @@
 package kernel
 
 import (
-	"strings"
 	"time"
 
 	"github.com/ncruces/go-strftime"
 
+	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
@@ -18,7 +18,7 @@ type stringRun struct {
 // formatRuns formats timestamps as runs. Streams are roughly in time order, so consecutive rows
 // usually have the same result.
 func formatRuns(format string, times []int64) (runs []stringRun) {
-	unit := resolution(format)
+	unit := strfunc.TimeResolution(format)
 	from, to := int64(0), int64(0) // the time range of the current run
 	for i, t := range times {
 		if t < from || t >= to {
@@ -69,25 +69,4 @@ func runsToBuffers(m *meter, runs []stringRun, n int) (offsets []int32, data []b
 		from = r.end
 	}
 	return offs, b
-}
-
-// directiveUnits lists the strftime directives that are finer than a day, finest first.
-var directiveUnits = []struct {
-	letters string
-	unit    time.Duration
-}{
-	{"fLNQ", time.Microsecond},
-	{"SsTXrc+", time.Second},
-	{"HkIlMpPR", time.Minute},
-}
-
-// resolution returns the length in microseconds of the intervals in which a format's output is
-// constant. Literal letters may make it underestimate, which is safe.
-func resolution(format string) int64 {
-	for _, f := range directiveUnits {
-		if strings.ContainsAny(format, f.letters) {
-			return f.unit.Microseconds()
-		}
-	}
-	return (24 * time.Hour).Microseconds()
 }

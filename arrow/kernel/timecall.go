@@ -76,7 +76,7 @@ func (o overload) accepts(args []node, argTypes []arrow.DataType) bool {
 // bind converts the arguments, and reports invalid literals before any row is read.
 func (o overload) bind(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	c := &timeCall{args: slices.Clone(args), lookups: make([]lookupCache, len(args)), run: o.run, typ: o.result}
-	common := commonTimestamp(argTypes)
+	common := types.CommonTimestamp(argTypes)
 	if c.typ == nil {
 		c.typ = common
 	}
@@ -102,22 +102,6 @@ func (o overload) bind(args []node, argTypes []arrow.DataType) (node, arrow.Data
 		}
 	}
 	return c, c.typ, nil
-}
-
-// commonTimestamp returns the common type of the timestamps in a list. As in PostgreSQL, dates and
-// literals on their own count as instants.
-func commonTimestamp(list []arrow.DataType) (common arrow.DataType) {
-	for _, t := range list {
-		if isTimestamp(t) && common == nil {
-			common = t
-		} else if isTimestamp(t) {
-			common = commonInstant(common, t)
-		}
-	}
-	if common == nil {
-		return types.TimestampTZ
-	}
-	return common
 }
 
 // temporalLiteral parses a constant of a temporal type.

@@ -191,20 +191,6 @@ func compareIntervals(op plan.ExprOp, a, b node) node {
 	return &stringCompare{op, span(a), span(b)}
 }
 
-// commonInstant returns the type that holds the values of two date or timestamp types.
-func commonInstant(t, u arrow.DataType) arrow.DataType {
-	order := []arrow.DataType{
-		types.Date, types.TimestampUnzoned, types.LocalTimestamp, types.TimestampTZ, types.Timestamp,
-	}
-	rank := func(t arrow.DataType) int {
-		if s, ok := t.(*arrow.TimestampType); ok {
-			return slices.Index(order, arrow.DataType(types.CanonicalTimestamp(s)))
-		}
-		return 0
-	}
-	return order[max(rank(t), rank(u))]
-}
-
 // coerceBranches parses the string literals among the branches of a conditional, in place, if
 // another branch is temporal.
 func coerceBranches(args []node, argTypes []arrow.DataType) (err error) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -106,9 +107,9 @@ func (c *filter) count(rows []int32) (n int) {
 		return len(rows)
 	}
 	if len(rows) == len(c.pass) {
-		return kernel.CountTrue(c.pass)
+		return vector.CountTrue(c.pass)
 	}
-	pass := kernel.BytesOf(c.pass)
+	pass := vector.AsBytes(c.pass)
 	for _, row := range rows {
 		n += int(pass[row])
 	}
@@ -134,7 +135,7 @@ func filterMasks(filters []*filter, n int, dst []uint64) []uint64 {
 		all := always
 		for i, c := range filters {
 			if c != nil {
-				all |= uint64(kernel.BytesOf(c.pass)[row]) << (i & 63)
+				all |= uint64(vector.AsBytes(c.pass)[row]) << (i & 63)
 			}
 		}
 		dst[row] = all
@@ -149,7 +150,7 @@ func byteMasks(filters []*filter, always byte, dst []uint64) {
 		all := uint64(always) * 0x0101010101010101
 		for i, c := range filters {
 			if c != nil {
-				all |= binary.LittleEndian.Uint64(kernel.BytesOf(c.pass)[row:]) << (i & 7)
+				all |= binary.LittleEndian.Uint64(vector.AsBytes(c.pass)[row:]) << (i & 7)
 			}
 		}
 		for k := range dst[row : row+8] {

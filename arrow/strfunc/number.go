@@ -1,24 +1,18 @@
-package kernel
+package strfunc
 
 import (
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/apache/arrow-go/v18/arrow"
-
-	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// numberTemplate is a compiled format of to_char or to_number, such as FM9,990.00.
-type numberTemplate struct {
+// NumberTemplate is a compiled format of to_char or to_number, such as FM9,990.00.
+type NumberTemplate struct {
 	items           []string // "9" for any digit, ".", ",", "MI", or literal text after a quote
-	whole, fraction int      // numbers of digits
+	Whole, Fraction int      // numbers of digits
 	zeroFrom        int      // the first digit that is written even if it is a leading zero
 	zeroTo          int      // the end of the digits that are written even if they are trailing zeros
 	compact         bool     // FM: no padding
@@ -28,23 +22,19 @@ type numberTemplate struct {
 
 var numberPattern = regexp.MustCompile(`(?s)"[^"]*"?|FM|fm|MI|mi|EEEE|eeee|PL|pl|PR|pr|RN|rn|SG|sg|TH|th|SP|sp|.`)
 
-func newNumberTemplate(n node) (*numberTemplate, error) {
-	literal, ok := n.(*constString)
-	if !ok {
-		return nil, errors.New("the format of a number must be a string literal, such as 'FM9,990.00'")
-	}
-	format := literal.v
-	t, point, signed := &numberTemplate{zeroFrom: len(format), signs: " -"}, false, false
+// NewNumberTemplate compiles a format. It refuses the patterns that it does not implement.
+func NewNumberTemplate(format string) (*NumberTemplate, error) {
+	t, point, signed := &NumberTemplate{zeroFrom: len(format), signs: " -"}, false, false
 	for _, text := range numberPattern.FindAllString(format, -1) {
 		switch p := strings.ToUpper(text); {
 		case p == "9" || p == "0":
 			if p == "0" {
-				t.zeroFrom, t.zeroTo = min(t.zeroFrom, t.whole+t.fraction), t.whole+t.fraction+1
+				t.zeroFrom, t.zeroTo = min(t.zeroFrom, t.Whole+t.Fraction), t.Whole+t.Fraction+1
 			}
 			if t.items = append(t.items, "9"); point {
-				t.fraction++
+				t.Fraction++
 			} else {
-				t.whole++
+				t.Whole++
 			}
 			if t.signAfter {
 				return nil, errors.New("the pattern S must precede or follow all digits")
@@ -55,7 +45,7 @@ func newNumberTemplate(n node) (*numberTemplate, error) {
 			t.items = append(t.items, ",")
 		case (p == "." || p == "D") && !point:
 			t.items, point = append(t.items, "."), true
-		case p == "S" && !signed && t.whole == 0 && !point:
+		case p == "S" && !signed && t.Whole == 0 && !point:
 			t.signs, signed = "+-", true
 		case p == "S" && !signed:
 			t.signs, t.signAfter, signed = "", true, true
@@ -70,14 +60,14 @@ func newNumberTemplate(n node) (*numberTemplate, error) {
 			t.items = append(t.items, `"`+text)
 		}
 	}
-	if t.fraction == 0 && (point || t.whole == 0) {
+	if t.Fraction == 0 && (point || t.Whole == 0) {
 		return nil, fmt.Errorf("the format %.40q lacks digits: write 9 or 0 for each", format)
 	}
 	return t, nil
 }
 
-// format formats a number that is given in digits, with at most t.fraction decimal places.
-func (t *numberTemplate) format(number string) string {
+// Format formats a number that is given in digits, with at most t.Fraction decimal places.
+func (t *NumberTemplate) Format(number string) string {
 	number, negative := strings.CutPrefix(number, "-")
 	sign := func(signs string) string {
 		if signs != "" && negative {
@@ -117,27 +107,32 @@ func (t *numberTemplate) format(number string) string {
 }
 
 // digits returns one character for each digit of the template, and the range of those to write.
-func (t *numberTemplate) digits(number string) (digits string, first, end int) {
+func (t *NumberTemplate) digits(number string) (digits string, first, end int) {
 	whole, fraction, _ := strings.Cut(number, ".")
-	if end = t.whole + t.fraction; len(whole) > t.whole {
+	if end = t.Whole + t.Fraction; len(whole) > t.Whole {
 		return strings.Repeat("#", end), 0, end
 	}
-	first = t.whole - len(whole)
-	digits = strings.Repeat("0", first) + whole + fraction + strings.Repeat("0", t.fraction-len(fraction))
+	first = t.Whole - len(whole)
+	digits = strings.Repeat("0", first) + whole + fraction + strings.Repeat("0", t.Fraction-len(fraction))
 	if t.compact {
-		end = max(t.whole+len(strings.TrimRight(fraction, "0")), t.zeroTo)
+		end = max(t.Whole+len(strings.TrimRight(fraction, "0")), t.zeroTo)
 	}
-	if whole == "0" && end > t.whole { // a lone zero before decimal places is a leading zero
+	if whole == "0" && end > t.Whole { // a lone zero before decimal places is a leading zero
 		first++
 	}
 	return digits, min(first, t.zeroFrom), end
 }
 
-// parse returns the sign, the digits and the point in s. As in Postgres, each item of the template
+// Parse returns the sign, the digits and the point in s. As in Postgres, each item of the template
 // consumes about one character, and other characters than the expected ones are ignored.
-func (t *numberTemplate) parse(s string) string {
+func (t *NumberTemplate) Parse(s string) string {
 	sign, number, hasS, hasMI := "", "", t.signs == "+-" || t.signAfter, slices.Contains(t.items, "MI")
-	skip := func(n int) { s = s[charOffset(s, n):] }
+	skip := func(n int) {
+		for range n {
+			_, size := utf8.DecodeRuneInString(s)
+			s = s[size:]
+		}
+	}
 	takeSign := func() bool {
 		if sign != "" || !strings.HasPrefix(s, "-") && !strings.HasPrefix(s, "+") {
 			return false
@@ -161,7 +156,7 @@ func (t *numberTemplate) parse(s string) string {
 			}
 			_, fraction, point := strings.Cut(number, ".")
 			digit := s != "" && s[0]-'0' < 10
-			if digit && (!point || len(fraction) < t.fraction) || strings.HasPrefix(s, ".") && !point && t.fraction > 0 {
+			if digit && (!point || len(fraction) < t.Fraction) || strings.HasPrefix(s, ".") && !point && t.Fraction > 0 {
 				if number, s = number+s[:1], s[1:]; hasS && number != "." {
 					takeSign()
 				}
@@ -171,40 +166,4 @@ func (t *numberTemplate) parse(s string) string {
 		}
 	}
 	return sign + number
-}
-
-func toNumberOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	template, err := newNumberTemplate(args[1])
-	if err != nil {
-		return nil, nil, err
-	}
-	digits, t, err := stringFunction(template.parse).bind(args[:1], argTypes[:1])
-	if err != nil {
-		return nil, nil, err
-	}
-	return castOf(digits, t, fmt.Sprintf("decimal(%d, %d)", template.whole+template.fraction, template.fraction))
-}
-
-// numberToCharOf compiles to_char of a number.
-func numberToCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	template, err := newNumberTemplate(args[1])
-	if err != nil {
-		return nil, nil, err
-	}
-	n, t := unsignedOf(args[0], argTypes[0])
-	if isFloat(t) {
-		return rowByRow([]node{n}, types.String, func(a arguments) (string, error) {
-			x := a.float(0)
-			whole := strings.TrimPrefix(strconv.FormatFloat(x, 'f', 0, 64), "-")
-			if !isFinite(x) || len(whole)+template.fraction > reliableDigits(t) && template.fraction > 0 {
-				return "", fmt.Errorf("%v has fewer digits than the format: cast it to numeric", x)
-			}
-			return template.format(strconv.FormatFloat(x, 'f', template.fraction, 64)), nil
-		}), types.String, nil
-	}
-	n, from, _ := toDecimal(n, t)
-	to := min(from, int32(template.fraction))
-	return rowByRow([]node{withScale(n, from, to)}, types.String, func(a arguments) (string, error) {
-		return template.format(decimal.Format(a.decimal(0), to)), nil
-	}), types.String, nil
 }
