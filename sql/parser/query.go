@@ -27,7 +27,9 @@ func (p *parser) seesQuery(ahead int) bool {
 	switch first := p.peek(ahead + open).key; {
 	case first == "values" && p.peek(ahead+open+1).key != "(":
 		return false
-	case first != "select" && first != "with" && first != "values":
+	case first == "table" && p.peek(ahead+open+1).key == "(": // Flink's call of a table function
+		return false
+	case first != "select" && first != "with" && first != "values" && first != "table":
 		return false
 	}
 	continuations := []string{")", "union", "intersect", "except", "order", "limit", "offset", "fetch"}
