@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -137,4 +138,12 @@ func toVarchar(a arguments) (string, error) {
 		err = fmt.Errorf("%.40q is too long for varchar(%d)", a.str(0), a.int(1))
 	}
 	return s, err
+}
+
+// assert fails the row with a message if a condition is false.
+func assert(a arguments) (bool, error) {
+	if !a.values[0].Bools[a.row] {
+		return false, errors.New(strings.Clone(a.str(1)))
+	}
+	return true, nil
 }

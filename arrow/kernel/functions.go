@@ -57,6 +57,7 @@ var functions = map[string]function{
 	"lpad":             padFunction(true),
 	"rpad":             padFunction(false),
 	"to_varchar":       rowFunction(types.String, toVarchar, textParam, intParam),
+	"assert":           rowFunction(types.Boolean, assert, boolParam, textParam),
 	"ascii":            rowFunction(types.Int64, firstCodePoint, textParam),
 	"chr":              rowFunction(types.String, fromCodePoint, intParam),
 	"split_part":       rowFunction(types.String, splitPart, textParam, textParam, intParam),

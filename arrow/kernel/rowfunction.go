@@ -57,6 +57,7 @@ func isBinary(t arrow.DataType) bool { return t.ID() == arrow.BINARY }
 var (
 	textParam   = parameter{aString, types.String}
 	intParam    = parameter{anInt, types.Int64}
+	boolParam   = parameter{kind{"a boolean", isBool}, types.Boolean}
 	floatParam  = parameter{aNumber, types.Float64}
 	binaryParam = parameter{aString, types.Binary} // unlike for textParam, a literal may have escapes
 )

@@ -77,6 +77,7 @@ var reasons = sync.OnceValue(func() (all []reasonPattern) {
 		{`is not a valid (date|time|interval)`, string(InvalidTime)},
 		{`is not a valid|invalid JSON`, string(InvalidText)},
 		{`is too long for`, string(TooLong)},
+		{`cannot be null`, string(NotNullViolation)},
 		{`division by zero`, string(DivisionByZero)},
 		{`more than one row`, string(CardinalityViolation)},
 		{`^(sqrt\(|power\(0, -)`, "2201F"},
