@@ -3,11 +3,14 @@ package formats
 import (
 	"bytes"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -22,13 +25,18 @@ type jsonObject struct {
 	index   map[string]int  // members by name
 	known   map[string]bool // all fields, including pruned fields; nil disables counting unknown fields
 	visit   uint64          // sequence number of the current object
+	aliased []aliased       // its members that differ from a field only in case
 }
+
+// aliased is the position of a member's value.
+type aliased struct{ member, at int }
 
 // member is the cached decoding plan for one member name.
 type member struct {
 	name      string // as first seen, with quotes and colon: "id":
 	column    int    // in jsonObject.fields; -1 if it is not needed
 	next      int    // the predicted successor, or 0
+	alias     int    // the member whose name differs only in case, and whose column this one may fill; or 0
 	unknown   string // the path, if the source's schema lacks the member
 	resembles int    // with declared columns: the member that may be a misspelling of this one
 	seen      uint64 // the last visit that filled the column, or the last message with the unknown member
@@ -81,7 +89,7 @@ func newJSONObject(prefix string, depth int, columns []Column, known []string, d
 // filled. The positions of the fields in the builder are relative to base.
 func (d *jsonDecoder) appendMembers(to *batch.Builder, o *jsonObject, base int, m []byte, at int) (
 	found, end int, err error) {
-	o.visit++
+	o.visit, o.aliased = o.visit+1, o.aliased[:0]
 	if at = jsontext.SkipSpace(m, at+1); at < len(m) && m[at] == '}' {
 		return 0, at + 1, nil
 	}
@@ -104,7 +112,9 @@ func (d *jsonDecoder) appendMembers(to *batch.Builder, o *jsonObject, base int, 
 				return 0, at, inside(err, "."+v.Name)
 			}
 		} else {
-			if f.unknown != "" && f.seen != d.message {
+			if f.alias > 0 {
+				o.aliased = append(o.aliased, aliased{k, at})
+			} else if f.unknown != "" && f.seen != d.message {
 				f.seen, d.extras = d.message, append(d.extras, extra{o, k})
 			}
 			at = jsontext.SkipValue(m, at, o.depth+1)
@@ -116,11 +126,37 @@ func (d *jsonDecoder) appendMembers(to *batch.Builder, o *jsonObject, base int, 
 		case at < len(m) && m[at] == ',':
 			at = jsontext.SkipSpace(m, at+1)
 		case at < len(m) && m[at] == '}':
-			return found, at + 1, nil
+			if len(o.aliased) > 0 {
+				found, err = d.appendAliased(to, o, base, m, found)
+			}
+			return found, at + 1, err
 		default:
 			return 0, ^at, nil
 		}
 	}
+}
+
+// appendAliased fills the fields that no member with their exact name has filled, and adds them to found.
+func (d *jsonDecoder) appendAliased(to *batch.Builder, o *jsonObject, base int, m []byte, found int) (int, error) {
+	o.aliased = slices.DeleteFunc(o.aliased, func(a aliased) bool {
+		return o.members[o.members[a.member].alias].seen == o.visit
+	})
+	for _, a := range o.aliased {
+		f := &o.members[a.member]
+		exact := &o.members[f.alias]
+		v := &o.fields[exact.column]
+		if exact.seen != o.visit {
+			exact.seen, f.seen, found = o.visit, o.visit, found+1
+			if _, err := d.value(to, v, base+v.At, m, a.at); err != nil { // SkipValue has checked the syntax
+				return 0, inside(err, "."+v.Name)
+			}
+		} else if f.seen != o.visit {
+			first := slices.IndexFunc(o.aliased, func(b aliased) bool { return o.members[b.member].alias == f.alias })
+			problem := ambiguity(strings.Trim(o.members[o.aliased[first].member].name, `":`), strings.Trim(f.name, `":`))
+			return 0, inside(&valueError{problem: problem}, "."+v.Name)
+		}
+	}
+	return found, nil
 }
 
 // appendMissing appends a null to each field that the current object lacks.
@@ -167,16 +203,21 @@ func (d *jsonDecoder) lookup(o *jsonObject, m []byte, at int) (k, end int) {
 	}
 	if !ok {
 		f := member{column: -1}
+		f.alias = 1 + slices.IndexFunc(o.fields, func(v jsonValue) bool {
+			return Reads(v.Field, text.UnsafeString(name))
+		})
 		if !o.known[string(name)] {
 			// Input may have unboundedly many names. Once the cache is full, new names map to the
 			// sentinel.
-			if d.cached >= maxMembers {
+			if d.cached >= maxMembers && (f.alias == 0 || d.cached >= 2*maxMembers) {
 				return 0, end
 			}
-			if d.cached++; o.known != nil {
+			if d.cached++; o.known == nil {
+				if i := o.misspelling(string(name)); i >= 0 {
+					f.unknown, f.resembles = fmt.Sprintf("%s%s (declared as %s?)", o.prefix, name, o.fields[i].Name), i+1
+				}
+			} else if !d.knowsInAnyCase(o, string(name)) {
 				f.unknown = o.prefix + string(name)
-			} else if i := o.misspelling(string(name)); i >= 0 {
-				f.unknown, f.resembles = fmt.Sprintf("%s%s (declared as %s?)", o.prefix, name, o.fields[i].Name), i+1
 			}
 		}
 		k = len(o.members)
@@ -187,4 +228,17 @@ func (d *jsonDecoder) lookup(o *jsonObject, m []byte, at int) (k, end int) {
 		f.name = string(quoted) + ":"
 	}
 	return k, end
+}
+
+// knowsInAnyCase reports whether a member is another spelling of a field, which may be pruned.
+func (d *jsonDecoder) knowsInAnyCase(o *jsonObject, name string) bool {
+	if o == d.jsonObject {
+		return Topic{Columns: d.declared}.Knows(name)
+	}
+	for known := range o.known {
+		if len(o.fields) > 0 && IgnoresCase(o.fields[0].Field) && strings.EqualFold(known, name) {
+			return true
+		}
+	}
+	return false
 }

@@ -44,13 +44,16 @@ func newJSONValue(path string, depth int, c Column, described arrow.DataType) js
 			known = append(known, f.Name)
 		}
 		fields := Columns(arrow.NewSchema(types.StructOf(t.Fields()...).Fields(), nil))
+		for i := range fields {
+			fields[i].Metadata = c.Metadata
+		}
 		v.object = newJSONObject(path+".", depth, fields, known, all)
 	} else if children := types.Children(c.Type); children != nil {
 		last := len(children) - 1
 		if described != nil {
 			described = types.Children(described)[last]
 		}
-		element := Column{arrow.Field{Type: children[last], Nullable: true}, last}
+		element := Column{arrow.Field{Type: children[last], Nullable: true, Metadata: c.Metadata}, last}
 		v.element, v.width = new(newJSONValue(path+"[]", depth+1, element, described)), widthOf(element.Type)
 		if v.id == arrow.MAP {
 			v.width += 16 // the key, and its entry in the set of keys
@@ -213,7 +216,7 @@ func (d *jsonDecoder) anyValue(to *batch.Builder, v *jsonValue, col int, m []byt
 		}
 	}
 	if suits {
-		if parsed, ok := types.Parse(v.Type, text.UnsafeString(value)); ok {
+		if parsed, ok := v.parse(text.UnsafeString(value)); ok {
 			to.Append(col, parsed)
 			return end, nil
 		}

@@ -25,7 +25,7 @@ func AppendText(to *batch.Builder, c *Column, raw []byte) error {
 	if len(raw) > 4096 && textCells(c.Type, raw) > maxCells {
 		return inside(tooManyCells(), "."+c.Name).bad()
 	}
-	v, ok := types.Parse(c.Type, text.UnsafeString(raw))
+	v, ok := c.parse(text.UnsafeString(raw))
 	switch {
 	case ok:
 		to.Append(c.At, v)

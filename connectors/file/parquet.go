@@ -44,8 +44,8 @@ func openParquet(
 	o := parquet.ScanOptions{StartRow: row, MaxRows: env.MaxRows, Remote: remote(path)}
 	o.Dictionaries = env.Dictionaries && env.Predicate == nil
 	for _, c := range schema.Fields() {
-		o.Columns = append(o.Columns, f.Schema().FieldIndices(c.Name)[0])
-		o.Types = append(o.Types, c.Type)
+		at, t, _ := conform.Find(c, f.Schema()) // checkColumns has found it
+		o.Columns, o.Types = append(o.Columns, at), append(o.Types, t)
 	}
 	if env.Predicate != nil {
 		pushDownFilter(&o, env.Predicate, schema)

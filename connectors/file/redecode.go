@@ -20,7 +20,7 @@ func (s Source) Redecode(ctx context.Context, env connectors.Env, schema *arrow.
 	if _, err := s.partitionsOf(path, schema, 1); err != nil {
 		return nil, err
 	}
-	all := formats.Columns(schema)
+	all := formats.Columns(formats.Marked(schema, s.Schema))
 	stored := slices.DeleteFunc(slices.Clone(all), func(c formats.Column) bool { return s.isPartition(c.Name) })
 	decoders := map[string]formats.Decoder{} // by context, since a file may have been replaced
 	return func(to *batch.Builder, raw, saved []byte) (err error) {
@@ -71,6 +71,9 @@ func (s Source) decoderOf(ctx context.Context, env connectors.Env, path string, 
 	}
 	if s.CSV.NoHeader && declared != nil {
 		was.Header = append(columnNames(declared), was.Header[min(len(was.Header), declared.NumFields()):]...)
+	}
+	if err := s.respell(path, was.Header); err != nil {
+		return nil, err
 	}
 	for _, c := range columns {
 		if err := s.checkHeader(path, stringColumns([]string{c.Name}), was.Header); err != nil {

@@ -34,8 +34,11 @@ func (e *missingColumnsError) Error() string {
 func checkColumns(path string, wanted, has *arrow.Schema) error {
 	e := &missingColumnsError{path: path}
 	for _, f := range wanted.Fields() {
-		of, ok := has.FieldsByName(f.Name)
-		if !ok || of[0].Type.ID() == arrow.NULL && f.Type.ID() != arrow.STRING {
+		at, _, err := conform.Find(f, has)
+		if err != nil {
+			return invalidf("read %s: %v", path, err)
+		}
+		if at < 0 || has.Field(at).Type.ID() == arrow.NULL && f.Type.ID() != arrow.STRING {
 			e.fields = append(e.fields, f)
 		}
 	}
@@ -156,7 +159,14 @@ func (s Source) overrideTypes(env connectors.Env, merged *arrow.Schema) (*arrow.
 	if err != nil {
 		return nil, err
 	}
-	fields := env.Known.KeepTypes(merged.Fields(), declared)
+	fields, names := merged.Fields(), columnNames(merged)
+	if err := s.respell(s.URL, names); err != nil {
+		return nil, err
+	}
+	for i := range fields {
+		fields[i].Name = names[i]
+	}
+	fields = env.Known.KeepTypes(fields, declared)
 	for i, f := range fields {
 		now := merged.Field(i).Type
 		kept := !arrow.TypeEqual(now, f.Type) && !arrow.TypeEqual(now, batch.Canonical(f.Type))
@@ -174,8 +184,8 @@ func (s Source) overrideTypes(env connectors.Env, merged *arrow.Schema) (*arrow.
 	}
 	if s.Schema != nil && s.Watch > 0 { // it learns of new columns in no other way
 		for _, f := range s.withoutPartitions(declared).Fields() {
-			if f.Nullable = true; !merged.HasField(f.Name) {
-				fields = append(fields, f)
+			if !slices.Contains(names, f.Name) {
+				fields = append(fields, arrow.Field{Name: f.Name, Type: f.Type, Nullable: true})
 			}
 		}
 	}

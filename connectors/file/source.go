@@ -172,7 +172,7 @@ func (s Source) declared() (*arrow.Schema, error) {
 				return nil, invalidf("column %q has type %s, which cannot be read from text", f.Name, f.Type)
 			}
 		}
-		return batch.NormalizeSchema(s.Schema), nil
+		return formats.Marked(batch.NormalizeSchema(s.Schema), s.Schema), nil
 	}
 	if s.Like == nil {
 		return nil, nil
@@ -311,11 +311,11 @@ func (s Source) openFile(
 	}
 	switch f {
 	case Parquet:
-		return openParquet(path, in, schema, env, at)
+		return openParquet(path, in, formats.Marked(schema, s.Schema), env, at)
 	case Avro:
 		return s.openAvro(path, in, schema, env, at)
 	case Arrow:
-		return openArrow(path, in, schema, env.MaxRows, at)
+		return openArrow(path, in, formats.Marked(schema, s.Schema), env.MaxRows, at)
 	}
 	return s.openTextFile(ctx, env, path, in, schema, was, at, changed != nil)
 }

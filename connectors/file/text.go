@@ -82,7 +82,7 @@ func (r *textReader) begin(ctx context.Context) error {
 		r.from = nil
 	}
 	topic := formats.Topic{Known: r.source.known, Described: r.source.described}
-	all := formats.Columns(r.schema)
+	all := formats.Columns(formats.Marked(r.schema, r.source.Schema))
 	var err error
 	if r.source.Debezium {
 		r.decode, err = r.source.changes().NewDecoder(ctx, topic, all)
@@ -269,7 +269,24 @@ func (s Source) readHeader(in *recordScanner, h *header) error {
 	if s.CSV.NoHeader {
 		in.rewind(begin)
 	}
+	if err := s.respell(in.path, names); err != nil {
+		return err
+	}
 	h.names, h.rows = names, in.here()
+	return nil
+}
+
+// respell replaces the names of a file's columns with the declared names that match them.
+func (s Source) respell(path string, names []string) error {
+	for i := 0; s.Schema != nil && i < s.Schema.NumFields(); i++ {
+		f := s.Schema.Field(i)
+		at, err := formats.Match(f.Name, formats.IgnoresCase(f), len(names), func(i int) string { return names[i] })
+		if err != nil {
+			return invalidf("read %s: %v", path, err)
+		} else if at >= 0 {
+			names[at] = f.Name
+		}
+	}
 	return nil
 }
 

@@ -77,7 +77,7 @@ func (d *decoder) readChanges(ctx context.Context, o debezium.Options, topic for
 		d.key = nil
 	}
 	var fields []arrow.Field // formats without field names need all of the value's columns
-	for _, f := range cmp.Or(topic.Described, schema).Fields() {
+	for _, f := range formats.Marked(cmp.Or(topic.Described, schema), topic.Columns).Fields() {
 		if _, metadata := recordTypes[f.Name]; !metadata {
 			fields = append(fields, f)
 		}

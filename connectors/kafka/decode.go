@@ -94,7 +94,8 @@ func newDecoder(ctx context.Context, s Source, topic formats.Topic, number int32
 	// Key and metadata columns are hidden from the format, which would otherwise look for them in
 	// the message and append to them a second time.
 	var value, key []formats.Column
-	for _, c := range formats.Columns(schema) {
+	marked := formats.Marked(schema, s.Schema)
+	for _, c := range formats.Columns(marked) {
 		if c.Name == KeyColumn {
 			key = append(key, c)
 		} else if _, ok := recordTypes[c.Name]; !ok {
@@ -109,7 +110,7 @@ func newDecoder(ctx context.Context, s Source, topic formats.Topic, number int32
 		}
 	}
 	if s.ReadsChanges() {
-		return d, d.readChanges(ctx, s.changes(), topic, schema)
+		return d, d.readChanges(ctx, s.changes(), topic, marked)
 	}
 	if _, counts := s.format().(formats.JSON); len(value) > 0 || counts { // a JSON value may hold several rows
 		d.value, err = s.format().NewDecoder(ctx, topic, value)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
 )
 
 // arrayElement is the element type of an array, with domains resolved.
@@ -49,14 +50,9 @@ func (c *sourceColumn) parser(t arrow.DataType) valueParser {
 
 // fields returns the table's columns with the types that the run reads them as.
 func (s Source) fields(ctx context.Context, db *pgx.Conn, env connectors.Env, c *catalog) ([]arrow.Field, error) {
-	declared := cmp.Or(s.Columns, arrow.NewSchema(nil, nil))
-	for _, f := range declared.Fields() {
-		if column := c.column(f.Name); column == nil {
-			return nil, invalid("table %s has no column %q: remove it from columns", s.Table, f.Name)
-		} else if !column.readableAs(f.Type) {
-			return nil, invalid("column %q of table %s is %s, which cannot be read as %s: convert it in a select",
-				f.Name, s.Table, c.table.column(f.Name).sqlType, types.Name(f.Type))
-		}
+	declared, err := s.declared(c)
+	if err != nil {
+		return nil, err
 	}
 	var fields []arrow.Field
 	for _, column := range c.Columns {
@@ -71,7 +67,29 @@ func (s Source) fields(ctx context.Context, db *pgx.Conn, env connectors.Env, c 
 		}
 		fields = append(fields, f)
 	}
-	return env.Known.KeepTypes(fields, s.Columns), nil
+	return env.Known.KeepTypes(fields, declared), nil
+}
+
+// declared returns the types that Columns overrides, by the names in the table. It omits a column of SQL
+// that cannot be decoded as its type, because SQL casts it.
+func (s Source) declared(c *catalog) (*arrow.Schema, error) {
+	var fields []arrow.Field
+	for _, f := range cmp.Or(s.Columns, arrow.NewSchema(nil, nil)).Fields() {
+		at, err := formats.Match(f.Name, formats.IgnoresCase(f), len(c.Columns),
+			func(i int) string { return c.Columns[i].Name })
+		switch {
+		case err != nil:
+			return nil, invalid("table %s: %v", s.Table, err)
+		case at < 0:
+			return nil, invalid("table %s has no column %q: remove it from columns", s.Table, f.Name)
+		case c.Columns[at].readableAs(f.Type):
+			fields = append(fields, arrow.Field{Name: c.Columns[at].Name, Type: f.Type})
+		case !formats.IsSQL(f):
+			return nil, invalid("column %q of table %s is %s, which cannot be read as %s: convert it in a select",
+				f.Name, s.Table, c.table.column(f.Name).sqlType, types.Name(f.Type))
+		}
+	}
+	return arrow.NewSchema(fields, nil), nil
 }
 
 // hasIrregularArrays reports whether a sample of the table has an array that a list cannot hold. It

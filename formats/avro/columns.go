@@ -175,7 +175,7 @@ func decimalReader(s *schema, c *formats.Column) read {
 		if ok {
 			var exact bool
 			v, exact, ok = decimal.Rescale(v, s.scale, t.Scale)
-			ok = ok && exact && decimal.Fits(v, t.Precision)
+			ok = ok && (exact || formats.IsSQL(c.Field)) && decimal.Fits(v, t.Precision)
 		}
 		if !ok {
 			in.fail(formats.BadValue(c.Name, "column %q: the value does not fit %s", c.Name, t))

@@ -58,13 +58,14 @@ func (f Files) NewReader(file *io.SectionReader, t formats.Topic, columns *arrow
 		return nil, damaged("it has none of the source's columns, such as %q", t.Known[0])
 	}
 	r := &fileReader{container: c, plans: schemas.Plans[*plan]{}, columns: columns, maxRows: maxRows}
+	marked := formats.Columns(formats.Marked(columns, t.Columns))
 	if f.changes != nil {
 		o := *f.changes
 		o.Format = Format{parsed: c.schema}
-		r.changes, err = o.NewDecoder(context.Background(), t, formats.Columns(columns))
+		r.changes, err = o.NewDecoder(context.Background(), t, marked)
 	} else {
 		r.plan, err = r.plans.Get(nil, func(int) (*plan, error) {
-			return rootPlan(c.schema, t, formats.Columns(columns), noDefaults)
+			return rootPlan(c.schema, t, marked, noDefaults)
 		})
 	}
 	if err != nil {

@@ -1,8 +1,6 @@
 package avro
 
 import (
-	"slices"
-
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -58,7 +56,7 @@ func rootPlan(s *schema, t formats.Topic, columns []formats.Column, wanted func(
 	}
 	p.AddNested(t, columnsOf(s))
 	for i, f := range s.fields {
-		if p.steps[i].op == opSkip && t.Known != nil && !slices.Contains(t.Known, f.name) {
+		if p.steps[i].op == opSkip && t.Known != nil && !t.Knows(f.name) {
 			p.Unknown = append(p.Unknown, f.name)
 		}
 	}
@@ -72,8 +70,12 @@ func (r resolver) newPlan(s *schema, columns []formats.Column, nameOf func(int) 
 	columnOf := map[*field]int{}
 	var unmatched []int
 	for i := range columns {
-		if f := s.field(nameOf(i)); f != nil {
-			columnOf[f] = i
+		at, err := formats.Match(nameOf(i), formats.IgnoresCase(columns[i].Field), len(s.fields),
+			func(k int) string { return s.fields[k].name })
+		if err != nil {
+			return nil, err
+		} else if at >= 0 {
+			columnOf[&s.fields[at]] = i
 		} else {
 			unmatched = append(unmatched, i)
 		}

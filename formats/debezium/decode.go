@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
@@ -26,8 +27,9 @@ type Record struct {
 type Decoder struct {
 	options            Options
 	keys, values       columnGroup
-	op, version, time  int            // builder columns; time is -1 if it is not read
-	index              map[string]int // builder column by name; -1 if the job does not read it
+	op, version, time  int              // builder columns; time is -1 if it is not read
+	index              map[string]int   // builder column by name; -1 if the job does not read it
+	anyCase            []formats.Column // those that ignore the case of their names
 	unknown            map[string]int64
 	countUnknown       bool
 	valueJSON, keyJSON Transcoder      // nil if the format has none
@@ -64,7 +66,13 @@ func (o Options) NewDecoder(ctx context.Context, t formats.Topic, columns []form
 				group = &d.keys
 			}
 			group.columns = append(group.columns, c)
-			group.converters = append(group.converters, converter{encoding: cmp.Or(o.Encodings[c.Name], inferred[c.Name])})
+			group.converters = append(group.converters, converter{
+				encoding: cmp.Or(o.Encodings[c.Name], inferred[c.Name]),
+				anyCase:  formats.IgnoresCase(c.Field),
+			})
+			if formats.IgnoresCase(c.Field) {
+				d.anyCase = append(d.anyCase, c)
+			}
 		}
 	}
 	for _, m := range []*image{&d.before, &d.after, &d.recordKey} {
@@ -207,9 +215,17 @@ func (d *Decoder) load(m *image, object []byte, schema *Schema, plain bool) {
 	}
 	for name, value := range jsontext.Children(object) {
 		at, known := d.index[string(name)]
+		for i := 0; !known && i < len(d.anyCase); i++ {
+			if c := &d.anyCase[i]; strings.EqualFold(c.Name, text.UnsafeString(name)) {
+				if at, known = c.At, true; m.values[at] != nil { // the exact name wins
+					at = -1
+				}
+			}
+		}
 		if known && at >= 0 {
 			m.values[at] = value
-		} else if !known && d.countUnknown && m == &d.after && len(d.unknown) < maxUnknown {
+		} else if !known && d.countUnknown && m == &d.after && len(d.unknown) < maxUnknown &&
+			!d.topic.Knows(text.UnsafeString(name)) {
 			if d.unknown == nil {
 				d.unknown = map[string]int64{}
 			}

@@ -88,7 +88,7 @@ func (o Options) Describe(ctx context.Context, env connectors.Env, t formats.Top
 	}
 	var fields []arrow.Field
 	if t.Columns != nil {
-		fields = batch.NormalizeSchema(t.Columns).Fields()
+		fields = formats.Marked(batch.NormalizeSchema(t.Columns), t.Columns).Fields()
 	}
 	if i := indexOf(fields, TimeColumn); i >= 0 {
 		metadata = append(slices.Clip(metadata), arrow.Field{Name: TimeColumn, Type: types.Timestamp})
@@ -118,6 +118,7 @@ func (o Options) Describe(ctx context.Context, env connectors.Env, t formats.Top
 	}
 	fields = append(fields, arrow.Field{Name: connectors.VersionColumn, Type: types.Binary})
 	for i := range fields {
+		fields[i].Metadata = arrow.Metadata{}
 		fields[i].Nullable = true // deletes and truncations have no values
 	}
 	return connectors.WithEncodings(connectors.ChangeSchema(fields, o.Key), encodings), nil

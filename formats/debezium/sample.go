@@ -143,8 +143,9 @@ func (s *sample) observeRow(into *infer.Sample, row []byte, schema *Schema) {
 		if ok && (field == nil && !s.Upserts || types.IsNumeric(field.columnType())) {
 			s.widen(name, decimalType(decimal.MaxDigits, max(scale, variableScale)))
 		}
-		if i := indexOf(s.declared, name); i >= 0 && (field == nil || field.Name == "") {
-			s.observeEncoding(name, value, s.declared[i].Type)
+		i := slices.IndexFunc(s.declared, func(f arrow.Field) bool { return formats.Reads(f, name) })
+		if i >= 0 && (field == nil || field.Name == "") {
+			s.observeEncoding(s.declared[i].Name, value, s.declared[i].Type)
 		}
 		object = append(append(appendName(object, name), value...), ',')
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -120,7 +121,15 @@ func (s *Schema) child(name string) *Schema {
 			}
 		}
 	}
-	return s.byName[name]
+	if f := s.byName[name]; f != nil {
+		return f
+	}
+	for _, f := range s.Fields { // see formats.IgnoresCase
+		if f != nil && strings.EqualFold(f.Field, name) {
+			return f
+		}
+	}
+	return nil
 }
 
 // Table returns the columns of the rows in a change event, or an error of kind Invalid if s

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/formats"
 )
 
 // The values of Options.Encodings.
@@ -36,6 +37,7 @@ var units = map[string]time.Duration{
 type converter struct {
 	encoding string // for values without a schema; may be empty
 	embedded bool   // without a schema, a string in a json column holds a document
+	anyCase  bool   // see formats.IgnoresCase
 }
 
 // append converts v, which must be valid JSON, for a column of type t.
@@ -69,7 +71,9 @@ func (c converter) appendChildren(dst, v []byte, t arrow.DataType, s *Schema) (_
 	for name, child := range jsontext.Children(v) {
 		i, ok := len(children)-1, true
 		if fields, isStruct := t.(*arrow.StructType); isStruct {
-			i, ok = fields.FieldIdx(text.UnsafeString(name))
+			i, _ = formats.Match(text.UnsafeString(name), c.anyCase, len(children), // no two differ only in case
+				func(i int) string { return fields.Field(i).Name })
+			ok = i >= 0
 		}
 		if !ok {
 			continue

@@ -3,7 +3,6 @@ package protobuf
 import (
 	"encoding/binary"
 	"fmt"
-	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -60,10 +59,9 @@ func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, t forma
 		return nil, err
 	}
 	p.AddNested(t, columnsOf(m))
-	known := t.Known
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
-		if known != nil && !slices.Contains(known, string(f.Name())) && !slices.Contains(known, f.JSONName()) {
+		if t.Known != nil && !t.Knows(string(f.Name())) && !t.Knows(f.JSONName()) {
 			p.Unknown = append(p.Unknown, string(f.Name()))
 		}
 	}
@@ -75,7 +73,10 @@ func (p *plan) nested(m protoreflect.MessageDescriptor, columns []formats.Column
 	p = &plan{budget: p.budget, byNumber: map[protowire.Number]*entry{}}
 	for i, c := range columns {
 		e := &entry{column: c}
-		if f := fieldNamed(m, names[i]); f != nil {
+		f, err := fieldFor(m, names[i], formats.IgnoresCase(c.Field))
+		if err != nil {
+			return nil, err
+		} else if f != nil {
 			if e = p.entryFor(f); e.op != opSkip {
 				return nil, formats.BadValue(c.Name, "columns %q and %q name the same field", e.column.Name, c.Name)
 			}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
 
@@ -70,6 +71,23 @@ func fieldNamed(m protoreflect.MessageDescriptor, name string) protoreflect.Fiel
 		return f
 	}
 	return m.Fields().ByJSONName(name)
+}
+
+// fieldFor is fieldNamed with the fallback of formats.Match.
+func fieldFor(m protoreflect.MessageDescriptor, name string, ignoreCase bool) (protoreflect.FieldDescriptor, error) {
+	if f := fieldNamed(m, name); f != nil {
+		return f, nil
+	}
+	at, err := formats.Match(name, ignoreCase, m.Fields().Len(), func(i int) string {
+		if f := m.Fields().Get(i); strings.EqualFold(f.JSONName(), name) {
+			return f.JSONName()
+		}
+		return string(m.Fields().Get(i).Name())
+	})
+	if at < 0 {
+		return nil, err
+	}
+	return m.Fields().Get(at), nil
 }
 
 // oneofOf returns the oneof of a field, or nil. It ignores the synthetic oneof of an optional field.

@@ -72,7 +72,7 @@ func (in Input) NewDecoder(ctx context.Context, env connectors.Env, schema *arro
 		return nil, nil, err
 	}
 	var columns []formats.Column
-	for _, c := range formats.Columns(schema) {
+	for _, c := range formats.Columns(formats.Marked(schema, t.Columns)) {
 		if arrow.NewSchema(in.Metadata, nil).HasField(c.Name) && !payload.HasField(c.Name) {
 			metadata = append(metadata, c)
 		} else {

@@ -32,7 +32,7 @@ var ErrTooLarge = &formats.Bad{
 // are paths for error messages. Their positions depend on the builder, and are left unset.
 func Children(c formats.Column) (children []formats.Column) {
 	for i, t := range types.Children(c.Type) {
-		f := arrow.Field{Name: c.Name, Type: t, Nullable: c.Type.ID() != arrow.MAP || i > 0}
+		f := arrow.Field{Name: c.Name, Type: t, Nullable: c.Type.ID() != arrow.MAP || i > 0, Metadata: c.Metadata}
 		if s, ok := c.Type.(*arrow.StructType); ok {
 			f.Name += "." + s.Field(i).Name
 		}
@@ -130,25 +130,27 @@ func Items(c array.ListLike) func(i int) []int {
 func (u *Usage) AddNested(t formats.Topic, message *arrow.Schema) {
 	for i := 0; t.Described != nil && i < message.NumFields(); i++ {
 		if known, ok := t.Described.FieldsByName(message.Field(i).Name); ok {
-			u.addMissing(known[0].Name, message.Field(i).Type, known[0].Type)
+			anyCase := formats.IgnoresCase(formats.Marked(arrow.NewSchema(known, nil), t.Columns).Field(0))
+			u.addMissing(known[0].Name, message.Field(i).Type, known[0].Type, anyCase)
 		}
 	}
 }
 
-func (u *Usage) addMissing(path string, has, known arrow.DataType) {
+func (u *Usage) addMissing(path string, has, known arrow.DataType, anyCase bool) {
 	if has.ID() != known.ID() || !types.IsNested(has) {
 		return
 	}
 	s, ok := has.(*arrow.StructType)
 	if !ok {
 		for i, child := range types.Children(has) {
-			u.addMissing(path+"[]", child, types.Children(known)[i])
+			u.addMissing(path+"[]", child, types.Children(known)[i], anyCase)
 		}
 		return
 	}
+	fields := known.(*arrow.StructType).Fields()
 	for _, f := range s.Fields() {
-		if k, ok := known.(*arrow.StructType).FieldByName(f.Name); ok {
-			u.addMissing(path+"."+f.Name, f.Type, k.Type)
+		if k, _ := formats.MatchField(formats.SQLColumn(f, anyCase), fields); k >= 0 {
+			u.addMissing(path+"."+f.Name, f.Type, fields[k].Type, anyCase)
 		} else {
 			u.Unknown = append(u.Unknown, path+"."+f.Name)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -30,9 +31,15 @@ func Batch(rec arrow.RecordBatch, schema *arrow.Schema, dictionaries bool) (arro
 	out := make([]arrow.Array, schema.NumFields())
 	defer vector.Release(out)
 	for i, f := range schema.Fields() {
-		err := errMissing
-		if at := rec.Schema().FieldIndices(f.Name); len(at) > 0 {
-			out[i], err = column(rec.Column(at[0]), f.Type, dictionaries)
+		at, t, err := Find(f, rec.Schema())
+		if err == nil && at < 0 {
+			err = errMissing
+		}
+		if err == nil {
+			out[i], err = column(rec.Column(at), t, dictionaries)
+		}
+		if err == nil {
+			out[i] = rename(out[i], f.Type)
 		}
 		if err == nil && !f.Nullable && out[i].NullN() > 0 {
 			err = errors.New("has nulls, but was a required column in the files of the job's first start")
@@ -40,6 +47,9 @@ func Batch(rec arrow.RecordBatch, schema *arrow.Schema, dictionaries bool) (arro
 		if err != nil {
 			return nil, base.WithKind(base.Invalid, fmt.Errorf("column %q %w", f.Name, err))
 		}
+	}
+	if slices.ContainsFunc(schema.Fields(), formats.IsSQL) {
+		schema = batch.NormalizeSchema(schema)
 	}
 	return array.NewRecordBatch(batch.SchemaOf(schema, out), out, rec.NumRows()), nil
 }
