@@ -42,26 +42,29 @@ type roleLine[P, R any] struct {
 	Role   R     `embed:"" group:"Network"`
 }
 
-// CoordinatorMain is like Main, but always runs the coordinator subcommand. about is the
-// description in --help. For schemes, see Buckets.
-func CoordinatorMain[P any](about string, build func(P) *sabot.Job, schemes ...objstore.Scheme) {
-	roleMain(about, build, schemes, executeCoordinator)
+// CoordinatorMain is like Main, but always runs the coordinator subcommand. It ignores AfterEnd.
+func CoordinatorMain[P any](build func(P) *sabot.Job, opts ...Option[P]) {
+	roleMain(build, opts, executeCoordinator)
 }
 
-// WorkerMain is like Main, but always runs the worker subcommand. about is the description in
-// --help. For schemes, see Buckets.
-func WorkerMain[P any](about string, build func(P) *sabot.Job, schemes ...objstore.Scheme) {
-	roleMain(about, build, schemes, executeWorker)
+// WorkerMain is like Main, but always runs the worker subcommand. It ignores AfterEnd.
+func WorkerMain[P any](build func(P) *sabot.Job, opts ...Option[P]) {
+	roleMain(build, opts, executeWorker)
 }
 
-func roleMain[P, R any](about string, build func(P) *sabot.Job, schemes []objstore.Scheme,
+func roleMain[P, R any](build func(P) *sabot.Job, opts []Option[P],
 	execute func(context.Context, R, Options, io.Writer, io.Writer, *sabot.Job) int) {
+	var o mainOptions[P]
+	for _, opt := range opts {
+		opt(&o)
+	}
 	ctx, stop := signals()
 	var cl roleLine[P, R]
-	parsed, code := parse(&cl, os.Args, about, os.Stdout, os.Stderr)
+	parsed, code := parse(&cl, os.Args, o.about, os.Stdout, os.Stderr)
 	if parsed != nil {
-		code = execute(ctx, cl.Role, cl.Engine.options(os.Stdout, os.Stderr, schemes), os.Stdout, os.Stderr,
-			build(cl.Params))
+		opt := cl.Engine.options(os.Stdout, os.Stderr, o.buckets)
+		opt.Query = o.query
+		code = execute(ctx, cl.Role, opt, os.Stdout, os.Stderr, build(cl.Params))
 	}
 	stop()
 	os.Exit(code)

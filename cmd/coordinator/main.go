@@ -8,5 +8,5 @@ import (
 )
 
 func main() {
-	run.CoordinatorMain("Runs the coordinator of a job file.", jobs.Flags.Build, jobs.Buckets()...)
+	run.CoordinatorMain(jobs.Flags.Build, jobs.Options("Runs the coordinator of a job file.")...)
 }

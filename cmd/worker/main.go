@@ -8,5 +8,6 @@ import (
 )
 
 func main() {
-	run.WorkerMain("Runs a worker of a job file.", jobs.Flags.Build, jobs.Buckets()...)
+	run.WorkerMain(jobs.Flags.Build, run.About[jobs.Flags]("Runs a worker of a job file."),
+		run.Buckets[jobs.Flags](jobs.Buckets()...))
 }

@@ -24,9 +24,11 @@ type Flags struct {
 }
 
 // Main runs the job that the command line selects, and exits.
-func Main() {
-	run.Main(Flags.Build, run.About[Flags]("Runs a job file or an example."), run.Buckets[Flags](Buckets()...),
-		run.Queries[Flags](sql.QueryJob))
+func Main() { run.Main(Flags.Build, Options("Runs a job file or an example.")...) }
+
+// Options returns the options of a program that serves the web page.
+func Options(about string) []run.Option[Flags] {
+	return []run.Option[Flags]{run.About[Flags](about), run.Buckets[Flags](Buckets()...), run.Queries[Flags](sql.QueryJob)}
 }
 
 // Serve runs the job that the environment selects as a Lambda function. It does not return.
