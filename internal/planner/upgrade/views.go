@@ -19,6 +19,8 @@ func (d *decider) view(was, n *plan.Node) {
 	case !isNew && d.keepsView(was, n, old, t):
 		d.kept[t.Name] = old
 		d.report(n.Name, "", Kept, "")
+	case isNew && d.startsWithSources(n):
+		d.report(n.Name, "", New, seesAllRows)
 	case isNew && d.backfill(n):
 		d.report(n.Name, "", New, "it starts with the current rows of %q", from.Label())
 	case isNew:
