@@ -43,12 +43,13 @@ type Expansion struct {
 func (x *Expansion) Stream(s *Stream) *Stream { return x.streams[s.node] }
 
 // Own attributes the operators that are added from now on to a label and a source location, until the
-// returned function is called.
-func (x *Expansion) Own(label, location string) (restore func()) {
+// returned function is called. Unnamed operators are numbered within the scope, so that their names, by
+// which dead letters are replayed, do not depend on the rest of the job.
+func (x *Expansion) Own(scope, label, location string) (restore func()) {
 	j := x.Job
-	owner, at := j.owner, j.location
-	j.owner, j.location = label, location
-	return func() { j.owner, j.location = owner, at }
+	outer, owner, at := j.scope, j.owner, j.location
+	j.scope, j.owner, j.location = scope, label, location
+	return func() { j.scope, j.owner, j.location = outer, owner, at }
 }
 
 // View is like Stream.View, but also names the operator, whose state is the view.
@@ -101,7 +102,7 @@ func (j *Job) expand(earlier map[string]string, describe DescribeFunc) (*plan.Pl
 
 // repeat adds the counterpart of a node of the outline.
 func (x *Expansion) repeat(n *plan.Node, inputs []*Stream) *Stream {
-	defer x.Own(n.Owner, n.At)()
+	defer x.Own(n.Name, n.Owner, n.At)()
 	if build, ok := n.Impl.(func(*Expansion) *Stream); ok {
 		return build(x)
 	}

@@ -26,13 +26,14 @@ type Job struct {
 	problems []error
 	partial  bool   // Problem was called
 	location string // set by At; overrides the caller's file and line
-	unnamed  map[plan.NodeKind]int
+	unnamed  map[string]int
 	// automatic marks the nodes with generated names.
 	automatic map[*plan.Node]bool
 	// lateRows overrides Stream.Late for projections that are part of an operator.
 	lateRows  map[*plan.Node]func() *Stream
 	decisions map[string]string // set by Resolve
 	owner     string            // set by Expansion.Own
+	scope     string            // the prefix of generated names; see Expansion.Own
 }
 
 // NewJob returns an empty job. Its name is the prefix of its objects in the bucket, and may
@@ -41,7 +42,7 @@ func NewJob(name string) *Job {
 	return &Job{
 		name:      name,
 		at:        caller(),
-		unnamed:   map[plan.NodeKind]int{},
+		unnamed:   map[string]int{},
 		automatic: map[*plan.Node]bool{},
 		lateRows:  map[*plan.Node]func() *Stream{},
 	}
@@ -128,9 +129,13 @@ func (j *Job) add(kind plan.NodeKind, name string, impl any, inputs ...*Stream) 
 		n.Owner = j.owner
 	}
 	if name == "" {
-		j.unnamed[kind]++
+		stem := fmt.Sprintf("%s-", kind)
+		if j.scope != "" {
+			stem = fmt.Sprintf("%s.step-", j.scope)
+		}
+		j.unnamed[stem]++
 		j.automatic[n] = true
-		n.Name = fmt.Sprintf("%s-%d", kind, j.unnamed[kind])
+		n.Name = fmt.Sprint(stem, j.unnamed[stem])
 	} else if why := badName(name); why != "" {
 		j.problem(n.At, "the name %q %s", name, why)
 	}

@@ -14,7 +14,8 @@ import (
 )
 
 // The example shop.sql has Postgres' own answers through random transactions: in short runs, and in a
-// cluster with kills. Halfway, it gains a result over one of its views.
+// cluster with kills. Halfway, it gains a result over one of its views, and one with an outer join,
+// a correlated subquery and a top-N over columns whose declared types differ from those of the table.
 func TestSQLJobOverCapturedTables(t *testing.T) {
 	tier.Integration(t)
 	example, err := os.ReadFile("../examples/shop/shop.sql")
@@ -23,8 +24,16 @@ func TestSQLJobOverCapturedTables(t *testing.T) {
 	}
 	const cities = `select city, count(*) orders, sum(amount) revenue from orders o, customers c where c.id = customer group by 1`
 	const best = `select city from (` + cities + `) c where revenue > (select avg(revenue) from (` + cities + `) c)`
+	const ranks = `select id, city, (select count(*) from wide w where w.customer = x.customer and w.amount > x.amount)
+		from (select o.*, city, rank() over (partition by city order by amount desc) r
+			from wide o left join customers c on c.id = customer) x where r <= 2`
 	const added = `CREATE TABLE best (city text PRIMARY KEY) WITH (connector = 'postgres', url = '${PGURL}', table = 'best');
-		INSERT INTO best SELECT city FROM cities WHERE revenue > (SELECT avg(revenue) FROM cities);`
+		INSERT INTO best SELECT city FROM cities WHERE revenue > (SELECT avg(revenue) FROM cities);
+		CREATE TABLE wide (id bigint, customer bigint NOT NULL, amount numeric(12, 1))
+			WITH (connector = 'postgres', url = '${PGURL}', table = 'orders', create = true);
+		CREATE TABLE ranks (id bigint PRIMARY KEY, city text, larger bigint)
+			WITH (connector = 'postgres', url = '${PGURL}', table = 'ranks');
+		INSERT INTO ranks ` + ranks + ";"
 	server := servertest.StartPostgres(t)
 	for _, mode := range []string{"short", "cluster"} {
 		t.Run(mode, func(t *testing.T) {
@@ -32,6 +41,8 @@ func TestSQLJobOverCapturedTables(t *testing.T) {
 			db.Exec(`create table customers (id int primary key, city text);
 				create table orders (id int primary key, customer int, amount numeric(10, 2));
 				create table best (city text primary key);
+				create table ranks (id bigint primary key, city text, larger bigint);
+				create view wide as select id, customer, amount::numeric(12, 1) from orders;
 				insert into customers select i, 'city ' || i % 4 from generate_series(0, 9) i;
 				insert into orders select i, i % 10, i from generate_series(0, 30) i`)
 			c := &capturedTrial{mode: mode, r: rand.New(rand.NewPCG(1, 2)), db: db}
@@ -46,12 +57,14 @@ func TestSQLJobOverCapturedTables(t *testing.T) {
 					for _, p := range append(c.workers, c.leader) {
 						p.kill()
 					}
-					c.workers, text, answers["best"] = nil, added+text, best
+					c.workers, text, answers["best"], answers["ranks"] = nil, added+text, best, ranks
 					c.start()
 					c.agree(answers)
 				}
 				db.Exec(fmt.Sprintf(`update customers set city = 'city %d' where id = %d; delete from orders where id = %d;
-					insert into orders values (%d, %[2]d, %[3]d.25)`, c.r.IntN(6), c.r.IntN(10), c.r.IntN(30), 100+round))
+					insert into orders values (%d, %[2]d, %[3]d.25);
+					update orders set id = id + 1000, customer = 99 where id = %[2]d`,
+					c.r.IntN(6), c.r.IntN(10), c.r.IntN(30), 100+round))
 				if c.disturb(); mode == "short" {
 					c.start()
 				}

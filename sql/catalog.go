@@ -174,7 +174,11 @@ func (s *snapshot) File(url string, inView bool) (*algebra.Table, error) {
 }
 
 func (s *snapshot) describeFile(url string) (*algebra.Table, error) {
-	source := file.Source{URL: url, Avro: avro.Files{}}
+	expanded, err := declared.Expand(url, s.db.variable)
+	if err != nil {
+		return nil, err
+	}
+	source := file.Source{URL: expanded, Avro: avro.Files{}}
 	s.watchSource(s.ctx, source)
 	env := connectors.Env{Log: slog.New(slog.DiscardHandler), Now: s.db.opt.Now}
 	env.Schemaless, env.JSONMembers = s.schemaless()
@@ -182,7 +186,7 @@ func (s *snapshot) describeFile(url string) (*algebra.Table, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", url, err)
 	}
-	name, _, _ := strings.Cut(path.Base(url), ".")
+	name, _, _ := strings.Cut(path.Base(expanded), ".")
 	t := &algebra.Table{Name: strings.ToLower(name), Schema: batch.NormalizeSchema(schema), Rows: 1}
 	files := describedFiles{source, description{schema, splits}}
 	t.Rows = max(1, files.rows(s.ctx, env))
@@ -310,7 +314,7 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 		return nil, problem(parser.SystemError, "read the table %q: %v", t.Name, err)
 	}
 	schema = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
-	rows, err := source.Bind(schema, binder.Env{Catalog: s, Now: s.now})
+	rows, err := source.Bind(schema, binder.Env{Catalog: s, Now: s.now, Zone: s.timeZone()})
 	if err != nil {
 		return nil, err
 	}

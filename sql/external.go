@@ -87,11 +87,14 @@ func (x *execution) copyTo(ctx context.Context, c *parser.Copy) (string, error) 
 				"COPY takes only the options FORMAT and HEADER, which is always on")
 		}
 	}
-	if _, err := file.FormatOf(c.URL); options == nil && err != nil {
-		return "", problem(parser.SyntaxError, "the name %q implies no format: add (FORMAT csv), jsonl or parquet",
-			c.URL)
+	url, err := declared.Expand(c.URL, x.db.variable)
+	if err != nil {
+		return "", err
 	}
-	t, err := declared.File(x.Source, c.Span, c.URL, options)
+	if _, err := file.FormatOf(url); options == nil && err != nil {
+		return "", problem(parser.SyntaxError, "the name %q implies no format: add (FORMAT csv), jsonl or parquet", c.URL)
+	}
+	t, err := declared.File(x.Source, c.Span, url, options)
 	if err != nil {
 		return "", err
 	}

@@ -3,9 +3,12 @@ package sql_test
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -28,14 +31,13 @@ func csvOf(t *testing.T, s *sql.Session, script string) string {
 func TestFilesAreReadAndWrittenOnce(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("FOLDER", "out")
-	db := sql.Open(sql.Options{})
+	db := sql.Open(sql.Options{Variables: map[string]string{"FIRST": "a"}})
 	got := csvOf(t, db.Session(), `
-		copy (select i, i * 2 twice from generate_series(1, 3) i order by 1 desc) to 'a.csv';
-		create table a (i int, half as i / 2.0::float8, twice text)
-			with (connector = 'file', url = '*.csv', watch = '1s');
+		copy (select i, i * 2 twice from generate_series(1, 3) i order by 1 desc) to '${FIRST}.csv';
+		create table a (i int, half as i / 2.0::float8, twice text) with (connector = 'file', url = '*.csv', watch = '1s');
 		create table b with (connector = 'file', url = '${FOLDER}', format = 'parquet');
 		insert into b select half, twice || '!' t from a;
-		select * from 'out/*.parquet' order by 1`)
+		select * from '${FOLDER}/*.parquet' order by 1`)
 	if want := "half,t\n0.5,2!\n1,4!\n1.5,6!\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -110,6 +112,16 @@ func TestPostgresTypesSurviveViews(t *testing.T) {
 			t.Errorf("%s: got %q and the error %v, want a refusal", query, got, err)
 		}
 	}
+	for _, query := range []string{"select sum(n) from a", "select n + 1 from a"} {
+		if got, err := askBucket(t, nil, table+query); !strings.Contains(fmt.Sprint(err), "declare it in CREATE TABLE") {
+			t.Errorf("%s: got %q and the error %v, want advice", query, got, err)
+		}
+	}
+	db.Exec(`alter table a add "userId" int default 4; update a set n = 9.505 where id = 1`)
+	declared := strings.Replace(table, "with", "(id bigint, n numeric(9, 2), userId int) with", 1)
+	if got, err := askBucket(t, nil, declared+"select sum(n * id) n, max(userId) u from a"); got != "n,u 209.51,4" {
+		t.Errorf("with declared columns: got %q and the error %v", got, err)
+	}
 	got, err := askBucket(t, bucket, "set time zone 'Japan'; select max(n::numeric(9, 1)) n, max(ts) ts from shop.v")
 	if want := "n,ts 100.0,2024-05-01 23:30:00"; got != want || err != nil {
 		t.Errorf("got %q and the error %v, want %q", got, err, want)
@@ -131,6 +143,10 @@ func TestLiteralsThatCannotMatchAreRefused(t *testing.T) {
 			t.Errorf("%s: got %q and the error %v, want a refusal", condition, got, err)
 		}
 	}
+	declared := strings.Replace(query, "with", "(u uuid, c char(4)) with", 1)
+	if got, err := askBucket(t, nil, declared+"u = '"+upper+"'"); !strings.Contains(fmt.Sprint(err), "never spelled like") {
+		t.Errorf("with declared columns: got %q and the error %v, want a refusal", got, err)
+	}
 	for _, condition := range []string{"u = '" + id + "'", "u = any('{" + id + ", " + id + "}')",
 		"c = 'ab' and c < 'b' order by u, c"} {
 		if got, err := askBucket(t, nil, query+condition); got != "c ab" || err != nil {
@@ -146,5 +162,79 @@ func TestOnlyAJobFollowsFiles(t *testing.T) {
 		create materialized view v as table a`)
 	if !strings.Contains(fmt.Sprint(err), "only a job can follow") {
 		t.Errorf("got the error %v, want a refusal", err)
+	}
+}
+
+func TestDeclaredColumns(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const row = `select 1 "userId", 1.005 "Price", array[x] "lineItems" from (select 2 "itemNo", 2.35 "unitPrice") x`
+	for _, format := range []string{"jsonl", "parquet", "avro", "csv"} {
+		columns := ", lineitems struct(itemno int, unitprice numeric(4, 2))[]"
+		want := `,"[{""itemno"": 2, ""unitprice"": 2.35}]"`
+		if format == "csv" { // its nested values are parsed as text
+			columns, want = ", lineitems text", ""
+		}
+		got, err := askBucket(t, nil, fmt.Sprintf(`copy (%s) to 'a.%s';
+			create table a (userid int, price numeric(4, 2)%s) with (connector = 'file', url = 'a.%[2]s');
+			select userid, price, to_jsonb(lineitems) from a where userid = 1`, row, format, columns))
+		if !strings.Contains(got, " 1,1.01"+want) || err != nil {
+			t.Errorf("%s: got %q and the error %v", format, got, err)
+		}
+	}
+	for _, c := range []struct{ columns, record, want string }{
+		{"id int", `{"ID": 1, "Id": 2, "id": 3}`, "id 3"},
+		{"id int", `{"ID": 1, "ID": 2}`, "id 1"},
+		{"id int", `{"ID": 1, "Id": 2}`, `matches both "ID" and "Id"`},
+		{`"id" int, n int`, `{"ID": 1, "N": 2}`, "id,n ,2"},
+		{`id int, "ID" int`, `{"ID": 1}`, "id,ID ,1"},
+		{"n numeric(3, 2)", `{"n": 9.995}`, "is not a valid"},
+		{"id int, n int not null", `{"id": 1}`, `"n" cannot be null`},
+		{"s varchar(2), u varchar(2)", `{"s": "ab"}`, "s,u ab,"},
+		{"s varchar(2)", `{"s": "abc"}`, "too long for varchar(2)"},
+	} {
+		if err := os.WriteFile("b.jsonl", []byte(c.record+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, err := askBucket(t, nil, "create table b ("+c.columns+") with (connector = 'file', url = 'b.jsonl'); table b")
+		if !strings.Contains(fmt.Sprint(got, err), c.want) {
+			t.Errorf("%s from %s: got %q and the error %v, want %q", c.columns, c.record, got, err, c.want)
+		}
+	}
+	for values, want := range map[string]string{"(null)": "cannot be null", "('abc')": "too long", "('ab')": "<nil>"} {
+		_, err := askBucket(t, nil, "create table o (s varchar(2) not null) with (connector = 'file', url = 'o');"+
+			"insert into o values "+values)
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("insert %s: got the error %v, want %q", values, err, want)
+		}
+	}
+}
+
+// A query reads a topic to its current end, past the markers of transactions. A job continues there after files.
+func TestKafkaIsReadOnceAndAfterFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Close()
+	t.Setenv("BROKER", broker.ListenAddrs()[0])
+	const topic = "with (connector = 'kafka', brokers = '${BROKER}', topic = 'a');"
+	got, err := askBucket(t, nil, `copy (select 10 "USERID") to 'old.jsonl';
+		create table o ("userId" int, "Unused" int) `+topic+`create table a (userid int) `+topic+`
+		insert into o values (1, 0), (2, 0); select sum(userid) from (table a)`)
+	if got != "sum 3" {
+		t.Fatalf("got %q and the error %v", got, err)
+	}
+	bucket := mem.New()
+	job := sqljob.Parse("shop.sql", `create materialized view v as select sum(userid) from a;
+		create table a (userid int, unused int) with (connector = 'file', url = 'old.jsonl',
+			then.connector = 'kafka', then.brokers = '${BROKER}', then.topic = 'a')`, nil)
+	var log strings.Builder
+	options := run.Options{Store: bucket, Partitions: 2, UntilIdle: true, Log: slog.New(slog.NewTextHandler(&log, nil))}
+	if _, err := run.Run(t.Context(), job, options); err != nil || strings.Contains(log.String(), "ignoring a field") {
+		t.Fatalf("got the error %v and the log %s", err, &log)
+	}
+	if got, err := askBucket(t, bucket, "table shop.v"); got != "sum 13" {
+		t.Errorf("got %q and the error %v", got, err)
 	}
 }

@@ -18,7 +18,12 @@ func TestPackageForJobFiles(t *testing.T) {
 	emulator(t)
 	j := newJob(t, "flights", slice)
 	name := "../bin/lambda/sabot.zip"
-	pack := exec.Command("make", "lambda", "FILES=examples/flights/flights.yaml")
+	script := filepath.Join(t.TempDir(), "origins.sql")
+	const text = "create materialized view v as select count(*) from '${input}'"
+	if err := os.WriteFile(script, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	pack := exec.Command("make", "lambda", "FILES=examples/flights/flights.yaml "+script)
 	pack.Dir = ".."
 	if out, err := pack.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -36,6 +41,17 @@ func TestPackageForJobFiles(t *testing.T) {
 		t.Fatalf("the invocation ended with %+v, %v", got, err)
 	}
 	j.exact(mustFlights(t, slice)) // a single file ends its source, so the last windows close too
+
+	b = newSandbox(t, filepath.Join(j.dir, "bootstrap"), time.Minute, []string{
+		"SABOT_BUCKET=" + j.bucket(), "SABOT_JOB_FILE=origins.sql", "SABOT_PARAM=input=" + j.input})
+	b.cmd.Dir = j.dir
+	b.start(t)
+	if _, err := b.invoke(); err != nil {
+		t.Fatal(err)
+	}
+	out, _ := exec.Command(filepath.Join(bin, "sabot"), "sql", "--bucket", j.bucket(), "-c", "table origins.v").
+		CombinedOutput()
+	mustContain(t, string(out), "150000")
 }
 
 // unzip extracts a zip file with the permissions that it sets.

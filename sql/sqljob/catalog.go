@@ -93,14 +93,14 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table) (*alge
 	if err != nil {
 		return nil, err
 	}
-	rows, err := s.Bind(described, binder.Env{Catalog: c})
+	rows, err := s.Bind(described, binder.Env{Catalog: c, Zone: src.zone})
 	if err != nil {
 		return nil, err
 	}
 	var stream *sabot.Stream
 	rows.Source = func(string, *sabot.Job) *sabot.Stream {
 		if stream == nil {
-			defer c.Own(name, n.At)()
+			defer c.Own(name, name, n.At)()
 			stream = rows.Convert(c.Job.Source(name, s.Input, rows.Options...))
 		}
 		return stream
@@ -108,7 +108,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table) (*alge
 	rows.Partitioned, c.sources[&rows.Table] = rows.Changing, name
 	c.meanings[&rows.Table] = func(column string) any {
 		i := slices.IndexFunc(rows.Columns, func(e plan.Expr) bool { return e.Name == column })
-		return []any{t.Name, n.Source.Identity, rows.Time, rows.Columns[max(i, 0)]}
+		return []any{t.Name, n.Source.Identity, rows.Time, rows.Columns[max(i, 0)], rows.Checks}
 	}
 	return &rows.Table, nil
 }

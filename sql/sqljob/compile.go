@@ -42,6 +42,7 @@ type instance struct {
 // The keys of decisions.
 const (
 	newestKey  = "sql generation"
+	resultKey  = "sql result "  // and the name of a view or table
 	columnsKey = "sql columns " // and the name of a source
 )
 
@@ -64,13 +65,14 @@ type result struct {
 	schema  *arrow.Schema
 	digest  string
 	prefix  string // of its operators
+	label   string // of its operators
 }
 
 // decide binds a statement in its generation. A statement keeps its generation while its plan is the same,
 // or if it continues, which means that reading the input again would repeat rows that it has appended.
 func (c *compiler) decide(r *relation, continues bool) (q *result, err error) {
 	c.inlined = 0
-	key, generation, digest := "sql result "+r.name, 0, ""
+	key, generation, digest := resultKey+r.name, 0, ""
 	if _, unknown := fmt.Sscan(c.Earlier[key], &generation, &digest); unknown == nil {
 		q, err = c.bind(r, generation)
 	}
@@ -93,7 +95,7 @@ func (c *compiler) bind(r *relation, generation int) (q *result, err error) {
 	}
 	c.binding = append(c.binding, r)
 	defer func() { c.binding = c.binding[:len(c.binding)-1] }()
-	b := binder.New(binder.Env{Catalog: catalog{c, generation}}, r.text)
+	b := binder.New(binder.Env{Catalog: catalog{c, generation}, Zone: r.zone}, r.text)
 	var query binder.Relation
 	if r.view == nil {
 		query, err = bindInserts(b, r)
@@ -114,6 +116,12 @@ func (c *compiler) bind(r *relation, generation int) (q *result, err error) {
 	q.schema, q.root = arrow.NewSchema(fields, nil), b.Optimize(query.Node, query.Columns())
 	q.digest = c.digest(q)
 	q.prefix = fmt.Sprintf("%.40s.%.6s", operatorName(r.name), hash(q.digest, generation))
+	// A later result computes the views that it reads again. Such a copy is not a change of the view.
+	own := generation
+	_, _ = fmt.Sscan(c.Earlier[resultKey+r.name], &own) // a new result has no decision yet
+	if q.label = operatorName(r.name); own != generation {
+		q.label = fmt.Sprint(q.label, ".", generation)
+	}
 	return q, nil
 }
 
@@ -149,7 +157,7 @@ func bindInserts(b *binder.Binder, r *relation) (all binder.Relation, err error)
 // build adds the operators of a result, unless the job has them.
 func (c *compiler) build(q *result) *sabot.Stream {
 	if c.flows[q.prefix] == nil {
-		defer c.Own(operatorName(q.name), q.place(q.offset))()
+		defer c.Own(q.prefix, q.label, q.place(q.offset))()
 		c.flows[q.prefix] = q.binder.Build(c.Job, q.prefix, q.root).Select(q.columns...)
 	}
 	return c.flows[q.prefix]
@@ -168,7 +176,7 @@ func (c *compiler) materialize(r *relation) (*sabot.Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer c.Own(operatorName(r.name), r.place(r.offset))()
+	defer c.Own(q.prefix, operatorName(r.name), r.place(r.offset))()
 	c.View(withLocalTimestamps(c.build(q), q.schema), r.name, q.prefix+".view")
 	return nil, nil
 }
@@ -253,7 +261,7 @@ func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error
 				"each insert and delete, or use a postgres or compacted kafka table with a PRIMARY KEY")
 		}
 	}
-	defer c.Own(operatorName(r.name), r.place(r.offset))()
+	defer c.Own(q.prefix, operatorName(r.name), r.place(r.offset))()
 	for _, mode := range sink.Modes {
 		rows = frontend.EmitModes[mode](rows, q.prefix)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/internal/settings"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -27,7 +28,7 @@ func IsScript(text string) bool { return scriptStart.MatchString(text) }
 // Parse compiles a script into a job that is named after the file, unless the script has SET job. The
 // job's Plan method reports errors. The params are values for ${NAME}.
 func Parse(file, text string, params map[string]string) *sabot.Job {
-	src := &source{file, text}
+	src := &source{file: file, text: text}
 	statements, err := src.parse(params)
 	name := strings.ToLower(strings.TrimSuffix(path.Base(strings.TrimPrefix(file, "env:")), path.Ext(file)))
 	for _, s := range statements {
@@ -82,7 +83,7 @@ func (s *Script) Table(name string, rows *sabot.Stream) {
 
 // Exec adds statements, as in a .sql job. The file names them in errors.
 func (s *Script) Exec(file, text string) {
-	src := &source{file, text}
+	src := &source{file: file, text: text}
 	if statements, err := src.parse(nil); err != nil {
 		src.report(s.job, 0, err)
 	} else {
@@ -93,7 +94,7 @@ func (s *Script) Exec(file, text string) {
 // Query returns the result of a query as a stream, which is a changelog if its rows can change. The name
 // identifies its state.
 func (s *Script) Query(name, query string) *sabot.Stream {
-	r := &relation{name: name, source: &source{name, query}}
+	r := &relation{name: name, source: &source{file: name, text: query}}
 	statements, err := r.parse(nil)
 	if len(statements) == 1 {
 		if q, ok := statements[0].(*parser.Query); ok {
@@ -152,7 +153,7 @@ func (s *Script) lookup(name []parser.Ident) (*relation, error) {
 func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 	results := map[string]*relation{}
 	options := &declared.Options{Source: src.text}
-	settings := options.Tree(0, nil)
+	given := options.Tree(0, nil)
 	for _, inserts := range []bool{false, true} {
 		for _, statement := range statements {
 			var err error
@@ -161,7 +162,7 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 			} else if ok {
 				err = s.insert(src, insert, results)
 			} else if set, ok := statement.(*parser.Set); ok {
-				options.Set(settings, set.Start, set.Name, settingValue(set))
+				options.Set(given, set.Start, set.Name, settingValue(set))
 			} else {
 				err = s.create(src, statement, results)
 			}
@@ -171,7 +172,7 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 			}
 		}
 	}
-	if s.configure(options, settings); options.Err != nil {
+	if s.configure(src, options, given); options.Err != nil {
 		src.report(s.job, 0, options.Err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(results)) {
@@ -261,8 +262,8 @@ func settingValue(set *parser.Set) *option.Node {
 }
 
 // configure applies the SET statements, which have the top-level keys of job files.
-func (s *Script) configure(o *declared.Options, settings *option.Node) {
-	for _, e := range settings.Entries {
+func (s *Script) configure(src *source, o *declared.Options, given *option.Node) {
+	for _, e := range given.Entries {
 		if e.Key.Text != "dead_letters" {
 			continue
 		}
@@ -273,10 +274,18 @@ func (s *Script) configure(o *declared.Options, settings *option.Node) {
 		}
 	}
 	handled := func(option.Value) {}
-	o.Value("SET", settings).Decode(option.Fields{
+	o.Value("SET", given).Decode(option.Fields{
 		"job":          handled,
 		"params":       handled,
 		"dead_letters": handled,
 		"max_bad":      func(v option.Value) { s.job.MaxBad(frontend.Percentage(v)) },
+		"timezone": func(v option.Value) {
+			var session settings.Values
+			if err := session.Set("timezone", v.Text()); err != nil {
+				v.Errorf("%v", err)
+			} else if zone := session.Value("timezone"); zone != "UTC" {
+				src.zone = zone
+			}
+		},
 	})
 }

@@ -14,7 +14,10 @@ import (
 )
 
 // source is the text of some statements.
-type source struct{ file, text string }
+type source struct {
+	file, text string
+	zone       string // from SET TIME ZONE, for all of them; empty: UTC
+}
 
 func (s *source) place(offset int) string {
 	line, column := parser.Position(s.text, offset)
@@ -29,7 +32,7 @@ func (s *source) report(job *sabot.Job, offset int, err error) {
 			at = *located
 		}
 	}
-	job.Problem((&source{s.file, at.Source}).place(at.Offset), fmt.Errorf("%s\n%s", message, at.Excerpt()))
+	job.Problem((&source{file: s.file, text: at.Source}).place(at.Offset), fmt.Errorf("%s\n%s", message, at.Excerpt()))
 }
 
 // parse returns the statements, with their parameters replaced. A given value overrides the default from SET,
@@ -42,7 +45,9 @@ func (s *source) parse(given map[string]string) ([]parser.Statement, error) {
 	defaults, unused := map[string]string{}, maps.Clone(given)
 	for _, statement := range statements {
 		if set, ok := statement.(*parser.Set); ok && strings.HasPrefix(set.Name, "params.") {
-			defaults[strings.TrimPrefix(set.Name, "params.")] = strings.Join(set.Values, ",")
+			name := strings.TrimPrefix(set.Name, "params.")
+			defaults[name] = strings.Join(set.Values, ",")
+			maps.DeleteFunc(unused, func(given, _ string) bool { return strings.EqualFold(given, name) })
 		}
 	}
 	lookup := func(name string) (string, bool) {

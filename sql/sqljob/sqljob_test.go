@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -111,11 +112,16 @@ func TestAnAddedViewAnnouncesThatDeletedInputIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	var notices strings.Builder
-	added := sqljob.Parse("shop.sql", job+"create materialized view b as select sum(s) from a", nil)
+	added := sqljob.Parse("shop.sql", job+`create materialized view "0" as select sum(s) from a`, nil)
 	_, err := run.Run(t.Context(), added, run.Options{Bucket: "state", Partitions: 2, UntilIdle: true,
 		Log: slog.New(slog.DiscardHandler), Notice: func(text string) { notices.WriteString(text) }})
 	if want := `deleted since "t" read it`; err != nil || !strings.Contains(notices.String(), want) {
 		t.Errorf("got the notices %q and the error %v, want %q", &notices, err, want)
+	}
+	if text := notices.String(); strings.Contains(text, "starts empty") || strings.Contains(text, "has the rows from") {
+		t.Errorf("the notices %q say that the view lacks all earlier rows", text)
+	} else if strings.Contains(text, "changed:") {
+		t.Errorf("the notices %q say that the other view has changed", text)
 	}
 }
 
@@ -209,5 +215,25 @@ func TestAFlinkFunctionMustBeRegistered(t *testing.T) {
 	}
 	if _, err := sqljob.Parse("shop.sql", strings.ReplaceAll(job, "twice", "thrice"), nil).Plan(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestChangeEventsWithOtherSpellingsAndConstraints(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "in.jsonl", `{"op": "c", "after": {"Id": 1, "madeAt": 1714606200000, "Tag": {"Name": "a"}}}
+		{"op": "c", "after": {"Id": 2, "madeAt": 1714606200000, "Tag": {"Name": "b"}}}
+		{"op": "c", "after": {"Id": 3, "Tag": {"Name": "c"}}}
+		{"op": "u", "after": {"Id": 2, "Tag": {"Name": "b"}}}
+`)
+	const job = `set time zone 'Japan'; set max_bad = '100%'; set dead_letters.file.url = 'bad';
+		create table t (id int primary key, madeat timestamptz not null, tag struct(name text))
+			with (connector = 'file', url = 'in.jsonl', debezium = true);
+		create materialized view v as select id, madeat::date::text d, tag.name from t`
+	if err := start(t, sqljob.Parse("shop.sql", job, nil), false); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "v", "id d name", "1,2024-05-02,a")
+	if files, _ := filepath.Glob("bad/*.parquet"); len(files) == 0 {
+		t.Error("there are no dead letters")
 	}
 }

@@ -11,6 +11,8 @@ package binder
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -102,7 +104,8 @@ type Binder struct {
 	guards []*guard        // of the enclosing subqueries
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool
-	work                  int // the number of query blocks so far
+	work                  int      // the number of query blocks so far
+	unscaled              []string // the scanned columns that are a numeric in Postgres, but text here
 
 	// bindExpr is block.lower. The grammar is recursive: an expression may contain any construct, and each
 	// construct contains expressions. The constructs recurse through this field, so that they do not depend
@@ -126,7 +129,20 @@ func (b *Binder) Field(o Output) arrow.Field {
 }
 
 func (b *Binder) fail(at node, state parser.State, format string, args ...any) {
-	panic(&parser.Error{Source: b.source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...), State: state})
+	panic(&parser.Error{Source: b.source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...) + b.hint(state),
+		State: state})
+}
+
+// hint explains a type error in a statement that names a numeric which is read as text.
+func (b *Binder) hint(state parser.State) string {
+	i := slices.IndexFunc(b.unscaled, func(name string) bool {
+		return strings.Contains(strings.ToLower(b.source), strings.ToLower(name))
+	})
+	if i < 0 || state != parser.UndefinedFunction && state != parser.DatatypeMismatch {
+		return ""
+	}
+	return fmt.Sprintf("; the column %q is read as text, because its numeric has no scale or over 38 digits: "+
+		"declare it in CREATE TABLE, for example as numeric(18, 2), or cast it", b.unscaled[i])
 }
 
 func (b *Binder) unsupported(at node, feature string) {
@@ -139,6 +155,7 @@ func (b *Binder) check(at node, state parser.State, err error) {
 		if s := parser.StateOf(located.Message); s.IsInvalidInput() {
 			located.State = s
 		}
+		located.Message += b.hint(located.State)
 		panic(located)
 	} else if ok {
 		b.fail(at, located.State, "%s", located.Message)

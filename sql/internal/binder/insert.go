@@ -1,6 +1,7 @@
 package binder
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -18,6 +19,12 @@ type Target struct {
 	Defaults []parser.Expr      // by column, or nil for null
 	Source   string             // the text of the defaults
 	Declared []*parser.TypeName // by column; may be nil
+	NotNull  []bool             // by column; nil if the table checks its rows itself
+}
+
+// NotNull returns a condition that is true, or fails the row if the value of a column is null.
+func NotNull(value plan.Expr, column string) plan.Expr {
+	return plan.Call("assert", value.IsNotNull(), fmt.Sprintf("the column %q cannot be null", column))
 }
 
 // Insert binds a query, and converts it to the columns of a table.
@@ -53,6 +60,9 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 		}
 		if c < len(t.Declared) {
 			value = t.Declared[c].Fit(value)
+		}
+		if c < len(t.NotNull) && t.NotNull[c] {
+			value = plan.If(NotNull(value, f.Name), value, nil)
 		}
 		items = append(items, item{f.Name, value, q})
 	}

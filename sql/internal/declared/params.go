@@ -1,12 +1,28 @@
 package declared
 
 import (
+	"fmt"
 	"regexp"
 
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 var reference = regexp.MustCompile(`\$\{([^}]*)\}`)
+
+// Expand replaces ${NAME} in a string. Its error is a *parser.Error without a position.
+func Expand(s string, lookup func(name string) (string, bool)) (_ string, err error) {
+	s = reference.ReplaceAllStringFunc(s, func(ref string) string {
+		name := ref[2 : len(ref)-1]
+		value, ok := lookup(name)
+		if !ok && err == nil {
+			err = &parser.Error{State: parser.UndefinedParameter, Message: fmt.Sprintf(
+				"parameter %q is not defined: set the environment variable, or in a job pass --param %[1]s=VALUE "+
+					"or add SET params.%[1]s = 'VALUE'", name)}
+		}
+		return value
+	})
+	return s, err
+}
 
 // Substitute replaces ${NAME} in the strings of a syntax tree. Since that follows parsing, a value cannot
 // change the structure of a statement.
@@ -18,14 +34,10 @@ func Substitute(text string, tree parser.Statement, lookup func(name string) (st
 			return
 		}
 		seen[s] = true
-		*s = reference.ReplaceAllStringFunc(*s, func(ref string) string {
-			value, ok := lookup(ref[2 : len(ref)-1])
-			if !ok {
-				o.Fail(at.Start, "parameter %q is not defined: set the environment variable, or in a job pass --param "+
-					"%[1]s=VALUE or add SET params.%[1]s = 'VALUE'", ref[2:len(ref)-1])
-			}
-			return value
-		})
+		var err error
+		if *s, err = Expand(*s, lookup); err != nil {
+			o.Fail(at.Start, "%s", err.(*parser.Error).Message)
+		}
 	}
 	_ = parser.Walk(tree, func(node parser.Statement, _ int) error { // o keeps the error
 		switch n := node.(type) {

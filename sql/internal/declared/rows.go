@@ -1,6 +1,7 @@
 package declared
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -21,6 +23,7 @@ type Rows struct {
 	algebra.Table             // without Source
 	Columns       []plan.Expr // in terms of the connector's columns; without ProcTime
 	Time          plan.Expr   // the event time in the same terms, if there is one
+	Checks        []plan.Expr // the constraints, in terms of Columns; they fail a row, and are never false
 	Options       []sabot.SourceOption
 }
 
@@ -42,15 +45,50 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	if len(r.added()) == 0 && !r.Changing {
 		r.Lookup = sabot.TableOf(s.Input)
 	}
+	for i := range s.stored {
+		r.Checks = append(r.Checks, s.checks(i)...)
+	}
+	r.annotate(described)
 	s.setKey(r, described)
 	s.setEventTime(o, r)
 	return r, o.Err
 }
 
-// Convert adds the columns that the connector's stream lacks, or has with other types.
+// checks returns the constraints of a stored column.
+func (t *Table) checks(column int) (checks []plan.Expr) {
+	c, name := t.stored[column], t.Columns.Field(column).Name
+	value := plan.Col(name)
+	if c.NotNull {
+		checks = append(checks, binder.NotNull(value, name))
+	}
+	if n := c.Type.Length(); n > 0 {
+		checks = append(checks, plan.Call("to_varchar", value, n).IsNull().Eq(value.IsNull()))
+	}
+	return checks
+}
+
+// annotate notes the columns that are text in place of another type.
+func (r *Rows) annotate(described *arrow.Schema) {
+	all, textual := connectors.TextualColumns(described), map[string]connectors.TextualType{}
+	for _, e := range r.Columns {
+		if t, ok := all[e.Column]; ok && e.Op == plan.OpCol {
+			textual[e.Name] = t
+		}
+	}
+	r.Schema = connectors.WithTextualColumns(r.Schema, textual)
+}
+
+// Convert adds the columns that the connector's stream lacks, or has with other types, and checks them.
 func (r *Rows) Convert(s *sabot.Stream) *sabot.Stream {
 	if added := r.added(); len(added) > 0 {
-		return s.Add(added...)
+		s = s.Add(added...)
+	}
+	if len(r.Checks) > 0 {
+		all := r.Checks[0]
+		for _, check := range r.Checks[1:] {
+			all = all.And(check)
+		}
+		s = s.Filter(all)
 	}
 	return s
 }
@@ -69,14 +107,21 @@ func (s *Source) storedColumns(o *Options, stored []arrow.Field) (fields []arrow
 		return stored, columns
 	}
 	fields, columns = s.Table.Columns.Fields(), nil
-	for _, c := range s.Tree.Columns {
-		if c.Type == nil {
-			continue
+	for k, c := range s.stored {
+		f := &fields[k]
+		i, err := formats.MatchField(s.marked(k), stored)
+		if i < 0 && find(s.options, "then") != nil {
+			err = fmt.Errorf("the inputs do not both have the column %q with the same type: declare it with the "+
+				"type that the files store", f.Name)
+		} else if i < 0 && err == nil {
+			err = fmt.Errorf("the input has no column %q%s", f.Name, base.DidYouMean(f.Name, names))
 		}
-		f, i := fields[len(columns)], indexOf(names, s.columnName(c.Name))
-		if i < 0 {
-			o.Fail(c.Name.Start, "the input has no column %q%s", f.Name, base.DidYouMean(f.Name, names))
+		if err != nil {
+			o.Fail(c.Name.Start, "%v", err)
 			return nil, nil
+		}
+		if f.Type.ID() == arrow.DECIMAL128 && c.Type.Modifiers == nil && stored[i].Type.ID() == arrow.DECIMAL128 {
+			f.Type = stored[i].Type // a plain numeric keeps the scale of its values
 		}
 		value := plan.Col(names[i])
 		if !arrow.TypeEqual(stored[i].Type, f.Type) {
@@ -181,6 +226,9 @@ func (t *Table) BindInsert(b *binder.Binder, text string, insert *parser.Insert)
 			return binder.Relation{}, o.Err
 		}
 		target.Columns = append(target.Columns, found[0])
+	}
+	for _, c := range t.stored {
+		target.Declared, target.NotNull = append(target.Declared, c.Type), append(target.NotNull, c.NotNull)
 	}
 	return b.Insert(insert.Query, target)
 }

@@ -13,8 +13,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -31,6 +33,7 @@ type Table struct {
 
 	options *option.Node
 	key     []string
+	stored  []parser.ColumnDefinition // parallel to Columns
 }
 
 // New checks the declaration of a table.
@@ -55,12 +58,13 @@ func New(text string, c *parser.CreateTable) (*Table, error) {
 		if names = append(names, name); column.Type == nil {
 			continue
 		}
-		typ, err := binder.TypeOf(column.Type)
+		typ, err := t.typeOf(column.Type)
 		if err != nil {
 			o.Fail(column.Type.Start, "%v", err)
 			return nil, o.Err
 		}
 		fields, t.Defaults = append(fields, arrow.Field{Name: name, Type: typ, Nullable: true}), append(t.Defaults, column.Default)
+		t.stored = append(t.stored, column)
 	}
 	for _, id := range c.PrimaryKey {
 		name := t.columnName(id)
@@ -75,6 +79,19 @@ func New(text string, c *parser.CreateTable) (*Table, error) {
 		t.Columns = arrow.NewSchema(fields, nil)
 	}
 	return t, o.Err
+}
+
+// postgresTypes has the types that only a postgres table may declare, and the types that stand for them.
+var postgresTypes = map[string]arrow.DataType{
+	"uuid": types.String, "char": types.String, "character": types.String,
+	"smallserial": arrow.PrimitiveTypes.Int16, "serial": arrow.PrimitiveTypes.Int32, "bigserial": types.Int64,
+}
+
+func (t *Table) typeOf(name *parser.TypeName) (arrow.DataType, error) {
+	if found := postgresTypes[name.Name]; found != nil && t.Connector == "postgres" {
+		return found, nil
+	}
+	return binder.TypeOf(name)
 }
 
 // columnName keeps the case of a name, because JSON and other formats distinguish it. Postgres folds it.
@@ -167,14 +184,31 @@ func (t *Table) Source() (*Source, error) {
 	var columns *option.Node
 	if t.Columns != nil {
 		var names []string
-		for _, f := range t.Columns.Fields() {
-			names = append(names, f.Name)
+		fields := t.Columns.Fields()
+		for i, f := range fields {
+			names, fields[i] = append(names, f.Name), t.marked(i)
 		}
 		columns = t.list(names)
-		columns.Schema = t.Columns
+		columns.Schema = arrow.NewSchema(fields, nil)
 	}
 	s.Input = o.input(n, columns)
 	return s, o.Err
+}
+
+// marked returns a stored column for its connector. An unquoted name matches other spellings, unless the
+// declaration itself tells names apart by their case.
+func (t *Table) marked(column int) arrow.Field {
+	f := t.Columns.Field(column)
+	hasTwin := func(f arrow.Field, among []arrow.Field) bool {
+		return slices.ContainsFunc(among, func(g arrow.Field) bool {
+			return g.Name != f.Name && strings.EqualFold(g.Name, f.Name)
+		})
+	}
+	nestedTwins := types.Contains(f.Type, func(t arrow.DataType) bool {
+		s, ok := t.(*arrow.StructType)
+		return ok && slices.ContainsFunc(s.Fields(), func(f arrow.Field) bool { return hasTwin(f, s.Fields()) })
+	})
+	return formats.SQLColumn(f, !t.stored[column].Name.Quoted && !nestedTwins && !hasTwin(f, t.Columns.Fields()))
 }
 
 // eventTime merges WATERMARK into the option event_time, which may be nil.
