@@ -41,6 +41,13 @@ func TestRenderedChart(t *testing.T) {
 			t.Errorf("the chart differs from %s: run go test . -update, and look at the difference", golden)
 		}
 	}
+	for text, named := range map[string]bool{"CREATE VIEW v": true, "SET job = 'a'; CREATE VIEW v": false} {
+		out, err := exec.CommandContext(t.Context(), helm, "template", "shop", "sabot", "--set",
+			"bucket=s3://jobs,jobFile="+text).CombinedOutput()
+		if err != nil || bytes.Contains(out, []byte(`SABOT_AS, value: "shop"`)) != named {
+			t.Errorf("%s: error %v, want the release's name: %t\n%s", text, err, named, out)
+		}
+	}
 	for _, wrong := range []string{"image=flights", "image=flights,bucket=jobs", "image=flights,bucket=s3://jobs,worker.replicas=2",
 		"image=flights,bucket=s3://jobs,parameters.http=:80"} {
 		if out, err := exec.CommandContext(t.Context(), helm, "template", "sabot", "--set", wrong).CombinedOutput(); err == nil {

@@ -6,6 +6,7 @@ bucket: ""
 image: ""
 
 # Text of a job file (docs/jobfile.md): --set-file jobFile=flights.yaml
+# A SQL job (docs/sqljobs.md) without SET job is named after the release.
 # A SQL job (docs/sqljobs.md) takes its name from SET job, or from parameters.as.
 jobFile: ""
 

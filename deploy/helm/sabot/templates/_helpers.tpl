@@ -46,6 +46,11 @@ keeps other pods out.
 {{- $defaults := dict "bucket" .Values.bucket "http" "0.0.0.0:8080" "log-format" "json" "token-without-tls" true }}
 {{- if .Values.jobFile }}
 {{- $_ := set $defaults "job-file" "/etc/sabot/job.yaml" }}
+{{- /* SQL is named after its file, so all releases would be the job "job". */}}
+{{- $sql := regexMatch `^(?is)(\s|--[^\n]*\n|/\*.*?\*/)*(create|set|insert)\s+[\w'"]` .Values.jobFile }}
+{{- if and $sql (not (regexMatch `(?im)(^|;)\s*set\s+job\b` .Values.jobFile)) }}
+{{- $_ := set $defaults "as" .Release.Name }}
+{{- end }}
 {{- end -}}
 - name: SABOT_TOKEN
   valueFrom: {secretKeyRef: {name: {{ include "sabot.secret" . }}, key: token}}
