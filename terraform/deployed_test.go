@@ -82,7 +82,9 @@ func TestJobFiles(t *testing.T) {
 	w.aws.checkRows(worker.process, "ecs-data", "out/", row)
 
 	// In a rollout, a new worker must neither exit nor be healthy until its coordinator runs.
-	w.write(folder+"/job.yaml", strings.Replace(read(t, folder+"/job.yaml"), "${note}", "new", 1))
+	for _, file := range []string{folder + "/job.yaml", folder + "/job.sql"} {
+		w.write(file, strings.Replace(read(t, file), "${note}", "new", 1))
+	}
 	w.apply(folder)
 	next := w.aws.startTask("sabot-copy-eu", "worker", program, addr)
 	next.wait("the new worker to wait", func() bool { return strings.Contains(next.log(), "differs from the committed") })

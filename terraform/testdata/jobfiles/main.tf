@@ -1,4 +1,4 @@
-# Two job files that share a state bucket, with the options that the examples leave out.
+# A SQL job and a job file that share a state bucket, with the options that the examples leave out.
 # One job's name is a prefix of the other's.
 
 provider "aws" {}
@@ -57,7 +57,7 @@ module "lambda" {
   job                  = "copy"
   package              = { image = local.image }
   bucket               = module.bucket.name
-  job_file             = file("job.yaml")
+  job_file             = file("job.sql")
   secrets              = local.secrets
   kms_key              = aws_kms_key.jobs.arn
   permissions_boundary = aws_iam_policy.boundary.arn

@@ -1,4 +1,4 @@
-# A job file that TestKubernetes adds to the example.
+# A SQL job that TestKubernetes adds to the example.
 
 variable "note" {
   default = "a;b"
@@ -14,13 +14,8 @@ module "copy" {
   values              = { serviceMonitor = { enabled = true }, autoscaling = { enabled = true } }
   job_file_parameters = { bucket = module.bucket.name, note = var.note }
   job_file            = <<-EOT
-    job: events
-    params: {bucket: none, note: none}
-    sources:
-      events: {file: {url: "s3://$${bucket}/events/", watch: 1s}}
-    operators:
-      labeled: {from: events, add: {label: "'$${note}'"}}
-    sinks:
-      out: {from: labeled, file: {url: "s3://$${bucket}/copies", format: jsonl, roll_age: 1s}}
+    CREATE TABLE events WITH (connector = 'file', url = 's3://$${bucket}/events/', watch = '1s');
+    CREATE TABLE copies WITH (connector = 'file', url = 's3://$${bucket}/copies', format = 'jsonl', roll_age = '1s');
+    INSERT INTO copies SELECT *, '$${note}' AS label FROM events;
   EOT
 }
