@@ -351,8 +351,10 @@ type Expr struct {
 	Try      bool `json:"try,omitempty"` // OpCast: a value that cannot be converted becomes null
 	// KeepsTime marks a cast of a column to a timestamp type, whose result stands for the event time
 	// if the column does.
-	KeepsTime bool         `json:"keeps_time,omitempty"`
-	Path      []Identifier `json:"-"` // OpCol: the parts of Column if any is quoted; nil after binding
+	KeepsTime bool `json:"keeps_time,omitempty"`
+	// IsTime marks a projected expression that the source also has as its event time.
+	IsTime bool         `json:"is_time,omitempty"`
+	Path   []Identifier `json:"-"` // OpCol: the parts of Column if any is quoted; nil after binding
 }
 
 // AnyDecimal is the Type of a cast to a decimal without a declared scale. The result keeps the

@@ -3,6 +3,7 @@ package run
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"testing"
@@ -71,6 +72,38 @@ func TestSQLJobOverCapturedTables(t *testing.T) {
 			}
 			c.agree(answers)
 		})
+	}
+}
+
+// A view over a captured table and a fixed input survives the removal of the only reader of a column,
+// and a rebuild from a new snapshot.
+func TestSQLJobKeepsAViewWithAFixedInput(t *testing.T) {
+	tier.Integration(t)
+	db, state := servertest.StartPostgres(t).Database(t), t.TempDir()
+	db.Exec(`create table e (id int primary key, k int, v int); insert into e values (1, 1, 10), (2, 2, 20);
+		create table o (n text primary key, c bigint)`)
+	const query = `select n, count(*) from e join (values (1, 'one'), (2, 'two')) d (k, n) using (k) group by 1`
+	const job = `create table e with (connector = 'postgres', url = '${PGURL}', table = 'e', create = true);
+		create table o (n text primary key, c bigint) with (connector = 'postgres', url = '${PGURL}', table = 'o',
+			create = true);
+		insert into o ` + query + ";"
+	for i, step := range []struct {
+		more, alter string
+		resnapshot  []string
+	}{
+		{more: "create materialized view a as select sum(v) from e"},
+		{},
+		{alter: "alter table e alter k type bigint;", resnapshot: []string{"e"}},
+		{},
+	} {
+		db.Exec(fmt.Sprintf("%s insert into e values (%d, 1, 0)", step.alter, 10+i))
+		_, err := Run(t.Context(), sqljob.Parse("shop.sql", job+step.more, map[string]string{"PGURL": db.URL}), Options{
+			Bucket: state, UntilIdle: true, AllowStateLoss: true, Resnapshot: step.resnapshot,
+			Log: slog.New(slog.DiscardHandler), Notice: func(text string) { t.Log(text) },
+		})
+		if got, want := db.Rows(digest("table o"))[0], db.Rows(digest(query))[0]; err != nil || got != want {
+			t.Fatalf("step %d: got %s and the error %v, want %s", i, got, err, want)
+		}
 	}
 }
 

@@ -132,23 +132,23 @@ func TestLiteralsThatCannotMatchAreRefused(t *testing.T) {
 	tier.Integration(t)
 	const id = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"
 	db := servertest.StartPostgres(t).Database(t)
-	db.Exec("create table a (u uuid primary key, c char(4)); insert into a values ('" + id + "', 'ab')")
+	db.Exec("create table a (u uuid primary key, c char(4), ip inet, tz timetz); insert into a values ('" + id + "', 'ab')")
 	t.Setenv("PGURL", db.URL)
 	const query = "create table a with (connector = 'postgres', url = '${PGURL}', table = 'a'); select c from a where "
 	upper := strings.ToUpper(id)
 	for _, condition := range []string{"u = '" + upper + "'", "u in ('" + id + "', '" + upper + "')",
 		"u >= '" + strings.ReplaceAll(id, "-", "") + "'", "u = '{" + id + "}'", "u = any('{" + upper + "}')",
-		"u = any(array['" + upper + "'])", "c = 'ab  '"} {
-		if got, err := askBucket(t, nil, query+condition); !strings.Contains(fmt.Sprint(err), "never spelled like") {
+		"u = any(array['" + upper + "'])", "c = 'ab  '", "c like 'ab'", "ip = '10.0.0.2/32'", "tz = '10:00+02'"} {
+		if got, err := askBucket(t, nil, query+condition); !strings.Contains(fmt.Sprint(err), "is read") {
 			t.Errorf("%s: got %q and the error %v, want a refusal", condition, got, err)
 		}
 	}
 	declared := strings.Replace(query, "with", "(u uuid, c char(4)) with", 1)
-	if got, err := askBucket(t, nil, declared+"u = '"+upper+"'"); !strings.Contains(fmt.Sprint(err), "never spelled like") {
+	if got, err := askBucket(t, nil, declared+"u = '"+upper+"'"); !strings.Contains(fmt.Sprint(err), "is read") {
 		t.Errorf("with declared columns: got %q and the error %v, want a refusal", got, err)
 	}
 	for _, condition := range []string{"u = '" + id + "'", "u = any('{" + id + ", " + id + "}')",
-		"c = 'ab' and c < 'b' order by u, c"} {
+		"c = 'ab' and c like 'a%' and c < 'b' order by u, c"} {
 		if got, err := askBucket(t, nil, query+condition); got != "c ab" || err != nil {
 			t.Errorf("%s: got %q and the error %v, want the row", condition, got, err)
 		}

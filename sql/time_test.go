@@ -54,7 +54,8 @@ func TestRowsComeAndGoWithTheClock(t *testing.T) {
 	start := time.Date(2026, 3, 28, 0, 0, 0, 0, time.UTC)
 	now, r := start, rand.New(rand.NewPCG(3, 4))
 	s := Open(Options{Now: func() time.Time { return now }}).Session()
-	sortedLines(t, s, "create table t (id int, a timestamptz, b timestamp, d date)")
+	sortedLines(t, s, "create table t (id int, a timestamptz, b timestamp, d date); "+
+		"insert into t values (40, null, '-infinity', 'infinity'), (41, null, 'infinity', '-infinity')")
 	var queries []string
 	for i, condition := range []string{
 		"a > now() - interval '1 day'", "a <= now()", "now() between a and b", "now() - a < interval '12 hours'",

@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -15,14 +16,20 @@ import (
 // textual maps the string columns of a node that stand for another type to that type.
 type textual map[string]connectors.TextualType
 
-// spellings has the types whose text sorts like their values, but whose literals have other spellings too.
+// spellings has the types with literals that are valid, but are not the text of their value.
 var spellings = map[string]struct {
 	differs func(literal string) bool
 	advice  string
 }{
 	"uuid":   {isOtherUUIDSpelling, "in lower case, in groups of 8-4-4-4-12 digits"},
 	"bpchar": {func(s string) bool { return strings.HasSuffix(s, " ") }, "without trailing spaces"},
+	"inet":   {regexp.MustCompile(`/32$|:`).MatchString, asPrinted},
 }
+
+// manySpellings lists the types for which any literal may differ from the text of its value.
+var manySpellings = regexp.MustCompile(`^(timetz|cidr|macaddr8?|money|\w+range|ts(vector|query)|pg_lsn)$`)
+
+const asPrinted = "as Postgres prints it, and cast the column to a string"
 
 var (
 	anyUUID       = regexp.MustCompile(`(?i)[0-9a-f]{4}(-?[0-9a-f]{4}){7}`)
@@ -35,7 +42,7 @@ func isOtherUUIDSpelling(literal string) bool {
 }
 
 // SortsAsText reports whether the values of t have the same order as their text.
-func SortsAsText(t connectors.TextualType) bool { return spellings[t.Name].differs != nil }
+func SortsAsText(t connectors.TextualType) bool { return t.Name == "uuid" || t.Name == "bpchar" }
 
 // checkTextual refuses operators that compare such columns if their text compares differently from their
 // values: as a string, the numeric 9 is greater than 100. Any cast states the user's intent. It returns such columns in the
@@ -67,10 +74,14 @@ func (b *binder) checkTextual() []textual {
 				b.problem(n.Spec, "%v", TextualError(name, t))
 			}
 			for _, literal := range use.literals[name] {
-				if s := spellings[t.Name]; s.differs != nil && s.differs(literal) {
-					b.problem(n.Spec, "column %q has type %s in its source and is read as a string, which is never "+
-						"spelled like %q: write the value %s", name, t.Name, literal, s.advice)
+				if s := spellings[t.Name]; s.differs != nil && s.differs(literal) || manySpellings.MatchString(t.Name) {
+					b.problem(n.Spec, "column %q has type %s in its source and is read as a string, which may not be "+
+						"spelled like %q: write the value %s", name, t.Name, literal, cmp.Or(s.advice, asPrinted))
 				}
+			}
+			if t.Name == "bpchar" && slices.Contains(use.suffixed, name) {
+				b.problem(n.Spec, "column %q has type char(n) in its source and is read without the trailing spaces "+
+					"that LIKE would see: end the pattern with %%, or cast the column to a string", name)
 			}
 		}
 		outputs[id] = in.through(n, use.selected)
@@ -88,6 +99,7 @@ func TextualError(column string, t connectors.TextualType) error {
 // comparisons lists the columns that an operator compares, and the expressions of its output columns.
 type comparisons struct {
 	ordered, equated []string
+	suffixed         []string // matched with a pattern of LIKE that depends on their end
 	selected         []plan.Expr
 	literals         map[string][]string // the strings that each column is compared with
 }
@@ -165,6 +177,11 @@ func (c *comparisons) expr(e *plan.Expr) {
 			c.ordered = append(c.ordered, returned(arg)...)
 		case plan.OpEq, plan.OpNe, "in", "nullif", "is distinct from":
 			c.equated = append(c.equated, returned(arg)...)
+		case "like", "ilike":
+			if len(e.Args) > 1 && !strings.HasSuffix(e.Args[1].Lit.Str, "%") {
+				c.suffixed = append(c.suffixed, returned(arg)...)
+			}
+			continue
 		case "any", "all":
 		default:
 			continue

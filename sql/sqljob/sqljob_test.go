@@ -237,3 +237,17 @@ func TestChangeEventsWithOtherSpellingsAndConstraints(t *testing.T) {
 		t.Error("there are no dead letters")
 	}
 }
+
+func TestAComputedWatermarkOrdersWindowFunctions(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "in.csv", "ms,v\n2000,5\n1000,2\n3000,9\n")
+	const job = `create table t (ms bigint, v int, at as to_timestamp(ms, 'ms'), watermark for at as at - interval '5s')
+			with (connector = 'file', url = 'in.csv');
+		create materialized view steps as select v - lag(v) over (order by at) step from t;
+		create table o with (connector = 'file', url = 'o', format = 'csv');
+		insert into o select * from steps` // refused if its rows could change
+	if err := start(t, sqljob.Parse("shop.sql", job, nil), false); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "steps", "step", "3 4 <nil>")
+}

@@ -102,7 +102,7 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 		if e.KeepsTime && slices.Contains(in[0].TimeKeys, e.Args[0].Column) {
 			out.TimeKeys = append(out.TimeKeys, e.Name)
 		}
-		if in[0].TimeField != nil && slices.Equal(fieldPath(e), in[0].TimeField) {
+		if e.IsTime || in[0].TimeField != nil && slices.Equal(fieldPath(e), in[0].TimeField) {
 			addTimeColumn(&out.Traits, fields[i])
 		}
 	}

@@ -23,8 +23,12 @@ func Decide(manifest *pb.Manifest, now Job) (Decision, error) {
 	maps.Copy(lossy, now.Lossy)
 	now.Lossy = lossy
 	// Results over captured tables are converted if nothing is lost that way, and otherwise rebuilt.
+	// A rebuild would not save the state of a removed operator.
+	loses := func(i Item) bool {
+		return i.Outcome > Dropped || i.Outcome == Dropped && (i.Operator == "" || now.Plan.Node(i.Operator) != nil)
+	}
 	if len(now.Resnapshot) == 0 {
-		if d, err := decide(manifest, now, true); err != nil || d.Verdict() < Dropped {
+		if d, err := decide(manifest, now, true); err != nil || !slices.ContainsFunc(d.Items, loses) {
 			return d, err
 		}
 	}

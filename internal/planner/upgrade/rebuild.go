@@ -36,6 +36,21 @@ func (d *decider) planRebuild() {
 			}
 		}
 	}
+	// A fixed input, such as a file that is joined with the tables, can be read again, unless that
+	// would repeat its rows in another result.
+	var again []string
+	for _, source := range d.now.Plan.Nodes {
+		fixed, ok := source.Impl.(connectors.Fixed)
+		if ok && source.Source != nil && source.Source.Capture == nil && fixed.Fixed() &&
+			!slices.ContainsFunc(d.now.Plan.Nodes, func(n *plan.Node) bool {
+				return n.IsResult() && !d.rebuilds(n) && slices.Contains(d.now.Plan.SourcesOf(n), source)
+			}) {
+			again = append(again, source.Name)
+		}
+	}
+	for _, name := range again {
+		d.rebuilt[name] = true
+	}
 }
 
 // canBackfill reports whether n is a view or a new sink that a Backfill can bring up to date.
@@ -128,9 +143,11 @@ func (d *decider) rebuildSource(was, n *plan.Node) {
 		split.Group = checkpoint.FirstGroup(d.manifest)
 	}
 	d.edit.Sources = append(d.edit.Sources, source)
-	switch events := n.Source.Capture.Events; {
+	switch events := n.Source.Capture != nil && n.Source.Capture.Events; {
 	case was == nil:
 		d.report(n.Name, "", New, "it is read from the beginning")
+	case n.Source.Capture == nil:
+		d.report(n.Name, "", Changed, "it is read again, for the results that are rebuilt")
 	case events && slices.Contains(d.now.Resnapshot, n.Name):
 		if gap := missingEvents(sourceOf(d.manifest.Sources, n.Name), source); gap != "" {
 			d.report(n.Name, "", Dropped, "the results are rebuilt from the changes that still exist: %s", gap)
@@ -156,7 +173,7 @@ func (d *decider) routineSnapshots() (tables []string) {
 	for _, n := range d.now.Plan.Nodes {
 		was, result := d.was.Node(n.Name), checkpoint.ResultOf(d.manifest, n.Name)
 		switch {
-		case !d.rebuilds(n):
+		case !d.rebuilds(n), n.Source != nil && n.Source.Capture == nil:
 		case n.Source != nil && n.Source.Capture.Events,
 			n.IsResult() && was != nil && (!d.selectsSameRows(was, n) || result != nil && !result.Exclusive):
 			return nil

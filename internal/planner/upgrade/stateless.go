@@ -28,7 +28,7 @@ func (d *decider) differs(was, n *plan.Node) string {
 	from, to := inputs(&d.was, was), inputs(d.now.Plan, n)
 	if !slices.Equal(from, to) {
 		from = upstream(&d.was, was, func(n *plan.Node) string { return checkpoint.LabelOf(d.manifest, n.Name) })
-		if to = upstream(d.now.Plan, n, (*plan.Node).Label); slices.Equal(from, to) {
+		if to = upstream(d.now.Plan, n, (*plan.Node).Label); slices.Equal(from, to) || len(from) == 0 {
 			return stepsChanged
 		}
 		return fmt.Sprintf("its input was %s and is %s", strings.Join(from, ", "), strings.Join(to, ", "))

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -62,6 +64,9 @@ func (c *Columns) breakpoints(e plan.Expr) (times []plan.Expr, ok bool) {
 			!readsClock(clock.Args[1]) { // the age of a row, in which a month has 30 days
 			age := plan.Lit(time.Microsecond).Mul(plan.Cast(plan.Cast(value, types.Interval), types.Int64))
 			clock, value = clock.Args[0], plan.Cast(clock.Args[1], types.TimestampTZ).Add(age)
+		}
+		if t, _ := c.TypeOf(value); t != nil && t.ID() == arrow.DATE32 {
+			value = plan.If(plan.Call("isfinite", value), value, nil)
 		}
 		if value = plan.Cast(value, types.TimestampTZ); !atValue {
 			value = value.Add(time.Microsecond)

@@ -118,7 +118,13 @@ const seriesChunk = 10_000
 func (b *Binder) unnest(in *algebra.Node, lists []plan.Expr, position string) *algebra.Node {
 	n := &algebra.Node{Op: algebra.UnnestOp, Inputs: []*algebra.Node{in}, Exprs: lists, Position: position}
 	series := lists[0]
-	if len(lists) > 1 || series.Func != "generate_series" || !types.IsInteger(b.Type(series.Name)) {
+	if len(lists) > 1 || series.Func != "generate_series" {
+		return n
+	}
+	if a := series.Args; len(a) == 3 && a[2].Lit.Kind == "duration" && a[2].Lit.Int > 0 {
+		return b.timeSeries(in, series, position)
+	}
+	if !types.IsInteger(b.Type(series.Name)) {
 		return n
 	}
 	first, last, step := series.Args[0], series.Args[1], plan.Lit(1)
@@ -145,6 +151,16 @@ func (b *Binder) unnest(in *algebra.Node, lists []plan.Expr, position string) *a
 		return n
 	}
 	return n.Extend(plan.Col(series.Name).Sub(first).Div(step).Add(1).As(position))
+}
+
+// timeSeries computes a series of times with a fixed step from a series of integers.
+func (b *Binder) timeSeries(in *algebra.Node, series plan.Expr, position string) *algebra.Node {
+	t, step := b.Type(series.Name), series.Args[2]
+	first, last := plan.Cast(series.Args[0], instantVariant(t)), plan.Cast(series.Args[1], instantVariant(t))
+	steps := plan.If(last.Lt(first), -1, plan.Cast(last.Sub(first), types.Int64).Div(step.Lit.Int))
+	indices := plan.Call("generate_series", 0, steps).As(b.New("index", types.Int64))
+	value := b.Convert(first.Add(step.Mul(plan.Col(indices.Name))), t)
+	return b.unnest(in, []plan.Expr{indices}, position).Extend(value.As(series.Name))
 }
 
 // tableFunction binds a function in FROM, which may read the items to its left.

@@ -81,6 +81,9 @@ func (r *Rows) annotate(described *arrow.Schema) {
 // Convert adds the columns that the connector's stream lacks, or has with other types, and checks them.
 func (r *Rows) Convert(s *sabot.Stream) *sabot.Stream {
 	if added := r.added(); len(added) > 0 {
+		for i, e := range added {
+			added[i].IsTime = e.Name == r.EventTime && !r.Changing
+		}
 		s = s.Add(added...)
 	}
 	if len(r.Checks) > 0 {

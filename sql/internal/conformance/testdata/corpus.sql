@@ -94,6 +94,8 @@ select t.id, x.id from t, lateral (select id from u order by id offset t.a fetch
 select id, array(select t.b from u where u.a = t.b / 10 union all select t.b from u where u.c * 2 = t.b union all select t.b from u where u.id = t.b order by 1), (select count(*) from t x where x.b = t.a or x.b = t.b), (select min(t.a + x.id) from t x where x.b = t.a) from t
 select id from t where b in (select 1 except all select t.b from u where u.a = t.b)
 select id, array(select t.a from u full join unnest(array[t.a]) x on x = u.a union all select t.a from u order by 1) from t
+select count(*), min(g), max(g), max(n) from generate_series(timestamp '2024-01-01', '2024-02-01 00:00:30', interval '1 minute') with ordinality x (g, n)
+select id, g from w, generate_series(ts, day + 1, interval '1000 hours') g
 -- expressions
 select a + b, a - d, a * f, b / 3, b % 3, -d, d * d, d / 3, d % 1, a ^ 2, +a from t
 select a between 1 and 2, a not between symmetric 2 and 1, a in (1, null), s like '_', s ilike 'h%', s ~ '^[ab]', s similar to '(a|b)%' from t
