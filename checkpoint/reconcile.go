@@ -117,9 +117,28 @@ func rewound(current, copied *pb.Manifest) []string {
 	return slices.Compact(sinks)
 }
 
+// voidOutputs returns the outputs that a restore from current to copied undoes.
+func voidOutputs(current, copied *pb.Manifest, sinks []string) (all []*pb.VoidOutputs) {
+	for _, sink := range sinks {
+		void := &pb.VoidOutputs{Sink: sink, First: copied.Epoch + 1, Last: current.Epoch}
+		for _, o := range copied.Outputs {
+			if o.Sink == sink && !o.Closed {
+				void.First = min(void.First, o.Number)
+			}
+		}
+		for _, earlier := range slices.Concat(current.VoidOutputs, copied.VoidOutputs) { // no start has handled these
+			if earlier.Sink == sink {
+				void.First = min(void.First, earlier.First)
+			}
+		}
+		all = append(all, void)
+	}
+	return all
+}
+
 // disown removes a clone's permission to delete rows, since it may publish to other destinations.
 func disown(manifest *pb.Manifest) {
-	manifest.Rewound = nil
+	manifest.Rewound, manifest.VoidOutputs = nil, nil
 	manifest.Outputs = slices.DeleteFunc(manifest.Outputs, Reconciles)
 	for _, t := range manifest.Tables {
 		t.Exclusive = false

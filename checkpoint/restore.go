@@ -52,6 +52,7 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	manifest.Incidents, manifest.FailingSinceUs = slices.Clone(current.Incidents), 0
 	manifest.OldRuns, manifest.Swept = slices.Clone(current.OldRuns), current.Swept
 	manifest.Rewound = rewound(current, copied)
+	manifest.VoidOutputs = voidOutputs(current, copied, manifest.Rewound)
 	manifest.Destinations = slices.Clone(current.Destinations) // a restore does not empty them
 	manifest.Undone = undone(current, copied, pin)
 	for _, t := range manifest.Tables { // the user may have chosen to keep other rows since

@@ -158,6 +158,15 @@ type Inspector interface {
 	Empty(context.Context) (bool, error)
 }
 
+// Rewinder is a Transactional sink that can withdraw rows that it has appended. The engine uses it at the
+// first start after a savepoint has been restored, unless the sink has a key.
+type Rewinder interface {
+	// Rewind removes the outputs with numbers from first to last, and makes any later call of Publish
+	// for them do nothing. It must be idempotent, even once outputs with higher numbers exist. If it
+	// would lose other rows, it changes nothing and returns an error of kind Invalid.
+	Rewind(ctx context.Context, first OutputID, last uint64) error
+}
+
 // Relocatable is a Sink whose unpublished outputs follow it if its identity changes. Any other sink
 // must be drained before it moves.
 type Relocatable interface {

@@ -22,10 +22,11 @@ func isUpsertSink(n *plan.Node) bool {
 	return ok && n.Publishes() && len(s.UpsertKey()) > 0
 }
 
-// mustReconcile reports whether a restore has left an upsert sink ahead of manifest.
+// mustReconcile reports whether a restore has left a sink ahead of manifest that can undo that.
 func (r *jobProcess) mustReconcile(manifest *pb.Manifest) bool {
 	return slices.ContainsFunc(r.plan.Nodes, func(n *plan.Node) bool {
-		return isUpsertSink(n) && slices.Contains(manifest.Rewound, n.Name)
+		_, rewinds := n.Impl.(connectors.Rewinder)
+		return (rewinds || isUpsertSink(n)) && slices.Contains(manifest.Rewound, n.Name)
 	})
 }
 
@@ -56,6 +57,7 @@ func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 	for _, n := range graph.Nodes {
 		switch result := checkpoint.ResultOf(manifest, n.Spec.Name); {
 		case !isUpsertSink(n.Spec):
+			refused = append(refused, c.rewind(ctx, n.Spec))
 		case old.GetRun() != manifest.Run:
 			refused = append(refused, c.newRun(ctx, n))
 		case slices.Contains(manifest.Rewound, n.Spec.Name):
@@ -66,7 +68,7 @@ func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 			refused = append(refused, c.added(ctx, n))
 		}
 	}
-	manifest.Rewound = nil
+	manifest.Rewound, manifest.VoidOutputs = nil, nil
 	return c.deletions, errors.Join(refused...)
 }
 
@@ -162,6 +164,27 @@ func (c *reconciler) restored(n *planner.Node) error {
 		"because %s.\nStart the job with --existing-output=adopt to continue: replayed rows overwrite rows with "+
 		"the same key. If the input or the job has changed, first correct the rows that will not be replayed",
 		name, placeOf(n.Spec), obstacle))
+}
+
+// rewind withdraws the rows that a sink has appended since the restored checkpoint, if it can.
+func (c *reconciler) rewind(ctx context.Context, n *plan.Node) error {
+	s, ok := n.Impl.(connectors.Rewinder)
+	i := slices.IndexFunc(c.manifest.VoidOutputs, func(v *pb.VoidOutputs) bool { return v.Sink == n.Name })
+	if !ok || i < 0 || !n.Publishes() || c.opt.Existing == adoptExisting || c.dryRun {
+		return nil
+	}
+	void := c.manifest.VoidOutputs[i]
+	first := connectors.OutputID{Job: c.manifest.Job, Run: c.manifest.Run, Sink: n.Name, Range: checkpoint.JobRange,
+		Number: void.First}
+	c.opt.Notice(fmt.Sprintf("Removing the rows that sink %q has appended since the restored checkpoint.", n.Name))
+	switch err := s.Rewind(ctx, first, void.Last); {
+	case err != nil && sabot.KindOf(err) == sabot.Invalid:
+		return fmt.Errorf("sink %q cannot remove the rows that it has appended since the restored checkpoint: %w.\n"+
+			"Remove them yourself or accept duplicates, and start the job with --existing-output=adopt", n.Name, err)
+	case err != nil:
+		return fmt.Errorf("sink %q: %w", n.Name, err)
+	}
+	return nil
 }
 
 // copiesTable reports whether a sink replicates a whole CDC table.
