@@ -17,7 +17,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
-	"github.com/sabot-stream/sabot/connectors/file/internal/conform"
+	"github.com/sabot-stream/sabot/connectors/internal/conform"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/parquet"

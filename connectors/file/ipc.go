@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/connectors/file/internal/conform"
+	"github.com/sabot-stream/sabot/connectors/internal/conform"
 	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
 )
 

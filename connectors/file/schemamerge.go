@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/connectors/file/internal/conform"
+	"github.com/sabot-stream/sabot/connectors/internal/conform"
 )
 
 // missingColumnsError lists columns that a Parquet or Arrow file lacks or stores with the null

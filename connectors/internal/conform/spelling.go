@@ -54,15 +54,15 @@ func respell(t, stored arrow.DataType) (arrow.DataType, error) {
 	return t, nil
 }
 
-// rename returns c as a type that differs only in the names of its fields. It consumes c.
-func rename(c arrow.Array, to arrow.DataType) arrow.Array {
+// Rename returns c as a type that differs only in the names of its fields. It consumes c.
+func Rename(c arrow.Array, to arrow.DataType) arrow.Array {
 	if !types.IsNested(to) || arrow.TypeEqual(c.DataType(), to) {
 		return c
 	}
 	defer c.Release()
 	offsets, children := vector.Children(c)
 	for i, t := range types.Children(to) {
-		children[i] = rename(children[i], t)
+		children[i] = Rename(children[i], t)
 	}
 	return vector.Nest(to, c.Len(), vector.Nulls(c), offsets, children)
 }

@@ -39,7 +39,7 @@ func Batch(rec arrow.RecordBatch, schema *arrow.Schema, dictionaries bool) (arro
 			out[i], err = column(rec.Column(at), t, dictionaries)
 		}
 		if err == nil {
-			out[i] = rename(out[i], f.Type)
+			out[i] = Rename(out[i], f.Type)
 		}
 		if err == nil && !f.Nullable && out[i].NullN() > 0 {
 			err = errors.New("has nulls, but was a required column in the files of the job's first start")
@@ -115,6 +115,8 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		text := formatJSON(c)
 		defer text.Release()
 		return column(text, to, false)
+	case from.ID() == arrow.UINT64 && to.ID() == arrow.DECIMAL128:
+		return throughText(c, to)
 	case !asBytes && (promote(from, to) == nil || to.ID() == arrow.FLOAT32):
 		return nil, fmt.Errorf("is %s, not %s", types.Name(from), types.Name(to))
 	}
