@@ -6,5 +6,5 @@
 defaultBaseImage: cgr.dev/chainguard/static
 defaultPlatforms: [linux/amd64, linux/arm64]
 defaultEnv: [CGO_ENABLED=0]
-defaultFlags: [-trimpath, "-tags=disable_grpc_modules,arrow_json_stdlib,lambda.norpc"]
+defaultFlags: [-trimpath, "-tags=disable_grpc_modules,lambda.norpc"]
 defaultLdflags: [-s]

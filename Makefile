@@ -2,10 +2,10 @@ GO ?= go
 export CGO_ENABLED = 0
 
 # All targets share these flags, because each variation compiles the dependencies again. They omit debug
-# information, gRPC's xDS support, Arrow's third-party JSON library and Lambda's retired go1.x runtime.
+# information, gRPC's xDS support and Lambda's retired go1.x runtime.
 # Arrow's compute kernels are slow to optimize, and are linked only because its Parquet packages import them.
 ARROW_KERNELS = github.com/apache/arrow-go/v18/arrow/compute/internal/kernels
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_modules,arrow_json_stdlib,lambda.norpc -ldflags=-s \
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_modules,lambda.norpc -ldflags=-s \
 	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l'
 
 .PHONY: help run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \

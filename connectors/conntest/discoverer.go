@@ -30,9 +30,10 @@ func Discoverer(t *testing.T, open func() connectors.Discoverer, grow func(t *te
 		rows := grow(t)
 		want := content{rows: rowsOf(t, schema, rows)}
 		rows.Release()
-		var added []connectors.Split
+		var found, added []connectors.Split
 		tier.Wait(t, "the new split", func() bool {
-			added = without(s.discover(t, open(), known), known)
+			found = s.discover(t, open(), known)
+			added = unended(without(found, known))
 			return len(added) > 0
 		})
 		if len(added) != 1 {
@@ -45,7 +46,7 @@ func Discoverer(t *testing.T, open func() connectors.Discoverer, grow func(t *te
 		if diff := cmp.Diff(want.rows, got.rows, cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("rows of the new split %q (-want +got):\n%s", added[0].ID, diff)
 		}
-		known = append(known, added...)
+		known = found
 	}
 }
 
@@ -56,7 +57,7 @@ func (s *suite) discover(t *testing.T, source connectors.Discoverer, known []con
 	if err != nil {
 		t.Fatalf("Discover: %v", err)
 	}
-	if gone := without(known, found); len(gone) > 0 {
+	if gone := unended(without(known, found)); len(gone) > 0 {
 		t.Fatalf("Discover left out the splits %v, which still exist", idsOf(gone))
 	}
 	return found
@@ -76,4 +77,9 @@ func idsOf(splits []connectors.Split) (ids []connectors.SplitID) {
 		ids = append(ids, s.ID)
 	}
 	return ids
+}
+
+// unended omits the splits that a source records without any rows to read.
+func unended(splits []connectors.Split) []connectors.Split {
+	return slices.DeleteFunc(splits, func(s connectors.Split) bool { return s.Ended })
 }

@@ -3,6 +3,8 @@ package frontend
 import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/http"
+	"github.com/sabot-stream/sabot/connectors/iceberg"
+	"github.com/sabot-stream/sabot/connectors/iceberg/glue"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/connectors/kinesis"
 	"github.com/sabot-stream/sabot/connectors/option"
@@ -19,6 +21,7 @@ var Connectors = []option.Connector{
 	file.Connector(avro.Files{}),
 	kafka.Connector(),
 	postgres.Connector(),
+	iceberg.Connector(glue.Catalog{}),
 	http.Connector(),
 	kinesis.Connector(),
 	stdout.Connector(),

@@ -93,7 +93,7 @@ func (p *archive) name() (string, error) {
 func (p *archive) build(to string) error {
 	// These flags match Sabot's Makefile. The tags omit large libraries that jobs do not use.
 	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s",
-		"-tags=disable_grpc_modules,arrow_json_stdlib,lambda.norpc", "-o", to, cmp.Or(p.program, defaultPackage))
+		"-tags=disable_grpc_modules,lambda.norpc", "-o", to, cmp.Or(p.program, defaultPackage))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+p.arch)
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {

@@ -17,7 +17,7 @@ import (
 
 // defaultFlags match Sabot's Makefile. They go in front of the user's GOFLAGS instead of on the
 // command line, where they would replace the user's build tags.
-const defaultFlags = "-trimpath -ldflags=-s -tags=disable_grpc_modules,arrow_json_stdlib,lambda.norpc"
+const defaultFlags = "-trimpath -ldflags=-s -tags=disable_grpc_modules,lambda.norpc"
 
 // Program is an executable file.
 type Program struct {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/connectors/iceberg"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/connectors/postgres"
@@ -27,6 +28,9 @@ func (s *Source) Once() error {
 		s.Input = currentRows{in}
 	case file.Source:
 		in.Watch, in.Settle, in.Order = 0, 0, ""
+		s.Input = in
+	case iceberg.Source:
+		in.Watch = 0
 		s.Input = in
 	case kafka.Source:
 		s.Input = currentRows{in}

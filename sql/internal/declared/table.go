@@ -142,7 +142,7 @@ func (t *Table) Sink() (s Sink, err error) {
 			s.Modes = append(s.Modes, mode)
 		}
 	}
-	if t.key != nil && find(&n, "key") == nil && slices.Contains([]string{"postgres", "kafka", "kinesis"}, t.Connector) {
+	if t.key != nil && find(&n, "key") == nil && slices.Contains([]string{"postgres", "kafka", "kinesis", "iceberg"}, t.Connector) {
 		o.Set(&n, t.Tree.Start, "key", t.list(t.key))
 	}
 	s.Sink = o.Destination(n)

@@ -1,0 +1,95 @@
+package iceberg
+
+import (
+	"context"
+	"maps"
+	"sync"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	ice "github.com/apache/iceberg-go"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+)
+
+// fileCache keeps what a sink has read from files, which are immutable. It is safe for concurrent use.
+type fileCache struct {
+	mu       sync.Mutex
+	key      string // describes the key columns
+	keys     map[string][]rowkey.Column
+	keyBytes map[string]int64
+	deletes  map[string]map[string]*roaring64.Bitmap // by delete file and data file; never modified
+}
+
+func (c *fileCache) useKey(key string) {
+	if c.key != key {
+		c.key, c.keys, c.keyBytes = key, map[string][]rowkey.Column{}, map[string]int64{}
+		c.deletes = map[string]map[string]*roaring64.Bitmap{}
+	}
+}
+
+// retain forgets all other files.
+func (c *fileCache) retain(files []lake.File) {
+	live := map[string]bool{}
+	for _, f := range files {
+		live[f.FilePath()] = true
+	}
+	maps.DeleteFunc(c.keys, func(file string, _ []rowkey.Column) bool { return !live[file] })
+	maps.DeleteFunc(c.keyBytes, func(file string, _ int64) bool { return !live[file] })
+	maps.DeleteFunc(c.deletes, func(file string, _ map[string]*roaring64.Bitmap) bool { return !live[file] })
+}
+
+// scanKeys passes the keys of a file to use. It caches them if they fit: every commit scans all files, so
+// evicting one for another would gain nothing.
+func (c *fileCache) scanKeys(f ice.DataFile, room int64, use func(rowkey.Column),
+	read func(func(rowkey.Column)) error) error {
+	c.mu.Lock()
+	cached := c.keys[f.FilePath()]
+	for _, size := range c.keyBytes {
+		room -= size
+	}
+	c.mu.Unlock()
+	if cached != nil {
+		for _, keys := range cached {
+			use(keys)
+		}
+		return nil
+	}
+	room /= searchers
+	size := int64(0)
+	err := read(func(keys rowkey.Column) {
+		use(keys)
+		if size += int64(cap(keys.Bytes) + 4*cap(keys.Offsets)); size <= room {
+			cached = append(cached, keys)
+		} else {
+			cached = nil
+		}
+	})
+	if err == nil && cached != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.keys[f.FilePath()], c.keyBytes[f.FilePath()] = cached, size
+	}
+	return err
+}
+
+// positions returns the content of a file of position deletes, by data file.
+func (c *fileCache) positions(ctx context.Context, t *lake.Table, f ice.DataFile) (map[string]*roaring64.Bitmap, error) {
+	c.mu.Lock()
+	cached := c.deletes[f.FilePath()]
+	c.mu.Unlock()
+	if cached != nil {
+		return cached, nil
+	}
+	positions, err := readDeletes(ctx, t, f)
+	if err == nil {
+		c.addPositions(f.FilePath(), positions)
+	}
+	return positions, err
+}
+
+func (c *fileCache) addPositions(file string, positions map[string]*roaring64.Bitmap) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.deletes[file] = positions
+}

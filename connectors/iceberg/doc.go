@@ -1,0 +1,20 @@
+// Package iceberg reads and writes Apache Iceberg tables. docs/connectors/iceberg.md describes its use.
+//
+//	totals.Sink("totals", &iceberg.Sink{Table: iceberg.Table{URL: "s3://lake/totals"}, Key: []string{"shop"}})
+//	orders := job.Source("orders", iceberg.Source{Table: iceberg.Table{URL: "s3://lake/orders"}, Watch: time.Minute})
+//
+// # Exactly once
+//
+// The engine puts the rows of all lanes into one output, and the sink commits each output as one snapshot.
+// The same commit records the output's number in the table property sabot.state, on the condition that the
+// table is still at the snapshot in which the sink has read that property. Every change of the property
+// adds a snapshot, because REST catalogs have no condition on properties.
+//
+// # Upserts
+//
+// A sink with a key writes position deletes, which more engines can read than equality deletes. It finds
+// the positions by reading the key columns of the snapshot that it commits to. They are never state of the
+// job, because a compaction moves rows.
+//
+// Package glue adds the catalog of AWS Glue, whose client is large.
+package iceberg

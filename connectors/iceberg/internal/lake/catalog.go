@@ -1,0 +1,91 @@
+package lake
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/catalog"
+	"github.com/apache/iceberg-go/table"
+)
+
+var (
+	// ErrNoTable means that the table does not exist.
+	ErrNoTable = catalog.ErrNoSuchTable
+	// ErrConflict means that the table has changed since it was loaded. The commit may still have taken
+	// effect, if a client has repeated its request.
+	ErrConflict = table.ErrCommitFailed
+)
+
+// pointer is the part of a catalog that knows the current version of one table.
+type pointer interface {
+	load(context.Context) (table.Metadata, error)
+	// create does nothing if the table exists.
+	create(context.Context, *iceberg.Schema, *iceberg.PartitionSpec, iceberg.Properties) error
+	// commit applies updates to base, which is the result of the last load or commit.
+	commit(ctx context.Context, base table.Metadata, needs []table.Requirement, updates []table.Update) (
+		table.Metadata, error)
+}
+
+// service is a table in a catalog that is a server.
+type service struct {
+	catalog  catalog.Catalog
+	name     table.Identifier
+	location string // of a new table; empty: the catalog chooses
+	storage  *Storage
+}
+
+func (s *service) load(ctx context.Context) (table.Metadata, error) {
+	ctx = s.storage.forCatalog(ctx)
+	t, err := s.catalog.LoadTable(ctx, s.name)
+	if errors.Is(err, catalog.ErrNoSuchNamespace) {
+		err = fmt.Errorf("%w: %w", ErrNoTable, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	// This passes vended credentials to the storage. If the scheme is unknown, the storage reports it.
+	_, _ = t.FS(ctx)
+	return t.Metadata(), nil
+}
+
+func (s *service) create(ctx context.Context, schema *iceberg.Schema, spec *iceberg.PartitionSpec,
+	properties iceberg.Properties) error {
+	ctx = s.storage.forCatalog(ctx)
+	namespace := catalog.NamespaceFromIdent(s.name)
+	if exists, err := s.catalog.CheckNamespaceExists(ctx, namespace); err == nil && !exists {
+		err = s.catalog.CreateNamespace(ctx, namespace, nil)
+		if err != nil && !errors.Is(err, catalog.ErrNamespaceAlreadyExists) {
+			return err
+		}
+	}
+	options := []catalog.CreateTableOpt{catalog.WithPartitionSpec(spec), catalog.WithProperties(properties)}
+	if s.location != "" {
+		options = append(options, catalog.WithLocation(s.location))
+	}
+	if _, err := s.catalog.CreateTable(ctx, s.name, schema, options...); !errors.Is(err, catalog.ErrTableAlreadyExists) {
+		return err
+	}
+	return nil
+}
+
+func (s *service) commit(ctx context.Context, base table.Metadata, needs []table.Requirement,
+	updates []table.Update) (table.Metadata, error) {
+	next, _, err := s.catalog.CommitTable(s.storage.forCatalog(ctx), s.name, needs, updates)
+	if err != nil {
+		return nil, err
+	}
+	// A REST catalog deletes old versions itself.
+	if s.catalog.CatalogType() != catalog.REST &&
+		next.Properties().GetBool(table.MetadataDeleteAfterCommitEnabledKey, false) {
+		kept := slices.Collect(next.PreviousFiles())
+		for old := range base.PreviousFiles() {
+			if !slices.Contains(kept, old) {
+				_ = s.storage.remove(ctx, old.MetadataFile) // a failure only leaves garbage
+			}
+		}
+	}
+	return next, nil
+}

@@ -1,0 +1,241 @@
+package lake
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/table"
+
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// Change describes a snapshot. Even an empty one moves the branch, and so makes concurrent commits fail.
+type Change struct {
+	Added      []iceberg.DataFile
+	Removed    []File             // from Table.Files
+	Rewrites   bool               // the rows of the table stay the same
+	Summary    iceberg.Properties // of the snapshot
+	Properties iceberg.Properties // of the table; others stay
+	Parent     *table.Snapshot    // rolls the table back to an ancestor first; nil: the current snapshot
+}
+
+func (c Change) operation() table.Operation {
+	data := len(slices.DeleteFunc(slices.Clone(c.Added), func(f iceberg.DataFile) bool {
+		return f.ContentType() != iceberg.EntryContentData
+	}))
+	switch {
+	case c.Rewrites:
+		return table.OpReplace
+	case len(c.Removed) == 0 && data == len(c.Added):
+		return table.OpAppend
+	case data == 0:
+		return table.OpDelete
+	}
+	return table.OpOverwrite
+}
+
+// Commit adds a snapshot to the branch main. The error is ErrConflict if that has moved since the table
+// was loaded.
+func (t *Table) Commit(ctx context.Context, c Change) error {
+	id, _ := strconv.ParseInt(clock.Real().Random(8)[1:], 16, 64) // 60 bits always fit
+	parent := cmp.Or(c.Parent, t.CurrentSnapshot())
+	s := &table.Snapshot{
+		SnapshotID:     id + 1,
+		SequenceNumber: t.LastSequenceNumber() + 1,
+		TimestampMs:    max(clock.Real().Now().UnixMilli(), t.LastUpdatedMillis()),
+		ManifestList:   t.newManifestLocation("snap"),
+		Summary:        summarize(c, parent),
+		SchemaID:       new(t.CurrentSchema().ID),
+	}
+	if parent != nil {
+		s.ParentSnapshotID = &parent.SnapshotID
+	}
+	manifests, err := t.writeManifests(ctx, c, parent, s.SnapshotID)
+	if err != nil {
+		return err
+	}
+	var list bytes.Buffer
+	err = iceberg.WriteManifestList(2, &list, s.SnapshotID, s.ParentSnapshotID, &s.SequenceNumber, 0, manifests)
+	if err == nil {
+		err = t.Storage.Put(ctx, s.ManifestList, objstore.Pieces{list.Bytes()})
+	}
+	if err != nil {
+		return fmt.Errorf("write a manifest list: %w", err)
+	}
+	ref := maps.Collect(t.Refs())[table.MainBranch]
+	updates := []table.Update{table.NewAddSnapshotUpdate(s), table.NewSetSnapshotRefUpdate(table.MainBranch,
+		s.SnapshotID, table.BranchRef, valueOf(ref.MaxRefAgeMs), valueOf(ref.MaxSnapshotAgeMs),
+		valueOf(ref.MinSnapshotsToKeep))}
+	if c.Properties != nil {
+		updates = append(updates, table.NewSetPropertiesUpdate(c.Properties))
+	}
+	return t.Update(ctx, nil, updates)
+}
+
+func valueOf[T any](p *T) (v T) {
+	if p != nil {
+		return *p
+	}
+	return v
+}
+
+// Update commits changes to the metadata, under the same condition as Commit and the given ones.
+func (t *Table) Update(ctx context.Context, needs []table.Requirement, updates []table.Update) error {
+	var head *int64
+	if s := t.CurrentSnapshot(); s != nil {
+		head = &s.SnapshotID
+	}
+	needs = append(needs, table.AssertTableUUID(t.TableUUID()), table.AssertRefSnapshotID(table.MainBranch, head))
+	next, err := t.pointer.commit(ctx, t.Metadata, needs, updates)
+	if err == nil {
+		t.Metadata = next
+	}
+	return err
+}
+
+func (t *Table) newManifestLocation(kind string) string {
+	return fmt.Sprintf("%s/%s%s-%s.avro", t.metadataFolder(), filePrefix, kind, clock.Real().Random(12))
+}
+
+// Small manifests are merged once there are enough of them.
+const (
+	smallManifestFiles = 1000
+	mergedManifests    = 16
+)
+
+// manifestKind is what all files of a manifest have in common.
+type manifestKind struct {
+	content iceberg.ManifestContent
+	spec    int32
+}
+
+// writeManifests returns the manifests of a new snapshot. For each kind, one new manifest has the added
+// files, and replaces the manifests that lose a file or are merged.
+func (t *Table) writeManifests(ctx context.Context, c Change, parent *table.Snapshot, snapshot int64) (
+	[]iceberg.ManifestFile, error) {
+	old, err := t.manifestsOf(ctx, parent)
+	if err != nil {
+		return nil, err
+	}
+	removed, affected, small := map[string]bool{}, map[string]bool{}, map[manifestKind]int{}
+	for _, f := range c.Removed {
+		removed[f.FilePath()], affected[f.manifest] = true, true
+	}
+	for _, m := range old {
+		if liveFiles(m) < smallManifestFiles {
+			small[manifestKind{m.ManifestContent(), m.PartitionSpecID()}]++
+		}
+	}
+	var kept, replaced, written []iceberg.ManifestFile
+	for _, m := range old {
+		kind := manifestKind{m.ManifestContent(), m.PartitionSpecID()}
+		if affected[m.FilePath()] || liveFiles(m) < smallManifestFiles && small[kind] >= mergedManifests {
+			replaced = append(replaced, m)
+		} else if m.HasAddedFiles() || m.HasExistingFiles() {
+			kept = append(kept, m)
+		}
+	}
+	files, err := t.filesIn(ctx, replaced)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range c.Added {
+		files = append(files, File{DataFile: f})
+	}
+	byKind := map[manifestKind][]File{}
+	for _, f := range files {
+		kind := manifestKind{iceberg.ManifestContentData, f.SpecID()}
+		if !f.IsData() {
+			kind.content = iceberg.ManifestContentDeletes
+		}
+		byKind[kind] = append(byKind[kind], f)
+	}
+	for kind, files := range byKind {
+		for part := range slices.Chunk(files, 4*smallManifestFiles) {
+			m, err := t.writeManifest(ctx, kind, snapshot, part, removed)
+			if err != nil {
+				return nil, fmt.Errorf("write a manifest: %w", err)
+			}
+			written = append(written, m)
+		}
+	}
+	return append(written, kept...), nil
+}
+
+func (t *Table) writeManifest(ctx context.Context, kind manifestKind, snapshot int64, files []File,
+	removed map[string]bool) (iceberg.ManifestFile, error) {
+	var body bytes.Buffer
+	w, err := iceberg.NewManifestWriter(2, &body, *t.PartitionSpecByID(int(kind.spec)), t.CurrentSchema(), snapshot,
+		iceberg.WithManifestWriterContent(kind.content))
+	for i := 0; i < len(files) && err == nil; i++ {
+		switch f := files[i]; {
+		case f.entry == nil:
+			err = w.Add(iceberg.NewManifestEntry(iceberg.EntryStatusADDED, &snapshot, nil, nil, f.DataFile))
+		case removed[f.FilePath()]:
+			err = w.Delete(f.entry)
+		default:
+			err = w.Existing(f.entry)
+		}
+	}
+	if err == nil {
+		err = w.Close()
+	}
+	location := t.newManifestLocation("manifest")
+	if err == nil {
+		err = t.Storage.Put(ctx, location, objstore.Pieces{body.Bytes()})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return w.ToManifestFile(location, int64(body.Len()))
+}
+
+// counters lists the names of the counts in a summary: added, removed and total.
+var counters = [][3]string{
+	{"added-data-files", "deleted-data-files", "total-data-files"},
+	{"added-records", "deleted-records", "total-records"},
+	{"added-delete-files", "removed-delete-files", "total-delete-files"},
+	{"added-position-deletes", "removed-position-deletes", "total-position-deletes"},
+	{"added-equality-deletes", "removed-equality-deletes", "total-equality-deletes"},
+	{"added-files-size", "removed-files-size", "total-files-size"},
+}
+
+// summarize counts the changes. Engines use the totals as statistics, so unknown ones are omitted.
+func summarize(c Change, parent *table.Snapshot) *table.Summary {
+	var counts [2][6]int64 // in the order of counters
+	count := func(to *[6]int64, f iceberg.DataFile) {
+		files, rows := 2, 2+int(f.ContentType())
+		if f.ContentType() == iceberg.EntryContentData {
+			files, rows = 0, 1
+		}
+		to[files]++
+		to[rows] += f.Count()
+		to[5] += f.FileSizeBytes()
+	}
+	for _, f := range c.Added {
+		count(&counts[0], f)
+	}
+	for _, f := range c.Removed {
+		count(&counts[1], f)
+	}
+	properties := iceberg.Properties{"engine-name": engineName}
+	maps.Copy(properties, c.Summary)
+	for i, names := range counters {
+		for side, n := range [2]int64{counts[0][i], counts[1][i]} {
+			if n > 0 {
+				properties[names[side]] = strconv.FormatInt(n, 10)
+			}
+		}
+		if total, err := strconv.ParseInt(Summary(parent).Properties[names[2]], 10, 64); err == nil || parent == nil {
+			properties[names[2]] = strconv.FormatInt(total+counts[0][i]-counts[1][i], 10)
+		}
+	}
+	return &table.Summary{Operation: c.operation(), Properties: properties}
+}

@@ -1,0 +1,265 @@
+package lake
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"iter"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	iceio "github.com/apache/iceberg-go/io"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/objstore/s3"
+)
+
+// Storage reads and writes files by their absolute location, as Iceberg's metadata names them.
+type Storage struct {
+	mu      sync.Mutex
+	root    string // the table's folder; local files in it share a bucket
+	query   string // the parameters of bucket URLs, with their question mark
+	vended  vendedAccess
+	buckets map[bucketKey]objstore.Bucket
+}
+
+type bucketKey struct {
+	url      string
+	writable bool
+}
+
+// vendedAccess is the access to S3 that a catalog has granted.
+type vendedAccess struct {
+	key, secret, token, endpoint, region string
+	pathStyle                            bool
+}
+
+// canonical returns the spelling of a location by which it can be compared.
+func canonical(location string) string {
+	switch scheme, rest, _ := strings.Cut(location, ":"); scheme {
+	case "s3a", "s3n":
+		return "s3:" + rest
+	case "file":
+		return path.Clean(rest)
+	}
+	return location
+}
+
+// locate returns the bucket and key of a location. Unless writable is set, it creates no folder.
+func (s *Storage) locate(ctx context.Context, location string, writable bool) (objstore.Bucket, string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	location = canonical(location)
+	at, key := bucketurl.Split(location)
+	if strings.Contains(location, "://") {
+		writable = true
+	} else if inRoot, ok := strings.CutPrefix(location, s.root+"/"); ok && s.root != "" {
+		at, key = s.root, inRoot
+	} else {
+		at, key = path.Split(location)
+	}
+	id := bucketKey{at, writable}
+	if s.buckets[id] == nil {
+		b, err := s.open(ctx, id)
+		if err != nil {
+			return nil, "", err
+		}
+		s.buckets[id] = b
+	}
+	return s.buckets[id], key, nil
+}
+
+func (s *Storage) open(ctx context.Context, id bucketKey) (objstore.Bucket, error) {
+	name, isS3 := strings.CutPrefix(id.url, "s3://")
+	switch v := s.vended; {
+	case isS3 && v.key != "":
+		return s3.Open(s3.Options{Bucket: name, Endpoint: v.endpoint, Region: v.region, PathStyle: v.pathStyle,
+			Credentials: credentials.NewStaticV4(v.key, v.secret, v.token)})
+	case isS3 && s.query == "" && (v.endpoint != "" || v.region != ""):
+		query := url.Values{"endpoint": {v.endpoint}, "region": {v.region}}
+		if v.pathStyle {
+			query.Set("path_style", "true")
+		}
+		return bucketurl.Open(ctx, id.url+"?"+query.Encode())
+	case id.writable:
+		return bucketurl.Open(ctx, id.url+s.query)
+	}
+	return bucketurl.OpenExisting(ctx, id.url+s.query)
+}
+
+// adopt uses the endpoint and credentials in a catalog's properties from now on.
+func (s *Storage) adopt(properties map[string]string) {
+	v := vendedAccess{
+		key:       properties[iceio.S3AccessKeyID],
+		secret:    properties[iceio.S3SecretAccessKey],
+		token:     properties[iceio.S3SessionToken],
+		endpoint:  properties[iceio.S3EndpointURL],
+		region:    cmp.Or(properties[iceio.S3Region], properties["client.region"]),
+		pathStyle: properties["s3.path-style-access"] == "true",
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if v != s.vended {
+		s.vended = v
+		_ = s.closeBuckets() // requests in flight are not affected
+	}
+}
+
+func (s *Storage) closeBuckets() (err error) {
+	for id, b := range s.buckets {
+		err = errors.Join(err, b.Close())
+		delete(s.buckets, id)
+	}
+	return err
+}
+
+// Put writes a file.
+func (s *Storage) Put(ctx context.Context, location string, body objstore.Pieces) error {
+	b, key, err := s.locate(ctx, location, true)
+	if err != nil {
+		return err
+	}
+	return objstore.PutPieces(ctx, b, key, body)
+}
+
+func (s *Storage) get(ctx context.Context, location string) ([]byte, error) {
+	b, key, err := s.locate(ctx, location, false)
+	if err != nil {
+		return nil, err
+	}
+	body, _, err := b.Get(ctx, key)
+	return body, err
+}
+
+func (s *Storage) remove(ctx context.Context, location string) error {
+	b, key, err := s.locate(ctx, location, true)
+	if err != nil {
+		return err
+	}
+	return b.Delete(ctx, key)
+}
+
+// list yields the files whose locations start with prefix. Their keys are canonical locations.
+func (s *Storage) list(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		b, key, err := s.locate(ctx, prefix, false)
+		if err != nil {
+			if !errors.Is(err, fs.ErrNotExist) {
+				yield(objstore.Object{}, err)
+			}
+			return
+		}
+		for o, err := range b.List(ctx, key) {
+			if o.Key = strings.TrimSuffix(canonical(prefix), key) + o.Key; !yield(o, err) {
+				return
+			}
+		}
+	}
+}
+
+// wholeFileBytes is the size up to which one request for a file is cheaper than several for its parts.
+const wholeFileBytes = 2 << 20
+
+// Open returns the content of a file. If size is not positive, it is looked up. The reader uses ctx.
+func (s *Storage) Open(ctx context.Context, location string, size int64) (*io.SectionReader, error) {
+	b, key, err := s.locate(ctx, location, false)
+	isMetadata := strings.HasSuffix(key, ".avro") || strings.HasSuffix(key, ".json")
+	if err == nil && size <= 0 && !isMetadata {
+		size, _, err = b.Stat(ctx, key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if size <= wholeFileBytes {
+		body, _, err := b.Get(ctx, key)
+		return io.NewSectionReader(bytes.NewReader(body), 0, int64(len(body))), err
+	}
+	return io.NewSectionReader(readerAt(func(p []byte, offset int64) (int, error) {
+		body, err := b.GetRange(ctx, key, offset, int64(len(p)))
+		return copy(p, body), err
+	}), 0, size), nil
+}
+
+type readerAt func(p []byte, offset int64) (int, error)
+
+func (r readerAt) ReadAt(p []byte, offset int64) (int, error) { return r(p, offset) }
+
+// fileIO adapts Storage to iceberg-go, whose methods take no context.
+type fileIO struct {
+	ctx     context.Context
+	storage *Storage
+}
+
+func (f fileIO) Open(name string) (iceio.File, error) {
+	r, err := f.storage.Open(f.ctx, name, 0)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+	}
+	return openFile{r, path.Base(name)}, nil
+}
+
+func (f fileIO) Remove(name string) error { return f.storage.remove(f.ctx, name) }
+
+func (f fileIO) WriteFile(name string, body []byte) error {
+	return f.storage.Put(f.ctx, name, objstore.Pieces{body})
+}
+
+func (f fileIO) Create(name string) (iceio.FileWriter, error) {
+	return &newFile{to: f, name: name}, nil
+}
+
+type newFile struct {
+	bytes.Buffer
+	to   fileIO
+	name string
+}
+
+func (f *newFile) Close() error { return f.to.WriteFile(f.name, f.Bytes()) }
+
+// openFile is an iceio.File, and its own fs.FileInfo.
+type openFile struct {
+	*io.SectionReader
+	name string
+}
+
+func (f openFile) Stat() (fs.FileInfo, error) { return f, nil }
+func (f openFile) Name() string               { return f.name }
+func (openFile) Close() error                 { return nil }
+func (openFile) Mode() fs.FileMode            { return 0o444 }
+func (openFile) ModTime() time.Time           { return time.Time{} }
+func (openFile) IsDir() bool                  { return false }
+func (openFile) Sys() any                     { return nil }
+
+type storageKey struct{}
+
+// forCatalog returns a context in which the catalog clients of iceberg-go use s. They look up file
+// systems in a global registry, whose entry for S3 is ours unless the program has its own.
+func (s *Storage) forCatalog(ctx context.Context) context.Context {
+	registerSchemes()
+	return context.WithValue(ctx, storageKey{}, s)
+}
+
+var registerSchemes = sync.OnceFunc(func() {
+	for _, scheme := range []string{"s3", "s3a", "s3n", "gs"} {
+		if slices.Contains(iceio.GetRegisteredSchemes(), scheme) {
+			continue
+		}
+		iceio.Register(scheme, func(ctx context.Context, _ *url.URL, properties map[string]string) (iceio.IO, error) {
+			s, ok := ctx.Value(storageKey{}).(*Storage)
+			if !ok {
+				return nil, errors.New("to use iceberg-go directly, import its package io/gocloud")
+			}
+			s.adopt(properties)
+			return fileIO{ctx, s}, nil
+		})
+	}
+})

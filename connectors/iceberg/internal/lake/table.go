@@ -1,0 +1,303 @@
+package lake
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/catalog"
+	iceio "github.com/apache/iceberg-go/io"
+	"github.com/apache/iceberg-go/table"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// Concurrency limits the requests of one operation that are in flight.
+const Concurrency = 16
+
+// filePrefix begins the names of all files that this package may delete as orphans.
+const filePrefix = "sabot-"
+
+const engineName = "sabot"
+
+// Table is a handle on a table. Metadata is that of the last Load or commit.
+type Table struct {
+	table.Metadata
+	Storage *Storage
+
+	pointer   pointer
+	client    io.Closer // of the catalog; may be nil
+	list      manifestList
+	manifests map[string][]File // the live files of some manifests in list
+}
+
+type manifestList struct {
+	location  string
+	manifests []iceberg.ManifestFile
+}
+
+// Open returns a handle without doing any I/O. Without a catalog, url is the table's folder or a metadata
+// file. With one, it is the location of a new table, and may be empty. Its parameters apply to all files.
+func Open(url string, c catalog.Catalog, name []string) (*Table, error) {
+	location, query, hasQuery := strings.Cut(url, "?")
+	if location = canonical(strings.TrimRight(location, "/")); location != "" && !strings.Contains(location, "://") {
+		var err error
+		if location, err = filepath.Abs(location); err != nil {
+			return nil, err
+		}
+	}
+	s := &Storage{buckets: map[bucketKey]objstore.Bucket{}}
+	if hasQuery {
+		s.query = "?" + query
+	}
+	t := &Table{Storage: s, manifests: map[string][]File{}}
+	t.client, _ = c.(io.Closer)
+	switch {
+	case c != nil:
+		t.pointer = &service{c, name, location, s}
+	case strings.HasSuffix(location, ".metadata.json"):
+		t.pointer = pinned{location, s}
+	default:
+		s.root, t.pointer = location, &folder{location: location, storage: s}
+	}
+	return t, nil
+}
+
+// Close releases the connections.
+func (t *Table) Close() (err error) {
+	if t.client != nil {
+		err = t.client.Close()
+	}
+	t.Storage.mu.Lock()
+	defer t.Storage.mu.Unlock()
+	return errors.Join(err, t.Storage.closeBuckets())
+}
+
+// Load reads the current version. The error is ErrNoTable if there is none.
+func (t *Table) Load(ctx context.Context) error {
+	metadata, err := t.pointer.load(ctx)
+	if err != nil {
+		return err
+	}
+	t.Metadata = metadata
+	t.Storage.mu.Lock()
+	defer t.Storage.mu.Unlock()
+	t.Storage.root = cmp.Or(t.Storage.root, t.folder())
+	return nil
+}
+
+func (t *Table) folder() string { return canonical(strings.TrimRight(t.Location(), "/")) }
+
+// Create creates the table in format 2 unless it exists, and loads it.
+func (t *Table) Create(ctx context.Context, schema *iceberg.Schema, spec *iceberg.PartitionSpec, maintained bool) error {
+	properties := iceberg.Properties{table.PropertyFormatVersion: "2"}
+	if maintained {
+		properties[table.MetadataDeleteAfterCommitEnabledKey] = "true"
+		properties[table.MetadataPreviousVersionsMaxKey] = strconv.Itoa(keptVersions - 1)
+	}
+	if err := t.pointer.create(ctx, schema, spec, properties); err != nil {
+		return err
+	}
+	return t.Load(ctx)
+}
+
+// CheckWritable returns an error of kind Invalid if commits would be wrong for the loaded table.
+func (t *Table) CheckWritable() (err error) {
+	f, isFolder := t.pointer.(*folder)
+	switch _, isPinned := t.pointer.(pinned); {
+	case isPinned:
+		return errPinned
+	case t.Version() != 2:
+		err = fmt.Errorf("it has format version %d, and only version 2 can be written", t.Version())
+	case isFolder && f.location != t.folder():
+		err = fmt.Errorf("it was created in %s, where its metadata expects all files: write there, or create a new table",
+			t.Location())
+	default:
+		return nil
+	}
+	return base.WithKind(base.Invalid, err)
+}
+
+// Announce makes the loaded version visible to readers, in case its writer has died before it did so.
+func (t *Table) Announce(ctx context.Context) error {
+	if f, ok := t.pointer.(*folder); ok {
+		return f.raiseHint(ctx)
+	}
+	return nil
+}
+
+// NewDataLocation returns an unused location for a data or delete file. Tag returns the tag again.
+func (t *Table) NewDataLocation(tag string) string {
+	return fmt.Sprintf("%s/%s%s-%s.parquet", t.dataFolder(), filePrefix, tag, clock.Real().Random(12))
+}
+
+// Tag returns the tag in a location from NewDataLocation, and "" for any other.
+func Tag(location string) string {
+	name, ours := strings.CutPrefix(location[strings.LastIndexByte(location, '/')+1:], filePrefix)
+	if tag, _, ok := strings.Cut(name, "-"); ours && ok {
+		return tag
+	}
+	return ""
+}
+
+func (t *Table) dataFolder() string     { return t.subfolder(table.WriteDataPathKey, "data") }
+func (t *Table) metadataFolder() string { return t.subfolder(table.WriteMetadataPathKey, "metadata") }
+
+func (t *Table) subfolder(property, name string) string {
+	return strings.TrimRight(t.Properties().Get(property, strings.TrimRight(t.Location(), "/")+"/"+name), "/")
+}
+
+func (s *Storage) fileSystem(ctx context.Context) (iceio.IO, error) { return fileIO{ctx, s}, nil }
+
+// Reader returns the loaded version as a table of iceberg-go, for scans. It is safe for concurrent use.
+func (t *Table) Reader() *table.Table {
+	return table.New(nil, t.Metadata, "", t.Storage.fileSystem, nil)
+}
+
+// Ancestors yields s, which may be nil, and then its ancestors until one has expired.
+func (t *Table) Ancestors(s *table.Snapshot) iter.Seq[*table.Snapshot] {
+	return func(yield func(*table.Snapshot) bool) {
+		for s != nil && yield(s) && s.ParentSnapshotID != nil {
+			s = t.SnapshotByID(*s.ParentSnapshotID)
+		}
+	}
+}
+
+// Summary returns the operation and the properties of a snapshot. Format 1 need not have them.
+func Summary(s *table.Snapshot) table.Summary {
+	if s == nil || s.Summary == nil {
+		return table.Summary{}
+	}
+	return *s.Summary
+}
+
+// IsEmpty reports whether a snapshot comes from a Change without files.
+func IsEmpty(s *table.Snapshot) bool {
+	summary := Summary(s)
+	return summary.Properties["engine-name"] == engineName && summary.Operation == table.OpAppend &&
+		summary.Properties["added-data-files"] == ""
+}
+
+// File is a live data or delete file.
+type File struct {
+	iceberg.DataFile
+	entry    iceberg.ManifestEntry
+	manifest string
+}
+
+// IsData reports whether f is a data file.
+func (f File) IsData() bool { return f.ContentType() == iceberg.EntryContentData }
+
+// IsCommitted reports whether f comes from a manifest.
+func (f File) IsCommitted() bool { return f.entry != nil }
+
+// Sequence returns the data sequence number of a committed file.
+func (f File) Sequence() int64 { return f.entry.SequenceNum() }
+
+// manifestsOf returns the manifests of a snapshot, which may be nil.
+func (t *Table) manifestsOf(ctx context.Context, s *table.Snapshot) ([]iceberg.ManifestFile, error) {
+	if s == nil {
+		return nil, nil
+	}
+	if t.list.location != s.ManifestList || s.ManifestList == "" {
+		manifests, err := s.Manifests(fileIO{ctx, t.Storage})
+		if err != nil {
+			return nil, err
+		}
+		t.list = manifestList{s.ManifestList, manifests}
+		listed := map[string]bool{}
+		for _, m := range manifests {
+			listed[m.FilePath()] = true
+		}
+		maps.DeleteFunc(t.manifests, func(location string, _ []File) bool { return !listed[location] })
+	}
+	return t.list.manifests, nil
+}
+
+func liveFiles(m iceberg.ManifestFile) int { return int(m.AddedDataFiles() + m.ExistingDataFiles()) }
+
+// Files returns the files of the current snapshot. If most is positive, it stops reading the manifests of
+// data files once it has that many, newest first.
+func (t *Table) Files(ctx context.Context, most int) ([]File, error) {
+	all, err := t.manifestsOf(ctx, t.CurrentSnapshot())
+	if err != nil {
+		return nil, err
+	}
+	var chosen []iceberg.ManifestFile
+	count := 0
+	for _, m := range all {
+		if m.ManifestContent() != iceberg.ManifestContentData {
+			chosen = append(chosen, m)
+		} else if most <= 0 || count < most {
+			chosen, count = append(chosen, m), count+liveFiles(m)
+		}
+	}
+	return t.filesIn(ctx, chosen)
+}
+
+// AddedFiles returns the data files that a snapshot has added.
+func (t *Table) AddedFiles(ctx context.Context, s *table.Snapshot) ([]File, error) {
+	manifests, err := t.manifestsOf(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	files, err := t.filesIn(ctx, slices.DeleteFunc(slices.Clone(manifests), func(m iceberg.ManifestFile) bool {
+		return m.SnapshotID() != s.SnapshotID
+	}))
+	return slices.DeleteFunc(files, func(f File) bool {
+		return !f.IsData() || f.entry.Status() != iceberg.EntryStatusADDED || f.entry.SnapshotID() != s.SnapshotID
+	}), err
+}
+
+// filesIn returns the live files of manifests, and caches them.
+func (t *Table) filesIn(ctx context.Context, manifests []iceberg.ManifestFile) ([]File, error) {
+	files := make([][]File, len(manifests))
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(Concurrency)
+	for i, m := range manifests {
+		if files[i] = t.manifests[m.FilePath()]; files[i] != nil {
+			continue
+		}
+		all.Go(func() error {
+			entries, err := m.FetchEntries(fileIO{ctx, t.Storage}, true)
+			files[i] = make([]File, len(entries))
+			for j, e := range entries {
+				files[i][j] = File{e.DataFile(), e, m.FilePath()}
+			}
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil {
+		return nil, err
+	}
+	for i, m := range manifests {
+		t.manifests[m.FilePath()] = files[i]
+	}
+	return slices.Concat(files...), nil
+}
+
+// Retry loads the table and calls attempt until that returns anything but ErrConflict. It gives up after a
+// few attempts, and leaves backoff to the caller.
+func (t *Table) Retry(ctx context.Context, attempt func() error) (err error) {
+	for range 8 {
+		if err = t.Load(ctx); err == nil {
+			err = attempt()
+		}
+		if !errors.Is(err, ErrConflict) {
+			return err
+		}
+	}
+	return base.WithKind(base.Retry, err)
+}

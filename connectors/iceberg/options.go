@@ -1,0 +1,92 @@
+package iceberg
+
+import (
+	"maps"
+	"strings"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/option"
+)
+
+// Connector declares the options of the iceberg connector for job files and SQL. The option catalog: glue
+// selects the given catalog.
+func Connector(glue Catalog) option.Connector {
+	return option.Connector{
+		Name:   "iceberg",
+		Source: func(v option.Value) connectors.Source { return decodeSource(v, glue) },
+		Sink:   func(v option.Value) option.Sink { return decodeSink(v, glue) },
+	}
+}
+
+// decode decodes the options that locate a table, and the given ones.
+func (t *Table) decode(v option.Value, glue Catalog, fields option.Fields) {
+	var service REST
+	maps.Copy(fields, option.Fields{
+		"url":   &t.URL,
+		"table": &t.Name,
+		// The catalog of the table: glue, the ARN of a table bucket, or the URL of a REST catalog. Without
+		// one, the table's folder is its own catalog.
+		"catalog":         &service.URL,
+		"warehouse":       &service.Warehouse,
+		"scope":           &service.Scope,
+		"token_file":      &service.TokenFile,
+		"credential_file": &service.CredentialFile,
+	})
+	v.Shorthand("url").Decode(fields)
+	switch name := service.URL; {
+	case strings.HasPrefix(name, "http://"), strings.HasPrefix(name, "https://"):
+		t.Catalog = service
+	case service != REST{URL: name}:
+		v.Errorf("warehouse, scope, token_file and credential_file need a catalog with an http or https URL")
+	case name == "glue":
+		t.Catalog = glue
+	case strings.HasPrefix(name, "arn:"):
+		t.Catalog = S3Tables{name}
+	case name != "":
+		v.Errorf("the catalog %q must be glue, the ARN of a table bucket, or the URL of a REST catalog", name)
+		return
+	}
+	if err := t.validate(); err != nil {
+		v.Errorf("%v", err)
+	}
+}
+
+func decodeSource(v option.Value, glue Catalog) connectors.Source {
+	var s Source
+	s.decode(v, glue, option.Fields{
+		"columns": &s.Columns,
+		"watch":   &s.Watch,
+		"start":   &s.Start,
+		// What a snapshot that deletes or overwrites rows does: fail, which is the default, or skip.
+		"on_change": func(v option.Value) { s.SkipChanges = v.OneOf("fail", "skip") == "skip" },
+	})
+	return s
+}
+
+func decodeSink(v option.Value, glue Catalog) option.Sink {
+	s := &Sink{}
+	s.decode(v, glue, option.Fields{
+		// The columns that identify a row. With a key, the table holds one current row for each.
+		"key":          &s.Key,
+		"create":       &s.Create,
+		"partition_by": func(v option.Value) { s.PartitionBy = joinCalls(v.Strings()) },
+		"roll_age":     &s.RollAge,
+		"roll_bytes":   &s.RollBytes,
+		// Whether the sink compacts files and expires snapshots. Defaults to true, except on S3 Tables.
+		"maintain":       func(v option.Value) { s.NoMaintenance = !v.Bool() },
+		"keep_snapshots": &s.KeepSnapshots,
+	})
+	return option.Sink{Committed: s}
+}
+
+// joinCalls undoes the split of bucket(16, id) at its comma in a list of YAML.
+func joinCalls(terms []string) (joined []string) {
+	for _, term := range terms {
+		if last := len(joined) - 1; last >= 0 && strings.Count(joined[last], "(") > strings.Count(joined[last], ")") {
+			joined[last] += ", " + term
+		} else {
+			joined = append(joined, term)
+		}
+	}
+	return joined
+}

@@ -1,0 +1,291 @@
+package iceberg
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	ice "github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/table"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/connectors/internal/conform"
+)
+
+// storedType returns the Arrow form of the narrowest type of Iceberg that holds all values of a scalar type.
+func storedType(t arrow.DataType) arrow.DataType {
+	switch t = batch.Canonical(t); {
+	case t == nil:
+		return arrow.Null
+	case types.IsJSON(t), types.IsInterval(t):
+		return types.String
+	case types.IsLocalTimestamp(t):
+		return &arrow.TimestampType{Unit: arrow.Microsecond}
+	}
+	switch t.ID() {
+	case arrow.TIMESTAMP:
+		return &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
+	case arrow.INT8, arrow.INT16, arrow.UINT8, arrow.UINT16:
+		return arrow.PrimitiveTypes.Int32
+	case arrow.UINT32:
+		return types.Int64
+	case arrow.UINT64:
+		return &arrow.Decimal128Type{Precision: 20}
+	}
+	return t
+}
+
+// schemaFor returns the schema of a new table for rows. All columns are optional.
+func schemaFor(rows []arrow.Field) (*ice.Schema, error) {
+	fields := make([]arrow.Field, len(rows))
+	for i, f := range rows {
+		fields[i] = arrow.Field{Name: f.Name, Type: types.MapLeaves(f.Type, storedType), Nullable: true}
+	}
+	schema, err := table.ArrowSchemaToIcebergWithFreshIDs(arrow.NewSchema(fields, nil), false)
+	if err != nil {
+		return nil, invalidf("the rows cannot be stored in Iceberg: %w", err)
+	}
+	return schema, nil
+}
+
+// findField returns the field with a name, or else one that differs only in case, as most engines do.
+func findField(fields []ice.NestedField, name string) (ice.NestedField, bool) {
+	for _, equal := range []func(a, b string) bool{func(a, b string) bool { return a == b }, strings.EqualFold} {
+		if i := slices.IndexFunc(fields, func(f ice.NestedField) bool { return equal(f.Name, name) }); i >= 0 {
+			return fields[i], true
+		}
+	}
+	return ice.NestedField{}, false
+}
+
+// spelledAs renames the fields of t, at any depth, like those that match them in the type of a table.
+func spelledAs(t arrow.DataType, stored ice.Type) arrow.DataType {
+	nested, ok := stored.(ice.NestedType)
+	if !ok || !types.IsNested(t) {
+		return t
+	}
+	if s, ok := t.(*arrow.StructType); ok {
+		fields := s.Fields()
+		for i, f := range fields {
+			if match, ok := findField(nested.Fields(), f.Name); ok {
+				fields[i].Name, fields[i].Type = match.Name, spelledAs(f.Type, match.Type)
+			}
+		}
+		return types.StructOf(fields...)
+	}
+	children := types.Children(t)
+	for i, f := range nested.Fields()[:min(len(children), len(nested.Fields()))] {
+		children[i] = spelledAs(children[i], f.Type)
+	}
+	return types.WithChildren(t, children)
+}
+
+// widen returns the type that holds the values of a column and of the rows, or nil if Iceberg cannot evolve
+// the column to it. It returns the column's type if that is wide enough. New fields get IDs from nextID.
+func widen(column, rows ice.Type, nextID func() int) ice.Type {
+	switch c := column.(type) {
+	case *ice.StructType:
+		if r, ok := rows.(*ice.StructType); ok {
+			return widenStruct(c, r, nextID)
+		}
+	case *ice.ListType:
+		if r, ok := rows.(*ice.ListType); ok {
+			wide := *c
+			if wide.Element = widen(c.Element, r.Element, nextID); wide.Element != nil {
+				return &wide
+			}
+		}
+	case *ice.MapType:
+		if r, ok := rows.(*ice.MapType); ok && c.KeyType.Equals(widen(c.KeyType, r.KeyType, nextID)) {
+			wide := *c
+			if wide.ValueType = widen(c.ValueType, r.ValueType, nextID); wide.ValueType != nil {
+				return &wide
+			}
+		}
+	case ice.DecimalType:
+		// The scale of a column is fixed.
+		if r, ok := rows.(ice.DecimalType); ok && r.Scale() <= c.Scale() {
+			if digits := r.Precision() - r.Scale() + c.Scale(); digits <= decimal.MaxDigits {
+				return ice.DecimalTypeOf(max(digits, c.Precision()), c.Scale())
+			}
+		}
+	default:
+		switch column.Type() + " " + rows.Type() {
+		case "int long", "float double":
+			return rows
+		case "long int", "double float", "timestamp timestamptz", "timestamptz timestamp":
+			return column
+		}
+		if column.Equals(rows) {
+			return column
+		}
+	}
+	return nil
+}
+
+func widenStruct(column, rows *ice.StructType, nextID func() int) ice.Type {
+	fields := slices.Clone(column.FieldList)
+	for _, f := range rows.FieldList {
+		i := slices.IndexFunc(fields, func(c ice.NestedField) bool { return c.Name == f.Name })
+		if i < 0 {
+			fresh, _ := ice.AssignFreshSchemaIDs(ice.NewSchema(0, f), nextID) // f is part of a valid schema
+			fields = append(fields, fresh.Field(0))
+		} else if fields[i].Type = widen(fields[i].Type, f.Type, nextID); fields[i].Type == nil {
+			return nil
+		}
+	}
+	return &ice.StructType{FieldList: fields}
+}
+
+// evolve makes the table's schema hold the rows, whose names must be spelled like its columns. It changes
+// the schema only if allowed, and only checks that it could in a dry run.
+func evolve(ctx context.Context, t *lake.Table, rows []arrow.Field, allowed, dryRun bool) error {
+	wanted, err := schemaFor(rows)
+	if err != nil {
+		return err
+	}
+	old, lastID := t.CurrentSchema(), t.LastColumnID()
+	nextID := func() int { lastID++; return lastID }
+	fields := old.Fields()
+	var problems []error
+	for _, f := range wanted.Fields() {
+		was, _ := old.FindFieldByName(f.Name)
+		wide, ok := widenStruct(&ice.StructType{FieldList: fields}, &ice.StructType{FieldList: []ice.NestedField{f}},
+			nextID).(*ice.StructType)
+		switch {
+		case !ok:
+			problems = append(problems, invalidf("column %q is %s, which cannot hold the job's %s: cast it in the job, "+
+				"or give it another name", f.Name, was.Type, f.Type))
+		case allowed || wide.Equals(&ice.StructType{FieldList: fields}):
+			fields = wide.FieldList
+		default:
+			problems = append(problems, invalidf("the table needs a column %q that holds %s: alter the table, or set "+
+				"create: true (Create in Go)", f.Name, f.Type))
+		}
+	}
+	for _, f := range old.Fields() {
+		if f.Required && !slices.ContainsFunc(rows, func(r arrow.Field) bool { return r.Name == f.Name }) {
+			problems = append(problems, invalidf("the rows lack the required column %q", f.Name))
+		}
+	}
+	id := 0
+	for _, s := range t.Schemas() {
+		id = max(id, s.ID+1)
+	}
+	next := ice.NewSchemaWithIdentifiers(id, old.IdentifierFieldIDs, fields...)
+	if problems != nil || dryRun || next.Equals(old) {
+		return errors.Join(problems...)
+	}
+	return t.Update(ctx,
+		[]table.Requirement{table.AssertCurrentSchemaID(old.ID), table.AssertLastAssignedFieldID(t.LastColumnID())},
+		[]table.Update{table.NewAddSchemaUpdate(next), table.NewSetCurrentSchemaUpdate(-1)})
+}
+
+// converter turns the batches of a job into the columns of data files.
+type converter struct {
+	columns []int         // of the batches
+	spelled *arrow.Schema // those columns with the names of the table
+	file    *arrow.Schema // with the types, the required fields and the field IDs of the table
+	values  *arrow.Schema // with the canonical form of those types
+}
+
+// spell returns a converter that knows only the names of its columns.
+func spell(rows *arrow.Schema, columns []int, stored *ice.Schema) *converter {
+	var fields []arrow.Field
+	for _, i := range columns {
+		f := rows.Field(i)
+		if d, ok := f.Type.(*arrow.DictionaryType); ok {
+			f.Type = d.ValueType
+		}
+		fields = append(fields, f)
+	}
+	spelled := spelledAs(types.StructOf(fields...), new(stored.AsStruct())).(*arrow.StructType)
+	return &converter{columns: columns, spelled: arrow.NewSchema(spelled.Fields(), nil)}
+}
+
+// bind sets the types from a schema that holds the rows.
+func (c *converter) bind(stored *ice.Schema) (err error) {
+	var fields []ice.NestedField
+	for _, f := range c.spelled.Fields() {
+		match, _ := findField(stored.Fields(), f.Name)
+		if slices.ContainsFunc(fields, func(other ice.NestedField) bool { return other.ID == match.ID }) {
+			return invalidf("two columns of the rows match the column %q of the table", match.Name)
+		}
+		fields = append(fields, match)
+	}
+	if c.file, err = table.SchemaToArrowSchema(ice.NewSchema(0, fields...), nil, true, false); err != nil {
+		return err
+	}
+	values := batch.NormalizeSchema(c.file).Fields()
+	for i := range values {
+		values[i].Nullable = true
+	}
+	c.values = arrow.NewSchema(values, nil)
+	return nil
+}
+
+// convert returns the columns of a batch as c.values. It does not consume the batch.
+func (c *converter) convert(rows arrow.RecordBatch, dictionaries bool) (arrow.RecordBatch, error) {
+	columns := make([]arrow.Array, len(c.columns))
+	defer vector.Release(columns)
+	for k, i := range c.columns {
+		rows.Column(i).Retain()
+		columns[k] = conform.Rename(rows.Column(i), c.spelled.Field(k).Type)
+	}
+	spelled := array.NewRecordBatch(batch.SchemaOf(c.spelled, columns), columns, rows.NumRows())
+	defer spelled.Release()
+	exported, err := conform.Export(spelled, conform.ExportSchema(c.spelled))
+	if err != nil {
+		return nil, err
+	}
+	return conform.Batch(exported, c.values, dictionaries)
+}
+
+// namedAs returns the schema of columns that have the names of other fields, but not yet their types.
+func namedAs(names *arrow.Schema, columns []arrow.Array) *arrow.Schema {
+	fields := make([]arrow.Field, len(columns))
+	for i, c := range columns {
+		fields[i] = arrow.Field{Name: names.Field(i).Name, Type: c.DataType(), Nullable: true}
+	}
+	return arrow.NewSchema(fields, nil)
+}
+
+// missing marks the rows of a column that have a null in a required field, at any depth. It returns nil if
+// there are none.
+func missing(c arrow.Array, f arrow.Field) (rows []bool) {
+	if !f.Nullable && c.NullN() > 0 {
+		rows = slices.Clone(vector.Nulls(c))
+	}
+	if !types.IsNested(f.Type) {
+		return rows
+	}
+	fields := f.Type.(arrow.NestedType).Fields()
+	if m, ok := f.Type.(*arrow.MapType); ok {
+		fields = []arrow.Field{m.KeyField(), m.ItemField()}
+	}
+	offsets, children := vector.Children(c)
+	defer vector.Release(children)
+	for k, child := range children {
+		inner := missing(child, fields[k])
+		for i := 0; inner != nil && i < c.Len(); i++ {
+			from, to := int32(i), int32(i+1)
+			if offsets != nil {
+				from, to = offsets[i], offsets[i+1]
+			}
+			if c.IsValid(i) && slices.Contains(inner[from:to], true) {
+				if rows == nil {
+					rows = make([]bool, c.Len())
+				}
+				rows[i] = true
+			}
+		}
+	}
+	return rows
+}

@@ -1,0 +1,303 @@
+package iceberg
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	ice "github.com/apache/iceberg-go"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
+)
+
+// Sink writes rows to a table of format 2, exactly once. Each snapshot has the job's result as of one
+// checkpoint. Columns are matched by name, and columns that the rows lack are null.
+//
+// A Sink caches connections and metadata, so use it by pointer.
+type Sink struct {
+	Table
+	// Key lists the columns that identify a row. A row replaces the stored row with the same key, or
+	// removes it if the operation is connectors.OpDelete. Without a key, rows are appended.
+	Key []string
+	// Create creates a missing table and namespace, and adds and widens columns. Without a catalog, it is
+	// always on.
+	Create bool
+	// PartitionBy lists the partition fields of a new table: columns, year(c), month(c), day(c), hour(c),
+	// bucket(n, c) or truncate(n, c). An existing table must agree, unless the list is empty.
+	PartitionBy []string
+	// RollAge is the time between commits. It defaults to one minute.
+	RollAge time.Duration
+	// RollBytes is the size at which rows are committed earlier, and the target size of files. It defaults
+	// to 128 MiB.
+	RollBytes int64
+	// NoMaintenance leaves compaction and the expiry of snapshots to another engine, as on S3 Tables.
+	NoMaintenance bool
+	// KeepSnapshots is the age at which snapshots expire. It defaults to the table property
+	// history.expire.max-snapshot-age-ms, or else to 24 hours.
+	KeepSnapshots time.Duration
+
+	memory int64 // replaces the memory limit of the process in tests
+
+	mu     sync.Mutex
+	handle *lake.Table
+	cache  fileCache
+}
+
+// UpsertKey implements connectors.UpsertSink.
+func (s *Sink) UpsertKey() []string { return s.Key }
+
+// CanTruncate implements connectors.Truncater.
+func (s *Sink) CanTruncate() bool { return len(s.Key) > 0 }
+
+// Transactional implements connectors.Transactional.
+func (s *Sink) Transactional() bool { return true }
+
+// Ordered implements connectors.Ordered: the table records only the number of the last output.
+func (s *Sink) Ordered() {}
+
+// Roll implements connectors.Roller.
+func (s *Sink) Roll() (int64, time.Duration) { return s.RollBytes, s.RollAge }
+
+// TakesDictionaries implements connectors.DictionarySink.
+func (s *Sink) TakesDictionaries() bool { return len(s.Key) == 0 && len(s.PartitionBy) == 0 }
+
+func (s *Sink) creates() bool { return s.Create || s.Catalog == nil }
+
+func (s *Sink) maintains() bool {
+	_, managed := s.Catalog.(S3Tables)
+	return !s.NoMaintenance && !managed
+}
+
+// Close implements io.Closer.
+func (s *Sink) Close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.disconnect()
+}
+
+func (s *Sink) disconnect() error {
+	t := s.handle
+	if s.handle, s.cache = nil, (fileCache{}); t == nil {
+		return nil
+	}
+	return t.Close()
+}
+
+// with calls f with exclusive use of the table. After a failure the sink reconnects, in case its
+// credentials have changed.
+func (s *Sink) with(ctx context.Context, f func(*lake.Table) error) (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err = ctx.Err(); err == nil && s.handle == nil {
+		s.handle, err = s.open(ctx)
+	}
+	if err == nil {
+		err = f(s.handle)
+	}
+	if err != nil && s.Catalog != nil {
+		err = errors.Join(err, s.disconnect())
+	}
+	return s.explain(err)
+}
+
+// update calls change with the current state, again after each conflict.
+func (s *Sink) update(ctx context.Context, change func(*lake.Table, *state) error) error {
+	return s.with(ctx, func(t *lake.Table) error { return withState(ctx, t, func(st *state) error { return change(t, st) }) })
+}
+
+func withState(ctx context.Context, t *lake.Table, f func(*state) error) error {
+	return t.Retry(ctx, func() error {
+		st, err := stateOf(t)
+		if err != nil {
+			return err
+		}
+		return f(st)
+	})
+}
+
+// columns returns the indices of the columns to write, and that of connectors.OpColumn or -1.
+func (s *Sink) columns(rows *arrow.Schema) (write []int, op int, err error) {
+	op = -1
+	for i, f := range rows.Fields() {
+		if f.Name == connectors.OpColumn && len(s.Key) > 0 {
+			op = i
+		} else {
+			write = append(write, i)
+		}
+	}
+	for i, name := range s.Key {
+		if !rows.HasField(name) || name == connectors.OpColumn || slices.Contains(s.Key[:i], name) {
+			return nil, 0, invalidf("the key names %q twice, or the rows have no such column", name)
+		}
+	}
+	return write, op, nil
+}
+
+// Check implements connectors.Checker. It creates the table, and evolves its schema.
+func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema) error {
+	columns, _, err := s.columns(rows)
+	if err != nil {
+		return s.explain(err)
+	}
+	return s.with(ctx, func(t *lake.Table) error {
+		switch err := t.Load(ctx); {
+		case !errors.Is(err, lake.ErrNoTable):
+		case env.Published:
+			return invalidf("the table no longer exists, and the job would not write its rows again: restore the " +
+				"table, or start over with --fresh")
+		case !s.creates():
+			return invalidf("the table does not exist: create it, or set create: true (Create in Go)")
+		default:
+			if err := s.create(ctx, t, spell(rows, columns, ice.NewSchema(0))); err != nil || connectors.IsDryRun(ctx) {
+				return err
+			}
+		}
+		return t.Retry(ctx, func() error {
+			_, err := s.prepare(ctx, t, rows, columns)
+			return err
+		})
+	})
+}
+
+func (s *Sink) create(ctx context.Context, t *lake.Table, c *converter) error {
+	schema, err := schemaFor(c.spelled.Fields())
+	if err != nil {
+		return err
+	}
+	spec, err := parseSpec(s.PartitionBy, schema)
+	if err != nil || connectors.IsDryRun(ctx) {
+		return err
+	}
+	if err = t.Create(ctx, schema, spec, s.maintains()); err != nil && s.Catalog != nil && s.URL == "" {
+		return fmt.Errorf("create the table, for which the catalog may need a url: %w", err)
+	}
+	return err
+}
+
+// prepare makes the loaded table hold the rows, and returns their converter. It returns nil in a dry run.
+func (s *Sink) prepare(ctx context.Context, t *lake.Table, rows *arrow.Schema, columns []int) (*converter, error) {
+	if err := t.CheckWritable(); err != nil {
+		return nil, err
+	}
+	c, dryRun := spell(rows, columns, t.CurrentSchema()), connectors.IsDryRun(ctx)
+	if err := evolve(ctx, t, c.spelled.Fields(), s.creates(), dryRun); err != nil {
+		return nil, err
+	}
+	if err := checkSpec(s.PartitionBy, t.Metadata); err != nil || dryRun {
+		return nil, err
+	}
+	return c, c.bind(t.CurrentSchema())
+}
+
+// Probe implements connectors.Prober.
+func (s *Sink) Probe(ctx context.Context, _ connectors.Env) error {
+	return s.with(ctx, func(t *lake.Table) error {
+		if err := t.Load(ctx); err != nil && !errors.Is(err, lake.ErrNoTable) || s.Catalog != nil {
+			return withoutNoTable(err)
+		}
+		return bucketurl.CheckAccess(ctx, s.URL, "")
+	})
+}
+
+func withoutNoTable(err error) error {
+	if errors.Is(err, lake.ErrNoTable) {
+		return nil
+	}
+	return err
+}
+
+// Empty implements connectors.Inspector.
+func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
+	err = s.with(ctx, func(t *lake.Table) error {
+		if err := t.Load(ctx); err != nil {
+			empty = errors.Is(err, lake.ErrNoTable)
+			return withoutNoTable(err)
+		}
+		files, err := t.Files(ctx, 1)
+		empty = err == nil && !slices.ContainsFunc(files, lake.File.IsData)
+		return err
+	})
+	return empty, err
+}
+
+// Publish implements connectors.Sink.
+func (s *Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.RecordBatch) error {
+	rows, err := array.NewRecordReader(rec.Schema(), []arrow.RecordBatch{rec})
+	if err != nil {
+		return err
+	}
+	defer rows.Release()
+	return s.PublishAll(ctx, id, rows)
+}
+
+// PublishAll implements connectors.StreamSink. A null in a required field is an error of kind Invalid.
+func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
+	return s.PublishOrReject(ctx, id, rows, func(_ context.Context, _ arrow.RecordBatch, _ int, r connectors.Refusal) error {
+		return invalidf("%s", r.Reason)
+	})
+}
+
+// PublishOrReject implements connectors.RejectingSink. It rejects rows with a null in a required field.
+func (s *Sink) PublishOrReject(ctx context.Context, id connectors.OutputID, rows array.RecordReader,
+	reject connectors.RejectFunc) error {
+	return s.with(ctx, func(t *lake.Table) error {
+		var staged *staging
+		committed := false
+		err := withState(ctx, t, func(st *state) (err error) {
+			if err := st.mayPublish(id); err != nil {
+				return err
+			}
+			w := st.writer(id)
+			if w.has(id) {
+				return t.Announce(ctx)
+			}
+			if staged == nil {
+				if staged, err = s.newStaging(ctx, t, rows.Schema(), w.tag()); err != nil {
+					return err
+				}
+				if err := staged.write(ctx, rows, reject); err != nil {
+					return err
+				}
+			}
+			change, err := staged.change(ctx)
+			if err != nil {
+				return err
+			}
+			change.Summary = ice.Properties{
+				writerProperty:   w.tag(),
+				outputProperty:   strconv.FormatUint(id.Number, 10),
+				previousProperty: strconv.FormatUint(w.Outputs[id.Range], 10),
+			}
+			if w.Outputs[id.Range] = id.Number; len(s.Key) == 0 {
+				w.Rows += rowsIn(change.Added)
+			}
+			err = st.commit(ctx, t, change)
+			committed = err == nil
+			return err
+		})
+		if !committed || !s.maintains() {
+			return err
+		}
+		// The engine shows the error and repeats the call, which then finds the output committed.
+		if err := s.maintain(ctx, t); err != nil && ctx.Err() == nil && !errors.Is(err, lake.ErrConflict) {
+			return base.WithKind(base.Retry, fmt.Errorf("the rows are committed, but maintenance has failed: %v", err))
+		}
+		return nil
+	})
+}
+
+func rowsIn[F ice.DataFile](files []F) (rows int64) {
+	for _, f := range files {
+		rows += f.Count()
+	}
+	return rows
+}

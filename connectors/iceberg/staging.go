@@ -1,0 +1,258 @@
+package iceberg
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/internal/clock"
+)
+
+// staging writes the data files of one output. An output may exceed memory, so its rows are sorted and
+// partitioned in chunks.
+type staging struct {
+	*converter
+	files      fileWriter
+	partitions partitioner
+	op         int     // the index of connectors.OpColumn, or -1
+	upsert     *upsert // nil without a key
+	started    time.Time
+
+	chunk      []arrow.RecordBatch
+	actions    []action // by row of the chunk
+	bytes      int64
+	chunkBytes int64
+}
+
+type action uint8
+
+const (
+	writeRow action = iota
+	deleteRow
+	skipRow
+)
+
+func (s *Sink) newStaging(ctx context.Context, t *lake.Table, rows *arrow.Schema, tag string) (*staging, error) {
+	columns, op, err := s.columns(rows)
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.prepare(ctx, t, rows, columns)
+	if err != nil {
+		return nil, err
+	}
+	st := &staging{converter: c, op: op, started: clock.Real().Now(), chunkBytes: s.budgets().chunk}
+	st.files = fileWriter{table: t, schema: c.file, tag: tag, limit: s.budgets().file}
+	if st.partitions, err = newPartitioner(t.Metadata, c.file); err != nil || len(s.Key) == 0 {
+		return st, err
+	}
+	var key []int
+	for _, name := range s.Key {
+		key = append(key, slices.Index(columns, rows.FieldIndices(name)[0]))
+	}
+	st.upsert, err = s.newUpsert(t, c, key, tag)
+	return st, err
+}
+
+// write uploads all rows.
+func (s *staging) write(ctx context.Context, rows array.RecordReader, reject connectors.RejectFunc) error {
+	defer s.dropChunk()
+	for offset := 0; rows.Next(); {
+		if err := s.add(ctx, rows.RecordBatch(), offset, reject); err != nil {
+			return err
+		}
+		offset += int(rows.RecordBatch().NumRows())
+	}
+	if err := cmp.Or(rows.Err(), ctx.Err()); err != nil {
+		return err
+	}
+	if err := s.writeChunk(ctx); err != nil {
+		return err
+	}
+	return s.files.flush(ctx)
+}
+
+func (s *staging) add(ctx context.Context, in arrow.RecordBatch, offset int, reject connectors.RejectFunc) error {
+	direct := s.upsert == nil && s.partitions.fields == nil
+	rows, err := s.convert(in, direct)
+	if err != nil {
+		return err
+	}
+	defer rows.Release()
+	var actions []action
+	if !direct {
+		actions = s.actionsOf(in)
+	}
+	for k, f := range s.file.Fields() {
+		for i, isMissing := range missing(rows.Column(k), f) {
+			if actions == nil {
+				actions = make([]action, rows.NumRows())
+			}
+			if !isMissing || actions[i] != writeRow {
+				continue
+			}
+			actions[i] = skipRow
+			reason := fmt.Sprintf("column %q has a null where the table requires a value", f.Name)
+			if err := reject(ctx, in, offset, connectors.Refusal{Row: i, Reason: reason, Column: f.Name}); err != nil {
+				return err
+			}
+		}
+	}
+	if direct {
+		return s.writeDirectly(ctx, rows, actions)
+	}
+	rows.Retain()
+	s.chunk, s.actions = append(s.chunk, rows), append(s.actions, actions...)
+	// A row also needs its index, and perhaps its key.
+	if s.bytes += batch.Bytes(rows.Columns()) + 16*rows.NumRows(); s.bytes < s.chunkBytes {
+		return nil
+	}
+	return s.writeChunk(ctx)
+}
+
+// actionsOf returns the action for each row. A truncation takes effect at once.
+func (s *staging) actionsOf(rows arrow.RecordBatch) []action {
+	actions := make([]action, rows.NumRows())
+	for i := 0; s.op >= 0 && i < len(actions); i++ {
+		switch connectors.OpAt(rows, s.op, i) {
+		case connectors.OpDelete:
+			actions[i] = deleteRow
+		case connectors.OpTruncate:
+			for j := range i + 1 {
+				actions[j] = skipRow
+			}
+			s.dropChunk()
+			s.files.done = nil
+			s.upsert.truncate()
+		}
+	}
+	return actions
+}
+
+// writeDirectly appends rows to a table without partitions. actions is nil if all are written.
+func (s *staging) writeDirectly(ctx context.Context, rows arrow.RecordBatch, actions []action) error {
+	var rejected []connectors.Refusal
+	for i, a := range actions {
+		if a == skipRow {
+			rejected = append(rejected, connectors.Refusal{Row: i})
+		}
+	}
+	var err error
+	for _, part := range connectors.Accepted(rows, rejected) {
+		err = cmp.Or(err, s.files.write(partition{spec: s.partitions.spec}, part, false))
+		part.Release()
+	}
+	if err != nil {
+		return err
+	}
+	return s.files.roll(ctx)
+}
+
+func (s *staging) dropChunk() {
+	for _, rows := range s.chunk {
+		rows.Release()
+	}
+	s.chunk, s.actions, s.bytes = nil, nil, 0
+}
+
+// writeChunk writes the buffered rows. With a key, it writes only the last row of each, in key order.
+func (s *staging) writeChunk(ctx context.Context) error {
+	if len(s.actions) == 0 {
+		return nil
+	}
+	columns, err := concatenate(s.chunk)
+	actions := s.actions
+	defer vector.Release(columns)
+	if s.dropChunk(); err != nil {
+		return err
+	}
+	var rows []int32
+	for i, a := range actions {
+		if a != skipRow {
+			rows = append(rows, int32(i))
+		}
+	}
+	if s.upsert != nil {
+		var keys rowkey.Column
+		rows, keys = lastOfEachKey(s.upsert.keysOf(columns), rows)
+		if err := s.upsert.supersede(ctx, keys, s.files.done); err != nil {
+			return err
+		}
+		rows = slices.DeleteFunc(rows, func(i int32) bool { return actions[i] == deleteRow })
+	}
+	if err := s.writeRows(columns, rows); err != nil {
+		return err
+	}
+	if s.upsert != nil { // the next chunk may have to delete these rows
+		return s.files.flush(ctx)
+	}
+	return s.files.roll(ctx)
+}
+
+func (s *staging) writeRows(columns []arrow.Array, rows []int32) error {
+	partitions, groups, err := s.partitions.split(columns, rows)
+	for g := 0; g < len(groups) && err == nil; g++ {
+		own := make([]arrow.Array, len(columns))
+		for k, c := range columns {
+			own[k] = batch.Take(c, groups[g])
+		}
+		part := array.NewRecordBatch(batch.SchemaOf(s.values, own), own, int64(len(groups[g])))
+		err = s.files.write(partitions[g], part, true)
+		part.Release()
+		vector.Release(own)
+	}
+	return err
+}
+
+func concatenate(batches []arrow.RecordBatch) (columns []arrow.Array, err error) {
+	columns = make([]arrow.Array, batches[0].NumCols())
+	for k := 0; k < len(columns) && err == nil; k++ {
+		parts := make([]arrow.Array, len(batches))
+		for i, rows := range batches {
+			parts[i] = rows.Column(k)
+		}
+		columns[k], err = array.Concatenate(parts, memory.DefaultAllocator)
+	}
+	return columns, err
+}
+
+// lastOfEachKey returns the last of the rows for each key, and their keys, both in key order.
+func lastOfEachKey(keys rowkey.Column, rows []int32) (last []int32, sorted rowkey.Column) {
+	slices.SortFunc(rows, func(a, b int32) int {
+		return cmp.Or(bytes.Compare(keys.At(int(a)), keys.At(int(b))), cmp.Compare(b, a))
+	})
+	last = slices.CompactFunc(rows, func(a, b int32) bool { return bytes.Equal(keys.At(int(a)), keys.At(int(b))) })
+	sorted.Offsets = make([]int32, 1, len(last)+1)
+	for _, i := range last {
+		sorted.Bytes = append(sorted.Bytes, keys.At(int(i))...)
+		sorted.Offsets = append(sorted.Offsets, int32(len(sorted.Bytes)))
+	}
+	return last, sorted
+}
+
+// errRestage makes the engine publish an output again from its first row.
+var errRestage = errors.New("the table has changed while a large output was written, which is now written again")
+
+// change returns the snapshot that applies the output to the loaded table.
+func (s *staging) change(ctx context.Context) (lake.Change, error) {
+	if clock.Real().Now().Sub(s.started) > lake.MaxStagingTime {
+		return lake.Change{}, errRestage
+	}
+	if s.upsert == nil {
+		return lake.Change{Added: s.files.done}, nil
+	}
+	return s.upsert.change(ctx, s.files.done)
+}

@@ -1,0 +1,98 @@
+package iceberg
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	ice "github.com/apache/iceberg-go"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// The table property with the state, and the properties of a snapshot that has an output.
+const (
+	stateProperty    = "sabot.state"
+	writerProperty   = "sabot.writer"          // the tag of its writer
+	outputProperty   = "sabot.output"          // its number
+	previousProperty = "sabot.previous-output" // the number of the writer's output before it
+)
+
+// state is the record that all sinks of a table keep in it.
+type state struct {
+	Owners  []connectors.Owner `json:"owners,omitempty"`
+	Retired []connectors.Owner `json:"retired,omitempty"` // earlier owners, which may no longer write
+	Writers []*writer          `json:"writers,omitempty"`
+}
+
+// writer is one sink of one run.
+type writer struct {
+	Job     string            `json:"job"`
+	Run     string            `json:"run"`
+	Sink    string            `json:"sink"`
+	Outputs map[string]uint64 `json:"outputs"`         // the last number by range
+	Rows    int64             `json:"rows,omitempty"`  // that it has appended
+	Undone  [2]uint64         `json:"undone,omitzero"` // the first and last output that a restore has made void
+}
+
+// tag identifies the writer in the names of its files.
+func (w *writer) tag() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{w.Job, w.Run, w.Sink}))
+	return hex.EncodeToString(sum[:6])
+}
+
+// has reports whether an output has been committed, or must never be.
+func (w *writer) has(id connectors.OutputID) bool {
+	last, ok := w.Outputs[id.Range]
+	return ok && id.Number <= last || w.Undone[1] > 0 && w.Undone[0] <= id.Number && id.Number <= w.Undone[1]
+}
+
+func stateOf(t *lake.Table) (s *state, err error) {
+	s = &state{}
+	if text := t.Properties()[stateProperty]; text != "" {
+		if err := json.Unmarshal([]byte(text), s); err != nil {
+			return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the table property %s: %w", stateProperty, err))
+		}
+	}
+	return s, nil
+}
+
+// writer returns the writer of an output, which it adds if necessary.
+func (s *state) writer(id connectors.OutputID) *writer {
+	for _, w := range s.Writers {
+		if w.Job == id.Job && w.Run == id.Run && w.Sink == id.Sink {
+			return w
+		}
+	}
+	s.Writers = append(s.Writers, &writer{Job: id.Job, Run: id.Run, Sink: id.Sink, Outputs: map[string]uint64{}})
+	return s.Writers[len(s.Writers)-1]
+}
+
+func isRun(job, run string) func(connectors.Owner) bool {
+	return func(o connectors.Owner) bool { return o.Job == job && o.Run == run }
+}
+
+// mayPublish returns a permanent error if another run has taken the table over from that of id.
+func (s *state) mayPublish(id connectors.OutputID) error {
+	i := slices.IndexFunc(s.Owners, isRun(id.Job, id.Run))
+	if i >= 0 && s.Owners[i].Fenced || i < 0 && slices.ContainsFunc(s.Retired, isRun(id.Job, id.Run)) {
+		return invalidf("another run has taken the table over from run %s of job %q: start the job again to see "+
+			"your options", id.Run, id.Job)
+	}
+	return nil
+}
+
+// commit commits a change together with the state.
+func (s *state) commit(ctx context.Context, t *lake.Table, c lake.Change) error {
+	text, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	c.Properties = ice.Properties{stateProperty: string(text)}
+	return t.Commit(ctx, c)
+}

@@ -1,0 +1,317 @@
+package iceberg
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	ice "github.com/apache/iceberg-go"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/connectors/internal/conform"
+	"github.com/sabot-stream/sabot/internal/parquet"
+)
+
+// upsert finds the rows that the keys of one output replace or delete.
+type upsert struct {
+	table   *lake.Table
+	tag     string
+	cache   *fileCache
+	budgets budgets
+	columns []int         // of the key, among those of the converter
+	key     *arrow.Schema // their canonical types
+	fields  []ice.NestedField
+
+	truncated bool
+	pending   []keySet        // not yet looked up in all files of the table
+	searched  map[string]bool // the files in which the pending keys have been looked up
+	// complete has the files in which keys have been looked up that are no longer pending, because they
+	// would exceed memory. It is nil if there are no such keys.
+	complete map[string]bool
+
+	mu   sync.Mutex
+	hits map[string]*roaring64.Bitmap // the positions of the keys, by data file
+}
+
+func (s *Sink) newUpsert(t *lake.Table, c *converter, columns []int, tag string) (*upsert, error) {
+	u := &upsert{table: t, tag: tag, cache: &s.cache, budgets: s.budgets(), columns: columns, searched: map[string]bool{},
+		hits: map[string]*roaring64.Bitmap{}}
+	var fields []arrow.Field
+	for _, k := range columns {
+		stored, _ := t.CurrentSchema().FindFieldByID(fieldID(c.file.Field(k)))
+		fields, u.fields = append(fields, c.values.Field(k)), append(u.fields, stored)
+	}
+	u.key = arrow.NewSchema(fields, nil)
+	s.cache.useKey(fmt.Sprint(u.fields))
+	_, err := rowkey.NewEncoder(fields)
+	return u, err
+}
+
+func (u *upsert) encode(key []arrow.Array) (keys rowkey.Column) {
+	encoder, _ := rowkey.NewEncoder(u.key.Fields()) // newUpsert has checked the types
+	encoder.Encode(key, key[0].Len(), &keys)
+	return keys
+}
+
+// keysOf returns the keys of converted rows.
+func (u *upsert) keysOf(columns []arrow.Array) rowkey.Column {
+	key := make([]arrow.Array, len(u.columns))
+	for i, k := range u.columns {
+		key[i] = columns[k]
+	}
+	return u.encode(key)
+}
+
+func (u *upsert) truncate() {
+	u.truncated, u.pending, u.complete = true, nil, nil
+	clear(u.hits)
+}
+
+// supersede deletes the rows with the sorted keys from the table, and from the files staged so far.
+func (u *upsert) supersede(ctx context.Context, sorted rowkey.Column, staged []ice.DataFile) error {
+	set := newKeySet(sorted)
+	if err := u.search(ctx, []keySet{set}, staged); err != nil || u.truncated {
+		return err
+	}
+	u.pending = append(u.pending, set)
+	size := int64(0)
+	for _, set := range u.pending {
+		size += set.bytes()
+	}
+	if size < u.budgets.pendingKeys {
+		return nil
+	}
+	files, err := u.table.Files(ctx, 0)
+	if err == nil {
+		err = u.searchTable(ctx, files)
+	}
+	u.pending, u.complete, u.searched = nil, u.searched, map[string]bool{}
+	return err
+}
+
+// searchTable looks up the pending keys in the files that are new since the last call.
+func (u *upsert) searchTable(ctx context.Context, files []lake.File) error {
+	var unseen []ice.DataFile
+	for _, f := range files {
+		if !f.IsData() || u.searched[f.FilePath()] {
+			continue
+		}
+		if u.complete != nil && !u.complete[f.FilePath()] {
+			return errRestage
+		}
+		unseen, u.searched[f.FilePath()] = append(unseen, f.DataFile), true
+	}
+	return u.search(ctx, u.pending, unseen)
+}
+
+// searchers is less than lake.Concurrency, because each holds the key columns of a row group.
+const searchers = 4
+
+func (u *upsert) search(ctx context.Context, sets []keySet, files []ice.DataFile) error {
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(searchers)
+	for _, f := range files {
+		sets := slices.DeleteFunc(slices.Clone(sets), func(s keySet) bool { return !s.overlaps(f, u.fields[0]) })
+		if len(sets) > 0 {
+			all.Go(func() error { return u.searchFile(ctx, sets, f) })
+		}
+	}
+	return all.Wait()
+}
+
+func (u *upsert) searchFile(ctx context.Context, sets []keySet, f ice.DataFile) error {
+	found, position := roaring64.New(), uint64(0)
+	var hashes []uint64
+	probe := func(keys rowkey.Column) {
+		hashes = rowkey.Hash(keys, hashes[:0])
+		for _, set := range sets {
+			set.probe(keys, hashes, func(i int) { found.Add(position + uint64(i)) })
+		}
+		position += uint64(keys.Len())
+	}
+	err := u.cache.scanKeys(f, u.budgets.cachedKeys, probe, func(yield func(rowkey.Column)) error {
+		return u.readKeys(ctx, f, yield)
+	})
+	if err != nil {
+		return fmt.Errorf("read the keys of %s: %w", f.FilePath(), err)
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if earlier := u.hits[f.FilePath()]; earlier != nil {
+		earlier.Or(found)
+	} else if !found.IsEmpty() {
+		u.hits[f.FilePath()] = found
+	}
+	return nil
+}
+
+// readKeys yields the keys of all rows of a file, including the deleted ones.
+func (u *upsert) readKeys(ctx context.Context, f ice.DataFile, yield func(rowkey.Column)) error {
+	return scanColumns(ctx, u.table, f, u.fields, func(columns []arrow.Array) error {
+		rows := array.NewRecordBatch(namedAs(u.key, columns), columns, int64(columns[0].Len()))
+		key, err := conform.Batch(rows, u.key, false)
+		if err != nil {
+			return err
+		}
+		defer key.Release()
+		yield(u.encode(key.Columns()))
+		return nil
+	})
+}
+
+// scanColumns passes some top-level columns of a Parquet file to use, in batches that it may not keep. A
+// column that has been added to the table since is null.
+func scanColumns(ctx context.Context, t *lake.Table, f ice.DataFile, fields []ice.NestedField,
+	use func([]arrow.Array) error) error {
+	if f.FileFormat() != ice.ParquetFile {
+		return invalidf("it has the format %s, and a sink with a key can read only Parquet", f.FileFormat())
+	}
+	in, err := t.Storage.Open(ctx, f.FilePath(), f.FileSizeBytes())
+	if err != nil {
+		return err
+	}
+	file, err := parquet.Open(f.FilePath(), in)
+	if err != nil {
+		return err
+	}
+	stored := file.Schema().Fields()
+	if fieldID(stored[0]) < 0 {
+		return invalidf("it has no field IDs, which a sink with a key needs: compact the table first")
+	}
+	options, at := parquet.ScanOptions{Remote: true}, make([]int, len(fields))
+	for k, field := range fields {
+		at[k] = -1
+		if i := slices.IndexFunc(stored, func(s arrow.Field) bool { return fieldID(s) == field.ID }); i >= 0 {
+			at[k], options.Columns = len(options.Columns), append(options.Columns, i)
+		}
+	}
+	if options.Columns == nil { // any column counts the rows
+		options.Columns = []int{0}
+	}
+	scan, err := file.Scan(options)
+	if err != nil {
+		return err
+	}
+	defer scan.Close()
+	for err == nil {
+		var rows arrow.RecordBatch
+		if rows, _, err = scan.Next(); err == nil {
+			columns := pick(rows, at)
+			err = use(columns)
+			vector.Release(columns)
+		}
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return err
+}
+
+// pick returns columns by index, and nulls for a negative one. It consumes the batch.
+func pick(rows arrow.RecordBatch, indices []int) []arrow.Array {
+	defer rows.Release()
+	columns := make([]arrow.Array, len(indices))
+	for k, i := range indices {
+		if i < 0 {
+			columns[k] = array.NewNull(int(rows.NumRows()))
+		} else {
+			columns[k] = rows.Column(i)
+			columns[k].Retain()
+		}
+	}
+	return columns
+}
+
+// change returns the snapshot that adds the staged files to the loaded table, and deletes the old rows.
+func (u *upsert) change(ctx context.Context, staged []ice.DataFile) (c lake.Change, err error) {
+	files, err := u.table.Files(ctx, 0)
+	if err != nil {
+		return c, err
+	}
+	if u.truncated {
+		c.Removed, files = files, nil
+	} else if err := u.searchTable(ctx, files); err != nil {
+		return c, err
+	}
+	u.cache.retain(files)
+	for _, f := range staged {
+		files = append(files, lake.File{DataFile: f})
+	}
+	deletes := newDeleteIndex(files)
+	var mu sync.Mutex
+	emptied := map[string]bool{}
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(lake.Concurrency)
+	for _, f := range files {
+		if u.hits[f.FilePath()] == nil {
+			continue
+		}
+		all.Go(func() error {
+			own, empty, err := u.deleteFrom(ctx, f, deletes)
+			mu.Lock()
+			defer mu.Unlock()
+			c.Added, c.Removed = append(c.Added, own.Added...), append(c.Removed, own.Removed...)
+			emptied[f.FilePath()] = empty
+			return err
+		})
+	}
+	err = all.Wait()
+	for _, f := range files {
+		if isStaged := !f.IsCommitted(); isStaged && !emptied[f.FilePath()] {
+			c.Added = append(c.Added, f.DataFile)
+		} else if !isStaged && emptied[f.FilePath()] {
+			c.Removed = append(c.Removed, f)
+		}
+	}
+	return c, err
+}
+
+// The delete files of a data file are replaced by one if they are small or many.
+const (
+	smallDeletes   = 10_000 // positions
+	maxDeleteFiles = 5
+)
+
+// deleteFrom returns the change of delete files that removes the hits from a data file, and reports whether
+// no row remains. The caller then removes the data file.
+func (u *upsert) deleteFrom(ctx context.Context, f lake.File, deletes deleteIndex) (c lake.Change, empty bool, err error) {
+	all := roaring64.New()
+	own := deletes.exclusive[f.FilePath()]
+	for _, d := range slices.Concat(own, deletes.shared) {
+		if !mayDeleteFrom(d, f) {
+			continue
+		}
+		positions, err := u.cache.positions(ctx, u.table, d.DataFile)
+		if err != nil {
+			return c, false, fmt.Errorf("read %s: %w", d.FilePath(), err)
+		}
+		if p := positions[f.FilePath()]; p != nil {
+			all.Or(p)
+		}
+	}
+	positions := roaring64.AndNot(u.hits[f.FilePath()], all)
+	if positions.IsEmpty() {
+		return c, false, nil
+	}
+	if all.Or(positions); int64(all.GetCardinality()) >= f.Count() {
+		return lake.Change{Removed: own}, true, nil
+	}
+	if len(own) >= maxDeleteFiles || rowsIn(own) < smallDeletes {
+		c.Removed, positions = own, all
+	}
+	written, err := writeDeletes(ctx, u.table, u.tag, f.DataFile, positions)
+	if err != nil {
+		return c, false, err
+	}
+	u.cache.addPositions(written.FilePath(), map[string]*roaring64.Bitmap{f.FilePath(): positions})
+	c.Added = append(c.Added, written)
+	return c, false, nil
+}
