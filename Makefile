@@ -8,7 +8,7 @@ ARROW_KERNELS = github.com/apache/arrow-go/v18/arrow/compute/internal/kernels
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_modules,lambda.norpc -ldflags=-s \
 	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l'
 
-.PHONY: help run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
+.PHONY: help install run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
 .PHONY: cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
@@ -18,6 +18,9 @@ help: ## list the targets
 
 goflags: ## print the compiler flags; to share make's build cache: export CGO_ENABLED=0 GOFLAGS="$(make -s goflags)"
 	@echo "$$GOFLAGS"
+
+install: ## install the sabot command in Go's bin folder, by default ~/go/bin
+	$(GO) install ./cmd/sabot
 
 run: ## run the flights example on the flights in testdata
 	@$(GO) run ./examples/flights

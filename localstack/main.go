@@ -2,8 +2,9 @@
 // and its tasks under AWS's Runtime Interface Emulator, and a schedule that starts an invocation
 // every few seconds. localstack/up builds the programs and starts it.
 //
-// It prints the addresses as lines NAME=VALUE, and runs until it is interrupted. The logs of the
-// function and the store go to standard error.
+// It prints the addresses as lines NAME=VALUE, and runs until it is interrupted. Meanwhile, the file
+// env next to the function's program exports the same variables to a shell. The logs of the function
+// and the store go to standard error.
 package main
 
 import (
@@ -27,6 +28,9 @@ const (
 	bucket   = "sabot" // holds state, input and output
 	user     = "localstack"
 	password = "localstack-secret"
+	state    = "s3://" + bucket + "/jobs"
+	input    = "s3://" + bucket + "/input"
+	output   = "s3://" + bucket + "/output"
 	// timeout is the function's timeout.
 	timeout        = time.Minute
 	startupTimeout = time.Minute
@@ -35,18 +39,22 @@ const (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if len(os.Args) != 2 || strings.HasPrefix(os.Args[1], "-") {
-		fmt.Fprintln(os.Stderr, "usage: localstack BOOTSTRAP\nRun localstack/up, which builds the function.")
+	if len(os.Args) < 2 || len(os.Args) > 3 || strings.HasPrefix(os.Args[1], "-") {
+		fmt.Fprintln(os.Stderr, "usage: localstack BOOTSTRAP [JOB_FILE]\nRun localstack/up, which builds the function.")
 		os.Exit(2)
 	}
-	if err := run(ctx, os.Args[1]); err != nil && ctx.Err() == nil {
+	f := function{bootstrap: os.Args[1]}
+	if len(os.Args) == 3 {
+		f.jobFile = os.Args[2]
+	}
+	if err := run(ctx, f); err != nil && ctx.Err() == nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
 	}
 }
 
 // run runs the stack until ctx is done or a server exits.
-func run(ctx context.Context, bootstrap string) error {
+func run(ctx context.Context, f function) error {
 	every, err := interval()
 	if err != nil {
 		return err
@@ -65,6 +73,7 @@ func run(ctx context.Context, bootstrap string) error {
 		"AWS_ENDPOINT_URL":      endpoint,
 		"AWS_ACCESS_KEY_ID":     user,
 		"AWS_SECRET_ACCESS_KEY": password,
+		"AWS_SESSION_TOKEN":     "", // MinIO would reject a token of the user's real account
 		"AWS_REGION":            "us-east-1",
 	} {
 		if err := os.Setenv(name, value); err != nil {
@@ -84,23 +93,38 @@ func run(ctx context.Context, bootstrap string) error {
 	if err := createBucket(ctx, endpoint); err != nil {
 		return err
 	}
-	tasks, err := startTasks(ctx, servers, bootstrap, dir)
+	tasks, err := startTasks(ctx, servers, f, dir)
 	if err != nil {
 		return err
 	}
-	function, err := startFunction(servers, bootstrap, filepath.Join(dir, "cache"), "flights", tasks...)
+	addr, err := f.start(servers, filepath.Join(dir, "cache"), "job", tasks...)
 	if err != nil {
 		return err
 	}
 	// Print the addresses only after a successful invocation, so that they signal readiness.
-	s := schedule{every: every, url: "http://" + function + invokeapi.Path}
+	s := schedule{every: every, url: "http://" + addr + invokeapi.Path}
 	if err := untilReady(ctx, s.invoke); err != nil {
 		return err
 	}
-	fmt.Printf("INPUT=s3://%[1]s/input\nOUTPUT=s3://%[1]s/output\n", bucket)
-	fmt.Printf("AWS_ENDPOINT_URL=%s\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", endpoint, user, password)
-	fmt.Printf("EVERY=%g\n", every.Seconds())
+	envFile := filepath.Join(filepath.Dir(f.bootstrap), "env")
+	defer os.Remove(envFile)
+	if err := announce(envFile, every); err != nil {
+		return err
+	}
 	return s.run(ctx)
+}
+
+// announce prints the variables that a client of the stack needs, and writes them to a shell script.
+func announce(script string, every time.Duration) error {
+	vars := []string{"INPUT=" + input, "OUTPUT=" + output, "STATE=" + state}
+	for _, name := range []string{"ENDPOINT_URL", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY", "SESSION_TOKEN", "REGION"} {
+		vars = append(vars, "AWS_"+name+"="+os.Getenv("AWS_"+name))
+	}
+	if err := os.WriteFile(script, []byte("export "+strings.Join(vars, " ")+"\n"), 0o600); err != nil {
+		return err
+	}
+	fmt.Printf("%s\nEVERY=%g\n", strings.Join(vars, "\n"), every.Seconds())
+	return nil
 }
 
 // interval reads the schedule's period from EVERY, in seconds.

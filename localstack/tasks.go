@@ -22,8 +22,27 @@ const (
 	catchUp = "10s"
 )
 
-// startFunction starts the job under an emulator, and returns the address for invocations.
-func startFunction(s *servers, bootstrap, cache, name string, more ...string) (addr string, err error) {
+// function is a job's deployment package.
+type function struct {
+	bootstrap string
+	jobFile   string // empty for a Go job
+}
+
+// parameters returns the variables that point the job at the stack's input and output.
+func (f function) parameters() []string {
+	if f.jobFile == "" {
+		return []string{"SABOT_INPUT=" + input + "/", "SABOT_WATCH=1s", "SABOT_OUTPUT=" + output}
+	}
+	// A job rejects parameters that it does not have, so the user may replace ours.
+	params, ok := os.LookupEnv("SABOT_PARAM")
+	if !ok {
+		params = "input=" + input + "/;output=" + output
+	}
+	return []string{"SABOT_JOB_FILE=" + f.jobFile, "SABOT_PARAM=" + params}
+}
+
+// start starts the function under an emulator, and returns the address for invocations.
+func (f function) start(s *servers, cache, name string, more ...string) (addr string, err error) {
 	if addr, err = freeport.New(); err != nil {
 		return "", err
 	}
@@ -32,25 +51,23 @@ func startFunction(s *servers, bootstrap, cache, name string, more ...string) (a
 		return "", err
 	}
 	return addr, s.start(program("SABOT_RIE", "aws-lambda-rie"),
-		[]string{"--runtime-interface-emulator-address", addr, "--runtime-api-address", runtime, bootstrap},
-		append(more,
+		[]string{"--runtime-interface-emulator-address", addr, "--runtime-api-address", runtime, f.bootstrap},
+		append(append(f.parameters(), more...),
+			"LOG_LEVEL=error", // of the emulator
 			"AWS_LAMBDA_FUNCTION_NAME="+name,
 			"AWS_LAMBDA_FUNCTION_TIMEOUT="+strconv.Itoa(int(timeout.Seconds())),
-			"SABOT_BUCKET=s3://"+bucket+"/jobs",
-			"SABOT_INPUT=s3://"+bucket+"/input/",
-			"SABOT_WATCH=1s",
+			"SABOT_BUCKET="+state,
 			"SABOT_RATE="+rate,
-			"SABOT_OUTPUT=s3://"+bucket+"/output",
 			"SABOT_CACHE_DIR="+cache)...)
 }
 
 // startTasks serves the task function until ctx is done, and returns the variables that let the
 // scheduled function invoke it.
-func startTasks(ctx context.Context, s *servers, bootstrap, dir string) (env []string, err error) {
+func startTasks(ctx context.Context, s *servers, f function, dir string) (env []string, err error) {
 	addrs := make([]string, maxWorkers)
 	for i := range addrs {
 		cache := filepath.Join(dir, fmt.Sprint("cache-", i))
-		if addrs[i], err = startFunction(s, bootstrap, cache, "flights-task"); err != nil {
+		if addrs[i], err = f.start(s, cache, "job-task"); err != nil {
 			return nil, err
 		}
 	}
@@ -68,7 +85,7 @@ func startTasks(ctx context.Context, s *servers, bootstrap, dir string) (env []s
 	go func() { s.ended(server.Serve(l)) }()
 	return []string{
 		"AWS_ENDPOINT_URL_LAMBDA=http://" + l.Addr().String(),
-		"SABOT_TASK_FUNCTION=flights-task",
+		"SABOT_TASK_FUNCTION=job-task",
 		"SABOT_MAX_WORKERS=" + strconv.Itoa(maxWorkers),
 		"SABOT_CATCH_UP=" + catchUp,
 	}, nil
