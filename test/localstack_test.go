@@ -3,6 +3,7 @@ package test
 import (
 	"bufio"
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path"
@@ -38,14 +39,15 @@ func emulator(t *testing.T) string {
 	return at
 }
 
-// A file that is put into the local stack's input comes out aggregated.
-func TestLocalStack(t *testing.T) {
+// startLocalStack runs a job in the local stack until the test ends, and returns its folders.
+func startLocalStack(t *testing.T, job string) (input, output *s3.Bucket) {
+	t.Helper()
 	rie := emulator(t)
 	if miniotest.Binary() == "" {
 		t.Fatal("there is no MinIO: make minio installs it, or SABOT_MINIO names it")
 	}
 	up := exec.Command("../localstack/up")
-	up.Env = append(os.Environ(), "EVERY=1", "SABOT_RIE="+rie, "SABOT_MINIO="+miniotest.Binary())
+	up.Env = append(os.Environ(), "EVERY=1", "JOB="+job, "SABOT_RIE="+rie, "SABOT_MINIO="+miniotest.Binary())
 	up.Stderr = t.Output()
 	out, err := up.StdoutPipe()
 	if err == nil {
@@ -54,10 +56,11 @@ func TestLocalStack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() {
-		_ = up.Process.Kill() // it has ended, unless the test failed
-		_ = up.Wait()
-	}()
+	t.Cleanup(func() {
+		if err := errors.Join(up.Process.Signal(syscall.SIGINT), up.Wait()); err != nil {
+			t.Errorf("after an interrupt, the local stack ended with %v", err)
+		}
+	})
 	at := map[string]string{}
 	for s := bufio.NewScanner(out); at["EVERY"] == "" && s.Scan(); {
 		name, value, _ := strings.Cut(s.Text(), "=")
@@ -73,30 +76,55 @@ func TestLocalStack(t *testing.T) {
 		t.Cleanup(func() { b.Close() })
 		return b
 	}
+	return open(at["INPUT"]), open(at["OUTPUT"])
+}
+
+// A file that is put into the local stack's input comes out aggregated.
+func TestLocalStack(t *testing.T) {
+	input, output := startLocalStack(t, "")
 	flights, err := os.ReadFile(slice)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := open(at["INPUT"]).Put(t.Context(), "flights.parquet", flights); err != nil {
+	if err := input.Put(t.Context(), "flights.parquet", flights); err != nil {
 		t.Fatal(err)
 	}
 	want := oracle.Hourly(oracle.Closed(mustFlights(t, slice)))
 	differ := ""
 	tier.Wait(t, "the output to match brute force", func() bool {
-		got, err := oracle.Published(download(t, open(at["OUTPUT"])))
+		got, err := oracle.Published(download(t, output))
 		if err != nil {
 			t.Fatal(err)
 		}
 		differ = oracle.Diff(want, got)
 		return differ == ""
 	}, func() string { return differ })
+}
 
-	if err := up.Process.Signal(syscall.SIGINT); err != nil {
-		t.Fatal(err)
+// As a function, the tutorial's job publishes the same rows as on the command line.
+func TestTutorialInLocalStack(t *testing.T) {
+	tier.Full(t)
+	shop := follow(t, testedSection.FindStringSubmatch(readPage(t, "../docs/getting-started.md"))[2]) + "/shop"
+	input, output := startLocalStack(t, shop+"/sales.sql")
+	for _, name := range []string{"monday.jsonl", "tuesday.jsonl"} {
+		if err := input.Put(t.Context(), name, []byte(readPage(t, shop+"/in/"+name))); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if err := up.Wait(); err != nil {
-		t.Errorf("after an interrupt, the local stack ended with %v", err)
+	rows := func(folder string) (string, error) {
+		query := "select * from '" + folder + "/*.parquet' order by 1, 2, 3"
+		out, err := exec.Command(filepath.Join(bin, "sabot"), "sql", "-c", query).CombinedOutput()
+		return string(out), err
 	}
+	want, err := rows(shop + "/out")
+	if err != nil {
+		t.Fatal(err, want)
+	}
+	got := ""
+	tier.Wait(t, "the function's output", func() bool {
+		got, err = rows(download(t, output)) // fails until the first file is published
+		return err == nil && got == want
+	}, func() string { return got })
 }
 
 // download copies the Parquet files of a bucket to a new folder.

@@ -37,10 +37,10 @@ func pages(p params) *sabot.Job {
 	return job
 }
 
-// TestGettingStarted runs both jobs of docs/getting-started.md on its input and checks the
+// TestYAMLAndGo runs both jobs of docs/yaml-and-go.md on its input and checks the
 // documented results. The Go job above must match the page.
-func TestGettingStarted(t *testing.T) {
-	page, err := os.ReadFile("../docs/getting-started.md")
+func TestYAMLAndGo(t *testing.T) {
+	page, err := os.ReadFile("../docs/yaml-and-go.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestGettingStarted(t *testing.T) {
 		}
 		return text
 	}
-	source, err := os.ReadFile("gettingstarted_test.go")
+	source, err := os.ReadFile("yamlandgo_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
