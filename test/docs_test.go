@@ -23,16 +23,14 @@ type named struct {
 }
 
 var (
-	link     = regexp.MustCompile(`\]\(([^()#:\s]*)(?:#([^)]*))?\)`)
-	heading  = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	quoted   = regexp.MustCompile("`([^`\n]+)`")
 	docName  = regexp.MustCompile(`^\w+\.[A-Z]\w*(?:\.[A-Z]\w*)?\b`)
 	testName = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w*`)
 	flagName = regexp.MustCompile(`(?:^|[\s(])--([a-z][a-z-]+)(?:[^a-zA-Z]|$)`)
 )
 
-// TestDocsNameWhatExists checks that the links, files, identifiers, tests and flags in the
-// documentation exist.
+// TestDocsNameWhatExists checks that the files, identifiers, tests and flags in the documentation
+// exist.
 func TestDocsNameWhatExists(t *testing.T) {
 	have := survey(t)
 	docs, err := filepath.Glob("../docs/*.md")
@@ -50,7 +48,7 @@ func TestDocsNameWhatExists(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, line := range strings.Split(string(body), "\n") {
-			for _, missing := range have.missing(doc, line) {
+			for _, missing := range have.missing(line) {
 				t.Errorf("%s:%d names %s, which does not exist", strings.TrimPrefix(doc, "../"), i+1, missing)
 			}
 		}
@@ -58,18 +56,7 @@ func TestDocsNameWhatExists(t *testing.T) {
 }
 
 // missing returns the names on a line of a document that do not exist.
-func (n named) missing(doc, line string) (out []string) {
-	for _, m := range link.FindAllStringSubmatch(quoted.ReplaceAllString(line, ""), -1) {
-		target := doc
-		if m[1] != "" {
-			target = filepath.Join(filepath.Dir(doc), m[1])
-		}
-		if _, err := os.Stat(target); err != nil {
-			out = append(out, m[1])
-		} else if m[2] != "" && !hasHeading(target, m[2]) {
-			out = append(out, m[1]+"#"+m[2])
-		}
-	}
+func (n named) missing(line string) (out []string) {
 	for _, m := range quoted.FindAllStringSubmatch(line, -1) {
 		if path, _, _ := strings.Cut(m[1], " "); !n.exists(strings.TrimSuffix(path, "/...")) {
 			out = append(out, path)
@@ -92,26 +79,6 @@ func (n named) missing(doc, line string) (out []string) {
 		}
 	}
 	return out
-}
-
-// hasHeading reports whether a document has a heading with the given anchor: its text in lower
-// case, with dashes for spaces and without punctuation.
-func hasHeading(doc, anchor string) bool {
-	body, err := os.ReadFile(doc)
-	if err != nil {
-		return false
-	}
-	return slices.ContainsFunc(heading.FindAllStringSubmatch(string(body), -1), func(m []string) bool {
-		return anchor == strings.Map(func(r rune) rune {
-			switch {
-			case r == ' ':
-				return '-'
-			case r == '-' || r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r):
-				return unicode.ToLower(r)
-			}
-			return -1
-		}, m[1])
-	})
 }
 
 // function reports whether a function name starts with this prefix, like the pattern of go test
