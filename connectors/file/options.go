@@ -15,20 +15,32 @@ func Connector(avro formats.Container) option.Connector {
 
 func (s Source) decode(v option.Value) connectors.Source {
 	v.Shorthand("url").Decode(option.Fields{
-		"url":        &s.URL,
-		"format":     (*string)(&s.Format),
-		"records":    &s.Records,
-		"columns":    &s.Schema,
-		"debezium":   &s.Debezium,
-		"key":        &s.Key,
+		"url":     &s.URL,
+		"format":  (*string)(&s.Format),
+		"records": &s.Records,
+		// The columns of CSV and JSON files. By default, they are inferred from a sample.
+		"columns": &s.Schema,
+		// Reads change events, one file at a time. The job sees the table's current rows.
+		"debezium": &s.Debezium,
+		"key":      &s.Key,
+		// With `debezium`: the encodings of columns in JSON without schemas, such as {at: us,
+		// price: base64}.
 		"encodings":  &s.Encodings,
 		"partitions": &s.Partitions,
-		"watch":      positiveDuration(&s.Watch),
-		"settle":     positiveDuration(&s.Settle),
-		"order":      func(v option.Value) { s.Order = Order(v.OneOf(string(ByTime), string(ByName))) },
+		// The interval between polls for new and changed files. A watched source never ends.
+		// Without it, the source reads the files that exist at each start.
+		"watch":  positiveDuration(&s.Watch),
+		"settle": positiveDuration(&s.Settle),
+		// With `watch`: the reading order of new files. Use name if new files sort after all
+		// others.
+		"order": func(v option.Value) { s.Order = Order(v.OneOf(string(ByTime), string(ByName))) },
+		// The dialect of CSV files.
 		"csv": option.Fields{
-			"comma":  &s.CSV.Comma,
-			"null":   &s.CSV.Null,
+			// The field separator. Defaults to a comma.
+			"comma": &s.CSV.Comma,
+			// Additional spellings of null.
+			"null": &s.CSV.Null,
+			// Whether the first line has the names of the columns. Defaults to true.
 			"header": func(v option.Value) { s.CSV.NoHeader = !v.Bool() },
 		},
 	})
@@ -53,8 +65,9 @@ func positiveDuration(to *time.Duration) func(option.Value) {
 
 func (s Sink) decode(v option.Value) option.Sink {
 	v.Shorthand("url").Decode(option.Fields{
-		"url":          &s.URL,
-		"format":       (*string)(&s.Format),
+		"url":    &s.URL,
+		"format": (*string)(&s.Format),
+		// The columns that are stored in folder names, such as region=eu, instead of in the files.
 		"partition_by": &s.PartitionBy,
 		"roll_bytes":   &s.RollBytes,
 		"roll_age":     &s.RollAge,

@@ -16,24 +16,38 @@ func Connector() option.Connector {
 func decodeSource(v option.Value) connectors.Source {
 	var s Source
 	v.Decode(option.Fields{
-		"brokers":     &s.Brokers,
-		"tls":         func(v option.Value) { s.TLS = decodeTLS(v) },
-		"sasl":        func(v option.Value) { s.SASL = decodeSASL(v) },
+		"brokers": &s.Brokers,
+		// Encrypts the connections: true, or the options below.
+		"tls": func(v option.Value) { s.TLS = decodeTLS(v) },
+		// Authenticates with SASL.
+		"sasl": func(v option.Value) { s.SASL = decodeSASL(v) },
+		// The topic to read. Set either this or `pattern`.
 		"topic":       &s.Topic,
 		"pattern":     &s.Pattern,
 		"format":      &s.Format,
 		"records":     &s.Records,
 		"compression": (*string)(&s.Compression),
-		"columns":     &s.Schema,
-		"debezium":    &s.Debezium,
-		"compacted":   &s.Compacted,
-		"key":         &s.Key,
-		"key_format":  &s.KeyFormat,
-		"encodings":   &s.Encodings,
-		"group":       &s.Group,
-		"discover":    &s.DiscoverEvery,
-		"start":       func(v option.Value) { s.Start = decodeStart(v) },
-		"tombstones":  func(v option.Value) { s.SkipTombstones = v.OneOf("rows", "skip") == "skip" },
+		// The columns of the messages. Defaults to the format's schema.
+		"columns": &s.Schema,
+		// Reads change events. The job sees the table's current rows.
+		"debezium":  &s.Debezium,
+		"compacted": &s.Compacted,
+		// The table's primary key. With only `compacted`: the columns in the record key, by default
+		// _key.
+		"key": &s.Key,
+		// Decodes the record key: raw or binary for the column _key, or any format with `key`.
+		"key_format": &s.KeyFormat,
+		// With `debezium`: the encodings of columns in JSON without schemas, such as {at: us,
+		// price: base64}.
+		"encodings": &s.Encodings,
+		"group":     &s.Group,
+		"discover":  &s.DiscoverEvery,
+		// Where a new run begins: earliest (the default), latest, an RFC 3339 time, or offsets by
+		// partition, such as {0: 1200, 1: 1180}.
+		"start": func(v option.Value) { s.Start = decodeStart(v) },
+		// Whether a record without a value is a row of nulls, or is skipped.
+		"tombstones": func(v option.Value) { s.SkipTombstones = v.OneOf("rows", "skip") == "skip" },
+		// With read_uncommitted, the source also reads open and aborted transactions.
 		"isolation": func(v option.Value) {
 			s.Uncommitted = v.OneOf("read_committed", "read_uncommitted") == "read_uncommitted"
 		},
@@ -46,21 +60,30 @@ func decodeSink(v option.Value) option.Sink {
 	var topic NewTopic
 	var create, immediate bool
 	v.Decode(option.Fields{
-		"brokers":     &s.Brokers,
-		"tls":         func(v option.Value) { s.TLS = decodeTLS(v) },
-		"sasl":        func(v option.Value) { s.SASL = decodeSASL(v) },
-		"topic":       &s.Topic,
-		"key":         &s.Key,
-		"format":      &s.Format,
-		"key_format":  &s.KeyFormat,
-		"compacted":   &s.Compacted,
-		"debezium":    &s.Debezium,
+		"brokers": &s.Brokers,
+		// Encrypts the connections: true, or the options below.
+		"tls": func(v option.Value) { s.TLS = decodeTLS(v) },
+		// Authenticates with SASL.
+		"sasl": func(v option.Value) { s.SASL = decodeSASL(v) },
+		// The topic to write.
+		"topic":  &s.Topic,
+		"key":    &s.Key,
+		"format": &s.Format,
+		// The format of the record key. Defaults to raw for one column, otherwise to `format`.
+		"key_format": &s.KeyFormat,
+		"compacted":  &s.Compacted,
+		"debezium":   &s.Debezium,
+		// The codec of record batches. Defaults to none.
 		"compression": (*string)(&s.Compression),
 		"max_bytes":   &s.MaxBytes,
-		"create":      &create,
-		"partitions":  &topic.Partitions,
+		// Creates the topic if it does not exist.
+		"create": &create,
+		// With `create`: the number of partitions. Defaults to the broker's setting.
+		"partitions": &topic.Partitions,
+		// With `create`: the replication factor. Defaults to the broker's setting.
 		"replication": &topic.Replication,
-		"immediate":   &immediate,
+		// Writes rows without waiting for a checkpoint: at least once instead of exactly once.
+		"immediate": &immediate,
 	})
 	if create {
 		s.Create = &topic
@@ -78,8 +101,10 @@ func decodeTLS(v option.Value) *TLS {
 	t := &TLS{}
 	if v.IsMapping() {
 		v.Decode(option.Fields{
-			"ca":          &t.CA,
-			"cert":        &t.Cert,
+			"ca": &t.CA,
+			// The PEM file of a client certificate.
+			"cert": &t.Cert,
+			// The PEM file of its private key.
 			"key":         &t.Key,
 			"server_name": &t.ServerName,
 			"insecure":    &t.Insecure,
@@ -93,8 +118,10 @@ func decodeTLS(v option.Value) *TLS {
 func decodeSASL(v option.Value) *SASL {
 	s := &SASL{}
 	v.Decode(option.Fields{
-		"mechanism":     (*string)(&s.Mechanism),
-		"user":          &s.User,
+		"mechanism": (*string)(&s.Mechanism),
+		// The user name, for PLAIN and SCRAM.
+		"user": &s.User,
+		// The user's password.
 		"password":      &s.Password,
 		"password_file": &s.PasswordFile,
 		"extensions":    &s.Extensions,

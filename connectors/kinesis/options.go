@@ -15,17 +15,23 @@ func Connector() option.Connector {
 func decodeSource(v option.Value) connectors.Source {
 	var s Source
 	v.Decode(option.Fields{
-		"stream":      &s.Stream,
-		"region":      &s.Region,
-		"endpoint":    &s.Endpoint,
+		// The name or ARN of the stream.
+		"stream":   &s.Stream,
+		"region":   &s.Region,
+		"endpoint": &s.Endpoint,
+		// The record format. Defaults to JSON.
 		"format":      &s.Format,
 		"records":     &s.Records,
 		"compression": (*string)(&s.Compression),
-		"columns":     &s.Schema,
-		"start":       &s.Start,
-		"poll":        &s.Poll,
-		"fan_out":     &s.Consumer, // true, false or the consumer's name
-		"create":      &s.Create,
+		// The columns of the messages. Defaults to the format's schema.
+		"columns": &s.Schema,
+		// Where a new run begins: earliest (the default), latest or an RFC 3339 time.
+		"start": &s.Start,
+		"poll":  &s.Poll,
+		// Enables enhanced fan-out: true, or the name of the consumer, which defaults to sabot-JOB.
+		"fan_out": &s.Consumer,
+		// With `fan_out`: registers the consumer if it does not exist.
+		"create": &s.Create,
 	})
 	s.FanOut = s.Consumer != ""
 	if on, err := strconv.ParseBool(s.Consumer); err == nil {
@@ -37,13 +43,18 @@ func decodeSource(v option.Value) connectors.Source {
 func decodeSink(v option.Value) option.Sink {
 	s := &Sink{}
 	v.Decode(option.Fields{
-		"stream":   &s.Stream,
-		"region":   &s.Region,
+		// The name or ARN of the stream.
+		"stream": &s.Stream,
+		// Defaults to the AWS configuration.
+		"region": &s.Region,
+		// The URL of a compatible server.
 		"endpoint": &s.Endpoint,
-		"format":   &s.Format,
-		"key":      &s.Key,
-		"no_id":    &s.NoID,
-		"create":   &s.Create,
+		// The record format. Defaults to JSON.
+		"format": &s.Format,
+		"key":    &s.Key,
+		// Omits the column _id, by which consumers recognize duplicates.
+		"no_id":  &s.NoID,
+		"create": &s.Create,
 	})
 	return option.Sink{Committed: s}
 }

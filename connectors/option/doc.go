@@ -10,6 +10,9 @@
 //		return option.Sink{Committed: s}
 //	}
 //
+// The reference in docs/reference takes an option's meaning from the comment above its entry, or
+// else from the comment of its field.
+//
 // Decoding does no I/O and continues after an error, so that the user sees all errors at once, each
 // with its position. Rules that also apply to Go jobs belong in the connector's Describe or Check
 // method. The front end supplies the message formats, so importing a connector links neither Avro

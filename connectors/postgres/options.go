@@ -13,16 +13,22 @@ func Connector() option.Connector {
 func decodeSource(v option.Value) connectors.Source {
 	var s Source
 	v.Decode(option.Fields{
-		"url":           &s.URL,
+		// The connection string, as for the sink. The user needs the REPLICATION attribute.
+		"url": &s.URL,
+		// A file whose content overrides the password in `url`.
 		"password_file": &s.PasswordFile,
-		"rds_iam":       &s.RDSIAM,
-		"table":         &s.Table,
-		"columns":       &s.Columns,
-		"changes_only":  &s.ChangesOnly,
-		"inserts_only":  &s.InsertsOnly,
-		"publication":   &s.Publication,
-		"slot":          &s.Slot,
-		"create":        &s.Create,
+		// Replaces the password with an Amazon RDS IAM token.
+		"rds_iam":      &s.RDSIAM,
+		"table":        &s.Table,
+		"columns":      &s.Columns,
+		"changes_only": &s.ChangesOnly,
+		"inserts_only": &s.InsertsOnly,
+		// The publication that includes the table. Defaults to "sabot_TABLE".
+		"publication": &s.Publication,
+		// The replication slot. Defaults to "sabot_JOB_DATABASE". Sources with different slots are
+		// read independently.
+		"slot":   &s.Slot,
+		"create": &s.Create,
 	})
 	requireURLAndTable(v)
 	return s
@@ -31,12 +37,15 @@ func decodeSource(v option.Value) connectors.Source {
 func decodeSink(v option.Value) option.Sink {
 	s := &Sink{}
 	v.Decode(option.Fields{
-		"url":           &s.URL,
+		"url": &s.URL,
+		// A file whose content overrides the password in `url`.
 		"password_file": &s.PasswordFile,
 		"rds_iam":       &s.RDSIAM,
 		"table":         &s.Table,
-		"key":           &s.Key,
-		"create":        &s.Create,
+		// The columns that identify a row, for upserts and deletes. Without a key, every row is
+		// inserted.
+		"key":    &s.Key,
+		"create": &s.Create,
 	})
 	requireURLAndTable(v)
 	return option.Sink{Committed: s}

@@ -42,9 +42,10 @@ var Formats = map[string]func(option.Value) formats.Format{
 	"avro": func(v option.Value) formats.Format {
 		var f avro.Format
 		v.Decode(option.Fields{
-			"registry":    func(v option.Value) { f.Registry = decodeRegistry(v) },
-			"subject":     &f.Subject,
-			"create":      &f.Create,
+			"registry": func(v option.Value) { f.Registry = decodeRegistry(v) },
+			"subject":  &f.Subject,
+			"create":   &f.Create,
+			// The Avro schema, in JSON, of messages without a header.
 			"schema":      &f.Schema,
 			"schema_file": &f.SchemaFile,
 		})
@@ -75,7 +76,9 @@ func withoutOptions(f formats.Format) func(option.Value) formats.Format {
 func decodeRegistry(v option.Value) *registry.Client {
 	c := &registry.Client{}
 	v.Shorthand("url").Decode(option.Fields{
-		"url":           &c.URL,
+		// The address of the schema registry, such as http://host:8081.
+		"url": &c.URL,
+		// The user name for basic authentication.
 		"user":          &c.User,
 		"password":      &c.Password,
 		"password_file": &c.PasswordFile,

@@ -15,19 +15,23 @@ import (
 
 // SourceOptions decodes the options of any source, except for event_time and then.
 var SourceOptions = map[string]func(option.Value) []sabot.SourceOption{
+	// What to do if input was deleted before the job read it.
 	"on_loss": func(v option.Value) []sabot.SourceOption {
 		if v.OneOf("stop", "skip") == "skip" {
 			return []sabot.SourceOption{sabot.SkipLost()}
 		}
 		return nil
 	},
+	// Declares that these columns form a unique key, which lets joins keep less state.
 	"unique": func(v option.Value) []sabot.SourceOption { return []sabot.SourceOption{sabot.Unique(v.Strings()...)} },
 }
 
 // EmitModes has the options of any sink that make a changelog append-only. The name identifies their state.
 var EmitModes = map[string]func(in *sabot.Stream, name string) *sabot.Stream{
+	// Writes every change of the result as a row, with insert or delete in the column op.
 	"changes": func(in *sabot.Stream, _ string) *sabot.Stream { return in.Changes() },
-	"final":   func(in *sabot.Stream, name string) *sabot.Stream { return in.Final(name + ".final") },
+	// Writes only the final result, when the input has ended.
+	"final": func(in *sabot.Stream, name string) *sabot.Stream { return in.Final(name + ".final") },
 }
 
 // EventTime is the option event_time.
@@ -47,12 +51,11 @@ func (t EventTime) SourceOption() sabot.SourceOption {
 
 // DecodeEventTime decodes the option event_time.
 func DecodeEventTime(v option.Value) (t EventTime) {
-	duration := func(as func(time.Duration) sabot.TimeOption) func(option.Value) {
-		return func(v option.Value) { t.Options = append(t.Options, as(v.Duration())) }
-	}
 	v, t.Expr = v.Shorthand("column"), plan.Lit(nil)
 	v.Decode(option.Fields{
+		// The column with the time. Set either this or `expr`.
 		"column": func(v option.Value) { t.Expr, t.IsColumn = plan.Col(v.Text()), true },
+		// A SQL expression that computes the time.
 		"expr": func(v option.Value) {
 			if e, err := parser.Parse(v.Text()); err != nil {
 				v.Errorf("expression %q: %w", v.Text(), err)
@@ -60,6 +63,7 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 				t.Expr = e
 			}
 		},
+		// The unit of a numeric time since 1970: s, ms, us or ns.
 		"unit": func(v option.Value) {
 			if unit, ok := timeUnits[v.Text()]; ok {
 				t.Options = append(t.Options, sabot.TimeUnit(unit))
@@ -67,10 +71,14 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 				v.Errorf("unknown unit %q: use s, ms, us or ns", v.Text())
 			}
 		},
-		"format":     func(v option.Value) { t.Options = append(t.Options, sabot.TimeFormat(v.Text())) },
-		"max_delay":  duration(sabot.MaxDelay),
-		"max_future": duration(sabot.MaxFuture),
-		"idle":       duration(sabot.IdleAfter),
+		// The strftime format of a time in a string, such as %Y-%m-%d.
+		"format": func(v option.Value) { t.Options = append(t.Options, sabot.TimeFormat(v.Text())) },
+		// How far the watermark trails the latest event time.
+		"max_delay": t.duration(sabot.MaxDelay),
+		// A row whose time is further ahead of the clock is a dead letter. Defaults to 24h.
+		"max_future": t.duration(sabot.MaxFuture),
+		// After this long without rows, a split no longer holds back the watermark.
+		"idle": t.duration(sabot.IdleAfter),
 	})
 	if v.Has("column") == v.Has("expr") {
 		v.Errorf("event_time needs either a column or an expr: {column: at}, {column: ts, unit: ms}, " +
@@ -78,6 +86,10 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 		return EventTime{Expr: plan.Lit(nil)}
 	}
 	return t
+}
+
+func (t *EventTime) duration(as func(time.Duration) sabot.TimeOption) func(option.Value) {
+	return func(v option.Value) { t.Options = append(t.Options, as(v.Duration())) }
 }
 
 // timeUnits are the units of numeric event times, which count from 1970.

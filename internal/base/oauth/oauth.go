@@ -46,12 +46,16 @@ type token struct {
 // Options returns the destinations of the client's options in a job file.
 func (c *Client) Options() map[string]any {
 	return map[string]any{
-		"token_url":          &c.TokenURL,
-		"client_id":          &c.ClientID,
+		"token_url": &c.TokenURL,
+		// The client in the client credentials grant.
+		"client_id": &c.ClientID,
+		// The client's secret.
 		"client_secret":      &c.ClientSecret,
 		"client_secret_file": &c.ClientSecretFile,
-		"scope":              &c.Scopes,
-		"audience":           &c.Audience,
+		// The scopes to request.
+		"scope": &c.Scopes,
+		// The audience to request, which providers such as Auth0 require.
+		"audience": &c.Audience,
 	}
 }
 
