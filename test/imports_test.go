@@ -22,7 +22,7 @@ var layers = []struct {
 	name     string
 	packages []string
 }{
-	{"base", []string{"internal/base", "internal/clock", "internal/memlimit", "internal/redirect"}},
+	{"base", []string{"internal/base", "internal/clock", "internal/memlimit", "internal/redirect", "docs"}},
 	{"data", []string{"arrow", "plan", "connectors"}},
 	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/parquet"}},
 	{"operators", []string{"internal/planner", "internal/operators", "internal/udf"}},
@@ -132,6 +132,7 @@ func TestHeavyImports(t *testing.T) {
 			"internal/fanout", "cmd/sabot", "connectors/kinesis"},
 		"github.com/jackc/pgx":          {"connectors/postgres", "internal/testutil/servertest", "sql/server"},
 		"github.com/jeroenrinzema":      {"sql/server"},
+		"github.com/jotaen":             {"cmd/sabot"},
 		"github.com/reeflective":        {"internal/cli/sqlshell"},
 		"github.com/aws/aws-sdk-go-v2":  {"internal/base/awsauth", "connectors/kinesis", "lambda"},
 		"github.com/aws/aws-lambda-go":  {"lambda"},

@@ -1,0 +1,103 @@
+package reference
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+var connectorsIntro = strings.ReplaceAll(`# Connector options
+
+Every option of the sources, sinks and message formats. A dot stands for nesting: ´csv.comma´ is
+´csv: {comma: ";"}´ in a [job file](../jobfile.md), and ´csv.comma = ';'´ in the ´WITH´ clause of a
+[SQL table](../sqljobs.md). In Go, the options are fields of the connector's ´Source´ and ´Sink´.
+
+| type | values |
+|---|---|
+| duration | ´500ms´, ´90s´, ´1h30m´ or ´7d´ |
+| list of strings | ´[a, b]´, or a single value; ´ARRAY['a', 'b']´ in SQL |
+| columns | names with their types, such as ´{id: int64, tags: [string]}´; for ´columns´, SQL uses the table's column list |
+| format | a [message format](#message-formats): ´json´, or with options ´{csv: {comma: ";"}}´ |
+
+For completion in an editor, copy [jobfile.schema.json](jobfile.schema.json) next to a job file, and start the file
+with ´# yaml-language-server: $schema=jobfile.schema.json´. ´sabot init --language yaml´ does both.
+`, "´", "`")
+
+func (c catalog) page() string {
+	var b strings.Builder
+	b.WriteString(generated + connectorsIntro)
+	section(&b, "## Every source", "In a job file, these options go beside the connector, not inside it. "+
+		"So does [`then`](../connectors/backfill.md), which names the input that follows.",
+		option{options: c.everySource})
+	section(&b, "## Every sink", "These options go inside the connector, with its own.", option{options: c.everySink})
+
+	type titled struct {
+		title, note string
+		option
+	}
+	var all []titled
+	for _, o := range c.sources {
+		all = append(all, titled{o.name + " source", "", o})
+	}
+	for _, o := range c.sqlSources {
+		all = append(all, titled{o.name + " source", "Only SQL has this connector.", o})
+	}
+	for _, o := range c.sinks {
+		all = append(all, titled{o.name + " sink", "", o})
+	}
+	slices.SortStableFunc(all, func(a, b titled) int { return strings.Compare(a.name, b.name) })
+	for _, o := range all {
+		section(&b, "## "+o.title, o.note, o.option)
+	}
+
+	b.WriteString("\n## Message formats\n\n[Formats of messages](../connectors/formats.md) explains them.\n")
+	for _, o := range c.formats {
+		section(&b, "### "+o.name, "", o)
+	}
+	return b.String()
+}
+
+func section(b *strings.Builder, heading, note string, o option) {
+	fmt.Fprintf(b, "\n%s\n\n", heading)
+	if note = strings.TrimSpace(note + o.shorthandNote()); note != "" {
+		b.WriteString(note + "\n\n")
+	}
+	if len(o.options) == 0 {
+		b.WriteString("No options.\n")
+		return
+	}
+	b.WriteString("| option | type | meaning |\n|---|---|---|\n")
+	rows(b, "", o.options)
+}
+
+func rows(b *strings.Builder, prefix string, options []option) {
+	for _, o := range options {
+		fmt.Fprintf(b, "| `%s` | %s | %s |\n", prefix+o.name, o.typeText(),
+			strings.ReplaceAll(o.meaning+o.shorthandNote(), "|", `\|`))
+		rows(b, prefix+o.name+".", o.options)
+	}
+}
+
+func (o option) shorthandNote() string {
+	if o.shorthand == "" {
+		return ""
+	}
+	return " A single value sets `" + o.shorthand + "`."
+}
+
+func (o option) typeText() string {
+	if len(o.words) > 0 {
+		return "`" + o.words[0] + "` (default), `" + strings.Join(o.words[1:], "`, `") + "`"
+	}
+	if len(o.examples) > 0 {
+		return "`" + strings.Join(o.examples, "`, `") + "`"
+	}
+	var forms []string
+	for _, k := range o.kinds {
+		forms = append(forms, string(k))
+	}
+	if len(o.options) > 0 {
+		forms = append(forms, "options")
+	}
+	return strings.Join(forms, " or ")
+}
