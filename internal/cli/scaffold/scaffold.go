@@ -1,0 +1,159 @@
+// Package scaffold writes the projects of sabot init: a job with sample data, a test, a Terraform
+// configuration and a README. It never replaces a file.
+//
+// A project consists of the folders in templates that its language selects. Every file there is a
+// text/template whose name ends in .tmpl, which hides it from the Go and Terraform tools.
+package scaffold
+
+import (
+	"bytes"
+	"cmp"
+	"embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"text/template"
+
+	"github.com/sabot-stream/sabot/docs/reference"
+)
+
+//go:embed all:templates
+var templates embed.FS
+
+// Language is the language of a project's job.
+type Language string
+
+// The languages.
+const (
+	SQL  Language = "sql"
+	YAML Language = "yaml"
+	Go   Language = "go"
+)
+
+// project is the data of the templates.
+type project struct {
+	Name     string
+	Language Language
+	Checkout string // relative to the project, with slashes; empty if there is none
+	Modules  string // the source of the Terraform modules, as seen from the folder terraform
+	Schema   string
+}
+
+// Write creates a project in dir, and returns the names of its files. If one of them exists, it
+// writes none. The project uses the code in checkout, or the published repository if that is empty.
+func Write(dir string, language Language, checkout string) ([]string, error) {
+	p, err := newProject(dir, language, checkout)
+	if err != nil {
+		return nil, err
+	}
+	files, err := p.render()
+	if err != nil {
+		return nil, err
+	}
+	names := slices.Sorted(maps.Keys(files))
+	existing := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		_, err := os.Lstat(filepath.Join(dir, name))
+		return err != nil
+	})
+	if len(existing) > 0 {
+		return nil, fmt.Errorf("%s already has %s, so nothing was written: name a new folder, as in sabot init orders",
+			dir, strings.Join(existing, ", "))
+	}
+	for _, name := range names {
+		if err := create(filepath.Join(dir, name), files[name]); err != nil {
+			return nil, err
+		}
+	}
+	return names, nil
+}
+
+func newProject(dir string, language Language, checkout string) (project, error) {
+	dir, err := resolve(dir)
+	p := project{
+		Name:     jobName(filepath.Base(dir)),
+		Language: language,
+		Modules:  module + "//terraform/modules",
+		Schema:   reference.JobFileSchema,
+	}
+	if err != nil || checkout == "" {
+		return p, err
+	}
+	if !isCheckout(checkout) {
+		return p, fmt.Errorf("%s is not a clone of %s: pass the folder with its go.mod to --checkout", checkout, module)
+	}
+	if checkout, err = resolve(checkout); err != nil {
+		return p, err
+	}
+	// Terraform copies a module with an absolute path, which would part it from the modules it uses.
+	relative, err := filepath.Rel(dir, checkout)
+	if p.Checkout = filepath.ToSlash(relative); !strings.HasPrefix(p.Checkout+"/", "../") {
+		p.Checkout = "./" + p.Checkout
+	}
+	p.Modules = filepath.ToSlash(filepath.Join("..", relative, "terraform", "modules"))
+	return p, err
+}
+
+// jobName derives a name that the Terraform modules accept.
+func jobName(folder string) string {
+	name := strings.Trim(regexp.MustCompile(`[^a-z0-9]+`).ReplaceAllString(strings.ToLower(folder), "-"), "-")
+	return cmp.Or(strings.TrimRight(name[:min(len(name), 40)], "-"), "job")
+}
+
+// render returns the project's files by name.
+func (p project) render() (map[string][]byte, error) {
+	folders := []string{"all", string(p.Language)}
+	if p.Language != Go {
+		folders = append(folders, "jobfile")
+	}
+	files := map[string][]byte{}
+	for _, folder := range folders {
+		root := "templates/" + folder
+		err := fs.WalkDir(templates, root, func(path string, d fs.DirEntry, err error) error {
+			if err != nil || d.IsDir() {
+				return err
+			}
+			t, err := template.New(d.Name()).Funcs(template.FuncMap{"shell": ShellWord}).ParseFS(templates, path)
+			if err != nil {
+				return err
+			}
+			var b bytes.Buffer
+			err = t.Execute(&b, p)
+			files[strings.TrimSuffix(path[len(root)+1:], ".tmpl")] = b.Bytes()
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("render a %s project: %w", p.Language, err)
+		}
+	}
+	return files, nil
+}
+
+// ShellWord quotes a path for the shell, if it needs quotes.
+func ShellWord(path string) string {
+	if regexp.MustCompile(`^[\w./-]+$`).MatchString(path) {
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+}
+
+func create(path string, content []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	mode := fs.FileMode(0o644)
+	if filepath.Ext(path) == ".sh" {
+		mode = 0o755
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	return errors.Join(err, f.Close())
+}

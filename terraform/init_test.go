@@ -1,0 +1,33 @@
+package terraform
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/cli/scaffold"
+)
+
+// The configurations that sabot init writes are valid, and the one for SQL deploys a working job.
+func TestNewProjects(t *testing.T) {
+	t.Parallel()
+	w := newWorkspace(t)
+	for _, language := range []scaffold.Language{scaffold.SQL, scaffold.YAML, scaffold.Go} {
+		if _, err := scaffold.Write(filepath.Join(w.dir, string(language)), language, ".."); err != nil {
+			t.Fatal(err)
+		}
+		folder := string(language) + "/terraform"
+		w.write(folder+"/function.zip", "a package")
+		w.must(folder, "fmt", "-check", "-diff")
+		w.must(folder, "get")
+		w.must(folder, "validate")
+	}
+
+	bucket := bucketOf(t, w.deploy("sql/terraform"))
+	f := w.aws.startFunction("sabot-sql", build(t, "../cmd/sabot"))
+	f.invoke("{}", 0)
+	w.aws.s3("PUT", bucket+"/input/orders.jsonl", read(t, filepath.Join(w.dir, "sql/input/orders.jsonl")))
+	f.invoke("{}", 6)
+	if files := w.aws.list(bucket, "output/", ".parquet"); len(files) == 0 {
+		t.Error("the function published nothing")
+	}
+}
