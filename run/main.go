@@ -120,6 +120,10 @@ type commandLine[P any] struct {
 	DeadLetters deadLetterFlags        `cmd:"" help:"List, show and replay the job's dead letters."`
 }
 
+// Grammar returns the command line of Main as a grammar for github.com/alecthomas/kong, from which
+// tools derive shell completion and documentation.
+func Grammar[P any]() any { return &commandLine[P]{} }
+
 // Main parses the command line, runs the job returned by build, and exits. The fields of P become
 // flags, and may have github.com/alecthomas/kong tags such as help, default and enum. Every flag
 // can also be set in the environment (--max-bad is SABOT_MAX_BAD) or in the file named by --config.

@@ -21,6 +21,7 @@ import (
 )
 
 type cli struct {
+	Init    initCmd    `cmd:"" help:"Create a project with a job, sample data, a test and a Terraform configuration."`
 	Inspect inspectCmd `cmd:"" help:"Show the progress of a job as of its last checkpoint."`
 	State   struct {
 		Ls     stateLsCmd     `cmd:"" help:"List the tables of a job's keyed state."`
@@ -50,6 +51,7 @@ type cli struct {
 	SQL         sqlCmd         `cmd:"" name:"sql" help:"Run SQL statements, open a SQL shell, or serve SQL to Postgres clients."`
 	Nexmark     nexmarkCmd     `cmd:"" help:"Generate the events of the Nexmark benchmark."`
 	Cost        costCmd        `cmd:"" help:"Estimate a job's monthly cost on AWS Lambda, ECS and Kubernetes."`
+	Completion  completionCmd  `cmd:"" help:"Print the script for tab completion in bash, zsh or fish."`
 	Version     versionCmd     `cmd:"" help:"Show the version."`
 }
 
@@ -57,6 +59,9 @@ func main() {
 	// The sabot image accepts the same commands as the image of a job written in Go.
 	if len(os.Args) == 1 && os.Getenv("AWS_LAMBDA_RUNTIME_API") != "" {
 		jobs.Serve()
+	}
+	if completing() {
+		os.Exit(complete())
 	}
 	if len(os.Args) > 1 && slices.Contains([]string{"coordinator", "worker", "healthcheck"}, os.Args[1]) {
 		os.Args = slices.Concat(os.Args[:2], withJobFile(os.Args[2:]))

@@ -19,16 +19,10 @@ import (
 // error instead, it returns a nil context and the exit code: 0 for help, 2 for an error.
 func Parse(grammar any, args []string, stdout, stderr io.Writer, options ...kong.Option) (*kong.Context, int) {
 	exitCode := -1
-	parser, err := kong.New(grammar, append([]kong.Option{
+	parser, err := New(grammar, append([]kong.Option{
 		kong.Writers(stdout, stderr),
 		kong.BindTo(stdout, (*io.Writer)(nil)),
 		kong.Exit(func(code int) { exitCode = code }),
-		kong.PostBuild(func(k *kong.Kong) error {
-			shortenFlags(k.Model.Node, k.Model.Flags)
-			return nil
-		}),
-		kong.DefaultEnvars("SABOT"),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
 	}, options...)...)
 	if err != nil {
 		fmt.Fprintln(stderr, "error: invalid flag definition:", err)
@@ -43,6 +37,18 @@ func Parse(grammar any, args []string, stdout, stderr io.Writer, options ...kong
 		return nil, 2
 	}
 	return parsed, 0
+}
+
+// New returns the parser that Parse uses.
+func New(grammar any, options ...kong.Option) (*kong.Kong, error) {
+	return kong.New(grammar, append([]kong.Option{
+		kong.PostBuild(func(k *kong.Kong) error {
+			shortenFlags(k.Model.Node, k.Model.Flags)
+			return nil
+		}),
+		kong.DefaultEnvars("SABOT"),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
+	}, options...)...)
 }
 
 // shortenFlags removes the prefix "cmd-" from the flags of subcommands, unless the program has a flag

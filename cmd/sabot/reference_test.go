@@ -1,0 +1,107 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/alecthomas/kong"
+	"github.com/google/go-cmp/cmp"
+)
+
+var cliIntro = strings.ReplaceAll(`<!-- Generated from the code by make reference. Do not edit. -->
+
+# Command line
+
+The commands and flags of ´sabot´, and of a job that is written in Go. ´--help´ after a command prints the same.
+
+A flag can also be set by the environment variable beside it. The command line overrides the environment, which
+overrides a job's ´--config´ file. For tab completion, see [´sabot completion´](#sabot-completion).
+`, "´", "`")
+
+var jobIntro = strings.ReplaceAll(`
+## Commands of a job
+
+For a job file or a SQL job, name the file after the command: ´sabot run job.sql´. A job in Go is a binary of its
+own, with the same commands: ´./myjob plan´. The programs ´cmd/coordinator´ and ´cmd/worker´ take the same flags as
+´sabot coordinator´ and ´sabot worker´.
+
+### Flags of every job command
+
+A job in Go has its own parameters in place of ´--job-file´, ´--example´ and ´--param´.
+`, "´", "`")
+
+func TestReferenceIsCurrent(t *testing.T) {
+	own, job, err := grammars()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b strings.Builder
+	b.WriteString(cliIntro + jobIntro)
+	flagTable(&b, job.Model.Flags)
+	for _, c := range job.Model.Leaves(true) {
+		describeCommand(&b, c, c.Depth() > 0)
+	}
+	b.WriteString("\n## Other commands of sabot\n")
+	for _, c := range own.Model.Leaves(true) {
+		if childNamed(job.Model.Node, c.Path()) == nil {
+			describeCommand(&b, c, false)
+		}
+	}
+
+	const path = "../../docs/reference/cli.md"
+	if *update {
+		if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, err := os.ReadFile(path)
+	if diff := cmp.Diff(string(text), b.String()); err != nil || diff != "" {
+		t.Errorf("docs/reference/cli.md is stale: run make reference (%v; -file +code):\n%s", err, diff)
+	}
+}
+
+// describeCommand writes the section of a command. withFile tells it from the command of the same
+// name that works on the bucket alone.
+func describeCommand(b *strings.Builder, c *kong.Node, withFile bool) {
+	title := c.FullPath()
+	if withFile {
+		title += " FILE"
+	}
+	fmt.Fprintf(b, "\n### %s\n\n%s\n", title, prose(c.Help))
+	if c.Detail != "" {
+		fmt.Fprintf(b, "\n%s\n", c.Detail)
+	}
+	if len(c.Positional) > 0 {
+		b.WriteString("\n| argument | meaning |\n|---|---|\n")
+		for _, p := range c.Positional {
+			fmt.Fprintf(b, "| `%s` | %s |\n", p.Summary(), prose(p.Help))
+		}
+	}
+	var flags []*kong.Flag
+	for n := c; n.Parent != nil; n = n.Parent {
+		flags = append(flags, n.Flags...)
+	}
+	flagTable(b, flags)
+}
+
+func flagTable(b *strings.Builder, flags []*kong.Flag) {
+	flags = slices.DeleteFunc(slices.Clone(flags), func(f *kong.Flag) bool { return f.Hidden || f.Name == "help" })
+	if len(flags) > 0 {
+		b.WriteString("\n| flag | meaning |\n|---|---|\n")
+	}
+	for _, f := range flags {
+		names := "`" + f.String() + "`"
+		for _, env := range f.Envs {
+			if env != "-" {
+				names += "<br>`" + env + "`"
+			}
+		}
+		fmt.Fprintf(b, "| %s | %s |\n", names, prose(f.Help))
+	}
+}
+
+// prose escapes the characters of a help text that Markdown would interpret.
+var prose = strings.NewReplacer("|", `\|`, "*", `\*`, "<", "&lt;").Replace
