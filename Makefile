@@ -11,7 +11,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 .PHONY: help install run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
-.PHONY: cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
+.PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -51,7 +51,7 @@ test: ## run the unit tier, which needs only Go
 test-integration: integration-tools lint ## run lint and the integration tier; installs the servers that it needs
 	@tests=$$($(GO) run ./internal/testutil/selecttests) && SABOT_TIER=integration $(TEST) $(OVERLAP) -timeout 20m $$tests
 
-test-full: lint test-all race fuzz ## run all tiers, the race detector and the fuzzers; needs root for containers
+test-full: lint docs test-all race fuzz ## run all tiers, the race detector and the fuzzers; needs root for containers
 
 # One package at a time, because this tier asserts elapsed time.
 test-all: export SABOT_TIER = full
@@ -79,6 +79,8 @@ full-tools: $(if $(SABOT_PSYCOPG),,psycopg) $(if $(SABOT_JDBC),,jdbc)
 full-tools: $(if $(SABOT_PROVIDERS),,providers) $(if $(SABOT_KUBERNETES),,kubernetes)
 full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
 	@.ci/need chromium chromium chromium-browser google-chrome
+	@.ci/need fish fish
+	@.ci/need zsh zsh
 	@.ci/need prometheus promtool
 	@.ci/need rpm rpm
 	@.ci/need runc runc
@@ -108,6 +110,18 @@ fmt: ## format the code
 
 build: ## build static binaries in bin/
 	$(GO) build -o bin/ ./cmd/... ./examples/... ./bench/cmd/sabot-bench
+
+reference: ## generate docs/reference from the code
+	$(TEST) ./test/reference ./cmd/sabot -run TestReferenceIsCurrent -update
+
+docs: .tools/mkdocs/installed ## build the documentation as a searchable site in bin/docs, and check its links; needs Python
+	@NO_MKDOCS_2_WARNING=1 .tools/mkdocs/bin/python -B -m mkdocs build --strict -f docs/.site/mkdocs.yml
+	@echo "To read it at http://127.0.0.1:8000, run: python3 -m http.server -b 127.0.0.1 -d bin/docs"
+
+.tools/mkdocs/installed: docs/.site/requirements.txt
+	python3 -m venv .tools/mkdocs
+	.tools/mkdocs/bin/pip install -q --disable-pip-version-check -r $<
+	@touch $@
 
 # Only for this target: make lambda without JOB is for job files.
 image: JOB = ./examples/flights
