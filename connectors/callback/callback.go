@@ -3,10 +3,13 @@
 //
 // A sink calls its function from one goroutine at a time, so the function needs no lock unless it
 // shares data with another sink or with the rest of the program. [Concurrent] lifts this limit.
+//
+// [Replies] lets the program send an event and wait for its committed result.
 package callback
 
 import (
 	"context"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -17,24 +20,33 @@ import (
 )
 
 // Option configures a sink.
-type Option func(*gate)
+type Option func(*settings)
 
 // Concurrent lets the sink call its function from several goroutines at once, which helps if the
 // function waits for I/O. The function must then be safe for concurrent use.
-func Concurrent() Option { return func(g *gate) { g.busy = nil } }
+func Concurrent() Option { return func(s *settings) { s.busy = nil } }
+
+// EachCheckpoint makes a committed sink call its function after each checkpoint that has rows for
+// it. By default, the sink collects rows for up to a minute.
+func EachCheckpoint() Option { return func(s *settings) { s.rollBytes = 1 } }
+
+type settings struct {
+	gate
+	rollBytes int64 // 0: the default
+}
+
+func newSettings(opts []Option) settings {
+	s := settings{gate: gate{make(chan struct{}, 1)}}
+	for _, o := range opts {
+		o(&s)
+	}
+	return s
+}
 
 // gate serializes calls. It uses a channel rather than a mutex, so that a job can stop while calls
 // wait.
 type gate struct {
 	busy chan struct{} // nil: calls may overlap
-}
-
-func newGate(opts []Option) gate {
-	g := gate{make(chan struct{}, 1)}
-	for _, o := range opts {
-		o(&g)
-	}
-	return g
 }
 
 func (g gate) call(ctx context.Context, f func() error) error {
@@ -54,7 +66,7 @@ func (g gate) call(ctx context.Context, f func() error) error {
 // commits. If f returns an error of kind sabot.Retry, the job restarts from its last checkpoint;
 // any other error ends it.
 func Immediate[T any](f func(ctx context.Context, rows []T) error, opts ...Option) connectors.ImmediateSink {
-	return immediate[T]{newGate(opts), f}
+	return immediate[T]{newSettings(opts).gate, f}
 }
 
 type immediate[T any] struct {
@@ -76,13 +88,16 @@ func (s immediate[T]) Write(ctx context.Context, b arrow.RecordBatch) error {
 // backoff unless they are marked with sabot.Permanent.
 func Committed[T any](f func(ctx context.Context, id connectors.OutputID, rows []T) error,
 	opts ...Option) connectors.Sink {
-	return committed[T]{newGate(opts), f}
+	return committed[T]{newSettings(opts), f}
 }
 
 type committed[T any] struct {
-	gate
+	settings
 	f func(context.Context, connectors.OutputID, []T) error
 }
+
+// Roll implements connectors.Roller.
+func (s committed[T]) Roll() (int64, time.Duration) { return s.rollBytes, 0 }
 
 // Publish implements connectors.Sink.
 func (s committed[T]) Publish(ctx context.Context, id connectors.OutputID, b arrow.RecordBatch) error {
