@@ -38,10 +38,10 @@ func (g *grid) cell(t int64) (from, to int64) {
 		return g.startOfShort(t, s), g.endOfShort(t, s)
 	}
 	at, next := g.marks(g.zone.Local(t))
-	from, to = g.zone.reaches(at), g.zone.reaches(next)
+	from, to = g.zone.Reaches(at), g.zone.Reaches(next)
 	for to <= t { // the clock has passed the next mark, and was then set back across it
 		_, next = g.marks(next)
-		from, to = to, g.zone.reaches(next)
+		from, to = to, g.zone.Reaches(next)
 	}
 	return from, to
 }

@@ -122,8 +122,8 @@ func (z *Zone) Instant(local int64) int64 {
 	return local - s.offset
 }
 
-// reaches returns the first instant at which the clock shows the local time or a later one.
-func (z *Zone) reaches(local int64) int64 {
+// Reaches returns the first instant at which the clock shows the local time or a later one.
+func (z *Zone) Reaches(local int64) int64 {
 	s := z.spanAt(local - maxShift)
 	for local-s.offset >= s.until {
 		s = z.spanAt(s.until)

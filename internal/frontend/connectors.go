@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/connectors/stdout"
+	"github.com/sabot-stream/sabot/connectors/tick"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/protobuf"
@@ -25,6 +26,7 @@ var Connectors = []option.Connector{
 	http.Connector(),
 	kinesis.Connector(),
 	stdout.Connector(),
+	tick.Connector(),
 }
 
 // Formats lists the formats by name. Connectors must not import the list, or every Go job
