@@ -1,0 +1,161 @@
+package comingfrom
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql"
+)
+
+// block is a fenced block of a page. Its name follows the language. A name without an extension is
+// a view, a pattern stands for published files, and any other name is an input.
+type block struct{ language, name, text string }
+
+type page []block
+
+var fence = regexp.MustCompile("(?s)```(\\w+) ?(\\S*)\n(.*?)```")
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	check(t, err)
+	return string(text)
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func readPage(t *testing.T, name string) (p page) {
+	t.Helper()
+	for _, m := range fence.FindAllStringSubmatch(read(t, "../../docs/"+name+".md"), -1) {
+		p = append(p, block{m[1], m[2], m[3]})
+	}
+	return p
+}
+
+// code concatenates the blocks in one language.
+func (p page) code(language string) (text string) {
+	for _, b := range p {
+		if b.language == language {
+			text += b.text
+		}
+	}
+	return text
+}
+
+func (p page) job(language string) *sabot.Job {
+	return jobfile.Parse("shop."+language, []byte(p.code(language)), nil)
+}
+
+func inMemory() run.Options {
+	return run.Options{Store: mem.New(), Partitions: 2, Lanes: 1, Log: slog.New(slog.DiscardHandler)}
+}
+
+func query(t *testing.T, o run.Options, job, text string) string {
+	t.Helper()
+	var out strings.Builder
+	check(t, sql.Open(sql.Options{Bucket: o.Store, Job: job}).Session().Run(t.Context(), "query", text, sql.CSV(&out)))
+	return out.String()
+}
+
+// expectResults compares the views and published files with the page.
+func (p page) expectResults(t *testing.T, o run.Options, job string) {
+	t.Helper()
+	compared := 0
+	for _, b := range p {
+		var got string
+		switch {
+		case strings.Contains(b.name, "*"):
+			files, _ := filepath.Glob(b.name)
+			for _, f := range files {
+				got += read(t, f)
+			}
+		case b.name != "" && filepath.Ext(b.name) == "":
+			got = query(t, o, job, "select * from "+b.name)
+		default:
+			continue
+		}
+		compared++
+		expectLines(t, b, got)
+	}
+	if compared == 0 {
+		t.Error("the page shows no results")
+	}
+}
+
+func expectLines(t *testing.T, want block, got string) {
+	t.Helper()
+	if d := cmp.Diff(slices.Sorted(strings.Lines(want.text)), slices.Sorted(strings.Lines(got))); d != "" {
+		t.Errorf("%s (-page +got):\n%s", want.name, d)
+	}
+}
+
+func TestGoBlocksAreTested(t *testing.T) {
+	unindented := func(text string) string { return "\n" + strings.ReplaceAll(text, "\t", "") }
+	pages, _ := filepath.Glob("../../docs/coming-from/*.md")
+	if len(pages) == 0 {
+		t.Fatal("found no pages")
+	}
+	for _, path := range pages {
+		name := strings.TrimSuffix(filepath.Base(path), ".md")
+		file := strings.ReplaceAll(name, "-", "") + "_test.go"
+		source := unindented(read(t, file))
+		for _, b := range readPage(t, "coming-from/"+name) {
+			if b.language == "go" && !strings.Contains(source, unindented(b.text)) {
+				t.Errorf("%s lacks this block of %s:\n%s", file, path, b.text)
+			}
+		}
+	}
+}
+
+// The SQL blocks of a page form one job.
+func TestSQLOnFiles(t *testing.T) {
+	for _, name := range []string{"flink", "spark", "faust"} {
+		t.Run(name, func(t *testing.T) {
+			p, o := readPage(t, "coming-from/"+name), inMemory()
+			t.Chdir(t.TempDir())
+			for _, b := range p {
+				if filepath.Ext(b.name) != "" && !strings.Contains(b.name, "*") {
+					check(t, os.WriteFile(b.name, []byte(b.text), 0o600))
+				}
+			}
+			o.UntilIdle = strings.Contains(p.code("sql"), "watch")
+			_, err := run.Run(t.Context(), p.job("sql"), o)
+			check(t, err)
+			p.expectResults(t, o, "shop")
+		})
+	}
+}
+
+func TestTickPage(t *testing.T) {
+	p := readPage(t, "connectors/tick")
+	for _, language := range []string{"yaml", "sql"} {
+		synctest.Test(t, func(t *testing.T) {
+			o := inMemory()
+			o.UntilIdle = true
+			for _, day := range []int{27, 30} {
+				time.Sleep(time.Until(time.Date(2026, 3, day, 12, 0, 0, 0, time.UTC)))
+				_, err := run.Run(t.Context(), p.job(language), o)
+				check(t, err)
+			}
+			p.expectResults(t, o, p.job(language).Name())
+		})
+	}
+}
