@@ -20,7 +20,22 @@ import (
 var record = flag.String("record", "", "version for which TestRecordBuckets writes an archive to testdata")
 
 // recorded lists the jobs in the archives.
-var recorded = []string{"flights", "routes", "clicks"}
+var recorded = []string{"flights", "routes", "clicks", sqlJob}
+
+// sqlJob is the name of the SQL job. Each archive contains its script.
+const sqlJob = "delays"
+
+// program returns the command that runs a recorded job. The default paths are relative to the
+// working directory.
+func (j *job) program(flags ...string) *exec.Cmd {
+	name := j.example
+	if name == sqlJob {
+		name, flags = "sabot", append([]string{"run", sqlJob + ".sql"}, flags...)
+	}
+	cmd := exec.Command(filepath.Join(bin, name), flags...)
+	cmd.Dir = j.dir
+	return cmd
+}
 
 // Writes the buckets and the output of jobs that were killed in the middle of their input, from which
 // the jobs of later versions have to resume. It is a step of each release.
@@ -29,6 +44,13 @@ func TestRecordBuckets(t *testing.T) {
 		t.Skip("-record VERSION writes the archive of a release")
 	}
 	dir := t.TempDir()
+	script, err := os.ReadFile("testdata/" + sqlJob + ".sql")
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, sqlJob+".sql"), script, 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, example := range recorded {
 		j := &job{t: t, example: example, dir: dir}
 		if example == recorded[0] {
@@ -45,8 +67,7 @@ func TestRecordBuckets(t *testing.T) {
 // killedAfter kills the job after this many checkpoints.
 func (j *job) killedAfter(epoch uint64) {
 	j.t.Helper()
-	cmd := exec.Command(filepath.Join(bin, j.example), "--partitions", "4", "--retain=0", "--rate", "20000")
-	cmd.Dir = j.dir
+	cmd := j.program("--partitions", "4", "--retain=0", "--rate", "20000")
 	if err := cmd.Start(); err != nil {
 		j.t.Fatal(err)
 	}

@@ -3,15 +3,21 @@ package test
 import (
 	"archive/tar"
 	"errors"
+	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -35,19 +41,20 @@ func TestEarlierBuckets(t *testing.T) {
 					t.Skip("this job is newer than the archive")
 				}
 				j.giveInput()
-				// the default paths are relative to the working directory
-				cmd := exec.Command(filepath.Join(bin, example))
-				cmd.Dir = j.dir
-				out, err := cmd.CombinedOutput()
+				out, err := j.program().CombinedOutput()
 				if err != nil {
 					t.Fatalf("%v\n%s", err, out)
 				}
-				if how := resumed.FindSubmatch(out); how == nil || len(how[1]) > 0 != changed[example] {
+				edited := slices.Contains(changed[filepath.Base(archive)], example)
+				if how := resumed.FindSubmatch(out); how == nil || len(how[1]) > 0 != edited {
 					t.Errorf("the job does not resume from its checkpoint, or not with the graph of then:\n%s", out)
 				}
-				if published := filepath.Join(j.dir, "out", example); example == "clicks" {
+				switch published := filepath.Join(j.dir, "out", example); example {
+				case "clicks":
 					j.publishedClicks(published, defaultClicks)
-				} else {
+				case sqlJob:
+					j.publishedDelays(published, mustFlights(t, slice))
+				default:
 					j.published(published, mustFlights(t, slice))
 				}
 			})
@@ -59,9 +66,66 @@ func TestEarlierBuckets(t *testing.T) {
 // from the archive.
 var resumed = regexp.MustCompile(`from checkpoint \d+( with a changed graph)?:`)
 
-// changed lists the jobs whose graph has changed since the archives were written. They resume without any
-// loss of state.
-var changed = map[string]bool{"routes": true} // it gets its rows in time order
+// changed lists, for each archive, the jobs whose graph has changed since it was written. They
+// resume without any loss of state. Routes now gets its rows in time order.
+var changed = map[string][]string{
+	"buckets-6926a78.tar.zst": {"routes"},
+	"buckets-89743ad.tar.zst": {"routes"},
+}
+
+// publishedDelays compares the view and the changelog of the SQL job with brute force.
+func (j *job) publishedDelays(folder string, flights []oracle.Flight) {
+	j.t.Helper()
+	counts, minutes, worst := map[string]int{}, map[string]int64{}, map[string]oracle.Flight{}
+	for _, f := range flights {
+		counts[f.Origin]++
+		minutes[f.Origin] += *f.Delay
+		w, ok := worst[f.Origin]
+		if !ok || *f.Delay > *w.Delay || *f.Delay == *w.Delay && f.Destination < w.Destination {
+			worst[f.Origin] = f
+		}
+	}
+	want, wantLog := "origin,flights,minutes,destination,delay,route,details\n", map[string]int{}
+	for _, origin := range slices.Sorted(maps.Keys(counts)) {
+		w := worst[origin]
+		want += fmt.Sprintf("%s,%d,%d,%s,%d,%s,%d\n",
+			origin, counts[origin], minutes[origin], w.Destination, *w.Delay, w.Destination, *w.Delay)
+		wantLog[fmt.Sprintf("%s,%d", origin, counts[origin])] = 1
+	}
+
+	const query = `select origin, flights, minutes, (flight).destination, (flight).delay, route[2] as route,
+		details ->> 'delay' as details from delays.report order by origin`
+	got, err := exec.Command(filepath.Join(bin, "sabot"),
+		"sql", "--csv", "--bucket", filepath.Join(j.dir, ".sabot"), "-c", query).CombinedOutput()
+	if d := cmp.Diff(want, string(got)); err != nil || d != "" {
+		j.t.Errorf("the view (-want +got): %v\n%s", err, d)
+	}
+	if d := cmp.Diff(wantLog, foldChanges(j.t, folder)); d != "" {
+		j.t.Errorf("the rows that the changelog leaves (-want +got):\n%s", d)
+	}
+}
+
+// foldChanges returns the inserts minus the deletes of each row in a folder of CSV files, if not 0.
+func foldChanges(t *testing.T, folder string) map[string]int {
+	t.Helper()
+	rows := map[string]int{}
+	files, _ := filepath.Glob(filepath.Join(folder, "*.csv"))
+	for _, name := range files {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(text)) {
+			if row, ok := strings.CutSuffix(line, ",insert\n"); ok {
+				rows[row]++
+			} else if row, ok := strings.CutSuffix(line, ",delete\n"); ok {
+				rows[row]--
+			}
+		}
+	}
+	maps.DeleteFunc(rows, func(_ string, n int) bool { return n == 0 })
+	return rows
+}
 
 // giveInput copies the flights to the place where the examples expect them.
 func (j *job) giveInput() {
