@@ -42,6 +42,8 @@ func TestDocsNameWhatExists(t *testing.T) {
 		t.Fatal(err)
 	}
 	docs = append(append(docs, adrs...), "../README.md", "../CONTRIBUTING.md", "../testdata/README.md")
+	guides, _ := filepath.Glob("../docs/coming-from/*.md")
+	docs = append(append(docs, guides...), "../docs/connectors/tick.md", "../SECURITY.md", "../CHANGELOG.md")
 	for _, doc := range docs {
 		body, err := os.ReadFile(doc)
 		if err != nil {
