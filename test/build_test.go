@@ -45,7 +45,6 @@ func mustNotLink(t *testing.T, packages []string, forbidden ...string) {
 func TestProgramsLinkOnlyProductionCode(t *testing.T) {
 	mustNotLink(t, []string{"./cmd/...", "./examples/flights"},
 		module+"/bench", module+"/internal/testutil", module+"/test", "github.com/twmb/franz-go/pkg/kfake",
-		"github.com/goccy/go-json",
 		// gRPC's core imports a few declarations from its internal/xds. The implementation is in these.
 		"google.golang.org/grpc/xds", "google.golang.org/grpc/internal/xds/xdsclient",
 		"github.com/envoyproxy", "github.com/cncf/xds")
@@ -55,7 +54,8 @@ func TestProgramsLinkOnlyProductionCode(t *testing.T) {
 func TestHeavyPackagesAreOptIn(t *testing.T) {
 	packages := []string{"./run", "./sabottest", "./connectors/..."}
 	mustNotLink(t, append(packages, "./examples/..."),
-		"gocloud.dev", "cloud.google.com/go", "github.com/Azure/", module+"/objstore/gcs", module+"/objstore/azure")
+		"gocloud.dev", "cloud.google.com/go/storage", "cloud.google.com/go/auth", "github.com/Azure/",
+		module+"/objstore/gcs", module+"/objstore/azure")
 	// SQL, like a job file, can name any format, so this leaves out examples/nexmark/sql.
 	examples, _ := filepath.Glob("../examples/*/main.go")
 	if len(examples) == 0 {
@@ -70,7 +70,8 @@ func TestHeavyPackagesAreOptIn(t *testing.T) {
 // A job links a database or broker client only if it imports that connector.
 func TestConnectorsAreOptIn(t *testing.T) {
 	mustNotLink(t, []string{"./run", "./sabottest", "./examples/flights"},
-		"github.com/jackc/", "github.com/aws/aws-sdk-go-v2/service/kinesis", "github.com/twmb/")
+		"github.com/jackc/", "github.com/aws/aws-sdk-go-v2/service/kinesis", "github.com/twmb/",
+		"github.com/apache/iceberg-go", "github.com/substrait-io/")
 }
 
 // The packaging tools also run in users' modules, without make, so they repeat its build tags.

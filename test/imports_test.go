@@ -30,7 +30,7 @@ var layers = []struct {
 		"internal/exchange", "internal/fanout", "internal/web", "view"}},
 	{"front ends", []string{"", "jobfile", "run", "connectors/", "sql", "internal/cli", "internal/frontend"}},
 	{"programs", []string{"cmd", "lambda", "examples", "sabottest", "bench", "localstack", "terraform", "test",
-		"internal/testutil", "connectors/conntest"}},
+		"internal/testutil", "internal/nosubstrait", "connectors/conntest"}},
 }
 
 // restricted lists the packages that may import less than their layer allows. An entry covers subpackages.
@@ -125,19 +125,20 @@ func TestHeavyImports(t *testing.T) {
 	only := map[string][]string{
 		"github.com/alecthomas/kong": {"run", "cmd/", "bench/cmd/", "internal/cli/"},
 		"github.com/apache/arrow-go/v18/parquet": {"connectors/file", "internal/testutil/oracle", "test/", "examples/", "bench/cmd/moreflights",
-			"internal/parquet"},
+			"internal/parquet", "connectors/iceberg"},
 		"github.com/klauspost/compress": {"formats/avro", "objstate/segment", "formats/compression", "connectors/file", "internal/parquet", "checkpoint"},
 		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/planner/upgrade", "internal/coord",
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "internal/sim",
 			"internal/fanout", "cmd/sabot", "connectors/kinesis"},
 		"github.com/jackc/pgx":          {"connectors/postgres", "internal/testutil/servertest", "sql/server"},
 		"github.com/jeroenrinzema":      {"sql/server"},
+		"github.com/apache/iceberg-go":  {"connectors/iceberg"},
 		"github.com/jotaen":             {"cmd/sabot"},
 		"github.com/reeflective":        {"internal/cli/sqlshell"},
-		"github.com/aws/aws-sdk-go-v2":  {"internal/base/awsauth", "connectors/kinesis", "lambda"},
+		"github.com/aws/aws-sdk-go-v2":  {"internal/base/awsauth", "connectors/kinesis", "connectors/iceberg", "lambda"},
 		"github.com/aws/aws-lambda-go":  {"lambda"},
 		"github.com/google/flatbuffers": {"objstate/segment", "internal/parquet"},
-		"github.com/minio/minio-go":     {"objstore/s3", "internal/testutil/miniotest"},
+		"github.com/minio/minio-go":     {"objstore/s3", "internal/testutil/miniotest", "connectors/iceberg/internal"},
 		"gocloud.dev":                   {"objstore/gcs", "objstore/azure", "objstore/internal/gocloud"},
 		"cloud.google.com":              {"objstore/gcs"},
 		"google.golang.org/api":         {"objstore/gcs"},

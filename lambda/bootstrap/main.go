@@ -4,6 +4,7 @@ package main
 
 import (
 	"github.com/sabot-stream/sabot"
+	_ "github.com/sabot-stream/sabot/internal/nosubstrait" // for a fast start
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/run"

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/examples"
+	_ "github.com/sabot-stream/sabot/internal/nosubstrait" // for a fast start
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/objstore"
