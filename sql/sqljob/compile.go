@@ -258,7 +258,7 @@ func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error
 		} else if t.Changing {
 			return nil, errors.New("the rows of this query can change, but the table can only append them: add " +
 				"final = true to its options to write the result when the input ends, or changes = true to write " +
-				"each insert and delete, or use a postgres or compacted kafka table with a PRIMARY KEY")
+				"each insert and delete, or use a postgres, iceberg or compacted kafka table with a PRIMARY KEY")
 		}
 	}
 	defer c.Own(q.prefix, operatorName(r.name), r.place(r.offset))()

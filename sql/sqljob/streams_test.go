@@ -57,6 +57,7 @@ func TestTimeOperatorsEqualTheirRelationalForms(t *testing.T) {
 		"select window_start, window_end, max(v) from cumulate(a, '30 seconds', '2 minutes') group by 1, 2",
 		"select k, window_start, window_end, count(*) from session(a, '30 seconds', partition => k) group by 1, 2, 3",
 		"select window_start, count(*) from session(a, '10 seconds') group by 1",
+		"select window_end, x, sum(v) from hop(a, '30 seconds', '1 minute'), generate_series(1, v % 3) x group by 1, 2",
 		"select distinct k, window_end from tumble(a, '1 minute')",
 		"select k, tumble_end(at, interval '1' minute) e, min(v) from a group by k, tumble(at, interval '1' minute)",
 		"select * from " + counts + " qualify rank() over (partition by e order by n desc) <= 2",

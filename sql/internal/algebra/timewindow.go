@@ -13,7 +13,7 @@ import (
 func (p *timePlanner) aggregateWindows(n *Node) *Node {
 	var steps []*Node
 	at := n.Inputs[0]
-	for ; at.Op == ProjectOp || at.Op == FilterOp; at = at.Inputs[0] {
+	for ; at.Op == ProjectOp || at.Op == FilterOp || at.Op == UnnestOp; at = at.Inputs[0] {
 		steps = append(steps, at)
 	}
 	if at.Op != TimeWindowOp {
@@ -63,10 +63,10 @@ func readsAny(columns []string, bounds map[string]string) bool {
 // combineColumns returns an expression that reads the given columns.
 func combineColumns(columns []string) plan.Expr { return plan.Expr{Args: Refs(columns)} }
 
-// withoutBounds applies a projection or filter to rows that have no window yet, and returns the columns
-// that would hold a bound afterwards. It returns nil if the step needs the windows.
+// withoutBounds applies a projection, filter or unnest to rows that have no window yet, and returns the
+// columns that would hold a bound afterwards. It returns nil if the step needs the windows.
 func withoutBounds(step, in *Node, bounds map[string]string, kind plan.WindowKind) (*Node, map[string]string) {
-	if step.Op == FilterOp { // sessions are formed before the filter
+	if step.Op != ProjectOp { // sessions are formed before rows are dropped
 		if kind == plan.SessionWindow || readsAny(step.reads(), bounds) {
 			return nil, nil
 		}
