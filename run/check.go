@@ -278,6 +278,9 @@ func (c *checker) bindColumns() (columns map[string]*arrow.Schema, bound bool) {
 	}
 	columns, mistakes := planner.SinkColumns(p, schemas)
 	columns[deadLetters] = worker.DeadSchema
+	if slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool { return n.Kind == plan.KindDeferred }) {
+		return columns, false // resolve has reported why
+	}
 	if slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool {
 		return n.Source != nil && schemas[n.Name] == nil || n.Lookup != nil && c.tables.Node(n.Name) == nil
 	}) {

@@ -106,3 +106,9 @@ func TestCheckOfS3(t *testing.T) {
 		t.Error("a missing bucket passes the check")
 	}
 }
+
+func TestCheckOfWrongSQLReportsOneProblem(t *testing.T) {
+	w := newWorkspace(t, "", map[string]string{"a.csv": "n\n1\n"})
+	w.text = "create materialized view v as select typo from 'DIR/a.csv'"
+	w.expect("check", 2, "typo", "Found 1 problem")
+}

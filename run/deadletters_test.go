@@ -51,7 +51,11 @@ func (w *workspace) put(name, body string) {
 func (w *workspace) edit(from, to string) { w.text = strings.Replace(w.text, from, to, 1) }
 
 func (w *workspace) job() *sabot.Job {
-	return jobfile.Parse("job.yaml", []byte(strings.ReplaceAll(w.text, "DIR", w.dir)), nil)
+	name := "job.yaml"
+	if strings.HasPrefix(w.text, "create ") {
+		name = "job.sql"
+	}
+	return jobfile.Parse(name, []byte(strings.ReplaceAll(w.text, "DIR", w.dir)), nil)
 }
 
 // expect runs a command, and checks its exit code and that its output has the given phrases.
