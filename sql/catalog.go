@@ -2,6 +2,7 @@ package sql
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path"
@@ -182,11 +183,14 @@ func (s *snapshot) describeFile(url string) (*algebra.Table, error) {
 	s.watchSource(s.ctx, source)
 	env := connectors.Env{Log: slog.New(slog.DiscardHandler), Now: s.db.opt.Now}
 	env.Schemaless, env.JSONMembers = s.schemaless()
+	name, _, _ := strings.Cut(path.Base(expanded), ".")
 	schema, splits, err := source.Describe(s.ctx, env)
-	if err != nil {
+	if errors.Is(err, file.ErrIcebergTable) {
+		s.watch(always)
+		return describeIceberg(s.ctx, env, strings.ToLower(name), expanded)
+	} else if err != nil {
 		return nil, fmt.Errorf("read %s: %w", url, err)
 	}
-	name, _, _ := strings.Cut(path.Base(expanded), ".")
 	t := &algebra.Table{Name: strings.ToLower(name), Schema: batch.NormalizeSchema(schema), Rows: 1}
 	files := describedFiles{source, description{schema, splits}}
 	t.Rows = max(1, files.rows(s.ctx, env))

@@ -55,6 +55,23 @@ func TestFilesAreReadAndWrittenOnce(t *testing.T) {
 	}
 }
 
+func TestIcebergTablesAreReadAndWrittenOnce(t *testing.T) {
+	t.Chdir(t.TempDir())
+	s := sql.Open(sql.Options{}).Session()
+	got := csvOf(t, s, `
+		create table t (k int primary key, v text) with (connector = 'iceberg', url = 'lake/t');
+		insert into t values (1, 'a'), (2, 'b');
+		insert into t values (2, 'c'), (3, 'd');
+		select k, a.v, b.v w from t a join 'lake/t' b using (k) order by 1`)
+	if want := "k,v,w\n1,a,a\n2,c,c\n3,d,d\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	err := s.Run(t.Context(), "test.sql", "select * from 'lake/t/data/*.parquet'", sql.CSV(os.Stdout))
+	if err == nil || !strings.Contains(err.Error(), "only by its own folder") {
+		t.Errorf("reading the data files gave the error %v", err)
+	}
+}
+
 func TestExplainWarnsOfStateWithoutLimit(t *testing.T) {
 	s := sql.Open(sql.Options{}).Session()
 	csvOf(t, s, `create table bid (watermark for dateTime as dateTime - interval '4 seconds')

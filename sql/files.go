@@ -2,12 +2,17 @@ package sql
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/connectors/iceberg"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
 )
 
 // describedFiles is a source that has been described. A statement lists its files and infers their
@@ -52,4 +57,32 @@ func (d describedFiles) rows(ctx context.Context, env connectors.Env) float64 {
 		return float64(l.Lag().Rows) * bytes / float64(largest.Bytes)
 	}
 	return bytes / defaultRowBytes
+}
+
+// describedIceberg lets all scans of a statement read the same snapshot.
+type describedIceberg struct {
+	iceberg.Source
+	description
+}
+
+// Describe implements connectors.Source.
+func (d describedIceberg) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	return d.schema, d.splits, nil
+}
+
+// describeIceberg returns the current snapshot of the table in a folder.
+func describeIceberg(ctx context.Context, env connectors.Env, name, url string) (*algebra.Table, error) {
+	source := iceberg.Source{Table: iceberg.Table{URL: url}}
+	schema, splits, err := source.Describe(ctx, env)
+	if err != nil {
+		return nil, fmt.Errorf("%s is part of an Iceberg table, which can be read only by its own folder: %w", url, err)
+	}
+	t := &algebra.Table{Name: name, Schema: batch.NormalizeSchema(schema), Rows: 1}
+	for _, split := range splits {
+		t.Rows += float64(split.Bytes / defaultRowBytes)
+	}
+	t.Source = func(name string, job *sabot.Job) *sabot.Stream {
+		return job.Source(name, describedIceberg{source, description{schema, splits}})
+	}
+	return t, nil
 }

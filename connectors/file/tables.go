@@ -2,6 +2,7 @@ package file
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -23,19 +24,25 @@ type tableLog struct {
 	folder string
 	suffix string // the folder must contain a file with this suffix
 	kind   string
+	advice error
 }
 
+// ErrIcebergTable is wrapped by the error for a URL that matches files of an Iceberg table.
+var ErrIcebergTable = errors.New("use the iceberg connector")
+
+var errExport = errors.New("export the current rows to a plain folder")
+
 var tableLogs = []tableLog{
-	{"_delta_log", "", "a Delta Lake table"},
-	{".hoodie", "", "a Hudi table"},
-	{"metadata", ".metadata.json", "an Iceberg table"},
-	{"_spark_metadata", "", "the output of a Spark streaming query"},
+	{"_delta_log", "", "a Delta Lake table", errExport},
+	{".hoodie", "", "a Hudi table", errExport},
+	{"metadata", ".metadata.json", "an Iceberg table", ErrIcebergTable},
+	{"_spark_metadata", "", "the output of a Spark streaming query", errExport},
 }
 
 func (l tableLog) refuse(root string) error {
 	return sabot.WithKind(sabot.Invalid, &connectors.Fatal{Err: fmt.Errorf(
-		"%s is %s: only its log (%s) says which files are current, and the file source does not read it. "+
-			"Export the current rows to a plain folder", root, l.kind, l.folder)})
+		"%s is %s: only its log (%s) says which files are current, and the file source does not read it; %w",
+		root, l.kind, l.folder, l.advice)})
 }
 
 // insideTable reports whether a folder may be a data or partition folder of a table.
