@@ -11,6 +11,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 .PHONY: help install run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
+.PHONY: iceberg-readers
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
@@ -72,6 +73,7 @@ fuzz: ## run each fuzz target: make fuzz FUZZTIME=1m
 # A tool that a variable names is not installed again.
 integration-tools: postgres $(if $(SABOT_MINIO),,minio) $(if $(SABOT_KAFKA),,kafka)
 integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb) $(if $(SABOT_TPCH),,tpch)
+integration-tools: $(if $(SABOT_ICEBERG_READERS),,iceberg-readers)
 
 full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
@@ -270,6 +272,15 @@ duckdb: .tools/duckdb ## install DuckDB, which computes the expected answers of 
 	else \
 		echo "Install DuckDB (https://duckdb.org/docs/installation): tests find it in PATH." >&2; exit 1; \
 	fi
+
+iceberg-readers: .tools/iceberg/installed ## install pyiceberg and DuckDB, which read Iceberg tables in tests; needs Python
+
+# DuckDB checks the signatures of its extensions.
+.tools/iceberg/installed:
+	python3 -m venv .tools/iceberg
+	.tools/iceberg/bin/pip install -q --disable-pip-version-check 'pyiceberg[pyarrow,glue]==0.12.0' duckdb==1.5.5 \
+		duckdb-extension-iceberg==1.5.5 duckdb-extension-avro==1.5.5
+	@touch $@
 
 TPCHGEN_VERSION = 4.0.0
 TPCH_DUCKDB = $(or $(SABOT_DUCKDB),.tools/duckdb)

@@ -83,7 +83,7 @@ func (s *Stream) Union(others ...*Stream) *Stream {
 // Sink publishes the rows after they are committed. Delivery is exactly-once if the sink is
 // idempotent; see [connectors.Sink].
 //
-// A changelog needs a sink with a key, such as a Postgres table or a compacted Kafka topic. For
+// A changelog needs a sink with a key, such as a Postgres or Iceberg table or a compacted topic. For
 // other sinks, convert it with [Stream.Changes] or [Stream.Final].
 func (s *Stream) Sink(name string, sink connectors.Sink) {
 	_, n := s.forSink(sink).then(plan.KindSink, name, sink)

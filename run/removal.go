@@ -135,9 +135,7 @@ func (c claimant) conflictError(place string, conflicts []conflict) error {
 		case o.State != "":
 			fmt.Fprintf(&b, ", whose state is in %s", o.State)
 		}
-		if len(o.outputs) == 0 {
-			b.WriteString(": nothing published yet")
-		} else {
+		if len(o.outputs) > 0 { // a table with a key lists none
 			b.WriteString(": " + formatOutputs(o.outputs))
 		}
 	}

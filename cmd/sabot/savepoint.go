@@ -189,7 +189,7 @@ func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
 	for _, o := range rep.Open {
 		fmt.Fprintf(w, ", and number %d of %s %s", o.Number, o.Sink, o.Range)
 	}
-	fmt.Fprintln(w, ".")
+	fmt.Fprintln(w, ". An Iceberg table gets no duplicates: the next start rolls it back.")
 	for _, sink := range manifest.Rewound {
 		if checkpoint.ResultOf(manifest, sink).GetComplete() {
 			fmt.Fprintf(w, "The next start replaces all rows in the destination of sink %q with the restored result. "+

@@ -53,6 +53,7 @@ func TestUpsertsAgainstAModel(t *testing.T) {
 		memory int64 // so little that every batch is a chunk, and no keys stay pending
 	}{"plain": {}, "partitioned": {by: []string{"truncate(50, v)"}}, "chunks": {memory: 2000}} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s := ready(t, &Sink{Key: []string{"a", "b"}, PartitionBy: c.by, NoMaintenance: true, memory: c.memory}, schema)
 			rival := &Sink{Table: s.Table, Key: s.Key, KeepSnapshots: time.Hour}
 			r, model := rand.New(rand.NewPCG(1, 2)), map[string]string{}
@@ -99,6 +100,8 @@ func randomChanges(r *rand.Rand, model map[string]string) (rows []string) {
 }
 
 func TestMaintenanceBoundsFiles(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
 	commits := 120
 	if tier.IsFull() {
 		commits = 1000

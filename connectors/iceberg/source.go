@@ -166,7 +166,7 @@ func (s Source) splitsAfter(t *lake.Table, after int64, skipLost bool) (splits [
 		snapshots, complete := snapshotsIn(t, listed)
 		if !complete && !skipLost {
 			return nil, nil, invalidf("snapshots after %d have expired, or the table was rolled back or replaced, so rows "+
-				"may be missing: accept that with skip_lost (SkipLost in Go), or start over with --fresh", after)
+				"may be missing: accept that with on_loss: skip (sabot.SkipLost in Go), or start over with --fresh", after)
 		} else if !complete {
 			cursor.Warning = fmt.Sprintf("%s: the snapshots after %d are lost", s.Identity(), after)
 			// After a rollback, the ancestors from before it have been read.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -116,7 +117,7 @@ func (s *staging) add(ctx context.Context, in arrow.RecordBatch, offset int, rej
 	}
 	rows.Retain()
 	s.chunk, s.actions = append(s.chunk, rows), append(s.actions, actions...)
-	// A row also needs its index, and perhaps its key.
+	// A row also needs its index, and perhaps an entry for sorting.
 	if s.bytes += batch.Bytes(rows.Columns()) + 16*rows.NumRows(); s.bytes < s.chunkBytes {
 		return nil
 	}
@@ -231,9 +232,7 @@ func concatenate(batches []arrow.RecordBatch) (columns []arrow.Array, err error)
 
 // lastOfEachKey returns the last of the rows for each key, and their keys, both in key order.
 func lastOfEachKey(keys rowkey.Column, rows []int32) (last []int32, sorted rowkey.Column) {
-	slices.SortFunc(rows, func(a, b int32) int {
-		return cmp.Or(bytes.Compare(keys.At(int(a)), keys.At(int(b))), cmp.Compare(b, a))
-	})
+	sortByKey(keys, rows)
 	last = slices.CompactFunc(rows, func(a, b int32) bool { return bytes.Equal(keys.At(int(a)), keys.At(int(b))) })
 	sorted.Offsets = make([]int32, 1, len(last)+1)
 	for _, i := range last {
@@ -241,6 +240,39 @@ func lastOfEachKey(keys rowkey.Column, rows []int32) (last []int32, sorted rowke
 		sorted.Offsets = append(sorted.Offsets, int32(len(sorted.Bytes)))
 	}
 	return last, sorted
+}
+
+// sortByKey sorts rows by their keys, and those with equal keys in reverse. Most comparisons need only the
+// eight bytes after the prefix that all keys share, which it keeps next to the row to avoid cache misses.
+func sortByKey(keys rowkey.Column, rows []int32) {
+	if len(rows) == 0 {
+		return
+	}
+	shared := keys.At(int(rows[0]))
+	for _, i := range rows {
+		for !bytes.HasPrefix(keys.At(int(i)), shared) {
+			shared = shared[:len(shared)-1]
+		}
+	}
+	type entry struct {
+		head uint64
+		row  int32
+	}
+	entries := make([]entry, len(rows))
+	for k, i := range rows {
+		var head [8]byte
+		copy(head[:], keys.At(int(i))[len(shared):])
+		entries[k] = entry{binary.BigEndian.Uint64(head[:]), i}
+	}
+	slices.SortFunc(entries, func(a, b entry) int {
+		if a.head != b.head {
+			return cmp.Compare(a.head, b.head)
+		}
+		return cmp.Or(bytes.Compare(keys.At(int(a.row)), keys.At(int(b.row))), cmp.Compare(b.row, a.row))
+	})
+	for k, e := range entries {
+		rows[k] = e.row
+	}
 }
 
 // errRestage makes the engine publish an output again from its first row.
