@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/bench/cluster"
 	"github.com/sabot-stream/sabot/bench/kafka"
+	"github.com/sabot-stream/sabot/bench/lake"
 	"github.com/sabot-stream/sabot/bench/merges"
 	"github.com/sabot-stream/sabot/bench/micro"
 	"github.com/sabot-stream/sabot/bench/nested"
@@ -217,6 +218,22 @@ type nestedCmd struct {
 
 func (c nestedCmd) Run(ctx context.Context, w io.Writer, self executable) error {
 	return nested.Bench(ctx, c.Options, self.command("unnest"), w)
+}
+
+type icebergCmd struct {
+	lake.Options `embed:""`
+}
+
+func (c icebergCmd) Run(ctx context.Context, w io.Writer, self executable) error {
+	return lake.Bench(ctx, c.Options, self.command("table"), w)
+}
+
+type tableCmd struct {
+	Request string `arg:"" help:"The job, as JSON."`
+}
+
+func (c tableCmd) Run(ctx context.Context, w io.Writer) error {
+	return lake.RunMeasured(ctx, c.Request, w)
 }
 
 type tpchCmd struct {

@@ -15,11 +15,13 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/sabot-stream/sabot/internal/cli/command"
+	_ "github.com/sabot-stream/sabot/internal/nosubstrait" // as in cmd/sabot
 )
 
 type cli struct {
 	Cluster    clusterCmd    `cmd:"" help:"Measure a cluster: throughput, scaling, latency, request cost, recovery and pauses."`
 	Compaction compactionCmd `cmd:"" help:"Simulate an hour of snapshots and compactions, and report space, write and read amplification."`
+	Iceberg    icebergCmd    `cmd:"" help:"Measure appends to an Iceberg table, compared with Parquet files, and upserts into a large table."`
 	Kafka      kafkaCmd      `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`
 	Micro      microCmd      `cmd:"" help:"Measure the components of a job, each compared with a plain loop or map."`
 	Nested     nestedCmd     `cmd:"" help:"Measure a job over nested JSON, compared with DuckDB."`
@@ -34,6 +36,7 @@ type cli struct {
 	Query      queryCmd      `cmd:"" hidden:"" help:"Run one query of the Nexmark benchmark in this process."`
 	Unnest     unnestCmd     `cmd:"" hidden:"" help:"Run the job over nested JSON in this process."`
 	Statements statementsCmd `cmd:"" hidden:"" help:"Run queries of TPC-H in this process."`
+	Table      tableCmd      `cmd:"" hidden:"" help:"Run one job of the Iceberg benchmark in this process."`
 	Job        jobCmd        `cmd:"" hidden:"" help:"Run a process of the measured job, in any role."`
 }
 
