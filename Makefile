@@ -9,7 +9,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l'
 
 .PHONY: help install run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
-	kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
+	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
 .PHONY: iceberg-readers
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
@@ -78,6 +78,7 @@ integration-tools: $(if $(SABOT_ICEBERG_READERS),,iceberg-readers)
 full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
 full-tools: $(if $(SABOT_PSYCOPG),,psycopg) $(if $(SABOT_JDBC),,jdbc)
+full-tools: $(if $(SABOT_ICEBERG_CATALOG),,iceberg-catalog)
 full-tools: $(if $(SABOT_PROVIDERS),,providers) $(if $(SABOT_KUBERNETES),,kubernetes)
 full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
 	@.ci/need chromium chromium chromium-browser google-chrome
@@ -207,6 +208,13 @@ kafka: .tools/kafka ## fetch Apache Kafka for tests; needs Java 17 and Maven
 	mvn -q -f internal/testutil/servertest/kafka.pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.tools/kafka \
 		-DincludeScope=runtime
 	touch .tools/kafka
+
+iceberg-catalog: .tools/iceberg-catalog ## fetch Apache Iceberg's REST catalog and reader for tests; needs Java 17 and Maven
+
+.tools/iceberg-catalog: internal/testutil/servertest/iceberg.pom.xml
+	@.ci/need maven mvn
+	mvn -q -f $< dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=$(CURDIR)/$@
+	touch $@
 
 KINESIS_VERSION = 0.6.2
 

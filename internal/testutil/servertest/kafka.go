@@ -117,7 +117,7 @@ func (k *Kafka) format() error {
 		return err
 	}
 	const clusterID = "MkU3OEVBNTcwNTJENDM2Qg" // any id will do
-	out, err := k.java("kafka.tools.StorageTool", "format", "-t", clusterID, "-c", k.config()).CombinedOutput()
+	out, err := java(k.jars, "kafka.tools.StorageTool", "format", "-t", clusterID, "-c", k.config()).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("format its data folder: %w: %s", err, out)
 	}
@@ -126,11 +126,6 @@ func (k *Kafka) format() error {
 
 func (k *Kafka) config() string { return filepath.Join(k.dir, "server.properties") }
 
-func (k *Kafka) java(class string, args ...string) *exec.Cmd {
-	java := []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(k.jars, "*"), class}
-	return exec.Command("java", append(java, args...)...)
-}
-
 // Resume restarts the broker with its existing data and waits until it is ready.
 func (k *Kafka) Resume() error {
 	log, err := os.OpenFile(filepath.Join(k.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -138,7 +133,7 @@ func (k *Kafka) Resume() error {
 		return err
 	}
 	defer log.Close()
-	k.server = k.java("kafka.Kafka", k.config())
+	k.server = java(k.jars, "kafka.Kafka", k.config())
 	k.server.Stdout, k.server.Stderr = log, log
 	if err := k.server.Start(); err != nil {
 		return err
