@@ -55,8 +55,10 @@ func (s *service) create(ctx context.Context, schema *iceberg.Schema, spec *iceb
 	properties iceberg.Properties) error {
 	ctx = s.storage.forCatalog(ctx)
 	namespace := catalog.NamespaceFromIdent(s.name)
-	if exists, err := s.catalog.CheckNamespaceExists(ctx, namespace); err == nil && !exists {
-		err = s.catalog.CreateNamespace(ctx, namespace, nil)
+	// The permission to create a table may come without the one to look at its namespace.
+	exists, unknown := s.catalog.CheckNamespaceExists(ctx, namespace)
+	if unknown == nil && !exists {
+		err := s.catalog.CreateNamespace(ctx, namespace, iceberg.Properties{}) // nil would be sent as null
 		if err != nil && !errors.Is(err, catalog.ErrNamespaceAlreadyExists) {
 			return err
 		}
@@ -65,10 +67,11 @@ func (s *service) create(ctx context.Context, schema *iceberg.Schema, spec *iceb
 	if s.location != "" {
 		options = append(options, catalog.WithLocation(s.location))
 	}
-	if _, err := s.catalog.CreateTable(ctx, s.name, schema, options...); !errors.Is(err, catalog.ErrTableAlreadyExists) {
-		return err
+	_, err := s.catalog.CreateTable(ctx, s.name, schema, options...)
+	if err == nil || errors.Is(err, catalog.ErrTableAlreadyExists) {
+		return nil
 	}
-	return nil
+	return errors.Join(unknown, err)
 }
 
 func (s *service) commit(ctx context.Context, base table.Metadata, needs []table.Requirement,
