@@ -29,7 +29,8 @@ type Table struct {
 
 // Catalog connects to a catalog service. Its implementations are REST, S3Tables and glue.Catalog.
 type Catalog interface {
-	// Connect returns a client, which is closed after use if it is an io.Closer.
+	// Connect returns a client, which is closed after use if it is an io.Closer. The client must not
+	// keep the context.
 	Connect(context.Context) (catalog.Catalog, error)
 }
 
@@ -122,9 +123,10 @@ func (t Table) open(ctx context.Context) (*lake.Table, error) {
 	}
 	var client catalog.Catalog
 	if t.Catalog != nil {
+		ctx, cancel := context.WithTimeout(ctx, lake.CatalogTimeout)
+		defer cancel()
 		var err error
-		// The client keeps its context to renew tokens.
-		if client, err = t.Catalog.Connect(context.WithoutCancel(ctx)); err != nil {
+		if client, err = t.Catalog.Connect(ctx); err != nil {
 			return nil, fmt.Errorf("connect to the catalog: %w", err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
@@ -37,8 +38,17 @@ type service struct {
 	storage  *Storage
 }
 
+// CatalogTimeout limits a call of a catalog. Its client would wait forever on a dead connection.
+const CatalogTimeout = time.Minute
+
+// begin returns the context for a call of the catalog.
+func (s *service) begin(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(s.storage.forCatalog(ctx), CatalogTimeout)
+}
+
 func (s *service) load(ctx context.Context) (table.Metadata, error) {
-	ctx = s.storage.forCatalog(ctx)
+	ctx, cancel := s.begin(ctx)
+	defer cancel()
 	t, err := s.catalog.LoadTable(ctx, s.name)
 	if errors.Is(err, catalog.ErrNoSuchNamespace) {
 		err = fmt.Errorf("%w: %w", ErrNoTable, err)
@@ -53,7 +63,8 @@ func (s *service) load(ctx context.Context) (table.Metadata, error) {
 
 func (s *service) create(ctx context.Context, schema *iceberg.Schema, spec *iceberg.PartitionSpec,
 	properties iceberg.Properties) error {
-	ctx = s.storage.forCatalog(ctx)
+	ctx, cancel := s.begin(ctx)
+	defer cancel()
 	namespace := catalog.NamespaceFromIdent(s.name)
 	// The permission to create a table may come without the one to look at its namespace.
 	exists, unknown := s.catalog.CheckNamespaceExists(ctx, namespace)
@@ -76,7 +87,9 @@ func (s *service) create(ctx context.Context, schema *iceberg.Schema, spec *iceb
 
 func (s *service) commit(ctx context.Context, base table.Metadata, needs []table.Requirement,
 	updates []table.Update) (table.Metadata, error) {
-	next, _, err := s.catalog.CommitTable(s.storage.forCatalog(ctx), s.name, needs, updates)
+	ctx, cancel := s.begin(ctx)
+	defer cancel()
+	next, _, err := s.catalog.CommitTable(ctx, s.name, needs, updates)
 	if err != nil {
 		return nil, err
 	}
