@@ -18,6 +18,8 @@ import (
 	iceio "github.com/apache/iceberg-go/io"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/awsauth"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/s3"
@@ -79,21 +81,36 @@ func (s *Storage) locate(ctx context.Context, location string, writable bool) (o
 }
 
 func (s *Storage) open(ctx context.Context, id bucketKey) (objstore.Bucket, error) {
-	name, isS3 := strings.CutPrefix(id.url, "s3://")
-	switch v := s.vended; {
-	case isS3 && v.key != "":
-		return s3.Open(s3.Options{Bucket: name, Endpoint: v.endpoint, Region: v.region, PathStyle: v.pathStyle,
-			Credentials: credentials.NewStaticV4(v.key, v.secret, v.token)})
-	case isS3 && s.query == "" && (v.endpoint != "" || v.region != ""):
-		query := url.Values{"endpoint": {v.endpoint}, "region": {v.region}}
-		if v.pathStyle {
-			query.Set("path_style", "true")
-		}
-		return bucketurl.Open(ctx, id.url+"?"+query.Encode())
+	switch name, isS3 := strings.CutPrefix(id.url, "s3://"); {
+	case isS3 && s.vended != vendedAccess{}:
+		return s.openVended(ctx, name)
 	case id.writable:
 		return bucketurl.Open(ctx, id.url+s.query)
 	}
 	return bucketurl.OpenExisting(ctx, id.url+s.query)
+}
+
+// openVended takes each setting from the table's URL, or else from the catalog, or else from the process.
+func (s *Storage) openVended(ctx context.Context, bucket string) (objstore.Bucket, error) {
+	session, err := awsauth.Load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	query, err := url.ParseQuery(strings.TrimPrefix(s.query, "?"))
+	if err != nil {
+		return nil, base.WithKind(base.Invalid, err)
+	}
+	v := s.vended
+	o := s3.Options{
+		Bucket:    bucket,
+		Endpoint:  cmp.Or(query.Get("endpoint"), v.endpoint, session.Endpoint(ctx, "S3")),
+		Region:    cmp.Or(query.Get("region"), v.region, session.Region()),
+		PathStyle: v.pathStyle || query.Get("path_style") == "true",
+	}
+	if v.key != "" {
+		o.Credentials = credentials.NewStaticV4(v.key, v.secret, v.token)
+	}
+	return s3.Open(o)
 }
 
 // adopt uses the endpoint and credentials in a catalog's properties from now on.
