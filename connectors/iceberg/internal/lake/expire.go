@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/catalog"
 	"github.com/apache/iceberg-go/table"
 	"golang.org/x/sync/errgroup"
 
@@ -35,12 +36,8 @@ func (t *Table) Expire(ctx context.Context, keep time.Duration) error {
 	}) {
 		return nil
 	}
-	var ids []int64
-	for _, s := range expired {
-		ids = append(ids, s.SnapshotID)
-	}
 	statistics := t.statisticsFiles()
-	if err := t.Update(ctx, nil, []table.Update{table.NewRemoveSnapshotsUpdate(ids, false)}); err != nil {
+	if err := t.Update(ctx, nil, t.removals(expired)); err != nil {
 		return err
 	}
 	if !t.Properties().GetBool("gc.enabled", true) { // other tables may share the files
@@ -66,6 +63,23 @@ func (t *Table) Expire(ctx context.Context, keep time.Duration) error {
 		}
 	}
 	return all.Wait()
+}
+
+// removals returns the updates that remove snapshots. Before Iceberg 1.9, a REST catalog accepts only one
+// snapshot in each.
+func (t *Table) removals(snapshots []table.Snapshot) (updates []table.Update) {
+	var ids []int64
+	for _, s := range snapshots {
+		ids = append(ids, s.SnapshotID)
+	}
+	size := len(ids)
+	if s, ok := t.pointer.(*service); ok && s.catalog.CatalogType() == catalog.REST {
+		size = 1
+	}
+	for part := range slices.Chunk(ids, size) {
+		updates = append(updates, table.NewRemoveSnapshotsUpdate(part, false))
+	}
+	return updates
 }
 
 // expirable returns the snapshots before a time that no reference retains.
