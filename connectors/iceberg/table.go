@@ -105,6 +105,7 @@ func (t Table) Identity() string {
 }
 
 func (t Table) validate() error {
+	_, managed := t.Catalog.(S3Tables)
 	switch namespace, name, _ := strings.Cut(t.Name, "."); {
 	case t.Catalog == nil && t.Name != "":
 		return invalidf("the table %s needs a catalog; without one, give only the url of its folder", t.Name)
@@ -112,6 +113,8 @@ func (t Table) validate() error {
 		return invalidf("iceberg needs the url of the table's folder, or a catalog and a table")
 	case t.Catalog != nil && (namespace == "" || name == ""):
 		return invalidf("with a catalog, table must have the form namespace.name, not %q", t.Name)
+	case managed && t.URL != "":
+		return invalidf("S3 Tables chooses the location of a table: remove url")
 	}
 	return nil
 }
