@@ -26,18 +26,21 @@ func (t *Table) decode(v option.Value, glue Catalog, fields option.Fields) {
 		"table": &t.Name,
 		// The catalog of the table: glue, the ARN of a table bucket, or the URL of a REST catalog. Without
 		// one, the table's folder is its own catalog.
-		"catalog":         &service.URL,
-		"warehouse":       &service.Warehouse,
-		"scope":           &service.Scope,
-		"token_file":      &service.TokenFile,
-		"credential_file": &service.CredentialFile,
+		"catalog":    &service.URL,
+		"warehouse":  &service.Warehouse,
+		"token_file": &service.TokenFile,
+		// The client credentials with which to obtain tokens for a REST catalog.
+		"oauth": func(v option.Value) {
+			service.OAuth = &OAuth{}
+			v.Decode(service.OAuth.Options())
+		},
 	})
 	v.Shorthand("url").Decode(fields)
 	switch name := service.URL; {
 	case strings.HasPrefix(name, "http://"), strings.HasPrefix(name, "https://"):
 		t.Catalog = service
 	case service != REST{URL: name}:
-		v.Errorf("warehouse, scope, token_file and credential_file need a catalog with an http or https URL")
+		v.Errorf("warehouse, token_file and oauth need a catalog with an http or https URL")
 	case name == "glue":
 		t.Catalog = glue
 	case strings.HasPrefix(name, "arn:"):

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
+	"github.com/sabot-stream/sabot/internal/base/oauth"
 )
 
 // Table locates a table, either by its folder or by its name in a catalog.
@@ -41,34 +42,52 @@ type REST struct {
 	URL string
 	// Warehouse selects a warehouse, if the catalog has several.
 	Warehouse string
-	// TokenFile names a file with a bearer token. It is read again after a failure.
+	// TokenFile names a file with a bearer token. It is read for every request.
 	TokenFile string
-	// CredentialFile names a file with client_id:client_secret, for OAuth.
-	CredentialFile string
-	// Scope is the OAuth scope. It defaults to catalog.
-	Scope string
+	// OAuth obtains tokens instead. It may be nil.
+	OAuth *OAuth
 }
+
+// OAuth holds OAuth 2.0 client credentials: TokenURL, ClientID, either ClientSecret or
+// ClientSecretFile, and optionally Scopes and Audience. It caches tokens and must not be copied.
+type OAuth = oauth.Client
 
 // Connect implements Catalog.
 func (r REST) Connect(ctx context.Context) (catalog.Catalog, error) {
 	options := []rest.Option{rest.WithWarehouseLocation(r.Warehouse)}
-	if r.Scope != "" {
-		options = append(options, rest.WithScope(r.Scope))
-	}
-	for _, secret := range []struct {
-		file   string
-		option func(string) rest.Option
-	}{{r.TokenFile, rest.WithOAuthToken}, {r.CredentialFile, rest.WithCredential}} {
-		if secret.file == "" {
-			continue
-		}
-		text, err := os.ReadFile(secret.file)
-		if err != nil {
-			return nil, invalidf("read the catalog's credentials: %w", err)
-		}
-		options = append(options, secret.option(strings.TrimSpace(string(text))))
+	if r.TokenFile != "" || r.OAuth != nil {
+		options = append(options, rest.WithAuthManager(bearerToken(r)))
 	}
 	return rest.NewCatalog(ctx, "sabot", r.URL, options...)
+}
+
+func (r REST) validate() error {
+	switch {
+	case r.OAuth == nil:
+		return nil
+	case r.TokenFile != "":
+		return invalidf("give either token_file or oauth")
+	}
+	return r.OAuth.Validate()
+}
+
+// bearerToken implements rest.ContextAuthManager.
+type bearerToken REST
+
+func (b bearerToken) AuthHeader() (name, value string, err error) {
+	return b.AuthHeaderWithContext(context.Background())
+}
+
+func (b bearerToken) AuthHeaderWithContext(ctx context.Context) (name, value string, err error) {
+	if b.OAuth != nil {
+		value, err = b.OAuth.Token(ctx)
+		return "Authorization", "Bearer " + value, err
+	}
+	text, err := os.ReadFile(b.TokenFile)
+	if err != nil {
+		return "", "", invalidf("read the catalog's token: %w", err)
+	}
+	return "Authorization", "Bearer " + strings.TrimSpace(string(text)), nil
 }
 
 // S3Tables is a table bucket of Amazon S3 Tables, which maintains its tables itself.
@@ -116,6 +135,9 @@ func (t Table) validate() error {
 	case managed && t.URL != "":
 		return invalidf("S3 Tables chooses the location of a table: remove url")
 	}
+	if r, ok := t.Catalog.(REST); ok {
+		return r.validate()
+	}
 	return nil
 }
 
@@ -141,8 +163,9 @@ func (t Table) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, lake.ErrNoTable), errors.Is(err, rest.ErrBadRequest), errors.Is(err, rest.ErrForbidden),
-		errors.Is(err, rest.ErrUnauthorized):
+	case errors.Is(err, rest.ErrUnauthorized):
+		err = invalidf("%w: the catalog needs a valid token from token_file or oauth", err)
+	case errors.Is(err, lake.ErrNoTable), errors.Is(err, rest.ErrBadRequest), errors.Is(err, rest.ErrForbidden):
 		err = base.WithKind(base.Invalid, err)
 	case base.KindOf(err) == base.Internal:
 		err = base.WithKind(base.Retry, err)
