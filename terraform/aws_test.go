@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +27,11 @@ type statement struct {
 	Sid              string
 	Effect           string
 	Action, Resource []string
+}
+
+// statements returns the statements with the given IDs.
+func (p policy) statements(sids ...string) []statement {
+	return slices.DeleteFunc(slices.Clone(p.Statement), func(s statement) bool { return !slices.Contains(sids, s.Sid) })
 }
 
 // without returns the policy without one action of a statement.

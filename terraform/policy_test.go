@@ -72,12 +72,52 @@ sinks:
 	trial.run()
 }
 
+// TestIcebergPolicies does the same for a job that writes Iceberg tables, in a folder and in Glue. Their
+// snapshots expire at once, so that the job also deletes files.
+func TestIcebergPolicies(t *testing.T) {
+	w := newWorkspace(t)
+	file := w.write("copy.yaml", `job: copy
+sources:
+  clicks: {file: {url: "${SABOT_INPUT}"}}
+sinks:
+  table:
+    from: clicks
+    iceberg: {url: "${SABOT_OUTPUT}", catalog: "${CATALOG}", table: "${TABLE}", create: true, keep_snapshots: 1ms}
+`)
+	trial := newTrial(w, "../cmd/sabot", "run", "--job-file", file)
+	variables := map[string]string{
+		"SABOT_AS":         "copy",
+		"SABOT_BUCKET":     "s3://state/jobs",
+		"SABOT_INPUT":      "s3://clicks/*.jsonl",
+		"SABOT_OUTPUT":     "s3://lake/tables",
+		"AWS_ENDPOINT_URL": w.aws.url,
+		"CATALOG":          "",
+		"TABLE":            "",
+	}
+	p := w.rolePolicy("copy", variables["SABOT_INPUT"], variables["SABOT_OUTPUT"])
+	trial.add("a folder", variables, p, true)
+	trial.addReduced(variables, p, p.statements("Output", "OutputBucket")...)
+
+	variables["CATALOG"], variables["TABLE"] = "glue", ownID+".clicks"
+	glue := "arn:aws:glue:" + region + ":123456789012:table/"
+	p = w.rolePolicy("copy", variables["SABOT_INPUT"], variables["SABOT_OUTPUT"], glue+ownID+"/clicks")
+	trial.add("Glue", variables, p, true)
+	trial.addReduced(variables, p, p.statements("OutputCatalog")...)
+	variables["TABLE"] = ownID + ".other"
+	trial.add("another table", variables, p, false)
+	for _, name := range []string{"state", "clicks", "lake"} {
+		w.aws.createBucket(name)
+	}
+	w.aws.s3("PUT", "clicks/1.jsonl", `{"page": "home"}`)
+	trial.run()
+}
+
 // rolePolicy applies the module role for a job with its state in s3://state/jobs.
-func (w workspace) rolePolicy(job, input, output string) (p policy) {
+func (w workspace) rolePolicy(job, input string, outputs ...string) (p policy) {
 	w.t.Helper()
 	all := w.apply("modules/role", "-var", "name="+job, "-var", "job="+job, "-var", "service=lambda.amazonaws.com",
 		"-var", "bucket=state", "-var", "prefix=jobs",
-		"-var", fmt.Sprintf("read=[%q]", input), "-var", fmt.Sprintf("write=[%q]", output))
+		"-var", fmt.Sprintf("read=[%q]", input), "-var", "write="+w.aws.encode(outputs))
 	w.aws.decode([]byte(all["aws_iam_role_policy.job"].text(w.t, "policy")), &p)
 	return p
 }

@@ -17,6 +17,9 @@ import (
 // bucket settings.
 var optional = []string{"s3:GetLifecycleConfiguration", "s3:GetBucketVersioning"}
 
+// ownID is replaced in the variables and the policy of each attempt by a name that no other uses.
+const ownID = "own_id"
+
 // trial runs a job under several policies.
 type trial struct {
 	t        *testing.T
@@ -41,8 +44,8 @@ func (tr *trial) add(name string, variables map[string]string, p policy, works b
 	tr.t.Helper()
 	id := fmt.Sprintf("job-%d", len(tr.attempts))
 	var renamed policy
-	tr.server.decode([]byte(strings.ReplaceAll(tr.server.encode(p), "/jobs/"+variables["SABOT_AS"]+"/", "/jobs/"+id+"/")),
-		&renamed)
+	rename := strings.NewReplacer("/jobs/"+variables["SABOT_AS"]+"/", "/jobs/"+id+"/", ownID, id)
+	tr.server.decode([]byte(rename.Replace(tr.server.encode(p))), &renamed)
 	as := tr.server.role(id, renamed)
 	own := maps.Clone(variables)
 	own["SABOT_AS"] = id
@@ -50,8 +53,8 @@ func (tr *trial) add(name string, variables map[string]string, p policy, works b
 		own["SABOT_OUTPUT"] = output + "/" + id
 	}
 	for k, v := range own {
-		if strings.HasPrefix(v, "s3://") {
-			own[k] = v + "?path_style=true&endpoint=" + tr.server.url
+		if own[k] = strings.ReplaceAll(v, ownID, id); strings.HasPrefix(v, "s3://") {
+			own[k] += "?path_style=true&endpoint=" + tr.server.url
 		}
 	}
 	own["AWS_REGION"] = region

@@ -3,6 +3,7 @@
 from moto.applicationautoscaling.responses import ApplicationAutoScalingResponse
 from moto.awslambda.models import LambdaBackend
 from moto.core.authorization import ActionAuthenticatorMixin
+from moto.glue.responses import GlueResponse
 from moto.secretsmanager.responses import SecretsManagerResponse
 from moto.ssm.responses import SimpleSystemManagerResponse
 
@@ -20,10 +21,20 @@ SimpleSystemManagerResponse._determine_resource = (
 authorize = ActionAuthenticatorMixin._authenticate_and_authorize_action
 
 
-def authorize_unless_admin(self, *args):
+def glue_resources(request):
+    """Glue requires a permission for the catalog, the database and, if the request has one, the table."""
+    p, account = request._get_param, f"arn:aws:glue:{request.region}:{request.current_account}"
+    name = p("Name") or (p("TableInput") or p("DatabaseInput"))["Name"]
+    database = p("DatabaseName")
+    names = [f"database/{database}", f"table/{database}/{name}"] if database else [f"database/{name}"]
+    return [f"{account}:{name}" for name in ["catalog", *names]]
+
+
+def authorize_unless_admin(self, kind, resource="*"):
     """Lets Terraform and the test continue once policies are enforced."""
     if "Credential=admin/" not in self.headers.get("Authorization", ""):
-        authorize(self, *args)
+        for arn in glue_resources(self) if isinstance(self, GlueResponse) else [resource]:
+            authorize(self, kind, arn)
 
 
 ActionAuthenticatorMixin._authenticate_and_authorize_action = authorize_unless_admin

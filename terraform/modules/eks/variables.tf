@@ -38,14 +38,17 @@ variable "prefix" {
 variable "read" {
   description = <<-EOT
     The job's inputs: S3 URLs of files, folders or patterns, and ARNs of Kinesis streams, MSK topics, MSK consumer
-    groups other than the default one, and RDS database users.
+    groups other than the default one, RDS database users, Glue tables, and table buckets or tables of S3 Tables.
   EOT
   type        = list(string)
   default     = []
 }
 
 variable "write" {
-  description = "The job's outputs: S3 URLs of folders, and ARNs of Kinesis streams, MSK topics and RDS database users."
+  description = <<-EOT
+    The job's outputs: S3 URLs of folders, and ARNs of Kinesis streams, MSK topics, RDS database users, Glue tables, and
+    table buckets or tables of S3 Tables.
+  EOT
   type        = list(string)
   default     = []
 }

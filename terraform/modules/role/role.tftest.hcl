@@ -89,3 +89,43 @@ run "msk_rds_and_kms" {
     error_message = "the policy has other resources: ${aws_iam_role_policy.job.policy}"
   }
 }
+
+run "glue_and_s3_tables" {
+  command = plan
+  variables {
+    read = [
+      "arn:aws:glue:eu-central-1:123456789012:table/raw/orders", "arn:aws:glue:eu-central-1:123456789012:table/raw/customers",
+      "arn:aws:s3tables:eu-central-1:123456789012:bucket/in",
+    ]
+    write = [
+      "arn:aws:glue:eu-central-1:123456789012:table/shop/totals", "arn:aws:s3tables:eu-central-1:123456789012:bucket/new",
+      "arn:aws:s3tables:eu-central-1:123456789012:bucket/old/table/1",
+    ]
+  }
+  assert {
+    condition = { for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s.Sid => s.Resource } == {
+      State       = ["arn:aws:s3:::my-jobs/jobs/flights/*"]
+      StateBucket = ["arn:aws:s3:::my-jobs"]
+      InputCatalog = [
+        "arn:aws:glue:eu-central-1:123456789012:catalog", "arn:aws:glue:eu-central-1:123456789012:database/raw",
+        var.read[0], var.read[1],
+      ]
+      OutputCatalog = [
+        "arn:aws:glue:eu-central-1:123456789012:catalog", "arn:aws:glue:eu-central-1:123456789012:database/shop", var.write[0],
+      ]
+      TableBucket = [var.read[2], var.write[1], "arn:aws:s3tables:eu-central-1:123456789012:bucket/old"]
+      InputTable  = ["${var.read[2]}/table/*"]
+      OutputTable = ["${var.write[1]}/table/*", var.write[2]]
+      NewTable    = [var.write[1]]
+    }
+    error_message = "the policy has other resources: ${aws_iam_role_policy.job.policy}"
+  }
+}
+
+run "glue_needs_a_table" {
+  command = plan
+  variables {
+    write = ["arn:aws:glue:eu-central-1:123456789012:database/shop"]
+  }
+  expect_failures = [var.write]
+}
