@@ -8,7 +8,7 @@ ARROW_KERNELS = github.com/apache/arrow-go/v18/arrow/compute/internal/kernels
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_modules,lambda.norpc -ldflags=-s \
 	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l'
 
-.PHONY: help install run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
+.PHONY: help install run ui routes live lakehouse test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
 .PHONY: iceberg-readers
@@ -35,6 +35,10 @@ routes: ## run the routes example on the same flights
 
 live: ## add up sales from Kafka to Kafka while they happen, with an in-process broker; kill it and start it again
 	@$(GO) run ./examples/live
+
+lakehouse: ## keep an Iceberg table up to date with a join of two Postgres tables; needs Postgres
+	@$(GO) build -o bin/ ./cmd/sabot
+	@examples/lakehouse/demo
 
 # make lint runs vet. The slowest packages are listed first, so that they start first. Many tests mostly wait, so
 # we run more of them at once than there are cores.

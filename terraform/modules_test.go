@@ -9,8 +9,9 @@ import (
 )
 
 func TestFormat(t *testing.T) {
-	if out, err := exec.Command(findProgram(t), "fmt", "-check", "-recursive", "-diff").CombinedOutput(); err != nil {
-		t.Fatalf("run terraform fmt -recursive terraform: %v\n%s", err, out)
+	check := exec.Command(findProgram(t), "fmt", "-check", "-recursive", "-diff", ".", "../examples")
+	if out, err := check.CombinedOutput(); err != nil {
+		t.Fatalf("run terraform fmt -recursive terraform examples: %v\n%s", err, out)
 	}
 }
 
