@@ -212,3 +212,25 @@ func (c *testCatalog) testFresh(t *testing.T) {
 	c.expect(t, "fresh.appended", "2|b", "3|c")
 	c.expect(t, "fresh.keyed", "2|b", "3|c")
 }
+
+// Iceberg's Java library, on which Spark, Trino and Athena build, reads all types and partitions, and
+// applies the deletes.
+func TestJavaReadsAllTypes(t *testing.T) {
+	c, schema := startREST(t), schemaOf(t, allTypes)
+	const want = "true|-8|32|18446744073709551615|1.5|-12.34|ä|java.nio.HeapByteBuffer[pos=0 lim=1 cap=1]|2024-02-29|" +
+		`12:34:56|2024-02-29T01:02:03.000004Z|2024-02-29T01:02:03|1 mon|{"a":1}|` +
+		"[Record(1, 1969-12-31T23:59:59Z), null]|{k=[0.5, null]}\n"
+	for n, by := range [][]string{{"b", "i", "d", "s", "day", "at", "t", "f"},
+		{"year(day)", "hour(at)", "day(local)", "bucket(4, d)", "truncate(2, s)", "truncate(10, i)", "bucket(3, y)"}} {
+		s := c.sink(t, fmt.Sprint("types.t", n), "i", "s")
+		s.PartitionBy = by
+		must(t, s.Check(t.Context(), connectors.Env{}, schema))
+		kept := strings.Replace(allValues, "ä", "äb", 1)
+		publish(t, s, 1, schema, strings.Replace(allValues, "-8", "7", 1), kept)
+		publish(t, s, 2, schema, allValues)
+		if got, err := c.readWithJava(s.Name); err != nil || strings.Count(string(got), "\n") != 2 ||
+			!strings.Contains(string(got), want) {
+			t.Errorf("partitioned by %v, with the error %v:\n%s\nwant two rows, with\n%s", by, err, got, want)
+		}
+	}
+}

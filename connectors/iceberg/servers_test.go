@@ -148,10 +148,16 @@ func (c *testCatalog) expect(t *testing.T, name string, want ...string) {
 	text, err := cmd.Output()
 	compare("pyiceberg", text, err)
 	if c.java != "" {
-		resp, err := http.Get(c.java + "/rows?table=" + name)
-		must(t, err)
-		defer resp.Body.Close()
-		text, err := io.ReadAll(resp.Body)
+		text, err := c.readWithJava(name)
 		compare("Java", text, err)
 	}
+}
+
+func (c *testCatalog) readWithJava(name string) ([]byte, error) {
+	resp, err := http.Get(c.java + "/rows?table=" + name)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	return io.ReadAll(resp.Body)
 }

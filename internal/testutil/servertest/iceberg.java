@@ -41,6 +41,7 @@ public class IcebergCatalog extends HttpServlet {
     var stored = (BaseTable) catalog.loadTable(TableIdentifier.parse(request.getParameter("table")));
     var files = new HadoopFileIO(new Configuration());
     var table = new BaseTable(new StaticTableOperations(stored.operations().current(), files, null), stored.name());
+    response.setCharacterEncoding("UTF-8");
     try (var rows = IcebergGenerics.read(table).build()) {
       for (var row : rows) {
         var line = new StringJoiner("|");
