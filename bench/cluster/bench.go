@@ -88,13 +88,13 @@ func checkEmpty(ctx context.Context, url string) error {
 	return nil
 }
 
-func (b *Bench) figure(name, unit string, value float64, target ...float64) {
-	b.failed = errors.Join(b.failed, report.Print(b.opt.Figures, b.opt.JSON, name, unit, value, target...))
+func (b *Bench) figure(name, unit string, value float64) {
+	b.failed = errors.Join(b.failed, report.Print(b.opt.Figures, b.opt.JSON, name, unit, value))
 }
 
 // seconds prints a duration as a figure.
-func (b *Bench) seconds(name string, value time.Duration, target ...float64) {
-	b.figure(name, "s", value.Seconds(), target...)
+func (b *Bench) seconds(name string, value time.Duration) {
+	b.figure(name, "s", value.Seconds())
 }
 
 // pick returns quick in a --quick run, and full otherwise.

@@ -16,8 +16,6 @@ const (
 	valueBytes    = 1000 // bytes of state for each key
 	pauseInterval = 200 * time.Millisecond
 	pauseWorkers  = 3
-	// defaultLease is the failure detection timeout for coordinators and workers, in seconds.
-	defaultLease = 5.0
 )
 
 // pauses measures downtime during membership changes, failures and repartitioning, with small and
@@ -83,7 +81,7 @@ func (s scenario) undisturbed(ctx context.Context) error {
 
 // pause calls do and waits until the job is stable with the given number of workers. It reports the
 // longest stall in between.
-func (s scenario) pause(ctx context.Context, name string, workers int, do func() error, target ...float64) error {
+func (s scenario) pause(ctx context.Context, name string, workers int, do func() error) error {
 	from := time.Now()
 	if err := do(); err != nil {
 		return err
@@ -92,7 +90,7 @@ func (s scenario) pause(ctx context.Context, name string, workers int, do func()
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	to := time.Now()
-	s.seconds(name+"_"+s.state, s.w.gap(from, to), target...)
+	s.seconds(name+"_"+s.state, s.w.gap(from, to))
 	published, err := s.publishedGap(from, to)
 	s.seconds(name+"_"+s.state+"_output", published)
 	return err
@@ -107,14 +105,14 @@ func (s scenario) publishedGap(from, to time.Time) (time.Duration, error) {
 
 // planned measures graceful handoffs, which follow a final checkpoint and replay nothing.
 func (s scenario) planned(ctx context.Context) error {
-	if err := s.pause(ctx, "pause_join", pauseWorkers+1, func() error { return s.c.workers(1) }, 1); err != nil {
+	if err := s.pause(ctx, "pause_join", pauseWorkers+1, func() error { return s.c.workers(1) }); err != nil {
 		return err
 	}
 	last := s.c.names("worker")[pauseWorkers]
 	if err := s.pause(ctx, "pause_drain", pauseWorkers, func() error {
 		s.c.end(last, syscall.SIGTERM)
 		return nil
-	}, 1); err != nil {
+	}); err != nil {
 		return err
 	}
 	parts := 2 * checkpoint.CountOf(s.w.last().Stages[0])
@@ -125,14 +123,14 @@ func (s scenario) planned(ctx context.Context) error {
 		_, err := s.w.until(ctx, fmt.Sprint(parts, " partitions"),
 			func(manifest *pb.Manifest) bool { return checkpoint.CountOf(manifest.Stages[0]) == parts })
 		return err
-	}, 1)
+	})
 }
 
 // workerDies measures the time until the job advances again after a worker is killed.
 func (s scenario) workerDies(ctx context.Context) error {
 	took, err := s.w.replaceWorker(ctx)
 	if err == nil {
-		s.seconds("recovery_worker_"+s.state, took, 5+defaultLease)
+		s.seconds("recovery_worker_"+s.state, took)
 	}
 	return err
 }
@@ -174,6 +172,6 @@ func (s scenario) coordinatorDies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.seconds("recovery_coordinator_"+s.state, to.Sub(from), 5+defaultLease)
+	s.seconds("recovery_coordinator_"+s.state, to.Sub(from))
 	return nil
 }

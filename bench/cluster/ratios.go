@@ -37,26 +37,23 @@ func (b *Bench) remote(name string, checkpoint time.Duration, params ...string) 
 // each worker its own share of the CPU, like a separate slow machine.
 func (b *Bench) speedup(ctx context.Context) error {
 	var one float64
-	for _, x := range []struct {
-		workers int
-		target  float64
-	}{{1, 0}, {2, 1.4}, {4, 2.5}, {16, 9}} {
-		b.logf("rows per second, %d throttled workers", x.workers)
-		c, err := b.remote(fmt.Sprint("speedup-", x.workers), 2*time.Second,
+	for _, workers := range []int{1, 2, 4, 16} {
+		b.logf("rows per second, %d throttled workers", workers)
+		c, err := b.remote(fmt.Sprint("speedup-", workers), 2*time.Second,
 			"--kind=visits", "--pace=0", "--cache-size=0")
 		if err != nil {
 			return err
 		}
 		c.share = workerShare
-		rate, err := c.rate(ctx, x.workers, pick(b, 0, 4*time.Second), pick(b, 2*time.Second, 20*time.Second))
+		rate, err := c.rate(ctx, workers, pick(b, 0, 4*time.Second), pick(b, 2*time.Second, 20*time.Second))
 		if err != nil {
 			return err
 		}
-		b.figure(fmt.Sprintf("throttled_%d_workers", x.workers), "rows/s", rate)
-		if x.workers == 1 {
+		b.figure(fmt.Sprintf("throttled_%d_workers", workers), "rows/s", rate)
+		if workers == 1 {
 			one = rate
 		} else {
-			b.figure(fmt.Sprintf("speedup_%d_workers", x.workers), "x", rate/one, x.target)
+			b.figure(fmt.Sprintf("speedup_%d_workers", workers), "x", rate/one)
 		}
 	}
 	return nil
@@ -85,7 +82,7 @@ func (b *Bench) cpu(ctx context.Context) error {
 	}
 	b.figure("cpu_1_worker", "ns/row", report.Median(one))
 	b.figure("cpu_4_workers_and_coordinator", "ns/row", report.Median(four))
-	b.figure("cpu_4_workers_over_1", "x", report.Median(four)/report.Median(one), 2)
+	b.figure("cpu_4_workers_over_1", "x", report.Median(four)/report.Median(one))
 	return nil
 }
 
@@ -139,7 +136,7 @@ func (b *Bench) shuffleLatency(ctx context.Context) error {
 		medians = append(medians, report.Median(all))
 		b.seconds(fmt.Sprintf("shuffle_latency_%d_workers_p50", workers), report.Median(all))
 	}
-	b.figure("shuffle_latency_8_workers_over_1", "x", float64(medians[1])/float64(medians[0]), 1.3)
+	b.figure("shuffle_latency_8_workers_over_1", "x", float64(medians[1])/float64(medians[0]))
 	return nil
 }
 
@@ -156,7 +153,7 @@ func (b *Bench) manifest(ctx context.Context) error {
 		sizes = append(sizes, size)
 		b.figure(fmt.Sprintf("manifest_%d_workers", workers), "KB", size/1e3)
 	}
-	b.figure(fmt.Sprintf("manifest_%d_workers_over_4", counts[1]), "x", sizes[1]/sizes[0], 8)
+	b.figure(fmt.Sprintf("manifest_%d_workers_over_4", counts[1]), "x", sizes[1]/sizes[0])
 	return nil
 }
 
@@ -218,7 +215,7 @@ func (b *Bench) recovery(ctx context.Context) error {
 		}
 		intervals = append(intervals, float64(took)/float64(interval))
 	}
-	b.figure("recovery_median", "intervals", report.Median(intervals), 3)
-	b.figure("recovery_longest", "intervals", slices.Max(intervals), 3)
+	b.figure("recovery_median", "intervals", report.Median(intervals))
+	b.figure("recovery_longest", "intervals", slices.Max(intervals))
 	return nil
 }

@@ -18,7 +18,6 @@ type load struct {
 	name         string
 	coordinators int
 	params       []string
-	target       []float64 // cost target in dollars per month
 }
 
 const requestWorkers = 2
@@ -26,10 +25,10 @@ const requestWorkers = 2
 // requests measures the rate of requests to the bucket, and computes their cost.
 func (b *Bench) requests(ctx context.Context) error {
 	for _, l := range []load{
-		{"idle", 1, nil, []float64{5}},
-		{"idle_with_standby", 2, nil, []float64{5}},
-		{"1k", 1, []string{"--pace=1000", "--emit=100"}, nil},
-		{"100k", 1, []string{"--pace=100000", "--emit=10000"}, nil},
+		{"idle", 1, nil},
+		{"idle_with_standby", 2, nil},
+		{"1k", 1, []string{"--pace=1000", "--emit=100"}},
+		{"100k", 1, []string{"--pace=100000", "--emit=10000"}},
 	} {
 		b.logf("requests, %s", l.name)
 		if err := b.requestsOf(ctx, l); err != nil {
@@ -67,8 +66,12 @@ func (b *Bench) requestsOf(ctx context.Context, l load) error {
 	if _, err := w.until(ctx, "a checkpoint", func(*pb.Manifest) bool { return true }); err != nil {
 		return err
 	}
+	period := 30 * time.Second
+	if l.params == nil {
+		period = time.Minute // a standby reads the lease once a minute
+	}
 	began, first := time.Now(), w.count()
-	n, err := c.callsDuring(ctx, pick(b, 4*time.Second, time.Minute))
+	n, err := c.callsDuring(ctx, pick(b, 4*time.Second, period))
 	if err != nil {
 		return err
 	}
@@ -96,7 +99,7 @@ func (b *Bench) requestsOf(ctx context.Context, l load) error {
 		return err
 	}
 	b.figure("stored_"+l.name, "MB", stored.bytes/1e6)
-	b.figure("dollars_"+l.name, "$/month", dollarsPerMonth(rate, stored.bytes), l.target...)
+	b.figure("dollars_"+l.name, "$/month", dollarsPerMonth(rate, stored.bytes))
 	return nil
 }
 

@@ -170,7 +170,7 @@ func (b *Bench) reportGrowth(history []usage) (grown error) {
 			grown = fmt.Errorf("possible leak: %s went from %.3g to %.3g %s", x.name, first, last, x.unit)
 		}
 	}
-	b.figure("soak_live_share_least", "1", least, 0.6)
+	b.figure("soak_live_share_least", "1", least)
 	return grown
 }
 

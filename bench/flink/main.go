@@ -29,6 +29,7 @@ type options struct {
 	core    int
 	runs    int
 	heap    string
+	json    bool
 }
 
 func main() {
@@ -41,6 +42,7 @@ func main() {
 	flag.IntVar(&o.core, "core", runtime.NumCPU()-1, "CPU to pin both systems to, using taskset; -1: any")
 	flag.IntVar(&o.runs, "runs", 3, "runs per job and system; the median is reported")
 	flag.StringVar(&o.heap, "heap", "4g", "heap size of Flink's JVM")
+	flag.BoolVar(&o.json, "json", false, "print one JSON object per result")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -50,7 +52,7 @@ func main() {
 	}
 }
 
-// run measures each job and prints a Markdown table.
+// run measures each job and prints its figures, with Flink as the baseline.
 func (o options) run(ctx context.Context) (err error) {
 	jobs, err := o.jobs(ctx)
 	if err != nil {
@@ -68,18 +70,18 @@ func (o options) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, jvm.stop()) }()
-	fmt.Println(header)
 	var failed []error // the other jobs still run
 	for _, j := range jobs {
 		r, err := o.measure(ctx, jvm, j, work)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		if err == nil {
+			err = r.print(j.name, o.json)
+		}
 		if err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", j.name, err))
-			continue
 		}
-		fmt.Println(r.line(j))
 	}
 	return errors.Join(failed...)
 }

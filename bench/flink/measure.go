@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -19,15 +20,15 @@ type result struct {
 	flink float64 // a warm run, excluding JIT compilation and start
 	start float64 // Flink's fixed cost per job
 	jit   float64 // JIT compilation during the warm-up run
-	same  string  // whether the results are equal
+	rows  int     // size of the results, which are equal; 0: not compared
 }
 
-const header = `| job | Sabot, s | Flink, s | ratio | Flink: start of a job, s | JIT compiler, s | results |
-|---|---|---|---|---|---|---|`
-
-func (r result) line(j job) string {
-	return fmt.Sprintf("| %s | %.2f | %.2f | **%.1f** | %.2f | %.1f | %s |", j.name, r.sabot, r.flink, r.flink/r.sabot,
-		r.start, r.jit, r.same)
+func (r result) print(name string, asJSON bool) error {
+	return errors.Join(
+		report.Compare(os.Stdout, asJSON, name, r.sabot, r.flink),
+		report.Print(os.Stdout, asJSON, name+": Flink's start of a job", "s", r.start),
+		report.Print(os.Stdout, asJSON, name+": Flink's JIT compiler", "s", r.jit),
+		report.Print(os.Stdout, asJSON, name+": results compared", "rows", float64(r.rows)))
 }
 
 // measure alternates between the systems, so that background load affects both equally.
@@ -67,7 +68,7 @@ func (o options) measure(ctx context.Context, flink *jvm, j job, work string) (r
 	whole, few := report.Median(theirs), report.Median(starts)
 	r.flink = (whole - few) / float64(j.input.rows-j.few.rows) * float64(j.input.rows)
 	r.start = whole - r.flink
-	r.same, err = compare(j, filepath.Join(at("sabot", 1), "out"), filepath.Join(at("flink", 1), "out"))
+	r.rows, err = compare(j, filepath.Join(at("sabot", 1), "out"), filepath.Join(at("flink", 1), "out"))
 	return r, err
 }
 
@@ -75,53 +76,50 @@ func (o options) measure(ctx context.Context, flink *jvm, j job, work string) (r
 // gigabytes of memory.
 const maxCompared = 100 << 20
 
-// compare describes whether both systems have published the same rows.
-func compare(j job, ours, theirs string) (string, error) {
+// compare returns the number of rows that both systems have published, or an error if the rows
+// differ. It returns 0 for results that cannot be compared.
+func compare(j job, ours, theirs string) (int, error) {
 	size, err := buckets.SizeOf(ours)
 	switch {
 	case err != nil:
-		return "", err
-	case size > maxCompared:
-		return fmt.Sprintf("%d MB, not compared", size>>20), nil
-	case j.name == "q10": // the names of Flink's files do not end in .parquet
-		return "not compared", nil
-	case j.name == "q12":
-		return "follow the clock", nil
+		return 0, err
+	case size > maxCompared,
+		j.name == "q10", // the names of Flink's files do not end in .parquet
+		j.name == "q12": // the windows follow the clock
+		return 0, nil
 	}
 	if j.name == "flights" || j.name == "routes" {
-		return compareLines(j.name, ours, theirs)
+		return compareLines(ours, theirs)
 	}
 	a, err := nexmark.Published(j.name, ours)
 	if err != nil {
-		return "", fmt.Errorf("read Sabot's result: %w", err)
+		return 0, fmt.Errorf("read Sabot's result: %w", err)
 	}
 	b, err := nexmark.PublishedByFlink(j.name, theirs)
 	if err != nil {
-		return "", fmt.Errorf("read Flink's result: %w", err)
+		return 0, fmt.Errorf("read Flink's result: %w", err)
 	}
-	return verdict(j.name, len(a), nexmark.Difference(j.name, a, b)), nil
+	return verdict(len(a), nexmark.Difference(j.name, a, b))
 }
 
-func compareLines(name, ours, theirs string) (string, error) {
+func compareLines(ours, theirs string) (int, error) {
 	a, err := oracle.Published(ours)
 	if err != nil {
-		return "", fmt.Errorf("read Sabot's result: %w", err)
+		return 0, fmt.Errorf("read Sabot's result: %w", err)
 	}
 	b, err := oracle.Published(theirs)
 	if err != nil {
-		return "", fmt.Errorf("read Flink's result: %w", err)
+		return 0, fmt.Errorf("read Flink's result: %w", err)
 	}
 	for i := range b {
 		b[i] = strings.TrimSuffix(b[i], " insert") // strip the op column
 	}
-	return verdict(name, len(a), oracle.Diff(a, b)), nil
+	return verdict(len(a), oracle.Diff(a, b))
 }
 
-func verdict(name string, rows int, difference string) string {
+func verdict(rows int, difference string) (int, error) {
 	if difference != "" {
-		fmt.Fprintf(os.Stderr, "%s: the results differ; \"missing\" rows are only in Sabot's output:\n%s\n",
-			name, difference)
-		return "differ"
+		return 0, fmt.Errorf("the results differ; \"missing\" rows are only in Sabot's output:\n%s", difference)
 	}
-	return fmt.Sprintf("%d rows, equal", rows)
+	return rows, nil
 }

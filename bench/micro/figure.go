@@ -9,13 +9,7 @@ import (
 )
 
 // Figure is one measurement.
-type Figure struct {
-	Name     string  `json:"name"`
-	Unit     string  `json:"unit"`
-	Value    float64 `json:"value"`
-	Baseline float64 `json:"baseline"`
-	Ratio    float64 `json:"ratio"` // how many times better than the baseline; below 1: worse
-}
+type Figure = report.Figure
 
 // printer prints figures as soon as they are measured.
 type printer struct {

@@ -94,8 +94,7 @@ func Bench(ctx context.Context, o Options, program []string, w io.Writer) error 
 	}
 	return errors.Join(
 		report.Print(w, o.JSON, "size of an event", "bytes", float64(size)/float64(o.Events)),
-		report.Print(w, o.JSON, "CPU time of DuckDB", "s", report.Median(theirs)),
-		report.Print(w, o.JSON, "CPU time of Sabot", "s", report.Median(ours), report.Median(theirs)))
+		report.Compare(w, o.JSON, "CPU time", report.Median(ours), report.Median(theirs)))
 }
 
 // RunMeasured is the entry point of the child process. It runs the JSON request in arg, and writes

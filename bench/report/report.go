@@ -11,24 +11,34 @@ import (
 	"strconv"
 )
 
-// Figure is one measurement.
+// Figure is one measurement. Baseline and Ratio are zero unless it is a comparison.
 type Figure struct {
-	Name   string   `json:"name"`
-	Unit   string   `json:"unit"`
-	Value  float64  `json:"value"`
-	Target *float64 `json:"target,omitempty"` // upper limit, or lower limit for speeds; nil: none
+	Name     string  `json:"name"`
+	Unit     string  `json:"unit"`
+	Value    float64 `json:"value"`
+	Baseline float64 `json:"baseline,omitempty"`
+	Ratio    float64 `json:"ratio,omitempty"` // how many times better than the baseline; below 1: worse
 }
 
-// Print writes a figure, with an optional target, as one line of text or JSON.
-func Print(w io.Writer, asJSON bool, name, unit string, value float64, target ...float64) error {
-	f, suffix := Figure{Name: name, Unit: unit, Value: value}, ""
-	if len(target) > 0 {
-		f.Target, suffix = &target[0], " (target "+Format(target[0])+")"
-	}
+// Print writes a measurement as one line of text or JSON.
+func Print(w io.Writer, asJSON bool, name, unit string, value float64) error {
+	return Figure{Name: name, Unit: unit, Value: value}.print(w, asJSON)
+}
+
+// Compare is like Print for the CPU times, in seconds, of Sabot and of a baseline.
+func Compare(w io.Writer, asJSON bool, name string, sabot, baseline float64) error {
+	return Figure{Name: name, Unit: "s", Value: sabot, Baseline: baseline, Ratio: baseline / sabot}.print(w, asJSON)
+}
+
+func (f Figure) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(f)
 	}
-	_, err := fmt.Fprintf(w, "%-62s %12s %s%s\n", name, Format(value), unit, suffix)
+	suffix := ""
+	if f.Baseline != 0 {
+		suffix = fmt.Sprintf(" (baseline %s, ratio %.2f)", Format(f.Baseline), f.Ratio)
+	}
+	_, err := fmt.Fprintf(w, "%-62s %12s %s%s\n", f.Name, Format(f.Value), f.Unit, suffix)
 	return err
 }
 

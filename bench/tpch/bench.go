@@ -89,8 +89,8 @@ func Bench(ctx context.Context, o Options, program []string, w io.Writer) error 
 	return errors.Join(err, b.err)
 }
 
-func (b *benchmark) print(name, unit string, value float64, target ...float64) {
-	b.err = errors.Join(b.err, report.Print(b.w, b.JSON, name, unit, value, target...))
+func (b *benchmark) print(name, unit string, value float64) {
+	b.err = errors.Join(b.err, report.Print(b.w, b.JSON, name, unit, value))
 }
 
 // once runs each query in a process of its own, right after DuckDB. Both count from start to exit.
@@ -111,10 +111,11 @@ func (b *benchmark) once(ctx context.Context) error {
 			return fmt.Errorf("query %d: %w", q.Number, err)
 		}
 		ratios, peak = append(ratios, ours/theirs), max(peak, got[0].Peak)
-		b.print(fmt.Sprintf("Q%d once: %.2f s, %d MiB", q.Number, ours, got[0].Peak>>20), "times DuckDB", ours/theirs)
+		b.err = errors.Join(b.err, report.Compare(b.w, b.JSON, fmt.Sprintf("Q%d once", q.Number), ours, theirs))
+		b.print(fmt.Sprintf("Q%d once: peak RSS", q.Number), "MiB", float64(got[0].Peak>>20))
 	}
-	b.print("once, geometric mean", "times DuckDB", geometricMean(ratios), 4)
-	b.print("once, most memory", "MiB", float64(peak>>20), 1024)
+	b.print("once, geometric mean", "times DuckDB", geometricMean(ratios))
+	b.print("once, most memory", "MiB", float64(peak>>20))
 	return nil
 }
 
@@ -142,12 +143,13 @@ func (b *benchmark) views(ctx context.Context) error {
 		if strings.Contains(q.Text, "orders") || strings.Contains(q.Text, "lineitem") { // the others do not change
 			shares, slowest = append(shares, 100*m.Change/m.Build), max(slowest, m.Row)
 		}
-		b.print(fmt.Sprintf("Q%d view: build %.2f s, one row %.1f ms, 0.1 %% of orders", q.Number, m.Build, 1000*m.Row),
-			"% of build", 100*m.Change/m.Build)
+		b.print(fmt.Sprintf("Q%d view: build", q.Number), "s", m.Build)
+		b.print(fmt.Sprintf("Q%d view: 0.1 %% of orders", q.Number), "% of build", 100*m.Change/m.Build)
+		b.print(fmt.Sprintf("Q%d view: one row", q.Number), "ms", 1000*m.Row)
 	}
 	if shares != nil {
-		b.print("views, 0.1 % of orders, geometric mean", "% of build", geometricMean(shares), 2)
-		b.print("views, slowest FLUSH of one row", "ms", 1000*slowest, 10)
+		b.print("views, 0.1 % of orders, geometric mean", "% of build", geometricMean(shares))
+		b.print("views, slowest FLUSH of one row", "ms", 1000*slowest)
 	}
 	b.print("views, most memory", "MiB", float64(got[len(got)-1].Peak>>20))
 	return nil

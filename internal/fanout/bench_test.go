@@ -2,10 +2,12 @@ package fanout_test
 
 import (
 	"context"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/run"
@@ -71,8 +73,13 @@ func speedup(t testing.TB, backlog, catchUp time.Duration, rate int) float64 {
 func TestSpeedup(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
-		if got := speedup(t, 6*time.Minute, time.Minute, 100); got < 5 {
+		got := speedup(t, 6*time.Minute, time.Minute, 100)
+		if got < 5 {
 			t.Errorf("16 tasks are %.1f times as fast as one function, want at least 5", got)
+		}
+		// make bench-report records this figure.
+		if err := report.Print(os.Stdout, true, "speedup of 16 tasks", "x", got); err != nil {
+			t.Error(err)
 		}
 	})
 }

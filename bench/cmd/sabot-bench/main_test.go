@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -60,16 +61,8 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// figure is a line of the output of sabot-bench --json.
-type figure struct {
-	Name   string   `json:"name"`
-	Unit   string   `json:"unit"`
-	Value  float64  `json:"value"`
-	Target *float64 `json:"target"`
-}
-
 // bench runs sabot-bench and returns its figures by name.
-func bench(t *testing.T, args ...string) map[string]figure {
+func bench(t *testing.T, args ...string) map[string]report.Figure {
 	t.Helper()
 	cmd := program(args...)
 	var out, errs bytes.Buffer
@@ -77,9 +70,9 @@ func bench(t *testing.T, args ...string) map[string]figure {
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("sabot-bench %v: %v\n%s%s", args, err, out.String(), errs.String())
 	}
-	all := map[string]figure{}
+	all := map[string]report.Figure{}
 	for d := json.NewDecoder(&out); d.More(); {
-		var f figure
+		var f report.Figure
 		if err := d.Decode(&f); err != nil {
 			t.Fatal(err)
 		}
@@ -121,9 +114,8 @@ func TestBenchCluster(t *testing.T) {
 		add("stored_"+load, "MB", true)
 		add("dollars_"+load, "$/month", true)
 	}
-	targets := map[string]float64{"dollars_idle": 5}
 	if *benchAll {
-		addOtherParts(add, targets)
+		addOtherParts(add)
 	}
 	for name, unit := range want {
 		f, ok := got[name]
@@ -151,19 +143,14 @@ func TestBenchCluster(t *testing.T) {
 	if n := got["requests_1k_put_if"].Value; n < 0.6 || n > 1.5 {
 		t.Errorf("%v conditional writes per checkpoint, want 1", n)
 	}
-	for name, target := range targets {
-		if f := got[name]; f.Target == nil || *f.Target != target {
-			t.Errorf("figure %s has the target %v, want %v", name, f.Target, target)
-		}
-	}
 	if got["state_large"].Value < got["state_small"].Value {
 		t.Errorf("the large state has %v MB, less than the small one with %v MB", got["state_large"].Value,
 			got["state_small"].Value)
 	}
 }
 
-// addOtherParts adds the figures of all parts but the requests, and some of their targets.
-func addOtherParts(add func(name, unit string, above0 bool), targets map[string]float64) {
+// addOtherParts adds the figures of all parts but the requests.
+func addOtherParts(add func(name, unit string, above0 bool)) {
 	for _, n := range []int{1, 2, 4} {
 		add(fmt.Sprintf("throughput_%d_workers", n), "rows/s", true)
 	}
@@ -183,9 +170,11 @@ func addOtherParts(add func(name, unit string, above0 bool), targets map[string]
 		add("recovery_coordinator_"+state, "s", true)
 	}
 	for unit, names := range map[string]string{
-		"rows/s":    "throttled_1_workers throttled_2_workers throttled_4_workers throttled_16_workers",
-		"ns/row":    "cpu_1_worker cpu_4_workers_and_coordinator",
-		"s":         "shuffle_latency_1_workers_p50 shuffle_latency_8_workers_p50",
+		"rows/s": "throttled_1_workers throttled_2_workers throttled_4_workers throttled_16_workers",
+		"ns/row": "cpu_1_worker cpu_4_workers_and_coordinator",
+		"s":      "shuffle_latency_1_workers_p50 shuffle_latency_8_workers_p50",
+		"x": "speedup_2_workers speedup_4_workers speedup_16_workers cpu_4_workers_over_1 " +
+			"shuffle_latency_8_workers_over_1 manifest_8_workers_over_4",
 		"KB":        "manifest_4_workers manifest_8_workers",
 		"MB":        "recovery_state",
 		"intervals": "recovery_median recovery_longest",
@@ -194,19 +183,6 @@ func addOtherParts(add func(name, unit string, above0 bool), targets map[string]
 			add(name, unit, true)
 		}
 	}
-	for name, target := range map[string]float64{
-		"speedup_2_workers":                1.4,
-		"speedup_4_workers":                2.5,
-		"speedup_16_workers":               9,
-		"cpu_4_workers_over_1":             2,
-		"shuffle_latency_8_workers_over_1": 1.3,
-		"manifest_8_workers_over_4":        8,
-	} {
-		add(name, "x", true)
-		targets[name] = target
-	}
-	targets["pause_rescale_small"], targets["pause_drain_large"] = 1, 1
-	targets["recovery_worker_small"], targets["recovery_coordinator_large"] = 10, 10
 }
 
 // A short soak ends without an error: its output matches brute force, and its bucket is intact.
