@@ -12,6 +12,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
 .PHONY: iceberg-readers
+.PHONY: bench-report bench-programs bench-page
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
@@ -147,9 +148,30 @@ bench: ## run the benchmarks of the hot loops, each next to a plain loop
 bench-pebble: ## compare state access with Pebble: make bench-pebble ARGS="--quick --only read"
 	cd bench/pebble && $(GO) run . $(ARGS)
 
-bench-flink: .tools/flink ## compare with Apache Flink: make bench-flink QUERIES=flights,q4 EVENTS=5M; needs Java 17 and Maven
-	@javac -nowarn -d bin/flink -cp ".tools/flink/*" bench/flink/java/*.java
+bench-flink: bin/flink ## compare with Apache Flink: make bench-flink QUERIES=flights,q4 EVENTS=5M; needs Java 17 and Maven
 	$(GO) run ./bench/flink $(if $(QUERIES),-queries $(QUERIES)) $(if $(EVENTS),-events $(EVENTS)) $(ARGS)
+
+bench-report: bench-programs ## measure the figures of docs/PERFORMANCE.md (30 minutes): make bench-report ONLY=flink,tpch
+	$(GO) run ./bench/cmd/report measure -only "$(ONLY)" $(ARGS)
+	$(GO) run ./bench/cmd/report draw
+
+bench-page: ## update the tables and charts of docs/PERFORMANCE.md from bench/results.jsonl
+	$(GO) run ./bench/cmd/report draw
+
+bench-programs: bin/flink .tools/flights-3m.parquet duckdb tpch minio ## build and install what bench-report runs
+	$(GO) build -o bin/ ./bench/cmd/sabot-bench ./examples/flights ./examples/routes ./examples/nexmark
+	$(GO) build -o bin/bench-flink ./bench/flink
+	$(GO) test -vet=off -c -o bin/bench-fanout ./internal/fanout
+	cd bench/pebble && $(GO) build -o ../../bin/bench-pebble .
+
+.tools/flights-3m.parquet:
+	@mkdir -p .tools
+	cd .tools && archive=$$(npm pack --silent vega-datasets@3.2.1) && \
+		tar -xzf $$archive --strip-components=2 package/data/flights-3m.parquet && rm $$archive
+
+bin/flink: .tools/flink $(wildcard bench/flink/java/*.java)
+	@javac -nowarn -d $@ -cp ".tools/flink/*" bench/flink/java/*.java
+	@touch $@
 
 .tools/flink: bench/flink/pom.xml
 	mvn -q -f $< dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=$(CURDIR)/$@

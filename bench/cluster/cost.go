@@ -2,8 +2,8 @@ package cluster
 
 import "github.com/sabot-stream/sabot/objstore/metered"
 
-// Prices of S3 Standard in us-east-1, in dollars. docs/PERFORMANCE.md names their source. DELETE
-// requests are free, and so is traffic between S3 and machines in the same region.
+// List prices of S3 Standard in us-east-1, in dollars, from https://aws.amazon.com/s3/pricing/.
+// DELETE requests are free, and so is traffic between S3 and machines in the same region.
 const (
 	dollarsPerWrite   = 0.005 / 1000  // PUT, COPY, POST, LIST
 	dollarsPerRead    = 0.0004 / 1000 // GET, HEAD

@@ -1,5 +1,5 @@
 // Command sabot-bench measures Sabot's throughput, latency, cost and recovery time.
-// docs/PERFORMANCE.md lists the results, each with its command.
+// docs/PERFORMANCE.md presents the main results, and bench/README.md lists the benchmarks.
 //
 // It is a separate program so that sabot links no benchmarks, test oracles or fake brokers. Most
 // benchmarks measure child processes, which run this program's hidden commands.

@@ -38,7 +38,8 @@ const (
 	listingTime = 100 * time.Millisecond
 	// queuePolls is the number of idle receives per minute: Lambda keeps five 20-second polls open.
 	queuePolls = 15
-	// leaseReads is the number of GETs per hour of an idle cluster; see docs/PERFORMANCE.md.
+	// leaseReads is the number of GETs per hour of an idle cluster with a standby, as measured by
+	// requests_idle_with_standby_get in bench/results.jsonl.
 	leaseReads = 779
 	// reportBytes is the approximate log volume of an invocation or a coordinator's report.
 	reportBytes = 1000

@@ -1,0 +1,44 @@
+package main
+
+// A section is one command, whose figures are recorded together. Commands run in the root of the
+// repository after make bench-programs, and print each report.Figure as a line of JSON.
+type section struct {
+	name    string
+	command string
+	smoke   string // flags that -smoke appends
+}
+
+const (
+	flink   = "bin/bench-flink -json -runs 1 "
+	tpch    = "bin/sabot-bench tpch --json --duckdb .tools/duckdb "
+	cluster = "bin/sabot-bench cluster --json "
+)
+
+// onRequest is the section that takes too long to run unless it is named.
+const onRequest = "iceberg"
+
+// sections are sized so that a default run takes about 30 minutes on two cores.
+var sections = []section{
+	{"flink-heavy", flink + "-queries flights,routes,q4,q7,q9,q16,q18,q19,q20 -events 1M " +
+		"-flights .tools/flights-3m.parquet", "-events 100k"},
+	{"flink-light", flink + "-queries q10,q22,q21,q0,q1,q13,q5,q11,q12,q15,q17 -events 2M", "-events 100k"},
+	// With fewer events, the variance of Flink's start would hide the time of these queries.
+	{"flink-selective", flink + "-queries q2,q3,q8,q14 -events 10M", "-events 100k"},
+	// q23 writes several wide rows for each event.
+	{"flink-q23", flink + "-queries q23 -events 250k", "-events 100k"},
+	{"tpch", tpch + "--scale 1 --no-views", "--scale 0.01"},
+	{"views", tpch + "--scale 0.25 --no-once", "--scale 0.01"},
+	{"nested", "bin/sabot-bench nested --json --duckdb .tools/duckdb", "--events 10000"},
+	// For latency, --quick only reduces the number of rounds to three.
+	{"kafka-latency", "bin/sabot-bench kafka --json --only kafka.committed,kafka.immediate --quick", ""},
+	{"kafka-throughput", "bin/sabot-bench kafka --json --only kafka.json.window", "--quick"},
+	{"scaling", cluster + "--only speedup", "--quick"},
+	{"pauses", cluster + "--only pauses --minio .tools/minio", "--quick"},
+	{"requests", cluster + "--only requests --minio .tools/minio", "--quick"},
+	{"fanout", "env SABOT_TIER=integration bin/bench-fanout -test.run TestSpeedup", ""},
+	{"state", "bin/sabot-bench state --json --rows 6M --memory 224", "--keys 100k --rows 200k"},
+	{"resume", "bin/sabot-bench resume --json --sizes 10,1000 --starts 3 --cuts 0 --minio .tools/minio --latency 20ms",
+		"--quick"},
+	{"pebble", "bin/bench-pebble -json", "-quick"},
+	{onRequest, "bin/sabot-bench iceberg --json", "--appends 100000 --rows 100000 --upserts 1000"},
+}
