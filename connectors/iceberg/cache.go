@@ -74,7 +74,8 @@ func (c *fileCache) scanKeys(f ice.DataFile, room int64, use func(rowkey.Column)
 }
 
 // positions returns the content of a file of position deletes, by data file.
-func (c *fileCache) positions(ctx context.Context, t *lake.Table, f ice.DataFile) (map[string]*roaring64.Bitmap, error) {
+func (c *fileCache) positions(ctx context.Context, t *lake.Table, f ice.DataFile) (
+	map[string]*roaring64.Bitmap, error) {
 	c.mu.Lock()
 	cached := c.deletes[f.FilePath()]
 	c.mu.Unlock()

@@ -132,12 +132,14 @@ func (s *Sink) compact(ctx context.Context, t *lake.Table) error {
 }
 
 // rewrite copies the rows of files that are not deleted.
-func (s *Sink) rewrite(ctx context.Context, t *lake.Table, merges [][]lake.File, hasDeletes bool) ([]ice.DataFile, error) {
+func (s *Sink) rewrite(ctx context.Context, t *lake.Table, merges [][]lake.File, hasDeletes bool) (
+	[]ice.DataFile, error) {
 	schema, err := table.SchemaToArrowSchema(t.CurrentSchema(), nil, true, false)
 	if err != nil {
 		return nil, err
 	}
-	scan, tasks := t.Reader().Scan(table.WithMaxConcurrency(1), table.WithArrowBatchSize(8192)), map[string]table.FileScanTask{}
+	scan := t.Reader().Scan(table.WithMaxConcurrency(1), table.WithArrowBatchSize(8192))
+	tasks := map[string]table.FileScanTask{}
 	if hasDeletes {
 		if tasks, err = planFiles(ctx, scan); err != nil {
 			return nil, err

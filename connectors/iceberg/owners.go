@@ -159,7 +159,7 @@ func (s *Sink) Remove(ctx context.Context, names []string) error {
 			}
 		}
 		if len(c.Removed) < len(names) { // by a compaction, or by an earlier attempt
-			return base.WithKind(base.Retry, errors.New("the files of an earlier run have changed since they were listed"))
+			return base.WithKind(base.Retry, errors.New("the files of an earlier run have changed meanwhile"))
 		}
 		for _, w := range st.Writers {
 			if removed[""] > 0 { // these were all rows that had moved

@@ -42,7 +42,8 @@ func parseSpec(terms []string, schema *ice.Schema) (*ice.PartitionSpec, error) {
 		if !transform.CanTransform(source.Type) {
 			return nil, invalidf("partition by %s: it does not apply to the type %s", term, source.Type)
 		}
-		name, err := ice.GeneratePartitionFieldName(schema, ice.PartitionField{SourceIDs: []int{source.ID}, Transform: transform})
+		name, err := ice.GeneratePartitionFieldName(schema,
+			ice.PartitionField{SourceIDs: []int{source.ID}, Transform: transform})
 		if err != nil {
 			return nil, invalidf("partition by %s: %w", term, err)
 		}
@@ -155,7 +156,8 @@ func (p partitioner) split(columns []arrow.Array, rows []int32) (partitions []pa
 		key = key[:0]
 		for k, f := range p.fields {
 			if results[k].Valid = false; !sources[k].IsNull(int(row)) {
-				results[k] = f.Transform.Apply(ice.Optional[ice.Literal]{Val: literalOf(f.typ, sources[k].Value(int(row))), Valid: true})
+				value := literalOf(f.typ, sources[k].Value(int(row)))
+				results[k] = f.Transform.Apply(ice.Optional[ice.Literal]{Val: value, Valid: true})
 			}
 			if key, err = appendResult(key, results[k]); err != nil {
 				return nil, nil, err

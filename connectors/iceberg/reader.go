@@ -70,7 +70,8 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	}
 	var want span
 	var part, parts int
-	if _, err := fmt.Sscanf(string(split.ID), partFormat, &want.from, &want.to, &part, &parts); err != nil || at == endOfSplit {
+	if _, err := fmt.Sscanf(string(split.ID), partFormat, &want.from, &want.to, &part, &parts); err != nil ||
+		at == endOfSplit {
 		parts = 0 // the split has no rows
 	} else if _, err := fmt.Sscanf(string(at), positionFormat, &r.file, &r.row); err != nil && at != "" {
 		return nil, s.explain(invalidf("%q is not a position", at))
@@ -172,7 +173,8 @@ func (r *reader) bind(t *lake.Table) error {
 		r.columns = append(r.columns, scannedColumn{current.Name, batch.Canonical(typ)})
 		names = append(names, current.Name)
 	}
-	r.scan = t.Reader().Scan(table.WithSelectedFields(names...), table.WithMaxConcurrency(1), table.WithArrowBatchSize(8192))
+	r.scan = t.Reader().Scan(table.WithSelectedFields(names...), table.WithMaxConcurrency(1),
+		table.WithArrowBatchSize(8192))
 	return nil
 }
 

@@ -161,7 +161,8 @@ func evolve(ctx context.Context, t *lake.Table, rows []arrow.Field, allowed, dry
 			nextID).(*ice.StructType)
 		switch {
 		case !ok:
-			problems = append(problems, invalidf("column %q is %s, which cannot hold the job's %s: cast it in the job, "+
+			problems = append(problems, invalidf("column %q is %s, which cannot hold the job's %s: "+
+				"cast it in the job, "+
 				"or give it another name", f.Name, was.Type, f.Type))
 		case allowed || wide.Equals(&ice.StructType{FieldList: fields}):
 			fields = wide.FieldList

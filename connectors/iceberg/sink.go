@@ -111,7 +111,9 @@ func (s *Sink) with(ctx context.Context, f func(*lake.Table) error) (err error) 
 
 // update calls change with the current state, again after each conflict.
 func (s *Sink) update(ctx context.Context, change func(*lake.Table, *state) error) error {
-	return s.with(ctx, func(t *lake.Table) error { return withState(ctx, t, func(st *state) error { return change(t, st) }) })
+	return s.with(ctx, func(t *lake.Table) error {
+		return withState(ctx, t, func(st *state) error { return change(t, st) })
+	})
 }
 
 func withState(ctx context.Context, t *lake.Table, f func(*state) error) error {
@@ -241,9 +243,10 @@ func (s *Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.Re
 
 // PublishAll implements connectors.StreamSink. A null in a required field is an error of kind Invalid.
 func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
-	return s.PublishOrReject(ctx, id, rows, func(_ context.Context, _ arrow.RecordBatch, _ int, r connectors.Refusal) error {
+	fail := func(_ context.Context, _ arrow.RecordBatch, _ int, r connectors.Refusal) error {
 		return invalidf("%s", r.Reason)
-	})
+	}
+	return s.PublishOrReject(ctx, id, rows, fail)
 }
 
 // PublishOrReject implements connectors.RejectingSink. It rejects rows with a null in a required field.

@@ -136,7 +136,8 @@ func (s Source) schemaOf(t *lake.Table) (*arrow.Schema, error) {
 		if err != nil {
 			return nil, err
 		}
-		fields, encodings[f.Name] = append(fields, arrow.Field{Name: f.Name, Type: typ, Nullable: true}), string(encoded)
+		fields = append(fields, arrow.Field{Name: f.Name, Type: typ, Nullable: true})
+		encodings[f.Name] = string(encoded)
 	}
 	return connectors.WithEncodings(arrow.NewSchema(fields, nil), encodings), nil
 }
@@ -160,18 +161,23 @@ func snapshotsIn(t *lake.Table, s span) (all []*table.Snapshot, complete bool) {
 // splitsAfter returns the splits for the snapshots after one, and the new cursor. If it stops at a snapshot
 // that is not an append, blocked says so.
 func (s Source) splitsAfter(t *lake.Table, after int64, skipLost bool) (splits []connectors.Split, blocked, err error) {
-	current, cursor := t.CurrentSnapshot(), connectors.Split{Version: t.TableUUID().String(), Bounded: true, Ended: true}
-	listed, files, size := span{after, idOf(current)}, counter(current, "total-data-files"), counter(current, "total-files-size")
+	current := t.CurrentSnapshot()
+	cursor := connectors.Split{Version: t.TableUUID().String(), Bounded: true, Ended: true}
+	listed := span{after, idOf(current)}
+	files, size := counter(current, "total-data-files"), counter(current, "total-files-size")
 	if after != 0 {
 		snapshots, complete := snapshotsIn(t, listed)
 		if !complete && !skipLost {
-			return nil, nil, invalidf("snapshots after %d have expired, or the table was rolled back or replaced, so rows "+
-				"may be missing: accept that with on_loss: skip (sabot.SkipLost in Go), or start over with --fresh", after)
+			return nil, nil, invalidf("snapshots after %d have expired, or the table was rolled back or replaced, "+
+				"so rows may be missing: accept that with on_loss: skip (sabot.SkipLost in Go), or start over "+
+				"with --fresh", after)
 		} else if !complete {
 			cursor.Warning = fmt.Sprintf("%s: the snapshots after %d are lost", s.Identity(), after)
 			// After a rollback, the ancestors from before it have been read.
 			if last := t.SnapshotByID(after); last != nil {
-				snapshots = slices.DeleteFunc(snapshots, func(s *table.Snapshot) bool { return s.TimestampMs <= last.TimestampMs })
+				snapshots = slices.DeleteFunc(snapshots, func(s *table.Snapshot) bool {
+					return s.TimestampMs <= last.TimestampMs
+				})
 			}
 			if len(snapshots) > 0 && snapshots[0].ParentSnapshotID != nil {
 				listed.from = *snapshots[0].ParentSnapshotID

@@ -42,8 +42,8 @@ type upsert struct {
 }
 
 func (s *Sink) newUpsert(t *lake.Table, c *converter, columns []int, tag string) (*upsert, error) {
-	u := &upsert{table: t, tag: tag, cache: &s.cache, budgets: s.budgets(), columns: columns, searched: map[string]bool{},
-		hits: map[string]*roaring64.Bitmap{}}
+	u := &upsert{table: t, tag: tag, cache: &s.cache, budgets: s.budgets(), columns: columns,
+		searched: map[string]bool{}, hits: map[string]*roaring64.Bitmap{}}
 	var fields []arrow.Field
 	for _, k := range columns {
 		stored, _ := t.CurrentSchema().FindFieldByID(fieldID(c.file.Field(k)))
@@ -282,7 +282,8 @@ const (
 
 // deleteFrom returns the change of delete files that removes the hits from a data file, and reports whether
 // no row remains. The caller then removes the data file.
-func (u *upsert) deleteFrom(ctx context.Context, f lake.File, deletes deleteIndex) (c lake.Change, empty bool, err error) {
+func (u *upsert) deleteFrom(ctx context.Context, f lake.File, deletes deleteIndex) (
+	c lake.Change, empty bool, err error) {
 	all := roaring64.New()
 	own := deletes.exclusive[f.FilePath()]
 	for _, d := range slices.Concat(own, deletes.shared) {

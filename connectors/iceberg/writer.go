@@ -119,7 +119,8 @@ func (w *fileWriter) flush(ctx context.Context) error {
 }
 
 // upload completes the file, and returns its entry for a manifest. args has its schema and content.
-func (f *newFile) upload(ctx context.Context, t *lake.Table, tag string, args table.DataFileArgs) (ice.DataFile, error) {
+func (f *newFile) upload(ctx context.Context, t *lake.Table, tag string, args table.DataFileArgs) (
+	ice.DataFile, error) {
 	if err := f.Close(); err != nil {
 		return nil, err
 	}

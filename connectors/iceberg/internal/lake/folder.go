@@ -47,7 +47,7 @@ func (f *folder) load(ctx context.Context) (table.Metadata, error) {
 	if latest == 0 {
 		return nil, f.explainAbsence(ctx)
 	}
-	if now := versions[latest]; now.Tag == "" || now.Key != f.versions[f.version].Key || now.Tag != f.versions[f.version].Tag {
+	if now, was := versions[latest], f.versions[f.version]; now.Tag == "" || now.Key != was.Key || now.Tag != was.Tag {
 		metadata, err := readMetadata(ctx, f.storage, now.Key)
 		if err != nil {
 			return nil, err

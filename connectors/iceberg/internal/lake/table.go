@@ -101,7 +101,8 @@ func (t *Table) Load(ctx context.Context) error {
 func (t *Table) folder() string { return canonical(strings.TrimRight(t.Location(), "/")) }
 
 // Create creates the table in format 2 unless it exists, and loads it.
-func (t *Table) Create(ctx context.Context, schema *iceberg.Schema, spec *iceberg.PartitionSpec, maintained bool) error {
+func (t *Table) Create(ctx context.Context, schema *iceberg.Schema, spec *iceberg.PartitionSpec,
+	maintained bool) error {
 	properties := iceberg.Properties{table.PropertyFormatVersion: "2"}
 	if maintained {
 		properties[table.MetadataDeleteAfterCommitEnabledKey] = "true"
@@ -122,8 +123,8 @@ func (t *Table) CheckWritable() (err error) {
 	case t.Version() != 2:
 		err = fmt.Errorf("it has format version %d, and only version 2 can be written", t.Version())
 	case isFolder && f.location != t.folder():
-		err = fmt.Errorf("it was created in %s, where its metadata expects all files: write there, or create a new table",
-			t.Location())
+		err = fmt.Errorf("it was created in %s, where its metadata expects all files: write there, "+
+			"or create a new table", t.Location())
 	default:
 		return nil
 	}
