@@ -148,15 +148,6 @@ func (s *Storage) Put(ctx context.Context, location string, body objstore.Pieces
 	return objstore.PutPieces(ctx, b, key, body)
 }
 
-func (s *Storage) get(ctx context.Context, location string) ([]byte, error) {
-	b, key, err := s.locate(ctx, location, false)
-	if err != nil {
-		return nil, err
-	}
-	body, _, err := b.Get(ctx, key)
-	return body, err
-}
-
 func (s *Storage) remove(ctx context.Context, location string) error {
 	b, key, err := s.locate(ctx, location, true)
 	if err != nil {

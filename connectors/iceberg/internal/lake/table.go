@@ -272,12 +272,14 @@ func (t *Table) filesIn(ctx context.Context, manifests []iceberg.ManifestFile) (
 			continue
 		}
 		all.Go(func() error {
-			entries, err := m.FetchEntries(fileIO{ctx, t.Storage}, true)
-			files[i] = make([]File, len(entries))
-			for j, e := range entries {
-				files[i][j] = File{e.DataFile(), e, m.FilePath()}
+			files[i] = []File{} // not nil, so that it counts as cached
+			for e, err := range m.Entries(fileIO{ctx, t.Storage}, true) {
+				if err != nil {
+					return err
+				}
+				files[i] = append(files[i], File{e.DataFile(), e, m.FilePath()})
 			}
-			return err
+			return nil
 		})
 	}
 	if err := all.Wait(); err != nil {
