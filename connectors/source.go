@@ -156,6 +156,8 @@ type Env struct {
 	// Published is set for Check if the run has already published rows to this sink, and will not
 	// rewrite them.
 	Published bool
+	// Moved is set for Check if this start gives the sink another destination.
+	Moved bool
 	// ChangedColumns names, in Checker.Check, the columns that this start adds to the sink or retypes.
 	ChangedColumns []string
 	// Columns gives Open all columns of the source, including unread columns. It is nil if unknown.

@@ -337,7 +337,7 @@ func (c *checker) checkSink(ctx context.Context, n *plan.Node, columns *arrow.Sc
 	}
 	env := c.dryEnv()
 	env.Run, env.Published, env.Notice = c.old.GetRun(), hasPublished(c.old, n.Name), c.fork(ctx).opt.Notice
-	env.ChangedColumns = upgrade.ChangedColumns(c.old, n.Name, columns)
+	env.Moved, env.ChangedColumns = hasMoved(c.old, n), upgrade.ChangedColumns(c.old, n.Name, columns)
 	return sink.Check(ctx, env, columns)
 }
 

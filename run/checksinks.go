@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // sinkCheck validates a sink's destination before rows are written to it.
@@ -26,11 +27,12 @@ type sinkCheck struct {
 	sink      connectors.Checker
 	rows      *arrow.Schema
 	published bool     // see connectors.Env.Published
+	moved     bool     // see connectors.Env.Moved
 	changed   []string // see connectors.Env.ChangedColumns
 }
 
 func (c sinkCheck) run(ctx context.Context, env connectors.Env) error {
-	env.Published, env.ChangedColumns = c.published, c.changed
+	env.Published, env.Moved, env.ChangedColumns = c.published, c.moved, c.changed
 	if err := c.sink.Check(ctx, env, c.rows); err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)
 	}
@@ -58,6 +60,19 @@ func hasPublished(manifest *pb.Manifest, sink string) bool {
 	return rows > 0
 }
 
+// hasMoved reports whether a sink has another destination than in old, which may be nil.
+func hasMoved(old *pb.Manifest, sink *plan.Node) bool {
+	if old == nil {
+		return false
+	}
+	was, err := committedPlan(old)
+	if err != nil {
+		return false // the start reports it
+	}
+	n := was.Node(sink.Name)
+	return n == nil || n.Sink == nil || n.Sink.Identity != sink.Sink.Identity
+}
+
 // sinkNotice deduplicates notices, because a sink may be checked several times during startup.
 func (r *jobProcess) sinkNotice(text string) {
 	if _, shown := r.sinkNotices.LoadOrStore(text, true); !shown {
@@ -75,11 +90,12 @@ func (r *jobProcess) sinkChecks(graph *planner.Graph, manifest *pb.Manifest, nam
 		if ok && n.Spec.Sink != nil && (names == nil || names[n.Spec.Name]) {
 			name := fmt.Sprintf("sink %q (%s)", n.Spec.Name, n.Spec.At)
 			changed := upgrade.ChangedColumns(r.upgraded, n.Spec.Name, n.In[0].Columns)
-			all = append(all, sinkCheck{name, c, n.In[0].Columns, hasPublished(manifest, n.Spec.Name), changed})
+			published, moved := hasPublished(manifest, n.Spec.Name), hasMoved(r.resumed, n.Spec)
+			all = append(all, sinkCheck{name, c, n.In[0].Columns, published, moved, changed})
 		}
 	}
 	if c, ok := r.job.DeadLetterSink().(connectors.Checker); ok && names == nil {
-		all = append(all, sinkCheck{"the dead-letter sink", c, worker.DeadSchema, false, nil})
+		all = append(all, sinkCheck{"the dead-letter sink", c, worker.DeadSchema, false, false, nil})
 	}
 	return all
 }

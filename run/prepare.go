@@ -67,7 +67,7 @@ func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*pl
 	run := r.opt.Clock.Random(4)
 	resume := old != nil && !r.opt.Fresh
 	if resume {
-		run = old.Run
+		run, r.resumed = old.Run, old
 	}
 	if err := checkpoint.CheckResumable(old); err != nil && resume {
 		return nil, nil, err
@@ -177,7 +177,12 @@ func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Man
 	}
 	if bindErr != nil || !graph.Matches(old) || r.newLookup || slices.ContainsFunc(r.plan.Nodes, r.rereads) ||
 		r.redeclared(old, now) {
-		return r.upgradeJob(ctx, env, old, now)
+		graph, manifest, err := r.upgradeJob(ctx, env, old, now)
+		if err != nil && bindErr != nil && len(r.opt.Resnapshot) > 0 && r.job != nil && r.job.Deferred() {
+			err = fmt.Errorf("%w\nIn SQL, a table keeps the columns of its first start, also for SELECT *. If it has "+
+				"lost a column, list the remaining columns in the query, or start over with --fresh", err)
+		}
+		return graph, manifest, err
 	}
 	if joinsKeepLonger(old, graph) {
 		r.opt.Notice("An earlier version of Sabot discarded rows that a join of this job needs, so the join's " +

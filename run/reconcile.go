@@ -64,6 +64,8 @@ func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 			refused = append(refused, c.restored(n))
 		case r.resnapshots(graph.Plan, n.Spec):
 			c.rewrite(n)
+		case old.Cloned && hasMoved(old, n.Spec):
+			refused = append(refused, c.cloned(ctx, n))
 		case checkpoint.ResultOf(old, n.Spec.Name) == nil && result.GetComplete() && !result.Exclusive:
 			refused = append(refused, c.added(ctx, n))
 		}
@@ -115,6 +117,18 @@ func (c *reconciler) added(ctx context.Context, n *planner.Node) (err error) {
 			placeOf(n.Spec)))
 	}
 	return err
+}
+
+// cloned fills the new destination of a clone's sink with the rows that the original job has published.
+func (c *reconciler) cloned(ctx context.Context, n *planner.Node) error {
+	name := n.Spec.Name
+	if !checkpoint.ResultOf(c.manifest, name).GetComplete() {
+		c.opt.Notice(fmt.Sprintf("Sink %q: %s gets only the rows from now on, because the job has no copy of the "+
+			"earlier rows.", name, placeOf(n.Spec)))
+		return nil
+	}
+	checkpoint.Reconcile(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
+	return c.added(ctx, n)
 }
 
 // isEmpty reports whether a sink's destination is known to have no rows.

@@ -266,6 +266,7 @@ type jobProcess struct {
 	replays            bool   // a replay of dead letters waits for the job to be reopened
 	moreInput          bool   // new input must wait until the closing job has finished
 
+	resumed  *pb.Manifest      // the manifest that this start continues; nil in a new run
 	upgraded *pb.Manifest      // the manifest of the previous plan; nil unless this start changes the job
 	decision *upgrade.Decision // on that change
 	deciding bool              // prepare returns as soon as it has decided whether the job can resume
