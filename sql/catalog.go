@@ -185,7 +185,7 @@ func (s *snapshot) describeFile(url string) (*algebra.Table, error) {
 	env.Schemaless, env.JSONMembers = s.schemaless()
 	name, _, _ := strings.Cut(path.Base(expanded), ".")
 	schema, splits, err := source.Describe(s.ctx, env)
-	if errors.Is(err, file.ErrIcebergTable) {
+	if errors.Is(err, file.ErrIcebergTable) || strings.HasSuffix(expanded, ".metadata.json") && isIceberg(schema) {
 		s.watch(always)
 		return describeIceberg(s.ctx, env, strings.ToLower(name), expanded)
 	} else if err != nil {

@@ -70,7 +70,12 @@ func (d describedIceberg) Describe(context.Context, connectors.Env) (*arrow.Sche
 	return d.schema, d.splits, nil
 }
 
-// describeIceberg returns the current snapshot of the table in a folder.
+// isIceberg reports whether the columns of a JSON file, which may be nil, are the metadata of a table.
+func isIceberg(columns *arrow.Schema) bool {
+	return columns == nil || columns.HasField("format-version")
+}
+
+// describeIceberg returns the current snapshot of the table in a folder, or of a metadata file.
 func describeIceberg(ctx context.Context, env connectors.Env, name, url string) (*algebra.Table, error) {
 	source := iceberg.Source{Table: iceberg.Table{URL: url}}
 	schema, splits, err := source.Describe(ctx, env)

@@ -19,6 +19,7 @@ import (
 	"github.com/apache/iceberg-go/table/compaction"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/datagen"
@@ -312,6 +313,51 @@ func TestFanOut(t *testing.T) {
 		t.Fatalf("the invocation ended after %d tasks with the errors %v and %v", res.Tasks, err, res.TaskError)
 	}
 	j.check(t, false)
+}
+
+// A sink that moves, or belongs to a clone, creates its new table and fills it with the current result.
+func TestSinksMove(t *testing.T) {
+	schema := schemaOf(t, "k int64")
+	in, o := ready(t, &Sink{}, schema), run.Options{Store: mem.New(), UntilIdle: true}
+	for n, want := range [][]string{{"0|1"}, {"0|1", "1|1"}, {"0|1", "1|1", "2|1"}} {
+		if n == 2 {
+			pins, store := savepoint.Offline{Bucket: o.Store, Job: "j", Clock: clock.Real()},
+				checkpoint.Store{Bucket: o.Store, Paths: checkpoint.NewPaths("j"), Clock: clock.Real()}
+			must(t, pins.Create(t.Context(), "id", "now"))
+			_, err := savepoint.Clone(t.Context(), pins, store, "now", "twin")
+			must(t, err)
+			o.As = "twin"
+		}
+		publish(t, in, uint64(n+1), schema, fmt.Sprint(n))
+		job, out := sabot.NewJob("j"), Table{URL: t.TempDir()}
+		job.Source("in", Source{Table: in.Table, Watch: time.Second}).KeyBy("k").Aggregate("counts", sabot.Count()).
+			Sink("out", &Sink{Table: out, Key: []string{"k"}})
+		_, err := run.Run(t.Context(), job, o)
+		must(t, err)
+		expect(t, out, want...)
+	}
+}
+
+// A short run stops with an error at a change, and a drain publishes the rows before it.
+func TestAChangeStopsTheJob(t *testing.T) {
+	schema := schemaOf(t, "k int64")
+	in, out, bucket := ready(t, &Sink{Key: []string{"k"}}, schema), Table{URL: t.TempDir()}, mem.New()
+	start := func(skip, drain bool) error {
+		job := sabot.NewJob("j")
+		job.Source("in", Source{Table: in.Table, Watch: time.Second, SkipChanges: skip}).Sink("out", &Sink{Table: out})
+		_, err := run.Run(t.Context(), job, run.Options{Store: bucket, UntilIdle: !drain, Drain: drain})
+		return err
+	}
+	publish(t, in, 1, schema, "1")
+	must(t, start(false, false))
+	for n, row := range []string{"2", "1", "3"} {
+		publish(t, in, uint64(n+2), schema, row)
+	}
+	expectInvalid(t, start(false, false), "deletes or overwrites")
+	must(t, start(false, true))
+	expect(t, out, "1", "2")
+	must(t, start(true, false))
+	expect(t, out, "1", "2", "3")
 }
 
 // After a restore and after --fresh, the tables have neither duplicates nor rows of the abandoned future.

@@ -138,10 +138,10 @@ func (s *Sink) rewrite(ctx context.Context, t *lake.Table, merges [][]lake.File,
 	if err != nil {
 		return nil, err
 	}
-	scan := t.Reader().Scan(table.WithMaxConcurrency(1), table.WithArrowBatchSize(8192))
+	scan := newFileScan(t)
 	tasks := map[string]table.FileScanTask{}
 	if hasDeletes {
-		if tasks, err = planFiles(ctx, scan); err != nil {
+		if tasks, err = planFiles(ctx, scan.Scan); err != nil {
 			return nil, err
 		}
 	}
@@ -168,8 +168,8 @@ func (s *Sink) rewrite(ctx context.Context, t *lake.Table, merges [][]lake.File,
 	return w.done, nil
 }
 
-func copyRows(ctx context.Context, scan *table.Scan, task table.FileScanTask, to *fileWriter, p partition) error {
-	_, batches, err := scan.ReadTasks(ctx, []table.FileScanTask{task})
+func copyRows(ctx context.Context, scan fileScan, task table.FileScanTask, to *fileWriter, p partition) error {
+	batches, err := scan.read(ctx, task)
 	if err != nil {
 		return err
 	}
@@ -186,19 +186,4 @@ func copyRows(ctx context.Context, scan *table.Scan, task table.FileScanTask, to
 	}
 	// A canceled scan may end without an error.
 	return errors.Join(ctx.Err(), to.roll(ctx))
-}
-
-// planFiles returns a task for each data file of a scan, by its path.
-func planFiles(ctx context.Context, scan *table.Scan) (map[string]table.FileScanTask, error) {
-	parts, err := scan.PlanFiles(ctx)
-	tasks := map[string]table.FileScanTask{}
-	for _, task := range parts {
-		tasks[task.File.FilePath()] = wholeFile(task)
-	}
-	return tasks, err
-}
-
-func wholeFile(task table.FileScanTask) table.FileScanTask {
-	task.Start, task.Length = 0, task.File.FileSizeBytes()
-	return task
 }

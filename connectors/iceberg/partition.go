@@ -2,9 +2,11 @@ package iceberg
 
 import (
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	ice "github.com/apache/iceberg-go"
@@ -74,8 +76,8 @@ func checkSpec(terms []string, t table.Metadata) error {
 		return all
 	}
 	if !slices.Equal(describe(wanted), describe(&stored)) {
-		return invalidf("the table is partitioned by %v, not by %v: omit partition_by to follow the table, or change "+
-			"its partitioning with another engine", describe(&stored), describe(wanted))
+		return invalidf("the table is partitioned by %v, not by %v: omit partition_by to follow the table, change "+
+			"its partitioning with another engine, or write to a new table", describe(&stored), describe(wanted))
 	}
 	return nil
 }
@@ -102,6 +104,15 @@ type partitionField struct {
 	ice.PartitionField
 	path []int // of the source in the columns and their struct fields; nil if the rows lack it
 	typ  ice.Type
+}
+
+// apply transforms a value that is not null.
+func (f partitionField) apply(v types.Value) ice.Optional[ice.Literal] {
+	if f.Transform == (ice.HourTransform{}) { // the hour of infinity would overflow, and change its sign
+		const hour = int64(time.Hour / time.Microsecond)
+		v.Int = min(max(v.Int, math.MinInt32*hour), math.MaxInt32*hour)
+	}
+	return f.Transform.Apply(ice.Optional[ice.Literal]{Val: literalOf(f.typ, v), Valid: true})
 }
 
 func newPartitioner(t table.Metadata, columns *arrow.Schema) (partitioner, error) {
@@ -156,8 +167,7 @@ func (p partitioner) split(columns []arrow.Array, rows []int32) (partitions []pa
 		key = key[:0]
 		for k, f := range p.fields {
 			if results[k].Valid = false; !sources[k].IsNull(int(row)) {
-				value := literalOf(f.typ, sources[k].Value(int(row)))
-				results[k] = f.Transform.Apply(ice.Optional[ice.Literal]{Val: value, Valid: true})
+				results[k] = f.apply(sources[k].Value(int(row)))
 			}
 			if key, err = appendResult(key, results[k]); err != nil {
 				return nil, nil, err

@@ -43,7 +43,7 @@ type reader struct {
 	maxRows int64
 
 	tasks   []table.FileScanTask
-	scan    *table.Scan
+	scan    fileScan
 	columns []scannedColumn // parallel to schema
 	loaded  time.Time
 
@@ -68,9 +68,12 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	if env.MaxRows > 0 {
 		r.maxRows = int64(env.MaxRows)
 	}
+	if err := s.changeError(split); err != nil {
+		return nil, s.explain(err)
+	}
 	var want span
 	var part, parts int
-	if _, err := fmt.Sscanf(string(split.ID), partFormat, &want.from, &want.to, &part, &parts); err != nil ||
+	if _, err := fmt.Sscanf(string(split.ID), partFormat, &want.first, &want.last, &part, &parts); err != nil ||
 		at == endOfSplit {
 		parts = 0 // the split has no rows
 	} else if _, err := fmt.Sscanf(string(at), positionFormat, &r.file, &r.row); err != nil && at != "" {
@@ -114,18 +117,18 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 // exist.
 func plan(ctx context.Context, t *lake.Table, s span) (tasks []table.FileScanTask, complete bool, err error) {
 	byPath := func(a, b table.FileScanTask) int { return strings.Compare(a.File.FilePath(), b.File.FilePath()) }
-	if s.from == 0 {
-		if t.SnapshotByID(s.to) == nil {
+	if s.first == 0 {
+		if t.SnapshotByID(s.last) == nil {
 			return nil, false, nil
 		}
-		all, err := planFiles(ctx, t.Reader().Scan(table.WithSnapshotID(s.to)))
+		all, err := planFiles(ctx, t.Reader().Scan(table.WithSnapshotID(s.last)))
 		tasks = slices.SortedFunc(maps.Values(all), byPath)
 		slices.SortStableFunc(tasks, func(a, b table.FileScanTask) int { return int(sequenceOf(a) - sequenceOf(b)) })
 		return tasks, true, err
 	}
-	snapshots, complete := snapshotsIn(t, s)
+	snapshots := snapshotsIn(t, s)
 	for _, snapshot := range snapshots {
-		if !complete || lake.Summary(snapshot).Operation != table.OpAppend || lake.IsEmpty(snapshot) {
+		if lake.Summary(snapshot).Operation != table.OpAppend || lake.IsEmpty(snapshot) {
 			continue
 		}
 		files, err := t.AddedFiles(ctx, snapshot)
@@ -136,7 +139,7 @@ func plan(ctx context.Context, t *lake.Table, s span) (tasks []table.FileScanTas
 			tasks = append(tasks, wholeFile(table.FileScanTask{File: f.DataFile}))
 		}
 	}
-	return tasks, complete, nil
+	return tasks, snapshots != nil, nil
 }
 
 func sequenceOf(task table.FileScanTask) int64 {
@@ -173,8 +176,7 @@ func (r *reader) bind(t *lake.Table) error {
 		r.columns = append(r.columns, scannedColumn{current.Name, batch.Canonical(typ)})
 		names = append(names, current.Name)
 	}
-	r.scan = t.Reader().Scan(table.WithSelectedFields(names...), table.WithMaxConcurrency(1),
-		table.WithArrowBatchSize(8192))
+	r.scan = newFileScan(t, table.WithSelectedFields(names...))
 	return nil
 }
 
@@ -281,7 +283,7 @@ func (r *reader) openFile(ctx context.Context) error {
 	}
 	// The scan outlives this call of Read.
 	ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	_, batches, err := r.scan.ReadTasks(ctx, r.tasks[r.file:][:1])
+	batches, err := r.scan.read(ctx, r.tasks[r.file])
 	if err != nil {
 		r.cancel()
 		return err

@@ -25,8 +25,8 @@ type reading[Row any] struct {
 }
 
 // readIndependently runs a query on snapshots of a table, which it calls t, with DuckDB and with pyiceberg.
-// The readings are in order, and end with those of the latest snapshot.
-func readIndependently[Row any](t *testing.T, folder, query string, most int) (all []reading[Row]) {
+// The readings are in order, and end with the latest snapshot. pyiceberg skips files by the optional filter.
+func readIndependently[Row any](t *testing.T, folder, query string, most int, filter ...string) (all []reading[Row]) {
 	t.Helper()
 	tier.Integration(t)
 	python := tier.Find("SABOT_ICEBERG_READERS", "iceberg/bin/python")
@@ -35,6 +35,7 @@ func readIndependently[Row any](t *testing.T, folder, query string, most int) (a
 	}
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), python, "testdata/snapshots.py", folder, query, strconv.Itoa(most))
+	cmd.Args = append(cmd.Args, filter...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil || len(out) == 0 {
@@ -64,10 +65,27 @@ func TestOthersReadAllTypes(t *testing.T) {
 		s := ready(t, &Sink{Key: []string{"i", "s"}, PartitionBy: by}, schema)
 		publish(t, s, 1, schema, allValues, strings.Replace(allValues, "ä", "äb", 1), strings.Repeat("~|", 15)+"~")
 		publish(t, ready(t, s, wider), 2, wider, strings.Replace(allValues, "ä", "äb", 1)+"|x")
-		for _, r := range readIndependently[map[string]any](t, s.URL, query, 1) {
+		for _, r := range readIndependently[map[string]any](t, s.URL, query, 1,
+			`s = 'ä' and day = '2024-02-29' and i = 32 and at = '2024-02-29T01:02:03.000004+00:00'`) {
 			if diff := cmp.Diff([]map[string]any{want}, r.Rows); diff != "" {
 				t.Errorf("%s, partitioned by %s (-want +got):\n%s", r.Reader, fmt.Sprint(by), diff)
 			}
+		}
+	}
+}
+
+// Neither an empty string nor a name that Avro forbids keeps readers from finding a partition.
+func TestOthersFindOddPartitions(t *testing.T) {
+	t.Parallel()
+	schema := schemaOf(t, "k int64; event-type string")
+	s := ready(t, &Sink{Key: []string{"k"}, PartitionBy: []string{"event-type", "truncate(2, event-type)"}}, schema)
+	publish(t, s, 1, schema, "1|", "2|north", "3|north")
+	publish(t, &Sink{Table: s.Table, Key: s.Key}, 2, schema, "3|south") // reads and copies the list of manifests
+	expect(t, s.Table, "1|", "2|north", "3|south")
+	for _, r := range readIndependently[struct{ K int }](t, s.URL, `select k from t where "event-type" = 'north'`, 1,
+		`"event-type" = 'north'`) {
+		if fmt.Sprint(r.Rows) != "[{2}]" {
+			t.Errorf("%s finds the rows %v", r.Reader, r.Rows)
 		}
 	}
 }

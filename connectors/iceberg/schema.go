@@ -26,7 +26,7 @@ func storedType(t arrow.DataType) arrow.DataType {
 		return arrow.Null
 	case types.IsJSON(t), types.IsInterval(t):
 		return types.String
-	case types.IsLocalTimestamp(t):
+	case types.IsLocalTimestamp(t), t == arrow.DataType(types.TimestampUnzoned):
 		return &arrow.TimestampType{Unit: arrow.Microsecond}
 	}
 	switch t.ID() {
@@ -48,11 +48,34 @@ func schemaFor(rows []arrow.Field) (*ice.Schema, error) {
 	for i, f := range rows {
 		fields[i] = arrow.Field{Name: f.Name, Type: types.MapLeaves(f.Type, storedType), Nullable: true}
 	}
+	if err := checkNames(types.StructOf(fields...), "", map[string]string{}); err != nil {
+		return nil, err
+	}
 	schema, err := table.ArrowSchemaToIcebergWithFreshIDs(arrow.NewSchema(fields, nil), false)
 	if err != nil {
 		return nil, invalidf("the rows cannot be stored in Iceberg: %w", err)
 	}
 	return schema, nil
+}
+
+// checkNames refuses fields that readers could not tell apart, because they ignore case and join the names of
+// nested fields with dots. seen has the paths so far, by their lower case.
+func checkNames(t arrow.DataType, prefix string, seen map[string]string) error {
+	nested, ok := t.(arrow.NestedType)
+	if !ok {
+		return nil
+	}
+	for _, f := range nested.Fields() {
+		path := prefix + f.Name
+		if other, taken := seen[strings.ToLower(path)]; taken {
+			return invalidf("readers of the table could not tell the columns %q and %q apart: rename one", other, path)
+		}
+		seen[strings.ToLower(path)] = path
+		if err := checkNames(f.Type, path+".", seen); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // findField returns the field with a name, or else one that differs only in case, as most engines do.
@@ -160,10 +183,12 @@ func evolve(ctx context.Context, t *lake.Table, rows []arrow.Field, allowed, dry
 		wide, ok := widenStruct(&ice.StructType{FieldList: fields}, &ice.StructType{FieldList: []ice.NestedField{f}},
 			nextID).(*ice.StructType)
 		switch {
+		case !ok && (was.Type.Type() == "uuid" || was.Type.Type() == "fixed"):
+			problems = append(problems, invalidf("column %q is %s, which the sink cannot write: use a string or binary "+
+				"column instead", f.Name, was.Type))
 		case !ok:
-			problems = append(problems, invalidf("column %q is %s, which cannot hold the job's %s: "+
-				"cast it in the job, "+
-				"or give it another name", f.Name, was.Type, f.Type))
+			problems = append(problems, invalidf("column %q is %s, which cannot hold the job's %s: cast it in the job, "+
+				"give it another name, or write to a new table", f.Name, was.Type, f.Type))
 		case allowed || wide.Equals(&ice.StructType{FieldList: fields}):
 			fields = wide.FieldList
 		default:

@@ -153,7 +153,7 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 	return s.with(ctx, func(t *lake.Table) error {
 		switch err := t.Load(ctx); {
 		case !errors.Is(err, lake.ErrNoTable):
-		case env.Published:
+		case env.Published && !env.Moved:
 			return invalidf("the table no longer exists, and the job would not write its rows again: restore the " +
 				"table, or start over with --fresh")
 		case !s.creates():
@@ -163,11 +163,33 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 				return err
 			}
 		}
-		return t.Retry(ctx, func() error {
+		return withState(ctx, t, func(st *state) error {
+			if err := s.checkHistory(ctx, env, t, st); err != nil {
+				return err
+			}
 			_, err := s.prepare(ctx, t, rows, columns)
 			return err
 		})
 	})
+}
+
+// checkHistory compares the sink with the record of its earlier outputs.
+func (s *Sink) checkHistory(ctx context.Context, env connectors.Env, t *lake.Table, st *state) error {
+	for _, w := range st.Writers {
+		if w.Job == env.Job && w.Run == env.Run && env.Notice != nil && w.isRolledBack(t) {
+			env.Notice(fmt.Sprintf("Warning: %s has been rolled back, so it lacks rows that the job will not write "+
+				"again. Undo the rollback, or recompute everything with --fresh.", s.Identity()))
+		}
+	}
+	changed := st.checkKey(env, s.Key)
+	if changed == nil {
+		return nil
+	}
+	files, err := t.Files(ctx, 1)
+	if slices.ContainsFunc(files, lake.File.IsData) {
+		return changed
+	}
+	return err
 }
 
 func (s *Sink) create(ctx context.Context, t *lake.Table, c *converter) error {
@@ -280,7 +302,7 @@ func (s *Sink) PublishOrReject(ctx context.Context, id connectors.OutputID, rows
 				outputProperty:   strconv.FormatUint(id.Number, 10),
 				previousProperty: strconv.FormatUint(w.Outputs[id.Range], 10),
 			}
-			if w.Outputs[id.Range] = id.Number; len(s.Key) == 0 {
+			if w.Key, w.Outputs[id.Range] = s.Key, id.Number; len(s.Key) == 0 {
 				w.Rows += rowsIn(change.Added)
 			}
 			err = st.commit(ctx, t, change)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	ice "github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/table"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -220,6 +222,49 @@ func TestColumnsAreAddedAndWidened(t *testing.T) {
 	expectInvalid(t, other.Check(t.Context(), connectors.Env{Published: true}, before), "no longer exists")
 }
 
+func TestChecksOfTheHistory(t *testing.T) {
+	schema := schemaOf(t, "a int32; b int32")
+	s := ready(t, &Sink{Key: []string{"a"}}, schemaOf(t, "a int32"))
+	publish(t, s, 1, schemaOf(t, "a int32"), "1")
+	var notices string
+	env := connectors.Env{Job: "job", Run: "run", Published: true, Notice: func(text string) { notices += text }}
+	wider := &Sink{Table: s.Table, Key: []string{"b", "a"}}
+	expectInvalid(t, wider.Check(t.Context(), env, schema), "written with the key [a]")
+	other := output(1)
+	other.Run = "other"
+	must(t, ready(t, wider, schema).Publish(t.Context(), other, batchOf(t, schema, "1|~", "1|2")))
+	expect(t, s.Table, "1|~", "1|2")
+
+	at := load(t, s.Table)
+	before := at.CurrentSnapshot()
+	publish(t, s, 2, schema, "2|2")
+	if must(t, s.Check(t.Context(), env, schema)); notices != "" {
+		t.Errorf("got the notice %q", notices)
+	}
+	must(t, load(t, s.Table).Commit(t.Context(), lake.Change{Parent: before}))
+	if must(t, s.Check(t.Context(), env, schema)); !strings.Contains(notices, "rolled back") {
+		t.Errorf("after a rollback, the notice is %q", notices)
+	}
+}
+
+func TestTypesAndNamesOfNewTables(t *testing.T) {
+	fields := []arrow.Field{{Name: "a", Type: types.TimestampUnzoned}, {Name: "b", Type: types.TimestampTZ},
+		{Name: "c", Type: types.Timestamp}}
+	schema, err := schemaFor(fields)
+	must(t, err)
+	if got := fmt.Sprint(schema.Field(0).Type, schema.Field(1).Type, schema.Field(2).Type); got != "timestamp timestamptz timestamptz" {
+		t.Errorf("the types are %s", got)
+	}
+	for _, columns := range []string{"id int64; Id int64", "s struct<x int64, X int64>", "a.b int64; a struct<b int64>"} {
+		_, err := schemaFor(schemaOf(t, columns).Fields())
+		expectInvalid(t, err, "apart")
+	}
+	hours := partitionField{PartitionField: ice.PartitionField{Transform: ice.HourTransform{}}, typ: ice.PrimitiveTypes.Timestamp}
+	if got := hours.apply(types.Value{Int: math.MaxInt64}).Val; got != ice.Int32Literal(math.MaxInt32) {
+		t.Errorf("the hour of infinity is %v", got)
+	}
+}
+
 func TestNullsInRequiredFieldsAreRejected(t *testing.T) {
 	schema := schemaOf(t, "k int64; l list<int64>")
 	for _, key := range [][]string{nil, {"k"}} {
@@ -285,7 +330,7 @@ func TestPublishedRowsAfterAForeignCompaction(t *testing.T) {
 		must(t, err)
 		w := &fileWriter{table: at, schema: columns, tag: "foreign", limit: 1 << 20}
 		for _, f := range files {
-			must(t, copyRows(t.Context(), at.Reader().Scan(), wholeFile(table.FileScanTask{File: f.DataFile}), w, partitionOf(f)))
+			must(t, copyRows(t.Context(), newFileScan(at), wholeFile(table.FileScanTask{File: f.DataFile}), w, partitionOf(f)))
 		}
 		must(t, errors.Join(w.flush(t.Context()), at.Commit(t.Context(), lake.Change{Added: w.done, Removed: files, Rewrites: true})))
 

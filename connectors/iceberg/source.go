@@ -1,6 +1,7 @@
 package iceberg
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -49,17 +50,41 @@ func (s Source) Every() time.Duration {
 	return s.Watch
 }
 
-// span is the files that the snapshots after from have appended, up to and including to. If from is 0, it
-// is all files of to.
-type span struct{ from, to int64 }
+// span is the files that the snapshots from first to last have appended. If first is 0, it is all files of
+// last.
+type span struct{ first, last int64 }
 
-// A split is one of several parts of a span. One more split, without rows, records the last snapshot that
-// has been listed, so that the engine commits it together with the others.
+// cursor is the last snapshot that has been listed, or zero. Its sequence number and time order it among
+// other snapshots after it has expired.
+type cursor struct{ id, sequence, millis int64 }
+
+func cursorAt(s *table.Snapshot) cursor {
+	if s == nil {
+		return cursor{}
+	}
+	return cursor{s.SnapshotID, s.SequenceNumber, s.TimestampMs}
+}
+
+// A split is one of several parts of a span. Two kinds of splits have no rows. One records the cursor, so
+// that the engine commits it together with the others. The other stands for a snapshot that changes rows,
+// and fails when it is opened, after all earlier splits.
 const (
 	partFormat   = "snapshots %d to %d, part %d of %d"
-	cursorFormat = "listed up to snapshot %d"
+	cursorFormat = "listed up to snapshot %d, sequence number %d, time %d"
+	changeFormat = "change in snapshot %d"
 	maxParts     = 64
 )
+
+// changeError returns the error for a split that stands for a change, or nil.
+func (s Source) changeError(split connectors.Split) error {
+	var id int64
+	if _, err := fmt.Sscanf(string(split.ID), changeFormat, &id); err != nil || s.SkipChanges {
+		return nil
+	}
+	return invalidf("snapshot %d deletes or overwrites rows, and the source can follow only appends: ignore such "+
+		"snapshots with on_change: skip (SkipChanges in Go), publish the results up to here with --drain, or start "+
+		"over with --fresh", id)
+}
 
 // Describe implements connectors.Source.
 func (s Source) Describe(ctx context.Context, env connectors.Env) (_ *arrow.Schema, _ []connectors.Split, err error) {
@@ -81,28 +106,32 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (_ *arrow.Sche
 	if env.Known != nil && len(env.Known.Splits) > 0 {
 		return schema, env.Known.Splits, nil
 	}
-	after := int64(0)
-	switch s.Start {
-	case "", "all":
-	case "latest":
-		after = idOf(t.CurrentSnapshot())
-	default:
-		if after, err = strconv.ParseInt(s.Start, 10, 64); err != nil || after == 0 {
-			return nil, nil, invalidf("start is %q, but must be all, latest or the ID of a snapshot", s.Start)
-		}
+	after, err := s.startIn(t)
+	if err != nil {
+		return nil, nil, err
 	}
-	splits, blocked, err := s.splitsAfter(t, after, false)
-	if err == nil && s.Watch <= 0 {
-		err = blocked
+	splits, err := s.splitsAfter(t, after, nil, false)
+	for i := 0; i < len(splits) && err == nil && s.Watch <= 0; i++ {
+		err = s.changeError(splits[i])
 	}
 	return schema, splits, err
 }
 
-func idOf(s *table.Snapshot) int64 {
-	if s == nil {
-		return 0
+func (s Source) startIn(t *lake.Table) (cursor, error) {
+	switch s.Start {
+	case "", "all":
+		return cursor{}, nil
+	case "latest":
+		return cursorAt(t.CurrentSnapshot()), nil
 	}
-	return s.SnapshotID
+	id, _ := strconv.ParseInt(s.Start, 10, 64) // no snapshot has the ID 0
+	for snapshot := range t.Ancestors(t.CurrentSnapshot()) {
+		if snapshot.SnapshotID == id {
+			return cursorAt(snapshot), nil
+		}
+	}
+	return cursor{}, invalidf("start is %q, but must be all, latest or the ID of a snapshot in the table's history",
+		s.Start)
 }
 
 // schemaOf returns the columns to read. Their encodings are their fields in the table, for the IDs.
@@ -142,15 +171,33 @@ func (s Source) schemaOf(t *lake.Table) (*arrow.Schema, error) {
 	return connectors.WithEncodings(arrow.NewSchema(fields, nil), encodings), nil
 }
 
-// snapshotsIn returns the snapshots of a span that is not a whole table, oldest first, and reports whether
-// they all still exist and descend from its start.
-func snapshotsIn(t *lake.Table, s span) (all []*table.Snapshot, complete bool) {
-	for snapshot := range t.Ancestors(t.SnapshotByID(s.to)) {
-		if complete = snapshot.SnapshotID == s.from; complete {
+// snapshotsIn returns the snapshots of a span that is not a whole table, oldest first, or nil if one of them
+// has expired.
+func snapshotsIn(t *lake.Table, s span) (all []*table.Snapshot) {
+	for snapshot := range t.Ancestors(t.SnapshotByID(s.last)) {
+		if all = append(all, snapshot); snapshot.SnapshotID == s.first {
+			slices.Reverse(all)
+			return all
+		}
+	}
+	return nil
+}
+
+// snapshotsAfter returns the ancestors of the current snapshot that are newer than a cursor, oldest first,
+// and reports whether they follow it without a gap.
+func snapshotsAfter(t *lake.Table, c cursor) (all []*table.Snapshot, complete bool) {
+	for s := range t.Ancestors(t.CurrentSnapshot()) {
+		complete = s.SnapshotID == c.id
+		// Format 1 has no sequence numbers.
+		if complete || cmp.Or(cmp.Compare(s.SequenceNumber, c.sequence), cmp.Compare(s.TimestampMs, c.millis)) < 0 {
 			break
 		}
-		all = append(all, snapshot)
-		if complete = snapshot.ParentSnapshotID != nil && *snapshot.ParentSnapshotID == s.from; complete {
+		all = append(all, s)
+		// Some engines clear the reference to a parent that expires.
+		if complete = s.SequenceNumber == c.sequence+1; s.ParentSnapshotID != nil {
+			complete = *s.ParentSnapshotID == c.id
+		}
+		if complete {
 			break
 		}
 	}
@@ -158,62 +205,79 @@ func snapshotsIn(t *lake.Table, s span) (all []*table.Snapshot, complete bool) {
 	return all, complete
 }
 
-// splitsAfter returns the splits for the snapshots after one, and the new cursor. If it stops at a snapshot
-// that is not an append, blocked says so.
-func (s Source) splitsAfter(t *lake.Table, after int64, skipLost bool) (splits []connectors.Split, blocked, err error) {
-	current := t.CurrentSnapshot()
-	cursor := connectors.Split{Version: t.TableUUID().String(), Bounded: true, Ended: true}
-	listed := span{after, idOf(current)}
-	files, size := counter(current, "total-data-files"), counter(current, "total-files-size")
-	if after != 0 {
-		snapshots, complete := snapshotsIn(t, listed)
+// splitsAfter appends the splits for the snapshots after a cursor to the unread splits, and then the new
+// cursor. It lists nothing beyond a change.
+func (s Source) splitsAfter(t *lake.Table, after cursor, unread []connectors.Split, skipLost bool) (
+	[]connectors.Split, error) {
+	var l listing
+	switch current := t.CurrentSnapshot(); {
+	case slices.ContainsFunc(unread, func(split connectors.Split) bool { return s.changeError(split) != nil }):
+		l.cursor = after
+	case after.id == 0:
+		l = listing{cursor: cursorAt(current), files: counter(current, "total-data-files"),
+			bytes: counter(current, "total-files-size")}
+	default:
+		snapshots, complete := snapshotsAfter(t, after)
 		if !complete && !skipLost {
-			return nil, nil, invalidf("snapshots after %d have expired, or the table was rolled back or replaced, "+
-				"so rows may be missing: accept that with on_loss: skip (sabot.SkipLost in Go), or start over "+
-				"with --fresh", after)
-		} else if !complete {
-			cursor.Warning = fmt.Sprintf("%s: the snapshots after %d are lost", s.Identity(), after)
-			// After a rollback, the ancestors from before it have been read.
-			if last := t.SnapshotByID(after); last != nil {
-				snapshots = slices.DeleteFunc(snapshots, func(s *table.Snapshot) bool {
-					return s.TimestampMs <= last.TimestampMs
-				})
-			}
-			if len(snapshots) > 0 && snapshots[0].ParentSnapshotID != nil {
-				listed.from = *snapshots[0].ParentSnapshotID
-			} else if len(snapshots) > 0 {
-				listed.from = 0
-			}
+			return nil, invalidf("snapshots after %d have expired, or the table was rolled back or replaced, so rows "+
+				"may be missing: accept that with on_loss: skip (sabot.SkipLost in Go), or start over with --fresh",
+				after.id)
 		}
-		files, size = 0, 0
-		for i, snapshot := range snapshots {
-			operation := lake.Summary(snapshot).Operation
-			if operation == table.OpAppend && !lake.IsEmpty(snapshot) {
-				files, size = files+counter(snapshot, "added-data-files"), size+counter(snapshot, "added-files-size")
-			} else if operation == table.OpAppend || operation == table.OpReplace {
-				continue
-			} else if s.SkipChanges {
-				cursor.Warning = fmt.Sprintf("%s: skipped snapshot %d, which deletes or overwrites rows", s.Identity(),
-					snapshot.SnapshotID)
-			} else {
-				blocked = invalidf("snapshot %d deletes or overwrites rows, and the source can follow only appends: "+
-					"ignore such snapshots with on_change: skip (SkipChanges in Go), or start over with --fresh",
-					snapshot.SnapshotID)
-				if listed.to = after; i > 0 {
-					listed.to = snapshots[i-1].SnapshotID
-				}
-				break
-			}
+		if l = s.list(cursorAt(current), snapshots); !complete {
+			l.warning = fmt.Sprintf("%s: snapshots after %d are lost", s.Identity(), after.id)
 		}
 	}
-	parts := min(files, maxParts)
+	return l.appendSplits(unread, t.TableUUID().String()), nil
+}
+
+// listing describes the rows between two cursors.
+type listing struct {
+	first        int64 // as in span
+	cursor       cursor
+	files, bytes int64
+	changes      bool // the snapshot of the cursor changes rows
+	warning      string
+}
+
+// list returns the listing of snapshots, which ends at end unless one of them changes rows.
+func (s Source) list(end cursor, snapshots []*table.Snapshot) listing {
+	l := listing{cursor: end}
+	for _, snapshot := range snapshots {
+		switch operation := lake.Summary(snapshot).Operation; {
+		case operation == table.OpReplace || lake.IsEmpty(snapshot):
+		case operation == table.OpAppend:
+			l.first = cmp.Or(l.first, snapshot.SnapshotID)
+			l.files += counter(snapshot, "added-data-files")
+			l.bytes += counter(snapshot, "added-files-size")
+		case s.SkipChanges:
+			l.warning = fmt.Sprintf("%s: skipped snapshot %d, which deletes or overwrites rows", s.Identity(),
+				snapshot.SnapshotID)
+		default:
+			l.cursor, l.changes = cursorAt(snapshot), true
+			return l
+		}
+	}
+	return l
+}
+
+func (l listing) appendSplits(splits []connectors.Split, version string) []connectors.Split {
+	add := func(split connectors.Split, format string, args ...any) {
+		split.ID, split.Version, split.Bounded = connectors.SplitID(fmt.Sprintf(format, args...)), version, true
+		splits = append(splits, split)
+	}
+	parts := min(l.files, maxParts)
 	for part := range parts {
-		id := fmt.Sprintf(partFormat, listed.from, listed.to, part+1, parts)
-		splits = append(splits, connectors.Split{ID: connectors.SplitID(id), Version: cursor.Version, Bounded: true,
-			Bytes: size / parts})
+		add(connectors.Split{Bytes: l.bytes / parts}, partFormat, l.first, l.cursor.id, part+1, parts)
 	}
-	cursor.ID = connectors.SplitID(fmt.Sprintf(cursorFormat, listed.to))
-	return append(splits, cursor), blocked, nil
+	if l.changes {
+		var earlier []connectors.SplitID
+		for _, split := range splits {
+			earlier = append(earlier, split.ID)
+		}
+		add(connectors.Split{After: earlier}, changeFormat, l.cursor.id)
+	}
+	add(connectors.Split{Ended: true, Warning: l.warning}, cursorFormat, l.cursor.id, l.cursor.sequence, l.cursor.millis)
+	return splits
 }
 
 // counter returns a count in the summary of a snapshot, which may be nil. An unknown count is 1.
@@ -228,32 +292,26 @@ func counter(s *table.Snapshot, name string) int64 {
 // Discover implements connectors.Discoverer.
 func (s Source) Discover(ctx context.Context, env connectors.Env, known []connectors.Split) (
 	splits []connectors.Split, err error) {
-	var cursor connectors.Split
-	var after int64
+	var after cursor
+	listed := false
 	for _, split := range known {
-		if _, err := fmt.Sscanf(string(split.ID), cursorFormat, &after); err == nil {
-			cursor = split
+		if _, err := fmt.Sscanf(string(split.ID), cursorFormat, &after.id, &after.sequence, &after.millis); err == nil {
+			listed = true
 		} else if !split.Ended {
 			splits = append(splits, split)
 		}
 	}
 	err = s.shared(ctx, env, func(shared *sharedTable) error {
-		t := shared.table
-		if err := t.Load(ctx); err != nil {
+		err := shared.table.Load(ctx)
+		if err != nil {
 			return err
 		}
-		if cursor.ID == "" {
+		if !listed {
 			return &connectors.Fatal{Err: invalidf("the checkpoint does not say which snapshots have been read")}
 		}
-		added, blocked, err := s.splitsAfter(t, after, env.SkipLost)
-		// The rows before a blocking snapshot are read first.
-		if err == nil && len(splits) == 0 && len(added) == 1 {
-			err = blocked
-		}
-		if err != nil {
+		if splits, err = s.splitsAfter(shared.table, after, splits, env.SkipLost); err != nil {
 			return &connectors.Fatal{Err: err}
 		}
-		splits = append(splits, added...)
 		return nil
 	})
 	return splits, s.explain(err)

@@ -3,6 +3,8 @@ package iceberg
 import (
 	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"github.com/apache/iceberg-go/table"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 )
 
 // follower reads a source as the engine does.
@@ -81,12 +84,25 @@ func TestSourceFollowsAppends(t *testing.T) {
 	publish(t, s, 30, schema, "30|c")
 	publish(t, s, 31, schema, "1|changed")
 	publish(t, s, 32, schema, "32|c")
-	all.poll("30|c")
-	all.fails("deletes or overwrites")
+	splits, err := all.source.Discover(t.Context(), all.env, all.known)
+	if must(t, err); len(splits) != 3 || !slices.Equal(splits[1].After, []connectors.SplitID{splits[0].ID}) {
+		t.Fatalf("got the splits %v, want rows, a change after them, and the cursor", splits)
+	}
+	all.read(splits[:1], "30|c")
+	all.known, err = all.source.Discover(t.Context(), all.env, splits)
+	if must(t, err); len(all.known) != 2 {
+		t.Fatalf("got the splits %v, want none after the change", all.known)
+	}
+	_, err = all.source.Open(t.Context(), all.env, schema, all.known[0], "")
+	expectInvalid(t, err, "deletes or overwrites")
+	all.source.SkipChanges = true
+	all.poll("32|c")
 	if warning := latest.poll("30|c 32|c"); !strings.Contains(warning, "skipped snapshot") {
 		t.Errorf("the warning is %q", warning)
 	}
-	_, _, err := Source{Table: s.Table, Start: first}.Describe(t.Context(), connectors.Env{})
+	_, _, err = Source{Table: s.Table, Start: "123"}.Describe(t.Context(), connectors.Env{})
+	expectInvalid(t, err, "in the table's history")
+	_, _, err = Source{Table: s.Table, Start: first}.Describe(t.Context(), connectors.Env{})
 	expectInvalid(t, err, "deletes or overwrites")
 }
 
@@ -108,6 +124,51 @@ func TestExpiredSnapshotsAreLost(t *testing.T) {
 	if _, lost := errors.AsType[*connectors.Lost](err); !lost {
 		t.Errorf("a split of an expired snapshot opens with the error %v", err)
 	}
+}
+
+// pyiceberg removes the reference to a parent that expires.
+func TestSnapshotsWithoutParents(t *testing.T) {
+	schema := schemaOf(t, "k int64")
+	s := ready(t, &Sink{KeepSnapshots: time.Nanosecond}, schema)
+	add := func(k uint64) {
+		publish(t, s, k, schema, fmt.Sprint(k))
+		version, err := os.ReadFile(s.URL + "/metadata/version-hint.text")
+		must(t, err)
+		name := fmt.Sprintf("%s/metadata/v%s.metadata.json", s.URL, version)
+		text, err := os.ReadFile(name)
+		must(t, errors.Join(err, os.WriteFile(name, regexp.MustCompile(`"parent-snapshot-id":\d+,`).ReplaceAll(text, nil), 0o600)))
+	}
+	add(1)
+	f := follow(t, Source{Table: s.Table}, "1")
+	add(2)
+	f.poll("2")
+	add(3)
+	add(4)
+	f.fails("have expired")
+	f.env.SkipLost = true
+	f.poll("4")
+}
+
+// The files of a table from Hive lack its partition columns.
+func TestPartitionValuesFillMissingColumns(t *testing.T) {
+	schema := schemaOf(t, "k int64; p string; n int32; day date")
+	s := ready(t, &Sink{PartitionBy: []string{"p", "n", "day"}}, schema)
+	publish(t, s, 1, schema, "0|hive|7|2024-02-29")
+	at := load(t, s.Table)
+	files, err := at.Files(t.Context(), 0)
+	must(t, err)
+	columns, err := table.SchemaToArrowSchema(ice.NewSchema(0, at.CurrentSchema().Field(0)), nil, true, false)
+	must(t, err)
+	w := &fileWriter{table: at, schema: columns, tag: lake.Tag(files[0].FilePath())}
+	must(t, errors.Join(w.write(partitionOf(files[0]), batchOf(t, columns, "1"), true), w.flush(t.Context())))
+	must(t, at.Commit(t.Context(), lake.Change{Added: w.done}))
+	want := []string{"0|hive|7|2024-02-29", "1|hive|7|2024-02-29"}
+	expect(t, s.Table, want...)
+	for n := range uint64(filesPerMerge - 2) { // a compaction follows
+		want = append(want, want[0])
+		publish(t, s, n+2, schema, want[0])
+	}
+	expect(t, s.Table, want...)
 }
 
 func TestRenamedColumnsAreFollowed(t *testing.T) {

@@ -6,7 +6,9 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 
 	ice "github.com/apache/iceberg-go"
 
@@ -35,6 +37,7 @@ type writer struct {
 	Job     string            `json:"job"`
 	Run     string            `json:"run"`
 	Sink    string            `json:"sink"`
+	Key     []string          `json:"key,omitempty"`   // of its last output
 	Outputs map[string]uint64 `json:"outputs"`         // the last number by range
 	Rows    int64             `json:"rows,omitempty"`  // that it has appended
 	Undone  [2]uint64         `json:"undone,omitzero"` // the first and last output that a restore has made void
@@ -85,6 +88,39 @@ func (s *state) mayPublish(id connectors.OutputID) error {
 			"your options", id.Run, id.Job)
 	}
 	return nil
+}
+
+// checkKey returns an error if the run has written the rows of a table by another key than the given one.
+// They would be neither unique by the new key, nor replaced.
+func (s *state) checkKey(env connectors.Env, key []string) (err error) {
+	for _, w := range s.Writers {
+		switch {
+		case w.Job != env.Job || w.Run != env.Run:
+		case len(key) == 0 || slices.Equal(slices.Sorted(slices.Values(w.Key)), slices.Sorted(slices.Values(key))):
+			return nil
+		default:
+			err = invalidf("its rows were written with the key %v, and %v would not replace them: write to a new "+
+				"table, delete all rows, or start over with --fresh", w.Key, key)
+		}
+	}
+	return err
+}
+
+// isRolledBack reports whether another engine has reset the table to before the last output of a writer.
+func (w *writer) isRolledBack(t *lake.Table) bool {
+	for _, last := range t.Snapshots() {
+		properties := lake.Summary(&last).Properties
+		if number, _ := strconv.ParseUint(properties[outputProperty], 10, 64); properties[writerProperty] != w.tag() ||
+			!slices.Contains(slices.Collect(maps.Values(w.Outputs)), number) {
+			continue
+		}
+		for s := range t.Ancestors(t.CurrentSnapshot()) {
+			if s.SequenceNumber <= last.SequenceNumber {
+				return s.SnapshotID != last.SnapshotID
+			}
+		}
+	}
+	return false
 }
 
 // commit commits a change together with the state.

@@ -13,6 +13,7 @@ import (
 	ice "github.com/apache/iceberg-go"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
@@ -156,6 +157,12 @@ func (u *upsert) searchFile(ctx context.Context, sets []keySet, f ice.DataFile) 
 // readKeys yields the keys of all rows of a file, including the deleted ones.
 func (u *upsert) readKeys(ctx context.Context, f ice.DataFile, yield func(rowkey.Column)) error {
 	return scanColumns(ctx, u.table, f, u.fields, func(columns []arrow.Array) error {
+		for k, c := range columns {
+			if c.DataType().ID() == arrow.NULL {
+				columns[k] = batch.Nulls(u.key.Field(k).Type, c.Len())
+				c.Release()
+			}
+		}
 		rows := array.NewRecordBatch(namedAs(u.key, columns), columns, int64(columns[0].Len()))
 		key, err := conform.Batch(rows, u.key, false)
 		if err != nil {

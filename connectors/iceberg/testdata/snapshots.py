@@ -1,9 +1,10 @@
 """Reads the snapshots of a table with DuckDB and with pyiceberg.
 
-Usage: snapshots.py FOLDER QUERY MOST
+Usage: snapshots.py FOLDER QUERY MOST [FILTER]
 
 Runs QUERY on the rows of each snapshot, as the table t, and prints one JSON object for each snapshot and
 reader. If there are more than MOST snapshots, it reads a sample that includes the latest.
+pyiceberg applies FILTER to its scan, as DuckDB does with the predicates of QUERY.
 """
 
 import json
@@ -23,7 +24,7 @@ for package in duckdb_extension_avro, duckdb_extension_iceberg:
 table = StaticTable.from_metadata(folder)
 snapshots = sorted(table.snapshots(), key=lambda s: s.sequence_number)
 for s in snapshots[:: -(1 + (len(snapshots) - 1) // most)][::-1]:
-    db.register("arrow", table.scan(snapshot_id=s.snapshot_id).to_arrow())
+    db.register("arrow", table.scan(*sys.argv[4:], snapshot_id=s.snapshot_id).to_arrow())
     scan = f"iceberg_scan('{folder}', snapshot_from_id = {s.snapshot_id})"
     for reader, relation in ("pyiceberg", "arrow"), ("DuckDB", scan):
         rows = db.sql(f"select to_json(q) from (with t as (from {relation}) {query}) q").fetchall()

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 
@@ -61,6 +62,9 @@ func (t *Table) Commit(ctx context.Context, c Change) error {
 	if err != nil {
 		return err
 	}
+	for i, m := range manifests {
+		manifests[i] = withEmptyBounds(m)
+	}
 	var list bytes.Buffer
 	err = iceberg.WriteManifestList(2, &list, s.SnapshotID, s.ParentSnapshotID, &s.SequenceNumber, 0, manifests)
 	if err == nil {
@@ -77,6 +81,40 @@ func (t *Table) Commit(ctx context.Context, c Change) error {
 		updates = append(updates, table.NewSetPropertiesUpdate(c.Properties))
 	}
 	return t.Update(ctx, nil, updates)
+}
+
+// withEmptyBounds keeps a partition bound that is the empty string. iceberg-go would write it as null, for
+// which readers skip the whole manifest.
+func withEmptyBounds(m iceberg.ManifestFile) iceberg.ManifestFile {
+	fields, found := m.Partitions(), false
+	for _, f := range fields {
+		for _, bound := range []*[]byte{f.LowerBound, f.UpperBound} {
+			if bound != nil && *bound == nil {
+				*bound, found = []byte{}, true
+			}
+		}
+	}
+	if !found {
+		return m
+	}
+	return iceberg.NewManifestFile(2, m.FilePath(), m.Length(), m.PartitionSpecID(), m.SnapshotID()).
+		SequenceNum(m.SequenceNum(), m.MinSequenceNum()).Content(m.ManifestContent()).KeyMetadata(m.KeyMetadata()).
+		AddedFiles(m.AddedDataFiles()).ExistingFiles(m.ExistingDataFiles()).DeletedFiles(m.DeletedDataFiles()).
+		AddedRows(m.AddedRows()).ExistingRows(m.ExistingRows()).DeletedRows(m.DeletedRows()).Partitions(fields).Build()
+}
+
+var avroName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+
+// withAvroNames replaces the names that a manifest cannot have. Readers match partition fields by ID.
+func withAvroNames(spec *iceberg.PartitionSpec) iceberg.PartitionSpec {
+	var fields []iceberg.PartitionField
+	for _, f := range spec.Fields() {
+		if !avroName.MatchString(f.Name) {
+			f.Name = fmt.Sprint("_partition_", f.FieldID)
+		}
+		fields = append(fields, f)
+	}
+	return iceberg.NewPartitionSpecID(spec.ID(), fields...)
 }
 
 func valueOf[T any](p *T) (v T) {
@@ -172,8 +210,8 @@ func (t *Table) writeManifests(ctx context.Context, c Change, parent *table.Snap
 func (t *Table) writeManifest(ctx context.Context, kind manifestKind, snapshot int64, files []File,
 	removed map[string]bool) (iceberg.ManifestFile, error) {
 	var body bytes.Buffer
-	w, err := iceberg.NewManifestWriter(2, &body, *t.PartitionSpecByID(int(kind.spec)), t.CurrentSchema(), snapshot,
-		iceberg.WithManifestWriterContent(kind.content))
+	w, err := iceberg.NewManifestWriter(2, &body, withAvroNames(t.PartitionSpecByID(int(kind.spec))),
+		t.CurrentSchema(), snapshot, iceberg.WithManifestWriterContent(kind.content))
 	for i := 0; i < len(files) && err == nil; i++ {
 		switch f := files[i]; {
 		case f.entry == nil:
