@@ -72,6 +72,20 @@ func TestIcebergTablesAreReadAndWrittenOnce(t *testing.T) {
 	}
 }
 
+func TestNamesFromJSONAreKept(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("a.jsonl", []byte(`{"eventType": 1, "repo": {"fullName": "x"}, "": 2}`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	s := sql.Open(sql.Options{}).Session()
+	if got := csvOf(t, s, "select eventtype, repo.fullname from 'a.jsonl'"); got != "eventType,fullName\n1,x\n" {
+		t.Errorf("got %q", got)
+	}
+	if got := csvOf(t, s, "select n from 'a.jsonl' t(a, b, n)"); got != "n\n2\n" {
+		t.Errorf("the column without a name has %q", got)
+	}
+}
+
 func TestExplainWarnsOfStateWithoutLimit(t *testing.T) {
 	s := sql.Open(sql.Options{}).Session()
 	csvOf(t, s, `create table bid (watermark for dateTime as dateTime - interval '4 seconds')

@@ -195,6 +195,10 @@ func (p *parser) tableElement(t *CreateTable) {
 		p.primaryKey(t, p.columnList())
 	case p.take("watermark", "for"):
 		t.Watermark = &Watermark{Column: p.ident()}
+		if p.sees(".") {
+			p.fail("a watermark needs a top-level column: compute one from the field, as in (ts AS meta.ts, " +
+				"WATERMARK FOR ts AS ts)")
+		}
 		p.expect("as")
 		t.Watermark.Expr = p.expr()
 	case p.sees("like") && p.peek(2).key == ")":

@@ -159,7 +159,7 @@ func isEventTime(n *algebra.Node, column string) bool {
 	i := slices.IndexFunc(n.Exprs, func(e plan.Expr) bool { return e.Name == column && e.Op == plan.OpCol })
 	switch n.Op {
 	case algebra.ScanOp:
-		return i >= 0 && n.Exprs[i].Column == n.Table.EventTime
+		return i >= 0 && n.Table.EventTime != "" && n.Exprs[i].Column == n.Table.EventTime
 	case algebra.ProjectOp:
 		return i >= 0 && isEventTime(n.Inputs[0], n.Exprs[i].Column)
 	case algebra.FilterOp, algebra.UnionOp, algebra.UnnestOp:

@@ -65,7 +65,7 @@ func (c *Columns) breakpoints(e plan.Expr) (times []plan.Expr, ok bool) {
 			age := plan.Lit(time.Microsecond).Mul(plan.Cast(plan.Cast(value, types.Interval), types.Int64))
 			clock, value = clock.Args[0], plan.Cast(clock.Args[1], types.TimestampTZ).Add(age)
 		}
-		if t, _ := c.TypeOf(value); t != nil && t.ID() == arrow.DATE32 {
+		if t, _ := c.TypeOf(value); t != nil && (t.ID() == arrow.DATE32 || t.ID() == arrow.TIMESTAMP) {
 			value = plan.If(plan.Call("isfinite", value), value, nil)
 		}
 		if value = plan.Cast(value, types.TimestampTZ); !atValue {

@@ -131,7 +131,7 @@ func scanTraits(n *Node) traits {
 		t.offsets = map[string]span{}
 	}
 	for _, e := range n.Exprs {
-		if e.Column == n.Table.EventTime && !t.changes {
+		if t.offsets != nil && e.Column == n.Table.EventTime {
 			t.offsets[e.Name] = span{}
 		}
 	}

@@ -98,13 +98,14 @@ func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source 
 			b.unscaled = append(b.unscaled, e.Column)
 		}
 		b.narrow[e.Name] = t.Schema.Field(i).Metadata.FindKey(narrowKey) >= 0
-		b.eventTimes[e.Name] = e.Column == t.EventTime
+		b.eventTimes[e.Name] = t.EventTime != "" && e.Column == t.EventTime
 		names.columns = append(names.columns, Output{Name: e.Column, Column: e.Name})
 		if slices.Contains(t.Key, e.Column) {
 			names.key = append(names.key, e.Name)
 		}
 	}
-	if i := slices.IndexFunc(n.Exprs, func(e plan.Expr) bool { return e.Column == t.ProcTime }); i >= 0 {
+	isClock := func(e plan.Expr) bool { return t.ProcTime != "" && e.Column == t.ProcTime }
+	if i := slices.IndexFunc(n.Exprs, isClock); i >= 0 {
 		clock := b.procTime().As(n.Exprs[i].Name)
 		n.Exprs, b.procTimes[clock.Name] = slices.Delete(n.Exprs, i, i+1), true
 		n = n.Extend(b.Convert(clock, b.Type(clock.Name)).As(clock.Name))

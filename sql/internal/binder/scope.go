@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
@@ -115,7 +117,13 @@ func (b *Binder) fields(e plan.Expr, name string, path []plan.Identifier) (plan.
 		return e, name, false
 	}
 	for _, id := range path {
-		e, name = id.FieldOf(e), parser.Ident{Identifier: id}.Normalized()
+		name = parser.Ident{Identifier: id}.Normalized()
+		if s, ok := b.typeOrNull(e).(*arrow.StructType); ok { // a field keeps its spelling, as a column does
+			if found := Find(s.Fields(), func(f arrow.Field) string { return f.Name }, id); len(found) == 1 {
+				name = s.Field(found[0]).Name
+			}
+		}
+		e = id.FieldOf(e)
 	}
 	return e, name, true
 }
@@ -180,7 +188,8 @@ func (b *Binder) noColumn(n *parser.Name, s *scope) {
 	}
 	first, last := n.Parts[0], n.Parts[len(n.Parts)-1]
 	if len(n.Parts) > 1 && tables != nil && !slices.Contains(tables, strings.ToLower(first.Name)) {
-		b.fail(n, parser.UndefinedTable, "FROM has no table %q here%s", first.Name, base.DidYouMean(first.Name, tables))
+		b.fail(n, parser.UndefinedTable, "FROM has no table or nested column %q here%s", first.Name,
+			base.DidYouMean(first.Name, slices.Concat(tables, columns)))
 	}
 	hint := base.DidYouMean(last.Name, columns)
 	if hint == "" && last.Quoted && len(n.Parts) == 1 {

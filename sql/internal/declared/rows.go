@@ -82,7 +82,7 @@ func (r *Rows) annotate(described *arrow.Schema) {
 func (r *Rows) Convert(s *sabot.Stream) *sabot.Stream {
 	if added := r.added(); len(added) > 0 {
 		for i, e := range added {
-			added[i].IsTime = e.Name == r.EventTime && !r.Changing
+			added[i].IsTime = r.EventTime != "" && e.Name == r.EventTime && !r.Changing
 		}
 		s = s.Add(added...)
 	}
@@ -166,7 +166,7 @@ func (s *Source) compute(r *Rows, stored []arrow.Field, columns []plan.Expr, env
 		fields, all = slices.Insert(fields, i, f), slices.Insert(all, i, value.As(f.Name))
 	}
 	r.Schema = arrow.NewSchema(fields, nil)
-	r.Columns = slices.DeleteFunc(all, func(e plan.Expr) bool { return e.Name == r.ProcTime })
+	r.Columns = slices.DeleteFunc(all, func(e plan.Expr) bool { return r.ProcTime != "" && e.Name == r.ProcTime })
 	return nil
 }
 
