@@ -81,7 +81,7 @@ func run(ctx context.Context, f function) error {
 		}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	servers := &servers{ended: cancel}
+	servers := &servers{ended: cancel, log: &console{to: os.Stderr}}
 	defer servers.stop()
 
 	// The bucket must exist before the function starts.
@@ -102,7 +102,7 @@ func run(ctx context.Context, f function) error {
 		return err
 	}
 	// Print the addresses only after a successful invocation, so that they signal readiness.
-	s := schedule{every: every, url: "http://" + addr + invokeapi.Path}
+	s := schedule{every: every, url: "http://" + addr + invokeapi.Path, log: servers.log}
 	if err := untilReady(ctx, s.invoke); err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 )
@@ -17,6 +16,7 @@ import (
 type schedule struct {
 	every time.Duration
 	url   string
+	log   *console
 }
 
 // run invokes the function periodically until ctx is done.
@@ -29,7 +29,7 @@ func (s schedule) run(ctx context.Context) error {
 			return context.Cause(ctx)
 		case <-ticks.C:
 			if err := s.invoke(ctx); err != nil && ctx.Err() == nil {
-				fmt.Fprintln(os.Stderr, "error:", err)
+				s.log.print(err.Error())
 			}
 		}
 	}
@@ -52,9 +52,9 @@ func (s schedule) invoke(ctx context.Context) error {
 		return err
 	}
 	// The emulator may report a function's error or timeout with status 200, so the body decides.
-	var reply struct{ Why string }
+	var reply struct{ Why, ErrorMessage string }
 	if json.Unmarshal(body, &reply) != nil || reply.Why == "" {
-		return fmt.Errorf("%w: %s", errFunction, cmp.Or(string(body), response.Status))
+		return fmt.Errorf("%w: %s", errFunction, cmp.Or(reply.ErrorMessage, string(body), response.Status))
 	}
 	return nil
 }

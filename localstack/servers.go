@@ -17,6 +17,7 @@ const grace = 5 * time.Second
 // servers supervises the stack's child processes.
 type servers struct {
 	ended   context.CancelCauseFunc // called when any child exits
+	log     *console
 	running []*exec.Cmd
 	done    sync.WaitGroup
 }
@@ -25,7 +26,9 @@ type servers struct {
 func (s *servers) start(path string, args []string, more ...string) error {
 	cmd := exec.Command(path, args...)
 	cmd.Env = append(os.Environ(), more...)
-	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
+	log := &lineWriter{to: s.log}
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.WaitDelay = 100 * time.Millisecond // a function that outlives the emulator keeps the pipe open
 	// A separate process group shields the child from Ctrl-C, and lets stop signal its descendants.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
