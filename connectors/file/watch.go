@@ -176,8 +176,8 @@ func (s Source) describeWatched(ctx context.Context, env connectors.Env) (*arrow
 	}
 	if schema == nil && err == nil {
 		err = sabot.WithKind(sabot.Invalid, &noMatchError{fmt.Errorf("%s has no files yet, so the types of the "+
-			"columns are unknown: declare them (columns in a job file, Schema in Go), or start the job when there is "+
-			"a file", s.URL)})
+			"columns are unknown: add a file, or declare them (a column list in SQL, columns in a job file, "+
+			"Schema in Go)", s.URL)})
 	}
 	if err != nil {
 		return nil, nil, err

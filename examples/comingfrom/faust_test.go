@@ -179,7 +179,7 @@ func TestPostThenQuery(t *testing.T) {
 		reply, err := http.Post("http://"+address, "application/json", strings.NewReader(`{"account": "ann", "cents": 250}`))
 		check(t, err)
 		check(t, reply.Body.Close())
-		got := query(t, o, "shop", "select cents from shop.totals where account = 'ann'")
+		got := query(t, o, "accounts", "select cents from accounts.totals where account = 'ann'")
 		if want := fmt.Sprintf("cents\n%d\n", 250*i); got != want {
 			t.Fatalf("after request %d with status %d, the view has %q, want %q", i, reply.StatusCode, got, want)
 		}

@@ -96,6 +96,7 @@ func (p *archive) build(to string) error {
 		"-tags=disable_grpc_modules,lambda.norpc", "-o", to, cmp.Or(p.program, defaultPackage))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+p.arch)
 	cmd.Stderr = os.Stderr
+	fmt.Fprintf(os.Stderr, "Compiling for linux/%s. The first build takes several minutes.\n", p.arch)
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("build %s: %w", cmp.Or(p.program, defaultPackage), err)
 	}
