@@ -184,11 +184,11 @@ func evolve(ctx context.Context, t *lake.Table, rows []arrow.Field, allowed, dry
 			nextID).(*ice.StructType)
 		switch {
 		case !ok && (was.Type.Type() == "uuid" || was.Type.Type() == "fixed"):
-			problems = append(problems, invalidf("column %q is %s, which the sink cannot write: use a string or binary "+
-				"column instead", f.Name, was.Type))
+			problems = append(problems, invalidf("column %q is %s, which the sink cannot write: use a "+
+				"string or binary column instead", f.Name, was.Type))
 		case !ok:
-			problems = append(problems, invalidf("column %q is %s, which cannot hold the job's %s: cast it in the job, "+
-				"give it another name, or write to a new table", f.Name, was.Type, f.Type))
+			problems = append(problems, invalidf("column %q is %s, which cannot hold the job's %s: cast it "+
+				"in the job, give it another name, or write to a new table", f.Name, was.Type, f.Type))
 		case allowed || wide.Equals(&ice.StructType{FieldList: fields}):
 			fields = wide.FieldList
 		default:

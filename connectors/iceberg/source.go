@@ -276,7 +276,8 @@ func (l listing) appendSplits(splits []connectors.Split, version string) []conne
 		}
 		add(connectors.Split{After: earlier}, changeFormat, l.cursor.id)
 	}
-	add(connectors.Split{Ended: true, Warning: l.warning}, cursorFormat, l.cursor.id, l.cursor.sequence, l.cursor.millis)
+	add(connectors.Split{Ended: true, Warning: l.warning}, cursorFormat,
+		l.cursor.id, l.cursor.sequence, l.cursor.millis)
 	return splits
 }
 
