@@ -65,7 +65,7 @@ func parse(tree fs.FS) (users, error) {
 				return fs.SkipDir
 			}
 		}
-		if path.Ext(name) != ".go" {
+		if d.IsDir() || path.Ext(name) != ".go" { // make docs writes folders with such names
 			return nil
 		}
 		source, err := fs.ReadFile(tree, name)
