@@ -41,8 +41,6 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 	return all, nil
 }
 
-func (db *DB) jobs() *published.Jobs { return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job} }
-
 // jobView returns the view of a job that a name denotes, or nil if the name is not in the schema of
 // a job.
 func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.Table, error) {

@@ -25,40 +25,6 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// relation is a table or a view of a DB. Exactly one of table, view, materialized and external is
-// set.
-type relation struct {
-	name      string
-	schema    *arrow.Schema
-	uses      []*relation // the relations that a view names
-	protected bool        // restricted sessions cannot drop or replace it
-	// textual has the stored columns that are strings standing for another type.
-	textual map[string]connectors.TextualType
-
-	table        *memoryTable
-	view         *binder.View
-	materialized *materializedView
-	external     *declared.Table
-}
-
-// kind returns the name of the kind in SQL.
-func (r *relation) kind() string {
-	switch {
-	case r.view != nil:
-		return "view"
-	case r.materialized != nil:
-		return "materialized view"
-	}
-	return "table"
-}
-
-func (r *relation) close() error {
-	if r.materialized == nil {
-		return nil
-	}
-	return r.materialized.flow.Close()
-}
-
 // lookup returns the relation with a name. The caller holds the lock.
 func (db *DB) lookup(name []parser.Ident) (*relation, error) {
 	id := name[len(name)-1]

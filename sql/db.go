@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -121,3 +122,13 @@ func (s *Session) timeZone() string {
 func (x *execution) env() connectors.Env {
 	return connectors.Env{Job: "sql", Log: slog.New(slog.DiscardHandler), Now: x.db.opt.Now}
 }
+
+// variable returns the value of ${name} in an option.
+func (db *DB) variable(name string) (string, bool) {
+	if value, ok := db.opt.Variables[name]; ok {
+		return value, true
+	}
+	return os.LookupEnv(name)
+}
+
+func (db *DB) jobs() *published.Jobs { return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job} }

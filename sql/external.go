@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -17,14 +16,6 @@ import (
 	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
-
-// variable returns the value of ${name} in an option.
-func (db *DB) variable(name string) (string, bool) {
-	if value, ok := db.opt.Variables[name]; ok {
-		return value, true
-	}
-	return os.LookupEnv(name)
-}
 
 // createExternal declares a table with a connector, which is not contacted until the table is used.
 func (x *execution) createExternal(name string, c *parser.CreateTable) error {

@@ -8,11 +8,6 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
-// Inputs records the versions of the tables, files and jobs that one run of a query reads.
-type Inputs struct {
-	changed []func(context.Context) bool
-}
-
 // Changed reports whether another run may have a different result. It is always true for a query
 // that reads the clock, the list of jobs, or a connector other than files. It is also true if an
 // input cannot be checked, so that the next run reports the error.

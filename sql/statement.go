@@ -1,6 +1,8 @@
 package sql
 
 import (
+	"context"
+
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -22,4 +24,9 @@ func Parse(file, source string) (all []Statement, err error) {
 		all = append(all, Statement{File: file, Source: source, Tree: tree})
 	}
 	return all, Statement{File: file, Source: source}.locate(err)
+}
+
+// Inputs records the versions of the tables, files and jobs that one run of a query reads.
+type Inputs struct {
+	changed []func(context.Context) bool
 }

@@ -17,28 +17,6 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// materializedView is a query whose job stays open. Writes only queue their changes. The view takes
-// them at the next FLUSH, or when it is read.
-type materializedView struct {
-	query   string
-	flow    *inline.Flow
-	sink    *resultSink
-	scans   map[string]*relation // by source of the job
-	pending []change
-	rows    *bag
-	cached  []arrow.RecordBatch // rows as batches; nil if they have changed since
-
-	failure error // makes the view unreadable
-	broken  bool  // the failure is permanent, and not one of a row that may be deleted
-}
-
-// change is a batch of inserted or deleted rows of a relation.
-type change struct {
-	of   *relation
-	rows arrow.RecordBatch
-	sign int8
-}
-
 func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag string, err error) {
 	catalog := x.snapshot(ctx)
 	env := binder.Env{Zone: x.timeZone()}

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"runtime/debug"
 	"slices"
-	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/parquet/metadata"
@@ -32,15 +31,6 @@ func (s *Sink) budgets() budgets {
 		pendingKeys: min(memory/12, 128<<20),
 		cachedKeys:  min(memory/16, 128<<20),
 	}
-}
-
-// fieldID returns the ID of a field of a Parquet file, or -1.
-func fieldID(f arrow.Field) int {
-	text, _ := f.Metadata.GetValue(table.ArrowParquetFieldIDKey)
-	if id, err := strconv.Atoi(text); err == nil {
-		return id
-	}
-	return -1
 }
 
 // fileWriter writes data files, one for each partition at a time. Files are in memory until they are

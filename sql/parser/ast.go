@@ -122,3 +122,11 @@ type Bound struct {
 	Direction int  // -1: preceding, 0: current row, 1: following
 	Offset    Expr // nil: unbounded, or the current row
 }
+
+// fieldsOf returns the fields of a row constructor, or nil for any other node.
+func fieldsOf(e Expr) []Expr {
+	if o, ok := e.(*Operation); ok && o.Op == "row" {
+		return o.Args
+	}
+	return nil
+}

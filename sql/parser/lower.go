@@ -202,14 +202,6 @@ func (l *Lowering) operation(o *Operation) plan.Expr {
 	return plan.Expr{Op: plan.OpCall, Func: op, Args: l.lowerAll(a)}
 }
 
-// fieldsOf returns the fields of a row constructor, or nil for any other node.
-func fieldsOf(e Expr) []Expr {
-	if o, ok := e.(*Operation); ok && o.Op == "row" {
-		return o.Args
-	}
-	return nil
-}
-
 // rowConnectives combine the results of an operator that applies to rows field by field.
 var rowConnectives = map[string]string{
 	"=": "and", "!=": "or", "is distinct from": "or", "is null": "and", "is not null": "and",

@@ -1,0 +1,66 @@
+package sql
+
+import (
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/worker/inline"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
+)
+
+// relation is a table or a view of a DB. Exactly one of table, view, materialized and external is
+// set.
+type relation struct {
+	name      string
+	schema    *arrow.Schema
+	uses      []*relation // the relations that a view names
+	protected bool        // restricted sessions cannot drop or replace it
+	// textual has the stored columns that are strings standing for another type.
+	textual map[string]connectors.TextualType
+
+	table        *memoryTable
+	view         *binder.View
+	materialized *materializedView
+	external     *declared.Table
+}
+
+// kind returns the name of the kind in SQL.
+func (r *relation) kind() string {
+	switch {
+	case r.view != nil:
+		return "view"
+	case r.materialized != nil:
+		return "materialized view"
+	}
+	return "table"
+}
+
+func (r *relation) close() error {
+	if r.materialized == nil {
+		return nil
+	}
+	return r.materialized.flow.Close()
+}
+
+// materializedView is a query whose job stays open. Writes only queue their changes. The view takes
+// them at the next FLUSH, or when it is read.
+type materializedView struct {
+	query   string
+	flow    *inline.Flow
+	sink    *resultSink
+	scans   map[string]*relation // by source of the job
+	pending []change
+	rows    *bag
+	cached  []arrow.RecordBatch // rows as batches; nil if they have changed since
+
+	failure error // makes the view unreadable
+	broken  bool  // the failure is permanent, and not one of a row that may be deleted
+}
+
+// change is a batch of inserted or deleted rows of a relation.
+type change struct {
+	of   *relation
+	rows arrow.RecordBatch
+	sign int8
+}
