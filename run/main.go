@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/alecthomas/kong"
-	"github.com/dustin/go-humanize"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
@@ -237,8 +236,8 @@ func (o mainOptions[P]) execute(ctx context.Context, params P, opt Options, stdo
 		onStop = "Drained " + res.position() + ", except for the rows above. A changed job can resume."
 	}
 	if opt.UntilIdle {
-		onStop = fmt.Sprintf("Read all available input: %s rows so far. The next run continues from checkpoint %d.",
-			humanize.Comma(res.RowsRead), res.Epoch)
+		onStop = fmt.Sprintf("Read all available input: %s so far. The next run continues from checkpoint %d.",
+			plural(res.RowsRead, "row"), res.Epoch)
 	}
 	if code := printResult(stdout, stderr, res, err, onSignal, onStop); code != exitDone || !res.Finished {
 		return code

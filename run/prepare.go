@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/dustin/go-humanize"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -395,8 +394,8 @@ func (r *jobProcess) takeOver(old *pb.Manifest, graph *planner.Graph, now map[st
 		}
 	}
 	if rows := checkpoint.RowsRead(old); rows > 0 || old.Epoch > 0 {
-		r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d: %s rows read so far.", r.plan.Job, old.Epoch,
-			humanize.Comma(rows)))
+		r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d: %s read so far.", r.plan.Job, old.Epoch,
+			plural(rows, "row")))
 	}
 	return manifest, nil
 }

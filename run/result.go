@@ -191,7 +191,7 @@ func (r Result) Warnings() string {
 }
 
 func (r Result) position() string {
-	return fmt.Sprintf("after checkpoint %d, %s rows read", r.Epoch, humanize.Comma(r.RowsRead))
+	return fmt.Sprintf("after checkpoint %d, %s read", r.Epoch, plural(r.RowsRead, "row"))
 }
 
 // inThisRun qualifies a total to which earlier runs have contributed.

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
-
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -74,8 +72,8 @@ func (r *jobProcess) upgradeJob(ctx context.Context, env connectors.Env, old *pb
 	if err := r.checkSinks(ctx, env, graph, manifest, fresh); err != nil {
 		return nil, nil, err
 	}
-	r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d with a changed graph: %s rows read so far.",
-		r.plan.Job, old.Epoch, humanize.Comma(checkpoint.RowsRead(old))))
+	r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d with a changed graph: %s read so far.",
+		r.plan.Job, old.Epoch, plural(checkpoint.RowsRead(old), "row")))
 	for _, text := range changes(d, upgrade.Changed, upgrade.New, upgrade.Removed, upgrade.Dropped) {
 		r.opt.Notice("  " + text)
 	}
