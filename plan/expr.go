@@ -180,6 +180,10 @@ func Extract(part string, v any) Expr {
 	return Expr{Op: OpExtract, Args: []Expr{operand(v)}, Part: part}
 }
 
+// Reinterpret is a function for generated plans. It returns the bytes of its first argument unchecked, with
+// the type of its second. The parser rejects it, because arbitrary bytes are not valid values of most types.
+const Reinterpret = "$reinterpret"
+
 // Call calls a scalar function by its name in job files, as in Call("lower", Col("city")).
 // docs/functions.md lists all functions.
 func Call(name string, args ...any) Expr {

@@ -91,6 +91,9 @@ func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 	if f, ok := registered.Load(name); ok {
 		return f.(function), true
 	}
+	if name == plan.Reinterpret {
+		return function{2, 2, reinterpretOf}, true
+	}
 	f, scalar := functions[name]
 	if !scalar || slices.ContainsFunc(argTypes, isComposite) {
 		for _, name := range []string{name, strings.Replace(name, "json", "jsonb", 1)} {
@@ -180,6 +183,17 @@ func concatCompositeOf(args []node, argTypes []arrow.DataType) (node, arrow.Data
 		return jsonConcatOf(args, argTypes)
 	}
 	return functions["||"].bind(args, argTypes)
+}
+
+// reinterpretOf compiles plan.Reinterpret.
+func reinterpretOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if types.LayoutOf(argTypes[0]) != types.Bytes || types.LayoutOf(argTypes[1]) != types.Bytes {
+		return nil, nil, errors.New("both types must be stored as bytes")
+	}
+	return bytesFunc(func(r *rowCall) error {
+		r.dst = append(r.dst, r.str(0)...)
+		return nil
+	}, args[0]), argTypes[1], nil
 }
 
 // singleElementOf compiles single_element(a), which is the value of a scalar subquery with the rows a.

@@ -19,6 +19,7 @@ import (
 	"github.com/apache/iceberg-go/table/compaction"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
@@ -335,6 +336,22 @@ func TestSinksMove(t *testing.T) {
 		_, err := run.Run(t.Context(), job, o)
 		must(t, err)
 		expect(t, out, want...)
+	}
+}
+
+// Equal intervals are one key in the job, but different strings in the table.
+func TestARespelledKeyReplacesItsRow(t *testing.T) {
+	schema := schemaOf(t, "n int64; term string")
+	in, out, bucket := ready(t, &Sink{}, schema), Table{URL: t.TempDir()}, mem.New()
+	for n, row := range []string{"1|30 days", "2|1 mon", "3|1 mon", "4|720:00:00"} {
+		publish(t, in, uint64(n+1), schema, row)
+		job := sabot.NewJob("j")
+		job.Source("in", Source{Table: in.Table, Watch: time.Second}).
+			Select(sabot.Col("n"), sabot.Cast(sabot.Col("term"), types.Interval).As("term")).
+			KeyBy("term").Top("last", 1, sabot.Desc("n")).Sink("out", &Sink{Table: out, Key: []string{"term"}})
+		_, err := run.Run(t.Context(), job, run.Options{Store: bucket, UntilIdle: true})
+		must(t, err)
+		expect(t, out, row)
 	}
 }
 

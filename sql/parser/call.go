@@ -10,7 +10,7 @@ func ParseSortKey(source string) (SortKey, error) { return parseAll(source, (*pa
 
 // call parses a function call with its clauses.
 func (p *parser) call() Expr {
-	c := &Call{Name: p.next().key}
+	c := &Call{Name: strings.ToLower(p.identifier().Name)}
 	p.expect("(")
 	switch c.Name {
 	case "cast", "try_cast":

@@ -7,17 +7,24 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
 )
 
-// newDistinct returns the implementation of a call with DISTINCT. In every context this is a
+// newDistinct returns the implementation of a call with DISTINCT. Except for sums of intervals, this is a
 // decorator: an aggregate that deduplicates the input of the plain function. It exposes none of the
 // function's algebraic properties, because deduplicated partial results cannot be combined.
 func newDistinct(c call) (aggregate, error) {
 	keys, err := rowstore.NewKeyEncoder(c.in, false, c.col)
 	if err != nil {
 		return nil, err
+	}
+	if types.IsInterval(c.argType()) && (c.Func == plan.SumAgg || c.Func == plan.AvgAgg) {
+		keys.Verbatim = true
+		f := &distinctIntervalSum{KeyEncoder: keys, mean: c.Func == plan.AvgAgg, set: !c.Changelog}
+		return &objectAgg{f: f, set: f.set}, nil
 	}
 	c.Timed = false // a distinct value has no single event time
 	// A frame that only grows sorts its floats like a window, so that both round alike.

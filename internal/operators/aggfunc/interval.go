@@ -6,7 +6,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -89,15 +91,49 @@ func (a *intervalSum) subtract(acc []objstate.Column, i uint32, from []objstate.
 }
 
 func (a *intervalSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
-	t := intervalTotalAt(acc, slot)
+	intervalTotalAt(acc, slot).emit(a.mean, out, col)
+}
+
+func (t intervalTotal) emit(mean bool, out *batch.Builder, col int) {
 	if t.n == 0 {
 		out.AppendNull(col)
 		return
 	}
-	if a.mean && t.n > 1 {
+	if mean && t.n > 1 {
 		t.sum, _ = t.sum.Scale(1, float64(t.n)) // at most half of a sum that fits
 	}
 	out.Append(col, types.IntervalValue(t.sum))
+}
+
+// distinctIntervalSum is sum or avg over distinct intervals. It keeps all values, because the row that
+// retracts 1 month from a set may be the equal 30 days, which a running sum could not subtract.
+type distinctIntervalSum struct {
+	rowstore.KeyEncoder
+	mean bool
+	set  bool // there are no retractions, so identical values are kept once
+}
+
+func (d *distinctIntervalSum) decode(encoded string) accumulator { return decodeList(encoded, d.set) }
+
+func (d *distinctIntervalSum) add(to accumulator, row int32, sign int64) {
+	to.(*valueList).apply(d.Of(row), sign)
+}
+
+// result appends null if the sum overflows, like distinctInWindow.
+func (d *distinctIntervalSum) result(of accumulator, out *batch.Builder, col int) {
+	sorted := d.Last(of.(*valueList).all())
+	defer sorted.Release()
+	values, total, previous, fits := vector.Of(sorted), intervalTotal{}, "", true
+	for i := 0; i < values.Len && fits; i++ {
+		if v := values.String(i); v[:types.IntervalSpanSize] != previous {
+			total, fits = total.plus(intervalTotal{types.IntervalOf(v), 1}, 1)
+			previous = v[:types.IntervalSpanSize]
+		}
+	}
+	if !fits {
+		total = intervalTotal{}
+	}
+	total.emit(d.mean, out, col)
 }
 
 // orInterval extends the result type of sum or avg to intervals.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -19,11 +20,12 @@ import (
 )
 
 // upsertBuffer converts retractions to upserts. It buffers all changes until the barrier, and then
-// emits at most one insert, update or delete per key. It has no checkpointed state.
+// emits at most one insert, update or delete per key, except as in respellsKey. It has no checkpointed state.
 type upsertBuffer struct {
 	operator.Forward
 	name        string
 	key         []string
+	keyForms    []int // the key fields whose equal values may differ in their bytes
 	rows        *rowstore.Rows
 	out         *rowstore.ChangeBuilder
 	buffer      *rowstore.Buffer // the rows of all changes
@@ -46,6 +48,11 @@ func newUpsertBuffer(n *operator.Node, store *objstate.Store) *upsertBuffer {
 	c.rows = rowstore.NewColumnar(n.In[0].Columns.Fields(), 0)
 	c.buffer = rowstore.NewBuffer(c.rows.Schema())
 	c.keys.Offsets = []int32{0}
+	for i, f := range c.rows.Fields {
+		if slices.Contains(c.key, f.Name) && types.HasKeyForm(f.Type) {
+			c.keyForms = append(c.keyForms, i)
+		}
+	}
 	return c
 }
 
@@ -167,9 +174,26 @@ func (c *upsertBuffer) emitKey(changes []uint32, out operator.Collector) error {
 		return nil
 	case is < 0:
 		op, row = connectors.OpDelete, was
+	case was >= 0 && c.respellsKey(was, is):
+		if err := c.emit(connectors.OpDelete, was, out); err != nil {
+			return err
+		}
 	case was >= 0:
 		op = connectors.OpUpdate
 	}
+	return c.emit(op, row, out)
+}
+
+// respellsKey reports whether two changes write their equal keys differently, as in 1 mon and 30 days. A sink
+// that stores keys as text would keep both rows.
+func (c *upsertBuffer) respellsKey(a, b int) bool {
+	return slices.ContainsFunc(c.keyForms, func(field int) bool {
+		return c.rows.Value(rowstore.Ref{Cols: c.buffer.Cols, At: uint32(a)}, field) !=
+			c.rows.Value(rowstore.Ref{Cols: c.buffer.Cols, At: uint32(b)}, field)
+	})
+}
+
+func (c *upsertBuffer) emit(op string, row int, out operator.Collector) error {
 	c.rows.AppendTo(c.out.Builder, 0, c.buffer.Cols, []uint32{uint32(row)})
 	c.out.AppendString(len(c.rows.Fields), op)
 	return c.out.Add(1, 0, c.keyHashes[row], c.keys.At(row), out)

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
@@ -28,12 +29,14 @@ type Order struct {
 	leading  sortColumn // source of abbreviated keys; field is -1 for the event time
 	timeMask int64      // see reverseMask
 	bound    batch.Rows // event times and positions of the bound batch
+	keys     [2][]byte  // scratch for CompareBy
 }
 
 type sortColumn struct {
 	field      int
 	descending bool
 	nullsFirst bool
+	keyForm    arrow.DataType // the column's type if equal values may differ in their bytes, otherwise nil
 }
 
 // Ref refers to slot At of a table or, if Cols is nil, to row At of the bound batch.
@@ -48,7 +51,11 @@ func NewOrder(by []plan.Order, rows *Rows, time int, latest bool) *Order {
 	o := &Order{Rows: rows, Time: time, Position: -1, timeMask: reverseMask(latest)}
 	for _, c := range by {
 		i := slices.IndexFunc(rows.Fields, func(f arrow.Field) bool { return f.Name == c.Column })
-		o.by = append(o.by, sortColumn{i, c.Descending, c.NullsFirst})
+		column := sortColumn{field: i, descending: c.Descending, nullsFirst: c.NullsFirst}
+		if t := rows.Fields[i].Type; types.HasKeyForm(t) {
+			column.keyForm = t
+		}
+		o.by = append(o.by, column)
 	}
 	if len(by) > 0 {
 		o.leading = o.by[0]
@@ -107,6 +114,11 @@ func (o *Order) timeKey(r Ref) int64 {
 func (o *Order) CompareBy(a, b Ref) int {
 	for _, c := range o.by {
 		x, y := o.Rows.Value(a, c.field), o.Rows.Value(b, c.field)
+		if c.keyForm != nil && !x.IsNull() && !y.IsNull() {
+			o.keys[0] = types.AppendKeyForm(o.keys[0][:0], c.keyForm, x.S)
+			o.keys[1] = types.AppendKeyForm(o.keys[1][:0], c.keyForm, y.S)
+			x.S, y.S = text.UnsafeString(o.keys[0]), text.UnsafeString(o.keys[1])
+		}
 		if d := CompareValues(x, y, c.descending); d != 0 {
 			if c.nullsFirst && (x.Kind == nullValue || y.Kind == nullValue) {
 				return -d

@@ -33,7 +33,7 @@ func (c *Columns) Apply(kind plan.JoinKind, left, right *Node, on ...plan.Expr) 
 	}
 	d := &decorrelator{Columns: c, left: left, outer: outer}
 	r := d.push(right)
-	return left.Join(kind, r.node, append(r.matches(nil), on...)...)
+	return left.Join(kind, r.node, append(d.matchesOuter(r), on...)...)
 }
 
 // projectionMayFail reports whether the projections at the top of n may fail. In a scalar subquery,
@@ -127,7 +127,7 @@ func (c *Columns) singleRow(left, right *Node) *Node {
 		if len(r.bindings) == 0 {
 			return left.Join(plan.InnerJoin, r.node)
 		}
-		return withZeroCounts(left.Join(plan.LeftJoin, r.node, r.matches(nil)...), right.Aggs)
+		return withZeroCounts(left.Join(plan.LeftJoin, r.node, d.matchesOuter(r)...), right.Aggs)
 	}
 	return nil
 }

@@ -32,8 +32,21 @@ type unnested struct {
 }
 
 type binding struct {
-	column  string
-	notNull bool // there are no rows for a null
+	column  string // has the type of bindingOf
+	notNull bool   // there are no rows for a null
+}
+
+// bindingOf returns the value that represents an outer column. A subquery can tell some equal values
+// apart, such as the intervals 1 month and 30 days, so those are represented by their bytes.
+func (c *Columns) bindingOf(outer string) plan.Expr {
+	if !types.HasKeyForm(c.Type(outer)) {
+		return plan.Col(outer)
+	}
+	return reinterpret(outer, types.Binary)
+}
+
+func reinterpret(column string, t arrow.DataType) plan.Expr {
+	return plan.Call(plan.Reinterpret, plan.Col(column), plan.Cast(nil, t))
 }
 
 func (u unnested) bound() []string { return slices.Sorted(maps.Keys(u.bindings)) }
@@ -46,29 +59,39 @@ func (u unnested) columns() (columns []string) {
 }
 
 // rewrite replaces the outer columns in expressions.
-func (u unnested) rewrite(exprs []plan.Expr) []plan.Expr {
+func (d *decorrelator) rewrite(u unnested, exprs []plan.Expr) []plan.Expr {
 	definitions := map[string]plan.Expr{}
 	for outer, b := range u.bindings {
-		definitions[outer] = plan.Col(b.column)
+		if definitions[outer] = plan.Col(b.column); types.HasKeyForm(d.Type(outer)) {
+			definitions[outer] = reinterpret(b.column, d.Type(outer))
+		}
 	}
 	return substitute(exprs, definitions)
 }
 
-// matches returns the conditions under which u and other have the same bindings. If other is nil, they
-// compare u with the outer query.
-func (u unnested) matches(other *unnested) (conditions []plan.Expr) {
+// matches returns the conditions under which u and other have the same bindings.
+func (u unnested) matches(other unnested) (conditions []plan.Expr) {
 	for _, outer := range u.bound() {
-		a, b, ok := binding{column: outer}, u.bindings[outer], true
-		if other != nil {
-			a, ok = other.bindings[outer]
-		}
-		if x, y := plan.Col(a.column), plan.Col(b.column); ok && (a.notNull || b.notNull) {
-			conditions = append(conditions, x.Eq(y))
-		} else if ok {
-			conditions = append(conditions, NotDistinct(x, y))
+		if a, ok := other.bindings[outer]; ok {
+			conditions = append(conditions, u.bindings[outer].equals(plan.Col(a.column), a.notNull))
 		}
 	}
 	return conditions
+}
+
+// matchesOuter returns the conditions under which a row of u belongs to a row of the outer query.
+func (d *decorrelator) matchesOuter(u unnested) (conditions []plan.Expr) {
+	for _, outer := range u.bound() {
+		conditions = append(conditions, u.bindings[outer].equals(d.bindingOf(outer), false))
+	}
+	return conditions
+}
+
+func (b binding) equals(value plan.Expr, notNull bool) plan.Expr {
+	if notNull || b.notNull {
+		return value.Eq(plan.Col(b.column))
+	}
+	return NotDistinct(value, plan.Col(b.column))
 }
 
 // derivation identifies a result that is shared by all its uses, without which a plan would grow
@@ -119,7 +142,7 @@ func (d *decorrelator) domain(outer []string) unnested {
 		u := unnested{bindings: map[string]binding{}}
 		var copies []plan.Expr
 		for _, c := range outer {
-			copies = append(copies, d.Define(c, plan.Col(c)))
+			copies = append(copies, d.Define(c, d.bindingOf(c)))
 			u.bindings[c] = binding{column: copies[len(copies)-1].Name}
 		}
 		u.node = origin.Project(copies...).Aggregate(u.columns())
@@ -140,7 +163,7 @@ func (d *decorrelator) require(u unnested, columns []string) unnested {
 		return u
 	}
 	all := d.domain(append(u.bound(), missing...))
-	all.node = all.node.Join(plan.InnerJoin, u.node, u.matches(&all)...)
+	all.node = all.node.Join(plan.InnerJoin, u.node, u.matches(all)...)
 	return all
 }
 
@@ -169,7 +192,7 @@ func (d *decorrelator) push(n *Node) unnested {
 func (d *decorrelator) grouped(n *Node) unnested {
 	u, exprs := d.confine(d.require(d.push(n.Inputs[0]), n.reads()), n.Exprs)
 	u.node = n.with(u.node)
-	switch u.node.Exprs = u.rewrite(exprs); n.Op {
+	switch u.node.Exprs = d.rewrite(u, exprs); n.Op {
 	case ProjectOp:
 		u.node.Exprs = append(u.node.Exprs, Refs(u.columns())...)
 	case AggregateOp, TopOp, WindowOp, TimeWindowOp:
@@ -182,7 +205,7 @@ func (d *decorrelator) grouped(n *Node) unnested {
 func (d *decorrelator) global(n *Node) unnested {
 	groups := d.grouped(n)
 	all := d.domain(groups.bound())
-	all.node = withZeroCounts(all.node.Join(plan.LeftJoin, groups.node, groups.matches(&all)...), n.Aggs)
+	all.node = withZeroCounts(all.node.Join(plan.LeftJoin, groups.node, groups.matches(all)...), n.Aggs)
 	return all
 }
 
@@ -203,7 +226,7 @@ func (d *decorrelator) filter(u unnested, conditions []plan.Expr) unnested {
 		rest = append(rest, plan.Col(inner.Name).IsNotNull())
 	}
 	u, rest = d.confine(d.require(u, ColumnsOf(rest...)), rest)
-	u.node = u.node.Filter(u.rewrite(rest)...)
+	u.node = u.node.Filter(d.rewrite(u, rest)...)
 	return u
 }
 
@@ -220,7 +243,7 @@ func (d *decorrelator) confine(u unnested, exprs []plan.Expr) (unnested, []plan.
 			if marker.Name == "" {
 				all := d.domain(u.bound())
 				marker = d.Define("in_domain", plan.Lit(true))
-				all.node = all.node.Extend(marker).Join(plan.InnerJoin, u.node, u.matches(&all)...)
+				all.node = all.node.Extend(marker).Join(plan.InnerJoin, u.node, u.matches(all)...)
 				u = all
 			}
 			return d.Convert(plan.If(plan.Col(marker.Name), e.As(""), nil), d.MustTypeOf(e)), true
@@ -278,7 +301,7 @@ func interchangeable(a, b arrow.DataType) bool {
 func (d *decorrelator) join(n *Node) unnested {
 	l, r := d.push(n.Inputs[0]), d.push(n.Inputs[1])
 	if n.Kind == plan.InnerJoin {
-		both := unnested{l.node.Join(n.Kind, r.node, r.matches(&l)...), map[string]binding{}}
+		both := unnested{l.node.Join(n.Kind, r.node, r.matches(l)...), map[string]binding{}}
 		maps.Copy(both.bindings, r.bindings)
 		maps.Copy(both.bindings, l.bindings)
 		return d.filter(both, n.Exprs)
@@ -287,14 +310,14 @@ func (d *decorrelator) join(n *Node) unnested {
 	needed := slices.Concat(n.reads(), l.bound(), r.bound())
 	l = d.require(l, needed)
 	if n.Kind != plan.FullJoin {
-		l.node = l.node.Join(n.Kind, r.node, append(r.matches(&l), l.rewrite(n.Exprs)...)...)
+		l.node = l.node.Join(n.Kind, r.node, append(r.matches(l), d.rewrite(l, n.Exprs)...)...)
 		return l
 	}
 	r = d.require(r, needed)
-	both := unnested{l.node.Join(n.Kind, r.node, append(r.matches(&l), l.rewrite(n.Exprs)...)...), map[string]binding{}}
+	both := unnested{l.node.Join(n.Kind, r.node, append(r.matches(l), d.rewrite(l, n.Exprs)...)...), map[string]binding{}}
 	for _, outer := range l.bound() {
 		either := plan.Coalesce(plan.Col(l.bindings[outer].column), plan.Col(r.bindings[outer].column))
-		either = d.Define(outer, d.Convert(either, d.Type(outer)))
+		either = d.Define(outer, d.Convert(either, d.Type(l.bindings[outer].column)))
 		both.node, both.bindings[outer] = both.node.Extend(either), binding{column: either.Name}
 	}
 	return both
@@ -304,7 +327,7 @@ func (d *decorrelator) union(n *Node) unnested {
 	needed := d.readBy(n)
 	all := unnested{bindings: map[string]binding{}}
 	for _, outer := range needed {
-		all.bindings[outer] = binding{column: d.New(outer, d.Type(outer))}
+		all.bindings[outer] = binding{column: d.New(outer, d.MustTypeOf(d.bindingOf(outer)))}
 	}
 	var inputs []*Node
 	for _, in := range n.Inputs {

@@ -3,6 +3,7 @@ package algebra
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -14,7 +15,29 @@ func (c *Columns) Optimize(root *Node, keep []string) *Node {
 			o.parents[in]++
 		}
 	}
-	return prune(c.planTime(o.push(root, nil)), keep)
+	return prune(c.preserveKeys(c.planTime(o.push(root, nil))), keep)
+}
+
+// preserveKeys makes each aggregation return keys that occur in its input. The operators return a canonical
+// form of equal values instead, such as 30 days for 1 month, which later expressions could tell apart.
+func (c *Columns) preserveKeys(root *Node) *Node {
+	rewritten := map[*Node]*Node{}
+	for _, original := range postorder(root) {
+		n := original.with()
+		for _, in := range original.Inputs {
+			n.Inputs = append(n.Inputs, rewritten[in])
+		}
+		n.Keys = slices.Clone(n.Keys)
+		for i, key := range n.Keys {
+			if n.Op == AggregateOp && types.HasKeyForm(c.Type(key)) {
+				grouped, tie := c.Define(key, plan.Col(key)), c.Define("tie", plan.Lit(0))
+				n.Inputs[0], n.Keys[i] = n.Inputs[0].Extend(grouped, tie), grouped.Name
+				n.Aggs = append(slices.Clip(n.Aggs), plan.Agg{Func: plan.ArgMinAgg, Column: key, By: tie.Name, Name: key})
+			}
+		}
+		rewritten[original] = n
+	}
+	return rewritten[root]
 }
 
 // optimizer pushes predicates towards the scans, and orders the inner joins that it passes.

@@ -38,6 +38,7 @@ func TestErrorsPointAtTheirCause(t *testing.T) {
 		{"select 1,\n  ‸idd from t", parser.UndefinedColumn, `did you mean "id"`, 2},
 		{"select * from ‸tt", parser.UndefinedTable, `"tt"`, 2},
 		{"select 1 + ‸lenght(s) from t", parser.UndefinedFunction, `did you mean "length"`, 2},
+		{`select ‸"$reinterpret"('x'::bytea, null::int[])`, parser.SyntaxError, "is internal", 2},
 		{"select ‸cont(a) from t", parser.UndefinedFunction, `did you mean "count"`, 2},
 		{"select ‸a from t, u", parser.AmbiguousColumn, "ambiguous", 2},
 		{"select count(*), ‸a from t", parser.GroupingError, "GROUP BY", 2},

@@ -280,7 +280,7 @@ func TestCorpus(t *testing.T) {
 	steps := [][]string{data["fill"], data["change"], data["empty"]}
 	o.exec(data["create"]...)
 	for _, name := range []string{"types", "queries", "expressions", "aggregates", "over", "functions", "time", "arrays",
-		"json", "errors"} {
+		"json", "equal values", "errors"} {
 		o.check(corpus[name], steps)
 	}
 	for _, zone := range []string{"America/New_York", "Asia/Kolkata"} {

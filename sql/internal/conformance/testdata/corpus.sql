@@ -134,6 +134,7 @@ select id, array_agg(a) over x, string_agg(s, '-') over x, bool_or(p) over x, st
 select a, sum(count(*)) over (order by a), rank() over (order by sum(id) desc) from t group by a
 select * from (select id, row_number() over (partition by a order by id desc) n from t) x where n = 1
 -- functions
+select "left"(s, 1), pg_catalog."substring"(s, 2), "count"(*) over () from t
 select lower(s), upper(s), initcap(s), length(s), octet_length(s), trim(s), substring(s from 2 for 2), left(s, -1), position('c' in s), strpos(s, 'l') from t
 select concat(s, a, p), concat_ws('-', s, d, f), lpad(s, 3, '*'), rpad(s, 2), repeat(s, 2), translate(s, 'ab', 'X'), md5(s), replace(s, 'a', 'b'), split_part(s, ',', 2) from t
 select regexp_match(s, '(\w)(,)?'), regexp_replace(s, 'l+', 'L'), regexp_split_to_array(s, ','), reverse(s), starts_with(s, 'a') from t
@@ -188,6 +189,29 @@ select to_jsonb(u), jsonb_agg(u.a) over (partition by id) from u
 select id from w order by j ->> 'a', id
 select jsonb_pretty(j), jsonb_pretty('{"a": {}, "b": [[]]}'), jsonb_insert(j, '{b,0}', '9'), jsonb_insert(j, '{b,-1}', '9', true), jsonb_insert(j, '{z}', '9'), array_to_json(l)::jsonb from w
 select row_to_json(u)::jsonb from u
+-- equal values
+select v, j, l, date '2024-02-01' + v, count(*) from e where id not in (2, 4) group by v, j, l
+select v, j, count(*) from e group by v, j having count(*) = 1
+select distinct v, j ->> 'p', j from e where id not in (2, 4)
+select v, j, count(*) from e where id not in (2, 4) group by cube (v, j)
+select v, j from e where id not in (2, 4) union select interval '2 mon', '3.0'
+select v, j from e where id not in (2, 4) except all select interval '360 days', '[1]'
+select count(*) from (select distinct v, j, l from e) x
+select id, (select max(date '2024-02-01' + e.v) from e x where x.id <= e.id) from e
+select id, (select e.j::text || e.l::text from e x where x.id = 3) from e
+select id, (select string_agg(e.v::text || e.j::text, ',') from e x where x.v = e.v and x.j = e.j) from e
+select e.id, x.* from e, lateral (select e.v, id from e y where y.v = e.v union select e.v * 2, 0) x
+select e.id, x.* from e, lateral (select e.v, y.id, z.id from e y full join (select * from e z where z.j = e.j) z on y.id = z.id + 1) x
+select e.id, x.* from e left join lateral (select e.l, (select e.j || y.j from t limit 1) from e y order by e.v + y.v, id limit 2) x on true
+select id from e where exists (select from e x where x.j = e.j group by x.j having max(extract(month from e.v)) = 1)
+select id, rank() over (order by v), dense_rank() over (order by l desc), lag(id) over (order by v, id), sum(id) over (order by v) from e
+select id, row_number() over (order by l, id desc), count(*) over (order by v groups 1 preceding) from e
+select id from e order by v, id limit 2
+select id from (select id from e order by v fetch first 2 rows with ties) x
+select id from (select id, rank() over (order by l) r from e) x where r <= 2
+select sum(distinct v), avg(distinct v), array_agg(distinct v) from e where id not in (2, 4)
+select sum(distinct v)::text, count(distinct v) from e having count(*) <= 4
+select sum(distinct v) = interval '391 days 12:00', count(distinct j) from e
 -- errors
 select 1 / 0
 select 1 / 0 from t where false
