@@ -43,7 +43,7 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 	if err := r.resolve(ctx, old); err != nil {
 		return nil, nil, err
 	}
-	if err := cmp.Or(r.checkResnapshot(), r.findReplay(ctx, old)); err != nil {
+	if err := cmp.Or(r.checkResnapshot(old), r.findReplay(ctx, old)); err != nil {
 		return nil, nil, err
 	}
 	r.decision = nil
@@ -183,9 +183,8 @@ func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Man
 		}
 		return graph, manifest, err
 	}
-	if joinsKeepLonger(old, graph) {
-		r.opt.Notice("An earlier version of Sabot discarded rows that a join of this job needs, so the join's " +
-			"state cannot be used. The job is treated as changed.")
+	if reason := outdatedState(old, graph); reason != "" {
+		r.opt.Notice("An earlier version of Sabot " + reason + ". The job is treated as changed.")
 		return r.upgradeJob(ctx, env, old, now)
 	}
 	if added := r.addedColumns(old, schemasOf(now)); len(added) > 0 && old.FinishedUs == 0 {

@@ -15,8 +15,12 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// checkResnapshot verifies that Options.Resnapshot names only CDC sources.
-func (r *jobProcess) checkResnapshot() error {
+// checkResnapshot verifies that Options.Resnapshot names only CDC sources. It drops those that this start
+// removes, as when an edited SQL query reads its table again under a new name.
+func (r *jobProcess) checkResnapshot(old *pb.Manifest) error {
+	r.opt.Resnapshot = slices.DeleteFunc(slices.Clone(r.opt.Resnapshot), func(name string) bool {
+		return r.plan.Node(name) == nil && checkpoint.SourceOf(old, name) != nil
+	})
 	var names []string
 	for _, n := range r.plan.Nodes {
 		if _, ok := n.Impl.(connectors.CaptureSource); (ok || connectors.ReadsChanges(n.Impl)) && n.Source != nil {

@@ -80,21 +80,29 @@ func (r *jobProcess) upgradeJob(ctx context.Context, env connectors.Env, old *pb
 	return graph, manifest, nil
 }
 
-// joinsKeepLonger reports whether an earlier version expired rows of a join that this version keeps,
-// such as changelog rows. In that case the plan is unchanged, but the join's state cannot be used.
-func joinsKeepLonger(old *pb.Manifest, graph *planner.Graph) bool {
+// outdatedState returns why the state that an earlier version has written for the same plan cannot be used,
+// or "" if it can.
+func outdatedState(old *pb.Manifest, graph *planner.Graph) string {
 	tables, err := graph.Tables()
 	if err != nil || old.FinishedUs != 0 { // takeOver reports the error
-		return false
+		return ""
 	}
 	for _, now := range tables {
 		i := slices.IndexFunc(old.Tables, func(t *pb.Table) bool { return t.Name == now.Name })
-		if i >= 0 && graph.Plan.Node(now.Operator).Join != nil &&
-			!slices.EqualFunc(old.Tables[i].Terms, now.Terms, func(a, b *pb.Term) bool { return a.Value == b.Value }) {
-			return true
+		if i < 0 {
+			continue
+		}
+		was, n := old.Tables[i], graph.Plan.Node(now.Operator)
+		if n.Join != nil && !slices.EqualFunc(was.Terms, now.Terms, func(a, b *pb.Term) bool { return a.Value == b.Value }) {
+			return "discarded rows that a join of this job needs, so the join's state cannot be used"
+		}
+		if n.Aggs() != nil && slices.ContainsFunc(was.Columns, func(a *pb.Column) bool {
+			return !slices.ContainsFunc(now.Columns, func(b *pb.Column) bool { return a.Name == b.Name })
+		}) {
+			return fmt.Sprintf("stored an aggregate of %q in another form", n.Label())
 		}
 	}
-	return false
+	return ""
 }
 
 // checkMeanings fails if an earlier version of Sabot committed old, and evaluated some of the job's
