@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
@@ -133,7 +134,7 @@ func usesOf(n *Node) (c comparisons) {
 		c.selected = spec.Project
 		c.expr(spec.Filter)
 	}
-	if spec.Join != nil || spec.Top != nil || aggs != nil { // other keys only identify or distribute rows
+	if spec.Join != nil || spec.Top != nil || spec.Aggregate != nil || aggs != nil { // other keys only identify or distribute rows
 		for _, in := range n.In {
 			c.equated = append(c.equated, in.Key...)
 		}
@@ -156,7 +157,8 @@ func usesOf(n *Node) (c comparisons) {
 			c.ordered = append(c.ordered, a.Column)
 		case a.Distinct || a.Func == plan.ApproxDistinctAgg:
 			c.equated = append(c.equated, a.Column)
-		case a.By != "" || a.Func == plan.FirstAgg || a.Func == plan.LastAgg || a.Func.IsNavigation():
+		}
+		if a.By != "" || a.Func == plan.FirstAgg || a.Func == plan.LastAgg || a.Func == plan.ArrayAgg || a.Func.IsNavigation() {
 			result = plan.Col(a.Column).As(a.Name)
 		}
 		c.selected = append(c.selected, result)
@@ -175,14 +177,24 @@ func (c *comparisons) expr(e *plan.Expr) {
 		switch c.expr(&arg); e.Operation() {
 		case plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, "between", "greatest", "least":
 			c.ordered = append(c.ordered, returned(arg)...)
+		case "array_min", "array_max", "array_sort":
+			c.ordered = append(c.ordered, elements(arg)...)
 		case plan.OpEq, plan.OpNe, "in", "nullif", "is distinct from":
 			c.equated = append(c.equated, returned(arg)...)
+		case "@>", "<@", "&&", "array_contains", "array_position", "array_positions", "array_distinct", "array_remove",
+			"array_replace":
+			c.equated = append(c.equated, elements(arg)...)
 		case "like", "ilike":
 			if len(e.Args) > 1 && !strings.HasSuffix(e.Args[1].Lit.Str, "%") {
 				c.suffixed = append(c.suffixed, returned(arg)...)
 			}
 			continue
 		case "any", "all":
+			if op := e.Args[0].Lit.Str; op == "=" || op == "!=" {
+				c.equated = append(c.equated, elements(arg)...)
+			} else if strings.ContainsAny(op, "<>") {
+				c.ordered = append(c.ordered, elements(arg)...)
+			}
 		default:
 			continue
 		}
@@ -213,19 +225,28 @@ func stringLiterals(operands []plan.Expr, lists bool) (all []string) {
 	return all
 }
 
-// returned lists the columns whose values an expression may return unchanged.
+// returned lists the columns whose values an expression may return unchanged, also as parts of its result.
 func returned(e plan.Expr) (columns []string) {
 	switch e.Operation() {
 	case plan.OpCol:
 		return []string{e.Column}
-	case "subscript", "slice":
-		return returned(e.Args[0])
-	case plan.OpCoalesce, plan.OpIf, "nullif":
+	case "subscript", "slice", "single_element", "field", "array_distinct", "array_sort", "array_min", "array_max":
+		return elements(e.Args[0])
+	case plan.OpCoalesce, plan.OpIf, "nullif", "array", "row", "named_struct", "map", "array_append", "array_prepend",
+		"array_cat", "array_remove", "array_replace":
 		for _, arg := range e.Args {
 			columns = append(columns, returned(arg)...)
 		}
 	}
 	return columns
+}
+
+// elements is like returned for a list, for which || does not convert its operands to strings.
+func elements(e plan.Expr) []string {
+	if e.Func == "||" {
+		return append(elements(e.Args[0]), elements(e.Args[1])...)
+	}
+	return returned(e)
 }
 
 // through returns the textual columns of a node's output.
@@ -234,10 +255,15 @@ func (in textual) through(n *Node, selected []plan.Expr) textual {
 	if n.Out.Columns == nil || n.Spec.Process != nil || n.Spec.Func != nil && !n.Out.Passes {
 		return out
 	}
-	for _, name := range n.Out.Names() {
-		from := []string{name}
+	for _, f := range n.Out.Columns.Fields() {
+		name, from := f.Name, []string{f.Name}
+		if !types.Contains(f.Type, types.IsString) { // such as another field of a struct
+			continue
+		}
 		if i := slices.IndexFunc(selected, func(e plan.Expr) bool { return e.Name == name }); i >= 0 {
-			from = returned(selected[i])
+			if from = returned(selected[i]); types.IsNested(f.Type) || n.Spec.Unnest != nil {
+				from = elements(selected[i])
+			}
 		} else if i := slices.IndexFunc(n.Out.Copies, func(c operator.Copy) bool { return c.Name == name }); i >= 0 &&
 			n.Spec.Join != nil {
 			from = []string{n.Spec.Join.Names[n.Out.Copies[i].Input] + "." + n.Out.Copies[i].Column}
