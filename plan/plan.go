@@ -159,8 +159,11 @@ type Node struct {
 	Window  *WindowSpec  `json:"window,omitempty"`
 	Process *ProcessSpec `json:"process,omitempty"`
 	Unnest  *UnnestSpec  `json:"unnest,omitempty"`
-	Time    *TimeSpec    `json:"event_time,omitempty"`
-	Sink    *SinkSpec    `json:"sink,omitempty"`
+
+	// ExactKey keeps apart the values of Key that are equal but written differently, such as 1 mon and 30 days.
+	ExactKey bool      `json:"exact_key,omitempty"`
+	Time     *TimeSpec `json:"event_time,omitempty"`
+	Sink     *SinkSpec `json:"sink,omitempty"`
 
 	Join      *JoinSpec      `json:"join,omitempty"`
 	Lookup    *LookupSpec    `json:"lookup,omitempty"`

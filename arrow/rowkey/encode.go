@@ -59,10 +59,13 @@ func AppendString[T string | []byte](dst []byte, v T) []byte {
 }
 
 // Encoder encodes the key columns of batches. It is not safe for concurrent use.
-type Encoder struct{ cols []vector.Vector }
+type Encoder struct {
+	fields []arrow.Field
+	cols   []vector.Vector
+}
 
 // NewEncoder returns an encoder for keys with the given fields. If a field does not have a column
-// type, the error is of kind Invalid.
+// type, the error is of kind Invalid. A binary field takes any column with the layout Bytes as it is stored.
 func NewEncoder(fields []arrow.Field) (*Encoder, error) {
 	for _, f := range fields {
 		if types.LayoutOf(f.Type) == types.Unknown {
@@ -70,7 +73,7 @@ func NewEncoder(fields []arrow.Field) (*Encoder, error) {
 				fmt.Errorf("column %q cannot be a key: its type is %s", f.Name, f.Type))
 		}
 	}
-	return &Encoder{make([]vector.Vector, len(fields))}, nil
+	return &Encoder{fields, make([]vector.Vector, len(fields))}, nil
 }
 
 // sampleKeys is the number of keys from which the total size is extrapolated.
@@ -80,7 +83,11 @@ const sampleKeys = 64
 // buffers.
 func (e *Encoder) Encode(cols []arrow.Array, n int, dst *Column) {
 	for i := range e.cols {
-		e.cols[i].ResetKey(cols[i])
+		if e.fields[i].Type.ID() == arrow.BINARY {
+			e.cols[i].Reset(cols[i])
+		} else {
+			e.cols[i].ResetKey(cols[i])
+		}
 	}
 	if e.encodeInts(n, dst) || e.encodeUniform(n, dst) {
 		return

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // destination is the definition of a sink's table, as far as it affects how rows are written.
@@ -177,6 +178,8 @@ type boundColumn struct {
 	key   bool // part of the sink's key
 	// spelled marks a key column in which the table may equate values that the job keeps apart.
 	spelled bool
+	// respelled marks a key column whose values may be replaced by equal ones, such as 1 mon by 30 days.
+	respelled bool
 }
 
 // bind matches the rows' columns with the table's columns. It leaves out generated columns,
@@ -192,6 +195,7 @@ func (s *Sink) bind(d *destination, rows *arrow.Schema) (columns []boundColumn, 
 		if k := slices.IndexFunc(d.columns, func(c targetColumn) bool { return c.name == f.Name }); k >= 0 {
 			c.targetColumn = d.columns[k]
 			c.spelled = c.key && c.generated == "" && leafType(f.Type).ID() == arrow.STRING && c.hasSpellings()
+			c.respelled = c.key && c.generated == "" && types.HasKeyForm(f.Type)
 		}
 		if c.generated == "" || c.key {
 			columns = append(columns, c)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -265,7 +266,7 @@ func keyByWholeRows(p *plan.Plan, all, projected map[string]*arrow.Schema) {
 		}
 		keyBy.Key = nil
 		for _, f := range fields[:len(fields)-1] {
-			keyBy.Key = append(keyBy.Key, f.Name)
+			keyBy.Key, keyBy.ExactKey = append(keyBy.Key, f.Name), keyBy.ExactKey || types.HasKeyForm(f.Type)
 		}
 	}
 }

@@ -32,6 +32,9 @@ func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType
 		Reads:   [][]string{hidden},
 		Passes:  true,
 	}
+	if in[0].ExactKey { // equal keys may be in different lanes
+		out.Partitioning = nil
+	}
 	if !n.Normalize.Duplicates {
 		out.Unique = [][]string{slices.Clone(in[0].Key)}
 	}

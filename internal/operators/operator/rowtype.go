@@ -26,6 +26,8 @@ type RowType struct {
 	All     []string      // column names before pruning
 	Traits
 
+	ExactKey bool // see plan.Node.ExactKey
+
 	// Delay is the time by which the operator's output watermark trails its input watermark; see
 	// base.Time.Delayed. Checkpoints record watermarks only at shuffles, so an operator with a delay
 	// must clear Partitioning. The next stateful operator then begins a new stage.
@@ -68,6 +70,9 @@ func (t RowType) KeyFields() []arrow.Field {
 	out := make([]arrow.Field, len(t.Key))
 	for i, name := range t.Key {
 		out[i] = t.Columns.Field(t.Columns.FieldIndices(name)[0])
+		if t.ExactKey && types.HasKeyForm(out[i].Type) {
+			out[i].Type = types.Binary
+		}
 	}
 	return out
 }

@@ -88,13 +88,14 @@ func (KeyByKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, er
 		}
 	}
 	out := operator.RowType{
-		Columns: in[0].Columns,
-		Timed:   in[0].Timed,
-		Traits:  in[0].Traits,
-		Key:     n.Key,
-		Reads:   [][]string{n.Key},
-		Passes:  true,
-		Local:   in[0].IsPartitionedBy(n.Key),
+		Columns:  in[0].Columns,
+		Timed:    in[0].Timed,
+		Traits:   in[0].Traits,
+		Key:      n.Key,
+		ExactKey: n.ExactKey,
+		Reads:    [][]string{n.Key},
+		Passes:   true,
+		Local:    in[0].IsPartitionedBy(n.Key),
 	}
 	if !out.Local {
 		out.Partitioning = nil
