@@ -47,6 +47,7 @@ type Agg struct {
 	Name     string  `json:"name"`               // output column
 	OrderBy  []Order `json:"order_by,omitempty"` // of array_agg and percentiles
 	N        int     `json:"n,omitempty"`        // of lag, lead, nth_value and ntile
+	Exact    bool    `json:"exact,omitempty"`    // a variance or standard deviation of decimals is rounded only once
 
 	// The job builder moves these to a projection, so plans never have them.
 	Result    *Expr  `json:"-"` // an expression over other aggregates, instead of Func

@@ -125,6 +125,7 @@ func retype(r *evolve.Rewrite, from, k int) (step, error) {
 	case alike && keys.Unchanged:
 		return nil, nil
 	case keys.Unchanged || f == plan.ArrayAgg || f == plan.CustomAgg:
+	case functions[f].rounds && len(names) == 1: // the moments of a decimalStdDev depend on the scale
 	case f == plan.ApproxDistinctAgg: // the sketch holds hashes of keys
 		if !keys.Rehashed {
 			return nil, nil

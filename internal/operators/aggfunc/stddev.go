@@ -1,7 +1,10 @@
 package aggfunc
 
 import (
+	"fmt"
 	"math"
+	"math/big"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -25,6 +28,9 @@ func newStdDev(c call) (aggregate, error) {
 	a := &stddev{variance: c.Func == plan.VarSampAgg || c.Func == plan.VarPopAgg}
 	if a.col = c.col; c.Func == plan.StdDevAgg || c.Func == plan.VarSampAgg {
 		a.correction = 1
+	}
+	if c.Exact && types.LayoutOf(c.argType()) == types.Decimal {
+		return &objectAgg{f: &decimalStdDev{argument: a.argument, of: a, scale: types.Scale(c.argType())}}, nil
 	}
 	if c.Changelog {
 		return &exactAgg{aggregate: a, arg: &a.argument, stddev: true, count: 2, exact: len(a.accumulators())}, nil
@@ -90,4 +96,65 @@ func (a *stddev) emit(acc []objstate.Column, slot uint32, out *batch.Builder, co
 		}
 		out.AppendFloat(col, v)
 	}
+}
+
+// decimalStdDev is a variance or standard deviation from exact sums. A float cannot hold the differences
+// between large values that are close together, such as times in microseconds.
+type decimalStdDev struct {
+	argument
+	of    *stddev // selects the function
+	scale int32
+}
+
+// moments holds the count of unscaled values, their sum and the sum of their squares.
+type moments [3]big.Int
+
+// Append implements objstate.Object. It writes the sums as decimal text.
+func (m *moments) Append(dst []byte) []byte { return fmt.Append(dst, &m[0], &m[1], &m[2]) }
+
+// Size implements objstate.Object.
+func (m *moments) Size() int { return 200 }
+
+func (m *moments) merge(other accumulator) {
+	for i := range m {
+		m[i].Add(&m[i], &other.(*moments)[i])
+	}
+}
+
+func (*decimalStdDev) decode(encoded string) accumulator {
+	m := &moments{}
+	for i, text := range strings.Fields(encoded) {
+		m[i].SetString(text, 10)
+	}
+	return m
+}
+
+func (d *decimalStdDev) add(to accumulator, row int32, sign int64) {
+	if d.IsNull(int(row)) {
+		return
+	}
+	m, term, v := to.(*moments), big.NewInt(sign), d.Decimals[row].BigInt()
+	for i := range m {
+		m[i].Add(&m[i], term)
+		term.Mul(term, v)
+	}
+}
+
+func (d *decimalStdDev) result(of accumulator, out *batch.Builder, col int) {
+	m := of.(*moments)
+	n := m[0].Int64()
+	if n <= d.of.correction {
+		out.AppendNull(col)
+		return
+	}
+	// The variance is (n*squares - sum*sum) / (n * (n-correction)), in units of 10^(-2*scale).
+	var above, below, term big.Int
+	above.Sub(above.Mul(&m[0], &m[2]), term.Mul(&m[1], &m[1]))
+	below.Exp(big.NewInt(100), big.NewInt(int64(d.scale)), nil)
+	below.Mul(&below, term.Mul(&m[0], big.NewInt(n-d.of.correction)))
+	v, _ := new(big.Rat).SetFrac(&above, &below).Float64()
+	if v = max(0, v); !d.of.variance { // a retraction may precede its insert within a checkpoint
+		v = math.Sqrt(v)
+	}
+	out.AppendFloat(col, v)
 }

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"sort"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -120,11 +123,21 @@ func (t *table) comparePeers(a, b uint32) int {
 // compareBound compares row x with a bound of the RANGE frame of row current.
 func (t *table) compareBound(x, current uint32, b *bound) int {
 	if b.hasOffset() {
-		if v, c := t.sortValue(x), t.sortValue(current); !v.IsNull() && !c.IsNull() {
+		if v, c := t.sortValue(x), t.sortValue(current); !v.IsNull() && !c.IsNull() && !t.isInfinite(c) {
 			return b.compare(v, c, t.sortField >= 0 && t.By[0].Descending)
 		}
 	}
 	return t.comparePeers(x, current)
+}
+
+// isInfinite reports whether a sort value is an infinite time or date, which no offset moves.
+func (t *table) isInfinite(v rowstore.Value) bool {
+	if t.sortField < 0 {
+		return false
+	}
+	id := t.order.Rows.Fields[t.sortField].Type.ID()
+	return id == arrow.TIMESTAMP && types.Infinity(v.I, types.InfiniteTime) != "" ||
+		id == arrow.DATE32 && types.Infinity(v.I, types.InfiniteDate) != ""
 }
 
 func (t *table) sortValue(entry uint32) rowstore.Value {

@@ -215,6 +215,9 @@ func (b *builder) keyValues(k joinKey) (sides [2]plan.Expr, ok bool) {
 		if err != nil {
 			return sides, false
 		}
+		if common.ID() == arrow.FLOAT32 { // it would round the other side, which a comparison does not
+			common = types.Float64
+		}
 		sides = [2]plan.Expr{b.Convert(sides[0], common), b.Convert(sides[1], common)}
 	}
 	if k.nullSafe {

@@ -262,8 +262,12 @@ func (c *Columns) MayFail(e plan.Expr) bool {
 		from, _ := c.TypeOf(e.Args[0]) // nil after an error
 		return from != nil && (types.IsString(from) || types.IsJSON(from)) && e.Type != types.CastName(types.String) &&
 			len(e.Columns()) > 0 && c.isTyped(e)
-	case "single_element", "sqrt", "ln", "log", "log10", "to_date", "make_date", "jsonb_array_length":
+	case "single_element", "sqrt", "ln", "log", "log10", "to_date", "make_date", "make_time", "make_timestamp", "asin",
+		"acos", "jsonb_array_length", "jsonb_array_elements", "jsonb_array_elements_text", "jsonb_object_keys",
+		"jsonb_each", "jsonb_each_text":
 		return len(e.Columns()) > 0 && c.isTyped(e)
+	case "substr", "substring", "split_part", "generate_series": // by a length, an index or a step
+		return len(e.Args) > 2 && len(e.Args[2].Columns()) > 0 && c.isTyped(e)
 	}
 	return false
 }

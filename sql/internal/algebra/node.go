@@ -48,6 +48,7 @@ type Node struct {
 	Frame     plan.Frame
 	Position  string // a column that numbers the elements, or the top rows, from 1; empty: none
 	KeepEmpty bool   // a row without elements is padded with nulls
+	Preferred string // a bool that the Aggs read: the rows for which it is true decide how keys are written
 
 	Window    *TimeWindow  // also of an aggregation that is a window operator
 	Within    *plan.Bounds // of an interval join

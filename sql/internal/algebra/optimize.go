@@ -30,9 +30,13 @@ func (c *Columns) preserveKeys(root *Node) *Node {
 		n.Keys = slices.Clone(n.Keys)
 		for i, key := range n.Keys {
 			if n.Op == AggregateOp && types.HasKeyForm(c.Type(key)) {
-				grouped, tie := c.Define(key, plan.Col(key)), c.Define("tie", plan.Lit(0))
-				n.Inputs[0], n.Keys[i] = n.Inputs[0].Extend(grouped, tie), grouped.Name
-				n.Aggs = append(slices.Clip(n.Aggs), plan.Agg{Func: plan.ArgMinAgg, Column: key, By: tie.Name, Name: key})
+				preferred := plan.Lit(true)
+				if n.Preferred != "" {
+					preferred = plan.Col(n.Preferred)
+				}
+				grouped, rank := c.Define(key, plan.Col(key)), c.Define("rank", preferred)
+				n.Inputs[0], n.Keys[i] = n.Inputs[0].Extend(grouped, rank), grouped.Name
+				n.Aggs = append(slices.Clip(n.Aggs), plan.Agg{Func: plan.ArgMaxAgg, Column: key, By: rank.Name, Name: key})
 			}
 		}
 		rewritten[original] = n

@@ -159,6 +159,8 @@ func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.E
 		sum, count := k.register(calls, c.with(plan.SumAgg, wide)), k.register(calls, c.with(plan.CountAgg, x))
 		return numeric(sum).Div(plan.Call("nullif", count, 0))
 	case exact && (f == plan.StdDevAgg || f == plan.StdDevPopAgg || f == plan.VarSampAgg || f == plan.VarPopAgg):
+		c = c.with(f, numeric(x))
+		c.agg.Exact = true
 		return numeric(k.register(calls, c))
 	case f == plan.MinAgg || f == plan.MaxAgg || f == plan.BoolAndAgg || f == plan.BoolOrAgg:
 		c.agg.Distinct = false
@@ -210,7 +212,11 @@ func (k *block) jsonObject(c call, calls *[]call) plan.Expr {
 	text := func(e plan.Expr) plan.Expr {
 		return plan.Coalesce(plan.Cast(k.zoned(plan.Call("to_jsonb", e)), types.String), "null")
 	}
-	member := plan.Call("concat", text(k.cast(c.at, c.args[0], types.String)), ":", text(c.args[1]))
+	key := c.args[0]
+	if k.MustTypeOf(key).ID() != arrow.TIMESTAMP { // whose JSON form is another string
+		key = k.cast(c.at, key, types.String)
+	}
+	member := plan.Call("concat", text(key), ":", text(c.args[1]))
 	members := plan.Call("array_to_string", k.register(calls, c.with(plan.ArrayAgg, member)), ",")
 	return plan.Cast(plan.Call("||", "{", plan.Call("||", members, "}")), types.JSON)
 }

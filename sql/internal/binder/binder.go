@@ -79,7 +79,8 @@ func (r Relation) result() Relation {
 type Output struct {
 	Name    string
 	Column  string
-	Untyped bool // a null or a string literal, which takes the type that its context expects
+	Untyped bool   // a null or a string literal, which takes the type that its context expects
+	literal string // the text of such a string literal
 }
 
 // Columns returns the column of each output.

@@ -228,8 +228,11 @@ func (b *Binder) using(j *parser.Join, left, right, both *scope) (on parser.Expr
 		if on != nil {
 			equal = &parser.Operation{Span: id.Span, Op: "and", Args: []parser.Expr{on, equal}}
 		}
-		value := map[string]plan.Expr{"inner": x, "left": x, "right": y, "full": plan.Coalesce(x, y)}[j.Kind]
-		if value = b.Convert(value, b.commonType(&id, "USING", []plan.Expr{x, y})); value.Op != plan.OpCol {
+		common := b.commonType(&id, "USING", []plan.Expr{x, y})
+		first, second := b.cast(&id, x, common), b.cast(&id, y, common)
+		value := map[string]plan.Expr{"inner": first, "left": first, "right": second,
+			"full": plan.Coalesce(first, second)}[j.Kind]
+		if value = b.Convert(value, common); value.Op != plan.OpCol {
 			computed = append(computed, b.define(l.Name, value))
 			b.narrow[computed[len(computed)-1].Name] = b.isNarrow(x) && b.isNarrow(y)
 			value = plan.Col(computed[len(computed)-1].Name)

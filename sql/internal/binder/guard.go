@@ -58,6 +58,11 @@ func (b *Binder) guarded(e plan.Expr) plan.Expr {
 	if len(b.guards) == 0 || !b.MayFail(e) {
 		return e
 	}
+	return b.whereNeeded(e)
+}
+
+// whereNeeded makes e null where an enclosing subquery is not needed.
+func (b *Binder) whereNeeded(e plan.Expr) plan.Expr {
 	guards, source := b.guards, b.source
 	defer func() { b.guards, b.source = guards, source }()
 	for i, g := range guards {

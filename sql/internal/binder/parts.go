@@ -59,7 +59,7 @@ func (c call) exprs() []plan.Expr {
 
 func (c call) equal(d call) bool {
 	a, b := c.agg, d.agg
-	return a.Func == b.Func && a.Distinct == b.Distinct && a.N == b.N && a.Quantile == b.Quantile &&
+	return a.Func == b.Func && a.Distinct == b.Distinct && a.N == b.N && a.Exact == b.Exact && a.Quantile == b.Quantile &&
 		len(c.args) == len(d.args) && slices.EqualFunc(c.order, d.order, sameSortKey) &&
 		slices.EqualFunc(c.exprs(), d.exprs(), algebra.Equal)
 }

@@ -21,8 +21,11 @@ func (b *Binder) scalar(at node, e plan.Expr) plan.Expr {
 		e.Args = []plan.Expr{b.cast(at, b.now(), types.Date), a[0]}
 	case op == "to_hex" && len(a) == 1 && types.IsInteger(b.typeOrNull(a[0])) && b.isNarrow(a[0]):
 		e.Args = []plan.Expr{plan.Call("&", a[0], int64(math.MaxUint32))}
-	case (op == "round" || op == "trunc") && len(a) == 2 && b.isFloatOfDecimal(a[0]):
-		e.Args = []plan.Expr{numeric(a[0]), a[1]}
+	case rounds(e) && b.isFloatOfDecimal(a[0]):
+		e.Args = append([]plan.Expr{numeric(a[0])}, a[1:]...)
+	case op == "nullif" && len(a) == 2 && !isUntyped(a[0]) && types.HasZone(b.typeOrNull(a[1])) &&
+		!types.HasZone(b.typeOrNull(a[0])): // the result stays a local time
+		return plan.If(b.zoned(a[0].Eq(a[1])), nil, a[0])
 	case op == "array" && slices.ContainsFunc(a, func(x plan.Expr) bool { return b.typeOrNull(x).ID() == arrow.LIST }):
 		b.unsupported(at, "a multidimensional array")
 	case op != plan.OpAdd && op != plan.OpSub, a[0].Op == op: // typing each prefix of a long sum is quadratic
@@ -30,6 +33,15 @@ func (b *Binder) scalar(at node, e plan.Expr) plan.Expr {
 		b.fail(at, parser.UndefinedFunction, "a timestamp takes an interval, not an integer: write n * interval '1 day'")
 	}
 	return e
+}
+
+// rounds reports whether e rounds its first operand, so that the error of a float could change the result.
+func rounds(e plan.Expr) bool {
+	if e.Op == plan.OpCast {
+		to := types.Named(e.Type)
+		return to != nil && types.IsInteger(to)
+	}
+	return len(e.Args) > 0 && slices.Contains([]string{"round", "trunc", "floor", "ceil", "ceiling"}, e.Func)
 }
 
 // isFloatOfDecimal reports whether e is a float because it has a root, power or logarithm of a

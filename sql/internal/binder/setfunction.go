@@ -49,6 +49,14 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 	}
 	for i, e := range lists {
 		t := k.typeOf(at, e)
+		if name != "unnest" && k.MayFail(e) { // the call stays outermost, so that a series is still chunked
+			lists[i].Args = mapped(e.Args, func(arg plan.Expr) plan.Expr {
+				if len(arg.Columns()) == 0 {
+					return arg
+				}
+				return k.whereNeeded(arg)
+			})
+		}
 		if !types.IsJSON(t) {
 			if t.ID() != arrow.LIST && t.ID() != arrow.MAP {
 				k.fail(at, parser.UndefinedFunction, "unnest takes an array, a map or JSON, not %s", types.Name(t))

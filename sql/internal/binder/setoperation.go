@@ -39,7 +39,8 @@ func (b *Binder) setOperation(s *parser.SetOperation, outer *scope) Relation {
 	} else if s.Op == "except" {
 		copies = plan.If(right.Eq(0), left, 0)
 	}
-	r.Node = algebra.Union(inputs...).Aggregate(r.Columns(), counts...).Filter(copies.Gt(0))
+	groups := algebra.Union(inputs...).Aggregate(r.Columns(), counts...)
+	groups.Preferred, r.Node = isLeft, groups.Filter(copies.Gt(0))
 	if s.All {
 		series := plan.Call("generate_series", 1, copies).As(b.New("copy", types.Int64))
 		r.Node = b.unnest(r.Node, []plan.Expr{series}, "")
@@ -58,12 +59,15 @@ func (b *Binder) unify(at node, construct string, operands []Relation) (inputs [
 	}
 	for i, first := range operands[0].Outputs {
 		var typed []plan.Expr
+		var literals []string
 		for _, operand := range operands {
-			if o := operand.Outputs[i]; !o.Untyped {
+			if o := operand.Outputs[i]; o.Untyped {
+				literals = append(literals, o.literal)
+			} else {
 				typed = append(typed, plan.Col(o.Column))
 			}
 		}
-		column := b.newCommon(first.Name, b.commonType(at, construct, typed), typed)
+		column := b.newCommon(at, construct, first.Name, typed, literals)
 		for j, operand := range operands {
 			projections[j] = append(projections[j],
 				b.cast(at, plan.Col(operand.Outputs[i].Column), b.Type(column)).As(column))
@@ -76,8 +80,15 @@ func (b *Binder) unify(at node, construct string, operands []Relation) (inputs [
 	return inputs, r
 }
 
-// newCommon adds a column for several values.
-func (b *Binder) newCommon(name string, t arrow.DataType, values []plan.Expr) string {
+// newCommon adds a column for several values and string literals. A decimal gets the digits that the
+// literals need.
+func (b *Binder) newCommon(at node, construct, name string, values []plan.Expr, literals []string) string {
+	t := b.commonType(at, construct, values)
+	for _, text := range literals {
+		if number := numeric(plan.Lit(text)); t.ID() == arrow.DECIMAL128 && b.typeOrNull(number).ID() == t.ID() {
+			t = b.commonType(at, construct, []plan.Expr{plan.Cast(nil, t), number})
+		}
+	}
 	column := b.New(name, t)
 	b.narrow[column] = !slices.ContainsFunc(values, func(e plan.Expr) bool { return !b.isNarrow(e) })
 	return column
@@ -97,18 +108,21 @@ func (b *Binder) values(v *parser.Values, outer *scope, want []arrow.DataType) (
 	}
 	for c := range v.Rows[0] {
 		var typed []plan.Expr
+		var literals []string
 		for i, row := range rows {
 			if c < len(want) {
 				row[c] = b.assign(v.Rows[i][c], row[c], isUntyped(row[c]), want[c])
 			} else {
 				row[c] = b.withSmallType(row[c])
 			}
-			if !isUntyped(row[c]) {
+			if isUntyped(row[c]) {
+				literals = append(literals, row[c].Lit.Str)
+			} else {
 				typed = append(typed, row[c])
 			}
 		}
 		name := fmt.Sprint("column", c+1)
-		column := b.newCommon(name, b.commonType(v.Rows[0][c], "VALUES", typed), typed)
+		column := b.newCommon(v.Rows[0][c], "VALUES", name, typed, literals)
 		r.Outputs = append(r.Outputs, Output{Name: name, Column: column})
 		for i, row := range rows {
 			row[c] = b.cast(v.Rows[i][c], row[c], b.Type(column)).As(column)

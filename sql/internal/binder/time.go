@@ -227,7 +227,7 @@ func (b *Binder) asOf(at node, inputs [2]*algebra.Node, conditions []plan.Expr, 
 		}
 		t, operands := b.commonType(at, "ASOF JOIN", e.Args), make([]plan.Expr, 2)
 		for i := range inputs {
-			if operands[i] = b.Convert(e.Args[i], t); operands[i].Op != plan.OpCol {
+			if operands[i] = b.cast(at, e.Args[i], t); operands[i].Op != plan.OpCol {
 				column := b.define("key", operands[i])
 				inputs[i], operands[i] = inputs[i].Extend(column), plan.Col(column.Name)
 			}

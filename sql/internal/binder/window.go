@@ -48,7 +48,7 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 		c.args = k.exprs(tree.Args[:1])
 	}
 	if at := min(1, len(tree.Args)-1); (at == 1 || f == plan.NtileFunc) && len(k.expr(tree.Args[at]).Columns()) > 0 {
-		return k.varying(c, w, k.exprs(tree.Args))
+		return k.varying(tree, c, w)
 	}
 	switch f {
 	case plan.LagFunc, plan.LeadFunc:
@@ -65,7 +65,8 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 
 // varying binds lag, lead, nth_value or ntile with a number that depends on the row. All but ntile select from
 // a list of the values in the frame, so they take quadratic time.
-func (k *block) varying(c call, w *window, args []plan.Expr) plan.Expr {
+func (k *block) varying(tree *parser.Call, c call, w *window) plan.Expr {
+	args := k.exprs(tree.Args)
 	f, n := c.agg.Func, args[min(1, len(args)-1)]
 	if t := k.MustTypeOf(n); !types.IsInteger(t) {
 		k.fail(c.at, parser.UndefinedFunction, "%s takes an integer, not %s", f, types.Name(t))
@@ -91,7 +92,7 @@ func (k *block) varying(c call, w *window, args []plan.Expr) plan.Expr {
 	if len(args) < 3 {
 		return value
 	}
-	return plan.If(target.Lt(1).Or(target.Gt(rows)), args[2], value)
+	return k.finish(tree, plan.If(target.Lt(1).Or(target.Gt(rows)), args[2], value))
 }
 
 // shift binds lag or lead.
@@ -111,7 +112,7 @@ func (k *block) shift(tree *parser.Call, c call, w *window) plan.Expr {
 	if len(tree.Args) < 3 {
 		return value
 	}
-	return plan.If(k.register(&w.calls, c.with(c.agg.Func)), value, k.expr(tree.Args[2]))
+	return k.finish(tree, plan.If(k.register(&w.calls, c.with(c.agg.Func)), value, k.expr(tree.Args[2])))
 }
 
 // window binds the OVER clause of a call, and returns the first equal one.
@@ -186,6 +187,9 @@ func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.F
 	if isRange {
 		if len(order) != 1 {
 			k.fail(b.Offset, parser.WindowingError, "RANGE with an offset needs exactly one key in ORDER BY")
+		}
+		if types.IsInterval(k.MustTypeOf(order[0].expr)) {
+			k.unsupported(b.Offset, "a frame offset over intervals")
 		}
 		if t = k.MustTypeOf(k.expr(b.Offset)); !types.IsNumeric(k.MustTypeOf(order[0].expr)) {
 			t = types.Interval

@@ -108,6 +108,9 @@ select s collate "C" < 'b', a = '1', d > '1.2', p = 't' from t
 select @ d, |/ id, ||/ 8, 0.1::real in (0.1, 0.2), num_nulls(a, s, null), num_nonnulls(a, d, f, p) from t
 select day = '2024-03-10 10:00', day < '2024-03-10 10:00', day in ('2024-02-29 1:00'), nullif('2024-03-10', day), v * '1.5', make_date('2024', '1', id) from w
 -- aggregates
+select var_samp(1700000000000000000 + id * id), stddev(1700000000000000000 + id), var_pop(d + 1e17), stddev_pop(distinct b + 1700000000000000) from t where id <> 4
+select id, variance(1700000000000000000 + id * id) over (order by id rows 2 preceding) from t
+select jsonb_object_agg(ts, id), jsonb_object_agg(day, id), jsonb_object_agg(tz, id) from w where ts is not null
 select count(*), count(a), sum(a), sum(b), sum(d), sum(f), avg(a), avg(b), avg(d), avg(f), min(s), max(d), sum(a) / 2, sum(b) / 7 from t
 select stddev_samp(a), stddev_pop(d), var_samp(a), var_pop(a), var_pop(d), variance(f), stddev(id) from t
 select var_pop(a + 1000000000), var_samp(a * 100000)::numeric(20, 2)::text from t
@@ -122,6 +125,7 @@ select sum(r), avg(r), sum(v), avg(v), min(day), max(ts), min(tz), max(clock), m
 select sum((select max(b) from t where t.a = u.a)) / 7, sum(c), avg(c), max('a'), count(null) from u
 select min(1), max(2), array_agg(1), 1 from t
 -- over
+select g, count(*) over (order by g range between unbounded preceding and '1 day' preceding), count(*) over (order by g::timestamp desc range between '1 day' following and unbounded following) from (values (date 'infinity'), ('2024-01-01'), ('-infinity')) v (g)
 select id, row_number() over (order by a, id), rank() over x, dense_rank() over x, percent_rank() over x, cume_dist() over x from t window x as (order by a)
 select id, ntile(4) over (order by id), lag(s) over x, lead(a, 2, -1) over x, lag(d, -1) over x from t window x as (partition by p order by id)
 select id, lag(id, a) over x, lead(s, a, 'none') over x, nth_value(id, a + 1) over x, ntile(a + 2) over x from t window x as (order by id)
@@ -134,6 +138,7 @@ select id, array_agg(a) over x, string_agg(s, '-') over x, bool_or(p) over x, st
 select a, sum(count(*)) over (order by a), rank() over (order by sum(id) desc) from t group by a
 select * from (select id, row_number() over (partition by a order by id desc) n from t) x where n = 1
 -- functions
+select round(200 * power(1.05, id / id * 2)), ceil(100 * 1.1 ^ (id / id * 2)), round(sqrt(6.25 * id / id)), sqrt(6.25 * id / id)::int from t
 select "left"(s, 1), pg_catalog."substring"(s, 2), "count"(*) over () from t
 select lower(s), upper(s), initcap(s), length(s), octet_length(s), trim(s), substring(s from 2 for 2), left(s, -1), position('c' in s), strpos(s, 'l') from t
 select concat(s, a, p), concat_ws('-', s, d, f), lpad(s, 3, '*'), rpad(s, 2), repeat(s, 2), translate(s, 'ab', 'X'), md5(s), replace(s, 'a', 'b'), split_part(s, ',', 2) from t
@@ -149,6 +154,10 @@ select round(sqrt(abs(d)) * 2, 2)::text, round(power(1.05, a) * d, 2)::text, rou
 select substring(s similar '%#",_#"' escape '#'), substring('aaab' from 'a*#"a*#"b' for '#'), substring('abc' similar '(a)%' escape '#'), bit_length(s) from t
 select position('\xff' in y), position('\x02'::bytea in '\xc3a902'::bytea), btrim(y, '\x00'), overlay(y placing 'x' from 2), substring(y, '2'), get_byte(y || 'a', 0) from w
 -- time
+select x, x::date from (select day x from w) a join (select day::timestamptz x from w) b using (x)
+select x from (select ts x from w) a full join (select tz x from w) b using (x)
+select lag(tz, 1, '2024-01-01') over o, lead(tz, 1, ts) over o, lag(day, 1, tz) over o, lag(tz, id, day) over o from w window o as (order by id)
+select nullif(ts, tz), nullif(ts, ts::timestamptz), nullif(tz, ts) from w
 select ts, tz, ts::timestamptz, tz::timestamp, tz::date, tz::time, day::timestamptz, tz::text, tz || '', array[tz], to_jsonb(tz), jsonb_build_object('t', tz) from w
 select tz + v, tz - interval '1 day', interval '1 mon' + tz, ts + v, day + 1, day + v, day + clock, day - date '2024-01-01', tz - ts, age(tz, ts), v * 2, clock + v from w
 select tz at time zone 'Asia/Tokyo', ts at time zone 'Europe/Paris', (day + v) at time zone 'UTC', day at time zone 'UTC' from w
@@ -180,6 +189,8 @@ select e, count(*) from w, unnest(l) e where e in (select a from t) group by e
 select d = any ('{1.504, 10.05}'), array[d] = '{1.504}', array_position('{1.504, 1.5}', d), array[d] && '{1.499}' from t
 select array_lower(l, 1), array_upper(l, 1), array_replace(l, 2, null), array_replace(m, null, 'x'), array_positions(l, 2), array_positions(m, null), l[ceil(id / 2.0)], l['1':1.5], array_append('{a}', null) from w
 -- json
+select id, case when jsonb_typeof(j) = 'array' then (select count(*) from jsonb_array_elements(j)) end, jsonb_typeof(j) <> 'object' or exists (select from jsonb_each(j) where key = 'p') from e
+select id, case when a <> 0 then (select sum(g) from generate_series(1, 5, a) g) end, case when a > 1 then (select max(substr(u.s, 1, t.a - 2)) from u) end from t
 select j -> 'a', j ->> 'a', j -> 'b' -> 0, j #> '{b,2}', j #>> '{b,0}', j ? 's', j @> '{"a": 1}', (j ->> 'a')::int + 1, j['a'], j -> 'n' from w
 select to_jsonb(l), to_jsonb(m), to_jsonb(day), to_jsonb(r), to_jsonb(v), jsonb_typeof(j -> 'a'), jsonb_array_length(j -> 'b'), jsonb_build_object('k', id, 'j', j) from w
 select id, e, value from w, jsonb_array_elements(j -> 'b') e
@@ -212,6 +223,12 @@ select id from (select id, rank() over (order by l) r from e) x where r <= 2
 select sum(distinct v), avg(distinct v), array_agg(distinct v) from e where id not in (2, 4)
 select sum(distinct v)::text, count(distinct v) from e having count(*) <= 4
 select sum(distinct v) = interval '391 days 12:00', count(distinct j) from e
+select v from (select interval '720 hours' v from e) x except all select interval '1 mon'
+select 1.5 union all select '2.25' union all select null
+select x::text from (select * from (values (1.5), ('1.239')) v (x) where x < 1.3) y
+select d from t intersect select '1.501'
+select id, n from (values (real '0.1'), (16777216)) x (id) left join (values (0.1), (16777217)) y (n) on id = n
+select id from t where (id / 10.0)::real not in (select a / 10.0 from u where a > 0)
 -- errors
 select 1 / 0
 select 1 / 0 from t where false

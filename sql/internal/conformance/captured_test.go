@@ -1,0 +1,116 @@
+package conformance
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql/sqljob"
+)
+
+func (o *oracle) inPostgres(statements ...string) {
+	o.t.Helper()
+	for _, s := range statements {
+		if err := o.expected(s).err; err != nil {
+			o.t.Fatalf("%s: %v", s, err)
+		}
+	}
+}
+
+// connected declares a table of the database. columns may be empty.
+func (o *oracle) connected(name, columns string) string {
+	return fmt.Sprintf("create table %s %s with (connector = 'postgres', url = '%s', table = '%[1]s', create = true);\n",
+		name, columns, o.url)
+}
+
+// runJob runs a script until it has read all changes.
+func (o *oracle) runJob(script string, options run.Options) error {
+	options.Partitions, options.UntilIdle, options.Log = 4, true, slog.New(slog.DiscardHandler)
+	_, err := run.Run(o.t.Context(), sqljob.Parse("random.sql", script, nil), options)
+	return err
+}
+
+func (o *oracle) dropSlots() {
+	o.inPostgres("select pg_drop_replication_slot(slot_name) from pg_replication_slots " +
+		"where database = current_database()")
+}
+
+func TestEqualValuesInCapturedTables(t *testing.T) {
+	o, folder := newOracle(t), t.TempDir()
+	defer o.dropSlots()
+	o.inPostgres("create table log (v interval, j jsonb)", "alter table log replica identity full",
+		"create table plans (v interval primary key, n int)")
+	queries := []string{"select v, j from log", "select count(*) from log group by v, j"}
+	script := o.connected("log", "") + o.connected("plans", "") + o.connected("copied", "(primary key (v))") +
+		"insert into copied select * from plans;\n" +
+		createView("view0", 2, queries[0]) + ";\n" + createView("view1", 1, queries[1])
+	for n, step := range [][]string{
+		{"insert into log values ('1 mon', '1.0'), ('30 days', '1'), ('720 hours', '1.0'), ('1 mon', '1.0')",
+			"insert into plans values ('1 mon', 1)"},
+		{"delete from log where v::text = '1 mon'", "update plans set v = '30 days'"},
+		{"update log set j = '1.00'", "update plans set v = '720 hours', n = 2"},
+	} {
+		o.inPostgres(step...)
+		if err := o.runJob(script, run.Options{Bucket: folder}); err != nil {
+			t.Fatal(err)
+		}
+		o.checkPublished(folder, queries, n)
+		if d := difference(o.expected("table plans"), o.expected("table copied"), false); d != "" {
+			t.Errorf("the sink after step %d: %s", n, d)
+		}
+	}
+}
+
+// A numeric without a scale is read as a string. No detour may let a query compare those strings.
+func TestUnscaledNumericsAreNotComparedAsText(t *testing.T) {
+	o := newOracle(t)
+	o.inPostgres("create table p (id int primary key, a numeric, b numeric, l numeric[])",
+		"insert into p values (1, 9, 9.0, '{1}'), (2, 10, 10.00, '{1.0}')")
+	if err := ask(t.Context(), o.session, o.connected("p", "")).err; err != nil {
+		t.Fatal(err)
+	}
+	for _, q := range []string{
+		"select id from p order by (select a from p x where x.id = p.id) desc limit 1",
+		"select id from p where (select a from p x where x.id = p.id) > '9'",
+		"select distinct a from p",
+		"select a from p union select b from p",
+		"select max(x) from p, unnest(array[a, b]) x",
+		"select max(x) from p, unnest(l || l) x",
+		"select max(x) from (select (array_agg(a))[1] x from p group by id) q",
+		"select id from p where a = any (array[b])",
+		"select id from p where a > all (l)",
+		"select id from p where l @> array[a]",
+		"select id from p where (a, id) is not distinct from (b, id)",
+	} {
+		if err := ask(t.Context(), o.session, q).err; err == nil || !strings.Contains(err.Error(), "compares differently") {
+			t.Errorf("%s: got the error %v", q, err)
+		}
+	}
+	o.once("select id, (select a from p x where x.id = p.id)::int, a || 'x' > '5' from p")
+	o.once("select max(x::numeric) from p, unnest(array[a, b]) x")
+}
+
+// The errors after a column has been dropped must lead to a job that runs.
+func TestADroppedColumn(t *testing.T) {
+	o, options := newOracle(t), run.Options{Bucket: t.TempDir()}
+	defer o.dropSlots()
+	o.inPostgres("create table acct (id int primary key, a int, b int)", "insert into acct values (1, 2, 3)")
+	start := func(columns, want string) {
+		t.Helper()
+		err := o.runJob(o.connected("acct", "")+"create materialized view view0 as select "+columns+" from acct", options)
+		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Fatalf("got the error %v, want %q", err, want)
+		}
+	}
+	start("*", "")
+	o.inPostgres("alter table acct drop column b", "insert into acct values (4, 5)")
+	start("*", "--resnapshot")
+	options.Resnapshot = []string{"acct"}
+	start("*", "list the remaining columns")
+	start("id, a", "--allow-state-loss")
+	options.AllowStateLoss = true
+	start("id, a", "")
+	o.checkPublished(options.Bucket, []string{"select id, a from acct"}, 0)
+}
