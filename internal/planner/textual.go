@@ -80,14 +80,51 @@ func (b *binder) checkTextual() []textual {
 						"spelled like %q: write the value %s", name, t.Name, literal, cmp.Or(s.advice, asPrinted))
 				}
 			}
-			if t.Name == "bpchar" && slices.Contains(use.suffixed, name) {
-				b.problem(n.Spec, "column %q has type char(n) in its source and is read without the trailing spaces "+
-					"that LIKE would see: end the pattern with %%, or cast the column to a string", name)
+			if reason := misreading(t, use.calls[name]); reason != "" {
+				b.problem(n.Spec, "column %q has type %s", name, reason)
 			}
 		}
 		outputs[id] = in.through(n, use.selected)
 	}
 	return outputs
+}
+
+var (
+	matchesCase = regexp.MustCompile(`^(like|similar to|~|regexp_\w+|replace|strpos|split_part|translate)$`)
+	seesPadding = regexp.MustCompile(`^(i?like|similar to|~\*?|octet_length)$`)
+	buildsJSON  = regexp.MustCompile(`^((row_|array_)?to_jsonb?|jsonb?_build_\w+)$`)
+)
+
+// misreading describes a call that treats a string differently from a value of type t, or returns "".
+func misreading(t connectors.TextualType, calls []plan.Expr) string {
+	for _, e := range calls {
+		name := e.Func
+		if name == "any" || name == "all" {
+			name = e.Args[0].Lit.Str
+		}
+		switch {
+		case t.Name == "citext" && matchesCase.MatchString(name):
+			return fmt.Sprintf("citext in its source and is read as a string, in which %s would not ignore case: "+
+				"use lower or ILIKE, or cast the column to a string", name)
+		case t.Name == "bpchar" && seesPadding.MatchString(name) && !ignoresPadding(e):
+			return fmt.Sprintf("char(n) in its source and is read without the trailing spaces that %s would see: "+
+				"use LIKE with a pattern that ends in %%, or cast the column to a string", strings.ToUpper(name))
+		case t.Name == "numeric" && buildsJSON.MatchString(name):
+			return "numeric in its source and is read as a string, which would not become a JSON number: " +
+				"cast it to a decimal, or to a string"
+		}
+	}
+	return ""
+}
+
+// ignoresPadding reports whether e is a LIKE whose pattern cannot match trailing spaces, except by its last %.
+func ignoresPadding(e plan.Expr) bool {
+	if e.Func != "like" && e.Func != "ilike" {
+		return false
+	}
+	pattern := e.Args[1].Lit.Str
+	rest := strings.TrimRight(pattern, "%")
+	return rest != pattern && rest == strings.TrimRight(rest, "_ ")
 }
 
 // TextualError describes the comparison of a string column that stands for another type.
@@ -100,14 +137,14 @@ func TextualError(column string, t connectors.TextualType) error {
 // comparisons lists the columns that an operator compares, and the expressions of its output columns.
 type comparisons struct {
 	ordered, equated []string
-	suffixed         []string // matched with a pattern of LIKE that depends on their end
+	calls            map[string][]plan.Expr // the function calls that receive each column
 	selected         []plan.Expr
 	literals         map[string][]string // the strings that each column is compared with
 }
 
 func usesOf(n *Node) (c comparisons) {
 	spec := n.Spec
-	c.literals = map[string][]string{}
+	c.literals, c.calls = map[string][]string{}, map[string][]plan.Expr{}
 	var aggs []plan.Agg
 	var by []plan.Order
 	switch {
@@ -134,7 +171,8 @@ func usesOf(n *Node) (c comparisons) {
 		c.selected = spec.Project
 		c.expr(spec.Filter)
 	}
-	if spec.Join != nil || spec.Top != nil || spec.Aggregate != nil || aggs != nil { // other keys only identify or distribute rows
+	// Other keys only identify or distribute rows.
+	if spec.Join != nil || spec.Top != nil || spec.Aggregate != nil || aggs != nil {
 		for _, in := range n.In {
 			c.equated = append(c.equated, in.Key...)
 		}
@@ -158,7 +196,8 @@ func usesOf(n *Node) (c comparisons) {
 		case a.Distinct || a.Func == plan.ApproxDistinctAgg:
 			c.equated = append(c.equated, a.Column)
 		}
-		if a.By != "" || a.Func == plan.FirstAgg || a.Func == plan.LastAgg || a.Func == plan.ArrayAgg || a.Func.IsNavigation() {
+		if a.By != "" || a.Func == plan.FirstAgg || a.Func == plan.LastAgg || a.Func == plan.ArrayAgg ||
+			a.Func.IsNavigation() {
 			result = plan.Col(a.Column).As(a.Name)
 		}
 		c.selected = append(c.selected, result)
@@ -174,6 +213,9 @@ func (c *comparisons) expr(e *plan.Expr) {
 		return
 	}
 	for _, arg := range e.Args {
+		for _, column := range returned(arg) {
+			c.calls[column] = append(c.calls[column], *e)
+		}
 		switch c.expr(&arg); e.Operation() {
 		case plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, "between", "greatest", "least":
 			c.ordered = append(c.ordered, returned(arg)...)
@@ -184,11 +226,7 @@ func (c *comparisons) expr(e *plan.Expr) {
 		case "@>", "<@", "&&", "array_contains", "array_position", "array_positions", "array_distinct", "array_remove",
 			"array_replace":
 			c.equated = append(c.equated, elements(arg)...)
-		case "like", "ilike":
-			if len(e.Args) > 1 && !strings.HasSuffix(e.Args[1].Lit.Str, "%") {
-				c.suffixed = append(c.suffixed, returned(arg)...)
-			}
-			continue
+		case plan.OpCoalesce, plan.OpIf: // its literals may be compared with the column later
 		case "any", "all":
 			if op := e.Args[0].Lit.Str; op == "=" || op == "!=" {
 				c.equated = append(c.equated, elements(arg)...)

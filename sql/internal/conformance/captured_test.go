@@ -63,10 +63,11 @@ func TestEqualValuesInCapturedTables(t *testing.T) {
 	}
 }
 
-// A numeric without a scale is read as a string. No detour may let a query compare those strings.
-func TestUnscaledNumericsAreNotComparedAsText(t *testing.T) {
+// Some types are read as strings. No detour may let a query treat them as strings where that differs.
+func TestTextualTypesAreNotMisread(t *testing.T) {
 	o := newOracle(t)
-	o.inPostgres("create table p (id int primary key, a numeric, b numeric, l numeric[])",
+	o.inPostgres("create table p (id int primary key, a numeric, b numeric, l numeric[], c char(4), u uuid)",
+		"create extension citext", "alter table p add i citext",
 		"insert into p values (1, 9, 9.0, '{1}'), (2, 10, 10.00, '{1.0}')")
 	if err := ask(t.Context(), o.session, o.connected("p", "")).err; err != nil {
 		t.Fatal(err)
@@ -88,6 +89,13 @@ func TestUnscaledNumericsAreNotComparedAsText(t *testing.T) {
 			t.Errorf("%s: got the error %v", q, err)
 		}
 	}
+	for _, e := range []string{"to_jsonb(a)", "to_jsonb(p)", "jsonb_agg(a)", "i like '%a%'", "strpos(i, 'a')",
+		"c like 'ab_%'", "c ~ 'b$'", "coalesce(u, 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11')"} {
+		if err := ask(t.Context(), o.session, "select "+e+" from p").err; !strings.Contains(fmt.Sprint(err), "in its source") {
+			t.Errorf("%s: got the error %v", e, err)
+		}
+	}
+	o.once("select c like 'a b%', i ilike 'a%', coalesce(u::text, 'none'), to_jsonb(u) from p")
 	o.once("select id, (select a from p x where x.id = p.id)::int, a || 'x' > '5' from p")
 	o.once("select max(x::numeric) from p, unnest(array[a, b]) x")
 }
