@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,8 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 		return "", err
 	}
 	x.pinSchemas(c.Query)
-	r := &relation{uses: catalog.uses, view: &binder.View{Source: x.Source, Query: c.Query, Columns: c.Columns}}
+	r := &relation{uses: catalog.uses, view: &binder.View{Source: x.Source, Query: c.Query, Columns: c.Columns,
+		Zone: cmp.Or(env.Zone, "UTC")}}
 	if r.schema, err = schemaOf(b, query); err != nil {
 		return "", err
 	}

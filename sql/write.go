@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -35,7 +36,7 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 	case c.As != nil || c.Columns == nil:
 		return "", problem(parser.SyntaxError, "a table needs either a list of columns, or AS and a query")
 	}
-	t := &memoryTable{keys: map[string]bool{}, source: x.Source}
+	t := &memoryTable{keys: map[string]bool{}, source: x.Source, zone: cmp.Or(x.timeZone(), "UTC")}
 	var fields []arrow.Field
 	for i, column := range c.Columns {
 		if column.Type == nil {
@@ -157,7 +158,8 @@ func (x *execution) insert(ctx context.Context, s *parser.Insert) (rows int64, e
 
 // target describes the table to the binder. schema begins with the columns of the table.
 func (t *memoryTable) target(schema *arrow.Schema, columns []int) binder.Target {
-	return binder.Target{Schema: schema, Columns: columns, Defaults: t.defaults, Source: t.source, Declared: t.declared}
+	return binder.Target{Schema: schema, Columns: columns, Defaults: t.defaults, Source: t.source, Zone: t.zone,
+		Declared: t.declared}
 }
 
 // truncate needs neither a query nor memory, so it also works on a server whose heap is full.

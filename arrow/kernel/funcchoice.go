@@ -3,6 +3,7 @@ package kernel
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -68,10 +69,12 @@ func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) 
 	}
 	args[0] = shared(args[0], argTypes[0])
 	var any node
+	severalConstants := len(slices.DeleteFunc(slices.Clone(args[1:]), func(n node) bool { return !isLiteral(n) })) > 1
 	for i := 1; i < len(args); i++ {
 		// Unlike a single value, a list of constants takes the type of a real.
-		if c, ok := args[i].(*constDecimal); ok && len(args) > 2 && argTypes[0].ID() == arrow.FLOAT32 {
-			args[i], argTypes[i] = narrow(toFloat(c, argTypes[i]), argTypes[0]), argTypes[0]
+		if t := argTypes[i]; severalConstants && argTypes[0].ID() == arrow.FLOAT32 && isLiteral(args[i]) &&
+			(isDecimal(t) || types.IsInteger(t)) {
+			args[i], argTypes[i] = narrow(toFloat(args[i], t), argTypes[0]), argTypes[0]
 		}
 		equal, _, err := compiler{}.comparison(plan.OpEq, []node{args[0], args[i]},
 			[]arrow.DataType{argTypes[0], argTypes[i]})

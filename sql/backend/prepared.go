@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
@@ -139,7 +140,7 @@ func (s *Session) execute(ctx context.Context, st sql.Statement, n *parser.Execu
 	if _, recursive := p.Tree.(*parser.Execute); recursive || p.Tree == nil {
 		return fail(st, parser.Unsupported, "the prepared statement %q is not a query or a write", n.Name)
 	}
-	values, err := s.evaluate(ctx, st, n.Args)
+	values, err := s.evaluate(ctx, st, converted(n.Args, p.Types))
 	if err == nil {
 		st, err = p.With(values)
 	}
@@ -149,13 +150,25 @@ func (s *Session) execute(ctx context.Context, st sql.Statement, n *parser.Execu
 	return s.Exec(ctx, st, out)
 }
 
+// converted casts arguments to the types of their parameters. Decimals keep their digits, and nested values
+// are converted by their text.
+func converted(args []parser.Expr, to []arrow.DataType) []parser.Expr {
+	args = slices.Clone(args)
+	for i, arg := range args[:min(len(args), len(to))] {
+		if at := *arg.Pos(); !types.IsNested(to[i]) && to[i].ID() != arrow.DECIMAL128 {
+			args[i] = &parser.Cast{Span: at, Of: arg, Type: &parser.TypeName{Span: at, Name: sql.TypeName(to[i])}}
+		}
+	}
+	return args
+}
+
 // evaluate returns the text forms of constant expressions.
 func (s *Session) evaluate(ctx context.Context, st sql.Statement, args []parser.Expr) (values []*string, err error) {
 	if args == nil {
 		return nil, nil
 	}
 	at := *st.Tree.Pos()
-	st.Tree = &parser.Query{Span: at, Body: &parser.Values{Span: at, Rows: [][]parser.Expr{slices.Clone(args)}}}
+	st.Tree = &parser.Query{Span: at, Body: &parser.Values{Span: at, Rows: [][]parser.Expr{args}}}
 	var r Result
 	if err := s.Session.Exec(ctx, st, &r); err != nil {
 		return nil, err

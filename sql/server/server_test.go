@@ -135,6 +135,10 @@ func TestSession(t *testing.T) {
 		{"set extra_float_digits = 0; select 0.1::float8 + 0.2::float8", "0.3 SELECT 1 I"},
 		{"set time zone 'Asia/Tokyo'; prepare z(timestamptz) as select $1; execute z('2024-05-17 12:00')",
 			"2024-05-17 12:00:00+09 SELECT 1 I"},
+		{`prepare a as select timestamptz '2024-05-17 12:00' = any($1), 1.24 = any($2);
+			execute a('{null,"2024-05-17 12:00"}', '{1.239,12345}')`, "t f SELECT 1 I"},
+		{"prepare c(date, int, text) as select concat_ws(',', $1, $2, $3); execute c(timestamptz '2024-05-17 01:00', 2.5, true)",
+			"2024-05-17,3,true SELECT 1 I"},
 		{"set timezone = 'Mars'", "22023 I"},
 		{"select left(version(), 13), current_schema(), current_user, current_database()",
 			"PostgreSQL 15 public ann shop SELECT 1 I"},

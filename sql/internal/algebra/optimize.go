@@ -36,7 +36,8 @@ func (c *Columns) preserveKeys(root *Node) *Node {
 				}
 				grouped, rank := c.Define(key, plan.Col(key)), c.Define("rank", preferred)
 				n.Inputs[0], n.Keys[i] = n.Inputs[0].Extend(grouped, rank), grouped.Name
-				n.Aggs = append(slices.Clip(n.Aggs), plan.Agg{Func: plan.ArgMaxAgg, Column: key, By: rank.Name, Name: key})
+				n.Aggs = append(slices.Clip(n.Aggs),
+					plan.Agg{Func: plan.ArgMaxAgg, Column: key, By: rank.Name, Name: key})
 			}
 		}
 		rewritten[original] = n

@@ -44,6 +44,7 @@ type View struct {
 	Source  string // the text that the positions refer to
 	Query   *parser.Query
 	Columns []parser.Ident
+	Zone    string // of its literals; empty: that of the session
 }
 
 // Env is the context of a statement.
@@ -107,6 +108,7 @@ type Binder struct {
 	eventTimes, procTimes map[string]bool
 	work                  int      // the number of query blocks so far
 	unscaled              []string // the scanned columns that are a numeric in Postgres, but text here
+	literalZone           string   // see writtenIn; empty: the zone of the session
 
 	// bindExpr is block.lower. The grammar is recursive: an expression may contain any construct, and each
 	// construct contains expressions. The constructs recurse through this field, so that they do not depend

@@ -63,7 +63,7 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 		if n.Number < 1 || n.Number > len(k.env.Parameters) {
 			k.fail(n, parser.UndefinedParameter, "there is no parameter $%d", n.Number)
 		}
-		return k.zoned(k.env.Parameters[n.Number-1]), true
+		return k.parameter(n, k.env.Parameters[n.Number-1]), true
 	case *parser.Star:
 		if name, ok := n.Of.(*parser.Name); ok {
 			return k.expr(name), true

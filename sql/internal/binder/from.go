@@ -67,6 +67,7 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	source, inView := b.source, b.inView
 	b.source, b.inView = entry.View.Source, true
 	b.noteBareNames(entry.View.Query)
+	defer b.writtenIn(entry.View.Zone)()
 	r := b.query(entry.View.Query, nil)
 	r.Outputs, b.source, b.inView = b.renamed(r.Outputs, entry.View.Columns), source, inView
 	return b.derived(r, name, f.Alias)

@@ -18,6 +18,7 @@ type Target struct {
 	Columns  []int              // the columns that the query supplies; nil: the first ones
 	Defaults []parser.Expr      // by column, or nil for null
 	Source   string             // the text of the defaults
+	Zone     string             // of their literals; empty: that of the session
 	Declared []*parser.TypeName // by column; may be nil
 	NotNull  []bool             // by column; nil if the table checks its rows itself
 }
@@ -79,6 +80,7 @@ func (b *Binder) defaultOf(t Target, column int) plan.Expr {
 	}
 	tree, source := t.Defaults[column], b.source
 	b.source = t.Source
+	defer b.writtenIn(t.Zone)()
 	defer func() { b.source, b.work = source, b.work-1 }()
 	value := b.newBlock(tree, algebra.Unit(), &scope{}).in(clause{name: "DEFAULT"}, tree)
 	if len(value.Columns()) > 0 {

@@ -80,14 +80,11 @@ func (b *Binder) unify(at node, construct string, operands []Relation) (inputs [
 	return inputs, r
 }
 
-// newCommon adds a column for several values and string literals. A decimal gets the digits that the
-// literals need.
+// newCommon adds a column for several values and string literals.
 func (b *Binder) newCommon(at node, construct, name string, values []plan.Expr, literals []string) string {
 	t := b.commonType(at, construct, values)
-	for _, text := range literals {
-		if number := numeric(plan.Lit(text)); t.ID() == arrow.DECIMAL128 && b.typeOrNull(number).ID() == t.ID() {
-			t = b.commonType(at, construct, []plan.Expr{plan.Cast(nil, t), number})
-		}
+	for _, literal := range literals {
+		t = b.widened(at, t, literal)
 	}
 	column := b.New(name, t)
 	b.narrow[column] = !slices.ContainsFunc(values, func(e plan.Expr) bool { return !b.isNarrow(e) })

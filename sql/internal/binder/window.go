@@ -194,7 +194,7 @@ func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.F
 		if t = k.MustTypeOf(k.expr(b.Offset)); !types.IsNumeric(k.MustTypeOf(order[0].expr)) {
 			t = types.Interval
 		} else if !types.IsNumeric(t) {
-			t = k.MustTypeOf(order[0].expr)
+			t = k.widened(b.Offset, k.MustTypeOf(order[0].expr), k.expr(b.Offset).Lit.Str)
 		}
 	}
 	v, null := k.constant(b.Offset, "a frame offset", t)

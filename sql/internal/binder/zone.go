@@ -70,7 +70,7 @@ func (b *Binder) local(e plan.Expr) plan.Expr {
 func (b *Binder) instant(e plan.Expr) plan.Expr {
 	switch t := b.typeOrNull(e); {
 	case e.Lit.Kind == "string":
-		return plan.Call("to_timestamptz", e, b.env.Zone)
+		return plan.Call("to_timestamptz", e, cmp.Or(b.literalZone, b.env.Zone))
 	case e.Op == plan.OpIf && t.ID() == arrow.STRING: // the later branches of a CASE
 		return plan.If(e.Args[0], b.instant(e.Args[1]), b.instant(e.Args[2]))
 	case t.ID() == arrow.DATE32, t.ID() == arrow.TIMESTAMP && !types.HasZone(t):
@@ -175,6 +175,8 @@ func (b *Binder) zonedCast(e plan.Expr) plan.Expr {
 	switch isInstant := to == arrow.DataType(types.TimestampTZ); {
 	case isInstant && b.typeOrNull(x).ID() == arrow.STRING && e.Try:
 		return plan.If(e.IsNull(), nil, plan.Call("to_timestamptz", x, b.env.Zone))
+	case isInstant && x.Lit.Kind == "string":
+		return b.instant(x)
 	case isInstant && b.typeOrNull(x).ID() == arrow.STRING:
 		return plan.Call("to_timestamptz", x, b.env.Zone)
 	case isInstant:
@@ -222,6 +224,21 @@ func (b *Binder) comparable(values []plan.Expr) []plan.Expr {
 
 // zonedOperands converts the operands that must have a common type.
 func (b *Binder) zonedOperands(e plan.Expr) plan.Expr {
+	// An instant among these operands must not change how the others compare with the first.
+	if (e.Func == "between" || e.Func == "in") && !types.HasZone(b.typeOrNull(e.Args[0])) &&
+		slices.ContainsFunc(e.Args, func(a plan.Expr) bool {
+			return types.HasZone(b.typeOrNull(a)) && (e.Func == "between" || len(a.Columns()) > 0)
+		}) {
+		x := e.Args[0]
+		if e.Func == "between" {
+			return b.zonedOperands(x.Ge(e.Args[1])).And(b.zonedOperands(x.Le(e.Args[2])))
+		}
+		found := plan.Lit(false)
+		for _, item := range e.Args[1:] {
+			found = found.Or(b.zonedOperands(x.Eq(item)))
+		}
+		return found
+	}
 	switch e.Operation() {
 	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, plan.OpCoalesce, "in", "between", "nullif",
 		"greatest", "least", "is distinct from", "array", "age":

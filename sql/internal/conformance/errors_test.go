@@ -89,6 +89,9 @@ func TestAnswers(t *testing.T) {
 			"join (select {p: true} x) using (x) group by x": `[[{"p":true} 3]]`,
 		"create table n (s struct(a double), m map(string, int)); " +
 			"insert into n values ({a: 1}, map('k', 2)); table n": `[[{"a":1} {"k":2}]]`,
+		"set time zone 'Japan'; create view noon as select timestamptz '2024-01-01 12:00' z; " +
+			"create table stamps (id int, z timestamptz default '2024-01-01 12:00'); set time zone 'UTC'; " +
+			"insert into stamps values (1); select z, z::time from noon join stamps using (z)": "[[2024-01-01 03:00:00+00 03:00:00]]",
 		"select current_date = now()::date": "[[t]]",
 	} {
 		if a := ask(t.Context(), s, query); a.err != nil || fmt.Sprint(a.rows) != want {

@@ -154,6 +154,7 @@ select round(sqrt(abs(d)) * 2, 2)::text, round(power(1.05, a) * d, 2)::text, rou
 select substring(s similar '%#",_#"' escape '#'), substring('aaab' from 'a*#"a*#"b' for '#'), substring('abc' similar '(a)%' escape '#'), bit_length(s) from t
 select position('\xff' in y), position('\x02'::bytea in '\xc3a902'::bytea), btrim(y, '\x00'), overlay(y placing 'x' from 2), substring(y, '2'), get_byte(y || 'a', 0) from w
 -- time
+select day in (tz + interval '9 days', '2024-03-10 02:30'), day between '2024-03-10 02:30' and tz + interval '9 days' from w
 select x, x::date from (select day x from w) a join (select day::timestamptz x from w) b using (x)
 select x from (select ts x from w) a full join (select tz x from w) b using (x)
 select lag(tz, 1, '2024-01-01') over o, lead(tz, 1, ts) over o, lag(day, 1, tz) over o, lag(tz, id, day) over o from w window o as (order by id)
@@ -229,6 +230,9 @@ select x::text from (select * from (values (1.5), ('1.239')) v (x) where x < 1.3
 select d from t intersect select '1.501'
 select id, n from (values (real '0.1'), (16777216)) x (id) left join (values (0.1), (16777217)) y (n) on id = n
 select id from t where (id / 10.0)::real not in (select a / 10.0 from u where a > 0)
+select x[1] from (select array[1.5] x union all select '{2.25,null}') y
+select id, count(*) over (order by d range '1.499' preceding) from t
+select 16777216::real in (16777217, 5), r in (0.1, r + 1), r in (0.1, 0.2, r + 1) from (values (real '0.1')) v (r)
 -- errors
 select 1 / 0
 select 1 / 0 from t where false

@@ -1,0 +1,66 @@
+package binder
+
+import (
+	"cmp"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// widened returns t with the digits that a string literal needs, if t is a decimal or a list of decimals. The
+// numeric of Postgres has no fixed scale, so it never rounds a literal to that of another value.
+func (b *Binder) widened(at node, t arrow.DataType, literal string) arrow.DataType {
+	if list, ok := t.(*arrow.ListType); ok && list.Elem().ID() == arrow.DECIMAL128 {
+		element := list.Elem()
+		text.ParseArray(literal, false, func(s string, _ bool) { element = b.widened(at, element, s) })
+		return types.ListOf(element)
+	}
+	if number := numeric(plan.Lit(literal)); t.ID() == arrow.DECIMAL128 && b.typeOrNull(number).ID() == t.ID() {
+		return b.commonType(at, "a literal", []plan.Expr{plan.Cast(nil, t), number})
+	}
+	return t
+}
+
+// parameter binds the value of a parameter. The elements of an array get the digits and the time zone that
+// they would get as single values.
+func (b *Binder) parameter(at node, e plan.Expr) plan.Expr {
+	list, ok := types.Named(e.Type).(*arrow.ListType)
+	if !ok || e.Args[0].Lit.Kind != "string" {
+		return b.zoned(e)
+	}
+	literal := e.Args[0].Lit.Str
+	if list.Elem().ID() == arrow.DECIMAL128 {
+		return plan.Cast(literal, b.widened(at, types.ListOf(decimal.Computed(0)), literal))
+	}
+	if !types.HasZone(list.Elem()) || b.env.Zone == "" {
+		return e
+	}
+	utc, separator := []byte("{"), ""
+	if !text.ParseArray(literal, false, func(s string, null bool) {
+		if utc, separator = append(utc, separator...), ","; null {
+			utc = append(utc, "NULL"...)
+			return
+		}
+		v, _ := b.evaluate(at, b.instant(plan.Lit(s)))
+		utc = text.AppendArrayElement(utc, string(types.AppendPostgresTime(nil, list.Elem(), v.Int, calendar.UTC, false)))
+	}) {
+		return e // the cast reports the error
+	}
+	e.Args = []plan.Expr{plan.Lit(string(utc) + "}")}
+	return e
+}
+
+// writtenIn makes literals denote instants in the zone in which a view or a default was created, until the
+// returned function is called. An empty zone changes nothing.
+func (b *Binder) writtenIn(zone string) (restore func()) {
+	session, literals := b.env.Zone, b.literalZone
+	if zone != "" && zone != cmp.Or(literals, session, "UTC") {
+		b.env.Zone, b.literalZone = cmp.Or(session, "UTC"), zone
+	}
+	return func() { b.env.Zone, b.literalZone = session, literals }
+}
