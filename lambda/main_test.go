@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -120,7 +121,12 @@ func (f *function) kill() {
 func (f *function) restart(t *testing.T, more ...string) {
 	t.Helper()
 	f.kill()
-	f.start(t, append(f.process.Env, more...))
+	// The last request of the dead process may still be waiting for work, and would swallow an invocation.
+	count := f.count
+	f.runtimeAPI = startRuntimeAPI(t)
+	f.count = count
+	f.start(t, slices.Concat(f.process.Env, more, []string{"AWS_LAMBDA_RUNTIME_API=" + f.Listener.Addr().String()}))
+	t.Cleanup(f.kill) // before the API closes
 }
 
 // put writes a file with a click in each second of some minutes.
