@@ -26,7 +26,7 @@ type memoryTable struct {
 	defaults []parser.Expr      // by column; nil for null
 	declared []*parser.TypeName // by column; nil after CREATE TABLE AS
 	source   string             // the text of the defaults
-	zone     string             // of their literals
+	zone     string             // the time zone of their literals
 }
 
 // rowID names the column that locates a row for UPDATE and DELETE. It has the index of the chunk in

@@ -44,7 +44,7 @@ type View struct {
 	Source  string // the text that the positions refer to
 	Query   *parser.Query
 	Columns []parser.Ident
-	Zone    string // of its literals; empty: that of the session
+	Zone    string // the time zone of its literals; defaults to the session time zone
 }
 
 // Env is the context of a statement.

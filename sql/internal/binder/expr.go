@@ -1,7 +1,6 @@
 package binder
 
 import (
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -150,16 +149,4 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 		return plan.Call("round", k.cast(c, k.now(), clockTypes[c.Name]), k.expr(c.Args[0])), true
 	}
 	return k.flinkCall(c)
-}
-
-// finish adjusts a lowered node in which SQL differs from job files.
-func (k *block) finish(tree parser.Expr, e plan.Expr) plan.Expr {
-	if c, ok := tree.(*parser.Cast); ok && e.Op == plan.OpCast && e.Type != plan.AnyDecimal {
-		if t, err := TypeOf(c.Type); err == nil {
-			e.Type = types.CastName(t)
-		}
-	}
-	e = k.scalar(tree, e)
-	k.checkNestedZones(tree, e)
-	return k.zoned(e)
 }

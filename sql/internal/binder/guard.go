@@ -44,14 +44,6 @@ func (k *block) noteBranches(tree parser.Expr) {
 	}
 }
 
-// guardedQuery binds the query of a subquery.
-func (k *block) guardedQuery(s *parser.Subquery) Relation {
-	outer := k.guards
-	defer func() { k.guards = outer }()
-	k.guards = append(slices.Clip(outer), &guard{block: k, subquery: s, source: k.source})
-	return k.query(s.Query, k.scope)
-}
-
 // guarded makes e null where an enclosing subquery is not needed, if its outermost operation may
 // fail.
 func (b *Binder) guarded(e plan.Expr) plan.Expr {

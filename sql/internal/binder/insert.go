@@ -18,7 +18,7 @@ type Target struct {
 	Columns  []int              // the columns that the query supplies; nil: the first ones
 	Defaults []parser.Expr      // by column, or nil for null
 	Source   string             // the text of the defaults
-	Zone     string             // of their literals; empty: that of the session
+	Zone     string             // the time zone of their literals; defaults to the session time zone
 	Declared []*parser.TypeName // by column; may be nil
 	NotNull  []bool             // by column; nil if the table checks its rows itself
 }

@@ -12,6 +12,18 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
+// finish adjusts a lowered node in which SQL differs from job files.
+func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
+	if c, ok := tree.(*parser.Cast); ok && e.Op == plan.OpCast && e.Type != plan.AnyDecimal {
+		if t, err := TypeOf(c.Type); err == nil {
+			e.Type = types.CastName(t)
+		}
+	}
+	e = b.scalar(tree, e)
+	b.checkNestedZones(tree, e)
+	return b.zoned(e)
+}
+
 // scalar adjusts the scalar operations that depend on the clock, or on types that the kernel does
 // not distinguish. It refuses those that only job files have.
 func (b *Binder) scalar(at node, e plan.Expr) plan.Expr {

@@ -139,6 +139,14 @@ func (k *block) subquery(s *parser.Subquery) plan.Expr {
 	return e
 }
 
+// guardedQuery binds the query of a subquery.
+func (k *block) guardedQuery(s *parser.Subquery) Relation {
+	outer := k.guards
+	defer func() { k.guards = outer }()
+	k.guards = append(slices.Clip(outer), &guard{block: k, subquery: s, source: k.source})
+	return k.query(s.Query, k.scope)
+}
+
 func (k *block) subqueryValue(s *parser.Subquery) plan.Expr {
 	r := k.guardedQuery(s)
 	switch s.Kind {
