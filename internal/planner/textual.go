@@ -74,6 +74,9 @@ func (b *binder) checkTextual() []textual {
 			if slices.Contains(use.ordered, name) && !SortsAsText(t) || !t.Canonical && slices.Contains(use.equated, name) {
 				b.problem(n.Spec, "%v", TextualError(name, t))
 			}
+			if n.Spec.Kind == plan.KindUnion {
+				use.literals[name] = b.constantsOf(n, name, map[*Node]bool{})
+			}
 			for _, literal := range use.literals[name] {
 				if s := spellings[t.Name]; s.differs != nil && s.differs(literal) || manySpellings.MatchString(t.Name) {
 					b.problem(n.Spec, "column %q has type %s in its source and is read as a string, which may not be "+
@@ -87,6 +90,23 @@ func (b *binder) checkTextual() []textual {
 		outputs[id] = in.through(n, use.selected)
 	}
 	return outputs
+}
+
+// constantsOf lists the string literals that projections and unions up to n assign to a column.
+func (b *binder) constantsOf(n *Node, column string, seen map[*Node]bool) (literals []string) {
+	if seen[n] || !slices.Contains([]plan.NodeKind{plan.KindProject, plan.KindUnion, plan.KindKeyBy}, n.Spec.Kind) {
+		return nil
+	}
+	seen[n] = true
+	if i := slices.IndexFunc(n.Spec.Project, func(e plan.Expr) bool { return e.Name == column }); i >= 0 {
+		if column = n.Spec.Project[i].Column; column == "" {
+			return stringLiterals(n.Spec.Project[i:i+1], false)
+		}
+	}
+	for _, in := range n.Spec.Inputs {
+		literals = append(literals, b.constantsOf(b.nodes[in], column, seen)...)
+	}
+	return literals
 }
 
 var (
