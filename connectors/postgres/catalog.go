@@ -90,7 +90,7 @@ func (c *sourceColumn) textual(as arrow.DataType) (t connectors.TextualType, ok 
 		return t, false
 	}
 	switch c.BaseName {
-	case "text", "varchar", "char", "name":
+	case "text", "char", "name": // not varchar, which ignores trailing spaces next to a char(n)
 		return t, false
 	case "numeric", "_numeric":
 		return connectors.TextualType{Name: c.BaseName, Canonical: c.Modifier >= 0}, true

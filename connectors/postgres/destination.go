@@ -178,7 +178,7 @@ type boundColumn struct {
 	key   bool // part of the sink's key
 	// spelled marks a key column in which the table may equate values that the job keeps apart.
 	spelled bool
-	// respelled marks a key column whose values may be replaced by equal ones, such as 1 mon by 30 days.
+	// respelled marks a key column that an upsert must also update, as from 1 mon to the equal 30 days.
 	respelled bool
 }
 

@@ -43,7 +43,9 @@ func isOtherUUIDSpelling(literal string) bool {
 }
 
 // SortsAsText reports whether the values of t have the same order as their text.
-func SortsAsText(t connectors.TextualType) bool { return t.Name == "uuid" || t.Name == "bpchar" }
+func SortsAsText(t connectors.TextualType) bool {
+	return t.Name == "uuid" || t.Name == "bpchar" || t.Name == "varchar"
+}
 
 // checkTextual refuses operators that compare such columns if their text compares differently from their
 // values: as a string, the numeric 9 is greater than 100. Any cast states the user's intent. It returns such columns in the
@@ -69,6 +71,9 @@ func (b *binder) checkTextual() []textual {
 			continue
 		}
 		use := usesOf(n)
+		for _, columns := range use.operands {
+			b.checkPadding(n, in, columns)
+		}
 		for _, name := range slices.Sorted(maps.Keys(in)) {
 			t := in[name]
 			if slices.Contains(use.ordered, name) && !SortsAsText(t) || !t.Canonical && slices.Contains(use.equated, name) {
@@ -89,7 +94,19 @@ func (b *binder) checkTextual() []textual {
 		}
 		outputs[id] = in.through(n, use.selected)
 	}
+	for _, columns := range outputs { // a varchar on its own is an ordinary string
+		maps.DeleteFunc(columns, func(_ string, t connectors.TextualType) bool { return t.Name == "varchar" })
+	}
 	return outputs
+}
+
+// checkPadding refuses to compare a char(n) with a varchar, whose trailing spaces Postgres would ignore.
+func (b *binder) checkPadding(n *Node, in textual, columns []string) {
+	i := slices.IndexFunc(columns, func(c string) bool { return in[c].Name == "varchar" })
+	if i >= 0 && slices.ContainsFunc(columns, func(c string) bool { return in[c].Name == "bpchar" }) {
+		b.problem(n.Spec, "column %q has type varchar in its source and is compared with a char(n), which would "+
+			"ignore its trailing spaces: remove them with rtrim", columns[i])
+	}
 }
 
 // constantsOf lists the string literals that projections and unions up to n assign to a column.
@@ -157,6 +174,7 @@ func TextualError(column string, t connectors.TextualType) error {
 // comparisons lists the columns that an operator compares, and the expressions of its output columns.
 type comparisons struct {
 	ordered, equated []string
+	operands         [][]string             // the columns of each comparison
 	calls            map[string][]plan.Expr // the function calls that receive each column
 	selected         []plan.Expr
 	literals         map[string][]string // the strings that each column is compared with
@@ -171,6 +189,10 @@ func usesOf(n *Node) (c comparisons) {
 	case spec.Join != nil:
 		c.selected = spec.Join.Select
 		c.expr(spec.Join.Where)
+		for i := range min(len(n.In[0].Key), len(n.In[1].Key)) {
+			c.operands = append(c.operands,
+				[]string{spec.Join.Names[0] + "." + n.In[0].Key[i], spec.Join.Names[1] + "." + n.In[1].Key[i]})
+		}
 	case spec.Lookup != nil:
 		c.selected = spec.Lookup.Select
 		c.expr(spec.Lookup.Where)
@@ -231,6 +253,11 @@ func usesOf(n *Node) (c comparisons) {
 func (c *comparisons) expr(e *plan.Expr) {
 	if e == nil {
 		return
+	}
+	switch e.Operation() {
+	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, "between", "in", "any", "all", "nullif",
+		"is distinct from":
+		c.operands = append(c.operands, returned(plan.Expr{Op: plan.OpCoalesce, Args: e.Args}))
 	}
 	for _, arg := range e.Args {
 		for _, column := range returned(arg) {

@@ -67,7 +67,7 @@ func TestEqualValuesInCapturedTables(t *testing.T) {
 func TestTextualTypesAreNotMisread(t *testing.T) {
 	o := newOracle(t)
 	o.inPostgres("create table p (id int primary key, a numeric, b numeric, l numeric[], c char(4), u uuid)",
-		"create extension citext", "alter table p add i citext",
+		"create extension citext", "alter table p add i citext, add v varchar(6)",
 		"insert into p values (1, 9, 9.0, '{1}'), (2, 10, 10.00, '{1.0}')")
 	if err := ask(t.Context(), o.session, o.connected("p", "")).err; err != nil {
 		t.Fatal(err)
@@ -91,12 +91,13 @@ func TestTextualTypesAreNotMisread(t *testing.T) {
 	}
 	for _, e := range []string{"to_jsonb(a)", "to_jsonb(p)", "jsonb_agg(a)", "i like '%a%'", "strpos(i, 'a')",
 		"u from p union select 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'",
-		"c like 'ab_%'", "c ~ 'b$'", "coalesce(u, 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11')"} {
+		"c = v", "c in (select v from p)", "c like 'ab_%'", "c ~ 'b$'", "coalesce(u, 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11')"} {
 		if err := ask(t.Context(), o.session, "select "+e+" from p").err; !strings.Contains(fmt.Sprint(err), "in its source") {
 			t.Errorf("%s: got the error %v", e, err)
 		}
 	}
 	o.once("select u::text from (select u from p union select 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11') x")
+	o.once("select c = rtrim(v), v < 'b', max(v) over () from p order by v")
 	o.once("select c like 'a b%', i ilike 'a%', coalesce(u::text, 'none'), to_jsonb(u) from p")
 	o.once("select id, (select a from p x where x.id = p.id)::int, a || 'x' > '5' from p")
 	o.once("select max(x::numeric) from p, unnest(array[a, b]) x")
