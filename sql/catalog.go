@@ -64,7 +64,8 @@ func (x *execution) snapshot(ctx context.Context) *snapshot {
 
 // binder returns a binder for a query that runs once.
 func (s *snapshot) binder() *binder.Binder {
-	return s.binderFor(binder.Env{Now: s.now, Parameters: s.Parameters, Zone: s.timeZone(), Inferred: s.inferred})
+	return s.binderFor(binder.Env{Now: s.now, Parameters: s.Parameters, Zone: s.timeZone(), Inferred: s.inferred,
+		LiteralZone: s.Statement.Zone})
 }
 
 // binderFor returns a binder over the snapshot. Its work counts against the limits of the

@@ -13,6 +13,7 @@ type Statement struct {
 	Source     string
 	Tree       parser.Statement
 	Parameters []plan.Expr // constants for $1, $2 and so on; a string adopts the type of its context
+	Zone       string      // the time zone of its literals; defaults to the session time zone
 	Inputs     *Inputs     // receives the inputs of a query; may be nil
 }
 

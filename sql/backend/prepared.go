@@ -46,6 +46,7 @@ func (s *Session) Prepare(ctx context.Context, name string, st sql.Statement,
 		return nil, fail(st, duplicateStatement, "there is already a prepared statement %q", name)
 	}
 	s.CloseStatement(name)
+	st.Zone = s.Settings.Value("timezone")
 	p := &Prepared{Statement: st}
 	if st.Tree != nil {
 		if err := s.describe(ctx, p, declared); err != nil {

@@ -139,6 +139,8 @@ func TestSession(t *testing.T) {
 			execute a('{null,"2024-05-17 12:00"}', '{1.239,12345}')`, "t f SELECT 1 I"},
 		{"prepare c(date, int, text) as select concat_ws(',', $1, $2, $3); execute c(timestamptz '2024-05-17 01:00', 2.5, true)",
 			"2024-05-17,3,true SELECT 1 I"},
+		{`prepare y(timestamptz) as select timestamptz '2024-05-17 12:00' - $1; set time zone 'UTC';
+			execute y('2024-05-17 00:00')`, "03:00:00 SELECT 1 I"},
 		{"set timezone = 'Mars'", "22023 I"},
 		{"select left(version(), 13), current_schema(), current_user, current_database()",
 			"PostgreSQL 15 public ann shop SELECT 1 I"},

@@ -54,6 +54,8 @@ type Env struct {
 	Zone       string      // the session time zone, as calendar.SQLZone takes it; empty: UTC
 	Parameters []plan.Expr // the values of $1, $2 and so on; a string literal adopts the type of its context
 
+	LiteralZone string // the time zone of timestamptz literals; defaults to Zone
+
 	Inferred map[int]arrow.DataType // receives the type of each Placeholder by number; may be nil
 }
 

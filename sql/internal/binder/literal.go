@@ -12,8 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// widened returns t with the digits that a string literal needs, if t is a decimal or a list of decimals. The
-// numeric of Postgres has no fixed scale, so it never rounds a literal to that of another value.
+// widened returns t with the digits that a string literal needs, if t is a decimal or a list of decimals. Postgres
+// never rounds a literal to the scale of another value.
 func (b *Binder) widened(at node, t arrow.DataType, literal string) arrow.DataType {
 	if list, ok := t.(*arrow.ListType); ok && list.Elem().ID() == arrow.DECIMAL128 {
 		element := list.Elem()
@@ -29,6 +29,7 @@ func (b *Binder) widened(at node, t arrow.DataType, literal string) arrow.DataTy
 // parameter binds the value of a parameter. The elements of an array get the digits and the time zone that
 // they would get as single values.
 func (b *Binder) parameter(at node, e plan.Expr) plan.Expr {
+	defer b.writtenIn(cmp.Or(b.env.Zone, "UTC"))()
 	list, ok := types.Named(e.Type).(*arrow.ListType)
 	if !ok || e.Args[0].Lit.Kind != "string" {
 		return b.zoned(e)
