@@ -152,6 +152,7 @@ func TestUnsignedRequests(t *testing.T) {
 			t.Errorf("%s: %v after %d unsigned requests, want Invalid and none", name, err, a.unsigned.Load())
 		}
 	}
+	a.configure(t, "") // the last case may have left a profile that does not exist
 	if err := put(t, "s3://sabot?anonymous=true"); a.unsigned.Load() != 1 {
 		t.Errorf("anonymous=true sent no unsigned request: %v", err)
 	}
