@@ -12,10 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
-	lambdaapi "github.com/aws/aws-sdk-go-v2/service/lambda"
-
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
 	"github.com/sabot-stream/sabot/run"
@@ -41,25 +37,28 @@ func configureTasks(ctx context.Context, o *run.Options) (err error) {
 	if err != nil {
 		return err
 	}
+	task, err := session.Function(ctx, name)
+	if err != nil {
+		return err
+	}
 	// The engine retries, because it knows which calls are worth repeating.
-	client := lambdaapi.NewFromConfig(session.Config(), func(o *lambdaapi.Options) { o.Retryer = aws.NopRetryer{} })
 	o.InvokeTask = func(ctx context.Context, payload []byte) ([]byte, error) {
-		out, err := client.Invoke(ctx, &lambdaapi.InvokeInput{FunctionName: &name, Payload: payload})
+		reply, failed, err := task.Invoke(ctx, payload)
 		switch {
 		case err != nil:
 			return nil, requestError(name, err)
-		case out.FunctionError != nil:
-			return nil, taskError(out.Payload)
+		case failed:
+			return nil, taskError(reply)
 		}
-		return out.Payload, nil
+		return reply, nil
 	}
 	return nil
 }
 
 // requestError classifies a call of the Invoke API that did not reach the function.
 func requestError(name string, err error) error {
-	if response, ok := errors.AsType[*awshttp.ResponseError](err); ok {
-		switch response.HTTPStatusCode() {
+	if refusal, ok := errors.AsType[*awsauth.InvokeError](err); ok {
+		switch refusal.Status {
 		case http.StatusTooManyRequests:
 			return fmt.Errorf("%w: %w", run.ErrTaskThrottled, err)
 		case http.StatusForbidden, http.StatusNotFound:
