@@ -27,5 +27,7 @@ func FromEnvironment[P any](build func(P) *sabot.Job, opts ...Option[P]) (func()
 		text, _, _ := strings.Cut(strings.TrimPrefix(problem.String(), "error: "), "\n")
 		return nil, Options{}, sabot.WithKind(sabot.Invalid, fmt.Errorf("read the flags in the environment: %s", text))
 	}
-	return func() *sabot.Job { return build(cl.Params) }, cl.Engine.options(os.Stdout, os.Stderr, o.buckets), nil
+	opt := cl.Engine.options(os.Stdout, os.Stderr, o.buckets)
+	opt.NewTracer = o.tracer
+	return func() *sabot.Job { return build(cl.Params) }, opt, nil
 }

@@ -41,6 +41,7 @@ type mainOptions[P any] struct {
 	about    string
 	buckets  []objstore.Scheme
 	query    view.QueryFunc
+	tracer   TracerFunc
 }
 
 // AfterEnd makes Main call f once the job has finished and published all output, even if it
@@ -65,6 +66,12 @@ func Buckets[P any](schemes ...objstore.Scheme) Option[P] {
 // links the SQL planner.
 func Queries[P any](f view.QueryFunc) Option[P] {
 	return func(o *mainOptions[P]) { o.query = f }
+}
+
+// Tracing enables the flag --traces. Pass tracing.New from package run/tracing. Traces are opt-in because
+// OpenTelemetry's libraries are large.
+func Tracing[P any](f TracerFunc) Option[P] {
+	return func(o *mainOptions[P]) { o.tracer = f }
 }
 
 // flags are the engine's flags. They control execution and never change results.
@@ -185,6 +192,7 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 	}
 	opt := cl.Engine.options(stdout, stderr, o.buckets)
 	opt.Query = o.query
+	opt.NewTracer = o.tracer
 	switch name, _, _ := strings.Cut(parsed.Command(), " "); name {
 	case "check":
 		return executeCheck(ctx, cl.Check, opt, stdout, job)

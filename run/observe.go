@@ -13,7 +13,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
 	"github.com/sabot-stream/sabot/internal/telemetry"
-	"github.com/sabot-stream/sabot/internal/telemetry/tracing"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore/metered"
@@ -73,7 +72,7 @@ const traceFlushTimeout = 2 * time.Second
 
 // trace starts the trace exporter and returns an observer that traces bucket requests.
 func (r *jobProcess) trace(ctx context.Context) (observe metered.Observer, stop func(), err error) {
-	t, err := tracing.New(ctx, r.opt.Traces, r.plan.Job, processName(), r.opt.Log)
+	t, err := r.opt.NewTracer(ctx, r.opt.Traces, r.plan.Job, processName(), r.opt.Log)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -64,6 +64,7 @@ func roleMain[P, R any](build func(P) *sabot.Job, opts []Option[P],
 	if parsed != nil {
 		opt := cl.Engine.options(os.Stdout, os.Stderr, o.buckets)
 		opt.Query = o.query
+		opt.NewTracer = o.tracer
 		code = execute(ctx, cl.Role, opt, os.Stdout, os.Stderr, build(cl.Params))
 	}
 	stop()

@@ -95,6 +95,8 @@ type Options struct {
 	HTTPToken string // token file; /livez and /readyz stay open; empty: $SABOT_HTTP_TOKEN
 	Pprof     bool   // serve /debug/pprof as well
 	Traces    string // OpenTelemetry collector URL; empty: no tracing
+	// NewTracer is required if Traces is set; see Tracing.
+	NewTracer TracerFunc
 
 	MinWorkers int // lowest worker count that /v1/scaling recommends; 0: 1
 	MaxWorkers int // highest worker count that /v1/scaling recommends; 0: the partition count
@@ -188,6 +190,10 @@ func (o *Options) defaults() error {
 	if o.MinWorkers < 0 || o.MaxWorkers < 0 || o.MaxWorkers > 0 && o.MaxWorkers < o.MinWorkers {
 		errs = append(errs, errors.New("--min-workers and --max-workers cannot be negative, "+
 			"and --min-workers cannot exceed --max-workers"))
+	}
+	if o.Traces != "" && o.NewTracer == nil {
+		errs = append(errs, errors.New("--traces: this program cannot export traces; import "+
+			"github.com/sabot-stream/sabot/run/tracing and pass run.Tracing[PARAMS](tracing.New) to run.Main"))
 	}
 	// The negated form also rejects NaN.
 	if !(o.MaxBad >= 0 && o.MaxBad <= 1) {

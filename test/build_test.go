@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -72,6 +73,28 @@ func TestConnectorsAreOptIn(t *testing.T) {
 	mustNotLink(t, []string{"./run", "./sabottest", "./examples/flights"},
 		"github.com/jackc/", "github.com/aws/aws-sdk-go-v2/service/kinesis", "github.com/twmb/",
 		"github.com/apache/iceberg-go", "github.com/substrait-io/")
+}
+
+// The first thing that a user runs, make run, compiles these modules. Each one lengthens the wait, so a new
+// library belongs in a package that jobs opt in to, unless every job needs it.
+func TestLibrariesOfMakeRun(t *testing.T) {
+	cmd := exec.Command("go", "list", "-deps", makeTags(t), "-f={{with .Module}}{{.Path}}{{end}}", "../examples/flights")
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	listed, err := os.ReadFile("testdata/modules-of-make-run.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
+	allowed := strings.Fields(string(listed))
+	for _, path := range got {
+		if !slices.Contains(allowed, path) {
+			t.Errorf("make run compiles %s, which is not in testdata/modules-of-make-run.txt", path)
+		}
+	}
 }
 
 // The packaging tools also run in users' modules, without make, so they repeat its build tags.

@@ -146,6 +146,7 @@ func TestHeavyImports(t *testing.T) {
 		"github.com/Azure":              {"objstore/azure"},
 		"google.golang.org/grpc":        {"internal/control"},
 		"github.com/prometheus":         {"internal/telemetry"},
+		"go.opentelemetry.io":           {"run/tracing"},
 		"github.com/robfig/cron":        {"connectors/tick"},
 		"github.com/twmb/avro":          {"formats/avro"},
 		"github.com/twmb/franz-go": {"formats/registry", "formats/protobuf",

@@ -5,9 +5,10 @@ package main
 import (
 	"github.com/sabot-stream/sabot/cmd/internal/jobs"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/run/tracing"
 )
 
 func main() {
 	run.WorkerMain(jobs.Flags.Build, run.About[jobs.Flags]("Runs a worker of a job file."),
-		run.Buckets[jobs.Flags](jobs.Buckets()...))
+		run.Buckets[jobs.Flags](jobs.Buckets()...), run.Tracing[jobs.Flags](tracing.New))
 }

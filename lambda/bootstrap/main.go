@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/run/tracing"
 )
 
 type params struct {
@@ -17,4 +18,4 @@ type params struct {
 
 func job(p params) *sabot.Job { return jobfile.Load(p.JobFile, p.Param) }
 
-func main() { lambda.Main(job, run.About[params]("Runs a job file.")) }
+func main() { lambda.Main(job, run.About[params]("Runs a job file."), run.Tracing[params](tracing.New)) }

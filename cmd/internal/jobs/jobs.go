@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/azure"
 	"github.com/sabot-stream/sabot/objstore/gcs"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/run/tracing"
 	"github.com/sabot-stream/sabot/sql"
 )
 
@@ -27,13 +28,20 @@ type Flags struct {
 // Main runs the job that the command line selects, and exits.
 func Main() { run.Main(Flags.Build, Options("Runs a job file or an example.")...) }
 
-// Options returns the options of a program that serves the web page.
+// Options returns the options of a program that links all optional features.
 func Options(about string) []run.Option[Flags] {
-	return []run.Option[Flags]{run.About[Flags](about), run.Buckets[Flags](Buckets()...), run.Queries[Flags](sql.QueryJob)}
+	return []run.Option[Flags]{
+		run.About[Flags](about),
+		run.Buckets[Flags](Buckets()...),
+		run.Queries[Flags](sql.QueryJob),
+		run.Tracing[Flags](tracing.New),
+	}
 }
 
 // Serve runs the job that the environment selects as a Lambda function. It does not return.
-func Serve() { lambda.Main(Flags.Build, run.Buckets[Flags](Buckets()...)) }
+func Serve() {
+	lambda.Main(Flags.Build, run.Buckets[Flags](Buckets()...), run.Tracing[Flags](tracing.New))
+}
 
 // Buckets returns the optional object stores that these programs link.
 func Buckets() []objstore.Scheme { return []objstore.Scheme{gcs.Scheme(), azure.Scheme()} }

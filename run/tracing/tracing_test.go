@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -20,9 +21,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/telemetry/tracing"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/run/tracing"
 )
 
 // row is a row of the job's source.
@@ -74,7 +75,12 @@ func TestCheckpointsAreTraced(t *testing.T) {
 	url, spans := collect(t)
 	job := sabot.NewJob("traced")
 	job.Source("rows", datagen.Source{Rows: 1000}).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []row) error { return nil }))
-	if _, err := run.Run(context.Background(), job, run.Options{Store: mem.New(), Traces: url, Checkpoint: 20 * time.Millisecond}); err != nil {
+	opt := run.Options{Store: mem.New(), Traces: url, Checkpoint: 20 * time.Millisecond}
+	if _, err := run.Run(t.Context(), job, opt); base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "tracing.New") {
+		t.Fatalf("without a tracer: %v, want an error that names the remedy", err)
+	}
+	opt.NewTracer = tracing.New
+	if _, err := run.Run(context.Background(), job, opt); err != nil {
 		t.Fatal(err)
 	}
 	inside := map[string][]string{} // by the id of a checkpoint's span: the names of the spans in it

@@ -1,4 +1,7 @@
 // Package tracing exports traces of checkpoints and bucket requests to an OpenTelemetry collector.
+// A job in Go links it to enable the flag --traces:
+//
+//	run.Main(words, run.Tracing[params](tracing.New))
 //
 // Each worker snapshot is one trace:
 //
@@ -36,18 +39,20 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/redirect"
 	"github.com/sabot-stream/sabot/objstore/metered"
+	"github.com/sabot-stream/sabot/run"
 )
 
-// Tracer sends the traces of one process. Its methods are safe for concurrent use.
-type Tracer struct {
+// exporter implements run.Tracer.
+type exporter struct {
 	provider *sdk.TracerProvider
 	tracer   trace.Tracer
 	paths    checkpoint.Paths
 }
 
 // New returns a tracer that exports to an OTLP endpoint, such as http://localhost:4318. It honors
-// the standard variables, such as OTEL_EXPORTER_OTLP_HEADERS and OTEL_TRACES_SAMPLER.
-func New(ctx context.Context, address, job, process string, log *slog.Logger) (*Tracer, error) {
+// the standard variables, such as OTEL_EXPORTER_OTLP_HEADERS and OTEL_TRACES_SAMPLER. An
+// address that is not an HTTP URL causes an error of kind sabot.Invalid.
+func New(ctx context.Context, address, job, process string, log *slog.Logger) (run.Tracer, error) {
 	u, err := url.Parse(address)
 	if err == nil && (u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
 		err = errors.New("the address must be a URL such as http://localhost:4318")
@@ -72,14 +77,14 @@ func New(ctx context.Context, address, job, process string, log *slog.Logger) (*
 		attribute.String("service.instance.id", process),
 	)
 	p := sdk.NewTracerProvider(sdk.WithBatcher(to), sdk.WithResource(about), sdk.WithIDGenerator(ids{}))
-	return &Tracer{provider: p, tracer: p.Tracer("github.com/sabot-stream/sabot"), paths: checkpoint.NewPaths(job)}, nil
+	return &exporter{provider: p, tracer: p.Tracer("github.com/sabot-stream/sabot"), paths: checkpoint.NewPaths(job)}, nil
 }
 
 // Close sends the remaining traces, unless ctx ends first.
-func (t *Tracer) Close(ctx context.Context) error { return t.provider.Shutdown(ctx) }
+func (t *exporter) Close(ctx context.Context) error { return t.provider.Shutdown(ctx) }
 
 // Committed traces the snapshots of a commit that has just been made.
-func (t *Tracer) Committed(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time) {
+func (t *exporter) Committed(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time) {
 	for _, c := range snapshots {
 		if c.UploadedUs == 0 {
 			continue // workers of earlier versions report no times
@@ -120,7 +125,7 @@ func later(a, b time.Time) time.Time {
 }
 
 // Request traces a request to the bucket. It implements metered.Observer.
-func (t *Tracer) Request(c metered.Call) {
+func (t *exporter) Request(c metered.Call) {
 	ctx := context.Background()
 	if _, snapshot, ok := t.paths.ParsePack(c.Key); ok && c.Op == metered.Put {
 		parent := ids{}.rootSpan(t.paths, snapshot)
