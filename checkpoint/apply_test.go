@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 const mid = HashSpace / 2

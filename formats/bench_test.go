@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // bid is a record of the Nexmark benchmark.

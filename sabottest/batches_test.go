@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 

@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 

@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 )
 

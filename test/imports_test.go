@@ -52,11 +52,13 @@ type goPackage struct {
 	Doc        string
 	Imports    []string
 	GoFiles    []string
+
+	TestImports, XTestImports []string
 }
 
 func packages(t *testing.T) []goPackage {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,Doc,Imports,GoFiles", "./...")
+	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,Doc,Imports,GoFiles,TestImports,XTestImports", "./...")
 	cmd.Dir = ".."
 	out, err := cmd.Output()
 	if err != nil {
@@ -176,6 +178,20 @@ func TestImportsOfAGoJobExcludeSQL(t *testing.T) {
 	for _, pkg := range strings.Fields(string(out)) {
 		if within(pkg, module+"/sql") && pkg != module+"/sql/parser" || strings.Contains(pkg, "psql-wire") {
 			t.Errorf("a job without SQL links %s", pkg)
+		}
+	}
+}
+
+// No test depends on the environment of its user. The tests of Sabot's users keep theirs.
+func TestTestsAreHermetic(t *testing.T) {
+	const hermetic = module + "/internal/testutil/hermetic"
+	for _, p := range packages(t) {
+		ofTests := slices.Concat(p.TestImports, p.XTestImports)
+		if len(ofTests) > 0 && p.ImportPath != hermetic && !slices.Contains(ofTests, hermetic) {
+			t.Errorf("add this import to a test file of %s:\n\t_ %q", p.ImportPath, hermetic)
+		}
+		if slices.Contains(p.Imports, hermetic) {
+			t.Errorf("%s imports %s outside its tests", p.ImportPath, hermetic)
 		}
 	}
 }

@@ -3,6 +3,8 @@ package timers
 import (
 	"testing"
 	"time"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func TestIdleDetector(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 var schema = arrow.NewSchema([]arrow.Field{

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func instant(t *testing.T, s string) int64 {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // random returns a value with a random number of digits, up to 38.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/arrow/jsontext"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // FuzzExtract compares the single pass with validation followed by Get, also with each byte removed

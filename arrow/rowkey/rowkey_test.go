@@ -12,6 +12,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/zeebo/xxh3"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // Encoded keys are a stored format, so their bytes must never change.

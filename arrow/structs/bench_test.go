@@ -6,6 +6,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // benchRows is the number of rows in a batch.

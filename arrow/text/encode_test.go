@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/types"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // Every string is read back by encoding/json as encoding/json writes it.

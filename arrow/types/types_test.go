@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // FromArrowName knows every type that a job supports.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/arrow/uncleared"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // Slices keep their content across other allocations and garbage collections.

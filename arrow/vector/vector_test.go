@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/types"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // One Vector reads slices at every bit offset, of every type in turn, and converts them back.

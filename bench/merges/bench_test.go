@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/bench/report"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // short returns options for a simulation of a second or two.

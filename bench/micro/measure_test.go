@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle/nexmark"
 )
 

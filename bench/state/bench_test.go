@@ -3,6 +3,8 @@ package state
 import (
 	"testing"
 	"time"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // A job whose state exceeds its memory limit reads every row, and a second run resumes where the

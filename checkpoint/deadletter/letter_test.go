@@ -3,6 +3,8 @@ package deadletter
 import (
 	"bytes"
 	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // A failed replay writes a letter again, which must preserve its record.

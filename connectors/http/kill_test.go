@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	sabothttp "github.com/sabot-stream/sabot/connectors/http"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 )

@@ -29,6 +29,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	_ "github.com/sabot-stream/sabot/internal/nosubstrait" // as in Sabot's programs
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func TestConformance(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"flag"
 	"os"
 	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"testing"
 
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 

@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
 	"github.com/sabot-stream/sabot/internal/base"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // rowsOf decodes messages into all columns of a format. It returns a line for each row or bad

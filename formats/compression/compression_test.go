@@ -11,6 +11,8 @@ import (
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 var writers = map[Codec]func(io.Writer) io.WriteCloser{

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // inferred returns the type of space-separated values, and checks that they all decode as that type.

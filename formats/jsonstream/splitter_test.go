@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/arrow/jsontext"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // split feeds the input in pieces, and returns the records, with "!" if bad. With restart,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func clusterManifest(splits, partitions int) *pb.Manifest {

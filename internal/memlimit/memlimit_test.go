@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/sabot-stream/sabot/internal/clock"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func TestCgroupLimit(t *testing.T) {

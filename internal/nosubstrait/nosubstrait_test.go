@@ -7,6 +7,7 @@ import (
 	"github.com/substrait-io/substrait-go/v8/extensions"
 
 	_ "github.com/sabot-stream/sabot/internal/nosubstrait"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // An upgrade of either library could undo the saving without any other symptom.

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/internal/parquet"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // The float16 column selects the fallback writer. Both writers must keep field IDs and accept

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // Tasks that write under one name run together and in order. Tasks of another snapshot or term do not

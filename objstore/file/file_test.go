@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/objstore/storetest"

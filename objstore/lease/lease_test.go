@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/clock"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/lease"

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/clock"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/objstore/mem"

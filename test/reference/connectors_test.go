@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 var connectorsIntro = strings.ReplaceAll(`# Connector options

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/bench/report"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // A job keeps its columns when it restarts, even if the newest schema has dropped one.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/testutil/awstest"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func function(t *testing.T, name string, variables ...string) (*Function, error) {

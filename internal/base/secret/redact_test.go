@@ -1,6 +1,10 @@
 package secret
 
-import "testing"
+import (
+	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+)
 
 func TestRedact(t *testing.T) {
 	t.Setenv("PGPASSWORD", "open sesame")

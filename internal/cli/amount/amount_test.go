@@ -1,6 +1,10 @@
 package amount
 
-import "testing"
+import (
+	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+)
 
 func TestCount(t *testing.T) {
 	for text, want := range map[string]Count{"0": 0, "17": 17, "500k": 500_000, "2K": 2000, "1.5M": 1_500_000, "3G": 3e9,

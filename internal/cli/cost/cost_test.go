@@ -5,6 +5,8 @@ import (
 	"math"
 	"strings"
 	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func job(rate float64) Job {

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/internal/cli/command"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func runWith(ctx context.Context, p Process, args ...string) int {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/creack/pty"
 
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/backend"
 )

@@ -3,6 +3,8 @@ package scaling
 import (
 	"testing"
 	"time"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func TestBottleneckStopsTheRise(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/sabot-stream/sabot/internal/parquet/columnreader"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // BenchmarkReader reads all columns of the flights, which have dictionaries, in batches of 8192 rows.

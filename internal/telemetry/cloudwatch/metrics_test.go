@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func TestWrite(t *testing.T) {

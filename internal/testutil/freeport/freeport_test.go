@@ -3,6 +3,8 @@ package freeport
 import (
 	"net"
 	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func TestNew(t *testing.T) {

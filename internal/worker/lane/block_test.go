@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 var stringSchema = arrow.NewSchema([]arrow.Field{

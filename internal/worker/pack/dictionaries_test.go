@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // Each batch may have its own dictionary, even when small batches are coalesced.

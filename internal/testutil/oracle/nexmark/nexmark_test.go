@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // All forms of a changelog lead to the same rows.
