@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // commits makes commits of random size at random distances, and returns the last manifest with the total rows of
@@ -46,7 +47,7 @@ func commits(rng *rand.Rand, from time.Time, lasting time.Duration) (manifest *p
 // Downsampling preserves the committed totals and bounds the number of samples.
 func TestHistoryPreservesTotals(t *testing.T) {
 	from := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	for seed := range uint64(20) {
+	for seed := range tier.Pick[uint64](2, 20) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		lasting := time.Duration(1+rng.IntN(58)) * time.Minute
 		manifest, in, b := commits(rng, from, lasting)
@@ -74,6 +75,7 @@ func TestHistoryPreservesTotals(t *testing.T) {
 
 // A history ends an hour before its last commit, and a pause of the job stays a gap.
 func TestHistoryForgets(t *testing.T) {
+	tier.Integration(t)
 	from := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	manifest, _, _ := commits(rand.New(rand.NewPCG(1, 1)), from, 90*time.Minute)
 	samples := manifest.History.Samples

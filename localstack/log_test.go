@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestConsoleCondensesInvocations(t *testing.T) {
+	tier.Integration(t)
 	var out strings.Builder
 	w := &lineWriter{to: &console{to: &out}}
 	for i := range 3 {

@@ -16,6 +16,7 @@ import (
 )
 
 func TestStackIsReadyOnlyIfTheFunctionSucceeds(t *testing.T) {
+	tier.Integration(t)
 	for body, want := range map[string]error{
 		`{"rows":0,"why":"idle"}`:            nil,
 		`{"errorMessage":"no bucket"}`:       errFunction,

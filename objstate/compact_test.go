@@ -13,6 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -187,6 +188,7 @@ func (m *merging) compare(t *testing.T, bottom bool, target int64) (outputs int)
 // Clips, deletes, added columns, block sizes and the number of outputs vary. A map holds the
 // expected result.
 func TestCompactAgainstMap(t *testing.T) {
+	tier.Integration(t)
 	several := 0
 	for seed := range uint64(120) {
 		m := &merging{r: rand.New(rand.NewPCG(seed, 9)), objects: map[string][]byte{}, want: map[string]string{}}

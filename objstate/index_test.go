@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // plainIndex is the model of an Index, made of Go maps.
@@ -39,7 +40,7 @@ func randomKey(r *rand.Rand, n int) []byte {
 func TestIndexAgainstMap(t *testing.T) {
 	for name, hash := range hashings {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(20) {
+			for seed := range tier.Pick[uint64](3, 20) {
 				r := rand.New(rand.NewPCG(seed, 5))
 				x, m := &index{}, &plainIndex{map[string]uint32{}, map[uint32]string{}}
 				n := 1 + r.IntN(400)

@@ -12,13 +12,14 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // TestStoreAgainstPlainMap compares a store with a map through random changes, snapshots,
 // compactions, expiry, and restarts with other numbers of lanes and partitions. State is read
 // whole, or key by key with evictions between, also while snapshots are in flight.
 func TestStoreAgainstPlainMap(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range tier.Pick[uint64](12, 200) {
 		w := &world{
 			t:       t,
 			r:       rand.New(rand.NewPCG(seed, 1)),

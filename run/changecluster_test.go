@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // gated returns the meters job with sinks that publish only after the gate has been closed.
@@ -74,6 +75,7 @@ func wider(l *ledger) *sabot.Job {
 // A cluster with another graph resumes, however the old one has ended. Workers may start before their
 // coordinator.
 func TestClusterChangesItsGraph(t *testing.T) {
+	tier.Integration(t)
 	for _, how := range []string{"stop", "drain", "crash", "crash and drain"} {
 		t.Run(how, func(t *testing.T) {
 			defer goleak.VerifyNone(t)

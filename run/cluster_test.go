@@ -26,6 +26,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // The tests in this file run a cluster in one process: a coordinator and workers over a bucket in
@@ -345,6 +346,7 @@ func TestClusterIsExact(t *testing.T) {
 
 // The number of partitions may change while the job runs.
 func TestClusterIsRescaled(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for _, workers := range []int{1, 3} {
 		t.Run(fmt.Sprint(workers, " workers"), func(t *testing.T) {
@@ -387,7 +389,7 @@ func TestClusterIsRescaled(t *testing.T) {
 // The output stays exact while workers join and die, coordinators die and partitions change.
 func TestClusterOfWorkersThatDie(t *testing.T) {
 	seeds := uint64(6)
-	if testing.Short() {
+	if tier.IsUnit() {
 		seeds = 2
 	}
 	var total atomic.Int64 // kills

@@ -365,6 +365,7 @@ func testSplitsArriveInCluster(t *testing.T) {
 // A source that is silent as a whole follows the one that it meets, whichever workers read them. It is silent if no
 // rows come, and also if no splits do.
 func TestIdleSourceFollowsInCluster(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for _, workers := range []int{1, 2} {
 		for _, open := range []bool{true, false} {

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/datagen"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -41,6 +42,7 @@ func liveJob(life time.Duration) *sabot.Job {
 // current event times: with old timestamps, compaction alone would keep the table of
 // processing-time timers small.
 func TestFiredTimersLeaveTheBucket(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		const life = 8 * time.Minute
 		bucket, start := mem.New(), time.Now()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -44,6 +45,7 @@ func (f *faults) decide(c fault.Call) fault.Fault {
 
 // Invocations end before their deadlines however the bucket fails, and no result is lost or repeated.
 func TestInvocationsWithFaults(t *testing.T) {
+	tier.Integration(t)
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

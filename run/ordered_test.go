@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // lastNumber is a sink like a topic or a database table: it remembers only the last number of each
@@ -80,6 +81,7 @@ func (s *lastNumber) wrong() (n int) {
 // Workers join, leave and die while publications fail. A sink that remembers only the last number
 // has every row once, in order per key, if it is Ordered; otherwise rows are lost.
 func TestOrderedOutputs(t *testing.T) {
+	tier.Integration(t)
 	for _, ordered := range []bool{true, false} {
 		t.Run(fmt.Sprint("ordered=", ordered), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

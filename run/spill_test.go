@@ -145,6 +145,7 @@ func (j spillJob) run(t *testing.T, memory int64) (string, *footprint) {
 
 // A job has the same result under a low limit as under a high one, where it never pages.
 func TestSpilling(t *testing.T) {
+	tier.Integration(t)
 	t.Setenv("GOMEMLIMIT", "off") // the limit must not apply to the test's process
 	for i, j := range spillJobs {
 		t.Run(j.name, func(t *testing.T) {
@@ -215,6 +216,7 @@ func (u *upserts) Publish(_ context.Context, _ connectors.OutputID, rec arrow.Re
 
 // A flat map makes one checkpoint change more keys of an upsert sink than fit into memory.
 func TestSpillingUpserts(t *testing.T) {
+	tier.Integration(t)
 	t.Setenv("GOMEMLIMIT", "off")
 	const keys = 10_000
 	type row struct{ K string }

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -176,6 +177,7 @@ func (l looked) agrees(t *testing.T, manifest *pb.Manifest) (rows int64) {
 // A view of a running cluster is consistent within each partition, while workers join and
 // partitions change. A savepoint always shows the same state.
 func TestViewsOfClusters(t *testing.T) {
+	tier.Integration(t)
 	t.Run("memory", func(t *testing.T) { viewsOfCluster(t, mem.New()) })
 	t.Run("minio", func(t *testing.T) {
 		m := miniotest.Start(t)

@@ -13,11 +13,13 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 const flightsFile = "../testdata/flights.parquet"
 
 func TestLambdaExample(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorkspace(t)
 	all := w.deploy("examples/lambda", w.settings("lambda")...)
@@ -32,6 +34,7 @@ func TestLambdaExample(t *testing.T) {
 }
 
 func TestECSExample(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorkspace(t)
 	all := w.deploy("examples/ecs", w.settings("ecs")...)
@@ -67,6 +70,7 @@ func TestECSExample(t *testing.T) {
 
 // TestJobFiles runs the sabot program on Lambda and ECS, with secrets, a key and a boundary.
 func TestJobFiles(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const folder, row = "testdata/jobfiles", `{"n":1,"label":"a;b=c open sesame"}`
 	w := newWorkspace(t)

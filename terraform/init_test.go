@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/cli/scaffold"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // The configurations that sabot init writes are valid, and the one for SQL deploys a working job.
 func TestNewProjects(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := newWorkspace(t)
 	for _, language := range []scaffold.Language{scaffold.SQL, scaffold.YAML, scaffold.Go} {

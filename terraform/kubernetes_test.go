@@ -13,10 +13,13 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // TestKubernetes shares one control plane between its phases, because it is slow to start.
 func TestKubernetes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const (
 		folder   = "examples/kubernetes"

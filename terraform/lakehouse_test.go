@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // TestLakehouseExample deploys examples/lakehouse, and compares its table in Glue with Postgres.
 func TestLakehouseExample(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const folder = "examples/lakehouse"
 	w := newWorkspace(t)

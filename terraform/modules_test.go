@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestFormat(t *testing.T) {
+	tier.Full(t)
 	check := exec.Command(findProgram(t), "fmt", "-check", "-recursive", "-diff", ".", "../examples")
 	if out, err := check.CombinedOutput(); err != nil {
 		t.Fatalf("run terraform fmt -recursive terraform examples: %v\n%s", err, out)
@@ -18,6 +21,7 @@ func TestFormat(t *testing.T) {
 // TestModules runs the tests that each module brings along. Mock providers lack ephemeral
 // resources, so the module ecs is tested only by deploying it.
 func TestModules(t *testing.T) {
+	tier.Full(t)
 	w := newWorkspace(t)
 	for _, folder := range folders(t, "modules") {
 		if filepath.Base(folder) == "ecs" {

@@ -7,11 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // TestPolicies runs a job with its role on a server that enforces IAM policies, and again without
 // each single permission. The job must then fail.
 func TestPolicies(t *testing.T) {
+	tier.Full(t)
 	w := newWorkspace(t)
 	trial := newTrial(w, "../examples/flights", "--until-idle")
 	variables := map[string]string{
@@ -33,6 +36,7 @@ func TestPolicies(t *testing.T) {
 
 // TestStreamPolicies does the same for a job that reads and writes Kinesis streams.
 func TestStreamPolicies(t *testing.T) {
+	tier.Full(t)
 	w := newWorkspace(t)
 	file := filepath.Join(t.TempDir(), "clicks.yaml")
 	trial := newTrial(w, "../cmd/sabot", "run", "--until-idle", "--job-file", file)
@@ -75,6 +79,7 @@ sinks:
 // TestIcebergPolicies does the same for a job that writes Iceberg tables, in a folder and in Glue. Their
 // snapshots expire at once, so that the job also deletes files.
 func TestIcebergPolicies(t *testing.T) {
+	tier.Full(t)
 	w := newWorkspace(t)
 	file := w.write("copy.yaml", `job: copy
 sources:

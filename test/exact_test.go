@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/test/deal"
 )
 
-var examples = []string{"flights", "routes"}
+var examples = tier.Pick([]string{"flights"}, []string{"flights", "routes"})
 
 // The output equals brute force for any number of partitions and lanes.
 func TestExactAsGiven(t *testing.T) {
@@ -32,6 +32,7 @@ func TestExactAsGiven(t *testing.T) {
 // The output equals brute force if the input is spread over overlapping files in every format, out
 // of order within the bound, and with nulls.
 func TestExactDealt(t *testing.T) {
+	tier.Integration(t)
 	flights := mustFlights(t, slice)
 	for _, format := range []string{"parquet", "csv", "jsonl"} {
 		for _, ex := range examples {

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -56,11 +57,16 @@ type goPackage struct {
 	TestImports, XTestImports []string
 }
 
-func packages(t *testing.T) []goPackage {
-	t.Helper()
+// listPackages runs go list once for all tests, because it takes more than a second.
+var listPackages = sync.OnceValues(func() ([]byte, error) {
 	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,Doc,Imports,GoFiles,TestImports,XTestImports", "./...")
 	cmd.Dir = ".."
-	out, err := cmd.Output()
+	return cmd.Output()
+})
+
+func packages(t *testing.T) []goPackage {
+	t.Helper()
+	out, err := listPackages()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}

@@ -68,6 +68,7 @@ func TestInit(t *testing.T) {
 
 // Bash gets suggestions in the way that the script of sabot completion sets up.
 func TestCompletion(t *testing.T) {
+	tier.Integration(t)
 	for line, want := range map[string]string{
 		"sabot sav":                     "savepoint",
 		"sabot savepoint cr":            "create",

@@ -75,6 +75,7 @@ func (j *job) begin(stdin io.Reader, flags ...string) (p *os.Process, ended func
 
 // If a text file is truncated while the job reads it, the job fails instead of ending early.
 func TestTruncatedInput(t *testing.T) {
+	tier.Integration(t)
 	for _, format := range []string{"csv", "jsonl"} {
 		t.Run(format, func(t *testing.T) {
 			j, text, written := dealt(t, format)
@@ -130,6 +131,7 @@ func TestStandardInput(t *testing.T) {
 
 // A killed job resumes in the middle of a compressed file.
 func TestCompressedInput(t *testing.T) {
+	tier.Integration(t)
 	j, _, written := dealt(t, "csv")
 	if out, err := exec.Command("gzip", j.input).CombinedOutput(); err != nil {
 		t.Skipf("gzip: %v\n%s", err, out)

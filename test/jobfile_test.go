@@ -18,6 +18,7 @@ import (
 // A job file produces the same output as the equivalent Go program, both with cmd/coordinator and
 // cmd/worker and with sabot run. A worker with another job is refused.
 func TestJobFile(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	flights := mustFlights(t, slice)
 	pattern, written, err := deal.Write(t.TempDir(), flights,

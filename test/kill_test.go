@@ -167,6 +167,7 @@ func (j *job) killCommitted() {
 // On a signal, a job takes a final checkpoint, prints how to resume, and exits with the signal's
 // exit code. It does not fire open windows.
 func TestSignals(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	flights := mustFlights(t, slice)
 	for sig, code := range map[syscall.Signal]int{syscall.SIGINT: 130, syscall.SIGTERM: 143} {
@@ -216,6 +217,7 @@ func hasRead(address string) bool {
 
 // Both fsck and the next run detect a missing or damaged pack, and name it.
 func TestDamagedState(t *testing.T) {
+	tier.Integration(t)
 	damage := map[string]func(path string) error{
 		"deleted": os.Remove,
 		"flipped": func(path string) error {

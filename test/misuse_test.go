@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // If a finished job is run again, it reports its result and changes nothing. With --fresh it starts
@@ -71,6 +73,7 @@ func files(t *testing.T, dir string) (names []string) {
 
 // A job cannot resume with other input or settings. The error names the difference and the options.
 func TestChangedJobIsRefused(t *testing.T) {
+	tier.Integration(t)
 	cases := map[string]struct {
 		change func(t *testing.T, j *job) []string // returns additional flags
 		says   []string
@@ -129,6 +132,7 @@ func copyFile(t *testing.T, from, to string) {
 // suspended for longer than its lease, the second takes over. When the first one wakes up, it
 // detects this and exits, and the output is exact.
 func TestTwoProcesses(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	j := newJob(t, "routes", slice)
 	first := j.command(t.Context(), "--rate", "2000", "--checkpoint", "50ms")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // list is the model of a Set: a sorted slice.
@@ -66,7 +67,7 @@ func randomTimer(r *rand.Rand, around base.Time) Timer {
 
 func TestSetAgainstSortedSlice(t *testing.T) {
 	seeds := uint64(300)
-	if testing.Short() {
+	if tier.IsUnit() {
 		seeds = 30
 	}
 	for seed := range seeds {

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/metered"
 )
 
 func TestDollarsPerMonth(t *testing.T) {
+	tier.Integration(t)
 	for name, c := range map[string]struct {
 		rate   requestsPerSecond
 		stored float64

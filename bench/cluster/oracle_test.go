@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // output returns the lines that the sinks write for a job without failures.
@@ -34,6 +36,7 @@ func output(p Params) (lines []string) {
 }
 
 func TestCheckFindsWhatDiffers(t *testing.T) {
+	tier.Integration(t)
 	p := Params{Rows: 100, Keys: 16, Value: 20, Emit: 1, Windows: true}
 	all := output(p)
 	for name, c := range map[string]struct {

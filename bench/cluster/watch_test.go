@@ -7,9 +7,11 @@ import (
 	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestGapOf(t *testing.T) {
+	tier.Integration(t)
 	for name, c := range map[string]struct {
 		marks    []int64
 		from, to int64
@@ -35,6 +37,7 @@ func TestGapOf(t *testing.T) {
 
 // The watched places do not depend on the number of partitions.
 func TestProgressIsOfPlaces(t *testing.T) {
+	tier.Integration(t)
 	manifest := &pb.Manifest{Sources: []*pb.Source{{Splits: []*pb.Split{{Id: "a", Group: 3, Rows: 7}}}}}
 	manifest.Stages = []*pb.Stage{{Id: 1, Partitions: []*pb.Partition{{Hi: checkpoint.HashSpace, WatermarkUs: 5}}}}
 	one := progress(manifest)
@@ -56,6 +59,7 @@ func TestProgressIsOfPlaces(t *testing.T) {
 }
 
 func TestQuantile(t *testing.T) {
+	tier.Integration(t)
 	var of []time.Duration
 	for i := range 100 {
 		of = append(of, time.Duration(99-i))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/bench/report"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // short returns options for a simulation of a second or two.
@@ -18,6 +19,7 @@ func short() Options {
 // Compaction keeps space, reads and writes within the promised bounds, and never reads an expired
 // period.
 func TestBounds(t *testing.T) {
+	tier.Integration(t)
 	for _, w := range workloads(short()) {
 		t.Run(w.name, func(t *testing.T) {
 			r, err := Run(t.Context(), short(), w.name)
@@ -36,6 +38,7 @@ func TestBounds(t *testing.T) {
 
 // The same options give the same figures.
 func TestSame(t *testing.T) {
+	tier.Integration(t)
 	o := short()
 	o.Snapshots, o.Only = 60, []string{"zipf"}
 	var out [2]string
@@ -53,6 +56,7 @@ func TestSame(t *testing.T) {
 }
 
 func TestFiguresAsJSON(t *testing.T) {
+	tier.Integration(t)
 	var b bytes.Buffer
 	o := short()
 	o.Snapshots, o.Only, o.Figures, o.JSON = 40, []string{"uniform"}, &b, true
@@ -68,6 +72,7 @@ func TestFiguresAsJSON(t *testing.T) {
 }
 
 func TestOptionsAreChecked(t *testing.T) {
+	tier.Integration(t)
 	o := short()
 	o.Snapshots, o.Lanes, o.Only = 3, 9, []string{"other"}
 	err := Bench(t.Context(), o)

@@ -87,6 +87,7 @@ func counting(name string, opened, ours, theirs *int) Benchmark {
 
 // Works that are not selected are not even opened. The sides of the others run in turn.
 func TestOnly(t *testing.T) {
+	tier.Integration(t)
 	var out bytes.Buffer
 	var opened, ours, theirs, no int
 	benchmarks := []Benchmark{counting("x", &no, &no, &no), counting("y", &opened, &ours, &theirs)}
@@ -110,6 +111,7 @@ func TestOnly(t *testing.T) {
 
 // If a side fails, the measurement ends, and the race is closed.
 func TestFailure(t *testing.T) {
+	tier.Integration(t)
 	closed := false
 	broken := errors.New("broken")
 	work := nsPer("x", "row", func(bool) (*Comparison, error) {

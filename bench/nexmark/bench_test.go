@@ -13,6 +13,7 @@ import (
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle/nexmark"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // asQuery makes the test's binary run a query, as sabot-bench query does.
@@ -30,6 +31,7 @@ func TestMain(m *testing.M) {
 
 // A query with state has all figures, a right result, and input that a second call uses again.
 func TestBench(t *testing.T) {
+	tier.Integration(t)
 	t.Setenv(asQuery, "1")
 	var out bytes.Buffer
 	o := Options{
@@ -79,6 +81,7 @@ func TestBench(t *testing.T) {
 
 // A result that lacks rows is reported as wrong.
 func TestWrongResult(t *testing.T) {
+	tier.Integration(t)
 	events := &nexmark.Events{Bids: []nexmark.Bid{{Auction: 123, Price: 7}}}
 	l := queryResult{Query: "q2"}
 	difference, err := l.check(events, t.TempDir())
@@ -88,6 +91,7 @@ func TestWrongResult(t *testing.T) {
 }
 
 func TestInvalidOptions(t *testing.T) {
+	tier.Integration(t)
 	err := Bench(t.Context(), Options{Queries: []string{"q99"}, Events: 1, Cores: 0, Checkpoint: time.Second})
 	if err == nil || !strings.Contains(err.Error(), `no query "q99"`) || !strings.Contains(err.Error(), "--cores") {
 		t.Errorf("got %v, want both mistakes", err)

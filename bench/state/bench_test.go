@@ -5,11 +5,13 @@ import (
 	"time"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // A job whose state exceeds its memory limit reads every row, and a second run resumes where the
 // first has ended.
 func TestRunInLittleMemory(t *testing.T) {
+	tier.Integration(t)
 	c := Case{
 		Bucket:     t.TempDir(),
 		Keys:       20_000,
@@ -29,6 +31,7 @@ func TestRunInLittleMemory(t *testing.T) {
 
 // Settings do not change the result of a job.
 func TestRunSettings(t *testing.T) {
+	tier.Integration(t)
 	plain := Case{Keys: 2000, Rows: 4000, Dist: Uniform, Checkpoint: 20 * time.Millisecond}
 	for name, change := range map[string]func(*Case){"partitions": func(c *Case) { c.Partitions = 3 },
 		"ttl": func(c *Case) { c.TTL = time.Hour }} {
@@ -46,6 +49,7 @@ func TestRunSettings(t *testing.T) {
 
 // Options that cannot be measured are rejected.
 func TestValidate(t *testing.T) {
+	tier.Integration(t)
 	good := Options{Keys: 4, Rows: 2, Memory: 1, Interval: 1}
 	if err := good.validate(); err != nil {
 		t.Error(err)

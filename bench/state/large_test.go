@@ -7,11 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/metered"
 )
 
 // A request that started before another one ended does not depend on it.
 func TestChain(t *testing.T) {
+	tier.Integration(t)
 	at := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
 	for _, c := range []struct {
 		what string
@@ -37,6 +39,7 @@ func TestChain(t *testing.T) {
 // A restarted job with much state has output that depends on earlier state, and its requests and
 // checkpoints are counted.
 func TestRunLarge(t *testing.T) {
+	tier.Integration(t)
 	c := LargeCase{Bucket: t.TempDir(), Keys: 4000, Value: 100, Checkpoint: 200 * time.Millisecond}
 	made, err := RunLarge(t.Context(), c)
 	if err != nil || made.Output != 0 {
@@ -64,6 +67,7 @@ func TestRunLarge(t *testing.T) {
 
 // BenchLarge prints the figures of a single case, and rejects options that cannot be measured.
 func TestBenchLarge(t *testing.T) {
+	tier.Integration(t)
 	var out bytes.Buffer
 	o := LargeOptions{
 		Program:  []string{"false"},

@@ -13,9 +13,11 @@ import (
 	"github.com/sabot-stream/sabot/formats/avro"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/nestedtest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestAvroConformance(t *testing.T) {
+	tier.Integration(t)
 	g := nestedtest.New(1)
 	g.Leaves = []arrow.DataType{types.Int64, types.String}
 	g.Keys = nil

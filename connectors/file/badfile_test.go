@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // Each input stops the job at its start, with an error that names the file and advises the user.
@@ -127,6 +128,7 @@ func columnarFiles(t testing.TB) map[string][]byte {
 // A truncated file is refused, no matter how much of it is missing. Only a stream that is truncated
 // between two messages looks complete.
 func TestTruncatedFiles(t *testing.T) {
+	tier.Integration(t)
 	for name, whole := range columnarFiles(t) {
 		t.Run(name, func(t *testing.T) {
 			ends := messageEnds(whole)
@@ -185,7 +187,7 @@ func TestFlippedBytes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			path := write(t, name, whole)
 			every := 3
-			if testing.Short() {
+			if tier.IsUnit() {
 				every = 11
 			}
 			for i := rng.IntN(every); i < len(whole); i += every {

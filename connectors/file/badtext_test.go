@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // readAll describes the source and reads its splits. It returns the rows, with cells separated by
@@ -183,6 +184,7 @@ func TestJSONLBadRecords(t *testing.T) {
 }
 
 func TestLongLines(t *testing.T) {
+	tier.Integration(t)
 	ten := bytes.Repeat([]byte("x"), 10<<20)
 	for name, text := range map[string]string{"in.csv": "a\nbefore\n" + string(ten) + "\nafter\n",
 		"in.jsonl": `{"a":"before"}` + "\n" + `{"a":"` + string(ten) + `"}` +

@@ -21,6 +21,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -193,6 +194,7 @@ func TestRenamedOverWhileRead(t *testing.T) {
 // A file that has been read for some time counts as the same if its content is the same, even if its modification time and
 // inode differ. If one byte differs, it is another file, even if its time has been set back.
 func TestVersionsOfFiles(t *testing.T) {
+	tier.Integration(t)
 	for name, body := range numbered(t, manyRows, "x") {
 		for _, c := range []struct {
 			name string
@@ -288,6 +290,7 @@ const earlierSum = "f9af4c7bee226718"
 
 // If an object is replaced while it is read, no row of the new content is returned.
 func TestObjectReplacedWhileRead(t *testing.T) {
+	tier.Integration(t)
 	bucket := mem.New()
 	ctx := bucketurl.With(t.Context(), objstore.Scheme{Name: "shared", Form: "shared://bucket",
 		Open: func(context.Context, objstore.Location) (objstore.Bucket, error) { return bucket, nil }})

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // groups returns records of all types. Some are longer than a chunk of 7 rows, and one is empty.
@@ -29,6 +30,7 @@ func groups(nullable bool) []arrow.RecordBatch {
 }
 
 func TestParquetConforms(t *testing.T) {
+	tier.Integration(t)
 	for _, nullable := range []bool{true, false} {
 		for i, c := range []struct {
 			name  string
@@ -126,6 +128,7 @@ func TestGlobConforms(t *testing.T) {
 
 // Columns with encodings that only arrow-go decodes are read beside others.
 func TestOtherEncodings(t *testing.T) {
+	tier.Integration(t)
 	rows := random(rand.New(rand.NewPCG(5, 6)), schemaOf(true, canonical...), 40)
 	var props []parquet.WriterProperty
 	for i, f := range rows.Schema().Fields() {

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -107,6 +108,7 @@ var mutations = flag.Int("mutations", 150, "number of mutations of each file in 
 
 // No damage makes a reader or a writer panic, and a watching job can set the file aside.
 func TestMutatedFiles(t *testing.T) {
+	tier.Integration(t)
 	const csv, jsonl = "a,b\n1,\"x\ny\"\n2.5,2024-01-02 03:04:05\n", `{"a":1,"b":["\u00e4",{}]}` + "\n{\"a\":null}\n"
 	files := map[string][]byte{
 		"in.csv": []byte(csv), "in.csv.gz": packed(t, ".gz", csv),

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // mixed returns records of which some have dictionaries.
@@ -50,6 +51,7 @@ func growing() (recs []arrow.RecordBatch) {
 
 // Dictionary-encoded input is written to Parquet with a plain string type.
 func TestDictionariesBecomeStrings(t *testing.T) {
+	tier.Integration(t)
 	if !connectors.TakesDictionaries(file.Sink{}) || connectors.TakesDictionaries(file.Sink{Format: file.CSV}) ||
 		connectors.TakesDictionaries(file.Sink{PartitionBy: []string{"s"}}) {
 		t.Error("sinks of whole Parquet files take dictionaries, and no others")

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // A sink that divides its outputs keeps all promises of one that does not. The rows of these outputs
@@ -43,6 +44,7 @@ func TestDividedSinkConforms(t *testing.T) {
 
 // A source reads the same rows back from partition folders, for arbitrary partition values.
 func TestDividedRoundTrip(t *testing.T) {
+	tier.Integration(t)
 	rng := rand.New(rand.NewPCG(3, 4))
 	for i, typ := range canonical {
 		schema := arrow.NewSchema([]arrow.Field{
@@ -83,6 +85,7 @@ func TestDividedRoundTrip(t *testing.T) {
 // An output that is larger than the memory for its rows has one file for each folder all the same, and
 // an attempt that was interrupted is completed by the next one.
 func TestDividedLargeOutput(t *testing.T) {
+	tier.Integration(t)
 	const folders, batches, each = 500, 40, 4096
 	schema := cols("n:int", "text:text", "of:int")
 	text := strings.Repeat("x", 300)

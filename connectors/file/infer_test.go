@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // typesOf returns the inferred columns as "name type".
@@ -107,7 +108,7 @@ func TestInferenceLooksEverywhere(t *testing.T) {
 	} {
 		for _, rows := range []int{3_000, 800_000} {
 			t.Run(fmt.Sprintf("%s/%d", name, rows), func(t *testing.T) {
-				if testing.Short() && rows > 3_000 {
+				if tier.IsUnit() && rows > 3_000 {
 					t.Skip("uses a large file")
 				}
 				var b strings.Builder

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // uneven returns rows that are mostly short. Some have megabytes, alone or several in a row.
@@ -48,6 +49,7 @@ func uneven(t *testing.T) arrow.RecordBatch {
 // In every format, a chunk has about a megabyte or one row, and reading can resume after each
 // chunk.
 func TestChunksAreBoundedByBytes(t *testing.T) {
+	tier.Integration(t)
 	rec := uneven(t)
 	defer rec.Release()
 	var csv, jsonl bytes.Buffer

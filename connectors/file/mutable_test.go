@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -108,6 +109,7 @@ func (b *inbox) Rename(from, to string) {
 }
 
 func TestAccidentsConform(t *testing.T) {
+	tier.Integration(t)
 	for ext, order := range map[string]file.Order{".csv": file.ByName, ".jsonl.gz": "", ".parquet": "", ".arrow": file.ByName} {
 		t.Run("folder"+ext, func(t *testing.T) {
 			conntest.Mutable(t, func(t *testing.T) conntest.Store {

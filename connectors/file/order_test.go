@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -107,6 +108,7 @@ func (r *reading) read(rng *rand.Rand) {
 // Each file is found once, in both orders, on disks and in buckets, while others are deleted.
 // Folder names and file names interleave in sort order.
 func TestOrders(t *testing.T) {
+	tier.Integration(t)
 	for _, order := range []file.Order{file.ByTime, file.ByName} {
 		for _, remote := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/remote %v", order, remote), func(t *testing.T) {
@@ -188,6 +190,7 @@ func TestOrderOfNewFiles(t *testing.T) {
 
 // A look takes a part of many new files, and the rest when that has been read.
 func TestManyNewFiles(t *testing.T) {
+	tier.Integration(t)
 	b := &shelf{Bucket: mem.New()}
 	ctx := b.known(t.Context())
 	const n = 25_000

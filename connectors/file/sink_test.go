@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var formats = []file.Format{file.Parquet, file.Arrow, file.CSV, file.JSONL}
@@ -89,6 +90,7 @@ func TestSinkConforms(t *testing.T) {
 // A source reads back everything that a sink has written: every type, nulls, and values that look
 // like another type.
 func TestRoundTrip(t *testing.T) {
+	tier.Integration(t)
 	rng := rand.New(rand.NewPCG(7, 8))
 	recs := map[string]arrow.RecordBatch{}
 	for _, nullable := range []bool{true, false} {

@@ -49,6 +49,7 @@ func (r *interrupted) Next() bool {
 
 // Random changes agree with a map, although a rival compacts the table in the middle of commits.
 func TestUpsertsAgainstAModel(t *testing.T) {
+	tier.Integration(t)
 	schema := schemaOf(t, "a int32; b string; v int64; _op string")
 	for name, c := range map[string]struct {
 		by     []string
@@ -160,6 +161,7 @@ func TestOnlyOldOrphansAreDeleted(t *testing.T) {
 
 // A frozen process commits to a version so old that its successor has been deleted.
 func TestAnObsoleteVersionIsNoCommit(t *testing.T) {
+	tier.Integration(t)
 	schema := schemaOf(t, "k int64")
 	s := ready(t, &Sink{NoMaintenance: true}, schema)
 	frozen := load(t, s.Table)
@@ -187,6 +189,7 @@ const (
 )
 
 func TestTypesAndTransformsRoundTrip(t *testing.T) {
+	tier.Integration(t)
 	schema, nulls := schemaOf(t, allTypes), strings.Repeat("~|", 15)+"~"
 	for _, by := range [][]string{nil, {"b", "i", "d", "s", "day", "at", "t", "f"},
 		{"year(day)", "hour(at)", "day(local)", "bucket(4, d)", "truncate(2, s)", "truncate(10, i)", "bucket(3, y)"}} {

@@ -47,6 +47,7 @@ func backfill(p backfillParams) *sabot.Job {
 // killed and frozen all the time, and rows arrive meanwhile. In the end every row is there once,
 // and each writer's rows stay in order across the switch.
 func TestThen(t *testing.T) {
+	tier.Integration(t)
 	const writers, files, past, overlap = 3, 30, 6000, 200
 	c := cluster(t, 1)
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))

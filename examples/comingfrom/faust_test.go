@@ -72,6 +72,7 @@ func totalOf(ctx context.Context, bucket objstore.Bucket, account string) (any, 
 }
 
 func TestAgentsAndTables(t *testing.T) {
+	tier.Integration(t)
 	sabottest.Run(t, over[order](func(orders *sabot.Stream) {
 		large := sabot.FlatMap(orders, "large", func(o order, emit func(order)) error {
 			if o.Cents >= 100_00 {
@@ -95,6 +96,7 @@ func TestAgentsAndTables(t *testing.T) {
 
 // The job runs on a Friday evening, and then not until Tuesday.
 func TestPeriodicTask(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		var reports []string
 		sendReport := func(_ context.Context, _ string, at time.Time) error {
@@ -133,6 +135,7 @@ func start(t *testing.T, job *sabot.Job, o run.Options) {
 }
 
 func TestAsk(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		in := channel.New[order]()
 		replies := callback.NewReplies(func(r receipt) string { return r.ID })
@@ -164,6 +167,7 @@ func TestAsk(t *testing.T) {
 }
 
 func TestPostThenQuery(t *testing.T) {
+	tier.Integration(t)
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	address := free.Addr().String()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
@@ -50,6 +51,7 @@ func silence(p *sabot.Proc[string, reading, alarm]) {
 }
 
 func TestProcessFunction(t *testing.T) {
+	tier.Integration(t)
 	sabottest.Run(t, over[reading](func(readings *sabot.Stream) {
 		alarms := sabot.Process(readings.KeyBy("sensor"), "silence", silence, sabot.InTimeOrder())
 		alarms.Sink("out", sabottest.Sink[alarm]())
@@ -60,6 +62,7 @@ func TestProcessFunction(t *testing.T) {
 }
 
 func TestSideOutputs(t *testing.T) {
+	tier.Integration(t)
 	sabottest.Run(t, over[reading](func(readings *sabot.Stream) {
 		hot, normal := sabottest.Sink[reading](), sabottest.Sink[reading]()
 		readings.Filter(sabot.Col("celsius").Gt(90)).Sink("hot", hot)
@@ -72,6 +75,7 @@ func TestSideOutputs(t *testing.T) {
 }
 
 func TestLateData(t *testing.T) {
+	tier.Integration(t)
 	type count struct {
 		WindowStart time.Time
 		N, Pane     int64
@@ -95,6 +99,7 @@ func TestLateData(t *testing.T) {
 }
 
 func TestLookup(t *testing.T) {
+	tier.Integration(t)
 	type site struct{ ID, City string }
 	type result struct{ Sensor, City string }
 	fetchSites := func(_ context.Context, ids []string) (all []site, _ error) {

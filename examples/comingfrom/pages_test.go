@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -108,6 +109,7 @@ func expectLines(t *testing.T, want block, got string) {
 }
 
 func TestGoBlocksAreTested(t *testing.T) {
+	tier.Integration(t)
 	unindented := func(text string) string { return "\n" + strings.ReplaceAll(text, "\t", "") }
 	pages, _ := filepath.Glob("../../docs/coming-from/*.md")
 	if len(pages) == 0 {
@@ -127,6 +129,7 @@ func TestGoBlocksAreTested(t *testing.T) {
 
 // The SQL blocks of a page form one job.
 func TestSQLOnFiles(t *testing.T) {
+	tier.Integration(t)
 	for _, name := range []string{"flink", "spark", "faust"} {
 		t.Run(name, func(t *testing.T) {
 			p, o := readPage(t, "coming-from/"+name), inMemory()
@@ -145,6 +148,7 @@ func TestSQLOnFiles(t *testing.T) {
 }
 
 func TestTickPage(t *testing.T) {
+	tier.Integration(t)
 	p := readPage(t, "connectors/tick")
 	for _, language := range []string{"yaml", "sql"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 )
@@ -31,6 +32,7 @@ var registerShout = sync.OnceValue(func() error {
 })
 
 func TestUserDefinedFunction(t *testing.T) {
+	tier.Integration(t)
 	check(t, registerShout())
 	job, orders := oneOrder(t)
 	script := sqljob.New(job)
@@ -46,6 +48,7 @@ func TestUserDefinedFunction(t *testing.T) {
 }
 
 func TestRetriedBatch(t *testing.T) {
+	tier.Integration(t)
 	calls := map[string]int{}
 	loadOnce := func(_ context.Context, id string, rows []order) error {
 		if calls[id+" "+rows[0].ID]++; calls[id+" "+rows[0].ID] == 1 {

@@ -31,6 +31,7 @@ func TestDemo(t *testing.T) {
 }
 
 func TestDemoWithoutPostgres(t *testing.T) {
+	tier.Integration(t)
 	demo := exec.Command("./demo")
 	demo.Env = append(os.Environ(), "SABOT_POSTGRES="+t.TempDir())
 	if out, err := demo.CombinedOutput(); err == nil || !strings.Contains(string(out), "install postgresql") {

@@ -91,6 +91,7 @@ func TestQueries(t *testing.T) {
 }
 
 func TestUnknownQuery(t *testing.T) {
+	tier.Integration(t)
 	r := newTrial(t, "q99", t.TempDir())
 	out, err := r.command().CombinedOutput()
 	if err == nil || !strings.Contains(string(out), `no query "q99"; the queries are q0, q1,`) {

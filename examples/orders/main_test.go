@@ -20,6 +20,7 @@ import (
 // The two halves of a sale meet in either order, also if the job is restarted between them, and an
 // order becomes overdue without a payment.
 func TestJoin(t *testing.T) {
+	tier.Integration(t)
 	db := servertest.StartPostgres(t).Database(t)
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders", "payments"))
 	if err != nil {

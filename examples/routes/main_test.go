@@ -6,6 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
@@ -26,6 +27,7 @@ func gap(from, to time.Time) spell {
 }
 
 func TestSpellsInEventTimeOrder(t *testing.T) {
+	tier.Integration(t)
 	job := func() *sabot.Job { return build(sabottest.Source[record](), sabottest.Sink[spell]()) }
 	sabottest.CrashEverywhere(t, job, func(h *sabottest.Harness) {
 		flight := func(hours, minutes int) record { return record{at(hours, minutes), "ABE", "ORD"} }

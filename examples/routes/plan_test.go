@@ -6,12 +6,15 @@ import (
 	"flag"
 	"os"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
 // A resumed job is compared with its recorded plan, so the plan may change only if the job does.
 func TestPlan(t *testing.T) {
+	tier.Integration(t)
 	p, err := routes(params{Input: "in.parquet", Output: "out"}).Plan()
 	if err != nil {
 		t.Fatal(err)

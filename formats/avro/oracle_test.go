@@ -26,6 +26,7 @@ import (
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // Random messages are written with one version of a random schema and read with the next one. A
@@ -33,7 +34,7 @@ import (
 // reads the same values from its messages.
 func TestOracle(t *testing.T) {
 	encoded := 0
-	for seed := range uint64(400) {
+	for seed := range tier.Pick[uint64](60, 400) {
 		m := &maker{Rand: rand.New(rand.NewPCG(seed, 1))}
 		written := m.record(2, 1+m.IntN(6))
 		wanted := m.evolve(written)
@@ -90,7 +91,7 @@ func TestOracle(t *testing.T) {
 			t.Fatalf("written as %s\nread as %s", textOf(t, written), textOf(t, wanted))
 		}
 	}
-	if encoded < 500 {
+	if encoded < tier.Pick(50, 500) {
 		t.Errorf("only %d columns were encoded", encoded)
 	}
 }

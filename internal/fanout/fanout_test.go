@@ -58,12 +58,10 @@ var faults = map[string]func(*rig, context.Context, []byte) ([]byte, error){
 
 // Faults hit tasks of different waves. The output is exact, and no garbage remains.
 func TestFaultyTasks(t *testing.T) {
+	tier.Integration(t)
 	for job, w := range map[string]workload{"windows": windows, "changelog": changelog} {
 		for name, faulty := range faults {
 			t.Run(job+"/"+name, func(t *testing.T) {
-				if (job == "windows") == (name == "duplicated" || name == "throttled") {
-					tier.Integration(t) // the unit tier has each fault with one of the jobs
-				}
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					r := newRig(t, w)
@@ -90,6 +88,7 @@ func TestFaultyTasks(t *testing.T) {
 
 // Tasks compact, and may read a bounded job to its end.
 func TestJobEndsInTasks(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, changelog)
 		r.input.fixed, r.options.CatchUp = true, 1500*time.Millisecond
@@ -129,6 +128,7 @@ func TestConcurrencyOfOne(t *testing.T) {
 
 // If no task works, the invocation does the work itself and says why.
 func TestBrokenTasks(t *testing.T) {
+	tier.Integration(t)
 	for want, task := range map[string]func(context.Context, []byte) ([]byte, error){
 		"denied": func(context.Context, []byte) ([]byte, error) {
 			return nil, sabot.WithKind(sabot.Invalid, errors.New("denied"))
@@ -274,6 +274,7 @@ func TestStreamWithIdlePartition(t *testing.T) {
 // Each user's amounts wait for a processing-time timer. Timers become due between tasks, and in a
 // task both before and after its barrier. A lost or repeated firing would change the totals.
 func TestProcessingTimeTimers(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		var r *rig
 		var firedInTasks atomic.Int64

@@ -77,6 +77,7 @@ func without(names ...string) Rules {
 // TestMutations switches off each protocol rule. Some history must then violate an invariant, which
 // shows that the rule is needed and tested.
 func TestMutations(t *testing.T) {
+	tier.Integration(t)
 	for _, l := range mutations() {
 		t.Run(strings.Join(l.rules, " and "), func(t *testing.T) {
 			run, n := func(seed int64) Outcome { return Seed(seed, *stepsFlag, without(l.rules...), l.kind) }, int64(4000)
@@ -100,6 +101,7 @@ func TestMutations(t *testing.T) {
 // TestRulesThatOthersCover switches off all rules for which no failing history is known; see the
 // package documentation. If one of them begins to matter, this test fails.
 func TestRulesThatOthersCover(t *testing.T) {
+	tier.Integration(t)
 	rules, n := without(NoRequestGeneration, NoRun), int64(300)
 	if !tier.IsFull() {
 		n = 30

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // script controls one history. It lets the job run until a condition holds, then does something
@@ -236,8 +237,8 @@ func (s *script) gone(k *worker) {
 // TestScenarios plays each scenario with several seeds.
 func TestScenarios(t *testing.T) {
 	n := int64(8)
-	if testing.Short() {
-		n = 2
+	if tier.IsUnit() {
+		n = 1
 	}
 	for _, sc := range scenarios() {
 		t.Run(sc.name, func(t *testing.T) {

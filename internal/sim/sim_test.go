@@ -47,6 +47,7 @@ var wanted = []string{
 }
 
 func TestSeeds(t *testing.T) {
+	tier.Integration(t)
 	n := 1200
 	if !tier.IsFull() {
 		n = 250
@@ -62,11 +63,8 @@ var wantedLive = []string{
 
 // TestLiveSeeds runs random histories in which splits appear, end and disappear.
 func TestLiveSeeds(t *testing.T) {
-	n := 50
-	if testing.Short() {
-		n = 20
-	}
-	runSeeds(t, n, Live, wantedLive)
+	tier.Integration(t)
+	runSeeds(t, 50, Live, wantedLive)
 }
 
 // wantedInvocations lists the events that must occur in histories of invocations.
@@ -78,7 +76,7 @@ var wantedInvocations = []string{
 // TestInvocations runs random histories in which one process after the other runs the job for a while.
 func TestInvocations(t *testing.T) {
 	n := 300
-	if testing.Short() {
+	if tier.IsUnit() {
 		n = 60
 	}
 	runSeeds(t, n, Invocations, wantedInvocations)

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // versions returns cursors over hash ranges of n segments with common keys, and the expected result of
@@ -51,7 +53,7 @@ func versions(t *testing.T, r *rand.Rand, n int) (cursors []*Cursor, want map[st
 // TestMerge checks that a merge yields the newest row of each key in order, with random sizes of
 // blocks and requests.
 func TestMerge(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range tier.Pick[uint64](30, 200) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		cursors, want := versions(t, r, 1+r.IntN(6))
 		age := 0

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/azure"
 )
@@ -61,6 +62,7 @@ func answering(t *testing.T, answers ...answer) (b *azure.Bucket, requests *atom
 // A conditional write is sent once, regardless of the response. A blind retry could fail because of
 // its own first attempt and mistake it for a conflict.
 func TestConditionalWritesAreSentOnce(t *testing.T) {
+	tier.Integration(t)
 	for _, c := range []struct {
 		answer
 		want error
@@ -95,6 +97,7 @@ func TestConditionalWritesAreSentOnce(t *testing.T) {
 // A read of a certain version sends its condition, and is not retried if that fails. One more request
 // finds out whether the object is gone, which Azure reports like another version.
 func TestReadsOfVersionAreConditional(t *testing.T) {
+	tier.Integration(t)
 	b, requests := answering(t, answer{200, ""})
 	if body, err := b.GetRangeIf(t.Context(), "k", 0, 4, `"0x7"`); err != nil || string(body) != "body" {
 		t.Errorf("the version that is there: %q, %v", body, err)
@@ -109,6 +112,7 @@ func TestReadsOfVersionAreConditional(t *testing.T) {
 
 // A large object is also written with one request, which has the condition.
 func TestLargeWritesAreOneRequest(t *testing.T) {
+	tier.Integration(t)
 	body := make([]byte, 20<<20) // several blocks of the client
 	for _, put := range []func(*azure.Bucket) error{
 		func(b *azure.Bucket) error { return b.Put(t.Context(), "k", body) },
@@ -122,6 +126,7 @@ func TestLargeWritesAreOneRequest(t *testing.T) {
 }
 
 func TestOtherRequestsAreRepeated(t *testing.T) {
+	tier.Integration(t)
 	for name, do := range map[string]func(context.Context, *azure.Bucket) error{
 		"put": func(ctx context.Context, b *azure.Bucket) error { return b.Put(ctx, "k", []byte("x")) },
 		"get": func(ctx context.Context, b *azure.Bucket) error {
@@ -150,6 +155,7 @@ func TestOtherRequestsAreRepeated(t *testing.T) {
 
 // Permanent errors are not retried, and include a remedy.
 func TestPermanentErrorsGiveAdvice(t *testing.T) {
+	tier.Integration(t)
 	for a, says := range map[answer]string{{403, "AuthenticationFailed"}: "credentials are not valid",
 		{403, "AuthorizationPermissionMismatch"}: "lack a permission",
 		{404, "ContainerNotFound"}:               "create the container first",

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/base"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/azure"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -41,6 +42,7 @@ func created(t *testing.T) (endpoint string) {
 }
 
 func TestConformance(t *testing.T) {
+	tier.Integration(t)
 	endpoint := created(t)
 	var n atomic.Int64
 	storetest.Run(t, func(t *testing.T) objstore.Bucket {
@@ -51,6 +53,7 @@ func TestConformance(t *testing.T) {
 // A listing continues over several pages, and leaves out names that are not valid keys or lie
 // outside the prefix.
 func TestLongListings(t *testing.T) {
+	tier.Integration(t)
 	endpoint := created(t)
 	b := open(t, azure.Options{
 		Container: "sabot",
@@ -82,6 +85,7 @@ func TestLongListings(t *testing.T) {
 // Keys with characters that package azureblob escapes are written under the names by which they are
 // read.
 func TestEscapedKeys(t *testing.T) {
+	tier.Integration(t)
 	b := open(t, azure.Options{Container: "sabot", Endpoint: created(t)})
 	const key = `a"b/c#d%e?f%23`
 	v, err := b.PutIf(t.Context(), key, []byte("x"), objstore.Absent)
@@ -105,6 +109,7 @@ func TestEscapedKeys(t *testing.T) {
 }
 
 func TestBadOptionsAndCredentials(t *testing.T) {
+	tier.Integration(t)
 	invalid := func(what, says string, err error) {
 		t.Helper()
 		if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), says) {
@@ -137,6 +142,7 @@ func TestBadOptionsAndCredentials(t *testing.T) {
 
 // A job keeps its state, reads its input and publishes its output in Azure.
 func TestJob(t *testing.T) {
+	tier.Integration(t)
 	at := func(path string) string { return "azblob://sabot/" + path }
 	query := "?endpoint=" + url.QueryEscape(created(t))
 	in, err := bucketurl.Open(t.Context(), at("in")+query, azure.Scheme())

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/gcs"
 )
@@ -67,6 +68,7 @@ const (
 // A conditional write is sent once, regardless of the response. A blind retry could fail because of
 // its own first attempt and mistake it for a conflict.
 func TestConditionalWritesAreSentOnce(t *testing.T) {
+	tier.Integration(t)
 	for _, c := range []struct {
 		status int
 		want   error
@@ -91,6 +93,7 @@ func TestConditionalWritesAreSentOnce(t *testing.T) {
 
 // A version of another store is refused without a request.
 func TestForeignVersions(t *testing.T) {
+	tier.Integration(t)
 	for _, v := range []objstore.Version{"tag", "0", "-1", `"7"`} {
 		b, requests := answering(t, 200)
 		if _, err := b.PutIf(t.Context(), "k", nil, v); !errors.Is(err, objstore.ErrPrecondition) ||
@@ -101,6 +104,7 @@ func TestForeignVersions(t *testing.T) {
 }
 
 func TestOtherRequestsAreRepeated(t *testing.T) {
+	tier.Integration(t)
 	for name, do := range map[string]func(context.Context, *gcs.Bucket) error{
 		"put": func(ctx context.Context, b *gcs.Bucket) error { return b.Put(ctx, "k", []byte("x")) },
 		"get": func(ctx context.Context, b *gcs.Bucket) error {
@@ -129,6 +133,7 @@ func TestOtherRequestsAreRepeated(t *testing.T) {
 
 // An object of unknown size is an error, not an empty object.
 func TestDecompressedObjects(t *testing.T) {
+	tier.Integration(t)
 	b, _ := answering(t, unpacked)
 	if body, _, err := b.Get(t.Context(), "k"); err == nil || !strings.Contains(err.Error(), "content encoding") {
 		t.Errorf("%q, %v, want an error", body, err)
@@ -137,6 +142,7 @@ func TestDecompressedObjects(t *testing.T) {
 
 // Permanent errors are not retried, and include a remedy.
 func TestPermanentErrorsGiveAdvice(t *testing.T) {
+	tier.Integration(t)
 	for status, says := range map[int]string{401: "credentials are not valid", 403: "lack a permission",
 		404: "create the bucket first", 400: "does not support the request"} {
 		b, requests := answering(t, status)

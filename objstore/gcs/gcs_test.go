@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/base"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/gcs"
@@ -42,6 +43,7 @@ func open(t *testing.T, o gcs.Options) *gcs.Bucket {
 }
 
 func TestConformance(t *testing.T) {
+	tier.Integration(t)
 	endpoint := fake(t)
 	var n atomic.Int64
 	storetest.Run(t, func(t *testing.T) objstore.Bucket {
@@ -52,6 +54,7 @@ func TestConformance(t *testing.T) {
 // A listing continues over several pages, and leaves out names that are not valid keys or lie
 // outside the prefix.
 func TestLongListings(t *testing.T) {
+	tier.Integration(t)
 	endpoint := fake(t)
 	b := open(t, gcs.Options{
 		Bucket:   "sabot",
@@ -81,6 +84,7 @@ func TestLongListings(t *testing.T) {
 }
 
 func TestCreate(t *testing.T) {
+	tier.Integration(t)
 	endpoint := fake(t)
 	b := open(t, gcs.Options{Bucket: "fresh", Endpoint: endpoint})
 	if err := b.Put(t.Context(), "k", nil); base.KindOf(err) != base.Invalid ||
@@ -104,6 +108,7 @@ func TestCreate(t *testing.T) {
 }
 
 func TestBadOptionsAndCredentials(t *testing.T) {
+	tier.Integration(t)
 	for _, o := range []gcs.Options{{Bucket: "b", Endpoint: "localhost:9000"}, {Bucket: "b", Endpoint: "ftp://x"},
 		{Bucket: "b", Endpoint: "http://x/path"}, {Endpoint: "http://x"}} {
 		if _, err := gcs.Open(t.Context(), o); base.KindOf(err) != base.Invalid {
@@ -123,6 +128,7 @@ func TestBadOptionsAndCredentials(t *testing.T) {
 
 // A job keeps its state, reads its input and publishes its output in GCS.
 func TestJob(t *testing.T) {
+	tier.Integration(t)
 	at := func(path string) string { return "gs://sabot/" + path }
 	query := "?endpoint=" + url.QueryEscape(fake(t))
 	in, err := bucketurl.Open(t.Context(), at("in")+query, gcs.Scheme())

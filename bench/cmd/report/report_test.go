@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 const root = "../../.."
 
 func TestPageMatchesResults(t *testing.T) {
+	tier.Integration(t)
 	files, err := draw(root)
 	if err != nil {
 		t.Fatal(err)
@@ -29,6 +31,7 @@ func TestPageMatchesResults(t *testing.T) {
 // A failed section keeps its figures and does not stop later ones. It is not drawn until a rerun
 // has replaced it.
 func TestFailedSection(t *testing.T) {
+	tier.Integration(t)
 	dir := t.TempDir()
 	path, script := filepath.Join(dir, resultsPath), filepath.Join(dir, "script")
 	if err := os.Mkdir(filepath.Dir(path), 0o755); err != nil {

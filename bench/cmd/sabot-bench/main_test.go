@@ -41,6 +41,7 @@ func program(args ...string) *exec.Cmd {
 var update = flag.Bool("update", false, "rewrite the golden files")
 
 func TestHelp(t *testing.T) {
+	tier.Integration(t)
 	var got []byte
 	for _, name := range []string{"", "cluster", "micro", "state", "soak"} {
 		cmd := program(strings.Fields(name + " --help")...)
@@ -210,6 +211,7 @@ func TestBenchSoak(t *testing.T) {
 // A benchmark refuses a bucket with objects in it, because it would resume the jobs of an earlier
 // run.
 func TestBenchNeedsAnEmptyBucket(t *testing.T) {
+	tier.Integration(t)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "something"), nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -225,6 +227,7 @@ func TestBenchNeedsAnEmptyBucket(t *testing.T) {
 
 // The benchmark fails unless its results match DuckDB's.
 func TestBenchNested(t *testing.T) {
+	tier.Integration(t)
 	cmd := program("nested", "--events=500", "--runs=1", "--duckdb", servertest.DuckDB(t))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

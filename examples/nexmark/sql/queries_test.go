@@ -61,6 +61,7 @@ var forOracle = strings.NewReplacer("AVG(Q.final)", "trunc(AVG(Q.final))", "avg(
 
 // The queries of the benchmark run with other tables.
 func TestOfficialQueries(t *testing.T) {
+	tier.Integration(t)
 	if *official == "" {
 		t.Skip("-official names no folder")
 	}

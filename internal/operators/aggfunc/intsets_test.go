@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -131,6 +132,7 @@ func (r *intSetsRig) commit() {
 
 // Sets survive restarts and evictions, and a key has few rows of state, however many snapshots there were.
 func TestIntSetsResume(t *testing.T) {
+	tier.Integration(t)
 	r := rand.New(rand.NewPCG(3, 4))
 	for name, id := range idsOf(r) {
 		t.Run(name, func(t *testing.T) {
@@ -171,6 +173,7 @@ func TestIntSetsResume(t *testing.T) {
 
 // Earlier versions had a row for each value. Their state is read, and the rows become runs.
 func TestIntSetsReadSingleValues(t *testing.T) {
+	tier.Integration(t)
 	rig := newIntSetsRig(t, 1)
 	slot := rig.slots()[0]
 	for v := range int64(50_000) {

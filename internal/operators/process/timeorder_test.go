@@ -93,7 +93,7 @@ func randomOrdered(r *rand.Rand, at int64) optest.Row {
 // A function in time order gives the same results however its input is divided, and wherever it stops
 // and resumes.
 func TestTimeOrder(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range optest.Seeds(100) {
 		together := seed%3 == 0
 		fn := processFuncOf(logCalls(together))
 		r := rand.New(rand.NewPCG(seed, 3))

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -65,6 +66,7 @@ func appendAny(b *batch.Builder, col int, f arrow.Field, r *rand.Rand) {
 // TestStoredRows stores rows with columns of all types, and reads them from the table, from a
 // segment, and with the layout that a checkpoint describes.
 func TestStoredRows(t *testing.T) {
+	tier.Integration(t)
 	fields := anyTypes()
 	schema := arrow.NewSchema(fields, nil)
 	r := rand.New(rand.NewPCG(1, 2))

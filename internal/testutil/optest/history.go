@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
-	"testing"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var (
@@ -15,13 +15,13 @@ var (
 	oneSeed   = flag.Int64("operators.seed", -1, "run only the history with this seed; negative runs many")
 )
 
-// Seeds returns a test's seeds: full by default, a tenth with -short, or as set by flags.
+// Seeds returns a test's seeds: full of them, a tenth in the unit tier, or as many as the flags say.
 func Seeds(full int) iter.Seq[uint64] {
 	n := uint64(full)
 	switch {
 	case *manySeeds > 0:
 		n = *manySeeds
-	case testing.Short():
+	case tier.IsUnit():
 		n = uint64(max(1, full/10))
 	}
 	return func(yield func(uint64) bool) {

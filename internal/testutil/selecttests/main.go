@@ -1,7 +1,12 @@
-// Command selecttests prints the go test arguments that run the integration tier without repeating
-// the unit tier: a -run flag, followed by packages. Run it from the module root.
+// Command selecttests prints the go test arguments for a tier. Run it from the module root:
 //
-// It selects every test that reaches tier.Integration in the reference graph. References are
+//	selecttests unit|integration
+//
+// For the unit tier, it prints the packages. Linking a test binary takes longer than most of them run,
+// so it omits a package if each of its tests calls tier.Integration or tier.Full unconditionally.
+//
+// For the integration tier, it prints a -run flag, followed by packages. To avoid repeating the unit tier,
+// it selects the tests that reach tier.Integration or tier.IsUnit in the reference graph. References are
 // matched by name without type checking, which errs on the side of selecting a test.
 package main
 
@@ -10,11 +15,13 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"log"
 	"maps"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -27,21 +34,66 @@ type symbol struct{ dir, name string }
 // users maps a symbol to the declarations that mention it.
 type users map[symbol][]symbol
 
+// file is a parsed source file. Its name is relative to the module root.
+type file struct {
+	name string
+	*ast.File
+}
+
 func main() {
-	args, err := arguments(os.DirFS("."))
+	files, err := parse(os.DirFS("."))
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(args)
+	switch strings.Join(os.Args[1:], " ") {
+	case "unit":
+		fmt.Println(unitArguments(files))
+	case "integration":
+		fmt.Println(integrationArguments(files))
+	default:
+		log.Fatal("usage: selecttests unit|integration")
+	}
 }
 
-func arguments(tree fs.FS) (string, error) {
-	graph, err := parse(tree)
-	if err != nil {
-		return "", err
+var testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)
+
+func unitArguments(files []file) string {
+	packages := map[string]bool{}
+	for _, f := range files {
+		if !strings.HasSuffix(f.name, "_test.go") {
+			continue
+		}
+		for _, declaration := range f.Decls {
+			test, ok := declaration.(*ast.FuncDecl)
+			if !ok || !testName.MatchString(test.Name.Name) || test.Name.Name == "TestMain" {
+				continue
+			}
+			if !slices.ContainsFunc(test.Body.List, leavesUnitTier) {
+				packages["./"+path.Dir(f.name)] = true
+			}
+		}
+	}
+	return strings.Join(slices.Sorted(maps.Keys(packages)), " ")
+}
+
+// leavesUnitTier reports whether a statement is a call of tier.Integration or tier.Full.
+func leavesUnitTier(statement ast.Stmt) bool {
+	expression, ok := statement.(*ast.ExprStmt)
+	if !ok {
+		return false
+	}
+	call, ok := expression.X.(*ast.CallExpr)
+	return ok && slices.Contains([]string{"tier.Integration", "tier.Full"}, types.ExprString(call.Fun))
+}
+
+func integrationArguments(files []file) string {
+	graph := users{}
+	for _, f := range files {
+		graph.addFile(f.name, f.File)
 	}
 	tests, packages := map[string]bool{}, map[string]bool{}
-	for queue := []symbol{{"internal/testutil/tier", "Integration"}}; len(queue) > 0; queue = queue[1:] {
+	const tier = "internal/testutil/tier"
+	for queue := []symbol{{tier, "Integration"}, {tier, "IsUnit"}}; len(queue) > 0; queue = queue[1:] {
 		s := queue[0]
 		if strings.HasPrefix(s.name, "Test") && s.name != "TestMain" {
 			tests[s.name], packages["./"+s.dir] = true, true
@@ -50,12 +102,12 @@ func arguments(tree fs.FS) (string, error) {
 		delete(graph, s)
 	}
 	return fmt.Sprintf("-run=^(%s)$ %s", strings.Join(slices.Sorted(maps.Keys(tests)), "|"),
-		strings.Join(slices.Sorted(maps.Keys(packages)), " ")), nil
+		strings.Join(slices.Sorted(maps.Keys(packages)), " "))
 }
 
-func parse(tree fs.FS) (users, error) {
-	graph := users{}
-	return graph, fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
+func parse(tree fs.FS) ([]file, error) {
+	var files []file
+	err := fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -72,12 +124,11 @@ func parse(tree fs.FS) (users, error) {
 		if err != nil {
 			return err
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
-		if err == nil {
-			graph.addFile(name, file)
-		}
+		parsed, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
+		files = append(files, file{name, parsed})
 		return err
 	})
+	return files, err
 }
 
 func (u users) addFile(name string, file *ast.File) {
@@ -90,7 +141,7 @@ func (u users) addFile(name string, file *ast.File) {
 			imports[spec.Name.Name] = target
 		}
 	}
-	if !isTest && imports["testing"] == "" {
+	if !isTest && imports["testing"] == "" && imports["tier"] == "" {
 		return // neither tests nor their helpers
 	}
 	ast.Inspect(file, func(n ast.Node) bool {

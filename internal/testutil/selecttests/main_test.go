@@ -9,16 +9,27 @@ import (
 
 func TestSelectionFollowsHelpers(t *testing.T) {
 	const tier = `import "` + module + `internal/testutil/tier";`
-	got, err := arguments(fstest.MapFS{
+	files, err := parse(fstest.MapFS{
 		"db/db.go": {Data: []byte(`package db; import "testing";` + tier +
 			`type Shared struct{}; func (*Shared) Get(t *testing.T) { tier.Integration(t) }`)},
 		"a/a_test.go": {Data: []byte(`package a; import "` + module + `db"; var server db.Shared
 			func start() { server.Get(t) }; func TestIndirect() { start() }; func TestUnit() {}`)},
 		"b/b_test.go": {Data: []byte(`package b;` + tier +
 			`func TestDirect() { tier.Integration(t) }; func TestSlow() { tier.Full(t) }`)},
-		"c/c_test.go": {Data: []byte(`package c; func TestOther() { start() }`)},
+		"c/c_test.go":                    {Data: []byte(`package c; func TestOther() { start() }`)},
+		"d/d_test.go":                    {Data: []byte(`package d;` + tier + `func TestSeeds() { run(tier.Pick(1, 9)) }`)},
+		"e/e_test.go":                    {Data: []byte(`package e;` + tier + `func TestSome() { if slow { tier.Full(t) } }`)},
+		"f/f_test.go":                    {Data: []byte(`package f;` + tier + `func TestMain() {}; func TestSlow() { tier.Full(t) }`)},
+		"g/g_test.go":                    {Data: []byte(`package g; func FuzzBlock() {}`)},
+		"internal/testutil/tier/tier.go": {Data: []byte(`package tier; import "testing"; func Pick() { IsUnit() }`)},
 	})
-	if want := "-run=^(TestDirect|TestIndirect)$ ./a ./b"; got != want || err != nil {
-		t.Errorf("got %q, %v, want %q", got, err, want)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := integrationArguments(files), "-run=^(TestDirect|TestIndirect|TestSeeds)$ ./a ./b ./d"; got != want {
+		t.Errorf("integration tier: got %q, want %q", got, want)
+	}
+	if got, want := unitArguments(files), "./a ./c ./d ./e ./g"; got != want {
+		t.Errorf("unit tier: got %q, want %q", got, want)
 	}
 }

@@ -1,6 +1,7 @@
 // Package tier assigns tests to the unit, integration and full tiers, and lets them wait for conditions.
 //
-// A test belongs to the unit tier unless it calls [Integration] or [Full]. The environment variable
+// A test belongs to the unit tier unless it calls [Integration] or [Full]. If it calls [Pick] or [IsUnit], it
+// has a short version in the unit tier and runs again in the integration tier. The environment variable
 // SABOT_TIER names the highest tier that may run: unit (the default), integration, or full, for which
 // all is a synonym.
 package tier
@@ -33,8 +34,9 @@ func selected() level {
 	}
 }
 
-// Integration marks a test or subtest that needs MinIO, Kafka, Postgres or DuckDB, or that builds
-// programs and kills them. The helpers that start these servers call it themselves.
+// Integration marks a test or subtest that needs MinIO, Kafka, Postgres or DuckDB, that builds programs
+// and kills them, or that takes more than about a second of CPU time. The helpers that start these
+// servers call it themselves.
 func Integration(t testing.TB) {
 	t.Helper()
 	if selected() < integration {
@@ -49,6 +51,17 @@ func Full(t testing.TB) {
 	if !IsFull() {
 		t.Skip("full tier: run make test-full, or set SABOT_TIER=full")
 	}
+}
+
+// IsUnit reports whether the unit tier is selected. A test uses it to try fewer cases there.
+func IsUnit() bool { return selected() == unit }
+
+// Pick returns short in the unit tier, and long in the others.
+func Pick[T any](short, long T) T {
+	if IsUnit() {
+		return short
+	}
+	return long
 }
 
 // IsFull reports whether the full tier is selected. A test of a lower tier uses it to try more seeds,
