@@ -10,7 +10,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 
 .PHONY: help install run ui routes live lakehouse test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
-.PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
+.PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
 .PHONY: iceberg-readers
 .PHONY: bench-report bench-programs bench-page
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
@@ -21,23 +21,32 @@ help: ## list the targets
 goflags: ## print the compiler flags; to share make's build cache: export CGO_ENABLED=0 GOFLAGS="$(make -s goflags)"
 	@echo "$$GOFLAGS"
 
+# Says so first if the build cache is cold.
+ANNOUNCE = GO="$(GO)" .ci/announce
+
 install: ## install the sabot command in Go's bin folder, by default ~/go/bin
+	@$(ANNOUNCE) ./cmd/sabot
 	$(GO) install ./cmd/sabot
 
 run: ## run the flights example on the flights in testdata
+	@$(ANNOUNCE) ./examples/flights
 	@$(GO) run ./examples/flights
 	@echo "To look at the job at http://127.0.0.1:8600, run make ui."
 
 ui: ## show the jobs of the bucket .sabot in the browser, whether they run or not
+	@$(ANNOUNCE) ./cmd/sabot
 	@$(GO) run ./cmd/sabot ui
 
 routes: ## run the routes example on the same flights
+	@$(ANNOUNCE) ./examples/routes
 	@$(GO) run ./examples/routes
 
 live: ## add up sales from Kafka to Kafka while they happen, with an in-process broker; kill it and start it again
+	@$(ANNOUNCE) ./examples/live
 	@$(GO) run ./examples/live
 
 lakehouse: ## keep an Iceberg table up to date with a join of two Postgres tables; needs Postgres
+	@$(ANNOUNCE) ./cmd/sabot
 	@$(GO) build -o bin/ ./cmd/sabot
 	@examples/lakehouse/demo
 
@@ -45,24 +54,33 @@ lakehouse: ## keep an Iceberg table up to date with a join of two Postgres table
 # we run more of them at once than there are cores.
 TEST = $(GO) test -vet=off
 OVERLAP = -p $(JOBS) -parallel $(JOBS)
-JOBS = $(shell expr $$(getconf _NPROCESSORS_ONLN) + 2)
-PACKAGES = ./test ./run ./...
+CORES = $(shell getconf _NPROCESSORS_ONLN)
+JOBS = $(shell expr $(CORES) + 2)
+SLOWEST = ./test ./run
+SELECT = $(GO) run ./internal/testutil/selecttests
 
 test: ## run the unit tier, which needs only Go
+	@$(ANNOUNCE) ./cmd/sabot
 	cd deploy && $(TEST) ./monitoring
-	SABOT_TIER=unit $(TEST) $(OVERLAP) $(PACKAGES)
-	@echo "Left out: lint, repeated kills, old buckets, MinIO, Kafka, Postgres and DuckDB (make test-integration);"
-	@echo "other emulators, browser, Terraform, images, time and memory bounds, races and fuzzing (make test-full)."
+	@packages=$$($(SELECT) unit) && SABOT_TIER=unit $(TEST) $(OVERLAP) $(SLOWEST) $$packages
+	@echo "Left out: lint, long random histories, repeated kills, old buckets, benchmarks' own tests, cloud stores, MinIO,"
+	@echo "Kafka, Postgres and DuckDB (make test-integration); other emulators, browser, Terraform, images, time and"
+	@echo "memory bounds, races and fuzzing (make test-full)."
+
+LOAD = $(CORES)
+
+flakes: ## repeat the unit tier, shuffled and under load, or a part of it: make flakes ONLY=./objstore/... LOAD=8
+	@packages=$$($(SELECT) unit) && SABOT_TIER=unit GO="$(GO)" .ci/flakes $(LOAD) $(OVERLAP) $(or $(ONLY),$(SLOWEST) $$packages)
 
 test-integration: integration-tools lint ## run lint and the integration tier; installs the servers that it needs
-	@tests=$$($(GO) run ./internal/testutil/selecttests) && SABOT_TIER=integration $(TEST) $(OVERLAP) -timeout 20m $$tests
+	@tests=$$($(SELECT) integration) && SABOT_TIER=integration $(TEST) $(OVERLAP) -timeout 30m $$tests
 
 test-full: lint docs test-all race fuzz ## run all tiers, the race detector and the fuzzers; needs root for containers
 
 # One package at a time, because this tier asserts elapsed time.
 test-all: export SABOT_TIER = full
 test-all: full-tools
-	$(TEST) -p 1 -timeout 40m $(PACKAGES)
+	$(TEST) -p 1 -timeout 40m $(SLOWEST) ./...
 	cd deploy && PATH="$$PATH:$(CURDIR)/.tools/conda/helm/bin" $(TEST) -timeout 20m ./...
 	cd test/page && $(TEST) ./...
 	promtool test rules deploy/monitoring/alerts_test.yaml

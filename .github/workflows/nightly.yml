@@ -1,4 +1,4 @@
-# Runs the full test tier every night, on request, and before a release.
+# Runs the full test tier and looks for flaky tests every night, on request, and before a release.
 name: nightly
 on:
   schedule:
@@ -22,3 +22,12 @@ jobs:
       # Root is needed to install packages and to run a container.
       - run: sudo git config --global --add safe.directory "$PWD"
       - run: sudo env "PATH=$PATH" make -k test-full
+  flakes:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: make flakes
