@@ -142,6 +142,13 @@ func OperatorOf(manifest *pb.Manifest, name string) *pb.OperatorCounts {
 	return find(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Name == name })
 }
 
+// outputOf returns the output with the given key, or nil.
+func outputOf(manifest *pb.Manifest, k *pb.OutputKey) *pb.Output {
+	return find(manifest.Outputs, func(o *pb.Output) bool {
+		return o.Number == k.GetNumber() && o.Sink == k.GetSink() && o.Range == k.GetRange()
+	})
+}
+
 func find[T any](all []*T, match func(*T) bool) *T {
 	if i := slices.IndexFunc(all, match); i >= 0 {
 		return all[i]

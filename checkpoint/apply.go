@@ -176,6 +176,11 @@ func newObjects(r *pb.Report) map[uint32]bool {
 			set[s.Object] = true
 		}
 	}
+	for _, c := range r.SectionCompactions {
+		if c.Result != nil {
+			set[c.Result.Object] = true
+		}
+	}
 	for _, d := range r.DeadSections {
 		if d.Section != nil {
 			set[d.Section.Object] = true

@@ -24,7 +24,8 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 		for _, k := range f.r.Compactions {
 			f.applyCompaction(k)
 		}
-		f.applyOutputs(partial)
+		f.applySectionCompactions()
+		f.applyOutputs()
 		f.applyDead()
 		f.applyCounts()
 		ended = ended && f.r.Ended
@@ -36,9 +37,7 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 	}
 	raiseIdle(manifest)
 	manifest.Ended = manifest.Ended || ended
-	for _, o := range manifest.Outputs {
-		o.Closed = o.Closed || o.JobWide && manifest.Ended
-	}
+	closeOutputs(manifest, all, partial)
 	for _, f := range all {
 		f.applySweep()
 	}
@@ -118,8 +117,19 @@ func (f *applier) applyPartitions() {
 	}
 }
 
-// applyOutputs keeps job-wide outputs open if the checkpoint is partial.
-func (f *applier) applyOutputs(partial bool) {
+func (f *applier) applySectionCompactions() {
+	for _, c := range f.r.SectionCompactions {
+		o := outputOf(f.manifest, c.Output)
+		for _, s := range o.Sections[c.First : c.First+c.Count] {
+			o.Superseded += s.Rows
+		}
+		o.Superseded -= c.Result.Rows
+		o.Sections = slices.Replace(o.Sections, int(c.First), int(c.First+c.Count), f.section(c.Result))
+	}
+}
+
+// applyOutputs removes the published outputs, and appends the new rows.
+func (f *applier) applyOutputs() {
 	// A closed output stays in the manifest until a report acknowledges its publication. Until then
 	// its sections are safe from garbage collection, and a restarted group can publish it again.
 	published := map[outputID]bool{}
@@ -151,10 +161,39 @@ func (f *applier) applyOutputs(partial bool) {
 		for _, s := range ro.Sections {
 			o.Sections = append(o.Sections, f.section(s))
 		}
+		o.Group = f.group.Id
 		if o.JobWide {
-			o.Closed, o.Group = !partial && (o.Closed || ro.Close), FirstGroup(f.manifest)
-		} else {
-			o.Closed, o.Group = ro.Close, f.group.Id
+			o.Group = FirstGroup(f.manifest)
+		}
+	}
+}
+
+// closeOutputs runs after all reports are applied, because any group may have published the
+// predecessor of an output.
+func closeOutputs(manifest *pb.Manifest, all []*applier, partial bool) {
+	requests := map[outputID][]*pb.ReportOutput{}
+	for _, f := range all {
+		for _, ro := range f.r.Outputs {
+			id := outputID{ro.Key.Sink, ro.Key.Range, ro.Key.Number}
+			requests[id] = append(requests[id], ro)
+		}
+	}
+	for _, o := range manifest.Outputs { // oldest first, so that each sees whether its predecessor has closed
+		if o.JobWide && manifest.Ended {
+			o.Closed = true
+		}
+		for _, ro := range requests[outputID{o.Sink, o.Range, o.Number}] {
+			splitsTransaction := partial && o.JobWide && !ro.Divisible
+			switch {
+			case o.Closed || splitsTransaction:
+				// A later checkpoint completes the transaction, and repeats the request.
+			case ro.Close:
+				o.Closed = true
+			case ro.Due && Waits(manifest, o):
+				o.Merged = true
+			case ro.Due:
+				o.Closed = true
+			}
 		}
 	}
 }

@@ -14,7 +14,8 @@ import (
 // count or watermark decreases.
 func (f *applier) checkContent() error {
 	for _, check := range []func() error{
-		f.checkNewObjects, f.checkSplits, f.checkPartitions, f.checkOutputs, f.checkDead, f.checkCounts,
+		f.checkNewObjects, f.checkSplits, f.checkPartitions, f.checkOutputs, f.checkSectionCompactions,
+		f.checkDead, f.checkCounts,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -137,6 +138,26 @@ func (f *applier) checkOutputs() error {
 			if err := checkSection(f.r.Objects, s); err != nil {
 				return fmt.Errorf("output %v: section %d: %w", id, i, err)
 			}
+		}
+	}
+	return nil
+}
+
+// checkSectionCompactions checks that only the owner of an open output replaces its sections. A
+// closed output may be in the sink already, and every attempt must publish the same rows.
+func (f *applier) checkSectionCompactions() error {
+	seen := map[*pb.Output]bool{}
+	for _, c := range f.r.SectionCompactions {
+		o := outputOf(f.manifest, c.Output)
+		if o == nil || o.Closed || o.Group != f.group.Id || seen[o] {
+			return fmt.Errorf("it compacts output %v twice, or that is not an open output of the group", c.Output)
+		}
+		seen[o] = true
+		if c.Count == 0 || uint64(c.First)+uint64(c.Count) > uint64(len(o.Sections)) {
+			return fmt.Errorf("output %v has no %d sections from section %d", c.Output, c.Count, c.First)
+		}
+		if err := checkSection(f.r.Objects, c.Result); err != nil {
+			return fmt.Errorf("output %v: compacted section: %w", c.Output, err)
 		}
 	}
 	return nil

@@ -37,6 +37,8 @@
 //   - The partition entries of a stage cover the hash space without gaps (see TargetEntries).
 //   - A reference's hash bounds lie within its partition, and never widen to expose other rows of
 //     its segment.
+//   - The rows of a closed output never change. A sink that is behind gets several checkpoints at
+//     once because their output stays open; see Waits.
 //   - A pin is committed before its copy is written, and removed before the copy is deleted.
 //
 // # Layout of CURRENT

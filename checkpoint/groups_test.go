@@ -195,7 +195,7 @@ func TestProjectJobWideOutput(t *testing.T) {
 		t.Errorf("the first group has the sections %q", got)
 	}
 	want := &pb.Output{Sink: "db", Range: JobRange, Number: 1, Group: 3, JobWide: true,
-		Sections: []*pb.Section{{Length: 1 + 2 + 4}, {Length: 8 + 16 + 32, StartsPart: true}}}
+		Sections: []*pb.Section{{Length: 1 + 2 + 4}, {Length: 8 + 16 + 32, Rows: 6, StartsPart: true}}}
 	if d := cmp.Diff([]*pb.Output{want}, Project(manifest, 7).Outputs, protocmp.Transform()); d != "" {
 		t.Errorf("the outputs of the other group: %s", d)
 	}

@@ -59,7 +59,7 @@ func TakeOver(old *pb.Manifest) *pb.Manifest {
 	manifest := proto.CloneOf(old)
 	manifest.Term++
 	manifest.Generation++
-	manifest.Layout++
+	nextLayout(manifest)
 	manifest.Nonce = ""
 	DropPins(manifest, func(p *pb.Pin) bool { return !p.Written })
 	return manifest
@@ -69,7 +69,7 @@ func TakeOver(old *pb.Manifest) *pb.Manifest {
 // Splits stop being idle, because they are not polled during the restart.
 func BumpGeneration(manifest *pb.Manifest) {
 	manifest.Generation++
-	manifest.Layout++
+	nextLayout(manifest)
 	for _, s := range Splits(manifest) {
 		s.Idle = false
 	}

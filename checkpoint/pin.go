@@ -55,6 +55,8 @@ func FindPin(manifest *pb.Manifest, nameOrID string) (*pb.Pin, error) {
 // AddPin protects all objects of the next manifest from garbage collection. The id must be new, and
 // names must be unique among savepoints and among clones. After the commit, the caller must call
 // Store.WriteCopy and then MarkWritten.
+//
+// A savepoint closes the outputs that are Merging, so no open checkpoint may append to them.
 func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Time) (*pb.Pin, error) {
 	if len(manifest.Pins) >= maxPins {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf(
@@ -67,6 +69,9 @@ func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Ti
 					"job %s already has a %s %q; choose another name or remove it", manifest.Job, KindName(kind), name))
 			}
 		}
+	}
+	if kind == pb.PinKind_SAVEPOINT {
+		closeMerging(manifest)
 	}
 	named := map[uint32]bool{}
 	eachLive(manifest, func(i *uint32) { named[*i] = true })

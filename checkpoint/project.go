@@ -15,6 +15,7 @@ func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s.out.Plan, s.out.Tables, s.out.Pins, s.out.Objects = nil, nil, nil, nil
 	s.out.Described, s.out.History, s.out.Suspended = nil, nil, nil
 	s.out.Incidents, s.out.Latest, s.out.Destinations, s.out.Held = nil, nil, nil, nil
+	s.out.Congested = Congested(manifest)
 	s.index = newObjectIndex(s.out)
 	s.sources()
 	s.stages()
@@ -180,6 +181,7 @@ func (s *projection) sections() {
 
 // withSizesOnly summarizes a job-wide output for a group that appends to it but does not publish
 // it. Two sections remain, with the total size of the earlier parts and the size of the last part.
+// The latter counts all rows.
 func withSizesOnly(o *pb.Output) *pb.Output {
 	earlier, last := &pb.Section{}, &pb.Section{StartsPart: true}
 	for _, x := range o.Sections {
@@ -187,6 +189,7 @@ func withSizesOnly(o *pb.Output) *pb.Output {
 			earlier.Length, last.Length = earlier.Length+last.Length, 0
 		}
 		last.Length += x.Length
+		last.Rows += x.Rows
 	}
 	c := shallow(o)
 	c.Schema, c.Result, c.Sections = nil, nil, []*pb.Section{earlier, last}

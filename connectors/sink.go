@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -136,6 +137,14 @@ type UpsertSink interface {
 	UpsertKey() []string
 }
 
+// UpsertKey returns the key of an UpsertSink, or nil for any other sink.
+func UpsertKey(sink any) []string {
+	if s, ok := sink.(UpsertSink); ok {
+		return s.UpsertKey()
+	}
+	return nil
+}
+
 // Truncater is an UpsertSink that can apply OpTruncate. It must also be Transactional, so that a
 // truncate is ordered with the rows of all lanes.
 type Truncater interface {
@@ -192,8 +201,18 @@ func Reopen(sink any, identity string) Sink {
 //
 // If the policy is not zero, outputs stay open between short runs. With an age above RollGrace, the
 // lanes of a worker share one output. Neither applies to an Ordered sink.
+//
+// While the previous output is unpublished, an output that is due stays open, up to 32 MiB or the
+// policy's size, whichever is more. A sink that falls behind thus gets several checkpoints at once.
 type Roller interface {
 	Roll() (bytes int64, age time.Duration)
+}
+
+// MergeLimiter is a Sink that takes long for a large output, because it sends one request after another.
+// A short run could never finish such an output, since each run starts from its first row.
+type MergeLimiter interface {
+	// MergeRows returns the number of rows from which an output takes no further checkpoints.
+	MergeRows() int64
 }
 
 // RollGrace is how much earlier a short run closes an output. Otherwise, a run that starts slightly
@@ -206,6 +225,8 @@ type RollPolicy struct {
 	Age      time.Duration
 	Explicit bool // outputs stay open between short runs
 	Shared   bool // the lanes of a worker share one output
+	// An output that is due closes at this size, even if the previous one is unpublished.
+	MergeBytes, MergeRows int64
 }
 
 // RollPolicyOf returns the policy of any sink.
@@ -217,10 +238,14 @@ func RollPolicyOf(sink any) (p RollPolicy) {
 		p.Explicit, p.Shared = p.Bytes != 0 || p.Age != 0, p.Age > RollGrace
 	}
 	p.Bytes, p.Age = cmp.Or(p.Bytes, 128<<20), cmp.Or(p.Age, time.Minute)
+	p.MergeBytes, p.MergeRows = max(p.Bytes, 32<<20), math.MaxInt64
+	if l, ok := sink.(MergeLimiter); ok {
+		p.MergeRows = l.MergeRows()
+	}
 	return p
 }
 
-// Due reports whether an output of the given size and age must close.
+// Due reports whether an output of the given size and age should close.
 func (p RollPolicy) Due(bytes int64, age time.Duration) bool { return bytes >= p.Bytes || age >= p.Age }
 
 // Checker is a sink that checks its destination and the schema of its rows before the job starts,
@@ -264,6 +289,23 @@ func RunReplaced(ctx context.Context) (bool, error) {
 		return replaced(ctx)
 	}
 	return false, nil
+}
+
+type progressKey struct{}
+
+// WithProgress returns a context for all attempts to publish one output; see Progress.
+func WithProgress(ctx context.Context) context.Context {
+	return context.WithValue(ctx, progressKey{}, new(int))
+}
+
+// Progress returns a counter that starts at 0 and survives the failed attempts of an output, but not
+// a restart. A sink that sends an output in many requests can skip those that have succeeded.
+// Outside the engine, each call returns a new counter.
+func Progress(ctx context.Context) *int {
+	if n, ok := ctx.Value(progressKey{}).(*int); ok {
+		return n
+	}
+	return new(int)
 }
 
 // ImmediateSink receives rows as soon as they are produced, before their checkpoint commits. After

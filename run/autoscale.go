@@ -53,7 +53,7 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 		At:      now,
 		Workers: len(st.Workers),
 		Moving:  st.Moving,
-		Stale:   len(st.Workers) == 0 || st.BucketFails(),
+		Stale:   len(st.Workers) == 0 || st.BucketFails() || st.Congested(),
 
 		Bottleneck: st.Bottleneck,
 	}

@@ -53,9 +53,8 @@ func hasPublished(manifest *pb.Manifest, sink string) bool {
 		if checkpoint.Reconciles(o) {
 			return false
 		}
-		for _, s := range o.Sections {
-			rows -= s.Rows
-		}
+		waiting, _ := checkpoint.SizeOf(o)
+		rows -= waiting + o.Superseded
 	}
 	return rows > 0
 }

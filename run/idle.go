@@ -2,12 +2,9 @@ package run
 
 import (
 	"cmp"
-	"context"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/base/dryrun"
-	"github.com/sabot-stream/sabot/internal/worker/rewrite"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -86,14 +83,4 @@ func (r *jobProcess) rollPolicies() map[string]connectors.RollPolicy {
 		}
 	}
 	return policies
-}
-
-// mergeSections keeps the manifest small although every short run extends the open outputs.
-func (r *jobProcess) mergeSections(ctx context.Context, manifest *pb.Manifest) error {
-	if !r.opt.UntilIdle || dryrun.Active(ctx) {
-		return nil
-	}
-	merged, err := rewrite.New(r.store, manifest).MergeSections(ctx)
-	r.mustCommit = r.mustCommit || merged
-	return err
 }

@@ -131,9 +131,7 @@ func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*pl
 		orderSplits(manifest, r.plan)
 		r.resnapshot(manifest, now)
 		r.restoreIdleness(manifest)
-		if err = r.discover(ctx, manifest, now); err == nil {
-			err = r.mergeSections(ctx, manifest)
-		}
+		err = r.discover(ctx, manifest, now)
 		lane.FlowOf(graph).Reopen(manifest)
 		return graph, manifest, err
 	}

@@ -18,8 +18,7 @@ import (
 
 // isUpsertSink reports whether n is a committed sink with an upsert key.
 func isUpsertSink(n *plan.Node) bool {
-	s, ok := n.Impl.(connectors.UpsertSink)
-	return ok && n.Publishes() && len(s.UpsertKey()) > 0
+	return n.Publishes() && len(connectors.UpsertKey(n.Impl)) > 0
 }
 
 // mustReconcile reports whether a restore has left a sink ahead of manifest that can undo that.

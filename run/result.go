@@ -57,6 +57,9 @@ type Result struct {
 	Stalled time.Duration
 	// Waiting lists the sinks with committed rows that are not known to be published.
 	Waiting []WaitingRows
+	// SlowSinks has the delay of each sink whose rows have waited for ten seconds or more, or whose
+	// sources are paused.
+	SlowSinks map[string]time.Duration
 
 	freshDeletes string // clause listing the outputs that --fresh would delete
 }
@@ -75,6 +78,7 @@ type SourceResult struct {
 func (r *jobProcess) result(manifest *pb.Manifest) Result {
 	res := resultOf(manifest)
 	res.Waiting = waitingRows(manifest, r.rollPolicies())
+	res.SlowSinks = slowSinks(checkpoint.Backlogs(manifest, r.opt.Clock.Now()))
 	if r.initial != nil && r.initial.Run == res.Run {
 		res.NewLate, res.NewDead = max(0, res.Late-r.initial.Late), max(0, res.Dead-r.initial.Dead)
 	}

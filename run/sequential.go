@@ -38,7 +38,6 @@ func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
 			plan.KindChanges, plan.KindUnnest, plan.KindEventTime:
 			return feedsUpserts(p, n)
 		}
-		sink, ok := n.Impl.(connectors.UpsertSink)
-		return ok && len(sink.UpsertKey()) > 0
+		return len(connectors.UpsertKey(n.Impl)) > 0
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -28,10 +29,24 @@ func (w WaitingRows) String() string {
 	return fmt.Sprintf("Sink %q has %s in the bucket, waiting for %s.", w.Sink, plural(w.Rows, "row"), when)
 }
 
+// slowSinks returns the delay of each sink that is slow, or nil if there is none.
+func slowSinks(backlogs []checkpoint.Backlog) (delays map[string]time.Duration) {
+	for _, b := range backlogs {
+		if !b.Slow() {
+			continue
+		}
+		if delays == nil {
+			delays = map[string]time.Duration{}
+		}
+		delays[b.Sink] = b.Delay
+	}
+	return delays
+}
+
 func waitingRows(manifest *pb.Manifest, policies map[string]connectors.RollPolicy) (all []WaitingRows) {
 	add := func(o *pb.Output, removed bool) {
 		var due time.Time
-		if p := policies[o.Sink]; p.Explicit && !o.Closed {
+		if p := policies[o.Sink]; p.Explicit && !o.Closed && !o.Merged {
 			due = time.UnixMicro(o.OpenedUs).Add(p.Age)
 		}
 		i := slices.IndexFunc(all, func(w WaitingRows) bool { return w.Sink == o.Sink && w.Removed == removed })

@@ -300,8 +300,10 @@ type Manifest struct {
 	Latest         []*LatestRows `protobuf:"bytes,182,rep,name=latest,proto3" json:"latest,omitempty"`
 	Replay         *Replay       `protobuf:"bytes,80,opt,name=replay,proto3" json:"replay,omitempty"`
 	// Snapshots that a restore has undone. Their dead letters are void, since the input is read again.
-	Undone        []*SnapshotRange `protobuf:"bytes,81,rep,name=undone,proto3" json:"undone,omitempty"`
-	Held          *HeldViews       `protobuf:"bytes,200,opt,name=held,proto3" json:"held,omitempty"` // set while the last checkpoint is inside a source transaction
+	Undone []*SnapshotRange `protobuf:"bytes,81,rep,name=undone,proto3" json:"undone,omitempty"`
+	Held   *HeldViews       `protobuf:"bytes,200,opt,name=held,proto3" json:"held,omitempty"` // set while the last checkpoint is inside a source transaction
+	// Projections only: the sinks whose sources must pause. A worker lacks the outputs to derive them.
+	Congested     []string `protobuf:"bytes,240,rep,name=congested,proto3" json:"congested,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -654,6 +656,13 @@ func (x *Manifest) GetUndone() []*SnapshotRange {
 func (x *Manifest) GetHeld() *HeldViews {
 	if x != nil {
 		return x.Held
+	}
+	return nil
+}
+
+func (x *Manifest) GetCongested() []string {
+	if x != nil {
+		return x.Congested
 	}
 	return nil
 }
@@ -3074,9 +3083,14 @@ type Output struct {
 	Layout   uint64                 `protobuf:"varint,9,opt,name=layout,proto3" json:"layout,omitempty"`                   // of the manifest when it was opened
 	JobWide  bool                   `protobuf:"varint,10,opt,name=job_wide,json=jobWide,proto3" json:"job_wide,omitempty"` // all groups append to it, so that its sink applies whole checkpoints
 	// An output that reconciles a destination has these before any sections.
-	Truncate      bool         `protobuf:"varint,60,opt,name=truncate,proto3" json:"truncate,omitempty"`      // it first deletes all rows
-	Result        []*Reference `protobuf:"bytes,61,rep,name=result,proto3" json:"result,omitempty"`           // segments of the sink's result table, whose rows it writes
-	Destination   string       `protobuf:"bytes,90,opt,name=destination,proto3" json:"destination,omitempty"` // the identity of its sink, if the plan no longer has that sink
+	Truncate    bool         `protobuf:"varint,60,opt,name=truncate,proto3" json:"truncate,omitempty"`      // it first deletes all rows
+	Result      []*Reference `protobuf:"bytes,61,rep,name=result,proto3" json:"result,omitempty"`           // segments of the sink's result table, whose rows it writes
+	Destination string       `protobuf:"bytes,90,opt,name=destination,proto3" json:"destination,omitempty"` // the identity of its sink, if the plan no longer has that sink
+	// It was due before its predecessor was published, and so stayed open for further checkpoints. A
+	// sink with a key gets only the last change of each key.
+	Merged        bool  `protobuf:"varint,240,opt,name=merged,proto3" json:"merged,omitempty"`
+	DueUs         int64 `protobuf:"varint,241,opt,name=due_us,json=dueUs,proto3" json:"due_us,omitempty"` // when it was first committed as closed or merged; 0: not yet
+	Superseded    int64 `protobuf:"varint,242,opt,name=superseded,proto3" json:"superseded,omitempty"`    // rows that compactions of its sections have dropped
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3200,6 +3214,27 @@ func (x *Output) GetDestination() string {
 		return x.Destination
 	}
 	return ""
+}
+
+func (x *Output) GetMerged() bool {
+	if x != nil {
+		return x.Merged
+	}
+	return false
+}
+
+func (x *Output) GetDueUs() int64 {
+	if x != nil {
+		return x.DueUs
+	}
+	return 0
+}
+
+func (x *Output) GetSuperseded() int64 {
+	if x != nil {
+		return x.Superseded
+	}
+	return 0
 }
 
 // Section is a byte range of a pack that holds an Arrow IPC stream of rows.
@@ -3589,15 +3624,16 @@ type Report struct {
 	Swept         bool  `protobuf:"varint,21,opt,name=swept,proto3" json:"swept,omitempty"`
 	TimersDropped int64 `protobuf:"varint,22,opt,name=timers_dropped,json=timersDropped,proto3" json:"timers_dropped,omitempty"`
 	// The barrier fell inside a source transaction, so job-wide outputs must stay open.
-	Partial       bool           `protobuf:"varint,27,opt,name=partial,proto3" json:"partial,omitempty"`
-	SweptLast     bool           `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"`   // the removal was repeated after the end of the input
-	Lost          int64          `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                              // since the previous checkpoint
-	ReplayFrom    *Replay        `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"` // must equal Manifest.replay if replay_to is set
-	ReplayTo      *Replay        `protobuf:"bytes,81,opt,name=replay_to,json=replayTo,proto3" json:"replay_to,omitempty"`       // unset: no dead letters were replayed
-	Latest        []*LatestRows  `protobuf:"bytes,180,rep,name=latest,proto3" json:"latest,omitempty"`
-	Times         *SnapshotTimes `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"` // informational
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Partial            bool                 `protobuf:"varint,27,opt,name=partial,proto3" json:"partial,omitempty"`
+	SweptLast          bool                 `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"`   // the removal was repeated after the end of the input
+	Lost               int64                `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                              // since the previous checkpoint
+	ReplayFrom         *Replay              `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"` // must equal Manifest.replay if replay_to is set
+	ReplayTo           *Replay              `protobuf:"bytes,81,opt,name=replay_to,json=replayTo,proto3" json:"replay_to,omitempty"`       // unset: no dead letters were replayed
+	Latest             []*LatestRows        `protobuf:"bytes,180,rep,name=latest,proto3" json:"latest,omitempty"`
+	Times              *SnapshotTimes       `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                                                      // informational
+	SectionCompactions []*SectionCompaction `protobuf:"bytes,240,rep,name=section_compactions,json=sectionCompactions,proto3" json:"section_compactions,omitempty"` // at most one for each output
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Report) Reset() {
@@ -3808,6 +3844,13 @@ func (x *Report) GetLatest() []*LatestRows {
 func (x *Report) GetTimes() *SnapshotTimes {
 	if x != nil {
 		return x.Times
+	}
+	return nil
+}
+
+func (x *Report) GetSectionCompactions() []*SectionCompaction {
+	if x != nil {
+		return x.SectionCompactions
 	}
 	return nil
 }
@@ -4126,13 +4169,16 @@ func (x *Expiry) GetBeforeUs() int64 {
 
 // ReportOutput adds rows to an output, or opens or closes it.
 type ReportOutput struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           *OutputKey             `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Schema        []byte                 `protobuf:"bytes,2,opt,name=schema,proto3" json:"schema,omitempty"`     // Arrow IPC schema message; only if the snapshot opens the output
-	Sections      []*Section             `protobuf:"bytes,3,rep,name=sections,proto3" json:"sections,omitempty"` // appended to the output's sections
-	Close         bool                   `protobuf:"varint,4,opt,name=close,proto3" json:"close,omitempty"`
-	OpenedUs      int64                  `protobuf:"varint,5,opt,name=opened_us,json=openedUs,proto3" json:"opened_us,omitempty"`
-	JobWide       bool                   `protobuf:"varint,6,opt,name=job_wide,json=jobWide,proto3" json:"job_wide,omitempty"` // as in Output; it closes if any group says so
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Key      *OutputKey             `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Schema   []byte                 `protobuf:"bytes,2,opt,name=schema,proto3" json:"schema,omitempty"`     // Arrow IPC schema message; only if the snapshot opens the output
+	Sections []*Section             `protobuf:"bytes,3,rep,name=sections,proto3" json:"sections,omitempty"` // appended to the output's sections
+	Close    bool                   `protobuf:"varint,4,opt,name=close,proto3" json:"close,omitempty"`
+	OpenedUs int64                  `protobuf:"varint,5,opt,name=opened_us,json=openedUs,proto3" json:"opened_us,omitempty"`
+	JobWide  bool                   `protobuf:"varint,6,opt,name=job_wide,json=jobWide,proto3" json:"job_wide,omitempty"` // as in Output; it closes if any group says so
+	Due      bool                   `protobuf:"varint,240,opt,name=due,proto3" json:"due,omitempty"`                      // close it, unless its predecessor is unpublished
+	// The sink is not transactional, so even a job-wide output may close inside a source transaction.
+	Divisible     bool `protobuf:"varint,241,opt,name=divisible,proto3" json:"divisible,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4209,6 +4255,89 @@ func (x *ReportOutput) GetJobWide() bool {
 	return false
 }
 
+func (x *ReportOutput) GetDue() bool {
+	if x != nil {
+		return x.Due
+	}
+	return false
+}
+
+func (x *ReportOutput) GetDivisible() bool {
+	if x != nil {
+		return x.Divisible
+	}
+	return false
+}
+
+// SectionCompaction replaces adjacent sections of an open output with one that has the same effect.
+type SectionCompaction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Output        *OutputKey             `protobuf:"bytes,1,opt,name=output,proto3" json:"output,omitempty"`
+	First         uint32                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"` // index into the sections of the committed output
+	Count         uint32                 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Result        *Section               `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SectionCompaction) Reset() {
+	*x = SectionCompaction{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SectionCompaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SectionCompaction) ProtoMessage() {}
+
+func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SectionCompaction.ProtoReflect.Descriptor instead.
+func (*SectionCompaction) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *SectionCompaction) GetOutput() *OutputKey {
+	if x != nil {
+		return x.Output
+	}
+	return nil
+}
+
+func (x *SectionCompaction) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *SectionCompaction) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *SectionCompaction) GetResult() *Section {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
 // OutputKey identifies an output within a run.
 type OutputKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4221,7 +4350,7 @@ type OutputKey struct {
 
 func (x *OutputKey) Reset() {
 	*x = OutputKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4233,7 +4362,7 @@ func (x *OutputKey) String() string {
 func (*OutputKey) ProtoMessage() {}
 
 func (x *OutputKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4246,7 +4375,7 @@ func (x *OutputKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputKey.ProtoReflect.Descriptor instead.
 func (*OutputKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *OutputKey) GetSink() string {
@@ -4283,7 +4412,7 @@ type Replay struct {
 
 func (x *Replay) Reset() {
 	*x = Replay{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4295,7 +4424,7 @@ func (x *Replay) String() string {
 func (*Replay) ProtoMessage() {}
 
 func (x *Replay) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4308,7 +4437,7 @@ func (x *Replay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replay.ProtoReflect.Descriptor instead.
 func (*Replay) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Replay) GetRequest() uint64 {
@@ -4350,7 +4479,7 @@ type SnapshotRange struct {
 
 func (x *SnapshotRange) Reset() {
 	*x = SnapshotRange{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4362,7 +4491,7 @@ func (x *SnapshotRange) String() string {
 func (*SnapshotRange) ProtoMessage() {}
 
 func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4375,7 +4504,7 @@ func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRange.ProtoReflect.Descriptor instead.
 func (*SnapshotRange) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SnapshotRange) GetFirst() uint64 {
@@ -4404,7 +4533,7 @@ type VoidOutputs struct {
 
 func (x *VoidOutputs) Reset() {
 	*x = VoidOutputs{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4416,7 +4545,7 @@ func (x *VoidOutputs) String() string {
 func (*VoidOutputs) ProtoMessage() {}
 
 func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4429,7 +4558,7 @@ func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidOutputs.ProtoReflect.Descriptor instead.
 func (*VoidOutputs) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *VoidOutputs) GetSink() string {
@@ -4464,7 +4593,7 @@ type DeadKey struct {
 
 func (x *DeadKey) Reset() {
 	*x = DeadKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4476,7 +4605,7 @@ func (x *DeadKey) String() string {
 func (*DeadKey) ProtoMessage() {}
 
 func (x *DeadKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4489,7 +4618,7 @@ func (x *DeadKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadKey.ProtoReflect.Descriptor instead.
 func (*DeadKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeadKey) GetSnapshot() uint64 {
@@ -4527,7 +4656,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4539,7 +4668,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4552,7 +4681,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Compaction) GetTerm() uint64 {
@@ -4637,7 +4766,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4649,7 +4778,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4662,7 +4791,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ToWorker) GetMessage() isToWorker_Message {
@@ -4792,7 +4921,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4804,7 +4933,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4817,7 +4946,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Assignment) GetManifest() *Manifest {
@@ -4851,7 +4980,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4863,7 +4992,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4876,7 +5005,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Snapshot) GetTerm() uint64 {
@@ -4931,7 +5060,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4943,7 +5072,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4956,7 +5085,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Committed) GetManifest() *Manifest {
@@ -4985,7 +5114,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4997,7 +5126,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5010,7 +5139,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Notice) GetTerm() uint64 {
@@ -5090,7 +5219,7 @@ type ShuffleBlock struct {
 
 func (x *ShuffleBlock) Reset() {
 	*x = ShuffleBlock{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5102,7 +5231,7 @@ func (x *ShuffleBlock) String() string {
 func (*ShuffleBlock) ProtoMessage() {}
 
 func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5115,7 +5244,7 @@ func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShuffleBlock.ProtoReflect.Descriptor instead.
 func (*ShuffleBlock) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ShuffleBlock) GetReader() uint32 {
@@ -5165,7 +5294,7 @@ type InputProgress struct {
 
 func (x *InputProgress) Reset() {
 	*x = InputProgress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5177,7 +5306,7 @@ func (x *InputProgress) String() string {
 func (*InputProgress) ProtoMessage() {}
 
 func (x *InputProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5190,7 +5319,7 @@ func (x *InputProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputProgress.ProtoReflect.Descriptor instead.
 func (*InputProgress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *InputProgress) GetStage() uint32 {
@@ -5228,7 +5357,7 @@ type TimeSummary struct {
 
 func (x *TimeSummary) Reset() {
 	*x = TimeSummary{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5240,7 +5369,7 @@ func (x *TimeSummary) String() string {
 func (*TimeSummary) ProtoMessage() {}
 
 func (x *TimeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5253,7 +5382,7 @@ func (x *TimeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeSummary.ProtoReflect.Descriptor instead.
 func (*TimeSummary) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TimeSummary) GetVersion() uint64 {
@@ -5301,7 +5430,7 @@ type Consumed struct {
 
 func (x *Consumed) Reset() {
 	*x = Consumed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5313,7 +5442,7 @@ func (x *Consumed) String() string {
 func (*Consumed) ProtoMessage() {}
 
 func (x *Consumed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5326,7 +5455,7 @@ func (x *Consumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumed.ProtoReflect.Descriptor instead.
 func (*Consumed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Consumed) GetObject() string {
@@ -5347,7 +5476,7 @@ type CompactionTask struct {
 
 func (x *CompactionTask) Reset() {
 	*x = CompactionTask{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5359,7 +5488,7 @@ func (x *CompactionTask) String() string {
 func (*CompactionTask) ProtoMessage() {}
 
 func (x *CompactionTask) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5372,7 +5501,7 @@ func (x *CompactionTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactionTask.ProtoReflect.Descriptor instead.
 func (*CompactionTask) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CompactionTask) GetCompaction() *Compaction {
@@ -5404,7 +5533,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5416,7 +5545,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5429,7 +5558,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Stop) GetReason() string {
@@ -5480,7 +5609,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5492,7 +5621,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5505,7 +5634,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FromWorker) GetMessage() isFromWorker_Message {
@@ -5651,7 +5780,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5663,7 +5792,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5676,7 +5805,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Part) GetBody() []byte {
@@ -5703,7 +5832,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5715,7 +5844,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5728,7 +5857,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
 }
 
 // Register announces a worker that has just connected, or whose group has failed.
@@ -5746,7 +5875,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5758,7 +5887,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5771,7 +5900,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Register) GetWorker() string {
@@ -5838,7 +5967,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5850,7 +5979,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5863,7 +5992,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Progress) GetGeneration() uint64 {
@@ -5955,7 +6084,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5967,7 +6096,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5980,7 +6109,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Load) GetSplits() []*SplitLoad {
@@ -6044,7 +6173,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6056,7 +6185,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6069,7 +6198,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -6105,7 +6234,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6117,7 +6246,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6130,7 +6259,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -6167,7 +6296,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6179,7 +6308,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6192,7 +6321,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Outage) GetName() string {
@@ -6241,7 +6370,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6253,7 +6382,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6266,7 +6395,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -6354,7 +6483,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6366,7 +6495,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6379,7 +6508,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -6478,7 +6607,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6490,7 +6619,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6503,7 +6632,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -6531,7 +6660,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6543,7 +6672,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6556,7 +6685,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Failed) GetError() string {
@@ -6577,7 +6706,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xad\x0e\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xcc\x0e\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -6629,7 +6758,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06latest\x18\xb6\x01 \x03(\v2\x1f.sabot.checkpoint.v1.LatestRowsR\x06latest\x123\n" +
 	"\x06replay\x18P \x01(\v2\x1b.sabot.checkpoint.v1.ReplayR\x06replay\x12:\n" +
 	"\x06undone\x18Q \x03(\v2\".sabot.checkpoint.v1.SnapshotRangeR\x06undone\x123\n" +
-	"\x04held\x18\xc8\x01 \x01(\v2\x1e.sabot.checkpoint.v1.HeldViewsR\x04heldJ\x04\b(\x10)\"U\n" +
+	"\x04held\x18\xc8\x01 \x01(\v2\x1e.sabot.checkpoint.v1.HeldViewsR\x04held\x12\x1d\n" +
+	"\tcongested\x18\xf0\x01 \x03(\tR\tcongestedJ\x04\b(\x10)\"U\n" +
 	"\tHeldViews\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x122\n" +
 	"\x06stages\x18\x02 \x03(\v2\x1a.sabot.checkpoint.v1.StageR\x06stages\"\xa7\x01\n" +
@@ -6869,7 +6999,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tpast_rows\x18\t \x01(\x03R\bpastRows\x12\x19\n" +
 	"\x05stage\x18\n" +
 	" \x01(\rH\x00R\x05stage\x88\x01\x01B\b\n" +
-	"\x06_stageJ\x04\b\x02\x10\b\"\x90\x03\n" +
+	"\x06_stageJ\x04\b\x02\x10\b\"\xe2\x03\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\tR\x05range\x12\x16\n" +
@@ -6884,7 +7014,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	" \x01(\bR\ajobWide\x12\x1a\n" +
 	"\btruncate\x18< \x01(\bR\btruncate\x126\n" +
 	"\x06result\x18= \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x06result\x12 \n" +
-	"\vdestination\x18Z \x01(\tR\vdestination\"\xae\x01\n" +
+	"\vdestination\x18Z \x01(\tR\vdestination\x12\x17\n" +
+	"\x06merged\x18\xf0\x01 \x01(\bR\x06merged\x12\x16\n" +
+	"\x06due_us\x18\xf1\x01 \x01(\x03R\x05dueUs\x12\x1f\n" +
+	"\n" +
+	"superseded\x18\xf2\x01 \x01(\x03R\n" +
+	"superseded\"\xae\x01\n" +
 	"\aSection\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\rR\x06object\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -6922,7 +7057,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"_closed_us\"<\n" +
 	"\fUnknownField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\x03R\arecords\"\x80\t\n" +
+	"\arecords\x18\x02 \x01(\x03R\arecords\"\xda\t\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +
@@ -6956,7 +7091,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"replayFrom\x128\n" +
 	"\treplay_to\x18Q \x01(\v2\x1b.sabot.checkpoint.v1.ReplayR\breplayTo\x128\n" +
 	"\x06latest\x18\xb4\x01 \x03(\v2\x1f.sabot.checkpoint.v1.LatestRowsR\x06latest\x128\n" +
-	"\x05times\x18\x1a \x01(\v2\".sabot.checkpoint.v1.SnapshotTimesR\x05timesJ\x04\b\x06\x10\tJ\x04\b\x17\x10\x18\"\x8c\x03\n" +
+	"\x05times\x18\x1a \x01(\v2\".sabot.checkpoint.v1.SnapshotTimesR\x05times\x12X\n" +
+	"\x13section_compactions\x18\xf0\x01 \x03(\v2&.sabot.checkpoint.v1.SectionCompactionR\x12sectionCompactionsJ\x04\b\x06\x10\tJ\x04\b\x17\x10\x18\"\x8c\x03\n" +
 	"\vReportSplit\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
@@ -6985,14 +7121,21 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x13input_watermarks_us\x182 \x03(\x03R\x11inputWatermarksUsJ\x04\b\b\x10\t\";\n" +
 	"\x06Expiry\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x1b\n" +
-	"\tbefore_us\x18\x02 \x01(\x03R\bbeforeUs\"\xe0\x01\n" +
+	"\tbefore_us\x18\x02 \x01(\x03R\bbeforeUs\"\x92\x02\n" +
 	"\fReportOutput\x120\n" +
 	"\x03key\x18\x01 \x01(\v2\x1e.sabot.checkpoint.v1.OutputKeyR\x03key\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x128\n" +
 	"\bsections\x18\x03 \x03(\v2\x1c.sabot.checkpoint.v1.SectionR\bsections\x12\x14\n" +
 	"\x05close\x18\x04 \x01(\bR\x05close\x12\x1b\n" +
 	"\topened_us\x18\x05 \x01(\x03R\bopenedUs\x12\x19\n" +
-	"\bjob_wide\x18\x06 \x01(\bR\ajobWide\"M\n" +
+	"\bjob_wide\x18\x06 \x01(\bR\ajobWide\x12\x11\n" +
+	"\x03due\x18\xf0\x01 \x01(\bR\x03due\x12\x1d\n" +
+	"\tdivisible\x18\xf1\x01 \x01(\bR\tdivisible\"\xad\x01\n" +
+	"\x11SectionCompaction\x126\n" +
+	"\x06output\x18\x01 \x01(\v2\x1e.sabot.checkpoint.v1.OutputKeyR\x06output\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\rR\x05first\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\x124\n" +
+	"\x06result\x18\x04 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x06result\"M\n" +
 	"\tOutputKey\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\tR\x05range\x12\x16\n" +
@@ -7210,78 +7353,79 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
-	(Evolution)(0),          // 0: sabot.checkpoint.v1.Evolution
-	(Role)(0),               // 1: sabot.checkpoint.v1.Role
-	(PinKind)(0),            // 2: sabot.checkpoint.v1.PinKind
-	(Incident_Kind)(0),      // 3: sabot.checkpoint.v1.Incident.Kind
-	(*Manifest)(nil),        // 4: sabot.checkpoint.v1.Manifest
-	(*HeldViews)(nil),       // 5: sabot.checkpoint.v1.HeldViews
-	(*Suspended)(nil),       // 6: sabot.checkpoint.v1.Suspended
-	(*Incident)(nil),        // 7: sabot.checkpoint.v1.Incident
-	(*Failures)(nil),        // 8: sabot.checkpoint.v1.Failures
-	(*LatestRows)(nil),      // 9: sabot.checkpoint.v1.LatestRows
-	(*DisplayRow)(nil),      // 10: sabot.checkpoint.v1.DisplayRow
-	(*Described)(nil),       // 11: sabot.checkpoint.v1.Described
-	(*History)(nil),         // 12: sabot.checkpoint.v1.History
-	(*Sample)(nil),          // 13: sabot.checkpoint.v1.Sample
-	(*SnapshotTimes)(nil),   // 14: sabot.checkpoint.v1.SnapshotTimes
-	(*Table)(nil),           // 15: sabot.checkpoint.v1.Table
-	(*Term)(nil),            // 16: sabot.checkpoint.v1.Term
-	(*Timer)(nil),           // 17: sabot.checkpoint.v1.Timer
-	(*Column)(nil),          // 18: sabot.checkpoint.v1.Column
-	(*Aggregate)(nil),       // 19: sabot.checkpoint.v1.Aggregate
-	(*Pin)(nil),             // 20: sabot.checkpoint.v1.Pin
-	(*Exchange)(nil),        // 21: sabot.checkpoint.v1.Exchange
-	(*Object)(nil),          // 22: sabot.checkpoint.v1.Object
-	(*Source)(nil),          // 23: sabot.checkpoint.v1.Source
-	(*Archive)(nil),         // 24: sabot.checkpoint.v1.Archive
-	(*Split)(nil),           // 25: sabot.checkpoint.v1.Split
-	(*Stage)(nil),           // 26: sabot.checkpoint.v1.Stage
-	(*Partition)(nil),       // 27: sabot.checkpoint.v1.Partition
-	(*Reference)(nil),       // 28: sabot.checkpoint.v1.Reference
-	(*Group)(nil),           // 29: sabot.checkpoint.v1.Group
-	(*Output)(nil),          // 30: sabot.checkpoint.v1.Output
-	(*Section)(nil),         // 31: sabot.checkpoint.v1.Section
-	(*DeadSection)(nil),     // 32: sabot.checkpoint.v1.DeadSection
-	(*OperatorCounts)(nil),  // 33: sabot.checkpoint.v1.OperatorCounts
-	(*UnknownField)(nil),    // 34: sabot.checkpoint.v1.UnknownField
-	(*Report)(nil),          // 35: sabot.checkpoint.v1.Report
-	(*ReportSplit)(nil),     // 36: sabot.checkpoint.v1.ReportSplit
-	(*ReportPartition)(nil), // 37: sabot.checkpoint.v1.ReportPartition
-	(*Expiry)(nil),          // 38: sabot.checkpoint.v1.Expiry
-	(*ReportOutput)(nil),    // 39: sabot.checkpoint.v1.ReportOutput
-	(*OutputKey)(nil),       // 40: sabot.checkpoint.v1.OutputKey
-	(*Replay)(nil),          // 41: sabot.checkpoint.v1.Replay
-	(*SnapshotRange)(nil),   // 42: sabot.checkpoint.v1.SnapshotRange
-	(*VoidOutputs)(nil),     // 43: sabot.checkpoint.v1.VoidOutputs
-	(*DeadKey)(nil),         // 44: sabot.checkpoint.v1.DeadKey
-	(*Compaction)(nil),      // 45: sabot.checkpoint.v1.Compaction
-	(*ToWorker)(nil),        // 46: sabot.checkpoint.v1.ToWorker
-	(*Assignment)(nil),      // 47: sabot.checkpoint.v1.Assignment
-	(*Snapshot)(nil),        // 48: sabot.checkpoint.v1.Snapshot
-	(*Committed)(nil),       // 49: sabot.checkpoint.v1.Committed
-	(*Notice)(nil),          // 50: sabot.checkpoint.v1.Notice
-	(*ShuffleBlock)(nil),    // 51: sabot.checkpoint.v1.ShuffleBlock
-	(*InputProgress)(nil),   // 52: sabot.checkpoint.v1.InputProgress
-	(*TimeSummary)(nil),     // 53: sabot.checkpoint.v1.TimeSummary
-	(*Consumed)(nil),        // 54: sabot.checkpoint.v1.Consumed
-	(*CompactionTask)(nil),  // 55: sabot.checkpoint.v1.CompactionTask
-	(*Stop)(nil),            // 56: sabot.checkpoint.v1.Stop
-	(*FromWorker)(nil),      // 57: sabot.checkpoint.v1.FromWorker
-	(*Part)(nil),            // 58: sabot.checkpoint.v1.Part
-	(*Leave)(nil),           // 59: sabot.checkpoint.v1.Leave
-	(*Register)(nil),        // 60: sabot.checkpoint.v1.Register
-	(*Progress)(nil),        // 61: sabot.checkpoint.v1.Progress
-	(*Load)(nil),            // 62: sabot.checkpoint.v1.Load
-	(*KeySample)(nil),       // 63: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),        // 64: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),          // 65: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),       // 66: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),        // 67: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),    // 68: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),          // 69: sabot.checkpoint.v1.Failed
+	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
+	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
+	(PinKind)(0),              // 2: sabot.checkpoint.v1.PinKind
+	(Incident_Kind)(0),        // 3: sabot.checkpoint.v1.Incident.Kind
+	(*Manifest)(nil),          // 4: sabot.checkpoint.v1.Manifest
+	(*HeldViews)(nil),         // 5: sabot.checkpoint.v1.HeldViews
+	(*Suspended)(nil),         // 6: sabot.checkpoint.v1.Suspended
+	(*Incident)(nil),          // 7: sabot.checkpoint.v1.Incident
+	(*Failures)(nil),          // 8: sabot.checkpoint.v1.Failures
+	(*LatestRows)(nil),        // 9: sabot.checkpoint.v1.LatestRows
+	(*DisplayRow)(nil),        // 10: sabot.checkpoint.v1.DisplayRow
+	(*Described)(nil),         // 11: sabot.checkpoint.v1.Described
+	(*History)(nil),           // 12: sabot.checkpoint.v1.History
+	(*Sample)(nil),            // 13: sabot.checkpoint.v1.Sample
+	(*SnapshotTimes)(nil),     // 14: sabot.checkpoint.v1.SnapshotTimes
+	(*Table)(nil),             // 15: sabot.checkpoint.v1.Table
+	(*Term)(nil),              // 16: sabot.checkpoint.v1.Term
+	(*Timer)(nil),             // 17: sabot.checkpoint.v1.Timer
+	(*Column)(nil),            // 18: sabot.checkpoint.v1.Column
+	(*Aggregate)(nil),         // 19: sabot.checkpoint.v1.Aggregate
+	(*Pin)(nil),               // 20: sabot.checkpoint.v1.Pin
+	(*Exchange)(nil),          // 21: sabot.checkpoint.v1.Exchange
+	(*Object)(nil),            // 22: sabot.checkpoint.v1.Object
+	(*Source)(nil),            // 23: sabot.checkpoint.v1.Source
+	(*Archive)(nil),           // 24: sabot.checkpoint.v1.Archive
+	(*Split)(nil),             // 25: sabot.checkpoint.v1.Split
+	(*Stage)(nil),             // 26: sabot.checkpoint.v1.Stage
+	(*Partition)(nil),         // 27: sabot.checkpoint.v1.Partition
+	(*Reference)(nil),         // 28: sabot.checkpoint.v1.Reference
+	(*Group)(nil),             // 29: sabot.checkpoint.v1.Group
+	(*Output)(nil),            // 30: sabot.checkpoint.v1.Output
+	(*Section)(nil),           // 31: sabot.checkpoint.v1.Section
+	(*DeadSection)(nil),       // 32: sabot.checkpoint.v1.DeadSection
+	(*OperatorCounts)(nil),    // 33: sabot.checkpoint.v1.OperatorCounts
+	(*UnknownField)(nil),      // 34: sabot.checkpoint.v1.UnknownField
+	(*Report)(nil),            // 35: sabot.checkpoint.v1.Report
+	(*ReportSplit)(nil),       // 36: sabot.checkpoint.v1.ReportSplit
+	(*ReportPartition)(nil),   // 37: sabot.checkpoint.v1.ReportPartition
+	(*Expiry)(nil),            // 38: sabot.checkpoint.v1.Expiry
+	(*ReportOutput)(nil),      // 39: sabot.checkpoint.v1.ReportOutput
+	(*SectionCompaction)(nil), // 40: sabot.checkpoint.v1.SectionCompaction
+	(*OutputKey)(nil),         // 41: sabot.checkpoint.v1.OutputKey
+	(*Replay)(nil),            // 42: sabot.checkpoint.v1.Replay
+	(*SnapshotRange)(nil),     // 43: sabot.checkpoint.v1.SnapshotRange
+	(*VoidOutputs)(nil),       // 44: sabot.checkpoint.v1.VoidOutputs
+	(*DeadKey)(nil),           // 45: sabot.checkpoint.v1.DeadKey
+	(*Compaction)(nil),        // 46: sabot.checkpoint.v1.Compaction
+	(*ToWorker)(nil),          // 47: sabot.checkpoint.v1.ToWorker
+	(*Assignment)(nil),        // 48: sabot.checkpoint.v1.Assignment
+	(*Snapshot)(nil),          // 49: sabot.checkpoint.v1.Snapshot
+	(*Committed)(nil),         // 50: sabot.checkpoint.v1.Committed
+	(*Notice)(nil),            // 51: sabot.checkpoint.v1.Notice
+	(*ShuffleBlock)(nil),      // 52: sabot.checkpoint.v1.ShuffleBlock
+	(*InputProgress)(nil),     // 53: sabot.checkpoint.v1.InputProgress
+	(*TimeSummary)(nil),       // 54: sabot.checkpoint.v1.TimeSummary
+	(*Consumed)(nil),          // 55: sabot.checkpoint.v1.Consumed
+	(*CompactionTask)(nil),    // 56: sabot.checkpoint.v1.CompactionTask
+	(*Stop)(nil),              // 57: sabot.checkpoint.v1.Stop
+	(*FromWorker)(nil),        // 58: sabot.checkpoint.v1.FromWorker
+	(*Part)(nil),              // 59: sabot.checkpoint.v1.Part
+	(*Leave)(nil),             // 60: sabot.checkpoint.v1.Leave
+	(*Register)(nil),          // 61: sabot.checkpoint.v1.Register
+	(*Progress)(nil),          // 62: sabot.checkpoint.v1.Progress
+	(*Load)(nil),              // 63: sabot.checkpoint.v1.Load
+	(*KeySample)(nil),         // 64: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 65: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 66: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 67: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 68: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 69: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 70: sabot.checkpoint.v1.Failed
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	23, // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
@@ -7296,12 +7440,12 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	15, // 9: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
 	11, // 10: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
 	12, // 11: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
-	43, // 12: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
+	44, // 12: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
 	6,  // 13: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
 	7,  // 14: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
 	9,  // 15: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	41, // 16: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
-	42, // 17: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
+	42, // 16: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
+	43, // 17: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
 	5,  // 18: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
 	26, // 19: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
 	23, // 20: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
@@ -7331,56 +7475,59 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	22, // 44: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
 	36, // 45: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
 	37, // 46: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	45, // 47: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	46, // 47: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
 	39, // 48: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	40, // 49: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	41, // 49: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
 	33, // 50: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
 	32, // 51: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	44, // 52: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	41, // 53: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	41, // 54: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	45, // 52: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	42, // 53: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	42, // 54: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
 	9,  // 55: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
 	14, // 56: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	28, // 57: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	38, // 58: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	40, // 59: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	31, // 60: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	28, // 61: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	28, // 62: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	47, // 63: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	48, // 64: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	49, // 65: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	55, // 66: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	56, // 67: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	50, // 68: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	54, // 69: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	4,  // 70: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	4,  // 71: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	51, // 72: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	52, // 73: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	53, // 74: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	45, // 75: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	22, // 76: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	60, // 77: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	61, // 78: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	35, // 79: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	69, // 80: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	59, // 81: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	58, // 82: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	50, // 83: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	54, // 84: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	62, // 85: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	66, // 86: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	67, // 87: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	65, // 88: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	63, // 89: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	64, // 90: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	68, // 91: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	92, // [92:92] is the sub-list for method output_type
-	92, // [92:92] is the sub-list for method input_type
-	92, // [92:92] is the sub-list for extension type_name
-	92, // [92:92] is the sub-list for extension extendee
-	0,  // [0:92] is the sub-list for field type_name
+	40, // 57: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	28, // 58: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	38, // 59: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	41, // 60: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	31, // 61: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	41, // 62: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	31, // 63: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	28, // 64: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	28, // 65: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	48, // 66: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	49, // 67: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	50, // 68: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	56, // 69: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	57, // 70: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	51, // 71: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	55, // 72: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	4,  // 73: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	4,  // 74: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	52, // 75: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	53, // 76: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	54, // 77: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	46, // 78: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	22, // 79: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	61, // 80: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	62, // 81: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	35, // 82: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	70, // 83: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	60, // 84: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	59, // 85: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	51, // 86: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	55, // 87: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	63, // 88: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	67, // 89: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	68, // 90: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	66, // 91: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	64, // 92: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	65, // 93: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	69, // 94: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	95, // [95:95] is the sub-list for method output_type
+	95, // [95:95] is the sub-list for method input_type
+	95, // [95:95] is the sub-list for extension type_name
+	95, // [95:95] is the sub-list for extension extendee
+	0,  // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -7390,7 +7537,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 	}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[25].OneofWrappers = []any{}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[29].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[42].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[43].OneofWrappers = []any{
 		(*ToWorker_Assignment)(nil),
 		(*ToWorker_Snapshot)(nil),
 		(*ToWorker_Committed)(nil),
@@ -7399,7 +7546,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*ToWorker_Notice)(nil),
 		(*ToWorker_Released)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[53].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[54].OneofWrappers = []any{
 		(*FromWorker_Register)(nil),
 		(*FromWorker_Progress)(nil),
 		(*FromWorker_Report)(nil),
@@ -7409,14 +7556,14 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*FromWorker_Notice)(nil),
 		(*FromWorker_Consumed)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[56].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[57].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   66,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -27,7 +27,8 @@ type Option func(*settings)
 func Concurrent() Option { return func(s *settings) { s.busy = nil } }
 
 // EachCheckpoint makes a committed sink call its function after each checkpoint that has rows for
-// it. By default, the sink collects rows for up to a minute.
+// it, or for several checkpoints at once if the function falls behind. By default, the sink collects
+// rows for up to a minute.
 func EachCheckpoint() Option { return func(s *settings) { s.rollBytes = 1 } }
 
 type settings struct {

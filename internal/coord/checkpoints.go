@@ -94,7 +94,7 @@ func (m *Machine) hasOpenOutput() bool {
 // awaits reports whether the current drain must publish an output.
 func (m *Machine) awaits(o *pb.Output) bool {
 	policy, bytes := m.set.Rolls[o.Sink], int64(0)
-	if o.Closed || m.closeUntil == 0 || !policy.Explicit {
+	if o.Closed || o.Merged || m.closeUntil == 0 || !policy.Explicit {
 		return true
 	}
 	for _, s := range o.Sections {

@@ -71,12 +71,8 @@ func publishTime(manifest *pb.Manifest) time.Duration {
 	const rowsPerSecond, bytesPerSecond = 2000, 1 << 20 // of a slow destination
 	var rows, bytes int64
 	for _, o := range manifest.Outputs {
-		for _, s := range o.Sections {
-			rows, bytes = rows+s.Rows, bytes+s.Length
-		}
-		for _, r := range o.Result {
-			rows, bytes = rows+r.Rows, bytes+r.Length
-		}
+		r, b := checkpoint.SizeOf(o)
+		rows, bytes = rows+r, bytes+b
 	}
 	return time.Duration(max(rows/rowsPerSecond, bytes/bytesPerSecond)) * time.Second
 }
@@ -141,6 +137,7 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 // begin starts the commit of a manifest.
 func (m *Machine) begin(body *pb.Manifest, c commitInFlight, now time.Time) {
 	m.recordIncidents(body, now)
+	checkpoint.MarkDue(body, now)
 	c.body, c.since = body, now
 	m.commit = &c
 	m.ready.Commit = body
@@ -238,6 +235,7 @@ func (m *Machine) CommitDone(now time.Time) {
 	old := m.manifest
 	m.manifest, m.commit, m.lastCommit, m.commitTook = c.body, nil, now, now.Sub(c.since)
 	m.ready.Committed = c.snapshots
+	m.logCongestion()
 	// Until now, recovery could have started from the old manifest and needed its objects.
 	// Likewise, a pin protects the objects of its copy only once the pin is committed.
 	m.collect(old)

@@ -79,6 +79,7 @@ type Machine struct {
 	garbage   map[string]bool // unreferenced objects that are not yet collectable
 	pins      pinning
 	incidents incidents
+	congested []string // sinks whose sources are paused, as last logged
 	commit    *commitInFlight
 
 	stopping   bool

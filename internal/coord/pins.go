@@ -123,13 +123,20 @@ func (m *Machine) CopyDone(id string, err error, now time.Time) {
 // pinsDue reports whether pin changes need their own commit. Retained checkpoints piggyback on the
 // next regular commit instead.
 func (m *Machine) pinsDue() bool {
-	if len(m.pins.unwanted) > 0 || slices.ContainsFunc(m.pins.wanted, func(r pinRequest) bool { return !r.last }) {
+	if len(m.pins.unwanted) > 0 || slices.ContainsFunc(m.pins.wanted, m.mayPin) {
 		return true
 	}
 	return slices.ContainsFunc(m.pins.written, func(id string) bool {
 		p := checkpoint.PinOf(m.manifest, id)
 		return p != nil && (p.Kind == pb.PinKind_SAVEPOINT || m.stopping)
 	})
+}
+
+// mayPin reports whether the next manifest may have a requested pin. A savepoint closes the outputs
+// that are merging, so it waits for an open checkpoint, which may append to them.
+func (m *Machine) mayPin(r pinRequest) bool {
+	closesOutputs := r.kind == pb.PinKind_SAVEPOINT && slices.ContainsFunc(m.manifest.Outputs, checkpoint.Merging)
+	return !r.last && (m.open == nil || !closesOutputs)
 }
 
 // pin applies the pending changes of pins to body and reports whether there were any. It adds the
@@ -146,7 +153,7 @@ func (m *Machine) pin(body *pb.Manifest, c *commitInFlight, now time.Time) (chan
 	m.pins.unwanted = nil
 	var later []pinRequest
 	for _, r := range m.pins.wanted {
-		if r.last {
+		if !m.mayPin(r) {
 			later = append(later, r)
 			continue
 		}

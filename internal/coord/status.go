@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
 )
@@ -15,8 +16,9 @@ type Status struct {
 	Manifest  *pb.Manifest // the committed manifest
 	Workers   []WorkerStatus
 	Splits    []SplitStatus
-	Shuffled  int64         // bytes of shuffle objects that some reader has not consumed yet
-	CommitFor time.Duration // duration of the commit in flight; 0: none
+	Backlogs  []checkpoint.Backlog // of the sinks
+	Shuffled  int64                // bytes of shuffle objects that some reader has not consumed yet
+	CommitFor time.Duration        // duration of the commit in flight; 0: none
 	// Moving is set during a reassignment or restart, or without workers. Reassign describes the
 	// cause, and ReassignFor is how long it has been due.
 	Moving      bool
@@ -27,6 +29,11 @@ type Status struct {
 	OutageFor   time.Duration
 	HotKeys     []HotKey
 	Bottleneck  scaling.Bottleneck
+}
+
+// Congested reports whether a slow sink has paused any source. More workers would not help then.
+func (s Status) Congested() bool {
+	return slices.ContainsFunc(s.Backlogs, func(b checkpoint.Backlog) bool { return b.Congested })
 }
 
 // WorkerStatus describes a worker.
@@ -51,6 +58,7 @@ type WorkerStatus struct {
 // Status returns the state of the machine.
 func (m *Machine) Status(now time.Time) Status {
 	s := Status{Manifest: m.manifest, Splits: m.splits(now), HotKeys: m.hotKeys()}
+	s.Backlogs = m.backlogs(now)
 	s.Bottleneck = m.bottleneck(s.HotKeys)
 	awaited := m.awaited()
 	for _, w := range m.members {

@@ -44,7 +44,9 @@ func (s Status) Why() Why {
 	e.bucket()
 	e.connectors()
 	e.snapshots()
-	if !s.Manifest.Ended {
+	e.sinks()
+	// Paused sources look stalled and blocked, but that is only a symptom.
+	if !s.Manifest.Ended && !s.Congested() {
 		e.splits()
 		if len(e.why.Stuck) == 0 { // otherwise a stalled watermark is only a symptom
 			e.partitions()
@@ -178,6 +180,15 @@ func (e *explanation) connectors() {
 		}
 	}
 	addFindings(&e.why.Stuck, found)
+}
+
+// sinks finds the sinks that are behind.
+func (e *explanation) sinks() {
+	for _, b := range e.Backlogs {
+		if b.Slow() {
+			e.why.Slow = append(e.why.Slow, b.String())
+		}
+	}
 }
 
 // snapshotWaits explains each phase of a snapshot, as named by package worker.

@@ -14,6 +14,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/callback"
+	"github.com/sabot-stream/sabot/internal/clock"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/fault"
@@ -84,6 +86,50 @@ func TestFaultyTasks(t *testing.T) {
 			})
 		}
 	}
+}
+
+// One sink is locked until the other has all rows. Only one wave of tasks waits long for it.
+func TestLockedSink(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, workload{})
+		var slow, other atomic.Int64 // rows
+		var seen sync.Map
+		counting := func(rows *atomic.Int64, locks bool) connectors.Sink {
+			return eager{callback.Committed(func(ctx context.Context, id connectors.OutputID, b []click) error {
+				for locks && other.Load() < 64_000 {
+					if err := clock.Real().Sleep(ctx, 100*time.Millisecond); err != nil {
+						return err
+					}
+				}
+				if _, repeated := seen.LoadOrStore(id.String(), true); !repeated {
+					rows.Add(int64(len(b)))
+				}
+				return nil
+			})}
+		}
+		r.define = func(job *sabot.Job) {
+			rows := job.Source("clicks", r.input)
+			rows.Sink("slow", counting(&slow, true))
+			rows.Sink("other", counting(&other, false))
+		}
+		var waits atomic.Int64 // tasks that took long
+		res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
+			began := time.Now()
+			reply, err := r.task(ctx, payload)
+			if time.Since(began) > 30*time.Second {
+				waits.Add(1)
+			}
+			return reply, err
+		})
+		if res.Tasks < 12 || waits.Load() > int64(r.options.MaxWorkers) {
+			t.Errorf("%d of %d tasks waited for the sink", waits.Load(), res.Tasks)
+		}
+		if slow.Load() != 64_000 || other.Load() != 64_000 {
+			t.Errorf("the sinks have %d and %d rows", slow.Load(), other.Load())
+		}
+		r.checkBucket()
+	})
 }
 
 // Tasks compact, and may read a bounded job to its end.

@@ -55,7 +55,8 @@ type fleet struct {
 
 // Run works off a backlog with tasks, and then stops the driver, which must be running with tuned
 // options and without workers. It returns nil if the backlog is gone, if the job has read all its
-// input, or if ctx has ended. After any other error, the job should continue without tasks.
+// input, if a sink has paused its sources, or if ctx has ended. After any other error, the job should
+// continue without tasks.
 func Run(ctx context.Context, cfg Config, driver *coord.Driver, b Backlog) (Stats, error) {
 	f := &fleet{Config: cfg, driver: driver, changed: make(chan struct{}, 1)}
 	defer f.stop(context.WithoutCancel(ctx))
@@ -99,6 +100,9 @@ func (f *fleet) run(ctx context.Context, p *pacer) error {
 		st, err := f.driver.Status(ctx)
 		if err != nil || caughtUp || st.Manifest.Ended { // the driver returns its own error
 			return nil
+		}
+		if st.Congested() {
+			return nil // further tasks could not read, and one function can wait for the sink as well
 		}
 		if more, err := p.committed(backlogOf(st), time.Since(began)); !more {
 			return err

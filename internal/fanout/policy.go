@@ -81,7 +81,8 @@ func (p Policy) Watch(ctx context.Context, driver func() *coord.Driver) (Backlog
 			continue
 		}
 		now, rows := time.Now(), st.Workers[0].Progress.GetRows()
-		if first == 0 || rows < first || st.BucketFails() { // tasks would wait for the same bucket
+		// Tasks would wait for the same bucket or sink.
+		if first == 0 || rows < first || st.BucketFails() || st.Congested() {
 			first, since = rows, now
 			continue
 		}

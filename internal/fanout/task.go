@@ -137,9 +137,13 @@ func (s *session) run(ctx context.Context, w *worker.Worker, start, barrier []*p
 	}
 
 	// This is the last report, so it must acknowledge the background work. If that is slow,
-	// it is left to a later task: a sink that is down must not stop the checkpoints.
+	// it is left to a later task: a sink that is down must not stop the checkpoints. A sink that is
+	// already behind gets little time, or it would delay the other sinks at every checkpoint.
 	deadline, _ := ctx.Deadline()
-	return s.until(ctx, time.After(time.Until(deadline)/2), func() bool { return w.Amend(s.report, len(start)-1) })
+	began := time.Now()
+	return s.until(ctx, time.After(time.Until(deadline)/2), func() bool {
+		return w.Amend(s.report, len(start)-1, time.Since(began) < s.Read/4)
+	})
 }
 
 func (s *session) send(all ...*pb.ToWorker) {

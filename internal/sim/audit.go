@@ -149,9 +149,9 @@ func (a auditor) outputs(read []row) {
 			rows = append(rows, a.rows(s.Object, s.Offset, s.Length)...)
 		}
 		emitted[o.Sink] = append(emitted[o.Sink], rows...)
-		if o.JobWide && o.Closed {
+		if o.Sink == txnSink && o.Closed {
 			a.transactions(o, rows)
-		} else if o.JobWide {
+		} else if o.Sink == txnSink {
 			open++
 		}
 	}
@@ -161,6 +161,34 @@ func (a auditor) outputs(read []row) {
 	a.compare(0, rawSink, emitted[rawSink], read)
 	a.compare(3, outSink, a.windows(emitted[outSink], read), read)
 	a.compare(3, txnSink, emitted[txnSink], read)
+}
+
+// checkQueues checks that a sink that is behind gets its checkpoints merged: an output closes behind
+// an unpublished one only if a report has forced it to.
+func (j *job) checkQueues(manifest *pb.Manifest, reports []*pb.Report) {
+	for i, o := range manifest.Outputs {
+		due, forced := false, manifest.Ended
+		for _, r := range reports {
+			for _, ro := range r.Outputs {
+				if ro.Key.Sink == o.Sink && ro.Key.Range == o.Range && ro.Key.Number == o.Number {
+					due, forced = due || ro.Due, forced || ro.Close
+				}
+			}
+		}
+		queued := slices.ContainsFunc(manifest.Outputs[:i], func(x *pb.Output) bool {
+			return x.Closed && x.Sink == o.Sink && x.Range == o.Range
+		})
+		if o.Closed && due && !forced && queued {
+			j.fail("output %s/%s/%d queues behind an unpublished output, although it has room",
+				o.Sink, o.Range, o.Number)
+		}
+		if checkpoint.Merging(o) {
+			j.stats["outputs merged"]++
+		}
+		if o.JobWide && o.Sink != txnSink {
+			j.stats["outputs carried over a restart"]++
+		}
+	}
 }
 
 // transactions checks that a closed job-wide output has only whole source transactions.

@@ -20,6 +20,7 @@ import (
 func (c *coordinator) apply(manifest *pb.Manifest, reports ...*pb.Report) checkpoint.ApplyOutcome {
 	off, n := c.j.rules, reports[0].Snapshot
 	term, floor, groups := manifest.Term, manifest.Floor, manifest.Groups
+	sent := reports
 	if len(off) > 0 {
 		reports = c.mutateReports(manifest, reports)
 	}
@@ -43,6 +44,10 @@ func (c *coordinator) apply(manifest *pb.Manifest, reports ...*pb.Report) checkp
 	}
 	c.j.tracef("applied checkpoint %d", n)
 	c.countApplied(manifest, reports, out)
+	c.j.checkQueues(manifest, sent)
+	if off[MergeClosed] {
+		mergeClosed(manifest)
+	}
 	if off[DropEarly] {
 		c.dropOutputs(manifest)
 	}
@@ -59,7 +64,7 @@ func (c *coordinator) countApplied(manifest *pb.Manifest, reports []*pb.Report, 
 	}
 	partial := slices.ContainsFunc(reports, (*pb.Report).GetPartial)
 	for _, r := range reports {
-		if partial && slices.ContainsFunc(r.Outputs, func(o *pb.ReportOutput) bool { return o.JobWide && o.Close }) {
+		if partial && slices.ContainsFunc(r.Outputs, func(o *pb.ReportOutput) bool { return !o.Divisible && o.Due }) {
 			c.j.stats["job-wide outputs kept open"]++
 		}
 		for _, k := range r.Compactions {
@@ -87,6 +92,9 @@ func (c *coordinator) mutateReports(manifest *pb.Manifest, reports []*pb.Report)
 			}
 		}
 		x.Partial = x.Partial && !off[ClosePartial]
+		for _, o := range x.Outputs {
+			o.Close = o.Close || (o.Due && off[NoMerge])
+		}
 		c.compactions(manifest, x)
 		edited = append(edited, x)
 	}
@@ -230,6 +238,19 @@ func (c *coordinator) dropOutputs(manifest *pb.Manifest) {
 	manifest.Outputs = slices.DeleteFunc(slices.Clone(manifest.Outputs), func(o *pb.Output) bool {
 		return o.Closed && c.j.intn(3) == 0
 	})
+}
+
+// mergeClosed moves the rows of a closed output into its closed predecessor.
+func mergeClosed(manifest *pb.Manifest) {
+	for i, o := range manifest.Outputs {
+		for _, into := range manifest.Outputs[:i] {
+			if o.Closed && into.Closed && into.Sink == o.Sink && into.Range == o.Range {
+				into.Sections = append(into.Sections, o.Sections...)
+				manifest.Outputs = slices.Delete(manifest.Outputs, i, i+1)
+				return
+			}
+		}
+	}
 }
 
 // finishEarly marks a manifest as finished when its input has ended, although outputs may still

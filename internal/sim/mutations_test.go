@@ -59,7 +59,7 @@ func mutations() []mutation {
 		AmbiguousDone, RebaseOn412, SweepAll, NoPins, PinAfterCopy, RunlessNames, EarlyPublish, DropEarly,
 		FinishEarly, ReuseNames, KeepNumbers, KeepGeneration, EagerWatermark, SkipEmptyBarriers, EarlyNotice,
 		OwnRowsFirst, AnyOrder, FreezeEarly, BehindBarrier, PartialCommit, EarlyDelete, KeepShuffles, OwnSummary,
-		ClosePartial,
+		ClosePartial, NoMerge, MergeClosed,
 	} {
 		all = append(all, mutation{rules: []string{rule}})
 	}

@@ -55,45 +55,100 @@ func (g *group) takeResults() {
 
 // outputs adds the rows for the sinks to the last pack of a snapshot, and opens and closes outputs.
 func (g *group) outputs(f *pendingSnapshot) {
-	r, object := f.report, len(f.packs)-1
-	x, opened := f.packs[object], map[destination]uint64{}
+	r, opened, entries := f.report, map[destination]*pb.Output{}, map[destination]*pb.ReportOutput{}
 	for _, o := range g.manifest.Outputs {
-		if !o.Closed && (o.Group == g.id || o.JobWide) {
-			opened[destination{o.Sink, o.Range}] = o.Number
+		if !o.Closed && o.JobWide {
+			opened[destination{o.Sink, checkpoint.JobRange}] = o
+		} else if !o.Closed && o.Group == g.id {
+			opened[destination{o.Sink, o.Range}] = o
 		}
 	}
+	for at, o := range opened {
+		key := &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number}
+		entries[at] = &pb.ReportOutput{Key: key, JobWide: o.JobWide}
+	}
+	hasLane := map[destination]bool{}
 	for _, e := range f.emitted {
-		number, open := opened[e.destination]
-		delete(opened, e.destination)
-		key := &pb.OutputKey{Sink: e.sink, Range: e.rng, Number: number}
-		ro := &pb.ReportOutput{Key: key, JobWide: e.sink == txnSink}
-		if len(e.rows) > 0 {
-			if !open {
-				ro.Key.Number, ro.Schema, open = r.Snapshot, []byte("s"), true
-			}
-			b := encode(e.rows)
-			g.written[section{x.object.Key, int64(len(x.body))}] = e.rows
-			ro.Sections = []*pb.Section{{Object: uint32(object), Offset: int64(len(x.body)), Length: int64(len(b)),
-				Rows: int64(len(e.rows))}}
-			x.body = append(x.body, b...)
+		at := e.destination
+		if carried := (destination{e.sink, checkpoint.JobRange}); opened[carried] != nil {
+			at = carried
 		}
-		// Closing at random replaces the rolling policy, so that outputs span snapshots and
-		// restarts. At the end of input all outputs must close, or the job could not finish. For
-		// job-wide outputs, checkpoint.Apply does that.
-		ro.Close = open && (r.Ended && !ro.JobWide || g.j.intn(3) == 2)
+		hasLane[at] = true
+		if len(e.rows) == 0 {
+			continue
+		}
+		if entries[at] == nil {
+			key := &pb.OutputKey{Sink: e.sink, Range: e.rng, Number: r.Snapshot}
+			entries[at] = &pb.ReportOutput{Key: key, Schema: []byte("s"), JobWide: e.sink == txnSink}
+		}
+		entries[at].Sections = append(entries[at].Sections, g.addSection(f, e.rows))
+	}
+	byPlace := func(a, b destination) int { return cmp.Or(cmp.Compare(a.sink, b.sink), cmp.Compare(a.rng, b.rng)) }
+	for _, at := range slices.SortedFunc(maps.Keys(entries), byPlace) {
+		// Chance replaces the rolling policy, so that outputs span snapshots and restarts. An output
+		// must close if its lane has moved to another group, and at the end of input, or the job could
+		// not finish. For job-wide outputs, checkpoint.Apply does that.
+		ro, chance := entries[at], g.j.intn(9)
+		complete, full := !ro.JobWide && (r.Ended || !hasLane[at]), chance == 8
+		ro.Due = complete || chance >= 5 || opened[at].GetMerged()
+		ro.Close, ro.Divisible = complete || full, at.sink != txnSink
 		if g.j.rules[EarlyPublish] && ro.Close && ro.Schema != nil && !ro.JobWide {
-			g.j.publish(g.manifest.Run, ro.Key, e.rows)
+			s := ro.Sections[0]
+			g.j.publish(g.manifest.Run, ro.Key, g.written[section{f.packs[s.Object].object.Key, s.Offset}])
 		}
-		if ro.Close || len(ro.Sections) > 0 {
+		if ro.Due || len(ro.Sections) > 0 {
 			r.Outputs = append(r.Outputs, ro)
 		}
+		if o := opened[at]; o != nil && o.Group == g.id {
+			g.compactSections(f, o)
+		}
 	}
-	// The lanes of the remaining outputs have moved to other groups.
-	byPlace := func(a, b destination) int { return cmp.Or(cmp.Compare(a.sink, b.sink), cmp.Compare(a.rng, b.rng)) }
-	for _, at := range slices.SortedFunc(maps.Keys(opened), byPlace) {
-		r.Outputs = append(r.Outputs,
-			&pb.ReportOutput{Key: &pb.OutputKey{Sink: at.sink, Range: at.rng, Number: opened[at]}, Close: true})
+}
+
+// addSection appends rows to the last pack of a snapshot.
+func (g *group) addSection(f *pendingSnapshot, rows []row) *pb.Section {
+	object, b := len(f.packs)-1, encode(rows)
+	x := f.packs[object]
+	s := &pb.Section{Object: uint32(object), Offset: int64(len(x.body)), Length: int64(len(b)), Rows: int64(len(rows))}
+	g.written[section{x.object.Key, s.Offset}] = rows
+	x.body = append(x.body, b...)
+	return s
+}
+
+// compactSections sometimes rewrites the last sections of an open output as one.
+func (g *group) compactSections(f *pendingSnapshot, o *pb.Output) {
+	if len(o.Sections) < 2 || g.j.intn(2) == 0 {
+		return
 	}
+	first := g.j.intn(len(o.Sections) - 1)
+	rows, ok := g.readSections(o.Sections[first:])
+	if !ok {
+		return
+	}
+	g.j.stats["sections compacted"]++
+	f.report.SectionCompactions = append(f.report.SectionCompactions, &pb.SectionCompaction{
+		Output: &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number},
+		First:  uint32(first),
+		Count:  uint32(len(o.Sections) - first),
+		Result: g.addSection(f, rows),
+	})
+}
+
+// readSections returns the rows of committed sections, or false if an object cannot be read.
+func (g *group) readSections(sections []*pb.Section) (rows []row, ok bool) {
+	for _, s := range sections {
+		key := g.manifest.Objects[s.Object].Key
+		if kept, ok := g.written[section{key, s.Offset}]; ok {
+			rows = append(rows, kept...)
+			continue
+		}
+		b, err := g.j.bucket.GetRange(g.j.ctx(), key, s.Offset, s.Length)
+		if err != nil {
+			return nil, false
+		}
+		rows = append(rows, decode(b)...)
+	}
+	return rows, true
 }
 
 // publish publishes the closed outputs that the committed manifest lists for this group, and
@@ -112,18 +167,9 @@ func (g *group) publish() {
 		if g.done[id] || g.j.intn(3) == 2 {
 			continue
 		}
-		var rows []row
-		for _, s := range o.Sections {
-			key := g.manifest.Objects[s.Object].Key
-			if kept, ok := g.written[section{key, s.Offset}]; ok {
-				rows = append(rows, kept...)
-				continue
-			}
-			b, err := g.j.bucket.GetRange(g.j.ctx(), key, s.Offset, s.Length)
-			if err != nil {
-				return // another owner has published the output, and its objects are deleted
-			}
-			rows = append(rows, decode(b)...)
+		rows, ok := g.readSections(o.Sections)
+		if !ok {
+			return // another owner has published the output, and its objects are deleted
 		}
 		g.done[id] = true
 		g.j.publish(g.manifest.Run, key, rows)

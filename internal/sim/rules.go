@@ -60,6 +60,10 @@ const (
 	SweepOnce = "second removal of old outputs"
 	// DropEarly: outputs are dropped when they close, before they are published.
 	DropEarly = "outputs kept until published"
+	// NoMerge: an output that is due closes even if its predecessor is unpublished.
+	NoMerge = "outputs stay open behind a slow sink"
+	// MergeClosed: waiting outputs are merged after they have closed, and may have been published.
+	MergeClosed = "closed outputs never change"
 	// FinishEarly: a job finishes with unpublished outputs.
 	FinishEarly = "finished when published"
 	// ReuseNames: all packs of a snapshot have the same name.

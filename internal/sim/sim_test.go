@@ -43,7 +43,7 @@ var wanted = []string{
 	"checkpoints of several groups", "checkpoints of single-stage groups", "shuffle objects", "inline notices",
 	"waits for a credit", "notices lost", "notices late", "notices duplicated", "notices of an old generation",
 	"notices out of sequence", missingNotice, "missing shuffle objects", "damaged shuffle objects",
-	"job-wide outputs kept open",
+	"job-wide outputs kept open", "outputs merged", "outputs carried over a restart", "sections compacted",
 }
 
 func TestSeeds(t *testing.T) {

@@ -15,6 +15,9 @@
 //     outputs to their sinks under deterministic ids.
 //   - The next report acknowledges the published outputs, and the manifest drops them.
 //
+// If a sink falls behind, its next output stays open and merges the waiting checkpoints; see
+// checkpoint.Waits and package merge. Each sink publishes independently of the others.
+//
 // # Invariants
 //
 //   - At most one snapshot is in flight. Its report covers all lanes and follows its uploads.

@@ -84,31 +84,34 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 	// Cached sections and outputs being published use memory too, so they scale with the budget.
 	kept, largest := int64(sectionBudget), int64(0)
 	if memory != nil {
-		kept, largest = min(kept, memory.Limit()/4), memory.Limit()/2
+		kept = min(kept, memory.Limit()/4)
+		largest = memory.Limit() / 2 / max(1, buffering(g.res.sinks)) // they may all publish at once
 	}
 	// outputs fills the cache and the publisher reads it, which saves downloading the rows that
 	// this worker has just uploaded.
 	cache := newSectionCache(kept)
+	sections := sectionReader{storage, cache}
 	g.outputs = newOutputs(g.id, g.res.sinks, cache, largest)
 	g.publisher = &publisher{
-		run:     manifest.Run,
-		group:   g.id,
-		sinks:   g.res.sinks,
-		dead:    cfg.DeadLetters,
-		flows:   g.res.out,
-		storage: storage,
-		clock:   cfg.Clock,
-		log:     cfg.Log,
-		cache:   cache,
-		slots:   make(chan struct{}, publications(cfg.Lanes, memory)),
-		fail:    g.fail,
-		notify:  g.res.notify,
-		failBad: cfg.FailOnBad,
-		begun:   map[string]bool{},
-		known:   map[outputKey]bool{},
-		letters: map[deadKey]bool{},
-		refused: map[string]refusals{},
-		ordered: orderedOf(g.res.sinks),
+		run:      manifest.Run,
+		group:    g.id,
+		sinks:    g.res.sinks,
+		dead:     cfg.DeadLetters,
+		flows:    g.res.out,
+		storage:  storage,
+		clock:    cfg.Clock,
+		log:      cfg.Log,
+		sections: sections,
+		slots:    map[string]chan struct{}{},
+		parallel: publications(cfg.Lanes, len(g.res.sinks), memory),
+		fail:     g.fail,
+		notify:   g.res.notify,
+		failBad:  cfg.FailOnBad,
+		begun:    map[string]bool{},
+		known:    map[outputKey]bool{},
+		letters:  map[deadKey]bool{},
+		refused:  map[string]refusals{},
+		ordered:  orderedOf(g.res.sinks),
 	}
 	g.compactor = &compactor{
 		manifest: g.manifest.Load,
@@ -128,6 +131,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 		storage:   storage,
 		phases:    &g.phases,
 		outputs:   g.outputs,
+		sections:  &sectionCompactor{g.id, g.res.sinks, sections, cfg.Log},
 		publisher: g.publisher,
 		compactor: g.compactor,
 		send:      g.res.send,
@@ -217,7 +221,8 @@ func (g *group) committed(manifest *pb.Manifest) {
 // progress returns the group's heartbeat.
 func (g *group) progress(now time.Time) *pb.Progress {
 	caughtUp := g.lanes.CaughtUp() // read first, or a run could end with uncommitted changes
-	urgent := g.lanes.WantsSnapshot()
+	// Paused sources resume only once a checkpoint has acknowledged what their sink has published.
+	urgent := g.lanes.WantsSnapshot() || g.publisher.relievesCongestion()
 	return &pb.Progress{
 		Generation: g.manifest.Load().Generation,
 		Rows:       g.lanes.Rows(),

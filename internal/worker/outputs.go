@@ -2,7 +2,6 @@ package worker
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -25,19 +24,24 @@ type outputs struct {
 	sinks map[string]connectors.Sink
 	cache *sectionCache
 	part  int64 // size at which an output starts another part; 0: never
-	// Outputs of ordered sinks also close on a layout change, because newer outputs wait for them.
+	// Outputs of ordered sinks are also due after a layout change, because newer outputs wait for them.
 	ordered map[string]bool
 
 	nextDue atomic.Int64 // time in microseconds at which the next output closes; 0: none is open
 }
 
 type openOutput struct {
-	rng      string // differs from the slot's range if an earlier version opened the output
+	rng      string // of a job-wide output, it may differ from the range of the slot
 	number   uint64
+	rows     int64
 	bytes    int64
 	part     int64 // value of bytes at the start of the last part
 	opened   time.Time
 	outdated bool // it is from an earlier layout
+	merged   bool // as in pb.Output
+	waits    bool // it is merged, and only an acknowledgement can close it
+
+	entry *pb.ReportOutput // see entryOf
 }
 
 // newOutputs returns the outputs of a group. If most is not 0, it caps every sink's roll size.
@@ -53,7 +57,7 @@ func newOutputs(group uint32, sinks map[string]connectors.Sink, cache *sectionCa
 	for name, s := range sinks {
 		policy := connectors.RollPolicyOf(s)
 		if most > 0 {
-			policy.Bytes = min(policy.Bytes, most)
+			policy.Bytes, policy.MergeBytes = min(policy.Bytes, most), min(policy.MergeBytes, most)
 		}
 		o.rolls[name] = policy
 	}
@@ -72,20 +76,27 @@ func (o *outputs) open(manifest *pb.Manifest) map[lane.OutputSlot]*openOutput {
 			number:   out.Number,
 			opened:   time.UnixMicro(out.OpenedUs),
 			outdated: out.Layout != manifest.Layout,
+			merged:   out.Merged,
+			// Only its owner sees the predecessors of a job-wide output.
+			waits: out.Merged && (out.Group != o.group || checkpoint.Waits(manifest, out)),
 		}
 		for _, s := range out.Sections {
 			if s.StartsPart {
 				x.part = x.bytes
 			}
-			x.bytes += s.Length
+			x.rows, x.bytes = x.rows+s.Rows, x.bytes+s.Length
 		}
-		at := lane.OutputSlot{Sink: out.Sink, Range: out.Range, JobWide: out.JobWide}
-		if at.JobWide {
-			at.Range = checkpoint.JobRange
+		at := lane.OutputSlot{Sink: out.Sink, Range: out.Range}
+		if out.JobWide {
+			at = jobWideSlot(out.Sink)
 		}
 		open[at] = x
 	}
 	return open
+}
+
+func jobWideSlot(sink string) lane.OutputSlot {
+	return lane.OutputSlot{Sink: sink, Range: checkpoint.JobRange, JobWide: true}
 }
 
 // report appends a snapshot's sink rows to the open outputs, and closes the outputs that are due.
@@ -93,57 +104,90 @@ func (o *outputs) report(
 	r *pb.Report, p *pack.Writer, c *lane.Encoded, manifest *pb.Manifest, now time.Time, request *pb.Snapshot,
 ) {
 	o.nextDue.Store(0) // until the commit shows which outputs are still open
-	// A slot can have several sections, but checkpoint.Apply refuses an output that is listed
-	// twice.
-	open, reported := o.open(manifest), map[lane.OutputSlot]*pb.ReportOutput{}
-	entry := func(at lane.OutputSlot) *pb.ReportOutput {
-		if x := open[at]; reported[at] == nil {
-			key := &pb.OutputKey{Sink: at.Sink, Range: x.rng, Number: x.number}
-			reported[at] = &pb.ReportOutput{Key: key, OpenedUs: x.opened.UnixMicro(), JobWide: at.JobWide}
+	open := o.open(manifest)
+	for at, x := range open {
+		if !o.mayExtend(at, x, c.BytesFor(at.Sink)*int64(len(manifest.Groups))) {
+			ro := entryOf(r, at, x)
+			ro.Close, ro.Divisible = true, true
+			delete(open, at)
 		}
-		return reported[at]
 	}
 	for _, s := range c.Outputs {
-		// No two checkpoints share a number, so the number makes the output's name unique.
-		if open[s.Slot] == nil {
-			open[s.Slot] = &openOutput{rng: s.Slot.Range, number: r.Snapshot, opened: now}
-			entry(s.Slot).Schema = pack.EncodeSchema(s.Schema)
+		at := s.Slot
+		if open[jobWideSlot(at.Sink)] != nil { // any sink has one if it was behind at a restart
+			at = jobWideSlot(at.Sink)
 		}
-		x, ro, sec := open[s.Slot], entry(s.Slot), s.Section(p)
+		// No two checkpoints share a number, so the number makes the output's name unique.
+		if open[at] == nil {
+			open[at] = &openOutput{rng: at.Range, number: r.Snapshot, opened: now}
+			entryOf(r, at, open[at]).Schema = pack.EncodeSchema(s.Schema)
+		}
+		x, sec := open[at], s.Section(p)
 		sec.Signs = s.Signs
 		// The sections of other groups may come in between, so each group gets a fraction of a part.
 		part, pending := max(o.part, minPart), x.bytes-x.part
-		if s.Slot.JobWide && checkpoint.Distributed(manifest) {
+		if at.JobWide && checkpoint.Distributed(manifest) {
 			part, pending = part/int64(len(manifest.Groups)), pending+sec.Length
 		}
 		if o.part > 0 && pending >= part {
 			sec.StartsPart, x.part = true, x.bytes
 		}
-		ro.Sections, x.bytes = append(ro.Sections, sec), x.bytes+sec.Length
-		if len(s.Records) > 0 && (!s.Slot.JobWide || o.group == checkpoint.FirstGroup(manifest)) {
+		ro := entryOf(r, at, x)
+		ro.Sections = append(ro.Sections, sec)
+		x.rows, x.bytes = x.rows+sec.Rows, x.bytes+sec.Length
+		if len(s.Records) > 0 && (!at.JobWide || o.group == checkpoint.FirstGroup(manifest)) {
 			o.cache.put(p.Objects()[sec.Object].Key, sec.Offset, s.Records, sec.Length)
 		}
 	}
 	// Outputs without new rows can be due too: by age, or because nothing will be added to them.
 	for at, x := range open {
-		written := !r.Ended && (slices.Contains(c.Slots, at) || o.rolls[at.Sink].Shared && checkpoint.IsGroupRange(at.Range))
-		if at.JobWide { // checkpoint.Apply knows when all groups have ended
-			written = connectors.IsTransactional(o.sinks[at.Sink])
+		policy := o.rolls[at.Sink]
+		hasLane := slices.Contains(c.Slots, at) || (policy.Shared && checkpoint.IsGroupRange(at.Range))
+		complete := !at.JobWide && (r.Ended || !hasLane) // checkpoint.Apply knows when all groups have ended
+		if !complete && !o.due(at, x, now) && !o.closedBy(request, at, x, now) {
+			continue
 		}
-		if !written || o.due(at, x, now) || o.closedBy(request, at, x, now) {
-			entry(at).Close = true
-		}
+		ro := entryOf(r, at, x)
+		ro.Due, ro.Divisible = true, !connectors.IsTransactional(o.sinks[at.Sink])
+		ro.Close = complete || x.bytes >= policy.MergeBytes || x.rows >= policy.MergeRows
 	}
 	// Map iteration is random. Sort to keep the report deterministic.
-	r.Outputs = slices.SortedFunc(maps.Values(reported), func(a, b *pb.ReportOutput) int {
-		return cmp.Or(cmp.Compare(a.Key.Sink, b.Key.Sink), cmp.Compare(a.Key.Range, b.Key.Range))
+	slices.SortFunc(r.Outputs, func(a, b *pb.ReportOutput) int {
+		return cmp.Or(
+			cmp.Compare(a.Key.Sink, b.Key.Sink),
+			cmp.Compare(a.Key.Range, b.Key.Range),
+			cmp.Compare(a.Key.Number, b.Key.Number))
 	})
 }
 
-// due reports whether an output has reached the size, age or layout at which it closes.
+// mayExtend reports whether a checkpoint may append to an open output. bytes is an estimate of the
+// checkpoint's rows for the sink.
+func (o *outputs) mayExtend(at lane.OutputSlot, x *openOutput, bytes int64) bool {
+	if at.JobWide {
+		// One worker must be able to publish it, unless the sink needs whole checkpoints anyway.
+		return connectors.IsTransactional(o.sinks[at.Sink]) || bytes < o.rolls[at.Sink].MergeBytes
+	}
+	// In an earlier layout, a key may have had another range, whose output its new rows would overtake.
+	return !o.ordered[at.Sink] || !x.outdated
+}
+
+// entryOf returns an output's entry in a report, and adds it at the first call. A slot can have
+// several sections, but checkpoint.Apply refuses an output that is listed twice.
+func entryOf(r *pb.Report, at lane.OutputSlot, x *openOutput) *pb.ReportOutput {
+	if x.entry == nil {
+		key := &pb.OutputKey{Sink: at.Sink, Range: x.rng, Number: x.number}
+		x.entry = &pb.ReportOutput{Key: key, OpenedUs: x.opened.UnixMicro(), JobWide: at.JobWide}
+		r.Outputs = append(r.Outputs, x.entry)
+	}
+	return x.entry
+}
+
+// due reports whether an output has reached the size, age or layout at which it should close.
 func (o *outputs) due(at lane.OutputSlot, x *openOutput, now time.Time) bool {
-	r := o.rolls[at.Sink]
-	return o.ordered[at.Sink] && x.outdated || r.Due(x.bytes, now.Sub(x.opened))
+	// Unless the sink is transactional, a job-wide output is left over from a restart or a change.
+	leftOver := at.JobWide && !connectors.IsTransactional(o.sinks[at.Sink])
+	blocksNewer := o.ordered[at.Sink] && x.outdated
+	return x.merged || leftOver || blocksNewer || o.rolls[at.Sink].Due(x.bytes, now.Sub(x.opened))
 }
 
 // closedBy reports whether a drain, or the end of a short run, closes an output. The coordinator
@@ -167,6 +211,9 @@ func (o *outputs) anyDue(now time.Time) bool {
 func (o *outputs) committed(manifest *pb.Manifest) {
 	next := int64(0)
 	for at, x := range o.open(manifest) {
+		if x.waits {
+			continue // the acknowledgement causes a snapshot
+		}
 		due := x.opened
 		if !o.due(at, x, x.opened) {
 			due = due.Add(o.rolls[at.Sink].Age)

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -24,9 +25,54 @@ func TestSectionsOfOneOutput(t *testing.T) {
 		r, p := &pb.Report{Snapshot: uint64(7 + snapshot)}, pack.NewWriter(0, func() string { return "pack" })
 		o.report(r, p, c, manifest, time.Now(), &pb.Snapshot{Close: closing})
 		if len(r.Outputs) != 1 || len(r.Outputs[0].Sections) != 2 || r.Outputs[0].Key.Number != 7 ||
-			r.Outputs[0].Close != closing {
+			r.Outputs[0].Due != closing {
 			t.Errorf("snapshot %d reports %v, want two sections of output 7", r.Snapshot, r.Outputs)
 		}
 		manifest.Outputs = []*pb.Output{{Sink: "out", Range: "all", Number: 7, OpenedUs: r.Outputs[0].OpenedUs}}
+	}
+}
+
+// orderedSink is like a topic without compaction.
+type orderedSink struct{ connectors.Sink }
+
+func (orderedSink) Ordered()                     {}
+func (orderedSink) Roll() (int64, time.Duration) { return 1, 0 }
+
+func TestNewRowsOfASinkThatIsBehind(t *testing.T) {
+	const layout = 5
+	merging := func(rng string, layout uint64, bytes int64, jobWide bool) *pb.Output {
+		return &pb.Output{Sink: "out", Range: rng, Number: 7, Layout: layout, JobWide: jobWide, Merged: true,
+			Sections: []*pb.Section{{Length: bytes}}}
+	}
+	for _, c := range []struct {
+		name  string
+		open  *pb.Output
+		bytes int
+		want  string // for each output of the report: its id, its new sections, and whether it must close
+	}{
+		{"join the open output", merging("a", layout, 10, false), 10, "a/7 1 false;"},
+		{"fill it", merging("a", layout, 32<<20, false), 10, "a/7 1 true;"},
+		{"do not join an earlier layout", merging("a", layout-1, 10, false), 10, "a/7 0 true;a/9 1 false;"},
+		{"join an output that was carried over", merging("b", layout-1, 10, true), 10, "b/7 1 false;"},
+		{"do not overfill it", merging("b", layout-1, 10, true), 2 << 20, "a/9 1 false;b/7 0 true;"},
+	} {
+		o := newOutputs(0, map[string]connectors.Sink{"out": orderedSink{}}, newSectionCache(0), 0)
+		at := lane.OutputSlot{Sink: "out", Range: "a"}
+		rows := lane.OutputRows{Slot: at, Schema: arrow.NewSchema(nil, nil)}
+		rows.Data = objstore.Pieces{make([]byte, c.bytes)}
+		manifest := &pb.Manifest{Layout: layout, Outputs: []*pb.Output{c.open}}
+		for id := range uint32(16) {
+			manifest.Groups = append(manifest.Groups, &pb.Group{Id: id})
+		}
+		r, p := &pb.Report{Snapshot: 9}, pack.NewWriter(0, func() string { return "pack" })
+		snapshot := &lane.Encoded{Slots: []lane.OutputSlot{at}, Outputs: []lane.OutputRows{rows}}
+		o.report(r, p, snapshot, manifest, time.Now(), nil)
+		got := ""
+		for _, x := range r.Outputs {
+			got += fmt.Sprintf("%s/%d %d %t;", x.Key.Range, x.Key.Number, len(x.Sections), x.Close)
+		}
+		if got != c.want {
+			t.Errorf("new rows %s: the report has %s, want %s", c.name, got, c.want)
+		}
 	}
 }

@@ -26,32 +26,34 @@ import (
 // publisher is the second phase of the sinks' two-phase commit. It delivers committed outputs and
 // dead letters until they succeed, and acknowledges them in the next report.
 type publisher struct {
-	run     string
-	group   uint32
-	sinks   map[string]connectors.Sink
-	dead    connectors.Sink // for dead letters; nil: files in the bucket
-	flows   map[string]*lane.Counter
-	storage *storage
-	clock   clock.Clock
-	log     *slog.Logger
-	cache   *sectionCache
-	slots   chan struct{}   // semaphore for concurrent publications
-	ordered map[string]bool // sinks whose outputs are published one after another
-	fail    func(error)     // ends the job
-	failBad bool            // a refused row ends the job
-	notify  func()          // called when there is something to report
+	run      string
+	group    uint32
+	sinks    map[string]connectors.Sink
+	dead     connectors.Sink // for dead letters; nil: files in the bucket
+	flows    map[string]*lane.Counter
+	storage  *storage
+	clock    clock.Clock
+	log      *slog.Logger
+	sections sectionReader
+	parallel int             // concurrent publications of each sink
+	ordered  map[string]bool // sinks whose outputs are published one after another
+	fail     func(error)     // ends the job
+	failBad  bool            // a refused row ends the job
+	notify   func()          // called when there is something to report
 
-	mu       sync.Mutex
-	wg       sync.WaitGroup
-	manifest *pb.Manifest       // the latest committed manifest
-	begun    map[string]bool    // one-time actions that have started
-	known    map[outputKey]bool // outputs of the manifest that have been started; true: published
-	letters  map[deadKey]bool   // likewise for dead letters
-	done     []*pb.OutputKey
-	refused  map[string]refusals // by sink: rows of the outputs in done
-	written  []*pb.DeadKey
-	swept    bool // the outputs of earlier runs have been removed
-	last     bool // they have been removed after the end of input
+	mu        sync.Mutex
+	wg        sync.WaitGroup
+	manifest  *pb.Manifest             // the latest committed manifest
+	congested []string                 // see checkpoint.Congested
+	slots     map[string]chan struct{} // a semaphore for each sink, so that no sink waits for another
+	begun     map[string]bool          // one-time actions that have started
+	known     map[outputKey]bool       // outputs of the manifest that have been started; true: published
+	letters   map[deadKey]bool         // likewise for dead letters
+	done      []*pb.OutputKey
+	refused   map[string]refusals // by sink: rows of the outputs in done
+	written   []*pb.DeadKey
+	swept     bool // the outputs of earlier runs have been removed
+	last      bool // they have been removed after the end of input
 }
 
 // outputKey identifies an output within a run.
@@ -71,13 +73,24 @@ func orderedOf(sinks map[string]connectors.Sink) map[string]bool {
 	return ordered
 }
 
-// publications returns the publishing concurrency. A sink may buffer a whole file for each output.
-func publications(lanes int, memory *objstate.Memory) int {
+// publications returns the concurrency of each sink. A sink may buffer a whole file for each output.
+func publications(lanes, sinks int, memory *objstate.Memory) int {
 	const each = 64 << 20
 	if memory == nil {
 		return lanes
 	}
-	return int(max(1, min(int64(lanes), memory.Limit()/each)))
+	return int(max(1, min(int64(lanes), memory.Limit()/each/int64(max(1, sinks)))))
+}
+
+// buffering returns the number of sinks that hold a whole output in memory while they publish it.
+func buffering(sinks map[string]connectors.Sink) (n int64) {
+	for _, s := range sinks {
+		_, streams := s.(connectors.StreamSink)
+		if _, buildsParts := s.(connectors.PartSink); buildsParts || !streams {
+			n++
+		}
+	}
+	return n
 }
 
 // start launches the manifest's new publishing work in the background.
@@ -85,6 +98,7 @@ func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.manifest, ctx = manifest, connectors.WithRunCheck(ctx, p.replaced)
+	p.congested = checkpoint.Congested(manifest)
 	listed := make(map[outputKey]bool, len(manifest.Outputs))
 	for _, o := range manifest.Outputs {
 		listed[keyOf(o)] = true
@@ -95,7 +109,7 @@ func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 	// Sweep again at the end of input, in case a zombie of an old run has published since.
 	last := manifest.Ended
 	if checkpoint.SweepDue(manifest) && checkpoint.FirstGroup(manifest) == p.group && p.begin(fmt.Sprint("sweep/", last)) {
-		p.work(ctx, false, func() error { return p.sweep(ctx, manifest) }, func() {
+		p.work(ctx, sweepQueue, false, func() error { return p.sweep(ctx, manifest) }, func() {
 			p.swept, p.last = true, p.last || last
 		})
 	}
@@ -115,8 +129,9 @@ func (p *publisher) next(ctx context.Context) {
 		}
 		p.known[keyOf(o)] = false
 		var refused refusals
-		p.work(ctx, p.ordered[o.Sink], func() (err error) {
-			refused, err = p.publish(ctx, manifest, o)
+		attempts := connectors.WithProgress(ctx)
+		p.work(ctx, o.Sink, p.ordered[o.Sink], func() (err error) {
+			refused, err = p.publish(attempts, manifest, o)
 			return err
 		}, func() {
 			p.known[keyOf(o)] = true
@@ -138,17 +153,24 @@ func (p *publisher) begin(what string) bool {
 	return true
 }
 
-// work retries do in the background and then calls note under the lock. Permanent errors end the
-// job.
-func (p *publisher) work(ctx context.Context, yield bool, do func() error, note func()) {
+// sweepQueue stands for the sink of a sweep, which concerns all sinks.
+const sweepQueue = ""
+
+// work retries do in the background, in one of a sink's slots, and then calls note under the lock.
+// Permanent errors end the job. The caller holds the lock.
+func (p *publisher) work(ctx context.Context, sink string, yield bool, do func() error, note func()) {
+	if p.slots[sink] == nil {
+		p.slots[sink] = make(chan struct{}, p.parallel)
+	}
+	slots := p.slots[sink]
 	p.wg.Go(func() {
 		select {
-		case p.slots <- struct{}{}:
+		case slots <- struct{}{}:
 		case <-ctx.Done():
 			return
 		}
-		defer func() { <-p.slots }()
-		if err := p.retry(ctx, yield, do); err != nil {
+		defer func() { <-slots }()
+		if err := p.retry(ctx, slots, yield, do); err != nil {
 			if ctx.Err() == nil {
 				p.fail(err)
 			}
@@ -162,9 +184,9 @@ func (p *publisher) work(ctx context.Context, yield bool, do func() error, note 
 }
 
 // retry calls do with exponential backoff. With yield, it frees its slot between attempts, because
-// the destination may be waiting for another sink's rows. Only ordered outputs yield, since their
-// number is bounded.
-func (p *publisher) retry(ctx context.Context, yield bool, do func() error) error {
+// the destination may be waiting for the rows of another range. Only ordered outputs yield, since
+// their number is bounded.
+func (p *publisher) retry(ctx context.Context, slots chan struct{}, yield bool, do func() error) error {
 	t := retryState{of: p.storage.retries}
 	defer t.over()
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 10*time.Second) {
@@ -178,11 +200,11 @@ func (p *publisher) retry(ctx context.Context, yield bool, do func() error) erro
 		t.failed(p.clock.Now(), err)
 		p.log.Warn("publishing failed, retrying", "wait", wait, "error", err)
 		if yield {
-			<-p.slots
+			<-slots
 		}
 		err = p.clock.Sleep(ctx, wait)
 		if yield {
-			p.slots <- struct{}{} // all holders return once the context has ended
+			slots <- struct{}{} // all holders return once the context has ended
 		}
 		if err != nil {
 			return err
@@ -229,7 +251,7 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 	}
 	filter := newRejectFilter(p, sink, id)
 	for part, sections := range partsOf(sink, o.Sections) {
-		next, err := p.parts(ctx, manifest, o, sections, part == 0)
+		next, err := p.parts(ctx, manifest, o, sink, sections, part == 0)
 		if err != nil {
 			return refused, fmt.Errorf("publish %s: %w", id, err)
 		}
@@ -238,12 +260,12 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 			return refused, err
 		}
 	}
-	for _, s := range o.Sections {
-		if o.Destination == "" {
+	if o.Destination == "" {
+		for _, s := range o.Sections {
 			p.flows[o.Sink].Add(s.Rows, s.Length)
 		}
-		p.cache.drop(manifest.Objects[s.Object].Key, s.Offset)
 	}
+	p.sections.forget(manifest, o.Sections)
 	if filter != nil {
 		refused = filter.refused
 	}
@@ -288,25 +310,28 @@ func deliver(
 
 // parts returns a reader of sections. With start, any reconciliation rows come first.
 func (p *publisher) parts(
-	ctx context.Context, manifest *pb.Manifest, o *pb.Output, left []*pb.Section, start bool,
+	ctx context.Context, manifest *pb.Manifest, o *pb.Output, sink connectors.Sink, sections []*pb.Section, start bool,
 ) (readPart, error) {
-	var first readPart // precedes the sections
-	if start && checkpoint.Reconciles(o) {
-		var err error
-		if first, err = p.reconciliation(ctx, manifest, o); err != nil {
-			return nil, err
-		}
+	rest := p.sections.all(ctx, manifest, sections)
+	if key := connectors.UpsertKey(sink); o.Merged && len(key) > 0 {
+		rest = p.sections.lastChanges(ctx, manifest, sections, key)
 	}
-	return func() (recs []arrow.RecordBatch, more bool, err error) {
-		if first != nil {
-			if recs, more, err = first(); !more {
-				first = nil
-			}
-		} else if len(left) > 0 {
-			recs, err = p.section(ctx, manifest, left[0])
-			left = left[1:]
+	if !start || !checkpoint.Reconciles(o) {
+		return rest, nil
+	}
+	first, err := p.reconciliation(ctx, manifest, o)
+	if err != nil {
+		return nil, err
+	}
+	return func() ([]arrow.RecordBatch, bool, error) {
+		if first == nil {
+			return rest()
 		}
-		return recs, more || len(left) > 0, err
+		recs, more, err := first()
+		if !more {
+			first = nil
+		}
+		return recs, more || len(sections) > 0, err
 	}, nil
 }
 
@@ -338,18 +363,6 @@ func publishTo(ctx context.Context, sink connectors.Sink, id connectors.OutputID
 	}
 	defer one.Release()
 	return sink.Publish(ctx, id, one)
-}
-
-// section returns the records of a section, from the cache if possible.
-func (p *publisher) section(ctx context.Context, manifest *pb.Manifest, s *pb.Section) ([]arrow.RecordBatch, error) {
-	if recs := p.cache.get(manifest.Objects[s.Object].Key, s.Offset); recs != nil {
-		return recs, nil
-	}
-	b, err := p.storage.section(ctx, manifest, s)
-	if err != nil {
-		return nil, err
-	}
-	return pack.Decode(b)
 }
 
 // sweep removes the outputs of earlier runs from every sink, including the sink of dead letters.
@@ -454,6 +467,13 @@ func (p *publisher) pending() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.done) > 0 || len(p.written) > 0 || p.swept
+}
+
+// relievesCongestion reports whether the next report acknowledges an output of a congested sink.
+func (p *publisher) relievesCongestion() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.done, func(k *pb.OutputKey) bool { return slices.Contains(p.congested, k.Sink) })
 }
 
 // replaced reports whether the manifest in the bucket belongs to another run.

@@ -19,6 +19,7 @@ type reporter struct {
 	storage   *storage
 	phases    *phases
 	outputs   *outputs
+	sections  *sectionCompactor
 	publisher *publisher
 	compactor *compactor
 	send      func(context.Context, *pb.FromWorker) error
@@ -41,6 +42,7 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, manifest *pb.Man
 		reportFinished(r, manifest)
 	}
 	x.outputs.report(r, p, e, manifest, x.clock.Now(), request)
+	x.sections.report(ctx, r, p, manifest)
 	x.publisher.report(r)
 	// This must come last, because compaction objects are indexed after all objects in p.
 	x.compactor.report(r, p)

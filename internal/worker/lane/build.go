@@ -31,6 +31,8 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 	}
 	s.backpressure.memory = opt.Memory
 	s.backpressure.held.limit = backlogOf(opt.Memory)
+	s.congestion.graph = opt.Graph
+	s.congestion.update(manifest)
 	s.manifest.Store(manifest)
 	if manifest.Ended {
 		return s, nil
@@ -238,6 +240,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			progress:     b.set.progress,
 			snapshots:    b.set.snapshots,
 			backpressure: &b.set.backpressure,
+			congestion:   &b.set.congestion,
 			scheduler:    newSplitScheduler(b.stages[st.ID].n, b.opt.Memory),
 			wake:         make(chan struct{}, 1),
 			found:        checkpoint.Discoveries(b.manifest),

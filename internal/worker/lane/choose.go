@@ -10,8 +10,9 @@ import (
 
 // next returns the split to read, or nil, and the watermark to use for alignment with other lanes.
 func (l *sourceLane) next(now time.Time) (*activeSplit, base.Time) {
-	due := func(s *activeSplit) bool { return !s.ended && s.silence.Quiet() && !s.retry.After(now) }
-	if s := l.scheduler.current; s != nil && !slices.ContainsFunc(l.splits, due) { // empty splits are still polled
+	due := func(s *activeSplit) bool { return !s.ended && !s.paused && s.silence.Quiet() && !s.retry.After(now) }
+	// Empty splits are still polled during a quantum.
+	if s := l.scheduler.current; s != nil && !s.paused && !slices.ContainsFunc(l.splits, due) {
 		return s, min(s.watermark, l.front)
 	}
 	s := l.choose(now)
@@ -34,7 +35,7 @@ func (l *sourceLane) choose(now time.Time) *activeSplit {
 	// Splits without event time tie with the lowest watermark, so that neither kind starves.
 	lowest := base.EndOfTime
 	for _, s := range l.splits {
-		if !s.ended && !s.waits && s.in.assigners != nil && !s.retry.After(now) {
+		if s.readable() && s.in.assigners != nil && !s.retry.After(now) {
 			lowest = min(lowest, s.watermark)
 		}
 	}
@@ -46,7 +47,7 @@ func (l *sourceLane) choose(now time.Time) *activeSplit {
 	}
 	var best *activeSplit
 	for _, s := range l.splits {
-		if s.ended || s.waits {
+		if !s.readable() {
 			continue
 		}
 		if best == nil {

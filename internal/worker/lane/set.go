@@ -67,6 +67,7 @@ type Set struct {
 	exchange      *exchange.Exchange // nil if the job has read all input
 	snapshots     *snapshotter
 	backpressure  backpressure
+	congestion    congestion
 	progress      *progress
 
 	fail       func(error)
@@ -173,6 +174,9 @@ func (s *Set) Adopt(manifest *pb.Manifest) {
 	s.manifest.Store(manifest)
 	if s.splitAssigner != nil {
 		s.splitAssigner.committed(manifest)
+	}
+	if s.congestion.update(manifest) {
+		s.snapshots.wake()
 	}
 	// Committed state can now be evicted, so wake idle lanes.
 	if s.backpressure.memory != nil {

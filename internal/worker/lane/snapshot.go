@@ -143,6 +143,21 @@ func (o OutputRows) Section(p *pack.Writer) *pb.Section {
 	return p.Section(o.Data, o.Rows)
 }
 
+// BytesFor returns the size of the snapshot's rows for a sink.
+func (e *Encoded) BytesFor(sink string) (n int64) {
+	for _, o := range e.Outputs {
+		switch {
+		case o.Slot.Sink != sink:
+			continue
+		case o.spilled != nil:
+			n += o.spilled.Length
+		default:
+			n += int64(o.Data.Len())
+		}
+	}
+	return n
+}
+
 // Encode sorts and encodes the data of the lanes, in parallel.
 func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
 	e := &Encoded{}

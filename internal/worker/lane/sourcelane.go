@@ -32,6 +32,8 @@ type sourceLane struct {
 	progress     *progress
 	snapshots    *snapshotter
 	backpressure *backpressure
+	congestion   *congestion
+	congested    bool // some sources were paused at the last call of pauseSplits
 	scheduler    splitScheduler
 	front        base.Time     // lowest watermark of the splits that may have rows
 	wake         chan struct{} // signaled for a snapshot, for new rows, and when sources may resume
@@ -104,6 +106,11 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			}
 			continue
 		}
+		if l.pauseSplits() {
+			if err := l.advance(); err != nil { // other lanes must not align with a paused split
+				return err
+			}
+		}
 		// Pause at the end of input, under backpressure, and during a hold.
 		now := l.clock.Now()
 		s, watermark := l.next(now)
@@ -133,7 +140,11 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			d = s.retry.Sub(now)
 		}
 		if d > 0 {
-			l.pause(ctx, forInput, d, nil)
+			waits := forInput
+			if slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.paused }) {
+				waits = forBackpressure
+			}
+			l.pause(ctx, waits, d, nil)
 			// A lane of idle splits follows the watermarks of other lanes, which may have risen.
 			if err := l.advance(); err != nil {
 				return err
@@ -253,7 +264,7 @@ func (l *sourceLane) advance() error {
 	l.meter.watermark.Store(int64(l.watermark))
 	next := base.EndOfTime // empty splits do not hold other lanes back
 	for _, s := range l.splits {
-		if !s.ended && !s.waits && s.in.assigners != nil && !s.silence.Quiet() {
+		if s.readable() && s.in.assigners != nil && !s.silence.Quiet() {
 			next = min(next, s.watermark)
 		}
 		if s.idle() != s.idling {

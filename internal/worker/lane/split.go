@@ -98,11 +98,17 @@ type activeSplit struct {
 	lagger   atomic.Pointer[connectors.Lagger]
 	status   atomic.Pointer[splitStatus] // nil: not read since the group started
 
+	overflows bool // it has rows for a congested sink
+	paused    bool // it is not read, because of a congested sink; see sourceLane.pauseSplits
+
 	truncating *connectors.Chunk // read, but waiting for the end of its truncation
 }
 
 // idle reports whether polls have been empty for the source's idle timeout.
 func (s *activeSplit) idle() bool { return s.silence.Idle(s.in.idle) }
+
+// readable reports whether the lane may read the split now.
+func (s *activeSplit) readable() bool { return !s.ended && !s.waits && !s.paused }
 
 func (s *activeSplit) key() splitKey { return splitKey{s.source, string(s.id), s.added} }
 

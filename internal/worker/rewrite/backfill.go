@@ -79,6 +79,9 @@ func (w *Rewriter) pass(ctx context.Context, b upgrade.Backfill, t *pb.Table, ke
 	})
 }
 
+// seedBytes is the size of the sections that seed writes.
+const seedBytes = 2 << 20
+
 // seed starts a log of changes with an output that inserts the current rows.
 func (w *Rewriter) seed(ctx context.Context, b upgrade.Backfill) error {
 	var sections []*pb.Section
@@ -95,7 +98,7 @@ func (w *Rewriter) seed(ctx context.Context, b upgrade.Backfill) error {
 	path, err := openPath(b.Path[1:len(b.Path)-1], operator.Lane{Now: w.store.Clock.Now}, func(rows *batch.Batch) error {
 		rows = batch.Compact(rows)
 		pending = append(pending, rows)
-		if size += rows.Bytes(); size < mergeBytes {
+		if size += rows.Bytes(); size < seedBytes {
 			return nil
 		}
 		return write()

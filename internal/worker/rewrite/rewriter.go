@@ -2,13 +2,12 @@ package rewrite
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -35,20 +34,17 @@ func (w *Rewriter) put(ctx context.Context, body []byte) (uint32, error) {
 	return i, objstore.PutPieces(ctx, w.store.Bucket, w.manifest.Objects[i].Key, objstore.Pieces{body})
 }
 
-// records reads a section. The caller releases the records, which have no dictionaries.
-func (w *Rewriter) records(ctx context.Context, s *pb.Section) ([]arrow.RecordBatch, error) {
-	key := w.manifest.Objects[s.Object].Key
-	b, err := w.store.Bucket.GetRange(ctx, key, s.Offset, s.Length)
-	if err != nil {
-		return nil, fmt.Errorf("read %s at %d: %w", key, s.Offset, err)
+// section uploads batches without selections, and releases them.
+func (w *Rewriter) section(ctx context.Context, schema *arrow.Schema, batches []*batch.Batch) (*pb.Section, error) {
+	s := &pb.Section{}
+	for _, b := range batches {
+		s.Rows += int64(b.N)
 	}
-	if got := pack.Checksum(b); got != s.Crc {
-		return nil, base.WithKind(base.Corrupt,
-			fmt.Errorf("read %s at %d: checksum %08x, want %08x", key, s.Offset, got, s.Crc))
-	}
-	recs, err := pack.Decode(b)
+	body, err := pack.Encode(nil, schema, batches)
 	if err != nil {
 		return nil, err
 	}
-	return pack.WithoutDictionaries(recs)
+	s.Length, s.Crc = int64(len(body)), pack.Checksum(body)
+	s.Object, err = w.put(ctx, body)
+	return s, err
 }

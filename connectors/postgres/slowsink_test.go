@@ -1,0 +1,59 @@
+package postgres_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/postgres"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/run"
+)
+
+// While a table is locked, another sink keeps up on the same lane. The locked table then gets the
+// waiting checkpoints in one transaction.
+func TestLockedTable(t *testing.T) {
+	s := newShop(t, accounts)
+	s.build = func(j *sabot.Job) {
+		rows := s.table(j, "accounts")
+		s.write(rows, "id")
+		rows.Sink("other", &postgres.Sink{URL: s.URL, Table: "other", Key: []string{"id"}, Create: true})
+	}
+	s.expect("table accounts")
+	s.Exec(`create table commits (x xid8 primary key);
+		create function note() returns trigger language plpgsql as $$ begin
+			insert into commits values (pg_current_xact_id()) on conflict do nothing; return null; end $$;
+		create trigger note after insert or update or delete on result execute function note()`)
+	lock := s.For(t)
+	lock.Exec("begin", "lock table result")
+
+	job, opt := sabot.NewJob("shop"), s.opt
+	s.build(job)
+	opt.UntilIdle, opt.Lanes, opt.Checkpoint = false, 1, 20*time.Millisecond
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	running.Go(func() {
+		if _, err := run.Run(ctx, job, opt); err != nil && ctx.Err() == nil {
+			t.Error(err)
+		}
+	})
+	follows := func(table string) func() bool {
+		differences := fmt.Sprintf("(table accounts except table %s) union (table %[1]s except table accounts)", table)
+		return func() bool { return len(s.Rows(differences)) == 0 }
+	}
+	for i := range 40 { // enough for a compaction of the waiting rows
+		s.Exec(fmt.Sprintf(`update accounts set cents = %d where id = 1; delete from accounts where id > 1;
+			insert into accounts values (2 + %[1]d %% 3, 'c', %[1]d)`, i))
+		tier.Wait(t, "the other table", follows("other"))
+	}
+	lock.Exec("commit")
+	tier.Wait(t, "the table that was locked", follows("result"))
+	if n := s.Int("select count(*) from commits"); n != 2 {
+		t.Errorf("the sink has committed %d transactions, want the blocked one and one more", n)
+	}
+}

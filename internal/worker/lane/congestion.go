@@ -1,0 +1,93 @@
+package lane
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// congestion pauses the sources that feed a sink whose backlog has reached its bound; see
+// checkpoint.Congested. Barriers still pass, because only a checkpoint can record that the sink has
+// caught up.
+type congestion struct {
+	graph   *planner.Graph
+	sources atomic.Pointer[map[string]bool] // names of the paused sources; nil: none
+}
+
+// update adopts a committed manifest, and reports whether other sources are paused now. Only one
+// goroutine may call it.
+func (c *congestion) update(manifest *pb.Manifest) (changed bool) {
+	paused := sourcesFeeding(c.graph, checkpoint.Congested(manifest))
+	if maps.Equal(paused, c.paused()) {
+		return false
+	}
+	c.sources.Store(&paused)
+	return true
+}
+
+// paused returns the names of the paused sources. Any goroutine may call it.
+func (c *congestion) paused() map[string]bool {
+	if names := c.sources.Load(); names != nil {
+		return *names
+	}
+	return nil
+}
+
+// sourcesFeeding returns the names of the sources whose rows reach any of the sinks.
+func sourcesFeeding(g *planner.Graph, sinks []string) map[string]bool {
+	if len(sinks) == 0 {
+		return nil
+	}
+	sources, feeds := map[string]bool{}, map[int]bool{}
+	for _, n := range slices.Backward(g.Nodes) { // consumers first
+		isSink := n.Spec.Sink != nil && slices.Contains(sinks, n.Spec.Name)
+		if !isSink && !feeds[n.Spec.ID] {
+			continue
+		}
+		for _, in := range n.Spec.Inputs {
+			feeds[in] = true
+		}
+		if n.Spec.Source != nil {
+			sources[n.Spec.Name] = true
+		}
+	}
+	return sources
+}
+
+// pauseSplits sets activeSplit.paused, and reports whether that has changed for any split.
+func (l *sourceLane) pauseSplits() (changed bool) {
+	sources := l.congestion.paused()
+	if len(sources) == 0 && !l.congested {
+		return false
+	}
+	l.congested = len(sources) > 0
+	// An empty split is polled until it returns rows. If it stayed idle while rows piled up in it,
+	// the watermark would rise without them, and they would be late.
+	for _, s := range l.splits {
+		s.overflows = sources[s.in.name] && !s.ended && (s.overflows || !s.silence.Quiet())
+	}
+	for _, s := range l.splits {
+		paused := s.mustPause()
+		changed = changed || paused != s.paused
+		s.paused = paused
+		if paused { // an idle table may share its change log with a busy one
+			s.silence = timers.IdleDetector{}
+		}
+	}
+	return changed
+}
+
+// mustPause reports whether a split must not be read for now. A source transaction is always read
+// to its end, because transactional sinks publish nothing until then.
+func (s *activeSplit) mustPause() bool {
+	if s.log == nil {
+		return s.overflows && s.truncating == nil
+	}
+	// The tables of a change log can only be read together.
+	return !s.log.inTransaction() && slices.ContainsFunc(s.log.splits, func(x *activeSplit) bool { return x.overflows })
+}

@@ -1,0 +1,390 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/mem"
+)
+
+// lockable is a sink that takes an output after each checkpoint, and blocks while it is locked. It
+// fails the test if two attempts of an output have different rows.
+type lockable struct {
+	t      *testing.T
+	locked atomic.Bool
+	fails  bool // while it is locked, it returns errors instead of blocking
+
+	mu       sync.Mutex
+	attempts map[string][]measure
+	done     map[string]bool
+	outputs  [][]measure // in the order of their publication
+}
+
+func newLockable(t *testing.T, locked bool) *lockable {
+	s := &lockable{t: t, attempts: map[string][]measure{}, done: map[string]bool{}}
+	s.locked.Store(locked)
+	return s
+}
+
+func (*lockable) Roll() (int64, time.Duration) { return 1, 0 }
+
+func (s *lockable) Publish(ctx context.Context, id connectors.OutputID, b arrow.RecordBatch) error {
+	rows, err := sabot.Rows[measure](b)
+	if err != nil {
+		return sabot.Permanent(err)
+	}
+	s.mu.Lock()
+	if was, ok := s.attempts[id.String()]; ok && !slices.Equal(was, rows) {
+		s.t.Errorf("output %s had %d rows, and now has %d others", id, len(was), len(rows))
+	}
+	s.attempts[id.String()] = rows
+	s.mu.Unlock()
+	for s.locked.Load() {
+		if s.fails || ctx.Err() != nil {
+			return errors.New("the destination is locked")
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.done[id.String()] {
+		s.done[id.String()], s.outputs = true, append(s.outputs, rows)
+	}
+	return nil
+}
+
+func (s *lockable) published() [][]measure {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.outputs)
+}
+
+func (s *lockable) rows() []measure { return slices.Concat(s.published()...) }
+
+// checkCounts checks that each meter has counted from 1 to n once, and in order if that is required.
+func (s *lockable) checkCounts(n int64, ordered bool) {
+	s.t.Helper()
+	values := map[string][]int64{}
+	for _, m := range s.rows() {
+		values[m.Meter] = append(values[m.Meter], m.Value)
+	}
+	for split := range meterSplits {
+		got := values[countingMeter(split, 0).Meter]
+		if !ordered {
+			slices.Sort(got)
+		}
+		if int64(len(got)) != n || !slices.IsSorted(got) || int64(len(slices.Compact(got))) != n {
+			s.t.Errorf("meter %d has the values %v, want 1 to %d", split, got, n)
+		}
+	}
+}
+
+// orderedLog is a lockable like a topic.
+type orderedLog struct{ *lockable }
+
+func (orderedLog) Ordered() {}
+
+// keyedTable is a lockable like a table with a key.
+type keyedTable struct{ orderedLog }
+
+func (keyedTable) Transactional() bool { return true }
+func (keyedTable) UpsertKey() []string { return []string{"meter"} }
+
+// unmergeable is a sink whose outputs are full after any checkpoint, so that its backlog grows quickly.
+type unmergeable struct{ orderedLog }
+
+func (unmergeable) MergeRows() int64 { return 1 }
+
+// countingMeter gives each split one meter, whose values count from 1.
+func countingMeter(split, i int) measure {
+	return measure{time.Unix(int64(i), 0).UTC(), fmt.Sprint("m", split), int64(i + 1)}
+}
+
+// byMeterUnchanged shuffles rows, so that a rescale moves them to other ranges.
+func byMeterUnchanged(rows *sabot.Stream) *sabot.Stream {
+	return sabot.Process(rows.KeyBy("meter"), "pass", func(p *sabot.Proc[string, measure, measure]) {
+		p.OnRow(func(m measure) error { p.Emit(m); return nil })
+	})
+}
+
+func sectionsOf(m *pb.Manifest) int { return len(slices.Collect(checkpoint.Sections(m))) }
+
+// While one sink is locked, its checkpoints are merged, the manifest stays small, and another sink
+// keeps up, although workers die and keys move.
+func TestLockedSink(t *testing.T) {
+	tier.Integration(t)
+	const steps = 100
+	for name, sinkOf := range map[string]func(*lockable) connectors.Sink{
+		"unordered": func(s *lockable) connectors.Sink { return s },
+		"ordered":   func(s *lockable) connectors.Sink { return orderedLog{s} },
+		"keyed":     func(s *lockable) connectors.Sink { return keyedTable{orderedLog{s}} },
+		"failing":   func(s *lockable) connectors.Sink { return s },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				slow, other, here := newLockable(t, true), newLockable(t, false), new(atomic.Int64)
+				slow.fails = name == "failing"
+				c := newCluster(t, func() *sabot.Job {
+					job := sabot.NewJob("meters")
+					rows := byMeterUnchanged(job.Source("in", metering{of: countingMeter, here: here}))
+					rows.Sink("slow", sinkOf(slow))
+					rows.Sink("other", other)
+					return job
+				})
+				c.opt.Lanes = 1
+				leader, first := c.coordinator(), c.worker("a")
+				c.worker("b")
+				c.wait(leader, "both workers", func(m *pb.Manifest) bool { return len(m.Groups) == 2 })
+				for here.Load() < steps {
+					n := int(here.Add(1)) * meterSplits
+					tier.Wait(t, "the other sink", func() bool { return len(other.rows()) == n }, c.stuck)
+					switch here.Load() {
+					case 10:
+						c.worker("c")
+					case 20:
+						first.kill()
+					case 30:
+						leader.rescale(t.Context(), 12)
+					}
+				}
+				tier.Wait(t, "the status", func() bool {
+					return strings.Contains(leader.status(t.Context()), `sink "slow" is`)
+				})
+				if status := leader.status(t.Context()); strings.Contains(status, `sink "other"`) {
+					t.Errorf("the status blames the other sink: %s", status)
+				}
+				m := c.manifest()
+				if len(m.Outputs) > 8 || sectionsOf(m) > 70 || len(m.Objects) > 70 {
+					t.Errorf("the manifest has %d outputs, %d sections and %d objects",
+						len(m.Outputs), sectionsOf(m), len(m.Objects))
+				}
+				time.Sleep(time.Second)
+				if now := c.manifest(); now.Epoch != m.Epoch {
+					t.Errorf("the idle job took %d checkpoints while it waited", now.Epoch-m.Epoch)
+				}
+
+				slow.locked.Store(false)
+				c.wait(leader, "the publication", func(m *pb.Manifest) bool { return len(m.Outputs) == 0 })
+				other.checkCounts(steps, false)
+				if name != "keyed" {
+					slow.checkCounts(steps, name == "ordered")
+					return
+				}
+				outputs := slow.published()
+				last := outputs[len(outputs)-1]
+				outdated := func(m measure) bool { return m.Value != steps }
+				if len(outputs) != 2 || len(last) != meterSplits || slices.ContainsFunc(last, outdated) {
+					t.Errorf("the sink got %d outputs, and the last one has %v", len(outputs), last)
+				}
+			})
+		})
+	}
+}
+
+// Short runs keep extending the same output while a sink is down.
+func TestSinkDownInShortRuns(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		const runs = 40
+		slow, other, here, bucket := newLockable(t, true), newLockable(t, false), new(atomic.Int64), mem.New()
+		invoke := func(lanes int) Result {
+			job := sabot.NewJob("meters")
+			rows := byMeterUnchanged(job.Source("in", metering{of: countingMeter, here: here}))
+			rows.Sink("slow", orderedLog{slow})
+			rows.Sink("other", other)
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
+			res, err := Invoke(ctx, job, Options{Store: bucket, Lanes: lanes, Partitions: 6})
+			if ctx.Err() != nil || (err != nil && sabot.KindOf(err) != sabot.Retry) {
+				t.Fatalf("the invocation ended with %v, %v", err, ctx.Err())
+			}
+			return res
+		}
+		var res Result
+		for i := range runs {
+			here.Add(1)
+			res = invoke(1 + i%3)
+			other.checkCounts(here.Load(), false)
+		}
+		if got := slices.Collect(maps.Keys(res.SlowSinks)); !slices.Equal(got, []string{"slow"}) {
+			t.Errorf("the slow sinks are %q", got)
+		}
+		m, _, err := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("meters")}.Read(t.Context())
+		if err != nil || len(m.Outputs) > 6 || sectionsOf(m) > 45 {
+			t.Errorf("the manifest has %d outputs and %d sections (%v)", len(m.GetOutputs()), sectionsOf(m), err)
+		}
+		slow.locked.Store(false)
+		if res = invoke(2); len(res.Waiting) > 0 || len(res.SlowSinks) > 0 {
+			t.Errorf("rows are still waiting: %v, %v", res.Waiting, res.SlowSinks)
+		}
+		slow.checkCounts(runs, true)
+	})
+}
+
+// A sink at the bound of its backlog pauses its own source only. The job still takes savepoints and
+// stops, and it finishes once the sink is back.
+func TestBackpressureOfASink(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		const total = 120
+		slow, other, here := newLockable(t, true), newLockable(t, false), new(atomic.Int64)
+		c := newCluster(t, func() *sabot.Job {
+			job := sabot.NewJob("meters")
+			source := metering{of: countingMeter, here: here, rows: total}
+			rows := byMeterUnchanged(job.Source("feeds", source, sabot.EventTime("at")))
+			rows.Sink("slow", unmergeable{orderedLog{slow}})
+			job.Source("unrelated", source, sabot.EventTime("at")).Sink("other", other)
+			return job
+		})
+		leader := c.coordinator()
+		c.worker("a")
+		c.worker("b")
+		advanceTo := func(step int64) {
+			for here.Load() < step {
+				n := int(here.Add(1)) * meterSplits
+				tier.Wait(t, "the other sink", func() bool { return len(other.rows()) == n }, c.stuck)
+			}
+		}
+		advanceTo(100)
+		paused := checkpoint.RowsInto(c.manifest(), "slow")
+		status := leader.status(t.Context())
+		if paused > 80*meterSplits || !strings.Contains(status, "sources are paused") {
+			t.Errorf("the sink has a backlog of %d rows, and the status is %s", paused, status)
+		}
+
+		err := leader.driver.Load().Do(t.Context(), func(m *coord.Machine, now time.Time) {
+			if err := m.StopWithSavepoint("a1", "paused", false, now, now.Add(time.Minute)); err != nil {
+				t.Error(err)
+			}
+		})
+		<-leader.ended
+		if err != nil || leader.err != nil || checkpoint.PinOf(c.manifest(), "a1") == nil {
+			t.Fatalf("the stop ended with %v, %v, and the pins %v", err, leader.err, c.manifest().Pins)
+		}
+		leader = c.coordinator()
+		c.worker("c")
+		advanceTo(total)
+		if now := checkpoint.RowsInto(c.manifest(), "slow"); now != paused {
+			t.Errorf("the paused source went from %d to %d rows", paused, now)
+		}
+
+		slow.locked.Store(false)
+		<-leader.ended
+		if leader.err != nil || !leader.res.Finished {
+			t.Fatalf("the job ended with %v: %s", leader.err, c.stuck())
+		}
+		slow.checkCounts(total, true)
+		c.fsck()
+	})
+}
+
+// blockedLog is a commitLog whose outputs are full after any checkpoint, and which blocks until it is
+// released.
+type blockedLog struct {
+	commitLog
+	released chan struct{}
+}
+
+func (*blockedLog) MergeRows() int64 { return 1 }
+
+func (s *blockedLog) Publish(ctx context.Context, id connectors.OutputID, rows arrow.RecordBatch) error {
+	select {
+	case <-s.released:
+		return s.commitLog.Publish(ctx, id, rows)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// A source pauses between two transactions, so that other sinks get all rows that it has read.
+func TestBackpressureAwaitsTheEndOfATransaction(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		source := tripleLog{available: new(atomic.Int64)}
+		slow, other := &blockedLog{released: make(chan struct{})}, &commitLog{}
+		c := newCluster(t, func() *sabot.Job {
+			job := sabot.NewJob("meters")
+			rows := job.Source("in", source)
+			rows.Sink("slow", slow)
+			rows.Sink("other", other)
+			return job
+		})
+		leader := c.coordinator()
+		c.worker("a")
+		read := func(m *pb.Manifest) bool { return checkpoint.RowsInto(m, "other") == source.available.Load() }
+		for len(checkpoint.Congested(c.manifest())) == 0 {
+			source.available.Add(3)
+			c.wait(leader, "a transaction", read)
+		}
+		// The source was empty when it was paused, so it reads on until it finds rows.
+		for range 3 {
+			source.available.Add(1)
+			c.wait(leader, "a part of the transaction", read)
+		}
+		paused := source.available.Load()
+		source.available.Add(30)
+		time.Sleep(5 * time.Second)
+		m := c.manifest()
+		waits := slices.ContainsFunc(m.Outputs, func(o *pb.Output) bool { return o.Sink == "other" })
+		if n := checkpoint.RowsInto(m, "other"); n != paused || waits {
+			t.Errorf("the source has paused after %d rows, want %d: %s", n, paused, c.stuck())
+		}
+		close(slow.released)
+		c.wait(leader, "the rest", func(m *pb.Manifest) bool { return read(m) && len(m.Outputs) == 0 })
+		for _, commit := range slow.commits {
+			if len(strings.Fields(commit))%3 != 0 {
+				t.Errorf("the sink committed %s", commit)
+			}
+		}
+	})
+}
+
+// A savepoint closes a merging output. Otherwise a restore would publish its rows again, under a new id.
+func TestSavepointBehindASlowSink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow, here := newLockable(t, true), new(atomic.Int64)
+		c := newCluster(t, func() *sabot.Job {
+			job := sabot.NewJob("meters")
+			job.Source("in", metering{of: countingMeter, here: here}).Sink("slow", orderedLog{slow})
+			return job
+		})
+		leader := c.coordinator()
+		c.worker("a")
+		for range 3 {
+			n := here.Add(1) * meterSplits
+			c.wait(leader, "a checkpoint", func(m *pb.Manifest) bool { return checkpoint.RowsRead(m) == n })
+		}
+		if !slices.ContainsFunc(c.manifest().Outputs, checkpoint.Merging) {
+			t.Fatalf("no output is merging: %s", c.stuck())
+		}
+		err := leader.driver.Load().Do(t.Context(), func(m *coord.Machine, now time.Time) {
+			if err := m.Savepoint("a1", "behind", now); err != nil {
+				t.Error(err)
+			}
+		})
+		c.wait(leader, "the savepoint", func(m *pb.Manifest) bool { return checkpoint.PinOf(m, "a1").GetWritten() })
+		if err != nil || slices.ContainsFunc(c.manifest().Outputs, checkpoint.Merging) {
+			t.Errorf("an output is still merging (%v): %s", err, c.stuck())
+		}
+		slow.locked.Store(false)
+		c.wait(leader, "the publication", func(m *pb.Manifest) bool { return len(m.Outputs) == 0 })
+		slow.checkCounts(3, true)
+	})
+}
