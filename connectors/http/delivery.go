@@ -22,6 +22,11 @@ type delivery struct {
 	encoder formats.Encoder
 	reject  connectors.RejectFunc // nil: a rejected row is an error
 
+	// accepted counts the requests that this or an earlier attempt has delivered. Without it, a
+	// receiver that fails now and then might never get the end of a large output.
+	accepted *int
+	refused  bool // the receiver has rejected a row
+
 	offset   int // rows in earlier batches
 	part     int // number of the next request
 	messages formats.Messages
@@ -75,7 +80,14 @@ func (d *delivery) flush(ctx context.Context) error {
 	defer d.reset()
 	key := fmt.Sprintf("%s-%d", d.id, d.part)
 	d.part++
-	return d.send(ctx, key, 0, len(d.origins))
+	if d.part <= *d.accepted {
+		return nil
+	}
+	err := d.send(ctx, key, 0, len(d.origins))
+	if err == nil && !d.refused { // the engine counts the rejected rows of the last attempt only
+		*d.accepted = d.part
+	}
+	return err
 }
 
 func (d *delivery) reset() {
@@ -95,6 +107,7 @@ func (d *delivery) send(ctx context.Context, key string, from, to int) error {
 		return err
 	}
 	if o := d.origins[from]; to-from == 1 {
+		d.refused = true
 		return d.reject(ctx, o.batch, o.offset, connectors.Refusal{Row: o.row, Reason: err.Error()})
 	}
 	middle := (from + to) / 2

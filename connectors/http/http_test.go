@@ -239,6 +239,41 @@ func TestSink(t *testing.T) {
 	})
 }
 
+// A receiver that fails every third request still gets a large output, because a retry skips the
+// requests that it has accepted.
+func TestRetryContinuesAnOutput(t *testing.T) {
+	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
+	rows := strings.NewReader(`[{"n":1},{"n":2},{"n":3},{"n":4},{"n":5}]`)
+	rec, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, rows)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer rec.Release()
+	var mu sync.Mutex
+	requests, got := 0, ""
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		requests++
+		body, err := io.ReadAll(r.Body)
+		if err != nil || requests%3 == 0 {
+			w.WriteHeader(http.StatusTooManyRequests)
+			return
+		}
+		got += strings.TrimSpace(string(body))
+	}))
+	defer server.Close()
+	ctx, sink := connectors.WithProgress(t.Context()), sabothttp.Sink{URL: server.URL, Rows: 1}
+	for range 3 {
+		err = sink.Publish(ctx, connectors.OutputID{Number: 1}, rec)
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	if want := `{"n":1}{"n":2}{"n":3}{"n":4}{"n":5}`; err != nil || got != want {
+		t.Errorf("after three attempts, the receiver has %s (%v), want %s", got, err, want)
+	}
+}
+
 // An answer decides whether a request is sent again. No error shows a secret.
 func TestAnswers(t *testing.T) {
 	rec, _, err := array.RecordFromJSON(memory.DefaultAllocator, arrow.NewSchema([]arrow.Field{

@@ -87,6 +87,9 @@ func (s Sink) Relocatable() {}
 // Roll implements connectors.Roller. It rolls at every checkpoint, for low latency.
 func (s Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
+// MergeRows implements connectors.MergeLimiter. A merged output takes about 250 requests.
+func (s Sink) MergeRows() int64 { return 250 * int64(s.rows()) }
+
 // Check implements connectors.Checker. It sends nothing.
 func (s Sink) Check(ctx context.Context, _ connectors.Env, rows *arrow.Schema) error {
 	var bad []error
@@ -171,7 +174,7 @@ func (s Sink) PublishOrReject(ctx context.Context, id connectors.OutputID, rows 
 	if err != nil {
 		return err
 	}
-	d := &delivery{sink: s, id: id, token: token, encoder: encoder, reject: reject}
+	d := &delivery{sink: s, id: id, token: token, encoder: encoder, reject: reject, accepted: connectors.Progress(ctx)}
 	defer d.reset()
 	for rows.Next() {
 		if err := d.add(ctx, rows.RecordBatch()); err != nil {

@@ -60,6 +60,9 @@ func (s *Sink) Ordered() {}
 // Roll implements connectors.Roller. It rolls at every checkpoint, for low latency.
 func (s *Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
+// MergeRows implements connectors.MergeLimiter. One shard takes 1,000 records per second.
+func (s *Sink) MergeRows() int64 { return 20_000 }
+
 func (s *Sink) format() formats.Format { return messaging.OrJSON(s.Format) }
 
 // schema returns the columns of the messages.
