@@ -161,7 +161,7 @@ func (f *function) process(ctx context.Context, pushed *connectors.Inbox) (Reply
 	job := f.job()
 	res, err := f.contend(ctx, job, pushed)
 	reply := replyOf(res)
-	if err := cmp.Or(err, reply.record(os.Stdout, cmp.Or(f.opt.As, job.Name()), err)); err != nil {
+	if err := cmp.Or(err, reply.record(os.Stdout, cmp.Or(f.opt.As, job.Name()), res.SlowSinks, err)); err != nil {
 		return Reply{}, reported(err)
 	}
 	if pushed.Lost() {

@@ -1,6 +1,7 @@
 package lambda
 
 import (
+	"errors"
 	"io"
 	"time"
 
@@ -27,6 +28,9 @@ type Reply struct {
 	StalledSeconds float64 `json:"stalled_seconds"`
 	// WaitingRows counts committed rows that a later invocation will publish.
 	WaitingRows int64 `json:"waiting_rows,omitempty"`
+	// SlowSink names the sink that is furthest behind, if any, and SinkDelaySeconds is its delay.
+	SlowSink         string  `json:"slow_sink,omitempty"`
+	SinkDelaySeconds float64 `json:"sink_delay_seconds,omitempty"`
 	// Warnings describes the input that is missing from the results, see run.Result.Warnings.
 	Warnings string `json:"warnings,omitempty"`
 
@@ -45,6 +49,12 @@ func replyOf(res run.Result) Reply {
 	if res.TaskError != nil {
 		taskError = secret.Redact(res.TaskError.Error())
 	}
+	slowest := ""
+	for sink, delay := range res.SlowSinks {
+		if slowest == "" || delay > res.SlowSinks[slowest] {
+			slowest = sink
+		}
+	}
 	return Reply{
 		WaitingRows: waiting,
 		Rows:        res.RowsRead,
@@ -62,6 +72,9 @@ func replyOf(res run.Result) Reply {
 		StalledSeconds: res.Stalled.Seconds(),
 		Warnings:       res.Warnings(),
 
+		SlowSink:         slowest,
+		SinkDelaySeconds: res.SlowSinks[slowest].Seconds(),
+
 		Tasks:     res.Tasks,
 		Workers:   res.Workers,
 		TaskError: taskError,
@@ -70,14 +83,18 @@ func replyOf(res run.Result) Reply {
 
 // record logs the reply and the invocation's error, if any, in CloudWatch's embedded metric format.
 // An invocation that lost the job to another process reports metrics only if it committed dropped rows.
-func (r Reply) record(to io.Writer, job string, failure error) error {
+func (r Reply) record(to io.Writer, job string, slowSinks map[string]time.Duration, failure error) error {
 	var metrics []cloudwatch.Metric
+	if r.Why == run.InvocationBusy {
+		slowSinks = nil // another process is publishing
+	}
 	if r.Why != run.InvocationBusy || r.NewDeadLetters+r.NewLateRows > 0 {
 		metrics = cloudwatch.Health{
 			DeadLetters:   r.NewDeadLetters,
 			LateRows:      r.NewLateRows,
 			FilesSetAside: r.FilesSetAside,
 			Failed:        failure != nil,
+			SlowSinks:     slowSinks,
 			Stalled:       time.Duration(r.StalledSeconds * float64(time.Second)),
 		}.Metrics()
 	}
@@ -107,5 +124,8 @@ func (r Reply) record(to io.Writer, job string, failure error) error {
 	if failure != nil {
 		fields["error"] = secret.Redact(failure.Error())
 	}
-	return cloudwatch.Write(to, job, time.Now(), fields, metrics...)
+	now := time.Now()
+	return errors.Join(
+		cloudwatch.Write(to, job, now, fields, metrics...),
+		cloudwatch.WriteSlowSinks(to, job, now, slowSinks))
 }

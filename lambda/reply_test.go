@@ -2,8 +2,10 @@ package lambda
 
 import (
 	"encoding/json"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot/run"
 )
@@ -15,7 +17,7 @@ func TestReplyReportsDroppedRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log strings.Builder
-	if err := reply.record(&log, "job", nil); err != nil {
+	if err := reply.record(&log, "job", nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
@@ -23,6 +25,28 @@ func TestReplyReportsDroppedRows(t *testing.T) {
 	} {
 		if !strings.Contains(string(body), want) || !strings.Contains(log.String(), want) {
 			t.Errorf("the reply or the log lacks %s:\n%s\n%s", want, body, &log)
+		}
+	}
+}
+
+func TestReplyNamesSlowSinks(t *testing.T) {
+	slow := map[string]time.Duration{"lake": time.Minute, "table": time.Hour}
+	reply := replyOf(run.Result{SlowSinks: slow})
+	if reply.SlowSink != "table" || reply.SinkDelaySeconds != 3600 {
+		t.Errorf("the reply is %+v", reply)
+	}
+	var log strings.Builder
+	if err := reply.record(&log, "job", slow, nil); err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.Split(strings.TrimSpace(log.String()), "\n")
+	for i, want := range []string{
+		`"SinkDelaySeconds":3600.*"Dimensions":\[\["Job"\]\]`,
+		`"Sink":"lake","SinkDelaySeconds":60.*"Dimensions":\[\["Job","Sink"\]\]`,
+		`"Sink":"table","SinkDelaySeconds":3600.*"Dimensions":\[\["Job","Sink"\]\]`,
+	} {
+		if len(lines) != 3 || !regexp.MustCompile(want).MatchString(lines[i]) {
+			t.Fatalf("line %d does not match %s:\n%s", i, want, &log)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package run
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -24,11 +25,17 @@ func (r *jobProcess) reportMetrics(ctx context.Context, d *coord.Driver) {
 			h.DeadLetters, h.LateRows, h.FilesSetAside = res.Dead-last.Dead, res.Late-last.Late, res.FilesSetAside
 			last = res
 		}
+		if st, err := statusOf(d); err == nil { // fails once the driver has returned
+			h.SlowSinks = slowSinks(st.Backlogs)
+		}
 		metrics := h.Metrics()
 		if s, ok := r.scale.decision(); ok {
 			metrics = append(metrics, scalingMetrics(s)...)
 		}
-		if err := cloudwatch.Write(r.opt.metrics, r.plan.Job, now, nil, metrics...); err != nil {
+		err := errors.Join(
+			cloudwatch.Write(r.opt.metrics, r.plan.Job, now, nil, metrics...),
+			cloudwatch.WriteSlowSinks(r.opt.metrics, r.plan.Job, now, h.SlowSinks))
+		if err != nil {
 			r.opt.Log.Warn("could not report metrics", "error", err)
 		}
 	}

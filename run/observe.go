@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/coord"
@@ -195,6 +196,15 @@ func (r *jobProcess) coordinatorState(st coord.Status) *telemetry.Coordinator {
 	s.Failed, s.Stalled, s.Shuffled = r.monitor.Failing(), r.monitor.Stalled(), st.Shuffled
 	for source, l := range coord.LagOf(st.Splits) {
 		s.Lag[source] = telemetry.Lag(l)
+	}
+	s.Sinks = map[string]checkpoint.Backlog{}
+	for _, n := range st.Manifest.Described {
+		if n.Publishes {
+			s.Sinks[n.Name] = checkpoint.Backlog{} // or its metrics would vanish while it keeps up
+		}
+	}
+	for _, b := range st.Backlogs {
+		s.Sinks[b.Sink] = b
 	}
 	if r.scale != nil {
 		if d, ok := r.scale.decision(); ok {

@@ -73,6 +73,9 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 			orDash(sp.Watermark), text.Snip(sp.Position, 200, "...")})
 	}
 	t.Render()
+	for _, backlog := range s.SlowSinks {
+		fmt.Fprintln(w, "slow:", backlog)
+	}
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(w, "warning:", warning)
 	}

@@ -74,6 +74,17 @@ groups:
           description: The job's page shows the operator that limits it. More workers help if its lanes are busy.
           runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#lag
 
+      - alert: SabotSlowSink
+        expr: >-
+          max by (job_name, sink) (sabot_sink_delay_seconds) > 120
+          or max by (job_name, sink) (max_over_time(sabot_sink_congested[1m])) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Sink {{ $labels.sink }} of job {{ $labels.job_name }} does not keep up
+          description: Its destination is slow, locked or unreachable. sabot status shows the backlog, and whether sources are paused.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#slow-sink
+
       - alert: SabotNeedsWorkers
         expr: max by (job_name) (sabot_workers) < max by (job_name) (sabot_workers_wanted)
         for: 15m

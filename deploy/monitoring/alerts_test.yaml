@@ -34,6 +34,8 @@ tests:
       - {series: 'sabot_stuck{job_name="outage"}', values: 0x19 1}
       - {series: 'sabot_rows_lost_total{job_name="lost"}', values: 0x15 3x5}
       - {series: 'sabot_lag_seconds{job_name="lag", source="s"}', values: 400x20}
+      - {series: 'sabot_sink_delay_seconds{job_name="sink", sink="out"}', values: 0+60x20}
+      - {series: 'sabot_sink_congested{job_name="congested", sink="out"}', values: 1x20}
       - {series: 'sabot_workers{job_name="workers"}', values: 1x20}
       - {series: 'sabot_workers_wanted{job_name="workers"}', values: 2x20}
       - {series: 'sabot_dead_letters_total{job_name="dead"}', values: 0x15 1x5}
@@ -52,6 +54,8 @@ tests:
           - {labels: '{alertname="SabotBucketFails", job_name="outage"}', value: 1}
           - {labels: '{alertname="SabotRowsLost", job_name="lost"}', value: 1}
           - {labels: '{alertname="SabotLags", job_name="lag"}', value: 1}
+          - {labels: '{alertname="SabotSlowSink", job_name="sink"}', value: 1}
+          - {labels: '{alertname="SabotSlowSink", job_name="congested"}', value: 1}
           - {labels: '{alertname="SabotNeedsWorkers", job_name="workers"}', value: 1}
           - {labels: '{alertname="SabotDeadLetters", job_name="dead"}', value: 1}
           - {labels: '{alertname="SabotLateRows", job_name="late"}', value: 1}

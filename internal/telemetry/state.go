@@ -21,13 +21,14 @@ type State struct {
 
 // Coordinator is the leader's view of all workers.
 type Coordinator struct {
-	Workers  int            // number of connected workers
-	Wanted   int            // number of workers that the job needs; 0: unknown
-	Stuck    int            // number of reasons why the job makes no progress
-	Lag      map[string]Lag // lag of each source
-	Failed   bool           // the job or a worker has failed within the last minute
-	Stalled  time.Duration  // age of uncommitted work
-	Shuffled int64          // bytes of shuffle objects that some reader has not consumed
+	Workers  int                           // number of connected workers
+	Wanted   int                           // number of workers that the job needs; 0: unknown
+	Stuck    int                           // number of reasons why the job makes no progress
+	Lag      map[string]Lag                // lag of each source
+	Failed   bool                          // the job or a worker has failed within the last minute
+	Stalled  time.Duration                 // age of uncommitted work
+	Sinks    map[string]checkpoint.Backlog // of every committed sink
+	Shuffled int64                         // bytes of shuffle objects that some reader has not consumed
 }
 
 // Lag is the unread input of a source. Negative values are unknown and not exported.
@@ -117,6 +118,16 @@ func (g scrape) coordinator(s *Coordinator) {
 	}
 	for source, l := range s.Lag {
 		g.lag("lag", source, l)
+	}
+	for sink, b := range s.Sinks {
+		congested := 0.0
+		if b.Congested {
+			congested = 1
+		}
+		g.emitFor("sink", sink, gauge, "sink_delay_seconds", "Time that committed rows have waited for a sink.",
+			b.Delay.Seconds())
+		g.emitFor("sink", sink, gauge, "sink_backlog_rows", "Committed rows that wait for a sink.", float64(b.Rows))
+		g.emitFor("sink", sink, gauge, "sink_congested", "1 while the backlog of a sink pauses its sources.", congested)
 	}
 }
 

@@ -37,6 +37,7 @@ func TestNamesStay(t *testing.T) {
 		Lanes: []*pb.LaneLoad{{Stage: 0, Busy: 1},
 			{Stage: 1, Lo: 0, Hi: 10, Full: 0.5, HasWatermark: true, WatermarkUs: 1}, {Stage: 1, Lo: 10, Hi: 20}}}
 	coordinator := &Coordinator{Workers: 2, Wanted: 3, Lag: map[string]Lag{"s": {1, 2, time.Second}}}
+	coordinator.Sinks = map[string]checkpoint.Backlog{"out": {}}
 	worker := &Worker{In: map[string]Flow{"s": {1, 2}}, Out: map[string]Flow{"out": {1, 2}}, Load: load}
 	seen := map[string]bool{}
 	for name, state := range map[string]State{"coordinator": {Manifest: manifest, Coordinator: coordinator},
@@ -71,6 +72,9 @@ func TestNamesStay(t *testing.T) {
 		`sabot_storage_operations_total{job_name="job",op="put_if",outcome="precondition"}`,
 		`sabot_storage_seconds_count{job_name="job",op="put_if"}`,
 		`sabot_storage_seconds_sum{job_name="job",op="put_if"}`,
+		`sabot_sink_delay_seconds{job_name="job",sink="out"}`,
+		`sabot_sink_backlog_rows{job_name="job",sink="out"}`,
+		`sabot_sink_congested{job_name="job",sink="out"}`,
 		`sabot_worker_queue_ratio{job_name="job",stage="1"}`,
 		`sabot_worker_source_rows_total{job_name="job",source="s"}`,
 		`sabot_worker_source_bytes_total{job_name="job",source="s"}`,

@@ -66,6 +66,9 @@ func (s *Server) addFailures(ctx context.Context, j *jobSnapshot) {
 	case !j.live:
 		j.status.Problems = append(j.status.Problems, err.Error())
 	}
+	if !j.live { // as on Lambda; otherwise the coordinator names the slow sinks
+		j.status.Problems = append(j.status.Problems, checkpoint.Summarize(j.manifest).SlowSinks...)
+	}
 }
 
 func (s *Server) job(r *http.Request) (any, error) {

@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"time"
 )
 
-// namespace contains all metrics. Their only dimension is the job name.
+// namespace contains all metrics. Their dimension is the job name, and for WriteSlowSinks also the sink.
 const namespace = "Sabot"
 
 // Metric is one data point. Unit is a CloudWatch unit, such as Seconds.
@@ -24,18 +25,38 @@ type Health struct {
 	DeadLetters, LateRows int64 // new since the last report
 	FilesSetAside         int   // current
 	Failed                bool
-	Stalled               time.Duration // age of uncommitted work
+	Stalled               time.Duration            // age of uncommitted work
+	SlowSinks             map[string]time.Duration // the delay of each slow sink
 }
 
 // Metrics returns a data point for each field.
 func (h Health) Metrics() []Metric {
+	var slowest time.Duration
+	for _, delay := range h.SlowSinks {
+		slowest = max(slowest, delay)
+	}
 	return []Metric{
 		{"DeadLetters", "Count", float64(h.DeadLetters)},
 		{"LateRows", "Count", float64(h.LateRows)},
 		{"FilesSetAside", "Count", float64(h.FilesSetAside)},
 		{"StalledSeconds", "Seconds", h.Stalled.Seconds()},
+		sinkDelay(slowest),
 		Failed(h.Failed),
 	}
+}
+
+func sinkDelay(d time.Duration) Metric { return Metric{"SinkDelaySeconds", "Seconds", d.Seconds()} }
+
+// WriteSlowSinks writes a line with the delay of each sink, under the dimensions Job and Sink. Every
+// series is billed, so callers pass only the sinks that are slow.
+func WriteSlowSinks(to io.Writer, job string, now time.Time, delays map[string]time.Duration) error {
+	for _, sink := range slices.Sorted(maps.Keys(delays)) {
+		fields := map[string]any{"Sink": sink}
+		if err := write(to, job, now, []string{"Job", "Sink"}, fields, sinkDelay(delays[sink])); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Failed returns the data point that reports whether the job has failed.
@@ -48,6 +69,12 @@ func Failed(failed bool) Metric {
 
 // Write writes a job's metrics and any additional log fields as one JSON line.
 func Write(to io.Writer, job string, now time.Time, fields map[string]any, metrics ...Metric) error {
+	return write(to, job, now, []string{"Job"}, fields, metrics...)
+}
+
+func write(
+	to io.Writer, job string, now time.Time, dimensions []string, fields map[string]any, metrics ...Metric,
+) error {
 	line := map[string]any{"Job": job}
 	maps.Copy(line, fields)
 	units := make([]map[string]string, len(metrics))
@@ -60,7 +87,7 @@ func Write(to io.Writer, job string, now time.Time, fields map[string]any, metri
 			"Timestamp": now.UnixMilli(),
 			"CloudWatchMetrics": []any{map[string]any{
 				"Namespace":  namespace,
-				"Dimensions": [][]string{{"Job"}},
+				"Dimensions": [][]string{dimensions},
 				"Metrics":    units,
 			}},
 		}

@@ -13,6 +13,7 @@ locals {
   alarms = {
     lag             = { metric = "LagSeconds", statistic = "Maximum", text = "is behind its input" }
     stalled         = { metric = "StalledSeconds", statistic = "Maximum", text = "is not committing its work" }
+    slow-sink       = { metric = "SinkDelaySeconds", statistic = "Maximum", text = "has a slow sink, which the field Sink of its log names" }
     failed          = { metric = "Failed", statistic = "Maximum", text = "has failed" }
     dead-letters    = { metric = "DeadLetters", statistic = "Sum", text = "has rejected records" }
     late-rows       = { metric = "LateRows", statistic = "Sum", text = "has dropped late rows" }
@@ -36,6 +37,24 @@ resource "aws_cloudwatch_metric_alarm" "job" {
   alarm_actions       = var.alarms.actions
   ok_actions          = var.alarms.actions
 
-  # A job that stops reporting raises one alarm instead of six.
+  # A job that stops reporting raises one alarm instead of seven.
   treat_missing_data = each.key == "stalled" && var.always_running ? "breaching" : "notBreaching"
+}
+
+# The job reports this series only while the sink is slow.
+resource "aws_cloudwatch_metric_alarm" "sink" {
+  for_each            = { for sink in var.alarms.sinks : sink => sink if var.alarms.slow_sink > 0 }
+  alarm_name          = "sabot-${var.job}-slow-sink-${each.key}"
+  alarm_description   = "Sink ${each.key} of job ${var.job} does not keep up. See ${local.runbook}#slow-sink"
+  namespace           = "Sabot"
+  metric_name         = "SinkDelaySeconds"
+  dimensions          = { Job = var.job, Sink = each.key }
+  statistic           = "Maximum"
+  period              = var.period
+  evaluation_periods  = 1
+  comparison_operator = "GreaterThanOrEqualToThreshold"
+  threshold           = var.alarms.slow_sink
+  alarm_actions       = var.alarms.actions
+  ok_actions          = var.alarms.actions
+  treat_missing_data  = "notBreaching"
 }

@@ -18,6 +18,8 @@ variable "alarms" {
   type = object({
     lag             = number
     stalled         = number
+    slow_sink       = number
+    sinks           = optional(set(string), [])
     failed          = number
     dead_letters    = number
     late_rows       = number
