@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
 // If one input of a join has ended and the other has not, a killed job resumes and ends.
 func TestKilledBetweenEndsOfInputs(t *testing.T) {
+	tier.Integration(t)
 	type member struct{ ID, Team int64 }
 	type game struct{ Team, Points int64 }
 	job := func() *sabot.Job {

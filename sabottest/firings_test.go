@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
 // A sum over windows counts each of them once, with the result that late rows have corrected.
 func TestSumOfCorrectedWindows(t *testing.T) {
+	tier.Integration(t)
 	type total struct {
 		Ad string
 		N  int64

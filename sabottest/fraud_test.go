@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
@@ -54,6 +55,7 @@ var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 func after(s int) time.Time { return noon.Add(time.Duration(s) * time.Second) }
 
 func TestFraud(t *testing.T) {
+	tier.Integration(t)
 	job := func() *sabot.Job { return fraudJob(sabottest.Source[Tx](), sabottest.Sink[Alert]()) }
 	test := func(h *sabottest.Harness) {
 		sabottest.Feed(h, "tx",
@@ -112,6 +114,7 @@ func windowJob() *sabot.Job {
 }
 
 func TestHoppingWindowsWithLateness(t *testing.T) {
+	tier.Integration(t)
 	sabottest.CrashEverywhere(t, windowJob, wantWindows)
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
@@ -98,6 +99,7 @@ func handlesJob(byKey bool) func() *sabot.Job {
 }
 
 func TestHandles(t *testing.T) {
+	tier.Integration(t)
 	for name, byKey := range map[string]bool{"by row": false, "by key": true} {
 		t.Run(name, func(t *testing.T) { sabottest.CrashEverywhere(t, handlesJob(byKey), wantReports(byKey)) })
 	}

@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
 // With a memory limit so small that no state stays in memory, the state of every key is read back
 // for every batch. Results must be the same, wherever the job crashes.
 func TestStateLargerThanMemory(t *testing.T) {
+	tier.Integration(t)
 	t.Setenv("GOMEMLIMIT", "off")
 	for name, c := range map[string]struct {
 		job  func() *sabot.Job

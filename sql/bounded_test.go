@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -46,6 +47,7 @@ func randomRelation(r *rand.Rand, depth int) string {
 }
 
 func TestBoundedPlansEqualIncrementalPlans(t *testing.T) {
+	tier.Integration(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	values := []string{"null", "-9223372036854775807", "9223372036854775807", "16777217", "-1", "0", "1", "2", "3", "4"}
 	var setup strings.Builder
@@ -137,6 +139,7 @@ func (c *countdown) Err() error {
 
 // The limit turns growth into a failure: all rows that pass through would need many times as much.
 func TestViewsDoNotGrowUnderChurn(t *testing.T) {
+	tier.Integration(t)
 	s := Open(Options{Memory: 2 << 20}).Session()
 	sortedLines(t, s, `create table t as select i, 'row ' || i s from generate_series(1, 1000) i;
 		create materialized view joined as select a.s, b.i from t a left join t b on a.i = b.i + 1;

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 const ticks = `create table t (k text, at timestamp, v int); create table q (k text, at timestamp, price int);
@@ -51,6 +53,7 @@ func TestTimeConstructsOverTables(t *testing.T) {
 
 // At every moment, a view that reads the clock equals its query.
 func TestRowsComeAndGoWithTheClock(t *testing.T) {
+	tier.Integration(t)
 	start := time.Date(2026, 3, 28, 0, 0, 0, 0, time.UTC)
 	now, r := start, rand.New(rand.NewPCG(3, 4))
 	s := Open(Options{Now: func() time.Time { return now }}).Session()

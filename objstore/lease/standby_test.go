@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/lease"
@@ -163,6 +164,7 @@ func TestStandbyThatIsAnsweredTakesOver(t *testing.T) {
 // A live leader that cannot be reached any more keeps its job through the bucket. Once it can be
 // reached again, the standby stops writing to the bucket.
 func TestLeaderThatIsNotReached(t *testing.T) {
+	tier.Integration(t)
 	for _, state := range []int32{refuses, swallows, mute} {
 		for offset := range 6 {
 			synctest.Test(t, func(t *testing.T) {

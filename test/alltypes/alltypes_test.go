@@ -55,6 +55,7 @@ func TestEveryType(t *testing.T) {
 
 // Nested types of any shape behave like integers in the same order.
 func TestRandomNestedTypes(t *testing.T) {
+	tier.Integration(t)
 	const samples = 5
 	reference, seeds := runWithRestart(t, standIn(samples), true), uint64(3)
 	if tier.IsFull() {

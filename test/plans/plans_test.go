@@ -11,6 +11,7 @@ import (
 	"time"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -22,6 +23,7 @@ var (
 
 // Every commit of a job of relational operators shows the answer for the rows that the job has read up to then.
 func TestRandomPlans(t *testing.T) {
+	tier.Integration(t)
 	program := DuckDB(t)
 	t.Setenv("GOMEMLIMIT", "off") // small limits are for the state alone
 	Each(*firstPlan, *plans, func(seed uint64) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -19,6 +20,7 @@ var rulePlans = flag.Int("rule-plans", 4, "number of random plans for each plann
 // Each rule gives the same results when it is on and off, over random plans to which it applies.
 // Partial aggregation takes effect only between workers; run.TestRandomPlansInClusters toggles it there.
 func TestRulesPreserveResults(t *testing.T) {
+	tier.Integration(t)
 	t.Setenv("GOMEMLIMIT", "off") // small limits are for the state alone
 	seeds := map[string][]uint64{}
 	lacksPlans := func(rule string) bool { return len(seeds[rule]) < *rulePlans }

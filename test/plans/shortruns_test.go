@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -20,6 +21,7 @@ var shortRuns = flag.Int("short-runs", 24, "number of random plans that are divi
 
 // Many short runs give the results of one long run, or report late rows.
 func TestShortRuns(t *testing.T) {
+	tier.Integration(t)
 	t.Setenv("GOMEMLIMIT", "off") // small limits are for the state alone
 	var late atomic.Int64
 	Each(*firstPlan, *shortRuns, func(seed uint64) {
