@@ -107,7 +107,7 @@ func TestAutoscale(t *testing.T) {
 		if text, err := os.ReadFile(log.Name()); err != nil || c != 0 || !strings.Contains(string(text), "the job has ended") {
 			t.Errorf("autoscale exited with %d:\n%s", c, text)
 		}
-	case <-time.After(30 * time.Second):
+	case <-time.After(tier.Timeout):
 		t.Fatal("autoscale has not ended with its job")
 	}
 }

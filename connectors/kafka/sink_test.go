@@ -23,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var totals = arrow.NewSchema([]arrow.Field{
@@ -47,20 +48,54 @@ func records(t testing.TB, brokers []string, topic string) (out []*kgo.Record) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics(topic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.FetchMaxWait(50*time.Millisecond))
+		kgo.FetchMaxWait(50*time.Millisecond), kgo.KeepControlRecords())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	for quiet := 0; quiet < 2; quiet++ {
+	unread := lastOffsets(t, client, topic)
+	deadline := time.Now().Add(tier.Timeout)
+	// A real broker writes a transaction's markers shortly after the commit, so we also wait for silence.
+	for quiet := 0; quiet < 2 || len(unread) > 0; quiet++ {
+		if time.Now().After(deadline) {
+			t.Fatalf("topic %s has not been read up to the offsets %v", topic, unread)
+		}
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		fetches := client.PollFetches(ctx)
 		cancel()
-		if got := fetches.Records(); len(got) > 0 {
-			out, quiet = append(out, got...), 0
+		for _, r := range fetches.Records() {
+			quiet = 0
+			if r.Offset >= unread[r.Partition] {
+				delete(unread, r.Partition)
+			}
+			if !r.Attrs.IsControl() {
+				out = append(out, r)
+			}
 		}
 	}
 	return out
+}
+
+// lastOffsets returns the offset of the last record or marker in each partition of a topic. It omits
+// partitions that are empty, or whose end is hidden by an open transaction.
+func lastOffsets(t testing.TB, client *kgo.Client, topic string) map[int32]int64 {
+	t.Helper()
+	admin := kadm.NewClient(client)
+	ends, err := admin.ListEndOffsets(t.Context(), topic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stable, err := admin.ListCommittedOffsets(t.Context(), topic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := map[int32]int64{}
+	for partition, end := range ends[topic] {
+		if end.Offset > 0 && stable[topic][partition].Offset == end.Offset {
+			last[partition] = end.Offset - 1
+		}
+	}
+	return last
 }
 
 func TestSink(t *testing.T) {

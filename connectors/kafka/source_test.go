@@ -332,7 +332,7 @@ func TestCommittedOffsetsAreVisible(t *testing.T) {
 	readers, _ := open(t, kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Schema: orders})
 	_, at := ids(t, readers["orders/0"], 10)
 	readers["orders/0"].(connectors.CommitListener).Committed(at)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
 	defer cancel()
 	if _, err := c.WaitGroupInfo(ctx, "sabot-job", func(g *kfake.GroupInfo) bool {
 		return g != nil && g.Commits["orders"][0].Offset == 10

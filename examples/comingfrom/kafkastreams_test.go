@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -47,7 +46,7 @@ func TestSQLOnTopics(t *testing.T) {
 
 	// The topic may also have intermediate totals, so read until it agrees with the page.
 	want := p[slices.IndexFunc(p, func(b block) bool { return b.name == "totals.latest" })]
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
 	defer cancel()
 	client.AddConsumeTopics("totals")
 	latest, got := map[string]string{}, ""

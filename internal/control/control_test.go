@@ -105,7 +105,7 @@ func serve(t *testing.T, sec control.Security) running {
 
 func connect(t *testing.T, addr string, sec control.Security) (*control.Conn, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
 	defer cancel()
 	var c *control.Conn
 	var err error

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // leading returns the server of a coordinator that holds the leadership "mine".
@@ -51,7 +51,7 @@ func leading(t *testing.T, listen string, sec control.Security) (s *control.Serv
 
 func ask(t *testing.T, a *control.LeaderProbe, leadership string, addrs ...string) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
 	defer cancel()
 	return a.Probe(ctx, addrs, leadership, "standby")
 }
