@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -95,6 +96,7 @@ func (f *inbox) read() {
 // Files come, are deleted, and return under their old names. Each of them is read once, and the manifest
 // stays small.
 func TestArchive(t *testing.T) {
+	tier.Integration(t)
 	bucket := mem.New()
 	f := &inbox{
 		t:     t,

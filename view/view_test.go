@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	. "github.com/sabot-stream/sabot/view"
 )
@@ -110,6 +111,7 @@ func agrees(t *testing.T, all []reading, v *View) (stale bool) {
 // Views show exactly the rows that a job has read, whether they are opened, refreshed or moved back
 // while the job runs, stops, changes its partitions and ends.
 func TestAgainstBruteForce(t *testing.T) {
+	tier.Integration(t)
 	r := newRig(t, 3000)
 	r.opt.Rate = 2000 // so that there are enough checkpoints for compactions
 	r.until(400, nil)

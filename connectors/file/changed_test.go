@@ -122,6 +122,7 @@ const (
 // A file that is truncated or rewritten while it is read never looks complete, and no row of the
 // new version is returned.
 func TestChangedWhileRead(t *testing.T) {
+	tier.Integration(t)
 	files, others := numbered(t, manyRows, "x"), numbered(t, manyRows, "y")
 	for name, body := range files {
 		for change, do := range map[string]func(path string) error{

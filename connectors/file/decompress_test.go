@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // packers compress like the programs that use these extensions.
@@ -62,6 +63,7 @@ func TestCompressedConforms(t *testing.T) {
 // Reading resumes exactly at each position, even far into a compressed file. A truncated file is an
 // error.
 func TestCompressedFiles(t *testing.T) {
+	tier.Integration(t)
 	files := numbered(t, manyRows, "x")
 	for ext := range packers {
 		for _, name := range []string{"in.csv", "in.jsonl"} {

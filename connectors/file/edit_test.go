@@ -17,6 +17,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // follower polls and reads a source like the engine, with a manual clock.
@@ -157,6 +158,7 @@ func TestEditOfGrowingArrowStream(t *testing.T) {
 }
 
 func TestEditOfLargeGrowingLog(t *testing.T) {
+	tier.Integration(t)
 	const rows = 65 << 8
 	line := "1," + strings.Repeat("x", 4<<10) + "\n"
 	body := []byte("n,s\n" + strings.Repeat(line, rows))

@@ -24,6 +24,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/testutil/nestedtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var columnarFormats = []file.Format{file.Parquet, file.Arrow}
@@ -94,6 +95,7 @@ func oneColumn(t arrow.DataType) *arrow.Schema {
 }
 
 func TestNestedRoundTrip(t *testing.T) {
+	tier.Integration(t)
 	for seed := range uint64(12) {
 		g := nestedtest.New(seed)
 		in := g.Batch(g.Schema(3), 500)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // wanted is the predicate's column. A row passes if the value is 1.
@@ -69,6 +70,7 @@ func rowsFrom(t *testing.T, path string, at connectors.Position, predicate *conn
 // Selected rows are complete, even if the reader starts in the middle. The other rows are complete in the column that
 // decides.
 func TestParquetPredicatePushdown(t *testing.T) {
+	tier.Integration(t)
 	rng := rand.New(rand.NewPCG(5, 6))
 	for round := range 10 {
 		schema := schemaOf(round%2 == 0, append([]arrow.DataType{arrow.PrimitiveTypes.Int64}, canonical...)...)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var (
@@ -168,6 +169,7 @@ func TestJSONLConforms(t *testing.T) {
 
 // Records are longer than one read of the file, vary in size, and have bad records between them.
 func TestLongTextConforms(t *testing.T) {
+	tier.Integration(t)
 	var csv, jsonl strings.Builder
 	csv.WriteString("n,s\n")
 	for i := range 16 {

@@ -16,9 +16,11 @@ import (
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
 	"github.com/sabot-stream/sabot/internal/testutil/nestedtest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestRandomNestedRoundTrip(t *testing.T) {
+	tier.Integration(t)
 	server := registrytest.New(t)
 	for seed := range uint64(60) {
 		g := generator(seed)

@@ -28,6 +28,7 @@ import (
 
 // A new entry in the type table is covered without a change to this package.
 func TestEveryType(t *testing.T) {
+	tier.Integration(t)
 	references := map[int]results{} // by the number of samples
 	for _, d := range types.All() {
 		n := len(d.Samples)

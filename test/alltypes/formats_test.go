@@ -27,6 +27,7 @@ import (
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/protobuf"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/view"
@@ -191,6 +192,7 @@ func testParsersAgree(t *testing.T, d *types.Descriptor) {
 
 // Inference may be stricter than the parsers, but must never choose a type that rejects the value.
 func TestInferenceAgreesWithParsers(t *testing.T) {
+	tier.Integration(t)
 	path := filepath.Join(t.TempDir(), "in.csv")
 	for _, d := range types.All() {
 		for _, s := range d.Samples {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/view"
@@ -15,6 +16,7 @@ import (
 
 // A view returns exactly its input, with a scan and with a lookup of all keys.
 func TestViewsOfEveryType(t *testing.T) {
+	tier.Integration(t)
 	for _, d := range types.All() {
 		t.Run(d.Name, func(t *testing.T) {
 			t.Parallel()

@@ -15,6 +15,7 @@ import (
 // Each case reads three rows, changes the job, and expects the output for some more rows. It then
 // rolls back, unless a stored value no longer fits.
 func TestStateSurvivesChanges(t *testing.T) {
+	tier.Integration(t)
 	const (
 		bounds = "; z: {from: w, drop: [window_start, window_end]}"
 		all    = "aggregate: {a: sum(n), b: max(n), c: count(distinct n), d: 'arg_max(m, n)', e: avg(n)}}"
