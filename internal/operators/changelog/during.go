@@ -168,10 +168,31 @@ func (d *during) apply(slot uint32, row int32, hash uint64, sign int64, now base
 	}
 	entries.Touch(entry)
 	visible, copies := entries.Cols[visibleColumn].Ints[entry] == 1, &entries.Cols[d.rows.Copies].Ints[entry]
-	if *copies += sign; *copies == 0 {
+	*copies += sign
+	if *copies == 0 {
+		if !visible {
+			d.cancel(slot, entry, fromColumn)
+		}
+		d.cancel(slot, entry, untilColumn)
 		d.rows.Remove(slot, entry)
 	}
 	return visible
+}
+
+// cancel cancels the timer for a bound of a retracted row, unless another row of the key has the same bound.
+func (d *during) cancel(slot, entry uint32, bound uint8) {
+	entries := d.rows.Entries
+	bounds, copies := entries.Cols[bound].Ints, entries.Cols[d.rows.Copies].Ints
+	at := base.Time(bounds[entry])
+	if at == base.EndOfTime {
+		return
+	}
+	for other := range entries.Of(slot) {
+		if copies[other] != 0 && bounds[other] == bounds[entry] {
+			return
+		}
+	}
+	d.timers.Cancel(timers.Timer{At: at - 1, Slot: slot, ID: bound})
 }
 
 func (d *during) bound(i int, row int32, absent base.Time) base.Time {
