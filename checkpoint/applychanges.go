@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -42,6 +43,7 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 		f.applySweep()
 	}
 	manifest.Epoch, manifest.Checkpointed = all[0].r.Snapshot, true
+	settleFailures(manifest, partial, slices.ContainsFunc(all, func(f *applier) bool { return f.r.Behind }))
 	// Objects are renumbered last, when every reference is in place.
 	dropUnreferenced(manifest)
 }
@@ -210,18 +212,15 @@ func (f *applier) applyDead() {
 		return written[deadID{d.Snapshot, d.Index}]
 	})
 	// Checkpoint and index identify a section, so the index continues across the groups.
-	first := uint32(0)
-	for _, d := range f.manifest.DeadSections {
-		if d.Snapshot == f.r.Snapshot {
-			first = max(first, d.Index+1)
-		}
-	}
+	first := nextDeadIndex(f.manifest, f.r.Snapshot)
 	for _, d := range f.r.DeadSections {
 		f.manifest.DeadSections = append(f.manifest.DeadSections, &pb.DeadSection{
 			Section:  f.section(d.Section),
 			Snapshot: d.Snapshot,
 			Index:    first + d.Index,
 			Group:    f.group.Id,
+			Changes:  d.Changes,
+			Held:     d.Changes,
 			// The generation distinguishes successive groups with the same id.
 			Range: fmt.Sprintf("%d.g%d.%d", f.group.Id, f.manifest.Generation, d.Index),
 		})
@@ -246,6 +245,10 @@ func (f *applier) applyCounts() {
 		c.RowsOut += o.RowsOut
 		c.Late += o.Late
 		c.Dead += o.Dead
+		c.RowsGone += o.RowsGone
+		c.Replayed += o.Replayed
+		c.Reason = cmp.Or(o.Reason, c.Reason)
+		f.applyFailures(c, o.Failures.GetChanges())
 		if o.LatestUs != nil && (c.LatestUs == nil || *o.LatestUs > *c.LatestUs) {
 			c.LatestUs = proto.Int64(*o.LatestUs)
 		}

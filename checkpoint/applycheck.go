@@ -186,7 +186,7 @@ func (f *applier) checkCounts() error {
 		return errors.New("a count is negative")
 	}
 	for _, o := range f.r.Operators {
-		if o.RowsIn < 0 || o.RowsOut < 0 || o.Late < 0 || o.Dead < 0 ||
+		if o.RowsIn < 0 || o.RowsOut < 0 || o.Late < 0 || o.Dead < 0 || o.RowsGone < 0 || o.Replayed < 0 ||
 			slices.ContainsFunc(o.Unknown, func(u *pb.UnknownField) bool { return u.Records < 0 }) {
 			return fmt.Errorf("a count of operator %q is negative", o.Name)
 		}

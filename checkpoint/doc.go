@@ -9,6 +9,7 @@
 //	<job>/packs/<random>-<term>-<gen>.shuffle  rows on their way to other workers; never committed
 //	<job>/copies/<term>-<epoch>-<pin>          pinned manifests
 //	<job>/dead/<run>/<snapshot>-<index>.jsonl  dead letters, written after their commit
+//	<job>/repairs/<run>/<snapshot>-<index>.jsonl  dead letters whose rows have since been retracted
 //
 // # Committing a checkpoint
 //

@@ -21,6 +21,8 @@ type Summary struct {
 	RowsLate int64  `json:"rows_late"`
 	RowsDead int64  `json:"rows_dead"`
 	RowsLost int64  `json:"rows_lost,omitempty"` // deleted before they were read
+	// RowsFailing counts the current rows of changelogs on which an operator fails. RowsDead excludes them.
+	RowsFailing int64 `json:"rows_failing,omitempty"`
 	// Watermark is the result of the function Watermark.
 	Watermark      *string `json:"watermark"` // null: none yet
 	Ended          bool    `json:"ended"`     // all input has been read
@@ -87,6 +89,7 @@ func Summarize(manifest *pb.Manifest) *Summary {
 		RowsLate:    manifest.Late,
 		RowsDead:    manifest.Dead,
 		RowsLost:    manifest.Lost,
+		RowsFailing: FailingRows(manifest),
 		Ended:       manifest.Ended,
 		Finished:    manifest.FinishedUs != 0,
 		StartedAt:   Instant(manifest.StartedUs),

@@ -2,14 +2,17 @@ package checkpoint
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // upgradeTables converts the free-text table descriptions of old manifests to structured fields.
 func upgradeTables(manifest *pb.Manifest) {
 	for _, t := range manifest.Tables {
+		addInvalidColumn(t)
 		// This runs on every decode. A label marks a table that already has structured fields.
 		if t.Label != "" {
 			continue
@@ -44,6 +47,18 @@ func upgradeTables(manifest *pb.Manifest) {
 		for _, c := range t.Columns {
 			c.Meaning = ""
 		}
+	}
+}
+
+// InvalidColumn is the column in which the table of a normalize operator describes invalid values.
+const InvalidColumn = ":invalid"
+
+// addInvalidColumn adds InvalidColumn to a table that an earlier version has described without it.
+func addInvalidColumn(t *pb.Table) {
+	copies := slices.IndexFunc(t.Columns, func(c *pb.Column) bool { return c.Name == ":copies" })
+	if t.Kind == string(plan.KindNormalize) && copies > 0 && t.Columns[copies-1].Name != InvalidColumn {
+		column := &pb.Column{Name: InvalidColumn, Type: "binary", Nullable: true, Role: pb.Role_CONTENT}
+		t.Columns = slices.Insert(t.Columns, copies, column)
 	}
 }
 

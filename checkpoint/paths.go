@@ -131,6 +131,14 @@ func (p Paths) Dead(run string, snapshot uint64, index uint32) string {
 	return fmt.Sprintf("%s%010d-%04d.jsonl", p.DeadOf(run), snapshot, index)
 }
 
+// RepairsOf returns the common prefix of the keys of a run's repairs.
+func (p Paths) RepairsOf(run string) string { return p.job + "/repairs/" + run + "/" }
+
+// Repairs returns the key of the failures that ended in a snapshot. The index is as for Dead.
+func (p Paths) Repairs(run string, snapshot uint64, index uint32) string {
+	return fmt.Sprintf("%s%010d-%04d.jsonl", p.RepairsOf(run), snapshot, index)
+}
+
 // ListJobs returns the sorted names of the jobs in a bucket. It lists the whole bucket. Jobs that
 // have only ever failed to start are included.
 func ListJobs(ctx context.Context, bucket objstore.Bucket) ([]string, error) {

@@ -171,7 +171,7 @@ func (s *projection) sections() {
 	}
 	// A worker writes only its own dead letters and waits for no others, so they need no stubs.
 	for _, d := range s.manifest.DeadSections {
-		if d.Group == s.group {
+		if d.Group == s.group && !d.Held {
 			c := shallow(d)
 			c.Section = section(d.Section)
 			s.out.DeadSections = append(s.out.DeadSections, c)

@@ -88,9 +88,6 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 // undone returns the snapshots whose dead letters are void after a restore.
 func undone(current, copied *pb.Manifest, pin *pb.Pin) []*pb.SnapshotRange {
 	all := slices.Clone(current.Undone)
-	if current.Dead == 0 {
-		return all
-	}
 	for _, n := range pin.Unapplied {
 		all = append(all, &pb.SnapshotRange{First: n, Last: n})
 	}

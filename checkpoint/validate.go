@@ -172,7 +172,7 @@ func (v *validator) deadSections() error {
 	seen := map[deadID]bool{}
 	for _, d := range v.manifest.DeadSections {
 		id := deadID{d.Snapshot, d.Index}
-		if seen[id] {
+		if seen[id] && !d.Changes { // released changes share their id
 			return fmt.Errorf("dead letters %v are listed twice", id)
 		}
 		seen[id] = true

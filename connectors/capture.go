@@ -47,6 +47,9 @@ type CapturedTable struct {
 	// AtomicSnapshot makes the initial snapshot count as one transaction. It is set unless the job
 	// merely copies the table: a query over a part of a table has results that the table never had.
 	AtomicSnapshot bool
+	// KeepsInvalid is set if the job stores the rows. A row with a value outside its key that cannot be
+	// read is then a change as in WithInvalid. Otherwise it is a bad record, and deletes its key.
+	KeepsInvalid bool
 }
 
 // Unchanged stands for a large value that an update did not modify and the log does not repeat.

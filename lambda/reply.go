@@ -24,6 +24,7 @@ type Reply struct {
 	NewLateRows    int64 `json:"new_late_rows"`    // in this invocation
 	NewDeadLetters int64 `json:"new_dead_letters"` // in this invocation
 	FilesSetAside  int   `json:"files_set_aside"`  // currently skipped as unreadable
+	FailingRows    int64 `json:"failing_rows"`     // current rows of changelogs on which an operator fails
 	// StalledSeconds is how long invocations have been missing their final checkpoint.
 	StalledSeconds float64 `json:"stalled_seconds"`
 	// WaitingRows counts committed rows that a later invocation will publish.
@@ -69,6 +70,7 @@ func replyOf(res run.Result) Reply {
 		NewLateRows:    res.NewLate,
 		NewDeadLetters: res.NewDead,
 		FilesSetAside:  res.FilesSetAside,
+		FailingRows:    res.Failing,
 		StalledSeconds: res.Stalled.Seconds(),
 		Warnings:       res.Warnings(),
 
@@ -93,6 +95,7 @@ func (r Reply) record(to io.Writer, job string, slowSinks map[string]time.Durati
 			DeadLetters:   r.NewDeadLetters,
 			LateRows:      r.NewLateRows,
 			FilesSetAside: r.FilesSetAside,
+			FailingRows:   r.FailingRows,
 			Failed:        failure != nil,
 			SlowSinks:     slowSinks,
 			Stalled:       time.Duration(r.StalledSeconds * float64(time.Second)),

@@ -23,6 +23,7 @@ func (r *jobProcess) reportMetrics(ctx context.Context, d *coord.Driver) {
 		if manifest := d.Manifest(); manifest != nil {
 			res := resultOf(manifest)
 			h.DeadLetters, h.LateRows, h.FilesSetAside = res.Dead-last.Dead, res.Late-last.Late, res.FilesSetAside
+			h.FailingRows = res.Failing
 			last = res
 		}
 		if st, err := statusOf(d); err == nil { // fails once the driver has returned

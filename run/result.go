@@ -31,6 +31,7 @@ type Result struct {
 	Reopened bool
 	Dead     int64 // rows written to the dead letters
 	Replayed int64 // dead letters that a replay has since accepted
+	Failing  int64 // current rows of changelogs on which an operator fails; not part of Dead
 	Lost     int64 // rows known to have been deleted from a source before they were read
 	Started  time.Time
 	Ended    time.Time
@@ -82,7 +83,7 @@ func (r *jobProcess) result(manifest *pb.Manifest) Result {
 	if r.initial != nil && r.initial.Run == res.Run {
 		res.NewLate, res.NewDead = max(0, res.Late-r.initial.Late), max(0, res.Dead-r.initial.Dead)
 	}
-	if res.Dead > 0 {
+	if res.Dead+res.Failing > 0 {
 		res.DeadAt = r.deadLettersAt(res.Run)
 	}
 	return res
@@ -110,7 +111,7 @@ func resultOf(manifest *pb.Manifest) Result {
 	r := Result{Job: manifest.Job, Run: manifest.Run, Finished: manifest.FinishedUs != 0, Epoch: manifest.Epoch,
 		RowsRead: checkpoint.RowsRead(manifest), Late: manifest.Late,
 		Dead: manifest.Dead, Replayed: manifest.Replay.GetAccepted(), Lost: manifest.Lost,
-		Started: time.UnixMicro(manifest.StartedUs)}
+		Failing: checkpoint.FailingRows(manifest), Started: time.UnixMicro(manifest.StartedUs)}
 	r.InputWarnings, r.FilesSetAside = checkpoint.InputWarnings(manifest), checkpoint.FilesSetAside(manifest)
 	// Zero means unset, and must map to the zero time rather than to 1970.
 	if manifest.CommittedUs != 0 {
@@ -184,6 +185,10 @@ func (r Result) Warnings() string {
 	if left := r.Dead - r.Replayed; left > 0 {
 		fmt.Fprintf(&b, "The dead letters have %s%s, with reasons: %s\n",
 			plural(left, "bad record"), inThisRun(min(r.NewDead, left), left), r.DeadAt)
+	}
+	if r.Failing > 0 {
+		fmt.Fprintf(&b, "The job fails on %s, which the results omit until the input is corrected. "+
+			"The dead letters have the reasons: %s\n", plural(r.Failing, "current row"), r.DeadAt)
 	}
 	for _, s := range r.Sources {
 		b.WriteString(s.unknown())

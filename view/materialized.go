@@ -31,6 +31,8 @@ type Materialized struct {
 	Key    []arrow.Field // the columns by which rows can be looked up
 	// Rows is the number of stored rows. It includes old versions, and counts duplicates once.
 	Rows int64
+	// Omitted describes the input that is missing from the view because the job could not process it.
+	Omitted Omitted
 
 	view  *View
 	snap  *version
@@ -59,7 +61,7 @@ func (v *View) Materialized() (all []*Materialized, err error) {
 			key[i].Nullable = true
 		}
 		schema := connectors.WithTextualColumns(arrow.NewSchema(fields, nil), t.published.Textual)
-		all = append(all, &Materialized{t.published.Name, schema, key, sizes[t.Name].Rows, v, s, t})
+		all = append(all, &Materialized{t.published.Name, schema, key, sizes[t.Name].Rows, t.omitted, v, s, t})
 	}
 	return all, s.err
 }

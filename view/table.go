@@ -44,6 +44,7 @@ type table struct {
 
 	published *plan.ViewSpec // nil unless the table is a materialized view
 	fields    []arrow.Field  // of such a view: the fields of its stored rows
+	omitted   Omitted        // of such a view
 }
 
 // newTable prepares a checkpointed table for reading. N is the plan node that owns the table.
@@ -122,6 +123,9 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 		x, err := newTable(t, n, job.Layouts)
 		if err != nil {
 			return nil, fmt.Errorf("table %q of job %s: %w", t.Name, manifest.Job, err)
+		}
+		if x.published != nil {
+			x.omitted = omittedBy(manifest, &job, n)
 		}
 		out = append(out, x)
 	}

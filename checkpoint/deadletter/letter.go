@@ -22,6 +22,9 @@ type Letter struct {
 	Columns  map[string]any `json:"columns,omitempty"`
 	Key      map[string]any `json:"key,omitempty"` // set after a shuffle
 	Time     string         `json:"time,omitempty"`
+	// Node is set if the row belongs to a changelog, so that its failure ends when it is retracted. It is
+	// the operator's name in the plan.
+	Node string `json:"node,omitempty"`
 
 	Record  *Record `json:"record,omitempty"`  // nil: the letter cannot be replayed
 	Refused string  `json:"refused,omitempty"` // why a replay is impossible, if the cause is known
@@ -91,6 +94,9 @@ func (l *Letter) Bytes() []byte { return append([]byte(l.Raw), l.RawBytes...) }
 
 // Refusal returns the reason that the letter cannot be replayed, or "" if none is known.
 func (l *Letter) Refusal() string {
+	if l.Node != "" {
+		return "it is a row of a changelog, and needs no replay: it joins the results once its input is corrected"
+	}
 	if l.Record == nil && l.Refused == "" {
 		return "it was rejected inside the job, where other branches or state may already include its source record"
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -59,7 +60,9 @@ func (s Store) files(ctx context.Context) (names []string, err error) {
 		}
 	}
 	for _, d := range s.Manifest.DeadSections {
-		names = append(names, s.nameOfSection(d))
+		if !d.Changes {
+			names = append(names, s.nameOfSection(d))
+		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names), nil
@@ -67,8 +70,7 @@ func (s Store) files(ctx context.Context) (names []string, err error) {
 
 // Lines returns the lines of a file. A file that has expired, or that a restore has undone, has none.
 func (s Store) Lines(ctx context.Context, file string) ([][]byte, error) {
-	if n, ok := snapshotOf(file); ok &&
-		slices.ContainsFunc(s.Manifest.Undone, func(r *pb.SnapshotRange) bool { return r.First <= n && n <= r.Last }) {
+	if n, ok := snapshotOf(file); ok && s.undone(n) {
 		return nil, nil
 	}
 	// A pack is deleted only after its files are written, so this order cannot miss both.
@@ -85,15 +87,26 @@ func (s Store) Lines(ctx context.Context, file string) ([][]byte, error) {
 // section reads a file's content from its pack.
 func (s Store) section(ctx context.Context, file string) ([]byte, error) {
 	for _, d := range s.Manifest.DeadSections {
-		if x := d.Section; s.nameOfSection(d) == file {
-			body, err := s.Bucket.GetRange(ctx, s.Manifest.Objects[x.Object].Key, x.Offset, x.Length)
-			if err == nil && crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != x.Crc {
-				err = base.WithKind(base.Corrupt, errors.New("their checksum is wrong"))
-			}
-			return body, err
+		if !d.Changes && s.nameOfSection(d) == file {
+			return s.readSection(ctx, d.Section)
 		}
 	}
 	return nil, objstore.ErrNotFound
+}
+
+func (s Store) readSection(ctx context.Context, x *pb.Section) ([]byte, error) {
+	body, err := s.Bucket.GetRange(ctx, s.Manifest.Objects[x.Object].Key, x.Offset, x.Length)
+	if err == nil && crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != x.Crc {
+		err = base.WithKind(base.Corrupt, errors.New("their checksum is wrong"))
+	}
+	return body, err
+}
+
+// undone reports whether a restore has undone a snapshot.
+func (s Store) undone(snapshot uint64) bool {
+	return slices.ContainsFunc(s.Manifest.Undone, func(r *pb.SnapshotRange) bool {
+		return r.First <= snapshot && snapshot <= r.Last
+	})
 }
 
 // Request lists the files of one replay.
@@ -180,33 +193,66 @@ func (s Store) Submit(ctx context.Context) (requests uint64, err error) {
 type Entry struct {
 	ID string `json:"id"`
 	Letter
+	// Repaired is set for a failure that has ended: its row was updated or deleted, or its operator
+	// was removed or rebuilt.
+	Repaired bool `json:"repaired,omitempty"`
 }
 
-// Each calls yield, until it returns false, for the letters that no replay has consumed. If only is
-// not empty, it names the one file to read.
-func (s Store) Each(ctx context.Context, only string, yield func(Entry) bool) error {
+// FileOf returns the name of the file that has the letter with the given id.
+func FileOf(id string) string { return id[:max(0, strings.LastIndexByte(id, ':'))] }
+
+// Each calls yield, until it returns false, for the letters that no replay has consumed, oldest first.
+func (s Store) Each(ctx context.Context, yield func(Entry) bool) error {
+	failures, err := s.loadFailures(ctx, 0)
+	if err != nil {
+		return err
+	}
 	files, err := s.files(ctx)
 	if err != nil {
 		return err
 	}
+	return s.each(ctx, slices.AppendSeq(files, maps.Keys(failures.unwritten)), failures, yield)
+}
+
+// EachIn is like Each, but reads only the files with the given names.
+func (s Store) EachIn(ctx context.Context, files []string, yield func(Entry) bool) error {
+	first := s.Manifest.Epoch
+	for _, file := range files {
+		if n, ok := snapshotOf(file); ok {
+			first = min(first, n)
+		}
+	}
+	failures, err := s.loadFailures(ctx, first)
+	if err != nil {
+		return err
+	}
+	return s.each(ctx, files, failures, yield)
+}
+
+func (s Store) each(ctx context.Context, files []string, failures *failures, yield func(Entry) bool) error {
 	replayed, _, err := s.Progress(ctx)
 	if err != nil {
 		return err
 	}
-	for _, file := range files {
-		if only != "" && file != only {
-			continue
+	for _, file := range slices.Compact(slices.Sorted(slices.Values(files))) {
+		snapshot, ok := snapshotOf(file)
+		if ok && snapshot > s.Manifest.Epoch {
+			continue // see files
 		}
-		lines, err := s.Lines(ctx, file)
-		if err != nil {
-			return err
+		lines := slices.Collect(bytes.Lines(failures.unwritten[file]))
+		if len(lines) == 0 {
+			if lines, err = s.Lines(ctx, file); err != nil {
+				return err
+			}
 		}
 		for i, line := range lines {
-			l, err := Parse(line)
-			if err != nil {
-				l = Letter{Reason: err.Error(), Raw: string(line), Refused: "the dead letter is damaged"}
+			e := Entry{ID: fmt.Sprintf("%s:%d", file, i+1)}
+			if e.Letter, err = Parse(line); err != nil {
+				e.Letter = Letter{Reason: err.Error(), Raw: string(line), Refused: "the dead letter is damaged"}
 			}
-			if (l.Record == nil || i >= replayed[file]) && !yield(Entry{fmt.Sprintf("%s:%d", file, i+1), l}) {
+			e.Repaired = e.Node != "" && failures.ended(e.Node, line, snapshot)
+			consumed := e.Record != nil && i < replayed[file]
+			if !consumed && !yield(e) {
 				return nil
 			}
 		}

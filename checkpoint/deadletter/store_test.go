@@ -24,7 +24,7 @@ func TestListingFollowsTheManifest(t *testing.T) {
 	}
 	s.Manifest.Replay, s.Manifest.Undone = &pb.Replay{File: 1, Line: 2}, []*pb.SnapshotRange{{First: 3, Last: 3}}
 	var got []string
-	err := s.Each(t.Context(), "", func(e Entry) bool {
+	err := s.Each(t.Context(), func(e Entry) bool {
 		got = append(got, strings.TrimLeft(e.ID, "0"))
 		return true
 	})

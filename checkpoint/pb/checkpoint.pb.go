@@ -303,9 +303,11 @@ type Manifest struct {
 	Undone []*SnapshotRange `protobuf:"bytes,81,rep,name=undone,proto3" json:"undone,omitempty"`
 	Held   *HeldViews       `protobuf:"bytes,200,opt,name=held,proto3" json:"held,omitempty"` // set while the last checkpoint is inside a source transaction
 	// Projections only: the sinks whose sources must pause. A worker lacks the outputs to derive them.
-	Congested     []string `protobuf:"bytes,240,rep,name=congested,proto3" json:"congested,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Congested []string `protobuf:"bytes,240,rep,name=congested,proto3" json:"congested,omitempty"`
+	// Failures are held back until the sources have caught up. A checkpoint must follow when they have.
+	FailuresAwaitSources bool `protobuf:"varint,230,opt,name=failures_await_sources,json=failuresAwaitSources,proto3" json:"failures_await_sources,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Manifest) Reset() {
@@ -665,6 +667,13 @@ func (x *Manifest) GetCongested() []string {
 		return x.Congested
 	}
 	return nil
+}
+
+func (x *Manifest) GetFailuresAwaitSources() bool {
+	if x != nil {
+		return x.FailuresAwaitSources
+	}
+	return false
 }
 
 // HeldViews holds the tables of materialized views as of the last checkpoint between two transactions.
@@ -3338,7 +3347,11 @@ type DeadSection struct {
 	Index    uint32                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // within the snapshot
 	Group    uint32                 `protobuf:"varint,4,opt,name=group,proto3" json:"group,omitempty"` // the group that writes it out
 	// Orders the sections for an ordered sink: within a range, snapshot numbers rise. Manifests only.
-	Range         string `protobuf:"bytes,5,opt,name=range,proto3" json:"range,omitempty"`
+	Range string `protobuf:"bytes,5,opt,name=range,proto3" json:"range,omitempty"`
+	// The lines are changes to the failing rows; see package deadletter. All such sections with the same
+	// snapshot and index are consolidated and written out together.
+	Changes       bool `protobuf:"varint,230,opt,name=changes,proto3" json:"changes,omitempty"`
+	Held          bool `protobuf:"varint,231,opt,name=held,proto3" json:"held,omitempty"` // manifests only: later changes may still cancel these, so they are not written out yet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3408,6 +3421,20 @@ func (x *DeadSection) GetRange() string {
 	return ""
 }
 
+func (x *DeadSection) GetChanges() bool {
+	if x != nil {
+		return x.Changes
+	}
+	return false
+}
+
+func (x *DeadSection) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
 // OperatorCounts counts the rows of an operator: in a manifest since the run began, in a report since
 // the previous checkpoint.
 type OperatorCounts struct {
@@ -3427,8 +3454,13 @@ type OperatorCounts struct {
 	// input and stay closed.
 	ClosedUs *int64 `protobuf:"varint,10,opt,name=closed_us,json=closedUs,proto3,oneof" json:"closed_us,omitempty"`
 	// Manifests only: the size of the window of recent records, and the estimated bad records in it.
-	RecentRows    int64   `protobuf:"varint,180,opt,name=recent_rows,json=recentRows,proto3" json:"recent_rows,omitempty"`
-	RecentBad     float64 `protobuf:"fixed64,181,opt,name=recent_bad,json=recentBad,proto3" json:"recent_bad,omitempty"`
+	RecentRows int64   `protobuf:"varint,180,opt,name=recent_rows,json=recentRows,proto3" json:"recent_rows,omitempty"`
+	RecentBad  float64 `protobuf:"fixed64,181,opt,name=recent_bad,json=recentBad,proto3" json:"recent_bad,omitempty"`
+	// The part of rows_in that is no longer current: retractions, and the rows that they have retracted.
+	RowsGone      int64        `protobuf:"varint,230,opt,name=rows_gone,json=rowsGone,proto3" json:"rows_gone,omitempty"`
+	Failures      *FailingRows `protobuf:"bytes,231,opt,name=failures,proto3" json:"failures,omitempty"`  // unset: no row of a changelog fails here
+	Replayed      int64        `protobuf:"varint,232,opt,name=replayed,proto3" json:"replayed,omitempty"` // sources only: dead letters that a replay has accepted
+	Reason        string       `protobuf:"bytes,233,opt,name=reason,proto3" json:"reason,omitempty"`      // of the most recent dead letters that dead counts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3547,6 +3579,167 @@ func (x *OperatorCounts) GetRecentBad() float64 {
 	return 0
 }
 
+func (x *OperatorCounts) GetRowsGone() int64 {
+	if x != nil {
+		return x.RowsGone
+	}
+	return 0
+}
+
+func (x *OperatorCounts) GetFailures() *FailingRows {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *OperatorCounts) GetReplayed() int64 {
+	if x != nil {
+		return x.Replayed
+	}
+	return 0
+}
+
+func (x *OperatorCounts) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// FailingRows counts the rows of a changelog on which an operator fails. Retracting such a row removes its
+// failure, so they are not part of OperatorCounts.dead.
+type FailingRows struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Manifests only: the operator's failures in the dead letters of earlier snapshots have all ended.
+	Since         uint64          `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
+	Current       []*FailureCause `protobuf:"bytes,2,rep,name=current,proto3" json:"current,omitempty"` // manifests only: as of the last checkpoint between two transactions
+	Changes       []*FailureCause `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"` // since then; in a report, since the previous checkpoint
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailingRows) Reset() {
+	*x = FailingRows{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailingRows) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailingRows) ProtoMessage() {}
+
+func (x *FailingRows) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailingRows.ProtoReflect.Descriptor instead.
+func (*FailingRows) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *FailingRows) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *FailingRows) GetCurrent() []*FailureCause {
+	if x != nil {
+		return x.Current
+	}
+	return nil
+}
+
+func (x *FailingRows) GetChanges() []*FailureCause {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+// FailureCause counts the failing rows whose reasons have the same hash. A reason may quote a value, so
+// a count for each reason would be unbounded.
+type FailureCause struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hash          uint32                 `protobuf:"varint,1,opt,name=hash,proto3" json:"hash,omitempty"`
+	Rows          int64                  `protobuf:"varint,2,opt,name=rows,proto3" json:"rows,omitempty"`      // negative if more failures have ended than begun
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`   // of the most recent failure
+	Example       string                 `protobuf:"bytes,4,opt,name=example,proto3" json:"example,omitempty"` // its row
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailureCause) Reset() {
+	*x = FailureCause{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailureCause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailureCause) ProtoMessage() {}
+
+func (x *FailureCause) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailureCause.ProtoReflect.Descriptor instead.
+func (*FailureCause) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *FailureCause) GetHash() uint32 {
+	if x != nil {
+		return x.Hash
+	}
+	return 0
+}
+
+func (x *FailureCause) GetRows() int64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *FailureCause) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *FailureCause) GetExample() string {
+	if x != nil {
+		return x.Example
+	}
+	return ""
+}
+
 // UnknownField counts the records that have a field which is not a column of their source.
 type UnknownField struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3558,7 +3751,7 @@ type UnknownField struct {
 
 func (x *UnknownField) Reset() {
 	*x = UnknownField{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3763,7 @@ func (x *UnknownField) String() string {
 func (*UnknownField) ProtoMessage() {}
 
 func (x *UnknownField) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3776,7 @@ func (x *UnknownField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnknownField.ProtoReflect.Descriptor instead.
 func (*UnknownField) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{30}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *UnknownField) GetName() string {
@@ -3625,10 +3818,12 @@ type Report struct {
 	TimersDropped int64 `protobuf:"varint,22,opt,name=timers_dropped,json=timersDropped,proto3" json:"timers_dropped,omitempty"`
 	// The barrier fell inside a source transaction, so job-wide outputs must stay open.
 	Partial            bool                 `protobuf:"varint,27,opt,name=partial,proto3" json:"partial,omitempty"`
-	SweptLast          bool                 `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"`   // the removal was repeated after the end of the input
-	Lost               int64                `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                              // since the previous checkpoint
-	ReplayFrom         *Replay              `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"` // must equal Manifest.replay if replay_to is set
-	ReplayTo           *Replay              `protobuf:"bytes,81,opt,name=replay_to,json=replayTo,proto3" json:"replay_to,omitempty"`       // unset: no dead letters were replayed
+	Behind             bool                 `protobuf:"varint,230,opt,name=behind,proto3" json:"behind,omitempty"`                          // a source has not caught up with its input since the worker started
+	FailOnBad          bool                 `protobuf:"varint,231,opt,name=fail_on_bad,json=failOnBad,proto3" json:"fail_on_bad,omitempty"` // a single failing row must stop the job
+	SweptLast          bool                 `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"`    // the removal was repeated after the end of the input
+	Lost               int64                `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                               // since the previous checkpoint
+	ReplayFrom         *Replay              `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"`  // must equal Manifest.replay if replay_to is set
+	ReplayTo           *Replay              `protobuf:"bytes,81,opt,name=replay_to,json=replayTo,proto3" json:"replay_to,omitempty"`        // unset: no dead letters were replayed
 	Latest             []*LatestRows        `protobuf:"bytes,180,rep,name=latest,proto3" json:"latest,omitempty"`
 	Times              *SnapshotTimes       `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                                                      // informational
 	SectionCompactions []*SectionCompaction `protobuf:"bytes,240,rep,name=section_compactions,json=sectionCompactions,proto3" json:"section_compactions,omitempty"` // at most one for each output
@@ -3638,7 +3833,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3650,7 +3845,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3663,7 +3858,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{31}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Report) GetGroup() uint32 {
@@ -3806,6 +4001,20 @@ func (x *Report) GetPartial() bool {
 	return false
 }
 
+func (x *Report) GetBehind() bool {
+	if x != nil {
+		return x.Behind
+	}
+	return false
+}
+
+func (x *Report) GetFailOnBad() bool {
+	if x != nil {
+		return x.FailOnBad
+	}
+	return false
+}
+
 func (x *Report) GetSweptLast() bool {
 	if x != nil {
 		return x.SweptLast
@@ -3879,7 +4088,7 @@ type ReportSplit struct {
 
 func (x *ReportSplit) Reset() {
 	*x = ReportSplit{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +4100,7 @@ func (x *ReportSplit) String() string {
 func (*ReportSplit) ProtoMessage() {}
 
 func (x *ReportSplit) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +4113,7 @@ func (x *ReportSplit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportSplit.ProtoReflect.Descriptor instead.
 func (*ReportSplit) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{32}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReportSplit) GetSource() string {
@@ -4030,7 +4239,7 @@ type ReportPartition struct {
 
 func (x *ReportPartition) Reset() {
 	*x = ReportPartition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4042,7 +4251,7 @@ func (x *ReportPartition) String() string {
 func (*ReportPartition) ProtoMessage() {}
 
 func (x *ReportPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4055,7 +4264,7 @@ func (x *ReportPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPartition.ProtoReflect.Descriptor instead.
 func (*ReportPartition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReportPartition) GetStage() uint32 {
@@ -4125,7 +4334,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4137,7 +4346,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4150,7 +4359,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{34}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Expiry) GetTable() string {
@@ -4185,7 +4394,7 @@ type ReportOutput struct {
 
 func (x *ReportOutput) Reset() {
 	*x = ReportOutput{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4197,7 +4406,7 @@ func (x *ReportOutput) String() string {
 func (*ReportOutput) ProtoMessage() {}
 
 func (x *ReportOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4210,7 +4419,7 @@ func (x *ReportOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutput.ProtoReflect.Descriptor instead.
 func (*ReportOutput) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{35}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReportOutput) GetKey() *OutputKey {
@@ -4282,7 +4491,7 @@ type SectionCompaction struct {
 
 func (x *SectionCompaction) Reset() {
 	*x = SectionCompaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4294,7 +4503,7 @@ func (x *SectionCompaction) String() string {
 func (*SectionCompaction) ProtoMessage() {}
 
 func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4307,7 +4516,7 @@ func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SectionCompaction.ProtoReflect.Descriptor instead.
 func (*SectionCompaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SectionCompaction) GetOutput() *OutputKey {
@@ -4350,7 +4559,7 @@ type OutputKey struct {
 
 func (x *OutputKey) Reset() {
 	*x = OutputKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4362,7 +4571,7 @@ func (x *OutputKey) String() string {
 func (*OutputKey) ProtoMessage() {}
 
 func (x *OutputKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4375,7 +4584,7 @@ func (x *OutputKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputKey.ProtoReflect.Descriptor instead.
 func (*OutputKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *OutputKey) GetSink() string {
@@ -4412,7 +4621,7 @@ type Replay struct {
 
 func (x *Replay) Reset() {
 	*x = Replay{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4424,7 +4633,7 @@ func (x *Replay) String() string {
 func (*Replay) ProtoMessage() {}
 
 func (x *Replay) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4437,7 +4646,7 @@ func (x *Replay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replay.ProtoReflect.Descriptor instead.
 func (*Replay) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Replay) GetRequest() uint64 {
@@ -4479,7 +4688,7 @@ type SnapshotRange struct {
 
 func (x *SnapshotRange) Reset() {
 	*x = SnapshotRange{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4491,7 +4700,7 @@ func (x *SnapshotRange) String() string {
 func (*SnapshotRange) ProtoMessage() {}
 
 func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4504,7 +4713,7 @@ func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRange.ProtoReflect.Descriptor instead.
 func (*SnapshotRange) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotRange) GetFirst() uint64 {
@@ -4533,7 +4742,7 @@ type VoidOutputs struct {
 
 func (x *VoidOutputs) Reset() {
 	*x = VoidOutputs{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4545,7 +4754,7 @@ func (x *VoidOutputs) String() string {
 func (*VoidOutputs) ProtoMessage() {}
 
 func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4558,7 +4767,7 @@ func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidOutputs.ProtoReflect.Descriptor instead.
 func (*VoidOutputs) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *VoidOutputs) GetSink() string {
@@ -4593,7 +4802,7 @@ type DeadKey struct {
 
 func (x *DeadKey) Reset() {
 	*x = DeadKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4605,7 +4814,7 @@ func (x *DeadKey) String() string {
 func (*DeadKey) ProtoMessage() {}
 
 func (x *DeadKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4618,7 +4827,7 @@ func (x *DeadKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadKey.ProtoReflect.Descriptor instead.
 func (*DeadKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DeadKey) GetSnapshot() uint64 {
@@ -4656,7 +4865,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4668,7 +4877,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4681,7 +4890,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Compaction) GetTerm() uint64 {
@@ -4766,7 +4975,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4778,7 +4987,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4791,7 +5000,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ToWorker) GetMessage() isToWorker_Message {
@@ -4921,7 +5130,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4933,7 +5142,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4946,7 +5155,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Assignment) GetManifest() *Manifest {
@@ -4980,7 +5189,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4992,7 +5201,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5005,7 +5214,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Snapshot) GetTerm() uint64 {
@@ -5060,7 +5269,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5072,7 +5281,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5085,7 +5294,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Committed) GetManifest() *Manifest {
@@ -5114,7 +5323,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5126,7 +5335,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5139,7 +5348,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Notice) GetTerm() uint64 {
@@ -5219,7 +5428,7 @@ type ShuffleBlock struct {
 
 func (x *ShuffleBlock) Reset() {
 	*x = ShuffleBlock{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5231,7 +5440,7 @@ func (x *ShuffleBlock) String() string {
 func (*ShuffleBlock) ProtoMessage() {}
 
 func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5244,7 +5453,7 @@ func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShuffleBlock.ProtoReflect.Descriptor instead.
 func (*ShuffleBlock) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ShuffleBlock) GetReader() uint32 {
@@ -5294,7 +5503,7 @@ type InputProgress struct {
 
 func (x *InputProgress) Reset() {
 	*x = InputProgress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5306,7 +5515,7 @@ func (x *InputProgress) String() string {
 func (*InputProgress) ProtoMessage() {}
 
 func (x *InputProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5319,7 +5528,7 @@ func (x *InputProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputProgress.ProtoReflect.Descriptor instead.
 func (*InputProgress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *InputProgress) GetStage() uint32 {
@@ -5357,7 +5566,7 @@ type TimeSummary struct {
 
 func (x *TimeSummary) Reset() {
 	*x = TimeSummary{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5369,7 +5578,7 @@ func (x *TimeSummary) String() string {
 func (*TimeSummary) ProtoMessage() {}
 
 func (x *TimeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5382,7 +5591,7 @@ func (x *TimeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeSummary.ProtoReflect.Descriptor instead.
 func (*TimeSummary) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TimeSummary) GetVersion() uint64 {
@@ -5430,7 +5639,7 @@ type Consumed struct {
 
 func (x *Consumed) Reset() {
 	*x = Consumed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5442,7 +5651,7 @@ func (x *Consumed) String() string {
 func (*Consumed) ProtoMessage() {}
 
 func (x *Consumed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5455,7 +5664,7 @@ func (x *Consumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumed.ProtoReflect.Descriptor instead.
 func (*Consumed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Consumed) GetObject() string {
@@ -5476,7 +5685,7 @@ type CompactionTask struct {
 
 func (x *CompactionTask) Reset() {
 	*x = CompactionTask{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5488,7 +5697,7 @@ func (x *CompactionTask) String() string {
 func (*CompactionTask) ProtoMessage() {}
 
 func (x *CompactionTask) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5501,7 +5710,7 @@ func (x *CompactionTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactionTask.ProtoReflect.Descriptor instead.
 func (*CompactionTask) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CompactionTask) GetCompaction() *Compaction {
@@ -5533,7 +5742,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5545,7 +5754,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5558,7 +5767,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Stop) GetReason() string {
@@ -5609,7 +5818,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5621,7 +5830,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5634,7 +5843,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FromWorker) GetMessage() isFromWorker_Message {
@@ -5780,7 +5989,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5792,7 +6001,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5805,7 +6014,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Part) GetBody() []byte {
@@ -5832,7 +6041,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5844,7 +6053,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5857,7 +6066,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
 }
 
 // Register announces a worker that has just connected, or whose group has failed.
@@ -5875,7 +6084,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5887,7 +6096,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5900,7 +6109,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Register) GetWorker() string {
@@ -5967,7 +6176,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5979,7 +6188,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5992,7 +6201,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Progress) GetGeneration() uint64 {
@@ -6084,7 +6293,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6096,7 +6305,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6109,7 +6318,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Load) GetSplits() []*SplitLoad {
@@ -6173,7 +6382,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6185,7 +6394,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6198,7 +6407,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -6234,7 +6443,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6246,7 +6455,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6259,7 +6468,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -6296,7 +6505,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6308,7 +6517,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6321,7 +6530,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Outage) GetName() string {
@@ -6370,7 +6579,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6382,7 +6591,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6395,7 +6604,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -6483,7 +6692,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6495,7 +6704,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6508,7 +6717,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -6607,7 +6816,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6619,7 +6828,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6632,7 +6841,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -6660,7 +6869,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6672,7 +6881,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6685,7 +6894,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Failed) GetError() string {
@@ -6706,7 +6915,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xcc\x0e\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\x83\x0f\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -6759,7 +6968,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06replay\x18P \x01(\v2\x1b.sabot.checkpoint.v1.ReplayR\x06replay\x12:\n" +
 	"\x06undone\x18Q \x03(\v2\".sabot.checkpoint.v1.SnapshotRangeR\x06undone\x123\n" +
 	"\x04held\x18\xc8\x01 \x01(\v2\x1e.sabot.checkpoint.v1.HeldViewsR\x04held\x12\x1d\n" +
-	"\tcongested\x18\xf0\x01 \x03(\tR\tcongestedJ\x04\b(\x10)\"U\n" +
+	"\tcongested\x18\xf0\x01 \x03(\tR\tcongested\x125\n" +
+	"\x16failures_await_sources\x18\xe6\x01 \x01(\bR\x14failuresAwaitSourcesJ\x04\b(\x10)\"U\n" +
 	"\tHeldViews\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x122\n" +
 	"\x06stages\x18\x02 \x03(\v2\x1a.sabot.checkpoint.v1.StageR\x06stages\"\xa7\x01\n" +
@@ -7028,13 +7238,15 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04rows\x18\x05 \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05signs\x18\x06 \x01(\bR\x05signs\x12\x1f\n" +
 	"\vstarts_part\x187 \x01(\bR\n" +
-	"startsPart\"\xa3\x01\n" +
+	"startsPart\"\xd3\x01\n" +
 	"\vDeadSection\x126\n" +
 	"\asection\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\asection\x12\x1a\n" +
 	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\rR\x05index\x12\x14\n" +
 	"\x05group\x18\x04 \x01(\rR\x05group\x12\x14\n" +
-	"\x05range\x18\x05 \x01(\tR\x05range\"\x8d\x03\n" +
+	"\x05range\x18\x05 \x01(\tR\x05range\x12\x19\n" +
+	"\achanges\x18\xe6\x01 \x01(\bR\achanges\x12\x13\n" +
+	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xa0\x04\n" +
 	"\x0eOperatorCounts\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\arows_in\x18\x02 \x01(\x03R\x06rowsIn\x12\x19\n" +
@@ -7050,14 +7262,28 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\vrecent_rows\x18\xb4\x01 \x01(\x03R\n" +
 	"recentRows\x12\x1e\n" +
 	"\n" +
-	"recent_bad\x18\xb5\x01 \x01(\x01R\trecentBadB\f\n" +
+	"recent_bad\x18\xb5\x01 \x01(\x01R\trecentBad\x12\x1c\n" +
+	"\trows_gone\x18\xe6\x01 \x01(\x03R\browsGone\x12=\n" +
+	"\bfailures\x18\xe7\x01 \x01(\v2 .sabot.checkpoint.v1.FailingRowsR\bfailures\x12\x1b\n" +
+	"\breplayed\x18\xe8\x01 \x01(\x03R\breplayed\x12\x17\n" +
+	"\x06reason\x18\xe9\x01 \x01(\tR\x06reasonB\f\n" +
 	"\n" +
 	"_latest_usB\f\n" +
 	"\n" +
-	"_closed_us\"<\n" +
+	"_closed_us\"\x9d\x01\n" +
+	"\vFailingRows\x12\x14\n" +
+	"\x05since\x18\x01 \x01(\x04R\x05since\x12;\n" +
+	"\acurrent\x18\x02 \x03(\v2!.sabot.checkpoint.v1.FailureCauseR\acurrent\x12;\n" +
+	"\achanges\x18\x03 \x03(\v2!.sabot.checkpoint.v1.FailureCauseR\achanges\"h\n" +
+	"\fFailureCause\x12\x12\n" +
+	"\x04hash\x18\x01 \x01(\rR\x04hash\x12\x12\n" +
+	"\x04rows\x18\x02 \x01(\x03R\x04rows\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
+	"\aexample\x18\x04 \x01(\tR\aexample\"<\n" +
 	"\fUnknownField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\x03R\arecords\"\xda\t\n" +
+	"\arecords\x18\x02 \x01(\x03R\arecords\"\x94\n" +
+	"\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +
@@ -7083,7 +7309,9 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\fdead_written\x18\x14 \x03(\v2\x1c.sabot.checkpoint.v1.DeadKeyR\vdeadWritten\x12\x14\n" +
 	"\x05swept\x18\x15 \x01(\bR\x05swept\x12%\n" +
 	"\x0etimers_dropped\x18\x16 \x01(\x03R\rtimersDropped\x12\x18\n" +
-	"\apartial\x18\x1b \x01(\bR\apartial\x12\x1d\n" +
+	"\apartial\x18\x1b \x01(\bR\apartial\x12\x17\n" +
+	"\x06behind\x18\xe6\x01 \x01(\bR\x06behind\x12\x1f\n" +
+	"\vfail_on_bad\x18\xe7\x01 \x01(\bR\tfailOnBad\x12\x1d\n" +
 	"\n" +
 	"swept_last\x18\x18 \x01(\bR\tsweptLast\x12\x12\n" +
 	"\x04lost\x18\x19 \x01(\x03R\x04lost\x12<\n" +
@@ -7353,7 +7581,7 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
@@ -7389,43 +7617,45 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Section)(nil),           // 31: sabot.checkpoint.v1.Section
 	(*DeadSection)(nil),       // 32: sabot.checkpoint.v1.DeadSection
 	(*OperatorCounts)(nil),    // 33: sabot.checkpoint.v1.OperatorCounts
-	(*UnknownField)(nil),      // 34: sabot.checkpoint.v1.UnknownField
-	(*Report)(nil),            // 35: sabot.checkpoint.v1.Report
-	(*ReportSplit)(nil),       // 36: sabot.checkpoint.v1.ReportSplit
-	(*ReportPartition)(nil),   // 37: sabot.checkpoint.v1.ReportPartition
-	(*Expiry)(nil),            // 38: sabot.checkpoint.v1.Expiry
-	(*ReportOutput)(nil),      // 39: sabot.checkpoint.v1.ReportOutput
-	(*SectionCompaction)(nil), // 40: sabot.checkpoint.v1.SectionCompaction
-	(*OutputKey)(nil),         // 41: sabot.checkpoint.v1.OutputKey
-	(*Replay)(nil),            // 42: sabot.checkpoint.v1.Replay
-	(*SnapshotRange)(nil),     // 43: sabot.checkpoint.v1.SnapshotRange
-	(*VoidOutputs)(nil),       // 44: sabot.checkpoint.v1.VoidOutputs
-	(*DeadKey)(nil),           // 45: sabot.checkpoint.v1.DeadKey
-	(*Compaction)(nil),        // 46: sabot.checkpoint.v1.Compaction
-	(*ToWorker)(nil),          // 47: sabot.checkpoint.v1.ToWorker
-	(*Assignment)(nil),        // 48: sabot.checkpoint.v1.Assignment
-	(*Snapshot)(nil),          // 49: sabot.checkpoint.v1.Snapshot
-	(*Committed)(nil),         // 50: sabot.checkpoint.v1.Committed
-	(*Notice)(nil),            // 51: sabot.checkpoint.v1.Notice
-	(*ShuffleBlock)(nil),      // 52: sabot.checkpoint.v1.ShuffleBlock
-	(*InputProgress)(nil),     // 53: sabot.checkpoint.v1.InputProgress
-	(*TimeSummary)(nil),       // 54: sabot.checkpoint.v1.TimeSummary
-	(*Consumed)(nil),          // 55: sabot.checkpoint.v1.Consumed
-	(*CompactionTask)(nil),    // 56: sabot.checkpoint.v1.CompactionTask
-	(*Stop)(nil),              // 57: sabot.checkpoint.v1.Stop
-	(*FromWorker)(nil),        // 58: sabot.checkpoint.v1.FromWorker
-	(*Part)(nil),              // 59: sabot.checkpoint.v1.Part
-	(*Leave)(nil),             // 60: sabot.checkpoint.v1.Leave
-	(*Register)(nil),          // 61: sabot.checkpoint.v1.Register
-	(*Progress)(nil),          // 62: sabot.checkpoint.v1.Progress
-	(*Load)(nil),              // 63: sabot.checkpoint.v1.Load
-	(*KeySample)(nil),         // 64: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 65: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 66: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 67: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 68: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 69: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 70: sabot.checkpoint.v1.Failed
+	(*FailingRows)(nil),       // 34: sabot.checkpoint.v1.FailingRows
+	(*FailureCause)(nil),      // 35: sabot.checkpoint.v1.FailureCause
+	(*UnknownField)(nil),      // 36: sabot.checkpoint.v1.UnknownField
+	(*Report)(nil),            // 37: sabot.checkpoint.v1.Report
+	(*ReportSplit)(nil),       // 38: sabot.checkpoint.v1.ReportSplit
+	(*ReportPartition)(nil),   // 39: sabot.checkpoint.v1.ReportPartition
+	(*Expiry)(nil),            // 40: sabot.checkpoint.v1.Expiry
+	(*ReportOutput)(nil),      // 41: sabot.checkpoint.v1.ReportOutput
+	(*SectionCompaction)(nil), // 42: sabot.checkpoint.v1.SectionCompaction
+	(*OutputKey)(nil),         // 43: sabot.checkpoint.v1.OutputKey
+	(*Replay)(nil),            // 44: sabot.checkpoint.v1.Replay
+	(*SnapshotRange)(nil),     // 45: sabot.checkpoint.v1.SnapshotRange
+	(*VoidOutputs)(nil),       // 46: sabot.checkpoint.v1.VoidOutputs
+	(*DeadKey)(nil),           // 47: sabot.checkpoint.v1.DeadKey
+	(*Compaction)(nil),        // 48: sabot.checkpoint.v1.Compaction
+	(*ToWorker)(nil),          // 49: sabot.checkpoint.v1.ToWorker
+	(*Assignment)(nil),        // 50: sabot.checkpoint.v1.Assignment
+	(*Snapshot)(nil),          // 51: sabot.checkpoint.v1.Snapshot
+	(*Committed)(nil),         // 52: sabot.checkpoint.v1.Committed
+	(*Notice)(nil),            // 53: sabot.checkpoint.v1.Notice
+	(*ShuffleBlock)(nil),      // 54: sabot.checkpoint.v1.ShuffleBlock
+	(*InputProgress)(nil),     // 55: sabot.checkpoint.v1.InputProgress
+	(*TimeSummary)(nil),       // 56: sabot.checkpoint.v1.TimeSummary
+	(*Consumed)(nil),          // 57: sabot.checkpoint.v1.Consumed
+	(*CompactionTask)(nil),    // 58: sabot.checkpoint.v1.CompactionTask
+	(*Stop)(nil),              // 59: sabot.checkpoint.v1.Stop
+	(*FromWorker)(nil),        // 60: sabot.checkpoint.v1.FromWorker
+	(*Part)(nil),              // 61: sabot.checkpoint.v1.Part
+	(*Leave)(nil),             // 62: sabot.checkpoint.v1.Leave
+	(*Register)(nil),          // 63: sabot.checkpoint.v1.Register
+	(*Progress)(nil),          // 64: sabot.checkpoint.v1.Progress
+	(*Load)(nil),              // 65: sabot.checkpoint.v1.Load
+	(*KeySample)(nil),         // 66: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 67: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 68: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 69: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 70: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 71: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 72: sabot.checkpoint.v1.Failed
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	23, // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
@@ -7440,12 +7670,12 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	15, // 9: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
 	11, // 10: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
 	12, // 11: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
-	44, // 12: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
+	46, // 12: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
 	6,  // 13: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
 	7,  // 14: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
 	9,  // 15: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	42, // 16: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
-	43, // 17: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
+	44, // 16: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
+	45, // 17: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
 	5,  // 18: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
 	26, // 19: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
 	23, // 20: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
@@ -7471,63 +7701,66 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	31, // 40: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
 	28, // 41: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
 	31, // 42: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	34, // 43: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	22, // 44: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	36, // 45: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	37, // 46: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	46, // 47: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	39, // 48: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	41, // 49: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	33, // 50: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	32, // 51: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	45, // 52: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	42, // 53: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	42, // 54: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	9,  // 55: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	14, // 56: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	40, // 57: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	28, // 58: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	38, // 59: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	41, // 60: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	31, // 61: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	41, // 62: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	31, // 63: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	28, // 64: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	28, // 65: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	48, // 66: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	49, // 67: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	50, // 68: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	56, // 69: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	57, // 70: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	51, // 71: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	55, // 72: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	4,  // 73: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	4,  // 74: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	52, // 75: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	53, // 76: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	54, // 77: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	46, // 78: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	22, // 79: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	61, // 80: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	62, // 81: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	35, // 82: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	70, // 83: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	60, // 84: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	59, // 85: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	51, // 86: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	55, // 87: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	63, // 88: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	67, // 89: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	68, // 90: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	66, // 91: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	64, // 92: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	65, // 93: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	69, // 94: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	95, // [95:95] is the sub-list for method output_type
-	95, // [95:95] is the sub-list for method input_type
-	95, // [95:95] is the sub-list for extension type_name
-	95, // [95:95] is the sub-list for extension extendee
-	0,  // [0:95] is the sub-list for field type_name
+	36, // 43: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	34, // 44: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	35, // 45: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	35, // 46: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	22, // 47: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	38, // 48: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	39, // 49: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	48, // 50: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	41, // 51: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	43, // 52: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	33, // 53: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	32, // 54: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	47, // 55: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	44, // 56: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	44, // 57: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	9,  // 58: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	14, // 59: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	42, // 60: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	28, // 61: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	40, // 62: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	43, // 63: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	31, // 64: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	43, // 65: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	31, // 66: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	28, // 67: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	28, // 68: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	50, // 69: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	51, // 70: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	52, // 71: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	58, // 72: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	59, // 73: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	53, // 74: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	57, // 75: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	4,  // 76: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	4,  // 77: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	54, // 78: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	55, // 79: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	56, // 80: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	48, // 81: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	22, // 82: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	63, // 83: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	64, // 84: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	37, // 85: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	72, // 86: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	62, // 87: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	61, // 88: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	53, // 89: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	57, // 90: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	65, // 91: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	69, // 92: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	70, // 93: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	68, // 94: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	66, // 95: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	67, // 96: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	71, // 97: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	98, // [98:98] is the sub-list for method output_type
+	98, // [98:98] is the sub-list for method input_type
+	98, // [98:98] is the sub-list for extension type_name
+	98, // [98:98] is the sub-list for extension extendee
+	0,  // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -7537,7 +7770,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 	}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[25].OneofWrappers = []any{}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[29].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[43].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[45].OneofWrappers = []any{
 		(*ToWorker_Assignment)(nil),
 		(*ToWorker_Snapshot)(nil),
 		(*ToWorker_Committed)(nil),
@@ -7546,7 +7779,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*ToWorker_Notice)(nil),
 		(*ToWorker_Released)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[54].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[56].OneofWrappers = []any{
 		(*FromWorker_Register)(nil),
 		(*FromWorker_Progress)(nil),
 		(*FromWorker_Report)(nil),
@@ -7556,14 +7789,14 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*FromWorker_Notice)(nil),
 		(*FromWorker_Consumed)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[57].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[59].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   67,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

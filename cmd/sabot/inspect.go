@@ -59,6 +59,11 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 		{"rows read", s.RowsRead},
 		{"rows late", s.RowsLate},
 		{"rows dead", s.RowsDead},
+	})
+	if s.RowsFailing > 0 {
+		t.AppendRow(table.Row{"rows failing", s.RowsFailing})
+	}
+	t.AppendRows([]table.Row{
 		{"partitions", s.Partitions},
 		{"references", s.References},
 		{"bytes", s.Bytes},

@@ -26,11 +26,14 @@ func printStatus(w io.Writer, s *status.Job) {
 	}
 	fmt.Fprintf(w, "job %s, run %s, term %d: checkpoint %d, committed %s ago\n", s.Job, s.Run, s.Term, s.Epoch,
 		formatSeconds(s.CommitAge))
-	lost := ""
-	if s.RowsLost > 0 {
-		lost = fmt.Sprintf(", %d lost", s.RowsLost)
+	missing := ""
+	if s.RowsFailing > 0 {
+		missing = fmt.Sprintf(", %d failing", s.RowsFailing)
 	}
-	fmt.Fprintf(w, "%d rows read, %d late, %d dead%s; watermark %s\n\n", s.RowsRead, s.RowsLate, s.RowsDead, lost,
+	if s.RowsLost > 0 {
+		missing += fmt.Sprintf(", %d lost", s.RowsLost)
+	}
+	fmt.Fprintf(w, "%d rows read, %d late, %d dead%s; watermark %s\n\n", s.RowsRead, s.RowsLate, s.RowsDead, missing,
 		orDash(s.Watermark))
 	t := narrowTable(w)
 	t.AppendHeader(table.Row{"worker", "splits", "parts", "lag rows", "lag", "busy", "blocked", "queue", "state",

@@ -99,11 +99,12 @@ func (t *capture) appendOp(op string) {
 	}
 }
 
-// appendRow decodes and appends a row. If a value does not fit its Arrow type, such as NaN in a
-// decimal, the row becomes a dead letter. It must then be absent from the results, so an update
-// turns into a delete.
+// appendRow decodes and appends a row. A value may not fit its Arrow type, such as NaN in a decimal.
+// Unless the job keeps such rows, the row then becomes a dead letter. It must be absent from the
+// results, so an update turns into a delete.
 func (f *feed) appendRow(t *capture, op string, row *tuple) {
 	rows := t.build.Len()
+	var invalid []connectors.Invalid
 	for c, at := range t.columnAt {
 		value := row.values[at]
 		f.bytes += len(value)
@@ -114,11 +115,16 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 		case row.kinds[at] != textValue, op == connectors.OpDelete && len(t.keyAt) > 0 && !slices.Contains(t.keyAt, at):
 			t.build.TruncateColumn(t.fields[c], rows) // the parser may have left elements
 			t.build.AppendNull(t.fields[c])
+		case t.KeepsInvalid && !slices.Contains(t.keyAt, at): // a null in the key could merge two rows
+			t.build.TruncateColumn(t.fields[c], rows)
+			t.build.AppendNull(t.fields[c])
+			reason, remedy := t.explain(c, value)
+			invalid = append(invalid, connectors.Invalid{Columns: t.columns[c : c+1], Reason: reason + ": " + remedy})
 		default:
-			if t.build.Truncate(rows); op != connectors.OpDelete {
-				f.reject(t, row, t.columns[c],
-					fmt.Sprintf("column %q: %.60q is not a value of type %s", t.columns[c], value,
-						types.Name(t.types[c])))
+			t.build.Truncate(rows)
+			if op != connectors.OpDelete {
+				reason, remedy := t.explain(c, value)
+				f.reject(t, row, t.columns[c], reason, remedy)
 			}
 			if op == connectors.OpUpdate {
 				f.appendRow(t, connectors.OpDelete, row)
@@ -126,17 +132,26 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 			return
 		}
 	}
-	t.appendOp(op)
+	t.appendOp(connectors.WithInvalid(op, invalid...))
 	f.rows++
 }
 
-// reject records a row as a bad record.
-func (f *feed) reject(t *capture, row *tuple, column, reason string) {
-	raw := bytes.Join(row.values, []byte{'\t'})
-	remedy := "correct the row in the table"
-	if c := slices.Index(t.columns, column); c >= 0 && nestedOrJSON(t.types[c]) {
-		remedy += fmt.Sprintf(", or read the column verbatim with columns: {%s: string} (Columns in Go)", column)
+// correctRow is the remedy for any bad row.
+const correctRow = "correct the row in the table"
+
+// explain describes a value that does not fit the type of column c.
+func (t *capture) explain(c int, value []byte) (reason, remedy string) {
+	reason = fmt.Sprintf("column %q: %.60q is not a value of type %s", t.columns[c], value, types.Name(t.types[c]))
+	if !nestedOrJSON(t.types[c]) {
+		return reason, correctRow
 	}
+	return reason, fmt.Sprintf("%s, or read the column verbatim with columns: {%s: string} (Columns in Go)",
+		correctRow, t.columns[c])
+}
+
+// reject records a row as a bad record.
+func (f *feed) reject(t *capture, row *tuple, column, reason, remedy string) {
+	raw := bytes.Join(row.values, []byte{'\t'})
 	t.bad = append(t.bad, connectors.BadRecord{
 		Raw:      raw[:min(len(raw), 64<<10)],
 		Position: "LSN " + f.lsn.String(),

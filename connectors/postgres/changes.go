@@ -163,10 +163,10 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	case t.mismatch != "" && (t.source.mirrors() || !t.at.Resync):
 		return t.diverged("%s", t.mismatch)
 	case t.mismatch != "" && c.hasNew: // no snapshot will replace the change, so it is kept as a dead letter
-		s.reject(t, &c.new, "", t.mismatch)
+		s.reject(t, &c.new, "", t.mismatch, correctRow)
 		return nil
 	case t.mismatch != "":
-		s.reject(t, &c.old, "", t.mismatch)
+		s.reject(t, &c.old, "", t.mismatch, correctRow)
 		return nil
 	}
 	// An update of the key, or of a table without a key, becomes a delete and an insert. The two

@@ -102,6 +102,15 @@ groups:
           description: The page lists them by reason, with the raw records.
           runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#dead-letters
 
+      - alert: SabotFailingRows
+        expr: max by (job_name) (sabot_failing_rows) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Job {{ $labels.job_name }} fails on {{ $value | humanize }} current rows
+          description: The results omit them until they are corrected at their source. The page lists them by reason.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#failing-rows
+
       - alert: SabotLateRows
         expr: max by (job_name) (increase(sabot_rows_late_total[10m])) > 0
         labels: {severity: warning}

@@ -39,6 +39,8 @@ tests:
       - {series: 'sabot_workers{job_name="workers"}', values: 1x20}
       - {series: 'sabot_workers_wanted{job_name="workers"}', values: 2x20}
       - {series: 'sabot_dead_letters_total{job_name="dead"}', values: 0x15 1x5}
+      - {series: 'sabot_failing_rows{job_name="failing"}', values: 3x20}
+      - {series: 'sabot_failing_rows{job_name="repaired"}', values: 3x18 0x1}
       - {series: 'sabot_rows_late_total{job_name="late"}', values: 0x15 1x5}
       - {series: 'sabot_files_set_aside{job_name="files"}', values: 1x20}
       - {series: 'sabot_worker_restarts_total{job_name="restarts"}', values: 0+1x20}
@@ -58,6 +60,7 @@ tests:
           - {labels: '{alertname="SabotSlowSink", job_name="congested"}', value: 1}
           - {labels: '{alertname="SabotNeedsWorkers", job_name="workers"}', value: 1}
           - {labels: '{alertname="SabotDeadLetters", job_name="dead"}', value: 1}
+          - {labels: '{alertname="SabotFailingRows", job_name="failing"}', value: 1}
           - {labels: '{alertname="SabotLateRows", job_name="late"}', value: 1}
           - {labels: '{alertname="SabotFilesSetAside", job_name="files"}', value: 1}
           - {labels: '{alertname="SabotWorkersRestart", job_name="restarts"}', value: 1}

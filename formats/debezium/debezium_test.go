@@ -67,7 +67,11 @@ func decode(t *testing.T, o debezium.Options, declared string, messages ...strin
 		}
 		rows := array.NewRecordBatch(arrow.NewSchema(schema.Fields()[:width], nil), columns[:width], int64(n))
 		for i, line := range nestedtest.Lines(rows) {
-			results = append(results, columns[width+1].ValueStr(i)+" "+line)
+			op, invalid := connectors.SplitInvalid(columns[width+1].ValueStr(i))
+			for _, v := range invalid {
+				op += fmt.Sprint(" with invalid ", v.Columns)
+			}
+			results = append(results, op+" "+line)
 		}
 	})
 	return strings.Join(results, "; "), err
@@ -134,7 +138,7 @@ func TestValues(t *testing.T) {
 	for _, c := range values {
 		want := `update {"id":1,"v":` + c.want + `}`
 		if c.want == "" {
-			want = `bad; delete {"id":1,"v":null}`
+			want = `update with invalid [v] {"id":1,"v":null}`
 		}
 		m := insert(c.schema, c.value) // twice, because the schema is cached
 		if got, err := decode(t, events, c.declared, m, m); got != want+"; "+want {
@@ -199,7 +203,7 @@ func TestRefusals(t *testing.T) {
 func TestUpserts(t *testing.T) {
 	o := events
 	o.Upserts = true
-	const want = `update {"id":1,"v":"a"}; delete {"id":1,"v":null}; bad; delete {"id":2,"v":null}; bad`
+	const want = `update {"id":1,"v":"a"}; delete {"id":1,"v":null}; update with invalid [v] {"id":2,"v":null}; bad`
 	if got, err := decode(t, o, "", `1|{"v":"a"}`, `{"id":1}|`, `2|{`, `{"v":"b"}`); got != want {
 		t.Errorf("JSON: got %s, %v", got, err)
 	}

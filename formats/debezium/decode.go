@@ -40,6 +40,7 @@ type Decoder struct {
 	before, after, recordKey image
 	change                   connectors.ChangeVersion
 	omitted, scratch         []byte
+	invalid                  []connectors.Invalid // of the new row
 }
 
 // NewDecoder returns a decoder for some of the columns from Describe, which must include the key and
@@ -95,10 +96,11 @@ func (d *Decoder) Decode(ctx context.Context, to *batch.Builder, message []byte)
 	return d.DecodeRecord(ctx, to, Record{Value: message})
 }
 
-// DecodeRecord appends up to two changes, and never a partial row. If a new row is a *formats.Bad,
-// it appends a delete instead, because the old row is no longer current. Other errors are transient.
+// DecodeRecord appends up to two changes, and never a partial row. Bad values outside the key are
+// marked as in connectors.WithInvalid. A record without a usable key is a *formats.Bad, and any other
+// error is transient.
 func (d *Decoder) DecodeRecord(ctx context.Context, to *batch.Builder, r Record) error {
-	d.change, d.omitted = connectors.ChangeVersion{}, d.omitted[:0]
+	d.change, d.omitted, d.invalid = connectors.ChangeVersion{}, d.omitted[:0], nil
 	decode := d.event
 	if d.options.Upserts {
 		decode = d.upsert
@@ -133,7 +135,7 @@ func (d *Decoder) upsert(ctx context.Context, to *batch.Builder, r Record) error
 		return err
 	}
 	if d.nativeValue != nil && r.Value != nil {
-		return d.finishUpsert(to, d.nativeValue.Decode(ctx, to, r.Value))
+		return d.finishUpsert(to, r, d.nativeValue.Decode(ctx, to, r.Value))
 	}
 	m, schema, err := d.payload(ctx, r.Value)
 	switch {
@@ -147,7 +149,7 @@ func (d *Decoder) upsert(ctx context.Context, to *batch.Builder, r Record) error
 		d.load(&d.after, m, schema, true)
 		err = d.appendAfter(ctx, to)
 	}
-	return d.finishUpsert(to, err)
+	return d.finishUpsert(to, r, err)
 }
 
 // event decodes a change event.
@@ -181,7 +183,7 @@ func (d *Decoder) event(ctx context.Context, to *batch.Builder, r Record) error 
 	if err := d.appendKey(ctx, to, &d.after, r.Key); err != nil {
 		return err
 	}
-	return d.finishUpsert(to, d.appendAfter(ctx, to))
+	return d.finishUpsert(to, r, d.appendAfter(ctx, to))
 }
 
 // tombstone decodes the empty record that follows a delete event. It matters only if compaction has
@@ -333,22 +335,55 @@ func (d *Decoder) appendAfter(ctx context.Context, to *batch.Builder) error {
 		}
 		d.after.values[c.At] = old
 	}
-	return d.values.append(ctx, to, &d.after)
+	// Leave out one bad value after the other, so that results which do not use them keep the row.
+	for {
+		err := d.values.append(ctx, to, &d.after)
+		bad := formats.AsBad(err)
+		if bad == nil {
+			return err
+		}
+		i := slices.IndexFunc(d.values.columns, func(c formats.Column) bool { return c.Name == bad.Column })
+		if i < 0 || d.after.values[d.values.columns[i].At] == nil {
+			return err
+		}
+		d.after.values[d.values.columns[i].At] = nil
+		d.invalid = append(d.invalid, connectors.Invalid{Columns: []string{bad.Column}, Reason: explain(bad)})
+		d.discardValues(to)
+	}
 }
 
-// finishUpsert completes a row, given the result of decoding its values.
-func (d *Decoder) finishUpsert(to *batch.Builder, err error) error {
-	if err == nil {
-		d.finish(to, connectors.OpUpdate)
-		return nil
+func explain(bad *formats.Bad) string {
+	if bad.Remedy == "" {
+		return bad.Reason
 	}
-	if formats.AsBad(err) != nil {
+	return bad.Reason + ": " + bad.Remedy
+}
+
+// discardValues removes the values outside the key from the incomplete row.
+func (d *Decoder) discardValues(to *batch.Builder) {
+	for _, c := range d.values.columns {
+		to.TruncateColumn(c.At, to.ColumnLen(d.op))
+	}
+}
+
+// maxRaw limits the part of an undecodable record that the state of its key keeps.
+const maxRaw = 4 << 10
+
+// finishUpsert completes the row of a record, given the result of decoding its values.
+func (d *Decoder) finishUpsert(to *batch.Builder, r Record, err error) error {
+	if bad := formats.AsBad(err); bad != nil {
+		d.discardValues(to)
+		d.values.appendNulls(to)
+		all := connectors.Invalid{Reason: explain(bad), Raw: string(r.Value[:min(len(r.Value), maxRaw)])}
 		for _, c := range d.values.columns {
-			to.TruncateColumn(c.At, to.ColumnLen(d.op))
+			all.Columns = append(all.Columns, c.Name)
 		}
-		d.finish(to, connectors.OpDelete)
+		d.invalid, d.omitted = append(d.invalid, all), d.omitted[:0]
+	} else if err != nil {
+		return err
 	}
-	return err
+	d.finish(to, connectors.OpUpdate)
+	return nil
 }
 
 // finish completes a row that has its key and, for an update, its values.
@@ -363,5 +398,5 @@ func (d *Decoder) finish(to *batch.Builder, op string) {
 	}
 	d.scratch = append(d.change.Append(d.scratch[:0]), d.omitted...)
 	to.AppendBytes(d.version, d.scratch)
-	to.AppendString(d.op, op)
+	to.AppendString(d.op, connectors.WithInvalid(op, d.invalid...))
 }

@@ -52,9 +52,7 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 		seen[o.Name] = true
 		// The rows that a sink refuses are already committed, so every restart would stop here
 		// again.
-		if slices.ContainsFunc(manifest.Described, func(n *pb.Described) bool {
-			return n.Publishes && n.Name == o.Name
-		}) {
+		if publishes(manifest, o.Name) {
 			continue
 		}
 		totalBad, total, what := badOf(manifest, o.Name)

@@ -34,6 +34,7 @@ func (m *Machine) hasChanges() bool {
 		rows := w.progress.GetRows()
 		return w.progress.GetPending() || rows != w.snapshotRows && rows != committed
 	}) || m.sourcesEnded() && !m.manifest.Ended ||
+		(m.manifest.FailuresAwaitSources && m.caughtUp()) ||
 		// Between groups, watermarks travel only with barriers.
 		checkpoint.Distributed(m.manifest) && m.stats().lagging
 }
@@ -79,7 +80,8 @@ func (m *Machine) quiescent() bool {
 // unfinished reports whether a drain has outputs left to publish.
 func (m *Machine) unfinished() bool {
 	r := m.manifest
-	return m.draining && (slices.ContainsFunc(r.Outputs, m.awaits) || len(r.DeadSections) > 0 || checkpoint.SweepDue(r))
+	unwritten := len(r.DeadSections) > checkpoint.HeldSections(r)
+	return m.draining && (slices.ContainsFunc(r.Outputs, m.awaits) || unwritten || checkpoint.SweepDue(r))
 }
 
 // mayStop reports whether a requested stop has nothing left to wait for.
@@ -93,6 +95,9 @@ func (m *Machine) hasOpenOutput() bool {
 
 // awaits reports whether the current drain must publish an output.
 func (m *Machine) awaits(o *pb.Output) bool {
+	if o.JobWide && !o.Closed && m.manifest.Held != nil && m.manifest.FailuresAwaitSources {
+		return false // see awaitsRepair: it cannot close before the sources have read on
+	}
 	policy, bytes := m.set.Rolls[o.Sink], int64(0)
 	if o.Closed || o.Merged || m.closeUntil == 0 || !policy.Explicit {
 		return true

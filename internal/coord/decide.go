@@ -1,6 +1,7 @@
 package coord
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -165,6 +166,9 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 		reports = append(reports, m.open.reports[g.Id])
 	}
 	out := m.apply(body, reports...)
+	if m.tooManyFailing(body, reports) != nil && awaitsRepair(body, reports) {
+		out = m.applyAsPartial(body, reports)
+	}
 	if out.Reason != checkpoint.Applied {
 		m.log(true, "checkpoint refused, restarting", "checkpoint", m.open.n, "reason", out.String())
 		if m.refusals++; m.refusals > maxRefusals {
@@ -181,7 +185,7 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 		m.garbage[k] = true
 	}
 	// Nothing is committed in this case, so that a corrected job reads these records again.
-	if err := m.tooManyBad(body, reports...); err != nil {
+	if err := cmp.Or(m.tooManyBad(body, reports...), m.tooManyFailing(body, reports)); err != nil {
 		m.finish(&End{Err: err}, "too many bad records")
 	}
 	for _, r := range reports {

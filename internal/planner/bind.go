@@ -219,6 +219,7 @@ func bind(plan *plan.Plan, schemas map[string]*arrow.Schema, wide map[string]boo
 			n.Spec.View.Textual = n.Textual
 		}
 	}
+	again.recordUses()
 	g := &Graph{Plan: plan, Nodes: again.nodes}
 	if err := g.divide(); err != nil {
 		return nil, base.WithKind(base.Invalid, err)

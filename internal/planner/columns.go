@@ -2,6 +2,7 @@ package planner
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -117,6 +118,21 @@ func (b *binder) used() []uses {
 		}
 	}
 	return used
+}
+
+// recordUses sets Node.Uses.
+func (b *binder) recordUses() {
+	used := b.used()
+	for _, n := range b.nodes {
+		for i := range n.Spec.Inputs {
+			of := uses{}
+			of.addInput(n, i, used[n.Spec.ID])
+			if n.Out.Passes {
+				of.addAll(used[n.Spec.ID])
+			}
+			n.Uses = append(n.Uses, slices.Sorted(maps.Keys(of)))
+		}
+	}
 }
 
 // keepsAll reports whether a preview shows all columns of a node.

@@ -29,7 +29,10 @@ type Node struct {
 	// watermark is their minimum. It is empty in stage 0.
 	Inputs    []uint32
 	Consumers []*Node // the nodes that read its output, once per input
-	Applied   []AppliedRule
+	// Uses lists, by input, the columns on which the results downstream of this node depend. The input
+	// may have more, for its other consumers.
+	Uses    [][]string
+	Applied []AppliedRule
 	// Textual has the string columns of its output that stand for another type.
 	Textual map[string]plan.TextualType
 

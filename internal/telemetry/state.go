@@ -228,6 +228,7 @@ func (g scrape) manifest(manifest *pb.Manifest) {
 		float64(sum.RowsLate))
 	g.emit(counter, "dead_letters_total", "Committed dead letters: rows and records that could not be processed.",
 		float64(sum.RowsDead))
+	g.emit(gauge, "failing_rows", "Current rows of changelogs on which an operator fails.", float64(sum.RowsFailing))
 	g.emit(counter, "rows_lost_total", "Rows deleted from a source before they were read, if known.",
 		float64(sum.RowsLost))
 	g.emit(gauge, "files_set_aside", "Input files that are skipped as unreadable.",

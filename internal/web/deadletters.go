@@ -1,11 +1,11 @@
 package web
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -21,31 +21,6 @@ const (
 	shownLetters = 5        // examples per group
 )
 
-// letter is the stored JSON form of a dead letter.
-type letter struct {
-	Operator string          `json:"operator"`
-	Reason   string          `json:"reason"`
-	Split    string          `json:"split"`
-	Row      *int64          `json:"row"`
-	Raw      string          `json:"raw"`
-	RawBytes []byte          `json:"raw_bytes"`
-	Columns  json.RawMessage `json:"columns"`
-	Key      json.RawMessage `json:"key"`
-}
-
-// record returns the record or row that could not be processed.
-func (l *letter) record() string {
-	switch {
-	case l.Raw != "":
-		return l.Raw
-	case len(l.RawBytes) > 0:
-		return fmt.Sprintf("%x", l.RawBytes)
-	case len(l.Columns) > 0:
-		return string(l.Columns)
-	}
-	return string(l.Key)
-}
-
 func (s *Server) deadLetters(r *http.Request) (any, error) {
 	ctx := r.Context()
 	j, err := s.read(ctx, r.PathValue("job"), "")
@@ -56,33 +31,53 @@ func (s *Server) deadLetters(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &DeadLetters{Total: j.manifest.Dead, Groups: []DeadGroup{}}
 	store := deadletter.Store{Bucket: s.opt.Bucket, Manifest: j.manifest}
-	replayed, _, err := store.Progress(ctx)
+	written, bytes := map[string]string{}, int64(0) // times, by the name of the file
+	for _, f := range files {
+		bytes += f.Size
+		if bytes > maxDeadBytes && len(written) > 0 {
+			break
+		}
+		written[store.NameOf(f.Key)] = checkpoint.Instant(f.Modified.UnixMicro())
+	}
+	out := &DeadLetters{Total: max(0, j.manifest.Dead-j.manifest.Replay.GetAccepted()), Groups: []DeadGroup{},
+		Failing: failingGroups(j.manifest), Repaired: []DeadGroup{}}
+	var entries []deadletter.Entry
+	err = store.EachIn(ctx, slices.Collect(maps.Keys(written)), func(e deadletter.Entry) bool {
+		entries = append(entries, e)
+		return true
+	})
 	if err != nil {
 		return nil, err
 	}
-	out.Total = max(0, out.Total-j.manifest.Replay.GetAccepted())
-	var bytes int64
-	for _, f := range files {
-		if bytes += f.Size; bytes > maxDeadBytes && out.Read > 0 {
-			break
-		}
-		body, _, err := s.opt.Bucket.Get(ctx, f.Key)
-		if errors.Is(err, objstore.ErrNotFound) { // a new run has removed it
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		out.add(body, replayed[store.NameOf(f.Key)], checkpoint.Instant(f.Modified.UnixMicro()))
+	at := func(e deadletter.Entry) string { return written[deadletter.FileOf(e.ID)] }
+	slices.SortStableFunc(entries, func(a, b deadletter.Entry) int { return cmp.Compare(at(a), at(b)) })
+	for _, e := range slices.Backward(entries) {
+		out.add(e, at(e))
 	}
 	if out.Total > 0 && len(files) == 0 {
 		out.Note = "The bucket has no dead letters. They will be written at the next checkpoint, " +
 			"unless they have expired."
 	}
-	slices.SortStableFunc(out.Groups, func(a, b DeadGroup) int { return b.Count - a.Count })
+	for _, groups := range [][]DeadGroup{out.Groups, out.Failing, out.Repaired} {
+		slices.SortStableFunc(groups, func(a, b DeadGroup) int { return b.Count - a.Count })
+	}
 	return out, nil
+}
+
+// failingGroups returns the current failures. They come from the manifest, because their dead letters
+// may be older than any file that the page reads.
+func failingGroups(manifest *pb.Manifest) []DeadGroup {
+	groups := []DeadGroup{}
+	for _, o := range manifest.Operators {
+		for _, c := range o.Failures.GetCurrent() {
+			if c.Rows > 0 {
+				groups = append(groups, DeadGroup{Operator: checkpoint.LabelOf(manifest, o.Name), Reason: c.Reason,
+					Count: int(c.Rows), Newest: []DeadLetter{}})
+			}
+		}
+	}
+	return groups
 }
 
 // deadFiles returns the run's most recent dead-letter files, newest first.
@@ -97,31 +92,52 @@ func (s *Server) deadFiles(ctx context.Context, manifest *pb.Manifest) (files []
 	return files[:min(len(files), maxDeadFiles)], nil
 }
 
-// add groups the dead letters of one file by operator and reason, newest first.
-// The given number of lines have been replayed.
-func (d *DeadLetters) add(lines []byte, replayed int, at string) {
-	all := slices.Collect(bytes.Lines(lines))
-	for k, line := range slices.Backward(all) {
-		if k < replayed {
-			if l, _ := deadletter.Parse(line); l.Record != nil {
-				continue
-			}
-		}
-		var l letter
-		if json.Unmarshal(line, &l) != nil {
-			l = letter{Reason: "the dead letter itself is not valid JSON", Raw: string(line)}
-		}
+// add adds a letter, which was written at the given time, to the group of its operator and reason.
+func (d *DeadLetters) add(e deadletter.Entry, at string) {
+	groups, failing := &d.Groups, e.Node != "" && !e.Repaired
+	switch {
+	case failing:
+		groups = &d.Failing
+	case e.Repaired:
+		groups = &d.Repaired
+	default:
 		d.Read++
-		i := slices.IndexFunc(d.Groups, func(g DeadGroup) bool {
-			return g.Operator == l.Operator && g.Reason == l.Reason
-		})
-		if i < 0 {
-			i = len(d.Groups)
-			d.Groups = append(d.Groups, DeadGroup{Operator: l.Operator, Reason: l.Reason})
-		}
-		g := &d.Groups[i]
-		if g.Count++; len(g.Newest) < shownLetters {
-			g.Newest = append(g.Newest, DeadLetter{At: at, Split: l.Split, Row: l.Row, Record: l.record()})
-		}
 	}
+	i := slices.IndexFunc(*groups, func(g DeadGroup) bool {
+		return g.Operator == e.Operator && checkpoint.Excerpt(g.Reason) == checkpoint.Excerpt(e.Reason)
+	})
+	if i < 0 && failing {
+		return // the manifest counts it under another reason with the same hash
+	}
+	if i < 0 {
+		i = len(*groups)
+		*groups = append(*groups, DeadGroup{Operator: e.Operator, Reason: e.Reason})
+	}
+	g := &(*groups)[i]
+	if !failing {
+		g.Count++
+	}
+	if len(g.Newest) < shownLetters {
+		g.Newest = append(g.Newest, DeadLetter{At: at, Split: e.Split, Row: e.Row, Record: recordOf(&e.Letter)})
+	}
+}
+
+// recordOf returns the record or row that could not be processed.
+func recordOf(l *deadletter.Letter) string {
+	values := l.Columns
+	switch {
+	case l.Raw != "":
+		return l.Raw
+	case len(l.RawBytes) > 0:
+		return fmt.Sprintf("%x", l.RawBytes)
+	case values == nil && l.Key == nil:
+		return ""
+	case values == nil:
+		values = l.Key
+	}
+	text, _ := json.Marshal(values)   // they were decoded from JSON
+	if l.Node != "" && l.Key != nil { // the columns in use may not identify the row
+		return l.Origin() + " " + string(text)
+	}
+	return string(text)
 }

@@ -84,7 +84,8 @@ func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 		for _, step := range o.steps {
 			x.Retention = append(x.Retention, described[step.Name].GetKeeps()...)
 			x.RowsLate += counts[step.Name].GetLate()
-			x.RowsDead += counts[step.Name].GetDead()
+			failing, _ := checkpoint.Failing(counts[step.Name])
+			x.RowsDead += counts[step.Name].GetDead() + failing
 		}
 		for _, t := range j.manifest.Tables {
 			if checkpoint.LabelOf(j.manifest, t.Operator) == o.name {

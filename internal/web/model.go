@@ -158,6 +158,10 @@ type DeadLetters struct {
 	Read   int         `json:"read"`  // number of recent dead letters that Groups covers
 	Groups []DeadGroup `json:"groups"`
 	Note   string      `json:"note,omitempty"` // explains why the bucket has none
+
+	// The failures of a changelog's rows end when these rows are retracted. Total does not include them.
+	Failing  []DeadGroup `json:"failing"`  // all current failures
+	Repaired []DeadGroup `json:"repaired"` // recent failures that have ended
 }
 
 // DeadGroup has the dead letters of an operator with a common reason.

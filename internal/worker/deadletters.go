@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
@@ -29,7 +30,7 @@ func (p *publisher) nextDead(ctx context.Context) {
 	_, ordered := p.dead.(connectors.Ordered)
 	listed, busy := map[deadKey]bool{}, map[string]bool{}
 	for _, d := range manifest.DeadSections {
-		if d.Group != p.group {
+		if d.Group != p.group || d.Held {
 			continue
 		}
 		key := deadKey{d.Snapshot, d.Index}
@@ -76,11 +77,36 @@ func (p *publisher) deadID(manifest *pb.Manifest, d *pb.DeadSection, ordered boo
 func (p *publisher) writeDead(
 	ctx context.Context, manifest *pb.Manifest, d *pb.DeadSection, id connectors.OutputID,
 ) error {
+	if d.Changes {
+		return p.writeFailures(ctx, manifest, d, id)
+	}
 	lines, err := p.storage.section(ctx, manifest, d.Section)
 	if err != nil {
 		return err
 	}
 	return p.writeLetters(ctx, id, p.storage.paths.Dead(p.run, d.Snapshot, d.Index), lines)
+}
+
+// writeFailures consolidates the changes to the failing rows that were released together with d. The
+// dead-letter sink gets the new failures, and not the repairs.
+func (p *publisher) writeFailures(
+	ctx context.Context, manifest *pb.Manifest, d *pb.DeadSection, id connectors.OutputID,
+) error {
+	read := func(s *pb.Section) ([]byte, error) { return p.storage.section(ctx, manifest, s) }
+	return deadletter.Consolidate(manifest, d, read, func(part deadletter.Part) error {
+		if len(part.Repaired) > 0 {
+			key := p.storage.paths.Repairs(p.run, d.Snapshot, part.Index)
+			if err := p.storage.put(ctx, key, part.Repaired); err != nil {
+				return err
+			}
+		}
+		if len(part.Failed) == 0 {
+			return nil
+		}
+		partID := id
+		partID.Range = fmt.Sprintf("%s.%d", id.Range, part.Index-d.Index)
+		return p.writeLetters(ctx, partID, p.storage.paths.Dead(p.run, d.Snapshot, part.Index), part.Failed)
+	})
 }
 
 // writeLetters stores dead letters in the bucket, from which they are listed and replayed, and

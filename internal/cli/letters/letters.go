@@ -15,6 +15,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -24,20 +25,27 @@ import (
 // Filter selects dead letters.
 type Filter struct {
 	Operator string `name:"cmd-operator" help:"Select only the dead letters of this source, operator or sink." placeholder:"NAME"`
+	Repaired bool   `name:"cmd-repaired" help:"Select the failures that have ended, because their rows were corrected or deleted, instead of the current ones."`
 	Limit    int    `name:"cmd-limit" help:"Maximum number of dead letters to print (default: all)." placeholder:"N"`
 	JSON     bool   `name:"cmd-json" help:"Print each dead letter in full, as a line of JSON."`
 }
 
-// each calls print for the selected letters, and returns their number.
-func (f Filter) each(ctx context.Context, s deadletter.Store, print func(deadletter.Entry)) (n int, err error) {
-	err = s.Each(ctx, "", func(e deadletter.Entry) bool {
-		if f.Operator == "" || f.Operator == e.Operator {
+// each calls print for the selected letters. It returns their number, and that of the repaired
+// failures that it has left out.
+func (f Filter) each(ctx context.Context, s deadletter.Store, print func(deadletter.Entry)) (n, repaired int, err error) {
+	err = s.Each(ctx, func(e deadletter.Entry) bool {
+		if f.Operator != "" && f.Operator != e.Operator {
+			return true
+		}
+		if e.Repaired == f.Repaired {
 			print(e)
 			n++
+		} else if e.Repaired {
+			repaired++
 		}
 		return f.Limit <= 0 || n < f.Limit
 	})
-	return n, err
+	return n, repaired, err
 }
 
 // List prints one line for each dead letter, oldest first.
@@ -46,7 +54,11 @@ func List(ctx context.Context, w io.Writer, s deadletter.Store, f Filter) error 
 		return Show(ctx, w, s, f, nil)
 	}
 	t, rows := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0), 0
-	n, err := f.each(ctx, s, func(e deadletter.Entry) {
+	var failing int64
+	n, repaired, err := f.each(ctx, s, func(e deadletter.Entry) {
+		if e.Node != "" {
+			failing++
+		}
 		if rows++; rows == 1 {
 			fmt.Fprintln(t, "ID\tOPERATOR\tORIGIN\tREPLAYABLE\tREASON")
 		}
@@ -60,22 +72,36 @@ func List(ctx context.Context, w io.Writer, s deadletter.Store, f Filter) error 
 			_ = t.Flush() // bounds the memory; the last flush reports a broken writer
 		}
 	})
-	if n == 0 && err == nil {
+	if err := cmp.Or(err, t.Flush()); err != nil {
+		return err
+	}
+	unlisted := checkpoint.FailingRows(s.Manifest) - failing
+	switch {
+	case n == 0 && f.Repaired:
+		fmt.Fprintln(t, "No failures have been repaired.")
+	case unlisted > 0 && f == Filter{}:
+		fmt.Fprintf(t, "Not listed: %s, which status counts. A job writes their dead letters once it has caught up "+
+			"with its input, and none for the stored rows from which it has built a new result.\n",
+			count(unlisted, "failing row"))
+	case n == 0:
 		fmt.Fprintln(t, "There are no dead letters.")
 	}
-	return cmp.Or(err, t.Flush())
+	if repaired > 0 {
+		fmt.Fprintf(t, "Repaired: %s, which --repaired lists.\n", count(int64(repaired), "earlier failure"))
+	}
+	return t.Flush()
 }
 
 // Show prints the letters with the given ids in full or, without ids, all selected letters.
 func Show(ctx context.Context, w io.Writer, s deadletter.Store, f Filter, ids []string) error {
 	show := func(e deadletter.Entry) { f.show(w, e) }
 	if len(ids) == 0 {
-		_, err := f.each(ctx, s, show)
+		_, _, err := f.each(ctx, s, show)
 		return err
 	}
 	for _, id := range ids {
 		found := false
-		err := s.Each(ctx, id[:max(0, strings.LastIndexByte(id, ':'))], func(e deadletter.Entry) bool {
+		err := s.EachIn(ctx, []string{deadletter.FileOf(id)}, func(e deadletter.Entry) bool {
 			if found = e.ID == id; found {
 				show(e)
 			}
@@ -95,6 +121,12 @@ func (f Filter) show(w io.Writer, e deadletter.Entry) {
 		fmt.Fprintf(w, "%s\n", line)
 		return
 	}
+	state := ""
+	if e.Repaired {
+		state, e.Refused = "repaired", ""
+	} else if e.Node != "" {
+		state = "failing"
+	}
 	var row []byte
 	if e.Columns != nil {
 		row, _ = json.Marshal(e.Columns)
@@ -102,6 +134,7 @@ func (f Filter) show(w io.Writer, e deadletter.Entry) {
 	for _, field := range [][2]string{
 		{"id", e.ID},
 		{"operator", e.Operator},
+		{"state", state},
 		{"origin", e.Origin()},
 		{"event time", e.Time},
 		{"reason", e.Reason},
@@ -134,7 +167,10 @@ func Summarize(ctx context.Context, w io.Writer, s deadletter.Store, before *pb.
 		}
 	}
 	totals, named := map[string]int64{}, map[string]string{}
-	err := s.Each(ctx, "", func(e deadletter.Entry) bool {
+	err := s.Each(ctx, func(e deadletter.Entry) bool {
+		if e.Repaired {
+			return true
+		}
 		outcome := "failed again"
 		if why := e.Refusal(); why != "" {
 			outcome = "cannot be replayed (" + command.Printable(why) + ")"

@@ -52,7 +52,7 @@ func read(ctx context.Context, b objstore.Bucket, job string) (*pb.Manifest, err
 // nil, runs the job in this process, and returns a Fenced error if another process is running it.
 func Replay(ctx context.Context, w io.Writer, s deadletter.Store, f ReplayFlags, run func() error) error {
 	before, replayable := s.Manifest, false
-	err := s.Each(ctx, "", func(e deadletter.Entry) bool {
+	err := s.Each(ctx, func(e deadletter.Entry) bool {
 		replayable = e.Record != nil
 		return !replayable
 	})

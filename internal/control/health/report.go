@@ -110,6 +110,12 @@ func assess(manifest *pb.Manifest, all []*pb.Incident, failure *pb.Incident, now
 			r.Problems = append(r.Problems, d.Summary+". "+d.Remedy)
 		}
 	}
+	for _, o := range manifest.Operators {
+		if n, cause := checkpoint.Failing(o); n > 0 {
+			r.Problems = append(r.Problems, fmt.Sprintf("%q fails on %s: %s. %s",
+				checkpoint.LabelOf(manifest, o.Name), count(n, "row"), cause.Reason, failingRemedy))
+		}
+	}
 	if n := checkpoint.FilesSetAside(manifest); n > 0 {
 		r.Problems = append(r.Problems, count(int64(n), "input file")+" cannot be read. "+setAsideRemedy)
 	}
@@ -129,6 +135,7 @@ func degrades(x *pb.Incident, manifest *pb.Manifest) bool {
 }
 
 const (
+	failingRemedy  = "The results omit such rows until they are corrected; the dead letters list them."
 	setAsideRemedy = "Replace or delete each unreadable file. The job continues with the other files."
 	killedRemedy   = "A restart resumes from the last checkpoint. If this repeats, check the process's log and memory limit."
 )

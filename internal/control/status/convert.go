@@ -77,6 +77,7 @@ func Of(r *controlpb.StatusReply) *Job {
 		RowsLate:       sum.RowsLate,
 		RowsDead:       sum.RowsDead,
 		RowsLost:       sum.RowsLost,
+		RowsFailing:    sum.RowsFailing,
 		Watermark:      sum.Watermark,
 		Ended:          sum.Ended,
 		Moving:         r.Moving,

@@ -11,10 +11,11 @@ type Job struct {
 	Epoch          uint64      `json:"epoch"`
 	CommitAge      float64     `json:"commit_age_seconds"`
 	CommitInFlight float64     `json:"commit_under_way_seconds"` // 0: no commit is in flight
-	RowsRead       int64       `json:"rows_read"`                // as of the last checkpoint, like the next four
+	RowsRead       int64       `json:"rows_read"`                // as of the last checkpoint, like the next five
 	RowsLate       int64       `json:"rows_late"`
 	RowsDead       int64       `json:"rows_dead"`
 	RowsLost       int64       `json:"rows_lost,omitempty"`
+	RowsFailing    int64       `json:"rows_failing,omitempty"`
 	Watermark      *string     `json:"watermark"`
 	Ended          bool        `json:"ended"`
 	ExchangeBytes  int64       `json:"bytes_between_workers"`

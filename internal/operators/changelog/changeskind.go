@@ -35,7 +35,9 @@ func (ChangesKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 // Open implements Kind.
 func (ChangesKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	if n.Spec.Changes.Key != nil {
-		return newUpsertBuffer(n, lane.Store), nil
+		c := newUpsertBuffer(n, lane.Store)
+		c.duplicates = lane.KeepsDuplicates && n.Out.Upserts && n.Out.Collides
+		return c, nil
 	}
 	return newChanges(n.In[0].Columns, n.Out.Columns), nil
 }

@@ -8,6 +8,7 @@
 //	final         retractions to the final rows      key, row -> count
 //	view          retractions to a table for readers key, row -> count
 //	resultWriter  passes upserts on to a sink        key -> row
+//	materializer  the same, if keys may collide      key -> row, duplicates
 //
 // The first two correspond to Flink's ChangelogNormalize and SinkUpsertMaterializer.
 //

@@ -20,23 +20,29 @@ import (
 )
 
 // upsertBuffer converts retractions to upserts. It buffers all changes until the barrier, and then
-// emits at most one insert, update or delete per key, except as in respellsKey. It has no checkpointed state.
+// emits at most one insert, update or delete per key, except as in respellsKey and for duplicates. It has
+// no checkpointed state.
 type upsertBuffer struct {
 	operator.Forward
-	name        string
-	key         []string
-	keyForms    []int // the key fields whose equal values may differ in their bytes
-	rows        *rowstore.Rows
-	out         *rowstore.ChangeBuilder
-	buffer      *rowstore.Buffer // the rows of all changes
-	signs       []int8           // by change
-	rowHashes   []uint64         // by change
-	keys        rowkey.Column
-	keyHashes   []uint64 // by change
-	sel         []int32
-	batchHashes []uint64
-	slots       []uint32
-	order       []uint32
+	name           string
+	key            []string
+	keyForms       []int // the key fields whose equal values may differ in their bytes
+	rows           *rowstore.Rows
+	out            *rowstore.ChangeBuilder
+	buffer         *rowstore.Buffer // the rows of all changes
+	signs          []int8           // by change
+	rowHashes      []uint64         // by change
+	keys           rowkey.Column
+	keyHashes      []uint64 // by change
+	sel            []int32
+	batchHashes    []uint64
+	slots          []uint32
+	order          []uint32
+	removed, added []uint32 // the net changes of one key
+
+	// duplicates is set if the resultWriter accepts several rows with the same key. The position of an
+	// update or delete is then the hash of the row that it removes.
+	duplicates bool
 
 	store *objstate.Store // only for its memory limit
 	bytes int64           // of the changes in memory
@@ -146,9 +152,37 @@ func (c *upsertBuffer) compareKeys(a, b uint32) int {
 
 // emitKey emits the net change of one key. Its changes must be sorted by row hash.
 func (c *upsertBuffer) emitKey(changes []uint32, out operator.Collector) error {
-	// Sum the signs of each distinct row. The key's old row ends up negative and its new row
-	// positive, while intermediate versions cancel out.
-	was, is, present := -1, -1, 0
+	c.consolidate(changes)
+	removed, added := c.removed, c.added
+	if !c.duplicates {
+		if len(added) > 1 {
+			return duplicateKey(c.name, c.key, c.rows, rowstore.Ref{Cols: c.buffer.Cols, At: added[0]})
+		}
+		removed = removed[:min(1, len(removed))]
+	}
+	if len(removed) > 0 && len(added) > 0 && !c.respellsKey(removed[0], added[0]) {
+		if err := c.emit(connectors.OpUpdate, added[0], removed[0], out); err != nil {
+			return err
+		}
+		removed, added = removed[1:], added[1:]
+	}
+	for _, row := range removed {
+		if err := c.emit(connectors.OpDelete, row, row, out); err != nil {
+			return err
+		}
+	}
+	for _, row := range added {
+		if err := c.emit(connectors.OpInsert, row, row, out); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// consolidate sums the signs of each distinct row into c.removed and c.added. The key's old row ends
+// up negative and its new row positive, while intermediate versions cancel out.
+func (c *upsertBuffer) consolidate(changes []uint32) {
+	c.removed, c.added = c.removed[:0], c.added[:0]
 	for k, i := range changes {
 		sum := 0
 		for j, x := range changes[k:] { // equal rows are adjacent unless hashes collide
@@ -160,43 +194,32 @@ func (c *upsertBuffer) emitKey(changes []uint32, out operator.Collector) error {
 				c.signs[x] = 0
 			}
 		}
-		if sum < 0 {
-			was = int(i)
-		} else if sum > 0 {
-			is, present = int(i), present+sum
+		for range -sum {
+			c.removed = append(c.removed, i)
+		}
+		for range sum {
+			c.added = append(c.added, i)
 		}
 	}
-	op, row := connectors.OpInsert, is
-	switch {
-	case present > 1:
-		return duplicateKey(c.name, c.key, c.rows, rowstore.Ref{Cols: c.buffer.Cols, At: uint32(is)})
-	case is < 0 && was < 0:
-		return nil
-	case is < 0:
-		op, row = connectors.OpDelete, was
-	case was >= 0 && c.respellsKey(was, is):
-		if err := c.emit(connectors.OpDelete, was, out); err != nil {
-			return err
-		}
-	case was >= 0:
-		op = connectors.OpUpdate
-	}
-	return c.emit(op, row, out)
 }
 
 // respellsKey reports whether two changes write their equal keys differently, as in 1 mon and 30 days. A sink
 // that stores keys as text would keep both rows.
-func (c *upsertBuffer) respellsKey(a, b int) bool {
+func (c *upsertBuffer) respellsKey(a, b uint32) bool {
 	return slices.ContainsFunc(c.keyForms, func(field int) bool {
-		return c.rows.Value(rowstore.Ref{Cols: c.buffer.Cols, At: uint32(a)}, field) !=
-			c.rows.Value(rowstore.Ref{Cols: c.buffer.Cols, At: uint32(b)}, field)
+		return c.rows.Value(rowstore.Ref{Cols: c.buffer.Cols, At: a}, field) !=
+			c.rows.Value(rowstore.Ref{Cols: c.buffer.Cols, At: b}, field)
 	})
 }
 
-func (c *upsertBuffer) emit(op string, row int, out operator.Collector) error {
-	c.rows.AppendTo(c.out.Builder, 0, c.buffer.Cols, []uint32{uint32(row)})
+// emit emits a row with its operation. was is the row that the operation removes, if it removes any.
+func (c *upsertBuffer) emit(op string, row, was uint32, out operator.Collector) error {
+	c.rows.AppendTo(c.out.Builder, 0, c.buffer.Cols, []uint32{row})
 	c.out.AppendString(len(c.rows.Fields), op)
-	return c.out.Add(1, 0, c.keyHashes[row], c.keys.At(row), out)
+	if c.duplicates {
+		c.out.AddPosition(int64(c.rowHashes[was]))
+	}
+	return c.out.Add(1, 0, c.keyHashes[row], c.keys.At(int(row)), out)
 }
 
 // duplicateKey returns the error for a row that shares the key of a sink with another row.
@@ -212,6 +235,5 @@ func duplicateKey(result string, key []string, rows *rowstore.Rows, row rowstore
 		}
 	}
 	return base.WithKind(base.Invalid, fmt.Errorf("the result %q has several rows with the same key (%s), of which a "+
-		"sink could keep only one: use a key that identifies the rows, or correct them in a captured table and "+
-		"start the job with --resnapshot SOURCE", result, strings.Join(values, ", ")))
+		"sink could keep only one: use a key that identifies the rows, or correct them at their source", result, strings.Join(values, ", ")))
 }

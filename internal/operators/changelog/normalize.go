@@ -1,6 +1,9 @@
 package changelog
 
 import (
+	"reflect"
+	"slices"
+
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
@@ -18,6 +21,9 @@ import (
 // an update or delete only by its key, so the operator stores the last row of each key, and
 // retracts it with its original values and event time. A table without a key is keyed by the whole
 // row, and its duplicates are counted.
+//
+// A row with invalid values is stored like any other, and emitted in a batch of its own, with
+// batch.Batch.Invalid. Its failure can thus be retracted, and concerns only some of the consumers.
 type normalize struct {
 	operator.Forward
 	duplicates bool
@@ -38,9 +44,9 @@ const normalizedTime = 0
 // normalizedColumns returns the table columns that precede the row.
 func normalizedColumns(n *plan.Node) []arrow.Field {
 	if n.Normalize != nil && n.Normalize.Versioned {
-		return []arrow.Field{operator.TimeColumn, versionColumn, operator.CopiesColumn}
+		return []arrow.Field{operator.TimeColumn, versionColumn, invalidColumn, operator.CopiesColumn}
 	}
-	return []arrow.Field{operator.TimeColumn, operator.CopiesColumn}
+	return []arrow.Field{operator.TimeColumn, invalidColumn, operator.CopiesColumn}
 }
 
 // truncateStep is the number of rows that a truncation retracts before it yields to checkpoints.
@@ -74,7 +80,8 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	x.slots = x.keys.Slots(b.Hashes, b.Keys, b.Sel, x.slots)
 	x.rows.Bind(b.Cols)
 	for k, row := range x.sel {
-		slot, op, time := x.slots[k], ops.Value(int(row)), int64(0)
+		slot, time := x.slots[k], int64(0)
+		op, invalid := connectors.SplitInvalid(ops.Value(int(row)))
 		if b.Times != nil {
 			time = b.Times[row]
 		}
@@ -82,19 +89,13 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 			continue
 		}
 		var err error
-		// Deletes come first. They need no valid event time, because a retraction uses the stored
-		// time.
 		switch {
 		case op == connectors.OpDelete:
-			err = x.retract(slot, out)
-		case base.Time(time) == base.NoTime: // the source has made the new row a dead letter
-			if !x.duplicates {
-				err = x.retract(slot, out)
-			}
+			err = x.retract(slot, invalid, out)
 		case op == connectors.OpUpdate && x.omitsValues(row):
-			err = x.patch(slot, b, row, time, out)
+			err = x.patch(slot, b, row, time, invalid, out)
 		default:
-			err = x.upsert(x.rows, slot, row, time, out)
+			err = x.upsert(x.rows, slot, row, time, invalid, out)
 		}
 		if err != nil {
 			return err
@@ -118,24 +119,39 @@ func (x *normalize) remove(slot uint32, row int32) {
 
 func (x *normalize) copies(slot uint32) *int64 { return &x.keys.Cols[x.rows.First-1].Ints[slot] }
 
+func (x *normalize) invalid() *objstate.Column { return &x.keys.Cols[x.rows.First-2] }
+
 // upsert stores and emits a row of the bound columns.
-func (x *normalize) upsert(in *rowstore.Rows, slot uint32, row int32, time int64, out operator.Collector) error {
+func (x *normalize) upsert(in *rowstore.Rows, slot uint32, row int32, time int64, invalid []connectors.Invalid,
+	out operator.Collector) error {
 	copies := x.copies(slot)
 	if *copies > 0 && !x.duplicates {
-		if in.Same(x.keys.Cols, slot, row) { // only columns that the job does not read have changed
+		// Perhaps only columns that the job does not read have changed.
+		if in.Same(x.keys.Cols, slot, row) && x.sameInvalid(slot, invalid) {
 			return nil
 		}
-		if err := x.emit(slot, -1, out); err != nil {
+		if err := x.retract(slot, nil, out); err != nil {
 			return err
 		}
-		*copies = 0
 	}
 	x.keys.TouchOne(slot)
-	if *copies++; *copies == 1 {
+	*copies++
+	if *copies == 1 {
 		in.PutRow(x.keys.Cols, row, slot)
-		x.keys.Cols[normalizedTime].Ints[slot] = time
 	}
-	return x.emit(slot, 1, out)
+	// Of several copies, the first may have been too far ahead of the clock.
+	if stored := &x.keys.Cols[normalizedTime].Ints[slot]; *copies == 1 || base.Time(*stored) == base.NoTime {
+		*stored = time
+	}
+	if invalid != nil {
+		invalidAt(x.invalid(), slot).with(invalid).store(x.invalid(), slot)
+	}
+	return x.emit(slot, 1, invalid, out)
+}
+
+func (x *normalize) sameInvalid(slot uint32, invalid []connectors.Invalid) bool {
+	stored := invalidAt(x.invalid(), slot).first()
+	return len(stored) == len(invalid) && (stored == nil || reflect.DeepEqual(stored, invalid))
 }
 
 func (x *normalize) unchanged(column int, row int32) bool {
@@ -156,33 +172,58 @@ func (x *normalize) omitsValues(row int32) bool {
 }
 
 // patch applies an update that omits unchanged values, which it takes from the stored row.
-func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, out operator.Collector) error {
-	if *x.copies(slot) == 0 {
-		return out.Dead(b, int(row), "the update omits an unchanged large value, and the previous version of the row "+
-			"is missing or was a dead letter: write the value again, or take a new snapshot with --resnapshot")
+func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, invalid []connectors.Invalid,
+	out operator.Collector) error {
+	var stored []arrow.Array
+	if *x.copies(slot) > 0 {
+		stored = x.rows.Take(x.keys.Cols, []uint32{slot})
+	} else {
+		for _, f := range x.rows.Fields {
+			stored = append(stored, batch.Nulls(f.Type, 1))
+		}
 	}
-	stored := x.rows.Take(x.keys.Cols, []uint32{slot})
 	patched := make([]arrow.Array, len(stored))
+	var omitted []string
 	for c := range stored {
 		defer stored[c].Release()
-		if patched[c] = stored[c]; !x.unchanged(c, row) {
-			patched[c] = array.NewSlice(b.Cols[c], int64(row), int64(row)+1)
-			defer patched[c].Release()
+		if x.unchanged(c, row) {
+			patched[c], omitted = stored[c], append(omitted, x.rows.Fields[c].Name)
+			continue
+		}
+		patched[c] = array.NewSlice(b.Cols[c], int64(row), int64(row)+1)
+		defer patched[c].Release()
+	}
+	if *x.copies(slot) == 0 {
+		invalid = append(invalid, connectors.Invalid{Columns: omitted, Reason: "the update omits an unchanged large " +
+			"value, and the previous version of the row is missing: write the value again, or take a new snapshot " +
+			"with --resnapshot"})
+	}
+	// An omitted value that was invalid still is.
+	for _, was := range invalidAt(x.invalid(), slot).first() {
+		was.Columns = slices.DeleteFunc(was.Columns, func(c string) bool { return !slices.Contains(omitted, c) })
+		if len(was.Columns) > 0 {
+			invalid = append(invalid, was)
 		}
 	}
 	x.patched.Bind(patched)
-	return x.upsert(x.patched, slot, 0, time, out)
+	return x.upsert(x.patched, slot, 0, time, invalid, out)
 }
 
-// retract removes one copy of a key's row. There is none if the row was a dead letter.
-func (x *normalize) retract(slot uint32, out operator.Collector) error {
+// retract removes one copy of a key's row, preferably one with the given invalid values. There is none
+// if the row was a dead letter.
+func (x *normalize) retract(slot uint32, invalid []connectors.Invalid, out operator.Collector) error {
 	copies := x.copies(slot)
 	if *copies == 0 {
 		return nil
 	}
 	x.keys.TouchOne(slot)
+	var had []connectors.Invalid
+	if rows := invalidAt(x.invalid(), slot); rows != nil {
+		rows, had = rows.without(invalid, *copies)
+		rows.store(x.invalid(), slot)
+	}
 	*copies--
-	return x.emit(slot, -1, out)
+	return x.emit(slot, -1, had, out)
 }
 
 // truncate retracts the next truncateStep rows, and reports to the source whether more may remain.
@@ -210,7 +251,7 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 			continue
 		}
 		for *x.copies(slot) > 0 {
-			if err := x.retract(slot, out); err != nil {
+			if err := x.retract(slot, nil, out); err != nil {
 				return err
 			}
 		}
@@ -220,7 +261,28 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 	return x.out.Flush(out)
 }
 
-func (x *normalize) emit(slot uint32, sign int8, out operator.Collector) error {
+func (x *normalize) emit(slot uint32, sign int8, invalid []connectors.Invalid, out operator.Collector) error {
+	if invalid != nil {
+		if err := x.out.Flush(out); err != nil { // consumers may rely on the order of a key's changes
+			return err
+		}
+	}
 	x.rows.AppendRow(x.out.Builder, 0, x.keys.Cols, slot)
-	return x.out.Add(sign, x.keys.Cols[normalizedTime].Ints[slot], x.keys.Hash(slot), x.keys.Key(slot), out)
+	x.out.AddMetadata(sign, x.keys.Cols[normalizedTime].Ints[slot], x.keys.Hash(slot), x.keys.Key(slot))
+	if invalid != nil {
+		return x.out.Flush(markInvalid{out, invalid})
+	}
+	return x.out.FlushFull(out)
+}
+
+// markInvalid is a Collector that attaches invalid values to the batches that pass it.
+type markInvalid struct {
+	operator.Collector
+	values []connectors.Invalid
+}
+
+// Emit implements Collector.
+func (m markInvalid) Emit(b *batch.Batch) error {
+	b.Invalid = m.values
+	return m.Collector.Emit(b)
 }

@@ -43,6 +43,9 @@ func (k SinkKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator,
 	if !n.In[0].Upserts {
 		return k.Boundary.Open(n, lane)
 	}
+	if n.In[0].Collides && lane.KeepsDuplicates {
+		return newMaterializer(n, lane.Store.Keys()), nil
+	}
 	r := &resultWriter{keys: lane.Store.Keys(), rows: rowstore.NewPacked(resultFields(n.In[0].Columns), 1)}
 	r.keys.Values(r.rows.Spec(n.Spec.Name, presentColumn))
 	if n.In[0].Collides {

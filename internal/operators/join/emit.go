@@ -146,8 +146,8 @@ func takeOrNull(c arrow.Array, rows []int32) arrow.Array {
 	return batch.TakeOrNull(c, rows)
 }
 
-// applyCondition filters pairs in place by the residual predicate. If it cannot be evaluated for a
-// pair, the probe row becomes a dead letter.
+// applyCondition filters pairs in place by the residual predicate. A pair for which it cannot be
+// evaluated is reported, and does not match.
 func (j *join) applyCondition(pairs []pair, out operator.Collector) ([]pair, error) {
 	if j.condition == nil || len(pairs) == 0 {
 		return pairs, nil
@@ -156,19 +156,35 @@ func (j *join) applyCondition(pairs []pair, out operator.Collector) ([]pair, err
 	defer release(cols)
 	var err error
 	j.passed, err = j.condition.Select(cols, len(pairs), nil, j.passed[:0])
-	var bad *kernel.RowErrors
-	if errors.As(err, &bad) {
-		err = nil
-		for i, k := range bad.Rows {
-			if err := out.Dead(j.b, int(pairs[k].row), bad.Reasons[i]); err != nil {
-				return nil, err
-			}
-		}
+	if bad, ok := errors.AsType[*kernel.RowErrors](err); ok {
+		err = j.reportFailures(pairs, cols, bad, out)
 	}
 	for k, i := range j.passed {
 		pairs[k] = pairs[i]
 	}
 	return pairs[:len(j.passed)], err
+}
+
+// reportFailures reports the pairs on which the condition fails. cols has the columns that it reads.
+func (j *join) reportFailures(pairs []pair, cols []arrow.Array, bad *kernel.RowErrors, out operator.Collector) error {
+	if !j.names.in[0].Changelog && !j.names.in[1].Changelog {
+		for i, k := range bad.Rows {
+			if err := out.Dead(j.b, int(pairs[k].row), bad.Reasons[i]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	// The retraction of either row ends the failure, so it must describe the pair and not the probe row.
+	for _, c := range cols {
+		c.Retain()
+	}
+	both := batch.New(j.conditionColumns.schema, slices.Clone(cols), len(pairs), nil)
+	defer both.Release()
+	both.Rows = j.rowsOf(pairs)
+	both.Times = nil
+	_, err := operator.DeadLetters(bad, both, nil, out)
+	return err
 }
 
 // pairEmitter turns pairs into output batches.

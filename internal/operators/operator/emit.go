@@ -4,13 +4,15 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // DeadLetters reports the selected rows that a kernel.RowErrors names, unless they are already in
-// bad, and appends them to bad. It returns any other error unchanged.
+// bad, and adds them to bad, which is ascending. It returns any other error unchanged.
 func DeadLetters(err error, b *batch.Batch, bad []int32, out Collector) ([]int32, error) {
 	if err == nil {
 		return bad, nil
@@ -19,8 +21,9 @@ func DeadLetters(err error, b *batch.Batch, bad []int32, out Collector) ([]int32
 	if !errors.As(err, &rows) {
 		return bad, err
 	}
+	known := len(bad)
 	for i, row := range rows.Rows {
-		if !isSelected(b, row) || slices.Contains(bad, row) {
+		if _, reported := slices.BinarySearch(bad[:known], row); reported || !isSelected(b, row) {
 			continue
 		}
 		bad = append(bad, row)
@@ -28,7 +31,49 @@ func DeadLetters(err error, b *batch.Batch, bad []int32, out Collector) ([]int32
 			return bad, err
 		}
 	}
+	slices.Sort(bad)
 	return bad, nil
+}
+
+// FailKey reports a failure of the key of a row of b, or its end if sign is -1. The dead letter shows no
+// columns, so that it stays the same while they change.
+func FailKey(b *batch.Batch, row int32, sign int8, reason string, out Collector) error {
+	key := batch.New(arrow.NewSchema(nil, nil), nil, 1, nil)
+	defer key.Release()
+	key.Rows = b.Rows.Take([]int32{row})
+	key.Signs, key.Times = []int8{sign}, nil
+	return out.Dead(key, 0, reason)
+}
+
+// FailedResults lists the rows of an output batch, which is being built, that could not be computed.
+type FailedResults struct {
+	// Changelog is set if the operator retracts its results. Their failures then end with them.
+	Changelog bool
+	errors    kernel.RowErrors
+}
+
+// Add marks a row, unless the reason is empty. Rows must be added in ascending order.
+func (f *FailedResults) Add(row int, reason string) {
+	if reason != "" {
+		f.errors.Rows, f.errors.Reasons = append(f.errors.Rows, int32(row)), append(f.errors.Reasons, reason)
+	}
+}
+
+// Emit reports the marked rows of b, emits the others, and resets f. It takes ownership of b.
+func (f *FailedResults) Emit(b *batch.Batch, out Collector) error {
+	if len(f.errors.Rows) == 0 {
+		return out.Emit(b)
+	}
+	if f.Changelog && b.Signs == nil {
+		b.Signs = slices.Repeat([]int8{1}, b.N)
+	}
+	bad, err := DeadLetters(&f.errors, b, nil, out)
+	f.errors = kernel.RowErrors{}
+	if err != nil || len(bad) == b.N {
+		b.Release()
+		return err
+	}
+	return out.Emit(batch.Select(b, Without(b, bad)))
 }
 
 // Without returns b's selection except for the rows in bad.

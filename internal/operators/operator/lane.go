@@ -30,6 +30,9 @@ type Lane struct {
 	Filter RuntimeFilter
 	// Truncations gives a normalize operator the committed truncations of its source.
 	Truncations connectors.Truncations
+	// KeepsDuplicates is set for the two operators before a committed sink with a key. Several rows with
+	// the same key are then failures that may cancel out, instead of an error.
+	KeepsDuplicates bool
 }
 
 // ClosedAt returns Closed, or base.NoTime if the input has never ended.

@@ -82,6 +82,9 @@ type Collector interface {
 	CountLate(rows int64)
 	// Dead sends row i of b to the job's dead letters. i is an index into the columns, not into the
 	// selection. The caller keeps its reference of b.
+	//
+	// If the operator reads a changelog, or b has signs, the failure has the sign of the row. The
+	// operator must then report the retraction of the row with the same columns, key and reason.
 	Dead(b *batch.Batch, i int, reason string) error
 	// DeadKey records a dead letter that has a key but no row, such as a failed timer.
 	DeadKey(key []byte, at base.Time, reason string) error

@@ -3,6 +3,7 @@ package operator
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -63,6 +64,11 @@ type Node struct {
 	// them. A source must then assign them.
 	Positioned bool
 	Hints
+}
+
+// ReadsChangelog reports whether the rows of any input may be retracted.
+func (n *Node) ReadsChangelog() bool {
+	return slices.ContainsFunc(n.In, func(in RowType) bool { return in.Changelog })
 }
 
 // KeyFields returns the fields of the columns in Key.

@@ -16,11 +16,14 @@ type ChangeBuilder struct {
 	timed          bool
 	data           batch.Rows
 	hasRetractions bool // some row is a retraction
+	// Failed has the buffered rows that are reported instead of emitted.
+	Failed operator.FailedResults
 }
 
 // NewChangeBuilder returns an empty builder for rows of the given type.
 func NewChangeBuilder(out operator.RowType) *ChangeBuilder {
-	return &ChangeBuilder{Builder: batch.NewBuilder(out.Columns), Schema: out.Columns, timed: out.Timed}
+	return &ChangeBuilder{Builder: batch.NewBuilder(out.Columns), Schema: out.Columns, timed: out.Timed,
+		Failed: operator.FailedResults{Changelog: out.Changelog}}
 }
 
 // Add completes a row, and emits the batch if it is full.
@@ -35,6 +38,9 @@ func (r *ChangeBuilder) AddMetadata(sign int8, time int64, hash uint64, key []by
 	r.data.Signs = append(r.data.Signs, sign)
 	r.hasRetractions = r.hasRetractions || sign < 0
 }
+
+// Buffered returns the number of rows that have been completed since the last batch.
+func (r *ChangeBuilder) Buffered() int { return len(r.data.Signs) }
 
 // AddPosition sets the position of the next row. It must be called for all rows or for none.
 func (r *ChangeBuilder) AddPosition(position int64) {
@@ -73,5 +79,5 @@ func (r *ChangeBuilder) Flush(out operator.Collector) error {
 		b.Signs = nil
 	}
 	r.data, r.hasRetractions = r.data.Preallocate(), false
-	return out.Emit(b)
+	return r.Failed.Emit(b, out)
 }

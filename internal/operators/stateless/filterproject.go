@@ -130,7 +130,7 @@ func (p *project) sparse(b *batch.Batch, out operator.Collector) error {
 	if len(bad) > 0 {
 		d.Sel = make([]int32, 0, len(b.Sel))
 		for i, row := range b.Sel {
-			if !slices.Contains(bad, row) {
+			if _, failed := slices.BinarySearch(bad, row); !failed {
 				d.Sel = append(d.Sel, int32(i))
 			}
 		}

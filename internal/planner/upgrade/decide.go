@@ -73,7 +73,9 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 	d.outputs()
 	d.edit.Tables, d.edit.Destinations = d.tables, d.destinations()
 	for _, o := range manifest.Operators {
-		if now.Plan.Node(o.Name) != nil {
+		if n := now.Plan.Node(o.Name); n != nil && d.rebuilds(n) {
+			d.edit.Operators = append(d.edit.Operators, checkpoint.Rebuilt(o))
+		} else if n != nil {
 			d.edit.Operators = append(d.edit.Operators, o)
 		}
 	}

@@ -26,7 +26,7 @@ func (d *decider) planRebuild() {
 	for before := -1; len(d.rebuilt) > before; {
 		before = len(d.rebuilt)
 		for _, n := range d.now.Plan.Nodes {
-			if !n.IsResult() || !d.rebuilds(n) && (d.intact(d.was.Node(n.Name), n) || d.canBackfill(n)) {
+			if !n.IsResult() || (!d.rebuilds(n) && d.continues(n)) {
 				continue
 			}
 			for _, source := range d.now.Plan.SourcesOf(n) {
@@ -51,6 +51,50 @@ func (d *decider) planRebuild() {
 	for _, name := range again {
 		d.rebuilt[name] = true
 	}
+}
+
+// continues reports whether a result stays exact without a new snapshot of its captured tables.
+func (d *decider) continues(n *plan.Node) bool {
+	was := d.was.Node(n.Name)
+	// A row that fails must fail in the same way when it is retracted. That is certain only if nothing
+	// has changed, because even the use of one more column may meet an invalid value.
+	if d.hasFailures(n) && (was == nil || !d.identical(was, n)) {
+		return false
+	}
+	return d.intact(was, n) || d.canBackfill(n)
+}
+
+// hasFailures reports whether an operator of the old plan fails on rows from one of n's captured tables.
+func (d *decider) hasFailures(n *plan.Node) bool {
+	feedsN := func(source *plan.Node) bool {
+		return mirrors(source) && slices.Contains(d.now.Plan.SourcesOf(n), d.now.Plan.Node(source.Name))
+	}
+	return slices.ContainsFunc(d.manifest.Operators, func(o *pb.OperatorCounts) bool {
+		was := d.was.Node(o.Name)
+		return o.Failures != nil && was != nil && slices.ContainsFunc(d.was.SourcesOf(was), feedsN)
+	})
+}
+
+// identical reports whether n and all operators upstream have the names and options that they had.
+func (d *decider) identical(was, n *plan.Node) bool {
+	seen := map[string]bool{}
+	var same func(was, n *plan.Node) bool
+	same = func(was, n *plan.Node) bool {
+		if was.Name != n.Name || len(was.Inputs) != len(n.Inputs) {
+			return false
+		}
+		if seen[n.Name] || n.Source != nil { // intact compares sources
+			return true
+		}
+		seen[n.Name] = true
+		for i := range n.Inputs {
+			if !same(d.input(was, n, i)) {
+				return false
+			}
+		}
+		return sameOptions(was, n)
+	}
+	return same(was, n)
 }
 
 // canBackfill reports whether n is a view or a new sink that a Backfill can bring up to date.

@@ -43,6 +43,11 @@ func (d *decider) keepsResult(was, t *pb.Table) bool {
 	converts := d.key(was, t) == ""
 	kept := converts && d.evolveRows(before, n, was, t) == nil
 	d.items = d.items[:reported]
+	// The rows that wait behind another with the same key are stored in a form that cannot be converted.
+	if kept && d.rewrites[t.Name] != nil && !d.backfilled(t.Name) &&
+		checkpoint.OperatorOf(d.manifest, t.Name).GetFailures() != nil {
+		d.report(t.Name, "", Drain, "it has several rows with the same key: let the old job read its input first")
+	}
 	if converts && d.rehashed[t.Stage] && d.stored[t.Name] > 0 && !connectors.IsTransactional(n.Impl) {
 		d.report(t.Name, "", Dropped, "its key was %s and is %s, so new messages may not replace the published ones",
 			columnList(was.Key), columnList(t.Key))

@@ -24,18 +24,20 @@ type Metric struct {
 type Health struct {
 	DeadLetters, LateRows int64 // new since the last report
 	FilesSetAside         int   // current
+	FailingRows           int64 // current
 	Failed                bool
 	Stalled               time.Duration            // age of uncommitted work
 	SlowSinks             map[string]time.Duration // the delay of each slow sink
 }
 
-// Metrics returns a data point for each field.
+// Metrics returns a data point for each field. FailingRows has none while it is zero, because a metric
+// is billed only for the hours in which it has any.
 func (h Health) Metrics() []Metric {
 	var slowest time.Duration
 	for _, delay := range h.SlowSinks {
 		slowest = max(slowest, delay)
 	}
-	return []Metric{
+	metrics := []Metric{
 		{"DeadLetters", "Count", float64(h.DeadLetters)},
 		{"LateRows", "Count", float64(h.LateRows)},
 		{"FilesSetAside", "Count", float64(h.FilesSetAside)},
@@ -43,6 +45,10 @@ func (h Health) Metrics() []Metric {
 		sinkDelay(slowest),
 		Failed(h.Failed),
 	}
+	if h.FailingRows > 0 {
+		metrics = append(metrics, Metric{"FailingRows", "Count", float64(h.FailingRows)})
+	}
+	return metrics
 }
 
 func sinkDelay(d time.Duration) Metric { return Metric{"SinkDelaySeconds", "Seconds", d.Seconds()} }

@@ -292,6 +292,12 @@ func (n *node) Emit(b *batch.Batch) error {
 		return err
 	}
 	for _, e := range n.to {
+		if invalid := b.Unusable(e.node.Uses[e.input]); invalid != nil {
+			if err := e.node.Dead(b, 0, invalid.Reason); err != nil {
+				return err
+			}
+			continue
+		}
 		b.Retain()
 		if err := e.node.take(e.input, b); err != nil {
 			return err
@@ -302,7 +308,7 @@ func (n *node) Emit(b *batch.Batch) error {
 
 // Dead implements operator.Collector.
 func (n *node) Dead(b *batch.Batch, i int, reason string) error {
-	if !slices.ContainsFunc(n.In, func(in operator.RowType) bool { return in.Changelog }) {
+	if !n.ReadsChangelog() && b.Signs == nil {
 		return &RowError{Reason: reason}
 	}
 	if n.flow.rejected[reason]++; b.Signs != nil && b.Signs[i] < 0 {

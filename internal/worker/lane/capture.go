@@ -72,6 +72,7 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 		SkipLost: s.in.spec.SkipLost,
 
 		AtomicSnapshot: s.in.normalized(),
+		KeepsInvalid:   s.in.normalized(),
 	}
 	if s.in.spec.Capture != nil {
 		t.Key = s.in.spec.Capture.Key
@@ -91,7 +92,24 @@ func (in *sourceInput) normalized() bool { return in.spec.Capture != nil && in.s
 
 // opOf returns the kind of change of a row of a captured table.
 func opOf(columns []arrow.Array, row int) string {
-	return columns[len(columns)-1].(*array.String).Value(row)
+	op, _ := connectors.SplitInvalid(columns[len(columns)-1].(*array.String).Value(row))
+	return op
+}
+
+// markInvalid records in the changes of a captured table that no result can use some of its rows.
+// reasons is indexed by row. The caller must own b exclusively.
+func markInvalid(b *batch.Batch, reasons map[int]string) {
+	last := len(b.Cols) - 1
+	ops, marked := b.Cols[last].(*array.String), batch.NewBuilder(arrow.NewSchema(b.Schema.Fields()[last:], nil))
+	for row := range b.N {
+		op := ops.Value(row)
+		if reason, ok := reasons[row]; ok {
+			op = connectors.WithInvalid(op, connectors.Invalid{Reason: reason})
+		}
+		marked.AppendString(0, op)
+	}
+	b.Cols[last] = marked.Build()[0]
+	ops.Release()
 }
 
 // readLog reads one chunk of each table and passes the rows to the operators.

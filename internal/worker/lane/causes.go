@@ -2,9 +2,11 @@ package lane
 
 import (
 	"cmp"
-	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"maps"
 	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 )
 
 // causes counts the dead letters since the last snapshot by operator and column. A job that stops
@@ -15,15 +17,15 @@ type causes map[causeKey]causeCount
 type causeKey struct{ operator, column string }
 
 type causeCount struct {
-	n               int64
-	example, remedy string // from the first dead letter
+	n                       int64
+	example, reason, remedy string // from the first dead letter
 }
 
 func (c causes) add(l *deadletter.Letter, column, remedy string) {
 	k := causeKey{l.Operator, column}
 	x, known := c[k]
 	if !known {
-		x = causeCount{example: l.Origin() + ": " + l.Reason, remedy: remedy}
+		x = causeCount{example: l.Origin() + ": " + l.Reason, reason: checkpoint.Excerpt(l.Reason), remedy: remedy}
 	}
 	x.n++
 	c[k] = x

@@ -13,10 +13,13 @@ import (
 // counts counts the rows of an operator since the last barrier.
 type counts struct {
 	in, out, late, dead int64
+	gone                int64  // as in pb.OperatorCounts.rows_gone
+	replayed            int64  // sources only: dead letters that a replay has accepted
 	lost                int64  // sources only: rows that no longer existed
 	label               string // the operator's name in its dead letters, if it is not a source
 	unknown             []*pb.UnknownField
-	latest              *base.Time // see operator.Finalizer; nil: no rows
+	failures            []*pb.FailureCause // changes to the failing rows
+	latest              *base.Time         // see operator.Finalizer; nil: no rows
 }
 
 func (c counts) plus(d counts) counts {
@@ -27,6 +30,10 @@ func (c counts) plus(d counts) counts {
 		late:  c.late + d.late,
 		dead:  c.dead + d.dead,
 		lost:  c.lost + d.lost,
+		gone:  c.gone + d.gone,
+
+		replayed: c.replayed + d.replayed,
+		failures: checkpoint.SumFailures(c.failures, d.failures),
 	}
 	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
 		sum.unknown = checkpoint.CountUnknown(sum.unknown, u.Name, u.Records)
@@ -41,6 +48,7 @@ func (c counts) plus(d counts) counts {
 func (n *node) take() counts {
 	c := n.counts
 	c.label, n.counts = n.label, counts{}
+	c.failures = n.scope.dead.failures.take(n.name)
 	if w, ok := n.op.(operator.Finalizer); ok {
 		if latest := w.Latest(); latest != base.NoTime {
 			c.latest = &latest
@@ -53,13 +61,21 @@ func (n *node) take() counts {
 func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 	for name, n := range ops {
 		worst := why.worst(cmp.Or(n.label, name))
+		var failures *pb.FailingRows
+		if len(n.failures) > 0 {
+			failures = &pb.FailingRows{Changes: n.failures}
+		}
 		r.Operators = append(r.Operators, &pb.OperatorCounts{
 			Name:     name,
 			RowsIn:   n.in,
 			RowsOut:  n.out,
 			Late:     n.late,
 			Dead:     n.dead,
+			RowsGone: n.gone,
+			Replayed: n.replayed,
+			Failures: failures,
 			Unknown:  n.unknown,
+			Reason:   worst.reason,
 			Cause:    worst.example,
 			Remedy:   worst.remedy,
 			LatestUs: (*int64)(n.latest),

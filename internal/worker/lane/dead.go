@@ -27,6 +27,8 @@ type deadLetters struct {
 	why   causes
 	keys  func(key []byte) map[string]any
 
+	failures failures // of rows that may be retracted
+
 	source *recorder // of the batch that a source lane is processing, or nil
 }
 
@@ -63,6 +65,19 @@ func (d *deadLetters) add(l deadletter.Letter, column, remedy string) error {
 // row dead-letters row i of b. Node is the name in the plan, and operator the name to show.
 func (d *deadLetters) row(node, operator string, b *batch.Batch, i int, reason string) error {
 	return d.value(node, operator, b, i, reason, "", "")
+}
+
+// failure records that row i of a changelog, which l describes, fails, or that its retraction does.
+// The coordinator decides whether that stops the job, once the failure can no longer cancel out.
+func (d *deadLetters) failure(node string, l deadletter.Letter, b *batch.Batch, i int) error {
+	l.Node, l.Split, l.Row = node, "", nil // a retraction has another position than its row
+	sign := int64(1)
+	if b.Signs != nil {
+		sign = int64(b.Signs[i])
+	}
+	bytes, err := d.failures.add(l, sign)
+	d.held.add(bytes)
+	return err
 }
 
 // value is like row, but blames a column.

@@ -19,6 +19,7 @@ type lane struct {
 	nodes     []*node
 	times     []operatorTime
 	tickers   []*node
+	guards    []*guard
 	sinks     []*sinkNode
 	senders   []exchange.Sender
 	states    []*operatorState // keyed stages only
@@ -76,10 +77,15 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 		p.counts[s.slot.Sink] = s.counts
 		s.counts = counts{}
 	}
+	l.takeRows(p) // first, because it counts the failures that have not canceled out
 	for _, n := range l.nodes {
 		p.counts[n.name] = n.take()
 	}
-	l.takeRows(p)
+	for _, g := range l.guards {
+		g.counts.failures = l.dead.failures.take(g.name)
+		p.counts[g.name], g.counts = p.counts[g.name].plus(g.counts), counts{}
+	}
+	p.failOnBad = l.dead.fail
 	p.latest, l.latest = l.latest, nil
 	p.spilled, l.spilled, l.passed = l.spilled, spilled{}, n
 	p.stall = l.meter.clock.Now().Sub(began)
@@ -102,5 +108,8 @@ func (l *lane) takeRows(p *part) {
 	}
 	p.dead, p.deadRows, p.causes = l.dead.take()
 	p.bytes += int64(len(p.dead))
+	var bytes int64
+	p.failures, p.failureRows, bytes = l.dead.failures.encode()
+	p.bytes += bytes
 	l.held.snapshot(p.bytes)
 }

@@ -31,6 +31,7 @@ type node struct {
 	label     string // the user's name, for errors and dead letters
 	op        operator.Operator
 	key       []arrow.Field // partitioning key
+	changelog bool          // rows of an input may be retracted
 	to        []target
 	late      []target // for late rows; empty: they are counted and dropped
 	counts    counts
@@ -57,12 +58,29 @@ func (n *node) from(in int, b *batch.Batch) error {
 // process passes b to the operator. It takes ownership of one reference.
 func (n *node) process(in int, b *batch.Batch) error {
 	n.counts.in += int64(b.Len())
+	n.counts.gone += 2 * retractions(b)
 	leave := n.scope.enter(n.call(b))
 	b.Retain() // kept for the panic message
 	err := n.op.Batch(in, b, n)
 	b.Release()
 	leave()
 	return err
+}
+
+// retractions counts the selected rows of b that are retractions.
+func retractions(b *batch.Batch) (n int64) {
+	if b.Signs == nil {
+		return 0
+	}
+	if b.Sel == nil {
+		for _, sign := range b.Signs[:b.N] {
+			n -= int64(sign >> 7)
+		}
+	}
+	for _, i := range b.Sel {
+		n -= int64(b.Signs[i] >> 7)
+	}
+	return n
 }
 
 func (n *node) advance(w base.Time) error {
@@ -139,6 +157,10 @@ func (n *node) Late(b *batch.Batch) error {
 func (n *node) CountLate(rows int64) { n.counts.late += rows }
 
 func (n *node) Dead(b *batch.Batch, i int, reason string) error {
+	if n.changelog || b.Signs != nil {
+		dead := n.scope.dead
+		return n.emitted(dead.failure(n.name, dead.letter(n.label, b, i, reason), b, i))
+	}
 	if n.scope.dead.source.retryOf(n.name, b, i) == nil {
 		n.counts.dead++
 	}

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"log/slog"
@@ -75,6 +76,10 @@ func Preview(ctx context.Context, g *planner.Graph, manifest *pb.Manifest, log *
 func (p *Previewed) add(s *Snapshot) {
 	for _, part := range s.parts {
 		p.Dead = append(p.Dead, part.dead...)
+		_ = part.failures.Each(func(count int64, letter []byte) error { // the lane has just encoded them
+			p.Dead = append(p.Dead, bytes.Repeat(letter, int(max(0, count)))...)
+			return nil
+		})
 		for name, c := range part.counts {
 			p.Late[name] += c.late
 		}

@@ -144,7 +144,11 @@ func (r *replayer) step(ctx context.Context) (err error) {
 	if err := r.replay(ctx, letters); err != nil {
 		return err
 	}
-	at.Accepted += int64(len(letters)) - (l.dead.kept - kept)
+	if accepted := int64(len(letters)) - (l.dead.kept - kept); accepted > 0 {
+		at.Accepted += accepted
+		in, _ := r.inputOf(letters[0].Record.Source) // it has just taken them
+		in.counts.replayed += accepted
+	}
 	if at.Line += uint32(lines); int(at.Line) >= len(r.lines) {
 		at.File, at.Line, r.lines = at.File+1, 0, nil
 	}

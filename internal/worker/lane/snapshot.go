@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -44,6 +45,9 @@ type part struct {
 	bytes        int64 // taken from the backlog
 	dead         []byte
 	deadRows     int64
+	failures     deadletter.Changes
+	failureRows  int64
+	failOnBad    bool
 	replayFrom   *pb.Replay // as in pb.Report
 	replayTo     *pb.Replay
 	causes       causes
@@ -51,6 +55,7 @@ type part struct {
 	dropped      int64
 	ended        bool
 	partial      bool // the barrier fell inside a source transaction
+	behind       bool // as in pb.Report
 	spilled      spilled
 }
 
@@ -251,6 +256,7 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 			r.Latest = checkpoint.AddLatest(r.Latest, l)
 		}
 		r.Ended, r.Partial = r.Ended && x.ended, r.Partial || x.partial
+		r.Behind, r.FailOnBad = r.Behind || x.behind, r.FailOnBad || x.failOnBad
 	}
 	reportCounts(r, ops, why)
 }
@@ -313,15 +319,18 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 		r.ReplayFrom, r.ReplayTo = e.replayFrom, e.replayTo
 	}
 	// The index runs across all lanes, because snapshot and index together identify the section.
-	addDead := func(s *pb.Section) {
-		d := &pb.DeadSection{Section: s, Snapshot: r.Snapshot, Index: uint32(len(r.DeadSections))}
+	addDead := func(s *pb.Section, changes bool) {
+		d := &pb.DeadSection{Section: s, Snapshot: r.Snapshot, Index: uint32(len(r.DeadSections)), Changes: changes}
 		r.DeadSections = append(r.DeadSections, d)
 	}
 	for _, d := range e.spilled.dead {
-		addDead(p.Uploaded(d.at, d.rows))
+		addDead(p.Uploaded(d.at, d.rows), d.changes)
 	}
 	if len(e.dead) > 0 {
-		addDead(p.Section(objstore.Pieces{e.dead}, e.deadRows))
+		addDead(p.Section(objstore.Pieces{e.dead}, e.deadRows), false)
+	}
+	if len(e.failures) > 0 {
+		addDead(p.Section(objstore.Pieces{e.failures}, e.failureRows), true)
 	}
 }
 
@@ -351,6 +360,7 @@ type spilled struct {
 
 // spilledLetters is a section of dead letters.
 type spilledLetters struct {
-	at   *pack.Extent
-	rows int64
+	at      *pack.Extent
+	rows    int64
+	changes bool // as in pb.DeadSection
 }

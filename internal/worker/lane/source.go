@@ -245,18 +245,33 @@ func (l *sourceLane) times(s *activeSplit, b *batch.Batch, now time.Time) error 
 		return nil
 	}
 	s.in.time.From, s.in.time.Until = s.from, s.until
+	if s.in.normalized() {
+		return timesOfChanges(s.in.time, b, now)
+	}
 	return s.in.time.Assign(b, now, func(i int, reason, remedy string) (keep bool, err error) {
-		// The change of a captured row must retract its previous version even without a usable
-		// time. A delete needs none, because the retraction has the stored time.
-		if keep = s.in.normalized(); keep {
-			if b.Times = nil; opOf(b.Cols, i) == connectors.OpDelete {
-				return true, nil
-			}
-		}
 		if s.in.recorder.retryOf(s.in.name, b, i) == nil {
 			s.in.counts.dead++
 			s.dead++
 		}
-		return keep, l.dead.value(s.in.name, s.in.name, b, i, reason, stateless.TimeName(&s.in.spec.TimeSpec), remedy)
+		return false, l.dead.value(s.in.name, s.in.name, b, i, reason, stateless.TimeName(&s.in.spec.TimeSpec), remedy)
 	})
+}
+
+// timesOfChanges is times for a captured table. It keeps all changes, because each must retract the
+// previous version of its row. A new row without a valid time fails until it is replaced.
+func timesOfChanges(times *stateless.TimeAssigner, b *batch.Batch, now time.Time) error {
+	reasons := map[int]string{}
+	err := times.Assign(b, now, func(i int, reason, remedy string) (keep bool, err error) {
+		if remedy != "" {
+			reason += ": " + remedy
+		}
+		if opOf(b.Cols, i) != connectors.OpDelete { // the retraction has the stored time
+			reasons[i] = reason
+		}
+		return true, nil
+	})
+	if len(reasons) > 0 {
+		markInvalid(b, reasons)
+	}
+	return err
 }

@@ -309,6 +309,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	}
 	p.partial = l.openTransaction() != nil ||
 		slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.truncating != nil })
+	p.behind = l.caughtUp.Load() != l.found+1
 	if l.replay != nil {
 		p.replayFrom, p.replayTo = l.replay.take()
 	}

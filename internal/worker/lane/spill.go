@@ -61,7 +61,7 @@ func (l *lane) throttle() error {
 	if err := l.spiller.guard.Check(); err != nil || !l.held.overflows() {
 		return err
 	}
-	bytes := int64(len(l.dead.lines))
+	bytes := int64(len(l.dead.lines)) + l.dead.failures.bytes
 	for _, s := range l.sinks {
 		bytes += s.bytes
 	}
@@ -87,7 +87,10 @@ func (l *lane) spillRows(n exchange.Snapshot) error {
 		l.spilled.outputs = append(l.spilled.outputs, o)
 	}
 	if len(e.dead) > 0 {
-		l.spilled.dead = append(l.spilled.dead, spilledLetters{p.Add(e.dead), e.deadRows})
+		l.spilled.dead = append(l.spilled.dead, spilledLetters{p.Add(e.dead), e.deadRows, false})
+	}
+	if len(e.failures) > 0 {
+		l.spilled.dead = append(l.spilled.dead, spilledLetters{p.Add(e.failures), e.failureRows, true})
 	}
 	l.dead.why = e.causes // the barrier reports them
 	if err := l.spiller.upload(n, p); err != nil {

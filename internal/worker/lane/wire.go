@@ -43,12 +43,14 @@ func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int
 			}
 		}
 		for i, from := range n.Spec.Inputs {
-			to[from] = append(to[from], ins[i])
+			to[from] = append(to[from], l.guard(b.opt.Graph, n, i, ins[i]))
 		}
 	}
 	slices.Reverse(l.nodes) // into the order of the plan
 	return to, nil
 }
+
+func publishes(n *planner.Node) bool { return n.Spec.Publishes() }
 
 func feedsNormalize(n *planner.Node) bool {
 	return len(n.Consumers) == 1 && n.Consumers[0].Spec.Normalize != nil
@@ -105,7 +107,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		}
 	}
 	node := &node{scope: &l.scope, name: spec.Name, key: n.Key, watermark: watermark, throttle: l.throttle}
-	node.label = spec.Label()
+	node.label, node.changelog = spec.Label(), n.ReadsChangelog()
 	node.to, node.late = b.splitLate(to[spec.ID])
 	op, err := kind.Open(&n.Node, operator.Lane{
 		Filter:      newRuntimeFilter(n, node),
@@ -114,6 +116,8 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		Closed:      checkpoint.ClosedOf(b.manifest, spec.Name),
 		Latest:      b.latest,
 		Truncations: truncationsOf(b.manifest, spec),
+		// A preview has no result table in which to keep them.
+		KeepsDuplicates: b.opt.tap == nil && (spec.Publishes() || slices.ContainsFunc(n.Consumers, publishes)),
 		External: func(f func(context.Context, connectors.Env) error) error {
 			env := b.env()
 			env.SharedClient = b.set.clients.Of(spec.Name)

@@ -64,7 +64,8 @@ func (w *Rewriter) pass(ctx context.Context, b upgrade.Backfill, t *pb.Table, ke
 	if err != nil {
 		return err
 	}
-	path, err := openPath(b.Path[1:], operator.Lane{Store: store, Now: w.store.Clock.Now}, discard)
+	counts := failureCounts{}
+	path, err := openPath(b.Path[1:], operator.Lane{Store: store, Now: w.store.Clock.Now}, discard, counts)
 	if err != nil {
 		return err
 	}
@@ -74,6 +75,7 @@ func (w *Rewriter) pass(ctx context.Context, b upgrade.Backfill, t *pb.Table, ke
 	if err := path.flush(); err != nil {
 		return err
 	}
+	counts.record(w.manifest) // each pass sees all rows, and thus arrives at the same counts
 	return store.Freeze(base.NoTime, 1).Encode(func(body []byte, m objstate.Meta) error {
 		return w.addSegment(ctx, t.Stage, bytes.Clone(body), m, keys)
 	})
@@ -95,6 +97,7 @@ func (w *Rewriter) seed(ctx context.Context, b upgrade.Backfill) error {
 		sections, pending, size = append(sections, s), nil, 0
 		return err
 	}
+	counts := failureCounts{}
 	path, err := openPath(b.Path[1:len(b.Path)-1], operator.Lane{Now: w.store.Clock.Now}, func(rows *batch.Batch) error {
 		rows = batch.Compact(rows)
 		pending = append(pending, rows)
@@ -102,13 +105,14 @@ func (w *Rewriter) seed(ctx context.Context, b upgrade.Backfill) error {
 			return nil
 		}
 		return write()
-	})
+	}, counts)
 	if err != nil {
 		return err
 	}
 	if err := w.replay(ctx, b, path.input); err != nil {
 		return err
 	}
+	counts.record(w.manifest)
 	if err := write(); err != nil || len(sections) == 0 {
 		return err
 	}
@@ -139,8 +143,8 @@ type pipeline struct {
 }
 
 // openPath connects the operators of path to out. Operators that hold rows get only the keys of the
-// lane's store.
-func openPath(path []*operator.Node, lane operator.Lane, out collector) (p pipeline, err error) {
+// lane's store. The rows on which they fail are counted in counts.
+func openPath(path []*operator.Node, lane operator.Lane, out collector, counts failureCounts) (p pipeline, err error) {
 	p = pipeline{out, func() error { return nil }}
 	for _, n := range slices.Backward(path) {
 		next := p
@@ -155,7 +159,12 @@ func openPath(path []*operator.Node, lane operator.Lane, out collector) (p pipel
 		if err != nil {
 			return p, err
 		}
-		p.input = func(b *batch.Batch) error { return op.Batch(0, b, next.input) }
+		counter := &failureCounter{collector: next.input}
+		counts[n.Spec.Name] = counter
+		p.input = func(b *batch.Batch) error {
+			counter.rows += int64(b.Len())
+			return op.Batch(0, b, counter)
+		}
 		f, flushes := op.(operator.Flusher)
 		if flushes || n.Spec.View != nil {
 			p.input = owned(lane.Store, p.input)
@@ -204,7 +213,7 @@ func owned(store *objstate.Store, next collector) collector {
 	}
 }
 
-// collector is an operator.Collector that ignores rejected rows, which their first pass has reported.
+// collector is an operator.Collector that ignores late and rejected rows.
 type collector func(*batch.Batch) error
 
 func discard(b *batch.Batch) error {

@@ -36,7 +36,8 @@ func (w *Rewriter) replay(ctx context.Context, b upgrade.Backfill, emit collecto
 	open := func() error {
 		store, err := emptyStore(b.Table, rowkey.Range{Hi: checkpoint.HashSpace})
 		if rows = 0; err == nil {
-			op, err = openPath(b.Path[:1], operator.Lane{Store: store, Now: w.store.Clock.Now}, withoutDictionaries(n, emit))
+			op, err = openPath(b.Path[:1], operator.Lane{Store: store, Now: w.store.Clock.Now}, withoutDictionaries(n, emit),
+				failureCounts{}) // the operator has counted these rows before
 		}
 		return err
 	}
@@ -75,7 +76,7 @@ func withoutDictionaries(n *operator.Node, next collector) collector {
 // unless one key fills it twice.
 func (w *Rewriter) stored(ctx context.Context, n *operator.Node, t *pb.Table, typ operator.RowType,
 	emit collector) error {
-	show, errShow := rowDecoder(n, t, typ.Columns.Fields())
+	decode, errShow := newRowDecoder(n, t, typ.Columns.Fields())
 	decoder, errKeys := evolve.TableKeys(t, t)
 	if err := cmp.Or(errShow, errKeys); err != nil {
 		return err
@@ -103,6 +104,9 @@ func (w *Rewriter) stored(ctx context.Context, n *operator.Node, t *pb.Table, ty
 		if counted >= 0 {
 			copies = cellAt(&rows.Cols[counted], i).Int
 		}
+		if !decode.live(rows, i) {
+			return nil
+		}
 		same := hash == [4]byte(rows.Key(i))
 		if hash = [4]byte(rows.Key(i)); operator.BatchFull(out.Len(), out.StringBytes()) &&
 			(!same || operator.BatchFull(out.Len()/2, out.StringBytes()/2)) {
@@ -111,7 +115,7 @@ func (w *Rewriter) stored(ctx context.Context, n *operator.Node, t *pb.Table, ty
 			}
 		}
 		for range copies {
-			if err := show(out, rows, i); err != nil {
+			if err := decode.show(out, rows, i); err != nil {
 				return err
 			}
 			keys.Bytes = append(keys.Bytes, key[:length]...)
@@ -128,19 +132,29 @@ func (w *Rewriter) stored(ctx context.Context, n *operator.Node, t *pb.Table, ty
 	return flush()
 }
 
-// rowDecoder returns a function that appends the fields of a stored row or group.
-func rowDecoder(n *operator.Node, t *pb.Table,
-	fields []arrow.Field) (func(*batch.Builder, *segment.Rows, int) error, error) {
+// rowDecoder reads stored rows or groups.
+type rowDecoder struct {
+	live func(*segment.Rows, int) bool                  // false for a group whose sum is out of range
+	show func(*batch.Builder, *segment.Rows, int) error // appends the fields
+}
+
+func newRowDecoder(n *operator.Node, t *pb.Table, fields []arrow.Field) (rowDecoder, error) {
 	if n.Spec.Aggregate == nil {
 		stored := rowstore.NewColumnar(fields, len(t.Columns)-len(rowstore.NewColumnar(fields, 0).Columns()))
-		return func(out *batch.Builder, rows *segment.Rows, i int) error {
-			stored.AppendRow(out, 0, rows.Cols, uint32(i))
-			return nil
+		return rowDecoder{
+			live: func(*segment.Rows, int) bool { return true },
+			show: func(out *batch.Builder, rows *segment.Rows, i int) error {
+				stored.AppendRow(out, 0, rows.Cols, uint32(i))
+				return nil
+			},
 		}, nil
 	}
 	view, errView := groupagg.Kind{}.View(n.Spec, t)
 	keys, errKeys := rowkey.NewDecoder(n.In[0].KeyFields())
-	return func(out *batch.Builder, rows *segment.Rows, i int) error {
-		return cmp.Or(keys.AppendTo(rows.Key(i)[4:], out), view.Rows.Show(out, len(t.Key), nil, rows, i, operator.Instant{}))
+	return rowDecoder{
+		live: func(rows *segment.Rows, i int) bool { return view.Rows.Live(nil, rows, i, operator.Instant{}) },
+		show: func(out *batch.Builder, rows *segment.Rows, i int) error {
+			return cmp.Or(keys.AppendTo(rows.Key(i)[4:], out), view.Rows.Show(out, len(t.Key), nil, rows, i, operator.Instant{}))
+		},
 	}, cmp.Or(errView, errKeys)
 }

@@ -16,6 +16,7 @@ locals {
     slow-sink       = { metric = "SinkDelaySeconds", statistic = "Maximum", text = "has a slow sink, which the field Sink of its log names" }
     failed          = { metric = "Failed", statistic = "Maximum", text = "has failed" }
     dead-letters    = { metric = "DeadLetters", statistic = "Sum", text = "has rejected records" }
+    failing-rows    = { metric = "FailingRows", statistic = "Maximum", text = "fails on some current rows" }
     late-rows       = { metric = "LateRows", statistic = "Sum", text = "has dropped late rows" }
     files-set-aside = { metric = "FilesSetAside", statistic = "Maximum", text = "cannot read some input files" }
   }
@@ -37,7 +38,7 @@ resource "aws_cloudwatch_metric_alarm" "job" {
   alarm_actions       = var.alarms.actions
   ok_actions          = var.alarms.actions
 
-  # A job that stops reporting raises one alarm instead of seven.
+  # A job that stops reporting raises one alarm instead of all of them.
   treat_missing_data = each.key == "stalled" && var.always_running ? "breaching" : "notBreaching"
 }
 

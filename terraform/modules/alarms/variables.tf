@@ -22,6 +22,7 @@ variable "alarms" {
     sinks           = optional(set(string), [])
     failed          = number
     dead_letters    = number
+    failing_rows    = number
     late_rows       = number
     files_set_aside = number
     actions         = list(string)

@@ -157,6 +157,7 @@ variable "alarms" {
     sinks           = optional(set(string), [])
     failed          = optional(number, 1)
     dead_letters    = optional(number, 1)
+    failing_rows    = optional(number, 1)
     late_rows       = optional(number, 1)
     files_set_aside = optional(number, 1)
     actions         = optional(list(string), [])

@@ -208,7 +208,7 @@ function totals(job) {
       fact("Partitions", count(summary.partitions)),
       fact("Splits", count(summary.splits)),
       fact("Late rows", count(status.rows_late)),
-      fact("Dead letters", count(status.rows_dead)),
+      fact("Dead letters", count(status.rows_dead + (status.rows_failing ?? 0))),
       fact("Lost rows", status.rows_lost > 0 ? count(status.rows_lost) : null),
       fact("Outputs to publish", count(summary.outputs_waiting)),
       fact("Between workers", status.bytes_between_workers > 0 ? bytes(status.bytes_between_workers) : null),

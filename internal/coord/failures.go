@@ -1,0 +1,83 @@
+package coord
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dustin/go-humanize/english"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// maxDeferred is the number of held sections of failures at which the job no longer waits for a
+// repair. It bounds the manifest of a job that never catches up.
+const maxDeferred = 4096
+
+// tooManyFailing returns an error if a checkpoint, whose reports must be applied to manifest, adds
+// failures to an operator that then fails on too many of its current rows. Repairs and deletes never
+// stop the job.
+func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) error {
+	failOnBad := slices.ContainsFunc(reports, (*pb.Report).GetFailOnBad)
+	for _, o := range manifest.Operators {
+		failing, cause := checkpoint.Failing(o)
+		if before, _ := checkpoint.Failing(checkpoint.OperatorOf(m.manifest, o.Name)); failing <= before {
+			continue
+		}
+		label := checkpoint.LabelOf(manifest, o.Name)
+		rows := max(failing, o.RowsIn-o.RowsGone) // a join may fail on more pairs than it has rows
+		fraction := float64(failing) / float64(rows)
+		var problem, alternative string
+		switch {
+		case publishes(manifest, o.Name): // omitting either row would make the destination arbitrary
+			return base.WithKind(base.Invalid, fmt.Errorf("sink %q, at %s: %s\nUse a key that identifies the rows, or "+
+				"correct them at their source, and start the job again.", label, cause.Example, cause.Reason))
+		case failOnBad:
+			problem = fmt.Sprintf("operator %q fails on %s (stopped by --on-bad-record fail)",
+				label, english.Plural(int(failing), "row", ""))
+			alternative = "remove that flag"
+		case m.set.MaxBad > 0 && rows >= minRecords && fraction > m.set.MaxBad:
+			problem = fmt.Sprintf("%d of the %d current rows of operator %q are bad (%.3g%%), and --max-bad allows %.3g%%",
+				failing, rows, label, 100*fraction, 100*m.set.MaxBad)
+			alternative = "run with --max-bad 100% (SABOT_MAX_BAD=100%)"
+		default:
+			continue
+		}
+		return base.WithKind(base.Invalid, errors.New(problem+
+			"\nThe most frequent cause, as in "+cause.Example+": "+cause.Reason+
+			"\nCorrect the rows at their source or fix the job, and start it again. To continue without these rows, "+
+			alternative+"; they are then listed as dead letters until they are corrected."))
+	}
+	return nil
+}
+
+// awaitsRepair reports whether a checkpoint with too many failing rows may be followed by their
+// repair, because the job has not read all of its input yet. Stopping here would stop every restart.
+func awaitsRepair(manifest *pb.Manifest, reports []*pb.Report) bool {
+	return slices.ContainsFunc(reports, (*pb.Report).GetBehind) && !manifest.Ended &&
+		checkpoint.HeldSections(manifest) < maxDeferred
+}
+
+// applyAsPartial replaces manifest with the result of applying the reports as if their barrier had
+// fallen inside a source transaction. Views and transactional sinks then keep their rows.
+func (m *Machine) applyAsPartial(manifest *pb.Manifest, reports []*pb.Report) checkpoint.ApplyOutcome {
+	if m.manifest.Held == nil {
+		m.log(true, "too many rows fail: results are held back until the job has caught up with its input, "+
+			"and it stops unless the rows are repaired by then")
+	}
+	proto.Reset(manifest)
+	proto.Merge(manifest, m.manifest)
+	manifest.Nonce = ""
+	for _, r := range reports {
+		r.Partial = true
+	}
+	return m.apply(manifest, reports...)
+}
+
+// publishes reports whether a node is a committed sink.
+func publishes(manifest *pb.Manifest, name string) bool {
+	return slices.ContainsFunc(manifest.Described, func(n *pb.Described) bool { return n.Publishes && n.Name == name })
+}

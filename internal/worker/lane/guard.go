@@ -1,0 +1,52 @@
+package lane
+
+import (
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/planner"
+)
+
+// guard is the target between a captured table and one of its consumers. It withholds the rows that
+// have an invalid value in a column that the consumer uses, and counts them as the consumer's failures.
+type guard struct {
+	target
+	lane        *lane
+	name, label string   // of the consumer
+	uses        []string // see planner.Node.Uses
+	counts      counts   // of the rows that the consumer does not count itself
+	shuffles    bool     // the consumer is not an operator, and counts no rows at all
+}
+
+// guard returns t, the target of an input of n, behind a guard if its rows may have invalid values.
+func (l *lane) guard(g *planner.Graph, n *planner.Node, input int, t target) target {
+	if g.Nodes[n.Spec.Inputs[input]].Spec.Normalize == nil {
+		return t
+	}
+	x := &guard{target: t, lane: l, name: n.Spec.Name, label: n.Spec.Label(), uses: n.Uses[input], shuffles: n.Shuffles()}
+	l.guards = append(l.guards, x)
+	return x
+}
+
+func (g *guard) batch(b *batch.Batch) error {
+	invalid := b.Unusable(g.uses)
+	if invalid != nil || g.shuffles {
+		g.counts.in += int64(b.Len())
+		g.counts.gone += 2 * retractions(b)
+	}
+	if invalid == nil {
+		if g.shuffles {
+			g.counts.out += int64(b.Len())
+		}
+		return g.target.batch(b)
+	}
+	defer b.Release()
+	l := g.lane.dead.letter(g.label, b, 0, invalid.Reason)
+	l.Raw = invalid.Raw
+	if b.Times != nil && base.Time(b.Times[0]) == base.NoTime {
+		l.Time = ""
+	}
+	if err := g.lane.dead.failure(g.name, l, b, 0); err != nil {
+		return err
+	}
+	return g.lane.throttle()
+}

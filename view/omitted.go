@@ -1,0 +1,46 @@
+package view
+
+import (
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Omitted counts the rows and records that the operators of a view, or those upstream, could not
+// process. The job's dead letters list them.
+type Omitted struct {
+	Rows   int64  // those that fail now, and dead letters that no replay has accepted
+	Reason string // the most frequent; empty if Rows is 0, or if an earlier version has rejected them
+}
+
+// omittedBy returns the rows that are missing from the input of a node.
+func omittedBy(manifest *pb.Manifest, job *plan.Plan, view *plan.Node) (o Omitted) {
+	var failing, dead, most int64
+	upstream := map[int]bool{view.ID: true}
+	for id := view.ID; id >= 0; id-- { // inputs precede their consumers
+		if !upstream[id] {
+			continue
+		}
+		for _, in := range job.Nodes[id].Inputs {
+			upstream[in] = true
+		}
+		counts := checkpoint.OperatorOf(manifest, job.Nodes[id].Name)
+		rows, cause := checkpoint.Failing(counts)
+		failing += rows
+		if cause.GetRows() > most {
+			most, o.Reason = cause.Rows, cause.Reason
+		}
+		// A replay is counted at its source, even if a later operator had rejected the record.
+		rejected := counts.GetDead() - counts.GetReplayed()
+		dead += rejected
+		if rejected > most {
+			most, o.Reason = rejected, counts.Reason
+		}
+	}
+	// Earlier versions counted replays only for the whole job.
+	o.Rows = failing + max(0, min(dead, manifest.Dead-manifest.Replay.GetAccepted()))
+	if o.Rows == 0 {
+		o.Reason = ""
+	}
+	return o
+}
