@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
@@ -385,9 +386,12 @@ func (r *jobProcess) takeOver(old *pb.Manifest, graph *planner.Graph, now map[st
 	if len(manifest.Tables) == 0 { // older manifests lack the tables
 		manifest.Tables = tables
 	}
-	for _, t := range manifest.Tables { // or only their inputs
+	for _, t := range manifest.Tables { // or only their inputs, or some optional accumulators
 		if i := slices.IndexFunc(tables, func(now *pb.Table) bool { return now.Name == t.Name }); i >= 0 {
 			t.Inputs = tables[i].Inputs
+			if t.Kind == aggfunc.GroupsTable {
+				t.Columns = tables[i].Columns
+			}
 		}
 	}
 	if rows := checkpoint.RowsRead(old); rows > 0 || old.Epoch > 0 {

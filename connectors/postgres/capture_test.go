@@ -408,15 +408,15 @@ func TestTextualTypes(t *testing.T) {
 	s.expect("values ('de', 100)")
 }
 
-// A row that overflows a sum cannot be a dead letter, because its retraction would be subtracted later.
-func TestOverflowStops(t *testing.T) {
+// A group has no result while its sum is out of range.
+func TestOverflowRecovers(t *testing.T) {
 	s := newShop(t, accounts+"alter table accounts alter cents type bigint")
 	s.build = s.sum
 	s.expect(totalsQuery)
 	s.Exec("insert into accounts values (4, 'a', 9223372036854775807)")
-	s.stops("overflows", "--resnapshot")
+	s.expect(totalsQuery + " having sum(cents) <= 9223372036854775807")
 	s.Exec("delete from accounts where id = 4")
-	s.expect(totalsQuery, "accounts")
+	s.expect(totalsQuery)
 }
 
 // The engine fences the previous run after --fresh, even in a table without a key.

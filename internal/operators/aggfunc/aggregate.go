@@ -63,6 +63,10 @@ type checked interface {
 	revert(acc []objstate.Column, rows []int32, slots []uint32)
 	// fits reports whether row can be added to slot without overflow.
 	fits(acc []objstate.Column, row int32, slot uint32) bool
+	// carry returns by how many times the accumulator's range adding row to slot would wrap around.
+	carry(acc []objstate.Column, row int32, slot uint32) int64
+	// representable reports whether the result type holds the accumulator's value.
+	representable(acc []objstate.Column, slot uint32) bool
 }
 
 // commutative is an aggregate whose result is independent of row order, so it can be computed from

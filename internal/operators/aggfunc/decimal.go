@@ -69,6 +69,18 @@ func (a *decimalSum) fits(acc []objstate.Column, row int32, slot uint32) bool {
 	return ok
 }
 
+func (a *decimalSum) carry(acc []objstate.Column, row int32, slot uint32) int64 {
+	if a.IsNull(int(row)) {
+		return 0
+	}
+	old, v := operator.DecimalAt(acc, slot), a.signed(row)
+	return wrapsAround(old.HighBits(), v.HighBits(), old.Add(v).HighBits(), 1)
+}
+
+func (a *decimalSum) representable(acc []objstate.Column, slot uint32) bool {
+	return decimal.Fits(operator.DecimalAt(acc, slot), decimal.MaxDigits)
+}
+
 func (a *decimalSum) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	sum, ok := decimal.Add(operator.DecimalAt(acc, i), operator.DecimalAt(from, j))
 	operator.SetDecimal(acc, i, sum)

@@ -64,10 +64,9 @@ func (a *distinctInGroup) update(acc []objstate.Column, rows []int32, slots []ui
 	}
 	out := a.dedup.output[a.bit]
 	a.aggregate.update(acc, out.rows, out.slots)
-	if c, ok := a.aggregate.(checked); ok && !c.inRange() {
-		a.dedup.overflowed = true
-	}
 }
+
+func (a *distinctInGroup) overflowing() overflowing { return overflowingOf(a.aggregate) }
 
 func (a *distinctInGroup) emitAll(acc []objstate.Column, slots []uint32, out *batch.Builder, col int) {
 	emitAll(a.aggregate, acc, slots, out, col)
@@ -79,13 +78,12 @@ const maxFilters = 63
 // deduplicator tracks the distinct values of one column for all aggregates over that column. As in
 // Flink, each value is stored once, with a bit or a count for each of the aggregates' filters.
 type deduplicator struct {
-	col        int
-	column     string
-	set        valueSet
-	filters    []*filter
-	users      []int         // index of the first aggregate with each filter
-	prev       *deduplicator // is bound just before this one; may be nil
-	overflowed bool          // a sum of the distinct values has overflowed
+	col     int
+	column  string
+	set     valueSet
+	filters []*filter
+	users   []int         // index of the first aggregate with each filter
+	prev    *deduplicator // is bound just before this one; may be nil
 
 	values  arrow.Array // the bound column
 	masks   []uint64    // see filterMasks

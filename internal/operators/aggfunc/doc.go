@@ -26,7 +26,8 @@
 //   - A slot of zeros and nulls is an empty accumulator.
 //   - A row counts in all aggregates of a List or in none. Checked aggregates therefore run first,
 //     and are reverted on overflow.
-//     Frames have no checked aggregates; see wideSum.
+//     Frames have no checked aggregates, and neither do groups over a changelog; see wideSum and
+//     wrappingSum.
 //   - Accumulator names, types and encodings are a storage format. Changing them keeps existing
 //     jobs from resuming.
 package aggfunc

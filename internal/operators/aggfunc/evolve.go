@@ -48,7 +48,7 @@ func Described(t *pb.Table, k int) *pb.Aggregate {
 // accumulatorNames returns the names of the mandatory columns of aggregate k, without their prefix.
 func accumulatorNames(t *pb.Table, k int) (names []string) {
 	for _, c := range t.Columns {
-		if name, ok := strings.CutPrefix(c.Name, accumulatorPrefix(k)); ok && name != exactColumn {
+		if name, ok := strings.CutPrefix(c.Name, accumulatorPrefix(k)); ok && !optional(name) {
 			names = append(names, name)
 		}
 	}
@@ -192,9 +192,10 @@ func retypeNumber(r *evolve.Rewrite, from, k, at int) step {
 	first, second := r.Read(accumulatorPrefix(from)+names[0]), r.Read(accumulatorPrefix(from)+names[1])
 	// A wideSum extends its sign into one more word, unless it has overflowed.
 	carry, newCarry := r.Read(accumulatorPrefix(from)+"carry"), slices.Index(accumulatorNames(r.To, k), "carry")
+	wraps := r.Read(accumulatorPrefix(from) + wrapsColumn)
 	return func(in, out []evolve.Cell) (err error) {
 		v := in[first]
-		if !in[carry].Null && in[carry].Int != v.Int>>63 {
+		if !in[wraps].Null || (!in[carry].Null && in[carry].Int != v.Int>>63) {
 			return &evolve.LossError{Reason: "a stored sum has overflowed"}
 		}
 		if types.LayoutOf(was) == types.Decimal {

@@ -51,7 +51,7 @@ func (unmerged) merge([]objstate.Column, uint32, []objstate.Column, uint32) bool
 }
 
 // wideSum is sum or avg over the integers or decimals of a frame. It has 192 bits, so that an
-// overflow affects only the frames whose sum is out of range. Their result is null.
+// overflow affects only the frames whose sum is out of range.
 type wideSum struct {
 	argument
 	unmerged
@@ -100,10 +100,24 @@ func (a *wideSum) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	}
 }
 
+// overflows implements overflowing.
+func (a *wideSum) overflows(acc []objstate.Column, slot uint32) bool {
+	sum := operator.DecimalAt(acc, slot)
+	switch {
+	case acc[3].Ints[slot] != sum.HighBits()>>63:
+		return true
+	case a.mean: // a float
+		return false
+	case a.decimal:
+		return !sum.FitsInPrecision(decimal128.MaxPrecision)
+	}
+	return sum.HighBits() != acc[1].Ints[slot]>>63
+}
+
 func (a *wideSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
 	sum, lower, n := operator.DecimalAt(acc, slot), acc[1].Ints[slot], acc[2].Ints[slot]
 	switch isInt := !a.decimal && sum.HighBits() == lower>>63; {
-	case n == 0 || acc[3].Ints[slot] != sum.HighBits()>>63:
+	case n == 0 || a.overflows(acc, slot):
 		out.AppendNull(col)
 	case isInt && a.mean:
 		out.AppendFloat(col, float64(lower)/float64(n))
@@ -111,10 +125,8 @@ func (a *wideSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, c
 		out.AppendInt(col, lower)
 	case a.mean:
 		out.AppendFloat(col, decimal.Float(sum, a.scale)/float64(n))
-	case a.decimal && sum.FitsInPrecision(decimal128.MaxPrecision):
-		out.AppendDecimal(col, sum)
 	default:
-		out.AppendNull(col)
+		out.AppendDecimal(col, sum)
 	}
 }
 
@@ -142,13 +154,18 @@ func (a *wideIntervalSum) update(acc []objstate.Column, rows []int32, slots []ui
 	}
 }
 
-func (a *wideIntervalSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+// overflows implements overflowing.
+func (a *wideIntervalSum) overflows(acc []objstate.Column, slot uint32) bool {
 	micros := acc[2].Ints[slot]
 	_, fits := calendar.NewInterval(acc[0].Ints[slot], acc[1].Ints[slot], micros)
-	if fits && acc[4].Ints[slot] == micros>>63 {
-		a.narrow.emit(acc, slot, out, col)
-	} else {
+	return !fits || acc[4].Ints[slot] != micros>>63
+}
+
+func (a *wideIntervalSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+	if a.overflows(acc, slot) {
 		out.AppendNull(col)
+	} else {
+		a.narrow.emit(acc, slot, out, col)
 	}
 }
 
@@ -212,6 +229,14 @@ func (d *distinctInFrames) update(acc []objstate.Column, rows []int32, slots []u
 
 func (d *distinctInFrames) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
 	d.inner.emit(acc[1:], slot, out, col)
+}
+
+func (d *distinctInFrames) overflowing() overflowing {
+	inner := overflowingOf(d.inner)
+	if inner == nil {
+		return nil
+	}
+	return overflowingFunc(func(acc []objstate.Column, slot uint32) bool { return inner.overflows(acc[1:], slot) })
 }
 
 // valueCounts is a multiset of keys. It is stored as a set, because only the accumulators of frames

@@ -82,6 +82,17 @@ func (a *intervalSum) fits(acc []objstate.Column, row int32, slot uint32) bool {
 	return ok
 }
 
+// carry packs the carries of the three fields into 21 bits each. Their total is zero only if all are.
+func (a *intervalSum) carry(acc []objstate.Column, row int32, slot uint32) int64 {
+	old, v, sign := intervalTotalAt(acc, slot), a.row(row), operator.SignAt(a.signs, row)
+	now, _ := old.plus(v, sign)
+	months := wrapsAround(int64(old.sum.Months), int64(v.sum.Months), int64(now.sum.Months), sign)
+	days := wrapsAround(int64(old.sum.Days), int64(v.sum.Days), int64(now.sum.Days), sign)
+	return months<<42 + days<<21 + wrapsAround(old.sum.Micros, v.sum.Micros, now.sum.Micros, sign)
+}
+
+func (a *intervalSum) representable([]objstate.Column, uint32) bool { return true }
+
 func (a *intervalSum) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	return intervalTotalAt(from, j).addTo(acc, i, 1)
 }
@@ -119,8 +130,22 @@ func (d *distinctIntervalSum) add(to accumulator, row int32, sign int64) {
 	to.(*valueList).apply(d.Of(row), sign)
 }
 
-// result appends null if the sum overflows, like distinctInWindow.
 func (d *distinctIntervalSum) result(of accumulator, out *batch.Builder, col int) {
+	if total, fits := d.total(of); fits {
+		total.emit(d.mean, out, col)
+	} else {
+		out.AppendNull(col)
+	}
+}
+
+func (*distinctIntervalSum) sums() bool { return true }
+
+func (d *distinctIntervalSum) overflows(of accumulator) bool {
+	_, fits := d.total(of)
+	return !fits
+}
+
+func (d *distinctIntervalSum) total(of accumulator) (intervalTotal, bool) {
 	sorted := d.Last(of.(*valueList).all())
 	defer sorted.Release()
 	values, total, previous, fits := vector.Of(sorted), intervalTotal{}, "", true
@@ -130,10 +155,7 @@ func (d *distinctIntervalSum) result(of accumulator, out *batch.Builder, col int
 			previous = v[:types.IntervalSpanSize]
 		}
 	}
-	if !fits {
-		total = intervalTotal{}
-	}
-	total.emit(d.mean, out, col)
+	return total, fits
 }
 
 // orInterval extends the result type of sum or avg to intervals.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
@@ -28,12 +27,13 @@ type List struct {
 	distinct  []*deduplicator // only in group aggregation
 
 	// Indexed by aggregate.
-	specs    []plan.Agg
-	aggs     []aggregate
-	checked  []checked // nil if the aggregate cannot overflow
-	lists    []bool    // see function.list
-	offsets  []int     // index of the first accumulator
-	filterOf []*filter // nil if the aggregate receives all rows
+	specs       []plan.Agg
+	aggs        []aggregate
+	checked     []checked     // nil if the aggregate cannot overflow
+	overflowing []overflowing // nil unless its result can, although it accepts all rows
+	lists       []bool        // see function.list
+	offsets     []int         // index of the first accumulator
+	filterOf    []*filter     // nil if the aggregate receives all rows
 }
 
 // Features returns ConsumesDictionaries unless an aggregate reads a string column.
@@ -82,6 +82,7 @@ func (g *List) add(k int, ctx Context) error {
 	}
 	c, _ := agg.(checked)
 	g.aggs, g.checked, g.filterOf = append(g.aggs, agg), append(g.checked, c), append(g.filterOf, f)
+	g.overflowing = append(g.overflowing, overflowingOf(agg))
 	g.lists = append(g.lists, functions[g.specs[k].Func].list)
 	g.offsets = append(g.offsets, len(g.Schema))
 	for _, field := range agg.accumulators() {
@@ -192,7 +193,7 @@ func (g *List) UpdateChecked(cols []objstate.Column, rows []int32, slots []uint3
 
 // Update adds rows[k] of the bound batch b to slots[k], for each k, and returns the accepted rows
 // and their slots. A row that would overflow a sum becomes a dead letter. Over a changelog or with
-// DISTINCT, overflow is an error of kind Invalid instead.
+// DISTINCT, all rows are accepted instead; see Failure.
 func (g *List) Update(b *batch.Batch, cols []objstate.Column, rows []int32, slots []uint32,
 	out operator.Collector) (fit []int32, in []uint32, err error) {
 	if g.UpdateChecked(cols, rows, slots) {
@@ -202,12 +203,6 @@ func (g *List) Update(b *batch.Batch, cols []objstate.Column, rows []int32, slot
 			return nil, nil, err
 		}
 		g.UpdateUnchecked(cols, rows, slots)
-	}
-	for _, d := range g.distinct {
-		if d.overflowed { // the value is already in the set, so the row cannot be rejected
-			return nil, nil, base.WithKind(base.Invalid, fmt.Errorf(
-				"the sum of the distinct values of column %q overflows: convert it to a decimal or a float", d.column))
-		}
 	}
 	return rows, slots, nil
 }
@@ -221,11 +216,6 @@ func (g *List) updateRowByRow(b *batch.Batch, cols []objstate.Column, rows []int
 			continue
 		}
 		reason := fmt.Sprintf("the sum of column %q overflows", g.Overflowing(cols, row, slots[k]))
-		if g.changelog || b.Signs != nil { // dropping the row would unbalance inserts and retractions
-			return nil, nil, base.WithKind(base.Invalid, fmt.Errorf(
-				"%s: convert it to a decimal or a float, or correct the rows of a captured table "+
-					"and start the job with --resnapshot SOURCE", reason))
-		}
 		if err := out.Dead(b, int(row), reason); err != nil {
 			return nil, nil, err
 		}
@@ -271,4 +261,19 @@ func (g *List) Emit(cols []objstate.Column, slots []uint32, out *batch.Builder, 
 		}
 		emitAll(a, acc, slots, out, col+k)
 	}
+}
+
+// MayFail reports whether Failure can return a reason.
+func (g *List) MayFail() bool {
+	return slices.ContainsFunc(g.overflowing, func(a overflowing) bool { return a != nil })
+}
+
+// Failure returns the reason that a slot has no result, or "" if it has one.
+func (g *List) Failure(cols []objstate.Column, slot uint32) string {
+	for k, a := range g.overflowing {
+		if a != nil && a.overflows(g.acc(k, cols), slot) {
+			return fmt.Sprintf("the sum of column %q overflows", g.specs[k].Column)
+		}
+	}
+	return ""
 }

@@ -89,6 +89,22 @@ func (a *objectAgg) emit(acc []objstate.Column, slot uint32, out *batch.Builder,
 	a.f.result(a.at(acc, slot), out, col)
 }
 
+// summingFunc is an objectFunc that may add up its values.
+type summingFunc interface {
+	// sums reports whether it does.
+	sums() bool
+	// overflows reports whether the sum is out of range. result then appends null.
+	overflows(of accumulator) bool
+}
+
+func (a *objectAgg) overflowing() overflowing {
+	f, ok := a.f.(summingFunc)
+	if !ok || !f.sums() {
+		return nil
+	}
+	return overflowingFunc(func(acc []objstate.Column, slot uint32) bool { return f.overflows(a.at(acc, slot)) })
+}
+
 func (a *objectAgg) emitAll(acc []objstate.Column, slots []uint32, out *batch.Builder, col int) {
 	f, ok := a.f.(batchResults)
 	if !ok {

@@ -92,10 +92,11 @@ func (s *storedAggregate) open(t *operator.StoredTable, prefix string, spec plan
 func (s *storedAggregate) resolve(a emitter, t *operator.StoredTable, prefix string) bool {
 	*s = storedAggregate{emitter: a}
 	for _, f := range a.accumulators() {
-		if f.Name == exactColumn { // optional, always last, and not read by emit
-			break
-		}
 		col := t.ColumnIndex(prefix + f.Name)
+		if col < 0 && optional(f.Name) { // it stays null
+			s.acc = append(s.acc, objstate.OneSlot(f))
+			continue
+		}
 		if col < 0 || !arrow.TypeEqual(t.Schema[col].Type, f.Type) {
 			return false
 		}
@@ -117,9 +118,27 @@ func (r *Reader) Show(b *batch.Builder, col int, rows *segment.Rows, i int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for k, a := range r.aggs {
-		for j, from := range a.cols {
-			a.acc[j].Set(0, &rows.Cols[from], i)
-		}
+		a.load(rows, i)
 		a.emit(a.acc, 0, b, col+k)
+	}
+}
+
+// Fails reports whether stored row i has no result, as List.Failure does.
+func (r *Reader) Fails(rows *segment.Rows, i int) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.aggs, func(a storedAggregate) bool {
+		o := overflowingOf(a.emitter)
+		if o == nil {
+			return false
+		}
+		a.load(rows, i)
+		return o.overflows(a.acc, 0)
+	})
+}
+
+func (s storedAggregate) load(rows *segment.Rows, i int) {
+	for j, from := range s.cols {
+		s.acc[j].Set(0, &rows.Cols[from], i)
 	}
 }

@@ -16,19 +16,29 @@ func newSum(c call) (aggregate, error) {
 		return newWideSum(c), nil
 	}
 	arg, mean := argument{col: c.col}, c.Func == plan.AvgAgg
+	var sum checked
 	switch types.LayoutOf(c.argType()) {
 	case types.Int, types.Uint:
-		return &intSum{argument: arg, mean: mean, unsigned: c.unsigned64()}, nil
+		sum = &intSum{argument: arg, mean: mean, unsigned: c.unsigned64()}
 	case types.Bytes:
-		return &intervalSum{argument: arg, mean: mean}, nil
+		sum = &intervalSum{argument: arg, mean: mean}
 	case types.Decimal:
-		return &decimalSum{argument: arg, mean: mean, scale: types.Scale(c.argType())}, nil
+		sum = &decimalSum{argument: arg, mean: mean, scale: types.Scale(c.argType())}
+	default:
+		return newFloatSum(arg, mean, c.Changelog), nil
 	}
-	a := &floatSum{argument: arg, mean: mean, changelog: c.Changelog}
-	if c.Changelog {
-		return &exactAgg{aggregate: a, arg: &a.argument, count: 1, exact: len(a.accumulators())}, nil
+	if !c.InWindow && (c.Changelog || c.Distinct) {
+		return newWrappingSum(sum), nil
 	}
-	return a, nil
+	return sum, nil
+}
+
+func newFloatSum(arg argument, mean, changelog bool) aggregate {
+	a := &floatSum{argument: arg, mean: mean, changelog: changelog}
+	if changelog {
+		return &exactAgg{aggregate: a, arg: &a.argument, count: 1, exact: len(a.accumulators())}
+	}
+	return a
 }
 
 // intSum is sum or avg over integers.
@@ -97,6 +107,20 @@ func (a *intSum) fits(acc []objstate.Column, row int32, slot uint32) bool {
 	}
 	return (old+v^old)&(old+v^v) >= 0
 }
+
+func (a *intSum) carry(acc []objstate.Column, row int32, slot uint32) int64 {
+	if a.IsNull(int(row)) {
+		return 0
+	}
+	v, old, sign := a.Ints[row], acc[0].Ints[slot], operator.SignAt(a.signs, row)
+	carry := wrapsAround(old, v, old+sign*v, sign)
+	if a.unsigned && v < 0 { // v is 2^64 less than the value
+		carry += sign
+	}
+	return carry
+}
+
+func (a *intSum) representable([]objstate.Column, uint32) bool { return true }
 
 func (a *intSum) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	v, old := from[0].Ints[j], acc[0].Ints[i]

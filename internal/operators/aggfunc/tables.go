@@ -26,7 +26,7 @@ func (g *List) Columns() []*pb.Column {
 	out := operator.ColumnsOf(g.Schema)
 	for k, a := range g.aggs {
 		for i, f := range a.accumulators() {
-			if c := out[g.offsets[k]+i]; f.Name != exactColumn { // state is compatible with or without it
+			if c := out[g.offsets[k]+i]; !optional(f.Name) {
 				c.Aggregate, c.Shape = g.describe(k), g.specs[k].Shape
 			}
 		}

@@ -188,24 +188,35 @@ func (d *distinctInWindow) add(to accumulator, row int32, _ int64) {
 	}
 }
 
-// result appends null if a sum overflows.
 func (d *distinctInWindow) result(of accumulator, out *batch.Builder, col int) {
 	if _, ok := d.inner.(*count); ok {
 		out.AppendInt(col, int64(len(of.(*valueList).values)))
 		return
 	}
+	if acc, fits := d.aggregate(of); fits {
+		d.inner.emit(acc, 0, out, col)
+	} else {
+		out.AppendNull(col)
+	}
+}
+
+func (d *distinctInWindow) sums() bool { return implement[checked](d.inner) }
+
+func (d *distinctInWindow) overflows(of accumulator) bool {
+	_, fits := d.aggregate(of)
+	return !fits
+}
+
+// aggregate runs the inner aggregate over the set, and returns its accumulators.
+func (d *distinctInWindow) aggregate(of accumulator) (acc []objstate.Column, fits bool) {
 	all := of.(*valueList).all()
 	b := batch.New(d.schema, []arrow.Array{d.Last(all)}, len(all), nil)
 	defer b.Release()
-	var acc []objstate.Column
 	for _, f := range d.inner.accumulators() {
 		acc = append(acc, objstate.OneSlot(f))
 	}
 	d.inner.Bind(b)
 	d.inner.update(acc, operator.Iota(len(all)), make([]uint32, len(all)))
-	if c, ok := d.inner.(checked); ok && !c.inRange() {
-		out.AppendNull(col)
-		return
-	}
-	d.inner.emit(acc, 0, out, col)
+	c, ok := d.inner.(checked)
+	return acc, !ok || c.inRange()
 }

@@ -17,6 +17,7 @@ type changeBuffer struct {
 	schema  *arrow.Schema
 	keys    int // number of key columns
 	decoder *rowkey.Decoder
+	mayFail bool // see aggfunc.List.MayFail
 
 	marked   []uint32 // round in which each slot last became dirty
 	rounds   operator.Rounds[*oldResults]
@@ -30,6 +31,7 @@ type oldResults struct {
 	slots   []uint32
 	oldRows []int32 // row in old for each element of slots, or -1 for a new group
 	old     *batch.Builder
+	failed  map[uint32]string // by slot: the reason that a group had no result; such groups count as new
 }
 
 func (r *oldResults) ChangedKeys() int { return len(r.slots) }
@@ -43,7 +45,10 @@ func newChangeBuffer(n *operator.Node, op *hashAggregate) (*changeBuffer, error)
 		schema:  n.Out.Columns,
 		keys:    len(fields),
 		decoder: d,
-		rounds:  operator.NewRounds(func() *oldResults { return &oldResults{old: batch.NewBuilder(results)} }),
+		mayFail: op.aggs.MayFail(),
+		rounds: operator.NewRounds(func() *oldResults {
+			return &oldResults{old: batch.NewBuilder(results), failed: map[uint32]string{}}
+		}),
 		current: batch.NewBuilder(n.Out.Columns),
 	}, err
 }
@@ -67,7 +72,11 @@ func (c *changeBuffer) markDirty(slots []uint32) (full bool) {
 	c.op.keys.Touch(fresh...)
 	c.existing = c.existing[:0]
 	for _, s := range fresh {
-		if cols[c.op.rows].Ints[s] <= 0 {
+		reason := c.failure(s)
+		if reason != "" {
+			now.failed[s] = reason
+		}
+		if cols[c.op.rows].Ints[s] <= 0 || reason != "" {
 			now.oldRows = append(now.oldRows, -1)
 			continue
 		}
@@ -76,6 +85,29 @@ func (c *changeBuffer) markDirty(slots []uint32) (full bool) {
 	}
 	c.op.aggs.Emit(cols, c.existing, now.old, 0)
 	return c.rounds.Grown(len(now.slots))
+}
+
+// failure returns the reason that a group with rows has no result, or "".
+func (c *changeBuffer) failure(slot uint32) string {
+	cols := c.op.keys.Cols
+	if !c.mayFail || cols[c.op.rows].Ints[slot] <= 0 {
+		return ""
+	}
+	return c.op.aggs.Failure(cols, slot)
+}
+
+// replaceFailure reports that row k of results fails for another reason than before. An empty reason
+// stands for a result.
+func replaceFailure(results *batch.Batch, k int, was, now string, out operator.Collector) error {
+	if was != "" {
+		if err := operator.FailKey(results, int32(k), -1, was, out); err != nil {
+			return err
+		}
+	}
+	if now == "" {
+		return nil
+	}
+	return operator.FailKey(results, int32(k), 1, now, out)
 }
 
 // prepare emits the oldest round ahead of a barrier, to shorten the checkpoint stall.
@@ -106,7 +138,7 @@ func (c *changeBuffer) emit(r *oldResults, out operator.Collector) error {
 		if err != nil {
 			return err
 		}
-		if err := c.emitDiff(slots[:n], oldRows[:n], old, out); err != nil {
+		if err := c.emitDiff(slots[:n], oldRows[:n], old, r.failed, out); err != nil {
 			return err
 		}
 		slots, oldRows = slots[n:], oldRows[n:]
@@ -118,6 +150,7 @@ func (c *changeBuffer) emit(r *oldResults, out operator.Collector) error {
 		}
 	}
 	r.slots, r.oldRows = r.slots[:0], r.oldRows[:0]
+	clear(r.failed)
 	return nil
 }
 
@@ -150,7 +183,8 @@ func (c *changeBuffer) compute(slots []uint32) (n int, err error) {
 }
 
 // emitDiff compares the results built by compute with the old results, and emits the changes.
-func (c *changeBuffer) emitDiff(slots []uint32, oldRows []int32, old []arrow.Array, out operator.Collector) error {
+func (c *changeBuffer) emitDiff(slots []uint32, oldRows []int32, old []arrow.Array, failed map[uint32]string,
+	out operator.Collector) error {
 	now := batch.New(c.schema, c.current.Build(), len(slots), nil)
 	defer now.Release()
 	rows := c.op.keys.Cols[c.op.rows].Ints
@@ -165,13 +199,20 @@ func (c *changeBuffer) emitDiff(slots []uint32, oldRows []int32, old []arrow.Arr
 	equal := rowstore.Unchanged(oldRows, old, now.Cols[c.keys:])
 	var retracted, from, inserted []int32 // from holds the row in old for each retraction
 	for k, s := range slots {
-		if equal[k] && rows[s] > 0 {
+		reason := c.failure(s)
+		if was := failed[s]; was != reason {
+			if err := replaceFailure(now, k, was, reason, out); err != nil {
+				return err
+			}
+		}
+		present := rows[s] > 0 && reason == ""
+		if equal[k] && present {
 			continue
 		}
 		if oldRows[k] >= 0 {
 			retracted, from = append(retracted, int32(k)), append(from, oldRows[k])
 		}
-		if rows[s] > 0 {
+		if present {
 			inserted = append(inserted, int32(k))
 		}
 	}

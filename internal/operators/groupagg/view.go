@@ -34,7 +34,7 @@ func (groupRows) ExpiredBefore(operator.Instant) base.Time { return base.NoTime 
 func (groupRows) Suffix(any) []byte { return nil }
 
 func (k groupRows) Live(_ []byte, rows *segment.Rows, i int, _ operator.Instant) bool {
-	return rows.Cols[k.rows].Ints[i] > 0
+	return rows.Cols[k.rows].Ints[i] > 0 && !k.aggs.Fails(rows, i)
 }
 
 func (k groupRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {

@@ -113,9 +113,10 @@ func (g *aggregates) bind(rows *rowstore.Set, out operator.Collector) (*batch.Ba
 	return g.list.Bind(b, ignoreDead{out})
 }
 
-// build executes a range of the steps, and appends their results to out.
-func (g *aggregates) build(out *batch.Builder, from, to int) {
-	for _, s := range g.steps[from:to] {
+// build executes a range of the steps, and appends their results to out. If a step has no result, it
+// sets the step's element of failures to the reason.
+func (g *aggregates) build(out *batch.Builder, from, to int, failures []string) {
+	for i, s := range g.steps[from:to] {
 		if g.buffer != nil && int(s.slot) >= g.buffer.N {
 			g.buffer.Extend(int(s.slot) + 1 - g.buffer.N)
 		}
@@ -128,6 +129,9 @@ func (g *aggregates) build(out *batch.Builder, from, to int) {
 		}
 		g.list.UpdateUnchecked(g.acc, g.all.First(s.to)[s.from:], g.slots)
 		g.list.EmitOne(g.acc, s.slot, out, g.cols)
+		if reason := g.list.Failure(g.acc, s.slot); reason != "" {
+			failures[i] = reason
+		}
 	}
 }
 

@@ -21,6 +21,7 @@ type evaluator struct {
 	entries, slots []uint32
 	signs          []int8
 	chunks         operator.ChunkSizer
+	failures       []string // scratch for build: why each row has no result, or ""
 }
 
 // function is a ranking or navigation function, with its results for the queued rows.
@@ -178,12 +179,16 @@ func (e *evaluator) drain(out operator.Collector) error {
 // build appends a range of the queued rows to e.out.
 func (e *evaluator) build(from, to int) {
 	b, cols := e.out.Builder, e.rows.Entries.Cols
+	e.failures = append(e.failures[:0], make([]string, to-from)...)
 	for k := from; k < to; k++ {
 		e.out.AddMetadata(e.signs[k], int64(e.time(e.entries[k])), e.keys.Hash(e.slots[k]), e.keys.Key(e.slots[k]))
 	}
 	e.rows.AppendTo(b, 0, cols, e.entries[from:to])
 	for _, g := range e.aggregates {
-		g.build(b, from, to)
+		g.build(b, from, to, e.failures)
+	}
+	for k, reason := range e.failures {
+		e.out.Failed.Add(e.out.Buffered()-len(e.failures)+k, reason)
 	}
 	for k := range e.functions {
 		switch f := &e.functions[k]; {

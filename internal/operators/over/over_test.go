@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -220,9 +221,14 @@ func TestOverflowAffectsOnlyItsFrame(t *testing.T) {
 	g.send(0, 1, math.MaxInt64, -1, math.MinInt64, 1)
 	got := &optest.Recorder{T: t}
 	g.must(g.op.Watermark(base.EndOfTime, got))
-	for i, want := range []any{int64(1), nil, int64(math.MaxInt64 - 1), nil, int64(math.MinInt64 + 1)} {
-		if sum := got.Rows[i].Vals[4]; sum != want {
-			t.Errorf("the sum of frame %d is %v, want %v", i, sum, want)
-		}
+	var sums []any
+	for _, row := range got.Rows {
+		sums = append(sums, row.Vals[4])
+	}
+	if want := []any{int64(1), int64(math.MaxInt64 - 1), int64(math.MinInt64 + 1)}; !slices.Equal(sums, want) {
+		t.Errorf("the sums are %v, want %v", sums, want)
+	}
+	if len(got.Reasons) != 2 || !strings.Contains(got.Reasons[0], "overflows") {
+		t.Errorf("the dead letters are %q, want two overflows", got.Reasons)
 	}
 }

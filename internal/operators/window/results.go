@@ -26,6 +26,7 @@ type resultBuilder struct {
 	slot    [1]uint32  // scratch for add
 	firing  [1]int64
 	chunks  operator.ChunkSizer
+	failed  operator.FailedResults
 }
 
 type windowBounds struct{ start, end base.Time }
@@ -90,6 +91,11 @@ func (r *resultBuilder) addValues(w windowBounds, cols []objstate.Column, slots 
 		}
 	}
 	r.aggs.Emit(cols, slots, r.out, r.bounds+2)
+	if r.aggs.MayFail() {
+		for k, slot := range slots {
+			r.failed.Add(len(r.rows.Times)-len(slots)+k, r.aggs.Failure(cols, slot))
+		}
+	}
 	if r.firings {
 		copy(r.out.AppendInts(r.schema.NumFields()-1, len(slots)), firings)
 	}
@@ -115,7 +121,7 @@ func (r *resultBuilder) flush(out operator.Collector) error {
 	}
 	r.rows = r.rows.Preallocate()
 	r.rows.Signs = nil // all results are inserts
-	return out.Emit(b)
+	return r.failed.Emit(b, out)
 }
 
 func boundsFields() []arrow.Field {
