@@ -89,6 +89,13 @@ func (b *builder) node(n *Node) *sabot.Stream {
 // scan filters before it renames the columns, so that the planner can push the filter into the source.
 func (b *builder) scan(n *Node) *sabot.Stream {
 	rows := n.Table.Source(b.name("scan"), b.job)
+	if n.Table.Complete != nil {
+		var columns []string
+		for _, e := range n.Exprs {
+			columns = append(columns, e.Columns()...)
+		}
+		rows = n.Table.Complete(rows, columns)
+	}
 	if filter := b.scanFilter(n); filter != nil {
 		rows = rows.Filter(combine(plan.OpAnd, substitute(filter.Exprs, definitionsOf(n))))
 	}

@@ -84,6 +84,9 @@ type Table struct {
 
 	// Source returns the rows in a job. Build calls it for each scan, with an unused operator name.
 	Source func(name string, job *sabot.Job) *sabot.Stream
+	// Complete computes and checks those of the given columns that Source leaves to each scan, so that a
+	// value on which this fails affects only the statements that use it. It may be nil.
+	Complete func(rows *sabot.Stream, columns []string) *sabot.Stream
 }
 
 // Columns returns the names of the output columns. The caller must not modify them.

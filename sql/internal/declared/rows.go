@@ -25,6 +25,8 @@ type Rows struct {
 	Time          plan.Expr   // the event time in the same terms, if there is one
 	Checks        []plan.Expr // the constraints, in terms of Columns; they fail a row, and are never false
 	Options       []sabot.SourceOption
+
+	computed []string // the names of the computed columns
 }
 
 // Bind derives the columns of the table from those of its connector.
@@ -48,6 +50,7 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	for i := range s.stored {
 		r.Checks = append(r.Checks, s.checks(i)...)
 	}
+	r.Complete = r.complete
 	r.annotate(described)
 	s.setKey(r, described)
 	s.setEventTime(o, r)
@@ -78,22 +81,39 @@ func (r *Rows) annotate(described *arrow.Schema) {
 	r.Schema = connectors.WithTextualColumns(r.Schema, textual)
 }
 
-// Convert adds the columns that the connector's stream lacks, or has with other types, and checks them.
-func (r *Rows) Convert(s *sabot.Stream) *sabot.Stream {
-	if added := r.added(); len(added) > 0 {
-		for i, e := range added {
-			added[i].IsTime = r.EventTime != "" && e.Name == r.EventTime && !r.Changing
-		}
+// Convert applies the conversions and constraints that all scans of the table share. The Table's
+// Complete applies the others.
+func (r *Rows) Convert(s *sabot.Stream) *sabot.Stream { return r.convert(s, r.shared) }
+
+func (r *Rows) complete(s *sabot.Stream, columns []string) *sabot.Stream {
+	return r.convert(s, func(column string) bool { return !r.shared(column) && slices.Contains(columns, column) })
+}
+
+// shared reports whether a bad value in a column rejects its row for all scans. A message that does not
+// fit its table is a bad record, which can be replayed because it has had no effect. The rows of a
+// changing table exist at their origin whatever they hold, and need no replay.
+func (r *Rows) shared(column string) bool {
+	return !r.Changing && (column == r.EventTime || !slices.Contains(r.computed, column))
+}
+
+// convert adds those of the selected columns that s lacks or has with other types, and checks them.
+func (r *Rows) convert(s *sabot.Stream, selected func(column string) bool) *sabot.Stream {
+	added := slices.DeleteFunc(r.added(), func(e plan.Expr) bool { return !selected(e.Name) })
+	for i, e := range added {
+		added[i].IsTime = r.EventTime != "" && e.Name == r.EventTime && !r.Changing
+	}
+	if len(added) > 0 {
 		s = s.Add(added...)
 	}
-	if len(r.Checks) > 0 {
-		all := r.Checks[0]
-		for _, check := range r.Checks[1:] {
-			all = all.And(check)
-		}
-		s = s.Filter(all)
+	checks := slices.DeleteFunc(slices.Clone(r.Checks), func(e plan.Expr) bool { return !selected(e.Columns()[0]) })
+	if len(checks) == 0 {
+		return s
 	}
-	return s
+	all := checks[0]
+	for _, check := range checks[1:] {
+		all = all.And(check)
+	}
+	return s.Filter(all)
 }
 
 func (r *Rows) added() []plan.Expr {
@@ -160,6 +180,7 @@ func (s *Source) compute(r *Rows, stored []arrow.Field, columns []plan.Expr, env
 				return err
 			}
 		}
+		r.computed = append(r.computed, f.Name)
 		if s.Table.Columns == nil {
 			i = len(fields)
 		}
