@@ -1,0 +1,456 @@
+package run
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/deadletter"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// changing is a workspace whose SQL job reads tables as Debezium events from folders.
+type changing struct {
+	*workspace
+	files int
+}
+
+// newChanging declares tables, given as "name (columns)", each with the key id.
+func newChanging(t *testing.T, statements string, tables ...string) *changing {
+	c := &changing{workspace: newWorkspace(t, "", nil)}
+	c.text = ""
+	for _, table := range tables {
+		name, _, _ := strings.Cut(table, " ")
+		c.text += fmt.Sprintf("create table %s with (connector = 'file', url = 'DIR/%s/*.jsonl', watch = '1s', "+
+			"debezium = true, key = array['id']);\n", table, name)
+		c.put(name+"/0.jsonl", "")
+	}
+	c.text += statements + "\nset job = 'j';\n"
+	return c
+}
+
+// upsert writes rows, given as the members of JSON objects, in a new file.
+func (c *changing) upsert(table string, rows ...string) {
+	var events strings.Builder
+	for _, row := range rows {
+		fmt.Fprintf(&events, `{"op": "u", "after": {%s}}`+"\n", row)
+	}
+	c.events(table, events.String())
+}
+
+func (c *changing) delete(table string, id int) {
+	c.events(table, fmt.Sprintf(`{"op": "d", "before": {"id": %d}}`+"\n", id))
+}
+
+func (c *changing) events(table, lines string) {
+	c.files++
+	c.put(fmt.Sprintf("%s/%03d.jsonl", table, c.files), lines)
+}
+
+// turn runs the job until it has read everything, with the default limit on bad records.
+func (c *changing) turn(change func(*Options)) error {
+	opt := Options{Bucket: c.dir + "/bucket", UntilIdle: true, Log: slog.New(slog.DiscardHandler),
+		Notice: func(string) {}}
+	if change != nil {
+		change(&opt)
+	}
+	_, err := Run(c.Context(), c.job(), opt)
+	return err
+}
+
+func (c *changing) mustTurn() {
+	c.Helper()
+	if err := c.turn(nil); err != nil {
+		c.Fatal(err)
+	}
+}
+
+func (c *changing) bucket() objstore.Bucket {
+	b, err := bucketurl.OpenExisting(c.Context(), c.dir+"/bucket")
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.Cleanup(func() { b.Close() })
+	return b
+}
+
+// wantView checks the number of rows of a view, and what it reports as omitted.
+func (c *changing) wantView(name string, rows, omitted int64, reason string) {
+	c.Helper()
+	gotRows, got := viewSize(c.T, c.bucket(), "j", name)
+	if gotRows != rows || got.Rows != omitted || !strings.Contains(got.Reason, reason) {
+		c.Fatalf("view %s has %d rows and omits %+v, want %d rows and %d omitted for %q",
+			name, gotRows, got, rows, omitted, reason)
+	}
+}
+
+func viewSize(t *testing.T, b objstore.Bucket, job, name string) (rows int64, omitted view.Omitted) {
+	t.Helper()
+	v, err := view.Open(t.Context(), b, job)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.Close()
+	all, err := v.Materialized()
+	for _, m := range all {
+		if m.Name != name {
+			continue
+		}
+		for batch, err := range m.Scan(t.Context(), m.Schema.Field(0).Name) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			rows += batch.NumRows()
+		}
+		return rows, m.Omitted
+	}
+	t.Fatalf("there is no view %s: %v", name, err)
+	return 0, view.Omitted{}
+}
+
+// wantLetters checks the dead letters, and that the manifest and the job's health agree with them.
+func (c *changing) wantLetters(failing, repaired int) {
+	c.Helper()
+	manifest, gotFailing, gotRepaired := listFailures(c.T, c.bucket(), "j")
+	counted, problems := checkpoint.FailingRows(manifest), health.Assess(manifest, time.Now()).Problems
+	if gotFailing != failing || gotRepaired != repaired || counted != int64(failing) || manifest.Dead != 0 {
+		c.Fatalf("%d failures are listed, %d counted and %d repaired, and %d are permanent; want %d, and %d repaired",
+			gotFailing, counted, gotRepaired, manifest.Dead, failing, repaired)
+	}
+	if (len(problems) > 0) != (failing > 0) {
+		c.Fatalf("with %d failing rows, the problems are %q", failing, problems)
+	}
+}
+
+func listFailures(t testing.TB, b objstore.Bucket, job string) (manifest *pb.Manifest, failing, repaired int) {
+	t.Helper()
+	manifest, _, err := checkpoint.Store{Bucket: b, Paths: checkpoint.NewPaths(job)}.Read(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = deadletter.Store{Bucket: b, Manifest: manifest}.Each(t.Context(), func(e deadletter.Entry) bool {
+		if e.Repaired {
+			repaired++
+		} else {
+			failing++
+		}
+		return true
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return manifest, failing, repaired
+}
+
+// numbered returns a row for each number from first to last, which replaces each # in the pattern.
+func numbered(pattern string, first, last int) (rows []string) {
+	for i := first; i <= last; i++ {
+		rows = append(rows, strings.ReplaceAll(pattern, "#", fmt.Sprint(i)))
+	}
+	return rows
+}
+
+const (
+	stockTable = "stock (id int, cents int, units int)"
+	perUnit    = "create materialized view v as select id, cents / units as c from stock;"
+)
+
+// Checkpoints fall between the orders and their lines, but the job is still catching up then.
+func TestRowsThatAwaitTheirPartnersDoNotFail(t *testing.T) {
+	c := newChanging(t, `create materialized view v as
+		select id, cents / (select count(*) from lines where ord = orders.id) as c from orders;`,
+		"orders (id int, cents int)", "lines (id int, ord int)")
+	c.upsert("orders", numbered(`"id": #, "cents": 100`, 1, 1200)...)
+	c.upsert("lines", numbered(`"id": #, "ord": #`, 1200, 1200)...)
+	c.upsert("lines", numbered(`"id": 9#, "ord": #`, 1, 1199)...)
+	err := c.turn(func(o *Options) { o.Rate, o.Checkpoint, o.FailOnBadRecord = 8000, 10*time.Millisecond, true })
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.wantView("v", 1200, 0, "")
+	c.wantLetters(0, 0)
+}
+
+func TestRepairEndsAFailure(t *testing.T) {
+	c := newChanging(t, perUnit+"set dead_letters.file.url = 'DIR/dead'; set dead_letters.file.format = 'jsonl';", stockTable)
+	c.upsert("stock", `"id": 1, "cents": 5, "units": 0`, `"id": 2, "cents": 5, "units": 0`, `"id": 3, "cents": 5, "units": 1`)
+	c.expect("run --until-idle", 0, "fails on 2 current rows")
+	c.wantView("v", 1, 2, "division by zero")
+	c.wantLetters(2, 0)
+
+	c.upsert("stock", `"id": 1, "cents": 5, "units": 1`)
+	c.mustTurn()
+	c.wantView("v", 2, 1, "division by zero")
+	c.wantLetters(1, 1)
+	if out := c.expect("dead-letters ls", 0, `key {"id":2}`, "Repaired: 1 earlier failure"); strings.Contains(out, `"id":1`) {
+		t.Errorf("the repaired row is listed as failing:\n%s", out)
+	}
+	id := strings.Fields(c.expect("dead-letters ls --repaired", 0, `key {"id":1}`))[5]
+	c.expect("dead-letters show "+id, 0, "state: repaired")
+
+	// The same row fails again, and the other is deleted.
+	c.upsert("stock", `"id": 1, "cents": 5, "units": 0`)
+	c.delete("stock", 2)
+	c.mustTurn()
+	c.wantLetters(1, 2)
+	c.expect("dead-letters ls", 0, `key {"id":1}`)
+
+	c.delete("stock", 1)
+	c.mustTurn()
+	c.wantView("v", 1, 0, "")
+	c.wantLetters(0, 3)
+	if published := c.lines("dead"); len(published) != 3 {
+		t.Errorf("the sink of dead letters has %q, want the three failures and no repair", published)
+	}
+}
+
+func TestMaxBadCountsTheRowsThatFailNow(t *testing.T) {
+	const good, bad = `"id": #, "cents": 5, "units": 1`, `"id": #, "cents": 5, "units": 0`
+	c := newChanging(t, perUnit, stockTable)
+	c.upsert("stock", append(numbered(bad, 1, 90), numbered(good, 91, 1000)...)...)
+	c.upsert("stock", numbered(`"id": 1, "cents": #, "units": 0`, 1, 500)...) // one busy row
+	c.mustTurn()
+	c.wantView("v", 910, 90, "division by zero")
+
+	c.upsert("stock", numbered(bad, 91, 200)...)
+	for range 2 {
+		err := c.turn(nil)
+		if want := "200 of the 1000 current rows"; err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got the error %v, want %q", err, want)
+		}
+		c.wantView("v", 910, 90, "division by zero")
+	}
+
+	// The remedy works even if checkpoints fall between the damage and its repair.
+	c.upsert("stock", numbered(good, 1001, 1400)...)
+	c.upsert("stock", numbered(good, 1, 200)...)
+	if err := c.turn(func(o *Options) { o.Rate, o.Checkpoint = 2000, 10*time.Millisecond }); err != nil {
+		t.Fatal(err)
+	}
+	c.wantView("v", 1400, 0, "")
+	c.wantLetters(0, 90)
+}
+
+func TestOnBadRecordFailStopsAtACommittedFailure(t *testing.T) {
+	c := newChanging(t, perUnit, stockTable)
+	strict := func(o *Options) { o.FailOnBadRecord = true }
+	c.upsert("stock", `"id": 1, "cents": 5, "units": 0`)
+	if err := c.turn(strict); err == nil || !strings.Contains(err.Error(), `key {"id":1}`) {
+		t.Fatalf("got the error %v, want one that names the row", err)
+	}
+	c.upsert("stock", `"id": 1, "cents": 5, "units": 1`)
+	if err := c.turn(strict); err != nil {
+		t.Fatal(err)
+	}
+	c.wantView("v", 1, 0, "")
+}
+
+// The pair fails when its second row arrives, and the failure ends with the retraction of the first.
+func TestFailureOfAJoinCondition(t *testing.T) {
+	c := newChanging(t, "create materialized view v as select a.id from a join b on a.id = b.id and 10 / (a.n - b.n) > 0;",
+		"a (id int, n int)", "b (id int, n int)")
+	c.upsert("a", `"id": 1, "n": 3`)
+	c.mustTurn()
+	c.upsert("b", `"id": 1, "n": 3`)
+	c.mustTurn()
+	c.wantLetters(1, 0)
+	c.upsert("a", `"id": 1, "n": 4`, `"id": 2, "n": 7`)
+	c.upsert("b", `"id": 2, "n": 7`)
+	c.mustTurn()
+	c.wantView("v", 1, 1, "division by zero")
+	c.wantLetters(1, 1)
+}
+
+func TestOverflowedSumRecovers(t *testing.T) {
+	nines := strings.Repeat("9", 38)
+	for _, sum := range []struct{ name, column, call, large string }{
+		{"decimal", "numeric(38, 0)", "sum(x)", nines},
+		{"distinct", "numeric(38, 0)", "sum(distinct x - id)", nines},
+		{"interval", "int", "sum(x * interval '1 month')", "2000000000"},
+	} {
+		t.Run(sum.name, func(t *testing.T) {
+			c := newChanging(t, "create materialized view v as select g, "+sum.call+" as s from t group by g;",
+				"t (id int, g int, x "+sum.column+")")
+			large := `"id": #, "g": 1, "x": ` + sum.large
+			c.upsert("t", append(numbered(large, 1, 1), `"id": 9, "g": 2, "x": 10`)...)
+			c.mustTurn()
+			c.wantView("v", 2, 0, "")
+			// Four values wrap around the accumulator, and land within its range again.
+			for last := 2; last <= 4; last++ {
+				c.upsert("t", numbered(large, last, last)...)
+				c.mustTurn()
+				c.wantView("v", 1, 1, "overflows")
+			}
+			c.wantLetters(1, 0)
+			for id := 2; id <= 4; id++ {
+				c.delete("t", id)
+			}
+			c.mustTurn()
+			c.wantView("v", 2, 0, "")
+			c.wantLetters(0, 1)
+		})
+	}
+}
+
+func TestAnInvalidValueConcernsOnlyTheViewsThatUseIt(t *testing.T) {
+	c := newChanging(t, `create materialized view ids as select id from t;
+		create materialized view a as select a from t;
+		create materialized view b as select id from t where b > 0;
+		create materialized view ratios as select ratio from t;
+		create materialized view names as select name from t;`,
+		"t (id int, a int, b int, name varchar(3) not null, ratio as 10 / id)")
+	c.upsert("t", `"id": 0, "a": 1, "b": 1, "name": "ok"`, `"id": 1, "a": "x", "b": 1, "name": "ok"`,
+		`"id": 2, "a": "x", "b": "y", "name": "ok"`, `"id": 3, "a": 1, "b": 1`)
+	c.mustTurn()
+	c.wantView("ids", 4, 0, "")
+	c.wantView("a", 2, 2, `column "a"`)
+	c.wantView("b", 3, 1, `column "b"`)
+	c.wantView("ratios", 3, 1, "division by zero")
+	c.wantView("names", 3, 1, "null")
+	c.wantLetters(5, 0)
+
+	// A null differs from the invalid value that it replaces.
+	c.upsert("t", `"id": 1, "a": null, "b": 1, "name": "ok"`, `"id": 3, "a": 1, "b": 1, "name": "ok"`)
+	c.delete("t", 2)
+	c.mustTurn()
+	c.wantView("ids", 3, 0, "")
+	c.wantView("a", 3, 0, "")
+	c.wantView("b", 3, 0, "")
+	c.wantLetters(1, 4)
+}
+
+func TestAComputedColumnOfAFileConcernsOnlyTheViewsThatUseIt(t *testing.T) {
+	c := newChanging(t, `create table t (n int, ratio as 10 / n) with (connector = 'file', url = 'DIR/*.csv', watch = '1s');
+		create materialized view numbers as select n from t;
+		create materialized view ratios as select ratio from t;`)
+	c.put("1.csv", "n\n0\n1\nx\n")
+	c.mustTurn()
+	c.wantView("numbers", 2, 1, `"x"`)
+	c.wantView("ratios", 1, 2, "")
+}
+
+func TestReplayEndsTheOmission(t *testing.T) {
+	c := newChanging(t, `create table t (n int) with (connector = 'file', url = 'DIR/*.csv', watch = '1s', csv.null = 'NULL');
+		create materialized view v as select n from t;`)
+	c.put("1.csv", "n\n1\nNA\n")
+	c.mustTurn()
+	c.wantView("v", 1, 1, "NA")
+	c.edit("'NULL'", "'NA'")
+	c.expect("dead-letters replay", 0, "Replayed 1 record")
+	c.wantView("v", 2, 0, "")
+}
+
+func TestFailuresFollowEdits(t *testing.T) {
+	c := newChanging(t, perUnit, stockTable)
+	c.upsert("stock", `"id": 1, "cents": 5, "units": 0`, `"id": 2, "cents": 5, "units": 0`)
+	c.mustTurn()
+	c.wantLetters(2, 0)
+
+	// A rebuild finds the same failures again, without retracting the old ones.
+	c.expect("run --until-idle --allow-state-loss --resnapshot stock", 0)
+	c.wantLetters(2, 2)
+
+	c.text += "create materialized view w as select cents from stock;"
+	c.upsert("stock", `"id": 1, "cents": 5, "units": 1`)
+	c.mustTurn()
+	c.wantView("v", 1, 1, "division by zero")
+	c.wantView("w", 2, 0, "")
+	c.wantLetters(1, 3)
+
+	c.edit("cents / units", "cents / nullif(units, 0)")
+	c.expect("run --until-idle --allow-state-loss", 0)
+	c.wantView("v", 2, 0, "")
+	c.wantLetters(0, 4)
+}
+
+// Each operator that accepts a changelog appears in one of these queries.
+func TestStateFollowsTheCurrentRows(t *testing.T) {
+	tier.Integration(t)
+	queries := map[string]string{
+		"clock":          "select id from t where at > now() - interval '30 days' and at < now() + interval '1 day'",
+		"future":         "select id from t where at + interval '1 year' < now()",
+		"groups":         "select x, count(*) as n from t group by x",
+		"aggregates":     "select sum(x) as a, min(x) as b, count(distinct x) as c, max(s) as d, avg(x::float8) as e from t",
+		"lists":          "select array_agg(x order by x) as a, percentile_disc(0.5) within group (order by x) as b from t",
+		"distinct":       "select distinct x, s from t",
+		"inner_join":     "select a.id from t a join t b on a.x = b.x",
+		"full_join":      "select a.id from t a full join t b on a.x = b.x + 1",
+		"anti_join":      "select id from t a where not exists (select from t b where b.x = a.x + 1)",
+		"top":            "select x from t order by x desc limit 3",
+		"top_by_key":     "select distinct on (x) x, id from t order by x, id",
+		"over":           "select sum(x) over (order by x rows 1 preceding) as a, lag(s) over (partition by x order by id) as b from t",
+		"set_operations": "select x from t except all select x + 1 from t union select id from t",
+		"unnest":         "select unnest(array[x, id]) as y from t",
+		"failures":       "select x / (id - 1) as y from t",
+	}
+	var statements strings.Builder
+	for name, query := range queries {
+		fmt.Fprintf(&statements, "create materialized view v_%s as %s;\n", name, query)
+	}
+	statements.WriteString(`create table totals with (connector = 'file', url = 'DIR/totals', changes = true);
+		insert into totals select id, x from t;
+		create table last with (connector = 'file', url = 'DIR/last', final = true);
+		insert into last select x from t;`)
+	c := newChanging(t, statements.String(), "t (id int, x int, s text, at timestamptz)")
+	version, start := 1000, time.Now().UTC()
+	update := func(n int) {
+		var rows []string
+		for range n {
+			version++
+			at := start.Add(time.Duration(version) * time.Millisecond).Format(time.RFC3339Nano)
+			rows = append(rows, fmt.Sprintf(`"id": %d, "x": %d, "s": "s%[2]d", "at": %q`, version%10, version, at))
+		}
+		c.upsert("t", rows...)
+		if err := c.turn(func(o *Options) { o.Partitions = 2 }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	update(10)
+	before := liveRows(t, c.bucket())
+	for range 4 {
+		update(2500)
+	}
+	for table, rows := range liveRows(t, c.bucket()) {
+		if rows > before[table] {
+			t.Errorf("table %s has grown from %d to %d rows", table, before[table], rows)
+		}
+	}
+	// Rows that no query shows, and values that grow, would still take space. Each run has added a segment.
+	manifest, _, _ := listFailures(t, c.bucket(), "j")
+	for table, size := range checkpoint.TableSizes(manifest) {
+		if size.Rows > 400 || size.Bytes > 64<<10 {
+			t.Errorf("table %s stores %d rows in %d bytes", table, size.Rows, size.Bytes)
+		}
+	}
+	if len(before) < 25 {
+		t.Errorf("%d tables prove little", len(before))
+	}
+}
+
+// liveRows counts the rows of each state table of job j.
+func liveRows(t *testing.T, b objstore.Bucket) map[string]int {
+	v, err := view.Open(t.Context(), b, "j")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.Close()
+	rows := map[string]int{}
+	for _, table := range v.Tables() {
+		rows[table.Name] = 0
+		for _, err := range v.Scan(t.Context(), table.Name) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			rows[table.Name]++
+		}
+	}
+	return rows
+}
