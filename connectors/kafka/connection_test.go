@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"net/http/httptest"
@@ -18,6 +19,10 @@ import (
 func TestConnection(t *testing.T) {
 	https := httptest.NewTLSServer(nil) // for its certificate, which is valid for 127.0.0.1
 	https.Close()
+	// Parsing the machine's root certificates must not count against the timeout of a connection.
+	if _, err := x509.SystemCertPool(); err != nil {
+		t.Fatal(err)
+	}
 	dir := t.TempDir()
 	ca, password := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "password")
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: https.Certificate().Raw})
