@@ -20,6 +20,7 @@ import (
 // A job may stop watching its folder: it then knows the files that it has read from the archive,
 // and reads only new files. Its output never has a row twice.
 func TestWatchIsRemoved(t *testing.T) {
+	tier.Integration(t)
 	input, want := map[string]string{}, []string{}
 	add := func(i int) (name, text string) {
 		want = append(want, fmt.Sprintf(`{"n":%d}`, i))
@@ -54,6 +55,7 @@ func TestWatchIsRemoved(t *testing.T) {
 
 // Small files come in pairs, whose rows follow each other. None of them is late, whichever lane reads it first.
 func TestFilesInPairs(t *testing.T) {
+	tier.Integration(t)
 	f := newFolder(t, map[string]string{"in/000.csv": "at,n\n2026-01-01T00:00:00Z,1\n"})
 	text := "job: j\nsources: {in: {file: {url: DIR/in, watch: 20ms}, event_time: {column: at}}}\n" +
 		"operators: {hours: {from: in, key_by: [n], window: {tumbling: 1h}, aggregate: {rows: count()}}}\n" +

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -80,6 +81,7 @@ func (f folder) lines(pattern string) (out []string) {
 // A field that is missing from the inferred columns is not read, and the closing message names it
 // once, with the number of records that have it.
 func TestUnknownFields(t *testing.T) {
+	tier.Integration(t)
 	text := strings.Repeat(`{"a":1,"note":"some text to fill a sample"}`+"\n", 700_000)
 	at := len(text) / 5 // not covered by any sample
 	at += strings.Index(text[at:], "\n") + 1
