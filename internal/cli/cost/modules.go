@@ -19,7 +19,7 @@ const (
 	ecsTokens         = 2
 	reportInterval    = 30 * time.Second
 
-	healthMetrics          = 6 // each has an alarm
+	healthMetrics          = 8 // each has an alarm
 	scalingMetrics         = 1 // target tracking creates two alarms for it
 	invocationAlarmMetrics = 2
 )

@@ -106,8 +106,9 @@ func TestCountsMatch(t *testing.T) {
 }
 
 func TestEveryResourceIsPricedOrFree(t *testing.T) {
+	// The third alarm is for single sinks, and exists only for those that the user lists.
 	priced := strings.Fields(`appautoscaling_policy cloudwatch_event_rule cloudwatch_log_group cloudwatch_log_group
-		cloudwatch_log_group cloudwatch_metric_alarm cloudwatch_metric_alarm ecs_service ecs_service
+		cloudwatch_log_group cloudwatch_metric_alarm cloudwatch_metric_alarm cloudwatch_metric_alarm ecs_service ecs_service
 		lambda_event_source_mapping lambda_function lambda_function
 		scheduler_schedule secretsmanager_secret service_discovery_private_dns_namespace sqs_queue`)
 	free := regexp.MustCompile(`^(iam_|s3_bucket|s3_object|ecs_cluster|ecs_task_definition|eks_pod_identity|` +
