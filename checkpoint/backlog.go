@@ -136,3 +136,17 @@ func Backlogs(manifest *pb.Manifest, asOf time.Time) (all []Backlog) {
 	}
 	return all
 }
+
+// SlowSinks describes the slow sinks to a reader who has only the manifest. It disregards sinks that
+// were not slow at the commit, since the next checkpoint may acknowledge their outputs. Workers ask for
+// a checkpoint when a sink becomes slow, so that the manifest shows it.
+func SlowSinks(manifest *pb.Manifest, now time.Time) (sentences []string) {
+	committed := time.UnixMicro(manifest.CommittedUs)
+	for _, b := range Backlogs(manifest, committed) {
+		if b.Slow() {
+			b.Delay += max(0, now.Sub(committed))
+			sentences = append(sentences, b.String())
+		}
+	}
+	return sentences
+}

@@ -54,4 +54,10 @@ func TestBacklogs(t *testing.T) {
 	if want := `[sink "db" is 42s behind, with a backlog of 6 rows]`; got != want {
 		t.Errorf("the backlogs are %s, want %s", got, want)
 	}
+	for committed, want := range map[int64]string{101: "[]", 110: got} {
+		manifest.CommittedUs = committed * 1e6
+		if got := fmt.Sprint(SlowSinks(manifest, time.Unix(142, 0))); got != want {
+			t.Errorf("after a commit at %d s, the slow sinks are %s, want %s", committed, got, want)
+		}
+	}
 }

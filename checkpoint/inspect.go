@@ -36,8 +36,6 @@ type Summary struct {
 	Bytes          int64   `json:"bytes"` // referenced bytes
 	OutputsOpen    int     `json:"outputs_open"`
 	OutputsWaiting int     `json:"outputs_waiting"` // closed, but not published yet
-	// SlowSinks describes the sinks that were behind at the last commit.
-	SlowSinks []string `json:"slow_sinks,omitempty"`
 	// Sections of dead letters that have not been written out yet.
 	DeadWaiting   int            `json:"dead_waiting"`
 	Splits        []SplitSummary `json:"splits"`
@@ -127,11 +125,6 @@ func Summarize(manifest *pb.Manifest) *Summary {
 			s.OutputsWaiting++
 		} else {
 			s.OutputsOpen++
-		}
-	}
-	for _, b := range Backlogs(manifest, time.UnixMicro(manifest.CommittedUs)) {
-		if b.Slow() {
-			s.SlowSinks = append(s.SlowSinks, b.String())
 		}
 	}
 	// Partitions share segments. Summing the references would count a shared segment repeatedly.

@@ -158,6 +158,7 @@ func (s *projection) sections() {
 					Closed: o.Closed,
 					Group:  o.Group,
 					Layout: o.Layout,
+					DueUs:  o.DueUs,
 				})
 			}
 			continue

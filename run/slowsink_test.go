@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/control/status"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -167,15 +168,19 @@ func TestLockedSink(t *testing.T) {
 				tier.Wait(t, "the status", func() bool {
 					return strings.Contains(leader.status(t.Context()), `sink "slow" is`)
 				})
-				if status := leader.status(t.Context()); strings.Contains(status, `sink "other"`) {
-					t.Errorf("the status blames the other sink: %s", status)
+				if text := leader.status(t.Context()); strings.Contains(text, `sink "other"`) {
+					t.Errorf("the status blames the other sink: %s", text)
 				}
+				c.wait(leader, "a manifest that shows the slow sink", func(m *pb.Manifest) bool {
+					return len(status.Committed(m, time.Now()).Slow) == 1
+				})
+				time.Sleep(checkpoint.SlowSinkDelay) // each worker notices the delay of its own outputs
 				m := c.manifest()
 				if len(m.Outputs) > 8 || sectionsOf(m) > 70 || len(m.Objects) > 70 {
 					t.Errorf("the manifest has %d outputs, %d sections and %d objects",
 						len(m.Outputs), sectionsOf(m), len(m.Objects))
 				}
-				time.Sleep(time.Second)
+				time.Sleep(checkpoint.SlowSinkDelay + time.Second)
 				if now := c.manifest(); now.Epoch != m.Epoch {
 					t.Errorf("the idle job took %d checkpoints while it waited", now.Epoch-m.Epoch)
 				}
@@ -264,9 +269,9 @@ func TestBackpressureOfASink(t *testing.T) {
 		}
 		advanceTo(100)
 		paused := checkpoint.RowsInto(c.manifest(), "slow")
-		status := leader.status(t.Context())
-		if paused > 80*meterSplits || !strings.Contains(status, "sources are paused") {
-			t.Errorf("the sink has a backlog of %d rows, and the status is %s", paused, status)
+		text := leader.status(t.Context())
+		if paused > 80*meterSplits || !strings.Contains(text, "sources are paused") {
+			t.Errorf("the sink has a backlog of %d rows, and the status is %s", paused, text)
 		}
 
 		err := leader.driver.Load().Do(t.Context(), func(m *coord.Machine, now time.Time) {

@@ -10,6 +10,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/health"
 )
 
@@ -26,11 +27,13 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	s := checkpoint.Summarize(manifest)
+	slowSinks := checkpoint.SlowSinks(manifest, clock.Real().Now())
 	if c.JSON {
 		return printJSON(w, struct {
 			*checkpoint.Summary
 			health.Report
-		}{s, report})
+			SlowSinks []string `json:"slow_sinks,omitempty"`
+		}{s, report, slowSinks})
 	}
 	defer printHealth(w, report)
 	if manifest.Term == 0 {
@@ -78,7 +81,7 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 			orDash(sp.Watermark), text.Snip(sp.Position, 200, "...")})
 	}
 	t.Render()
-	for _, backlog := range s.SlowSinks {
+	for _, backlog := range slowSinks {
 		fmt.Fprintln(w, "slow:", backlog)
 	}
 	for _, warning := range s.Warnings {

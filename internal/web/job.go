@@ -17,6 +17,8 @@ func (s *Server) stateOf(ctx context.Context, j *jobSnapshot) State {
 	running := Running
 	if len(j.status.Problems) > 0 {
 		running = Degraded
+	} else if len(j.status.Slow) > 0 {
+		running = Slow
 	}
 	switch {
 	case j.past:
@@ -27,8 +29,6 @@ func (s *Server) stateOf(ctx context.Context, j *jobSnapshot) State {
 		return Finished
 	case len(j.status.Stuck) > 0:
 		return Stuck
-	case len(j.status.Slow) > 0 && running != Degraded:
-		return Slow
 	case j.live:
 		return running
 	}
@@ -65,9 +65,6 @@ func (s *Server) addFailures(ctx context.Context, j *jobSnapshot) {
 		j.status.Report = report
 	case !j.live:
 		j.status.Problems = append(j.status.Problems, err.Error())
-	}
-	if !j.live { // as on Lambda; otherwise the coordinator names the slow sinks
-		j.status.Problems = append(j.status.Problems, checkpoint.Summarize(j.manifest).SlowSinks...)
 	}
 }
 

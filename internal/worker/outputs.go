@@ -27,7 +27,7 @@ type outputs struct {
 	// Outputs of ordered sinks are also due after a layout change, because newer outputs wait for them.
 	ordered map[string]bool
 
-	nextDue atomic.Int64 // time in microseconds at which the next output closes; 0: none is open
+	nextDue atomic.Int64 // time in microseconds at which an output needs a snapshot; 0: never
 }
 
 type openOutput struct {
@@ -200,7 +200,7 @@ func (o *outputs) closedBy(request *pb.Snapshot, at lane.OutputSlot, x *openOutp
 	return o.due(at, x, time.UnixMicro(until+1)) || o.due(at, x, now.Add(connectors.RollGrace))
 }
 
-// anyDue reports whether an output needs a snapshot to close.
+// anyDue reports whether an output needs a snapshot, to close or to show that its sink is slow.
 func (o *outputs) anyDue(now time.Time) bool {
 	next := o.nextDue.Load()
 	return next != 0 && now.UnixMicro() >= next
@@ -210,6 +210,18 @@ func (o *outputs) anyDue(now time.Time) bool {
 // no further row arrives.
 func (o *outputs) committed(manifest *pb.Manifest) {
 	next := int64(0)
+	snapshotAt := func(due time.Time) {
+		if t := max(1, due.UnixMicro()); next == 0 || t < next {
+			next = t
+		}
+	}
+	// Even an idle job commits once when a sink becomes slow; see checkpoint.SlowSinks.
+	committed := time.UnixMicro(manifest.CommittedUs)
+	for _, b := range checkpoint.Backlogs(manifest, committed) {
+		if !b.Slow() {
+			snapshotAt(committed.Add(checkpoint.SlowSinkDelay - b.Delay))
+		}
+	}
 	for at, x := range o.open(manifest) {
 		if x.waits {
 			continue // the acknowledgement causes a snapshot
@@ -218,9 +230,7 @@ func (o *outputs) committed(manifest *pb.Manifest) {
 		if !o.due(at, x, x.opened) {
 			due = due.Add(o.rolls[at.Sink].Age)
 		}
-		if t := max(1, due.UnixMicro()); next == 0 || t < next {
-			next = t
-		}
+		snapshotAt(due)
 	}
 	o.nextDue.Store(next)
 }

@@ -38,6 +38,7 @@ func greater[N int64 | float64](known *N, x N) *N {
 // Committed derives a status from a manifest, for use when no coordinator is reachable.
 func Committed(manifest *pb.Manifest, now time.Time) *Job {
 	r := &controlpb.StatusReply{Manifest: manifest, NowUs: now.UnixMicro()}
+	r.Slow = checkpoint.SlowSinks(manifest, now)
 	for src, s := range checkpoint.Splits(manifest) {
 		x := &controlpb.SplitStatus{
 			Source:       src.Name,

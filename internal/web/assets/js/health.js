@@ -38,7 +38,10 @@ export function verdict(job) {
     case "slow":
       return { sentence: `It makes progress, but not at full speed. ${pace(job)}`, reasons: status.slow };
     case "stopped":
-      return { sentence: `No process runs it. When it is started again, it resumes from ${last}.`, reasons: [] };
+      return {
+        sentence: `No process runs it. When it is started again, it resumes from ${last}.`,
+        reasons: status.slow,
+      };
     case "finished":
       return {
         sentence: `It read all its input and published all results. It took ${duration(
@@ -51,7 +54,7 @@ export function verdict(job) {
         sentence: `The bucket does not show whether the job is running. It has not finished, and last committed ${age(
           status.commit_age_seconds,
         )} ago.`,
-        reasons: [],
+        reasons: status.slow,
       };
   }
   return { sentence: pace(job), reasons: [] };
