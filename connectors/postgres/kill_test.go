@@ -177,6 +177,8 @@ func TestMirror(t *testing.T) {
 	<-stopped
 	last := v.Start()
 	defer v.Kill(last)
+	// On a busy machine, every earlier process may have been killed before it created the table.
+	tier.Wait(t, "the table", func() bool { return db.Int("select count(to_regclass('mirror'))") > 0 })
 	const differences = `select count(*) from (select * from original except select * from mirror) a
 		full join (select * from mirror except select * from original) b on a.id = b.id`
 	// The backlog grows with the number of faults, so the timeout restarts on progress.
