@@ -18,4 +18,6 @@ type params struct {
 
 func job(p params) *sabot.Job { return jobfile.Load(p.JobFile, p.Param) }
 
-func main() { lambda.Main(job, run.About[params]("Runs a job file."), run.Tracing[params](tracing.New)) }
+func main() {
+	lambda.Main(job, run.About[params]("Runs a job file."), run.Tracing[params](tracing.New))
+}
