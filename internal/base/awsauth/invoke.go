@@ -56,7 +56,7 @@ func (s *Session) Function(ctx context.Context, name string) (*Function, error) 
 	return &Function{session: s, client: client, url: strings.TrimSuffix(endpoint, "/") + path}, nil
 }
 
-// lambdaEndpoint returns the configured URL of Lambda, or else that of the region.
+// lambdaEndpoint returns the configured URL of Lambda, or else its URL in the region.
 func (s *Session) lambdaEndpoint(ctx context.Context) (string, error) {
 	if s.Region() == "" {
 		return "", errors.New("the AWS region is not known: set AWS_REGION")

@@ -3,9 +3,9 @@
 //
 //	import _ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 //
-// Before any test runs, it removes all environment variables except those that find tools, and
-// replaces the home folder with an empty one. The time zone is UTC, and the AWS SDK does not ask for an
-// instance role. Processes that a test starts inherit all this.
+// Before any test runs, the package removes all environment variables except those that find tools,
+// and replaces the home folder with an empty one. The time zone is UTC, and the AWS SDK does not ask
+// for an instance role. Processes that a test starts inherit all this.
 //
 // The exception is the go command, which needs the user's build cache, settings and proxy. A script at
 // the front of PATH restores them for it.
@@ -26,7 +26,7 @@ import (
 
 // kept has the patterns of the variables that tests inherit.
 var kept = []string{
-	// What other programs need in order to start.
+	// Other programs need these to start.
 	"PATH", "TMPDIR", "USER", "LOGNAME", "LD_LIBRARY_PATH", "JAVA_HOME", "SSL_CERT_*",
 	// Tests build programs with the flags of the go command that runs them, to share its cache.
 	"GOFLAGS", "CGO_*", "GOCOVERDIR", "GORACE", "GOTRACEBACK",
