@@ -1,27 +1,31 @@
-package connectors
+package connectors_test
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/sabot-stream/sabot/connectors"
+)
 
 func TestChangeVersionPrecedes(t *testing.T) {
-	at := func(position uint64, seconds int64, flags ChangeFlags, server uint32) ChangeVersion {
-		return ChangeVersion{Flags: flags, Server: server, Position: [2]uint64{0, position}, Millis: seconds * 1000}
+	at := func(position uint64, seconds int64, flags connectors.ChangeFlags, server uint32) connectors.ChangeVersion {
+		return connectors.ChangeVersion{Flags: flags, Server: server, Position: [2]uint64{0, position}, Millis: seconds * 1000}
 	}
 	stored := at(50, 100, 0, 1)
 	for name, c := range map[string]struct {
-		v, w ChangeVersion
+		v, w connectors.ChangeVersion
 		want bool
 	}{
 		"redelivered":                 {at(40, 90, 0, 1), stored, true},
 		"clock stepped back":          {at(40, 105, 0, 1), stored, true},
-		"redelivered snapshot":        {at(40, 90, FromSnapshot, 0), stored, true},
+		"redelivered snapshot":        {at(40, 90, connectors.FromSnapshot, 0), stored, true},
 		"same position":               {stored, stored, false},
 		"no position":                 {at(0, 90, 0, 1), stored, false},
 		"failover":                    {at(40, 101, 0, 2), stored, false},
 		"restored database":           {at(40, 900, 0, 1), stored, false},
-		"snapshot after a restore":    {at(40, 101, FromSnapshot, 0), stored, false},
-		"in flight during a snapshot": {at(40, 99, 0, 1), at(50, 100, FromSnapshot, 0), false},
+		"snapshot after a restore":    {at(40, 101, connectors.FromSnapshot, 0), stored, false},
+		"in flight during a snapshot": {at(40, 99, 0, 1), at(50, 100, connectors.FromSnapshot, 0), false},
 	} {
-		if v, _ := ParseChangeVersion(c.v.Append(nil)); v != c.v || v.Precedes(c.w) != c.want {
+		if v, _ := connectors.ParseChangeVersion(c.v.Append(nil)); v != c.v || v.Precedes(c.w) != c.want {
 			t.Errorf("%s: %v precedes %v: want %t", name, v, c.w, c.want)
 		}
 	}

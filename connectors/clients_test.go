@@ -1,4 +1,4 @@
-package connectors
+package connectors_test
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/sabot-stream/sabot/connectors"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
@@ -18,7 +19,7 @@ func (c *client) Close() error {
 }
 
 func TestOneValuePerSourceAndKey(t *testing.T) {
-	var v SharedClients
+	var v connectors.SharedClients
 	var opened atomic.Int32
 	open := func() (io.Closer, error) {
 		opened.Add(1)
@@ -62,7 +63,7 @@ func TestOneValuePerSourceAndKey(t *testing.T) {
 }
 
 func TestOpenFails(t *testing.T) {
-	var v SharedClients
+	var v connectors.SharedClients
 	refused := errors.New("connection refused")
 	if _, err := v.Of("orders")("client", func() (io.Closer, error) { return nil, refused }); !errors.Is(err, refused) {
 		t.Errorf("SharedClient returned %v, want %v", err, refused)
@@ -73,7 +74,7 @@ func TestOpenFails(t *testing.T) {
 }
 
 func TestCloseWhileOpening(t *testing.T) {
-	var v SharedClients
+	var v connectors.SharedClients
 	c := &client{}
 	_, err := v.Of("orders")("client", func() (io.Closer, error) {
 		if err := v.Close(); err != nil {
