@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // skewedJob reads more rows than one lane can process. A row takes a millisecond, either in its
@@ -35,6 +36,7 @@ func skewedJob(opened time.Time, slowSource bool, keys int64) *sabot.Job {
 
 // The signal stays where it is if no other worker could share the work of the saturated lanes.
 func TestScalingStopsAtABottleneck(t *testing.T) {
+	tier.Integration(t)
 	for name, x := range map[string]struct {
 		slowSource     bool
 		keys           int64

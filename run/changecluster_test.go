@@ -151,6 +151,7 @@ func (c *cluster) drainStandalone(l *ledger) {
 
 // A drain pauses the sources. If the coordinator dies meanwhile, its successor resumes them.
 func TestCoordinatorDiesDuringDrain(t *testing.T) {
+	tier.Integration(t)
 	defer goleak.VerifyNone(t)
 	l := newLedger(t)
 	gate := make(chan struct{})

@@ -5,6 +5,8 @@ import (
 	"math"
 	"testing"
 	"testing/synctest"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // lines is a writer that sends each write to the channel.
@@ -16,6 +18,7 @@ func (l lines) Write(p []byte) (int, error) {
 }
 
 func TestCoordinatorReportsToCloudWatch(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		written := make(lines, 10)

@@ -207,6 +207,7 @@ func (w *workspace) wantDistinct(n int) {
 }
 
 func TestReplaySurvivesKills(t *testing.T) {
+	tier.Integration(t)
 	const n = 10_000
 	w := rejectingWorkspace(t, n)
 	w.expect("run --until-idle", 0)

@@ -94,6 +94,7 @@ func TestInvocationEndsInTime(t *testing.T) {
 
 // Invocations overlap, and some are killed. The results must match an undisturbed run.
 func TestInvocationsOverlap(t *testing.T) {
+	tier.Integration(t)
 	ends := map[InvocationEnd]int{}
 	for seed := range uint64(4) {
 		r := rand.New(rand.NewPCG(seed, 2))

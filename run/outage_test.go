@@ -25,6 +25,7 @@ import (
 // If the leader dies during an outage of the bucket, the standby reports the outage, retries, and
 // then takes over.
 func TestStandbyOutlivesAnOutage(t *testing.T) {
+	tier.Integration(t)
 	defer goleak.VerifyNone(t)
 	var away atomic.Bool
 	all := fault.Wrap(shared{mem.New()}, func(fault.Call) (f fault.Fault) {

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // manyKeys is the number of meters in TestManyPartitions, enough for rows in every partition.
@@ -37,6 +38,7 @@ type byHour struct {
 // A running cluster is rescaled to 4,096 partitions and then to 8. The cost of a commit depends
 // on the number of workers and not on the number of partitions, so the manifest stays small.
 func TestManyPartitions(t *testing.T) {
+	tier.Integration(t)
 	var mu sync.Mutex
 	outputs := map[string][]byHour{} // by id, because an output may be published twice
 	c := newCluster(t, func() *sabot.Job {

@@ -120,6 +120,7 @@ const leads = "Coordinating at"
 // A standby asks the leader directly whether it is alive, without writing to the bucket. When the
 // leader dies, it takes over.
 func TestStandbyAsksTheLeader(t *testing.T) {
+	tier.Integration(t)
 	defer goleak.VerifyNone(t)
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte("a-secret-of-enough-characters"), 0o600); err != nil {
@@ -176,6 +177,7 @@ func TestStopWaitsUntilTheLeaseIsFree(t *testing.T) {
 // A standby without the right token cannot ask the leader. It reports this once and watches the
 // lease in the bucket instead.
 func TestStandbyWithoutTheToken(t *testing.T) {
+	tier.Integration(t)
 	defer goleak.VerifyNone(t)
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte("a-secret-of-enough-characters"), 0o600); err != nil {

@@ -10,10 +10,12 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // If the coordinator dies, the workers restart with the partitions whose state is in their disk caches.
 func TestTakeoverKeepsAssignments(t *testing.T) {
+	tier.Integration(t)
 	defer goleak.VerifyNone(t)
 	l := newLedger(t)
 	c := newCluster(t, func() *sabot.Job { return rawMeterJob(l, metering{}) })
