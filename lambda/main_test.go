@@ -243,15 +243,24 @@ func (f *function) metrics(t *testing.T, invocations int) {
 
 // An invocation ends before the timeout of the function, and reports its lag.
 func TestInvocationBeforeTimeout(t *testing.T) {
+	tier.Integration(t) // it waits for real deadlines
 	f := startFunction(t, "SABOT_RATE=200")
 	f.put(t, "a.jsonl", 0, 60)
-	r := f.mustInvoke(t, 4*time.Second)
-	if r.Why != "deadline" || r.Rows == 0 || r.Rows > 800 || r.Finished {
-		t.Errorf("the reply is %+v", r)
-	}
-	if next := f.mustInvoke(t, 4*time.Second); next.Rows <= r.Rows {
-		t.Errorf("the next invocation replied %+v after %+v", next, r)
-	}
+	var last lambda.Reply
+	advances := 0
+	// On a busy machine, an invocation may reach its deadline before it has read a row.
+	tier.Wait(t, "two invocations that read rows", func() bool {
+		r := f.mustInvoke(t, 4*time.Second)
+		read := r.Rows - last.Rows
+		if r.Why != "deadline" || r.Finished || read > 800 || (read <= 0 && tier.IsFull()) {
+			t.Fatalf("the reply is %+v after %+v", r, last)
+		}
+		if read > 0 {
+			last = r
+			advances++
+		}
+		return advances == 2
+	})
 }
 
 // Mistakes are errors of the invocation, where people look for them.

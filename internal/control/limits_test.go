@@ -10,6 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/encoding/proto"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -59,9 +63,19 @@ func (c counter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// fixedRequest is a codec that sends the same bytes for every request. Encoding 512 MiB would take so long
+// on a busy machine that the connection's keepalive would expire.
+type fixedRequest struct {
+	encoding.CodecV2
+	body mem.SliceBuffer
+}
+
+func (f fixedRequest) Marshal(any) (mem.BufferSlice, error) { return mem.BufferSlice{f.body}, nil }
+
 // Large requests cannot use up the coordinator's memory: without the token their bodies are not
 // read, and with it they are refused because of their size.
 func TestLargeRequestsAreNotRead(t *testing.T) {
+	body := protowire.AppendBytes(protowire.AppendTag(nil, 1000, protowire.BytesType), make([]byte, 32<<20))
 	for name, c := range map[string]struct {
 		server control.Security
 		says   string
@@ -77,13 +91,12 @@ func TestLargeRequestsAreNotRead(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer client.Close()
-			req := &controlpb.StatusRequest{}
-			req.ProtoReflect().SetUnknown(protowire.AppendBytes(
-				protowire.AppendTag(nil, 1000, protowire.BytesType), make([]byte, 32<<20)))
+			large := grpc.ForceCodecV2(fixedRequest{encoding.GetCodecV2(proto.Name), body})
 			var wg sync.WaitGroup
 			for range 16 {
 				wg.Go(func() {
-					if _, err := client.Status(t.Context(), req); err == nil || !strings.Contains(err.Error(), c.says) {
+					_, err := client.Status(t.Context(), &controlpb.StatusRequest{}, large)
+					if err == nil || !strings.Contains(err.Error(), c.says) {
 						t.Errorf("a request of 32 MiB: %v, want %q", err, c.says)
 					}
 				})
