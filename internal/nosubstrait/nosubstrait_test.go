@@ -8,10 +8,12 @@ import (
 
 	_ "github.com/sabot-stream/sabot/internal/nosubstrait"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // An upgrade of either library could undo the saving without any other symptom.
 func TestIcebergUsesTheEmptyCollection(t *testing.T) {
+	tier.Integration(t)
 	c := extensions.GetDefaultCollectionWithNoError()
 	if c.URILoaded(extensions.SubstraitDefaultURIPrefix + "functions_boolean.yaml") {
 		t.Error("the standard functions have been loaded")

@@ -22,6 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/internal/base"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/run/tracing"
@@ -73,6 +74,7 @@ func collect(t *testing.T) (url string, spans func() []*trace.Span) {
 
 // Each checkpoint is a trace with its phases and the requests for its objects.
 func TestCheckpointsAreTraced(t *testing.T) {
+	tier.Integration(t)
 	url, spans := collect(t)
 	job := sabot.NewJob("traced")
 	job.Source("rows", datagen.Source{Rows: 1000}).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []row) error { return nil }))
@@ -116,6 +118,7 @@ func TestCheckpointsAreTraced(t *testing.T) {
 }
 
 func TestAddressOfTheCollector(t *testing.T) {
+	tier.Integration(t)
 	for _, address := range []string{"localhost:4318", "collector", "ftp://collector"} {
 		if _, err := tracing.New(t.Context(), address, "job", "process", slog.New(slog.DiscardHandler)); base.KindOf(err) != base.Invalid {
 			t.Errorf("%s: error %v, want one of kind invalid", address, err)

@@ -71,6 +71,7 @@ func replaceFile(t *testing.T, name, content string) {
 }
 
 func TestShell(t *testing.T) {
+	tier.Integration(t)
 	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, os.Args[0])
@@ -117,6 +118,7 @@ func (w writerFunc) Write(p []byte) (int, error) {
 }
 
 func TestSubscribePrintsChanges(t *testing.T) {
+	tier.Integration(t)
 	db := sql.Open(sql.Options{})
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // Parameters of the simulated job.
@@ -100,6 +102,7 @@ func clusterRate(n int) float64 {
 // A job with a daily curve and bursts gets by with few changes of workers and little lag, and uses
 // fewer worker-hours than a fixed fleet for the peak.
 func TestDay(t *testing.T) {
+	tier.Integration(t)
 	// the daily curve alone causes about 12 changes, and each of the 8 bursts 2 to 4
 	const mostRescales, mostLag = 40, 60.0
 	for seed := range uint64(5) {

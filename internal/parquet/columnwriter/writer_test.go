@@ -18,6 +18,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/sabot-stream/sabot/internal/parquet/columnwriter"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var types = []arrow.DataType{
@@ -156,6 +157,7 @@ func coded(t testing.TB, strs arrow.Array) arrow.Array {
 
 // Arrow-go reads back arbitrary values, regardless of batch and row group boundaries.
 func TestArrowReads(t *testing.T) {
+	tier.Integration(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range *columns {
 		typ, s, rows := types[rng.IntN(len(types))], randomShape(rng), rng.IntN(1<<(6+rng.IntN(12)))

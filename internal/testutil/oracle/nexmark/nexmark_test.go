@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // All forms of a changelog lead to the same rows.
 func TestChangelogs(t *testing.T) {
+	tier.Integration(t)
 	q := Queries["q4"]
 	at := func(op string, seq, id, final int64) change { return change{Row{id, final}, op, seq} }
 	for name, test := range map[string]struct {
@@ -45,6 +47,7 @@ func TestChangelogs(t *testing.T) {
 
 // The rules that are easy to get wrong, on a few events each.
 func TestRules(t *testing.T) {
+	tier.Integration(t)
 	bid := func(auction, bidder, price int64, at Time) Bid {
 		return Bid{Auction: auction, Bidder: bidder, Price: price, At: at}
 	}
@@ -86,6 +89,7 @@ func TestRules(t *testing.T) {
 
 // The counts of q12 add up, and no window has two rows of a bidder.
 func TestProcessingTime(t *testing.T) {
+	tier.Integration(t)
 	row := func(bidder, n int64, start, end Time) Row { return Row{bidder, n, start, end} }
 	q := Queries["q12"]
 	got, err := q.Reduce([]Row{row(1, 2, 0, 10*second), row(1, 3, 20*second, 30*second), row(2, 1, 0, 10*second)})
