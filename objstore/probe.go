@@ -5,21 +5,28 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
 )
 
-// probers is the number of goroutines that race in a probe.
-const probers = 8
+const (
+	// probers is the number of goroutines that race in a probe.
+	probers = 8
+	// A probe makes about twenty requests. If it started over after each transient error, it would
+	// rarely complete on a store that throttles, so it repeats only the step that has failed.
+	probeAttempts = 8
+	probeBackoff  = 20 * time.Millisecond
+)
 
 // Probe tests the guarantees that commits depend on: racing creates and racing replacements each
 // have exactly one winner, stale versions are rejected, and reads and listings see earlier writes.
-// If a check fails, it returns an Invalid error that names the operation. It uses, and then
-// deletes, the object prefix-random.
-func Probe(ctx context.Context, b Bucket, prefix, random string) error {
-	key := prefix + "-" + random
-	defer func() { _ = b.Delete(ctx, key) }() // best effort: a leftover probe object is harmless
-	p := prober{ctx, b, key}
+// If a check fails, it returns an Invalid error that names the operation. It retries each check for
+// a few seconds after transient errors. It uses, and then deletes, an object named prefix-random.
+func Probe(ctx context.Context, b Bucket, prefix string, c clock.Clock) error {
+	p := prober{ctx, b, prefix + "-" + c.Random(8), c}
+	defer func() { _ = b.Delete(ctx, p.key) }() // best effort: a leftover probe object is harmless
 	// Test create and replace separately: some stores honor If-None-Match but ignore If-Match.
 	first, err := p.race("create if absent", Absent, 0)
 	if err != nil {
@@ -29,43 +36,41 @@ func Probe(ctx context.Context, b Bucket, prefix, random string) error {
 	if err != nil {
 		return err
 	}
-	if err := p.refused("replace at an old version", first); err != nil {
+	if err := p.retry(func() error { return p.refused("replace at an old version", first) }); err != nil {
 		return err
 	}
-	if err := p.refused("create an existing object", Absent); err != nil {
+	if err := p.retry(func() error { return p.refused("create an existing object", Absent) }); err != nil {
 		return err
 	}
-	// Recovery from an ambiguous commit reads the object back, so reads must be strongly
-	// consistent.
-	body, v, err := b.Get(ctx, key)
+	var body []byte
+	err = p.retry(func() (err error) {
+		body, err = p.read(second)
+		return err
+	})
 	if err != nil {
-		return fmt.Errorf("probe the store: %w", err)
+		return err
 	}
-	if v != second {
-		return p.refuse("read after write", "it returned a different version than the write")
+	if err := p.retry(func() error { return p.readRange(body) }); err != nil {
+		return err
 	}
-	part, err := b.GetRange(ctx, key, 1, int64(len(body))-1)
-	if err != nil {
-		return fmt.Errorf("probe the store: %w", err)
-	}
-	if string(part) != string(body[1:]) {
-		return p.refuse("read a range", "it returned the wrong bytes")
-	}
-	for o, err := range b.List(ctx, key) {
-		if err != nil {
-			return fmt.Errorf("probe the store: %w", err)
-		}
-		if o.Key == key && o.Size == int64(len(body)) {
-			return nil
-		}
-	}
-	return p.refuse("list after write", "the object is missing")
+	return p.retry(func() error { return p.list(body) })
 }
 
 type prober struct {
-	ctx context.Context
-	b   Bucket
-	key string
+	ctx   context.Context
+	b     Bucket
+	key   string
+	clock clock.Clock
+}
+
+// retry repeats a step after transient errors.
+func (p prober) retry(step func() error) error {
+	for attempt, wait := 1, probeBackoff; ; attempt, wait = attempt+1, 2*wait {
+		err := step()
+		if err == nil || !IsTransient(err) || attempt == probeAttempts || p.clock.Sleep(p.ctx, wait) != nil {
+			return err
+		}
+	}
 }
 
 func (p prober) refuse(operation, what string) error {
@@ -86,7 +91,15 @@ func (p prober) refused(operation string, expected Version) error {
 }
 
 // race runs concurrent writes with the same expected version and returns the winner's version.
-func (p prober) race(operation string, expected Version, salt int) (Version, error) {
+func (p prober) race(operation string, expected Version, salt int) (won Version, err error) {
+	err = p.retry(func() error {
+		won, err = p.raceOnce(operation, expected, salt)
+		return err
+	})
+	return won, err
+}
+
+func (p prober) raceOnce(operation string, expected Version, salt int) (Version, error) {
 	versions, errs := make([]Version, probers), make([]error, probers)
 	var wg sync.WaitGroup
 	for i := range probers {
@@ -96,25 +109,70 @@ func (p prober) race(operation string, expected Version, salt int) (Version, err
 	}
 	wg.Wait()
 	var won Version
-	winners, conflicts := 0, 0
+	var transient error
+	winners := 0
 	for i, err := range errs {
 		switch {
 		case err == nil:
 			won = versions[i]
 			winners++
 		case errors.Is(err, ErrPrecondition):
-		case errors.Is(err, ErrConflict):
-			conflicts++
+		case IsTransient(err): // includes writers that have aborted each other
+			transient = err
 		default:
 			return "", fmt.Errorf("probe the store, %s: %w", operation, err)
 		}
 	}
-	if winners == 0 && conflicts > 0 { // all writers may have aborted each other
-		return "", fmt.Errorf("probe the store, %s: none of %d racing writers won: %w", operation, probers, ErrConflict)
+	if winners == 1 {
+		return won, nil
 	}
-	if winners != 1 {
-		return "", p.refuse(operation,
-			fmt.Sprintf("%d of %d racing writers reported success, want 1", winners, probers))
+	if winners == 0 {
+		// The winner's response may have been lost, in this attempt or an earlier one.
+		_, now, err := p.b.Get(p.ctx, p.key)
+		switch {
+		case err == nil && now != expected:
+			return now, nil
+		case err != nil && !errors.Is(err, ErrNotFound):
+			return "", fmt.Errorf("probe the store, %s: %w", operation, err)
+		case transient != nil:
+			return "", fmt.Errorf("probe the store, %s: no racing writer won: %w", operation, transient)
+		}
 	}
-	return won, nil
+	return "", p.refuse(operation, fmt.Sprintf("%d of %d racing writers reported success, want 1", winners, probers))
+}
+
+// read returns the object's body. Recovery from an ambiguous commit reads the object back, so reads
+// must be strongly consistent.
+func (p prober) read(written Version) ([]byte, error) {
+	body, v, err := p.b.Get(p.ctx, p.key)
+	if err != nil {
+		return nil, fmt.Errorf("probe the store: %w", err)
+	}
+	if v != written {
+		return nil, p.refuse("read after write", "it returned a different version than the write")
+	}
+	return body, nil
+}
+
+func (p prober) readRange(body []byte) error {
+	part, err := p.b.GetRange(p.ctx, p.key, 1, int64(len(body))-1)
+	if err != nil {
+		return fmt.Errorf("probe the store: %w", err)
+	}
+	if string(part) != string(body[1:]) {
+		return p.refuse("read a range", "it returned the wrong bytes")
+	}
+	return nil
+}
+
+func (p prober) list(body []byte) error {
+	for o, err := range p.b.List(p.ctx, p.key) {
+		if err != nil {
+			return fmt.Errorf("probe the store: %w", err)
+		}
+		if o.Key == p.key && o.Size == int64(len(body)) {
+			return nil
+		}
+	}
+	return p.refuse("list after write", "the object is missing")
 }

@@ -7,11 +7,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -101,7 +104,7 @@ func TestProbeRefusesStores(t *testing.T) {
 		"lists late":         {listsLate{mem.New()}, "list after write: the object is missing"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := objstore.Probe(t.Context(), c.bucket, "job/probe", "1")
+			err := objstore.Probe(t.Context(), c.bucket, "job/probe", clock.Real())
 			if err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Fatalf("the probe says %v, want %q", err, c.says)
 			}
@@ -133,7 +136,38 @@ func (neverDeletes) Delete(ctx context.Context, _ string) error {
 func TestProbeEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if err := objstore.Probe(ctx, neverDeletes{mem.New()}, "probe", "1"); err != nil {
+	if err := objstore.Probe(ctx, neverDeletes{mem.New()}, "probe", clock.Real()); err != nil {
 		t.Error(err)
 	}
+}
+
+// A store that throttles a third of its requests, some after they have taken effect, passes.
+func TestProbeRetriesTransientErrors(t *testing.T) {
+	throttled := base.WithKind(base.Retry, errors.New("slow down"))
+	for offset := range 6 {
+		synctest.Test(t, func(t *testing.T) {
+			bucket := fault.Wrap(mem.New(), func(c fault.Call) fault.Fault {
+				switch (c.N + offset) % 6 {
+				case 0:
+					return fault.Fault{Before: throttled}
+				case 1:
+					return fault.Fault{After: throttled}
+				}
+				return fault.Fault{}
+			})
+			if err := objstore.Probe(t.Context(), bucket, "job/probe", clock.Real()); err != nil {
+				t.Errorf("offset %d: %v", offset, err)
+			}
+		})
+	}
+}
+
+func TestProbeGivesUpDuringAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := fault.Wrap(mem.New(), nil)
+		bucket.Kill(objstore.ErrAmbiguous)
+		if err := objstore.Probe(t.Context(), bucket, "job/probe", clock.Real()); !objstore.IsTransient(err) {
+			t.Errorf("got %v, want a transient error", err)
+		}
+	})
 }

@@ -257,7 +257,7 @@ func (r *jobProcess) probe(ctx context.Context) error {
 	if objstore.IsVerified(r.bucket) {
 		return nil
 	}
-	if err := objstore.Probe(ctx, r.bucket, r.paths.Prefix()+"probe", r.opt.Clock.Random(8)); err != nil {
+	if err := objstore.Probe(ctx, r.bucket, r.paths.Prefix()+"probe", r.opt.Clock); err != nil {
 		return fmt.Errorf("bucket %s: %w", r.opt.Bucket, err)
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -491,7 +492,7 @@ func (s *suite) ended() {
 }
 
 func (s *suite) probe() {
-	if err := objstore.Probe(s.ctx, s.b, "job/probe", "1234"); err != nil {
+	if err := objstore.Probe(s.ctx, s.b, "job/probe", clock.Real()); err != nil {
 		s.Fatal(err)
 	}
 	for o, err := range s.b.List(s.ctx, "") {
