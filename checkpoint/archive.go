@@ -60,7 +60,7 @@ func (s Store) archivedFrom(
 		in := &rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: src.Archive.Ids, at: offset, step: step}
 		for split, err := range readArchive(in, src.Archive.Versions) {
 			if err != nil {
-				yield(nil, fmt.Errorf("read %s, the split archive of source %q: %w", key, src.Name, err))
+				yield(nil, in.classify(fmt.Errorf("read %s, the split archive of source %q: %w", key, src.Name, err)))
 				return
 			}
 			if _, gone := slices.BinarySearch(src.Archive.Gone, split.Id); !gone && !yield(split, nil) {

@@ -45,7 +45,7 @@ func (s Store) readIndex(ctx context.Context, key string, a *pb.Archive) (blocks
 	if a.GetIndexBytes() == 0 {
 		return nil, nil
 	}
-	damaged := base.WithKind(base.Corrupt, fmt.Errorf("the index of the split archive %s is damaged", key))
+	damaged := base.Damaged(fmt.Errorf("the index of the split archive %s is corrupt", key))
 	start := a.Ids.Length - int64(a.IndexBytes)
 	if start < 0 {
 		return nil, damaged
@@ -53,7 +53,7 @@ func (s Store) readIndex(ctx context.Context, key string, a *pb.Archive) (blocks
 	in := &rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: a.Ids, at: start, step: archivePart}
 	for entry, err := range readArchive(in, true) {
 		if err != nil {
-			return nil, fmt.Errorf("read the index of the split archive %s: %w", key, err)
+			return nil, in.classify(fmt.Errorf("read the index of the split archive %s: %w", key, err))
 		}
 		offset, err := strconv.ParseInt(entry.Position, 10, 64)
 		if err != nil || offset < 0 || offset >= start {

@@ -143,7 +143,7 @@ func nextField(r *bufio.Reader, last []byte) ([]byte, error) {
 	}
 	rest, err := binary.ReadUvarint(r)
 	if err == nil && (shared > uint64(len(last)) || rest > maxSplitID) {
-		return nil, base.WithKind(base.Corrupt, errors.New("it is damaged"))
+		return nil, base.WithKind(base.Corrupt, errors.New("an entry is corrupt"))
 	}
 	if err == nil {
 		last = slices.Grow(last[:shared], int(rest))[:shared+rest]
@@ -164,6 +164,15 @@ type rangeReader struct {
 	at     int64
 	step   int64 // in bytes
 	part   []byte
+	failed error // of the last request
+}
+
+// classify marks an error of reading or decoding as damage, unless the bucket has merely failed.
+func (r *rangeReader) classify(err error) error {
+	if r.failed == nil || base.IsDamaged(r.failed) {
+		return base.Damaged(err)
+	}
+	return err
 }
 
 func (r *rangeReader) Read(p []byte) (int, error) {
@@ -172,8 +181,9 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 		if n == 0 {
 			return 0, io.EOF
 		}
-		part, err := r.bucket.GetRange(r.ctx, r.key, r.left.Offset+r.at, n)
+		part, err := ReadRange(r.ctx, r.bucket, r.key, r.left.Offset+r.at, n)
 		if err != nil {
+			r.failed = err
 			return 0, err
 		}
 		r.part, r.at = part, r.at+n

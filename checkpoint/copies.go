@@ -12,7 +12,19 @@ import (
 
 // WriteCopy stores a copy of the committed manifest that added pin. It retries like Commit.
 func (s Store) WriteCopy(ctx context.Context, manifest *pb.Manifest, pin *pb.Pin) error {
-	key := s.Paths.Copy(pin)
+	return s.write(ctx, s.Paths.Copy(pin), manifest)
+}
+
+// WriteBackup copies a committed manifest to BACKUP. It retries like Commit.
+//
+// If CURRENT is lost, BACKUP proves that the job has run, even a job without state, and identifies
+// its run and its latest restore. It must therefore follow the first commit of a run and every
+// restore. Unlike a pin it keeps no objects, so it can be restored only while they happen to exist.
+func (s Store) WriteBackup(ctx context.Context, manifest *pb.Manifest) error {
+	return s.write(ctx, s.Paths.Backup(), manifest)
+}
+
+func (s Store) write(ctx context.Context, key string, manifest *pb.Manifest) error {
 	b, err := EncodeManifest(manifest)
 	if err != nil {
 		return base.WithKind(base.Internal, err)
@@ -23,6 +35,9 @@ func (s Store) WriteCopy(ctx context.Context, manifest *pb.Manifest, pin *pb.Pin
 		if err == nil {
 			return nil
 		}
+		if base.KindOf(err) == base.Invalid {
+			return fmt.Errorf("write %s: %w", key, err)
+		}
 		if err := c.wait(ctx, err); err != nil {
 			return fmt.Errorf("write %s: %w", key, err)
 		}
@@ -32,43 +47,15 @@ func (s Store) WriteCopy(ctx context.Context, manifest *pb.Manifest, pin *pb.Pin
 // ReadCopy returns a pinned manifest. A missing or mismatched copy is a Corrupt error.
 func (s Store) ReadCopy(ctx context.Context, pin *pb.Pin) (*pb.Manifest, error) {
 	key := s.Paths.Copy(pin)
-	b, _, err := s.Bucket.Get(ctx, key)
+	manifest, _, err := s.read(ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf(
-			"%s is missing, although the job's manifest lists it as written", key))
+		return nil, base.Damaged(fmt.Errorf("%s is missing, although the job's manifest lists it as written", key))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", key, err)
+		return nil, err
 	}
-	manifest, err := DecodeManifest(b)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", key, err)
-	}
-	if p := PinOf(manifest, pin.Id); manifest.Job != s.Paths.Job() || p == nil || p.Term != pin.Term ||
-		p.Epoch != pin.Epoch {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("%s holds the copy of another manifest", key))
+	if p := PinOf(manifest, pin.Id); p == nil || p.Term != pin.Term || p.Epoch != pin.Epoch {
+		return nil, base.Damaged(fmt.Errorf("%s holds the copy of another manifest", key))
 	}
 	return manifest, nil
-}
-
-// SweepCopies deletes orphaned manifest copies and returns their number.
-//
-// It calls committed for the latest manifest only after listing. A pin is committed before its copy
-// is written, so a listed copy without a pin is garbage.
-func (s Store) SweepCopies(ctx context.Context, committed func() *pb.Manifest) (int, error) {
-	var keys []string
-	for o, err := range s.Bucket.List(ctx, s.Paths.Copies()) {
-		if err != nil {
-			return 0, fmt.Errorf("list copies of %s: %w", s.Paths.Job(), err)
-		}
-		keys = append(keys, o.Key)
-	}
-	n := 0
-	for _, k := range Collectable(committed(), keys) {
-		if err := s.Bucket.Delete(ctx, k); err != nil {
-			return n, fmt.Errorf("delete %s: %w", k, err)
-		}
-		n++
-	}
-	return n, nil
 }

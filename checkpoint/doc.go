@@ -5,6 +5,7 @@
 // advance atomically, as the tables of Apache Iceberg do. Other objects are immutable:
 //
 //	<job>/CURRENT                              the manifest
+//	<job>/BACKUP                               a recent copy of it; replaced now and then
 //	<job>/packs/<term>-<n>-<random>            state segments and rows written for checkpoint n
 //	<job>/packs/<random>-<term>-<gen>.shuffle  rows on their way to other workers; never committed
 //	<job>/copies/<term>-<epoch>-<pin>          pinned manifests
@@ -42,6 +43,12 @@
 //     once because their output stays open; see Waits.
 //   - A pin is committed before its copy is written, and removed before the copy is deleted.
 //
+// # Damage
+//
+// Store.Find refuses to mistake a job that has lost CURRENT for a new one. Store.ReadHead then
+// builds a stand-in from the copies, on top of which Restored, Emptied or FreshManifest continue.
+// Verifier checks the checksums of a manifest, and Inventory only that its objects exist.
+//
 // # Layout of CURRENT
 //
 // Integers are little-endian. All formats share the header, so that an old reader can distinguish a
@@ -56,6 +63,6 @@
 //
 // # Scope
 //
-// The rules do no I/O, so internal/sim can run them unchanged. Store, Sweep, Fsck, Inspect and
-// ListJobs access the bucket. The package does not parse segments or decide when to checkpoint.
+// The rules do no I/O, so internal/sim can run them unchanged. Store, Verifier, Fsck, Inspect
+// and ListJobs access the bucket. The package does not parse segments or decide when to checkpoint.
 package checkpoint

@@ -1,20 +1,14 @@
 package checkpoint
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"hash/crc32"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
-
-// fsckChunk is the number of bytes that Fsck reads with one request.
-const fsckChunk = 4 << 20
 
 // FsckReport is the result of Fsck.
 type FsckReport struct {
@@ -33,221 +27,123 @@ type FsckReport struct {
 	Bad           []BadObject `json:"bad"`
 }
 
-// BadObject is an object that is missing or damaged.
-type BadObject struct {
-	Key    string `json:"key"`
-	Reason string `json:"reason"`
-}
-
 // OK reports whether all referenced data is intact.
 func (r *FsckReport) OK() bool { return len(r.Bad) == 0 }
 
 // Fsck verifies the checksum of every byte range that a job references. It is read-only and safe
-// while the job runs. Damage goes into the report; an error means that the check itself failed.
+// while the job runs. Damage goes into the report; an error means that the check itself failed. If
+// CURRENT is damaged, it checks the savepoints and retained checkpoints that can still be found.
 func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport, error) {
 	store := Store{Bucket: bucket, Paths: NewPaths(job), Clock: clock.Real()}
-	manifest, _, err := store.Read(ctx)
+	head, err := store.ReadHead(ctx)
 	if err != nil {
 		return nil, err
 	}
+	manifest := head.Manifest
 	f := fsck{
-		store:    store,
-		manifest: manifest,
-		rep:      &FsckReport{Job: job, Epoch: manifest.Epoch, Objects: len(manifest.Objects), Bad: []BadObject{}},
-		sizes:    map[string]int64{},
-		bad:      map[string]bool{},
+		verifier: NewVerifier(store, Unlimited),
+		rep:      &FsckReport{Job: job, Epoch: head.Epoch, Objects: len(manifest.Objects), Bad: []BadObject{}},
 		named:    map[string]int64{},
 		seen:     map[span]bool{},
 	}
 	// List after reading the manifest. Packs are uploaded before they are committed, so the listing
 	// cannot miss a referenced pack for being too new.
-	if err := f.list(ctx, store.Paths.Packs()); err != nil {
+	if f.inventory, err = store.List(ctx); err != nil {
 		return nil, err
 	}
 	// A range counts for the first manifest that references it. The current manifest must precede
 	// the pins, or shared ranges would count as retained instead of live.
-	if f.rep.LiveBytes, err = f.check(ctx, manifest); err != nil {
-		return nil, err
+	if head.Lost == nil {
+		bad, err := f.verifier.Check(ctx, manifest)
+		if err != nil {
+			return nil, err
+		}
+		f.report(bad...)
+		f.rep.LiveBytes, f.rep.Ranges = f.count(manifest), len(f.seen)
 	}
-	f.rep.Ranges = len(f.seen)
-	if err := f.pins(ctx); err != nil {
+	if err := f.pins(ctx, manifest); err != nil {
 		return nil, err
 	}
 	referenced := objectSet(manifest)
-	for key, size := range f.sizes {
+	for key, size := range f.inventory.sizes {
+		if !strings.HasPrefix(key, store.Paths.Packs()) {
+			continue
+		}
 		if !referenced[key] {
 			f.rep.Unreferenced++
 		}
 		f.rep.GarbageBytes += max(0, size-f.named[key])
 	}
-	// A running job may have collected an object since the first read. That is not damage.
-	if len(f.rep.Bad) > 0 {
-		now, _, err := store.Read(ctx)
-		if err != nil {
-			return nil, err
-		}
-		named := referencedKeys(now)
-		f.rep.Bad = slices.DeleteFunc(f.rep.Bad, func(b BadObject) bool { return !named[b.Key] })
+	if head.Lost != nil {
+		f.rep.Bad = slices.Insert(f.rep.Bad, 0, *head.Lost)
+		return f.rep, nil
 	}
-	return f.rep, nil
+	f.rep.Bad, err = store.StillNeeded(ctx, f.rep.Bad)
+	return f.rep, err
 }
 
 // fsck holds the state of one call of Fsck.
 type fsck struct {
-	store    Store
-	manifest *pb.Manifest
-	rep      *FsckReport
-	sizes    map[string]int64 // all packs of the job
-	bad      map[string]bool  // keys of damaged objects
-	named    map[string]int64 // referenced bytes, by key
-	seen     map[span]bool    // byte ranges checked so far
+	verifier  *Verifier
+	inventory *Inventory
+	rep       *FsckReport
+	named     map[string]int64 // referenced bytes, by key
+	seen      map[span]bool    // byte ranges counted so far
 }
 
-// span is a byte range of an object, and its checksum.
-type span struct {
-	key         string
-	off, length int64
-	crc         uint32
-}
-
-// list records the sizes of all objects with a prefix.
-func (f *fsck) list(ctx context.Context, prefix string) error {
-	for o, err := range f.store.Bucket.List(ctx, prefix) {
-		if err != nil {
-			return fmt.Errorf("list %s: %w", prefix, err)
-		}
-		f.sizes[o.Key] = o.Size
-	}
-	return nil
-}
-
-// check verifies the byte ranges of a manifest that have not been checked before, and returns their
-// total size. After the first damaged range, the rest of an object is not read.
-func (f *fsck) check(ctx context.Context, manifest *pb.Manifest) (bytes int64, err error) {
-	want := make(map[string]int64, len(manifest.Objects))
-	for _, o := range manifest.Objects {
-		want[o.Key] = o.Size
-	}
+// count returns the total size of the byte ranges of a manifest that have not been counted before.
+func (f *fsck) count(manifest *pb.Manifest) (bytes int64) {
 	for _, s := range spansOf(manifest) {
-		if f.seen[s] {
-			continue
-		}
-		// Count the range even if its object is damaged, or Fsck would report it as garbage.
-		f.seen[s] = true
-		bytes += s.length
-		f.named[s.key] += s.length
-		if f.bad[s.key] {
-			continue
-		}
-		// An unlisted object is not necessarily missing: a clone references another job's packs.
-		if size, ok := f.sizes[s.key]; ok && size != want[s.key] {
-			f.markBad(s.key, "has %d bytes, want %d", size, want[s.key])
-			continue
-		}
-		got, err := f.checksum(ctx, s)
-		// Test for cancellation before other read errors, so that it is not reported as damage.
-		switch {
-		case errors.Is(err, objstore.ErrNotFound):
-			f.markBad(s.key, "is missing")
-		case ctx.Err() != nil:
-			return bytes, context.Cause(ctx)
-		case err != nil:
-			f.markBad(s.key, "cannot be read: %v", err)
-		case got != s.crc:
-			f.markBad(s.key, "checksum of bytes %d-%d is %08x, want %08x", s.off, s.off+s.length-1, got, s.crc)
+		if !f.seen[s] {
+			f.seen[s] = true
+			f.named[s.key] += s.length
+			bytes += s.length
 		}
 	}
-	return bytes, nil
+	return bytes
 }
 
-func (f *fsck) markBad(key, format string, args ...any) {
-	f.bad[key] = true
-	f.rep.Bad = append(f.rep.Bad, BadObject{key, fmt.Sprintf(format, args...)})
+// report adds objects to the report, each only once.
+func (f *fsck) report(bad ...BadObject) {
+	for _, b := range bad {
+		if !slices.ContainsFunc(f.rep.Bad, func(x BadObject) bool { return x.Key == b.Key }) {
+			f.rep.Bad = append(f.rep.Bad, b)
+		}
+	}
 }
 
 // pins checks the pinned manifests. A clone has no copy, so its objects are only accounted for.
-func (f *fsck) pins(ctx context.Context) error {
-	for _, p := range f.manifest.Pins {
+func (f *fsck) pins(ctx context.Context, manifest *pb.Manifest) error {
+	for _, p := range manifest.Pins {
 		if p.Kind == pb.PinKind_CLONE {
-			f.keep(p)
+			f.keep(manifest, p)
 			continue
 		}
 		if !p.Written {
 			continue
 		}
 		f.rep.Pins++
-		copied, err := f.store.ReadCopy(ctx, p)
-		switch {
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case err != nil:
-			f.markBad(f.store.Paths.Copy(p), "%v", err)
-			continue
-		}
-		bytes, err := f.check(ctx, copied)
+		copied, bad, err := f.verifier.CheckPin(ctx, p)
 		if err != nil {
 			return err
 		}
-		f.rep.RetainedBytes += bytes
+		f.report(bad...)
+		if copied != nil {
+			f.rep.RetainedBytes += f.count(copied)
+		}
 	}
 	return nil
 }
 
 // keep counts the objects of a clone's pin as retained.
-func (f *fsck) keep(p *pb.Pin) {
+func (f *fsck) keep(manifest *pb.Manifest, p *pb.Pin) {
 	for _, i := range p.Objects {
-		o := f.manifest.Objects[i]
-		if _, ok := f.sizes[o.Key]; !ok {
-			f.markBad(o.Key, "is missing")
+		o := manifest.Objects[i]
+		if _, ok := f.inventory.sizes[o.Key]; !ok {
+			f.report(BadObject{o.Key, isMissing})
 			continue
 		}
 		f.rep.RetainedBytes += max(0, o.Size-f.named[o.Key])
 		f.named[o.Key] = max(o.Size, f.named[o.Key])
 	}
-}
-
-// referencedKeys returns the keys of all objects that must exist while manifest is current.
-func referencedKeys(manifest *pb.Manifest) map[string]bool {
-	named := objectSet(manifest)
-	for _, p := range manifest.Pins {
-		if p.Written && p.Kind != pb.PinKind_CLONE {
-			named[NewPaths(manifest.Job).Copy(p)] = true
-		}
-	}
-	return named
-}
-
-// checksum reads a byte range and returns its CRC32C.
-func (f *fsck) checksum(ctx context.Context, s span) (uint32, error) {
-	crc := uint32(0)
-	for at := int64(0); at < s.length; {
-		n := min(fsckChunk, s.length-at)
-		b, err := f.store.Bucket.GetRange(ctx, s.key, s.off+at, n)
-		if err != nil {
-			return 0, err
-		}
-		crc = crc32.Update(crc, castagnoli, b)
-		at += n
-	}
-	return crc, nil
-}
-
-// spansOf returns the manifest's distinct byte ranges by object and offset, excluding pins.
-func spansOf(manifest *pb.Manifest) []span {
-	var all []span
-	add := func(object uint32, off, length int64, crc uint32) {
-		all = append(all, span{manifest.Objects[object].Key, off, length, crc})
-	}
-	for r := range segments(manifest) {
-		add(r.Object, r.Offset, r.Length, r.Crc)
-	}
-	for s := range Sections(manifest) {
-		add(s.Object, s.Offset, s.Length, s.Crc)
-	}
-	slices.SortFunc(all, func(a, b span) int {
-		return cmp.Or(
-			cmp.Compare(a.key, b.key), cmp.Compare(a.off, b.off), cmp.Compare(a.length, b.length),
-			cmp.Compare(a.crc, b.crc))
-	})
-	return slices.Compact(all)
 }

@@ -161,7 +161,7 @@ func TestSweep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, err := Sweep(ctx, b, manifest)
+	_, got, err := Store{Bucket: b, Paths: p}.Sweep(ctx, func() *pb.Manifest { return manifest })
 	if err != nil || !slices.Equal(got, gone) {
 		t.Errorf("deleted %q, %v; want %q", got, err, gone)
 	}

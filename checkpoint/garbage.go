@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/objstore"
 )
 
 // Garbage returns the keys of the packs and manifest copies that old references and next does not.
@@ -69,20 +70,21 @@ func objectSet(manifest *pb.Manifest) map[string]bool {
 	return set
 }
 
-// Sweep lists a job's packs and deletes the orphans of crashed processes, if they are collectable.
-// It continues after a failed delete, and returns the deleted keys along with all errors.
-func Sweep(ctx context.Context, bucket objstore.Bucket, manifest *pb.Manifest) ([]string, error) {
-	var keys []string
-	for o, err := range bucket.List(ctx, NewPaths(manifest.Job).Packs()) {
-		if err != nil {
-			return nil, fmt.Errorf("list packs of %s: %w", manifest.Job, err)
-		}
-		keys = append(keys, o.Key)
+// Sweep lists a job's objects and deletes the orphans of crashed processes, if they are collectable.
+// It continues after a failed delete, and returns the deleted keys along with all errors. The
+// inventory is nil if the listing has failed.
+//
+// It calls committed for the latest manifest only after listing. A pin is committed before its copy
+// is written, so a listed copy without a pin is garbage.
+func (s Store) Sweep(ctx context.Context, committed func() *pb.Manifest) (*Inventory, []string, error) {
+	inventory, err := s.List(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
 	var deleted []string
 	var errs []error
-	for _, k := range Collectable(manifest, keys) {
-		if err := bucket.Delete(ctx, k); err != nil {
+	for _, k := range Collectable(committed(), slices.Sorted(maps.Keys(inventory.sizes))) {
+		if err := s.Bucket.Delete(ctx, k); err != nil {
 			errs = append(errs, fmt.Errorf("delete %s: %w", k, err))
 			if ctx.Err() != nil {
 				break
@@ -91,5 +93,5 @@ func Sweep(ctx context.Context, bucket objstore.Bucket, manifest *pb.Manifest) (
 		}
 		deleted = append(deleted, k)
 	}
-	return deleted, errors.Join(errs...)
+	return inventory, deleted, errors.Join(errs...)
 }

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -13,7 +14,7 @@ import (
 // Start describes a new run that begins with empty state.
 type Start struct {
 	Job         string
-	Run         string // unique to this run
+	Run         string // unique to this run, unless a recovery starts it over
 	Plan        []byte // JSON
 	Fingerprint string
 	Sources     []*pb.Source // splits unread, owned by group 0
@@ -24,7 +25,8 @@ type Start struct {
 
 // FreshManifest returns the first manifest of a new run, with a single group. If the job already
 // has a manifest, old, its term and snapshot numbers continue, its savepoints and clones are kept,
-// and its outputs are scheduled for removal.
+// and its outputs are scheduled for removal. If s continues the run of old, as after Emptied, the
+// outputs stay.
 func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 	manifest := &pb.Manifest{
 		Format:      Format,
@@ -49,6 +51,11 @@ func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 	}
 	manifest.Term, manifest.Epoch, manifest.Floor = old.Term+1, old.Epoch, old.Floor
 	manifest.Generation, manifest.OldRuns = old.Generation+1, oldRuns(old)
+	if s.Run == old.Run {
+		manifest.OldRuns, manifest.Swept = slices.Clone(old.OldRuns), old.Swept
+		manifest.Undone, manifest.Destinations = slices.Clone(old.Undone), slices.Clone(old.Destinations)
+		manifest.Checkpointed = true // a run that has not begun may be replaced, along with its outputs
+	}
 	takePins(manifest, old, func(p *pb.Pin) bool { return p.Written && p.Kind != pb.PinKind_RETAINED })
 	return manifest
 }

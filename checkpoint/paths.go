@@ -56,6 +56,9 @@ func (p Paths) Prefix() string { return p.job + "/" }
 // Current returns the key of the committed manifest.
 func (p Paths) Current() string { return p.job + "/CURRENT" }
 
+// Backup returns the key of the copy of CURRENT; see Store.WriteBackup.
+func (p Paths) Backup() string { return p.job + "/BACKUP" }
+
 // Lease returns the key of the lease object.
 func (p Paths) Lease() string { return p.job + "/LEASE" }
 
@@ -123,8 +126,19 @@ func (p Paths) ParseCopy(key string) (term uint64, ok bool) {
 	return term, ok
 }
 
+// deadLetters returns the common prefix of the keys of the dead letters of all runs.
+func (p Paths) deadLetters() string { return p.job + "/dead/" }
+
+// followsCommit reports whether key names an object that only a job with a committed manifest
+// writes. A first start that is killed leaves others, such as the lease.
+func (p Paths) followsCommit(key string) bool {
+	_, _, isPack := p.ParsePack(key)
+	_, isCopy := p.ParseCopy(key)
+	return isPack || isCopy || key == p.Backup() || strings.HasPrefix(key, p.deadLetters())
+}
+
 // DeadOf returns the common prefix of the keys of a run's dead letters.
-func (p Paths) DeadOf(run string) string { return p.job + "/dead/" + run + "/" }
+func (p Paths) DeadOf(run string) string { return p.deadLetters() + run + "/" }
 
 // Dead returns the key of the dead letters in section index of a snapshot.
 func (p Paths) Dead(run string, snapshot uint64, index uint32) string {
@@ -140,7 +154,7 @@ func (p Paths) Repairs(run string, snapshot uint64, index uint32) string {
 }
 
 // ListJobs returns the sorted names of the jobs in a bucket. It lists the whole bucket. Jobs that
-// have only ever failed to start are included.
+// have only ever failed to start, or have lost their manifest, are included.
 func ListJobs(ctx context.Context, bucket objstore.Bucket) ([]string, error) {
 	var jobs []string
 	for o, err := range bucket.List(ctx, "") {
@@ -148,7 +162,10 @@ func ListJobs(ctx context.Context, bucket objstore.Bucket) ([]string, error) {
 			return nil, fmt.Errorf("list jobs: %w", err)
 		}
 		name, object, _ := strings.Cut(o.Key, "/")
-		if (object == "CURRENT" || object == "FAILURES") && CheckName(name) == nil {
+		// Any folder of input may be named dead, so dead letters do not identify a job.
+		paths := NewPaths(name)
+		hasState := paths.followsCommit(o.Key) && !strings.HasPrefix(o.Key, paths.deadLetters())
+		if (object == "CURRENT" || object == "FAILURES" || hasState) && CheckName(name) == nil {
 			jobs = append(jobs, name)
 		}
 	}

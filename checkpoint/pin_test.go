@@ -186,7 +186,7 @@ func TestCopies(t *testing.T) {
 		manifest *pb.Manifest
 		left     int
 	}{{"pinned, and of a later term", manifest, 2}, {"of a later term only", sampleManifest(), 1}} {
-		if _, err := s.SweepCopies(ctx, func() *pb.Manifest { return c.manifest }); err != nil {
+		if _, _, err := s.Sweep(ctx, func() *pb.Manifest { return c.manifest }); err != nil {
 			t.Fatal(err)
 		}
 		if n := countKeys(t, b, s.Paths.Copies()); n != c.left {

@@ -25,7 +25,8 @@ type Repeated struct {
 
 // Restored returns the manifest that rolls a job back from current to copied, the copy for pin.
 // Terms, generations and snapshot numbers keep rising, so that reports in flight are fenced off.
-// Later retained checkpoints are dropped, and later savepoints are marked as abandoned.
+// Later retained checkpoints are dropped, and later savepoints are marked as abandoned. For BACKUP,
+// pin has only the epoch.
 //
 // It returns an Invalid error for an abandoned pin or a pin from an earlier run.
 func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated, error) {
@@ -73,8 +74,9 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	}
 	// Pins are in creation order, so the pins after this one are on the abandoned branch.
 	later := map[string]bool{}
-	for i := len(current.Pins) - 1; i >= 0 && current.Pins[i].Id != pin.Id; i-- {
-		later[current.Pins[i].Id] = true
+	at := slices.IndexFunc(current.Pins, func(p *pb.Pin) bool { return p.Id == pin.Id })
+	for i, p := range current.Pins {
+		later[p.Id] = p.Epoch > pin.Epoch || (at >= 0 && i > at)
 	}
 	takePins(manifest, current, func(p *pb.Pin) bool {
 		return p.Written && !(later[p.Id] && p.Kind == pb.PinKind_RETAINED)
@@ -125,7 +127,8 @@ func Moved(manifest *pb.Manifest, plan []byte, fingerprint string) *pb.Manifest 
 func withoutCommit(manifest *pb.Manifest) *pb.Manifest {
 	c := proto.CloneOf(manifest)
 	c.Nonce, c.CommittedUs = "", 0
-	c.Pins = nil
+	c.Pins, c.Damage = nil, nil
+	c.ListedUs = 0 // even an invocation must verify the objects and write BACKUP
 	for _, src := range c.Sources {
 		src.ListedUs = 0 // the notifications since this checkpoint will not come again
 	}

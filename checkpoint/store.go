@@ -30,23 +30,62 @@ type Store struct {
 	Timeout time.Duration // for retries; 0: five minutes; negative: until the context ends
 }
 
-// Read returns the committed manifest and its version. If the job has none, the error wraps
-// objstore.ErrNotFound.
+// Read returns the committed manifest and its version. If there is no CURRENT, the error wraps
+// objstore.ErrNotFound. If CURRENT is damaged, the error is Corrupt, and the version is still valid.
 func (s Store) Read(ctx context.Context) (*pb.Manifest, objstore.Version, error) {
-	key := s.Paths.Current()
+	return s.read(ctx, s.Paths.Current())
+}
+
+// read returns the manifest with the given key, like Read.
+func (s Store) read(ctx context.Context, key string) (*pb.Manifest, objstore.Version, error) {
 	b, v, err := s.Bucket.Get(ctx, key)
 	if err != nil {
 		return nil, objstore.Absent, fmt.Errorf("read %s: %w", key, err)
 	}
 	manifest, err := DecodeManifest(b)
-	if err != nil {
+	switch {
+	case base.KindOf(err) == base.Corrupt:
+		return nil, v, base.Damaged(fmt.Errorf("read %s: %w", key, err))
+	case err != nil:
 		return nil, objstore.Absent, fmt.Errorf("read %s: %w", key, err)
-	}
-	if manifest.Job != s.Paths.Job() {
-		return nil, objstore.Absent, base.WithKind(base.Corrupt, fmt.Errorf(
-			"read %s: it holds the manifest of another job, %q", key, manifest.Job))
+	case manifest.Job != s.Paths.Job():
+		return nil, v, base.Damaged(fmt.Errorf("read %s: it holds the manifest of another job, %q", key, manifest.Job))
 	}
 	return manifest, v, nil
+}
+
+// Find is like Read, but distinguishes a new job from one that has lost CURRENT, at the cost of a
+// listing. The error wraps objstore.ErrNotFound only if there is no trace of an earlier commit.
+// Otherwise it is Corrupt.
+func (s Store) Find(ctx context.Context) (*pb.Manifest, objstore.Version, error) {
+	manifest, version, err := s.Read(ctx)
+	if !errors.Is(err, objstore.ErrNotFound) {
+		return manifest, version, err
+	}
+	trace, listErr := s.findTrace(ctx)
+	if listErr != nil || trace == "" {
+		return nil, objstore.Absent, cmp.Or(listErr, err)
+	}
+	// An overlapping first start may have committed since the read.
+	manifest, version, err = s.Read(ctx)
+	if errors.Is(err, objstore.ErrNotFound) {
+		err = base.Damaged(fmt.Errorf("%s is missing, although %s shows that the job has run before",
+			s.Paths.Current(), trace))
+	}
+	return manifest, version, err
+}
+
+// findTrace returns the key of an object that proves an earlier commit, or "" if there is none.
+func (s Store) findTrace(ctx context.Context) (string, error) {
+	for o, err := range s.Bucket.List(ctx, s.Paths.Prefix()) {
+		if err != nil {
+			return "", fmt.Errorf("look for an earlier run of job %s: %w", s.Paths.Job(), err)
+		}
+		if s.Paths.followsCommit(o.Key) {
+			return o.Key, nil
+		}
+	}
+	return "", nil
 }
 
 // Commit is the job's commit point. It swaps CURRENT to body if its version is still expected
@@ -124,7 +163,7 @@ func (c *commit) readBack(ctx context.Context, cause error) (v objstore.Version,
 		case errors.Is(err, objstore.ErrNotFound) && c.expected == objstore.Absent:
 			return objstore.Absent, false, nil
 		case errors.Is(err, objstore.ErrNotFound):
-			return objstore.Absent, false, base.WithKind(base.Corrupt, fmt.Errorf(
+			return objstore.Absent, false, base.Damaged(fmt.Errorf(
 				"the manifest was deleted while the job was running: %w", err))
 		case base.KindOf(err) == base.Corrupt || base.KindOf(err) == base.Invalid:
 			return objstore.Absent, false, err

@@ -46,6 +46,20 @@ type Fixed interface {
 	Fixed() bool
 }
 
+// Transient is a Source that may keep no rows once they are committed, such as an HTTP endpoint. A
+// dry run does not read it, and a recovery reports its newer rows as lost.
+type Transient interface {
+	Source
+	// Transient reports whether the source, as it is configured, cannot read rows again.
+	Transient() bool
+}
+
+// IsTransient reports whether a source cannot read committed rows again.
+func IsTransient(source any) bool {
+	s, ok := source.(Transient)
+	return ok && s.Transient()
+}
+
 // Accumulating is a Discoverer whose splits still exist after they have been read, such as the
 // files in a folder. To keep checkpoints small, the engine moves finished splits to an archive.
 type Accumulating interface {

@@ -25,6 +25,8 @@ type Reply struct {
 	NewDeadLetters int64 `json:"new_dead_letters"` // in this invocation
 	FilesSetAside  int   `json:"files_set_aside"`  // currently skipped as unreadable
 	FailingRows    int64 `json:"failing_rows"`     // current rows of changelogs on which an operator fails
+	// DamagedObjects counts the objects that were missing or truncated when they were last verified.
+	DamagedObjects int64 `json:"damaged_objects,omitempty"`
 	// StalledSeconds is how long invocations have been missing their final checkpoint.
 	StalledSeconds float64 `json:"stalled_seconds"`
 	// WaitingRows counts committed rows that a later invocation will publish.
@@ -71,6 +73,7 @@ func replyOf(res run.Result) Reply {
 		NewDeadLetters: res.NewDead,
 		FilesSetAside:  res.FilesSetAside,
 		FailingRows:    res.Failing,
+		DamagedObjects: res.DamagedObjects,
 		StalledSeconds: res.Stalled.Seconds(),
 		Warnings:       res.Warnings(),
 
@@ -92,13 +95,14 @@ func (r Reply) record(to io.Writer, job string, slowSinks map[string]time.Durati
 	}
 	if r.Why != run.InvocationBusy || r.NewDeadLetters+r.NewLateRows > 0 {
 		metrics = cloudwatch.Health{
-			DeadLetters:   r.NewDeadLetters,
-			LateRows:      r.NewLateRows,
-			FilesSetAside: r.FilesSetAside,
-			FailingRows:   r.FailingRows,
-			Failed:        failure != nil,
-			SlowSinks:     slowSinks,
-			Stalled:       time.Duration(r.StalledSeconds * float64(time.Second)),
+			DeadLetters:    r.NewDeadLetters,
+			LateRows:       r.NewLateRows,
+			FilesSetAside:  r.FilesSetAside,
+			FailingRows:    r.FailingRows,
+			Failed:         failure != nil,
+			SlowSinks:      slowSinks,
+			Stalled:        time.Duration(r.StalledSeconds * float64(time.Second)),
+			DamagedObjects: r.DamagedObjects,
 		}.Metrics()
 	}
 	if r.Why != run.InvocationBusy && failure == nil { // otherwise the lag is unknown

@@ -26,7 +26,7 @@ func (r Ref) span(off, n int64) Span { return Span{r.Object, r.Offset + off, n, 
 func (r Ref) checkRange(off, n int64) error {
 	if off < 0 || n < 0 || off > r.Length-n {
 		err := fmt.Errorf("bytes %d to %d are outside of the segment, which has %d", off, off+n, r.Length)
-		return base.WithKind(base.Corrupt, err)
+		return base.Damaged(err)
 	}
 	return nil
 }
@@ -194,7 +194,7 @@ func (h handle) retryRead(f func() error) {
 			continue
 		}
 		if errors.Is(err, objstore.ErrNotFound) { // the current version refers to a missing object
-			err = base.WithKind(base.Corrupt, err)
+			err = base.Damaged(err)
 		}
 		panic(&StorageError{h.p.Name, err})
 	}
@@ -212,7 +212,7 @@ func (h handle) readOnce(f func() error) {
 	case h.s.o.Refs().ID != v:
 		err = base.WithKind(base.Retry, err)
 	default:
-		err = base.WithKind(base.Corrupt, err)
+		err = base.Damaged(err)
 	}
 	panic(&StorageError{h.p.Name, err})
 }

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sort"
 
@@ -233,6 +235,9 @@ func (s *Store) readEach(p *part, l *level) error {
 		// Part.Load copies the rows, so one buffer serves all reads.
 		q.buf = slices.Grow(q.buf[:0], int(end-first.Offset))[:end-first.Offset]
 		if _, err := f.ReadAt(q.buf, l.Offset+first.Offset); err != nil {
+			if errors.Is(err, io.EOF) { // the file is truncated
+				err = base.Damaged(err)
+			}
 			return fmt.Errorf("read %s at offset %d: %w", l.Object, l.Offset+first.Offset, err)
 		}
 		for _, need := range needs[:n] {

@@ -32,7 +32,7 @@ func (r Ref) tail() int64 { return cmp.Or(r.Tail, segment.TailBytes(r.Length)) }
 // open verifies and opens a segment that has been read in full.
 func (r Ref) open(b []byte) (*segment.Reader, error) {
 	if got := segment.Checksum(b); got != r.CRC {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
+		return nil, base.Damaged(fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
 	}
 	return segment.OpenBytes(b)
 }

@@ -19,12 +19,12 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/cli/preflight"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/worker"
-	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/plan"
@@ -173,8 +173,8 @@ func (c *checker) readBucket(ctx context.Context) error {
 		return err
 	}
 	store := &checkpoint.Store{Bucket: b, Paths: c.paths, Clock: c.opt.Clock}
-	old, _, err := store.Read(ctx)
-	if err != nil && !errors.Is(err, objstore.ErrNotFound) || ctx.Err() != nil {
+	old, _, err := c.lastManifest(ctx, store)
+	if err != nil || ctx.Err() != nil {
 		b.Close()
 		return cmp.Or(err, ctx.Err())
 	}
@@ -187,7 +187,23 @@ func (c *checker) checkBucket(ctx context.Context) error {
 	if c.bucket == nil {
 		return nil
 	}
+	if c.old != nil && !c.opt.Fresh {
+		dryrun.Problem(ctx, c.checkObjects(ctx))
+	}
 	return c.fork(ctx).checkSettings(ctx)
+}
+
+// checkObjects tests that the objects of the last checkpoint and of the savepoints exist.
+func (c *checker) checkObjects(ctx context.Context) error {
+	inventory, err := c.store.List(ctx)
+	if err != nil {
+		return nil // CheckAccess reports it
+	}
+	bad, err := c.store.FindDamage(ctx, c.old, inventory)
+	if len(bad) > 0 {
+		return base.Damaged(errors.New(checkpoint.DescribeBad(bad)))
+	}
+	return err
 }
 
 // fork returns a process for one check, whose notices become the check's notes.
@@ -199,7 +215,7 @@ func (c *checker) fork(ctx context.Context) *jobProcess {
 
 // known returns the committed description of a source, or nil if it would be read from its start.
 func (c *checker) known(ctx context.Context, n *plan.Node) *connectors.Known {
-	if c.old == nil || c.opt.Fresh || slices.Contains(c.opt.Resnapshot, n.Name) {
+	if c.old == nil || c.opt.Fresh || slices.Contains(resnapshotsOf(c.plan, c.old, c.opt.Resnapshot), n.Name) {
 		return nil
 	}
 	was, err := committedPlan(c.old)

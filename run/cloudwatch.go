@@ -24,6 +24,7 @@ func (r *jobProcess) reportMetrics(ctx context.Context, d *coord.Driver) {
 			res := resultOf(manifest)
 			h.DeadLetters, h.LateRows, h.FilesSetAside = res.Dead-last.Dead, res.Late-last.Late, res.FilesSetAside
 			h.FailingRows = res.Failing
+			h.DamagedObjects = res.DamagedObjects
 			last = res
 		}
 		if st, err := statusOf(d); err == nil { // fails once the driver has returned

@@ -177,10 +177,7 @@ func (r *jobProcess) start(ctx context.Context) (graph *planner.Graph, manifest 
 }
 
 func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest, objstore.Version, Result, error) {
-	old, version, err := r.store.Read(ctx)
-	if errors.Is(err, objstore.ErrNotFound) {
-		old, err = nil, nil
-	}
+	old, version, err := r.lastManifest(ctx, r.store)
 	if err != nil {
 		return nil, nil, "", Result{}, fmt.Errorf("read the job's last checkpoint: %w", err)
 	}
@@ -243,6 +240,9 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 	}
 	// Without a commit, the page would keep reporting a file that has been deleted.
 	r.mustCommit = r.mustCommit || checkpoint.FilesSetAside(manifest) < checkpoint.FilesSetAside(old)
+	// This start has done what the recovery has asked for, and must not do it again.
+	r.mustCommit = r.mustCommit || old.GetRecovery() != nil || len(r.damaged) > 0
+	manifest.Recovery = nil
 	// Drop the sample rows of removed sinks.
 	manifest.Latest = slices.DeleteFunc(manifest.Latest, func(l *pb.LatestRows) bool { return r.plan.Node(l.Sink) == nil })
 	if r.initial == nil {
@@ -276,9 +276,7 @@ func (r *jobProcess) finish(ctx context.Context, last *pb.Manifest, cause, err e
 		return res, context.Cause(ctx)
 	}
 	if res.Finished { // an interrupted compaction may have left objects behind
-		_, packsErr := checkpoint.Sweep(ctx, r.bucket, last)
-		_, copiesErr := r.store.SweepCopies(ctx, func() *pb.Manifest { return last })
-		if err := errors.Join(packsErr, copiesErr); err != nil {
+		if _, _, err := r.store.Sweep(ctx, func() *pb.Manifest { return last }); err != nil {
 			r.opt.Log.Warn("garbage collection failed; unused objects remain in the bucket", "error", err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/cli/prompt"
 )
 
 // Outputs are deleted only after the user confirms on a terminal or with --yes. The list of outputs
@@ -22,16 +23,16 @@ func TestConsent(t *testing.T) {
 		confirmation
 		granted bool
 	}{
-		"--yes":            {t.Context(), confirmation{given: true}, true},
-		"yes":              {t.Context(), confirmation{terminal: true, in: strings.NewReader("Y\n")}, true},
-		"no":               {t.Context(), confirmation{terminal: true, in: strings.NewReader("n\n")}, false},
-		"an empty line":    {t.Context(), confirmation{terminal: true, in: strings.NewReader("\n")}, false},
-		"the end of input": {t.Context(), confirmation{terminal: true, in: strings.NewReader("")}, false},
-		"an interrupt":     {interrupted, confirmation{terminal: true, in: never}, false},
-		"no terminal":      {t.Context(), confirmation{in: strings.NewReader("y\n")}, false},
+		"--yes":            {t.Context(), confirmation{prompt.User{Yes: true}}, true},
+		"yes":              {t.Context(), confirmation{prompt.User{Terminal: true, In: strings.NewReader("Y\n")}}, true},
+		"no":               {t.Context(), confirmation{prompt.User{Terminal: true, In: strings.NewReader("n\n")}}, false},
+		"an empty line":    {t.Context(), confirmation{prompt.User{Terminal: true, In: strings.NewReader("\n")}}, false},
+		"the end of input": {t.Context(), confirmation{prompt.User{Terminal: true, In: strings.NewReader("")}}, false},
+		"an interrupt":     {interrupted, confirmation{prompt.User{Terminal: true, In: never}}, false},
+		"no terminal":      {t.Context(), confirmation{prompt.User{In: strings.NewReader("y\n")}}, false},
 	} {
 		var out bytes.Buffer
-		c.out = &out
+		c.Out = &out
 		err := c.confirm(c.ctx, "3 files")
 		if (err == nil) != c.granted || err != nil && sabot.KindOf(err) != sabot.Invalid {
 			t.Errorf("%s: error %v, want consent %v", name, err, c.granted)

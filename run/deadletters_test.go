@@ -53,7 +53,7 @@ func (w *workspace) edit(from, to string) { w.text = strings.Replace(w.text, fro
 func (w *workspace) job() *sabot.Job {
 	name := "job.yaml"
 	if strings.HasPrefix(w.text, "create ") {
-		name = "job.sql"
+		name = "j.sql"
 	}
 	return jobfile.Parse(name, []byte(strings.ReplaceAll(w.text, "DIR", w.dir)), nil)
 }

@@ -128,7 +128,7 @@ func newFailure(err error, started bool, now time.Time) *pb.Incident {
 	case errors.Is(err, errInvocationOver):
 		x.Remedy = "Check that the bucket, sources and sinks respond. If they do, raise the function's timeout or memory."
 	case kind == sabot.Corrupt:
-		x.Remedy = "Run sabot fsck to find the damaged objects, then restore them or an earlier checkpoint."
+		x.Remedy = "Run sabot recover, which finds the damaged objects and the newest intact state."
 	case kind == sabot.Retry:
 		x.Remedy = "The cause may be temporary. Start the job again: it resumes from its last checkpoint."
 	case !started:

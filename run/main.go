@@ -19,6 +19,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/internal/cli/preflight"
+	"github.com/sabot-stream/sabot/internal/cli/prompt"
+	"github.com/sabot-stream/sabot/internal/cli/recovery"
 	"github.com/sabot-stream/sabot/internal/telemetry"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore"
@@ -79,7 +81,7 @@ type flags struct {
 	Bucket            string          `help:"Bucket for state and checkpoints: a folder or URL (default ${default})." default:".sabot" placeholder:"URL"`
 	As                string          `help:"Override the job's name. Required to run a clone." placeholder:"JOB"`
 	Fresh             bool            `help:"Start a new run with empty state. Deletes the published output of earlier runs after confirmation."`
-	Yes               bool            `help:"Do not ask before --fresh, --existing-output=replace or a restored job deletes published output."`
+	Yes               bool            `help:"Do not ask before --fresh, --existing-output=replace or a restored job deletes published output, or before the recover command changes the job."`
 	ExistingOutput    string          `help:"Policy for an output folder that another run or job owns: refuse to start, adopt the folder and keep its files, or replace the files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins." enum:"refuse,adopt,replace" default:"refuse"`
 	AllowStateLoss    bool            `help:"Resume a changed job even if that drops state or input positions. By default, the job lists the losses and exits."`
 	AcceptNewMeanings bool            `help:"Resume a job even if this version of Sabot evaluates some of its expressions differently. By default, the job lists them and exits."`
@@ -123,6 +125,7 @@ type commandLine[P any] struct {
 	Plan        planFlags              `cmd:"" help:"Show the job's graph or, with --diff, which state the job would keep if it were started."`
 	Check       checkFlags             `cmd:"" help:"Test the job's connections, permissions and server settings without changing anything. Exit code 2 if there are problems."`
 	Preview     preflight.PreviewFlags `cmd:"" help:"Show the types and first rows of each operator. Writes nothing."`
+	Recover     recovery.Flags         `cmd:"" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation or with --yes."`
 	DeadLetters deadLetterFlags        `cmd:"" help:"List, show and replay the job's dead letters."`
 }
 
@@ -200,6 +203,8 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 		return exitCode(stderr, executePreview(ctx, cl.Preview, opt, stdout, job))
 	case "dead-letters":
 		return exitCode(stderr, executeDeadLetters(ctx, cl.DeadLetters, parsed.Selected().Name, opt, stdout, job))
+	case "recover":
+		return exitCode(stderr, executeRecover(ctx, cl.Recover, opt, prompt.NewUser(stdout, cl.Engine.Yes), job))
 	case "coordinator":
 		return executeCoordinator(ctx, cl.Coordinator, opt, stdout, stderr, job)
 	case "plan":
@@ -275,7 +280,7 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 		As:                f.As,
 		Fresh:             f.Fresh,
 		Existing:          f.ExistingOutput,
-		Confirm:           f.confirmation(stdout).confirm,
+		Confirm:           confirmation{prompt.NewUser(stdout, f.Yes)}.confirm,
 		Resnapshot:        f.Resnapshot,
 		AllowStateLoss:    f.AllowStateLoss,
 		AcceptNewMeanings: f.AcceptNewMeanings,

@@ -153,8 +153,8 @@ func (r *jobProcess) committed(ctx context.Context) (*pb.Manifest, error) {
 	}
 	r.bucket, r.paths = bucket, checkpoint.NewPaths(r.plan.Job)
 	r.store = &checkpoint.Store{Bucket: bucket, Paths: r.paths, Clock: r.opt.Clock, Log: r.opt.Log}
-	manifest, _, err := r.store.Read(ctx)
-	if errors.Is(err, objstore.ErrNotFound) {
+	manifest, _, err := r.store.Find(ctx)
+	if errors.Is(err, objstore.ErrNotFound) || startsOver(manifest) {
 		return nil, nil
 	}
 	return manifest, err

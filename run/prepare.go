@@ -47,6 +47,12 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 	if err := cmp.Or(r.checkResnapshot(old), r.findReplay(ctx, old)); err != nil {
 		return nil, nil, err
 	}
+	if old.GetRecovery() != nil && !r.opt.Fresh {
+		r.opt.Resnapshot = resnapshotsOf(r.plan, old, r.opt.Resnapshot)
+	}
+	if err := r.findDamagedState(ctx, old); err != nil {
+		return nil, nil, err
+	}
 	r.decision = nil
 	graph, manifest, refused := r.prepareManifest(ctx, old)
 	asked, allowed := r.decision, r.opt.AllowStateLoss
@@ -65,14 +71,18 @@ func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Gr
 
 func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*planner.Graph, *pb.Manifest, error) {
 	run := r.opt.Clock.Random(4)
-	resume := old != nil && !r.opt.Fresh
+	continues := old != nil && !r.opt.Fresh
+	resume := continues && !startsOver(old)
+	if continues {
+		run = old.Run
+	}
 	if resume {
-		run, r.resumed = old.Run, old
+		r.resumed = old
 	}
 	if err := checkpoint.CheckResumable(old); err != nil && resume {
 		return nil, nil, err
 	}
-	if old == nil && r.opt.Drain {
+	if !resume && r.opt.Drain {
 		return nil, nil, sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("job %q has no checkpoint in bucket %s, so there is nothing to drain", r.plan.Job, r.opt.Bucket))
 	}
@@ -147,6 +157,9 @@ func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*pl
 	if err != nil {
 		return nil, nil, err
 	}
+	if continues && startsOver(old) {
+		r.startOver(manifest)
+	}
 	setComponents(manifest, r.plan)
 	orderSplits(manifest, r.plan)
 	return graph, manifest, nil
@@ -174,7 +187,7 @@ func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Man
 		}
 	}
 	if bindErr != nil || !graph.Matches(old) || r.newLookup || slices.ContainsFunc(r.plan.Nodes, r.rereads) ||
-		r.redeclared(old, now) {
+		r.redeclared(old, now) || len(r.damaged) > 0 {
 		graph, manifest, err := r.upgradeJob(ctx, env, old, now)
 		if err != nil && bindErr != nil && len(r.opt.Resnapshot) > 0 && r.job != nil && r.job.Deferred() {
 			err = fmt.Errorf("%w\nIn SQL, a table keeps the columns of its first start, also for SELECT *. If it has "+

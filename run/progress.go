@@ -11,6 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/cli/prompt"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 
@@ -23,7 +24,7 @@ const (
 // showProgress prints the job's progress until ctx is canceled. On a terminal it redraws a single
 // line.
 func showProgress(ctx context.Context, w io.Writer, stats func() (worker.Stats, bool)) {
-	if !isTerminal(w) {
+	if !prompt.IsTerminal(w) {
 		every(ctx, logInterval, rates(stats, func(l progressLine) { fmt.Fprintln(w, l) }))
 		return
 	}

@@ -59,6 +59,8 @@ func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 			refused = append(refused, c.rewind(ctx, n.Spec))
 		case old.GetRun() != manifest.Run:
 			refused = append(refused, c.newRun(ctx, n))
+		case startsOver(old):
+			c.startedOver(n)
 		case slices.Contains(manifest.Rewound, n.Spec.Name):
 			refused = append(refused, c.restored(n))
 		case r.resnapshots(graph.Plan, n.Spec):
@@ -158,6 +160,8 @@ func (c *reconciler) restored(n *planner.Node) error {
 	switch {
 	case c.copiesTable(n): // the source replays its log, or requires a resnapshot
 		return nil
+	case result == nil && c.old.Recovery != nil: // the user has accepted that rows overwrite their keys
+		return nil
 	case c.opt.Existing == adoptExisting:
 		checkpoint.Reconcile(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
 		return nil
@@ -177,6 +181,35 @@ func (c *reconciler) restored(n *planner.Node) error {
 		"because %s.\nStart the job with --existing-output=adopt to continue: replayed rows overwrite rows with "+
 		"the same key. If the input or the job has changed, first correct the rows that will not be replayed",
 		name, placeOf(n.Spec), obstacle))
+}
+
+// startedOver replaces the rows in a sink's destination with the result of reading all input again.
+// The rows of an append-only stream only overwrite their keys, since the source may have expired some.
+func (c *reconciler) startedOver(n *planner.Node) {
+	name := n.Spec.Name
+	result := checkpoint.ResultOf(c.manifest, name)
+	if result != nil {
+		result.Complete = true
+	}
+	changes := result != nil || c.copiesTable(n)
+	if !changes || c.opt.Existing == adoptExisting || c.truncateBlocker(n) != "" {
+		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", name,
+			placeOf(n.Spec)))
+		return
+	}
+	checkpoint.Replace(c.manifest, name, pack.EncodeSchema(n.In[0].Columns))
+	if !c.copiesTable(n) && !ownedDestination(c.old, n.Spec) {
+		c.deletions = append(c.deletions, removal{place: placeOf(n.Spec)})
+	}
+}
+
+// ownedDestination reports whether all rows in a sink's destination stem from the run of old. The
+// sink may have had another name, because SQL renames a statement at each rollout.
+func ownedDestination(old *pb.Manifest, sink *plan.Node) bool {
+	was, err := committedPlan(old)
+	return err == nil && slices.ContainsFunc(was.Nodes, func(n *plan.Node) bool {
+		return n.Sink != nil && n.Sink.Identity == sink.Sink.Identity && checkpoint.ResultOf(old, n.Name).GetExclusive()
+	})
 }
 
 // rewind withdraws the rows that a sink has appended since the restored checkpoint, if it can.

@@ -53,6 +53,9 @@ type Result struct {
 	// InputWarnings describes files that were skipped or whose rows may be missing or duplicated.
 	InputWarnings []string
 	FilesSetAside int // input files that are currently skipped as unreadable
+	// DamagedObjects counts the objects of the job and its savepoints that were missing or truncated
+	// when they were last verified.
+	DamagedObjects int64
 	// Stalled is how long runs have been failing or missing their final checkpoint. It is 0 after a
 	// clean end.
 	Stalled time.Duration
@@ -62,6 +65,7 @@ type Result struct {
 	// sources are paused.
 	SlowSinks map[string]time.Duration
 
+	damage       string // describes DamagedObjects
 	freshDeletes string // clause listing the outputs that --fresh would delete
 }
 
@@ -113,6 +117,7 @@ func resultOf(manifest *pb.Manifest) Result {
 		Dead: manifest.Dead, Replayed: manifest.Replay.GetAccepted(), Lost: manifest.Lost,
 		Failing: checkpoint.FailingRows(manifest), Started: time.UnixMicro(manifest.StartedUs)}
 	r.InputWarnings, r.FilesSetAside = checkpoint.InputWarnings(manifest), checkpoint.FilesSetAside(manifest)
+	r.DamagedObjects, r.damage = manifest.Damage.GetObjects(), checkpoint.DamageWarning(manifest)
 	// Zero means unset, and must map to the zero time rather than to 1970.
 	if manifest.CommittedUs != 0 {
 		r.Committed = time.UnixMicro(manifest.CommittedUs)
@@ -195,6 +200,9 @@ func (r Result) Warnings() string {
 	}
 	for _, w := range r.InputWarnings {
 		fmt.Fprintf(&b, "Warning: %s\n", w)
+	}
+	if r.damage != "" {
+		fmt.Fprintf(&b, "Warning: %s\n", r.damage)
 	}
 	return b.String()
 }

@@ -277,6 +277,8 @@ type jobProcess struct {
 	decision *upgrade.Decision // on that change
 	deciding bool              // prepare returns as soon as it has decided whether the job can resume
 
+	damaged []checkpoint.BadObject // state that a resnapshot cannot correct, and so must rebuild
+
 	initial *Result // the committed counts when this process began to lead; nil until then
 
 	monitor      health.Monitor
@@ -436,6 +438,7 @@ func (r *jobProcess) newDriver(graph *planner.Graph, tune ...func(*coord.Options
 		RetainEvery: r.opt.RetainEvery,
 		MaxBad:      r.opt.MaxBad,
 		Outage:      r.watch.Outage,
+		Requests:    r.watch.Calls,
 	}
 	if r.opt.role == roleCoordinator {
 		opt.Settle, opt.Silence = settleTime, heartbeatTimeout

@@ -56,6 +56,9 @@ func (r *jobProcess) upgradeJob(ctx context.Context, env connectors.Env, old *pb
 		return nil, nil, err
 	}
 	manifest := d.Manifest(old, plan, graph.Fingerprint())
+	if err := r.checkRebuilt(ctx, manifest); err != nil {
+		return nil, nil, err
+	}
 	// Checking a sink may create or alter its destination, so it comes last, after a dry run of all.
 	if err := r.checkSinks(dryrun.With(ctx, nil), env, graph, manifest, fresh); sabot.KindOf(err) == sabot.Invalid {
 		return nil, nil, &refusal{err, []string{err.Error()}}
@@ -161,6 +164,7 @@ func (r *jobProcess) planUpgrade(ctx context.Context, old *pb.Manifest,
 		Partitions: r.partitions(),
 		Described:  graph.Described(),
 		Resnapshot: r.opt.Resnapshot,
+		Damaged:    len(r.damaged) > 0,
 		Nodes:      map[string]*operator.Node{},
 		Lossy:      map[string]string{},
 	}

@@ -72,7 +72,7 @@ func Open(ctx context.Context, bucket objstore.Bucket, job string, opts ...Optio
 	for _, o := range opts {
 		o(v)
 	}
-	manifest, _, err := v.store.Read(ctx)
+	manifest, _, err := v.store.Find(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -238,8 +238,7 @@ func (v *View) readError(ctx context.Context, s *version, table string, err erro
 		return manifestErr
 	case manifestErr == nil && s.pin == nil && manifest.Nonce == s.manifest.Nonce, manifestErr == nil && s.pin != nil &&
 		checkpoint.PinOf(manifest, s.pin.Id) != nil:
-		return base.WithKind(base.Corrupt,
-			fmt.Errorf("job %s at checkpoint %d: %v", s.manifest.Job, s.manifest.Epoch, err))
+		return base.Damaged(fmt.Errorf("job %s at checkpoint %d: %v", s.manifest.Job, s.manifest.Epoch, err))
 	}
 	return base.WithKind(base.Retry, fmt.Errorf("read table %q of job %s at checkpoint %d: %w", table, s.manifest.Job,
 		s.manifest.Epoch, ErrStale))

@@ -97,7 +97,7 @@ func (s Store) section(ctx context.Context, file string) ([]byte, error) {
 func (s Store) readSection(ctx context.Context, x *pb.Section) ([]byte, error) {
 	body, err := s.Bucket.GetRange(ctx, s.Manifest.Objects[x.Object].Key, x.Offset, x.Length)
 	if err == nil && crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != x.Crc {
-		err = base.WithKind(base.Corrupt, errors.New("their checksum is wrong"))
+		err = base.Damaged(errors.New("their checksum is wrong"))
 	}
 	return body, err
 }
@@ -127,11 +127,12 @@ func (s Store) Request(ctx context.Context, number uint64) (*Request, error) {
 		return nil, nil
 	}
 	var r Request
-	if err == nil {
-		err = base.WithKind(base.Corrupt, json.Unmarshal(body, &r))
-	}
 	if err != nil {
 		return nil, fmt.Errorf("read the replay request %s: %w", key, err)
+	}
+	if err := json.Unmarshal(body, &r); err != nil {
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("the replay request %s is corrupt: %w; restore the object "+
+			"or, if the replay has not begun, delete it and request the replay again", key, err))
 	}
 	return &r, nil
 }

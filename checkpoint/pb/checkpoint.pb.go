@@ -238,7 +238,7 @@ func (x Incident_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Incident_Kind.Descriptor instead.
 func (Incident_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{3, 0}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{5, 0}
 }
 
 // Manifest is the body of CURRENT: the committed state of a job as of one epoch. See the documentation
@@ -305,7 +305,9 @@ type Manifest struct {
 	// Projections only: the sinks whose sources must pause. A worker lacks the outputs to derive them.
 	Congested []string `protobuf:"bytes,240,rep,name=congested,proto3" json:"congested,omitempty"`
 	// Failures are held back until the sources have caught up. A checkpoint must follow when they have.
-	FailuresAwaitSources bool `protobuf:"varint,230,opt,name=failures_await_sources,json=failuresAwaitSources,proto3" json:"failures_await_sources,omitempty"`
+	FailuresAwaitSources bool      `protobuf:"varint,230,opt,name=failures_await_sources,json=failuresAwaitSources,proto3" json:"failures_await_sources,omitempty"`
+	Recovery             *Recovery `protobuf:"bytes,250,opt,name=recovery,proto3" json:"recovery,omitempty"` // set from a recovery until the next start
+	Damage               *Damage   `protobuf:"bytes,251,opt,name=damage,proto3" json:"damage,omitempty"`     // unset: the last verification found every object
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -676,6 +678,119 @@ func (x *Manifest) GetFailuresAwaitSources() bool {
 	return false
 }
 
+func (x *Manifest) GetRecovery() *Recovery {
+	if x != nil {
+		return x.Recovery
+	}
+	return nil
+}
+
+func (x *Manifest) GetDamage() *Damage {
+	if x != nil {
+		return x.Damage
+	}
+	return nil
+}
+
+// Recovery tells the next start that the user has accepted the consequences of sabot recover. That start
+// takes new snapshots of captured tables, because their change logs have moved on.
+type Recovery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FromStart     bool                   `protobuf:"varint,1,opt,name=from_start,json=fromStart,proto3" json:"from_start,omitempty"` // no state was restored: the run reads all of its sources again
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recovery) Reset() {
+	*x = Recovery{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recovery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recovery) ProtoMessage() {}
+
+func (x *Recovery) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
+func (*Recovery) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Recovery) GetFromStart() bool {
+	if x != nil {
+		return x.FromStart
+	}
+	return false
+}
+
+// Damage summarizes the objects that are missing or have the wrong size.
+type Damage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Objects       int64                  `protobuf:"varint,1,opt,name=objects,proto3" json:"objects,omitempty"`
+	Example       string                 `protobuf:"bytes,2,opt,name=example,proto3" json:"example,omitempty"` // the key of one of them, and what is wrong with it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Damage) Reset() {
+	*x = Damage{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Damage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Damage) ProtoMessage() {}
+
+func (x *Damage) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Damage.ProtoReflect.Descriptor instead.
+func (*Damage) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Damage) GetObjects() int64 {
+	if x != nil {
+		return x.Objects
+	}
+	return 0
+}
+
+func (x *Damage) GetExample() string {
+	if x != nil {
+		return x.Example
+	}
+	return ""
+}
+
 // HeldViews holds the tables of materialized views as of the last checkpoint between two transactions.
 type HeldViews struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -687,7 +802,7 @@ type HeldViews struct {
 
 func (x *HeldViews) Reset() {
 	*x = HeldViews{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[1]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -699,7 +814,7 @@ func (x *HeldViews) String() string {
 func (*HeldViews) ProtoMessage() {}
 
 func (x *HeldViews) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[1]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -712,7 +827,7 @@ func (x *HeldViews) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldViews.ProtoReflect.Descriptor instead.
 func (*HeldViews) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{1}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HeldViews) GetEpoch() uint64 {
@@ -743,7 +858,7 @@ type Suspended struct {
 
 func (x *Suspended) Reset() {
 	*x = Suspended{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[2]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -755,7 +870,7 @@ func (x *Suspended) String() string {
 func (*Suspended) ProtoMessage() {}
 
 func (x *Suspended) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[2]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -768,7 +883,7 @@ func (x *Suspended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspended.ProtoReflect.Descriptor instead.
 func (*Suspended) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{2}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Suspended) GetName() string {
@@ -816,7 +931,7 @@ type Incident struct {
 
 func (x *Incident) Reset() {
 	*x = Incident{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[3]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +943,7 @@ func (x *Incident) String() string {
 func (*Incident) ProtoMessage() {}
 
 func (x *Incident) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[3]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +956,7 @@ func (x *Incident) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Incident.ProtoReflect.Descriptor instead.
 func (*Incident) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{3}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Incident) GetKind() Incident_Kind {
@@ -910,7 +1025,7 @@ type Failures struct {
 
 func (x *Failures) Reset() {
 	*x = Failures{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[4]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1037,7 @@ func (x *Failures) String() string {
 func (*Failures) ProtoMessage() {}
 
 func (x *Failures) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[4]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1050,7 @@ func (x *Failures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failures.ProtoReflect.Descriptor instead.
 func (*Failures) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{4}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Failures) GetIncidents() []*Incident {
@@ -959,7 +1074,7 @@ type LatestRows struct {
 
 func (x *LatestRows) Reset() {
 	*x = LatestRows{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[5]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +1086,7 @@ func (x *LatestRows) String() string {
 func (*LatestRows) ProtoMessage() {}
 
 func (x *LatestRows) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[5]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +1099,7 @@ func (x *LatestRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LatestRows.ProtoReflect.Descriptor instead.
 func (*LatestRows) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{5}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LatestRows) GetSink() string {
@@ -1033,7 +1148,7 @@ type DisplayRow struct {
 
 func (x *DisplayRow) Reset() {
 	*x = DisplayRow{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[6]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +1160,7 @@ func (x *DisplayRow) String() string {
 func (*DisplayRow) ProtoMessage() {}
 
 func (x *DisplayRow) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[6]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +1173,7 @@ func (x *DisplayRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisplayRow.ProtoReflect.Descriptor instead.
 func (*DisplayRow) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{6}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DisplayRow) GetCells() []string {
@@ -1077,21 +1192,26 @@ func (x *DisplayRow) GetRetraction() bool {
 
 // Described holds display information about a plan node that only the job's own program can derive.
 type Described struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Stage         uint32                 `protobuf:"varint,2,opt,name=stage,proto3" json:"stage,omitempty"`
-	Columns       string                 `protobuf:"bytes,3,opt,name=columns,proto3" json:"columns,omitempty"`      // output schema
-	Keeps         []string               `protobuf:"bytes,4,rep,name=keeps,proto3" json:"keeps,omitempty"`          // description of the node's state
-	Key           []string               `protobuf:"bytes,5,rep,name=key,proto3" json:"key,omitempty"`              // partitioning key of its stage
-	Publishes     bool                   `protobuf:"varint,6,opt,name=publishes,proto3" json:"publishes,omitempty"` // the node is a committed sink
-	Owner         string                 `protobuf:"bytes,180,opt,name=owner,proto3" json:"owner,omitempty"`        // the user's operator of which the node is a step; empty: the node itself
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Stage     uint32                 `protobuf:"varint,2,opt,name=stage,proto3" json:"stage,omitempty"`
+	Columns   string                 `protobuf:"bytes,3,opt,name=columns,proto3" json:"columns,omitempty"`      // output schema
+	Keeps     []string               `protobuf:"bytes,4,rep,name=keeps,proto3" json:"keeps,omitempty"`          // description of the node's state
+	Key       []string               `protobuf:"bytes,5,rep,name=key,proto3" json:"key,omitempty"`              // partitioning key of its stage
+	Publishes bool                   `protobuf:"varint,6,opt,name=publishes,proto3" json:"publishes,omitempty"` // the node is a committed sink
+	// These tell a recovery, which runs without the job's program, what to expect of a source or sink.
+	Transient     bool   `protobuf:"varint,250,opt,name=transient,proto3" json:"transient,omitempty"`                     // the source cannot read committed rows again
+	FollowsLog    bool   `protobuf:"varint,251,opt,name=follows_log,json=followsLog,proto3" json:"follows_log,omitempty"` // the source captures a table from a log that is released at each commit
+	Keyed         bool   `protobuf:"varint,252,opt,name=keyed,proto3" json:"keyed,omitempty"`                             // the sink replaces rows by key
+	Rewinds       bool   `protobuf:"varint,253,opt,name=rewinds,proto3" json:"rewinds,omitempty"`                         // the sink can withdraw rows that it has appended
+	Owner         string `protobuf:"bytes,180,opt,name=owner,proto3" json:"owner,omitempty"`                              // the user's operator of which the node is a step; empty: the node itself
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Described) Reset() {
 	*x = Described{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[7]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1103,7 +1223,7 @@ func (x *Described) String() string {
 func (*Described) ProtoMessage() {}
 
 func (x *Described) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[7]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1116,7 +1236,7 @@ func (x *Described) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Described.ProtoReflect.Descriptor instead.
 func (*Described) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{7}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Described) GetName() string {
@@ -1161,6 +1281,34 @@ func (x *Described) GetPublishes() bool {
 	return false
 }
 
+func (x *Described) GetTransient() bool {
+	if x != nil {
+		return x.Transient
+	}
+	return false
+}
+
+func (x *Described) GetFollowsLog() bool {
+	if x != nil {
+		return x.FollowsLog
+	}
+	return false
+}
+
+func (x *Described) GetKeyed() bool {
+	if x != nil {
+		return x.Keyed
+	}
+	return false
+}
+
+func (x *Described) GetRewinds() bool {
+	if x != nil {
+		return x.Rewinds
+	}
+	return false
+}
+
 func (x *Described) GetOwner() string {
 	if x != nil {
 		return x.Owner
@@ -1179,7 +1327,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[8]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1339,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[8]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1352,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{8}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *History) GetStepUs() int64 {
@@ -1248,7 +1396,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[9]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1260,7 +1408,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[9]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1273,7 +1421,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{9}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Sample) GetFromUs() int64 {
@@ -1419,7 +1567,7 @@ type SnapshotTimes struct {
 
 func (x *SnapshotTimes) Reset() {
 	*x = SnapshotTimes{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[10]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1431,7 +1579,7 @@ func (x *SnapshotTimes) String() string {
 func (*SnapshotTimes) ProtoMessage() {}
 
 func (x *SnapshotTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[10]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1444,7 +1592,7 @@ func (x *SnapshotTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTimes.ProtoReflect.Descriptor instead.
 func (*SnapshotTimes) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{10}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SnapshotTimes) GetSnapshot() uint64 {
@@ -1531,7 +1679,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[11]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1543,7 +1691,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[11]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1556,7 +1704,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{11}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Table) GetName() string {
@@ -1682,7 +1830,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1694,7 +1842,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1707,7 +1855,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{12}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Term) GetName() string {
@@ -1735,7 +1883,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1895,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1908,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{13}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Timer) GetName() string {
@@ -1794,7 +1942,7 @@ type Column struct {
 
 func (x *Column) Reset() {
 	*x = Column{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +1954,7 @@ func (x *Column) String() string {
 func (*Column) ProtoMessage() {}
 
 func (x *Column) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +1967,7 @@ func (x *Column) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Column.ProtoReflect.Descriptor instead.
 func (*Column) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{14}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Column) GetName() string {
@@ -1894,7 +2042,7 @@ type Aggregate struct {
 
 func (x *Aggregate) Reset() {
 	*x = Aggregate{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +2054,7 @@ func (x *Aggregate) String() string {
 func (*Aggregate) ProtoMessage() {}
 
 func (x *Aggregate) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2067,7 @@ func (x *Aggregate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Aggregate.ProtoReflect.Descriptor instead.
 func (*Aggregate) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{15}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Aggregate) GetFunction() string {
@@ -1994,7 +2142,7 @@ type Pin struct {
 
 func (x *Pin) Reset() {
 	*x = Pin{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2006,7 +2154,7 @@ func (x *Pin) String() string {
 func (*Pin) ProtoMessage() {}
 
 func (x *Pin) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2019,7 +2167,7 @@ func (x *Pin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pin.ProtoReflect.Descriptor instead.
 func (*Pin) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{16}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Pin) GetId() string {
@@ -2103,7 +2251,7 @@ type Exchange struct {
 
 func (x *Exchange) Reset() {
 	*x = Exchange{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2263,7 @@ func (x *Exchange) String() string {
 func (*Exchange) ProtoMessage() {}
 
 func (x *Exchange) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2276,7 @@ func (x *Exchange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exchange.ProtoReflect.Descriptor instead.
 func (*Exchange) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{17}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Exchange) GetObject() uint32 {
@@ -2149,7 +2297,7 @@ type Object struct {
 
 func (x *Object) Reset() {
 	*x = Object{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2309,7 @@ func (x *Object) String() string {
 func (*Object) ProtoMessage() {}
 
 func (x *Object) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2322,7 @@ func (x *Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Object.ProtoReflect.Descriptor instead.
 func (*Object) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{18}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Object) GetKey() string {
@@ -2227,7 +2375,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2239,7 +2387,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2252,7 +2400,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{19}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Source) GetName() string {
@@ -2424,7 +2572,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2584,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2597,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{20}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Archive) GetIds() *Section {
@@ -2520,7 +2668,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2680,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2693,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{21}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Split) GetId() string {
@@ -2729,7 +2877,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2741,7 +2889,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2754,7 +2902,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{22}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Stage) GetId() uint32 {
@@ -2797,7 +2945,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2809,7 +2957,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2822,7 +2970,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{23}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Partition) GetLo() uint64 {
@@ -2895,7 +3043,7 @@ type Reference struct {
 
 func (x *Reference) Reset() {
 	*x = Reference{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +3055,7 @@ func (x *Reference) String() string {
 func (*Reference) ProtoMessage() {}
 
 func (x *Reference) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +3068,7 @@ func (x *Reference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reference.ProtoReflect.Descriptor instead.
 func (*Reference) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{24}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Reference) GetTable() string {
@@ -3021,7 +3169,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3181,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3194,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{25}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Group) GetId() uint32 {
@@ -3106,7 +3254,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3118,7 +3266,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3131,7 +3279,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{26}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Output) GetSink() string {
@@ -3262,7 +3410,7 @@ type Section struct {
 
 func (x *Section) Reset() {
 	*x = Section{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3274,7 +3422,7 @@ func (x *Section) String() string {
 func (*Section) ProtoMessage() {}
 
 func (x *Section) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3287,7 +3435,7 @@ func (x *Section) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Section.ProtoReflect.Descriptor instead.
 func (*Section) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{27}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Section) GetObject() uint32 {
@@ -3358,7 +3506,7 @@ type DeadSection struct {
 
 func (x *DeadSection) Reset() {
 	*x = DeadSection{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3370,7 +3518,7 @@ func (x *DeadSection) String() string {
 func (*DeadSection) ProtoMessage() {}
 
 func (x *DeadSection) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3383,7 +3531,7 @@ func (x *DeadSection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadSection.ProtoReflect.Descriptor instead.
 func (*DeadSection) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{28}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeadSection) GetSection() *Section {
@@ -3467,7 +3615,7 @@ type OperatorCounts struct {
 
 func (x *OperatorCounts) Reset() {
 	*x = OperatorCounts{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3479,7 +3627,7 @@ func (x *OperatorCounts) String() string {
 func (*OperatorCounts) ProtoMessage() {}
 
 func (x *OperatorCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3492,7 +3640,7 @@ func (x *OperatorCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorCounts.ProtoReflect.Descriptor instead.
 func (*OperatorCounts) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{29}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *OperatorCounts) GetName() string {
@@ -3621,7 +3769,7 @@ type FailingRows struct {
 
 func (x *FailingRows) Reset() {
 	*x = FailingRows{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3633,7 +3781,7 @@ func (x *FailingRows) String() string {
 func (*FailingRows) ProtoMessage() {}
 
 func (x *FailingRows) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3646,7 +3794,7 @@ func (x *FailingRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailingRows.ProtoReflect.Descriptor instead.
 func (*FailingRows) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{30}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FailingRows) GetSince() uint64 {
@@ -3684,7 +3832,7 @@ type FailureCause struct {
 
 func (x *FailureCause) Reset() {
 	*x = FailureCause{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3696,7 +3844,7 @@ func (x *FailureCause) String() string {
 func (*FailureCause) ProtoMessage() {}
 
 func (x *FailureCause) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3709,7 +3857,7 @@ func (x *FailureCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCause.ProtoReflect.Descriptor instead.
 func (*FailureCause) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{31}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FailureCause) GetHash() uint32 {
@@ -3751,7 +3899,7 @@ type UnknownField struct {
 
 func (x *UnknownField) Reset() {
 	*x = UnknownField{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3763,7 +3911,7 @@ func (x *UnknownField) String() string {
 func (*UnknownField) ProtoMessage() {}
 
 func (x *UnknownField) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3776,7 +3924,7 @@ func (x *UnknownField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnknownField.ProtoReflect.Descriptor instead.
 func (*UnknownField) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{32}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UnknownField) GetName() string {
@@ -3833,7 +3981,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3845,7 +3993,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3858,7 +4006,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Report) GetGroup() uint32 {
@@ -4088,7 +4236,7 @@ type ReportSplit struct {
 
 func (x *ReportSplit) Reset() {
 	*x = ReportSplit{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4100,7 +4248,7 @@ func (x *ReportSplit) String() string {
 func (*ReportSplit) ProtoMessage() {}
 
 func (x *ReportSplit) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4113,7 +4261,7 @@ func (x *ReportSplit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportSplit.ProtoReflect.Descriptor instead.
 func (*ReportSplit) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{34}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReportSplit) GetSource() string {
@@ -4239,7 +4387,7 @@ type ReportPartition struct {
 
 func (x *ReportPartition) Reset() {
 	*x = ReportPartition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4251,7 +4399,7 @@ func (x *ReportPartition) String() string {
 func (*ReportPartition) ProtoMessage() {}
 
 func (x *ReportPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4264,7 +4412,7 @@ func (x *ReportPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPartition.ProtoReflect.Descriptor instead.
 func (*ReportPartition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{35}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReportPartition) GetStage() uint32 {
@@ -4334,7 +4482,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4346,7 +4494,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4359,7 +4507,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Expiry) GetTable() string {
@@ -4394,7 +4542,7 @@ type ReportOutput struct {
 
 func (x *ReportOutput) Reset() {
 	*x = ReportOutput{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4406,7 +4554,7 @@ func (x *ReportOutput) String() string {
 func (*ReportOutput) ProtoMessage() {}
 
 func (x *ReportOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4419,7 +4567,7 @@ func (x *ReportOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutput.ProtoReflect.Descriptor instead.
 func (*ReportOutput) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReportOutput) GetKey() *OutputKey {
@@ -4491,7 +4639,7 @@ type SectionCompaction struct {
 
 func (x *SectionCompaction) Reset() {
 	*x = SectionCompaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4503,7 +4651,7 @@ func (x *SectionCompaction) String() string {
 func (*SectionCompaction) ProtoMessage() {}
 
 func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4516,7 +4664,7 @@ func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SectionCompaction.ProtoReflect.Descriptor instead.
 func (*SectionCompaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SectionCompaction) GetOutput() *OutputKey {
@@ -4559,7 +4707,7 @@ type OutputKey struct {
 
 func (x *OutputKey) Reset() {
 	*x = OutputKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4571,7 +4719,7 @@ func (x *OutputKey) String() string {
 func (*OutputKey) ProtoMessage() {}
 
 func (x *OutputKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4584,7 +4732,7 @@ func (x *OutputKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputKey.ProtoReflect.Descriptor instead.
 func (*OutputKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *OutputKey) GetSink() string {
@@ -4621,7 +4769,7 @@ type Replay struct {
 
 func (x *Replay) Reset() {
 	*x = Replay{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4633,7 +4781,7 @@ func (x *Replay) String() string {
 func (*Replay) ProtoMessage() {}
 
 func (x *Replay) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4646,7 +4794,7 @@ func (x *Replay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replay.ProtoReflect.Descriptor instead.
 func (*Replay) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Replay) GetRequest() uint64 {
@@ -4688,7 +4836,7 @@ type SnapshotRange struct {
 
 func (x *SnapshotRange) Reset() {
 	*x = SnapshotRange{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4700,7 +4848,7 @@ func (x *SnapshotRange) String() string {
 func (*SnapshotRange) ProtoMessage() {}
 
 func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4713,7 +4861,7 @@ func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRange.ProtoReflect.Descriptor instead.
 func (*SnapshotRange) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotRange) GetFirst() uint64 {
@@ -4742,7 +4890,7 @@ type VoidOutputs struct {
 
 func (x *VoidOutputs) Reset() {
 	*x = VoidOutputs{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4754,7 +4902,7 @@ func (x *VoidOutputs) String() string {
 func (*VoidOutputs) ProtoMessage() {}
 
 func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4767,7 +4915,7 @@ func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidOutputs.ProtoReflect.Descriptor instead.
 func (*VoidOutputs) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *VoidOutputs) GetSink() string {
@@ -4802,7 +4950,7 @@ type DeadKey struct {
 
 func (x *DeadKey) Reset() {
 	*x = DeadKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4814,7 +4962,7 @@ func (x *DeadKey) String() string {
 func (*DeadKey) ProtoMessage() {}
 
 func (x *DeadKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4827,7 +4975,7 @@ func (x *DeadKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadKey.ProtoReflect.Descriptor instead.
 func (*DeadKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeadKey) GetSnapshot() uint64 {
@@ -4865,7 +5013,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4877,7 +5025,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4890,7 +5038,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Compaction) GetTerm() uint64 {
@@ -4975,7 +5123,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4987,7 +5135,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5000,7 +5148,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ToWorker) GetMessage() isToWorker_Message {
@@ -5130,7 +5278,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5142,7 +5290,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5155,7 +5303,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Assignment) GetManifest() *Manifest {
@@ -5189,7 +5337,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5201,7 +5349,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5214,7 +5362,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Snapshot) GetTerm() uint64 {
@@ -5269,7 +5417,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5281,7 +5429,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5294,7 +5442,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Committed) GetManifest() *Manifest {
@@ -5323,7 +5471,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5335,7 +5483,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5348,7 +5496,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Notice) GetTerm() uint64 {
@@ -5428,7 +5576,7 @@ type ShuffleBlock struct {
 
 func (x *ShuffleBlock) Reset() {
 	*x = ShuffleBlock{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5440,7 +5588,7 @@ func (x *ShuffleBlock) String() string {
 func (*ShuffleBlock) ProtoMessage() {}
 
 func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5453,7 +5601,7 @@ func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShuffleBlock.ProtoReflect.Descriptor instead.
 func (*ShuffleBlock) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ShuffleBlock) GetReader() uint32 {
@@ -5503,7 +5651,7 @@ type InputProgress struct {
 
 func (x *InputProgress) Reset() {
 	*x = InputProgress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5515,7 +5663,7 @@ func (x *InputProgress) String() string {
 func (*InputProgress) ProtoMessage() {}
 
 func (x *InputProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5528,7 +5676,7 @@ func (x *InputProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputProgress.ProtoReflect.Descriptor instead.
 func (*InputProgress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *InputProgress) GetStage() uint32 {
@@ -5566,7 +5714,7 @@ type TimeSummary struct {
 
 func (x *TimeSummary) Reset() {
 	*x = TimeSummary{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5578,7 +5726,7 @@ func (x *TimeSummary) String() string {
 func (*TimeSummary) ProtoMessage() {}
 
 func (x *TimeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5591,7 +5739,7 @@ func (x *TimeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeSummary.ProtoReflect.Descriptor instead.
 func (*TimeSummary) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TimeSummary) GetVersion() uint64 {
@@ -5639,7 +5787,7 @@ type Consumed struct {
 
 func (x *Consumed) Reset() {
 	*x = Consumed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5651,7 +5799,7 @@ func (x *Consumed) String() string {
 func (*Consumed) ProtoMessage() {}
 
 func (x *Consumed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5664,7 +5812,7 @@ func (x *Consumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumed.ProtoReflect.Descriptor instead.
 func (*Consumed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Consumed) GetObject() string {
@@ -5685,7 +5833,7 @@ type CompactionTask struct {
 
 func (x *CompactionTask) Reset() {
 	*x = CompactionTask{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5697,7 +5845,7 @@ func (x *CompactionTask) String() string {
 func (*CompactionTask) ProtoMessage() {}
 
 func (x *CompactionTask) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5710,7 +5858,7 @@ func (x *CompactionTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactionTask.ProtoReflect.Descriptor instead.
 func (*CompactionTask) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CompactionTask) GetCompaction() *Compaction {
@@ -5742,7 +5890,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5754,7 +5902,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5767,7 +5915,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Stop) GetReason() string {
@@ -5818,7 +5966,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5830,7 +5978,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5843,7 +5991,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FromWorker) GetMessage() isFromWorker_Message {
@@ -5989,7 +6137,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6001,7 +6149,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6014,7 +6162,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Part) GetBody() []byte {
@@ -6041,7 +6189,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6053,7 +6201,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6066,7 +6214,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
 }
 
 // Register announces a worker that has just connected, or whose group has failed.
@@ -6084,7 +6232,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6096,7 +6244,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6109,7 +6257,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Register) GetWorker() string {
@@ -6176,7 +6324,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6188,7 +6336,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6201,7 +6349,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Progress) GetGeneration() uint64 {
@@ -6293,7 +6441,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6305,7 +6453,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6318,7 +6466,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Load) GetSplits() []*SplitLoad {
@@ -6382,7 +6530,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6394,7 +6542,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6407,7 +6555,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -6443,7 +6591,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6455,7 +6603,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6468,7 +6616,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -6505,7 +6653,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6517,7 +6665,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6530,7 +6678,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Outage) GetName() string {
@@ -6579,7 +6727,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6591,7 +6739,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6604,7 +6752,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -6692,7 +6840,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6704,7 +6852,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6717,7 +6865,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -6816,7 +6964,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6828,7 +6976,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6841,7 +6989,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -6869,7 +7017,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6881,7 +7029,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6894,7 +7042,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Failed) GetError() string {
@@ -6915,7 +7063,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\x83\x0f\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xf5\x0f\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -6969,7 +7117,15 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06undone\x18Q \x03(\v2\".sabot.checkpoint.v1.SnapshotRangeR\x06undone\x123\n" +
 	"\x04held\x18\xc8\x01 \x01(\v2\x1e.sabot.checkpoint.v1.HeldViewsR\x04held\x12\x1d\n" +
 	"\tcongested\x18\xf0\x01 \x03(\tR\tcongested\x125\n" +
-	"\x16failures_await_sources\x18\xe6\x01 \x01(\bR\x14failuresAwaitSourcesJ\x04\b(\x10)\"U\n" +
+	"\x16failures_await_sources\x18\xe6\x01 \x01(\bR\x14failuresAwaitSources\x12:\n" +
+	"\brecovery\x18\xfa\x01 \x01(\v2\x1d.sabot.checkpoint.v1.RecoveryR\brecovery\x124\n" +
+	"\x06damage\x18\xfb\x01 \x01(\v2\x1b.sabot.checkpoint.v1.DamageR\x06damageJ\x04\b(\x10)\")\n" +
+	"\bRecovery\x12\x1d\n" +
+	"\n" +
+	"from_start\x18\x01 \x01(\bR\tfromStart\"<\n" +
+	"\x06Damage\x12\x18\n" +
+	"\aobjects\x18\x01 \x01(\x03R\aobjects\x12\x18\n" +
+	"\aexample\x18\x02 \x01(\tR\aexample\"U\n" +
 	"\tHeldViews\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x122\n" +
 	"\x06stages\x18\x02 \x03(\v2\x1a.sabot.checkpoint.v1.StageR\x06stages\"\xa7\x01\n" +
@@ -7011,14 +7167,19 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05cells\x18\x01 \x03(\tR\x05cells\x12\x1e\n" +
 	"\n" +
 	"retraction\x18\x02 \x01(\bR\n" +
-	"retraction\"\xac\x01\n" +
+	"retraction\"\x9f\x02\n" +
 	"\tDescribed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05stage\x18\x02 \x01(\rR\x05stage\x12\x18\n" +
 	"\acolumns\x18\x03 \x01(\tR\acolumns\x12\x14\n" +
 	"\x05keeps\x18\x04 \x03(\tR\x05keeps\x12\x10\n" +
 	"\x03key\x18\x05 \x03(\tR\x03key\x12\x1c\n" +
-	"\tpublishes\x18\x06 \x01(\bR\tpublishes\x12\x15\n" +
+	"\tpublishes\x18\x06 \x01(\bR\tpublishes\x12\x1d\n" +
+	"\ttransient\x18\xfa\x01 \x01(\bR\ttransient\x12 \n" +
+	"\vfollows_log\x18\xfb\x01 \x01(\bR\n" +
+	"followsLog\x12\x15\n" +
+	"\x05keyed\x18\xfc\x01 \x01(\bR\x05keyed\x12\x19\n" +
+	"\arewinds\x18\xfd\x01 \x01(\bR\arewinds\x12\x15\n" +
 	"\x05owner\x18\xb4\x01 \x01(\tR\x05owner\"Y\n" +
 	"\aHistory\x12\x17\n" +
 	"\astep_us\x18\x01 \x01(\x03R\x06stepUs\x125\n" +
@@ -7581,186 +7742,190 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
 	(PinKind)(0),              // 2: sabot.checkpoint.v1.PinKind
 	(Incident_Kind)(0),        // 3: sabot.checkpoint.v1.Incident.Kind
 	(*Manifest)(nil),          // 4: sabot.checkpoint.v1.Manifest
-	(*HeldViews)(nil),         // 5: sabot.checkpoint.v1.HeldViews
-	(*Suspended)(nil),         // 6: sabot.checkpoint.v1.Suspended
-	(*Incident)(nil),          // 7: sabot.checkpoint.v1.Incident
-	(*Failures)(nil),          // 8: sabot.checkpoint.v1.Failures
-	(*LatestRows)(nil),        // 9: sabot.checkpoint.v1.LatestRows
-	(*DisplayRow)(nil),        // 10: sabot.checkpoint.v1.DisplayRow
-	(*Described)(nil),         // 11: sabot.checkpoint.v1.Described
-	(*History)(nil),           // 12: sabot.checkpoint.v1.History
-	(*Sample)(nil),            // 13: sabot.checkpoint.v1.Sample
-	(*SnapshotTimes)(nil),     // 14: sabot.checkpoint.v1.SnapshotTimes
-	(*Table)(nil),             // 15: sabot.checkpoint.v1.Table
-	(*Term)(nil),              // 16: sabot.checkpoint.v1.Term
-	(*Timer)(nil),             // 17: sabot.checkpoint.v1.Timer
-	(*Column)(nil),            // 18: sabot.checkpoint.v1.Column
-	(*Aggregate)(nil),         // 19: sabot.checkpoint.v1.Aggregate
-	(*Pin)(nil),               // 20: sabot.checkpoint.v1.Pin
-	(*Exchange)(nil),          // 21: sabot.checkpoint.v1.Exchange
-	(*Object)(nil),            // 22: sabot.checkpoint.v1.Object
-	(*Source)(nil),            // 23: sabot.checkpoint.v1.Source
-	(*Archive)(nil),           // 24: sabot.checkpoint.v1.Archive
-	(*Split)(nil),             // 25: sabot.checkpoint.v1.Split
-	(*Stage)(nil),             // 26: sabot.checkpoint.v1.Stage
-	(*Partition)(nil),         // 27: sabot.checkpoint.v1.Partition
-	(*Reference)(nil),         // 28: sabot.checkpoint.v1.Reference
-	(*Group)(nil),             // 29: sabot.checkpoint.v1.Group
-	(*Output)(nil),            // 30: sabot.checkpoint.v1.Output
-	(*Section)(nil),           // 31: sabot.checkpoint.v1.Section
-	(*DeadSection)(nil),       // 32: sabot.checkpoint.v1.DeadSection
-	(*OperatorCounts)(nil),    // 33: sabot.checkpoint.v1.OperatorCounts
-	(*FailingRows)(nil),       // 34: sabot.checkpoint.v1.FailingRows
-	(*FailureCause)(nil),      // 35: sabot.checkpoint.v1.FailureCause
-	(*UnknownField)(nil),      // 36: sabot.checkpoint.v1.UnknownField
-	(*Report)(nil),            // 37: sabot.checkpoint.v1.Report
-	(*ReportSplit)(nil),       // 38: sabot.checkpoint.v1.ReportSplit
-	(*ReportPartition)(nil),   // 39: sabot.checkpoint.v1.ReportPartition
-	(*Expiry)(nil),            // 40: sabot.checkpoint.v1.Expiry
-	(*ReportOutput)(nil),      // 41: sabot.checkpoint.v1.ReportOutput
-	(*SectionCompaction)(nil), // 42: sabot.checkpoint.v1.SectionCompaction
-	(*OutputKey)(nil),         // 43: sabot.checkpoint.v1.OutputKey
-	(*Replay)(nil),            // 44: sabot.checkpoint.v1.Replay
-	(*SnapshotRange)(nil),     // 45: sabot.checkpoint.v1.SnapshotRange
-	(*VoidOutputs)(nil),       // 46: sabot.checkpoint.v1.VoidOutputs
-	(*DeadKey)(nil),           // 47: sabot.checkpoint.v1.DeadKey
-	(*Compaction)(nil),        // 48: sabot.checkpoint.v1.Compaction
-	(*ToWorker)(nil),          // 49: sabot.checkpoint.v1.ToWorker
-	(*Assignment)(nil),        // 50: sabot.checkpoint.v1.Assignment
-	(*Snapshot)(nil),          // 51: sabot.checkpoint.v1.Snapshot
-	(*Committed)(nil),         // 52: sabot.checkpoint.v1.Committed
-	(*Notice)(nil),            // 53: sabot.checkpoint.v1.Notice
-	(*ShuffleBlock)(nil),      // 54: sabot.checkpoint.v1.ShuffleBlock
-	(*InputProgress)(nil),     // 55: sabot.checkpoint.v1.InputProgress
-	(*TimeSummary)(nil),       // 56: sabot.checkpoint.v1.TimeSummary
-	(*Consumed)(nil),          // 57: sabot.checkpoint.v1.Consumed
-	(*CompactionTask)(nil),    // 58: sabot.checkpoint.v1.CompactionTask
-	(*Stop)(nil),              // 59: sabot.checkpoint.v1.Stop
-	(*FromWorker)(nil),        // 60: sabot.checkpoint.v1.FromWorker
-	(*Part)(nil),              // 61: sabot.checkpoint.v1.Part
-	(*Leave)(nil),             // 62: sabot.checkpoint.v1.Leave
-	(*Register)(nil),          // 63: sabot.checkpoint.v1.Register
-	(*Progress)(nil),          // 64: sabot.checkpoint.v1.Progress
-	(*Load)(nil),              // 65: sabot.checkpoint.v1.Load
-	(*KeySample)(nil),         // 66: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 67: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 68: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 69: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 70: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 71: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 72: sabot.checkpoint.v1.Failed
+	(*Recovery)(nil),          // 5: sabot.checkpoint.v1.Recovery
+	(*Damage)(nil),            // 6: sabot.checkpoint.v1.Damage
+	(*HeldViews)(nil),         // 7: sabot.checkpoint.v1.HeldViews
+	(*Suspended)(nil),         // 8: sabot.checkpoint.v1.Suspended
+	(*Incident)(nil),          // 9: sabot.checkpoint.v1.Incident
+	(*Failures)(nil),          // 10: sabot.checkpoint.v1.Failures
+	(*LatestRows)(nil),        // 11: sabot.checkpoint.v1.LatestRows
+	(*DisplayRow)(nil),        // 12: sabot.checkpoint.v1.DisplayRow
+	(*Described)(nil),         // 13: sabot.checkpoint.v1.Described
+	(*History)(nil),           // 14: sabot.checkpoint.v1.History
+	(*Sample)(nil),            // 15: sabot.checkpoint.v1.Sample
+	(*SnapshotTimes)(nil),     // 16: sabot.checkpoint.v1.SnapshotTimes
+	(*Table)(nil),             // 17: sabot.checkpoint.v1.Table
+	(*Term)(nil),              // 18: sabot.checkpoint.v1.Term
+	(*Timer)(nil),             // 19: sabot.checkpoint.v1.Timer
+	(*Column)(nil),            // 20: sabot.checkpoint.v1.Column
+	(*Aggregate)(nil),         // 21: sabot.checkpoint.v1.Aggregate
+	(*Pin)(nil),               // 22: sabot.checkpoint.v1.Pin
+	(*Exchange)(nil),          // 23: sabot.checkpoint.v1.Exchange
+	(*Object)(nil),            // 24: sabot.checkpoint.v1.Object
+	(*Source)(nil),            // 25: sabot.checkpoint.v1.Source
+	(*Archive)(nil),           // 26: sabot.checkpoint.v1.Archive
+	(*Split)(nil),             // 27: sabot.checkpoint.v1.Split
+	(*Stage)(nil),             // 28: sabot.checkpoint.v1.Stage
+	(*Partition)(nil),         // 29: sabot.checkpoint.v1.Partition
+	(*Reference)(nil),         // 30: sabot.checkpoint.v1.Reference
+	(*Group)(nil),             // 31: sabot.checkpoint.v1.Group
+	(*Output)(nil),            // 32: sabot.checkpoint.v1.Output
+	(*Section)(nil),           // 33: sabot.checkpoint.v1.Section
+	(*DeadSection)(nil),       // 34: sabot.checkpoint.v1.DeadSection
+	(*OperatorCounts)(nil),    // 35: sabot.checkpoint.v1.OperatorCounts
+	(*FailingRows)(nil),       // 36: sabot.checkpoint.v1.FailingRows
+	(*FailureCause)(nil),      // 37: sabot.checkpoint.v1.FailureCause
+	(*UnknownField)(nil),      // 38: sabot.checkpoint.v1.UnknownField
+	(*Report)(nil),            // 39: sabot.checkpoint.v1.Report
+	(*ReportSplit)(nil),       // 40: sabot.checkpoint.v1.ReportSplit
+	(*ReportPartition)(nil),   // 41: sabot.checkpoint.v1.ReportPartition
+	(*Expiry)(nil),            // 42: sabot.checkpoint.v1.Expiry
+	(*ReportOutput)(nil),      // 43: sabot.checkpoint.v1.ReportOutput
+	(*SectionCompaction)(nil), // 44: sabot.checkpoint.v1.SectionCompaction
+	(*OutputKey)(nil),         // 45: sabot.checkpoint.v1.OutputKey
+	(*Replay)(nil),            // 46: sabot.checkpoint.v1.Replay
+	(*SnapshotRange)(nil),     // 47: sabot.checkpoint.v1.SnapshotRange
+	(*VoidOutputs)(nil),       // 48: sabot.checkpoint.v1.VoidOutputs
+	(*DeadKey)(nil),           // 49: sabot.checkpoint.v1.DeadKey
+	(*Compaction)(nil),        // 50: sabot.checkpoint.v1.Compaction
+	(*ToWorker)(nil),          // 51: sabot.checkpoint.v1.ToWorker
+	(*Assignment)(nil),        // 52: sabot.checkpoint.v1.Assignment
+	(*Snapshot)(nil),          // 53: sabot.checkpoint.v1.Snapshot
+	(*Committed)(nil),         // 54: sabot.checkpoint.v1.Committed
+	(*Notice)(nil),            // 55: sabot.checkpoint.v1.Notice
+	(*ShuffleBlock)(nil),      // 56: sabot.checkpoint.v1.ShuffleBlock
+	(*InputProgress)(nil),     // 57: sabot.checkpoint.v1.InputProgress
+	(*TimeSummary)(nil),       // 58: sabot.checkpoint.v1.TimeSummary
+	(*Consumed)(nil),          // 59: sabot.checkpoint.v1.Consumed
+	(*CompactionTask)(nil),    // 60: sabot.checkpoint.v1.CompactionTask
+	(*Stop)(nil),              // 61: sabot.checkpoint.v1.Stop
+	(*FromWorker)(nil),        // 62: sabot.checkpoint.v1.FromWorker
+	(*Part)(nil),              // 63: sabot.checkpoint.v1.Part
+	(*Leave)(nil),             // 64: sabot.checkpoint.v1.Leave
+	(*Register)(nil),          // 65: sabot.checkpoint.v1.Register
+	(*Progress)(nil),          // 66: sabot.checkpoint.v1.Progress
+	(*Load)(nil),              // 67: sabot.checkpoint.v1.Load
+	(*KeySample)(nil),         // 68: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 69: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 70: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 71: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 72: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 73: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 74: sabot.checkpoint.v1.Failed
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
-	23, // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
-	26, // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
-	29, // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
-	30, // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
-	22, // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
-	33, // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	32, // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	21, // 7: sabot.checkpoint.v1.Manifest.exchanges:type_name -> sabot.checkpoint.v1.Exchange
-	20, // 8: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
-	15, // 9: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
-	11, // 10: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
-	12, // 11: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
-	46, // 12: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
-	6,  // 13: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
-	7,  // 14: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
-	9,  // 15: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	44, // 16: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
-	45, // 17: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
-	5,  // 18: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
-	26, // 19: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
-	23, // 20: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
-	30, // 21: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
-	3,  // 22: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
-	7,  // 23: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
-	10, // 24: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
-	13, // 25: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
-	14, // 26: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	18, // 27: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
-	18, // 28: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
-	16, // 29: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
-	17, // 30: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
-	0,  // 31: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
-	1,  // 32: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
-	19, // 33: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
-	2,  // 34: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
-	25, // 35: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
-	24, // 36: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
-	31, // 37: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
-	27, // 38: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
-	28, // 39: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
-	31, // 40: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	28, // 41: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
-	31, // 42: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	36, // 43: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	34, // 44: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	35, // 45: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	35, // 46: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	22, // 47: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	38, // 48: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	39, // 49: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	48, // 50: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	41, // 51: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	43, // 52: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	33, // 53: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	32, // 54: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	47, // 55: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	44, // 56: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	44, // 57: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	9,  // 58: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	14, // 59: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	42, // 60: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	28, // 61: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	40, // 62: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	43, // 63: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	31, // 64: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	43, // 65: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	31, // 66: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	28, // 67: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	28, // 68: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	50, // 69: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	51, // 70: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	52, // 71: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	58, // 72: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	59, // 73: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	53, // 74: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	57, // 75: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	4,  // 76: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	4,  // 77: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	54, // 78: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	55, // 79: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	56, // 80: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	48, // 81: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	22, // 82: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	63, // 83: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	64, // 84: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	37, // 85: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	72, // 86: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	62, // 87: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	61, // 88: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	53, // 89: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	57, // 90: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	65, // 91: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	69, // 92: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	70, // 93: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	68, // 94: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	66, // 95: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	67, // 96: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	71, // 97: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	98, // [98:98] is the sub-list for method output_type
-	98, // [98:98] is the sub-list for method input_type
-	98, // [98:98] is the sub-list for extension type_name
-	98, // [98:98] is the sub-list for extension extendee
-	0,  // [0:98] is the sub-list for field type_name
+	25,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
+	28,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
+	31,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
+	32,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
+	24,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
+	35,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	34,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	23,  // 7: sabot.checkpoint.v1.Manifest.exchanges:type_name -> sabot.checkpoint.v1.Exchange
+	22,  // 8: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
+	17,  // 9: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
+	13,  // 10: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
+	14,  // 11: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
+	48,  // 12: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
+	8,   // 13: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
+	9,   // 14: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
+	11,  // 15: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	46,  // 16: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
+	47,  // 17: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
+	7,   // 18: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
+	5,   // 19: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
+	6,   // 20: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
+	28,  // 21: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
+	25,  // 22: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
+	32,  // 23: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
+	3,   // 24: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
+	9,   // 25: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
+	12,  // 26: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
+	15,  // 27: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
+	16,  // 28: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	20,  // 29: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
+	20,  // 30: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
+	18,  // 31: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
+	19,  // 32: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
+	0,   // 33: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
+	1,   // 34: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
+	21,  // 35: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
+	2,   // 36: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
+	27,  // 37: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
+	26,  // 38: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
+	33,  // 39: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
+	29,  // 40: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
+	30,  // 41: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
+	33,  // 42: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
+	30,  // 43: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	33,  // 44: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	38,  // 45: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	36,  // 46: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	37,  // 47: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	37,  // 48: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	24,  // 49: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	40,  // 50: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	41,  // 51: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	50,  // 52: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	43,  // 53: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	45,  // 54: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	35,  // 55: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	34,  // 56: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	49,  // 57: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	46,  // 58: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	46,  // 59: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	11,  // 60: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	16,  // 61: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	44,  // 62: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	30,  // 63: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	42,  // 64: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	45,  // 65: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	33,  // 66: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	45,  // 67: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	33,  // 68: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	30,  // 69: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	30,  // 70: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	52,  // 71: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	53,  // 72: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	54,  // 73: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	60,  // 74: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	61,  // 75: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	55,  // 76: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	59,  // 77: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	4,   // 78: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	4,   // 79: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	56,  // 80: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	57,  // 81: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	58,  // 82: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	50,  // 83: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	24,  // 84: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	65,  // 85: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	66,  // 86: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	39,  // 87: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	74,  // 88: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	64,  // 89: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	63,  // 90: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	55,  // 91: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	59,  // 92: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	67,  // 93: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	71,  // 94: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	72,  // 95: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	70,  // 96: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	68,  // 97: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	69,  // 98: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	73,  // 99: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	100, // [100:100] is the sub-list for method output_type
+	100, // [100:100] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -7768,9 +7933,9 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 	if File_checkpoint_pb_checkpoint_proto != nil {
 		return
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[25].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[29].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[45].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[27].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[31].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[47].OneofWrappers = []any{
 		(*ToWorker_Assignment)(nil),
 		(*ToWorker_Snapshot)(nil),
 		(*ToWorker_Committed)(nil),
@@ -7779,7 +7944,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*ToWorker_Notice)(nil),
 		(*ToWorker_Released)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[56].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[58].OneofWrappers = []any{
 		(*FromWorker_Register)(nil),
 		(*FromWorker_Progress)(nil),
 		(*FromWorker_Report)(nil),
@@ -7789,14 +7954,14 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*FromWorker_Notice)(nil),
 		(*FromWorker_Consumed)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[59].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[61].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   69,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -18,7 +18,7 @@ type jobCmd struct{}
 
 // jobArgs returns the arguments for package run if a command needs the job's program, or else nil.
 func jobArgs(args []string) []string {
-	if len(args) == 0 || !slices.Contains([]string{"check", "preview", "dead-letters"}, args[0]) {
+	if len(args) == 0 || !slices.Contains([]string{"check", "preview", "dead-letters", "recover"}, args[0]) {
 		return nil
 	}
 	for i, arg := range args {
@@ -30,7 +30,7 @@ func jobArgs(args []string) []string {
 			return slices.Insert(slices.Clone(args), i, "--job-file")
 		}
 	}
-	if args[0] == "dead-letters" {
+	if args[0] == "dead-letters" || args[0] == "recover" { // these also work on the bucket alone
 		return nil
 	}
 	return args

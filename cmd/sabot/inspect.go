@@ -148,7 +148,7 @@ func (c fsckCmd) Run(ctx context.Context, w io.Writer) error {
 		if r.OK() {
 			fmt.Fprintln(w, "all present and intact")
 		} else {
-			fmt.Fprintf(w, "%d bad objects\n", len(r.Bad))
+			fmt.Fprintf(w, "%d bad objects\nRun sabot recover to find the newest intact state.\n", len(r.Bad))
 		}
 		if r.OK() && r.GarbageBytes > 0 && r.Unreferenced == 0 {
 			fmt.Fprintln(w, "Every object is in use. Compaction reclaims the obsolete data inside them.")

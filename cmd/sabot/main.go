@@ -41,6 +41,7 @@ type cli struct {
 	Stop      stopCmd      `cmd:"" help:"Stop a running job after a final checkpoint."`
 
 	Savepoint savepointCmd `cmd:"" help:"Create, list, restore and remove savepoints."`
+	Recover   recoverCmd   `cmd:"" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation."`
 	Clone     cloneCmd     `cmd:"" help:"Create a job from another job's latest checkpoint, without copying state."`
 
 	Plan        planCmd        `cmd:"" help:"Show the graph of a job file (sabot plan job.yaml) or, with --diff, which state the job would keep if it were started."`

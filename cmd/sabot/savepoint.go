@@ -79,6 +79,7 @@ func (c savepointCreateCmd) Run(ctx context.Context, w io.Writer) error {
 type savepointLsCmd struct {
 	target `embed:""`
 	JSON   bool `help:"Print JSON."`
+	Verify bool `help:"Verify the checksums of all state. By default, only the first 256 MiB are read, and the other objects need only have the right size."`
 }
 
 // pinRow is a pin in the output of savepoint ls.
@@ -90,6 +91,8 @@ type pinRow struct {
 	Created    string `json:"created"`
 	Bytes      int64  `json:"bytes"` // total size of its objects
 	Written    bool   `json:"written"`
+
+	Damaged []checkpoint.BadObject `json:"damaged,omitempty"`
 }
 
 func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
@@ -98,16 +101,33 @@ func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer bucket.Close()
-	manifest, _, err := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()}.Read(ctx)
+	store := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()}
+	head, err := store.ReadHead(ctx)
+	if err != nil {
+		return err
+	}
+	verifier := checkpoint.NewVerifier(store, savepoint.QuickCheck)
+	if c.Verify {
+		verifier = checkpoint.NewVerifier(store, checkpoint.Unlimited)
+	}
+	damaged, err := savepoint.DamagedPins(ctx, store, verifier, head)
 	if err != nil {
 		return err
 	}
 	// A nil slice would be printed as null in JSON.
 	rows := []pinRow{}
-	for _, p := range manifest.Pins {
-		r := pinRow{p.Id, checkpoint.KindName(p.Kind), p.Name, p.Epoch, checkpoint.Instant(p.CreatedUs), 0, p.Written}
+	for _, p := range head.Manifest.Pins {
+		r := pinRow{
+			ID:         p.Id,
+			Kind:       checkpoint.KindName(p.Kind),
+			Name:       p.Name,
+			Checkpoint: p.Epoch,
+			Created:    checkpoint.Instant(p.CreatedUs),
+			Written:    p.Written,
+			Damaged:    damaged[p.Id],
+		}
 		for _, o := range p.Objects {
-			r.Bytes += manifest.Objects[o].Size
+			r.Bytes += head.Manifest.Objects[o].Size
 		}
 		rows = append(rows, r)
 	}
@@ -125,10 +145,26 @@ func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
 			usable = "-"
 		case !r.Written:
 			usable = "not yet"
+		case len(r.Damaged) > 0:
+			usable = "damaged"
 		}
 		t.AppendRow(table.Row{r.ID, r.Kind, r.Name, r.Checkpoint, r.Created, r.Bytes, usable})
 	}
 	t.Render()
+	for _, p := range head.Manifest.Pins {
+		if bad := damaged[p.Id]; len(bad) > 0 {
+			fmt.Fprintf(w, "The %s is damaged: %s.\n", savepoint.Label(p), checkpoint.DescribeBad(bad))
+		}
+	}
+	if head.Lost != nil {
+		fmt.Fprintf(w, "%s %s, so this list comes from its copies.\n", head.Lost.Key, head.Lost.Reason)
+	}
+	if verifier.Skipped() {
+		fmt.Fprintln(w, "Some checksums were not verified. Add --verify to read all state.")
+	}
+	if head.Lost != nil || len(damaged) > 0 {
+		fmt.Fprintln(w, "Run sabot recover.")
+	}
 	return nil
 }
 

@@ -46,7 +46,7 @@ func (t target) find(ctx context.Context, bucket objstore.Bucket) (string, error
 	jobs, err := checkpoint.ListJobs(ctx, bucket)
 	if t.Job == "" && len(jobs) > 1 { // a job that has never started must not make the default ambiguous
 		started := slices.DeleteFunc(slices.Clone(jobs), func(job string) bool {
-			_, _, err := bucket.Stat(ctx, checkpoint.NewPaths(job).Current())
+			_, _, err := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job)}.Find(ctx)
 			return errors.Is(err, objstore.ErrNotFound)
 		})
 		if len(started) == 1 {

@@ -86,7 +86,7 @@ var volatile = []struct {
 	{regexp.MustCompile(`checksum of bytes .* is [0-9a-f]{8}, want [0-9a-f]{8}`), "checksum of bytes X is Y, want Z"},
 	{regexp.MustCompile(`(bytes"?:? +│? *)\d+`), "${1}N"},
 	{regexp.MustCompile(`\d+ bytes`), "N bytes"},
-	{regexp.MustCompile(`\d+ +│ (yes|-) +│`), "N │ ${1} │"},
+	{regexp.MustCompile(`\d+ +│ (yes|damaged|-) +│`), "N │ ${1} │"},
 	{regexp.MustCompile(`TIME +│ +`), "TIME │ "},
 	{regexp.MustCompile(`/\S*/bucket\S*`), "BUCKET"},
 	{regexp.MustCompile(` {2,}`), "  "},
@@ -177,6 +177,33 @@ func TestSavepointTranscript(t *testing.T) {
 	say("savepoint", "rm", "good", "--job", "visits")
 	say("fsck", "--job", "visits")
 	golden(t, "savepoint", all.String())
+}
+
+func TestRecoverTranscript(t *testing.T) {
+	bucket := filepath.Join(t.TempDir(), "bucket")
+	runJob(t, bucket, "visits")
+	var all strings.Builder
+	say := func(args ...string) { all.WriteString(transcript(t, append(args, "--bucket", bucket)...)) }
+	say("savepoint", "create", "good")
+	say("recover")
+	if err := os.Remove(filepath.Join(bucket, "visits", "CURRENT")); err != nil {
+		t.Fatal(err)
+	}
+	say("inspect")
+	say("savepoint", "create", "better")
+	say("savepoint", "ls")
+	say("fsck")
+	say("recover")
+	say("savepoint", "restore", "good")
+	damage(t, bucket)
+	say("savepoint", "ls")
+	say("savepoint", "restore", "good")
+	say("recover", "--yes")
+	say("inspect")
+	say("state", "ls")
+	say("fsck")
+	// The output numbers after a lost manifest depend on the time.
+	golden(t, "recover", regexp.MustCompile(`\b9\d{5}\b`).ReplaceAllString(all.String(), "9xxxxx"))
 }
 
 func TestStateTranscript(t *testing.T) {

@@ -115,6 +115,9 @@ var metadataColumns = []arrow.Field{
 	{Name: ReceivedColumn, Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}, Nullable: true},
 }
 
+// Transient implements connectors.Transient.
+func (Source) Transient() bool { return true }
+
 // Open implements connectors.Source. It starts listening, except on Lambda.
 func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, _ connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {

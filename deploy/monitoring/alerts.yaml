@@ -128,6 +128,14 @@ groups:
           description: sabot inspect lists each file with its error.
           runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#files-set-aside
 
+      - alert: SabotBucketDamaged
+        expr: max by (job_name) (sabot_damaged_objects) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Job {{ $labels.job_name }} has lost {{ $value }} objects of its state or savepoints
+          description: Restore the objects, or run sabot recover.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#damaged-bucket
+
       - alert: SabotWorkersRestart
         expr: sum by (job_name) (increase(sabot_worker_restarts_total[15m])) > 3
         labels: {severity: warning}

@@ -34,6 +34,30 @@ func WithKind(k Kind, err error) error {
 	return &kindError{k, err}
 }
 
+// damageError adds the remedy to an error about a job's own objects.
+type damageError struct{ error }
+
+func (e damageError) Error() string {
+	return e.error.Error() + "; the job's bucket is damaged: run sabot recover"
+}
+
+func (e damageError) Unwrap() error { return e.error }
+
+// Damaged returns a Corrupt error for a missing or corrupt object of a job, with the remedy. It is
+// not for damaged input, which a recovery cannot repair. If err is nil, Damaged returns nil.
+func Damaged(err error) error {
+	if err == nil || IsDamaged(err) {
+		return WithKind(Corrupt, err)
+	}
+	return WithKind(Corrupt, damageError{err})
+}
+
+// IsDamaged reports whether err's chain has a result of Damaged.
+func IsDamaged(err error) bool {
+	_, ok := errors.AsType[damageError](err)
+	return ok
+}
+
 // KindOf returns the outermost kind in err's chain, or Internal if there is none.
 func KindOf(err error) Kind {
 	if e, ok := errors.AsType[*kindError](err); ok {

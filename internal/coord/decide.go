@@ -90,7 +90,8 @@ func (m *Machine) stopTimedOut() {
 
 // mustCommit reports whether a change is waiting for the next manifest.
 func (m *Machine) mustCommit(now time.Time) bool {
-	return m.complete() || m.restartDue() || m.reassignDue(now) || m.open == nil && len(m.listings) > 0 || m.pinsDue()
+	listed := m.open == nil && len(m.listings) > 0
+	return m.complete() || m.restartDue() || m.reassignDue(now) || listed || m.pinsDue() || m.damage != nil
 }
 
 // nextManifest returns the next manifest to commit, or nil if nothing changes.
@@ -123,8 +124,9 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 		}
 	}
 	m.record(body, &c, now)
+	verified := m.recordDamage(body)
 	// Pins come last, because they capture the final list of objects.
-	if pinned := m.pin(body, &c, now); !c.applied && !c.restart && !pinned && !listed {
+	if pinned := m.pin(body, &c, now); !c.applied && !c.restart && !pinned && !listed && !verified {
 		return nil, c
 	}
 	// An open checkpoint and compactions hold back the floor: their objects must not be deleted.

@@ -35,9 +35,11 @@ type deleter struct {
 	clock    clock.Clock
 	log      *slog.Logger
 	manifest func() *pb.Manifest // returns the committed manifest
-	wake     chan struct{}       // holds a token when something is queued
-	last     chan struct{}       // closed when nothing more will be queued
-	done     chan struct{}       // closed when run has returned
+	// listed receives the inventory of each sweep, with a manifest that precedes it. It may be nil.
+	listed func(context.Context, *pb.Manifest, *checkpoint.Inventory)
+	wake   chan struct{} // holds a token when something is queued
+	last   chan struct{} // closed when nothing more will be queued
+	done   chan struct{} // closed when run has returned
 
 	mu     sync.Mutex
 	keys   []string
@@ -141,12 +143,15 @@ func (b *batch) work(ctx context.Context, list bool) (failed []string, err error
 		if err := b.leads(ctx); err != nil {
 			return b.keys, err
 		}
-		gone, err := checkpoint.Sweep(ctx, b.store.Bucket, b.manifest())
-		copies, err2 := b.store.SweepCopies(ctx, b.manifest)
-		if len(gone)+copies > 0 {
-			b.log.Info("deleted objects that earlier processes left behind", "objects", len(gone), "copies", copies)
+		before := b.manifest()
+		inventory, gone, err := b.store.Sweep(ctx, b.manifest)
+		if len(gone) > 0 {
+			b.log.Info("deleted objects that earlier processes left behind", "objects", len(gone))
 		}
-		if err := errors.Join(err, err2); err != nil {
+		if inventory != nil && b.listed != nil {
+			b.listed(ctx, before, inventory)
+		}
+		if err != nil {
 			return b.keys, err
 		}
 	}

@@ -85,17 +85,20 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 	}
 }
 
-// giveUp ends the job if discoveries have failed with connectors.Fatal for missingTimeout, and
-// reports whether it has. It keeps the time of the first such failure in since.
+// giveUp ends the job if discoveries have failed with connectors.Fatal or a damaged archive for
+// missingTimeout, and reports whether it has. It keeps the time of the first such failure in since.
 func (d *Driver) giveUp(ctx context.Context, source string, err error, since *time.Time) bool {
 	var fatal *connectors.Fatal
 	switch now := d.opt.Clock.Now(); {
-	case !errors.As(err, &fatal):
+	case !errors.As(err, &fatal) && !base.IsDamaged(err):
 		*since = time.Time{}
 	case since.IsZero():
 		*since = now
 	case now.Sub(*since) >= missingTimeout:
-		end := &End{Err: base.WithKind(base.Invalid, fmt.Errorf("source %q: %w", source, err))}
+		end := &End{Err: fmt.Errorf("source %q: %w", source, err)}
+		if !base.IsDamaged(err) {
+			end.Err = base.WithKind(base.Invalid, end.Err)
+		}
 		_ = d.Do(ctx, func(m *Machine, _ time.Time) { // fails only if the machine has ended
 			if m.end == nil {
 				m.finish(end, "the input cannot be read")

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -48,8 +50,11 @@ type Options struct {
 	Discoveries []Discovery
 	// Outage returns the current bucket error and its duration, for Status. It may be nil.
 	Outage func(now time.Time) (cause string, lasts time.Duration)
-	Clock  clock.Clock  // nil: the system clock
-	Log    *slog.Logger // may be nil
+	// Requests returns the number of requests that the process has made to the bucket. They limit how
+	// often it verifies the job's objects. If it is nil, only sweeps verify them.
+	Requests func() int64
+	Clock    clock.Clock  // nil: the system clock
+	Log      *slog.Logger // may be nil
 }
 
 func (o Options) withDefaults() Options {
@@ -74,10 +79,11 @@ type Driver struct {
 	version  objstore.Version // of CURRENT after the last commit; used by one commit at a time
 	manifest atomic.Pointer[pb.Manifest]
 	stop     chan struct{}
-	drain    atomic.Bool // drain the job before it stops
-	claimed  bool        // this process has committed its term; used by one commit at a time
-	list     bool        // the bucket must be listed for garbage after the next commit
-	sweep    func()      // lists the bucket for garbage, in the background
+	drain    atomic.Bool  // drain the job before it stops
+	claimed  bool         // this process has committed its term; used by one commit at a time
+	list     bool         // the bucket must be listed for garbage after the next commit
+	backup   *pb.Manifest // the manifest in BACKUP, if this process has written it
+	sweep    func()       // lists the bucket for garbage, in the background
 	once     sync.Once
 	arrived  chan connection
 	calls    chan func(*Machine, time.Time)
@@ -173,7 +179,10 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 	inner, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var goroutines sync.WaitGroup
+	verify := newVerifier(d.store, d.opt, d.manifest.Load)
+	goroutines.Go(func() { verify.run(inner) })
 	del := newDeleter(d.store, d.opt.Clock, d.opt.Log, d.manifest.Load)
+	del.listed = verify.check
 	goroutines.Go(func() { del.run(inner) })
 	// A process may delete only after it has committed its term. If begin has deferred that commit,
 	// the first checkpoint starts the sweep instead.
@@ -186,6 +195,7 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 		Driver:  d,
 		m:       m,
 		del:     del,
+		verify:  verify,
 		inbox:   make(chan event),
 		commits: make(chan error, 1),
 		copied:  make(chan copied),
@@ -214,11 +224,47 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 	// Drain before cancel, which aborts deletes. A finished job has no next term to sweep for it.
 	if err = l.run(ctx); err == nil {
 		del.drain(ctx)
+		verify.drain(ctx)
 	}
 	cancel()
 	// A commit in flight may still succeed, so wait for it before reading the last manifest.
 	goroutines.Wait()
+	if err == nil {
+		err = d.conclude(ctx, verify.result())
+	}
 	return d.Manifest(), err
+}
+
+// conclude makes the last writes of a term that has ended cleanly. damage is the verifier's result.
+func (d *Driver) conclude(ctx context.Context, damage *pb.Damage) error {
+	// A short run often ends before its verification does.
+	if !proto.Equal(damage, d.Manifest().Damage) {
+		body := proto.CloneOf(d.Manifest())
+		body.Nonce, body.Damage = "", damage
+		if err := d.opt.Clock.Sleep(ctx, d.store.Bucket.Limits().CASInterval); err != nil {
+			return err
+		}
+		d.list = false // the deleter has ended
+		if err := d.commit(ctx, body); err != nil {
+			return err
+		}
+	}
+	// With this, a stopped job can lose CURRENT without losing progress. An invocation saves the write.
+	if !d.opt.Invocation && d.backup != d.Manifest() {
+		ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+		defer cancel()
+		d.writeBackup(ctx, d.Manifest())
+	}
+	return nil
+}
+
+// writeBackup copies a committed manifest to BACKUP. The job can continue without it.
+func (d *Driver) writeBackup(ctx context.Context, manifest *pb.Manifest) {
+	if err := d.store.WriteBackup(ctx, manifest); err != nil {
+		d.opt.Log.Warn("could not back up the manifest", "error", err)
+		return
+	}
+	d.backup = manifest
 }
 
 // begin makes the first commit and returns a machine that continues from it.
@@ -282,6 +328,10 @@ func (d *Driver) commit(ctx context.Context, body *pb.Manifest) error {
 	if err != nil {
 		return err
 	}
+	// Workers learn of the commit only afterwards, so a run has a backup before it publishes anything.
+	if !d.claimed && (d.list || !d.opt.Invocation) {
+		d.writeBackup(ctx, body)
+	}
 	d.version, d.claimed = v, true
 	d.manifest.Store(body)
 	if d.sweep != nil {
@@ -311,6 +361,7 @@ type loop struct {
 	*Driver
 	m       *Machine
 	del     *deleter
+	verify  *verifier
 	inbox   chan event
 	commits chan error // results of commits
 	copied  chan copied
@@ -377,6 +428,8 @@ func (l *loop) run(ctx context.Context) error {
 			}
 		case c := <-l.copied:
 			l.m.CopyDone(c.pin, c.err, l.opt.Clock.Now())
+		case <-l.verify.changed:
+			l.m.Verified(l.verify.result(), l.opt.Clock.Now())
 		case x := <-l.found:
 			l.m.Discovered(x, l.opt.Clock.Now())
 		case <-due:

@@ -224,7 +224,7 @@ func testRequests(t *testing.T) {
 	b := &recording{Bucket: mem.New()}
 	h := begin(t, b, firstManifest(), objstore.Absent)
 	h.recv()
-	wantRequests(t, "first start", b, "PUT-IF job/CURRENT")
+	wantRequests(t, "first start", b, "PUT job/BACKUP", "PUT-IF job/CURRENT")
 	h.progress(5, false)
 	h.snapshot(5, false, false)
 	h.committed()
@@ -252,8 +252,8 @@ func testRequests(t *testing.T) {
 	h.wait()
 	wantRequests(
 		t, "removal of the savepoint, snapshot that drops a pack, and stop", b,
-		"DELETE job/copies/0000000000000001-0000000000000001-s1", "DELETE "+pack1, "DELETE "+pack2, "PUT "+pack2,
-		"PUT-IF job/CURRENT", "PUT-IF job/CURRENT")
+		"DELETE job/copies/0000000000000001-0000000000000001-s1", "DELETE "+pack1, "DELETE "+pack2, "PUT job/BACKUP",
+		"PUT "+pack2, "PUT-IF job/CURRENT", "PUT-IF job/CURRENT")
 
 	store := checkpoint.Store{Bucket: b, Paths: h.paths, Clock: clock.Real()}
 	manifest, v, err := store.Read(context.Background())
@@ -269,7 +269,7 @@ func testRequests(t *testing.T) {
 	}
 	h.wait()
 	wantRequests(
-		t, "resume and end", b, "GET job/CURRENT", "LIST job/copies/", "LIST job/packs/",
+		t, "resume and end", b, "GET job/CURRENT", "LIST job/", "PUT job/BACKUP", "PUT job/BACKUP",
 		"PUT job/packs/0000000000000002-0000000000000003", "PUT-IF job/CURRENT", "PUT-IF job/CURRENT")
 	if h.last.FinishedUs == 0 || h.last.Term != 2 || h.last.Epoch != 3 {
 		t.Errorf("last manifest %v", h.last)

@@ -79,7 +79,8 @@ type Machine struct {
 	garbage   map[string]bool // unreferenced objects that are not yet collectable
 	pins      pinning
 	incidents incidents
-	congested []string // sinks whose sources are paused, as last logged
+	congested []string      // sinks whose sources are paused, as last logged
+	damage    *damageChange // for the next manifest; nil: none
 	commit    *commitInFlight
 
 	stopping   bool

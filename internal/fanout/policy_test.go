@@ -77,7 +77,8 @@ func TestLargeMessagesPassThroughTheBucket(t *testing.T) {
 			t.Errorf("%d bytes have not arrived: %v", size, err)
 		}
 	}
-	deleted, err := checkpoint.Sweep(t.Context(), store.Bucket, &pb.Manifest{Job: "job", Term: 1, Generation: 2})
+	next := &pb.Manifest{Job: "job", Term: 1, Generation: 2}
+	_, deleted, err := store.Sweep(t.Context(), func() *pb.Manifest { return next })
 	if len(deleted) != 1 {
 		t.Errorf("the next generation deletes %v, %v, want one object", deleted, err)
 	}

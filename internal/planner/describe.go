@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
@@ -100,6 +101,12 @@ func (g *Graph) Described() (out []*pb.Described) {
 				Key:       st.keys(),
 				Keeps:     operators.Retention(&n.Node),
 				Publishes: n.Spec.Publishes(),
+				Transient: connectors.IsTransient(n.Spec.Impl),
+			}
+			_, d.FollowsLog = n.Spec.Impl.(connectors.CaptureSource)
+			_, d.Rewinds = n.Spec.Impl.(connectors.Rewinder)
+			if sink, ok := n.Spec.Impl.(connectors.UpsertSink); ok {
+				d.Keyed = len(sink.UpsertKey()) > 0
 			}
 			if n.Out.Columns != nil {
 				d.Columns = n.Out.String()

@@ -285,11 +285,8 @@ func (j *job) final() {
 	read := j.covered(j.current)
 	j.complete(read)
 	a.outputs(read)
-	if _, err := checkpoint.Sweep(context.Background(), faultyBucket{j.bucket, j}, j.current); err != nil {
-		j.fail("sweep: %v", err)
-	}
 	s := checkpoint.Store{Bucket: faultyBucket{j.bucket, j}, Paths: j.paths}
-	if _, err := s.SweepCopies(context.Background(), func() *pb.Manifest { return j.current }); err != nil {
+	if _, _, err := s.Sweep(context.Background(), func() *pb.Manifest { return j.current }); err != nil {
 		j.fail("sweep: %v", err)
 	}
 	left := slices.DeleteFunc(j.orphans(), func(k string) bool {

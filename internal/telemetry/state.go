@@ -233,6 +233,8 @@ func (g scrape) manifest(manifest *pb.Manifest) {
 		float64(sum.RowsLost))
 	g.emit(gauge, "files_set_aside", "Input files that are skipped as unreadable.",
 		float64(checkpoint.FilesSetAside(manifest)))
+	g.emit(gauge, "damaged_objects", "Objects of the job or its savepoints that are missing or truncated.",
+		float64(manifest.Damage.GetObjects()))
 	g.emit(gauge, "epoch", "Number of the last committed checkpoint.", float64(manifest.Epoch))
 	g.emit(gauge, "term", "Term of the coordinator.", float64(manifest.Term))
 	g.emit(gauge, "commit_age_seconds", "Time since the last commit.",

@@ -65,6 +65,7 @@ func TestNamesStay(t *testing.T) {
 		"sabot_exchange_unread_bytes" + j, "sabot_outputs_waiting" + j, "sabot_references" + j,
 		"sabot_rows_late_total" + j, "sabot_rows_lost_total" + j, "sabot_rows_read_total" + j, "sabot_state_bytes" + j,
 		"sabot_failed" + j, "sabot_failing_rows" + j, "sabot_files_set_aside" + j, "sabot_stalled_seconds" + j,
+		"sabot_damaged_objects" + j,
 		"sabot_storage_trouble_seconds" + j, "sabot_stuck" + j, "sabot_term" + j,
 		"sabot_watermark_delay_seconds" + j, "sabot_worker_restarts_total" + j, "sabot_worker_retries_total" + j,
 		"sabot_worker_rows_total" + j, "sabot_worker_unsent_bytes" + j, "sabot_worker_watermark_delay_seconds" + j,

@@ -110,7 +110,7 @@ func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 func (c *compactor) failed(ctx context.Context, t *pb.CompactionTask, err error) {
 	c.storage.forget(err, compaction.Inputs(t))
 	if gone, ok := errors.AsType[*missingError](err); ok {
-		err = c.storage.checkMissing(ctx, c.manifest(), gone, base.WithKind(base.Corrupt, err))
+		err = c.storage.checkMissing(ctx, c.manifest(), gone, base.Damaged(err))
 		if k := base.KindOf(err); k == base.Retry || k == base.Fenced {
 			return
 		}

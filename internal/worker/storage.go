@@ -63,7 +63,7 @@ func (s *storage) putPieces(ctx context.Context, key string, body objstore.Piece
 // GetRange reads part of a committed object.
 func (s *storage) GetRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
 	b, err := s.bucket.GetRange(ctx, key, off, n)
-	return b, readFailed(key, off, err)
+	return b, readFailed(key, off, checkpoint.ExplainShortRead(ctx, s.bucket, key, off+n, err))
 }
 
 // section reads a section and verifies its checksum.
@@ -72,12 +72,12 @@ func (s *storage) section(ctx context.Context, manifest *pb.Manifest, x *pb.Sect
 	b, err := s.GetRange(ctx, key, x.Offset, x.Length)
 	if err != nil {
 		if _, ok := errors.AsType[*missingError](err); ok {
-			err = base.WithKind(base.Corrupt, err)
+			err = base.Damaged(err)
 		}
 		return nil, fmt.Errorf("output section: %w", err)
 	}
 	if got := pack.Checksum(b); got != x.Crc {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf(
+		return nil, base.Damaged(fmt.Errorf(
 			"read output section of %s at %d: checksum %08x, want %08x", key, x.Offset, got, x.Crc))
 	}
 	return b, nil
@@ -86,7 +86,7 @@ func (s *storage) section(ctx context.Context, manifest *pb.Manifest, x *pb.Sect
 // State returns a reader of keyed state.
 func (s *storage) State(ctx context.Context) objstate.Fetch {
 	if s.fetcher != nil {
-		return viaFetcher(ctx, s.fetcher.Fetch)
+		return s.viaFetcher(ctx, s.fetcher.Fetch)
 	}
 	return s.direct(ctx)
 }
@@ -94,7 +94,7 @@ func (s *storage) State(ctx context.Context) objstate.Fetch {
 // scan returns a reader for state that will not be read again and need not be cached.
 func (s *storage) scan(ctx context.Context) objstate.Fetch {
 	if s.fetcher != nil {
-		return viaFetcher(ctx, s.fetcher.Scan)
+		return s.viaFetcher(ctx, s.fetcher.Scan)
 	}
 	return s.direct(ctx)
 }
@@ -112,17 +112,27 @@ func (s *storage) Opener(ctx context.Context) func(object string) (objstore.Obje
 }
 
 // viaFetcher adapts a method of the fetcher to objstate.
-func viaFetcher(ctx context.Context, read func(context.Context, []fetch.Range) ([][]byte, error)) objstate.Fetch {
+func (s *storage) viaFetcher(ctx context.Context,
+	read func(context.Context, []fetch.Range) ([][]byte, error)) objstate.Fetch {
 	return func(spans []objstate.Span) ([][]byte, error) {
 		ranges := make([]fetch.Range, len(spans))
-		for i, s := range spans {
-			ranges[i] = fetch.Range{Object: s.Object, Off: s.Off, N: s.N, Size: s.Size}
+		for i, x := range spans {
+			ranges[i] = fetch.Range{Object: x.Object, Off: x.Off, N: x.N, Size: x.Size}
 		}
 		b, err := read(ctx, ranges)
-		if failed, ok := errors.AsType[*fetch.Error](err); ok {
-			return nil, readFailed(failed.Object, failed.Off, failed.Err)
+		failed, ok := errors.AsType[*fetch.Error](err)
+		if !ok {
+			return b, err
 		}
-		return b, err
+		// The fetcher may read beyond the spans, up to the size of their object.
+		size := int64(0)
+		for _, x := range spans {
+			if x.Object == failed.Object {
+				size = max(size, x.Size, x.Off+x.N)
+			}
+		}
+		err = checkpoint.ExplainShortRead(ctx, s.bucket, failed.Object, size, failed.Err)
+		return nil, readFailed(failed.Object, failed.Off, err)
 	}
 }
 

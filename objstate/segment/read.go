@@ -55,7 +55,7 @@ type region struct {
 func TailBytes(size int64) int64 { return min(size, 64<<10+size/24) }
 
 func corrupt(format string, args ...any) error {
-	return base.WithKind(base.Corrupt, fmt.Errorf("segment: "+format, args...))
+	return base.Damaged(fmt.Errorf("segment: "+format, args...))
 }
 
 // guard converts a panic of the flatbuffers runtime, caused by malformed bytes, into an error.

@@ -101,6 +101,9 @@ type call struct {
 
 func (b *bucket) begin(op Op, key string) call {
 	c := call{b: b, op: op, key: key, began: b.clock.Now()}
+	if b.watch != nil {
+		b.watch.calls.Add(1)
+	}
 	if b.watch != nil && op != List { // the duration of a listing depends on its reader
 		c.watched = b.watch.begin(op, key, c.began)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,6 +21,8 @@ const (
 // Watch detects hanging calls and repeatedly failing operations. The zero value is ready to use,
 // and is safe for concurrent use.
 type Watch struct {
+	calls atomic.Int64
+
 	mu       sync.Mutex
 	inFlight map[*pendingCall]bool
 	failing  map[Op]failing
@@ -96,3 +99,6 @@ func (w *Watch) Outage(now time.Time) (what string, lasts time.Duration) {
 	}
 	return what, lasts
 }
+
+// Calls returns the number of calls that have begun.
+func (w *Watch) Calls() int64 { return w.calls.Load() }

@@ -44,7 +44,7 @@ func Open(ctx context.Context, url, job string, write bool, schemes []objstore.S
 }
 
 func read(ctx context.Context, b objstore.Bucket, job string) (*pb.Manifest, error) {
-	manifest, _, err := checkpoint.Store{Bucket: b, Paths: checkpoint.NewPaths(job)}.Read(ctx)
+	manifest, _, err := checkpoint.Store{Bucket: b, Paths: checkpoint.NewPaths(job)}.Find(ctx)
 	return manifest, err
 }
 

@@ -47,7 +47,7 @@ type Incident struct {
 // Manifest returns the committed manifest. If the job has only ever failed to start, it returns a
 // placeholder with term 0.
 func (l Log) Manifest(ctx context.Context) (*pb.Manifest, error) {
-	manifest, _, err := l.Store.Read(ctx)
+	manifest, _, err := l.Store.Find(ctx)
 	if errors.Is(err, objstore.ErrNotFound) {
 		if list, _, _ := l.read(ctx); len(list) > 0 {
 			at := list[0].FirstUs
@@ -109,6 +109,9 @@ func assess(manifest *pb.Manifest, all []*pb.Incident, failure *pb.Incident, now
 		if x.LastUs >= recent && degrades(x, manifest) {
 			r.Problems = append(r.Problems, d.Summary+". "+d.Remedy)
 		}
+	}
+	if manifest.Damage != nil {
+		r.Problems = append(r.Problems, checkpoint.DamageWarning(manifest))
 	}
 	for _, o := range manifest.Operators {
 		if n, cause := checkpoint.Failing(o); n > 0 {

@@ -5,6 +5,8 @@
 //	Live                    the Keeper of a running job: it asks the coordinator
 //	Offline                 the Keeper of a stopped job: it leads the job for a moment
 //	Offline.Restore         lets a stopped job resume from a pin
+//	Offline.Diagnose        finds damage, and the newest state without any
+//	Offline.Recover         lets a stopped job resume from that state
 //
 // A pin is committed before anything relies on the objects that it keeps: before the copy of a
 // savepoint's manifest is written, and before a clone's manifest is committed. Otherwise garbage

@@ -33,10 +33,22 @@ type term struct {
 	version  objstore.Version
 }
 
-// lead calls f while this process leads the job.
+// lead calls f while this process leads the job. It fails if CURRENT is damaged.
 func (o Offline) lead(ctx context.Context, f func(t *term) error) error {
+	return o.lock(ctx, func(s checkpoint.Store) error {
+		manifest, version, err := s.Find(ctx)
+		if err != nil {
+			return err
+		}
+		return f(&term{s, manifest, version})
+	})
+}
+
+// lock calls f while this process holds the job's lock or lease.
+func (o Offline) lock(ctx context.Context, f func(checkpoint.Store) error) error {
 	s := store(o.Bucket, o.Job, o.Clock)
-	if _, _, err := s.Read(ctx); err != nil { // do not create a lock for a job that does not exist
+	// Do not create a lock for a job that does not exist.
+	if _, _, err := s.Find(ctx); err != nil && base.KindOf(err) != base.Corrupt {
 		return err
 	}
 	if !o.Bucket.Limits().Private {
@@ -55,11 +67,7 @@ func (o Offline) lead(ctx context.Context, f func(t *term) error) error {
 		}
 		defer func() { _ = leader.Release() }() // the lease expires anyway
 	}
-	manifest, version, err := s.Read(ctx)
-	if err != nil {
-		return err
-	}
-	return f(&term{s, manifest, version})
+	return f(s)
 }
 
 // commit replaces the term's manifest with body, and deletes the objects that become garbage.
@@ -70,6 +78,9 @@ func (t *term) commit(ctx context.Context, body *pb.Manifest) error {
 	}
 	old := t.manifest
 	t.manifest, t.version = body, v
+	if err := t.WriteBackup(ctx, body); err != nil {
+		return fmt.Errorf("the change is committed, but its backup failed; the job's next start writes it: %w", err)
+	}
 	for _, k := range checkpoint.Collectable(body, checkpoint.Garbage(old, body)) {
 		if err := t.Bucket.Delete(ctx, k); err != nil {
 			return fmt.Errorf("the change is committed, but deleting %s failed; the job's next start deletes it: %w",
@@ -130,21 +141,27 @@ func (o Offline) Clone(ctx context.Context, of, id, job string) error {
 }
 
 // Restore lets the job resume from a pin, given a savepoint's name or any pin's id. It returns the
-// new manifest and the outputs that the job will publish again.
+// new manifest and the outputs that the job will publish again. It refuses a damaged pin, but works
+// without an intact CURRENT.
 func (o Offline) Restore(ctx context.Context, nameOrID string) (manifest *pb.Manifest, rep checkpoint.Repeated,
 	err error) {
-	err = o.lead(ctx, func(t *term) error {
-		pin, err := checkpoint.FindPin(t.manifest, nameOrID)
+	err = o.lock(ctx, func(s checkpoint.Store) error {
+		head, err := s.ReadHead(ctx)
 		if err != nil {
 			return err
 		}
-		copied, err := readPinned(ctx, t.Store, pin)
+		pin, err := checkpoint.FindPin(head.Manifest, nameOrID)
 		if err != nil {
 			return err
 		}
-		if manifest, rep, err = checkpoint.Restored(t.manifest, copied, pin); err != nil {
+		copied, err := readPinned(ctx, checkpoint.NewVerifier(s, checkpoint.Unlimited), pin)
+		if err != nil {
+			return err
+		}
+		if manifest, rep, err = checkpoint.Restored(head.Manifest, copied, pin); err != nil {
 			return fmt.Errorf("restore %s: %w", nameOrID, err)
 		}
+		t := &term{s, head.Manifest, head.Version}
 		return t.commit(ctx, manifest)
 	})
 	return manifest, rep, err

@@ -1,6 +1,7 @@
 package savepoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,13 +25,17 @@ type PinEditor interface {
 	Clone(ctx context.Context, of, id, job string) error
 }
 
+// QuickCheck is the budget of a checkpoint.Verifier for commands that must not read all of a large
+// state.
+const QuickCheck = 256 << 20
+
 // cloneTime is the time after which a clone without a manifest counts as abandoned.
 const cloneTime = time.Hour
 
 // Remove removes a savepoint, a retained checkpoint or a clone's pin, given its name or id. It
 // refuses to remove the pin of a clone that still uses objects of the job.
 func Remove(ctx context.Context, k PinEditor, s checkpoint.Store, nameOrID string) (*pb.Pin, error) {
-	manifest, _, err := s.Read(ctx)
+	manifest, _, err := s.Find(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +53,7 @@ func Remove(ctx context.Context, k PinEditor, s checkpoint.Store, nameOrID strin
 
 // checkCloneDetached returns an error if a clone may still need its pin.
 func checkCloneDetached(ctx context.Context, s checkpoint.Store, pin *pb.Pin) error {
-	clone, _, err := checkpoint.Store{Bucket: s.Bucket, Paths: checkpoint.NewPaths(pin.Name), Clock: s.Clock}.Read(ctx)
+	clone, _, err := checkpoint.Store{Bucket: s.Bucket, Paths: checkpoint.NewPaths(pin.Name), Clock: s.Clock}.Find(ctx)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		if age := s.Clock.Now().Sub(time.UnixMicro(pin.CreatedUs)); age < cloneTime {
@@ -81,7 +86,7 @@ func Clone(ctx context.Context, k PinEditor, s checkpoint.Store, nameOrID, job s
 	if err := checkpoint.CheckName(job); err != nil {
 		return nil, err
 	}
-	manifest, _, err := s.Read(ctx)
+	manifest, _, err := s.Find(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -89,12 +94,12 @@ func Clone(ctx context.Context, k PinEditor, s checkpoint.Store, nameOrID, job s
 	if err != nil {
 		return nil, err
 	}
-	copied, err := readPinned(ctx, s, pin)
+	copied, err := readPinned(ctx, checkpoint.NewVerifier(s, QuickCheck), pin)
 	if err != nil {
 		return nil, err
 	}
 	to := checkpoint.Store{Bucket: s.Bucket, Paths: checkpoint.NewPaths(job), Clock: s.Clock}
-	if _, _, err := to.Read(ctx); err == nil {
+	if _, _, err := to.Find(ctx); err == nil {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("job %s already exists; choose another name", job))
 	} else if !errors.Is(err, objstore.ErrNotFound) {
 		return nil, err
@@ -111,12 +116,12 @@ func Clone(ctx context.Context, k PinEditor, s checkpoint.Store, nameOrID, job s
 	if _, err := to.Commit(ctx, body, objstore.Absent); err != nil {
 		return nil, err
 	}
-	return body, nil
+	return body, to.WriteBackup(ctx, body)
 }
 
 // readPinned returns the manifest that a pin has kept. It returns an error if the pin is a clone's,
-// or if its copy has not been written yet.
-func readPinned(ctx context.Context, s checkpoint.Store, pin *pb.Pin) (*pb.Manifest, error) {
+// if its copy has not been written yet, or if it is damaged.
+func readPinned(ctx context.Context, verifier *checkpoint.Verifier, pin *pb.Pin) (*pb.Manifest, error) {
 	switch {
 	case pin.Kind == pb.PinKind_CLONE:
 		return nil, base.WithKind(base.Invalid,
@@ -126,7 +131,16 @@ func readPinned(ctx context.Context, s checkpoint.Store, pin *pb.Pin) (*pb.Manif
 		return nil, base.WithKind(base.Retry,
 			fmt.Errorf("%s %s is still being written; try again", checkpoint.KindName(pin.Kind), pin.Id))
 	}
-	return s.ReadCopy(ctx, pin)
+	copied, bad, err := verifier.CheckPin(ctx, pin)
+	if len(bad) > 0 && err == nil {
+		err = base.Damaged(fmt.Errorf("%s cannot be restored: %s", Label(pin), checkpoint.DescribeBad(bad)))
+	}
+	return copied, err
+}
+
+// Label names a pin in messages.
+func Label(pin *pb.Pin) string {
+	return checkpoint.KindName(pin.Kind) + " " + cmp.Or(pin.Name, pin.Id)
 }
 
 // store returns the store of a job.

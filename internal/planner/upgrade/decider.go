@@ -70,6 +70,9 @@ type Job struct {
 	Nodes      map[string]*operator.Node // the bound nodes, by name
 	Described  []*pb.Described           // the columns of each node
 	Resnapshot []string                  // captured tables that the user wants read again
+	// Damaged is set if state cannot be read. The results of the tables in Resnapshot are then rebuilt
+	// instead of corrected.
+	Damaged bool
 	// Lossy holds the reason for each operator whose stored values have failed to convert.
 	Lossy map[string]string
 }

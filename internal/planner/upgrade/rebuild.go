@@ -18,8 +18,10 @@ import (
 // is combined with.
 func (d *decider) planRebuild() {
 	d.rebuilt = map[string]bool{}
-	for _, name := range d.now.Resnapshot { // change events have no snapshot, and can only be read again
-		if n := d.now.Plan.Node(name); n != nil && mirrors(n) && n.Source.Capture.Events {
+	// Change events have no snapshot, and can only be read again. A snapshot needs intact state, with
+	// which it is compared.
+	for _, name := range d.now.Resnapshot {
+		if n := d.now.Plan.Node(name); n != nil && mirrors(n) && (n.Source.Capture.Events || d.now.Damaged) {
 			d.rebuilt[name] = true
 		}
 	}

@@ -25,13 +25,15 @@ type Health struct {
 	DeadLetters, LateRows int64 // new since the last report
 	FilesSetAside         int   // current
 	FailingRows           int64 // current
+	DamagedObjects        int64 // current
 	Failed                bool
 	Stalled               time.Duration            // age of uncommitted work
 	SlowSinks             map[string]time.Duration // the delay of each slow sink
 }
 
-// Metrics returns a data point for each field. FailingRows has none while it is zero, because a metric
-// is billed only for the hours in which it has any.
+// Metrics returns a data point for each field. FailingRows and DamagedObjects have none while they are
+// zero, because a metric is billed only for the hours in which it has any. Damage raises the alarm of
+// Failed.
 func (h Health) Metrics() []Metric {
 	var slowest time.Duration
 	for _, delay := range h.SlowSinks {
@@ -43,10 +45,13 @@ func (h Health) Metrics() []Metric {
 		{"FilesSetAside", "Count", float64(h.FilesSetAside)},
 		{"StalledSeconds", "Seconds", h.Stalled.Seconds()},
 		sinkDelay(slowest),
-		Failed(h.Failed),
+		Failed(h.Failed || h.DamagedObjects > 0),
 	}
 	if h.FailingRows > 0 {
 		metrics = append(metrics, Metric{"FailingRows", "Count", float64(h.FailingRows)})
+	}
+	if h.DamagedObjects > 0 {
+		metrics = append(metrics, Metric{"DamagedObjects", "Count", float64(h.DamagedObjects)})
 	}
 	return metrics
 }

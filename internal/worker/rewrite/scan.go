@@ -52,7 +52,7 @@ func (w *Rewriter) scan(ctx context.Context, manifest *pb.Manifest, table string
 			}
 			key := manifest.Objects[r.Object].Key
 			s, err := segment.Open(func(off, n int64) ([]byte, error) {
-				return w.store.Bucket.GetRange(ctx, key, r.Offset+off, n)
+				return checkpoint.ReadRange(ctx, w.store.Bucket, key, r.Offset+off, n)
 			}, r.Length, cmp.Or(r.Tail, segment.TailBytes(r.Length)))
 			if err != nil {
 				return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, key, err)
