@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
 // sizes are the values of Env.MaxRows with which a source is read.
@@ -90,6 +91,10 @@ func checkDescription(t *testing.T, open func() connectors.Source, schema *arrow
 	}
 	if d := cmp.Diff(splits, splitsAgain); d != "" {
 		t.Errorf("Describe, again: splits (-want +got):\n%s", d)
+	}
+	// Otherwise check and plan --diff would take an unchanged source for a changed one.
+	if _, dry, err := open().Describe(dryrun.With(t.Context(), nil), env(0)); err != nil || !cmp.Equal(splits, dry) {
+		t.Errorf("Describe in a dry run: splits (-want +got):\n%s%v", cmp.Diff(splits, dry), err)
 	}
 	resumed := env(0)
 	resumed.Known = &connectors.Known{Schema: schema, Splits: splits}

@@ -104,9 +104,6 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	if dryrun.Checking(ctx) {
 		s.checkListener(ctx, env.Known != nil)
 	}
-	if dryrun.Active(ctx) { // a request could not be committed, so there is nothing to read
-		return schema, nil, err
-	}
 	return schema, []connectors.Split{{ID: "inbox"}}, err
 }
 

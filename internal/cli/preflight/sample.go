@@ -63,6 +63,9 @@ func (in Input) Read(ctx context.Context, env connectors.Env, columns *arrow.Sch
 		env.Columns = append(env.Columns, f.Name)
 	}
 	todo, wall := in.Splits, clock.Real()
+	if connectors.IsTransient(in.Source) { // the job would never get the rows of the sample
+		todo = nil
+	}
 	for began := wall.Now(); s.Records < limit && s.bytes < maxSampleBytes; {
 		if wall.Now().Sub(began) > wait {
 			return s, outageOf(open)
