@@ -2,13 +2,13 @@ package jobfile
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 )
@@ -120,8 +120,10 @@ func (r *reader) substitute(doc *yaml.Node, top []entry, given map[string]string
 			n.Value = reference.ReplaceAllStringFunc(n.Value, func(ref string) string {
 				name := ref[2 : len(ref)-1]
 				v, ok := values[name]
-				if !ok {
-					v, ok = os.LookupEnv(name)
+				if ok {
+					secret.NoteParameter(name, v)
+				} else {
+					v, ok = secret.LookupEnv(name)
 				}
 				if !ok {
 					r.problem(n, "parameter %q is not defined; add it to params, or set the environment variable", name)

@@ -99,7 +99,7 @@ func (f *function) prepare() error {
 	if f.opt.Lanes == 0 && megabytes > 0 { // the visible CPU count exceeds the function's quota
 		f.opt.Lanes = (megabytes + megabytesPerCPU - 1) / megabytesPerCPU
 	}
-	notices := slog.New(slog.NewJSONHandler(os.Stderr, nil))
+	notices := slog.New(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{ReplaceAttr: secret.RedactAttr}))
 	f.opt.Notice = func(text string) { notices.Info(text) }
 	return nil
 }

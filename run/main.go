@@ -16,6 +16,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/internal/cli/preflight"
@@ -198,7 +199,7 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 	opt.NewTracer = o.tracer
 	switch name, _, _ := strings.Cut(parsed.Command(), " "); name {
 	case "check":
-		return executeCheck(ctx, cl.Check, opt, stdout, job)
+		return executeCheck(ctx, cl.Check, opt, secret.Writer(stdout), job)
 	case "preview":
 		return exitCode(stderr, executePreview(ctx, cl.Preview, opt, stdout, job))
 	case "dead-letters":
@@ -208,7 +209,7 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 	case "coordinator":
 		return executeCoordinator(ctx, cl.Coordinator, opt, stdout, stderr, job)
 	case "plan":
-		return executePlan(ctx, cl.Plan, opt, stdout, stderr, job)
+		return executePlan(ctx, cl.Plan, opt, secret.Writer(stdout), secret.Writer(stderr), job)
 	case "worker":
 		return executeWorker(ctx, cl.Worker, opt, stdout, stderr, job)
 	}
@@ -257,7 +258,7 @@ func (o mainOptions[P]) execute(ctx context.Context, params P, opt Options, stdo
 	}
 	if o.afterEnd != nil {
 		if err := o.afterEnd(ctx, params, stdout); err != nil {
-			fmt.Fprintln(stderr, "error:", err)
+			fmt.Fprintln(secret.Writer(stderr), "error:", err)
 			return exitFailed
 		}
 	}
@@ -304,7 +305,7 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 		FailOnBadRecord:   f.OnBadRecord == "fail",
 		MaxBad:            float64(f.MaxBad),
 		Log:               logger(stderr, f.LogLevel, f.LogFormat),
-		Notice:            func(text string) { fmt.Fprintln(stdout, text) },
+		Notice:            func(text string) { fmt.Fprintln(secret.Writer(stdout), text) },
 		HTTP:              f.HTTP,
 		HTTPToken:         f.HTTPTokenFile,
 		Pprof:             f.Pprof,
@@ -316,6 +317,7 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 // printResult reports how a run ended and returns the exit code. An unfinished job prints onSignal
 // after a signal, and onStop after any other clean stop.
 func printResult(stdout, stderr io.Writer, res Result, err error, onSignal, onStop string) int {
+	stdout = secret.Writer(stdout)
 	sig, signaled := errors.AsType[signalError](err)
 	if err == nil || signaled { // after an error, --drain may be refused too
 		for _, w := range res.Waiting {
@@ -348,7 +350,7 @@ func exitCode(stderr io.Writer, err error) int {
 
 // failed prints an error and returns its exit code.
 func failed(stderr io.Writer, err error) int {
-	fmt.Fprintln(stderr, "error:", err)
+	fmt.Fprintln(secret.Writer(stderr), "error:", err)
 	if sabot.KindOf(err) == sabot.Invalid {
 		return exitUsage
 	}
@@ -356,7 +358,7 @@ func failed(stderr io.Writer, err error) int {
 }
 
 func logger(w io.Writer, level slog.Level, format string) *slog.Logger {
-	o := &slog.HandlerOptions{Level: level}
+	o := &slog.HandlerOptions{Level: level, ReplaceAttr: secret.RedactAttr}
 	if format == "json" {
 		return slog.New(slog.NewJSONHandler(w, o))
 	}

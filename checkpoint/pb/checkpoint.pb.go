@@ -1205,6 +1205,7 @@ type Described struct {
 	Keyed         bool   `protobuf:"varint,252,opt,name=keyed,proto3" json:"keyed,omitempty"`                             // the sink replaces rows by key
 	Rewinds       bool   `protobuf:"varint,253,opt,name=rewinds,proto3" json:"rewinds,omitempty"`                         // the sink can withdraw rows that it has appended
 	Owner         string `protobuf:"bytes,180,opt,name=owner,proto3" json:"owner,omitempty"`                              // the user's operator of which the node is a step; empty: the node itself
+	Location      string `protobuf:"bytes,220,opt,name=location,proto3" json:"location,omitempty"`                        // the identity of a source or sink, with ${NAME} in place of each secret
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1312,6 +1313,13 @@ func (x *Described) GetRewinds() bool {
 func (x *Described) GetOwner() string {
 	if x != nil {
 		return x.Owner
+	}
+	return ""
+}
+
+func (x *Described) GetLocation() string {
+	if x != nil {
+		return x.Location
 	}
 	return ""
 }
@@ -7167,7 +7175,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05cells\x18\x01 \x03(\tR\x05cells\x12\x1e\n" +
 	"\n" +
 	"retraction\x18\x02 \x01(\bR\n" +
-	"retraction\"\x9f\x02\n" +
+	"retraction\"\xbc\x02\n" +
 	"\tDescribed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05stage\x18\x02 \x01(\rR\x05stage\x12\x18\n" +
@@ -7180,7 +7188,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"followsLog\x12\x15\n" +
 	"\x05keyed\x18\xfc\x01 \x01(\bR\x05keyed\x12\x19\n" +
 	"\arewinds\x18\xfd\x01 \x01(\bR\arewinds\x12\x15\n" +
-	"\x05owner\x18\xb4\x01 \x01(\tR\x05owner\"Y\n" +
+	"\x05owner\x18\xb4\x01 \x01(\tR\x05owner\x12\x1b\n" +
+	"\blocation\x18\xdc\x01 \x01(\tR\blocation\"Y\n" +
 	"\aHistory\x12\x17\n" +
 	"\astep_us\x18\x01 \x01(\x03R\x06stepUs\x125\n" +
 	"\asamples\x18\x02 \x03(\v2\x1b.sabot.checkpoint.v1.SampleR\asamples\"\x81\x04\n" +

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -33,7 +34,7 @@ func (l *loop) confirm(ctx context.Context, r *Ready) {
 	r.End = &End{Err: err}
 	for _, m := range r.Messages {
 		if stop := m.Body.GetStop(); stop != nil { // workers look for the new coordinator
-			stop.Reason, stop.Reconnect, stop.Failed = err.Error(), true, false
+			stop.Reason, stop.Reconnect, stop.Failed = secret.Redact(err.Error()), true, false
 		}
 	}
 }

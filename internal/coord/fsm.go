@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 // Settings configures a Machine. See Options for the defaults.
@@ -355,7 +356,7 @@ func (m *Machine) finish(e *End, why string) {
 	reconnect := e.Err != nil && (kind == base.Fenced || kind == base.Retry)
 	failed := e.Err != nil && !reconnect
 	if failed {
-		why += ": " + e.Err.Error()
+		why += ": " + secret.Redact(e.Err.Error())
 	}
 	for _, w := range m.members {
 		m.sendStop(w, &pb.Stop{Reason: why, Reconnect: reconnect, Failed: failed})

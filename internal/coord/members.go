@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 // WorkerID identifies a connection of a worker. A worker that reconnects has a new one.
@@ -95,7 +96,7 @@ func (m *Machine) refuse(id WorkerID, err error) {
 		return
 	}
 	m.log(true, "worker refused", "error", err)
-	stop := &pb.Stop{Reason: err.Error(), Refused: true}
+	stop := &pb.Stop{Reason: secret.Redact(err.Error()), Refused: true}
 	m.ready.Messages = append(m.ready.Messages, Message{id, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: stop}}})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
@@ -110,6 +111,11 @@ func (g *Graph) Described() (out []*pb.Described) {
 			}
 			if n.Out.Columns != nil {
 				d.Columns = n.Out.String()
+			}
+			if n.Spec.Source != nil {
+				d.Location = secret.Redact(n.Spec.Source.Identity)
+			} else if n.Spec.Sink != nil {
+				d.Location = secret.Redact(n.Spec.Sink.Identity)
 			}
 			out = append(out, d)
 		}

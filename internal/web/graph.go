@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control/status"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -103,14 +104,25 @@ func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 		}
 		switch {
 		case n.Source != nil:
-			x.Location = n.Source.Identity
+			x.Location = locationOf(j.manifest, n.Name, n.Source.Identity)
 			x.LagRows, x.LagSeconds = lagOf(j.status, n.Name)
 		case n.Sink != nil:
-			x.Location = n.Sink.Identity
+			x.Location = locationOf(j.manifest, n.Name, n.Sink.Identity)
 		}
 		out = append(out, x)
 	}
 	return out
+}
+
+// locationOf returns the identity of a source or sink without secrets. Only the job knows all of
+// them, so it has stored the text, unless an older version has written the manifest.
+func locationOf(manifest *pb.Manifest, node, identity string) string {
+	for _, d := range manifest.Described {
+		if d.Name == node && d.Location != "" {
+			return d.Location
+		}
+	}
+	return secret.Redact(identity)
 }
 
 // addPassThrough fills in row counts for uninstrumented operators such as key-by. flows maps

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control/health"
 )
 
@@ -64,7 +65,7 @@ func (s *Server) addFailures(ctx context.Context, j *jobSnapshot) {
 	case err == nil:
 		j.status.Report = report
 	case !j.live:
-		j.status.Problems = append(j.status.Problems, err.Error())
+		j.status.Problems = append(j.status.Problems, secret.Redact(err.Error()))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/control/status"
@@ -46,7 +47,7 @@ func (s *Server) jobs(r *http.Request) (any, error) {
 		row := JobRow{Name: name, State: Unknown}
 		j, err := s.read(r.Context(), name, "")
 		if err != nil { // one unreadable job must not hide the others
-			row.Error = err.Error()
+			row.Error = secret.Redact(err.Error())
 		} else {
 			s.addFailures(r.Context(), j)
 			row.State = s.stateOf(r.Context(), j)

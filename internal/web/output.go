@@ -23,7 +23,8 @@ func (s *Server) output(r *http.Request) (any, error) {
 		if n.Sink == nil {
 			continue
 		}
-		sink := SinkRows{Name: n.Name, Location: n.Sink.Identity, Columns: []Column{}, Strings: [][]string{}}
+		sink := SinkRows{Name: n.Name, Location: locationOf(j.manifest, n.Name, n.Sink.Identity),
+			Columns: []Column{}, Strings: [][]string{}}
 		for _, l := range j.manifest.Latest {
 			if l.Sink == n.Name {
 				sink.add(l)

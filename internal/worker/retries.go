@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 // retryTracker tracks failing bucket and sink operations for status. It is safe for concurrent use.
@@ -85,7 +86,7 @@ func (t *retryTracker) longest(now time.Time) map[string]*pb.Outage {
 	found := map[string]*pb.Outage{}
 	for x := range t.active {
 		if us := now.Sub(x.since).Microseconds(); found[x.sink] == nil || us > found[x.sink].Us {
-			found[x.sink] = &pb.Outage{Name: x.sink, Sink: true, Error: x.err.Error(), Us: us}
+			found[x.sink] = &pb.Outage{Name: x.sink, Sink: true, Error: secret.Redact(x.err.Error()), Us: us}
 		}
 	}
 	return found

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -78,7 +79,7 @@ func (w *Worker) Serve(ctx context.Context, conn Coordinator) error {
 	// Report only the worker's own errors. In particular, a refused worker must not end the job.
 	own := !errors.Is(err, ErrRefused) && !errors.Is(err, ErrLost) && !errors.Is(err, ErrJobFailed)
 	if err != nil && ctx.Err() == nil && own {
-		failed := &pb.Failed{Error: err.Error(), Kind: base.KindOf(err).String()}
+		failed := &pb.Failed{Error: secret.Redact(err.Error()), Kind: base.KindOf(err).String()}
 		_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: failed}})
 	}
 	return err

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -53,12 +53,14 @@ func (s *source) parse(given map[string]string) ([]parser.Statement, error) {
 	lookup := func(name string) (string, bool) {
 		if value, ok := given[name]; ok {
 			delete(unused, name)
+			secret.NoteParameter(name, value)
 			return value, true
 		}
 		if value, ok := defaults[strings.ToLower(name)]; ok {
+			secret.NoteParameter(name, value)
 			return value, true
 		}
-		return os.LookupEnv(name)
+		return secret.LookupEnv(name)
 	}
 	for _, statement := range statements {
 		if err := declared.Substitute(s.text, statement, lookup); err != nil {

@@ -2,9 +2,9 @@ package secret
 
 import (
 	"cmp"
-	"encoding/json"
-	"net/url"
-	"os"
+	"fmt"
+	"io"
+	"log/slog"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,13 +25,17 @@ var (
 	authorization = regexp.MustCompile(`\b(Bearer |Basic )[\w.~+/=-]{8,}`)
 )
 
-// Redact removes credentials from an error message before it is stored: passwords in URLs, settings
-// such as password=x, authorization headers, and the values of environment variables that are listed
-// in $SABOT_SECRETS or whose names end in a word such as PASSWORD or TOKEN.
+// Redact removes secrets from a message that is about to be shown, logged or stored.
+//
+// The value of a variable that [LookupEnv] has expanded becomes ${NAME}, even if it is escaped, or
+// split into host, user and password. Other credentials become [redacted]: passwords in URLs,
+// settings such as password=x, authorization headers, and the values of environment variables that
+// are listed in $SABOT_SECRETS or whose names end in a word such as PASSWORD or TOKEN.
+//
+// Do not redact a text for the untrusted party that has written it: the result would confirm each
+// right guess of a secret.
 func Redact(text string) string {
-	for _, v := range environmentSecrets() {
-		text = strings.NewReplacer(v, redacted, url.QueryEscape(v), redacted).Replace(text)
-	}
+	text = RedactValues(text)
 	text = urlPassword.ReplaceAllString(text, "${1}"+redacted+"@")
 	for _, pattern := range []*regexp.Regexp{authorization, setting, jsonSetting} {
 		text = pattern.ReplaceAllString(text, "${1}"+redacted)
@@ -39,16 +43,89 @@ func Redact(text string) string {
 	return text
 }
 
-// environmentSecrets returns the longest values first, because one may contain another.
-func environmentSecrets() (values []string) {
-	var listed map[string]string
-	_ = json.Unmarshal([]byte(os.Getenv("SABOT_SECRETS")), &listed) // an invalid list has provided no secrets
-	for _, entry := range os.Environ() {
-		name, v, _ := strings.Cut(entry, "=")
-		if len(v) >= minRedacted && (listed[name] != "" || sensitiveName.MatchString(name)) {
-			values = append(values, v)
+// RedactValues is like Redact, but removes only the values that are known to be secret. It suits
+// plans and reports, in which token='a' is a comparison, and "password=..." is advice.
+func RedactValues(text string) string {
+	type match struct {
+		from, to int
+		shownAs  string
+	}
+	var matches []match
+	lower := lowerASCII(text) // hosts and SQL names lose their case
+	for _, s := range spellings() {
+		wanted := lowerASCII(s.after + s.text)
+		for at := 0; s.text != ""; at++ {
+			i := strings.Index(lower[at:], wanted)
+			if i < 0 {
+				break
+			}
+			at += i
+			from, to := at+len(s.after), at+len(wanted)
+			// A word, a number or a short name is likely to be a part of others by chance.
+			if mayBeChance := isWord(s.text) || s.after != ""; !mayBeChance || standsAlone(text, from, to) {
+				matches = append(matches, match{from, to, s.shownAs})
+			}
 		}
 	}
-	slices.SortFunc(values, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
-	return values
+	// One secret may contain or overlap another, so the longest match at a position goes first.
+	slices.SortStableFunc(matches, func(a, b match) int { return cmp.Or(a.from-b.from, b.to-a.to) })
+	var out strings.Builder
+	done := 0
+	for _, m := range matches {
+		if m.from >= done {
+			out.WriteString(text[done:m.from])
+			out.WriteString(m.shownAs)
+		}
+		done = max(done, m.to)
+	}
+	return out.String() + text[done:]
+}
+
+// lowerASCII keeps the offsets of all characters, unlike strings.ToLower.
+func lowerASCII(s string) string {
+	b := []byte(s)
+	for i, c := range b {
+		if c >= 'A' && c <= 'Z' {
+			b[i] += 'a' - 'A'
+		}
+	}
+	return string(b)
+}
+
+var (
+	word         = regexp.MustCompile(`^([[:alpha:]]*|\d*)$`)
+	alphanumeric = regexp.MustCompile(`[[:alnum:]]`)
+)
+
+// isWord reports whether s has only letters, or only digits.
+func isWord(s string) bool { return word.MatchString(s) }
+
+// standsAlone reports whether no letter or digit touches text[from:to].
+func standsAlone(text string, from, to int) bool {
+	return !alphanumeric.MatchString(text[max(0, from-1):from] + text[to:min(to+1, len(text))])
+}
+
+// RedactAttr is the slog.HandlerOptions.ReplaceAttr of all logs. It covers the message too.
+func RedactAttr(_ []string, a slog.Attr) slog.Attr {
+	if kind := a.Value.Kind(); kind != slog.KindString && kind != slog.KindAny {
+		return a
+	}
+	text := fmt.Sprint(a.Value.Any())
+	if clean := Redact(text); clean != text { // other values keep their structure in JSON
+		a.Value = slog.StringValue(clean)
+	}
+	return a
+}
+
+// Writer returns a writer that applies RedactValues. It sees each write alone, so a write must have
+// whole lines or values.
+func Writer(w io.Writer) io.Writer { return writer{w} }
+
+type writer struct{ to io.Writer }
+
+func (w writer) Write(p []byte) (int, error) {
+	if _, err := io.WriteString(w.to, RedactValues(string(p))); err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }

@@ -1,4 +1,5 @@
-// Package secret loads and verifies the bearer tokens that the processes of a job share.
+// Package secret loads and verifies the bearer tokens that the processes of a job share, and keeps
+// the secrets of a process out of its messages.
 package secret
 
 import (

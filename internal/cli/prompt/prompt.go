@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 // User is the person or script that has started a command.
@@ -22,7 +24,8 @@ type User struct {
 
 // NewUser returns the user of this process, who sees stdout.
 func NewUser(stdout io.Writer, yes bool) User {
-	return User{In: os.Stdin, Out: stdout, Terminal: IsTerminal(stdout) && IsTerminal(os.Stdin), Yes: yes}
+	terminal := IsTerminal(stdout) && IsTerminal(os.Stdin)
+	return User{In: os.Stdin, Out: secret.Writer(stdout), Terminal: terminal, Yes: yes}
 }
 
 // IsTerminal reports whether a reader or writer is a terminal.

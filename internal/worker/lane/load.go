@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 // Loads samples the utilization and lag of a Set. It is not safe for concurrent use.
@@ -83,7 +84,7 @@ func recordOutage(longest map[string]*pb.Outage, s *activeSplit, now time.Time) 
 		return
 	}
 	if us := now.Sub(since).Microseconds(); longest[s.source] == nil || us > longest[s.source].Us {
-		longest[s.source] = &pb.Outage{Name: s.source, Error: err.Error(), Us: us}
+		longest[s.source] = &pb.Outage{Name: s.source, Error: secret.Redact(err.Error()), Us: us}
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
@@ -140,7 +141,8 @@ func (l *sourceLane) lost(s *activeSplit, err error) error {
 // continue.
 func (l *sourceLane) setAside(s *activeSplit, why *connectors.SetAside) error {
 	s.ended, s.interrupted = true, why.Interrupted
-	s.problem = fmt.Sprintf("%.1000s", strings.ToValidUTF8(why.Error(), "\uFFFD")) // it may quote damaged data
+	text := strings.ToValidUTF8(why.Error(), "\uFFFD") // it may quote damaged data
+	s.problem = fmt.Sprintf("%.1000s", secret.Redact(text))
 	// After an interruption, the lane is behind until a discovery has found the successor.
 	if !s.interrupted {
 		l.env.Log.Warn("a split is set aside until it can be read",
