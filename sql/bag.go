@@ -116,7 +116,8 @@ func (b *bag) compact() {
 
 // sort orders the rows by the columns from first on, which order describes. The bag takes no
 // changes afterwards.
-func (b *bag) sort(first int, order []plan.Order) {
+// It calls check often, which may panic.
+func (b *bag) sort(first int, order []plan.Order, check func()) {
 	type keyed struct {
 		key string
 		at  int // breaks ties, because a stable sort is several times slower
@@ -124,13 +125,25 @@ func (b *bag) sort(first int, order []plan.Order) {
 	if b.index = nil; order == nil {
 		return
 	}
+	steps := 0
+	step := func() {
+		const checkEvery = 1 << 14
+		steps++
+		if steps%checkEvery == 0 {
+			check()
+		}
+	}
 	all := make([]keyed, len(b.entries))
 	var key []byte
 	for i, e := range b.entries {
+		step()
 		key = b.appendSortKey(key[:0], e.row, first, order)
 		all[i] = keyed{string(key), i}
 	}
-	slices.SortFunc(all, func(x, y keyed) int { return cmp.Or(strings.Compare(x.key, y.key), x.at-y.at) })
+	slices.SortFunc(all, func(x, y keyed) int {
+		step()
+		return cmp.Or(strings.Compare(x.key, y.key), x.at-y.at)
+	})
 	sorted := make([]entry, len(all))
 	for i, k := range all {
 		sorted[i] = b.entries[k.at]

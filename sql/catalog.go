@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -42,6 +43,19 @@ func (db *DB) lookup(name []parser.Ident) (*relation, error) {
 		base.DidYouMean(id.Name, names))
 }
 
+// relation is like DB.lookup for a relation whose definition the statement may bind.
+func (x *execution) relation(name []parser.Ident) (*relation, error) {
+	r, err := x.db.lookup(name)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(x.files, r.files)
+	if r.hasSecret {
+		x.secretTable = r.name
+	}
+	return r, nil
+}
+
 // snapshot is the binder.Catalog of one statement. Its tables have the rows of the moment at which
 // they were bound, so the statement must hold the lock until it has bound them all.
 type snapshot struct {
@@ -77,12 +91,7 @@ func (s *snapshot) binderFor(env binder.Env) *binder.Binder {
 	return b
 }
 
-// check abandons the statement if it has been canceled, or has no room for that many more bytes.
-func (s *snapshot) check(bytes int64) {
-	if err := s.memory.Check(s.ctx, bytes); err != nil {
-		panic(abort{err})
-	}
-}
+func (s *snapshot) check(bytes int64) { s.checkLimits(s.ctx, bytes) }
 
 // Relation implements binder.Catalog.
 func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
@@ -93,7 +102,7 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 		s.check(0)
 		return binder.Entry{Table: t}, err
 	}
-	r, err := s.db.lookup(name)
+	r, err := s.relation(name)
 	if err != nil {
 		return binder.Entry{}, err
 	}
@@ -128,29 +137,32 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 }
 
 // File implements binder.Catalog.
-func (s *snapshot) File(url string, inView bool) (*algebra.Table, error) {
-	if s.Restricted && !inView { // all syntax that names a file leads here
-		return nil, problem(parser.InsufficientPrivilege, deniedToClients)
+func (s *snapshot) File(name binder.FileName) (*algebra.Table, error) {
+	grant, granted := s.files[name.At]
+	if !granted {
+		return nil, errNamesFile()
 	}
-	type fileURL string
-	t, err := fetch(s.execution, fileURL(url), func() (*algebra.Table, error) { return s.describeFile(url) })
+	input := fmt.Sprintf("the file '%s'", grant.written)
+	t, err := fetch(s.execution, grant, func() (*algebra.Table, error) { return s.describeFile(grant) })
 	if err != nil {
 		s.check(0)
-		return nil, err
+		return nil, s.inputFailed(input, err)
 	}
-	return new(*t), nil
+	own := *t
+	own.Source = func(name string, job *sabot.Job) *sabot.Stream {
+		s.inputs[name] = input
+		return t.Source(name, job)
+	}
+	return &own, nil
 }
 
-func (s *snapshot) describeFile(url string) (*algebra.Table, error) {
-	expanded, err := declared.Expand(url, s.db.variable)
-	if err != nil {
-		return nil, err
-	}
+func (s *snapshot) describeFile(grant fileGrant) (*algebra.Table, error) {
+	url, expanded := grant.written, grant.url
 	source := file.Source{URL: expanded, Avro: avro.Files{}}
 	s.watchSource(s.ctx, source)
 	env := connectors.Env{Log: slog.New(slog.DiscardHandler), Now: s.db.opt.Now}
 	env.Schemaless, env.JSONMembers = s.schemaless()
-	name, _, _ := strings.Cut(path.Base(expanded), ".")
+	name, _, _ := strings.Cut(path.Base(url), ".") // plans and errors show it, so it has no variable's value
 	schema, splits, err := source.Describe(s.ctx, env)
 	if errors.Is(err, file.ErrIcebergTable) || strings.HasSuffix(expanded, ".metadata.json") && isIceberg(schema) {
 		s.watch(always)
@@ -179,20 +191,29 @@ func (x *execution) newName(name []parser.Ident, ifNotExists bool) (string, erro
 	case taken:
 		return "", x.errorAt(&id, parser.DuplicateTable, "there is already a table or view %q", id.Normalized())
 	}
+	// An unquoted name finds a table in any case, so "orders" would hide a declared "Orders".
+	for _, r := range x.db.relations {
+		if !strings.EqualFold(r.name, id.Name) {
+			continue
+		}
+		if err := x.checkOwner(r); err != nil {
+			return "", x.at(&id, err)
+		}
+	}
 	return id.Normalized(), nil
 }
 
 // add adds a relation to the DB.
 func (x *execution) add(r *relation) {
-	r.protected = !x.Restricted
+	r.declared, r.files = x.access.isOwner(), x.files
 	x.db.relations = append(x.db.relations, r)
 }
 
-// checkOwner returns an error unless the session may drop or replace a relation.
+// checkOwner returns an error unless the session may change, drop or replace a relation.
 func (x *execution) checkOwner(r *relation) error {
-	if r.protected && x.Restricted {
+	if r.declared && !x.access.isOwner() {
 		return problem(parser.InsufficientPrivilege, "permission denied: the server has declared the %s %q, so a "+
-			"client cannot drop or replace it", r.kind(), r.name)
+			"client can only read it. Copy its rows with CREATE TABLE AS, under another name", r.kind(), r.name)
 	}
 	return nil
 }
@@ -266,9 +287,10 @@ const bytesPerTableRow = 32
 
 // externalTable returns the rows that a connector has now, or for EXPLAIN the source of a job.
 func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
+	input := fmt.Sprintf("the table %q", t.Name)
 	source, err := t.Source()
 	if err != nil {
-		return nil, err
+		return nil, s.inputFailed(input, err)
 	}
 	if !s.asJob {
 		if err := source.Once(); err != nil {
@@ -282,12 +304,12 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 	})
 	schema, splits := described.schema, described.splits
 	if s.check(0); err != nil {
-		return nil, problem(parser.SystemError, "read the table %q: %v", t.Name, err)
+		return nil, s.inputFailed(input, problem(parser.SystemError, "read %s: %v", input, err))
 	}
 	schema = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
 	rows, err := source.Bind(schema, binder.Env{Catalog: s, Now: s.now, Zone: s.timeZone()})
 	if err != nil {
-		return nil, err
+		return nil, s.inputFailed(input, err)
 	}
 	if !s.asJob {
 		rows.Rows, rows.EventTime, rows.Options, rows.Key = 1, "", nil, nil // nothing enforces the key
@@ -296,6 +318,7 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 		}
 	}
 	rows.Source = func(name string, job *sabot.Job) *sabot.Stream {
+		s.inputs[name] = input
 		return rows.Convert(job.Source(name, source.Input, rows.Options...))
 	}
 	return &rows.Table, nil

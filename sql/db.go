@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +34,9 @@ type Options struct {
 
 	Variables map[string]string // the values of ${NAME} in options; they take precedence over the environment
 	Timeout   time.Duration     // for one statement; 0 means no limit
+
+	// Log receives the causes of errors that clients may not see, without secrets. It may be nil.
+	Log *slog.Logger
 }
 
 // DB holds the tables and views that its sessions share. It is safe for concurrent use.
@@ -53,6 +55,9 @@ func Open(opt Options) *DB {
 	if opt.Now == nil {
 		opt.Now = time.Now
 	}
+	if opt.Log == nil {
+		opt.Log = slog.New(slog.DiscardHandler)
+	}
 	return &DB{opt: opt, mu: make(chan struct{}, 1)}
 }
 
@@ -70,19 +75,27 @@ func (db *DB) Close() error {
 
 // Session runs statements one at a time. It is not safe for concurrent use.
 type Session struct {
-	db *DB
+	db     *DB
+	access access
 
-	// Restricted refuses statements that name files, URLs, connectors or variables, or that drop or
-	// replace a relation of an unrestricted session. The SQLSTATE is 42501.
-	Restricted     bool
 	User, Database string // only reported
 	Settings       Settings
 	// RowsRead counts the rows that all statements have read. Any goroutine may load it.
 	RowsRead atomic.Int64
 }
 
-// Session returns a new session.
-func (db *DB) Session() *Session { return &Session{db: db, User: "sabot", Database: "sabot"} }
+// Session returns a new session for the owner of the process. Its statements can read and write any
+// file, URL or connector, and expand any environment variable.
+func (db *DB) Session() *Session { return db.session(ownerAccess{db.opt.Variables}) }
+
+// ClientSession returns a new session for untrusted statements. They can read the tables and views
+// of the DB and the views of its jobs, and can create, change and drop relations that only clients
+// have made. Anything else fails with SQLSTATE 42501. Errors omit what files and connectors report.
+func (db *DB) ClientSession() *Session { return db.session(clientAccess{}) }
+
+func (db *DB) session(a access) *Session {
+	return &Session{db: db, access: a, User: "sabot", Database: "sabot"}
+}
 
 // execution is one run of a statement.
 type execution struct {
@@ -91,6 +104,14 @@ type execution struct {
 	now    time.Time
 	memory *inline.Budget // nil without a limit
 	jobs   *published.Jobs
+
+	// files has the permissions that the text of the statement has got from its session, and those of
+	// the relations that it has named. No other file can be read.
+	files fileGrants
+	// inputs describes the files and connectors that the statement reads, by source of its job.
+	inputs map[string]string
+	// secretTable is a table of the statement whose columns are computed from a variable, or empty.
+	secretTable string
 
 	fetched  map[any]fetched
 	outdated bool // see fetch
@@ -101,13 +122,18 @@ type execution struct {
 	textual map[string]connectors.TextualType
 }
 
-// begin starts a run of a statement. The caller must close its jobs.
+// begin starts a run of a statement. The caller must call admit first, and close its jobs.
 func (s *Session) begin(st Statement) *execution {
-	x := &execution{Session: s, Statement: st, now: s.db.opt.Now(), jobs: s.db.jobs(), fetched: map[any]fetched{}}
-	if limit := s.db.opt.Memory; limit > 0 {
-		x.memory = &inline.Budget{Limit: limit}
+	return &execution{Session: s, Statement: st, now: s.db.opt.Now(), memory: s.db.budget(), jobs: s.db.jobs(),
+		files: fileGrants{}, inputs: map[string]string{}, fetched: map[any]fetched{}}
+}
+
+// budget returns the memory for one statement, or nil if there is no limit.
+func (db *DB) budget() *inline.Budget {
+	if db.opt.Memory <= 0 {
+		return nil
 	}
-	return x
+	return &inline.Budget{Limit: db.opt.Memory}
 }
 
 // timeZone returns the session time zone for binder.Env. A materialized view keeps the zone in
@@ -121,14 +147,6 @@ func (s *Session) timeZone() string {
 
 func (x *execution) env() connectors.Env {
 	return connectors.Env{Job: "sql", Log: slog.New(slog.DiscardHandler), Now: x.db.opt.Now}
-}
-
-// variable returns the value of ${name} in an option.
-func (db *DB) variable(name string) (string, bool) {
-	if value, ok := db.opt.Variables[name]; ok {
-		return value, true
-	}
-	return os.LookupEnv(name)
 }
 
 func (db *DB) jobs() *published.Jobs { return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job} }

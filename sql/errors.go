@@ -52,19 +52,18 @@ func (s Statement) errorAt(at interface{ Pos() *parser.Span }, state parser.Stat
 // abort is the panic with which a limit ends the planning of a statement.
 type abort struct{ err error }
 
-// finish must be deferred by each entry point. It turns a panic into an error, because no statement
-// may end a server, and locates the error.
-func (s Statement) finish(err *error) {
-	switch p := recover().(type) {
+// recovered returns the error for a value of recover, or err if that is nil. No statement may end
+// a server.
+func recovered(panicked any, err error) error {
+	switch p := panicked.(type) {
 	case nil:
+		return err
 	case abort:
-		*err = p.err
+		return p.err
 	case *parser.Error:
-		*err = p
-	default:
-		*err = problem(parser.InternalError, "internal error: %v", p)
+		return p
 	}
-	*err = s.locate(*err)
+	return problem(parser.InternalError, "internal error: %v", panicked)
 }
 
 // locate converts any error of a statement to an *Error.

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/parser"
 	"github.com/sabot-stream/sabot/view"
 )
 
 // Run executes a script up to its first error, which has the type *Error.
 func (s *Session) Run(ctx context.Context, file, source string, out Output) error {
-	statements, syntaxErr := Parse(file, source)
+	statements, syntaxErr := s.parseScript(ctx, file, source)
 	for _, st := range statements {
 		if err := s.Exec(ctx, st, out); err != nil {
 			return err
@@ -21,22 +22,55 @@ func (s *Session) Run(ctx context.Context, file, source string, out Output) erro
 	return syntaxErr
 }
 
+// Parse is like the function Parse, but has the limits of a statement, and can be canceled.
+func (s *Session) Parse(ctx context.Context, file, source string) ([]Statement, error) {
+	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
+	defer cancel()
+	memory := s.db.budget()
+	return parse(file, source, func(bytes int64) error { return memory.Check(ctx, bytes) })
+}
+
+// parseScript applies the limits of a statement only to clients. The owner's script may be a dump
+// of any size.
+func (s *Session) parseScript(ctx context.Context, file, source string) ([]Statement, error) {
+	if s.access.isOwner() {
+		return Parse(file, source)
+	}
+	return s.Parse(ctx, file, source)
+}
+
 // Exec executes a statement. If that fails, the statement has changed no table, but out may have
 // received some rows. Errors have the type *Error.
 func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error) {
-	defer st.finish(&err)
-	if s.Restricted {
-		if err := st.checkRestricted(); err != nil {
-			return err
-		}
+	x := s.begin(st)
+	defer x.finish(&err)
+	if err := x.admit(); err != nil {
+		return err
 	}
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()
-	tag, err := s.begin(st).runOnJobs(ctx, out)
+	tag, err := x.runOnJobs(ctx, out)
 	if err != nil {
 		return err
 	}
 	return out.End(tag)
+}
+
+// admit prepares the text of a statement for binding.
+func (x *execution) admit() error {
+	if !x.access.isOwner() {
+		if err := x.checkHeight(); err != nil {
+			return err
+		}
+	}
+	for _, name := range binder.FileNames(x.Tree) {
+		grant, err := x.access.grant(name.URL)
+		if err != nil {
+			return x.at(name.At, err)
+		}
+		x.files[name.At] = grant
+	}
+	return nil
 }
 
 // run returns the command tag.

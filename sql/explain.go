@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -36,6 +37,10 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	if err != nil {
 		return err
 	}
+	if x.secretTable != "" && !x.access.isOwner() {
+		return problem(parser.InsufficientPrivilege, "permission denied: the plan would show the variables from which "+
+			"the table %q computes its columns", x.secretTable)
+	}
 	job := sabot.NewJob("query")
 	job.At(x.File)
 	if rows := b.Build(job, "query", b.Optimize(r.Node, r.Columns())); view {
@@ -52,7 +57,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 		return err
 	}
 	var lines [][]string
-	for line := range strings.Lines(graph.Describe() + graph.StateNotes()) {
+	for line := range strings.Lines(x.access.redact(graph.Describe() + graph.StateNotes())) {
 		lines = append(lines, []string{strings.TrimSuffix(line, "\n")})
 	}
 	return writeStrings(out, []string{"QUERY PLAN"}, lines)
@@ -65,16 +70,16 @@ func (s *snapshot) bindPlan(p *plan.Plan) (_ *planner.Graph, err error) {
 		var schema *arrow.Schema
 		if n.Lookup != nil {
 			if schema, _, err = n.Impl.(connectors.Table).Describe(ctx, s.env()); err != nil {
-				return nil, err
+				return nil, s.inputFailed("a lookup table", err)
 			}
 			p.Nodes[i] = planner.WithTable(n, planner.TableColumns(schema), "")
 		} else if n.Source != nil {
 			if schema, _, err = n.Impl.(connectors.Source).Describe(ctx, s.env()); err != nil {
-				return nil, err
+				return nil, s.inputFailed(cmp.Or(s.inputs[n.Name], "an input"), err)
 			}
 			schemas[n.Name] = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
 			n.Source.Retracts = s.scans[n.Name] != nil
 		}
 	}
-	return planner.Bind(p, schemas)
+	return planner.BindWithin(func(bytes int64) error { return s.memory.Check(s.ctx, bytes) }, p, schemas)
 }

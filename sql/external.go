@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -22,12 +23,12 @@ func (x *execution) createExternal(name string, c *parser.CreateTable) error {
 	if c.Options == nil {
 		return x.errorAt(&c.Watermark.Column, parser.Unsupported, "only a table with a connector can have a watermark")
 	}
-	if err := declared.Substitute(x.Source, c, x.db.variable); err != nil {
-		return err
-	}
-	t, err := declared.New(x.Source, c)
+	hasSecret := slices.ContainsFunc(c.Columns, func(column parser.ColumnDefinition) bool {
+		return declared.HasVariables(column.Computed)
+	})
+	t, err := x.access.declare(x.Source, c)
 	if err == nil {
-		r := &relation{name: name, schema: t.Columns, external: t}
+		r := &relation{name: name, schema: t.Columns, external: t, hasSecret: hasSecret}
 		if r.schema == nil {
 			r.schema = arrow.NewSchema(nil, nil)
 		}
@@ -38,13 +39,9 @@ func (x *execution) createExternal(name string, c *parser.CreateTable) error {
 
 // insertExternal computes the rows of an INSERT, and then publishes them as one output.
 func (x *execution) insertExternal(ctx context.Context, s *parser.Insert, t *declared.Table) (int64, error) {
-	if x.Restricted {
-		return 0, x.errorAt(&s.Table[0], parser.InsufficientPrivilege,
-			"permission denied: a client cannot write to a connector")
-	}
-	sink, err := t.Sink()
+	sink, err := x.access.sink(t)
 	if err != nil {
-		return 0, err
+		return 0, x.at(&s.Table[0], err)
 	}
 	if len(sink.Modes) > 0 && sink.Modes[len(sink.Modes)-1] == "changes" {
 		return 0, problem(parser.Unsupported, "only a job can write to a table with changes = true")
@@ -68,6 +65,10 @@ func (x *execution) insertExternal(ctx context.Context, s *parser.Insert, t *dec
 
 // copyTo writes the result of a query to one file.
 func (x *execution) copyTo(ctx context.Context, c *parser.Copy) (string, error) {
+	target, err := x.access.grant(c.URL)
+	if err != nil {
+		return "", err
+	}
 	var options []parser.Option
 	for _, o := range c.Options {
 		switch value, _ := o.Value.(*parser.Literal); {
@@ -78,18 +79,14 @@ func (x *execution) copyTo(ctx context.Context, c *parser.Copy) (string, error) 
 				"COPY takes only the options FORMAT and HEADER, which is always on")
 		}
 	}
-	url, err := declared.Expand(c.URL, x.db.variable)
-	if err != nil {
-		return "", err
-	}
-	if _, err := file.FormatOf(url); options == nil && err != nil {
+	if _, err := file.FormatOf(target.url); options == nil && err != nil {
 		return "", problem(parser.SyntaxError, "the name %q implies no format: add (FORMAT csv), jsonl or parquet", c.URL)
 	}
-	t, err := declared.File(x.Source, c.Span, url, options)
+	t, err := declared.File(x.Source, c.Span, target.url, options)
 	if err != nil {
 		return "", err
 	}
-	sink, err := t.Sink()
+	sink, err := x.access.sink(t)
 	if err != nil {
 		return "", err
 	}

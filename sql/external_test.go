@@ -1,7 +1,6 @@
 package sql_test
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -15,7 +14,6 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/parser"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
@@ -43,15 +41,6 @@ func TestFilesAreReadAndWrittenOnce(t *testing.T) {
 	}
 	if text, _ := os.ReadFile("a.csv"); string(text) != "i,twice\n3,6\n2,4\n1,2\n" {
 		t.Errorf("COPY wrote %q", text)
-	}
-	client := db.Session()
-	client.Restricted = true
-	for _, statement := range []string{"insert into b values (1)", "copy a to 'c.csv'", "explain select * from 'a.csv'",
-		"create table c with (connector = 'file', url = 'a.csv')"} {
-		err := client.Run(t.Context(), "client", statement, sql.CSV(os.Stdout))
-		if e, _ := errors.AsType[*sql.Error](err); e == nil || e.State != parser.InsufficientPrivilege {
-			t.Errorf("%s: error %v, want 42501", statement, err)
-		}
 	}
 }
 

@@ -90,10 +90,26 @@ func (s *resultSink) Write(ctx context.Context, rec arrow.RecordBatch) error {
 	for i, name := range s.columns {
 		columns[i] = rec.Column(rec.Schema().FieldIndices(name)[0])
 	}
-	if err := s.memory.Check(ctx, batch.Bytes(columns)); err != nil { // the receiver copies each repetition
+	size := batch.Bytes(columns) // the receiver copies each repetition
+	for _, c := range columns {
+		size += fieldNameBytes(c.Data())
+	}
+	if err := s.memory.Check(ctx, size); err != nil {
 		return err
 	}
 	rows := array.NewRecordBatch(s.schema, columns, rec.NumRows())
 	defer rows.Release()
 	return s.write(rows, signs)
+}
+
+// fieldNameBytes returns the size of the names that the text of a column repeats for each struct.
+func fieldNameBytes(column arrow.ArrayData) (size int64) {
+	s, isStruct := column.DataType().(*arrow.StructType)
+	for i, child := range column.Children() {
+		if isStruct {
+			size += int64(column.Len() * len(s.Field(i).Name))
+		}
+		size += fieldNameBytes(child)
+	}
+	return size
 }

@@ -35,11 +35,11 @@ const maxParameters = 65535
 // columns.
 func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.DataType) (
 	parameters []arrow.DataType, columns []Column, err error) {
-	defer st.finish(&err)
-	if s.Restricted {
-		if err := st.checkRestricted(); err != nil {
-			return nil, nil, err
-		}
+	x := s.begin(st)
+	defer x.finish(&err)
+	defer x.jobs.Close()
+	if err := x.admit(); err != nil {
+		return nil, nil, err
 	}
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()
@@ -50,8 +50,6 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 		}
 		return nil
 	})
-	x := s.begin(st)
-	defer x.jobs.Close()
 	// The first pass infers types. The second finds the columns that the statement has with these
 	// types.
 	for again := true; again && err == nil; {

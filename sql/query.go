@@ -21,6 +21,12 @@ func (x *execution) bindOnce(ctx context.Context, q *parser.Query) (
 			x.watch(always)
 		}
 		x.watchTables()
+		// Many outputs may share a long name, which the header of the result repeats.
+		names := 0
+		for _, o := range r.Outputs {
+			names += len(o.Name)
+		}
+		x.checkLimits(ctx, int64(names))
 		return err
 	})
 	return b, r, page, err
@@ -114,7 +120,7 @@ func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Rela
 	if err := flow.Run(ctx); err != nil {
 		return err
 	}
-	result.sort(len(r.Outputs), r.Order)
+	result.sort(len(r.Outputs), r.Order, func() { x.checkLimits(ctx, 0) })
 	for rec := range result.batches() {
 		if err := outputs(rec); err != nil {
 			return err

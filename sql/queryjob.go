@@ -14,7 +14,10 @@ import (
 // QueryJob is the view.QueryFunc behind the query tab of the web page. A Go job enables that tab
 // with run.Queries.
 func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
-	statements, err := Parse("query", q.Text)
+	db := Open(Options{Bucket: q.Bucket, Job: q.Job, Memory: q.Memory})
+	defer db.Close()
+	session := db.ClientSession()
+	statements, err := session.Parse(ctx, "query", q.Text)
 	if err != nil {
 		return view.Answer{}, base.WithKind(base.Invalid, err)
 	}
@@ -26,10 +29,7 @@ func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 		return view.Answer{}, base.WithKind(base.Invalid,
 			errors.New("only a single query, such as SELECT, is allowed here"))
 	}
-	db := Open(Options{Bucket: q.Bucket, Job: q.Job, Memory: q.Memory})
-	defer db.Close()
-	session, out := db.Session(), &answerOutput{limits: q}
-	session.Restricted = true
+	out := &answerOutput{limits: q}
 	err = session.Exec(ctx, statements[0], out)
 	if out.More {
 		return out.Answer, nil

@@ -15,7 +15,9 @@ type relation struct {
 	name      string
 	schema    *arrow.Schema
 	uses      []*relation // the relations that a view names
-	protected bool        // restricted sessions cannot drop or replace it
+	declared  bool        // by the owner, so clients can only read it
+	files     fileGrants  // for the files that its definition names
+	hasSecret bool        // its columns are computed from a variable
 	// textual has the stored columns that are strings standing for another type.
 	textual map[string]connectors.TextualType
 

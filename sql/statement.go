@@ -19,8 +19,10 @@ type Statement struct {
 
 // Parse splits a script into statements. If there is an error, which has the type *Error, it also
 // returns the statements before it.
-func Parse(file, source string) (all []Statement, err error) {
-	trees, err := parser.ParseScript(source)
+func Parse(file, source string) ([]Statement, error) { return parse(file, source, nil) }
+
+func parse(file, source string, limit parser.Limit) (all []Statement, err error) {
+	trees, err := parser.ParseScriptWithin(limit, source)
 	for _, tree := range trees {
 		all = append(all, Statement{File: file, Source: source, Tree: tree})
 	}

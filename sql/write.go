@@ -107,7 +107,10 @@ func (x *execution) columnsNamed(schema *arrow.Schema, names []parser.Ident) (in
 
 // table returns a table that a statement may write to.
 func (x *execution) table(name []parser.Ident) (*relation, error) {
-	r, err := x.db.lookup(name)
+	r, err := x.relation(name)
+	if err == nil {
+		err = x.checkOwner(r)
+	}
 	if err == nil && r.external != nil {
 		err = problem(parser.WrongObjectType, "%q has a connector, so it only takes INSERT", r.name)
 	} else if err == nil && r.table == nil {
@@ -132,7 +135,7 @@ func (x *execution) collect(ctx context.Context, b *binder.Binder, r binder.Rela
 }
 
 func (x *execution) insert(ctx context.Context, s *parser.Insert) (rows int64, err error) {
-	if r, _ := x.db.lookup(s.Table); r != nil && r.external != nil {
+	if r, _ := x.relation(s.Table); r != nil && r.external != nil {
 		return x.insertExternal(ctx, s, r.external)
 	}
 	target, err := x.table(s.Table)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/join"
@@ -25,6 +26,7 @@ type binder struct {
 	wide    map[string]bool // sources whose columns are not pruned
 	bad     []error
 	names   *resolver // nil after the first pass
+	limit   kernel.Limit
 }
 
 func (b *binder) problem(n *plan.Node, format string, args ...any) {
@@ -62,6 +64,10 @@ func (b *binder) problems(n *plan.Node, err error) {
 // run binds the nodes in topological order.
 func (b *binder) run() {
 	for _, spec := range b.plan.Nodes {
+		if err := b.limit.Check(0); err != nil {
+			b.bad = append(b.bad, err)
+			return
+		}
 		n := &Node{Node: operator.Node{Spec: spec}}
 		b.nodes = append(b.nodes, n)
 		b.bound = append(b.bound, b.bind(n))
@@ -167,9 +173,9 @@ func (b *binder) chooseKey(n *Node) []string {
 }
 
 // firstPass resolves the names in a copy of p, and binds that copy to all columns of its sources.
-func firstPass(p *plan.Plan, schemas map[string]*arrow.Schema) *binder {
+func firstPass(limit kernel.Limit, p *plan.Plan, schemas map[string]*arrow.Schema) *binder {
 	for names := newResolver(p); ; names.edited = false {
-		b := &binder{plan: names.plan, schemas: schemas, names: names}
+		b := &binder{plan: names.plan, schemas: schemas, names: names, limit: limit}
 		if b.run(); !names.edited {
 			return b
 		}
@@ -181,21 +187,26 @@ func firstPass(p *plan.Plan, schemas map[string]*arrow.Schema) *binder {
 // plan. The graph's Plan is a copy with resolved names, and may have extra nodes for captured tables
 // and nested keys.
 func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...string) (*Graph, error) {
-	return bind(plan, schemas, nil, disabledRules)
+	return bind(nil, plan, schemas, nil, disabledRules)
+}
+
+// BindWithin is like Bind, but checks a limit before each node, and wraps its error.
+func BindWithin(limit kernel.Limit, plan *plan.Plan, schemas map[string]*arrow.Schema) (*Graph, error) {
+	return bind(limit, plan, schemas, nil, nil)
 }
 
 // BindPreview is like Bind without rules, and keeps all supported columns of the sources in wide.
 func BindPreview(plan *plan.Plan, schemas map[string]*arrow.Schema, wide map[string]bool) (*Graph, error) {
-	return bind(plan, schemas, wide, Rules())
+	return bind(nil, plan, schemas, wide, Rules())
 }
 
-func bind(plan *plan.Plan, schemas map[string]*arrow.Schema, wide map[string]bool,
+func bind(limit kernel.Limit, plan *plan.Plan, schemas map[string]*arrow.Schema, wide map[string]bool,
 	disabledRules []string) (*Graph, error) {
 	plan, err := planCaptures(plan, schemas)
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}
-	first := firstPass(plan, schemas)
+	first := firstPass(limit, plan, schemas)
 	plan = first.plan
 	if len(first.bad) > 0 {
 		return nil, base.WithKind(base.Invalid, errors.Join(first.bad...))
@@ -209,7 +220,7 @@ func bind(plan *plan.Plan, schemas map[string]*arrow.Schema, wide map[string]boo
 		return nil, base.WithKind(base.Invalid, errors.Join(first.bad...))
 	}
 	keyByWholeRows(plan, schemas, projected)
-	again := &binder{plan: plan, schemas: projected, before: first.nodes, live: live}
+	again := &binder{plan: plan, schemas: projected, before: first.nodes, live: live, limit: limit}
 	again.run()
 	if len(again.bad) > 0 {
 		return nil, base.WithKind(base.Internal, fmt.Errorf("bind the columns in use: %w", errors.Join(again.bad...)))
@@ -253,7 +264,7 @@ func SinkColumns(p *plan.Plan, schemas map[string]*arrow.Schema) (map[string]*ar
 	if err != nil {
 		return columns, err
 	}
-	b := firstPass(p, schemas)
+	b := firstPass(nil, p, schemas)
 	for _, n := range b.nodes {
 		if n.Spec.Sink != nil && len(n.In) > 0 {
 			columns[n.Spec.Name] = n.In[0].Columns

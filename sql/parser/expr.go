@@ -347,7 +347,11 @@ func (p *parser) seesCase() bool {
 	}
 	next := p.peek(1)
 	if prefixPrecedence[next.key] > 0 || slices.Contains([]string{"asc", "desc", "as", "end"}, next.key) {
-		return slices.ContainsFunc(p.tokens[p.at:], func(t token) bool { return t.key == "when" })
+		ahead := 1
+		for p.peek(ahead).key != "when" && p.peek(ahead).kind != end {
+			ahead++
+		}
+		return p.peek(ahead).key == "when"
 	}
 	return next.startsOperand()
 }

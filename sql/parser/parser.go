@@ -9,7 +9,7 @@ import (
 // parseAll applies a rule of the grammar, which must consume the whole source.
 func parseAll[T any](source string, rule func(*parser) T) (out T, err error) {
 	defer Catch(&err)
-	p := &parser{source: source, tokens: scan(source)}
+	p := &parser{source: source, tokens: scan(source), meter: &meter{}}
 	tree := rule(p)
 	if p.peek(0).kind != end {
 		p.expected("an operator or the end")
@@ -25,11 +25,16 @@ type parser struct {
 	tokens []token
 	at     int
 	depth  int
+	meter  *meter
 
 	statements bool // the source is a script, so expressions may contain queries
 }
 
-func (p *parser) peek(ahead int) token { return p.tokens[min(p.at+ahead, len(p.tokens)-1)] }
+// peek also counts the work of the parser, so all lookahead must use it.
+func (p *parser) peek(ahead int) token {
+	p.meter.step()
+	return p.tokens[min(p.at+ahead, len(p.tokens)-1)]
+}
 
 func (p *parser) next() token {
 	t := p.peek(0)

@@ -58,7 +58,7 @@ type scanner struct {
 
 // scan tokenizes the source. The last token always has the kind end.
 func scan(source string) []token {
-	tokens, err := scanPrefix(source)
+	tokens, err := scanPrefix(source, &meter{})
 	if err != nil {
 		panic(err)
 	}
@@ -66,11 +66,12 @@ func scan(source string) []token {
 }
 
 // scanPrefix is like scan, but returns the tokens before an error.
-func scanPrefix(source string) (out []token, err error) {
+func scanPrefix(source string, m *meter) (out []token, err error) {
 	defer Catch(&err)
 	s := scanner{source: source}
 	var last token
 	for s.skipSpace(); s.at < len(source); s.skipSpace() {
+		m.addToken()
 		t := token{Span: Span{Start: s.at}}
 		t.kind, t.text = s.token(last)
 		if t.End = s.at; t.kind == word || t.kind == symbol {

@@ -151,7 +151,7 @@ func (p *parser) fetchRows(move bool) Statement {
 // EndsStatement reports whether more text could not complete a script: it ends with a semicolon outside
 // quotes and comments, or it has an invalid token.
 func EndsStatement(source string) bool {
-	tokens, err := scanPrefix(source)
+	tokens, err := scanPrefix(source, &meter{})
 	if err != nil {
 		return !strings.HasSuffix(err.(*Error).Message, notClosed)
 	}

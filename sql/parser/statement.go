@@ -10,16 +10,21 @@ import (
 
 // ParseScript parses statements that are separated by semicolons. If there is an error, which has the
 // type *Error, it also returns the statements before it.
-func ParseScript(source string) (all []Statement, err error) {
+func ParseScript(source string) ([]Statement, error) { return ParseScriptWithin(nil, source) }
+
+// ParseScriptWithin is like ParseScript, but ends with the first error of a limit, which may be nil.
+func ParseScriptWithin(limit Limit, source string) (all []Statement, err error) {
+	defer catchStop(&err)
 	defer Catch(&err)
-	tokens, scanErr := scanPrefix(source)
+	m := &meter{limit: limit}
+	tokens, scanErr := scanPrefix(source, m)
 	if scanErr != nil { // keep the complete statements
 		for len(tokens) > 0 && tokens[len(tokens)-1].key != ";" {
 			tokens = tokens[:len(tokens)-1]
 		}
 		tokens = append(tokens, token{})
 	}
-	p := &parser{source: source, tokens: tokens, statements: true}
+	p := &parser{source: source, tokens: tokens, statements: true, meter: m}
 	for p.peek(0).kind != end {
 		if p.take(";") {
 			continue

@@ -37,3 +37,12 @@ func Walk(s Statement, visit func(node Statement, depth int) error) error {
 	}
 	return nil
 }
+
+// Height returns the number of nodes on the longest path from a statement to a leaf.
+func Height(s Statement) (height int) {
+	_ = Walk(s, func(_ Statement, depth int) error { // the visitor never fails
+		height = max(height, depth+1)
+		return nil
+	})
+	return height
+}

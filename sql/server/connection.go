@@ -175,7 +175,7 @@ func (c *connection) sendError(severity string, err error) {
 // query runs a simple query. As in Postgres, a syntax error prevents all its statements.
 func (c *connection) query(ctx context.Context, text string) error {
 	c.source = text
-	statements, err := sql.Parse("query", text)
+	statements, err := c.Parse(ctx, "query", text)
 	if err == nil && statements == nil {
 		c.send(&pgproto3.EmptyQueryResponse{})
 	}
@@ -189,7 +189,7 @@ func (c *connection) query(ctx context.Context, text string) error {
 
 func (c *connection) parse(ctx context.Context, m *pgproto3.Parse) error {
 	c.source = m.Query
-	statements, err := sql.Parse("query", m.Query)
+	statements, err := c.Parse(ctx, "query", m.Query)
 	if err != nil {
 		return err
 	} else if len(statements) > 1 {

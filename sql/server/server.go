@@ -1,7 +1,7 @@
 // Package server answers Postgres clients from a sql.DB.
 //
 // psql-wire negotiates TLS, asks for the password and frames the messages. The loop over the
-// messages is our own: see ADR 180. Each connection has a goroutine and a restricted session. A
+// messages is our own: see ADR 180. Each connection has a goroutine and a client session. A
 // panic ends only its connection.
 package server
 
@@ -130,7 +130,7 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 	if version == types.VersionCancel || err != nil {
 		return
 	}
-	c := newConnection(stream, reader, backend.New(s.db.Session(), s.Memory))
+	c := newConnection(stream, reader, backend.New(s.db.ClientSession(), s.Memory))
 	c.heapFull = &s.heapFull
 	defer c.flush()
 	key, err := s.start(ctx, c, version, stream != net.Conn(raw))
@@ -165,7 +165,7 @@ func (s *server) start(ctx context.Context, c *connection, version types.Version
 	if err := s.authenticate(ctx, c); err != nil {
 		return 0, err
 	}
-	c.Restricted, c.Database = true, ""
+	c.Database = ""
 	for i := 0; i+1 < len(fields) && fields[i] != ""; i += 2 {
 		if err := c.startupParameter(fields[i], fields[i+1]); err != nil {
 			return 0, err

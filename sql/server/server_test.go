@@ -24,6 +24,7 @@ import (
 	"github.com/sabot-stream/sabot/sql"
 )
 
+// shop belongs to the clients, so that they may change it.
 const shop = `
 	create table users (id int primary key, name text not null default 'x', score numeric(10, 2), tags text[]);
 	insert into users values (1, 'ann', 1.5, array['a']), (2, 'bob', null, null), (3, 'cy', 30, array['b', 'c']);
@@ -37,11 +38,20 @@ func (f failOnLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// start runs a script, and returns the address of a server.
+// start runs a script as a client, and returns the address of a server.
 func start(t testing.TB, script string, opt Options) string {
 	t.Helper()
+	return startDeclared(t, "", script, opt)
+}
+
+// startDeclared is like start, but runs a startup script first.
+func startDeclared(t testing.TB, startup, script string, opt Options) string {
+	t.Helper()
 	db := sql.Open(sql.Options{Memory: 64 << 20, Timeout: time.Minute})
-	if err := db.Session().Run(t.Context(), "setup", script, sql.CSV(io.Discard)); err != nil {
+	if err := db.Session().Run(t.Context(), "startup", startup, sql.CSV(io.Discard)); err != nil {
+		t.Fatal(err)
+	}
+	if err := db.ClientSession().Run(t.Context(), "setup", script, sql.CSV(io.Discard)); err != nil {
 		t.Fatal(err)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -85,8 +95,8 @@ func TestSession(t *testing.T) {
 	if err := os.WriteFile(file, []byte("a,secret\n1,2\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	script := shop + "create view declared as select a from '" + file + "'"
-	c := connect(t, start(t, script, Options{Memory: 4 << 20})).PgConn()
+	startup := "create view declared as select a from '" + file + "'"
+	c := connect(t, startDeclared(t, startup, shop, Options{Memory: 4 << 20})).PgConn()
 	for _, step := range [][2]string{
 		{"select a from declared", "1 SELECT 1 I"},
 		{"select * from '" + file + "'", "42501 I"},
@@ -97,10 +107,9 @@ func TestSession(t *testing.T) {
 		{"declare c cursor with hold for select * from '" + file + "'", "42501 I"},
 		{"copy users to '" + file + "'", "42501 I"},
 		{"create table t with (connector = 'file', url = '${HOME}')", "42501 I"},
-		{"drop table users cascade", "42501 I"},
+		{"drop view declared cascade", "42501 I"},
 		{"create or replace view declared as select 1", "42501 I"},
 		{"create materialized view own as table users", "SELECT 3 I"},
-		{"drop materialized view own, totals", "42501 I"},
 		{"drop materialized view own", "DROP MATERIALIZED VIEW I"},
 		{"select 'x'::date", "22007 I"},
 		{"select '2024-13-01'::date", "22008 I"},

@@ -62,7 +62,8 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 }
 
 // File implements binder.Catalog.
-func (c catalog) File(url string, _ bool) (_ *algebra.Table, err error) {
+func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
+	url := file.URL
 	key := instance{"'" + url, c.generation}
 	if r := c.binding[len(c.binding)-1]; c.tables[key] == nil {
 		t, err := declared.File(r.text, parser.Span{Start: r.offset}, url, nil)

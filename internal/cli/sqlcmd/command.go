@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/objstore"
@@ -81,6 +83,7 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 		}
 		defer opt.Bucket.Close()
 	}
+	opt.Log = slog.New(slog.NewTextHandler(p.Err, &slog.HandlerOptions{ReplaceAttr: secret.RedactAttr}))
 	db := sql.Open(opt)
 	defer func() { err = errors.Join(err, db.Close()) }()
 	r := &sqlshell.Runner{Session: backend.New(db.Session(), opt.Memory), Out: p.Out, Err: p.Err}
@@ -98,7 +101,7 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return f.serve(ctx, db, r, opt.Memory)
+	return f.serve(ctx, db, r, opt)
 }
 
 // options resolves the limits. A server has lower limits, because its clients share the machine.

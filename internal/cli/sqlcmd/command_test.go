@@ -86,7 +86,7 @@ func TestServerWithTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Exec(ctx, "insert into t values ($1)", 1); err != nil {
+	if _, err := c.Exec(ctx, "select * from t where a = $1", 1); err != nil {
 		t.Error(err)
 	}
 	if stop(); <-code != 0 {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"runtime/debug"
@@ -17,12 +16,12 @@ import (
 )
 
 // serve runs the script of the flags, if there is one, and then serves clients until ctx ends.
-func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, memory int64) error {
+func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, limits sql.Options) error {
 	address, err := net.ResolveTCPAddr("tcp", f.Listen)
 	if err != nil {
 		return usage("--listen: %v", err)
 	}
-	opt := server.Options{Connections: f.MaxConnections, Memory: memory, Log: slog.New(slog.NewTextHandler(r.Err, nil))}
+	opt := server.Options{Connections: f.MaxConnections, Memory: limits.Memory, Log: limits.Log}
 	opt.Heap = memlimit.Available() / 2
 	if limit := memlimit.Default(); limit > 0 {
 		debug.SetMemoryLimit(min(limit, debug.SetMemoryLimit(-1))) // collect garbage before it doubles the heap

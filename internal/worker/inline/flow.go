@@ -71,7 +71,7 @@ func Open(ctx context.Context, p *plan.Plan, now func() time.Time) (f *Flow, err
 	if err != nil {
 		return nil, err
 	}
-	if f.Graph, err = planner.Bind(p, schemas); err != nil {
+	if f.Graph, err = planner.BindWithin(f.limit, p, schemas); err != nil {
 		return nil, err
 	}
 	for _, bound := range f.Graph.Nodes {
@@ -93,7 +93,7 @@ func Open(ctx context.Context, p *plan.Plan, now func() time.Time) (f *Flow, err
 }
 
 // Close releases the connections of the sources.
-func (f *Flow) Close() error { return f.clients.Close() }
+func (f *Flow) Close() error { return fromSource("", f.clients.Close()) }
 
 // Flush makes all operators emit the changes that they hold back. The sinks then have the result over
 // all input so far, unless the error is a *RowError.
@@ -175,7 +175,7 @@ func (n *node) start() (err error) {
 	lane := operator.Lane{Now: n.flow.env.Now, External: func(f func(context.Context, connectors.Env) error) error {
 		env := n.flow.env
 		env.SharedClient = n.flow.clients.Of(n.Spec.Name)
-		return f(n.flow.ctx, env)
+		return fromSource(n.Spec.Name, f(n.flow.ctx, env))
 	}}
 	lane.Limit, lane.Filter = n.flow.limit, n.runtimeFilter()
 	if n.Stage > 0 {

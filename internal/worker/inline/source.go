@@ -24,6 +24,24 @@ type input struct {
 	splits []connectors.Split
 }
 
+// SourceError wraps an error of a connector. Unlike the errors of operators, it may show where the
+// rows come from, and parts of them that the plan does not select.
+type SourceError struct {
+	Source string // the name of the node; empty if it is not known
+	Err    error
+}
+
+func (e *SourceError) Error() string { return e.Err.Error() }
+func (e *SourceError) Unwrap() error { return e.Err }
+
+// fromSource wraps an error unless it is nil.
+func fromSource(source string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &SourceError{source, err}
+}
+
 func (f *Flow) describe(ctx context.Context, p *plan.Plan) (map[string]*arrow.Schema, error) {
 	schemas := map[string]*arrow.Schema{}
 	for _, n := range p.Nodes {
@@ -32,7 +50,7 @@ func (f *Flow) describe(ctx context.Context, p *plan.Plan) (map[string]*arrow.Sc
 		}
 		schema, splits, err := n.Impl.(connectors.Source).Describe(ctx, f.env)
 		if err != nil {
-			return nil, err
+			return nil, fromSource(n.Name, err)
 		}
 		schemas[n.Name] = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
 		f.inputs[n.Name] = input{schemas[n.Name], splits}
@@ -112,13 +130,14 @@ func (n *node) predicate() (*connectors.Predicate, error) {
 
 // read passes on the rows of one split of a source.
 func (n *node) read(split connectors.Split) (err error) {
+	failed := func(err error) error { return fromSource(n.Spec.Name, err) }
 	switch {
 	case split.Problem != "":
-		return &RowError{Reason: fmt.Sprintf("%s: %s", split.ID, split.Problem)}
+		return failed(&RowError{Reason: fmt.Sprintf("%s: %s", split.ID, split.Problem)})
 	case split.Ended:
 		return nil
 	case !split.Bounded:
-		return base.WithKind(base.Invalid, fmt.Errorf("%s has no end, so only a job can read it", split.ID))
+		return failed(base.WithKind(base.Invalid, fmt.Errorf("%s has no end, so only a job can read it", split.ID)))
 	}
 	env, in := n.flow.env, n.flow.inputs[n.Spec.Name]
 	env.Described, env.Columns = in.schema, operator.RowType{Columns: in.schema}.Names()
@@ -128,18 +147,19 @@ func (n *node) read(split connectors.Split) (err error) {
 	}
 	reader, err := n.Spec.Impl.(connectors.Source).Open(n.flow.ctx, env, n.Out.Columns, split, split.Start)
 	if err != nil {
-		return fmt.Errorf("open %s: %w", split.ID, err)
+		return failed(fmt.Errorf("open %s: %w", split.ID, err))
 	}
-	defer func() { err = errors.Join(err, reader.Close()) }()
+	defer func() { err = errors.Join(err, failed(reader.Close())) }()
 	for {
 		chunk, err := reader.Read(n.flow.ctx)
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return fmt.Errorf("read %s: %w", split.ID, err)
+			return failed(fmt.Errorf("read %s: %w", split.ID, err))
 		case len(chunk.Bad) > 0:
-			return &RowError{Reason: fmt.Sprintf("%s, %s: %s", split.ID, chunk.Bad[0].Position, chunk.Bad[0].Reason)}
+			bad := chunk.Bad[0]
+			return failed(&RowError{Reason: fmt.Sprintf("%s, %s: %s", split.ID, bad.Position, bad.Reason)})
 		case chunk.Rows != nil:
 			if n.flow.Read != nil {
 				n.flow.Read.Add(chunk.Rows.NumRows())

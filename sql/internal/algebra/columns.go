@@ -51,7 +51,7 @@ func NewColumns() *Columns {
 
 // New adds a column whose name resembles hint.
 func (c *Columns) New(hint string, t arrow.DataType) string {
-	c.Spend(2)
+	c.Spend(2 + 2*len(hint)/int(exprBytes)) // the name is kept in two spellings
 	hint = cmp.Or(strings.ReplaceAll(hint, ".", "_"), "column")
 	name, lower := hint, strings.ToLower(hint)
 	for c.taken[strings.ToLower(name)] > 0 {

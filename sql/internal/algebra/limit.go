@@ -17,6 +17,10 @@ const exprBytes = int64(unsafe.Sizeof(plan.Expr{}))
 // nested rewrites quickly build a tree whose traversal takes exponential time.
 const maxExprSize = 500_000
 
+// maxExprDepth bounds the recursion over an expression. Merging projections adds up their depths,
+// and a stack overflow would end the process.
+const maxExprDepth = 10_000
+
 // Spend records that planning has added expression nodes or columns, and calls Check. Every loop
 // that a statement can make long must call it.
 func (c *Columns) Spend(exprs int) {
@@ -33,21 +37,27 @@ func (c *Columns) limit(temporary int64) error {
 
 // Compile compiles an expression under Check.
 func (c *Columns) Compile(e plan.Expr, in *arrow.Schema) (*kernel.Program, error) {
+	if c.Check == nil { // any limit would refuse calls that cannot be canceled
+		return kernel.Compile(e, in)
+	}
 	return kernel.CompileWithin(c.limit, e, in)
 }
 
 // CheckSize panics with a *parser.Error if an expression is too large.
 func CheckSize(e plan.Expr) {
-	if left := maxExprSize; !fits(&e, &left) {
+	if left := maxExprSize; !fits(&e, &left, maxExprDepth) {
 		panic(&parser.Error{State: parser.TooComplex,
 			Message: "an expression is too large once it is expanded: compute parts of it in a table"})
 	}
 }
 
-func fits(e *plan.Expr, left *int) bool {
+func fits(e *plan.Expr, left *int, depth int) bool {
+	if depth == 0 {
+		return false
+	}
 	*left--
 	for i := range e.Args {
-		if !fits(&e.Args[i], left) {
+		if !fits(&e.Args[i], left, depth-1) {
 			return false
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -28,9 +29,15 @@ import (
 type Catalog interface {
 	// Relation returns a table or a view.
 	Relation(name []parser.Ident) (Entry, error)
-	// File returns the rows of a path, URL or glob. inView is set if a view names it, and not the
-	// statement itself.
-	File(url string, inView bool) (*algebra.Table, error)
+	// File returns the rows of a path, URL or glob.
+	File(name FileName) (*algebra.Table, error)
+}
+
+// FileName is a path, URL or glob at one place in a syntax tree. The same URL at another place is
+// another FileName, so a catalog can tell whose text has named a file.
+type FileName struct {
+	At  *parser.Span
+	URL string
 }
 
 // Entry is a relation of a catalog. Exactly one field is set.
@@ -101,7 +108,6 @@ type Binder struct {
 
 	env    Env
 	source string
-	inView bool            // the source is that of a view
 	narrow map[string]bool // the int64 columns that have at most 32 bits in Postgres
 	bare   map[string]bool // the names that stand alone somewhere, and so may denote the row of a table
 	small  map[string]bool // the narrow columns for which isSmall holds
@@ -110,6 +116,7 @@ type Binder struct {
 	eventTimes, procTimes map[string]bool
 	work                  int      // the number of query blocks so far
 	unscaled              []string // the scanned columns that are a numeric in Postgres, but text here
+	viewHeight            int      // the sum of the heights of the views that are being bound
 	literalZone           string   // see writtenIn; empty: the zone of the session
 
 	// bindExpr is block.lower. The grammar is recursive: an expression may contain any construct, and each
@@ -120,6 +127,10 @@ type Binder struct {
 
 // maxBlocks bounds the expansion of nested views, which may be exponential.
 const maxBlocks = 10_000
+
+// maxViewHeight bounds the recursion through views that read views. A stack overflow would end the
+// process.
+const maxViewHeight = 5000
 
 // narrowKey marks a field of type int64 that is a 32-bit integer in Postgres.
 const narrowKey = "sabot:narrow"
@@ -166,6 +177,8 @@ func (b *Binder) check(at node, state parser.State, err error) {
 		b.fail(at, located.State, "%s", located.Message)
 	} else if row, ok := errors.AsType[*inline.RowError](err); ok {
 		b.fail(at, parser.StateOf(row.Reason), "%v", err)
+	} else if errors.Is(err, kernel.ErrTooCostly) {
+		b.fail(at, parser.TooComplex, "%v", err)
 	} else if err != nil && parser.StateOf(err.Error()).IsInvalidInput() {
 		b.fail(at, parser.StateOf(err.Error()), "%v", err)
 	} else if err != nil {

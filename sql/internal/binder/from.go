@@ -32,9 +32,7 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		}
 		return b.tableRef(f, outer)
 	case *parser.FileRef:
-		t, err := b.env.Catalog.File(f.URL, b.inView)
-		b.check(f, parser.UndefinedTable, err)
-		return b.scan(t, t.Name, f.Alias)
+		return b.file(FileName{f.Pos(), f.URL}, f.Alias)
 	case *parser.DerivedTable:
 		if f.Lateral {
 			outer = lateral
@@ -47,6 +45,41 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		return b.tableFunction(f, lateral)
 	}
 	return b.join(f.(*parser.Join), outer, lateral)
+}
+
+func (b *Binder) file(name FileName, alias parser.Alias) source {
+	t, err := b.env.Catalog.File(name)
+	b.check(name.At, parser.UndefinedTable, err)
+	return b.scan(t, t.Name, alias)
+}
+
+// FileNames returns all that the binder may pass to Catalog.File for the text of a statement.
+func FileNames(tree parser.Statement) (names []FileName) {
+	add := func(data parser.Expr) {
+		if l, ok := data.(*parser.Literal); ok {
+			names = append(names, FileName{l.Pos(), l.Text})
+		}
+	}
+	_ = parser.Walk(tree, func(node parser.Statement, _ int) error { // the visitor never fails
+		switch n := node.(type) {
+		case *parser.FileRef:
+			names = append(names, FileName{n.Pos(), n.URL})
+		case *parser.TableFunction:
+			if timeWindows[n.Name].kind == "" {
+				break
+			}
+			if len(n.Args) > 0 {
+				add(n.Args[0])
+			}
+			for _, a := range n.Named {
+				if a.Alias.Normalized() == "data" {
+					add(a.Expr)
+				}
+			}
+		}
+		return nil
+	})
+	return names
 }
 
 func (b *Binder) derived(r Relation, name string, alias parser.Alias) source {
@@ -64,12 +97,19 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	if b.check(f, parser.UndefinedTable, err); entry.Table != nil {
 		return b.scan(entry.Table, name, f.Alias)
 	}
-	source, inView := b.source, b.inView
-	b.source, b.inView = entry.View.Source, true
+	height := parser.Height(entry.View.Query)
+	b.viewHeight += height
+	defer func() { b.viewHeight -= height }()
+	if b.viewHeight > maxViewHeight {
+		b.fail(f, parser.TooComplex, "the views nest too deeply: make one of them a materialized view or a table")
+	}
+	source := b.source
+	b.source = entry.View.Source
 	b.noteBareNames(entry.View.Query)
 	defer b.writtenIn(entry.View.Zone)()
 	r := b.query(entry.View.Query, nil)
-	r.Outputs, b.source, b.inView = b.renamed(r.Outputs, entry.View.Columns), source, inView
+	r.Outputs = b.renamed(r.Outputs, entry.View.Columns)
+	b.source = source
 	return b.derived(r, name, f.Alias)
 }
 
@@ -248,22 +288,21 @@ func (b *Binder) using(j *parser.Join, left, right, both *scope) (on parser.Expr
 // windowFunction binds tumble, hop, cumulate or session in FROM.
 func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
 	args, partition := b.windowArguments(f)
-	var table parser.From
+	var in source
 	switch t := args[0].(type) {
 	case *parser.Name:
 		ref := &parser.TableRef{Span: t.Span}
 		for _, part := range t.Parts {
 			ref.Name = append(ref.Name, parser.Ident{Span: t.Span, Identifier: part})
 		}
-		table = ref
+		in = b.from(ref, outer, outer)
 	case *parser.Subquery:
-		table = &parser.DerivedTable{Span: t.Span, Query: t.Query}
+		in = b.from(&parser.DerivedTable{Span: t.Span, Query: t.Query}, outer, outer)
 	case *parser.Literal:
-		table = &parser.FileRef{Span: t.Span, URL: t.Text}
+		in = b.file(FileName{t.Pos(), t.Text}, parser.Alias{})
 	default:
 		b.fail(t, parser.SyntaxError, "the first argument of %s must be a table, a file or a subquery", f.Name)
 	}
-	in := b.from(table, outer, outer)
 	k := b.newBlock(f, in.node, in.names.within(outer))
 	defer k.enter(clause{name: f.Name})()
 	if args[1] == nil {

@@ -40,6 +40,7 @@ func (k *block) expand(star *parser.Star) (items []item) {
 		}
 		columns = t.columns
 	}
+	k.Spend(2 * len(columns))
 	for _, c := range columns {
 		k.mention(c.Column, star)
 		items = append(items, item{c.Name, plan.Col(c.Column), star})
@@ -63,6 +64,7 @@ func (k *block) expandStruct(star *parser.Star) (items []item) {
 	if !ok {
 		k.fail(star, parser.WrongObjectType, ".* needs a table or a struct")
 	}
+	k.Spend(2 * t.NumFields())
 	for _, f := range t.Fields() {
 		items = append(items, item{f.Name, e.Field(f.Name), star})
 	}

@@ -1,14 +1,12 @@
 package conformance
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sql"
@@ -128,27 +126,4 @@ func TestRowsBeyondTheSampleOfAFile(t *testing.T) {
 	if a := ask(t.Context(), s, "select sum(n) from '"+path+"'"); a.exit != 1 {
 		t.Errorf("got %v, want a failure on the odd row", a.err)
 	}
-}
-
-// FuzzBind parses and binds queries without running them.
-func FuzzBind(f *testing.F) {
-	for name, statements := range sections(f, "testdata/corpus.sql") {
-		for i := 0; i < len(statements) && name != "writes"; i++ {
-			f.Add(statements[i])
-		}
-	}
-	s := filled(f)
-	s.Restricted = true // no files
-	f.Fuzz(func(t *testing.T, query string) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		statements, _ := sql.Parse("test", "describe "+query) // an error leaves no statement
-		if len(statements) == 0 {
-			return
-		}
-		err := s.Exec(ctx, statements[0], &answer{})
-		if err != nil && strings.Contains(err.Error(), ": internal error: ") || ctx.Err() != nil {
-			t.Errorf("%s: %v", query, err)
-		}
-	})
 }

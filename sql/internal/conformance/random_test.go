@@ -37,6 +37,7 @@ func forEachSeed(o *oracle, count int, check func(queries []string, steps [][]st
 
 func TestRandomQueries(t *testing.T) {
 	o := newOracle(t)
+	o.session = newCanary(t).client
 	for _, name := range tables {
 		o.exec("create table " + name + definition)
 	}

@@ -24,6 +24,17 @@ func Expand(s string, lookup func(name string) (string, bool)) (_ string, err er
 	return s, err
 }
 
+// HasVariables reports whether a string in a syntax tree, which may be nil, has a ${NAME}.
+func HasVariables(tree parser.Statement) (found bool) {
+	_ = parser.Walk(tree, func(node parser.Statement, _ int) error { // the visitor never fails
+		if l, ok := node.(*parser.Literal); ok && reference.MatchString(l.Text) {
+			found = true
+		}
+		return nil
+	})
+	return found
+}
+
 // Substitute replaces ${NAME} in the strings of a syntax tree. Since that follows parsing, a value cannot
 // change the structure of a statement.
 func Substitute(text string, tree parser.Statement, lookup func(name string) (string, bool)) error {

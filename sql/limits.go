@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"context"
 	"slices"
 
 	"github.com/sabot-stream/sabot"
@@ -11,24 +12,9 @@ import (
 // maxHeight bounds the syntax trees of clients, and so the recursion of all later passes.
 const maxHeight = 2500
 
-const deniedToClients = "permission denied: a client cannot name files or connectors. " +
-	"Declare a table or view for them in the file that the server runs with -f"
-
-// checkRestricted refuses a statement that names a file, a URL or a connector. Only the options of
-// a connector can name variables. The check reads the text of the statement alone, so the views and
-// tables that other sessions have declared remain readable.
-func (s Statement) checkRestricted() error {
+// checkHeight refuses a syntax tree that is higher than maxHeight.
+func (s Statement) checkHeight() error {
 	return parser.Walk(s.Tree, func(node parser.Statement, depth int) error {
-		outside := false
-		switch n := node.(type) {
-		case *parser.FileRef, *parser.Copy:
-			outside = true
-		case *parser.CreateTable:
-			outside = n.Options != nil
-		}
-		if outside {
-			return s.errorAt(node, parser.InsufficientPrivilege, deniedToClients)
-		}
 		if depth > maxHeight {
 			return s.errorAt(node, parser.TooComplex, "the statement nests deeper than %d", maxHeight)
 		}
@@ -36,7 +22,8 @@ func (s Statement) checkRestricted() error {
 	})
 }
 
-// These bound the plans of clients. Package planner cannot be canceled, and its time is quadratic.
+// These bound the plans of clients. Package planner can be canceled only between two operators, and
+// its time is quadratic.
 const (
 	maxOperators       = 2000
 	maxOperatorColumns = 5000
@@ -46,9 +33,16 @@ const (
 func (x *execution) plan(job *sabot.Job) (*plan.Plan, error) {
 	p, err := job.Plan()
 	isWide := func(n *plan.Node) bool { return len(n.Project) > maxOperatorColumns }
-	if err == nil && x.Restricted && (len(p.Nodes) > maxOperators || slices.ContainsFunc(p.Nodes, isWide)) {
+	if err == nil && !x.access.isOwner() && (len(p.Nodes) > maxOperators || slices.ContainsFunc(p.Nodes, isWide)) {
 		err = problem(parser.TooComplex, "the statement needs more than %d operators, or one with more than %d "+
 			"columns: store a part of it with CREATE TABLE AS", maxOperators, maxOperatorColumns)
 	}
 	return p, err
+}
+
+// checkLimits abandons the statement if it has been canceled, or has no room for that many more bytes.
+func (x *execution) checkLimits(ctx context.Context, bytes int64) {
+	if err := x.memory.Check(ctx, bytes); err != nil {
+		panic(abort{err})
+	}
 }
