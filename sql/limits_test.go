@@ -34,6 +34,7 @@ func nested(format, innermost string, depth int) string {
 func TestHostileStatementsFailEarly(t *testing.T) {
 	const rows, big = " from generate_series(1, 8000) n", " from (select repeat('x', 500000) a)"
 	many := strings.Repeat("a, ", 1500) + "a"
+	longField := "named_struct('" + strings.Repeat("k", 100_000) + "', n)"
 	file := "'" + filepath.Join(t.TempDir(), "a.parquet") + "'"
 	for state, statements := range map[parser.State][]string{
 		parser.OutOfMemory: {
@@ -53,10 +54,22 @@ func TestHostileStatementsFailEarly(t *testing.T) {
 			"select length(" + nested("encode(convert_to(%s, 'utf8'), 'hex')", "'a'", 40) + ")",
 			"create materialized view v as select repeat('x', 100) from generate_series(1, 90000000)",
 			nested("with t as (%s) select * from t a, t b", "select 1", 40),
+			"select ('[' || repeat('1e300,', 80000) || '1]')::jsonb is null",
+			"select jsonb_pretty((repeat('[', 16) || repeat('1,', 50000) || '1' || repeat(']', 16))::jsonb) is null",
+			"select to_jsonb(array_agg(" + longField + ")) is null" + rows,
+			"select array_agg(" + longField + ")" + rows,
+			nested("select "+strings.Repeat("*, ", 19)+"* from (%s) t", "select 1", 9),
+			"select 'a' ~ repeat('(a?)', 1000)",
+			"select regexp_match(a, '(((((((.*)))))))')" + big,
+			"select array_replace(string_to_array(repeat('a', 5000), null), 'a', a)" + big,
+			"select array_sort(string_to_array(left(a, 100000), null))" + big,
+			"with t as (select 1 " + strings.Repeat("n", 100_000) + ") select " + strings.Repeat("*, ", 99) + "* from t",
 		},
 		parser.TooComplex: {
 			"select translate(a, a, '')" + big,
-			"select a ~ '(x|y){1,1000}z'" + big,
+			"select '" + strings.Repeat("[", 299) + strings.Repeat(" ", 1_000_000) + strings.Repeat("]", 299) + "'::jsonb",
+			"select 'a' ~ '" + strings.Repeat("(a|b){1000}", 100) + "'",
+			"select 'a' ~* '" + strings.Repeat("[B-\U0001e941]", 200) + "'",
 		},
 	} {
 		for _, st := range statements {
@@ -82,6 +95,34 @@ func TestCancelPlanningAndOneBatch(t *testing.T) {
 		if stateOf(err) != parser.QueryCanceled {
 			t.Errorf("%.80s: the error is %.200v", st, err)
 		}
+	}
+}
+
+func TestParsingHasTheLimitsOfAStatement(t *testing.T) {
+	s := Open(Options{Memory: 8 << 20}).ClientSession()
+	if _, err := s.Parse(t.Context(), "test", strings.Repeat(";", 4<<20)); stateOf(err) != parser.OutOfMemory {
+		t.Errorf("the error for many tokens is %.200v", err)
+	}
+	// For each column named case, the parser looks for a WHEN in the rest of the text.
+	ctx := &countdown{Context: t.Context(), checks: 100}
+	if _, err := s.Parse(ctx, "test", "select 1"+strings.Repeat(", case - 1", 5000)); stateOf(err) != parser.QueryCanceled {
+		t.Errorf("the error for a long lookahead is %.200v", err)
+	}
+}
+
+// A stack overflow cannot be recovered, and the height of each view alone is within the limit.
+func TestViewsCannotNestWithoutBound(t *testing.T) {
+	s := Open(Options{}).ClientSession()
+	sortedLines(t, s, "create view v0 as select true x")
+	var err error
+	for i := 1; i <= 20 && err == nil; i++ {
+		const levels = 80
+		query := nested("select * from (%s) t", fmt.Sprint("table v", i-1), levels)
+		query = "(" + query + ")" + strings.Repeat(" union all values (true)", 200)
+		err = s.Run(t.Context(), "test", fmt.Sprintf("create view v%d as %s", i, query), CSV(io.Discard))
+	}
+	if stateOf(err) != parser.TooComplex || !strings.Contains(err.Error(), "the views nest too deeply") {
+		t.Errorf("the error is %.200v", err)
 	}
 }
 

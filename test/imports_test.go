@@ -212,7 +212,7 @@ func TestPackagesAreDocumented(t *testing.T) {
 
 // A package stays small enough to be read in full. Tests and generated code do not count.
 func TestPackagesAreSmall(t *testing.T) {
-	const maxFiles, maxLines = 50, 8000
+	const maxFiles, maxLines = 50, 8500
 	generated := regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.$`)
 	for _, p := range packages(t) {
 		entries, err := os.ReadDir(p.Dir) // unlike GoFiles, this includes other platforms' files

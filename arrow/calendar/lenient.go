@@ -14,10 +14,16 @@ var (
 	dateField    = regexp.MustCompile(`[^-/.]+`)
 )
 
+// maxLenientBytes is far more than any date needs. It keeps slow patterns away from long texts.
+const maxLenientBytes = 1024
+
 // ParseLenient is like ParseTimestampIn for the other forms that PostgreSQL accepts with its
 // default settings, such as 20240105, 1/5/24 and "Friday, January 5, 2024 10:00 PM EST". It is
 // meant for explicit casts: type inference must not guess the order of month and day.
 func ParseLenient(s string, absent *Zone) (local int64, zone *Zone, ok bool) {
+	if len(s) > maxLenientBytes {
+		return 0, UTC, false
+	}
 	if m := compactClock.FindStringSubmatch(strings.Replace(s, "Z", " Z", 1)); m != nil {
 		s = m[1] + " " + m[2] + ":" + m[3] + ":" + (m[4] + "00")[:2] + s[len(m[0]):]
 	}

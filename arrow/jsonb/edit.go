@@ -2,7 +2,6 @@ package jsonb
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/jsontext"
 )
@@ -47,9 +46,11 @@ func AppendConcat(dst, a, b []byte) []byte {
 }
 
 // AppendWithout appends an object without the given members, or an array without these strings.
-func AppendWithout(dst, m []byte, keys []string) []byte {
+func AppendWithout(dst, m []byte, keys map[string]bool) []byte {
 	return rewrite(dst, m, func(dst []byte, _ int, name, value []byte) []byte {
-		if slices.ContainsFunc(keys, func(key string) bool { return hasKey(m, name, value, key) }) {
+		isMember := m[0] == '{' && keys[string(name)]
+		isElement := m[0] == '[' && value[0] == '"' && keys[string(jsontext.Unquote(value))]
+		if isMember || isElement {
 			return dst
 		}
 		return append(dst, value...)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -91,6 +92,10 @@ func (c compiler) compile(e plan.Expr) (node, arrow.DataType, error) {
 		}
 		return &column{i: idx[0]}, c.in.Field(idx[0]).Type, nil
 	case plan.OpLit:
+		// A string that adopts the type json is converted at once, and without a meter.
+		if s := strings.TrimSpace(e.Lit.Str); strings.HasPrefix(s, "[") || strings.HasPrefix(s, "{") {
+			c.meter.admitJSON([]byte(s))
+		}
 		return literal(e.Lit)
 	}
 	c.meter.check(0)
@@ -155,7 +160,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 		return nil, nil, errors.New("an expression is empty")
 	case plan.OpCall:
 		fixStringTypes(e, args, argTypes)
-		return call(e.Func, args, argTypes)
+		return call(c.meter, e.Func, args, argTypes)
 	}
 	// Plans may come from outside the parser, so check the arity before indexing the operands.
 	n, ok := want[e.Op]

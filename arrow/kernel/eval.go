@@ -56,6 +56,7 @@ func (f *frame) fail(i int, reason string) {
 	}
 	if _, ok := f.failed[int32(i)]; !ok {
 		f.failed[int32(i)] = reason
+		f.hold(len(reason)) // it may quote a long value
 	}
 }
 

@@ -60,8 +60,9 @@ func withElement(element int, bind binder) binder {
 func editList(edit func(r *rowCall, elements []string) []string, args ...node) node {
 	var elements []string
 	return bytesFunc(func(r *rowCall) error {
-		elements = splitElements(elements[:0], r.str(0))
+		elements = r.splitElements(elements[:0], r.str(0))
 		for _, e := range edit(r, elements) {
+			r.reserve(len(r.dst) + len(e)) // array_replace may repeat a long element
 			r.dst = append(r.dst, e...)
 		}
 		return nil
@@ -135,7 +136,8 @@ func arrayDistinctOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 // arraySortOf compiles array_sort(a, descending). Null is the greatest element.
 func arraySortOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	return editList(func(r *rowCall, elements []string) []string {
-		if slices.Sort(elements); len(args) == 2 && r.args[1].Bools[r.i] {
+		r.sortElements(elements)
+		if len(args) == 2 && r.args[1].Bools[r.i] {
 			slices.Reverse(elements)
 		}
 		return elements
@@ -207,7 +209,7 @@ func arrayPositionOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 	args[0], args[1] = keysOf(args[0], argTypes[0]), keysOf(args[1], argTypes[0])
 	var elements []string
 	return &rowwise{args[:3], 3, types.Int, func(r *rowCall) error {
-		elements = splitElements(elements[:0], r.str(0))
+		elements = r.splitElements(elements[:0], r.str(0))
 		for j := max(1, r.int(2)); j <= len(elements); j++ {
 			if elements[j-1] == r.str(1) {
 				r.out.Ints[r.i] = int64(j)
@@ -220,7 +222,7 @@ func arrayPositionOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 
 func arrayPositionsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	return bytesFunc(func(r *rowCall) error {
-		for j, e := range splitElements(nil, r.str(0)) {
+		for j, e := range r.splitElements(nil, r.str(0)) {
 			if e == r.str(1) {
 				r.dst = types.AppendElement(r.dst, types.Int64, types.Value{Int: int64(j + 1)})
 			}
@@ -250,8 +252,8 @@ func overlapOf(all bool) binder {
 		}
 		var have, want []string
 		return boolFunc(func(r *rowCall) bool {
-			have, want = splitElements(have[:0], r.str(0)), splitElements(want[:0], r.str(1))
-			slices.Sort(have)
+			have, want = r.splitElements(have[:0], r.str(0)), r.splitElements(want[:0], r.str(1))
+			r.sortElements(have)
 			for _, e := range want {
 				if _, found := slices.BinarySearch(have, e); (found && e != nullElement) != all {
 					return !all

@@ -41,10 +41,14 @@ func formatOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 }
 
 func numberTemplateOf(n node) (*strfunc.NumberTemplate, error) {
-	if format, ok := n.(*constString); ok {
-		return strfunc.NewNumberTemplate(format.v)
+	format, ok := n.(*constString)
+	if !ok {
+		return nil, errors.New("the format of a number must be a string literal, such as 'FM9,990.00'")
 	}
-	return nil, errors.New("the format of a number must be a string literal, such as 'FM9,990.00'")
+	if len(format.v) > maxLookupBytes {
+		return nil, fmt.Errorf("the format of a number may have at most %d bytes", maxLookupBytes)
+	}
+	return strfunc.NewNumberTemplate(format.v)
 }
 
 func toNumberOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {

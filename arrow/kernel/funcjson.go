@@ -213,17 +213,18 @@ func jsonMinusOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 	case !isNull(t) && !types.IsString(t) && !arrow.TypeEqual(types.WithoutNulls(t), stringList):
 		return nil, nil, operandTypeError(plan.OpSub, argTypes)
 	}
-	var keys []string
 	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
 		if err := expectJSON(r.bytes(0), "object", "array"); err != nil {
 			return dst, err
 		}
-		if keys = keys[:0]; !isList(t) {
-			return jsonb.AppendWithout(dst, r.bytes(0), []string{r.str(1)}), nil
+		if !isList(t) {
+			return jsonb.AppendWithout(dst, r.bytes(0), map[string]bool{r.str(1): true}), nil
 		}
+		keys := map[string]bool{}
 		for e := range types.Elements(t, r.str(1)) {
 			if !e.Null {
-				keys = append(keys, e.Bytes)
+				keys[e.Bytes] = true
+				r.reserve(len(keys) * bytesPerIndexed)
 			}
 		}
 		return jsonb.AppendWithout(dst, r.bytes(0), keys), nil
@@ -285,6 +286,8 @@ func stripNulls(doc node) node {
 
 func prettyJSON(doc node) node {
 	return bytesFunc(func(r *rowCall) error {
+		const indentBytes = 4
+		r.reserve(r.admitJSON(r.bytes(0)).Indents * indentBytes)
 		r.dst = jsonb.AppendPretty(r.dst, r.bytes(0), "\n")
 		return nil
 	}, doc)

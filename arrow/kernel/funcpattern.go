@@ -3,8 +3,6 @@ package kernel
 import (
 	"errors"
 	"fmt"
-	"regexp"
-	"regexp/syntax"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -32,16 +30,16 @@ var (
 	}, 3, ""}
 )
 
-func (d dialect) compile(pattern, option string) (*regexp.Regexp, error) {
+func (d dialect) compile(m *meter, pattern, option string) (*matcher, error) {
 	expr, err := d.translate(pattern, option)
 	if err != nil {
 		return nil, err
 	}
-	return regexp.Compile(expr)
+	return m.newMatcher(expr)
 }
 
 // constant compiles the pattern if it and its option are literals, and otherwise returns nil.
-func (d dialect) constant(args []node) (*regexp.Regexp, error) {
+func (d dialect) constant(m *meter, args []node) (*matcher, error) {
 	pattern, _ := args[1].(*constString)
 	option := &constString{d.option}
 	if d.optionAt < len(args) {
@@ -50,61 +48,35 @@ func (d dialect) constant(args []node) (*regexp.Regexp, error) {
 	if pattern == nil || option == nil {
 		return nil, nil
 	}
-	return d.compile(pattern.v, option.v)
+	return d.compile(m, pattern.v, option.v)
 }
 
 // patternFunction defines a function of a string, a pattern and more parameters, of which the last
 // is optional. A pattern that is not constant is recompiled whenever it differs from the last one.
 func patternFunction[T string | int64 | bool](returns arrow.DataType, d dialect,
-	of func(*regexp.Regexp, arguments) (T, error), more ...parameter) function {
+	of func(*matcher, arguments) (T, error), more ...parameter) function {
 	params := append([]parameter{textParam, textParam}, more...)
 	bind := func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		re, err := d.constant(args)
-		if err != nil {
-			return nil, nil, err
-		}
-		varies, pattern, option, size := re == nil, "", "", 0
-		return rowFunction(returns, func(a arguments) (none T, err error) {
+		var re *matcher
+		varies, pattern, option := true, "", ""
+		n, t, err := rowFunction(returns, func(a arguments) (none T, err error) {
 			if varies && (re == nil || a.str(1) != pattern || a.strOr(d.optionAt, d.option) != option) {
 				// The batch's memory may be reused.
 				pattern, option = strings.Clone(a.str(1)), strings.Clone(a.strOr(d.optionAt, d.option))
-				a.reserve(len(pattern) * bytesPerPatternByte)
-				if re, err = d.compile(pattern, option); err != nil {
+				if re, err = d.compile(a.meter, pattern, option); err != nil {
+					re = nil
 					return none, err
 				}
-				size = 0
 			}
-			if n := len(a.str(0)); n > shortSubject && a.limit != nil {
-				if size == 0 {
-					tree, _ := syntax.Parse(re.String(), syntax.Perl) // it has been compiled
-					size = strfunc.ProgramSize(tree)
-				}
-				a.admit("a pattern match", n, size)
-			}
-			a.check(0)
 			return of(re, a)
 		}, params...).bind(args, argTypes)
+		return &unprepared{n, func(m *meter) (err error) {
+			re, err = d.constant(m, args)
+			varies = re == nil
+			return err
+		}}, t, err
 	}
 	return function{max(2, len(params)-1), len(params), bind}
-}
-
-const (
-	bytesPerPatternByte = 256 // while a pattern is compiled
-	shortSubject        = 256 // bytes that any pattern matches quickly enough
-)
-
-// findAll returns all matches. They may take much more memory than s, and quadratic time, so it
-// searches a long string in rounds of growing size, and checks the limit before each.
-func (m *meter) findAll(re *regexp.Regexp, s string) [][]int {
-	if m.limit == nil || len(s) <= shortSubject {
-		return re.FindAllStringSubmatchIndex(s, -1)
-	}
-	for n := 64; ; n *= 4 {
-		m.check(n * (48 + 16*re.NumSubexp()))
-		if found := re.FindAllStringSubmatchIndex(s, n); len(found) < n {
-			return found
-		}
-	}
 }
 
 // substringOf compiles substring, which takes positions, a regular expression, or a pattern of
@@ -143,16 +115,16 @@ func consistsOf(s string, parts []string) bool {
 	return ok && strings.HasSuffix(s, parts[len(parts)-1])
 }
 
-func matchesPattern(re *regexp.Regexp, a arguments) (bool, error) {
-	return re.MatchString(a.str(0)), nil
+func matchesPattern(re *matcher, a arguments) (bool, error) {
+	return a.matches(re, a.str(0)), nil
 }
 
-func countMatches(re *regexp.Regexp, a arguments) (int64, error) {
+func countMatches(re *matcher, a arguments) (int64, error) {
 	return int64(len(a.allMatches(re, a.str(0), -1))), nil
 }
 
 // extractGroup implements regexp_extract, which returns an empty string without a match.
-func extractGroup(re *regexp.Regexp, a arguments) (string, error) {
+func extractGroup(re *matcher, a arguments) (string, error) {
 	group := 0
 	if a.has(2) {
 		group = a.int(2)
@@ -161,7 +133,7 @@ func extractGroup(re *regexp.Regexp, a arguments) (string, error) {
 		return "", fmt.Errorf("the pattern has no group %d", group)
 	}
 	s := a.str(0)
-	text, _ := captured(s, re.FindStringSubmatchIndex(s), group)
+	text, _ := captured(s, a.find(re, s), group)
 	return text, nil
 }
 
@@ -173,39 +145,40 @@ func captured(s string, match []int, group int) (string, error) {
 	return s[match[2*group]:match[2*group+1]], nil
 }
 
-func wholeMatch(re *regexp.Regexp, a arguments) (string, error) {
-	return captured(a.str(0), re.FindStringIndex(a.str(0)), 0)
+func wholeMatch(re *matcher, a arguments) (string, error) {
+	return captured(a.str(0), a.find(re, a.str(0)), 0)
 }
 
 // firstGroup returns the first group, or the whole match if the pattern has no groups.
-func firstGroup(re *regexp.Regexp, a arguments) (string, error) {
-	return captured(a.str(0), re.FindStringSubmatchIndex(a.str(0)), min(1, re.NumSubexp()))
+func firstGroup(re *matcher, a arguments) (string, error) {
+	return captured(a.str(0), a.find(re, a.str(0)), min(1, re.NumSubexp()))
 }
 
 // capturedGroups returns the groups of the first match as the value of a list or, if only named
 // groups count, of a struct.
-func capturedGroups(onlyNamed bool) func(*regexp.Regexp, arguments) (string, error) {
-	return func(re *regexp.Regexp, a arguments) (string, error) {
+func capturedGroups(onlyNamed bool) func(*matcher, arguments) (string, error) {
+	return func(re *matcher, a arguments) (string, error) {
 		s := a.str(0)
-		match := re.FindStringSubmatchIndex(s)
+		match := a.find(re, s)
 		if match == nil {
 			return "", errNullResult
 		}
-		return groupList(re, s, match, onlyNamed), nil
+		return a.groupList(re, s, match, onlyNamed), nil
 	}
 }
 
-func groupsOfAll(re *regexp.Regexp, a arguments) (string, error) {
+func groupsOfAll(re *matcher, a arguments) (string, error) {
 	var out []byte
 	for _, match := range a.allMatches(re, a.str(0), -1) {
-		groups := types.Value{Bytes: groupList(re, a.str(0), match, false)}
+		groups := types.Value{Bytes: a.groupList(re, a.str(0), match, false)}
 		out = types.AppendElement(out, types.ListOf(types.String), groups)
 		a.reserve(len(out))
 	}
 	return string(out), nil
 }
 
-func groupList(re *regexp.Regexp, s string, match []int, onlyNamed bool) string {
+// groupList may have a copy of s for each of the nested groups.
+func (m *meter) groupList(re *matcher, s string, match []int, onlyNamed bool) string {
 	out := make([]byte, 0, 256)
 	for group := min(1, re.NumSubexp()); group <= re.NumSubexp(); group++ {
 		switch text, err := captured(s, match, group); {
@@ -213,15 +186,20 @@ func groupList(re *regexp.Regexp, s string, match []int, onlyNamed bool) string 
 		case err != nil:
 			out = types.AppendNullElement(out)
 		default:
+			m.reserve(len(out) + len(text))
 			out = types.AppendElement(out, types.String, types.Value{Bytes: text})
 		}
 	}
 	return string(out)
 }
 
+// maxGroupsPatternBytes bounds the memory for compiling the pattern of regexp_groups.
+const maxGroupsPatternBytes = 64 << 20
+
 // regexpGroupsOf compiles regexp_groups, whose result has one field for each named group.
 func regexpGroupsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	re, err := regexpDialect.constant(args)
+	// The type of the result depends on the pattern, so this cannot wait for the compiler's meter.
+	re, err := regexpDialect.constant(newMeter(AtMost(maxGroupsPatternBytes)), args)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -245,7 +223,7 @@ func regexpGroupsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTyp
 }
 
 // splitByPattern ignores empty matches at either end and directly after another match.
-func splitByPattern(re *regexp.Regexp, a arguments) (string, error) {
+func splitByPattern(re *matcher, a arguments) (string, error) {
 	s, from := a.str(0), 0
 	var out []byte
 	for _, m := range a.findAll(re, s) {
@@ -257,15 +235,18 @@ func splitByPattern(re *regexp.Regexp, a arguments) (string, error) {
 }
 
 // allMatches returns the first match if limit is 1, or all if it is -1.
-func (a arguments) allMatches(re *regexp.Regexp, s string, limit int) [][]int {
-	if limit == 1 {
-		return re.FindAllStringSubmatchIndex(s, 1)
+func (a arguments) allMatches(re *matcher, s string, limit int) [][]int {
+	if limit != 1 {
+		return strfunc.WithEmptyMatches(re.Regexp, s, a.findAll(re, s))
 	}
-	return strfunc.WithEmptyMatches(re, s, a.findAll(re, s))
+	if match := a.find(re, s); match != nil {
+		return [][]int{match}
+	}
+	return nil
 }
 
 // replaceMatches replaces the first match, or with the flag g all matches.
-func replaceMatches(re *regexp.Regexp, a arguments) (string, error) {
+func replaceMatches(re *matcher, a arguments) (string, error) {
 	s, limit, from := a.str(0), 1, 0
 	if strings.Contains(a.strOr(3, ""), "g") {
 		limit = -1

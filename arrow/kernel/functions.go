@@ -234,8 +234,24 @@ const unnestInstead = "the operator's option unnest: {item: LIST}, or Unnest in 
 
 const aggregateInstead = "an aggregate, because expressions see one row at a time"
 
+// unprepared is a call that has expensive work to do once for its constant arguments, under the
+// meter of the compilation. Without that, it is still correct.
+type unprepared struct {
+	node
+	prepare func(*meter) error
+}
+
+// bindWithin binds and prepares a call.
+func (f function) bindWithin(m *meter, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	n, t, err := f.bind(args, argTypes)
+	if u, ok := n.(*unprepared); ok && err == nil {
+		return u.node, t, u.prepare(m)
+	}
+	return n, t, err
+}
+
 // call compiles a call of the function with the given name.
-func call(name string, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+func call(m *meter, name string, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	f, ok := findFunction(name, argTypes)
 	if other := functionHints[name]; !ok && other != "" {
 		return nil, nil, fmt.Errorf("unknown function %q: use %s", name, other)
@@ -250,12 +266,12 @@ func call(name string, args []node, argTypes []arrow.DataType) (node, arrow.Data
 	if len(args) < f.min || len(args) > f.max {
 		return nil, nil, fmt.Errorf("%s takes %s, not %d", name, f.arity(), len(args))
 	}
-	n, t, err := f.bind(slices.Clone(args), slices.Clone(argTypes))
+	n, t, err := f.bindWithin(m, slices.Clone(args), slices.Clone(argTypes))
 	if err == nil {
 		return n, t, nil
 	}
 	if numericLiterals(args, argTypes) {
-		if n, t, err := f.bind(args, argTypes); err == nil {
+		if n, t, err := f.bindWithin(m, args, argTypes); err == nil {
 			return n, t, nil
 		}
 	}

@@ -39,7 +39,8 @@ const (
 	// sizes. That many steps take some seconds.
 	maxCallSteps = 1 << 28
 	// A larger constant is left to the evaluation, because not every compilation has a Limit.
-	maxFoldedBytes = 64 << 10
+	maxFoldedBytes  = 64 << 10
+	maxFoldedChecks = 64 // bounds the time in the same way
 )
 
 // meter applies a Limit to one evaluation or compilation. It counts the strings and nested values
@@ -117,6 +118,14 @@ func (f *frame) holdOperands(args []node) {
 // evalConstant evaluates a node that reads no column. It returns nil if that is expensive.
 func evalConstant(n node) (v *result, f *frame) {
 	defer catchStop(new(error))
-	f = &frame{n: 1, meter: &meter{limit: AtMost(maxFoldedBytes), maxSteps: maxFoldedBytes}}
+	checks := 0
+	limit := func(bytes int64) error {
+		checks++
+		if bytes > maxFoldedBytes || checks > maxFoldedChecks {
+			return errTooLarge
+		}
+		return nil
+	}
+	f = &frame{n: 1, meter: &meter{limit: limit, maxSteps: maxFoldedBytes}}
 	return n.eval(f), f
 }

@@ -3,6 +3,8 @@ package kernel
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -270,12 +272,30 @@ func precompute(n node, t arrow.DataType) (node, error) {
 }
 
 // splitElements appends the encoded elements of a list to dst. Each is also a list of one element.
-func splitElements(dst []string, list string) []string {
+func (m *meter) splitElements(dst []string, list string) []string {
 	for list != "" {
 		_, _, rest := types.NextElement(list)
 		dst, list = append(dst, list[:len(list)-len(rest)]), rest
+		if len(dst) == cap(dst) { // the next element makes it grow
+			m.reserve(len(dst) * bytesPerIndexed)
+		}
 	}
 	return dst
+}
+
+// bytesPerIndexed is the memory for a string in a slice or a map that grows, without its text.
+const bytesPerIndexed = 48
+
+// sortElements sorts encoded elements. Counting the comparisons pays only for a long list.
+func (m *meter) sortElements(elements []string) {
+	if len(elements) < checkEvery {
+		slices.Sort(elements)
+		return
+	}
+	slices.SortFunc(elements, func(a, b string) int {
+		m.spend(1)
+		return strings.Compare(a, b)
+	})
 }
 
 var nullElement = string(types.AppendNullElement(nil))

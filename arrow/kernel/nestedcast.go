@@ -229,8 +229,41 @@ func toJSON(n node, t arrow.DataType) node {
 		return n
 	}
 	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
-		return types.AppendJSON(dst, t, r.value(0, t)), nil
+		v := r.value(0, t)
+		if r.limit != nil {
+			r.reserve(fieldNameBytes(t, v.Bytes))
+		}
+		return types.AppendJSON(dst, t, v), nil
 	}, verbatim(n, t))
+}
+
+// fieldNameBytes returns the size of the names that JSON repeats for each struct within a value.
+func fieldNameBytes(t arrow.DataType, v string) (size int) {
+	if !types.Contains(t, func(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }) {
+		return 0
+	}
+	for e := range types.Elements(t, v) {
+		if s, ok := t.(*arrow.StructType); ok {
+			size += len(s.Field(e.Index).Name)
+		}
+		if !e.Null {
+			size += fieldNameBytes(e.Type, e.Bytes)
+		}
+	}
+	return size
+}
+
+// admitJSON precedes the processing of a text, and returns its cost. That of a short text, or without a
+// limit, is zero.
+func (m *meter) admitJSON(text []byte) jsontext.Cost {
+	const short = 1024
+	if m.limit == nil || len(text) < short {
+		return jsontext.Cost{}
+	}
+	cost := jsontext.Measure(text)
+	m.admit("deeply nested JSON", cost.Rescans, 1)
+	m.reserve(len(text) + cost.Zeros)
+	return cost
 }
 
 // asJSON is like toJSON, but parses a string.
@@ -249,6 +282,7 @@ func jsonFunc(of func(dst []byte, r *rowCall) ([]byte, error), args ...node) nod
 		if buf, err = of(buf[:0], r); err != nil {
 			return err
 		}
+		r.admitJSON(buf)
 		var ok bool
 		if r.dst, ok = jsontext.AppendCanonical(r.dst, buf); !ok {
 			return invalidJSON(text.UnsafeString(buf))

@@ -6,10 +6,16 @@ import (
 	"strings"
 )
 
+// maxSuggested bounds the length of the names that are compared, which takes quadratic time.
+const maxSuggested = 256
+
 // DidYouMean returns ` (did you mean "x"?)` for the closest name, or "" if none is close.
 func DidYouMean(wanted string, names []string) string {
 	best, at := 1+len(wanted)/3, ""
 	for _, n := range names {
+		if max(len(wanted), len(n)) > maxSuggested {
+			continue
+		}
 		if d := distance(strings.ToLower(wanted), strings.ToLower(n)); d <= best && (at == "" || d < best) {
 			best, at = d, n
 		}
