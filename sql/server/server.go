@@ -19,6 +19,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -48,14 +49,18 @@ const (
 	writeTimeout      = time.Minute // for a client that does not read its result
 	// maxStartupWrites bounds the rounds of negotiation, for each of which psql-wire recurses.
 	maxStartupWrites = 32
-	// spareSockets are accepted beyond the sessions, for clients that start up or cancel.
-	spareSockets = 100
+	// maxWaiting bounds the connections that have not logged in yet, each of which holds some tens
+	// of kilobytes.
+	maxWaiting = 1024
 )
 
 type server struct {
 	Options
 	db    *sql.DB
 	quiet *slog.Logger // psql-wire would log queries
+
+	handshake *wire.Server
+	lobby     lobby
 
 	heapFull atomic.Bool
 	mu       sync.Mutex
@@ -65,30 +70,30 @@ type server struct {
 // Serve accepts clients until ctx ends. It then closes the listener and all connections.
 func Serve(ctx context.Context, l net.Listener, db *sql.DB, opt Options) error {
 	s := &server{Options: opt, db: db, quiet: slog.New(slog.DiscardHandler), sessions: map[uint64]*connection{}}
+	s.lobby.capacity = maxWaiting
+	s.handshake, _ = wire.NewServer(nil, wire.Logger(s.quiet)) // the option cannot fail
+	s.handshake.BufferedMsgSize, s.handshake.TLSConfig, s.handshake.CancelRequest = maxStartupMessage, s.TLS, s.cancel
 	var connections sync.WaitGroup
 	defer connections.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { l.Close() })
 	connections.Go(func() { s.watchHeap(ctx) })
-	for sockets := make(chan struct{}, opt.Connections+spareSockets); ; {
+	for {
 		conn, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return nil
-		} else if err != nil { // such as a lack of file descriptors, which passes
+		}
+		if errors.Is(err, syscall.EMFILE) && s.lobby.shrink() {
+			continue
+		}
+		if err != nil { // such as a lack of memory, which passes
 			s.Log.Warn("cannot accept a connection", "error", err)
 			_ = clock.Real().Sleep(ctx, 100*time.Millisecond)
 			continue
 		}
-		select {
-		case sockets <- struct{}{}:
-			connections.Go(func() {
-				s.serve(ctx, conn)
-				<-sockets
-			})
-		default:
-			conn.Close()
-		}
+		s.lobby.enter(conn)
+		connections.Go(func() { s.serve(ctx, conn) })
 	}
 }
 
@@ -111,6 +116,7 @@ func (s *socket) Write(p []byte) (int, error) {
 
 func (s *server) serve(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
+	defer s.lobby.leave(conn)
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	defer func() {
 		if p := recover(); p != nil {
@@ -119,9 +125,7 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 	}()
 	_ = conn.SetDeadline(clock.Real().Now().Add(startupTimeout)) // a closed connection fails below
 	raw := &socket{conn, maxStartupWrites}
-	handshake, _ := wire.NewServer(nil, wire.Logger(s.quiet)) // the option cannot fail
-	handshake.BufferedMsgSize, handshake.TLSConfig, handshake.CancelRequest = maxStartupMessage, s.TLS, s.cancel
-	stream, version, reader, err := handshake.Handshake(raw)
+	stream, version, reader, err := s.handshake.Handshake(raw)
 	if version == types.VersionCancel && err != nil && len(reader.Msg) == 8 {
 		// psql-wire refuses a cancel request that follows a declined offer of TLS, as libpq 17
 		// sends it.
@@ -139,6 +143,7 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 		return
 	}
 	defer s.leave(key)
+	s.lobby.leave(conn)
 	raw.writesLeft, reader.MaxMessageSize = -1, maxMessage
 	_ = conn.SetDeadline(time.Time{})
 	c.run(ctx)

@@ -1,0 +1,94 @@
+package server
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+)
+
+// lobby holds the connections that have not logged in, including cancel requests. If it is full, a
+// new connection displaces the oldest one of the host that has the most. A flood thus displaces its
+// own connections, and even a client on the same host has the time in which all others arrive.
+// It is safe for concurrent use.
+type lobby struct {
+	mu       sync.Mutex
+	capacity int
+	waiting  []guest // oldest first
+	perHost  map[netip.Prefix]int
+}
+
+type guest struct {
+	conn net.Conn
+	host netip.Prefix
+}
+
+// hostOf returns the addresses that belong to the peer of a connection. In IPv6, a single host
+// usually has a whole /64.
+func hostOf(conn net.Conn) netip.Prefix {
+	tcp, ok := conn.RemoteAddr().(*net.TCPAddr)
+	if !ok {
+		return netip.Prefix{}
+	}
+	address := tcp.AddrPort().Addr().Unmap()
+	host, _ := address.Prefix(min(address.BitLen(), 64)) // the length is valid
+	return host
+}
+
+// enter adds a connection, and closes another one if there is no room.
+func (l *lobby) enter(conn net.Conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.perHost == nil {
+		l.perHost = map[netip.Prefix]int{}
+	}
+	host := hostOf(conn)
+	l.waiting = append(l.waiting, guest{conn, host})
+	l.perHost[host]++
+	l.displace()
+}
+
+// leave removes a connection, unless it has left or has been displaced.
+func (l *lobby) leave(conn net.Conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.IndexFunc(l.waiting, func(g guest) bool { return g.conn == conn }); i >= 0 {
+		l.remove(i)
+	}
+}
+
+// shrink halves the capacity for good, because the process is out of file descriptors, which
+// statements need too. It reports whether that has closed a connection.
+func (l *lobby) shrink() bool {
+	const minCapacity = 16
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.waiting) < 2*minCapacity { // something else holds the descriptors
+		return false
+	}
+	l.capacity = len(l.waiting) / 2
+	l.displace()
+	return true
+}
+
+// displace closes connections until the others fit. The caller holds the lock.
+func (l *lobby) displace() {
+	for len(l.waiting) > l.capacity {
+		most := 0
+		for _, n := range l.perHost {
+			most = max(most, n)
+		}
+		i := slices.IndexFunc(l.waiting, func(g guest) bool { return l.perHost[g.host] == most })
+		l.waiting[i].conn.Close()
+		l.remove(i)
+	}
+}
+
+func (l *lobby) remove(i int) {
+	host := l.waiting[i].host
+	l.waiting = slices.Delete(l.waiting, i, i+1)
+	l.perHost[host]--
+	if l.perHost[host] == 0 {
+		delete(l.perHost, host)
+	}
+}
