@@ -134,11 +134,13 @@ func (neverDeletes) Delete(ctx context.Context, _ string) error {
 }
 
 func TestProbeEndsWithItsContext(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	if err := objstore.Probe(ctx, neverDeletes{mem.New()}, "probe", clock.Real()); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if err := objstore.Probe(ctx, neverDeletes{mem.New()}, "probe", clock.Real()); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A store that throttles a third of its requests, some after they have taken effect, passes.
