@@ -155,7 +155,7 @@ func (n named) note(node ast.Node) bool {
 		}
 		tag := reflect.StructTag(strings.Trim(node.Tag.Value, "`"))
 		if name := tag.Get("name"); name != "" {
-			n.flags[name] = true
+			n.flags[strings.TrimPrefix(name, "cmd-")] = true // the command line drops this prefix
 		} else if tag.Get("help") != "" {
 			n.flags[kebab(node.Names[0].Name)] = true
 		}
