@@ -363,9 +363,9 @@ func TestOtherSinkKey(t *testing.T) {
 	s.Exec("update accounts set cents = cents + 100")
 	s.expect("table accounts")
 	s.Exec("insert into accounts values (4, 'c', 200)")
-	s.stops("same key (cents = 200)")
+	s.stops("same key", `{"cents":200}`)
 	s.Exec("delete from accounts where id = 1")
-	s.expect("table accounts", "accounts")
+	s.expect("table accounts")
 }
 
 func TestUnionOfTablesWithDifferentKeys(t *testing.T) {
