@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 // The failures of a changelog's rows are a changelog themselves, as in Materialize: a failure has the
@@ -26,18 +27,14 @@ const causeHashes = 64
 // caught up. It bounds the manifest of a job that never catches up.
 const maxHeldBehind = 256
 
-// NewFailureCause returns a change of an operator's failing rows. rows is negative for a retraction.
-func NewFailureCause(rows int64, reason, example string) *pb.FailureCause {
-	c := &pb.FailureCause{Hash: crc32.ChecksumIEEE([]byte(reason)) % causeHashes, Rows: rows}
-	if rows > 0 {
-		c.Reason, c.Example = Excerpt(reason), Excerpt(example)
-	}
-	return c
-}
+// CauseHash returns the pb.FailureCause.Hash of a reason.
+func CauseHash(reason string) uint32 { return crc32.ChecksumIEEE([]byte(reason)) % causeHashes }
 
-// Excerpt shortens a text that quotes user data, and makes it valid UTF-8 as a manifest requires.
+// Excerpt shortens a text that quotes user data, and makes it valid UTF-8 as a manifest requires. It
+// redacts secrets, because readers of views see the text, and their process does not know the job's.
 func Excerpt(text string) string {
 	const limit = 300
+	text = secret.Redact(text)
 	runes := []rune(text[:min(len(text), 4*limit+4)])
 	if len(runes) > limit {
 		return string(runes[:limit]) + "..."

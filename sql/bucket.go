@@ -2,9 +2,12 @@ package sql
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -68,6 +71,7 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 		}
 		if found := binder.Find(names, func(name string) string { return name }, id.Identifier); len(found) == 1 {
 			x.foundIn(job, name)
+			x.warnOfOmissions(job, views[found[0]])
 			return published.Table(views[found[0]]), x.checkOnce(job, names[found[0]])
 		}
 		if exists && (len(name) > 1 || job == x.db.opt.Job) {
@@ -76,6 +80,21 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 		}
 	}
 	return nil, missing
+}
+
+// warnOfOmissions notes that the statement reads a view which lacks some rows.
+func (x *execution) warnOfOmissions(job string, v *view.Materialized) {
+	if v.Omitted.Rows == 0 {
+		return
+	}
+	message := fmt.Sprintf("view %s.%s omits %s that its job could not process", job, v.Name,
+		english.Plural(int(v.Omitted.Rows), "row", ""))
+	if v.Omitted.Reason != "" {
+		message += ": " + v.Omitted.Reason
+	}
+	if !slices.Contains(x.warnings, message) {
+		x.warnings = append(x.warnings, message)
+	}
 }
 
 // checkOnce refuses a statement that would have to follow the changes of a job's view.

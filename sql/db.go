@@ -82,6 +82,9 @@ type Session struct {
 	Settings       Settings
 	// RowsRead counts the rows that all statements have read. Any goroutine may load it.
 	RowsRead atomic.Int64
+	// Warn receives the warnings of a statement, after its rows and before Output.End. A statement that
+	// reads a job's view gets one if the view omits rows that the job could not process. It may be nil.
+	Warn func(message string)
 }
 
 // Session returns a new session for the owner of the process. Its statements can read and write any
@@ -101,9 +104,10 @@ func (db *DB) session(a access) *Session {
 type execution struct {
 	*Session
 	Statement
-	now    time.Time
-	memory *inline.Budget // nil without a limit
-	jobs   *published.Jobs
+	now      time.Time
+	warnings []string
+	memory   *inline.Budget // nil without a limit
+	jobs     *published.Jobs
 
 	// files has the permissions that the text of the statement has got from its session, and those of
 	// the relations that it has named. No other file can be read.

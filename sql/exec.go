@@ -50,6 +50,12 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()
 	tag, err := x.runOnJobs(ctx, out)
+	// An output may end a query early, after it has taken some of the rows.
+	if s.Warn != nil && (err == nil || errors.Is(err, errEnough)) {
+		for _, message := range x.warnings {
+			s.Warn(message)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -136,6 +142,7 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 			x.memory = new(*memory)
 		}
 		clear(x.fetched)
+		x.warnings = nil
 		held := &heldOutput{Output: out, jobs: x.jobs}
 		if tag, err = x.run(ctx, held); err == nil {
 			return tag, held.release()

@@ -30,6 +30,7 @@ func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 			errors.New("only a single query, such as SELECT, is allowed here"))
 	}
 	out := &answerOutput{limits: q}
+	session.Warn = func(message string) { out.Warnings = append(out.Warnings, message) }
 	err = session.Exec(ctx, statements[0], out)
 	if out.More {
 		return out.Answer, nil

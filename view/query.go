@@ -28,4 +28,6 @@ type Answer struct {
 	Columns []arrow.Field
 	Rows    [][]string // as Text formats them
 	More    bool       // the result has further rows
+	// Warnings names the views of the query that omit rows.
+	Warnings []string
 }

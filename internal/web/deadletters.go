@@ -73,7 +73,7 @@ func failingGroups(manifest *pb.Manifest) []DeadGroup {
 		for _, c := range o.Failures.GetCurrent() {
 			if c.Rows > 0 {
 				groups = append(groups, DeadGroup{Operator: checkpoint.LabelOf(manifest, o.Name), Reason: c.Reason,
-					Count: int(c.Rows), Newest: []DeadLetter{}})
+					Count: int(c.Rows), Newest: []DeadLetter{}, node: o.Name, hash: c.Hash})
 			}
 		}
 	}
@@ -104,10 +104,13 @@ func (d *DeadLetters) add(e deadletter.Entry, at string) {
 		d.Read++
 	}
 	i := slices.IndexFunc(*groups, func(g DeadGroup) bool {
-		return g.Operator == e.Operator && checkpoint.Excerpt(g.Reason) == checkpoint.Excerpt(e.Reason)
+		if failing {
+			return g.node == e.Node && g.hash == checkpoint.CauseHash(e.Reason)
+		}
+		return g.Operator == e.Operator && g.Reason == e.Reason
 	})
 	if i < 0 && failing {
-		return // the manifest counts it under another reason with the same hash
+		return // its repair is counted, but not written out yet
 	}
 	if i < 0 {
 		i = len(*groups)
@@ -118,7 +121,7 @@ func (d *DeadLetters) add(e deadletter.Entry, at string) {
 		g.Count++
 	}
 	if len(g.Newest) < shownLetters {
-		g.Newest = append(g.Newest, DeadLetter{At: at, Split: e.Split, Row: e.Row, Record: recordOf(&e.Letter)})
+		g.Newest = append(g.Newest, DeadLetter{At: at, Reason: e.Reason, Split: e.Split, Row: e.Row, Record: recordOf(&e.Letter)})
 	}
 }
 

@@ -170,6 +170,10 @@ type DeadGroup struct {
 	Reason   string       `json:"reason"`
 	Count    int          `json:"count"`
 	Newest   []DeadLetter `json:"newest"`
+
+	// These identify a group of current failures, as in the manifest.
+	node string
+	hash uint32
 }
 
 // DeadLetter is a row or record that could not be processed.
@@ -239,6 +243,8 @@ type Answer struct {
 	Columns []Column   `json:"columns"`
 	Strings [][]string `json:"texts"` // as in Rows
 	More    bool       `json:"more"`  // the result has further rows
+	// Warnings names the views of the query that omit rows.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Failure is the body of every reply with an error.

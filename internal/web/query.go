@@ -53,5 +53,5 @@ func (s *Server) query(r *http.Request) (any, error) {
 	if err != nil && ctx.Err() != nil {
 		err = &failure{http.StatusBadRequest, "the query took longer than " + queryTimeout.String() + ": use sabot sql"}
 	}
-	return Answer{columnsOf(a.Columns), a.Rows, a.More}, err
+	return Answer{columnsOf(a.Columns), a.Rows, a.More, a.Warnings}, err
 }

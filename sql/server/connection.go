@@ -35,7 +35,9 @@ type connection struct {
 }
 
 func newConnection(stream net.Conn, reader *buffer.Reader, session *backend.Session) *connection {
-	return &connection{Session: session, sender: &sender{stream: stream}, reader: reader, reported: map[string]string{}}
+	c := &connection{Session: session, sender: &sender{stream: stream}, reader: reader, reported: map[string]string{}}
+	session.Warn = c.sendWarning
+	return c
 }
 
 // interrupt cancels the current statement, if there is one.
@@ -168,8 +170,19 @@ func (c *connection) sendError(severity string, err error) {
 	} else if e, ok := errors.AsType[*parser.Error](err); ok {
 		m.Code, m.Message = string(e.State), e.Message
 	}
-	m.Message = strings.ToValidUTF8(strings.ReplaceAll(m.Message, "\x00", `\0`), "?")
+	m.Message = messageField(m.Message)
 	c.send(m)
+}
+
+func (c *connection) sendWarning(message string) {
+	const severity, code = "WARNING", "01000"
+	c.send(&pgproto3.NoticeResponse{Severity: severity, SeverityUnlocalized: severity, Code: code,
+		Message: messageField(message)})
+}
+
+// messageField returns a text that may quote user data as a field of the protocol, which ends at a zero byte.
+func messageField(text string) string {
+	return strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", `\0`), "?")
 }
 
 // query runs a simple query. As in Postgres, a syntax error prevents all its statements.

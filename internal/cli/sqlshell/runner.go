@@ -13,6 +13,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/internal/cli/screen"
 	"github.com/sabot-stream/sabot/internal/cli/sqltable"
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -48,6 +49,14 @@ func (r *Runner) Script(ctx context.Context, file, source string) error {
 
 // exec runs a statement. It prints to w, except for SUBSCRIBE.
 func (r *Runner) exec(ctx context.Context, st sql.Statement, w io.Writer) error {
+	// SUBSCRIBE runs its query many times, and would repeat each warning.
+	warned := map[string]bool{}
+	r.Session.Warn = func(message string) {
+		if !warned[message] {
+			warned[message] = true
+			fmt.Fprintln(r.Err, "WARNING:", command.Printable(message))
+		}
+	}
 	if s, ok := st.Tree.(*parser.Subscribe); ok {
 		st.Tree = s.Query
 		err := r.subscribe(ctx, st)

@@ -56,24 +56,24 @@ func (f *failures) encode() (changes deadletter.Changes, n, bytes int64) {
 	if f.counts == nil {
 		f.counts = map[string][]*pb.FailureCause{}
 	}
-	type cause struct {
-		node, reason string
-		begins       bool
+	type nodeCause struct {
+		node string
+		hash uint32
 	}
-	var causes []cause // in a deterministic order
-	rows, example := map[cause]int64{}, map[cause]string{}
-	for _, line := range slices.Sorted(maps.Keys(f.changes)) {
+	causes := map[nodeCause]*pb.FailureCause{}
+	for _, line := range slices.Sorted(maps.Keys(f.changes)) { // sorted, so that snapshots are deterministic
 		x := f.changes[line]
 		changes = changes.Add(x.count, line)
-		c := cause{x.node, x.reason, x.count > 0}
-		if rows[c] == 0 {
-			causes, example[c] = append(causes, c), line
+		key := nodeCause{x.node, checkpoint.CauseHash(x.reason)}
+		if causes[key] == nil {
+			causes[key] = &pb.FailureCause{Hash: key.hash}
+			f.counts[x.node] = append(f.counts[x.node], causes[key])
 		}
-		rows[c] += x.count
-	}
-	for _, c := range causes {
-		change := checkpoint.NewFailureCause(rows[c], c.reason, describeRow(example[c]))
-		f.counts[c.node] = append(f.counts[c.node], change)
+		c := causes[key]
+		c.Rows += x.count
+		if x.count > 0 && c.Reason == "" {
+			c.Reason, c.Example = checkpoint.Excerpt(x.reason), checkpoint.Excerpt(describeRow(line))
+		}
 	}
 	n, bytes = int64(len(f.changes)), f.bytes
 	f.changes, f.bytes = nil, 0

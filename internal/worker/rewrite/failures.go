@@ -21,8 +21,13 @@ type failureCounter struct {
 
 // Dead implements operator.Collector.
 func (c *failureCounter) Dead(_ *batch.Batch, _ int, reason string) error {
-	change := checkpoint.NewFailureCause(1, reason, "a stored row")
-	c.causes = checkpoint.SumFailures(c.causes, []*pb.FailureCause{change})
+	hash := checkpoint.CauseHash(reason)
+	i := slices.IndexFunc(c.causes, func(x *pb.FailureCause) bool { return x.Hash == hash })
+	if i < 0 {
+		i = len(c.causes)
+		c.causes = append(c.causes, &pb.FailureCause{Hash: hash, Reason: checkpoint.Excerpt(reason), Example: "a stored row"})
+	}
+	c.causes[i].Rows++
 	return nil
 }
 

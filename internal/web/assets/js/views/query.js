@@ -80,6 +80,7 @@ function result({ data, error }) {
   const rows = data.texts ?? [];
   return [
     h("p", { class: "quiet", role: "status" }, `${plural(rows.length, "row")}${data.more ? "; the result has more" : ""}.`),
+    (data.warnings ?? []).map((text) => h("p", { class: "warn", role: "alert" }, `▲ Warning: ${text}`)),
     chart(data.columns, rows),
     rows.length > 0 && rowTable(data.columns, rows),
   ];
