@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -99,6 +100,7 @@ func (j *verifiedJob) requests(from int) (lists, all int) {
 
 // The job compacts its state and rotates retained checkpoints while it verifies them.
 func TestBusyJobVerifiesItsObjects(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		j := newVerifiedJob(t, time.Second)
 		j.start()
@@ -128,6 +130,7 @@ func TestBusyJobVerifiesItsObjects(t *testing.T) {
 }
 
 func TestIdleJobVerifiesItsObjectsHourly(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		j := newVerifiedJob(t, 1000*time.Hour)
 		j.start()
