@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/view"
@@ -453,4 +454,45 @@ func liveRows(t *testing.T, b objstore.Bucket) map[string]int {
 		}
 	}
 	return rows
+}
+
+// The new view is filled from the stored rows of the table, without a lane.
+func TestABackfilledViewCountsItsFailures(t *testing.T) {
+	c := newChanging(t, "")
+	c.text = `job: j
+sources: {stock: {file: {url: DIR/stock/*.jsonl, watch: 1s, debezium: true, key: [id], columns: {id: int64, units: int64}}}}
+operators: {ratios: {from: stock, select: {r: 10 % units}}}
+views: {all: {from: stock}}`
+	withRatios := strings.Replace(c.text, "{all:", "{v: {from: ratios}, all:", 1)
+	c.edit("operators: {ratios: {from: stock, select: {r: 10 % units}}}\n", "")
+	c.upsert("stock", `"id": 1, "units": 0`, `"id": 2, "units": 3`)
+	c.mustTurn()
+
+	c.text = withRatios
+	c.mustTurn()
+	c.wantView("v", 1, 1, "division by zero")
+	c.expect("dead-letters ls", 0, "Not listed: 1 failing row")
+	c.upsert("stock", `"id": 1, "units": 4`)
+	c.mustTurn()
+	c.wantView("v", 2, 0, "")
+	c.wantLetters(0, 0)
+}
+
+func TestThePageSeparatesFailingRowsFromRepairs(t *testing.T) {
+	c := newChanging(t, perUnit, stockTable)
+	c.upsert("stock", numbered(`"id": #, "cents": 5, "units": 0`, 1, 3)...)
+	c.mustTurn()
+	c.delete("stock", 1)
+	c.mustTurn()
+	var got web.DeadLetters
+	getFromPage(t, c.bucket(), "j/dead-letters", &got)
+	if got.Total != 0 || len(got.Failing) != 1 || len(got.Repaired) != 1 {
+		t.Fatalf("got %+v, want one group of failing rows and one of repairs", got)
+	}
+	if g := got.Failing[0]; g.Count != 2 || len(g.Newest) != 2 || g.Reason != "division by zero" {
+		t.Errorf("the failing rows are %+v", g)
+	}
+	if g := got.Repaired[0]; g.Count != 1 || !strings.Contains(g.Newest[0].Record, `{"id":1}`) {
+		t.Errorf("the repairs are %+v", g)
+	}
 }

@@ -69,13 +69,19 @@ func (h *healthRig) run(column, wantErr string) Result {
 
 func (h *healthRig) get(path string, into any) {
 	h.Helper()
-	page := web.New(web.Options{Bucket: h.opt.Store, Clock: clock.Real()})
+	getFromPage(h.T, h.opt.Store, "delays"+path, into)
+}
+
+// getFromPage decodes the reply of the web page's API. The path begins with the name of a job.
+func getFromPage(t *testing.T, bucket objstore.Bucket, path string, into any) {
+	t.Helper()
+	page := web.New(web.Options{Bucket: bucket, Clock: clock.Real()})
 	defer page.Close()
-	w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "http://localhost/v1/jobs/delays"+path, nil)
+	w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "http://localhost/v1/jobs/"+path, nil)
 	r.RemoteAddr = "127.0.0.1:1"
 	page.ServeHTTP(w, r)
 	if err := json.Unmarshal(w.Body.Bytes(), into); err != nil || w.Code != 200 {
-		h.Fatalf("GET %s: %d %s", path, w.Code, w.Body)
+		t.Fatalf("GET %s: %d %s", path, w.Code, w.Body)
 	}
 }
 
