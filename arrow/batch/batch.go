@@ -113,3 +113,14 @@ func (b *Batch) Release() {
 // Pooled reports whether the column buffers are reused after the batch is released. If so,
 // retaining a column does not keep its values valid.
 func (b *Batch) Pooled() bool { return b.pooled }
+
+// Unusable returns the first of b.Invalid that concerns a consumer of the given columns, or nil.
+func (b *Batch) Unusable(columns []string) *Invalid {
+	used := func(column string) bool { return slices.Contains(columns, column) }
+	for i, v := range b.Invalid {
+		if len(v.Columns) == 0 || slices.ContainsFunc(v.Columns, used) {
+			return &b.Invalid[i]
+		}
+	}
+	return nil
+}

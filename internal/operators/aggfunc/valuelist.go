@@ -200,7 +200,10 @@ func (d *distinctInWindow) result(of accumulator, out *batch.Builder, col int) {
 	}
 }
 
-func (d *distinctInWindow) sums() bool { return implement[checked](d.inner) }
+func (d *distinctInWindow) sums() bool {
+	_, ok := d.inner.(checked)
+	return ok
+}
 
 func (d *distinctInWindow) overflows(of accumulator) bool {
 	_, fits := d.aggregate(of)
