@@ -26,7 +26,7 @@ const (
 	// These estimate the cost of compiling, which cannot be canceled. An element is a byte of the
 	// pattern, or an instruction of its program.
 	stepsPerElement, bytesPerElement = 1 << 11, 256
-	elementsPerUnicodeClass          = 64      // \pL has some hundred ranges
+	elementsPerUnicodeClass          = 64      // the class of letters has some hundred ranges
 	stepsPerFoldedRange              = 1 << 21 // the parser visits each character of a range
 )
 
