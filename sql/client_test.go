@@ -2,6 +2,7 @@ package sql
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"strings"
@@ -161,5 +162,23 @@ func TestErrorsDoNotConfirmGuesses(t *testing.T) {
 	err := s.client.Run(t.Context(), "client", "select ('tiger4' || x + 1)::int from v", CSV(new(strings.Builder)))
 	if err == nil || !strings.Contains(err.Error(), `"tiger42"`) {
 		t.Errorf("the error is %v", err)
+	}
+}
+
+func TestAViewCannotMistakeAVariableForText(t *testing.T) {
+	s := serve(t, `create view plain as select '$' || '{PAYROLL_KEY}' as a;
+		create view named as select x from tumble('${PAYROLL_KEY}.csv', now(), interval '1 hour');
+		create table salted (x int, h as md5(x || '${PAYROLL_KEY}')) with (connector = 'file', url = 'public.csv')`)
+	if got := s.ask("table plain", ""); got != "a\n${PAYROLL_KEY}\n" {
+		t.Errorf("the plain text reads as %q", got)
+	}
+	if got := s.ask("select h = md5('1' || 'tiger' || 42) as salted from salted", ""); !strings.HasPrefix(got, "salted\nt") {
+		t.Errorf("the computed column reads as %q", got)
+	}
+	for _, kind := range []string{"view", "materialized view", "table"} {
+		err := s.client.db.Session().Run(t.Context(), "script", "create "+kind+" v as select md5('${PAYROLL_KEY}')", CSV(io.Discard))
+		if err == nil || stateOf(err) != parser.Unsupported {
+			t.Errorf("%s: got the error %v", kind, err)
+		}
 	}
 }

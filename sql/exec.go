@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/parser"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -76,7 +77,34 @@ func (x *execution) admit() error {
 		}
 		x.files[name.At] = grant
 	}
-	return nil
+	return x.checkVariables()
+}
+
+// checkVariables refuses a ${NAME} that the owner puts into the query of a view or table. It would stay
+// plain text, so that a salt, for example, would silently protect nothing.
+func (x *execution) checkVariables() error {
+	var query *parser.Query
+	switch n := x.Tree.(type) {
+	case *parser.CreateView:
+		query = n.Query
+	case *parser.CreateTable:
+		query = n.As
+	}
+	if query == nil || !x.access.isOwner() {
+		return nil
+	}
+	return parser.Walk(query, func(node parser.Statement, _ int) error {
+		l, ok := node.(*parser.Literal)
+		if !ok || !declared.HasVariables(l) {
+			return nil
+		}
+		if _, namesFile := x.files[l.Pos()]; namesFile {
+			return nil
+		}
+		return x.at(l.Pos(), problem(parser.Unsupported, "outside of a job, ${NAME} is expanded only in the names of "+
+			"files and in tables with a connector: compute the value in a column of such a table, or write "+
+			"'$' || '{NAME}' for the plain text"))
+	})
 }
 
 // run returns the command tag.
