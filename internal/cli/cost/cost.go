@@ -178,7 +178,7 @@ func (j Job) workers(minimum float64) float64 {
 func cloudWatch(metrics, alarmMetrics, reports float64) []Item {
 	return []Item{
 		{fmt.Sprintf("CloudWatch: %.0f custom metrics", metrics), metrics * metricMonth},
-		{"CloudWatch: alarms", alarmMetrics * alarmMonth},
+		{"CloudWatch: alarms", (alarmMetrics + problemMetrics) * alarmMonth},
 		{"CloudWatch: logs", reports * reportBytes / (1 << 30) * logGB},
 	}
 }

@@ -19,7 +19,8 @@ const (
 	ecsTokens         = 2
 	reportInterval    = 30 * time.Second
 
-	healthMetrics          = 8 // each has an alarm
+	healthMetrics          = 6 // each has an alarm
+	problemMetrics         = 2 // these have an alarm too, but no data while the job is healthy
 	scalingMetrics         = 1 // target tracking creates two alarms for it
 	invocationAlarmMetrics = 2
 )

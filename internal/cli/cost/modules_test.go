@@ -91,7 +91,7 @@ func TestCountsMatch(t *testing.T) {
 		glob, pattern string
 		want          int
 	}{
-		{"terraform/modules/alarms/main.tf", `{ metric = "`, healthMetrics},
+		{"terraform/modules/alarms/main.tf", `{ metric = "`, healthMetrics + problemMetrics},
 		{lambdaModule, `= "(Invocations|Errors|Throttles|Duration)"`, invocationAlarmMetrics},
 		{ecsModule, `customized_metric_specification`, scalingMetrics},
 		{ecsModule, `= "SABOT_\w*TOKEN"`, ecsTokens},

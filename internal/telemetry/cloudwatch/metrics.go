@@ -31,9 +31,9 @@ type Health struct {
 	SlowSinks             map[string]time.Duration // the delay of each slow sink
 }
 
-// Metrics returns a data point for each field. FailingRows and DamagedObjects have none while they are
-// zero, because a metric is billed only for the hours in which it has any. Damage raises the alarm of
-// Failed.
+// Metrics returns a data point for each field. SlowSinks, FailingRows and DamagedObjects have none while
+// the job is healthy, because a metric is billed only for the hours in which it has data. Damage raises
+// the alarm of Failed.
 func (h Health) Metrics() []Metric {
 	var slowest time.Duration
 	for _, delay := range h.SlowSinks {
@@ -44,8 +44,10 @@ func (h Health) Metrics() []Metric {
 		{"LateRows", "Count", float64(h.LateRows)},
 		{"FilesSetAside", "Count", float64(h.FilesSetAside)},
 		{"StalledSeconds", "Seconds", h.Stalled.Seconds()},
-		sinkDelay(slowest),
 		Failed(h.Failed || h.DamagedObjects > 0),
+	}
+	if len(h.SlowSinks) > 0 {
+		metrics = append(metrics, sinkDelay(slowest))
 	}
 	if h.FailingRows > 0 {
 		metrics = append(metrics, Metric{"FailingRows", "Count", float64(h.FailingRows)})
