@@ -73,6 +73,7 @@ func CopyReference(r *pb.Reference) *pb.Reference {
 		Offset:   r.Offset,
 		Length:   r.Length,
 		Crc:      r.Crc,
+		IndexCrc: r.IndexCrc,
 		Tail:     r.Tail,
 		PeriodLo: r.PeriodLo,
 		PeriodHi: r.PeriodHi,

@@ -226,10 +226,14 @@ func openRef(fetch Fetch, r Ref, whole int64) (*segment.Reader, error) {
 		}
 		return r.open(b)
 	}
-	return segment.Open(func(off, n int64) ([]byte, error) {
+	seg, err := segment.Open(func(off, n int64) ([]byte, error) {
 		if err := r.checkRange(off, n); err != nil {
 			return nil, err
 		}
 		return fetch.One(r.span(off, n))
 	}, r.Length, r.tail())
+	if err != nil {
+		return nil, err
+	}
+	return seg, seg.Identify(r.IndexCRC)
 }

@@ -131,6 +131,9 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentID]*openSegment) er
 			}
 			return s.o.Fetch.One(r.span(off, n))
 		}, r.Length, spans[i].N)
+		if err == nil {
+			err = seg.Identify(r.IndexCRC)
+		}
 		if err != nil {
 			return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, r.Object, err)
 		}

@@ -20,6 +20,7 @@ type Ref struct {
 	Size           int64 // size of the object, or 0 if unknown
 	Offset, Length int64
 	CRC            uint32
+	IndexCRC       uint32 // see segment.Reader.Identify
 	Period         Period
 	Bounds         rowkey.Range
 	Rows           int64

@@ -264,15 +264,16 @@ func (s *version) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
 		}
 		o := s.manifest.Objects[r.Object]
 		out = append(out, objstate.Ref{
-			Object: o.Key,
-			Size:   o.Size,
-			Offset: r.Offset,
-			Length: r.Length,
-			CRC:    r.Crc,
-			Period: b,
-			Bounds: rowkey.Range{Lo: r.Lo, Hi: r.Hi},
-			Rows:   r.Rows,
-			Tail:   r.Tail,
+			Object:   o.Key,
+			Size:     o.Size,
+			Offset:   r.Offset,
+			Length:   r.Length,
+			CRC:      r.Crc,
+			IndexCRC: r.IndexCrc,
+			Period:   b,
+			Bounds:   rowkey.Range{Lo: r.Lo, Hi: r.Hi},
+			Rows:     r.Rows,
+			Tail:     r.Tail,
 		})
 	}
 	return out

@@ -42,6 +42,7 @@ type Info struct {
 	Length           int64
 	Tail             int64  // total bytes of bloom filter, index and footer
 	CRC              uint32 // CRC32C of the whole segment
+	IndexCRC         uint32 // see Reader.Identify
 	MinHash, MaxHash uint32
 }
 
@@ -188,6 +189,7 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 		dst = b.append(dst)
 	}
 	region("sabot.index", at)
+	indexCRC := Checksum(dst[at:])
 	// This entry must be last, because it protects the offsets and checksums recorded above.
 	meta = append(meta, [2]string{"sabot.check", fmt.Sprint(footerChecksum(meta))})
 	w.fb.Reset()
@@ -196,12 +198,13 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(foot)))
 	dst = append(dst, magic...)
 	return dst, Info{
-		Rows:    w.rows,
-		Length:  int64(len(dst) - w.base),
-		Tail:    int64(len(dst) - body),
-		CRC:     crc32.Update(w.crc, castagnoli, dst[w.summed:]),
-		MinHash: w.hashes[0],
-		MaxHash: w.hashes[len(w.hashes)-1],
+		Rows:     w.rows,
+		Length:   int64(len(dst) - w.base),
+		Tail:     int64(len(dst) - body),
+		CRC:      crc32.Update(w.crc, castagnoli, dst[w.summed:]),
+		IndexCRC: indexCRC,
+		MinHash:  w.hashes[0],
+		MaxHash:  w.hashes[len(w.hashes)-1],
 	}, nil
 }
 

@@ -40,6 +40,7 @@ type Reader struct {
 	keyWidth     int
 	blocks       []BlockInfo
 	lasts        []uint32 // hash32 of each block's last key, stored densely for SeekBlock
+	indexCRC     uint32
 	filter       region
 	cachedFilter Filter // set if the tail read by Open included the filter
 }
@@ -128,7 +129,18 @@ func Open(get func(off, n int64) ([]byte, error), size, tail int64) (r *Reader, 
 	if got := crc32.Checksum(raw, castagnoli); got != index.crc {
 		return nil, corrupt("index checksum is %08x, want %08x", got, index.crc)
 	}
+	r.indexCRC = index.crc
 	return r, r.parseIndex(bytes.Clone(raw), size)
+}
+
+// Identify returns a Corrupt error if this is not the segment whose Info.IndexCRC is given. The
+// checksums within a segment cannot show that it was replaced by another intact segment. The index
+// can, because it holds the checksum of every block. An indexCRC of 0 is unknown, and always matches.
+func (r *Reader) Identify(indexCRC uint32) error {
+	if indexCRC != 0 && indexCRC != r.indexCRC {
+		return corrupt("it was replaced by another segment: index checksum is %08x, want %08x", r.indexCRC, indexCRC)
+	}
+	return nil
 }
 
 // checkFooter verifies the format and the checksum of a footer's custom metadata.

@@ -135,6 +135,7 @@ func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
 			Object:   uint32(len(d.Written)),
 			Length:   o.Info.Length,
 			Crc:      o.Info.CRC,
+			IndexCrc: o.Info.IndexCRC,
 			Tail:     o.Info.Tail,
 			PeriodLo: wide.PeriodLo,
 			PeriodHi: wide.PeriodHi,
@@ -260,14 +261,15 @@ func Inputs(t *pb.CompactionTask) []objstate.Ref {
 // Ref converts a reference of the manifest for use in objstate.
 func Ref(r *pb.Reference, objects []*pb.Object) objstate.Ref {
 	return objstate.Ref{
-		Object: objects[r.Object].Key,
-		Size:   objects[r.Object].Size,
-		Offset: r.Offset,
-		Length: r.Length,
-		CRC:    r.Crc,
-		Period: objstate.Period{Lo: base.Time(r.PeriodLo), Hi: base.Time(r.PeriodHi)},
-		Bounds: rowkey.Range{Lo: r.Lo, Hi: r.Hi},
-		Rows:   r.Rows,
-		Tail:   r.Tail,
+		Object:   objects[r.Object].Key,
+		Size:     objects[r.Object].Size,
+		Offset:   r.Offset,
+		Length:   r.Length,
+		CRC:      r.Crc,
+		IndexCRC: r.IndexCrc,
+		Period:   objstate.Period{Lo: base.Time(r.PeriodLo), Hi: base.Time(r.PeriodHi)},
+		Bounds:   rowkey.Range{Lo: r.Lo, Hi: r.Hi},
+		Rows:     r.Rows,
+		Tail:     r.Tail,
 	}
 }

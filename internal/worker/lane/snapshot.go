@@ -342,6 +342,7 @@ func (s segmentBytes) reference(rng rowkey.Range, object uint32, offset int64) *
 		Offset:   offset,
 		Length:   s.meta.Info.Length,
 		Crc:      s.meta.Info.CRC,
+		IndexCrc: s.meta.Info.IndexCRC,
 		PeriodLo: int64(s.meta.Period.Lo),
 		PeriodHi: int64(s.meta.Period.Hi),
 		Rows:     int64(s.meta.Info.Rows),

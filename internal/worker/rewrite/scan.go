@@ -54,6 +54,9 @@ func (w *Rewriter) scan(ctx context.Context, manifest *pb.Manifest, table string
 			s, err := segment.Open(func(off, n int64) ([]byte, error) {
 				return checkpoint.ReadRange(ctx, w.store.Bucket, key, r.Offset+off, n)
 			}, r.Length, cmp.Or(r.Tail, segment.TailBytes(r.Length)))
+			if err == nil {
+				err = s.Identify(r.IndexCrc)
+			}
 			if err != nil {
 				return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, key, err)
 			}

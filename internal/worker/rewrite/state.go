@@ -201,6 +201,7 @@ func (w *Rewriter) addSegment(ctx context.Context, stage uint32, body []byte, m 
 				Object:   object,
 				Length:   m.Info.Length,
 				Crc:      m.Info.CRC,
+				IndexCrc: m.Info.IndexCRC,
 				Tail:     m.Info.Tail,
 				PeriodLo: int64(m.Period.Lo),
 				PeriodHi: int64(m.Period.Hi),
