@@ -34,7 +34,7 @@ func CauseHash(reason string) uint32 { return crc32.ChecksumIEEE([]byte(reason))
 // redacts secrets, because readers of views see the text, and their process does not know the job's.
 func Excerpt(text string) string {
 	const limit = 300
-	text = secret.Redact(text)
+	text = secret.Redact(secret.RedactReason(text))
 	runes := []rune(text[:min(len(text), 4*limit+4)])
 	if len(runes) > limit {
 		return string(runes[:limit]) + "..."

@@ -66,3 +66,16 @@ func TestCommandsShowNoExpandedVariable(t *testing.T) {
 		t.Errorf("the page would show the locations %q", locations)
 	}
 }
+
+func TestDeadLettersHideVariables(t *testing.T) {
+	t.Setenv("SALT", "tiger42")
+	w := sqlWorkspace(t, `create table t (k text) with (connector = 'file', url = 'DIR/in/', format = 'csv');
+		create materialized view v as select (k || '${SALT}')::int n from t;`)
+	w.put("in/1.csv", "k\na\n"+strings.Repeat("b", 34)+"\n") // an error cuts the second value within the secret
+	w.expect("run", 0)
+	for _, command := range []string{"preview", "dead-letters ls", "dead-letters ls --json", "dead-letters show"} {
+		if out := w.expect(command, 0, "a${SALT}"); strings.Contains(out, "tiger") {
+			t.Errorf("%s prints %s", command, out)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -60,6 +61,9 @@ func (s *Server) deadLetters(r *http.Request) (any, error) {
 			"unless they have expired."
 	}
 	for _, groups := range [][]DeadGroup{out.Groups, out.Failing, out.Repaired} {
+		for i := range groups {
+			groups[i].Reason = secret.RedactReason(groups[i].Reason)
+		}
 		slices.SortStableFunc(groups, func(a, b DeadGroup) int { return b.Count - a.Count })
 	}
 	return out, nil
@@ -121,7 +125,8 @@ func (d *DeadLetters) add(e deadletter.Entry, at string) {
 		g.Count++
 	}
 	if len(g.Newest) < shownLetters {
-		g.Newest = append(g.Newest, DeadLetter{At: at, Reason: e.Reason, Split: e.Split, Row: e.Row, Record: recordOf(&e.Letter)})
+		g.Newest = append(g.Newest, DeadLetter{At: at, Reason: secret.RedactReason(e.Reason), Split: e.Split, Row: e.Row,
+			Record: recordOf(&e.Letter)})
 	}
 }
 

@@ -22,6 +22,7 @@ var (
 	urlPassword   = regexp.MustCompile(`(://[^\s/:@]*:)[^\s"]+@`)
 	setting       = regexp.MustCompile(`(` + sensitive + `=)(?:"[^"]*"|'[^']*'|[^\s&;"]+)`)
 	jsonSetting   = regexp.MustCompile(`(` + sensitive + `": ?)"[^"]*"`)
+	quoted        = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 	authorization = regexp.MustCompile(`\b(Bearer |Basic )[\w.~+/=-]{8,}`)
 )
 
@@ -79,6 +80,22 @@ func RedactValues(text string) string {
 		done = max(done, m.to)
 	}
 	return out.String() + text[done:]
+}
+
+// longValue matches a quoted value that a message may have cut short. No message cuts one sooner.
+var longValue = regexp.MustCompile(`^"(?:[^\\]|\\.){40,}"$`)
+
+// RedactReason is like RedactValues, for a message about a row. An expression may have joined a
+// secret to the value that the message quotes, and a secret that is cut short no longer matches. So if
+// the process has expanded any variable, long values are removed too.
+func RedactReason(text string) string {
+	for range expandedVariables.Range {
+		text = quoted.ReplaceAllStringFunc(text, func(value string) string {
+			return longValue.ReplaceAllLiteralString(value, `"`+redacted+`"`)
+		})
+		break
+	}
+	return RedactValues(text)
 }
 
 // lowerASCII keeps the offsets of all characters, unlike strings.ToLower.

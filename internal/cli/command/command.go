@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 // Parse parses args into grammar, a pointer to a struct with kong tags. If it prints help or a usage
@@ -74,6 +76,9 @@ func helpHint(program string, err error) string {
 	}
 	return fmt.Sprintf("Run %s --help for a list of commands and flags.", program)
 }
+
+// Message is like Printable, but first removes the secrets that a stored message may quote.
+func Message(text string) string { return Printable(secret.RedactReason(text)) }
 
 // Printable quotes untrusted text if it has control characters or is not UTF-8, so that it stays on
 // one line and cannot control the terminal.

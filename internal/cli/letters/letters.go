@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/command"
 )
 
@@ -66,8 +67,8 @@ func List(ctx context.Context, w io.Writer, s deadletter.Store, f Filter) error 
 		if e.Refusal() != "" {
 			replayable = "no"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", e.ID, e.Operator, command.Printable(e.Origin()), replayable,
-			command.Printable(e.Reason))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", e.ID, e.Operator, command.Message(e.Origin()), replayable,
+			command.Message(e.Reason))
 		if rows%1000 == 0 {
 			_ = t.Flush() // bounds the memory; the last flush reports a broken writer
 		}
@@ -116,6 +117,7 @@ func Show(ctx context.Context, w io.Writer, s deadletter.Store, f Filter, ids []
 }
 
 func (f Filter) show(w io.Writer, e deadletter.Entry) {
+	e.Reason = secret.RedactReason(e.Reason)
 	if e.Refused = e.Refusal(); f.JSON {
 		line, _ := json.Marshal(e) // it was decoded from JSON
 		fmt.Fprintf(w, "%s\n", line)
@@ -135,7 +137,7 @@ func (f Filter) show(w io.Writer, e deadletter.Entry) {
 		{"id", e.ID},
 		{"operator", e.Operator},
 		{"state", state},
-		{"origin", e.Origin()},
+		{"origin", secret.RedactValues(e.Origin())},
 		{"event time", e.Time},
 		{"reason", e.Reason},
 		{"record", string(e.Bytes())},
@@ -178,7 +180,7 @@ func Summarize(ctx context.Context, w io.Writer, s deadletter.Store, before *pb.
 			outcome = "arrived after the request"
 		}
 		if totals[outcome]++; totals[outcome] <= examples {
-			named[outcome] += fmt.Sprintf("  %s  %s  %s\n", e.ID, e.Operator, command.Printable(e.Origin()+": "+e.Reason))
+			named[outcome] += fmt.Sprintf("  %s  %s  %s\n", e.ID, e.Operator, command.Message(e.Origin()+": "+e.Reason))
 		} else if totals[outcome] == examples+1 {
 			named[outcome] += "  ... see dead-letters ls\n"
 		}

@@ -193,7 +193,7 @@ func (op *userOperator) printDropped(w io.Writer, dropped lane.Previewed, limit 
 		if l.Columns != nil {
 			record, _ = json.Marshal(l.Columns) // they were decoded from JSON
 		}
-		fmt.Fprintf(w, "  rejected: %s\n    %.300s\n", command.Printable(l.Origin()+": "+l.Reason),
+		fmt.Fprintf(w, "  rejected: %s\n    %.300s\n", command.Message(l.Origin()+": "+l.Reason),
 			command.Printable(string(record)))
 	}
 	if rejected > limit {

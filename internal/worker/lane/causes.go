@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/deadletter"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 // causes counts the dead letters since the last snapshot by operator and column. A job that stops
@@ -25,7 +26,8 @@ func (c causes) add(l *deadletter.Letter, column, remedy string) {
 	k := causeKey{l.Operator, column}
 	x, known := c[k]
 	if !known {
-		x = causeCount{example: l.Origin() + ": " + l.Reason, reason: checkpoint.Excerpt(l.Reason), remedy: remedy}
+		x = causeCount{example: l.Origin() + ": " + secret.RedactReason(l.Reason),
+			reason: checkpoint.Excerpt(l.Reason), remedy: remedy}
 	}
 	x.n++
 	c[k] = x
