@@ -34,7 +34,7 @@ func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) er
 		switch {
 		case publishes(manifest, o.Name): // omitting either row would make the destination arbitrary
 			return base.WithKind(base.Invalid, fmt.Errorf("sink %q, at %s: %s\nUse a key that identifies the rows, or "+
-				"correct them at their source, and start the job again.", label, cause.Example, cause.Reason))
+				"correct them at their source, and start the job again", label, cause.Example, cause.Reason))
 		case failOnBad:
 			problem = fmt.Sprintf("operator %q fails on %s (stopped by --on-bad-record fail)",
 				label, english.Plural(int(failing), "row", ""))
