@@ -94,14 +94,16 @@ func TestFsckIgnoresObjectsDroppedMeanwhile(t *testing.T) {
 	}
 }
 
-// afterRead is a bucket that calls f after each Get.
+// afterRead is a bucket that calls f after each Get of CURRENT.
 type afterRead struct {
 	objstore.Bucket
 	f func()
 }
 
 func (b *afterRead) Get(ctx context.Context, key string) ([]byte, objstore.Version, error) {
-	defer b.f()
+	if key == "job/CURRENT" {
+		defer b.f()
+	}
 	return b.Bucket.Get(ctx, key)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -23,19 +24,44 @@ type Head struct {
 	Epoch    uint64           // of the newest checkpoint that is known
 }
 
-// ReadHead is like Find, but if CURRENT is missing or corrupt, it returns a stand-in.
+// FindNewest is like Find, but also returns a Corrupt error if BACKUP shows that someone has put an
+// older copy of CURRENT in its place. A job that resumed from it would use output numbers a second
+// time, and its sinks would skip those outputs as duplicates.
+func (s Store) FindNewest(ctx context.Context) (*pb.Manifest, objstore.Version, error) {
+	// A backup follows its commit, so in this order, a running job cannot put it ahead of CURRENT.
+	backup, err := s.ReadBackup(ctx)
+	if err != nil {
+		return nil, objstore.Absent, err
+	}
+	manifest, version, err := s.Find(ctx)
+	if err != nil || backup == nil {
+		return manifest, version, err
+	}
+	if cmp.Or(cmp.Compare(backup.Term, manifest.Term), cmp.Compare(backup.Epoch, manifest.Epoch)) > 0 {
+		return nil, version, base.Damaged(fmt.Errorf("%s %w: it has checkpoint %d of term %d, but %s has checkpoint %d "+
+			"of term %d", s.Paths.Current(), errOutdated, manifest.Epoch, manifest.Term, s.Paths.Backup(), backup.Epoch,
+			backup.Term))
+	}
+	return manifest, version, nil
+}
+
+var errOutdated = errors.New(isOutdated)
+
+// ReadHead is like FindNewest, but if CURRENT is missing, corrupt or outdated, it returns a stand-in.
 //
 // The stand-in is the newest copy of a manifest, amended to assume the worst about the commits that
 // followed it: every sink has published more rows, and every counter has advanced as far as it could.
 // It has only the pins whose copies still exist, and the pins of clones.
 func (s Store) ReadHead(ctx context.Context) (Head, error) {
-	manifest, version, err := s.Find(ctx)
+	manifest, version, err := s.FindNewest(ctx)
 	if base.KindOf(err) != base.Corrupt {
 		return Head{Manifest: manifest, Version: version, Epoch: manifest.GetEpoch()}, err
 	}
 	head := Head{Version: version, Lost: &BadObject{s.Paths.Current(), isCorrupt}}
 	if version == objstore.Absent {
 		head.Lost.Reason = isMissing
+	} else if errors.Is(err, errOutdated) {
+		head.Lost.Reason = isOutdated
 	}
 	inventory, err := s.List(ctx)
 	if err != nil {

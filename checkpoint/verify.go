@@ -25,8 +25,9 @@ func (b BadObject) String() string { return b.Key + ": " + b.Reason }
 
 // Values of BadObject.Reason.
 const (
-	isMissing = "is missing"
-	isCorrupt = "is corrupt"
+	isMissing  = "is missing"
+	isCorrupt  = "is corrupt"
+	isOutdated = "is an outdated copy"
 )
 
 func wrongSize(size, want int64) string { return fmt.Sprintf("has %d bytes, want %d", size, want) }

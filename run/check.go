@@ -362,13 +362,20 @@ func (c *checker) checkStart(ctx context.Context) error {
 	r := c.fork(ctx)
 	defer r.shared.Close()
 	quiet := dryrun.With(ctx, nil) // the sources have reported their problems
-	_, manifest, err := r.prepare(quiet, c.old)
+	graph, manifest, err := r.prepare(quiet, c.old)
 	if err != nil {
 		return err
 	}
 	if manifest == nil {
 		dryrun.Note(ctx, "the job has finished, and there is no new input")
 		return nil
+	}
+	// After a restore, a start may delete rows although no flag asks for that.
+	if len(manifest.Rewound) > 0 || startsOver(c.old) {
+		deletions, err := r.reconcile(quiet, graph, c.old, manifest)
+		if dryrun.Problem(ctx, err); len(deletions) > 0 {
+			dryrun.Note(ctx, "the start needs --yes or a confirmation, because it deletes %s", removals(deletions))
+		}
 	}
 	claimant := r.claimant(c.old, manifest)
 	for _, d := range r.destinations() {

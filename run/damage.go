@@ -19,11 +19,13 @@ import (
 func (r *jobProcess) lastManifest(ctx context.Context, store *checkpoint.Store) (*pb.Manifest, objstore.Version, error) {
 	var head checkpoint.Head
 	var err error
-	// A standby ignores --fresh, see tryStart, and so must not get a stand-in.
-	if r.opt.Fresh && r.standbyFingerprint == "" {
+	switch {
+	case r.opt.Fresh && r.standbyFingerprint == "": // a standby ignores --fresh, see tryStart
 		head, err = store.ReadHead(ctx)
-	} else {
+	case r.opt.invocation != nil: // its BACKUP is up to an hour old, and not worth a request a minute
 		head.Manifest, head.Version, err = store.Find(ctx)
+	default:
+		head.Manifest, head.Version, err = store.FindNewest(ctx)
 	}
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, objstore.Absent, nil

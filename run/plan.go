@@ -153,7 +153,7 @@ func (r *jobProcess) committed(ctx context.Context) (*pb.Manifest, error) {
 	}
 	r.bucket, r.paths = bucket, checkpoint.NewPaths(r.plan.Job)
 	r.store = &checkpoint.Store{Bucket: bucket, Paths: r.paths, Clock: r.opt.Clock, Log: r.opt.Log}
-	manifest, _, err := r.store.Find(ctx)
+	manifest, _, err := r.store.FindNewest(ctx)
 	if errors.Is(err, objstore.ErrNotFound) || startsOver(manifest) {
 		return nil, nil
 	}

@@ -227,6 +227,23 @@ func TestRecoveryOfACapturedJobFromAnOldSavepoint(t *testing.T) {
 	}
 }
 
+func TestCheckAnnouncesTheDeletionsOfARecovery(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec("create table orders (id int primary key, k int, n int)", "insert into orders values (1, 1, 1)",
+		"create table sums (k bigint primary key, total bigint)", "insert into sums values (7, 7)")
+	w := sqlWorkspace(t, strings.ReplaceAll(capturedJob, "URL", db.URL))
+	w.expect("run --until-idle --existing-output=adopt", 0)
+	w.save("good")
+	db.Exec("insert into orders values (2, 2, 2)")
+	w.expect("run --until-idle", 0)
+	w.check(os.Remove(slices.Max(w.objects("packs/"))))
+	w.expect("recover --yes", 0)
+	w.expect("check", 0, "the start needs --yes", "all rows")
+	w.expect("run --until-idle", 2, "Add --yes")
+	w.expect("run --until-idle --yes", 0)
+	wantSums(w, db)
+}
+
 func TestResnapshotWithoutTheOldState(t *testing.T) {
 	w, db := savedCapture(t, servertest.StartPostgres(t))
 	for _, path := range w.objects("packs/") {
@@ -274,6 +291,46 @@ func TestSavepointOutlivesTheManifest(t *testing.T) {
 			w.expect("run --until-idle", 0)
 			w.wantTotals("a=111", "b=202", "c=20")
 		})
+	}
+}
+
+func TestOutdatedManifestIsNotResumed(t *testing.T) {
+	w := savedTotals(t)
+	current := w.dir + "/bucket/j/CURRENT"
+	old, err := os.ReadFile(current)
+	w.check(err)
+	w.expect("run --until-idle", 0)
+	w.check(os.WriteFile(current, old, 0o644))
+	w.put("in/4.csv", "k,n\nc,1000\n")
+	w.expect("plan --diff", 3, "j/CURRENT is an outdated copy")
+	w.expect("run --until-idle", 1, "j/CURRENT is an outdated copy", "sabot recover")
+	w.runOrRecover()
+	w.wantTotals("a=111", "b=202", "c=1020")
+	if got := w.lines("out"); len(got) != 7 {
+		t.Errorf("got the rows %q, want each once", got)
+	}
+}
+
+func TestViewIsNotReadFromAReplacedPack(t *testing.T) {
+	w := sqlWorkspace(t, totalsJob)
+	for _, name := range []string{"1", "2", "3"} {
+		w.put("in/"+name+".csv", "k,n\na,1\n")
+		w.expect("run --until-idle --lanes 1", 0)
+	}
+	packs := w.objects("packs/")
+	previous, err := os.ReadFile(packs[len(packs)-2])
+	w.check(err)
+	w.check(os.WriteFile(packs[len(packs)-1], previous, 0o644))
+
+	v, err := view.Open(w.Context(), w.offline().Bucket, "j")
+	w.check(err)
+	defer v.Close()
+	views, err := v.Materialized()
+	w.check(err)
+	for _, err = range views[0].Scan(w.Context(), "k", "total") {
+	}
+	if sabot.KindOf(err) != sabot.Corrupt || !strings.Contains(err.Error(), "replaced by another segment") {
+		t.Errorf("the scan returns %v", err)
 	}
 }
 

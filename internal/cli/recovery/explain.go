@@ -41,7 +41,10 @@ func explain(w io.Writer, d *savepoint.Diagnosis, now time.Time) (err error) {
 	}
 	if damage := e.damage(); len(damage) > 0 {
 		fmt.Fprintf(w, "Job %s is damaged:\n  %s\n", d.Manifest.Job, strings.Join(damage, "\n  "))
-		fmt.Fprintln(w, "If you can put these objects back, for example from a backup, do that instead.")
+		// Other objects never change, but a backup of CURRENT is likely to be outdated.
+		if e.Lost == nil {
+			fmt.Fprintln(w, "If you can put these objects back, for example from a backup, do that instead.")
+		}
 	}
 	fmt.Fprintln(w, e.action())
 	for _, line := range e.consequences() {
@@ -121,9 +124,9 @@ func (e explanation) consequences() (lines []string) {
 	return lines
 }
 
-// described returns the manifest's description of a node, or nil.
-func (e explanation) described(n *plan.Node) *pb.Described {
-	for _, d := range e.Manifest.Described {
+// describedIn returns a manifest's description of a node, or nil.
+func describedIn(manifest *pb.Manifest, n *plan.Node) *pb.Described {
+	for _, d := range manifest.Described {
 		if d.Name == n.Name {
 			return d
 		}
@@ -145,7 +148,7 @@ func (e explanation) source(n *plan.Node) string {
 		since += " (at least " + humanize.Comma(count) + ")"
 	}
 	capture := n.Source.Capture
-	switch described := e.described(n); {
+	switch described := describedIn(e.Manifest, n); {
 	case described.GetTransient():
 		return since + " are LOST, unless they are sent again"
 	case capture != nil && !capture.Events && !capture.ChangesOnly:
@@ -182,9 +185,12 @@ func (e explanation) rereadSplits(source string) (ids []string) {
 
 // sink says how a destination is reconciled, or which of its rows may repeat.
 func (e explanation) sink(n *plan.Node) string {
-	described, place := e.described(n), cmp.Or(n.Sink.Identity, "its destination")
+	described, place := describedIn(e.Manifest, n), cmp.Or(n.Sink.Identity, "its destination")
 	result := checkpoint.ResultOf(e.Manifest, n.Name)
 	switch {
+	case e.Action == savepoint.GoBack && e.Target.Fingerprint != e.Manifest.Fingerprint && describedIn(e.Target, n) == nil:
+		return "it was added after that checkpoint, so the next start treats it as a new sink, and asks for " +
+			"--allow-state-loss and --yes if it must replace the rows in " + place
 	case !described.GetPublishes():
 		return "it gets the rows that are computed again a second time"
 	case e.Action == savepoint.GoBack && !slices.Contains(e.next.Rewound, n.Name) && !e.publishesAgain(n.Name):
