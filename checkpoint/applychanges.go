@@ -198,6 +198,9 @@ func closeOutputs(manifest *pb.Manifest, all []*applier, partial bool) {
 				o.Closed = true
 			}
 		}
+		if partial && o.JobWide && !o.Closed {
+			o.Provisional = true
+		}
 	}
 }
 

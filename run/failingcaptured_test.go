@@ -24,8 +24,10 @@ func TestFailuresOfCapturedTables(t *testing.T) {
 	const prices = `select id, price as c from orders`
 	const notes = `select 1 as id, count(*) as c from (select amount from notes) n where amount is not null`
 	const counted = `select 1 as id, count(*) as c from notes`
+	// Its destination refuses a count of zero, which only occurs within a transaction.
+	const checked = `select id, (select count(*) from homes where ord = orders.id) as c from orders`
 	queries := map[string]string{"per_line": perLine, "addresses": addresses, "joined": joined, "prices": prices,
-		"amounts": notes, "counted": counted}
+		"amounts": notes, "counted": counted, "checked": checked}
 	script := ""
 	for _, table := range []string{"orders", "lines", "homes", "notes"} {
 		script += fmt.Sprintf("create table %s with (connector = 'postgres', url = '${PG}', table = '%[1]s', create = true);", table)
@@ -41,6 +43,7 @@ func TestFailuresOfCapturedTables(t *testing.T) {
 			db.Exec(`create table orders (id int primary key, cents int, price numeric(6, 2));
 				create table lines (no serial primary key, ord int);
 				create table homes (no serial primary key, ord int, city int, active bool);
+				create table checked (id int primary key, c bigint check (c > 0));
 				create table notes (amount numeric(6, 2)); alter table notes replica identity full`)
 			c := &capturedTrial{mode: mode, r: rand.New(rand.NewPCG(1, 2)), db: db}
 			c.cluster = newCluster(t, func() *sabot.Job {

@@ -3261,9 +3261,12 @@ type Output struct {
 	Destination string       `protobuf:"bytes,90,opt,name=destination,proto3" json:"destination,omitempty"` // the identity of its sink, if the plan no longer has that sink
 	// It was due before its predecessor was published, and so stayed open for further checkpoints. A
 	// sink with a key gets only the last change of each key.
-	Merged        bool  `protobuf:"varint,240,opt,name=merged,proto3" json:"merged,omitempty"`
-	DueUs         int64 `protobuf:"varint,241,opt,name=due_us,json=dueUs,proto3" json:"due_us,omitempty"` // when it was first committed as closed or merged; 0: not yet
-	Superseded    int64 `protobuf:"varint,242,opt,name=superseded,proto3" json:"superseded,omitempty"`    // rows that compactions of its sections have dropped
+	Merged     bool  `protobuf:"varint,240,opt,name=merged,proto3" json:"merged,omitempty"`
+	DueUs      int64 `protobuf:"varint,241,opt,name=due_us,json=dueUs,proto3" json:"due_us,omitempty"` // when it was first committed as closed or merged; 0: not yet
+	Superseded int64 `protobuf:"varint,242,opt,name=superseded,proto3" json:"superseded,omitempty"`    // rows that compactions of its sections have dropped
+	// It was open at a checkpoint within a source transaction, so it may have rows of a state that the
+	// source never committed. As for merged, a sink with a key gets only the last change of each key.
+	Provisional   bool `protobuf:"varint,243,opt,name=provisional,proto3" json:"provisional,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3408,6 +3411,13 @@ func (x *Output) GetSuperseded() int64 {
 		return x.Superseded
 	}
 	return 0
+}
+
+func (x *Output) GetProvisional() bool {
+	if x != nil {
+		return x.Provisional
+	}
+	return false
 }
 
 // Section is a byte range of a pack that holds an Arrow IPC stream of rows.
@@ -7388,7 +7398,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tpast_rows\x18\t \x01(\x03R\bpastRows\x12\x19\n" +
 	"\x05stage\x18\n" +
 	" \x01(\rH\x00R\x05stage\x88\x01\x01B\b\n" +
-	"\x06_stageJ\x04\b\x02\x10\b\"\xe2\x03\n" +
+	"\x06_stageJ\x04\b\x02\x10\b\"\x85\x04\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\tR\x05range\x12\x16\n" +
@@ -7408,7 +7418,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06due_us\x18\xf1\x01 \x01(\x03R\x05dueUs\x12\x1f\n" +
 	"\n" +
 	"superseded\x18\xf2\x01 \x01(\x03R\n" +
-	"superseded\"\xae\x01\n" +
+	"superseded\x12!\n" +
+	"\vprovisional\x18\xf3\x01 \x01(\bR\vprovisional\"\xae\x01\n" +
 	"\aSection\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\rR\x06object\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +

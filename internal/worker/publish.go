@@ -313,7 +313,7 @@ func (p *publisher) parts(
 	ctx context.Context, manifest *pb.Manifest, o *pb.Output, sink connectors.Sink, sections []*pb.Section, start bool,
 ) (readPart, error) {
 	rest := p.sections.all(ctx, manifest, sections)
-	if key := connectors.UpsertKey(sink); o.Merged && len(key) > 0 {
+	if key := connectors.UpsertKey(sink); (o.Merged || o.Provisional) && len(key) > 0 {
 		rest = p.sections.lastChanges(ctx, manifest, sections, key)
 	}
 	if !start || !checkpoint.Reconciles(o) {
