@@ -76,6 +76,9 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 	case FilterOp: // the inner conditions come first, because they may guard the others
 		return o.push(n.Inputs[0], append(simplify(n.Exprs), conditions...))
 	case JoinOp:
+		if hoisted := o.hoist(n); hoisted != nil {
+			return o.pushInto(hoisted, conditions)
+		}
 		return o.join(n, conditions)
 	case UnionOp:
 		var inputs []*Node

@@ -24,6 +24,9 @@ var fallibles = []fallible{
 	{view: "select (select x.n from (select c0, count(*) n from (%[1]s) z group by 1) x where x.c0 = y.c0) from (%[1]s) y"},
 	{view: "select 100 / count(x.one) from (%[1]s) y left join (select c0, 1 one from (%[1]s) z) x " +
 		"on x.c0 is not distinct from y.c0 group by y.c0"},
+	// The divisor is zero only for rows that the join drops, so the random query just supplies the keys.
+	{view: "select s.z from (select id, 100 / (id %% 2) z from " + tables[0] + ") s " +
+		"join (select count(*) * 2 + 1 odd from (%[1]s) y group by c0) x on x.odd = s.id"},
 	{
 		view:    "select 100 / (count(*) %% 2) from (%[1]s) y group by c0",
 		rows:    "select 100 / (count(*) %% 2) from (%[1]s) y group by c0 having count(*) %% 2 = 1",
@@ -103,6 +106,37 @@ func (o *oracle) checkFailures(folder string, queries []string, step int) {
 		if !warned || fmt.Sprint(current[name]) != failing {
 			o.t.Errorf("%s\nafter step %d: %d dead letters and the warning %q, want %s failing rows",
 				fmt.Sprintf(f.view, q), step, current[name], warning, failing)
+		}
+	}
+}
+
+// The subquery fails for its second row, which most of these joins drop.
+func TestSubqueriesAreComputedAfterTheirJoins(t *testing.T) {
+	o := newOracle(t)
+	o.exec("create table a (id int)")
+	o.exec("create table b (id int, a int, y int)")
+	o.exec("insert into a values (1), (50), (null)")
+	o.exec("insert into b values (1, 1, 2), (2, 99, 0), (3, 1, 100), (4, null, 1)")
+	const s = "(select id, a, 100 / y z, 'text' t from b)"
+	const safe = "(select id, a, 100 / y z, 'text' t from b where y > 0)"
+	for _, q := range []string{
+		"select s.*, a.id from " + s + " s join a on a.id = s.a",
+		"select s.*, a.id from a, " + s + " s where a.id = s.a",
+		"select s.z, count(*) from a join " + s + " s on a.id = s.a join a c on c.id = a.id group by 1",
+		"select s.z, u.z from " + s + " s join a on a.id = s.a join " + s + " u on u.a = a.id",
+		"select * from (select id, a, z + 1 z from " + s + " s) u join a on a.id = u.a",
+		"select s.z from " + s + " s where exists (select from a where a.id = s.a)",
+		"select s.z from " + s + " s where not exists (select from a where a.id + 49 = s.a)",
+		"select s.z, c.id from " + s + " s left join a c on c.id = s.id join a on a.id = s.a",
+		"select * from " + safe + " s join a on a.id = s.z where s.t = 'text'",
+		"select * from " + safe + " s left join a on a.id = s.z where s.z > 1",
+		"select * from a left join " + safe + " s on a.id = s.z",
+		"select * from a full join " + safe + " s on a.id = s.z",
+		"with w as " + safe + " select * from w join w x on w.a = x.a join a on a.id = x.z",
+	} {
+		want := o.expected(q)
+		if d := difference(want, ask(t.Context(), o.session, q), false); want.err != nil || d != "" {
+			t.Errorf("%s\n%s %v", q, d, want.err)
 		}
 	}
 }
