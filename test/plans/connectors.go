@@ -317,6 +317,9 @@ func (s *recorder) TakesDictionaries() bool { return true }
 // Roll implements connectors.Roller. Each checkpoint has outputs of its own.
 func (s *recorder) Roll() (int64, time.Duration) { return 1, 0 }
 
+// MergeRows implements connectors.MergeLimiter, so that this holds even if the recorder falls behind.
+func (s *recorder) MergeRows() int64 { return 1 }
+
 // textOf formats a value as DuckDB's answers have it.
 func textOf(col arrow.Array, i int) string {
 	if col.IsNull(i) {
