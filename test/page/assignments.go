@@ -60,7 +60,10 @@ func deadLetters() web.DeadLetters {
 		}
 	}
 	const number, field = `column "amount": "12,50" is not a decimal number`, `the record has no field "id"`
-	return web.DeadLetters{Total: 1_284, Read: 1_000, Groups: []web.DeadGroup{
+	changing := func(count int) []web.DeadGroup {
+		return []web.DeadGroup{{Operator: "prices", Reason: "division by zero", Count: count, Newest: []web.DeadLetter{}}}
+	}
+	return web.DeadLetters{Total: 1_284, Read: 1_000, Failing: changing(3), Repaired: changing(12), Groups: []web.DeadGroup{
 		{Operator: "orders", Reason: `column "amount" is not a decimal number`, Count: 961, Newest: []web.DeadLetter{
 			letter(4*time.Second, 3, 48_201_334, number,
 				`{"id":"o-8841120","shop":"berlin-3","amount":"12,50","at":"2026-12-23T18:59:12Z"}`),

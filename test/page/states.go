@@ -21,7 +21,7 @@ func (s scenario) job() *job {
 		state:       s.at,
 		past:        s.before,
 		assignments: s.assignments(),
-		dead:        web.DeadLetters{Groups: []web.DeadGroup{}},
+		dead:        web.DeadLetters{Groups: []web.DeadGroup{}, Failing: []web.DeadGroup{}, Repaired: []web.DeadGroup{}},
 		tables:      []web.Table{},
 		rows:        web.Rows{Columns: []web.Column{}, Rows: []json.RawMessage{}},
 	}
