@@ -338,18 +338,17 @@ func TestBackpressureAwaitsTheEndOfATransaction(t *testing.T) {
 			source.available.Add(3)
 			c.wait(leader, "a transaction", read)
 		}
-		// The source was empty when it was paused, so it reads on until it finds rows.
-		for range 3 {
-			source.available.Add(1)
-			c.wait(leader, "a part of the transaction", read)
+		// The source usually begins the next transaction before it learns of the congestion, and must then
+		// read all of it. Otherwise it must pause before that transaction.
+		before := source.available.Load()
+		for _, rows := range []int64{1, 1, 31} {
+			source.available.Add(rows)
+			time.Sleep(15 * time.Second)
 		}
-		paused := source.available.Load()
-		source.available.Add(30)
-		time.Sleep(5 * time.Second)
 		m := c.manifest()
 		waits := slices.ContainsFunc(m.Outputs, func(o *pb.Output) bool { return o.Sink == "other" })
-		if n := checkpoint.RowsInto(m, "other"); n != paused || waits {
-			t.Errorf("the source has paused after %d rows, want %d: %s", n, paused, c.stuck())
+		if n := checkpoint.RowsInto(m, "other"); n != before && n != before+3 || waits {
+			t.Errorf("the source has paused after %d rows, want %d or %d: %s", n, before, before+3, c.stuck())
 		}
 		close(slow.released)
 		c.wait(leader, "the rest", func(m *pb.Manifest) bool { return read(m) && len(m.Outputs) == 0 })
