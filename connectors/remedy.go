@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// rebuildsInSQL qualifies the advice to edit a job, so that the next start's refusal is no surprise.
+const rebuildsInSQL = " (in SQL, a view or keyed table is then built again, which needs --allow-state-loss)"
+
 // advisedError is an error that has its remedy already.
 type advisedError struct {
 	error
@@ -47,7 +50,7 @@ func (c SourceCapabilities) Advise(err error, names ...string) error {
 			"(sabot.SkipLost in Go); or start over with --fresh"
 	}
 	if change.Kind == Dropped {
-		remedy = "remove the column from the job; or, if it is needed and exists again, " + remedy
+		remedy = "remove the column from the job" + rebuildsInSQL + "; or, if it is needed and exists again, " + remedy
 	}
 	return advisedError{err, remedy}
 }
@@ -67,7 +70,7 @@ func (c SinkCapabilities) Advise(err error) error {
 	case Replaced, Diverged:
 		remedy += "; or write all rows again with --fresh"
 	case Dropped:
-		remedy = "remove the column from the sink's rows; or, " + remedy
+		remedy = "remove the column from the sink's rows" + rebuildsInSQL + "; or, " + remedy
 	case Retyped:
 		remedy = "change the type back, or cast the column in the job"
 	}

@@ -217,8 +217,8 @@ func fieldsOf(bindings []*binding, columns []arrow.Array) []arrow.Field {
 	return fields
 }
 
-// assemble returns n rows of the bindings. The batch has the stored ones in order, and may be nil if there are
-// none. The caller releases the result.
+// assemble returns n rows with one column per binding. The batch holds the stored columns in order,
+// and may be nil if no column is stored. The caller releases the result.
 func assemble(bindings []*binding, stored arrow.RecordBatch, n int) arrow.RecordBatch {
 	columns, next := make([]arrow.Array, len(bindings)), 0
 	defer vector.Release(columns)
@@ -255,7 +255,8 @@ func convert(bindings []*binding, stored arrow.RecordBatch, n int, schema *arrow
 	}
 	whole.Release()
 	return nil, connectors.Changed(connectors.Retyped, "a column",
-		fmt.Sprintf("%v; a SQL job can continue if it declares the column with its new type", err))
+		fmt.Sprintf("%v; a SQL job can declare the column with its new type and start once with "+
+			"--allow-state-loss, which builds its results again", err))
 }
 
 // take returns some rows of a batch with canonical types, and consumes it.
