@@ -87,7 +87,7 @@ func (s Store) FindNewest(ctx context.Context) (*pb.Manifest, objstore.Version, 
 func (s Store) CheckNewest(ctx context.Context, found *pb.Manifest) (*pb.Manifest, error) {
 	backup, err := s.ReadBackup(ctx)
 	if backup != nil && compareSequence(backup, found) > 0 {
-		// Another process may have committed since, which is no damage. The caller's commit is then fenced.
+		// A commit by another process is harmless: the caller's own commit is then fenced.
 		_, _, err = s.FindNewest(ctx)
 	}
 	return backup, err

@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// SinkRecordOf returns what the manifest's run has recorded about the destination of a sink at the
-// given location, or nil. The manifest may be nil.
+// SinkRecordOf returns the run's record of a sink's destination at the given location, or nil. The
+// manifest may be nil.
 func SinkRecordOf(manifest *pb.Manifest, sink, location string) *pb.SinkRecord {
 	i := slices.IndexFunc(manifest.GetSinkRecords(), func(r *pb.SinkRecord) bool {
 		return r.Sink == sink && r.Run == manifest.Run && r.Location == location

@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 )
 
-// Changes describes the rows of a chunk as changes of a table. It is part of each Chunk of a source
-// whose capabilities are those of a changelog. The zero value describes no rows.
+// Changes describes the rows of a chunk as changes of a table. Every Chunk of a changelog source
+// has it. The zero value describes no rows.
 type Changes struct {
 	// Ops has the kind of each row's change. OpInsert and OpUpdate carry the new row, and OpDelete at least
 	// its key. A key change is a delete followed by an insert, as is every update of a table without a key.
@@ -51,7 +51,7 @@ func (c *Changes) Add(op string, gaps Gaps) {
 	c.Ops = append(c.Ops, op)
 }
 
-// Truncate forgets all but the first n rows.
+// Truncate keeps only the first n rows.
 func (c *Changes) Truncate(n int) {
 	for row := n; row < len(c.Ops); row++ {
 		delete(c.Gaps, row)

@@ -10,9 +10,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Identity says what a connector has found at its Location. Names can be reused and changed, so it has
-// the ids that the other system assigns. A connector reports only what it knows, and nothing else is
-// compared.
+// Identity identifies the table, topic or stream at a connector's Location. Names can be reused and
+// changed, so it holds the ids that the other system assigns. Only the fields that a connector sets
+// are compared.
 //
 // A source attaches its identity to the schema from Describe; see WithIdentity. A sink returns it from
 // Check. The engine records both, and compares them at every start. A connector gets the record back
@@ -58,8 +58,8 @@ func (i Identity) fieldIDs() map[string]bool {
 	return ids
 }
 
-// Compare returns an error as from Changed unless now continues the recorded identity i. Of the fields,
-// it requires those that used has, under any name. Used may be nil.
+// Compare returns an error as from Changed unless now continues the recorded identity i. Every
+// field in the schema used must still exist, under any name. The schema may be nil.
 func (i Identity) Compare(now Identity, used *arrow.Schema) error {
 	for _, was := range i.Objects {
 		k := slices.IndexFunc(now.Objects, func(o Object) bool { return o.Name == was.Name })

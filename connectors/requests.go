@@ -77,8 +77,8 @@ type OpenRequest struct {
 	// Excludes, unless it is nil, reports whether the job needs none of the rows whose values lie within the
 	// given bounds. The reader may then skip them altogether, such as a file whose statistics it knows.
 	Excludes func(Bounds) bool
-	// TimeColumn names the column whose order is that of the event time. It is empty if there is no such
-	// column. Its bounds can tell a reader whether it must set Chunk.Unordered.
+	// TimeColumn names the column that is ordered like the event time, or is empty. A reader can
+	// use that column's bounds to decide whether to set Chunk.Unordered.
 	TimeColumn string
 	// EventTime means that the rows advance a watermark. The reader of a Discoverer then must not run
 	// ahead of splits that have yet to be discovered; see SetAside.Interrupted.

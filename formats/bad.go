@@ -116,5 +116,5 @@ func tooManyCells() error {
 }
 
 // maxCells limits the nested values of one row, each of which takes about eight bytes. The size of
-// the input is no bound, because {} fills every field of a struct.
+// the input does not bound them, because {} fills every field of a struct.
 const maxCells = 4 << 20

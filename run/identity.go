@@ -17,8 +17,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Every start compares what its connectors find with what the run has recorded; see connectors.Identity.
-// The record of a source is part of its schema, and that of a sink is a pb.SinkRecord.
+// Every start compares the connectors' identities with the recorded ones; see connectors.Identity.
+// A source's record is part of its schema, and a sink's record is a pb.SinkRecord.
 
 // follow continues a recorded identity with the one that the source has described.
 func (s *sourceInfo) follow(recorded connectors.Identity) {
@@ -40,7 +40,7 @@ func (r *jobProcess) compareSources(graph *planner.Graph, manifest *pb.Manifest,
 		info := now[name]
 		next := connectors.IdentityOf(info.schema)
 		err := info.recorded.Compare(info.found, n.Out.Columns)
-		// Skipping is no remedy for a changelog, whose stored rows would stay.
+		// A changelog cannot skip, because its stored rows would stay.
 		if isReplaced(err) && n.Spec.Source.SkipLost && !caps.IsChangelog() {
 			r.opt.Notice(fmt.Sprintf("Source %q: %v. The job reads on from what is there now.", name, err))
 			next, err = info.found, nil

@@ -8,8 +8,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord"
 )
 
-// maxOutage is how long a run with UntilIdle waits for a bucket, source or sink. It covers a typical
-// failover. Whatever schedules such runs must learn of a longer outage, and can simply start another.
+// maxOutage is how long a run with UntilIdle waits for a bucket, source or sink. It covers a
+// typical failover. The scheduler of such runs must learn of a longer outage, and can start another
+// run.
 const maxOutage = 45 * time.Second
 
 // endsDuringOutage reports whether maxOutage applies. An invocation has a deadline of its own.

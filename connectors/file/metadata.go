@@ -38,7 +38,7 @@ func (s Source) hasMetadata(name string) bool {
 // job reads RowColumn.
 var countedRows = regexp.MustCompile(` rows (\d+)`)
 
-// splitCount splits a position into that of the file's reader and the number of rows before it.
+// splitCount splits a position into the file reader's position and the number of rows before it.
 func splitCount(path string, at connectors.Position) (connectors.Position, int64) {
 	if m := countedRows.FindStringSubmatch(string(at)); m != nil {
 		n, _ := strconv.ParseInt(m[1], 10, 64) // withCount has written it

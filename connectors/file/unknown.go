@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// unknownFiles counts the files of a folder that a listing has skipped, because their names do not tell
-// their format. Athena and Firehose write such files.
+// unknownFiles counts the files that a listing has skipped because their names have no known
+// extension. Athena and Firehose write such files.
 type unknownFiles struct {
 	count int
 	first string // in byte order

@@ -25,8 +25,8 @@ func boundsOf(f ice.DataFile, columns scan.Options) connectors.Bounds {
 	}
 }
 
-// fileOrder says for each file of a split how its event times relate to those of the others. The watermark of the
-// split must not pass the rows of a file that it has yet to open.
+// fileOrder records how the event times of a split's files overlap. The split's watermark must not
+// pass the rows of a file that has not been opened yet.
 type fileOrder []struct {
 	followsEarlier bool // none of its rows is older than a row of an earlier file
 	precedesLater  bool // no row of a later file is older than a row of this or an earlier one
@@ -63,7 +63,7 @@ func isTemporal(schema *arrow.Schema, column string) bool {
 	return ok && (fields[0].Type.ID() == arrow.TIMESTAMP || fields[0].Type.ID() == arrow.DATE32)
 }
 
-// isUnordered returns Chunk.Unordered for rows of a file, which may be its last ones.
+// isUnordered returns Chunk.Unordered for a chunk of a file, which may be the file's last chunk.
 func (o fileOrder) isUnordered(file int, endsFile bool) bool {
 	return !o[file].precedesLater || (!o[file].followsEarlier && !endsFile)
 }

@@ -134,7 +134,7 @@ func (s *Sink) follow(t *lake.Table, rows *arrow.Schema, recorded connectors.Ide
 	return c, connectors.Identity{Fields: recorded.Fields}.Compare(now, rows)
 }
 
-// checkKey refuses another key than that of the rows in the table.
+// checkKey fails if the sink's key differs from the key with which the table was written.
 func (s *Sink) checkKey(ctx context.Context, t *lake.Table, st *state, env connectors.Env, c *converter) error {
 	changed := st.checkKey(env, s.Key, c.idsOf(s.Key))
 	if changed == nil {

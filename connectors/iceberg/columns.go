@@ -180,8 +180,8 @@ func (r resolver) renameFields(parent []string, current []ice.NestedField, known
 	return out
 }
 
-// declared returns a column that the user has listed. After the first start, it keeps its name and those of its
-// fields, even if the table has renamed them.
+// declared returns a column that the user has listed. After the first start, the column and its
+// fields keep their names, even if the table has renamed them.
 func (r resolver) declared(name string, known *arrow.Schema) (arrow.Field, error) {
 	current := r.table.CurrentSchema().Fields()
 	was, isKnown := findColumn(known, name)

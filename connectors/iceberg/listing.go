@@ -62,8 +62,9 @@ func (s Source) changeError(split connectors.Split) error {
 		"on_change: skip, or publish the results up to here with --drain", id)
 }
 
-// appended returns the data files that a snapshot appends, and reports whether it changes rows instead. Its
-// operation is no guide: an overwrite may fill a new partition, and a delete may match no row.
+// appended returns the data files that a snapshot appends, and reports whether the snapshot changes
+// rows instead. The snapshot's operation is unreliable: an overwrite may fill a new partition, and
+// a delete may match no row.
 func appended(ctx context.Context, t *lake.Table, s *table.Snapshot) (files []lake.File, changes bool, err error) {
 	diff, err := t.Changes(ctx, s)
 	if err != nil || diff.OnlyAppends() {

@@ -84,8 +84,9 @@ func (s *Sink) maintain(ctx context.Context, t *lake.Table) error {
 	return errors.Join(failures...)
 }
 
-// rewritable returns the data files that a compaction may replace. It omits those that equality deletes may
-// apply to, because no count in the manifests could confirm which of their rows are live.
+// rewritable returns the data files that a compaction may replace. Files that equality deletes may
+// apply to are omitted, because no count in the manifests could confirm which of their rows are
+// live.
 func rewritable(files []lake.File) []lake.File {
 	lastEquality := int64(0)
 	for _, f := range files {
@@ -208,8 +209,9 @@ func (c *stagedCompaction) commit(ctx context.Context, t *lake.Table) error {
 	})
 }
 
-// removals returns the replaced files and their own delete files, from among those of a later snapshot. It
-// reports whether they still have the same rows: a delete may have been added, or undone by a rollback.
+// removals looks up the replaced files and their delete files in a later snapshot, and reports
+// whether they still have the same live rows: a delete may have been added, or undone by a
+// rollback.
 func (c *stagedCompaction) removals(files []lake.File) (removed []lake.File, valid bool) {
 	live := map[string]lake.File{}
 	for _, f := range rewritable(files) {

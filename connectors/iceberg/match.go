@@ -28,7 +28,7 @@ type matcher struct {
 	recorded connectors.Identity
 
 	found   []connectors.Field // the fields that the table has, under the names of the rows
-	renamed []connectors.Field // those of them that it has under another name
+	renamed []connectors.Field // the fields that the table has renamed
 	omitted [][]string         // the paths of the fields that it has dropped
 }
 
@@ -69,7 +69,7 @@ func findField(fields []ice.NestedField, name string) (ice.NestedField, bool) {
 // matchedField is a field of the rows, with the table's names at any depth.
 type matchedField struct {
 	spelled arrow.Field // has all fields of the rows
-	kept    arrow.Field // lacks the omitted ones
+	kept    arrow.Field // without the omitted fields
 	omitted bool
 }
 

@@ -50,9 +50,9 @@ func (d *rowDigest) add(stored arrow.RecordBatch) error {
 	return nil
 }
 
-// verify returns errUnverified unless the written files have exactly the live rows of the replaced ones.
-// Comparing them with the rows that were copied finds the faults of the writer. A fault of the reader would
-// affect both sides, so they are also compared with the manifests and the delete files.
+// verify returns errUnverified unless the written files have exactly the live rows of the replaced
+// files. A comparison with the copied rows finds bugs in the writer. A bug in the reader would
+// affect both sides, so the rows are also checked against the manifests and the delete files.
 func (c *stagedCompaction) verify(ctx context.Context, t *lake.Table) error {
 	stored, err := digestOf(ctx, t, c.written)
 	if err != nil {

@@ -85,7 +85,7 @@ func (s *Sink) check(ctx context.Context, db *pgx.Conn, req connectors.CheckRequ
 		return connectors.Identity{}, err
 	}
 	id := connectors.OutputID{Job: req.Job, Run: req.Run, Sink: req.Sink}
-	// Compare first, so that nothing is created in place of what the job has lost.
+	// Compare first, so that a lost table is not silently created again.
 	if isRecorded(req.Identity) {
 		now, err := s.identify(ctx, db, database, id, req.Identity)
 		if err == nil {

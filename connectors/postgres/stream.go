@@ -179,7 +179,8 @@ func (s *logStream) verifyAll(ctx context.Context) error {
 
 // sendStatus confirms the committed position, and asks for a keepalive with the server's position.
 func (f *feed) sendStatus() error {
-	// The slot vouches for what is confirmed, so that must be a position of the server's history.
+	// The slot is later trusted as evidence, so only a position in the server's history is
+	// confirmed.
 	var at uint64
 	if p := f.committed.Load(); p != nil && f.replay == nil && p.History.Since == f.history.Since && p.LSN <= f.lsn {
 		at = uint64(p.LSN)

@@ -226,7 +226,7 @@ func guarded(do func() error) (err error) {
 	return do()
 }
 
-// attempts holds what the attempts to publish one output have in common.
+// attempts holds the state that all attempts to publish one output share.
 type attempts struct {
 	progress  int      // see connectors.Output.Progress
 	refused   refusals // by the last attempt

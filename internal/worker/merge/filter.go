@@ -58,7 +58,7 @@ type Filter struct {
 	fates
 }
 
-// fates holds what becomes of each row, between the two passes.
+// fates holds the decision for each row between the two passes.
 type fates struct {
 	changes  []change // by row
 	resolved bool

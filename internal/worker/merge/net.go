@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// digest stands for the values of a row, so that wide rows need no more memory than narrow ones.
+// digest is a hash of a row's values, so that memory use does not depend on the width of the rows.
 type digest [16]byte
 
 // Net reduces a log of changes to its net changes: an insert and a delete of equal rows cancel out.

@@ -71,8 +71,8 @@ type Rows struct {
 	filtered bool  // the scanner applies the predicate
 }
 
-// Open starts to read the rows of a task that are not deleted. All requests use ctx, also those of Next. An
-// error wraps objstore.ErrNotFound if a file is missing.
+// Open starts to read the live rows of a task. All requests use ctx, including later calls of Next.
+// An error wraps objstore.ErrNotFound if a file is missing.
 func (s *Scanner) Open(ctx context.Context, task Task, o Options) (*Rows, error) {
 	deleted, err := s.Deleted(ctx, task)
 	if err != nil {
