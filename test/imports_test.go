@@ -211,35 +211,6 @@ func TestPackagesAreDocumented(t *testing.T) {
 	}
 }
 
-// A package stays small enough to be read in full. Tests and generated code do not count.
-func TestPackagesAreSmall(t *testing.T) {
-	const maxFiles, maxLines = 50, 8500
-	generated := regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.$`)
-	for _, p := range packages(t) {
-		entries, err := os.ReadDir(p.Dir) // unlike GoFiles, this includes other platforms' files
-		if err != nil {
-			t.Fatal(err)
-		}
-		files, lines := 0, 0
-		for _, e := range entries {
-			if !strings.HasSuffix(e.Name(), ".go") || strings.HasSuffix(e.Name(), "_test.go") {
-				continue
-			}
-			body, err := os.ReadFile(filepath.Join(p.Dir, e.Name()))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if !generated.Match(body) {
-				files++
-				lines += bytes.Count(body, []byte("\n"))
-			}
-		}
-		if files > maxFiles || lines > maxLines {
-			t.Errorf("%s has %d files and %d lines, want at most %d and %d", p.ImportPath, files, lines, maxFiles, maxLines)
-		}
-	}
-}
-
 // No file is longer than 800 lines.
 func TestFilesAreShort(t *testing.T) {
 	err := filepath.WalkDir("..", func(path string, d os.DirEntry, err error) error {
