@@ -93,7 +93,8 @@ func expand(a Agg) (e Expr, ok bool) {
 	inner := a
 	switch {
 	case a.Default != nil:
-		if inner.Default = nil; a.Func == plan.LagFunc || a.Func == plan.LeadFunc {
+		inner.Default = nil
+		if a.Func == plan.LagFunc || a.Func == plan.LeadFunc {
 			return If(Agg{Func: a.Func, N: a.N}.Expr(), inner.Expr(), *a.Default), true
 		}
 		return Coalesce(inner.Expr(), *a.Default), true

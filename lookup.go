@@ -41,7 +41,7 @@ func (s *Stream) lookup(how plan.JoinKind, name string, table connectors.Table, 
 	if len(n.Lookup.On) == 0 {
 		j.problem(n.At, "%q needs a lookup key: add On(column, tableColumn)", n.Name)
 	}
-	if whole, ok := table.(connectors.WholeTable); table == nil || ok && whole.Source == nil {
+	if whole, ok := table.(connectors.WholeTable); table == nil || (ok && whole.Source == nil) {
 		j.problem(n.At, "the table of %q is nil", n.Name)
 	} else if ok {
 		n.Lookup.Identity = connectors.OfSource(whole.Source).Location

@@ -321,5 +321,5 @@ func (t *funcTable[K, Row]) call(ctx context.Context, ks []K, part []int32) (got
 // isTemporary reports whether the same call may succeed later.
 func isTemporary(err error) bool {
 	var timeout interface{ Timeout() bool }
-	return err != nil && (KindOf(err) == Retry || errors.As(err, &timeout) && timeout.Timeout())
+	return err != nil && (KindOf(err) == Retry || (errors.As(err, &timeout) && timeout.Timeout()))
 }

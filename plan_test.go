@@ -100,7 +100,7 @@ func TestLiteralThroughJSON(t *testing.T) {
 		}
 		w, g := want.Lit, got.Lit
 		same := w.Kind == g.Kind && w.Bool == g.Bool && w.Int == g.Int && w.Str == g.Str &&
-			(math.Float64bits(w.Float) == math.Float64bits(g.Float) || math.IsNaN(w.Float) && math.IsNaN(g.Float))
+			(math.Float64bits(w.Float) == math.Float64bits(g.Float) || (math.IsNaN(w.Float) && math.IsNaN(g.Float)))
 		if !same {
 			t.Errorf("Lit(%v) is %+v, came back from %s as %+v", v, w, b, g)
 		}

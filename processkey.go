@@ -49,7 +49,7 @@ type keyBinding struct {
 // bind returns the functions that together set v to the current key.
 func (b *keyBinding) bind(v reflect.Value) ([]func(), error) {
 	t := v.Type()
-	if len(b.columns) != 1 || t.Kind() == reflect.Struct && structs.TypeOf(t) == nil && !isDocument(b.columns[0].Type) {
+	if len(b.columns) != 1 || (t.Kind() == reflect.Struct && structs.TypeOf(t) == nil && !isDocument(b.columns[0].Type)) {
 		return b.bindFields(v)
 	}
 	set, err := b.setter(v, 0, fmt.Sprintf("the function's key type %s", t))
@@ -89,7 +89,7 @@ func (b *keyBinding) setter(v reflect.Value, i int, what string) (func(), error)
 	switch {
 	case v.CanSet() && structs.Fits(c.Type, t):
 		return keySetter(v, c.Type, i, b.host), nil
-	case !v.CanSet() || !isDocument(c.Type) && !isByteArray && !types.IsInterval(c.Type):
+	case !v.CanSet() || (!isDocument(c.Type) && !isByteArray && !types.IsInterval(c.Type)):
 		return nil, fmt.Errorf("the key column %q has type %s, which does not fit %s", c.Name, c.Type, what)
 	}
 	decode, err := structs.NewKeyDecoder(c.Type, c.Name, v)

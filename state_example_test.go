@@ -149,7 +149,8 @@ func ExampleNewCounter() {
 	process(func(p *sabot.Proc[string, Order, Line]) {
 		n := sabot.NewCounter(p, "orders", sabot.TTL(90*24*time.Hour))
 		p.OnRow(func(o Order) error {
-			if n.Inc(); n.Get()%3 == 0 {
+			n.Inc()
+			if n.Get()%3 == 0 {
 				p.Emit(Line{fmt.Sprintf("%s is a gift: it is order %d", o.Item, n.Get())})
 			}
 			return nil

@@ -109,7 +109,7 @@ func (s sequence) timeBounds(split connectors.SplitID) (from, until time.Time) {
 // hasTimeBounds reports whether the source filters by event time, and so requires it.
 func (s sequence) hasTimeBounds() bool {
 	next, ok := s.next.(sequence)
-	return !s.at.IsZero() || ok && next.hasTimeBounds()
+	return !s.at.IsZero() || (ok && next.hasTimeBounds())
 }
 
 // Describe implements connectors.Source.

@@ -18,7 +18,7 @@ func (f *applier) applyCompaction(k *pb.Compaction) {
 		return
 	}
 	at := f.locate(p, k.Inputs)
-	if at == nil || !Mergeable(p.Refs, at) || k.Bottom && !AtBottom(p.Refs, at) {
+	if at == nil || !Mergeable(p.Refs, at) || (k.Bottom && !AtBottom(p.Refs, at)) {
 		return
 	}
 	outs := f.compacted(p, k, hull(p.Refs, at))
@@ -137,7 +137,7 @@ func OlderOverlaps(older []*pb.Reference, like *pb.Reference, lo, hi uint64) boo
 
 // overlap reports whether two references have the same table and overlapping periods.
 func overlap(a, b *pb.Reference) bool {
-	return samePeriod(a, b) || a.Table == b.Table && a.PeriodLo < b.PeriodHi && b.PeriodLo < a.PeriodHi
+	return samePeriod(a, b) || (a.Table == b.Table && a.PeriodLo < b.PeriodHi && b.PeriodLo < a.PeriodHi)
 }
 
 // Mergeable reports whether the references at the given ascending positions may be compacted into

@@ -79,7 +79,7 @@ func ArchiveDue(manifest *pb.Manifest, l Listing) bool {
 	changes := len(archivable(src, l)) + len(l.forgotten()) + len(src.GetArchive().GetGone())
 	// Notified keys are looked up through the index, which earlier versions did not write.
 	unindexed := src.GetArchive().GetIds().GetRows() > archiveBlock && src.Archive.IndexBytes == 0
-	if changes >= archiveAfter || unindexed && l.ListedUs != 0 {
+	if changes >= archiveAfter || (unindexed && l.ListedUs != 0) {
 		return true
 	}
 	// A clone has the archive of another job until it writes its own.

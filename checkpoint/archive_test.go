@@ -35,7 +35,8 @@ func (f *inbox) list(manifest *pb.Manifest) Listing {
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		if old[id] = true; f.files[id] == 0 {
+		old[id] = true
+		if f.files[id] == 0 {
 			l.Gone = append(l.Gone, id)
 		}
 	}

@@ -253,7 +253,7 @@ func inheritWatermark(s *pb.Split, all map[string]*pb.Split) {
 	watermark := base.EndOfTime
 	s.After = slices.DeleteFunc(s.After, func(id string) bool {
 		x := all[id]
-		if x == nil || x.Ended && !x.HasWatermark {
+		if x == nil || (x.Ended && !x.HasWatermark) {
 			return true
 		}
 		if !x.HasWatermark {

@@ -180,7 +180,7 @@ func TestWatermarkOfLiveSource(t *testing.T) {
 	want := func(why string, watermark base.Time, known bool) {
 		t.Helper()
 		recordWatermark(src)
-		if got, idle := SourceWatermark(src); idle == known || known && got != watermark {
+		if got, idle := SourceWatermark(src); idle == known || (known && got != watermark) {
 			t.Errorf("%s: the watermark is %d, known %v, want %d, %v", why, got, !idle, watermark, known)
 		}
 	}

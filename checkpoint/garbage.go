@@ -55,7 +55,7 @@ func Collectable(manifest *pb.Manifest, keys []string) []string {
 			term, n, ok = paths.ParseShuffle(k)
 			over = n < manifest.Generation
 		}
-		if ok && !named[k] && (term < manifest.Term || term == manifest.Term && (over || manifest.FinishedUs != 0)) {
+		if ok && !named[k] && (term < manifest.Term || (term == manifest.Term && (over || manifest.FinishedUs != 0))) {
 			out = append(out, k)
 		}
 	}

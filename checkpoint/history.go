@@ -158,7 +158,7 @@ func forgetOperators(h *pb.History) {
 
 // SlowerSnapshot returns the snapshot that took longer. Either may be nil.
 func SlowerSnapshot(a, b *pb.SnapshotTimes) *pb.SnapshotTimes {
-	if a == nil || b != nil && duration(b) > duration(a) {
+	if a == nil || (b != nil && duration(b) > duration(a)) {
 		return b
 	}
 	return a

@@ -67,7 +67,7 @@ func TestHistoryPreservesTotals(t *testing.T) {
 			t.Errorf("seed %d: the samples have %d rows in, %d out and %d of b; committed were %d, %d and %d",
 				seed, gotIn, gotOut, gotB, in, b, b)
 		}
-		if n := len(manifest.History.Samples); n > maxSamples || lasting > 5*time.Minute && n < maxSamples/3 {
+		if n := len(manifest.History.Samples); n > maxSamples || (lasting > 5*time.Minute && n < maxSamples/3) {
 			t.Errorf("seed %d: %d samples for %s", seed, n, lasting)
 		}
 	}

@@ -24,7 +24,7 @@ func AddLatest(list []*pb.LatestRows, newer *pb.LatestRows) []*pb.LatestRows {
 	} else if old := list[i]; slices.Equal(old.Names, newer.Names) && slices.Equal(old.Types, newer.Types) {
 		merged.Rows = slices.Concat(old.Rows, newer.Rows)
 	}
-	for len(merged.Rows) > MaxLatestRows || len(merged.Rows) > 1 && proto.Size(merged) > maxLatestBytes {
+	for len(merged.Rows) > MaxLatestRows || (len(merged.Rows) > 1 && proto.Size(merged) > maxLatestBytes) {
 		merged.Rows = merged.Rows[1:]
 	}
 	list[i] = merged

@@ -93,7 +93,8 @@ func TestFinish(t *testing.T) {
 		"old run":      func(r *pb.Manifest) { r.OldRuns = []string{"x"} },
 	} {
 		r := done()
-		if spoil(r); Finish(r, now) || r.FinishedUs != 0 {
+		spoil(r)
+		if Finish(r, now) || r.FinishedUs != 0 {
 			t.Errorf("finished with %s left", name)
 		}
 	}

@@ -41,7 +41,7 @@ func Publishable(
 	}
 	var now []*pb.Output
 	for _, o := range manifest.Outputs {
-		next := !ordered[o.Sink] || o.Layout == layout[o.Sink] && o.Number == first[rangeOf{o.Sink, o.Range, o.Layout}]
+		next := !ordered[o.Sink] || (o.Layout == layout[o.Sink] && o.Number == first[rangeOf{o.Sink, o.Range, o.Layout}])
 		if left[o] && o.Closed && o.Group == group && next {
 			now = append(now, o)
 		}
@@ -67,7 +67,7 @@ func MakeJobWide(manifest *pb.Manifest, sink string) {
 			continue
 		}
 		o.JobWide = IsGroupRange(o.Range) && !slices.ContainsFunc(manifest.Outputs, func(x *pb.Output) bool {
-			precedes := x.Closed && (x.Layout < o.Layout || x.Range == o.Range && x.Number < o.Number)
+			precedes := x.Closed && (x.Layout < o.Layout || (x.Range == o.Range && x.Number < o.Number))
 			return x.Sink == sink && x != o && !precedes
 		})
 		o.Closed = !o.JobWide

@@ -45,7 +45,8 @@ func CountOf(st *pb.Stage) int { return max(int(st.Count), len(st.Partitions)) }
 
 // setCount stores the partition count if it exceeds the number of entries.
 func setCount(st *pb.Stage, n int) {
-	if st.Count = 0; n > len(st.Partitions) {
+	st.Count = 0
+	if n > len(st.Partitions) {
 		st.Count = uint32(n)
 	}
 }

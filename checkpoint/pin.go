@@ -44,7 +44,7 @@ func PinOf(manifest *pb.Manifest, id string) *pb.Pin {
 // FindPin looks up a pin by savepoint name or by id. It returns an Invalid error if there is none.
 func FindPin(manifest *pb.Manifest, nameOrID string) (*pb.Pin, error) {
 	for _, p := range manifest.Pins {
-		if p.Kind == pb.PinKind_SAVEPOINT && p.Name == nameOrID || p.Id == nameOrID {
+		if (p.Kind == pb.PinKind_SAVEPOINT && p.Name == nameOrID) || p.Id == nameOrID {
 			return p, nil
 		}
 	}

@@ -50,11 +50,12 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 	open := find(manifest.Outputs, func(o *pb.Output) bool {
 		return o.Sink == sink && !o.Closed && o.JobWide && slices.Equal(o.Schema, schema)
 	})
-	if out.Closed = open == nil; open != nil && !truncate {
+	out.Closed = open == nil
+	if open != nil && !truncate {
 		out.Sections, out.Truncate = open.Sections, open.Truncate
 	}
 	manifest.Outputs = slices.DeleteFunc(manifest.Outputs, func(o *pb.Output) bool {
-		return o == open || truncate && o.Sink == sink
+		return o == open || (truncate && o.Sink == sink)
 	})
 	addOutput(manifest, out)
 	dropUnreferenced(manifest)

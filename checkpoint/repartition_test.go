@@ -131,7 +131,7 @@ func TestFit(t *testing.T) {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			have := len(st.Partitions)
-			if CountOf(st) != count || !changed && !Fits(manifest, listed) && len(far) == 1 {
+			if CountOf(st) != count || (!changed && !Fits(manifest, listed) && len(far) == 1) {
 				t.Fatalf("seed %d: %d entries, %d partitions; want %d and %d", seed, have, CountOf(st), listed, count)
 			}
 			next := 0

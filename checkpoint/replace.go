@@ -25,7 +25,7 @@ func countsOf(src *pb.Source) *splitCounts { return &splitCounts{src.Discoveries
 // stale reports whether another listing has been applied since this one was made. A stale listing
 // would add back splits that have been archived or replaced, and their rows would be read twice.
 func (l Listing) stale(manifest *pb.Manifest, src *pb.Source) bool {
-	return archiveKey(manifest, src) != l.archive || l.shown != nil && *l.shown != *countsOf(src)
+	return archiveKey(manifest, src) != l.archive || (l.shown != nil && *l.shown != *countsOf(src))
 }
 
 // hasSuccessors reports whether other splits may continue where this one ends.
@@ -46,7 +46,7 @@ func Successors(listed []*pb.Split) map[string]string {
 func (l Listing) retire(manifest *pb.Manifest, src *pb.Source) map[string]bool {
 	retired, next := map[string]bool{}, Successors(l.Now)
 	for _, s := range src.Splits {
-		if next[s.Id] == "" || !s.Ended && !l.Starting {
+		if next[s.Id] == "" || (!s.Ended && !l.Starting) {
 			continue
 		}
 		retired[s.Id], s.Ended, s.Settled = true, true, true
@@ -79,7 +79,8 @@ func (l Listing) relink(src *pb.Source) {
 // SetSequential sets whether a source is read one split at a time, and if so moves all of its open
 // splits to one group. No group may be running.
 func SetSequential(src *pb.Source, sequential bool) {
-	if src.Sequential = sequential; !sequential {
+	src.Sequential = sequential
+	if !sequential {
 		return
 	}
 	group := sequentialOwner(src, func() uint32 { return 0 })

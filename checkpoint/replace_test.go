@@ -30,7 +30,8 @@ func TestWatermarkOfASplitSetAside(t *testing.T) {
 		manifest, before := &pb.Manifest{Sources: []*pb.Source{src}}, HoldsWatermark(src, s)
 		l := ListingOf(manifest, src)
 		l.Now = CopySplits(src)
-		if Discovered(manifest, l, func() uint32 { return 0 }); before != moved || HoldsWatermark(src, s) {
+		Discovered(manifest, l, func() uint32 { return 0 })
+		if before != moved || HoldsWatermark(src, s) {
 			t.Errorf("moved %v: it holds the watermark before the discovery: %v, after: %v", moved, before, HoldsWatermark(src, s))
 		}
 	}

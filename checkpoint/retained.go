@@ -29,7 +29,7 @@ func (s Store) ReadKept(ctx context.Context, checkpoint string) (*pb.Manifest, *
 		return nil, nil, err
 	}
 	named := func(p *pb.Pin) bool {
-		return p.Kind == pb.PinKind_SAVEPOINT && p.Name == checkpoint || p.Id == checkpoint
+		return (p.Kind == pb.PinKind_SAVEPOINT && p.Name == checkpoint) || p.Id == checkpoint
 	}
 	numbered := func(p *pb.Pin) bool { return strconv.FormatUint(p.Epoch, 10) == checkpoint }
 	pin := cmp.Or(NewestKept(manifest, named), NewestKept(manifest, numbered))

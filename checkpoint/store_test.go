@@ -146,7 +146,7 @@ func TestCommit(t *testing.T) {
 			} else if err != nil {
 				t.Fatal(err)
 			}
-			if len(b.bodies) != c.tries || !c.timedOut && b.reads != c.reads {
+			if len(b.bodies) != c.tries || (!c.timedOut && b.reads != c.reads) {
 				t.Errorf("%d writes and %d reads, want %d and %d", len(b.bodies), b.reads, c.tries, c.reads)
 			}
 			for _, x := range b.bodies {

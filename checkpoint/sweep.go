@@ -26,7 +26,7 @@ func Unswept(manifest *pb.Manifest) bool { return len(manifest.OldRuns) > 0 && !
 
 // SweepDue reports whether the outputs of earlier runs must be removed now.
 func SweepDue(manifest *pb.Manifest) bool {
-	return Unswept(manifest) || len(manifest.OldRuns) > 0 && manifest.Ended
+	return Unswept(manifest) || (len(manifest.OldRuns) > 0 && manifest.Ended)
 }
 
 func (f *applier) applySweep() {

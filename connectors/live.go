@@ -130,7 +130,7 @@ type Outage struct {
 }
 
 // Empty reports whether the reader knows that nothing is left to read.
-func (l Lag) Empty() bool { return l.Rows == 0 || l.Rows < 0 && l.Behind == 0 }
+func (l Lag) Empty() bool { return l.Rows == 0 || (l.Rows < 0 && l.Behind == 0) }
 
 // Lagger is implemented by readers that know how much of their split remains. A split without rows
 // counts as idle only while its Lag is Empty. If the reader is not a Lagger, an empty Chunk means

@@ -176,13 +176,13 @@ func (k *Known) KeepTypes(fields []arrow.Field, declared *arrow.Schema) []arrow.
 	}
 	for i, f := range fields {
 		was, ok := k.Schema.FieldsByName(f.Name)
-		if !ok || declared != nil && declared.HasField(f.Name) {
+		if !ok || (declared != nil && declared.HasField(f.Name)) {
 			continue
 		}
 		composite := types.IsNested(f.Type) || types.IsJSON(f.Type) || types.IsInterval(f.Type)
 		isStruct := func(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }
-		if old := was[0].Type; f.Type.ID() == arrow.TIME64 && (types.IsString(old) || types.IsInteger(old)) ||
-			composite && (types.IsString(old) || types.Contains(old, isStruct)) {
+		if old := was[0].Type; (f.Type.ID() == arrow.TIME64 && (types.IsString(old) || types.IsInteger(old))) ||
+			(composite && (types.IsString(old) || types.Contains(old, isStruct))) {
 			fields[i].Type = was[0].Type
 		}
 	}

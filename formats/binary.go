@@ -68,7 +68,8 @@ func (d binaryDecoder) Decode(_ context.Context, to *batch.Builder, message []by
 	for _, b := range message {
 		bits = bits<<8 | uint64(b)
 	}
-	switch unused := 64 - 8*t.Width; {
+	unused := 64 - 8*t.Width
+	switch {
 	case t.Layout == types.Int:
 		to.AppendInt(c.At, int64(bits)<<unused>>unused)
 	case t.Layout == types.Uint:

@@ -160,7 +160,8 @@ func quoteField(b []byte, from int, comma byte) []byte {
 	b[len(b)-1] = '"'
 	for to := len(b) - 2; end > from; to-- { // copy backward, because the ranges overlap
 		end--
-		if b[to] = b[end]; b[end] == '"' {
+		b[to] = b[end]
+		if b[end] == '"' {
 			to--
 			b[to] = '"'
 		}

@@ -86,7 +86,8 @@ func encode(t testing.TB, f formats.Format, topic formats.Topic, rows arrow.Reco
 	}
 	out := make([]string, m.Len())
 	for i := range out {
-		if out[i] = string(m.At(i)); m.At(i) == nil {
+		out[i] = string(m.At(i))
+		if m.At(i) == nil {
 			out[i] = tombstone
 		}
 	}

@@ -71,7 +71,7 @@ func sameJSON(text string) string {
 	var v any
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
-	if text == "" || text[0] != '{' && text[0] != '[' || d.Decode(&v) != nil {
+	if text == "" || (text[0] != '{' && text[0] != '[') || d.Decode(&v) != nil {
 		return text
 	}
 	b, _ := json.Marshal(v) // which has just been decoded

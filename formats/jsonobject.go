@@ -212,7 +212,8 @@ func (d *jsonDecoder) lookup(o *jsonObject, m []byte, at int) (k, end int) {
 			if d.cached >= maxMembers && (f.alias == 0 || d.cached >= 2*maxMembers) {
 				return 0, end
 			}
-			if d.cached++; o.known == nil {
+			d.cached++
+			if o.known == nil {
 				if i := o.misspelling(string(name)); i >= 0 {
 					f.unknown, f.resembles = fmt.Sprintf("%s%s (declared as %s?)", o.prefix, name, o.fields[i].Name), i+1
 				}

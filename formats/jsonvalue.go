@@ -146,7 +146,8 @@ func (d *jsonDecoder) entry(to *batch.Builder, v *jsonValue, col int, m []byte, 
 	if !ok {
 		return at, &valueError{problem: ": the key " + invalidText(keyType, name)}
 	}
-	if at = jsontext.SkipSpace(m, at); v.keys[key] {
+	at = jsontext.SkipSpace(m, at)
+	if v.keys[key] {
 		return jsontext.SkipValue(m, at, v.depth+1), nil
 	}
 	v.keys[key] = true

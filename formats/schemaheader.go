@@ -32,7 +32,8 @@ func (id SchemaID) IsGlue() bool { return id.UUID != [16]byte{} }
 
 // String returns the id as its registry shows it.
 func (id SchemaID) String() string {
-	if u := id.UUID; id.IsGlue() {
+	u := id.UUID
+	if id.IsGlue() {
 		return fmt.Sprintf("%x-%x-%x-%x-%x", u[:4], u[4:6], u[6:8], u[8:10], u[10:])
 	}
 	return strconv.Itoa(id.Number)

@@ -81,13 +81,13 @@ func MatchField(f arrow.Field, input []arrow.Field) (int, error) {
 
 // Knows reports whether a message's field belongs to a column of the source, even to an unused one.
 func (t Topic) Knows(field string) bool {
-	return slices.Contains(t.Known, field) || t.Columns != nil &&
-		slices.ContainsFunc(t.Columns.Fields(), func(f arrow.Field) bool { return Reads(f, field) })
+	return slices.Contains(t.Known, field) || (t.Columns != nil &&
+		slices.ContainsFunc(t.Columns.Fields(), func(f arrow.Field) bool { return Reads(f, field) }))
 }
 
 // Reads reports whether a column may take its value from the field with a name.
 func Reads(column arrow.Field, field string) bool {
-	return column.Name == field || strings.EqualFold(column.Name, field) && IgnoresCase(column)
+	return column.Name == field || (strings.EqualFold(column.Name, field) && IgnoresCase(column))
 }
 
 func ambiguity(a, b string) string {

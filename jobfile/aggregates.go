@@ -206,7 +206,8 @@ func (l *aggregateLowering) call(f plan.AggFunc, c *parser.Call) (a plan.Agg, er
 	}
 	// WITHIN GROUP supplies the value of a percentile, and possibly reverses its order.
 	if len(c.WithinGroup) == 1 && slices.Contains(s.params, fractionParam) {
-		if args = append([]parser.Expr{c.WithinGroup[0].Expr}, args...); c.WithinGroup[0].Descending {
+		args = append([]parser.Expr{c.WithinGroup[0].Expr}, args...)
+		if c.WithinGroup[0].Descending {
 			order = c.WithinGroup
 		}
 	} else if c.WithinGroup != nil {
@@ -233,7 +234,8 @@ func (l *aggregateLowering) call(f plan.AggFunc, c *parser.Call) (a plan.Agg, er
 }
 
 func (l *aggregateLowering) argument(a *plan.Agg, p parameter, arg parser.Expr) (err error) {
-	switch text := arg.Pos().In(l.inner.Source); p {
+	text := arg.Pos().In(l.inner.Source)
+	switch p {
 	case valueParam:
 		a.Column, err = l.column(arg)
 	case byParam:

@@ -39,7 +39,8 @@ func TestCookbook(t *testing.T) {
 		t.Run(strings.ReplaceAll(title, ",", ""), func(t *testing.T) {
 			job, files := yamlBlock.FindStringSubmatch(recipe), map[string]string{}
 			for _, f := range recipeFile.FindAllStringSubmatch(recipe, -1) {
-				if files[f[1]] = f[2]; strings.HasSuffix(f[1], ".gz") {
+				files[f[1]] = f[2]
+				if strings.HasSuffix(f[1], ".gz") {
 					var compressed strings.Builder
 					w := gzip.NewWriter(&compressed)
 					if _, err := w.Write([]byte(f[2])); err != nil || w.Close() != nil {

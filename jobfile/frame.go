@@ -25,7 +25,8 @@ func (r *reader) frame(n *yaml.Node) (f sabot.Frame) {
 		}
 	case span != nil:
 		start, end := r.frameBounds(span, "range")
-		if f = sabot.RangeBetween(start, end); start.Time < 0 && end == sabot.CurrentRow() {
+		f = sabot.RangeBetween(start, end)
+		if start.Time < 0 && end == sabot.CurrentRow() {
 			f = sabot.TimeBefore(-start.Time)
 		}
 	}
@@ -50,7 +51,7 @@ func (r *reader) frameBounds(n *yaml.Node, key string) (start, end sabot.Bound) 
 	}
 	start, from := r.frameBound(n, first, -1)
 	end, to := r.frameBound(n, second, 1)
-	if from > to || start.Unbounded && from > 0 || end.Unbounded && to < 0 {
+	if from > to || (start.Unbounded && from > 0) || (end.Unbounded && to < 0) {
 		r.problem(n, "a frame cannot start at %s and end at %s: write both ends in order, "+
 			"as in %s: [current row, unbounded following]", first, second, key)
 	}

@@ -88,7 +88,7 @@ func (r *reader) lookup(e entry, es []entry, method lookupMethod, inputs []entry
 // columns are nil after an error.
 func (r *reader) joinOptions(e entry, es []entry, names [2]string) (opts []sabot.JoinOption, first, second []string) {
 	on := target(find(es, "on"))
-	if on == nil || on.Kind != yaml.ScalarNode && len(on.Content) == 0 {
+	if on == nil || (on.Kind != yaml.ScalarNode && len(on.Content) == 0) {
 		r.problem(e.at, "join %q needs the columns that must be equal: add on: {COLUMN: COLUMN}, with %s on the left",
 			e.key, names[0])
 		return nil, nil, nil

@@ -47,7 +47,8 @@ func maskExpressions(content string) string {
 			text = rest[:n]
 		case (c == '\'' || c == '"') && !inScalar:
 			n = max(1, len(yamlQuoted.FindString(rest)))
-			if text, inScalar = rest[:n], continuation.MatchString(rest[n:]); inScalar {
+			text, inScalar = rest[:n], continuation.MatchString(rest[n:])
+			if inScalar {
 				text = mask(text)
 			}
 		case c == '(', c == '[' && inScalar, c == '`', (c == '\'' || c == '"') && strings.IndexByte(" '=<>|~", content[i-1]) >= 0:
@@ -58,7 +59,7 @@ func maskExpressions(content string) string {
 			text, inScalar = mask(rest[:n]), true
 		case c == '?' && inScalar:
 			text = mask(text)
-		case strings.IndexByte("\n,[]{}", c) >= 0, c == ':' && (!inScalar || len(rest) > 1 && rest[1] <= ' '):
+		case strings.IndexByte("\n,[]{}", c) >= 0, c == ':' && (!inScalar || (len(rest) > 1 && rest[1] <= ' ')):
 			inScalar = false
 		case c > ' ' && !strings.HasPrefix(rest, "- "):
 			inScalar = true
@@ -91,7 +92,8 @@ func maskGroup(s string) (masked string, n int) {
 			text = token
 		}
 		out.WriteString(text)
-		if n += len(token); braces < 0 {
+		n += len(token)
+		if braces < 0 {
 			break
 		} else if depth == 0 {
 			return out.String(), n

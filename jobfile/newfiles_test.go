@@ -84,7 +84,7 @@ func TestFilesInPairs(t *testing.T) {
 	store := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("j")}
 	tier.Wait(t, "all rows to be committed", func() bool {
 		manifest, _, err := store.Read(ctx)
-		return len(ended) > 0 || err == nil && checkpoint.RowsRead(manifest) >= 31
+		return len(ended) > 0 || (err == nil && checkpoint.RowsRead(manifest) >= 31)
 	})
 	stop()
 	if err := <-ended; !errors.Is(err, context.Canceled) {

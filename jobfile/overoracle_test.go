@@ -105,7 +105,8 @@ func randomReadings() string {
 		text += fmt.Sprintf("%d,%d,2026-01-01T%02d:%02d:00Z", id, min(id, 1+r.IntN(3)), minute/60, minute%60)
 		for _, v := range []any{fmt.Sprint("2026-01-0", 1+r.IntN(9)), r.IntN(10) - 5, float64(r.IntN(50)) / 10,
 			float64(r.IntN(30)-10) / 4, string(rune('a' + r.IntN(5)))} {
-			if text += ","; r.IntN(6) > 0 {
+			text += ","
+			if r.IntN(6) > 0 {
 				text += fmt.Sprint(v)
 			}
 		}

@@ -22,7 +22,7 @@ func (r *reader) rankEntry(e entry, es []entry) (how *entry, key *yaml.Node) {
 	for i := range es {
 		switch x := &es[i]; {
 		case !slices.Contains(rankKeys, x.key):
-		case how != nil || find(es, "window") != nil || x.key != "over" && find(es, "aggregate") != nil:
+		case how != nil || find(es, "window") != nil || (x.key != "over" && find(es, "aggregate") != nil):
 			r.problem(x.at, "operator %q: use one operator for %s, and another one for the rest", e.key, x.key)
 		case x.key == "over" && find(es, "aggregate") == nil:
 			r.problem(x.at, "operator %q: over needs aggregates: add aggregate: {mean: avg(price)}", e.key)

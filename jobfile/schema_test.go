@@ -62,7 +62,7 @@ var (
 func TestSchemaAcceptsTheJobsOfDocsAndExamples(t *testing.T) {
 	schema, count := jsonschema.NewCompiler().MustCompile(schemaPath), 0
 	visit := func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || filepath.Ext(path) != ".md" && !strings.Contains(path, ".yaml") {
+		if err != nil || (filepath.Ext(path) != ".md" && !strings.Contains(path, ".yaml")) {
 			return err
 		}
 		text, err := os.ReadFile(path)

@@ -24,7 +24,8 @@ func (r *reader) source(e entry) {
 		return
 	}
 	if use := r.used[e.key]; use != nil && use.table {
-		if use.input = in; !use.stream {
+		use.input = in
+		if !use.stream {
 			return
 		}
 	}

@@ -22,7 +22,8 @@ func (r *reader) window(n *yaml.Node) sabot.Window {
 	has := map[string]*yaml.Node{}
 	var names []string
 	for _, e := range es {
-		if has[e.key] = e.value; e.key != "lateness" && e.key != "time_zone" && e.key != "offset" {
+		has[e.key] = e.value
+		if e.key != "lateness" && e.key != "time_zone" && e.key != "offset" {
 			names = append(names, e.key)
 		}
 	}

@@ -92,7 +92,8 @@ type batchItem struct {
 func notificationsOf(payload []byte) (n notifications) {
 	for _, r := range decodeEnvelope(payload).flatten() {
 		objects := r.objects()
-		if n.objects = append(n.objects, objects...); len(objects) > 0 && r.Body != "" {
+		n.objects = append(n.objects, objects...)
+		if len(objects) > 0 && r.Body != "" {
 			n.messages = append(n.messages, batchItem{r.MessageID})
 		}
 	}
@@ -126,7 +127,7 @@ func (e envelope) objects() (urls []string) {
 	if err == nil {
 		urls = append(urls, root+decoded)
 	}
-	if err != nil || o == e.Detail && decoded != o.Object.Key {
+	if err != nil || (o == e.Detail && decoded != o.Object.Key) {
 		urls = append(urls, root+o.Object.Key)
 	}
 	return urls

@@ -47,7 +47,8 @@ func startWatchedFolder(t *testing.T) *watchedFolder {
 		if strings.Trim(r.URL.Path, "/") == "data" {
 			w.lists.Add(1)
 		} else if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, "/CURRENT") {
-			if w.commits.Add(1); w.fences.Add(-1) >= 0 {
+			w.commits.Add(1)
+			if w.fences.Add(-1) >= 0 {
 				w.takeOver()
 			}
 		}

@@ -53,7 +53,8 @@ func TestSecrets(t *testing.T) {
 	rotate(999)
 	fails("--lanes")
 	rotate(1)
-	if f.mustInvoke(t, time.Minute); len(f.files(t, "private/*.jsonl")) == 0 || len(f.files(t, "state/renamed/CURRENT")) == 0 {
+	f.mustInvoke(t, time.Minute)
+	if len(f.files(t, "private/*.jsonl")) == 0 || len(f.files(t, "state/renamed/CURRENT")) == 0 {
 		t.Error("the job did not use the secrets")
 	}
 }

@@ -51,7 +51,8 @@ func (t *TimedEntries) discover(watermark base.Time, due func(slot, row uint32) 
 	if release != nil && rows > t.k.s.RowBudget() {
 		until = t.h.horizon(from, until)
 	}
-	if t.discovered = max(until, next); rows == 0 {
+	t.discovered = max(until, next)
+	if rows == 0 {
 		return nil
 	}
 	if until < next {
@@ -172,7 +173,8 @@ func (t *TimedEntries) fireMissing(watermark base.Time, due func(slot, row uint3
 // the changes exceed the store's quota, it spills them first.
 func (k *Keys) evictAll(slots []uint32) (left []uint32, err error) {
 	s := k.s
-	if s.measure(); s.spill != nil && s.reported.uncommitted > max(minSpill, s.quota()) {
+	s.measure()
+	if s.spill != nil && s.reported.uncommitted > max(minSpill, s.quota()) {
 		if err := s.spillNow(); err != nil {
 			return nil, err
 		}

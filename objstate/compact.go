@@ -71,7 +71,8 @@ func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error
 		if err != nil {
 			return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, r.Object, err)
 		}
-		if w.schema = segment.Union(w.schema, seg.Schema()); i == 0 {
+		w.schema = segment.Union(w.schema, seg.Schema())
+		if i == 0 {
 			w.width = seg.KeyWidth()
 		} else if seg.KeyWidth() != w.width {
 			w.width = 0

@@ -57,7 +57,8 @@ func (m *merging) add(t *testing.T, schema segment.Schema, keys []uint32, delete
 			value = fmt.Sprint(v)
 			rows.Ops = append(rows.Ops, segment.Put)
 			c := &rows.Cols[0]
-			if c.Ints = append(c.Ints, v); c.Valid != nil {
+			c.Ints = append(c.Ints, v)
+			if c.Valid != nil {
 				c.Valid = append(c.Valid, true)
 			}
 			if len(schema) > 1 {
@@ -69,7 +70,8 @@ func (m *merging) add(t *testing.T, schema segment.Schema, keys []uint32, delete
 					s := fmt.Sprint("text ", v%1000)
 					value += " " + s
 					c.Bytes = append(c.Bytes, s...)
-					if c.Offsets = append(c.Offsets, uint32(len(c.Bytes))); c.Valid != nil {
+					c.Offsets = append(c.Offsets, uint32(len(c.Bytes)))
+					if c.Valid != nil {
 						c.Valid = append(c.Valid, true)
 					}
 				}
@@ -192,7 +194,7 @@ func TestCompactAgainstMap(t *testing.T) {
 	several := 0
 	for seed := range uint64(120) {
 		m := &merging{r: rand.New(rand.NewPCG(seed, 9)), objects: map[string][]byte{}, want: map[string]string{}}
-		for len(m.in) == 0 || m.r.IntN(4) > 0 && len(m.in) < 9 {
+		for len(m.in) == 0 || (m.r.IntN(4) > 0 && len(m.in) < 9) {
 			lo := m.r.Uint32N(1 << 19)
 			bounds := rowkey.Even(1)[0]
 			if m.r.IntN(3) == 0 {
@@ -249,14 +251,15 @@ func TestCompactTakesBlocksOver(t *testing.T) {
 			for _, b := range old.Blocks() {
 				found := bytes.Contains(seg, m.objects["0"][b.Offset:b.Offset+b.Length()])
 				if binary.BigEndian.Uint32(b.Last) < 1<<31 {
-					if below++; found {
+					below++
+					if found {
 						over++
 					}
 				} else if found {
 					t.Errorf("a block that the newer segment overlaps was copied")
 				}
 			}
-			if want := below - 1; c.over && over < want || !c.over && over > 0 {
+			if want := below - 1; (c.over && over < want) || (!c.over && over > 0) {
 				t.Errorf("%d of %d blocks were copied", over, below)
 			}
 		})

@@ -18,7 +18,8 @@ type pendingCopy struct {
 // copyLater schedules the rows in t.dirty to be copied to f. It takes ownership of that slice.
 func (t *Table) copyLater(f *Frame, suffix []byte, at int64) {
 	c := t.spare // reuse the previous snapshot's buffers
-	if t.spare = nil; c == nil {
+	t.spare = nil
+	if c == nil {
 		c = &pendingCopy{}
 	}
 	words := (t.limit() + 63) / 64

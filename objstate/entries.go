@@ -115,7 +115,8 @@ func (e *Entries) Find(slot uint32, suffix []byte) (row uint32) {
 		}
 		return row
 	}
-	if e.seek(slot, suffix); e.last != NoSlot {
+	e.seek(slot, suffix)
+	if e.last != NoSlot {
 		e.t.beforeWrite(e.last)
 	}
 	return e.last
@@ -138,7 +139,8 @@ func (e *Entries) Ensure(slot uint32, suffix []byte) (row uint32, fresh bool) {
 			e.last = e.t.insert(e.hash, e.local)
 		}
 		if fresh {
-			if e.link(e.last, slot); e.t.partial {
+			e.link(e.last, slot)
+			if e.t.partial {
 				e.readRows()
 			}
 		}
@@ -269,8 +271,10 @@ func (e *Entries) link(row, slot uint32) {
 	if int(slot) >= len(e.head) {
 		e.head, e.count = extend(e.head, len(e.k.flags)), extend(e.count, len(e.k.flags))
 	}
-	if n := len(e.t.flags); int(row) >= len(e.next) {
-		if e.next, e.prev = extend(e.next, n), extend(e.prev, n); e.timed != nil {
+	n := len(e.t.flags)
+	if int(row) >= len(e.next) {
+		e.next, e.prev = extend(e.next, n), extend(e.prev, n)
+		if e.timed != nil {
 			e.timed.times, e.timed.pending = extend(e.timed.times, n), extend(e.timed.pending, n)
 		}
 	}
@@ -340,7 +344,8 @@ func (e *Entries) evict(slot uint32) {
 func (e *Entries) usage() usage {
 	each, loose := int64(8), int64(0)
 	if e.timed != nil {
-		if each += 8 + timerBytes; e.timed.external != nil {
+		each += 8 + timerBytes
+		if e.timed.external != nil {
 			loose = e.timed.external.Bytes()
 		}
 	}
@@ -401,7 +406,8 @@ func (e *Entries) load(slot, row uint32, rows *segment.Rows, i int) {
 		if e.timed == nil && !e.t.built { // Add takes an unbuilt index to mean that no row was loaded
 			e.t.build()
 		}
-		if e.last = row; row == NoSlot {
+		e.last = row
+		if row == NoSlot {
 			e.last = e.t.insert(e.hash, e.local)
 			e.t.flags[e.last] = 0 // clear flagUnloaded
 			e.link(e.last, slot)

@@ -48,7 +48,8 @@ func (t *Table) pin(slot uint32) {
 func (t *Table) markInFlight(snapshot uint64) {
 	for _, slot := range t.pins {
 		f := t.flags[slot]
-		if t.flags[slot] = f&^flagPinned | flagInFlight; f&flagInFlight == 0 {
+		t.flags[slot] = f&^flagPinned | flagInFlight
+		if f&flagInFlight == 0 {
 			t.inFlight = append(t.inFlight, slot)
 		}
 	}
@@ -101,7 +102,8 @@ func (t *Table) evict(n int, drop func(slot uint32)) (evicted int) {
 		case f&flagReferenced != 0:
 			t.flags[slot] = f &^ flagReferenced
 		default:
-			if found[k], k = slot, k+1; k == probeRows {
+			found[k], k = slot, k+1
+			if k == probeRows {
 				flush()
 			}
 		}

@@ -55,7 +55,8 @@ func (f *Frame) addTombstones() bool {
 		for _, k := range d.keys {
 			suffix, at := d.suffix, d.at
 			if d.ownSuffixes {
-				if suffix = k.suffix; f.timed {
+				suffix = k.suffix
+				if f.timed {
 					at = int64(SuffixTime(suffix))
 				}
 			}

@@ -46,7 +46,8 @@ func (s *Store) freeze(w base.Time, snapshot uint64, expire bool) *Frozen {
 		k.freeEmpty()
 	}
 	for i, p := range s.parts {
-		if f.expiry[i] = base.NoTime; expire {
+		f.expiry[i] = base.NoTime
+		if expire {
 			f.expiry[i] = p.expiredAt(w)
 		}
 		if !p.active {
@@ -54,7 +55,8 @@ func (s *Store) freeze(w base.Time, snapshot uint64, expire bool) *Frozen {
 		}
 		fr := newFrame(p)
 		fr.snapshot, fr.committed = snapshot, committed
-		if p.Freeze(fr); !fr.empty() {
+		p.Freeze(fr)
+		if !fr.empty() {
 			f.frames[i] = fr
 		}
 		for _, t := range fr.pending {

@@ -116,7 +116,8 @@ func (x *index) KeysOf(slots []uint32) ([]uint64, rowkey.Column) {
 // insert adds a key that is known to be absent. The pages are built lazily at the first lookup:
 // many tables are only appended to and flushed, and each page update costs a cache miss.
 func (x *index) insert(hash uint64, key []byte) (slot uint32) {
-	if slot = x.allocSlot(hash, key); x.built {
+	slot = x.allocSlot(hash, key)
+	if x.built {
 		x.addEntry(hash, slot)
 	}
 	return slot

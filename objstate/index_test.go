@@ -57,7 +57,7 @@ func TestIndexAgainstMap(t *testing.T) {
 					case op < 39:
 						key := randomKey(r, n)
 						slot := x.lookup(hash(key), key)
-						if want, ok := m.slots[string(key)]; ok != (slot != NoSlot) || ok && slot != want {
+						if want, ok := m.slots[string(key)]; ok != (slot != NoSlot) || (ok && slot != want) {
 							t.Fatalf("%s: Lookup(%q) returned %d, want %d, present %t", at, key, slot, want, ok)
 						}
 						if slot == NoSlot {
@@ -111,7 +111,7 @@ func (m *plainIndex) unlisted(t *testing.T, x *index, r *rand.Rand, n int, hash 
 func (m *plainIndex) upserted(t *testing.T, at string, key []byte, slot uint32, fresh bool) {
 	t.Helper()
 	want, has := m.slots[string(key)]
-	if fresh == has || has && slot != want {
+	if fresh == has || (has && slot != want) {
 		t.Fatalf("%s: %q has slot %d, fresh %t; want %d, fresh %t", at, key, slot, fresh, want, !has)
 	}
 	if other, taken := m.keys[slot]; !has && taken {
@@ -129,14 +129,15 @@ func (m *plainIndex) batch(t *testing.T, at string, x *index, r *rand.Rand, n in
 		key := randomKey(r, n)
 		keys.Bytes = append(keys.Bytes, key...)
 		keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
-		if hashes = append(hashes, hash(key)); r.IntN(3) > 0 {
+		hashes = append(hashes, hash(key))
+		if r.IntN(3) > 0 {
 			rows = append(rows, int32(i))
 		}
 	}
 	slots, fresh := make([]uint32, len(rows)), map[uint32]bool{}
 	x.lookupBatch(hashes, keys, rows, slots)
 	for k, row := range rows {
-		if want, ok := m.slots[string(keys.At(int(row)))]; ok != (slots[k] != NoSlot) || ok && slots[k] != want {
+		if want, ok := m.slots[string(keys.At(int(row)))]; ok != (slots[k] != NoSlot) || (ok && slots[k] != want) {
 			t.Fatalf("%s: lookupBatch returned %d for row %d, want %d, present %t", at, slots[k], row, want, ok)
 		}
 	}

@@ -108,7 +108,7 @@ func (k *Keys) begin() {
 		return t.h.stored().rows > k.s.RowBudget()
 	})
 	if k.writeOnly || pageTimers || stored > k.s.preloadBytes() || rows > min(maxPreloadRows, k.s.RowBudget()) ||
-		k.s.bounded() && len(k.parts) > 0 {
+		(k.s.bounded() && len(k.parts) > 0) {
 		k.partial = true
 		if k.s.bounded() || rows > k.s.RowBudget() {
 			k.pageRows()
@@ -119,7 +119,8 @@ func (k *Keys) begin() {
 		}
 	}
 	for _, t := range k.timers {
-		if t.begin(); pageTimers {
+		t.begin()
+		if pageTimers {
 			t.startPaging()
 		}
 	}
@@ -373,7 +374,7 @@ func (k *Keys) Check() error {
 	for slot, n := range refs {
 		s := uint32(slot)
 		switch {
-		case n > 0 != k.referenced(s) || n > 0 && k.refs[slot] != n:
+		case n > 0 != k.referenced(s) || (n > 0 && k.refs[slot] != n):
 			return fmt.Errorf("the key in slot %d has %d entries and timers, but another number of holds", slot, n)
 		case n > 0 && !k.inUse(s):
 			return fmt.Errorf("slot %d is free, but has %d entries and timers", slot, n)

@@ -44,7 +44,8 @@ func (s *KeyScan) Next(n int) (slots []uint32) {
 		}
 		r := &s.ranges[0]
 		r.Lo, s.rows = k.parts[0].slice(r.Lo, r.Hi, base.NoTime)
-		if s.row = 0; r.Lo == r.Hi {
+		s.row = 0
+		if r.Lo == r.Hi {
 			s.ranges = s.ranges[1:]
 		}
 	}

@@ -135,7 +135,8 @@ func (s *Store) lookup(p *part, at base.Time) error {
 		if err := s.readEach(p, &levels[i]); err != nil {
 			return err
 		}
-		if q.reads = q.reads[:0]; q.left == 0 {
+		q.reads = q.reads[:0]
+		if q.left == 0 {
 			return nil
 		}
 	}

@@ -126,7 +126,8 @@ func (p *page) split() (upper *page) {
 		if e == 0 {
 			continue
 		}
-		if p.entries[i] = 0; e.tag()>>bit&1 != 0 {
+		p.entries[i] = 0
+		if e.tag()>>bit&1 != 0 {
 			upper.put(e)
 		} else {
 			p.put(e)

@@ -43,7 +43,7 @@ func (h handle) scanFrom(hash uint64, first, last base.Time, yield rowFunc) (fai
 				return err
 			}
 			err = segment.Merge(cursors, func(rows *segment.Rows, i int) error {
-				if rows.Ops[i] == segment.Delete || resumed && bytes.Compare(rows.Key(i), done) <= 0 {
+				if rows.Ops[i] == segment.Delete || (resumed && bytes.Compare(rows.Key(i), done) <= 0) {
 					return nil
 				}
 				done = append(done[:0], rows.Key(i)...)
@@ -111,7 +111,7 @@ func (h handle) cursors(rng rowkey.Range, first, last base.Time) ([]*segment.Cur
 	var in []level
 	for _, l := range levels {
 		l.Bounds = l.Bounds.Intersect(rng)
-		if !l.Bounds.Empty() && (h.p.PeriodWidth == 0 || l.Period.Lo <= last && first < l.Period.Hi) {
+		if !l.Bounds.Empty() && (h.p.PeriodWidth == 0 || (l.Period.Lo <= last && first < l.Period.Hi)) {
 			in = append(in, l)
 		}
 	}

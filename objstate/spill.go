@@ -36,7 +36,8 @@ func (s *Store) SpillWith(spill func() error) {
 // Reclaim calls Trim, and spills if eviction alone cannot enforce the limit. The operator must not
 // hold any slot, unless the spill function makes it release the slot.
 func (s *Store) Reclaim() error {
-	if s.Trim(); s.spill == nil {
+	s.Trim()
+	if s.spill == nil {
 		return s.check()
 	}
 	// Complete tables do not track in-flight changes, so they can become partial only after a
@@ -66,8 +67,8 @@ func (s *Store) quota() int64 { return s.o.Memory.limit / (4 * s.o.Memory.stores
 func (s *Store) shouldSpill() bool {
 	m, least := s.o.Memory, max(minSpill, s.quota())
 	s.pinned = min(s.pinned, s.reported.live)
-	return m.uncommitted.Load() > m.limit/2 && s.reported.uncommitted > least ||
-		m.live.Load() > m.limit+m.limit/8 && s.reported.uncommitted > 0 && s.reported.live > s.pinned+least
+	return (m.uncommitted.Load() > m.limit/2 && s.reported.uncommitted > least) ||
+		(m.live.Load() > m.limit+m.limit/8 && s.reported.uncommitted > 0 && s.reported.live > s.pinned+least)
 }
 
 // spillNow writes all changes to segments, which makes every slot evictable.
@@ -136,7 +137,8 @@ func (s *Store) adapt(grown int64) {
 	if s.step > 0 {
 		fit = min(fit, 4*int64(s.step))
 	}
-	if s.step, s.admitted = 0, 0; fit < maxStep {
+	s.step, s.admitted = 0, 0
+	if fit < maxStep {
 		s.step = max(1, int(fit))
 	}
 }
@@ -157,7 +159,8 @@ func (k *Keys) startPaging() {
 	}
 	for _, e := range k.entries {
 		if t := e.timed; t != nil && complete {
-			if t.begin(); t.external != nil {
+			t.begin()
+			if t.external != nil {
 				t.external.Drop()
 				reload = true
 			}

@@ -250,7 +250,8 @@ func (t *Table) reset() {
 func (t *Table) freeze(f *Frame, suffix []byte, at int64) {
 	t.finishCopy() // an abandoned snapshot may have left rows uncopied
 	t.onCommit(f.committed)
-	if t.collectDirty(); len(t.dirty) > 0 {
+	t.collectDirty()
+	if len(t.dirty) > 0 {
 		t.copyLater(f, suffix, at)
 	}
 	if len(t.deleted) > 0 {
@@ -274,7 +275,8 @@ func (t *Table) collectDirty() {
 			n++
 		}
 	}
-	if t.dirty = t.dirty[:n]; t.partial {
+	t.dirty = t.dirty[:n]
+	if t.partial {
 		t.inFlight = append(t.inFlight, t.dirty...)
 	}
 }

@@ -76,7 +76,7 @@ func (t *Tail) Request(slots []uint32, ranks []int64) []uint32 {
 		switch k := t.of(slot); {
 		case k.wanted:
 			k.need = min(k.need, ranks[i])
-		case k.unread || k.truncated && ranks[i] < k.safe:
+		case k.unread || (k.truncated && ranks[i] < k.safe):
 			k.wanted, k.need, k.least, k.trimAt = true, ranks[i], math.MinInt64, minTail
 			t.slots = append(t.slots, slot)
 		}
@@ -107,17 +107,19 @@ func (t *Tail) load(slot, row uint32, rows *segment.Rows, i int) {
 	if row != NoSlot && k.truncated && t.Rank(row) >= k.floor {
 		return
 	}
-	if e.load(slot, row, rows, i); rows.Ops[i] == segment.Delete {
+	e.load(slot, row, rows, i)
+	if rows.Ops[i] == segment.Delete {
 		return
 	}
-	if rank := t.Rank(e.last); rank < k.least || k.truncated && rank >= k.floor {
+	if rank := t.Rank(e.last); rank < k.least || (k.truncated && rank >= k.floor) {
 		e.evictRow(e.last)
 		return
 	}
 	// Rows do not arrive in rank order, so trim to the lookback whenever their number has doubled.
 	// This is safe only if no newer segment can delete a row of the lookback.
 	if t.AppendOnly && e.Count(slot) >= k.trimAt {
-		if k.least = max(k.least, t.lookback(t.sorted(slot), k.need)); k.truncated {
+		k.least = max(k.least, t.lookback(t.sorted(slot), k.need))
+		if k.truncated {
 			k.least = min(k.least, k.floor)
 		}
 		t.dropBelow(slot, k.least)

@@ -114,7 +114,8 @@ func (t *TimedEntries) RetainAtEnd() {
 
 // begin initializes t.discovered. In a complete table, there is nothing left to discover.
 func (t *TimedEntries) begin() {
-	if t.discovered = base.EndOfTime; t.k.partial {
+	t.discovered = base.EndOfTime
+	if t.k.partial {
 		t.discovered = t.passed
 	}
 }
@@ -241,7 +242,8 @@ func (t *TimedEntries) fire(watermark base.Time, due func(slot, row uint32) erro
 			t.pass(watermark)
 			return nil
 		}
-		if t.pass(at - 1); row == NoSlot {
+		t.pass(at - 1)
+		if row == NoSlot {
 			x, _, _ := t.events.loads.Pop(base.EndOfTime)
 			t.k.unref(x.Slot)
 			t.readDue(x, watermark)

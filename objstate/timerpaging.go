@@ -17,7 +17,7 @@ type frontier struct {
 
 func (f *frontier) covers(at base.Time, hash uint64) bool {
 	at = timerTime(at)
-	return at < f.at || at == f.at && uint64(rowkey.Hash32(hash)) < f.hash
+	return at < f.at || (at == f.at && uint64(rowkey.Hash32(hash)) < f.hash)
 }
 
 // startPaging drops all timers from memory, and reports whether the caller must evict all keys. All

@@ -95,7 +95,8 @@ func (t *Timers) remove(x timers.Timer) bool {
 	if !was {
 		return false
 	}
-	if t.pin(x); inStore {
+	t.pin(x)
+	if inStore {
 		t.removed = append(t.removed, t.withKey(x))
 	}
 	t.k.unref(x.Slot)
@@ -146,7 +147,8 @@ func (t *Timers) pop(now base.Time) (x timers.Timer, ok bool) {
 		t.advance(now)
 	}
 	x, inStore, ok := t.set.Pop(now)
-	if t.firing = ok; !ok {
+	t.firing = ok
+	if !ok {
 		if !t.wall {
 			t.passed = max(t.passed, now)
 		}

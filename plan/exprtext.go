@@ -30,7 +30,8 @@ func (e Expr) Tokens() (tokens []string) {
 	}
 	at := 0
 	for i, a := range e.Args {
-		if tokens = append(tokens, a.Tokens()...); i == 0 && infix[e.Operation()] != "" {
+		tokens = append(tokens, a.Tokens()...)
+		if i == 0 && infix[e.Operation()] != "" {
 			at = len(tokens)
 		}
 	}
@@ -43,7 +44,8 @@ func (e Expr) Text() string {
 	op := infix[e.Operation()]
 	args := make([]string, len(e.Args))
 	for i, a := range e.Args {
-		if args[i] = a.Text(); infix[a.Operation()] != "" && (op != "" || e.Op == OpNeg) {
+		args[i] = a.Text()
+		if infix[a.Operation()] != "" && (op != "" || e.Op == OpNeg) {
 			args[i] = "(" + args[i] + ")"
 		}
 	}

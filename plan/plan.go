@@ -392,7 +392,7 @@ func (l Literal) MarshalJSON() ([]byte, error) {
 			l.Kind, l.Str = "float64", ""
 		}
 	}
-	if f := l.Float; math.IsNaN(f) || math.IsInf(f, 0) || f == 0 && math.Signbit(f) {
+	if f := l.Float; math.IsNaN(f) || math.IsInf(f, 0) || (f == 0 && math.Signbit(f)) {
 		l.Float, l.Str = 0, strconv.FormatFloat(f, 'g', -1, 64)
 	}
 	return json.Marshal(literalJSON(l))

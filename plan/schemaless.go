@@ -25,7 +25,7 @@ func calls(e Expr, functions []string) bool {
 }
 
 func copiesJSON(e Expr) bool {
-	return calls(e, jsonCopiers) || e.Op == OpCast && e.Type == types.CastName(types.JSON)
+	return calls(e, jsonCopiers) || (e.Op == OpCast && e.Type == types.CastName(types.JSON))
 }
 
 // Schemaless describes what the plan reads with JSON operators such as ->>. It runs before types
@@ -53,7 +53,8 @@ func (p *Plan) Schemaless() (names []string, members map[string]map[string]bool)
 			u.walk(Col(*column), false)
 		}
 		for _, o := range refs.Orders {
-			if u.walk(Col(o.Column), false); o.Expr != nil {
+			u.walk(Col(o.Column), false)
+			if o.Expr != nil {
 				u.walk(*o.Expr, false)
 			}
 		}
@@ -133,7 +134,8 @@ func memberPath(e Expr) (names []string) {
 		return nil
 	}
 	var steps []jsonb.Step
-	switch key := e.Args[1].Lit.Str; e.Func {
+	key := e.Args[1].Lit.Str
+	switch e.Func {
 	case "field", "subscript", "?":
 		steps = []jsonb.Step{jsonb.Member(key)}
 	case "->", "->>", "json_text":

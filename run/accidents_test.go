@@ -50,7 +50,8 @@ func (a *accidents) newName(ext string) string {
 func (a *accidents) addRows(u *upload) {
 	text, row := "", "{\"id\":%d}\n"
 	if u.ext != ".jsonl" {
-		if row = "%d\n"; u.written+u.pending == "" {
+		row = "%d\n"
+		if u.written+u.pending == "" {
 			text = "id\n"
 		}
 	}
@@ -115,7 +116,8 @@ func (a *accidents) step() {
 		a.flush(u, false)
 	case "replace", "delete":
 		a.must(os.Remove(a.path(name)))
-		if u.deleted = true; kind == "replace" {
+		u.deleted = true
+		if kind == "replace" {
 			a.create(name, u.ext)
 		}
 	case "edit": // a row is inserted at the top
@@ -146,7 +148,7 @@ func (a *accidents) check() {
 	for _, u := range a.files {
 		named := slices.ContainsFunc(u.names, func(name string) bool { return strings.Contains(warnings, "/"+name) })
 		for _, id := range u.ids {
-			if n := counts[id]; n == 0 && !u.deleted || n > 1 && !(u.ambiguous && named) {
+			if n := counts[id]; (n == 0 && !u.deleted) || (n > 1 && !(u.ambiguous && named)) {
 				a.t.Fatalf("row %d of %v was read %d times\n%s", id, u.names, n, warnings)
 			}
 			delete(counts, id)
@@ -182,7 +184,8 @@ func (a *accidents) oneRun() {
 
 func (a *accidents) shortRuns() {
 	for range 40 {
-		if a.step(); a.rng.IntN(2) == 0 {
+		a.step()
+		if a.rng.IntN(2) == 0 {
 			_, err := a.run()
 			a.must(err)
 			a.t.Log("run")

@@ -229,7 +229,7 @@ func TestScalingFollowsTheLag(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		d := scalingDecision(t, a)
-		if d.Workers != 2 || d.Wanted != 4 || d.Reason != "up-limited" && d.Reason != "up-waits" ||
+		if d.Workers != 2 || d.Wanted != 4 || (d.Reason != "up-limited" && d.Reason != "up-waits") ||
 			d.LagRows <= before.LagRows || d.Partitions != 8 || d.Stale {
 			t.Errorf("4800 rows/s arrive and a worker processes 2000: %+v, want 4 workers, limited to 2 for now", d)
 		}

@@ -37,7 +37,7 @@ func (r *jobProcess) openFetcher() (done func()) {
 func (r *jobProcess) openCache() *diskcache.Cache {
 	dir, size := r.opt.CacheDir, r.opt.CacheSize
 	// A local bucket is already on disk, so by default a cache would only duplicate it.
-	if size < 0 || dir == "" && !r.bucket.Limits().Remote {
+	if size < 0 || (dir == "" && !r.bucket.Limits().Remote) {
 		return nil
 	}
 	without := func(err error) *diskcache.Cache {

@@ -123,7 +123,8 @@ sinks: {out: {from: r, file: {url: %[1]s/out, format: jsonl, final: true}}}
 		}
 		got = append(got, strings.Fields(string(body))...)
 	}
-	if slices.Sort(got); !slices.Equal(got, []string{`{"k":0,"n":33}`, `{"k":1,"n":33}`, `{"k":2,"n":33}`}) {
+	slices.Sort(got)
+	if !slices.Equal(got, []string{`{"k":0,"n":33}`, `{"k":1,"n":33}`, `{"k":2,"n":33}`}) {
 		t.Errorf("the result is %v, want 33 rows for each key", got)
 	}
 	if !slices.ContainsFunc(bucket.Calls(), func(c fault.Call) bool { return strings.HasSuffix(c.Key, ".shuffle") }) {

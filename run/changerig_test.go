@@ -213,7 +213,7 @@ func (r *changeRig) until(n int, job *sabot.Job, opts ...func(*Options)) {
 	}()
 	tier.Wait(r.t, fmt.Sprint(n, " rows"), func() bool {
 		manifest, _, err := r.store(cmp.Or(opt.As, "change")).Read(ctx)
-		return len(ended) > 0 || err == nil && enough(manifest, int64(n))
+		return len(ended) > 0 || (err == nil && enough(manifest, int64(n)))
 	})
 	cancel(errEnough)
 	if err := <-ended; !errors.Is(err, errEnough) {

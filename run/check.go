@@ -100,7 +100,8 @@ type checker struct {
 func executeCheck(ctx context.Context, f checkFlags, o Options, stdout io.Writer, job *sabot.Job) int {
 	report := &preflight.Report{Timeout: f.Timeout}
 	r, err := newDryRun(job, o)
-	if report.Section("job").Problem(err); err == nil {
+	report.Section("job").Problem(err)
+	if err == nil {
 		c := &checker{jobProcess: r, report: report, inputs: map[string]preflight.Input{}}
 		c.checkAll(bucketurl.With(ctx, o.Buckets...))
 	}
@@ -300,13 +301,14 @@ func (c *checker) bindColumns() (columns map[string]*arrow.Schema, bound bool) {
 		return columns, false // resolve has reported why
 	}
 	if slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool {
-		return n.Source != nil && schemas[n.Name] == nil || n.Lookup != nil && c.tables.Node(n.Name) == nil
+		return (n.Source != nil && schemas[n.Name] == nil) || (n.Lookup != nil && c.tables.Node(n.Name) == nil)
 	}) {
 		c.report.Section("job").Problem(mistakes)
 		return columns, false
 	}
 	graph, err := planner.Bind(p, schemas, c.opt.DisableRules...)
-	if c.report.Section("job").Problem(err); err != nil {
+	c.report.Section("job").Problem(err)
+	if err != nil {
 		return columns, false
 	}
 	c.bound = graph.Plan
@@ -388,7 +390,8 @@ func (c *checker) checkStart(ctx context.Context) error {
 	// After a restore, a start may delete rows although no flag asks for that.
 	if len(manifest.Rewound) > 0 || startsOver(c.old) {
 		deletions, err := r.reconcile(quiet, graph, c.old, manifest)
-		if dryrun.Problem(ctx, err); len(deletions) > 0 {
+		dryrun.Problem(ctx, err)
+		if len(deletions) > 0 {
 			dryrun.Note(ctx, "the start needs --yes or a confirmation, because it deletes %s", removals(deletions))
 		}
 	}

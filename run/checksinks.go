@@ -175,7 +175,8 @@ func (r *jobProcess) checkWaiting(ctx context.Context, env connectors.Env, graph
 				continue
 			}
 			columns, err := pack.DecodeSchema(o.Schema)
-			if checked = o.Schema; err != nil {
+			checked = o.Schema
+			if err != nil {
 				return err
 			}
 			req := connectors.CheckRequest{Env: env, Sink: o.Sink, Schema: columns}

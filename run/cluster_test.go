@@ -271,7 +271,8 @@ func (l *ledger) check() {
 		start := k.WindowStart.Truncate(10 * time.Minute)
 		t := byTen{Digit: k.Meter[2:], WindowStart: start, WindowEnd: start.Add(10 * time.Minute)}
 		tens[t] += sum
-		if count[t]++; t.Digit == l.direct {
+		count[t]++
+		if t.Digit == l.direct {
 			count[t] += direct[k] - 1
 		}
 	}

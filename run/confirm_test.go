@@ -34,7 +34,7 @@ func TestConsent(t *testing.T) {
 		var out bytes.Buffer
 		c.Out = &out
 		err := c.confirm(c.ctx, "3 files")
-		if (err == nil) != c.granted || err != nil && sabot.KindOf(err) != sabot.Invalid {
+		if (err == nil) != c.granted || (err != nil && sabot.KindOf(err) != sabot.Invalid) {
 			t.Errorf("%s: error %v, want consent %v", name, err, c.granted)
 		}
 		if err != nil {

@@ -350,7 +350,8 @@ func testSplitsArriveInCluster(t *testing.T) {
 			want = append(want, fmt.Sprintf("%s:%d", name, each))
 		}
 		time.Sleep(60 * time.Millisecond)
-		switch k := i % len(workers); {
+		k := i % len(workers)
+		switch {
 		case i%16 == 15:
 			coordinator.kill()
 			coordinator = c.coordinator()

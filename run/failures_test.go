@@ -262,11 +262,13 @@ func TestPageShowsUserOperatorsAndLatestRows(t *testing.T) {
 			h.Errorf("the graph is\n%swant\n%s", graph, want)
 		}
 		var dead web.DeadLetters
-		if h.get("/dead-letters", &dead); len(dead.Groups) != 1 || dead.Groups[0].Operator != "rates" {
+		h.get("/dead-letters", &dead)
+		if len(dead.Groups) != 1 || dead.Groups[0].Operator != "rates" {
 			h.Errorf("dead letters: %+v", dead)
 		}
 		var out web.Output
-		if h.get("/output", &out); fmt.Sprint(out.Sinks[0].Strings) != "[[f 20]"+strings.Repeat(" [f 30]", 9)+"]" {
+		h.get("/output", &out)
+		if fmt.Sprint(out.Sinks[0].Strings) != "[[f 20]"+strings.Repeat(" [f 30]", 9)+"]" {
 			h.Errorf("latest rows: %+v", out)
 		}
 		if h.failuresVersion() != objstore.Absent {

@@ -42,7 +42,8 @@ func newInputFolder(t *testing.T, source string) *inputFolder {
 }
 
 func (f *inputFolder) must(err error) {
-	if f.t.Helper(); err != nil {
+	f.t.Helper()
+	if err != nil {
 		f.t.Fatal(err)
 	}
 }
@@ -115,7 +116,7 @@ func (f *inputFolder) expect(warning string, ids ...int) {
 	if got := f.counts(); !maps.Equal(got, want) {
 		f.t.Fatalf("the counts are %v, want %v\n%s", got, want, res.Warnings())
 	}
-	if got := res.Warnings(); !strings.Contains(got, warning) || warning == "" && got != "" {
+	if got := res.Warnings(); !strings.Contains(got, warning) || (warning == "" && got != "") {
 		f.t.Fatalf("the warnings are %q, want %q", got, warning)
 	}
 }
@@ -217,7 +218,8 @@ func checkArchivedFolder(t *testing.T, f *inputFolder, ids []int) {
 	f.append("new/7.csv", "1000\n")
 	f.expect("", append(ids, 1000)...)
 	s, err := checkpoint.Inspect(t.Context(), f.bucket, "meters")
-	if f.must(err); len(s.Splits) != want {
+	f.must(err)
+	if len(s.Splits) != want {
 		t.Errorf("the manifest lists %d splits, want %d", len(s.Splits), want)
 	}
 }

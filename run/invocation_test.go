@@ -159,7 +159,8 @@ func TestSilenceBetweenInvocations(t *testing.T) {
 				job := sabot.NewJob("meters")
 				at := sabot.EventTime("at", sabot.IdleAfter(300*time.Millisecond))
 				books := job.Source("busy", busy, at)
-				if other := connectors.Source(quiet); c.apart {
+				other := connectors.Source(quiet)
+				if c.apart {
 					if c.fixed {
 						other = withoutDiscovery{quiet}
 					}

@@ -41,7 +41,8 @@ func (o *Options) defaultResources() {
 		o.Memory = memlimit.Default()
 	}
 	if o.Lanes == 0 {
-		if o.Lanes = min(256, runtime.GOMAXPROCS(0)); o.Memory > 0 {
+		o.Lanes = min(256, runtime.GOMAXPROCS(0))
+		if o.Memory > 0 {
 			o.Lanes = min(o.Lanes, max(2, int(o.Memory/laneMemory)))
 		}
 	}

@@ -76,7 +76,7 @@ func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*pl
 	// sources. Otherwise the sources infer them again, and may show notices.
 	env := connectors.Env{Job: r.plan.Job, Run: run, Log: r.opt.Log, Now: r.opt.Clock.Now}
 	known := old
-	if !resume || !checkpoint.Begun(old) && old.FinishedUs == 0 {
+	if !resume || (!checkpoint.Begun(old) && old.FinishedUs == 0) {
 		known, env.Notice = nil, r.opt.Notice
 	}
 	now, err := r.describe(ctx, env, known)
@@ -168,7 +168,7 @@ func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Man
 	moved := bindErr == nil && old.Cloned && old.FinishedUs == 0
 	// After the end of input the graph can no longer change, but unpublished rows may still be
 	// redirected.
-	if moved || bindErr == nil && old.Ended && old.FinishedUs == 0 && r.standbyFingerprint == "" && !graph.Matches(old) {
+	if moved || (bindErr == nil && old.Ended && old.FinishedUs == 0 && r.standbyFingerprint == "" && !graph.Matches(old)) {
 		schemas, err := committedSchemas(old)
 		if err == nil {
 			old, err = r.relocateSinks(old, graph, schemas)

@@ -119,7 +119,8 @@ func TestFilterCountsAllRows(t *testing.T) {
 		Filter(sabot.Col("delay").Gt(600)).
 		Sink("out", callback.Committed(func(_ context.Context, _ connectors.OutputID, fs []flight) error {
 			for _, f := range fs {
-				if rows++; f.Delay == nil || *f.Delay <= 600 || f.Origin == "" {
+				rows++
+				if f.Delay == nil || *f.Delay <= 600 || f.Origin == "" {
 					t.Errorf("the filter has let %+v pass", f)
 				}
 			}

@@ -91,7 +91,8 @@ func newScores(t *testing.T) *scores {
 			rows = rows.KeyBy("name").Aggregate("sums", sabot.Sum("points").As("points")).
 				Filter(sabot.Col("points").Gt(sabot.Lit(0)))
 		}
-		if rows.Sink("out", s.table); s.twice {
+		rows.Sink("out", s.table)
+		if s.twice {
 			rows.Sink("again", s.table)
 		}
 		return job
@@ -102,7 +103,8 @@ func newScores(t *testing.T) *scores {
 }
 
 func (s *scores) must(err error) {
-	if s.t.Helper(); err != nil {
+	s.t.Helper()
+	if err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -171,7 +173,8 @@ func TestReconcile(t *testing.T) {
 	for _, mode := range []string{"bounded", "until idle", "cluster"} {
 		t.Run(mode, func(t *testing.T) {
 			s, names := newScores(t), 100
-			if s.opt.UntilIdle, s.shared = mode == "until idle", mode == "cluster"; s.shared {
+			s.opt.UntilIdle, s.shared = mode == "until idle", mode == "cluster"
+			if s.shared {
 				tier.Full(t)
 				names = 40_000
 			}

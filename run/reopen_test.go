@@ -75,7 +75,7 @@ type daily struct {
 // add adds the rows of a day.
 func (d *daily) add(rows []measure) {
 	for _, m := range rows {
-		if d.slide == 0 && !m.At.After(d.closed) || d.slide > 0 && !d.last(m.At).After(d.last(d.closed)) {
+		if (d.slide == 0 && !m.At.After(d.closed)) || (d.slide > 0 && !d.last(m.At).After(d.last(d.closed))) {
 			d.late++
 			continue
 		}

@@ -68,7 +68,8 @@ func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
 	if d.failure != nil && d.failed.Name == n.Name {
 		return nil, d.failure
 	}
-	if req := d.req; n.Lookup != nil {
+	req := d.req
+	if n.Lookup != nil {
 		if schema, _, err = n.Impl.(connectors.Table).Describe(d.ctx, req); err == nil {
 			return schema, nil
 		}

@@ -72,7 +72,8 @@ func (j *csvJob) exits(want int, flags ...string) {
 	var stdout, stderr strings.Builder
 	args := append([]string{"job", "--bucket", filepath.Join(j.dir, "bucket"), "--log-level", "error"}, flags...)
 	code := mainWith(j.t.Context(), args, &stdout, &stderr, j.job)
-	if j.printed = stdout.String() + stderr.String(); code != want {
+	j.printed = stdout.String() + stderr.String()
+	if code != want {
 		j.t.Fatalf("exit code %d, want %d:\n%s", code, want, j.printed)
 	}
 }
@@ -105,7 +106,8 @@ func (j *csvJob) has(late int64, want ...string) {
 			j.t.Fatal(err)
 		}
 		for _, row := range rows[1:] {
-			if values := strings.Join(row[:len(row)-1], ","); row[len(row)-1] == "insert" {
+			values := strings.Join(row[:len(row)-1], ",")
+			if row[len(row)-1] == "insert" {
 				inserted = append(inserted, values)
 			} else {
 				want = append(want, values)
@@ -113,7 +115,8 @@ func (j *csvJob) has(late int64, want ...string) {
 		}
 	}
 	slices.Sort(inserted)
-	if slices.Sort(want); !slices.Equal(inserted, want) {
+	slices.Sort(want)
+	if !slices.Equal(inserted, want) {
 		j.t.Errorf("inserted %q, want %q including the deleted rows", inserted, want)
 	}
 	if late > 0 {

@@ -211,7 +211,8 @@ func (u *upserts) Publish(_ context.Context, out connectors.Output) error {
 	defer u.mu.Unlock()
 	for i := range int(rec.NumRows()) {
 		key := strings.Clone(rec.Column(0).ValueStr(i))
-		if u.rows[key] = rec.Column(1).ValueStr(i); rec.Column(2).ValueStr(i) == connectors.OpDelete {
+		u.rows[key] = rec.Column(1).ValueStr(i)
+		if rec.Column(2).ValueStr(i) == connectors.OpDelete {
 			delete(u.rows, key)
 		}
 	}

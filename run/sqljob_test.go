@@ -67,7 +67,8 @@ func TestSQLJobOverCapturedTables(t *testing.T) {
 					insert into orders values (%d, %[2]d, %[3]d.25);
 					update orders set id = id + 1000, customer = 99 where id = %[2]d`,
 					c.r.IntN(6), c.r.IntN(10), c.r.IntN(30), 100+round))
-				if c.disturb(); mode == "short" {
+				c.disturb()
+				if mode == "short" {
 					c.start()
 				}
 			}

@@ -153,7 +153,7 @@ func (l looked) agrees(t *testing.T, manifest *pb.Manifest) (rows int64) {
 			if h < p.Lo || h >= p.Hi {
 				continue
 			}
-			if l.all[key] != want.all[key] || l.hour[key] != want.all[key] && manifest.FinishedUs == 0 {
+			if l.all[key] != want.all[key] || (l.hour[key] != want.all[key] && manifest.FinishedUs == 0) {
 				t.Errorf("partition %08x: key %d has %d rows in its value and %d in its window, want %d", p.Lo, key,
 					l.all[key], l.hour[key], want.all[key])
 			}

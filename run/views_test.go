@@ -46,7 +46,8 @@ func viewOracle(source metering, manifest *pb.Manifest) map[string]map[string]in
 	}
 	for key, n := range counts {
 		want["counts"][fmt.Sprint(key, " ", n)]++
-		if want["sizes"][fmt.Sprint(n)]++; n > 1 {
+		want["sizes"][fmt.Sprint(n)]++
+		if n > 1 {
 			want["large"][fmt.Sprint(n, " ", key)]++
 		}
 	}
@@ -111,7 +112,8 @@ func TestViewsOnACluster(t *testing.T) {
 	reader.Go(func() {
 		for !done.Load() && clock.Real().Sleep(t.Context(), c.opt.Checkpoint/2) == nil {
 			epoch, _, err := checkViews(t, c.bucket, source)
-			if seen[epoch] = true; err != nil && !errors.Is(err, view.ErrStale) && !errors.Is(err, objstore.ErrNotFound) {
+			seen[epoch] = true
+			if err != nil && !errors.Is(err, view.ErrStale) && !errors.Is(err, objstore.ErrNotFound) {
 				t.Error(err)
 				return
 			}
@@ -157,7 +159,8 @@ func TestViewsOnACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	finish(nil, 3)
-	if stopReading(); len(seen) < 4 {
+	stopReading()
+	if len(seen) < 4 {
 		t.Errorf("the reader saw only %d commits, so the test proves little", len(seen))
 	}
 }
@@ -200,7 +203,7 @@ func TestChangedViews(t *testing.T) {
 			if err == nil {
 				_, _, err = checkViews(t, bucket, source)
 			}
-			if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			if (err == nil) != (c.refusal == "") || (err != nil && !strings.Contains(err.Error(), c.refusal)) {
 				t.Errorf("got %v, want %q", err, c.refusal)
 			}
 		})

@@ -95,7 +95,7 @@ func formatRow(row reflect.Value) string {
 func formatValue(v reflect.Value) string {
 	var parts []string
 	switch kind := v.Kind(); {
-	case !v.IsValid() || (kind == reflect.Slice || kind == reflect.Map) && v.IsNil():
+	case !v.IsValid() || ((kind == reflect.Slice || kind == reflect.Map) && v.IsNil()):
 		return "<nil>"
 	case kind == reflect.Pointer || kind == reflect.Interface:
 		return formatValue(v.Elem())

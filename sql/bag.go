@@ -63,7 +63,8 @@ func (b *bag) add(rec arrow.RecordBatch, signs []int8) error {
 		if !known {
 			at = len(b.entries)
 			b.entries = append(b.entries, entry{row: string(row)})
-			if b.bytes += int64(len(row)) + entryBytes; b.index != nil {
+			b.bytes += int64(len(row)) + entryBytes
+			if b.index != nil {
 				b.index[b.entries[at].row] = at
 			}
 		} else if b.entries[at].count == 0 {
@@ -122,7 +123,8 @@ func (b *bag) sort(first int, order []plan.Order, check func()) {
 		key string
 		at  int // breaks ties, because a stable sort is several times slower
 	}
-	if b.index = nil; order == nil {
+	b.index = nil
+	if order == nil {
 		return
 	}
 	steps := 0
@@ -155,11 +157,13 @@ func (b *bag) appendSortKey(key []byte, row string, first int, order []plan.Orde
 	for c := range first + len(order) {
 		v, null, rest := types.NextElement(row)
 		element := row[:len(row)-len(rest)]
-		if row = rest; c < first {
+		row = rest
+		if c < first {
 			continue
 		}
 		o := order[c-first]
-		if key = append(key, 0); null != o.NullsFirst {
+		key = append(key, 0)
+		if null != o.NullsFirst {
 			key[len(key)-1] = 1
 		}
 		if t := b.schema.Field(c).Type; !null && types.HasKeyForm(t) {
@@ -193,7 +197,8 @@ func (b *bag) signed(retractions bool) iter.Seq2[arrow.RecordBatch, int8] {
 		for _, sign := range []int8{-1, 1} {
 			for _, e := range b.entries {
 				for n := e.count * int64(sign); n > 0 && (retractions || sign > 0); n-- {
-					if builder.appendRow(e.row); builder.full() && !yield(builder.record(), sign) {
+					builder.appendRow(e.row)
+					if builder.full() && !yield(builder.record(), sign) {
 						return
 					}
 				}

@@ -64,7 +64,8 @@ func TestBoundedPlansEqualIncrementalPlans(t *testing.T) {
 	for range 200 {
 		q := "with w as (select * from b union select * from a) " + randomRelation(r, 1+r.IntN(3))
 		got, want := sortedLines(t, bounded, q), sortedLines(t, incremental, q)
-		if rows += len(want) - 1; !slices.Equal(got, want) {
+		rows += len(want) - 1
+		if !slices.Equal(got, want) {
 			t.Fatalf("%s\nbounded: %q\nincremental: %q", q, got, want)
 		}
 	}

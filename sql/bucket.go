@@ -57,7 +57,7 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 				return nil, nil
 			}
 		}
-		if job == "public" && len(name) == 1 && x.db.opt.Job != job || len(name) > 2 {
+		if (job == "public" && len(name) == 1 && x.db.opt.Job != job) || len(name) > 2 {
 			continue
 		}
 		views, exists, err := x.viewsOf(ctx, job)
@@ -136,7 +136,8 @@ type heldOutput struct {
 }
 
 func (h *heldOutput) Begin(columns []Column) error {
-	if h.columns = &columns; !h.jobs.InUse() {
+	h.columns = &columns
+	if !h.jobs.InUse() {
 		return h.release()
 	}
 	return nil

@@ -94,7 +94,7 @@ func TestViewsOfAFinishedJob(t *testing.T) {
 	} {
 		got, err := askBucket(t, bucket, c[0])
 		if part, fails := strings.CutPrefix(c[1], "error "); fails != (err != nil) ||
-			fails && !strings.Contains(err.Error(), part) || !fails && got != c[1] {
+			(fails && !strings.Contains(err.Error(), part)) || (!fails && got != c[1]) {
 			t.Errorf("%s: got %q, %v, want %q", c[0], got, err, c[1])
 		}
 	}
@@ -208,7 +208,8 @@ func TestInputsOfAQuery(t *testing.T) {
 		"now()":          nil,
 	} {
 		var inputs sql.Inputs
-		if exec("select * from "+from, &inputs); change != nil {
+		exec("select * from "+from, &inputs)
+		if change != nil {
 			if inputs.Changed(t.Context()) {
 				t.Errorf("%s has changed by itself", from)
 			}
@@ -240,7 +241,7 @@ func TestQueryJobIsConfined(t *testing.T) {
 	} {
 		_, err := ask(c[0], c[1])
 		e, _ := errors.AsType[*sql.Error](err)
-		if sabot.KindOf(err) != sabot.Invalid || c[2] != "" && (e == nil || string(e.State) != c[2]) {
+		if sabot.KindOf(err) != sabot.Invalid || (c[2] != "" && (e == nil || string(e.State) != c[2])) {
 			t.Errorf("%s: got %v, want a refusal with the state %q", c[1], err, c[2])
 		}
 	}

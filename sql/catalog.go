@@ -28,7 +28,7 @@ import (
 // lookup returns the relation with a name. The caller holds the lock.
 func (db *DB) lookup(name []parser.Ident) (*relation, error) {
 	id := name[len(name)-1]
-	if len(name) > 2 || len(name) == 2 && name[0].Normalized() != "public" {
+	if len(name) > 2 || (len(name) == 2 && name[0].Normalized() != "public") {
 		return nil, problem(parser.UndefinedTable, "there is no schema %q", name[len(name)-2].Name)
 	}
 	if found := binder.Find(db.relations, func(r *relation) string { return r.name }, id.Identifier); len(found) == 1 {
@@ -106,7 +106,8 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 		return binder.Entry{}, err
 	}
 	s.foundIn("public", name)
-	if s.uses = append(s.uses, r); r.view != nil {
+	s.uses = append(s.uses, r)
+	if r.view != nil {
 		return binder.Entry{View: r.view}, nil
 	}
 	if r.external != nil {
@@ -163,7 +164,7 @@ func (s *snapshot) describeFile(grant fileGrant) (*algebra.Table, error) {
 	req.Schemaless, req.JSONMembers = s.schemaless()
 	name, _, _ := strings.Cut(path.Base(url), ".") // plans and errors show it, so it has no variable's value
 	schema, splits, err := source.Describe(s.ctx, req)
-	if errors.Is(err, file.ErrIcebergTable) || strings.HasSuffix(expanded, ".metadata.json") && isIceberg(schema) {
+	if errors.Is(err, file.ErrIcebergTable) || (strings.HasSuffix(expanded, ".metadata.json") && isIceberg(schema)) {
 		s.watch(always)
 		return describeIceberg(s.ctx, req.Env, strings.ToLower(name), expanded)
 	} else if err != nil {
@@ -180,7 +181,7 @@ func (s *snapshot) describeFile(grant fileGrant) (*algebra.Table, error) {
 // taken.
 func (x *execution) newName(name []parser.Ident, ifNotExists bool) (string, error) {
 	id := name[len(name)-1]
-	if len(name) > 2 || len(name) == 2 && name[0].Normalized() != "public" {
+	if len(name) > 2 || (len(name) == 2 && name[0].Normalized() != "public") {
 		return "", x.errorAt(&name[0], parser.InsufficientPrivilege,
 			"tables and views can only be created in the schema public")
 	}
@@ -303,7 +304,8 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 		return d, err
 	})
 	schema, splits := described.schema, described.splits
-	if s.check(0); err != nil {
+	s.check(0)
+	if err != nil {
 		return nil, s.inputFailed(input, problem(parser.SystemError, "read %s: %v", input, err))
 	}
 	schema = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)

@@ -76,7 +76,8 @@ func (s Statement) locate(err error) error {
 		e.Offset = s.Tree.Pos().Start
 	}
 	if located, ok := errors.AsType[*parser.Error](err); ok {
-		if e.Message, e.State = located.Message, located.State; located.Source != "" {
+		e.Message, e.State = located.Message, located.State
+		if located.Source != "" {
 			e.Source, e.Offset = located.Source, located.Offset
 		}
 	} else if row, ok := errors.AsType[*inline.RowError](err); ok {

@@ -178,7 +178,8 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 		if !errors.Is(err, view.ErrStale) {
 			return "", err
 		}
-		if x.jobs.Close(); held.released {
+		x.jobs.Close()
+		if held.released {
 			break
 		}
 	}

@@ -43,7 +43,8 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	}
 	job := sabot.NewJob("query")
 	job.At(x.File)
-	if rows := b.Build(job, "query", b.Optimize(r.Node, r.Columns())); view {
+	rows := b.Build(job, "query", b.Optimize(r.Node, r.Columns()))
+	if view {
 		rows.View("result")
 	} else {
 		rows.Changes().Immediate("result", &resultSink{})

@@ -74,7 +74,7 @@ func (x *execution) copyTo(ctx context.Context, c *parser.Copy) (string, error) 
 		switch value, _ := o.Value.(*parser.Literal); {
 		case o.Name == "format":
 			options = append(options, o)
-		case o.Name != "header" || o.Value != nil && (value == nil || !strings.EqualFold(value.Text, "true")):
+		case o.Name != "header" || (o.Value != nil && (value == nil || !strings.EqualFold(value.Text, "true"))):
 			return "", x.errorAt(&o, parser.Unsupported,
 				"COPY takes only the options FORMAT and HEADER, which is always on")
 		}

@@ -42,7 +42,8 @@ func (d describedFiles) rows(ctx context.Context, env connectors.Env) float64 {
 	var largest connectors.Split
 	var bytes float64
 	for _, s := range d.splits {
-		if bytes += float64(s.Bytes); s.Bytes > largest.Bytes && strings.HasSuffix(string(s.ID), ".parquet") {
+		bytes += float64(s.Bytes)
+		if s.Bytes > largest.Bytes && strings.HasSuffix(string(s.ID), ".parquet") {
 			largest = s
 		}
 	}

@@ -38,7 +38,8 @@ func (o *jsonOutput) Rows(rec arrow.RecordBatch) error {
 	for i := range int(rec.NumRows()) {
 		line = append(line[:0], '{')
 		for c, column := range o.columns {
-			if line = append(appendJSONString(line, column.Name), ':'); vectors[c].IsNull(i) {
+			line = append(appendJSONString(line, column.Name), ':')
+			if vectors[c].IsNull(i) {
 				line = append(line, "null"...)
 			} else {
 				line = appendJSON(line, column.Type, vectors[c].Value(i), cmp.Or(column.Zone, calendar.UTC))

@@ -56,7 +56,8 @@ func fetch[T any](x *execution, key any, load func() (T, error)) (value T, err e
 		defer x.db.lock(context.Background()) // it cannot fail
 		value, err = load()
 	}()
-	if x.fetched[key] = (fetched{value, err}); x.db.version != version {
+	x.fetched[key] = (fetched{value, err})
+	if x.db.version != version {
 		x.outdated, err = true, errors.New("the tables have changed")
 	}
 	return value, err

@@ -16,7 +16,8 @@ import (
 func Parameter(t arrow.DataType, value *string) plan.Expr {
 	e := plan.Lit(nil)
 	if value != nil {
-		if e = plan.Lit(*value); t.ID() == arrow.STRING {
+		e = plan.Lit(*value)
+		if t.ID() == arrow.STRING {
 			return e
 		}
 	}
@@ -56,7 +57,8 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 		again = slices.Contains(parameters, nil)
 		x.Parameters, x.inferred = make([]plan.Expr, len(parameters)), map[int]arrow.DataType{}
 		for i, t := range parameters {
-			if x.Parameters[i] = binder.Placeholder(i + 1); t != nil {
+			x.Parameters[i] = binder.Placeholder(i + 1)
+			if t != nil {
 				x.Parameters[i] = Parameter(t, nil)
 			}
 		}

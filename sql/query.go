@@ -17,7 +17,8 @@ func (x *execution) bindOnce(ctx context.Context, q *parser.Query) (
 	b *binder.Binder, r binder.Relation, page binder.Page, err error) {
 	err = x.locked(ctx, func() error {
 		b = x.snapshot(ctx).binder()
-		if r, page, err = b.QueryPage(q); b.ReadsClock {
+		r, page, err = b.QueryPage(q)
+		if b.ReadsClock {
 			x.watch(always)
 		}
 		x.watchTables()
@@ -53,7 +54,8 @@ func (x *execution) query(ctx context.Context, q *parser.Query, out Output) (row
 	if page.Limit != 0 {
 		err = x.compute(ctx, b, r, func(rec arrow.RecordBatch) error {
 			from, to := min(skip, rec.NumRows()), rec.NumRows()
-			if skip -= from; page.Limit > 0 {
+			skip -= from
+			if page.Limit > 0 {
 				to = min(to, from+page.Limit-rows)
 			}
 			if from == to {
@@ -113,7 +115,8 @@ func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Rela
 		return flow.Run(ctx)
 	}
 	result := newBag(sink.schema)
-	if result.memory = x.memory; !retracts(flow) {
+	result.memory = x.memory
+	if !retracts(flow) {
 		result.index = nil
 	}
 	sink.write = result.add

@@ -14,7 +14,8 @@ type Settings = settings.Values
 // setOrShow runs SET, RESET or SHOW.
 func setOrShow(values *Settings, st Statement, out Output) (tag string, err error) {
 	if set, ok := st.Tree.(*parser.Set); ok {
-		if tag = "SET"; st.Source[set.Start]|' ' == 'r' {
+		tag = "SET"
+		if st.Source[set.Start]|' ' == 'r' {
 			tag = "RESET"
 		}
 		return tag, values.Set(set.Name, set.Values...)
@@ -32,7 +33,7 @@ func setOrShow(values *Settings, st Statement, out Output) (tag string, err erro
 
 // withTimeout applies the shorter of two limits, of which 0 is none.
 func withTimeout(ctx context.Context, limit, other time.Duration) (context.Context, context.CancelFunc) {
-	if limit == 0 || other > 0 && other < limit {
+	if limit == 0 || (other > 0 && other < limit) {
 		limit = other
 	}
 	if limit == 0 {

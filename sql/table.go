@@ -124,14 +124,15 @@ func (t *memoryTable) updateKeys(deleted, inserted []arrow.RecordBatch) error {
 		}
 		for row := range int(rec.NumRows()) {
 			key, insert := string(keys.Bytes[keys.Offsets[row]:keys.Offsets[row+1]]), i >= len(deleted)
-			if now, changed := present[key]; insert && (now || !changed && t.keys[key]) {
+			if now, changed := present[key]; insert && (now || (!changed && t.keys[key])) {
 				return t.duplicate(columns, row)
 			}
 			present[key] = insert
 		}
 	}
 	for key, now := range present {
-		if t.keys[key] = true; !now {
+		t.keys[key] = true
+		if !now {
 			delete(t.keys, key)
 		}
 	}

@@ -138,7 +138,8 @@ func (db *DB) flush(ctx context.Context) (err error) {
 			return errors.Join(v.rows.add(rows, signs), changes.add(rows, signs))
 		}
 		failed := v.failure != nil
-		if db.advance(ctx, r); !failed && err == nil {
+		db.advance(ctx, r)
+		if !failed && err == nil {
 			err = r.failure()
 		}
 		for rows, sign := range changes.signed(true) {

@@ -51,7 +51,8 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 			return "", x.errorAt(&column.Name, parser.DuplicateColumn, "there are two columns %q", f.Name)
 		}
 		t.declared = append(t.declared, column.Type)
-		if fields, t.defaults = append(fields, f), append(t.defaults, column.Default); column.NotNull {
+		fields, t.defaults = append(fields, f), append(t.defaults, column.Default)
+		if column.NotNull {
 			t.notNull = append(t.notNull, i)
 		}
 	}
@@ -125,7 +126,8 @@ func (x *execution) collect(ctx context.Context, b *binder.Binder, r binder.Rela
 	builder, held := newRecordBuilder(schema), int64(0)
 	err = x.compute(ctx, b, r, func(rec arrow.RecordBatch) error {
 		rows += rec.NumRows()
-		if builder.appendRecord(rec); builder.full() {
+		builder.appendRecord(rec)
+		if builder.full() {
 			chunks = append(chunks, builder.record())
 			return x.memory.Resize(&held, held+batch.Bytes(chunks[len(chunks)-1].Columns()))
 		}
@@ -201,7 +203,8 @@ func (x *execution) update(ctx context.Context, s *parser.Update) (tag string, e
 	var ids []int64
 	var inserted []arrow.RecordBatch
 	for _, rec := range found {
-		if ids = append(ids, batch.Int64s(rec.Column(len(fields)-1))...); s.Set != nil {
+		ids = append(ids, batch.Int64s(rec.Column(len(fields)-1))...)
+		if s.Set != nil {
 			if rec, err = batch.ProjectByName(rec, target.schema); err != nil {
 				return "", err
 			}

@@ -115,7 +115,7 @@ func TestJobFiles(t *testing.T) {
 	for _, method := range []string{"PUT", "GET", "DELETE"} {
 		for key, allowed := range map[string]bool{"copy/test": true, "copy-eu/CURRENT": false} {
 			status, body := w.aws.try(f.role, "s3", method, "/"+bucket+"/jobs/"+key, "", nil)
-			if allowed && status >= 300 || !allowed && !denied(string(body)) {
+			if (allowed && status >= 300) || (!allowed && !denied(string(body))) {
 				t.Errorf("%s of %s with the role of job copy: %d %s", method, key, status, body)
 			}
 		}
@@ -249,7 +249,8 @@ func (m aws) checkRows(p *process, bucket, folder string, want ...string) {
 		}
 		return len(got) >= len(want)
 	})
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		m.t.Errorf("%s has %q, want %q", folder, got, want)
 	}
 }

@@ -53,7 +53,8 @@ func (tr *trial) add(name string, variables map[string]string, p policy, works b
 		own["SABOT_OUTPUT"] = output + "/" + id
 	}
 	for k, v := range own {
-		if own[k] = strings.ReplaceAll(v, ownID, id); strings.HasPrefix(v, "s3://") {
+		own[k] = strings.ReplaceAll(v, ownID, id)
+		if strings.HasPrefix(v, "s3://") {
 			own[k] += "?path_style=true&endpoint=" + tr.server.url
 		}
 	}

@@ -85,7 +85,7 @@ func (d declared) has(name string) bool {
 		found := d.words[p]
 		if i > 0 {
 			decls, members := d.packages[parts[i-1]], d.members[parts[i-1]]
-			found = decls[p] || members[p] || decls == nil && members == nil && found
+			found = decls[p] || members[p] || (decls == nil && members == nil && found)
 		}
 		if !found {
 			return false

@@ -29,7 +29,7 @@ func TestDocExamples(t *testing.T) {
 	for _, page := range append(pages, "../README.md") {
 		text := readPage(t, page)
 		sections := testedSection.FindAllStringSubmatch(text, -1)
-		if len(sections) != strings.Count(text, "<!-- test") || page == "../README.md" && len(sections) < 2 {
+		if len(sections) != strings.Count(text, "<!-- test") || (page == "../README.md" && len(sections) < 2) {
 			t.Errorf("%s has missing or malformed test markers", page)
 		}
 		for _, section := range sections {
@@ -66,7 +66,8 @@ func follow(t *testing.T, example string) (dir string) {
 	script := fmt.Sprintf("set -e\nln -s %q sabot\nmkdir work\ncd work\nln -s ../sabot/testdata .\n", root)
 	var want []string
 	for _, m := range exampleStep.FindAllStringSubmatch(example, -1) {
-		switch language, name, body, command := m[1], m[2], m[3], m[4]; {
+		language, name, body, command := m[1], m[2], m[3], m[4]
+		switch {
 		case command != "":
 			script += fmt.Sprintf("{ %s\n} >%q/last\n", command, top)
 		case name != "":

@@ -169,7 +169,7 @@ func kebab(field string) string {
 	letters := []rune(field)
 	for i, r := range letters {
 		if i > 0 && unicode.IsUpper(r) &&
-			(!unicode.IsUpper(letters[i-1]) || i+1 < len(letters) && !unicode.IsUpper(letters[i+1])) {
+			(!unicode.IsUpper(letters[i-1]) || (i+1 < len(letters) && !unicode.IsUpper(letters[i+1]))) {
 			b.WriteByte('-')
 		}
 		b.WriteRune(unicode.ToLower(r))

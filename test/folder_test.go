@@ -105,7 +105,8 @@ sinks:
 		for name, p := range f.procs {
 			_ = p.Process.Kill() // it may have ended
 			_ = p.Wait()
-			if log := f.logs[name].Bytes(); t.Failed() {
+			log := f.logs[name].Bytes()
+			if t.Failed() {
 				t.Logf("%s:\n%s", name, log[max(0, len(log)-4<<10):])
 			}
 		}

@@ -183,7 +183,7 @@ func TestImportsOfAGoJobExcludeSQL(t *testing.T) {
 		t.Fatalf("go list: %v\n%s", err, out)
 	}
 	for _, pkg := range strings.Fields(string(out)) {
-		if within(pkg, module+"/sql") && pkg != module+"/sql/parser" || strings.Contains(pkg, "psql-wire") {
+		if (within(pkg, module+"/sql") && pkg != module+"/sql/parser") || strings.Contains(pkg, "psql-wire") {
 			t.Errorf("a job without SQL links %s", pkg)
 		}
 	}

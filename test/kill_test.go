@@ -43,7 +43,8 @@ func resumeAfterKills(t *testing.T, example string, kills int) {
 		cmd := j.command(t.Context(), "--rate", "2000", "--checkpoint", "50ms")
 		startUntilCommit(t, cmd, j.bucket())
 		_ = cmd.Process.Kill() // the exit code is checked below
-		if err := cmd.Wait(); cmd.ProcessState.Exited() {
+		err := cmd.Wait()
+		if cmd.ProcessState.Exited() {
 			t.Fatalf("the job exited before the kill: %v", err)
 		}
 	}

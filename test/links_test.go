@@ -24,7 +24,7 @@ func TestLinks(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if doc == "../bin" || d.IsDir() && doc != ".." && strings.HasPrefix(d.Name(), ".") {
+		if doc == "../bin" || (d.IsDir() && doc != ".." && strings.HasPrefix(d.Name(), ".")) {
 			return filepath.SkipDir
 		}
 		if filepath.Ext(doc) != ".md" {

@@ -141,7 +141,7 @@ func countStrings(t *testing.T, dir string, size int) (n int) {
 			one := make([]parquet.ByteArray, 1)
 			for c.HasNext() {
 				_, k, err := c.(*file.ByteArrayColumnChunkReader).ReadBatch(1, one, nil, nil)
-				if err != nil || k == 1 && len(one[0]) != size {
+				if err != nil || (k == 1 && len(one[0]) != size) {
 					t.Fatalf("%s: a text of %d bytes, want %d: %v", path, len(one[0]), size, err)
 				}
 				n += k

@@ -47,7 +47,8 @@ func TestMemoryBound(t *testing.T) {
 				return cmd
 			}
 			peak, err := measure(t, command(limit))
-			if t.Logf("%d MiB", peak); peak > limit*3/2 {
+			t.Logf("%d MiB", peak)
+			if peak > limit*3/2 {
 				t.Errorf("the process took %d MiB with --memory %dMiB", peak, limit)
 			}
 			if j.tooLarge {

@@ -109,7 +109,8 @@ func (m *month) expect(orders []order) []order {
 		total.Orders++
 		total.Total += o.Amount
 		// The test deploys only at noon, so the afternoon's release emits the day's results.
-		if total.Largest = max(total.Largest, o.Amount); !m.release.largest {
+		total.Largest = max(total.Largest, o.Amount)
+		if !m.release.largest {
 			total.Largest = 0
 		}
 		if m.release.archive {

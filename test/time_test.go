@@ -242,7 +242,8 @@ func TestTTLOfProcessingTime(t *testing.T) {
 			p.OnRow(func(reading) error {
 				_, seen := read.Get()
 				d.note("%d %t %d", written.Get(), seen, list.Len())
-				if read.Put(true); written.Get() == 0 {
+				read.Put(true)
+				if written.Get() == 0 {
 					written.Add(3)
 				}
 				list.Append(1)

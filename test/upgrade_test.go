@@ -49,7 +49,8 @@ func TestEarlierBuckets(t *testing.T) {
 				if how := resumed.FindSubmatch(out); how == nil || len(how[1]) > 0 != edited {
 					t.Errorf("the job does not resume from its checkpoint, or not with the graph of then:\n%s", out)
 				}
-				switch published := filepath.Join(j.dir, "out", example); example {
+				published := filepath.Join(j.dir, "out", example)
+				switch example {
 				case "clicks":
 					j.publishedClicks(published, defaultClicks)
 				case sqlJob:
@@ -81,7 +82,7 @@ func (j *job) publishedDelays(folder string, flights []oracle.Flight) {
 		counts[f.Origin]++
 		minutes[f.Origin] += *f.Delay
 		w, ok := worst[f.Origin]
-		if !ok || *f.Delay > *w.Delay || *f.Delay == *w.Delay && f.Destination < w.Destination {
+		if !ok || *f.Delay > *w.Delay || (*f.Delay == *w.Delay && f.Destination < w.Destination) {
 			worst[f.Origin] = f
 		}
 	}

@@ -90,7 +90,8 @@ func (v *interval) find(i item) (at int, s state) {
 
 // add sets a timer that is not set, given the index and the state returned by find.
 func (v *interval) add(i item, at int, was, now state) {
-	if v.live++; was == tombstone {
+	v.live++
+	if was == tombstone {
 		v.entries[at] = i | item(now)
 		return
 	}

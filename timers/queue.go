@@ -54,7 +54,7 @@ func (q *queue) first() item {
 
 // pop removes the earliest item.
 func (q *queue) pop() {
-	if len(q.heap) == 0 || q.next < len(q.items) && q.items[q.next] <= q.heap[0] {
+	if len(q.heap) == 0 || (q.next < len(q.items) && q.items[q.next] <= q.heap[0]) {
 		q.next++
 		return
 	}

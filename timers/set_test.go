@@ -22,7 +22,7 @@ func (l *list) add(t Timer) bool {
 		return false
 	}
 	i := 0
-	for i < len(l.timers) && (l.timers[i].At < t.At || l.timers[i].At == t.At && l.timers[i].ID <= t.ID) {
+	for i < len(l.timers) && (l.timers[i].At < t.At || (l.timers[i].At == t.At && l.timers[i].ID <= t.ID)) {
 		i++
 	}
 	l.timers = slices.Insert(l.timers, i, t)
@@ -191,7 +191,7 @@ func sameView(t *testing.T, name string, s *Set, l *list, x Timer) {
 		t.Fatalf("%s: Within(%d, %d) are %v, want %v", name, x.At-20, x.At, within, want)
 	}
 	at, ok := s.Next()
-	if ok != (len(l.timers) > 0) || ok && at != l.timers[0].At {
+	if ok != (len(l.timers) > 0) || (ok && at != l.timers[0].At) {
 		t.Fatalf("%s: Next is %d %v, want the first of %v", name, at, ok, l.timers)
 	}
 }
@@ -246,11 +246,12 @@ func TestManyTimersFireInOrder(t *testing.T) {
 			if !ok {
 				break
 			}
-			if x.At < last.At || x.At == last.At && x.ID < last.ID || !left[x] {
+			if x.At < last.At || (x.At == last.At && x.ID < last.ID) || !left[x] {
 				t.Fatalf("seed %d: %v fires after %v; it is set: %t", seed, x, last, left[x])
 			}
 			delete(left, x)
-			if last = x; r.IntN(1000) == 0 {
+			last = x
+			if r.IntN(1000) == 0 {
 				some(50, x.At+1)
 			}
 		}

@@ -14,7 +14,7 @@ type Split struct {
 // Open reports whether more rows may come from the split or from undiscovered successors. An ended
 // shard of a live source stays open until its successors are known, so that their rows are not
 // late.
-func (s Split) Open(live bool) bool { return !s.Ended || live && !s.Bounded && !s.Settled }
+func (s Split) Open(live bool) bool { return !s.Ended || (live && !s.Bounded && !s.Settled) }
 
 // Source summarizes the splits of a source that one observer knows: a lane, or a checkpoint.
 type Source struct {
@@ -77,7 +77,7 @@ func (s Source) Highest() base.Time { return s.highest }
 //
 // The result may be lower than an earlier one. Callers keep the maximum.
 func (s Source) Watermark(peers ...Source) base.Time {
-	if s.Active() || !s.open && !s.live {
+	if s.Active() || (!s.open && !s.live) {
 		return s.lowest
 	}
 	for _, peer := range peers {

@@ -109,7 +109,8 @@ func (w *Wheel) Pop(until base.Time) (at base.Time, row uint32, ok bool) {
 		if start > uint64(until)^1<<63 {
 			break
 		}
-		if w.cursor = start; ordered {
+		w.cursor = start
+		if ordered {
 			if c.from++; c.from == c.to {
 				w.dropChunk(l, slot)
 			}
@@ -129,7 +130,8 @@ func (w *Wheel) Pop(until base.Time) (at base.Time, row uint32, ok bool) {
 // dropChunk returns the first chunk of a bucket to the pool.
 func (w *Wheel) dropChunk(l *wheelLevel, slot int) {
 	c := l.buckets[slot].first
-	if l.buckets[slot].first = c.next; c.next == nil {
+	l.buckets[slot].first = c.next
+	if c.next == nil {
 		l.occupied &^= 1 << slot
 	}
 	c.next, w.pool = w.pool, c

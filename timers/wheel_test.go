@@ -25,7 +25,7 @@ func TestWheel(t *testing.T) {
 			slices.SortStableFunc(want, func(a, b Timer) int { return cmp.Compare(a.At, b.At) })
 			until := draw()
 			at, row, ok := w.Pop(until)
-			if due := len(want) > 0 && want[0].At <= until; ok != due || ok && want[0] != (Timer{At: at, Slot: row}) {
+			if due := len(want) > 0 && want[0].At <= until; ok != due || (ok && want[0] != (Timer{At: at, Slot: row})) {
 				t.Fatalf("scale %d, step %d: Pop(%d) = %d, %d, %t; the queue is %v", scale, step, until, at, row, ok, want)
 			}
 			if ok {

@@ -262,7 +262,8 @@ func (r *rowReader) flush() error {
 			columns[c] = batch.Nulls(f.Type, n)
 		}
 	}
-	if r.pending = 0; !r.yield(array.NewRecordBatch(r.out, columns, int64(n)), nil) {
+	r.pending = 0
+	if !r.yield(array.NewRecordBatch(r.out, columns, int64(n)), nil) {
 		return errStopped
 	}
 	return nil

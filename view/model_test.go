@@ -80,13 +80,16 @@ func processModel(key string, rows []reading, watermark, aged base.Time, out map
 		if e.V%2 == 0 {
 			both = fmt.Sprintf("%x", encoded(pair{e.V, sum}))
 		}
-		if sum, hits, word, largest = sum+e.V, hits+1, e.Word, max(largest, e.X); e.At.After(used) {
+		sum, hits, word, largest = sum+e.V, hits+1, e.Word, max(largest, e.X)
+		if e.At.After(used) {
 			used = e.At
 		}
-		if words[e.Word]++; e.V%7 == 0 {
+		words[e.Word]++
+		if e.V%7 == 0 {
 			delete(words, "w3")
 		}
-		if floats[e.X] = e.Up; e.At.After(floatUsed[e.X]) {
+		floats[e.X] = e.Up
+		if e.At.After(floatUsed[e.X]) {
 			floatUsed[e.X] = e.At
 		}
 		say("all.list", "number=%d value=%s ", i, e.Word)
@@ -150,7 +153,7 @@ func windowModel(rows []reading, watermark base.Time, out map[string][]string) {
 		}
 	}
 	for w, in := range of {
-		if watermark == base.EndOfTime || watermark != base.NoTime && base.TimeOf(w.end.Add(lateness)) <= watermark {
+		if watermark == base.EndOfTime || (watermark != base.NoTime && base.TimeOf(w.end.Add(lateness)) <= watermark) {
 			continue
 		}
 		sum, xs, up, least, latest := int64(0), 0.0, false, in[0].Word, in[0].At

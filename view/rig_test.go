@@ -155,13 +155,15 @@ func function(p *sabot.Proc[userKey, reading, nothing]) {
 		hits.Add(1)
 		largest.Add(e.X)
 		k, _ := words.Get(e.Word)
-		if words.Put(e.Word, k+1); e.V%7 == 0 {
+		words.Put(e.Word, k+1)
+		if e.V%7 == 0 {
 			words.Remove("w3")
 		}
 		floats.Put(e.X, e.Up)
 		list.Append(e.Word)
 		lately.Append(e.V)
-		if due.Set(e.At.Add(2 * time.Hour)); e.V%3 == 0 {
+		due.Set(e.At.Add(2 * time.Hour))
+		if e.V%3 == 0 {
 			due.Cancel(e.At.Add(2 * time.Hour))
 		}
 		far.Set(e.At.AddDate(200, 0, 0))

@@ -71,7 +71,8 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 		return nil, err
 	}
 	out.More, out.Values, out.rows = v.Subkey, v.Values, v.Rows
-	if out.published = n.View; n.View != nil {
+	out.published = n.View
+	if n.View != nil {
 		out.View = n.View.Name
 		out.fields = slices.Clone(v.Values[:len(v.Values)-1]) // without the number of copies
 	}

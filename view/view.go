@@ -151,8 +151,8 @@ func (v *View) Refresh(ctx context.Context) error {
 	next := v.version(manifest, nil)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if next.manifest.Term < v.snap.manifest.Term || next.manifest.Term == v.snap.manifest.Term &&
-		next.manifest.CommittedUs < v.snap.manifest.CommittedUs {
+	if next.manifest.Term < v.snap.manifest.Term || (next.manifest.Term == v.snap.manifest.Term &&
+		next.manifest.CommittedUs < v.snap.manifest.CommittedUs) {
 		return nil // a concurrent Refresh has read a newer checkpoint
 	}
 	// Indexes that were read for the old checkpoint stay valid for its segments, but only if the
@@ -183,7 +183,7 @@ func (v *View) At(ctx context.Context, epoch uint64) (*View, error) {
 // job keeps.
 func (v *View) AtSavepoint(ctx context.Context, nameOrID string) (*View, error) {
 	return v.at(ctx, fmt.Sprintf("savepoint %q", nameOrID), nil, func(p *pb.Pin) bool {
-		return p.Kind == pb.PinKind_SAVEPOINT && p.Name == nameOrID || p.Id == nameOrID
+		return (p.Kind == pb.PinKind_SAVEPOINT && p.Name == nameOrID) || p.Id == nameOrID
 	})
 }
 
@@ -259,7 +259,7 @@ func (s *version) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
 	dead := t.rows.ExpiredBefore(s.instant(t, p))
 	for _, r := range p.Refs {
 		b := objstate.Period{Lo: base.Time(r.PeriodLo), Hi: base.Time(r.PeriodHi)}
-		if r.Table != t.Name || b != (objstate.Period{}) && b.Hi <= dead {
+		if r.Table != t.Name || (b != (objstate.Period{}) && b.Hi <= dead) {
 			continue
 		}
 		o := s.manifest.Objects[r.Object]

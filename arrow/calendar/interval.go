@@ -56,7 +56,7 @@ func (v Interval) Sub(w Interval) (Interval, bool) {
 
 // Times returns v * n exactly.
 func (v Interval) Times(n int64) (Interval, bool) {
-	fits := func(x int64) bool { return x == 0 || x*n/x == n && n != math.MinInt64 }
+	fits := func(x int64) bool { return x == 0 || (x*n/x == n && n != math.MinInt64) }
 	product, ok := NewInterval(int64(v.Months)*n, int64(v.Days)*n, v.Micros*n)
 	return product, ok && fits(int64(v.Months)) && fits(int64(v.Days)) && fits(v.Micros)
 }

@@ -33,7 +33,8 @@ func (v Interval) Append(dst []byte) []byte {
 			continue
 		}
 		begin(int64(n))
-		if dst = append(strconv.AppendInt(dst, abs(int64(n)), 10), names[i]...); n != 1 {
+		dst = append(strconv.AppendInt(dst, abs(int64(n)), 10), names[i]...)
+		if n != 1 {
 			dst = append(dst, 's')
 		}
 	}

@@ -61,7 +61,7 @@ func ParseLenient(s string, absent *Zone) (local int64, zone *Zone, ok bool) {
 func nameIndex(names []string, word string) int {
 	return slices.IndexFunc(names, func(name string) bool {
 		name = strings.ToLower(name)
-		return word == name || word == name[:3] || word == "sept" && name == "september"
+		return word == name || word == name[:3] || (word == "sept" && name == "september")
 	})
 }
 
@@ -85,7 +85,7 @@ func dateOfFields(f []string, bc bool) (int64, bool) {
 		f = []string{f[1], f[2], f[0]}
 	}
 	year := number(f[2])
-	if strings.Trim(strings.Join(f, ""), "0123456789") != "" || year == 0 && (bc || len(f[2]) > 2) {
+	if strings.Trim(strings.Join(f, ""), "0123456789") != "" || (year == 0 && (bc || len(f[2]) > 2)) {
 		return 0, false
 	}
 	if bc {

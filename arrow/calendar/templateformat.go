@@ -23,7 +23,8 @@ func (t *Template) Format(instant int64, z *Zone) string {
 	v[ofMonthWeek], v[ofYearWeek] = (v[ofDay]+6)/7, (v[ofYearDay]+6)/7
 	v[ofISOYear], v[ofISOWeek], v[ofISOWeekday] = abs(ordinalInEra(int64(isoYear), 1)), int64(isoWeek), isoWeekday(local)
 	v[ofISOYearDay], v[ofJulian] = (v[ofISOWeek]-1)*7+v[ofISOWeekday], FloorTo(local, Day)/Day+julianEpoch
-	if v[ofEra] = 1; year <= 0 {
+	v[ofEra] = 1
+	if year <= 0 {
 		v[ofEra] = 2
 	}
 	v[ofZone], v[ofZoneHour], v[ofZoneMinute] = zone.offset, zone.offset, abs(zone.offset)/Minute%60
@@ -33,7 +34,7 @@ func (t *Template) Format(instant int64, z *Zone) string {
 // FormatInterval formats an interval. It fails if a pattern needs a calendar date.
 func (t *Template) FormatInterval(interval Interval) (string, error) {
 	for _, item := range t.items {
-		if item.pattern != nil && (item.of > ofCentury || item.of == ofMonth && item.names != nil) {
+		if item.pattern != nil && (item.of > ofCentury || (item.of == ofMonth && item.names != nil)) {
 			return "", fmt.Errorf("the pattern %s needs a date", item.text)
 		}
 	}
@@ -91,7 +92,8 @@ func (item *templateItem) appendNumber(out []byte, n int64) []byte {
 	}
 	switch isYear := item.of == ofYear || item.of == ofISOYear; {
 	case item.of == ofZone || item.of == ofZoneHour:
-		if out = append(out, '+'); n < 0 {
+		out = append(out, '+')
+		if n < 0 {
 			out[len(out)-1] = '-'
 		}
 		n = abs(n) / Hour
@@ -113,7 +115,8 @@ func (item *templateItem) appendNumber(out []byte, n int64) []byte {
 	}
 	suffix := item.ordinal
 	if last := n % 10; suffix != "" && last >= 1 && last <= 3 && n%100/10 != 1 {
-		if suffix = [...]string{"st", "nd", "rd"}[last-1]; item.ordinal == "TH" {
+		suffix = [...]string{"st", "nd", "rd"}[last-1]
+		if item.ordinal == "TH" {
 			suffix = strings.ToUpper(suffix)
 		}
 	}

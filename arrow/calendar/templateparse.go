@@ -66,7 +66,7 @@ func (p *templateParser) skipSpace() {
 
 func (p *templateParser) skipLiteral(item *templateItem) {
 	separator := !item.quoted && isSeparator(item.text[0])
-	if !p.exact && (separator && !isSeparator(p.input[p.at]) || !separator && p.surplus > 0) {
+	if !p.exact && ((separator && !isSeparator(p.input[p.at])) || (!separator && p.surplus > 0)) {
 		p.surplus--
 		return
 	}
@@ -83,7 +83,7 @@ func (p *templateParser) read(item *templateItem, fixedWidth bool) error {
 	rest := p.input[p.at:]
 	if item.of == ofZoneHour && rest != "" {
 		// A separator in the template may have consumed the sign.
-		if rest[0] == '-' || rest[0] != '+' && p.surplus > 0 && p.input[p.at-1] == '-' {
+		if rest[0] == '-' || (rest[0] != '+' && p.surplus > 0 && p.input[p.at-1] == '-') {
 			p.zoneSign = -1
 		}
 		rest = strings.TrimLeft(rest, "+-")
@@ -99,11 +99,11 @@ func (p *templateParser) read(item *templateItem, fixedWidth bool) error {
 			value, n = int64(i+1), len(name)
 		}
 	}
-	if was := p.values[item.of]; n == 0 || was != 0 && was != value {
+	if was := p.values[item.of]; n == 0 || (was != 0 && was != value) {
 		return fmt.Errorf("%.12q is not a valid value for %s", rest, item.text)
 	}
 	p.values[item.of], p.has[item.of] = value, true
-	p.shortYear = p.shortYear || item.of == ofYear && item.width <= 2
+	p.shortYear = p.shortYear || (item.of == ofYear && item.width <= 2)
 	p.at, p.surplus = len(p.input)-max(0, len(rest)-n-len(item.ordinal)), 0
 	p.skipSpace()
 	return nil
@@ -113,20 +113,20 @@ func (p *templateParser) read(item *templateItem, fixedWidth bool) error {
 func (item *templateItem) scanNumber(s string, fixedWidth bool) (value int64, n int) {
 	grouped := item.of == ofYear && item.width == len("Y,YYY")
 	for n < len(s) && (!fixedWidth || n < item.width) &&
-		(isDigit(s[n]) || n == 0 && (s[0] == '-' || s[0] == '+') || grouped && n == 1 && s[1] == ',') {
+		(isDigit(s[n]) || (n == 0 && (s[0] == '-' || s[0] == '+')) || (grouped && n == 1 && s[1] == ',')) {
 		n++
 	}
 	value, err := strconv.ParseInt(strings.ReplaceAll(s[:n], ",", ""), 10, 32)
 	switch {
-	case err != nil || fixedWidth && n < item.width:
+	case err != nil || (fixedWidth && n < item.width):
 		return 0, 0
 	case item.of == ofFraction:
 		unit := powersOfTen[6-item.width]
-		if value *= powersOfTen[6-min(n, 6)]; n > 6 || n > 3 && strings.EqualFold(item.text, "MS") || value < 0 {
+		if value *= powersOfTen[6-min(n, 6)]; n > 6 || (n > 3 && strings.EqualFold(item.text, "MS")) || value < 0 {
 			return 0, 0
 		}
 		return FloorTo(value+unit/2, unit), n
-	case item.of != ofYear && item.of != ofISOYear || item.width >= 4 || n >= 4:
+	case (item.of != ofYear && item.of != ofISOYear) || item.width >= 4 || n >= 4:
 		return value, n
 	// An abbreviated year means the year that is closest to 2020.
 	case value >= 520:

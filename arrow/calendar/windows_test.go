@@ -67,7 +67,7 @@ func watchClock(z *Zone, from, to, step, origin int64) (bounds []int64) {
 	previous := z.Local(from) - origin
 	for at := from + Minute; at < to; at += Minute {
 		now := z.Local(at) - origin
-		if FloorTo(now, step) > previous || step < Day && now%step == 0 {
+		if FloorTo(now, step) > previous || (step < Day && now%step == 0) {
 			bounds = append(bounds, at)
 		}
 		if step < Day || now > previous {
@@ -96,7 +96,7 @@ func TestWindowsFollowTheClock(t *testing.T) {
 						_, shared := slices.BinarySearch(bounds, cumulating.LastEnd(at))
 						if a != from || b != bounds[i+1] || hopping.Next(a) != b || !shared ||
 							hopping.LastEnd(at) != bounds[i+3] || hopping.Start(bounds[i+3]) != from ||
-							hopping.Uniform(at, at) && b-a != step {
+							(hopping.Uniform(at, at) && b-a != step) {
 							t.Fatalf("%s, step %d, origin %d: wrong windows at %s", c, step, origin, civil(at))
 						}
 					}

@@ -97,7 +97,8 @@ func (z *Zone) AppendOffset(dst []byte, t int64, minutes bool) []byte {
 	if offset < 0 {
 		dst[len(dst)-1], offset = '-', -offset
 	}
-	if dst = fmt.Appendf(dst, "%02d", offset/Hour); minutes || offset%Hour != 0 {
+	dst = fmt.Appendf(dst, "%02d", offset/Hour)
+	if minutes || offset%Hour != 0 {
 		dst = fmt.Appendf(dst, ":%02d", offset/Minute%60)
 	}
 	if offset%Minute != 0 {

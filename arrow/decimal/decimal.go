@@ -363,7 +363,8 @@ func ShiftedInt(v Num, power int32) (n int64, ok bool) {
 		}
 	case power < 0:
 		whole, rest := v.Div(decimal128.GetScaleMultiplier(int(-power)))
-		if v = whole; rest.Sign() < 0 {
+		v = whole
+		if rest.Sign() < 0 {
 			v = v.Sub(decimal128.FromI64(1))
 		}
 	}

@@ -38,7 +38,7 @@ func TestAgainstBigIntegers(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	check := func(what string, got Num, ok bool, want *big.Int) {
 		t.Helper()
-		if fits := want.CmpAbs(most) < 0; ok != fits || ok && got.BigInt().Cmp(want) != 0 {
+		if fits := want.CmpAbs(most) < 0; ok != fits || (ok && got.BigInt().Cmp(want) != 0) {
 			t.Fatalf("%s: %s, fits %v; want %s", what, got.BigInt(), ok, want)
 		}
 	}
@@ -87,14 +87,14 @@ func TestParse(t *testing.T) {
 			38): "", "": "", "-": "", ".": "", "1e": "", "1,5": "", "0x1": "", "Inf": "", "1e999999999999": "",
 		"1.5e39": "", "--1": "", "1e-39": ""} {
 		v, scale, ok := Parse(text)
-		if got := Format(v, scale); ok != (want != "") || ok && got != want {
+		if got := Format(v, scale); ok != (want != "") || (ok && got != want) {
 			t.Errorf("%q is %s, %v; want %q", text, got, ok, want)
 		}
 	}
 	for name, want := range map[string]string{"decimal(10, 2)": "decimal(10, 2)", "decimal(10,2)": "decimal(10, 2)",
 		"decimal(5)": "decimal(5, 0)", "decimal(39,0)": "", "decimal(2,3)": "",
 		"decimal": "", "decimal(1,2": "", "decimal(,)": "", "int64": ""} {
-		if got := TypeNamed(name); (got == nil) != (want == "") || got != nil && got.String() != want {
+		if got := TypeNamed(name); (got == nil) != (want == "") || (got != nil && got.String() != want) {
 			t.Errorf("type %s is %v, want %s", name, got, want)
 		}
 	}
@@ -116,7 +116,7 @@ func TestDivAndFormatAgainstRationals(t *testing.T) {
 		if digits == "" {
 			want = strings.TrimPrefix(want, "-")
 		}
-		if q, ok := Div(a, b, scale); ok != (len(digits) <= MaxDigits) || ok && Format(q, scale) != want {
+		if q, ok := Div(a, b, scale); ok != (len(digits) <= MaxDigits) || (ok && Format(q, scale) != want) {
 			t.Fatalf("%s / %s is %s, %t; want %s", a.BigInt(), b.BigInt(), Format(q, scale), ok, want)
 		}
 	}

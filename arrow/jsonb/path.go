@@ -88,7 +88,7 @@ func (s Step) find(m []byte) (int, []byte) {
 	}
 	i := 0
 	for name, value := range jsontext.Children(m) {
-		if object && string(name) == s.Name || !object && i == s.Index {
+		if (object && string(name) == s.Name) || (!object && i == s.Index) {
 			return i, value
 		}
 		i++
@@ -113,14 +113,15 @@ func Extract(text []byte, path []Step) (value []byte, ok bool) {
 // error, end is negative.
 func search(m []byte, at int, path []Step, depth int) (value []byte, end int) {
 	next := func(c byte) bool { return at < len(m) && m[at] == c }
-	if depth == len(path) || !next('{') && !next('[') {
+	if depth == len(path) || (!next('{') && !next('[')) {
 		if end = jsontext.SkipValue(m, at, depth); depth == len(path) && end >= 0 {
 			value = m[at:end]
 		}
 		return value, end
 	}
 	s, closing, found := &path[depth], m[at]+2, false // } or ]
-	if at = jsontext.SkipSpace(m, at+1); next(closing) {
+	at = jsontext.SkipSpace(m, at+1)
+	if next(closing) {
 		return nil, at + 1
 	}
 	for i := 0; ; i++ {
@@ -140,7 +141,8 @@ func search(m []byte, at int, path []Step, depth int) (value []byte, end int) {
 		if at < 0 {
 			return nil, at
 		}
-		if at = jsontext.SkipSpace(m, at); next(closing) {
+		at = jsontext.SkipSpace(m, at)
+		if next(closing) {
 			return value, at + 1
 		} else if !next(',') {
 			return nil, -1

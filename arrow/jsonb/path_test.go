@@ -19,7 +19,7 @@ func FuzzExtract(f *testing.F) {
 		for i := range len(text) {
 			for _, s := range []string{text[:i+1], text[:i] + text[i+1:]} {
 				m, valid := jsontext.Valid([]byte(s))
-				if got, ok := Extract([]byte(s), path); ok != valid || ok && !bytes.Equal(got, Get(m, path...)) {
+				if got, ok := Extract([]byte(s), path); ok != valid || (ok && !bytes.Equal(got, Get(m, path...))) {
 					t.Fatalf("Extract(%s, %s) = %s, %t", s, spelling, got, ok)
 				}
 			}

@@ -74,7 +74,7 @@ func ShortInteger(m []byte, at int) (v int64, end int) {
 		v = v*10 + int64(m[at]-'0')
 	}
 	// Leave overflow, leading zeros, truncated input and floats to the general parser.
-	if n := at - first; n == 0 || n > 18 || n > 1 && m[first] == '0' || at == len(m) {
+	if n := at - first; n == 0 || n > 18 || (n > 1 && m[first] == '0') || at == len(m) {
 		return 0, 0
 	}
 	if c := m[at]; c == '.' || c|0x20 == 'e' {
@@ -194,7 +194,8 @@ func skipNumber(m []byte, at int) int {
 	}
 	// The fraction and the exponent are optional, but each needs at least one digit.
 	if at < len(m) && m[at] == '.' {
-		if at++; !digits() {
+		at++
+		if !digits() {
 			return ^at
 		}
 	}

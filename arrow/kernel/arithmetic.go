@@ -47,7 +47,7 @@ func (o *intArithmetic) eval(f *frame) *result {
 				bad = overflow
 			}
 		case plan.OpMul:
-			if r = x * y; x != 0 && (r/x != y || x == -1 && y == math.MinInt64) {
+			if r = x * y; x != 0 && (r/x != y || (x == -1 && y == math.MinInt64)) {
 				bad = overflow
 			}
 		default:

@@ -142,11 +142,11 @@ func compareFloats(op plan.ExprOp, x, y []float64, out []bool) {
 		w := y[i]
 		switch op {
 		case plan.OpEq:
-			out[i] = v == w || v != v && w != w
+			out[i] = v == w || (v != v && w != w)
 		case plan.OpNe:
 			out[i] = v != w && (v == v || w == w)
 		case plan.OpLt:
-			out[i] = v < w || v == v && w != w
+			out[i] = v < w || (v == v && w != w)
 		default:
 			out[i] = v <= w || w != w
 		}
@@ -197,7 +197,7 @@ func (o *logic) eval(f *frame) *result {
 	out.Nulls = make([]bool, f.n)
 	for i := range out.Bools {
 		an, bn := a.IsNull(i), b.IsNull(i)
-		decided := !an && a.Bools[i] == o.or || !bn && b.Bools[i] == o.or
+		decided := (!an && a.Bools[i] == o.or) || (!bn && b.Bools[i] == o.or)
 		out.Bools[i] = decided == o.or
 		out.Nulls[i] = !decided && (an || bn)
 	}

@@ -167,7 +167,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	if !ok {
 		n = 2
 	}
-	if n >= 0 && len(args) != n || len(args) == 0 {
+	if (n >= 0 && len(args) != n) || len(args) == 0 {
 		return nil, nil, fmt.Errorf("%s takes %d arguments, not %d", e.Op, n, len(args))
 	}
 	if _, ok := temporalOperators[e.Op]; ok && slices.ContainsFunc(argTypes, isTemporal) {

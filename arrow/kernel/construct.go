@@ -51,7 +51,8 @@ func collect(t arrow.DataType, args ...node) node {
 	}
 	return &rowwise{args, 0, types.Bytes, func(r *rowCall) error {
 		for k := range args {
-			switch child := children[k%len(children)]; {
+			child := children[k%len(children)]
+			switch {
 			case !r.null(k):
 				r.dst = types.AppendElement(r.dst, child, r.value(k, child))
 			case keyed && k%2 == 0:
@@ -221,7 +222,8 @@ func series(args []node, t, stepType arrow.DataType, zone *calendar.Zone) node {
 				r.dst = r.dst[:0]
 				return errLongSeries
 			}
-			switch r.dst = types.AppendElement(r.dst, t, x); {
+			r.dst = types.AppendElement(r.dst, t, x)
+			switch {
 			case step.Bytes != "":
 				x.Int, ok = zone.Add(x.Int, types.IntervalOf(step.Bytes))
 			case step.Int != 0:

@@ -192,7 +192,8 @@ func intQuotientOf(a, b node, shift int32) node {
 				upper, hi = hi/divisor, hi%divisor
 			}
 			lower, _ := bits.Div64(hi, lo, divisor)
-			if out.Decimals[i] = decimal128.New(int64(upper), lower); x < 0 {
+			out.Decimals[i] = decimal128.New(int64(upper), lower)
+			if x < 0 {
 				out.Decimals[i] = out.Decimals[i].Negate()
 			}
 		}

@@ -210,7 +210,7 @@ func remainder(a, b *big.Rat) *big.Rat {
 func checkExact(t *testing.T, what string, got arrow.Array, i int, want *big.Rat, failed bool) {
 	t.Helper()
 	if want == nil || failed {
-		if !got.IsNull(i) || failed && want == nil {
+		if !got.IsNull(i) || (failed && want == nil) {
 			t.Fatalf("%s: %s, failed %v, want null", what, got.ValueStr(i), failed)
 		}
 		if d, ok := got.DataType().(*arrow.Decimal128Type); failed && ok {

@@ -61,7 +61,7 @@ func TestDictionaries(t *testing.T) {
 			cols[s] = coded(cols[s], all)
 			got, gotErr := encoded.Eval(cols, n)
 			for i := range n {
-				if got.IsNull(i) != want.IsNull(i) || !want.IsNull(i) && got.ValueStr(i) != want.ValueStr(i) {
+				if got.IsNull(i) != want.IsNull(i) || (!want.IsNull(i) && got.ValueStr(i) != want.ValueStr(i)) {
 					t.Errorf("%s, batch %d, row %d: %s, want %s", text, seed, i, got.ValueStr(i), want.ValueStr(i))
 				}
 			}

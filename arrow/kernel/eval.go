@@ -215,7 +215,8 @@ func (m *meter) toArray(v *result, t arrow.DataType, n int) arrow.Array {
 				m.hold(len(s))
 				out.Data = append(out.Data, s...)
 			}
-			if out.Offsets[i+1] = int32(len(out.Data)); len(out.Data) > math.MaxInt32 {
+			out.Offsets[i+1] = int32(len(out.Data))
+			if len(out.Data) > math.MaxInt32 {
 				panic(stop{errors.New("the values of one column exceed 2 GiB in one batch")})
 			}
 		}

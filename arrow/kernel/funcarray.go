@@ -18,7 +18,8 @@ import (
 func unifyLists(args []node, argTypes []arrow.DataType) (arrow.DataType, error) {
 	all := append(slices.Clone(args), &allNull{}) // makes literals and nulls lists, even on their own
 	t, err := unifyValues(all, append(slices.Clone(argTypes), types.ListOf(arrow.Null)))
-	if copy(args, all); err != nil || !isList(t) {
+	copy(args, all)
+	if err != nil || !isList(t) {
 		return nil, cmp.Or(checkArgs(argTypes, kind{aList.name, func(t arrow.DataType) bool {
 			return isList(t) || types.IsString(t)
 		}}), err)
@@ -164,7 +165,7 @@ func arrayExtremeOf(choose func([]string) string) binder {
 // can overflow.
 func arraySumOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	element := elementType(argTypes[0])
-	if !isNull(argTypes[0]) && !isList(argTypes[0]) || !isNull(element) && !types.IsNumeric(element) {
+	if (!isNull(argTypes[0]) && !isList(argTypes[0])) || (!isNull(element) && !types.IsNumeric(element)) {
 		return nil, nil, fmt.Errorf("the argument has type %s, but must be an array of numbers",
 			types.Name(argTypes[0]))
 	}
@@ -191,7 +192,8 @@ func sumLists(f *frame, u unpacked) *result {
 			if v.IsNull(j) {
 				continue
 			}
-			if out.Nulls[i] = false; v.Layout == types.Float {
+			out.Nulls[i] = false
+			if v.Layout == types.Float {
 				out.Floats[i] += v.Floats[j]
 			} else if sum, ok := decimal.Add(out.Decimals[i], v.Decimals[j]); ok {
 				out.Decimals[i] = sum
@@ -234,7 +236,8 @@ func arrayPositionsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataT
 // arrayContainsOf is like x = ANY(a), but ignores null elements.
 func arrayContainsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	element := bytesFunc(func(r *rowCall) error {
-		if r.dst = append(r.dst, r.str(0)...); r.str(0) == nullElement {
+		r.dst = append(r.dst, r.str(0)...)
+		if r.str(0) == nullElement {
 			return errNull
 		}
 		return nil
@@ -294,7 +297,8 @@ func arrayLengthOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType
 		return nil, nil, errors.New("arrays have one dimension: use array_length(a[1], 1) for an inner array")
 	}
 	return &rowwise{[]node{n, args[1]}, 2, types.Int, func(r *rowCall) error {
-		if r.out.Ints[r.i] = int64(r.int(0)); r.int(0) == 0 || r.int(1) != 1 {
+		r.out.Ints[r.i] = int64(r.int(0))
+		if r.int(0) == 0 || r.int(1) != 1 {
 			return errNull
 		}
 		return nil

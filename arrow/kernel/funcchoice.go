@@ -138,7 +138,7 @@ func (o *extreme) eval(f *frame) *result {
 			if vs[k].IsNull(i) {
 				continue
 			}
-			if c := o.compare(vs[k], best, i); best.IsNull(i) || c > 0 && !o.least || c < 0 && o.least {
+			if c := o.compare(vs[k], best, i); best.IsNull(i) || (c > 0 && !o.least) || (c < 0 && o.least) {
 				from[i] = k
 			}
 		}

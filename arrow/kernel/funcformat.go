@@ -74,7 +74,7 @@ func numberToCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTyp
 		return rowByRow([]node{n}, types.String, func(a arguments) (string, error) {
 			x := a.float(0)
 			whole := strings.TrimPrefix(strconv.FormatFloat(x, 'f', 0, 64), "-")
-			if !isFinite(x) || len(whole)+template.Fraction > reliableDigits(t) && template.Fraction > 0 {
+			if !isFinite(x) || (len(whole)+template.Fraction > reliableDigits(t) && template.Fraction > 0) {
 				return "", fmt.Errorf("%v has fewer digits than the format: cast it to numeric", x)
 			}
 			return template.Format(strconv.FormatFloat(x, 'f', template.Fraction, 64)), nil

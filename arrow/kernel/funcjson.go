@@ -241,7 +241,7 @@ func jsonSetOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType
 		if len(args) > 2 {
 			value = r.bytes(2)
 		}
-		m, create := r.bytes(0), len(args) == 3 || len(args) == 4 && r.args[3].Bools[r.i]
+		m, create := r.bytes(0), len(args) == 3 || (len(args) == 4 && r.args[3].Bools[r.i])
 		path, ok := pathSteps(nil, r.str(1))
 		switch {
 		case jsonb.IsScalar(m):

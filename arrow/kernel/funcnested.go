@@ -160,16 +160,16 @@ func containmentOf(outer int) binder {
 func concatCompositeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	typeOf := func(k int) arrow.DataType {
 		_, literal := args[k].(*constString)
-		if other := argTypes[1-k]; isNull(argTypes[k]) || literal && (!isList(other) || isArrayLiteral(args[k])) {
+		if other := argTypes[1-k]; isNull(argTypes[k]) || (literal && (!isList(other) || isArrayLiteral(args[k]))) {
 			return other
 		}
 		return argTypes[k]
 	}
 	a, b := typeOf(0), typeOf(1)
 	switch {
-	case isList(a) && (!isList(b) || isList(elementType(a)) && types.Depth(a) > types.Depth(b)):
+	case isList(a) && (!isList(b) || (isList(elementType(a)) && types.Depth(a) > types.Depth(b))):
 		return withElement(1, arrayCatOf)(args, argTypes)
-	case isList(b) && (!isList(a) || isList(elementType(b)) && types.Depth(b) > types.Depth(a)):
+	case isList(b) && (!isList(a) || (isList(elementType(b)) && types.Depth(b) > types.Depth(a))):
 		return withElement(0, arrayCatOf)(args, argTypes)
 	case isList(a):
 		return arrayCatOf(args, argTypes)

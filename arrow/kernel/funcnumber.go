@@ -24,7 +24,8 @@ func floatFunction(name string, of func(float64) float64) function {
 		return &strict{args, types.Float, func(f *frame, a []*result, out *result) {
 			for i, x := range a[0].Floats {
 				r := of(x)
-				if out.Floats[i] = r; !isFinite(r) && (isFinite(x) || math.IsNaN(r) && !math.IsNaN(x)) && !out.IsNull(i) {
+				out.Floats[i] = r
+				if !isFinite(r) && (isFinite(x) || (math.IsNaN(r) && !math.IsNaN(x))) && !out.IsNull(i) {
 					f.fail(i, fmt.Sprintf("%s(%v) is undefined or out of range", name, x))
 				}
 			}
@@ -74,7 +75,7 @@ func logToBase(a arguments) (float64, error) {
 func power(a arguments) (float64, error) {
 	x, y := a.float(0), a.float(1)
 	r := pow(x, y)
-	if x == 0 && y < 0 || x < 0 && math.Floor(y) < y || isFinite(x) && isFinite(y) && (!isFinite(r) || r == 0 && x != 0) {
+	if (x == 0 && y < 0) || (x < 0 && math.Floor(y) < y) || (isFinite(x) && isFinite(y) && (!isFinite(r) || (r == 0 && x != 0))) {
 		return 0, fmt.Errorf("power(%v, %v) is undefined or out of range", x, y)
 	}
 	return r, nil
@@ -139,7 +140,8 @@ func modOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error)
 func asDecimals(args []node, argTypes []arrow.DataType) error {
 	all := append(slices.Clone(args), &constDecimal{})
 	t, _, err := unify("the function", all, append(slices.Clone(argTypes), decimal.Computed(0)))
-	if copy(args, all); err != nil || !isDecimal(t) {
+	copy(args, all)
+	if err != nil || !isDecimal(t) {
 		return fmt.Errorf("it takes integers or decimals, not %s", types.Names(argTypes))
 	}
 	return nil
@@ -253,7 +255,8 @@ func roundingOf(whole, direction func(float64) float64) binder {
 		x, from, _ := toDecimal(args[0], argTypes[0])
 		to := from
 		if digits, ok := constantInt(args[1]); ok {
-			if to = int32(max(digits, 0)); digits > decimal.MaxDigits {
+			to = int32(max(digits, 0))
+			if digits > decimal.MaxDigits {
 				return nil, nil, errors.New("a decimal has at most 38 digits")
 			}
 		}

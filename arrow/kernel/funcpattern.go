@@ -83,7 +83,7 @@ func patternFunction[T string | int64 | bool](returns arrow.DataType, d dialect,
 // SIMILAR TO and its escape character.
 func substringOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	switch {
-	case isBinary(argTypes[0]) || !types.IsString(argTypes[1]) || len(args) == 3 && !types.IsString(argTypes[2]):
+	case isBinary(argTypes[0]) || !types.IsString(argTypes[1]) || (len(args) == 3 && !types.IsString(argTypes[2])):
 		return substrFunction.bind(args, argTypes)
 	case len(args) == 2:
 		return patternFunction(types.String, regexpDialect, firstGroup).bind(args, argTypes)

@@ -192,7 +192,8 @@ func padFunction(left bool) function {
 			return s[:charOffset(s, a.int(1))], nil
 		}
 		padding, err := a.repeat(filler, missing/unit)
-		if padding += filler[:charOffset(filler, missing%unit)]; left {
+		padding += filler[:charOffset(filler, missing%unit)]
+		if left {
 			return padding + s, err
 		}
 		return s + padding, err

@@ -86,7 +86,8 @@ func (r *timeRow) truncate(z *calendar.Zone) {
 
 func (r *timeRow) truncateInterval(v calendar.Interval) {
 	v, ok := r.unit(0).TruncateInterval(v)
-	if r.setInterval(v, true); !ok {
+	r.setInterval(v, true)
+	if !ok {
 		r.fail("an interval cannot be truncated to weeks")
 	}
 }
@@ -287,7 +288,7 @@ func overlapsOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataTyp
 			}
 		}
 	}
-	if t, _, err := unify("overlaps", args, argTypes); err != nil || !isInstant(t) && !isTimeOfDay(t) {
+	if t, _, err := unify("overlaps", args, argTypes); err != nil || (!isInstant(t) && !isTimeOfDay(t)) {
 		return nil, nil, fmt.Errorf("it takes two periods of dates, times or timestamps, not %s", types.Names(argTypes))
 	}
 	return &rowwise{args, 0, types.Bool, func(r *rowCall) error {
@@ -306,8 +307,9 @@ func overlapsOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataTyp
 			}
 			start[p], end[p] = min(a, b), max(a, b)
 		}
-		inside := start[0] < start[1] && start[1] < end[0] || start[1] < start[0] && start[0] < end[1]
-		if r.out.Bools[r.i] = inside || start[0] == start[1]; !inside && (open[0] || open[1]) {
+		inside := (start[0] < start[1] && start[1] < end[0]) || (start[1] < start[0] && start[0] < end[1])
+		r.out.Bools[r.i] = inside || start[0] == start[1]
+		if !inside && (open[0] || open[1]) {
 			return errNull
 		}
 		return nil

@@ -113,7 +113,8 @@ func parseTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 	parse := func(r *timeRow) {
 		for _, format := range formats {
 			if t, err := strftime.Parse(format, r.string(0)); err == nil {
-				if r.setInt(t.UnixMicro(), true); len(r.in) == 3 && !hasOffset {
+				r.setInt(t.UnixMicro(), true)
+				if len(r.in) == 3 && !hasOffset {
 					r.setInt(r.zone(2).Instant(t.UnixMicro()), true)
 				}
 				return
@@ -167,12 +168,14 @@ func toCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 	if err != nil {
 		return nil, nil, err
 	}
-	if args, argTypes = args[:2], argTypes[:2]; isLocalTime(argTypes[0]) {
+	args, argTypes = args[:2], argTypes[:2]
+	if isLocalTime(argTypes[0]) {
 		zone = nil
 	}
 	formatInterval := func(r *timeRow, v calendar.Interval) {
 		s, err := r.template(1).FormatInterval(v)
-		if r.setString(s); err != nil {
+		r.setString(s)
+		if err != nil {
 			r.fail("%v", err)
 		} else if r.string(1) == "" {
 			r.setNull()

@@ -95,7 +95,7 @@ func adoptTypes(args []node, argTypes []arrow.DataType) (err error) {
 	var widest arrow.DataType = arrow.Null
 	for i, t := range argTypes {
 		if _, isLiteral := args[i].(*constString); !isLiteral &&
-			(isNull(widest) || t.ID() == arrow.FLOAT64 || !isFloat(widest) && (isFloat(t) || isDecimal(t))) {
+			(isNull(widest) || t.ID() == arrow.FLOAT64 || (!isFloat(widest) && (isFloat(t) || isDecimal(t)))) {
 			widest = t
 		}
 	}

@@ -126,7 +126,8 @@ func takeOrNull(c arrow.Array, n int, index func(i int) int) arrow.Array {
 		return takeNested(c, rows, nulls)
 	}
 	v := &result{Vector: vector.Of(c)}
-	if v.str = v.String; v.Len == 0 {
+	v.str = v.String
+	if v.Len == 0 {
 		return batch.Nulls(c.DataType(), n)
 	}
 	for i, j := range rows {

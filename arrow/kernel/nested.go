@@ -204,7 +204,8 @@ func (o *rowwise) eval(f *frame) *result {
 	r := &rowCall{meter: f.meter, args: make([]*result, len(o.args)), out: f.newResult(o.layout, make([]bool, f.n))}
 	var nulls []bool
 	for k, a := range o.args {
-		if r.args[k] = a.eval(f); k < o.required {
+		r.args[k] = a.eval(f)
+		if k < o.required {
 			nulls = f.eitherNull(nulls, r.args[k].Nulls)
 		}
 	}
@@ -222,7 +223,8 @@ func (o *rowwise) eval(f *frame) *result {
 		if (nulls == nil || !nulls[r.i]) && f.needs(r.i) && f.failed[int32(r.i)] == "" {
 			err = o.of(r)
 		}
-		switch r.out.Nulls[r.i] = err != nil; {
+		r.out.Nulls[r.i] = err != nil
+		switch {
 		case err == nil && values != nil:
 			values[r.i] = text.UnsafeString(r.dst)
 			f.hold(len(r.dst))

@@ -143,7 +143,8 @@ func castFromJSON(n node, u arrow.DataType) (node, error) {
 		return parseNested(n, u), nil
 	}
 	s := bytesFunc(func(r *rowCall) error { return r.setJSON(r.bytes(0), jsonb.AppendCompact) }, n)
-	if whole := decimal.Computed(0); types.IsInteger(u) { // unlike a string, a number is rounded
+	whole := decimal.Computed(0)
+	if types.IsInteger(u) { // unlike a string, a number is rounded
 		return convert(&parseString{s, whole}, whole, u)
 	}
 	return convert(s, types.String, u)
@@ -157,7 +158,8 @@ func parseNested(n node, u arrow.DataType) node {
 			return errNull
 		}
 		v, ok := types.Parse(u, r.str(0))
-		if r.dst = append(r.dst, v.Bytes...); !ok {
+		r.dst = append(r.dst, v.Bytes...)
+		if !ok {
 			return fmt.Errorf("%.40q is not a valid %s", r.str(0), name)
 		}
 		return nil

@@ -98,7 +98,8 @@ func sampleBatch(t testing.TB, columns []sampleColumn) (*arrow.Schema, []arrow.A
 	b := vector.NewBuilder(schema)
 	for k, c := range columns {
 		for _, s := range slices.Concat(c.values, c.values) {
-			if v, ok := types.Parse(fields[k].Type, s); s == sqlNull {
+			v, ok := types.Parse(fields[k].Type, s)
+			if s == sqlNull {
 				b.AppendNull(k)
 			} else if b.Append(k, v); !ok {
 				t.Fatalf("%s is not a valid %s", s, c.typ)

@@ -32,7 +32,7 @@ func Register(name string, f any) error {
 		"one of these or bool, and perhaps an error", name, f)
 	t := reflect.TypeOf(f)
 	if t == nil || t.Kind() != reflect.Func || t.NumIn() == 0 ||
-		t.NumOut() != 1 && (t.NumOut() != 2 || t.Out(1) != reflect.TypeFor[error]()) {
+		(t.NumOut() != 1 && (t.NumOut() != 2 || t.Out(1) != reflect.TypeFor[error]())) {
 		return wrong
 	}
 	params := make([]parameter, t.NumIn())
@@ -42,7 +42,8 @@ func Register(name string, f any) error {
 			return wrong
 		}
 	}
-	switch v := reflect.ValueOf(f); t.Out(0) {
+	v := reflect.ValueOf(f)
+	switch t.Out(0) {
 	case reflect.TypeFor[string]():
 		registered.Store(name, rowFunction(types.String, callGo[string](v), params...))
 	case reflect.TypeFor[int64]():

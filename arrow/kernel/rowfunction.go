@@ -93,7 +93,8 @@ func bindParameters(args []node, argTypes []arrow.DataType, params []parameter) 
 		if args[i], argTypes[i], err = adoptType(args[i], argTypes[i], p.as); err != nil {
 			return nil, err
 		}
-		if kinds[i] = p.kind; isFloat(p.as) {
+		kinds[i] = p.kind
+		if isFloat(p.as) {
 			args[i] = toFloat(args[i], argTypes[i])
 		}
 	}
@@ -111,7 +112,8 @@ func rowByRow[T string | int64 | float64 | bool](args []node, returns arrow.Data
 				continue
 			}
 			var err error
-			if values[i], err = of(arguments{all, i}); strs != nil {
+			values[i], err = of(arguments{all, i})
+			if strs != nil {
 				f.hold(len(strs[i]))
 				if size += len(strs[i]); size > maxColumnBytes {
 					size, strs[i], err = size-len(strs[i]), "", errors.New("the results of one batch exceed 1 GiB")

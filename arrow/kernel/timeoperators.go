@@ -143,10 +143,12 @@ func (o *timeShift) eval(f *frame) *result {
 	a := o.a.eval(f)
 	out := f.newResult(types.Int, a.Nulls)
 	for i, t := range a.Ints {
-		if out.Ints[i] = t + o.by; calendar.InRange(t) && calendar.InRange(t+o.by) {
+		out.Ints[i] = t + o.by
+		if calendar.InRange(t) && calendar.InRange(t+o.by) {
 			continue
 		}
-		if out.Ints[i] = t; !calendar.Infinite(t) && !out.IsNull(i) {
+		out.Ints[i] = t
+		if !calendar.Infinite(t) && !out.IsNull(i) {
 			f.fail(i, "the result is out of range for the type timestamp")
 		}
 	}
@@ -168,7 +170,8 @@ func intervalMicros(n node) node {
 	return &strict{d.args, types.Int, func(f *frame, a []*result, out *result) {
 		for i, t := range a[0].Ints {
 			u := a[1].Ints[i]
-			if out.Ints[i] = t - u; (!calendar.InRange(t) || !calendar.InRange(u)) && !out.IsNull(i) {
+			out.Ints[i] = t - u
+			if (!calendar.InRange(t) || !calendar.InRange(u)) && !out.IsNull(i) {
 				f.fail(i, "the result is out of range for the type interval")
 			}
 		}

@@ -53,7 +53,8 @@ func DictionaryIndices(rows *array.Dictionary) []int32 {
 	}
 	out := make([]int32, len(numbers))
 	for i := range out {
-		if out[i] = numbers[i]; rows.IsNull(i) {
+		out[i] = numbers[i]
+		if rows.IsNull(i) {
 			out[i] = int32(rows.Dictionary().Len())
 		}
 	}
@@ -61,7 +62,8 @@ func DictionaryIndices(rows *array.Dictionary) []int32 {
 }
 
 func (t *DictionaryEncoder) findNarrow() {
-	if t.narrow = t.narrow[:0]; t.width > 8 {
+	t.narrow = t.narrow[:0]
+	if t.width > 8 {
 		t.width = 0
 	}
 	for i := 0; i < len(t.hashes)-1 && t.width > 0; i++ {

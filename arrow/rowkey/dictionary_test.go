@@ -35,7 +35,8 @@ func TestDictionaryEncoder(t *testing.T) {
 			index, plain := array.NewInt32Builder(memory.DefaultAllocator), array.NewStringBuilder(memory.DefaultAllocator)
 			n := r.IntN(100)
 			for range n {
-				if k := r.IntN(len(strs)); round%2 == 0 || r.IntN(5) > 0 {
+				k := r.IntN(len(strs))
+				if round%2 == 0 || r.IntN(5) > 0 {
 					index.Append(int32(k))
 					plain.Append(strs[k])
 				} else {

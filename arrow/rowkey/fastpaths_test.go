@@ -50,7 +50,8 @@ func TestMixedKeys(t *testing.T) {
 	} {
 		for _, n := range []int{0, 1, 2, 3, 100} {
 			cols, want := mixedColumns(r, n, strs)
-			if e.Encode(cols, n, &got); got.Len() != n {
+			e.Encode(cols, n, &got)
+			if got.Len() != n {
 				t.Errorf("%s: %d keys of %d rows", name, got.Len(), n)
 			}
 			for i := range got.Len() {

@@ -78,7 +78,8 @@ func FromEscapes(s string) (string, error) {
 	var out []byte
 	for rest := s; ; {
 		before, after, found := strings.Cut(rest, `\`)
-		if out = append(out, before...); !found {
+		out = append(out, before...)
+		if !found {
 			return string(out), nil
 		}
 		if strings.HasPrefix(after, `\`) {

@@ -31,7 +31,8 @@ func NewNumberTemplate(format string) (*NumberTemplate, error) {
 			if p == "0" {
 				t.zeroFrom, t.zeroTo = min(t.zeroFrom, t.Whole+t.Fraction), t.Whole+t.Fraction+1
 			}
-			if t.items = append(t.items, "9"); point {
+			t.items = append(t.items, "9")
+			if point {
 				t.Fraction++
 			} else {
 				t.Whole++
@@ -72,7 +73,7 @@ func (t *NumberTemplate) Format(number string) string {
 	sign := func(signs string) string {
 		if signs != "" && negative {
 			return signs[1:]
-		} else if signs == "" || signs[0] == ' ' && t.compact {
+		} else if signs == "" || (signs[0] == ' ' && t.compact) {
 			return ""
 		}
 		return signs[:1]
@@ -81,7 +82,7 @@ func (t *NumberTemplate) Format(number string) string {
 	var b strings.Builder
 	i, started := 0, false
 	for _, item := range t.items {
-		if !started && (item == "." || item == "9" && i >= first) {
+		if !started && (item == "." || (item == "9" && i >= first)) {
 			b.WriteString(sign(t.signs))
 			started = true
 		}
@@ -109,7 +110,8 @@ func (t *NumberTemplate) Format(number string) string {
 // digits returns one character for each digit of the template, and the range of those to write.
 func (t *NumberTemplate) digits(number string) (digits string, first, end int) {
 	whole, fraction, _ := strings.Cut(number, ".")
-	if end = t.Whole + t.Fraction; len(whole) > t.Whole {
+	end = t.Whole + t.Fraction
+	if len(whole) > t.Whole {
 		return strings.Repeat("#", end), 0, end
 	}
 	first = t.Whole - len(whole)
@@ -134,7 +136,7 @@ func (t *NumberTemplate) Parse(s string) string {
 		}
 	}
 	takeSign := func() bool {
-		if sign != "" || !strings.HasPrefix(s, "-") && !strings.HasPrefix(s, "+") {
+		if sign != "" || (!strings.HasPrefix(s, "-") && !strings.HasPrefix(s, "+")) {
 			return false
 		}
 		sign, s = s[:1], s[1:]
@@ -151,13 +153,15 @@ func (t *NumberTemplate) Parse(s string) string {
 		case item == "MI" && strings.IndexAny(s, "0123456789.,+") != 0:
 			skip(1)
 		case item == "9" || item == ".":
-			if s = strings.TrimPrefix(s, " "); item == "9" && strings.Trim(number, ".") == "" {
+			s = strings.TrimPrefix(s, " ")
+			if item == "9" && strings.Trim(number, ".") == "" {
 				takeSign()
 			}
 			_, fraction, point := strings.Cut(number, ".")
 			digit := s != "" && s[0]-'0' < 10
-			if digit && (!point || len(fraction) < t.Fraction) || strings.HasPrefix(s, ".") && !point && t.Fraction > 0 {
-				if number, s = number+s[:1], s[1:]; hasS && number != "." {
+			if (digit && (!point || len(fraction) < t.Fraction)) || (strings.HasPrefix(s, ".") && !point && t.Fraction > 0) {
+				number, s = number+s[:1], s[1:]
+				if hasS && number != "." {
 					takeSign()
 				}
 			} else if digit || !hasMI || number == "" || !takeSign() {

@@ -105,7 +105,7 @@ func WithEmptyMatches(re *regexp.Regexp, s string, found [][]int) (out [][]int) 
 	tree, _ := syntax.Parse(re.String(), syntax.Perl) // it has been compiled
 	for k, m := range found {
 		out = append(out, m)
-		if m[0] == m[1] || k+1 < len(found) && found[k+1][0] == m[1] {
+		if m[0] == m[1] || (k+1 < len(found) && found[k+1][0] == m[1]) {
 			continue
 		}
 		before, _ := utf8.DecodeLastRuneInString(s[:m[1]])

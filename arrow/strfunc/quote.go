@@ -50,7 +50,8 @@ func QuoteLiteral(s string) string {
 func AppendFormat(dst []byte, format string, n int, arg func(int) (s string, null bool), limit int) ([]byte, error) {
 	for k := 0; len(dst) <= limit; {
 		before, after, found := strings.Cut(format, "%")
-		if dst = append(dst, before...); !found {
+		dst = append(dst, before...)
+		if !found {
 			break
 		}
 		if format, found = strings.CutPrefix(after, "%"); found {
@@ -61,7 +62,8 @@ func AppendFormat(dst []byte, format string, n int, arg func(int) (s string, nul
 		if m == nil {
 			return dst, fmt.Errorf("format has no specifier %.5q: use %%s, %%I, %%L or %%%%", "%"+after)
 		}
-		if format, k = after[len(m[0]):], k+1; m[1] != "" {
+		format, k = after[len(m[0]):], k+1
+		if m[1] != "" {
 			k, _ = strconv.Atoi(m[1]) // saturates
 		}
 		if k > n {
@@ -79,7 +81,8 @@ func AppendFormat(dst []byte, format string, n int, arg func(int) (s string, nul
 			s = QuoteLiteral(s)
 		}
 		width, _ := strconv.Atoi(m[3])
-		if padding := strings.Repeat(" ", max(0, width-utf8.RuneCountInString(s))); m[2] == "-" {
+		padding := strings.Repeat(" ", max(0, width-utf8.RuneCountInString(s)))
+		if m[2] == "-" {
 			s += padding
 		} else {
 			s = padding + s

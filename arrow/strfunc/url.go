@@ -18,7 +18,8 @@ func SplitURL(s string) (u URL) {
 	if i := strings.IndexAny(s, ":/"); i > 0 && s[i] == ':' {
 		u.Scheme, s = s[:i], s[i+1:]
 	}
-	if u.Path = s; !strings.HasPrefix(s, "//") {
+	u.Path = s
+	if !strings.HasPrefix(s, "//") {
 		return u
 	}
 	authority, _, _ := strings.Cut(s[2:], "/")

@@ -113,7 +113,8 @@ func (b *binding) value(f field, t arrow.DataType, at location) binder {
 	}
 	return func(c arrow.Array) step {
 		s := plain(c)
-		if s.setNull = setNull; !f.pointer {
+		s.setNull = setNull
+		if !f.pointer {
 			return s
 		}
 		values, set := newSlab(f.typ, c.Len()), s.set
@@ -284,7 +285,8 @@ func (b *binding) durationOf(at location) binder {
 		return step{nulls: c.Nulls, set: func(p unsafe.Pointer, i int) {
 			micros, ok := types.IntervalOf(c.String(i)).TotalMicros()
 			d := time.Duration(micros) * time.Microsecond
-			if *(*time.Duration)(p) = d; !ok || d.Microseconds() != micros {
+			*(*time.Duration)(p) = d
+			if !ok || d.Microseconds() != micros {
 				b.fail("column %q exceeds the range of %s: use calendar.Interval", at.column, b.goName(at))
 			}
 		}}
@@ -299,7 +301,8 @@ func (b *binding) throughJSON(f field, at location) binder {
 	return withVector(func(c *vector.Vector) step {
 		bad := map[int]string{}
 		for i := range c.Len {
-			if text = append(text[:0], "null"...); !c.IsNull(i) {
+			text = append(text[:0], "null"...)
+			if !c.IsNull(i) {
 				text = types.AppendJSON(text[:0], c.Type, c.Value(i))
 			}
 			if text[0] == 'n' {

@@ -33,7 +33,8 @@ func NewDecoder[T any](in *arrow.Schema) (*Decoder[T], error) {
 		return nil, err
 	}
 	d := &Decoder[T]{binding: binding{root: t}, in: in}
-	if d.members = d.match(fs, in.Fields(), location{}); d.problems != nil {
+	d.members = d.match(fs, in.Fields(), location{})
+	if d.problems != nil {
 		return nil, errors.New(strings.Join(d.problems, "; "))
 	}
 	return d, nil
@@ -53,7 +54,7 @@ func fits(t arrow.DataType, f field) bool {
 		return to.Type == types.String || to.Type == types.Float64
 	case from.Numeric && to.Numeric && f.typ != durationType:
 		return from.Width < to.Width &&
-			(from.Layout == to.Layout || from.Layout == types.Uint && to.Layout == types.Int)
+			(from.Layout == to.Layout || (from.Layout == types.Uint && to.Layout == types.Int))
 	}
 	return from.Type == types.String && to.Type == types.Binary
 }
@@ -101,7 +102,7 @@ func (d *Decoder[T]) Reset(cols []arrow.Array) error {
 			continue
 		}
 		got, want := cols[m.column].DataType(), d.in.Field(m.column).Type
-		if got.ID() != want.ID() || got.ID() == arrow.DICTIONARY || types.IsNested(got) && !arrow.TypeEqual(got, want) {
+		if got.ID() != want.ID() || got.ID() == arrow.DICTIONARY || (types.IsNested(got) && !arrow.TypeEqual(got, want)) {
 			return fmt.Errorf("column %q has type %s, but field %s has type %s", m.name, got, m.goName, m.typ)
 		}
 	}

@@ -202,7 +202,8 @@ func (e *encoder) jsonAdder(col int, f field) func(unsafe.Pointer) {
 	var text, canonical []byte
 	return func(p unsafe.Pointer) {
 		var err error
-		if text = text[:0]; f.typ.Kind() == reflect.Slice {
+		text = text[:0]
+		if f.typ.Kind() == reflect.Slice {
 			text = append(text, *(*[]byte)(p)...)
 		} else if v := *(*any)(p); v != nil {
 			text, err = marshal(v)

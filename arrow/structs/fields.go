@@ -49,7 +49,7 @@ type tags struct {
 func (f field) nullable() bool {
 	k := f.typ.Kind()
 	return f.pointer || f.nullIsZero || f.via != nil || k == reflect.Map || k == reflect.Interface ||
-		k == reflect.Slice && f.arrow.ID() != arrow.BINARY
+		(k == reflect.Slice && f.arrow.ID() != arrow.BINARY)
 }
 
 var (
@@ -122,14 +122,14 @@ func newField(t reflect.Type) field {
 // parseTags sets the name and the tags. It returns false if the field is excluded.
 func (f *field) parseTags(tag reflect.StructTag) bool {
 	own, hasOwn := tag.Lookup("sabot")
-	if own == "-" || !hasOwn && tag.Get("json") == "-" {
+	if own == "-" || (!hasOwn && tag.Get("json") == "-") {
 		return false
 	}
 	parts := strings.Split(tag.Get("json"), ",")
 	f.name, f.optional = strings.CutSuffix(own, ",optional")
 	f.nullIsZero = f.optional || slices.Contains(parts[1:], "omitempty") || slices.Contains(parts[1:], "omitzero")
 	switch {
-	case f.name != "" || hasOwn && !f.optional:
+	case f.name != "" || (hasOwn && !f.optional):
 		f.named = true
 	case parts[0] != "" && tag.Get("json") != "-":
 		f.name, f.alias, f.named = parts[0], snake(f.goName), true
@@ -148,12 +148,13 @@ func (f *field) resolve(outer []reflect.Type) (err error) {
 		return cmp.Or(c.arrow, types.JSON)
 	}
 	switch t, kind := f.typ, f.typ.Kind(); {
-	case t == reflect.TypeFor[json.RawMessage]() || kind == reflect.Interface && t.NumMethod() == 0:
+	case t == reflect.TypeFor[json.RawMessage]() || (kind == reflect.Interface && t.NumMethod() == 0):
 		f.arrow = types.JSON
 	case TypeOf(t) != nil:
 		f.arrow = TypeOf(t)
 	case kind == reflect.Array && t.Elem().Kind() == reflect.Uint8:
-		if f.arrow = types.Binary; reflect.PointerTo(t).Implements(reflect.TypeFor[textual]()) {
+		f.arrow = types.Binary
+		if reflect.PointerTo(t).Implements(reflect.TypeFor[textual]()) {
 			f.arrow = types.String
 		}
 	case len(outer) > types.MaxDepth || slices.Contains(outer, t):
@@ -231,7 +232,7 @@ func snake(name string) string {
 	var b strings.Builder
 	rs := []rune(name)
 	for i, r := range rs {
-		if unicode.IsUpper(r) && i > 0 && (!unicode.IsUpper(rs[i-1]) || i+1 < len(rs) && unicode.IsLower(rs[i+1])) {
+		if unicode.IsUpper(r) && i > 0 && (!unicode.IsUpper(rs[i-1]) || (i+1 < len(rs) && unicode.IsLower(rs[i+1]))) {
 			b.WriteByte('_')
 		}
 		b.WriteRune(unicode.ToLower(r))

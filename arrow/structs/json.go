@@ -89,7 +89,7 @@ func dynamic(text []byte) any {
 		return object
 	}
 	x, err := strconv.ParseFloat(string(text), 64)
-	if err != nil || math.Abs(x) >= 1<<53 && !bytes.ContainsAny(text, ".eE") {
+	if err != nil || (math.Abs(x) >= 1<<53 && !bytes.ContainsAny(text, ".eE")) {
 		return json.Number(text)
 	}
 	return x
@@ -120,7 +120,8 @@ func deepCopy(dst, src reflect.Value, depth int) (err error) {
 		dst.SetString(strings.Clone(src.String()))
 	case kind == reflect.Pointer || kind == reflect.Interface:
 		to := reflect.New(src.Elem().Type())
-		if err = deepCopy(to.Elem(), src.Elem(), depth+1); kind == reflect.Interface {
+		err = deepCopy(to.Elem(), src.Elem(), depth+1)
+		if kind == reflect.Interface {
 			to = to.Elem()
 		}
 		dst.Set(to)

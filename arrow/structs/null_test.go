@@ -91,7 +91,7 @@ func TestNullAfterValue(t *testing.T) {
 		if err := d.Decode(i, &r); err != nil {
 			t.Fatal(err)
 		}
-		if (r.P == nil) != (want == "nil") || r.P != nil && *r.P != 7 {
+		if (r.P == nil) != (want == "nil") || (r.P != nil && *r.P != 7) {
 			t.Errorf("row %d is %v, want %s", i, r.P, want)
 		}
 	}

@@ -117,8 +117,8 @@ func pick[T any](r *rand.Rand, vs ...T) T { return vs[r.IntN(len(vs))] }
 func same(a, b reflect.Value) bool {
 	switch a.Kind() {
 	case reflect.Float32, reflect.Float64:
-		return math.Float64bits(a.Float()) == math.Float64bits(b.Float()) || math.IsNaN(a.Float()) &&
-			math.IsNaN(b.Float())
+		return math.Float64bits(a.Float()) == math.Float64bits(b.Float()) || (math.IsNaN(a.Float()) &&
+			math.IsNaN(b.Float()))
 	case reflect.Slice:
 		return bytes.Equal(a.Bytes(), b.Bytes())
 	case reflect.Pointer:

@@ -28,7 +28,8 @@ type step struct {
 // runSteps decodes row i into the value at base.
 func runSteps(steps []step, base unsafe.Pointer, i int) {
 	for k := range steps {
-		switch s, p := &steps[k], unsafe.Add(base, steps[k].offset); {
+		s, p := &steps[k], unsafe.Add(base, steps[k].offset)
+		switch {
 		case s.nulls != nil && s.nulls[i]:
 			s.setNull(p, i)
 		case s.offsets != nil:

@@ -83,7 +83,8 @@ func unquoteArrayElement(s string) (string, bool) {
 		case c == '\\':
 			i++
 		}
-		if out = append(out, s[i]); strings.IndexByte(arraySpace, c) < 0 {
+		out = append(out, s[i])
+		if strings.IndexByte(arraySpace, c) < 0 {
 			significant = len(out)
 		}
 	}

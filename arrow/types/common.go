@@ -30,7 +30,8 @@ func WithoutNulls(t arrow.DataType) arrow.DataType {
 	}
 	children := Children(t)
 	for i, c := range children {
-		if children[i] = WithoutNulls(c); c.ID() == arrow.NULL {
+		children[i] = WithoutNulls(c)
+		if c.ID() == arrow.NULL {
 			children[i] = String
 		}
 	}
@@ -60,7 +61,8 @@ func FindField(t *arrow.StructType, name string, ignoreCase bool) (int, error) {
 		if f.Name == name {
 			return i, nil
 		}
-		if names = append(names, f.Name); ignoreCase && strings.EqualFold(f.Name, name) {
+		names = append(names, f.Name)
+		if ignoreCase && strings.EqualFold(f.Name, name) {
 			similar = append(similar, f.Name)
 		}
 	}

@@ -107,7 +107,8 @@ func NextElement(s string) (v Value, null bool, rest string) {
 	if n == 0 {
 		return v, true, ""
 	}
-	switch payload := s[1:n]; s[0] {
+	payload := s[1:n]
+	switch s[0] {
 	case tagNull:
 		null = true
 	case tagNested:
@@ -142,9 +143,10 @@ type Element struct {
 func Elements(t arrow.DataType, v string) iter.Seq[Element] {
 	return func(yield func(Element) bool) {
 		children, isStruct, rest := Children(t), t.ID() == arrow.STRUCT, v
-		for i := 0; isStruct && i < len(children) || !isStruct && (rest != "" || i%len(children) > 0); i++ {
+		for i := 0; (isStruct && i < len(children)) || (!isStruct && (rest != "" || i%len(children) > 0)); i++ {
 			e := Element{Type: children[i%len(children)], Index: i}
-			if e.Value, e.Null, rest = NextElement(rest); !yield(e) {
+			e.Value, e.Null, rest = NextElement(rest)
+			if !yield(e) {
 				return
 			}
 		}

@@ -25,7 +25,7 @@ func jsonToGo(v Value) any { return json.RawMessage(v.Bytes) }
 func AppendJSON(dst []byte, t arrow.DataType, v Value) []byte {
 	if !IsNested(t) {
 		d := Describe(t)
-		if IsJSON(t) || d.Layout == Bool || d.Numeric && !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0) {
+		if IsJSON(t) || d.Layout == Bool || (d.Numeric && !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0)) {
 			return d.format(dst, t, v)
 		}
 		if math.IsInf(v.Float, 0) { // as in canonical JSON
@@ -57,7 +57,7 @@ func AppendJSON(dst []byte, t arrow.DataType, v Value) []byte {
 // parseNested parses JSON. A struct ignores unknown members, and its missing fields are null.
 func parseNested(t arrow.DataType, s string) (Value, bool) {
 	m, ok := jsontext.Valid(bytesOf(s))
-	if !ok || m[0] != '[' && m[0] != '{' || (m[0] == '[') != (t.ID() == arrow.LIST) {
+	if !ok || (m[0] != '[' && m[0] != '{') || (m[0] == '[') != (t.ID() == arrow.LIST) {
 		return Value{}, false
 	}
 	var b []byte
@@ -139,7 +139,8 @@ func nestedFromGo(t arrow.DataType, x any) (Value, bool) {
 	}
 	list, isList := x.([]any)
 	object, isObject := x.(map[string]any)
-	switch children := Children(t); {
+	children := Children(t)
+	switch {
 	case isList && t.ID() == arrow.LIST:
 		for _, e := range list {
 			child(children[0], e)

@@ -77,7 +77,7 @@ func floatParser(bits int) func(arrow.DataType, string) (Value, bool) {
 // exponent only for very large and very small numbers.
 func floatFormatter(bits int) func([]byte, arrow.DataType, Value) []byte {
 	return func(dst []byte, _ arrow.DataType, v Value) []byte {
-		if a := math.Abs(v.Float); a == 0 || a >= 1e-6 && a < 1e21 || math.IsNaN(a) {
+		if a := math.Abs(v.Float); a == 0 || (a >= 1e-6 && a < 1e21) || math.IsNaN(a) {
 			return strconv.AppendFloat(dst, v.Float, 'f', -1, bits)
 		}
 		dst = strconv.AppendFloat(dst, v.Float, 'e', -1, bits)

@@ -25,7 +25,8 @@ func ParseTime(s string) (time.Time, bool) {
 	}
 	zone, separator := "", 0
 	if i := strings.LastIndexAny(s, "Z+-"); i > date {
-		if zone = s[i:]; s[i-1] == ' ' {
+		zone = s[i:]
+		if s[i-1] == ' ' {
 			s = s[:i-1] + zone
 		}
 	}
@@ -51,7 +52,7 @@ func ParseMicros(s string) (int64, bool) {
 // parseUTC is the fast path for UTC timestamps, several times faster than time.Parse. If it fails,
 // the caller falls back to ParseTime.
 func parseUTC(s string) (us int64, ok bool) {
-	if len(s) < len("2006-01-02T15:04:05") || s[4] != '-' || s[7] != '-' || s[10] != 'T' && s[10] != ' ' ||
+	if len(s) < len("2006-01-02T15:04:05") || s[4] != '-' || s[7] != '-' || (s[10] != 'T' && s[10] != ' ') ||
 		s[13] != ':' || s[16] != ':' {
 		return 0, false
 	}
@@ -66,7 +67,7 @@ func parseUTC(s string) (us int64, ok bool) {
 	}
 	year, month, day := two(0)*100+two(2), two(5), two(8)
 	hour, minute, second := two(11), two(14), two(17)
-	if bad != 0 || month < 1 || month > 12 || day < 1 || day > 28 && day > daysIn(year, month) || hour > 23 ||
+	if bad != 0 || month < 1 || month > 12 || day < 1 || (day > 28 && day > daysIn(year, month)) || hour > 23 ||
 		minute > 59 || second > 59 {
 		return 0, false
 	}

@@ -17,7 +17,7 @@ func FuzzTime(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		us, ok := ParseMicros(s)
 		want, valid := ParseTime(s)
-		if ok != valid || ok && us != want.UnixMicro() {
+		if ok != valid || (ok && us != want.UnixMicro()) {
 			t.Fatalf("%q is %d (%v), want %d (%v)", s, us, ok, want.UnixMicro(), valid)
 		}
 	})

@@ -87,7 +87,8 @@ func AppendPostgresTime(dst []byte, t arrow.DataType, v int64, z *calendar.Zone,
 	for limit := 1000; year < limit; limit /= 10 {
 		dst = append(dst, '0')
 	}
-	if dst = at.UTC().AppendFormat(strconv.AppendInt(dst, int64(year), 10), layout); HasZone(t) {
+	dst = at.UTC().AppendFormat(strconv.AppendInt(dst, int64(year), 10), layout)
+	if HasZone(t) {
 		dst = z.AppendOffset(dst, v, json)
 	}
 	return append(dst, era...)

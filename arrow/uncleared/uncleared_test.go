@@ -21,7 +21,8 @@ func TestMake(t *testing.T) {
 		for k := range b {
 			b[k] = byte(i)
 		}
-		if all = append(all, b); i%500 == 0 {
+		all = append(all, b)
+		if i%500 == 0 {
 			runtime.GC()
 		}
 	}

@@ -37,7 +37,8 @@ func NewBuilder(schema *arrow.Schema) *Builder {
 	}
 	for i := 0; i < len(b.cols); i++ { // the loop appends the children that it has yet to visit
 		c, children := &b.cols[i], types.Children(b.cols[i].Type)
-		if c.Layout = types.LayoutOf(c.Type); types.IsNested(c.Type) {
+		c.Layout = types.LayoutOf(c.Type)
+		if types.IsNested(c.Type) {
 			c.firstChild, c.children = len(b.cols), len(children)
 		}
 		c.startBatch()

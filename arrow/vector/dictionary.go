@@ -55,7 +55,7 @@ func (d *dictionary) add(v string) (i int32, ok bool) {
 	n := len(d.index)
 	full := n == maxDictionaryEntries || len(d.data)+len(v) > maxDictionaryBytes
 	ineffective := 4*n > 3*d.rows || len(d.data) < shortString*n
-	if full || ineffective && d.rows >= sampleRows {
+	if full || (ineffective && d.rows >= sampleRows) {
 		if ineffective {
 			d.backoff = backoffBatches
 		}

@@ -24,7 +24,8 @@ func Children(c arrow.Array) (offsets []int32, children []arrow.Array) {
 		if d.Len() > 0 {
 			offsets = FromBytes[int32](d.Buffers()[1].Bytes())[from : to+1]
 		}
-		if from, to = int(offsets[0]), int(offsets[d.Len()]); from > 0 {
+		from, to = int(offsets[0]), int(offsets[d.Len()])
+		if from > 0 {
 			offsets = slices.Clone(offsets)
 			for i := range offsets {
 				offsets[i] -= int32(from)
@@ -174,7 +175,8 @@ func (v *Vector) encodeNested(c arrow.Array) {
 	for k, a := range arrays {
 		child := &children[k]
 		child.Reset(a)
-		if size += 4 * child.Len; child.Layout == types.Bytes && child.Indices == nil {
+		size += 4 * child.Len
+		if child.Layout == types.Bytes && child.Indices == nil {
 			size += int(child.Offsets[child.Len] - child.Offsets[0])
 		}
 	}
@@ -221,7 +223,8 @@ func (v *Vector) decodeNested() arrow.Array {
 // ResetKey is like Reset, but guarantees that equal values of the layout Bytes have equal bytes.
 // Use it to compare, hash or deduplicate values.
 func (v *Vector) ResetKey(c arrow.Array) {
-	if v.Reset(c); v.Layout != types.Bytes || !types.HasKeyForm(v.Type) {
+	v.Reset(c)
+	if v.Layout != types.Bytes || !types.HasKeyForm(v.Type) {
 		return
 	}
 	offsets, data := make([]int32, v.Len+1), []byte{}
@@ -268,7 +271,8 @@ func (b *Builder) appendNested(col int, v string) {
 	for more := isStruct || v != ""; more; more = !isStruct && v != "" {
 		for child := c.firstChild; child < c.firstChild+c.children; child++ {
 			element, null, rest := types.NextElement(v)
-			if v = rest; null {
+			v = rest
+			if null {
 				b.AppendNull(child)
 			} else {
 				b.Append(child, element)

@@ -19,7 +19,8 @@ func TestSlicesRoundTrip(t *testing.T) {
 		sample := func(i int) string { return d.Samples[i%len(d.Samples)] }
 		isNull := func(i int) bool { return i%3 == 0 && i < 20 }
 		for i := range rows {
-			if x, _ := types.Parse(d.Type, sample(i)); isNull(i) {
+			x, _ := types.Parse(d.Type, sample(i))
+			if isNull(i) {
 				b.AppendNull(0)
 			} else {
 				b.Append(0, x)
@@ -31,7 +32,7 @@ func TestSlicesRoundTrip(t *testing.T) {
 			v.Reset(slice)
 			for i := range slice.Len() {
 				if got := types.Format(d.Type, v.Value(i)); v.IsNull(i) != isNull(from+i) ||
-					!v.IsNull(i) && got != sample(from+i) {
+					(!v.IsNull(i) && got != sample(from+i)) {
 					t.Fatalf("%s, row %d of the slice at %d: %q, null %v", d.Name, i, from, got, v.IsNull(i))
 				}
 			}

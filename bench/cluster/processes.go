@@ -196,7 +196,8 @@ func (c *cluster) down(clean bool) {
 
 // close kills all processes, and stops the cluster's own bucket.
 func (c *cluster) close() {
-	if c.down(false); c.stopBucket != nil {
+	c.down(false)
+	if c.stopBucket != nil {
 		c.stopBucket()
 	}
 }

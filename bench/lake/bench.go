@@ -59,7 +59,8 @@ func Bench(ctx context.Context, o Options, program []string, w io.Writer) error 
 	}
 	defer os.RemoveAll(dir)
 	spawn := func(job string) (r reply) {
-		if start := time.Now(); err == nil {
+		start := time.Now()
+		if err == nil {
 			r.cpu, err = process.Spawn(ctx, program, request{o, job, dir}, &r)
 			r.seconds = time.Since(start).Seconds()
 		}
@@ -78,7 +79,8 @@ func Bench(ctx context.Context, o Options, program []string, w io.Writer) error 
 		check(o.Appends, 0)
 	}
 	load, upsert := spawn("load"), spawn("upsert")
-	if check(o.Rows, o.Upserts); err != nil {
+	check(o.Rows, o.Upserts)
+	if err != nil {
 		return err
 	}
 	return errors.Join(

@@ -67,7 +67,7 @@ func Measure(ctx context.Context, benchmarks []Benchmark, opt Options) error {
 	}
 	out := &printer{w: opt.Figures, asJSON: opt.JSON}
 	for _, w := range benchmarks {
-		if w.Large && opt.Quick || !slices.ContainsFunc(w.names(), opt.wants) {
+		if (w.Large && opt.Quick) || !slices.ContainsFunc(w.names(), opt.wants) {
 			continue
 		}
 		figures, err := w.measure(ctx, opt.Quick)
@@ -127,7 +127,7 @@ func (w Benchmark) measure(ctx context.Context, quick bool) (figures []Figure, e
 		if quick {
 			return i <= quickRounds
 		}
-		return i <= minRounds || i <= maxRounds && time.Since(begun) < timeBudget
+		return i <= minRounds || (i <= maxRounds && time.Since(begun) < timeBudget)
 	}
 	ours, theirs := make([][]float64, len(w.Units)), make([][]float64, len(w.Units))
 	for i := 0; more(i); i++ {
@@ -148,7 +148,8 @@ func (w Benchmark) measure(ctx context.Context, quick bool) (figures []Figure, e
 	}
 	for u, name := range w.names() {
 		f := Figure{Name: name, Unit: w.Units[u].Name, Value: report.Median(ours[u]), Baseline: report.Median(theirs[u])}
-		if f.Ratio = f.Baseline / f.Value; w.Units[u].HigherIsBetter {
+		f.Ratio = f.Baseline / f.Value
+		if w.Units[u].HigherIsBetter {
 			f.Ratio = f.Value / f.Baseline
 		}
 		figures = append(figures, f)

@@ -179,7 +179,8 @@ func RunMeasured(ctx context.Context, arg string, w io.Writer) error {
 	all := make([]measurement, len(r.Suite.Queries))
 	err := process.Profiled(r.Profile, func() (err error) {
 		for i := 0; i < len(all) && err == nil; i++ {
-			if q := r.Suite.Queries[i]; r.Views {
+			q := r.Suite.Queries[i]
+			if r.Views {
 				all[i], err = measureView(ctx, s, q)
 			} else {
 				all[i].Rows, err = run(ctx, s, q.Text)

@@ -106,5 +106,5 @@ func compare(got, want string, ordered bool) error {
 func sameValue(a, b string) bool {
 	x, errX := strconv.ParseFloat(a, 64)
 	y, errY := strconv.ParseFloat(b, 64)
-	return a == b || errX == nil && errY == nil && math.Abs(x-y) <= 1e-12+1e-14*math.Abs(y)
+	return a == b || (errX == nil && errY == nil && math.Abs(x-y) <= 1e-12+1e-14*math.Abs(y))
 }

@@ -134,7 +134,7 @@ func (s *scaler) fixed() (n int, err error) {
 	}
 	b, err := os.ReadFile(s.Fixed)
 	text := strings.TrimSpace(string(b))
-	if errors.Is(err, os.ErrNotExist) || err == nil && text == "" {
+	if errors.Is(err, os.ErrNotExist) || (err == nil && text == "") {
 		return 0, nil
 	}
 	if err == nil {

@@ -70,7 +70,8 @@ func (c costCmd) Run(w io.Writer) error {
 	}
 	var chosen []estimate
 	for _, e := range all {
-		if e.Dollars = cost.Total(e.Items); c.On == "" || c.On == e.On {
+		e.Dollars = cost.Total(e.Items)
+		if c.On == "" || c.On == e.On {
 			chosen = append(chosen, e)
 		}
 	}

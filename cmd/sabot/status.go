@@ -41,7 +41,7 @@ func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 			fmt.Fprintf(&text, "reading %.0f rows per second\n",
 				1e6*float64(now.RowsRead-last.RowsRead)/float64(now.CommittedUs-last.CommittedUs))
 		}
-		if last == nil || err == nil && now.CommittedUs > last.CommittedUs {
+		if last == nil || (err == nil && now.CommittedUs > last.CommittedUs) {
 			last = now
 		}
 		if err != nil && (!c.Watch || sabot.KindOf(err) == sabot.Invalid) {

@@ -177,7 +177,7 @@ func drain(t *testing.T, r connectors.Reader) (rows []order, after connectors.Po
 	t.Helper()
 	for {
 		c, err := r.Read(t.Context())
-		if errors.Is(err, io.EOF) || err == nil && c.Rows == nil {
+		if errors.Is(err, io.EOF) || (err == nil && c.Rows == nil) {
 			return rows, after
 		}
 		if err != nil {

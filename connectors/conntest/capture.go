@@ -65,7 +65,8 @@ func Capture(t *testing.T, sources [2]connectors.CaptureSource, commit func([]Ta
 type tableRows map[TableChange]string
 
 func (rows tableRows) apply(c TableChange) {
-	switch key := (TableChange{Table: c.Table, ID: c.ID}); c.Op {
+	key := (TableChange{Table: c.Table, ID: c.ID})
+	switch c.Op {
 	case connectors.OpTruncate:
 		maps.DeleteFunc(rows, func(key TableChange, _ string) bool { return key.Table == c.Table })
 	case connectors.OpDelete:
@@ -117,7 +118,7 @@ func (c *captureTrial) step() bool {
 				c.add(i, chunk)
 			}
 		}
-		return progress || c.inside && !r.InTransaction()
+		return progress || (c.inside && !r.InTransaction())
 	})
 	c.inside = r.InTransaction()
 	return c.inside

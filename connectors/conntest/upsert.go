@@ -141,7 +141,7 @@ func publishAccepted(t *testing.T, sink connectors.Sink, rows arrow.RecordBatch)
 		}
 	}
 	for i, r := range refused {
-		if r.Reason == "" || i > 0 && r.Row <= refused[i-1].Row {
+		if r.Reason == "" || (i > 0 && r.Row <= refused[i-1].Row) {
 			t.Fatalf("refusals must have reasons and ascending rows: %+v", refused)
 		}
 		bad = append(bad, r.Row)

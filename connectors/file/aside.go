@@ -33,7 +33,7 @@ func setAside(err error) error {
 		return err
 	case errors.As(err, &moved):
 		return &connectors.SetAside{Err: moved, Interrupted: true}
-	case kind == sabot.Invalid || kind == sabot.Corrupt || kind != sabot.Retry && errors.As(err, &local):
+	case kind == sabot.Invalid || kind == sabot.Corrupt || (kind != sabot.Retry && errors.As(err, &local)):
 		return &connectors.SetAside{Err: err}
 	}
 	return err

@@ -144,7 +144,7 @@ func TestTruncatedFiles(t *testing.T) {
 				if err == nil {
 					t.Fatalf("cut to %d of %d bytes: %d rows and no error", n, len(whole), len(rows))
 				}
-				if k := sabot.KindOf(err); k != sabot.Invalid && k != sabot.Corrupt ||
+				if k := sabot.KindOf(err); (k != sabot.Invalid && k != sabot.Corrupt) ||
 					!strings.Contains(err.Error(), path) {
 					t.Fatalf("cut to %d of %d bytes: error is of kind %s, want invalid or corrupt with the path: %v", n,
 						len(whole), k, err)

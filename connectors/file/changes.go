@@ -68,7 +68,7 @@ func (s Source) describeChanges(ctx context.Context, req connectors.DescribeRequ
 func (s Source) sampleChanges(ctx context.Context, splits []connectors.Split) error {
 	var files []*textFile
 	for i, split := range splits {
-		if split.Ended || i%(1+len(splits)/maxSchemaFiles) != 0 && i < len(splits)-1 {
+		if split.Ended || (i%(1+len(splits)/maxSchemaFiles) != 0 && i < len(splits)-1) {
 			continue
 		}
 		f := &textFile{path: string(split.ID), format: JSON, size: split.Bytes}

@@ -54,7 +54,8 @@ func convert(t *testing.T, s file.Source, to file.Format) (string, error) {
 				err = sabot.WithKind(sabot.Invalid, file.Write(&out, to, rows))
 			}
 		}
-		if r.Close(); !errors.Is(err, io.EOF) {
+		r.Close()
+		if !errors.Is(err, io.EOF) {
 			return "", err
 		}
 	}
@@ -97,7 +98,7 @@ func TestPageChecksums(t *testing.T) {
 		}
 		for _, url := range []string{write(t, "in.parquet", body), "shelf://b/in.parquet"} {
 			_, err := open(b.known(t.Context()), t, url).rest(100)
-			if value == "" && err != nil || value != "" && !strings.Contains(fmt.Sprint(err), "checksum") {
+			if (value == "" && err != nil) || (value != "" && !strings.Contains(fmt.Sprint(err), "checksum")) {
 				t.Errorf("%s with damage at %q: %v", url, value, err)
 			}
 		}

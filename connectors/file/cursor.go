@@ -56,7 +56,8 @@ func parseCursor(path string, at connectors.Position) (cursor, error) {
 	}
 	for i := 0; i < len(words); i += 2 {
 		var err error
-		switch value := words[i+1]; words[i] {
+		value := words[i+1]
+		switch words[i] {
 		case "byte":
 			m.offset, err = strconv.ParseInt(value, 10, 64)
 		case "line":

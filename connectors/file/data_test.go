@@ -140,7 +140,8 @@ func arrowBytes(t testing.TB, stream bool, recs ...arrow.RecordBatch) []byte {
 		Close() error
 	}
 	var err error
-	if w, err = ipc.NewFileWriter(&b, ipc.WithSchema(recs[0].Schema())); stream {
+	w, err = ipc.NewFileWriter(&b, ipc.WithSchema(recs[0].Schema()))
+	if stream {
 		b.Reset()
 		w, err = ipc.NewWriter(&b, ipc.WithSchema(recs[0].Schema())), nil
 	}

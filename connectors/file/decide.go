@@ -116,8 +116,8 @@ func (p *poll) displace(old *entry, by connectors.Split) connectors.Split {
 func (p *poll) splitFor(c *candidate) connectors.Split {
 	v, e := c.v, c.origin
 	v.verifyAt = c.verifyAt
-	done := v.role == roleLink || e != nil && e.consumed() && e.finished() && c.same ||
-		p.Watch > 0 && v.size == 0 && p.isText(c.path) && c.err == nil
+	done := v.role == roleLink || (e != nil && e.consumed() && e.finished() && c.same) ||
+		(p.Watch > 0 && v.size == 0 && p.isText(c.path) && c.err == nil)
 	switch {
 	case e != nil && e.v.role == roleAdopted:
 		v.role = roleAdopted
@@ -170,7 +170,8 @@ func (p *poll) awaitRewrite(old *entry, c *candidate) bool {
 		return true
 	}
 	v := old.v
-	if v.missing = ""; old.finished() {
+	v.missing = ""
+	if old.finished() {
 		v.rest = restNone
 	}
 	s := old.amended(v)
@@ -213,7 +214,8 @@ func (p *poll) decideMissing(e *entry) error {
 // tombstone returns the successor of an entry whose file is gone.
 func (p *poll) tombstone(e *entry) connectors.Split {
 	v := e.v
-	if v.missing, v.rest = strconv.FormatInt(p.now().Unix(), 10), ""; !e.finished() {
+	v.missing, v.rest = strconv.FormatInt(p.now().Unix(), 10), ""
+	if !e.finished() {
 		v.rest = restAbandoned
 	}
 	return e.amended(v)

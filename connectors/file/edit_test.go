@@ -40,7 +40,8 @@ func follow(t *testing.T, name string, body []byte, watch time.Duration) *follow
 }
 
 func (f *follower) must(err error) {
-	if f.Helper(); err != nil {
+	f.Helper()
+	if err != nil {
 		f.Fatal(err)
 	}
 }

@@ -83,7 +83,8 @@ func (r *guardedReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if errors.Is(err, io.EOF) && r.source.Watch <= 0 && r.at != "" && r.ctimeChanged() {
 		return c, cmp.Or(r.verify(), err)
 	}
-	if r.at = cmp.Or(c.After, r.at); r.sum != "" && c.After != "" {
+	r.at = cmp.Or(c.After, r.at)
+	if r.sum != "" && c.After != "" {
 		c.After += connectors.Position(sumSeparator + r.sum)
 	}
 	return c, causeOf(r.in, err)

@@ -166,7 +166,8 @@ func maybeTooLong(by []int, rows arrow.RecordBatch) bool {
 			}
 		}
 		size := 3*len(rows.ColumnName(c)) + 2 + longest
-		if all += size; size > maxFolderBytes {
+		all += size
+		if size > maxFolderBytes {
 			return true
 		}
 	}

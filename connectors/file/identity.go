@@ -268,14 +268,14 @@ func (p *poll) continuesText(in input, e *entry, c *candidate) (*continuation, e
 func (s Source) aligned(path string, m cursor, last byte) bool {
 	f, _ := formatOf(path, s.Format) // it is known to be text
 	between := m.json != jsonstream.Outside || last == '}' || last == ']'
-	return m.json != jsonstream.Cut && (last == m.end || between && s.splitsDocuments(f))
+	return m.json != jsonstream.Cut && (last == m.end || (between && s.splitsDocuments(f)))
 }
 
 // verificationDue reports whether the verification of an entry's consumed prefix can no longer be
 // postponed. It is always due at startup, because a short run may end before the deadline.
 func (p *poll) verificationDue(e *entry) bool {
 	deadline, err := strconv.ParseInt(e.v.verifyAt, 10, 64)
-	return p.req.Starting || p.Watch <= 0 || err == nil && p.now().Unix() >= deadline
+	return p.req.Starting || p.Watch <= 0 || (err == nil && p.now().Unix() >= deadline)
 }
 
 // byteAt returns the byte at an offset, or 0 if it cannot be read.

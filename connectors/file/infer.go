@@ -201,7 +201,7 @@ func (s Source) inferRange(ctx context.Context, p sampleRange) (*infer.Sample, e
 		if skipped := in.offset - from - int64(len(rec)); p.forward && skipped > maxRecord/2 {
 			p.to += skipped // or one oversized value would use up the sample
 		}
-		if errors.Is(err, io.EOF) || n > 0 && sabot.KindOf(err) == sabot.Invalid {
+		if errors.Is(err, io.EOF) || (n > 0 && sabot.KindOf(err) == sabot.Invalid) {
 			break // the job's reader reports corruption when it gets there
 		}
 		if err != nil && formats.AsBad(err) == nil {

@@ -35,7 +35,7 @@ func uneven(t *testing.T) arrow.RecordBatch {
 		switch {
 		case n%7 == 0:
 			text.AppendNull()
-		case n == 3000 || n > 5000 && n < 5005:
+		case n == 3000 || (n > 5000 && n < 5005):
 			text.Append(long)
 		case n > 4000 && n < 4050:
 			text.Append(long[:200<<10])

@@ -31,12 +31,12 @@ func (e *entry) path() string {
 
 // consumed reports whether the job has read any row of the file.
 func (e *entry) consumed() bool {
-	return e.Position != "" && e.Position != misplacedPosition || e.v.role == roleAdopted
+	return (e.Position != "" && e.Position != misplacedPosition) || e.v.role == roleAdopted
 }
 
 // finished reports whether the job has read all rows of the file.
 func (e *entry) finished() bool {
-	return e.Ended && (e.Problem == "" && e.v.rest == "" || e.v.rest == restNone)
+	return e.Ended && ((e.Problem == "" && e.v.rest == "") || e.v.rest == restNone)
 }
 
 // pending reports whether the file is neither finished nor set aside as unreadable.

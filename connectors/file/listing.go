@@ -59,7 +59,7 @@ func (s Source) pattern() filePattern {
 	if s.Watch <= 0 && s.Format != "" {
 		other = nil
 	}
-	if key == "" || strings.HasSuffix(key, "/") || other != nil && !strings.ContainsAny(key, globs) {
+	if key == "" || strings.HasSuffix(key, "/") || (other != nil && !strings.ContainsAny(key, globs)) {
 		w.pattern, w.folder = strings.TrimSuffix(path, "/")+"/**/*", true
 		if has {
 			w.pattern += "?" + query
@@ -110,7 +110,7 @@ func (w filePattern) skips(path string) bool {
 		folder = filepath.Clean(folder)
 	}
 	below, ok := strings.CutPrefix(path, folder+"/")
-	return w.ignores(path) || ok && w.inHidden(below)
+	return w.ignores(path) || (ok && w.inHidden(below))
 }
 
 // list yields the files in byte order of their paths. A bucket listing starts at the path from.
@@ -326,7 +326,7 @@ func (t *tree) entry(folder string, depth int, e fs.DirEntry) string {
 			t.unknown.add(path, info.Size())
 		}
 		return ""
-	case t.ignores(path) || !e.Type().IsRegular() && isStream(path):
+	case t.ignores(path) || (!e.Type().IsRegular() && isStream(path)):
 		return ""
 	}
 	return e.Name()

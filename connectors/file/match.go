@@ -63,7 +63,7 @@ var matchRules = []func(e *entry, c *candidate) bool{
 // across file systems change the inode but preserve the mtime.
 func provablyMoved(e *entry, c *candidate) bool {
 	if e.v.sameTime(c.v) {
-		return e.v.sameInode(c.v) || e.v.sameEnds(c.v) || e.v.head != "" && e.v.head == c.v.head
+		return e.v.sameInode(c.v) || e.v.sameEnds(c.v) || (e.v.head != "" && e.v.head == c.v.head)
 	}
 	return e.v.sameInode(c.v) && (e.path() != c.path || c.previous == nil || !c.previous.v.sameInode(c.v))
 }
@@ -71,7 +71,7 @@ func provablyMoved(e *entry, c *candidate) bool {
 // probablyMoved reports whether a candidate may be a copy of a deleted entry. Object stores can
 // rename only by copy and delete.
 func probablyMoved(e *entry, c *candidate) bool {
-	similar := e.v.sameEnds(c.v) || e.v.head != "" && e.v.head == c.v.head
+	similar := e.v.sameEnds(c.v) || (e.v.head != "" && e.v.head == c.v.head)
 	justVanished := remote(c.path) && e.v.missing == ""
 	return similar && e.path() != c.path && (e.busy || justVanished || e.v.size >= distinctiveBytes)
 }
@@ -131,7 +131,8 @@ func (p *poll) claim(ctx context.Context, e *entry, c *candidate) (err error) {
 	next := &continuation{same: e.v.sameEnds(c.v)}
 	if e.consumed() {
 		if next, err = p.continues(ctx, e, c); err != nil || next == nil {
-			if err = p.tolerate(c, err); e.v.sameInode(c.v) && e != c.previous {
+			err = p.tolerate(c, err)
+			if e.v.sameInode(c.v) && e != c.previous {
 				c.err = p.rewriting(e, c)
 				e.awaited = c.err != nil
 			}
@@ -204,7 +205,8 @@ func (p *poll) linkCandidates() index[*candidate] {
 			c.link(first.path)
 			continue
 		}
-		if byInode[c.v.inodeNumber()] = c; c.unmatched() {
+		byInode[c.v.inodeNumber()] = c
+		if c.unmatched() {
 			fresh.add(c.v, c)
 		}
 	}

@@ -53,7 +53,8 @@ func (b *inbox) Source() connectors.Discoverer {
 }
 
 func (b *inbox) must(err error) {
-	if b.t.Helper(); err != nil {
+	b.t.Helper()
+	if err != nil {
 		b.t.Fatal(err)
 	}
 }

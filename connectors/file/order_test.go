@@ -39,7 +39,8 @@ func (s *shelf) known(ctx context.Context) context.Context {
 func (s *shelf) ListFrom(ctx context.Context, prefix, from string) iter.Seq2[objstore.Object, error] {
 	return func(yield func(objstore.Object, error) bool) {
 		for o, err := range objstore.ListFrom(ctx, s.Bucket, prefix, from) {
-			if s.listed++; !yield(o, err) {
+			s.listed++
+			if !yield(o, err) {
 				return
 			}
 		}
@@ -149,7 +150,8 @@ func TestOrders(t *testing.T) {
 				}
 				r.look()
 				slices.Sort(want)
-				if slices.Sort(r.seen); !slices.Equal(r.seen, want) {
+				slices.Sort(r.seen)
+				if !slices.Equal(r.seen, want) {
 					t.Errorf("found %d files, want each of %d once", len(r.seen), len(want))
 				}
 			})
@@ -260,10 +262,12 @@ func TestPollsByName(t *testing.T) {
 	if n := poll(false); n != 1 || b.listed > 3 {
 		t.Errorf("a poll listed %d objects and found %d files, want at most 3 and 1", b.listed, n)
 	}
-	if now = now.Add(5 * time.Minute); poll(false) != 1 {
+	now = now.Add(5 * time.Minute)
+	if poll(false) != 1 {
 		t.Error("a file that sorts earlier was not found after five minutes")
 	}
-	if put("00"); poll(true) != 1 {
+	put("00")
+	if poll(true) != 1 {
 		t.Error("a file that sorts earlier was not found at the next start")
 	}
 }

@@ -153,7 +153,8 @@ func (r freezingReader) Next() bool {
 func TestFencedPublisherWithdraws(t *testing.T) {
 	for _, retry := range []bool{false, true} {
 		must := func(err error) {
-			if t.Helper(); err != nil {
+			t.Helper()
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -181,7 +182,8 @@ func TestFencedPublisherWithdraws(t *testing.T) {
 			t.Errorf("retry %t: error %v, want a permanent one", retry, err)
 		}
 		left, err := sink.Published(t.Context(), owners)
-		if must(err); len(left) != 1 || left[0].Owner.Run != next.Run {
+		must(err)
+		if len(left) != 1 || left[0].Owner.Run != next.Run {
 			t.Errorf("retry %t: the folder has %+v, want only the new run's files", retry, left)
 		}
 	}

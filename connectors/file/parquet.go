@@ -113,7 +113,8 @@ func takeRows(rec *arrow.RecordBatch, maxRows int, maxBytes int64) arrow.RecordB
 	all := *rec
 	defer all.Release()
 	n := int64(batch.Fit(all.Columns(), min(maxRows, int(all.NumRows())), maxBytes))
-	if *rec = nil; n < all.NumRows() {
+	*rec = nil
+	if n < all.NumRows() {
 		*rec = all.NewSlice(n, all.NumRows())
 	}
 	return all.NewSlice(0, n)

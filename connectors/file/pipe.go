@@ -79,7 +79,7 @@ func beginStream(path string, newRun bool) *stream {
 	streams.Lock()
 	defer streams.Unlock()
 	s := streams.byPath[path]
-	if s == nil || newRun && s.begin().offset > 0 {
+	if s == nil || (newRun && s.begin().offset > 0) {
 		s = &stream{path: path, base: startOfText, changed: make(chan struct{})}
 		streams.byPath[path] = s
 		go s.pump()
@@ -368,7 +368,7 @@ func (r *streamReader) Read(ctx context.Context) (connectors.Chunk, error) {
 		return c, err
 	}
 	other := (*prefixMismatchError)(nil)
-	if errors.As(err, &other) || r.from != nil && sabot.KindOf(err) == sabot.Invalid { // or it has no header
+	if errors.As(err, &other) || (r.from != nil && sabot.KindOf(err) == sabot.Invalid) { // or it has no header
 		err = invalidf("%s does not repeat the data that the job has read: %w. "+
 			"A job resumes from a pipe only if it gets the same data from the beginning: pipe it again, "+
 			"or start over with --fresh", r.s, err)

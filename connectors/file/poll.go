@@ -69,7 +69,7 @@ func (p *poll) add(s connectors.Split) { p.found.Splits = append(p.found.Splits,
 
 // unlisted reports whether an entry is outside the part of the folder that the poll lists.
 func (p *poll) unlisted(e *entry) bool {
-	return string(e.ID) < p.from || p.partial != nil && !p.partial.covers(string(e.ID))
+	return string(e.ID) < p.from || (p.partial != nil && !p.partial.covers(string(e.ID)))
 }
 
 // keep carries an entry over unchanged.
@@ -203,16 +203,18 @@ func adopt(f listedFile) connectors.Split {
 func (p *poll) keepOrRetry(e *entry, f listedFile) error {
 	v := e.v
 	complete := e.Problem != "" && v.role == roleGrowing && !p.mayGrow(f)
-	if e.Problem == "" || !p.retry && !e.Interrupted && !complete {
+	if e.Problem == "" || (!p.retry && !e.Interrupted && !complete) {
 		p.keep(e)
 		return nil
 	}
 	if complete {
 		v.role = ""
 	}
-	if v.rest, v.misses = "", ""; e.Interrupted && !p.req.Starting {
+	v.rest, v.misses = "", ""
+	if e.Interrupted && !p.req.Starting {
 		n, _ := strconv.Atoi(e.v.misses) // empty at first
-		if v.misses = strconv.Itoa(n + 1); n >= maxMisses {
+		v.misses = strconv.Itoa(n + 1)
+		if n >= maxMisses {
 			return fatal(fmt.Errorf("workers cannot read %s, although the coordinator finds it: %s. "+
 				"All processes of a job must see the same files", f.path, e.Problem))
 		}

@@ -98,7 +98,8 @@ func (r *rack) ListFrom(_ context.Context, _, from string) iter.Seq2[objstore.Ob
 	return func(yield func(objstore.Object, error) bool) {
 		i, _ := slices.BinarySearch(r.keys, from)
 		for _, k := range r.keys[i:] {
-			if r.listed++; !yield(objstore.Object{Key: k}, nil) {
+			r.listed++
+			if !yield(objstore.Object{Key: k}, nil) {
 				return
 			}
 		}

@@ -98,7 +98,7 @@ func TestParquetPredicatePushdown(t *testing.T) {
 				t.Fatalf("round %d, after %q: %v", round, at, err)
 			}
 			for i, row := range want[len(want)-len(got):] {
-				if row[0] != got[i][0] || row[0] == "1" && !slices.Equal(row, got[i]) {
+				if row[0] != got[i][0] || (row[0] == "1" && !slices.Equal(row, got[i])) {
 					t.Fatalf("round %d, after %q, row %d is %q, want %q", round, at, i, got[i], row)
 				}
 			}

@@ -56,7 +56,7 @@ func (s Source) newScanner(path string, t textStream, f Format) *recordScanner {
 	return r
 }
 
-func (s Source) splitsDocuments(f Format) bool { return f == JSON || f == JSONL && s.Records != "" }
+func (s Source) splitsDocuments(f Format) bool { return f == JSON || (f == JSONL && s.Records != "") }
 
 // openRecords returns a scanner that starts at a byte offset.
 func (s Source) openRecords(ctx context.Context, path string, f Format, offset int64) (*recordScanner, error) {
@@ -207,7 +207,7 @@ func (r *recordScanner) nextDocument() (rec []byte, line int64, err error) {
 		if step.Stalled() && r.eof && r.growing {
 			// The end of a growing file may complete a record, but must not make one bad.
 			final := *s
-			if step = final.Next(data, true); step.Err != nil || final.State == jsonstream.Cut && !step.Stalled() {
+			if step = final.Next(data, true); step.Err != nil || (final.State == jsonstream.Cut && !step.Stalled()) {
 				return nil, r.line, errUnfinished
 			}
 			*s = final
@@ -377,7 +377,8 @@ func (r *recordScanner) skipLine() ([]byte, int64, error) {
 			r.take(r.from + i + 1)
 			break
 		}
-		if r.consume(len(r.buf) - r.from); r.eof && r.growing {
+		r.consume(len(r.buf) - r.from)
+		if r.eof && r.growing {
 			return nil, line, errUnfinished
 		} else if r.eof {
 			break

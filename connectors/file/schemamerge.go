@@ -38,7 +38,7 @@ func checkColumns(path string, wanted, has *arrow.Schema) error {
 		if err != nil {
 			return invalidf("read %s: %v", path, err)
 		}
-		if at < 0 || has.Field(at).Type.ID() == arrow.NULL && f.Type.ID() != arrow.STRING {
+		if at < 0 || (has.Field(at).Type.ID() == arrow.NULL && f.Type.ID() != arrow.STRING) {
 			e.fields = append(e.fields, f)
 		}
 	}
@@ -204,7 +204,7 @@ func widens(stored, declared arrow.Field) bool {
 func (s Source) checkLike(ctx context.Context, req connectors.DescribeRequest, first connectors.Split) error {
 	path := string(first.ID)
 	f, _ := formatOf(path, s.Format)
-	if s.Like == nil || s.Schema != nil || req.Known != nil || f != JSONL && f != JSON || isStream(path) {
+	if s.Like == nil || s.Schema != nil || req.Known != nil || (f != JSONL && f != JSON) || isStream(path) {
 		return nil
 	}
 	sampled, err := s.infer(ctx, req, []*textFile{{path: path, format: f, size: min(first.Bytes, 4*sampleRangeBytes)}})

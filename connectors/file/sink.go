@@ -60,7 +60,7 @@ var sinkIdentity = regexp.MustCompile(`^(.+) \((\w+)(?: by (.+))?\)$`)
 
 func (s Sink) reopen(identity string) connectors.Sink {
 	m := sinkIdentity.FindStringSubmatch(identity)
-	if m == nil || byExtension["."+m[2]] == "" || Format(m[2]) == Avro && s.Avro == nil {
+	if m == nil || byExtension["."+m[2]] == "" || (Format(m[2]) == Avro && s.Avro == nil) {
 		return nil
 	}
 	other := Sink{URL: m[1], Format: Format(m[2]), Avro: s.Avro}

@@ -99,7 +99,7 @@ func parseVersion(s string) (version, error) {
 			}
 		}
 	}
-	if digits := len(v.content) + len(v.ends); err != nil || v.String() != s || digits != 0 && digits != sumDigits {
+	if digits := len(v.content) + len(v.ends); err != nil || v.String() != s || (digits != 0 && digits != sumDigits) {
 		return v, invalidf("%q is not the version of a file", s)
 	}
 	return v, nil

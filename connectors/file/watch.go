@@ -204,7 +204,8 @@ func (s Source) readable(ctx context.Context, splits []connectors.Split) (files 
 				_, err = s.inferRange(ctx, sampleRange{text, text.rows.offset, text.rows.offset + 1})
 			}
 		}
-		if unreadable = cmp.Or(unreadable, err); err == nil {
+		unreadable = cmp.Or(unreadable, err)
+		if err == nil {
 			files = append(files, split)
 		}
 	}

@@ -49,7 +49,8 @@ func TestWatch(t *testing.T) {
 		for _, k := range known {
 			got = append(got, string(k.ID))
 		}
-		if slices.Sort(got); !slices.Equal(got, paths) {
+		slices.Sort(got)
+		if !slices.Equal(got, paths) {
 			t.Errorf("%s: the files are %q, want %q", why, got, paths)
 		}
 	}

@@ -56,7 +56,8 @@ func (d *delivery) add(ctx context.Context, batch arrow.RecordBatch) error {
 			d.origins = append(d.origins, origin{batch, d.offset, row})
 			d.messages.Data = append(d.messages.Data, encoded.At(i)...)
 			d.messages.End()
-			if row++; len(d.origins) == d.sink.rows() {
+			row++
+			if len(d.origins) == d.sink.rows() {
 				if err := d.flush(ctx); err != nil {
 					return err
 				}
@@ -106,7 +107,8 @@ func (d *delivery) send(ctx context.Context, key string, from, to int) error {
 	if !errors.Is(err, errRejected) {
 		return err
 	}
-	if o := d.origins[from]; to-from == 1 {
+	o := d.origins[from]
+	if to-from == 1 {
 		d.refused = true
 		return d.reject(ctx, o.batch, o.offset, connectors.Refusal{Row: o.row, Reason: err.Error()})
 	}

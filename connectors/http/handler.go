@@ -121,7 +121,8 @@ func (h *handler) ingest(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	// We wait even if the client hangs up, because the rows occupy their memory until the commit.
-	if <-accepted.done; !accepted.ok {
+	<-accepted.done
+	if !accepted.ok {
 		return errClosed
 	}
 	return nil

@@ -82,8 +82,8 @@ func (l *idLog) restore(at connectors.Position) (int64, error) {
 	}
 	parts := strings.Split(string(at), ":")
 	number, err := strconv.ParseInt(parts[0], 10, 64)
-	if err == nil && (len(parts) == 2 && l.restoreHashes(parts[1]) ||
-		len(parts) == 4 && l.restoreGenerations(parts[1], parts[2], parts[3])) {
+	if err == nil && ((len(parts) == 2 && l.restoreHashes(parts[1])) ||
+		(len(parts) == 4 && l.restoreGenerations(parts[1], parts[2], parts[3]))) {
 		return number, nil
 	}
 	return 0, sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid position %.60q of an HTTP source", at))

@@ -28,7 +28,8 @@ func TestIDsExpireByAge(t *testing.T) {
 		t.Fatalf("restore returned %d, %v", n, err)
 	}
 	for age := time.Duration(0); age < defaultRetention; age += time.Second {
-		if l.expire(now.Add(age)); len(l.index) != 2*minIDs {
+		l.expire(now.Add(age))
+		if len(l.index) != 2*minIDs {
 			t.Fatalf("after %s, only %d ids are left", age, len(l.index))
 		}
 	}

@@ -93,10 +93,10 @@ func (s Sink) GoString() string { return s.location() }
 func (s Sink) Check(ctx context.Context, req connectors.CheckRequest) (connectors.Identity, error) {
 	var bad []error
 	u, err := url.Parse(s.URL)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		bad = append(bad, errors.New("the url must look like https://example.com/rows"))
 	}
-	if s.Rows < 0 || s.Rows > 1 && !s.isJSON() {
+	if s.Rows < 0 || (s.Rows > 1 && !s.isJSON()) {
 		bad = append(bad, errors.New("rows must be positive, and 1 for formats other than JSON"))
 	}
 	if s.Timeout < 0 {

@@ -72,7 +72,8 @@ func testOAuth(t *testing.T, _, server string) {
 	var valid atomic.Value
 	valid.Store("granted")
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if w.Header().Set("Content-Type", "application/json"); r.FormValue("client_secret") != "right" {
+		w.Header().Set("Content-Type", "application/json")
+		if r.FormValue("client_secret") != "right" {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
@@ -168,7 +169,8 @@ func testOldServer(t *testing.T, _, server string) {
 	publish(t, s, 1, schema, "1")
 	publish(t, s, 2, schema, "2")
 	s.KeepSnapshots = time.Nanosecond
-	if publish(t, s, 3, schema, "3"); len(load(t, s.Table).Snapshots()) != 1 {
+	publish(t, s, 3, schema, "3")
+	if len(load(t, s.Table).Snapshots()) != 1 {
 		t.Error("the snapshots have not expired")
 	}
 }

@@ -166,13 +166,14 @@ func (c *testCatalog) testLostResponse(t *testing.T) {
 	s := c.checked(t, "lost.t", schema)
 	for n, status := range []int{0, http.StatusBadGateway, http.StatusInternalServerError} {
 		c.nextCommit.Store(new(middleware(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
-			if next.ServeHTTP(httptest.NewRecorder(), r); status == 0 {
+			next.ServeHTTP(httptest.NewRecorder(), r)
+			if status == 0 {
 				panic(http.ErrAbortHandler) // closes the connection
 			}
 			w.WriteHeader(status)
 		})))
 		err := s.Publish(t.Context(), connectors.NewOutput(output(uint64(n+1)), batchOf(t, schema, fmt.Sprint(n))))
-		if err != nil && base.KindOf(err) != base.Retry || c.nextCommit.Load() != nil {
+		if (err != nil && base.KindOf(err) != base.Retry) || c.nextCommit.Load() != nil {
 			t.Fatalf("status %d: got the error %v, want a commit and at most a transient error", status, err)
 		}
 		publish(t, s, uint64(n+1), schema, fmt.Sprint(n))

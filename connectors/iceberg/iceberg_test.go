@@ -44,7 +44,8 @@ func batchOf(t testing.TB, schema *arrow.Schema, rows ...string) arrow.RecordBat
 	b := vector.NewBuilder(schema)
 	for _, row := range rows {
 		for c, text := range strings.Split(row, "|") {
-			if v, ok := types.Parse(schema.Field(c).Type, text); text == "~" {
+			v, ok := types.Parse(schema.Field(c).Type, text)
+			if text == "~" {
 				b.AppendNull(c)
 			} else if ok {
 				b.Append(c, v)

@@ -255,7 +255,8 @@ func TestExactlyOnce(t *testing.T) {
 	compact()
 	must(t, processes.Start("--rate", "10000").Wait())
 	stop()
-	if rival.Wait(); compactions.Load() == 0 {
+	rival.Wait()
+	if compactions.Load() == 0 {
 		t.Error("the rival has never compacted")
 	}
 	t.Logf("the rival has committed %d times", compactions.Load())

@@ -68,7 +68,8 @@ func (r *logReader) Read(ctx context.Context) ([]connectors.Chunk, error) {
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case e := <-r.followers[i].events:
-			if r.failure = e.err; e.err != nil {
+			r.failure = e.err
+			if e.err != nil {
 				return nil, e.err
 			}
 			chunks[i], r.inside[i], r.turn = e.chunk, e.inside, i+1

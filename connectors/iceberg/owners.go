@@ -180,7 +180,8 @@ func (s *Sink) Rewind(ctx context.Context, first connectors.OutputID, last uint6
 			return t.Announce(ctx)
 		}
 		var c lake.Change
-		if w.Undone = [2]uint64{first.Number, last}; w.Outputs[first.Range] >= first.Number {
+		w.Undone = [2]uint64{first.Number, last}
+		if w.Outputs[first.Range] >= first.Number {
 			var err error
 			if c.Parent, err = rollBack(t, w, first); err != nil {
 				return err
@@ -203,7 +204,8 @@ func rollBack(t *lake.Table, w *writer, first connectors.OutputID) (*table.Snaps
 		}
 		rows, _ := strconv.ParseInt(summary.Properties["added-records"], 10, 64) // absent if there are none
 		previous, _ := strconv.ParseUint(summary.Properties[previousProperty], 10, 64)
-		if w.Rows, w.Outputs[first.Range] = w.Rows-rows, previous; previous >= first.Number {
+		w.Rows, w.Outputs[first.Range] = w.Rows-rows, previous
+		if previous >= first.Number {
 			continue
 		}
 		if s.ParentSnapshotID != nil && t.SnapshotByID(*s.ParentSnapshotID) != nil {

@@ -26,7 +26,8 @@ func parseSpec(terms []string, schema *ice.Schema, storedName func(string) strin
 	for _, term := range terms {
 		function, column := "identity", strings.TrimSpace(term)
 		if m := transformCall.FindStringSubmatch(column); m != nil {
-			if function, column = strings.ToLower(m[1]), m[3]; m[2] != "" {
+			function, column = strings.ToLower(m[1]), m[3]
+			if m[2] != "" {
 				function += "[" + m[2] + "]"
 			}
 		}
@@ -167,7 +168,8 @@ func (p partitioner) split(columns []arrow.Array, rows []int32) (partitions []pa
 	for _, row := range rows {
 		key = key[:0]
 		for k, f := range p.fields {
-			if results[k].Valid = false; !sources[k].IsNull(int(row)) {
+			results[k].Valid = false
+			if !sources[k].IsNull(int(row)) {
 				results[k] = f.apply(sources[k].Value(int(row)))
 			}
 			if key, err = appendResult(key, results[k]); err != nil {
@@ -195,7 +197,8 @@ func appendResult(key []byte, result ice.Optional[ice.Literal]) ([]byte, error) 
 func (p partitioner) partition(key string, results []ice.Optional[ice.Literal]) partition {
 	values := map[int]any{}
 	for k, f := range p.fields {
-		if values[f.FieldID] = nil; results[k].Valid {
+		values[f.FieldID] = nil
+		if results[k].Valid {
 			values[f.FieldID] = results[k].Val.Any()
 		}
 		if s, ok := values[f.FieldID].(string); ok {

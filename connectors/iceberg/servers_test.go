@@ -55,7 +55,7 @@ type testCatalog struct {
 // intercept passes the next commit to nextCommit, if that is set.
 func (c *testCatalog) intercept(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	if r.Header.Get("X-Amz-Target") == "AWSGlue.UpdateTable" ||
-		r.Method == "POST" && strings.Contains(r.URL.Path, "/tables/") {
+		(r.Method == "POST" && strings.Contains(r.URL.Path, "/tables/")) {
 		if m := c.nextCommit.Swap(nil); m != nil {
 			(*m)(w, r, next)
 			return

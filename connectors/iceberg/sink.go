@@ -84,7 +84,8 @@ func (s *Sink) Close() error {
 
 func (s *Sink) disconnect() error {
 	t := s.handle
-	if s.handle, s.cache = nil, (fileCache{}); t == nil {
+	s.handle, s.cache = nil, (fileCache{})
+	if t == nil {
 		return nil
 	}
 	return t.Close()
@@ -185,7 +186,7 @@ func (s *Sink) prepare(ctx context.Context, t *lake.Table, rows *arrow.Schema, r
 // Probe implements connectors.Prober.
 func (s *Sink) Probe(ctx context.Context, _ connectors.Env) error {
 	return s.with(ctx, func(t *lake.Table) error {
-		if err := t.Load(ctx); err != nil && !errors.Is(err, lake.ErrNoTable) || s.Catalog != nil {
+		if err := t.Load(ctx); (err != nil && !errors.Is(err, lake.ErrNoTable)) || s.Catalog != nil {
 			return withoutNoTable(err)
 		}
 		return bucketurl.CheckAccess(ctx, s.URL, "")

@@ -89,7 +89,8 @@ func TestUpsertsAgainstAModel(t *testing.T) {
 func randomChanges(r *rand.Rand, model map[string]string) (rows []string) {
 	for range 12 {
 		key := fmt.Sprint([]any{"~", -1, 0, 7, r.IntN(60)}[min(4, r.IntN(12))], "|", []string{"~", "", "x"}[r.IntN(3)])
-		switch row := fmt.Sprint(key, "|", r.IntN(100)); {
+		row := fmt.Sprint(key, "|", r.IntN(100))
+		switch {
 		case r.IntN(400) == 0:
 			rows = append(rows, "~|~|~|truncate")
 			clear(model)
@@ -278,7 +279,8 @@ func TestNullsInRequiredFieldsAreRejected(t *testing.T) {
 				rejected = append(rejected, offset+r.Row)
 				return nil
 			}))
-		if expect(t, s.Table, "1|[1]", "4|~"); !slices.Equal(rejected, []int{1, 2}) {
+		expect(t, s.Table, "1|[1]", "4|~")
+		if !slices.Equal(rejected, []int{1, 2}) {
 			t.Errorf("rejected the rows %v", rejected)
 		}
 		expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schemaOf(t,
@@ -342,7 +344,8 @@ func TestPublishedRowsAfterAForeignCompaction(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		s, other := ready(t, &Sink{Maintain: new(false)}, schema), output(1)
 		publish(t, s, 1, schema, "1")
-		if other.Job = "other"; shared {
+		other.Job = "other"
+		if shared {
 			must(t, s.Publish(t.Context(), connectors.NewOutput(other, batchOf(t, schema, "2"))))
 		}
 		at := load(t, s.Table)

@@ -212,7 +212,8 @@ func (s *sharedTable) Close() error {
 
 func (s *sharedTable) disconnect() error {
 	t := s.table
-	if s.table, s.span = nil, (span{}); t == nil {
+	s.table, s.span = nil, (span{})
+	if t == nil {
 		return nil
 	}
 	return t.Close()

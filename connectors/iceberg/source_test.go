@@ -85,12 +85,14 @@ func TestSourceFollowsAppends(t *testing.T) {
 	publish(t, s, 31, schema, "1|changed")
 	publish(t, s, 32, schema, "32|c")
 	splits, err := all.discover(all.known)
-	if must(t, err); len(splits) != 3 || !slices.Equal(splits[1].After, []connectors.SplitID{splits[0].ID}) {
+	must(t, err)
+	if len(splits) != 3 || !slices.Equal(splits[1].After, []connectors.SplitID{splits[0].ID}) {
 		t.Fatalf("got the splits %v, want rows, a change after them, and the cursor", splits)
 	}
 	all.read(splits[:1], "30|c")
 	all.known, err = all.discover(splits)
-	if must(t, err); len(all.known) != 2 {
+	must(t, err)
+	if len(all.known) != 2 {
 		t.Fatalf("got the splits %v, want none after the change", all.known)
 	}
 	_, err = all.source.Open(t.Context(), connectors.OpenRequest{Schema: schema, Split: all.known[0]})
@@ -117,7 +119,8 @@ func TestExpiredSnapshotsAreLost(t *testing.T) {
 	publish(t, s, 3, schema, "3")
 	publish(t, s, 4, schema, "4")
 	f.fails("have expired")
-	if f.skipLost = true; !strings.Contains(f.poll("4"), "lost") {
+	f.skipLost = true
+	if !strings.Contains(f.poll("4"), "lost") {
 		t.Error("there is no warning")
 	}
 	_, err := f.source.Open(t.Context(), connectors.OpenRequest{Schema: schema, Split: unread})

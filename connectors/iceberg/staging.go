@@ -184,7 +184,8 @@ func (s *staging) writeChunk(ctx context.Context) error {
 	columns, err := concatenate(s.chunk)
 	actions := s.actions
 	defer vector.Release(columns)
-	if s.dropChunk(); err != nil {
+	s.dropChunk()
+	if err != nil {
 		return err
 	}
 	var rows []int32

@@ -221,7 +221,8 @@ func (u *upsert) deleteFrom(ctx context.Context, f lake.File, deletes deleteInde
 	if positions.IsEmpty() {
 		return c, false, nil
 	}
-	if all.Or(positions); int64(all.GetCardinality()) >= f.Count() {
+	all.Or(positions)
+	if int64(all.GetCardinality()) >= f.Count() {
 		return lake.Change{Removed: own}, true, nil
 	}
 	if len(own) >= maxDeleteFiles || rowsIn(own) < smallDeletes {

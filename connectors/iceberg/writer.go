@@ -90,7 +90,8 @@ func (w *fileWriter) flush(ctx context.Context) error {
 		})
 	}
 	err := all.Wait()
-	if w.open = nil; err == nil {
+	w.open = nil
+	if err == nil {
 		w.done = append(w.done, files...)
 	}
 	return err

@@ -182,7 +182,7 @@ func (r *records) begin(batch header) error {
 		delete(r.aborting, batch.producer())
 		return nil
 	}
-	if attributes&transactionBit != 0 && r.aborting[batch.producer()] || batch.after() <= r.at {
+	if (attributes&transactionBit != 0 && r.aborting[batch.producer()]) || batch.after() <= r.at {
 		return nil
 	}
 	body := []byte(batch[headerSize:])

@@ -33,7 +33,8 @@ func (h *tableHistory) emit(id int, format string, args ...any) {
 }
 
 func (h *tableHistory) change() {
-	switch id, choice := h.IntN(60*h.scale), h.IntN(100); {
+	id, choice := h.IntN(60*h.scale), h.IntN(100)
+	switch {
 	case choice == 0 && h.IntN(h.scale) == 0:
 		clear(h.rows)
 		h.emit(id, `"op":"t"`)
@@ -104,7 +105,8 @@ func readChanges(t *testing.T, scale int, memory int64) {
 			want[fmt.Sprint(v)] = fmt.Sprintf(`{"v":%d,"n":%d}`, v, counts[v])
 		}
 		for _, r := range records(t, brokers, "counts") {
-			if got[string(r.Key)] = string(r.Value); r.Value == nil {
+			got[string(r.Key)] = string(r.Value)
+			if r.Value == nil {
 				delete(got, string(r.Key))
 			}
 		}

@@ -31,7 +31,8 @@ func TestFence(t *testing.T) {
 					continue // unlike Kafka, kfake does not create a group for a pending offset
 				}
 				id := connectors.OutputID{Job: "fenced", Run: fmt.Sprint(frozen, "-", earlier), Sink: "out", Range: "a"}
-				if want += earlier * rowsOfEach; earlier > 0 {
+				want += earlier * rowsOfEach
+				if earlier > 0 {
 					if err := publish(id, nil); err != nil {
 						t.Fatal(err)
 					}

@@ -60,7 +60,7 @@ func FuzzBinaryKey(f *testing.F) {
 			var out formats.Messages
 			row := array.NewRecordBatch(schema, to.Build(), 1)
 			if err := e.Encode(t.Context(), &out, row); err != nil ||
-				string(out.At(0)) != string(key) && row.Column(0).ValueStr(0) != "NaN" {
+				(string(out.At(0)) != string(key) && row.Column(0).ValueStr(0) != "NaN") {
 				t.Errorf("%s: %x becomes %x (%v)", name, key, out.Data, err)
 			}
 		}

@@ -286,7 +286,7 @@ func (c *crashes) check(rows []string) {
 		}
 		seen[row] = true
 		k.key = i % testParts
-		if was := last[k]; was[0] > number || was[0] == number && was[1] > i {
+		if was := last[k]; was[0] > number || (was[0] == number && was[1] > i) {
 			c.t.Errorf("row %q comes after row %d of output %d", row, was[1], was[0])
 		}
 		last[k] = [2]int{number, i}

@@ -44,7 +44,7 @@ func (p *publisher) recoverTransaction(ctx context.Context, partitions []int32) 
 		// A pending number with an unknown outcome is aborted. A topic search decides instead.
 		p.lastMayBeStale, err = p.pending(ctx)
 	}
-	if err != nil || last == none && !p.lastMayBeStale {
+	if err != nil || (last == none && !p.lastMayBeStale) {
 		return err
 	}
 	producer, epoch, err := p.begin(ctx, last.timeout())
@@ -66,7 +66,8 @@ func (p *publisher) lastOutcome(ctx context.Context) (outcome, error) {
 	var last kadm.DescribedTransaction
 	err := retry(ctx, func() error {
 		all, err := kadm.NewClient(p.client).DescribeTransactions(ctx, p.txn)
-		if last = all[p.txn]; err == nil {
+		last = all[p.txn]
+		if err == nil {
 			err = last.Err
 		}
 		return err

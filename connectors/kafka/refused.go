@@ -60,7 +60,8 @@ func (s *Sink) limits(ctx context.Context) (limits, error) {
 	known = limits{batch: s.maxBytes() + batchOverhead, needsKey: s.Compacted, at: time.Now()}
 	for _, topic := range configs {
 		for _, c := range topic.Configs {
-			switch value := c.MaybeValue(); c.Key {
+			value := c.MaybeValue()
+			switch c.Key {
 			case "max.message.bytes":
 				if n, err := strconv.Atoi(value); err == nil {
 					known.batch = max(min(known.batch, n), 2*batchOverhead)

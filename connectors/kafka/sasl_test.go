@@ -36,7 +36,8 @@ func saslCluster(t *testing.T, name, success string, verify func([]byte) bool) f
 	c.ControlKey(int16(kmsg.SASLAuthenticate), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		response := r.ResponseKind().(*kmsg.SASLAuthenticateResponse)
-		if response.SASLAuthBytes = []byte(success); !verify(r.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes) {
+		response.SASLAuthBytes = []byte(success)
+		if !verify(r.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes) {
 			response.ErrorCode = kerr.SaslAuthenticationFailed.Code
 		}
 		return response, nil, true

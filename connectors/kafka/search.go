@@ -21,7 +21,7 @@ func (p *publisher) needsSearch(id connectors.OutputID) bool {
 	if p.test != nil && p.test.ignoreNumber {
 		return false
 	}
-	return p.lastMayBeStale || p.last < 0 && !id.Opened.IsZero() && time.Since(id.Opened) > searchAge
+	return p.lastMayBeStale || (p.last < 0 && !id.Opened.IsZero() && time.Since(id.Opened) > searchAge)
 }
 
 // published scans the topic's committed records for the output's idHeader.
@@ -70,7 +70,7 @@ func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, err
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			for _, h := range r.Headers {
-				found = found || h.Key == idHeader && string(h.Value) == id.String()
+				found = found || (h.Key == idHeader && string(h.Value) == id.String())
 			}
 			if r.Offset+1 >= left[r.Partition] {
 				delete(left, r.Partition)

@@ -281,7 +281,7 @@ func TestMissingPermissions(t *testing.T) {
 				"writes":    "--operation Write --transactional-id 'sabot.' --resource-pattern-type prefixed",
 				"begins":    "--operation Read --group 'sabot.' --resource-pattern-type prefixed",
 			}[user]
-			if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+			if (want == "" && err != nil) || (want != "" && (err == nil || !strings.Contains(err.Error(), want))) {
 				t.Errorf("Check: error %v, want %q", err, want)
 			}
 			err = (&kafka.Sink{Brokers: c.ListenAddrs(), Topic: "orders", SASL: sasl}).Probe(dryrun.With(t.Context(), nil), env)

@@ -78,7 +78,8 @@ func (s *Sink) truncate(ctx context.Context, client *kgo.Client, send func(*kgo.
 		if s.Debezium && json.Unmarshal(r.Value, &event) == nil && event.After != nil {
 			size, row = size+len(*event.After)-len(row), *event.After
 		}
-		if seen[k] = row; size > maxSeenBytes {
+		seen[k] = row
+		if size > maxSeenBytes {
 			deleteSeen()
 		}
 	})

@@ -109,7 +109,8 @@ func fields(b []byte, f func(protowire.Number, []byte, uint64)) bool {
 		if n < 0 {
 			return false
 		}
-		switch _, _, tag := protowire.ConsumeTag(b); kind {
+		_, _, tag := protowire.ConsumeTag(b)
+		switch kind {
 		case protowire.BytesType:
 			v, _ := protowire.ConsumeBytes(b[tag:])
 			f(number, v, 0)

@@ -71,7 +71,8 @@ func (f *fetcher) start(at position) {
 		err := run(ctx, at)
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if f.err = err; f.wake != nil {
+		f.err = err
+		if f.wake != nil {
 			f.wake()
 		}
 	}()

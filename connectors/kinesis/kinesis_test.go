@@ -234,7 +234,7 @@ func TestResharding(t *testing.T) {
 			numbers, keys := c.Rows.Column(0).(*array.Int64), c.Rows.Column(1).(*array.String)
 			for i := range int(c.Rows.NumRows()) {
 				n, key := numbers.Value(i), keys.Value(i)
-				if before, ok := last[key]; ok && n != before+3 || !ok && n > 2 {
+				if before, ok := last[key]; (ok && n != before+3) || (!ok && n > 2) {
 					t.Fatalf("key %s: row %d follows %d", key, n, before)
 				}
 				last[key] = n
@@ -425,7 +425,7 @@ func TestStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		p, err := decodePosition(at)
-		if err != nil || (p.until != 0) != c.shows || c.shows && p.until != p.start {
+		if err != nil || (p.until != 0) != c.shows || (c.shows && p.until != p.start) {
 			t.Errorf("start %s: position is %+v (%v), want one that shows expired records: %v", c.start, p, err, c.shows)
 		}
 	}

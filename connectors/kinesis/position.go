@@ -35,7 +35,8 @@ func decodePosition(at connectors.Position) (p position, err error) {
 		return p, nil
 	}
 	sequence, numbers, _ := strings.Cut(string(at), "/")
-	if p.sequence = sequence; strings.Count(numbers, "/") == 2 {
+	p.sequence = sequence
+	if strings.Count(numbers, "/") == 2 {
 		numbers += "/0"
 	}
 	if _, err := fmt.Sscanf(numbers, "%d/%d/%d/%d\n", &p.part, &p.start, &p.until, &p.taken); err != nil {

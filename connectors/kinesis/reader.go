@@ -103,7 +103,8 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 				return r.chunk(c, rows), nil
 			}
 		}
-		if r.at.taken = r.unpack.Taken; !r.unpack.More() {
+		r.at.taken = r.unpack.Taken
+		if !r.unpack.More() {
 			r.at.part, r.at.taken = r.at.part+1, 0
 		}
 		moved = true

@@ -235,7 +235,7 @@ type put struct {
 
 func (p *put) add(ctx context.Context, key string, data []byte) error {
 	size := len(key) + len(data)
-	if len(p.entries) == maxRecords || len(p.entries) > 0 && p.bytes+size > maxRequestBytes {
+	if len(p.entries) == maxRecords || (len(p.entries) > 0 && p.bytes+size > maxRequestBytes) {
 		if err := p.flush(ctx); err != nil {
 			return err
 		}
@@ -263,7 +263,8 @@ func (p *put) flush(ctx context.Context) error {
 				return fmt.Errorf("write to stream %s: %s: %s", p.sink.Stream, code, aws.ToString(r.ErrorMessage))
 			}
 		}
-		if p.entries = failed; len(failed) > 0 {
+		p.entries = failed
+		if len(failed) > 0 {
 			if err := wall.Sleep(ctx, wait); err != nil {
 				return err
 			}

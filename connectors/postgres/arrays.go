@@ -125,7 +125,7 @@ func shapeOf(list *array.List, i int) []int64 {
 	inner, nested := list.ListValues().(*array.List)
 	for k := int(from); nested && k < int(to); k++ {
 		shape := shapeOf(inner, k)
-		if inner.IsNull(k) || shape == nil || shape[0] == 0 || common != nil && !slices.Equal(shape, common) {
+		if inner.IsNull(k) || shape == nil || shape[0] == 0 || (common != nil && !slices.Equal(shape, common)) {
 			return nil
 		}
 		common = shape

@@ -68,7 +68,8 @@ func (t *capture) setLayout(layout []string) {
 	t.parsers, t.enums = nil, nil
 	for c, name := range t.columns {
 		column := t.at.Table.column(name)
-		if t.parsers = append(t.parsers, column.parser(t.types[c])); len(column.Enum) > 0 {
+		t.parsers = append(t.parsers, column.parser(t.types[c]))
+		if len(column.Enum) > 0 {
 			t.enums = append(t.enums, c)
 		}
 	}
@@ -189,7 +190,8 @@ func (Source) Redecode(_ context.Context, req connectors.OpenRequest) (
 			if v.Column == nil || !v.Column.readableAs(f.Type) {
 				return fmt.Errorf("it was stored without a column %q of type %s", f.Name, types.Name(f.Type))
 			}
-			if parser := v.Column.parser(f.Type); v.Text == nil {
+			parser := v.Column.parser(f.Type)
+			if v.Text == nil {
 				to.AppendNull(i)
 			} else if !parser.append(to, i, f.Type, []byte(*v.Text)) {
 				return formats.BadValue(f.Name, "column %q: %.60q is not a value of type %s", f.Name, *v.Text,

@@ -187,7 +187,8 @@ func TestTemporarilyUnpublished(t *testing.T) {
 				s := newShop(t, c.setup)
 				s.source.InsertsOnly = insertsOnly
 				s.expect("table accounts")
-				if s.Exec(c.migration); insertsOnly && c.stop != "" {
+				s.Exec(c.migration)
+				if insertsOnly && c.stop != "" {
 					s.stops(c.stop, "--resnapshot accounts")
 				} else {
 					s.expect("table accounts")

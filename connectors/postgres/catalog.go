@@ -67,7 +67,7 @@ func (c *sourceColumn) readableAs(t arrow.DataType) bool {
 		return c.Element != nil && c.Element.column().readableAs(leafType(t))
 	}
 	return arrow.TypeEqual(c.defaultType(), t) || arrow.TypeEqual(c.arrowType(), t) ||
-		c.Base == pgtype.TimeOID && t.ID() == arrow.STRING || c.Base == pgtype.TimestampOID && types.IsLocalTimestamp(t)
+		(c.Base == pgtype.TimeOID && t.ID() == arrow.STRING) || (c.Base == pgtype.TimestampOID && types.IsLocalTimestamp(t))
 }
 
 // hasLabels reports whether a value of an enum column, or each element of an array, is a current

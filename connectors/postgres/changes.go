@@ -143,7 +143,7 @@ func (s *logStream) rowChanged(ctx context.Context, kind byte) error {
 		return nil
 	}
 	for _, t := range s.tables {
-		if !t.takes(s.change.relation) || t.source.InsertsOnly && kind != insertMessage {
+		if !t.takes(s.change.relation) || (t.source.InsertsOnly && kind != insertMessage) {
 			continue
 		}
 		if leaf != 0 && !t.source.InsertsOnly && t.catalog.Partitioned && t.at.Table.partition(leaf) == nil {
@@ -170,7 +170,7 @@ func (s *logStream) rowChanged(ctx context.Context, kind byte) error {
 func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) error {
 	c := &s.change
 	switch {
-	case c.hasOld && len(c.old.kinds) != len(t.layout) || c.hasNew && len(c.new.kinds) != len(t.layout):
+	case (c.hasOld && len(c.old.kinds) != len(t.layout)) || (c.hasNew && len(c.new.kinds) != len(t.layout)):
 		return errMessage
 	case t.mismatch != "" && (t.source.mirrors() || !t.at.Resync):
 		return t.altered("%s", t.mismatch)

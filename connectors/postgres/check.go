@@ -155,7 +155,7 @@ func (s *Sink) prepareTables(ctx context.Context, db *pgx.Conn, req connectors.C
 	} else if err := requirePrivileges(ctx, db, &f, outputs, "select", "insert", "update"); err != nil {
 		return err
 	}
-	if len(f.problems) > 0 || len(missing.problems) > 0 && !s.Create {
+	if len(f.problems) > 0 || (len(missing.problems) > 0 && !s.Create) {
 		hint := ""
 		if len(missing.sql) > 0 && !s.Create {
 			hint = ", or set create: true (Create in Go) to have missing tables created"
@@ -196,7 +196,8 @@ func checkCreate(ctx context.Context, db *pgx.Conn, schema string, missing findi
 	err := db.QueryRow(ctx, "select (select has_schema_privilege(oid, 'create') from pg_namespace where nspname = $1)",
 		schema).Scan(&allowed)
 	var f findings
-	switch name, user := quoteIfNeeded(schema), quoteIfNeeded(db.Config().User); {
+	name, user := quoteIfNeeded(schema), quoteIfNeeded(db.Config().User)
+	switch {
 	case err != nil:
 		return fmt.Errorf("read the privileges on schema %s: %w", schema, err)
 	case allowed == nil:
@@ -260,7 +261,8 @@ func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t
 			privileges = append(privileges, "delete")
 		}
 	}
-	if user := db.Config().User; !d.temporary { // needed for the staging and probe tables
+	user := db.Config().User
+	if !d.temporary { // needed for the staging and probe tables
 		name := cmp.Or(db.Config().Database, user)
 		f.add(fmt.Sprintf("grant temporary on database %s to %s", quoteIfNeeded(name), quoteIfNeeded(user)),
 			"user %s lacks permission to create temporary tables", user)

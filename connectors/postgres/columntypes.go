@@ -63,7 +63,8 @@ func (s Source) fields(ctx context.Context, db *pgx.Conn, req connectors.Describ
 		if own, ok := declared.FieldsByName(f.Name); ok {
 			f.Type = own[0].Type
 		} else if f.Type.ID() == arrow.LIST && req.Known == nil && hasIrregularArrays(ctx, db, c.table, f.Name) {
-			if f.Type = types.String; req.Notice != nil {
+			f.Type = types.String
+			if req.Notice != nil {
 				req.Notice(fmt.Sprintf("Column %q of table %s is read as a string, because some of its arrays have "+
 					"several dimensions or do not start at 1. To choose its type, set columns.", f.Name, s.Table))
 			}

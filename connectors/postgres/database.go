@@ -130,7 +130,8 @@ func identifier(names ...string) string { return pgx.Identifier(names).Sanitize(
 func quoteIfNeeded(names ...string) string {
 	out := make([]string, len(names))
 	for i, n := range names {
-		if out[i] = n; !bareName.MatchString(n) || slices.Contains(reserved, n) {
+		out[i] = n
+		if !bareName.MatchString(n) || slices.Contains(reserved, n) {
 			out[i] = identifier(n)
 		}
 	}

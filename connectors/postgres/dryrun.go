@@ -89,7 +89,7 @@ func (s Source) checkFirstStart(ctx context.Context, db *pgx.Conn, c *catalog, s
 		f.add(dropSlot(slot)+";\n"+createSlot(slot, hasFailoverSlots(c.Server, c.Standby)),
 			"replication slot %s has lost its log", slot)
 	}
-	mayPublish := ownsTable && (ownsPublication || creates && c.Publication.Version == "")
+	mayPublish := ownsTable && (ownsPublication || (creates && c.Publication.Version == ""))
 	if sql := s.publishTable(c); sql != "" && s.Create && !mayPublish {
 		f.add(sql, "user %s lacks permission to add table %s to publication %s", db.Config().User, s.Table,
 			s.publication())

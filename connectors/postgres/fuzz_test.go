@@ -54,7 +54,8 @@ func FuzzPosition(f *testing.F) {
 func (t *tuple) append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(len(t.kinds)))
 	for i, kind := range t.kinds {
-		if b = append(b, kind); kind == textValue {
+		b = append(b, kind)
+		if kind == textValue {
 			b = binary.BigEndian.AppendUint32(b, uint32(len(t.values[i])))
 			b = append(b, t.values[i]...)
 		}

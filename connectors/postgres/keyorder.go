@@ -56,7 +56,8 @@ func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + 
 // compare returns -1, 0 or 1 if key a precedes b, equals it or follows it.
 func (o keyOrder) compare(a, b []string) (order int) {
 	for i := 0; i < len(o) && order == 0; i++ {
-		if order = strings.Compare(a[i], b[i]); o[i].isInteger() {
+		order = strings.Compare(a[i], b[i])
+		if o[i].isInteger() {
 			x, _ := strconv.ParseInt(a[i], 10, 64) // the server wrote both
 			y, _ := strconv.ParseInt(b[i], 10, 64)
 			order = cmp.Compare(x, y)

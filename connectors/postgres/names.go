@@ -24,7 +24,7 @@ func (s Source) legacySlot(job string) string { return slotName("sabot_" + job +
 // slotName converts s to a valid slot name. Names that are too long end with a hash.
 func slotName(s string) string {
 	out := strings.Map(func(r rune) rune {
-		if r == '_' || r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
+		if r == '_' || (r >= 'a' && r <= 'z') || (r >= '0' && r <= '9') {
 			return r
 		}
 		return '_'

@@ -52,7 +52,7 @@ func (s *Sink) warnRounding(env connectors.Env, d *destination, rows *arrow.Sche
 	columns, op := s.bind(d, rows)
 	for _, c := range columns {
 		from := rows.Field(c.index).Type
-		if op < 0 && (c.spelled || c.convertsKey(from) && c.output != "varcharout") {
+		if op < 0 && (c.spelled || (c.convertsKey(from) && c.output != "varcharout")) {
 			env.Notice(fmt.Sprintf("Table %s compares key column %q as %s. Rows whose keys are equal in that type "+
 				"replace each other, even if their %s values differ.", s.Table, c.name, c.baseType, types.Name(from)))
 		}
@@ -85,7 +85,7 @@ func rounds(from arrow.DataType, sqlType string) bool {
 	}
 	if from.ID() == arrow.TIMESTAMP {
 		_, err := fmt.Sscanf(sqlType, "timestamp(%d)", &precision)
-		return err == nil && precision < 6 || sqlType == "date"
+		return (err == nil && precision < 6) || sqlType == "date"
 	}
 	dec, isDecimal := from.(*arrow.Decimal128Type)
 	bits := 0
@@ -94,9 +94,9 @@ func rounds(from arrow.DataType, sqlType string) bool {
 	}
 	switch sqlType {
 	case "real":
-		return from.ID() == arrow.FLOAT64 || bits > 24 || isDecimal && dec.Precision > 6
+		return from.ID() == arrow.FLOAT64 || bits > 24 || (isDecimal && dec.Precision > 6)
 	case "double precision":
-		return bits > 53 || isDecimal && dec.Precision > 15
+		return bits > 53 || (isDecimal && dec.Precision > 15)
 	case "money":
 		sqlType = "numeric(19,2)"
 		if from.ID() == arrow.STRING { // as it is captured
@@ -109,7 +109,7 @@ func rounds(from arrow.DataType, sqlType string) bool {
 	if from.ID() == arrow.STRING { // only strings can fill a wider column
 		return precision <= decimal128.MaxPrecision
 	}
-	return arrow.IsFloating(from.ID()) || isDecimal && dec.Scale > scale || bits > 0 && scale < 0
+	return arrow.IsFloating(from.ID()) || (isDecimal && dec.Scale > scale) || (bits > 0 && scale < 0)
 }
 
 // roundsStrings matches the types, other than numeric, whose input functions silently drop digits,

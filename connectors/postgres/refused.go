@@ -112,7 +112,7 @@ func (d *destination) holds(columns []boundColumn, rows arrow.RecordBatch) bool 
 
 func (d *destination) holdsValues(c boundColumn, values arrow.Array) bool {
 	const firstDay, lastDay, dayUs = -2_400_000, 100_000_000, 86_400_000_000 // within the server's range
-	if (c.notNull || c.key) && values.NullN() > 0 || nestedOrJSON(values.DataType()) {
+	if ((c.notNull || c.key) && values.NullN() > 0) || nestedOrJSON(values.DataType()) {
 		return false
 	}
 	switch v := values.(type) {
@@ -215,7 +215,8 @@ func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBat
 		if err != nil {
 			return nil, err
 		}
-		if refused = append(refused, found...); len(found) == 0 {
+		refused = append(refused, found...)
+		if len(found) == 0 {
 			_, err = conn.Exec(ctx, "rollback to probe; commit").ReadAll()
 			return refused, err
 		}
@@ -245,7 +246,8 @@ func (p *probe) pass(ctx context.Context, conn *pgconn.PgConn, temp string, rec 
 		}
 		// The error context usually names the line of the bad row.
 		line := 0
-		if m := copyLine.FindStringSubmatch(bad.Where); n == 1 {
+		m := copyLine.FindStringSubmatch(bad.Where)
+		if n == 1 {
 			line = 1
 		} else if m != nil {
 			line, _ = strconv.Atoi(m[1]) // the range is checked below

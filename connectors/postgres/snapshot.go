@@ -152,7 +152,7 @@ func (f *feed) copyTable(ctx context.Context, db *pgx.Conn, t *capture) error {
 	if !t.at.follows() {
 		t.at.Table = nil
 	}
-	wanted := t.source.mirrors() || !t.source.ChangesOnly && (!t.at.Resync || t.at.follows())
+	wanted := t.source.mirrors() || (!t.source.ChangesOnly && (!t.at.Resync || t.at.follows()))
 	if wanted {
 		if err := lockTable(ctx, db, t.source.Table); err != nil {
 			return err
@@ -219,7 +219,8 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture) error {
 		for _, v := range rows.Values() {
 			row.addNullable(v)
 		}
-		if f.appendRow(t, connectors.OpInsert, &row); !f.full() {
+		f.appendRow(t, connectors.OpInsert, &row)
+		if !f.full() {
 			continue
 		}
 		// Without a key there is no way to resume, so an interrupted copy starts over.

@@ -233,7 +233,8 @@ func TestCopyWhileRowsChange(t *testing.T) {
 					if there != (op != connectors.OpInsert) {
 						t.Fatalf("%s, but the row exists: %v", row, there)
 					}
-					if state[key] = cells[2]; op == connectors.OpDelete {
+					state[key] = cells[2]
+					if op == connectors.OpDelete {
 						delete(state, key)
 					}
 				}
@@ -270,7 +271,8 @@ func TestCopyWhileRowsChange(t *testing.T) {
 				got = nil
 				for k, v := range state {
 					id, part, _ := strings.Cut(k, "|")
-					if id = strings.TrimRight(id, " "); key == "char(8)" {
+					id = strings.TrimRight(id, " ")
+					if key == "char(8)" {
 						id = `"` + fmt.Sprintf("%-8s", id) + `"`
 					}
 					got = append(got, id+","+part+","+v)

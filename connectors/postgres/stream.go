@@ -117,7 +117,8 @@ func (s *logStream) receive(ctx context.Context) error {
 			case *pgproto3.CopyData:
 				err = s.decode(ctx, m.Data)
 			}
-			if silent = 0; err != nil {
+			silent = 0
+			if err != nil {
 				return err
 			}
 		}
@@ -152,7 +153,7 @@ func (s *logStream) tick(ctx context.Context) error {
 	s.announced = s.lsn
 	// The first position is sent only at the end of the log, so that a short run releases all of
 	// it.
-	if s.rows > 0 || now.Sub(s.flushed) >= quietInterval && (s.lsn >= s.verified || !s.flushed.IsZero()) {
+	if s.rows > 0 || (now.Sub(s.flushed) >= quietInterval && (s.lsn >= s.verified || !s.flushed.IsZero())) {
 		return s.flush(ctx)
 	}
 	return s.deliver(ctx, nil)
@@ -199,7 +200,8 @@ func (s *logStream) decode(ctx context.Context, data []byte) error {
 	w := wire{b: data}
 	switch w.uint8() {
 	case 'w':
-		if w.bytes(24); len(w.b) == 0 { // two LSNs and a time, which pgoutput repeats
+		w.bytes(24)
+		if len(w.b) == 0 { // two LSNs and a time, which pgoutput repeats
 			return errMessage
 		}
 		return s.message(ctx, w.b)
@@ -271,7 +273,7 @@ func (s *logStream) advance(ctx context.Context, at lsn) error {
 		return errCaughtUp
 	}
 	// Chunks end between transactions where they can, because only there can a checkpoint follow.
-	if s.partial && !s.inTransaction() || s.due && s.rows > 0 || 2*s.rows >= s.maxRows {
+	if (s.partial && !s.inTransaction()) || (s.due && s.rows > 0) || 2*s.rows >= s.maxRows {
 		s.due = false
 		return s.flush(ctx)
 	}

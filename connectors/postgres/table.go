@@ -205,7 +205,7 @@ func (c *column) accepts(t arrow.DataType) bool {
 	case arrow.TIMESTAMP, arrow.DATE32:
 		return c.category == "D" && !strings.HasPrefix(c.sqlType, "time ") && !strings.HasPrefix(c.sqlType, "time(")
 	}
-	return c.category == "N" && types.IsNumeric(t) || c.category == "T" && types.IsInterval(t)
+	return (c.category == "N" && types.IsNumeric(t)) || (c.category == "T" && types.IsInterval(t))
 }
 
 // createTable returns the statement that creates a table for rows.

@@ -31,7 +31,8 @@ func TestTimeOfDay(t *testing.T) {
 	for _, want := range []string{"time without time zone", "text"} {
 		s := newShop(t, `create table accounts (id time primary key, closes time(3));
 			insert into accounts values ('00:00', null), ('12:34:56.000001', '24:00')`)
-		if s.source.Table = "accounts"; want == "text" {
+		s.source.Table = "accounts"
+		if want == "text" {
 			s.build = func(j *sabot.Job) { s.write(j.Source("accounts", stringTimes{s.source}), "id") }
 		}
 		s.expect("table accounts")

@@ -198,7 +198,8 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 			if child.Leaf && !child.Attached && c.partition(child.OID).File != child.OID {
 				return fmt.Sprintf("the new partition %s was truncated or rewritten", child.Name), nil
 			}
-			if added = append(added, int64(child.OID)); child.Attached {
+			added = append(added, int64(child.OID))
+			if child.Attached {
 				attached = child.Name
 			}
 		}

@@ -53,7 +53,7 @@ func TestDashboard(t *testing.T) {
 	}
 	ids := map[int]bool{}
 	for _, p := range d.Panels {
-		if ids[p.ID] || p.Type != "row" && len(p.Targets) == 0 {
+		if ids[p.ID] || (p.Type != "row" && len(p.Targets) == 0) {
 			t.Errorf("panel %q has the id of another one, or no query", p.Title)
 		}
 		ids[p.ID] = true

@@ -12,7 +12,7 @@ func notes(changelog, version string) ([]byte, error) {
 			break
 		}
 		_, section, found := strings.Cut(changelog, heading)
-		if !found || section[0] != '\n' && section[0] != ' ' {
+		if !found || (section[0] != '\n' && section[0] != ' ') {
 			continue
 		}
 		_, section, _ = strings.Cut(section, "\n") // the rest of the heading: a date

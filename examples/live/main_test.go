@@ -49,7 +49,8 @@ func TestKilledLive(t *testing.T) {
 				t.Fatalf("run %d: %v\n%s", run, err, out)
 			}
 			for i, m := range verdictLine.FindAllSubmatch(out, -1) {
-				if orders, _ = strconv.Atoi(string(m[1])); i == 0 { // may still be the earlier run's count
+				orders, _ = strconv.Atoi(string(m[1]))
+				if i == 0 { // may still be the earlier run's count
 					before = max(before, orders)
 				}
 			}

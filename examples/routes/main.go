@@ -93,7 +93,7 @@ func longest(ctx context.Context, p params, w io.Writer) error {
 		gaps := rec.Column(rec.Schema().FieldIndices("gap_minutes")[0]).(*array.Int64)
 		n += gaps.Len() - gaps.NullN()
 		for i, gap := range gaps.Int64Values() {
-			if gaps.IsNull(i) || len(top) == limit && gap < *top[limit-1].GapMinutes {
+			if gaps.IsNull(i) || (len(top) == limit && gap < *top[limit-1].GapMinutes) {
 				continue // skip decoding rows that cannot make the list
 			}
 			row := rec.NewSlice(int64(i), int64(i)+1)

@@ -231,8 +231,8 @@ func TestSinkSchemas(t *testing.T) {
 	} {
 		f := avro.Format{Registry: server.Client()}
 		_, err := f.NewEncoder(t.Context(), formats.Topic{Name: c.topic}, arrow.NewSchema(c.columns, nil))
-		if (err == nil) != (c.problem == "") || err != nil && (!strings.Contains(err.Error(), c.problem) ||
-			base.KindOf(err) != base.Invalid) {
+		if (err == nil) != (c.problem == "") || (err != nil && (!strings.Contains(err.Error(), c.problem) ||
+			base.KindOf(err) != base.Invalid)) {
 			t.Errorf("%s with %v: error is %v, want %q", c.topic, c.columns, err, c.problem)
 		}
 	}

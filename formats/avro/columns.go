@@ -67,7 +67,8 @@ func scalarReader(s *schema, c *formats.Column) (read, error) {
 		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, in.bytes()) }, nil
 	case s.kind == str: // as in JSON, parse the string as the column's type
 		return func(to *batch.Builder, in *input) {
-			if b := in.text(); in.err == nil {
+			b := in.text()
+			if in.err == nil {
 				if err := formats.AppendText(to, c, b); err != nil {
 					in.fail(err)
 				}
@@ -242,7 +243,7 @@ func (in *input) decimal(s *schema) (v decimal.Num, ok bool) {
 	for len(b) > 16 && b[0] == sign {
 		b = b[1:]
 	}
-	if len(b) > 16 || len(b) == 16 && (b[0] >= 0x80) != negative {
+	if len(b) > 16 || (len(b) == 16 && (b[0] >= 0x80) != negative) {
 		return v, false
 	}
 	hi, lo := int64(int8(sign)), uint64(int64(int8(sign)))

@@ -110,7 +110,8 @@ func (c *container) block() (records int64, data []byte, err error) {
 	if in.err != nil || records < 0 || size < 0 || size > c.file.Size()-start-int64(in.at)-syncSize {
 		return 0, nil, damaged("the file is truncated or damaged in the block at byte %d", start)
 	}
-	if c.next += int64(in.at) + size + syncSize; size > maxBlockBytes {
+	c.next += int64(in.at) + size + syncSize
+	if size > maxBlockBytes {
 		c.raw = append(c.raw[:0], head...)
 		return records, nil, cmp.Or(c.seek(c.next), errBlockTooLarge)
 	}
@@ -169,7 +170,8 @@ func (c *container) inflate(block []byte, open func(io.Reader) (io.Reader, error
 		}
 		for c.plain = c.plain[:0]; len(c.plain) < cap(c.plain); {
 			n, err := r.Read(c.plain[len(c.plain):cap(c.plain)])
-			if c.plain = c.plain[:len(c.plain)+n]; err == io.EOF {
+			c.plain = c.plain[:len(c.plain)+n]
+			if err == io.EOF {
 				return nil
 			} else if err != nil {
 				return err

@@ -73,12 +73,12 @@ func (g *generator) typeOf(path string, t arrow.DataType, wide bool) any {
 // nameOf converts a topic name to a valid Avro name.
 func nameOf(t formats.Topic) string {
 	name := strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
+		if (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9') {
 			return r
 		}
 		return '_'
 	}, t.Name)
-	if name == "" || name[0] >= '0' && name[0] <= '9' {
+	if name == "" || (name[0] >= '0' && name[0] <= '9') {
 		name = "_" + name
 	}
 	return name

@@ -110,7 +110,7 @@ func unionWriter(s *schema, c arrow.Array) (write, error) {
 	for k, b := range s.branches {
 		// A string accepts any value as text, so it must not shadow the branch for a nested value.
 		if k == nulls ||
-			b.kind == str && types.IsNested(c.DataType()) && slices.ContainsFunc(s.branches, (*schema).nested) {
+			(b.kind == str && types.IsNested(c.DataType()) && slices.ContainsFunc(s.branches, (*schema).nested)) {
 			continue
 		}
 		if value, err = nonNullWriter(b, c); err == nil {

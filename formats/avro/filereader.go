@@ -42,7 +42,8 @@ func (Files) Sample(file *io.SectionReader, observe func(debezium.Record)) error
 	// The records of a file have the same columns, so one is enough. The reader reports a damaged block.
 	if records, data, err := c.block(); err == nil && records > 0 {
 		in := input{m: data}
-		if event := in.appendJSON(nil, c.schema, jsonStyle); in.err == nil {
+		event := in.appendJSON(nil, c.schema, jsonStyle)
+		if in.err == nil {
 			observe(debezium.Record{Value: event})
 		}
 	}
@@ -206,7 +207,8 @@ func (r *fileReader) readRecord() {
 		r.build.Truncate(r.rows)
 		// Records have no length, so the next one can only be found if this one is well-formed.
 		*in = input{m: r.data}
-		if in.skip(r.schema); in.err != nil {
+		in.skip(r.schema)
+		if in.err != nil {
 			r.rejectRest(r.data, in.err.Error())
 			return
 		}
@@ -218,7 +220,8 @@ func (r *fileReader) readRecord() {
 
 func (r *fileReader) readChange(ctx context.Context) {
 	in := input{m: r.data}
-	if in.skip(r.schema); in.err != nil {
+	in.skip(r.schema)
+	if in.err != nil {
 		r.rejectRest(r.data, in.err.Error())
 		return
 	}

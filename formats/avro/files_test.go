@@ -132,7 +132,7 @@ func FuzzFile(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		a, _ := readFile(body, 3)
 		b, err := readFile(body, 1000)
-		if len(a) != len(b) && len(b) < 10_000 || err != nil && base.KindOf(err) != base.Invalid {
+		if (len(a) != len(b) && len(b) < 10_000) || (err != nil && base.KindOf(err) != base.Invalid) {
 			t.Errorf("%d and %d lines, with the error %v", len(a), len(b), err)
 		}
 	})

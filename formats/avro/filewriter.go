@@ -61,7 +61,8 @@ func (w *fileWriter) Write(rows arrow.RecordBatch) error {
 				return formats.Unencodable("Avro", rows.ColumnName(k), err)
 			}
 		}
-		if w.records++; len(w.block) >= blockBytes {
+		w.records++
+		if len(w.block) >= blockBytes {
 			err = w.flush()
 		}
 	}

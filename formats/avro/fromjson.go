@@ -58,7 +58,7 @@ func unionFromJSON(dst []byte, s *schema, value []byte) ([]byte, error) {
 	}
 	err := fmt.Errorf("%.60s does not name a branch of the union", value)
 	for k, b := range s.branches {
-		if s.ambiguous(b, jsonStyle) || b.kind == null && value[0] != 'n' {
+		if s.ambiguous(b, jsonStyle) || (b.kind == null && value[0] != 'n') {
 			continue
 		}
 		var out []byte

@@ -98,11 +98,11 @@ func (s *schema) branchName() string { return cmp.Or(s.name, string(s.kind)) }
 // look alike in JSON.
 func (s *schema) ambiguous(branch *schema, how style) bool {
 	object := func(t *schema) bool { return t.kind == record || t.kind == mapping }
-	quoted := func(t *schema) bool { return t.kind == enum || how == jsonStyle && t.quoted() }
+	quoted := func(t *schema) bool { return t.kind == enum || (how == jsonStyle && t.quoted()) }
 	another := func(like func(*schema) bool) bool {
 		return like(branch) && slices.ContainsFunc(s.branches, func(t *schema) bool { return t != branch && like(t) })
 	}
-	return another(object) || another(quoted) && branch.kind != str
+	return another(object) || (another(quoted) && branch.kind != str)
 }
 
 // quoted reports whether values are strings in a json column.

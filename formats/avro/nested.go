@@ -56,7 +56,8 @@ func (r resolver) unionReader(s *schema, c *formats.Column) (read, error) {
 		}
 	}
 	return func(to *batch.Builder, in *input) {
-		if k := in.branch(s); in.err == nil {
+		k := in.branch(s)
+		if in.err == nil {
 			branches[k](to, in)
 		}
 	}, nil
@@ -65,7 +66,8 @@ func (r resolver) unionReader(s *schema, c *formats.Column) (read, error) {
 // jsonReader reads one branch of a union into a json column.
 func jsonReader(union, branch *schema, c *formats.Column) read {
 	return func(to *batch.Builder, in *input) {
-		if in.buf = in.appendBranch(in.buf[:0], union, branch, jsonStyle); in.err != nil {
+		in.buf = in.appendBranch(in.buf[:0], union, branch, jsonStyle)
+		if in.err != nil {
 			return
 		}
 		if err := schemas.AppendJSON(to, c, in.buf); err != nil {

@@ -246,7 +246,8 @@ func sameJSON(n *node, want, ours any) bool {
 		v, ok := new(big.Rat).SetString(fmt.Sprint(ours))
 		return ok && v.Cmp(want) == 0
 	case time.Time:
-		if text, _ := ours.(string); innermost(n).kind == "date" {
+		text, _ := ours.(string)
+		if innermost(n).kind == "date" {
 			return text == want.Format(time.DateOnly)
 		}
 		v, err := time.Parse(time.RFC3339Nano, fmt.Sprint(ours))

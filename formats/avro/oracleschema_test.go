@@ -158,7 +158,8 @@ var widenings = map[string][]string{"int": {"long", "float", "double"}, "long": 
 func (m *maker) evolve(n *node) *node {
 	next := &node{kind: "record", name: n.name}
 	for _, f := range n.fields {
-		switch wide := widenings[f.t.kind]; m.IntN(8) {
+		wide := widenings[f.t.kind]
+		switch m.IntN(8) {
 		case 0:
 			continue
 		case 1:

@@ -195,7 +195,8 @@ func (p *plan) read(to *batch.Builder, in *input) {
 			continue
 		}
 		value := input{m: m.value, before: to.StringBytes()}
-		if m.read(to, &value); value.err != nil {
+		m.read(to, &value)
+		if value.err != nil {
 			in.fail(value.err)
 		}
 	}

@@ -139,7 +139,7 @@ func (s *schema) contains(target *schema, seen map[*schema]bool) bool {
 		return false
 	}
 	seen[s] = true
-	reaches := func(t *schema) bool { return t == target || t != nil && t.contains(target, seen) }
+	reaches := func(t *schema) bool { return t == target || (t != nil && t.contains(target, seen)) }
 	return reaches(s.items) || slices.ContainsFunc(s.branches, reaches) ||
 		slices.ContainsFunc(s.fields, func(f field) bool { return reaches(f.t) })
 }

@@ -41,7 +41,7 @@ func valueWriter(s *schema, c arrow.Array) (write, error) {
 		if value := longOf(s, c); value != nil {
 			return func(dst []byte, i int) ([]byte, error) {
 				v, ok := value(i)
-				if !ok || s.kind == integer && v != int64(int32(v)) {
+				if !ok || (s.kind == integer && v != int64(int32(v))) {
 					return dst, fmt.Errorf("%s does not fit %s", c.ValueStr(i), s)
 				}
 				return binary.AppendVarint(dst, v), nil
@@ -164,7 +164,7 @@ func blobWriter(s *schema, c arrow.Array) write {
 	}
 	// Raw bytes are refused for a logical type, because they need not be a valid value of that
 	// type.
-	if value == nil || s.logical != "" && c.DataType().ID() == arrow.BINARY {
+	if value == nil || (s.logical != "" && c.DataType().ID() == arrow.BINARY) {
 		return nil
 	}
 	return func(dst []byte, i int) ([]byte, error) {

@@ -57,11 +57,13 @@ func (o Options) NewDecoder(ctx context.Context, t formats.Topic, columns []form
 	width := 0
 	for _, c := range columns {
 		width = max(width, c.At+1)
-		switch group := &d.values; c.Name {
+		group := &d.values
+		switch c.Name {
 		case TimeColumn:
 			d.time = c.At
 		default:
-			if d.index[c.Name] = c.At; slices.Contains(o.Key, c.Name) {
+			d.index[c.Name] = c.At
+			if slices.Contains(o.Key, c.Name) {
 				group = &d.keys
 			}
 			group.columns = append(group.columns, c)
@@ -85,7 +87,8 @@ func (o Options) NewDecoder(ctx context.Context, t formats.Topic, columns []form
 		}
 	}
 	d.keyJSON = newTranscoder(cmp.Or(o.KeyFormat, o.Format), formats.Topic{Name: t.Name, Key: true})
-	if d.valueJSON = newTranscoder(o.Format, t); o.Upserts && !o.isJSON() {
+	d.valueJSON = newTranscoder(o.Format, t)
+	if o.Upserts && !o.isJSON() {
 		t.Table = true
 		d.nativeValue, err = o.Format.NewDecoder(ctx, t, d.values.columns)
 	}
@@ -179,7 +182,8 @@ func (d *Decoder) event(ctx context.Context, to *batch.Builder, r Record) error 
 	if err != nil || e.op == 0 {
 		return err
 	}
-	if d.change = e.version(); e.op == 't' {
+	d.change = e.version()
+	if e.op == 't' {
 		d.keys.appendNulls(to)
 		d.finish(to, connectors.OpTruncate)
 		return nil
@@ -195,7 +199,8 @@ func (d *Decoder) event(ctx context.Context, to *batch.Builder, r Record) error 
 		if err := d.appendKey(ctx, to, &d.before, r.Key); err != nil {
 			return err
 		}
-		if d.finish(to, connectors.OpDelete); e.op == 'd' {
+		d.finish(to, connectors.OpDelete)
+		if e.op == 'd' {
 			return nil
 		}
 	}
@@ -213,7 +218,8 @@ func (d *Decoder) tombstone(ctx context.Context, to *batch.Builder, r Record) er
 	}
 	err := d.appendRecordKey(ctx, to, r.Key)
 	if !r.AfterGap {
-		if d.change.Flags = connectors.Redundant; formats.AsBad(err) != nil {
+		d.change.Flags = connectors.Redundant
+		if formats.AsBad(err) != nil {
 			to.Truncate(d.Len())
 			return nil
 		}
@@ -231,14 +237,16 @@ const maxUnknown = 256
 // load distributes the members of an object to their columns. Any other value has no columns.
 func (d *Decoder) load(m *image, object []byte, schema *Schema, plain bool) {
 	clear(m.values)
-	if m.schema, m.plain = schema, plain; !isObject(object) {
+	m.schema, m.plain = schema, plain
+	if !isObject(object) {
 		return
 	}
 	for name, value := range jsontext.Children(object) {
 		at, known := d.index[string(name)]
 		for i := 0; !known && i < len(d.anyCase); i++ {
 			if c := &d.anyCase[i]; strings.EqualFold(c.Name, text.UnsafeString(name)) {
-				if at, known = c.At, true; m.values[at] != nil { // the exact name wins
+				at, known = c.At, true
+				if m.values[at] != nil { // the exact name wins
 					at = -1
 				}
 			}
@@ -276,7 +284,7 @@ func (d *Decoder) keyChanged() bool {
 func (d *Decoder) hasKey(m *image) bool {
 	return !slices.ContainsFunc(d.keys.columns, func(c formats.Column) bool {
 		v := m.values[c.At]
-		return v == nil || v[0] == 'n' && !m.plain
+		return v == nil || (v[0] == 'n' && !m.plain)
 	})
 }
 
@@ -311,7 +319,7 @@ func (d *Decoder) appendRecordKey(ctx context.Context, to *batch.Builder, key []
 		body, _ := formats.TrimSchemaHeader(key)
 		registered = isObject(body)
 	}
-	if d.keyJSON != nil && (o.KeyFormat != nil || !single || registered || o.isJSON() && isObject(key)) {
+	if d.keyJSON != nil && (o.KeyFormat != nil || !single || registered || (o.isJSON() && isObject(key))) {
 		m, schema, err := d.keyJSON(ctx, key)
 		if err != nil {
 			return err

@@ -122,7 +122,8 @@ func (o Options) Describe(ctx context.Context, req connectors.DescribeRequest, t
 	switch {
 	case resumed:
 		identity = connectors.IdentityOf(req.Known.Schema)
-		if encodings = connectors.Encodings(req.Known.Schema); len(fields) == 0 {
+		encodings = connectors.Encodings(req.Known.Schema)
+		if len(fields) == 0 {
 			fields = req.Known.Schema.Fields()
 		}
 	case o.isJSON():

@@ -64,7 +64,7 @@ func (e *envelope) unwrap(_ context.Context, m []byte) ([]byte, *Schema, error) 
 			return m, nil, nil
 		}
 	}
-	if payload == nil || schema == nil && member(payload, "op") == nil {
+	if payload == nil || (schema == nil && member(payload, "op") == nil) {
 		return m, nil, nil
 	}
 	if !bytes.Equal(schema, e.text) {
@@ -106,7 +106,8 @@ func parseEvent(m []byte) (e event, err error) {
 	control, members := false, 0 // control marks transaction boundaries and schema changes
 	if isObject(m) {
 		for name, value := range jsontext.Children(m) {
-			switch members++; string(name) {
+			members++
+			switch string(name) {
 			case "op":
 				op = value
 			case "before":
@@ -127,14 +128,15 @@ func parseEvent(m []byte) (e event, err error) {
 	}
 	switch string(op) {
 	case `"c"`, `"r"`, `"u"`:
-		if e.op = op[1]; !isObject(e.after) {
+		e.op = op[1]
+		if !isObject(e.after) {
 			err = &formats.Bad{Reason: "the Debezium event has no object in its field after"}
 		}
 	case `"d"`, `"t"`:
 		e.op = op[1]
 	case `"m"`:
 	case "":
-		if !isObject(m) || members > 0 && !control {
+		if !isObject(m) || (members > 0 && !control) {
 			err = &formats.Bad{
 				Reason: "it is not a Debezium event, because it has no field op",
 				Remedy: "if the events have been flattened, read the topic with compacted instead of debezium",
@@ -175,7 +177,8 @@ func (e *event) version() (v connectors.ChangeVersion) {
 			continue
 		}
 		value = bytes.Trim(value, `"`)
-		switch s := text.UnsafeString(value); string(name) {
+		s := text.UnsafeString(value)
+		switch string(name) {
 		case "name", "db", "schema", "table": // a sum does not depend on the order of the members
 			v.Table += crc32.Update(crc32.ChecksumIEEE(name), crc32.IEEETable, value)
 		case "server_id":

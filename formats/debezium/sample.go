@@ -144,7 +144,7 @@ func (s *sample) observeRow(into *infer.Sample, row []byte, schema *Schema) {
 			s.widen(name, field.columnType())
 		}
 		scale, _, ok := variableDecimal(value)
-		if ok && (field == nil && !s.Upserts || types.IsNumeric(field.columnType())) {
+		if ok && ((field == nil && !s.Upserts) || types.IsNumeric(field.columnType())) {
 			s.widen(name, decimalType(decimal.MaxDigits, max(scale, variableScale)))
 		}
 		i := slices.IndexFunc(s.declared, func(f arrow.Field) bool { return formats.Reads(f, name) })
@@ -178,7 +178,7 @@ func (s *sample) observeEncoding(name string, value []byte, t arrow.DataType) {
 		}
 	case value[0] == '"' && types.IsNumeric(t):
 		content := jsontext.Unquote(value)
-		if e := decimalEncoding(content); e == asString && isNumber(content) || e == asBase64 && s.encodings[name] == "" {
+		if e := decimalEncoding(content); (e == asString && isNumber(content)) || (e == asBase64 && s.encodings[name] == "") {
 			s.encodings[name] = e
 		}
 	case isInteger && isTemporal(t) && !isDate(t):

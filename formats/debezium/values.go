@@ -43,14 +43,14 @@ type converter struct {
 
 // append converts v, which must be valid JSON, for a column of type t.
 func (c converter) append(dst, v []byte, t arrow.DataType, s *Schema) ([]byte, error) {
-	if s != nil && (types.IsJSON(t) || types.IsString(t) && s.Name != jsonName) && s.Type != "string" {
+	if s != nil && (types.IsJSON(t) || (types.IsString(t) && s.Name != jsonName)) && s.Type != "string" {
 		t = s.columnType() // show the logical value
 	}
-	switch embedded := s == nil && c.embedded || s != nil && s.Type == "string"; {
+	switch embedded := (s == nil && c.embedded) || (s != nil && s.Type == "string"); {
 	case v[0] == 'n' || types.IsString(t):
 	case types.IsNumeric(t):
 		return c.appendNumber(dst, v, t, s)
-	case v[0] == '"' && (types.IsNested(t) || types.IsJSON(t) && embedded):
+	case v[0] == '"' && (types.IsNested(t) || (types.IsJSON(t) && embedded)):
 		if document, ok := jsontext.Valid(jsontext.Unquote(v)); ok {
 			v = document
 		}
@@ -193,7 +193,7 @@ func isTimeOfDay(t arrow.DataType) bool { return t.ID() == arrow.TIME64 }
 
 // integer parses a JSON integer.
 func integer(v []byte) (int64, bool) {
-	if len(v) == 0 || v[0] != '-' && v[0]-'0' > 9 {
+	if len(v) == 0 || (v[0] != '-' && v[0]-'0' > 9) {
 		return 0, false
 	}
 	n, err := strconv.ParseInt(text.UnsafeString(v), 10, 64)

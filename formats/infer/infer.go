@@ -69,7 +69,8 @@ func (s *Sample) JSON(record []byte) {
 // value observes the valid value at a position, and returns the position after it.
 func (s *Sample) value(c *shape, m []byte, at int) int {
 	kind := kindOf(m[at])
-	if c.kinds |= kind; kind&(objectKind|arrayKind) != 0 && !c.opaque() {
+	c.kinds |= kind
+	if kind&(objectKind|arrayKind) != 0 && !c.opaque() {
 		return s.children(c, m, at)
 	}
 	end := jsontext.SkipValue(m, at, 0)

@@ -79,7 +79,7 @@ func (c *guess) scalar() arrow.DataType {
 // exactInt reports whether s round-trips through int64. 02134 and +49 do not.
 func exactInt(s string) bool {
 	digits := strings.TrimPrefix(s, "-")
-	if digits == "" || digits[0] == '+' || digits[0] == '0' && len(s) > 1 {
+	if digits == "" || digits[0] == '+' || (digits[0] == '0' && len(s) > 1) {
 		return false
 	}
 	_, err := strconv.ParseInt(s, 10, 64)
@@ -94,12 +94,12 @@ func exactFloat(s string) bool {
 	mantissa, exponent := digits, ""
 	if i := strings.IndexAny(digits, "eE"); i >= 0 {
 		mantissa, exponent = digits[:i], digits[i+1:]
-		if exponent == "" || !strings.ContainsAny(exponent[:1], "+-") && !strings.Contains(mantissa, ".") {
+		if exponent == "" || (!strings.ContainsAny(exponent[:1], "+-") && !strings.Contains(mantissa, ".")) {
 			return false
 		}
 	}
 	whole, fraction, point := strings.Cut(mantissa, ".")
-	if len(whole) > 1 && whole[0] == '0' || whole+fraction == "" || !allDigits(whole) || !allDigits(fraction) {
+	if (len(whole) > 1 && whole[0] == '0') || whole+fraction == "" || !allDigits(whole) || !allDigits(fraction) {
 		return false
 	}
 	if !point && exponent == "" && len(whole) > 18 {

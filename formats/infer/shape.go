@@ -55,7 +55,7 @@ type shape struct {
 
 // opaque reports whether the type is json, regardless of later values.
 func (c *shape) opaque() bool {
-	return bits.OnesCount8(uint8(c.kinds)) > 1 || c.depth > maxDepth && c.kinds&(objectKind|arrayKind) != 0
+	return bits.OnesCount8(uint8(c.kinds)) > 1 || (c.depth > maxDepth && c.kinds&(objectKind|arrayKind) != 0)
 }
 
 // sparse reports whether the average object has less than a tenth of many names.
@@ -161,7 +161,7 @@ func withMembers(fields []arrow.Field, members map[string]bool) []arrow.Field {
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		// A new field must not capture a reference that finds another one by ignoring case.
-		taken := func(f arrow.Field) bool { return f.Name == name || !members[name] && strings.EqualFold(f.Name, name) }
+		taken := func(f arrow.Field) bool { return f.Name == name || (!members[name] && strings.EqualFold(f.Name, name)) }
 		if !slices.ContainsFunc(fields, taken) {
 			fields = append(fields, arrow.Field{Name: name, Type: types.JSON, Nullable: true})
 		}

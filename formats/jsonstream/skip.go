@@ -59,7 +59,7 @@ func (k *skipper) token(in window, at int) (done, ok bool) {
 	inObject := k.nested && k.object && k.depth == 1
 	switch {
 	case !k.nested && c == '{' && k.last == '}',
-		k.nested && k.depth == 0 && (c == ',' || c == ']' || c == '}' && k.err == nil):
+		k.nested && k.depth == 0 && (c == ',' || c == ']' || (c == '}' && k.err == nil)):
 		return true, true
 	case c == ',' && inObject: // if no name follows, the closing brace is missing
 		if _, next, ok := in.peek(at+1, space); !ok || next == '{' {
@@ -69,7 +69,7 @@ func (k *skipper) token(in window, at int) (done, ok bool) {
 		k.quoted = oneOf(k.last, "\x00{[,:")
 	case c == '{' || c == '[':
 		k.depth++
-	case c == '}' || c == ']' && !inObject:
+	case c == '}' || (c == ']' && !inObject):
 		k.depth = max(0, k.depth-1)
 	}
 	k.last = c
@@ -90,12 +90,12 @@ func (k *skipper) endsAtLine(in window, at int) (done, ok bool) {
 	k.quoted = false
 	switch {
 	case !k.nested && !k.pretty:
-		k.pretty = first == '"' || first == ' ' || k.last == '[' && (indent > k.indent || k.err == ErrTooLong)
+		k.pretty = first == '"' || first == ' ' || (k.last == '[' && (indent > k.indent || k.err == ErrTooLong))
 		return !k.pretty, true
 	case open && (k.err == nil || k.err == ErrTooLong): // valid so far, so ignore the layout
 		return false, true
 	case !k.nested && k.last == '}':
 		k.last = ']' // two objects on separate lines are not concatenated documents
 	}
-	return indent <= k.indent && oneOf(first, "{[") || k.nested && indent < k.indent && first == ']', true
+	return (indent <= k.indent && oneOf(first, "{[")) || (k.nested && indent < k.indent && first == ']'), true
 }

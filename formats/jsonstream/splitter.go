@@ -142,7 +142,8 @@ func (s *Splitter) document(in window, at int) Step {
 	if v.incomplete {
 		return Step{}
 	}
-	if s.State = Outside; v.err != nil {
+	s.State = Outside
+	if v.err != nil {
 		return s.startSkip(in, at, skipper{err: v.err})
 	}
 	step := Step{N: v.end, Start: at, Record: in.data[at:v.end]}
@@ -245,7 +246,7 @@ func (s *Splitter) member(in window, at int) Step {
 	}
 	// CloudWatch Logs probes a subscription with a message whose events come from no log.
 	probe := name == "messageType" && s.path[0] == "logEvents" && string(in.data[start:v.end]) == `"CONTROL_MESSAGE"`
-	s.found = s.found || probe || onPath && first == 'n'
+	s.found = s.found || probe || (onPath && first == 'n')
 	return s.pass(in, 0, v.end)
 }
 
@@ -280,7 +281,8 @@ func (s *Splitter) resumeSkip(in window, at int) Step {
 	err := s.skip.err
 	s.skip.active = false
 	if !done {
-		if s.State, s.depth = Cut, 0; err == nil {
+		s.State, s.depth = Cut, 0
+		if err == nil {
 			err = errTruncated
 		}
 	}

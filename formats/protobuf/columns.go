@@ -142,7 +142,8 @@ func varintFields(b []byte) (byNumber [5]int64, ok bool) {
 		if n < 0 {
 			return byNumber, false
 		}
-		if b = b[n:]; wire == protowire.VarintType && int(number) < len(byNumber) {
+		b = b[n:]
+		if wire == protowire.VarintType && int(number) < len(byNumber) {
 			var v uint64
 			v, n = protowire.ConsumeVarint(b)
 			byNumber[number] = int64(v)
@@ -243,7 +244,8 @@ func isTimeOfDay(f protoreflect.FieldDescriptor) bool {
 
 // splitMicros returns the whole seconds of a timestamp, and a non-negative remainder.
 func splitMicros(us int64) (seconds, rest int64) {
-	if seconds, rest = us/1_000_000, us%1_000_000; rest < 0 {
+	seconds, rest = us/1_000_000, us%1_000_000
+	if rest < 0 {
 		return seconds - 1, rest + 1_000_000
 	}
 	return seconds, rest

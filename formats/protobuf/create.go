@@ -21,7 +21,8 @@ func generate(t formats.Topic, rows *arrow.Schema, previous protoreflect.Message
 	protoreflect.MessageDescriptor, string, error) {
 	name := nameOf(t)
 	g := &generator{root: &descriptorpb.DescriptorProto{Name: &name}, previous: previous}
-	if g.addFields(g.root, "", rows.Fields()); g.err != nil {
+	g.addFields(g.root, "", rows.Fields())
+	if g.err != nil {
 		return nil, "", g.err
 	}
 	file := &descriptorpb.FileDescriptorProto{
@@ -61,7 +62,8 @@ func messageField(name string) *descriptorpb.FieldDescriptorProto {
 func addField(m *descriptorpb.DescriptorProto, name string, f *descriptorpb.FieldDescriptorProto, repeated bool) {
 	m.Field = append(m.Field, f)
 	f.Name, f.Number = &name, proto.Int32(int32(len(m.Field)))
-	if f.Label = descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum(); repeated {
+	f.Label = descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum()
+	if repeated {
 		f.Label = descriptorpb.FieldDescriptorProto_LABEL_REPEATED.Enum()
 	}
 }

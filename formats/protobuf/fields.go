@@ -119,7 +119,7 @@ func singleWriter(f protoreflect.FieldDescriptor, c arrow.Array) (write, error) 
 		value, err := fieldWriter(inner, c)
 		return message(f, value), err
 	}
-	if isDynamic(m) || types.IsJSON(c.DataType()) && f.Kind() != protoreflect.StringKind {
+	if isDynamic(m) || (types.IsJSON(c.DataType()) && f.Kind() != protoreflect.StringKind) {
 		return jsonWriter(f, c, valueFromJSON), nil
 	}
 	if s, ok := c.(*array.Struct); ok && m != nil {

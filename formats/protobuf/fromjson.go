@@ -17,7 +17,7 @@ func fieldFromJSON(dst []byte, f protoreflect.FieldDescriptor, value []byte) (_ 
 	if f.Cardinality() != protoreflect.Repeated {
 		return valueFromJSON(dst, f, value)
 	}
-	if f.IsList() && value[0] != '[' || f.IsMap() && value[0] != '{' {
+	if (f.IsList() && value[0] != '[') || (f.IsMap() && value[0] != '{') {
 		return dst, fmt.Errorf("%.60s does not fit %s, which is %s", value, f.FullName(), describe(f))
 	}
 	for key, v := range jsontext.Children(value) {
@@ -49,7 +49,7 @@ func valueFromJSON(dst []byte, f protoreflect.FieldDescriptor, value []byte) ([]
 	switch {
 	case isJSONText(f):
 		return appendDelimited(dst, f, value), nil
-	case f.Message() != nil && (value[0] != '"' || !isTimestamp(f) && !isTimeOfDay(f)):
+	case f.Message() != nil && (value[0] != '"' || (!isTimestamp(f) && !isTimeOfDay(f))):
 		body, err := messageFromJSON(f.Message(), value)
 		return appendDelimited(dst, f, body), err
 	}

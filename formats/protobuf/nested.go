@@ -152,7 +152,8 @@ func keyOf(kind protoreflect.Kind, entry []byte) (key []byte) {
 		if n < 0 {
 			break
 		}
-		if _, _, at := protowire.ConsumeTag(entry); number == 1 && wire == wireTypes[kind] {
+		_, _, at := protowire.ConsumeTag(entry)
+		if number == 1 && wire == wireTypes[kind] {
 			v, key, _ = scalar(entry, at, wire)
 		}
 		entry = entry[n:]
@@ -188,7 +189,8 @@ func (p *plan) jsonReader(f protoreflect.FieldDescriptor, c *formats.Column, ele
 		if err := options.Unmarshal(buf, m); err != nil {
 			return invalid("%v", err)
 		}
-		if t.limit = p.budget.left(to); element {
+		t.limit = p.budget.left(to)
+		if element {
 			buf = t.appendValue(buf[:0], f, m.Get(f).List().Get(0))
 		} else {
 			buf = t.appendField(buf[:0], f, m.Get(f))
@@ -209,7 +211,8 @@ func (p *plan) jsonReader(f protoreflect.FieldDescriptor, c *formats.Column, ele
 
 // append encodes the occurrence as a field.
 func (o occurrence) append(dst []byte, field protowire.Number) []byte {
-	switch dst = protowire.AppendTag(dst, field, o.wire); o.wire {
+	dst = protowire.AppendTag(dst, field, o.wire)
+	switch o.wire {
 	case protowire.VarintType:
 		return protowire.AppendVarint(dst, o.number)
 	case protowire.Fixed32Type:

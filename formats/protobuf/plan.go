@@ -151,7 +151,8 @@ func (p *plan) entryFor(f protoreflect.FieldDescriptor) *entry {
 	n := f.Number()
 	if p.byNumber[n] == nil {
 		e := &entry{field: f, wire: wireTypes[f.Kind()], packable: f.IsList() && f.Message() == nil}
-		if p.byNumber[n] = e; int(n) < len(p.small) {
+		p.byNumber[n] = e
+		if int(n) < len(p.small) {
 			p.small[n] = e
 		}
 	}
@@ -243,7 +244,7 @@ func (p *plan) scan(to *batch.Builder, m []byte, row int) (filled int, err error
 		} else {
 			e = p.byNumber[number]
 		}
-		if e == nil || e.wire != wire && !(e.packable && wire == protowire.BytesType) {
+		if e == nil || (e.wire != wire && !(e.packable && wire == protowire.BytesType)) {
 			if n = protowire.ConsumeFieldValue(number, wire, m[at:]); n < 0 {
 				return 0, invalid("field %d at byte %d of %d ends too early, or has an unknown type",
 					number, at, len(m))

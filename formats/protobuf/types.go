@@ -31,8 +31,8 @@ func wrapped(m protoreflect.MessageDescriptor) protoreflect.FieldDescriptor {
 		return nil
 	}
 	name := string(m.Name())
-	if m.FullName().Parent() == "google.protobuf" && strings.HasSuffix(name, "Value") ||
-		(strings.HasPrefix(name, nullablePrefix) || strings.HasPrefix(name, jsonPrefix)) && !recursive(m) {
+	if (m.FullName().Parent() == "google.protobuf" && strings.HasSuffix(name, "Value")) ||
+		((strings.HasPrefix(name, nullablePrefix) || strings.HasPrefix(name, jsonPrefix)) && !recursive(m)) {
 		return m.Fields().Get(0)
 	}
 	return nil
@@ -59,7 +59,7 @@ func reaches(from, target protoreflect.MessageDescriptor) bool {
 		seen[m.FullName()] = true
 		for i := range m.Fields().Len() {
 			c := m.Fields().Get(i).Message()
-			if c != nil && (c.FullName() == target.FullName() || !seen[c.FullName()] && visit(c)) {
+			if c != nil && (c.FullName() == target.FullName() || (!seen[c.FullName()] && visit(c))) {
 				return true
 			}
 		}
@@ -110,7 +110,8 @@ func (t *typeMapper) exhausted(depth int) bool {
 
 // fieldType returns the lossless column type for a field. Values without a fixed shape become json.
 func (t *typeMapper) fieldType(f protoreflect.FieldDescriptor, depth int) arrow.DataType {
-	switch t.visited++; {
+	t.visited++
+	switch {
 	case f.Cardinality() != protoreflect.Repeated:
 		return t.elementType(f, depth)
 	case t.exhausted(depth):

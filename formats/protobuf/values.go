@@ -87,7 +87,7 @@ func valueWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 }
 
 func floatWriter(k protoreflect.Kind, c arrow.Array) write {
-	if types.LayoutOf(c.DataType()) != types.Float || k == protoreflect.FloatKind && c.DataType().ID() != arrow.FLOAT32 {
+	if types.LayoutOf(c.DataType()) != types.Float || (k == protoreflect.FloatKind && c.DataType().ID() != arrow.FLOAT32) {
 		return nil
 	}
 	values := vector.Of(c).Floats
@@ -129,7 +129,7 @@ func integerWriter(k protoreflect.Kind, c arrow.Array) write {
 	}
 	return func(dst []byte, i int) ([]byte, error) {
 		v, negative := uint64(values.Ints[i]), values.Ints[i] < 0 && values.Layout == types.Int
-		if negative && int64(v) < lo || !negative && v > hi {
+		if (negative && int64(v) < lo) || (!negative && v > hi) {
 			return dst, fmt.Errorf("%s does not fit %s", c.ValueStr(i), k)
 		}
 		switch wireTypes[k] {

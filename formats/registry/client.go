@@ -50,7 +50,7 @@ const (
 // Validate reports all invalid options. It does no I/O.
 func (c *Client) Validate() error {
 	var errs []error
-	if u, err := url.Parse(c.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	if u, err := url.Parse(c.URL); err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		errs = append(errs, errors.New("the schema registry needs a URL such as http://localhost:8081"))
 	} else if u.User != nil {
 		errs = append(errs, errors.New("the URL of the schema registry must not contain a password; use User and Password "+

@@ -63,7 +63,7 @@ func TestConcurrentLookupsAreCoalesced(t *testing.T) {
 
 func TestPassword(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if user, password, ok := r.BasicAuth(); ok && user == "me" && password == "secret" ||
+		if user, password, ok := r.BasicAuth(); (ok && user == "me" && password == "secret") ||
 			r.Header.Get("Authorization") == "Bearer secret" {
 			fmt.Fprint(w, `{"schema":"x"}`)
 			return

@@ -218,8 +218,8 @@ func TestInvalidWorkers(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, err := c.Recv(t.Context())
-		if stop := m.GetStop(); err == nil && (stop == nil || stop.Reconnect) ||
-			err != nil && base.KindOf(err) != base.Invalid {
+		if stop := m.GetStop(); (err == nil && (stop == nil || stop.Reconnect)) ||
+			(err != nil && base.KindOf(err) != base.Invalid) {
 			t.Errorf("%s: received %v, %v, want a refusal", name, m, err)
 		}
 	}

@@ -69,7 +69,7 @@ func loopback(addr string) bool {
 		return false
 	}
 	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	return host == "localhost" || (ip != nil && ip.IsLoopback())
 }
 
 // checkPlaintext returns an error if the token would cross the network unencrypted.

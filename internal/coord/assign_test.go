@@ -145,7 +145,8 @@ func TestAssignHandsOverOutputs(t *testing.T) {
 	} {
 		manifest := clusterManifest(1, 1)
 		manifest.Outputs = []*pb.Output{c.was}
-		if assignTo(manifest, 1, 2); !proto.Equal(c.was, c.want) {
+		assignTo(manifest, 1, 2)
+		if !proto.Equal(c.was, c.want) {
 			t.Errorf("%s: the output is %v, want %v", name, c.was, c.want)
 		}
 	}

@@ -67,7 +67,7 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 		exceeded := all >= minRecords && float64(newBad) > m.set.MaxBad*float64(newRows)
 		allBad := totalBad == total && ended(manifest, o.Name) && (newBad > 0 || !ended(m.manifest, o.Name))
 		fraction := bad / float64(max(1, all))
-		if !exceeded && !allBad || fraction <= m.set.MaxBad {
+		if (!exceeded && !allBad) || fraction <= m.set.MaxBad {
 			continue
 		}
 		var b strings.Builder

@@ -32,11 +32,11 @@ func (m *Machine) hasChanges() bool {
 	return m.anyRunner(func(w *member) bool {
 		committed := m.stats().rows[w.group] - w.base // as counted by the worker, which starts from base
 		rows := w.progress.GetRows()
-		return w.progress.GetPending() || rows != w.snapshotRows && rows != committed
-	}) || m.sourcesEnded() && !m.manifest.Ended ||
+		return w.progress.GetPending() || (rows != w.snapshotRows && rows != committed)
+	}) || (m.sourcesEnded() && !m.manifest.Ended) ||
 		(m.manifest.FailuresAwaitSources && m.caughtUp()) ||
 		// Between groups, watermarks travel only with barriers.
-		checkpoint.Distributed(m.manifest) && m.stats().lagging
+		(checkpoint.Distributed(m.manifest) && m.stats().lagging)
 }
 
 func (m *Machine) sourcesEnded() bool {
@@ -50,8 +50,8 @@ func (m *Machine) wantsCheckpoint() bool {
 		return false
 	}
 	last := m.stopping && m.requestedSince(m.stopFrom)
-	return m.hasChanges() && (!last || m.unfinished()) ||
-		m.draining && !last && (m.hasOpenOutput() || m.set.UntilIdle > 0 && m.stats().lagging)
+	return (m.hasChanges() && (!last || m.unfinished())) ||
+		(m.draining && !last && (m.hasOpenOutput() || (m.set.UntilIdle > 0 && m.stats().lagging)))
 }
 
 // caughtUp reports whether every discovered split has reached the end of its available rows once.
@@ -113,7 +113,7 @@ func (m *Machine) awaits(o *pb.Output) bool {
 func (m *Machine) checkpointDue(now time.Time) time.Time {
 	if m.stopping || m.blocksIdleStop() || m.reassign.awaitsCheckpoint(m) ||
 		m.anyRunner(func(w *member) bool { return w.progress.Urgent }) ||
-		m.sourcesEnded() && (m.finals == 0 || m.anyRunner(func(w *member) bool { return w.progress.Pending })) {
+		(m.sourcesEnded() && (m.finals == 0 || m.anyRunner(func(w *member) bool { return w.progress.Pending }))) {
 		return now
 	}
 	return m.requestedAt.Add(cmp.Or(m.set.Interval, DefaultInterval(len(m.manifest.Groups))))

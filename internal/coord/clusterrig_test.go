@@ -63,7 +63,8 @@ func (c *clusterRig) act() {
 			c.groups[msg.To] = a
 		}
 	}
-	if c.deleted = append(c.deleted, x.Garbage...); x.Sweep {
+	c.deleted = append(c.deleted, x.Garbage...)
+	if x.Sweep {
 		c.sweeps++
 	}
 	if x.End != nil && x.End.Err != nil {
@@ -196,7 +197,8 @@ func (c *clusterRig) want(id WorkerID, want ...string) {
 			got = append(got, fmt.Sprintf("stop reconnect=%t", m.Stop.Reconnect))
 		}
 	}
-	if delete(c.inbox, id); !slices.Equal(got, want) {
+	delete(c.inbox, id)
+	if !slices.Equal(got, want) {
 		c.t.Fatalf("worker %s got %q, want %q", id, got, want)
 	}
 }
@@ -253,7 +255,8 @@ func TestCheckpointsCarryWatermarks(t *testing.T) {
 			c.send(id, r)
 		}
 		c.want("b", fmt.Sprintf("committed epoch=%d", n+1))
-		if c.wait(10 * time.Second); watermark < 9 {
+		c.wait(10 * time.Second)
+		if watermark < 9 {
 			c.want("b", "snapshot 2 hold=false")
 		}
 	}

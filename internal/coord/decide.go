@@ -249,7 +249,7 @@ func (m *Machine) CommitDone(now time.Time) {
 	// A restart orphans the shuffle objects that were not announced. Survivors upload more until
 	// they learn of it, so the listing is repeated after their next checkpoint.
 	orphans := c.restart && checkpoint.Distributed(old)
-	m.ready.Sweep, m.sweepAgain = orphans || c.applied && m.sweepAgain, orphans || !c.applied && m.sweepAgain
+	m.ready.Sweep, m.sweepAgain = orphans || (c.applied && m.sweepAgain), orphans || (!c.applied && m.sweepAgain)
 	if m.manifest.FinishedUs != 0 {
 		m.finish(&End{Finished: true}, "the job has finished")
 		return

@@ -176,10 +176,12 @@ func (m *Machine) Discovered(l checkpoint.Listing, now time.Time) {
 	m.releaseArchive(m.listings[l.Source])
 	// A dry run on a copy avoids a commit if nothing has changed.
 	f := checkpoint.WouldDiscover(m.manifest, src, l)
-	if m.handleMissing(src, f.Missing, now); m.end != nil {
+	m.handleMissing(src, f.Missing, now)
+	if m.end != nil {
 		return
 	}
-	if delete(m.listings, l.Source); f.Changed || len(m.abandoned) > 0 {
+	delete(m.listings, l.Source)
+	if f.Changed || len(m.abandoned) > 0 {
 		m.listings[l.Source] = l
 	} else {
 		m.releaseArchive(l)

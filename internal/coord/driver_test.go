@@ -303,7 +303,8 @@ func TestDriverFenced(t *testing.T) {
 		t.Errorf("error %v, want a Fenced one", h.err)
 	}
 	second := begin(t, b, firstManifest(), objstore.Absent)
-	if <-second.done; base.KindOf(second.err) != base.Fenced || second.last != nil {
+	<-second.done
+	if base.KindOf(second.err) != base.Fenced || second.last != nil {
 		t.Errorf("a start on an outdated version: manifest %v, error %v", second.last, second.err)
 	}
 }

@@ -286,13 +286,14 @@ func (m *Machine) Tick(now time.Time) {
 // RequestDrain is like RequestStop, but first closes and publishes all outputs, so that a job with
 // a changed plan can continue.
 func (m *Machine) RequestDrain(now, deadline time.Time) {
-	m.draining = m.draining || m.end == nil && !m.stopping
+	m.draining = m.draining || (m.end == nil && !m.stopping)
 	m.RequestStop(now, deadline)
 }
 
 // RequestStop stops the job gracefully. The sources pause after one last checkpoint.
 func (m *Machine) RequestStop(now, deadline time.Time) {
-	if m.idleStop = false; m.end != nil || m.stopping {
+	m.idleStop = false
+	if m.end != nil || m.stopping {
 		return
 	}
 	m.stopping, m.stopBy, m.stopFrom = true, deadline, m.next
@@ -340,7 +341,7 @@ func (m *Machine) Next(now time.Time) time.Time {
 		until(d.until)
 	}
 	// This must agree with advance. An earlier time would spin, and a later time delay the commit.
-	if m.mustCommit(now) || m.mayStop() && len(m.pins.copying) == 0 {
+	if m.mustCommit(now) || (m.mayStop() && len(m.pins.copying) == 0) {
 		until(m.lastCommit.Add(m.set.CommitGap))
 	} else if m.wantsCheckpoint() {
 		until(m.checkpointDue(now))

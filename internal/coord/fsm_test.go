@@ -299,10 +299,12 @@ func TestDrainWaitsForLargeOutput(t *testing.T) {
 	r.register()
 	r.m.manifest.Outputs = []*pb.Output{{Closed: true, Sections: []*pb.Section{{Rows: 20_000}}}}
 	r.m.RequestDrain(r.now, r.now.Add(time.Second))
-	if r.wait(5 * time.Second); r.m.end != nil {
+	r.wait(5 * time.Second)
+	if r.m.end != nil {
 		t.Fatalf("the drain has ended early: %v", r.m.end.Err)
 	}
-	if r.wait(7 * time.Second); r.m.end == nil {
+	r.wait(7 * time.Second)
+	if r.m.end == nil {
 		t.Error("the drain has no deadline")
 	}
 }

@@ -38,7 +38,7 @@ func (m *Machine) loads() loads {
 			for _, k := range own {
 				out[k] = l.Busy / float64(len(own))
 			}
-			worth = worth || len(own) > 0 && l.Busy >= minBusy
+			worth = worth || (len(own) > 0 && l.Busy >= minBusy)
 		}
 	}
 	if !worth {

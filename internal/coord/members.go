@@ -111,7 +111,8 @@ func (m *Machine) Leave(id WorkerID, now time.Time) {
 
 // lose removes a worker that has failed, and records an incident if it had work.
 func (m *Machine) lose(w *member, kind pb.Incident_Kind, text string, now time.Time) {
-	if m.noteIsolation(now); w.hasGroup && !w.leaving {
+	m.noteIsolation(now)
+	if w.hasGroup && !w.leaving {
 		m.noteIncident(kind, text, now)
 		if !now.Before(m.excusedUntil) {
 			m.quarantine.crashed(w.name, now)
@@ -148,7 +149,8 @@ func (m *Machine) release(w *member, now time.Time) {
 	if w == nil || w.leaving {
 		return
 	}
-	if w.leaving = true; w.hasGroup {
+	w.leaving = true
+	if w.hasGroup {
 		m.scheduleReassignment(now, m.set.Settle)
 		if d := m.reassign; d.until.IsZero() {
 			d.until = now.Add(m.set.Settle + lastCheckpointTimeout)

@@ -112,7 +112,7 @@ func (m *Machine) awaited() (late []*member) {
 		for _, g := range checkpoint.GroupsIn(m.manifest, stage) {
 			id := streamID{stage, g}
 			sends := slices.ContainsFunc(readers, func(reader uint32) bool { return reader != g })
-			if s := m.shuffles.streams[id]; !sends || s != nil && s.barrier == m.open.n {
+			if s := m.shuffles.streams[id]; !sends || (s != nil && s.barrier == m.open.n) {
 				continue
 			}
 			blocked := false

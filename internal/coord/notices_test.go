@@ -97,7 +97,8 @@ func TestMissingNoticeRestarts(t *testing.T) {
 	c.want("b", "notice 1")
 	c.progress(0)
 	c.open()
-	if c.report("a", "b"); !slices.Contains(c.deleted, late.Object) {
+	c.report("a", "b")
+	if !slices.Contains(c.deleted, late.Object) {
 		t.Errorf("deleted %q, but not the object of the stale notice", c.deleted)
 	}
 }
@@ -145,7 +146,8 @@ func TestGroupsOfOneStage(t *testing.T) {
 	c := newClusterRig(t)
 	stages := map[WorkerID]uint32{"a": 0, "b": 0, "c": 1, "d": 1, "e": 2}
 	for _, id := range []WorkerID{"a", "b", "c", "d", "e"} {
-		if c.wait(time.Minute); len(c.groups) > 0 {
+		c.wait(time.Minute)
+		if len(c.groups) > 0 {
 			t.Fatalf("the job has started without %s, although stage 2 has no worker", id)
 		}
 		c.send(id, &pb.Register{Stage: proto.Uint32(stages[id])})

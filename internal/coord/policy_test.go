@@ -305,7 +305,8 @@ func TestPolicyBudget(t *testing.T) {
 func TestPolicyMergesOverlappingBuckets(t *testing.T) {
 	manifest := sized(repeat(17, 1<<10)...)
 	for i, r := range manifest.Stages[0].Partitions[0].Refs {
-		if r.PeriodLo, r.PeriodHi = 0, 80; i > 2 {
+		r.PeriodLo, r.PeriodHi = 0, 80
+		if i > 2 {
 			r.PeriodLo = int64(i%2) * 40
 			r.PeriodHi = r.PeriodLo + 40
 		}

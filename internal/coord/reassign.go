@@ -184,7 +184,8 @@ func (m *Machine) redistribute(body *pb.Manifest) {
 	slices.SortFunc(groups, func(a, b *pb.Group) int { return cmp.Compare(a.Id, b.Id) })
 	body.Groups = groups
 	// Repartitioning precedes the assignment, which distributes the new entries.
-	if n, entries := m.rescale, m.targetEntries(workers); n == 0 {
+	n, entries := m.rescale, m.targetEntries(workers)
+	if n == 0 {
 		if checkpoint.Fit(body, entries) {
 			m.log(false, "regrouped partitions to match the number of lanes", "entries", len(body.Stages[0].Partitions))
 		}

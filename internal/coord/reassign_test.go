@@ -88,7 +88,8 @@ func TestLastWorkerLeaves(t *testing.T) {
 			c.open()
 		}
 		c.send("a", &pb.Leave{})
-		if c.wait(settle); rows {
+		c.wait(settle)
+		if rows {
 			c.want("a")
 			c.report("a")
 			c.want("a", "committed epoch=1", "stop reconnect=false")
@@ -219,7 +220,8 @@ func TestRandomMembership(t *testing.T) {
 }
 
 func (c *clusterRig) randomStep(r *rand.Rand) {
-	switch id := WorkerID(rune('a' + r.IntN(4))); r.IntN(16) {
+	id := WorkerID(rune('a' + r.IntN(4)))
+	switch r.IntN(16) {
 	case 0, 1, 2:
 		c.send(id, &pb.Register{Generation: c.generation(id)})
 	case 3:

@@ -20,7 +20,8 @@ func TestSpillsExtendASnapshot(t *testing.T) {
 	r.wait(50 * time.Second)
 	r.progress(&pb.Progress{Rows: 10, Spills: 3})
 	r.want()
-	if r.wait(50 * time.Second); r.m.manifest.Generation == 1 {
+	r.wait(50 * time.Second)
+	if r.m.manifest.Generation == 1 {
 		t.Error("the group was not restarted, although its snapshot has stopped spilling")
 	}
 }

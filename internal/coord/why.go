@@ -59,7 +59,7 @@ func (s Status) Why() Why {
 // BucketFails reports whether requests to the bucket fail or take too long. The throughput of the
 // workers then says nothing about their capacity.
 func (s Status) BucketFails() bool {
-	return s.BucketError != "" && s.OutageFor >= minOutage || s.CommitFor >= slowCommit ||
+	return (s.BucketError != "" && s.OutageFor >= minOutage) || s.CommitFor >= slowCommit ||
 		slices.ContainsFunc(s.Workers, WorkerStatus.bucketFails)
 }
 
@@ -338,7 +338,7 @@ func (e *explanation) flow() {
 		var maxBlocked, maxThrottled float64
 		for _, l := range w.Load.GetLanes() {
 			if l.Full >= fullQueue &&
-				(behind == nil || l.Stage > behind.Stage || l.Stage == behind.Stage && l.Full > behind.Full) {
+				(behind == nil || l.Stage > behind.Stage || (l.Stage == behind.Stage && l.Full > behind.Full)) {
 				behind = l
 			}
 			if l.Hi == 0 {

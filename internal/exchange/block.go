@@ -248,7 +248,8 @@ func (d *decoder) batch(schema *arrow.Schema) *batch.Batch {
 	for i := range cols {
 		data := d.array(schema.Field(i).Type)
 		cols[i] = array.MakeFromData(data)
-		if data.Release(); cols[i].Len() != n {
+		data.Release()
+		if cols[i].Len() != n {
 			panic(fmt.Errorf("column %d has %d rows of %d", i, cols[i].Len(), n))
 		}
 	}

@@ -194,7 +194,8 @@ func TestGroupsAlignBarriers(t *testing.T) {
 								t.Errorf("row %d of key %d is number %d", seen[key], key, got)
 							}
 						}
-						if time.Sleep(time.Duration(5*lane) * time.Millisecond); ev.Advanced {
+						time.Sleep(time.Duration(5*lane) * time.Millisecond)
+						if ev.Advanced {
 							watermark = ev.Watermark
 						}
 						if ev.Barrier == 0 {

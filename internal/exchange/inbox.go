@@ -172,7 +172,8 @@ func (in *Inbox) Take() (Event, bool) {
 
 func (q *queue) pop() Message {
 	m := q.items[0]
-	if q.items = slices.Delete(q.items, 0, 1); m.Batch != nil {
+	q.items = slices.Delete(q.items, 0, 1)
+	if m.Batch != nil {
 		q.bytes -= m.Batch.Bytes()
 	}
 	base.Signal(q.space)

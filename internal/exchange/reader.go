@@ -116,7 +116,8 @@ func (r *reader) failed(err error) error {
 
 // block returns a verified block, and the memory that it has acquired for it.
 func (r *reader) block(ctx context.Context, key string, b *pb.ShuffleBlock) (body []byte, held int64, err error) {
-	if body = b.Inline; key != "" {
+	body = b.Inline
+	if key != "" {
 		held = min(b.Length, r.gate.limit)
 		if err := r.gate.memory.Acquire(ctx, held); err != nil {
 			return nil, 0, err
@@ -227,7 +228,8 @@ func (r *reader) deliverBlock(ctx context.Context, senders map[edge]*memorySende
 		default:
 			err = s.Send(rec.rows)
 		}
-		if rest = tail; err != nil {
+		rest = tail
+		if err != nil {
 			return err
 		}
 	}

@@ -74,7 +74,8 @@ func (s *sampler) count(hash uint64, key []byte) {
 		s.reduce(func(n float64) float64 { return n - 1 })
 		return
 	}
-	if c.samples++; ok && c.key == "" {
+	c.samples++
+	if ok && c.key == "" {
 		c.key = string(key)
 	}
 	s.counters[hash] = c

@@ -75,7 +75,8 @@ func TestKeyText(t *testing.T) {
 func BenchmarkSampler(b *testing.B) {
 	s, rows := newSampler(), sampledBatch(0, 8192, func(row int) int { return row })
 	for i := 1; b.Loop(); i++ {
-		if s.add(rows); i%1000 == 0 {
+		s.add(rows)
+		if i%1000 == 0 {
 			s.report(1, sampledKey)
 		}
 	}

@@ -92,7 +92,7 @@ func TestPostgres(t *testing.T) {
 	r.invokeWithFaults(func() {
 		confirmed[db.Rows("select min(confirmed_flush_lsn) from pg_replication_slots")[0]] = true
 		rows := checkpoint.RowsRead(r.manifest())
-		partial = partial || rows > 2100 && rows < 10_100
+		partial = partial || (rows > 2100 && rows < 10_100)
 		seen[db.Int("select count(distinct state) from seen")] = true
 	})
 	if len(confirmed) < 2 || len(seen) < 2 || !partial {

@@ -69,7 +69,7 @@ func TestFaultyTasks(t *testing.T) {
 					r := newRig(t, w)
 					var calls atomic.Int64
 					res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
-						if n := calls.Add(1); n == 2 || n == 11 || n == 24 && name != "timed out" {
+						if n := calls.Add(1); n == 2 || n == 11 || (n == 24 && name != "timed out") {
 							return faulty(r, ctx, payload)
 						}
 						return r.task(ctx, payload)
@@ -142,7 +142,7 @@ func TestJobEndsInTasks(t *testing.T) {
 		res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
 			r.mu.Lock()
 			m := r.manifest()
-			compacted = compacted || m.Epoch > 12 && len(m.Stages[0].Partitions[0].Refs) < 8
+			compacted = compacted || (m.Epoch > 12 && len(m.Stages[0].Partitions[0].Refs) < 8)
 			r.mu.Unlock()
 			return r.task(ctx, payload)
 		})

@@ -172,7 +172,8 @@ func (f *fleet) checkpoint(ctx context.Context, l limits) (caughtUp bool, err er
 	// Stages are numbered in topological order.
 	for stage := uint32(0); stage <= f.slots[len(f.slots)-1].stage && err == nil; stage++ {
 		var results []result
-		if results, err = f.wave(ctx, stage, l); stage == 0 {
+		results, err = f.wave(ctx, stage, l)
+		if stage == 0 {
 			caughtUp = !slices.ContainsFunc(results, func(r result) bool { return !r.caughtUp })
 		}
 	}

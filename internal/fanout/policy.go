@@ -45,10 +45,12 @@ func backlogOf(st coord.Status) Backlog {
 	holders, serial, next := map[uint32]bool{}, 0, st.Splits
 	for source, split := range checkpoint.Splits(st.Manifest) { // in the order of st.Splits
 		lag := next[0].LagRows
-		if next = next[1:]; split.Ended || lag == 0 || len(split.After) > 0 {
+		next = next[1:]
+		if split.Ended || lag == 0 || len(split.After) > 0 {
 			continue
 		}
-		if holders[split.Group] = true; source.Sequential || source.ChangeLog != "" {
+		holders[split.Group] = true
+		if source.Sequential || source.ChangeLog != "" {
 			serial = 1
 		} else {
 			b.splits++
@@ -147,7 +149,7 @@ func (p *pacer) shape() (s shape, replace bool) {
 	s.sources, s.partitions = max(1, min(s.workers, p.splits)), p.partitions
 	now := p.current.workers
 	grows, shrinks, skewed := 2*s.workers >= 3*now, 4*s.workers <= now, 2*s.sources >= 3*max(1, p.holders)
-	if replace = grows || p.age >= 2 && (shrinks || skewed); replace {
+	if replace = grows || (p.age >= 2 && (shrinks || skewed)); replace {
 		p.current, p.age = s, 0
 	}
 	return p.current, replace
@@ -173,7 +175,8 @@ func (p *pacer) limits(now time.Time) (limits, bool) {
 
 // abandoned records a failed checkpoint.
 func (p *pacer) abandoned(exhausted bool) {
-	if p.current = (shape{}); exhausted {
+	p.current = (shape{})
+	if exhausted {
 		p.scale /= 2
 	}
 }

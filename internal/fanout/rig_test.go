@@ -101,7 +101,8 @@ func (r *clickReader) Lag() connectors.Lag {
 
 func (r *clickReader) Read(context.Context) (connectors.Chunk, error) {
 	n := min(r.chunk, r.rows-r.next)
-	if r.lag.Add(int64(-n)); n == 0 && r.open != nil && r.open.Load() {
+	r.lag.Add(int64(-n))
+	if n == 0 && r.open != nil && r.open.Load() {
 		return connectors.Chunk{}, nil
 	} else if n == 0 {
 		return connectors.Chunk{}, io.EOF

@@ -16,7 +16,7 @@ func Available() int64 { return lowest(cgroupLimit(os.DirFS("/")), machine()) }
 
 // lowest returns the lower of two limits, where 0 means no limit.
 func lowest(a, b int64) int64 {
-	if a <= 0 || b > 0 && b < a {
+	if a <= 0 || (b > 0 && b < a) {
 		return b
 	}
 	return a

@@ -73,7 +73,7 @@ func (g *Guard) Check() error { return g.Reserve(0) }
 
 // Reserve is Check for a caller that is about to allocate the given number of bytes at once.
 func (g *Guard) Reserve(bytes int64) error {
-	if g == nil || bytes == 0 && !g.due() {
+	if g == nil || (bytes == 0 && !g.due()) {
 		return nil
 	}
 	g.mu.Lock()
@@ -115,8 +115,8 @@ func (g *Guard) above(fraction float64, reserve int64) *ExceededError {
 	resident, anonymous = resident+reserve, anonymous+reserve
 	// The kernel decides how much of the binary is resident, so cap its contribution.
 	charged := min(resident, anonymous+g.limit/2)
-	if g.limit >= MinEnforced && float64(charged) > fraction*overLimit*float64(g.limit) ||
-		g.available > 0 && float64(anonymous) > fraction*ofAvailable*float64(g.available) {
+	if (g.limit >= MinEnforced && float64(charged) > fraction*overLimit*float64(g.limit)) ||
+		(g.available > 0 && float64(anonymous) > fraction*ofAvailable*float64(g.available)) {
 		return &ExceededError{resident, g.limit, g.available}
 	}
 	return nil

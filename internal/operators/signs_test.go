@@ -195,7 +195,8 @@ func checkSigns(t *testing.T, seed uint64, f *optest.Feed, op operator.Operator,
 		}
 	}
 	b := f.Batch(rows, optest.RandomSelection(r, len(rows)))
-	if b.Signs = signs; seed%3 == 0 && r.IntN(2) == 0 {
+	b.Signs = signs
+	if seed%3 == 0 && r.IntN(2) == 0 {
 		b.Signs = nil
 	}
 	if want == nil {

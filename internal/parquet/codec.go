@@ -38,7 +38,7 @@ type codec struct {
 // DecodeWithError implements compress.ErrorCodec. dst has the size of the uncompressed page.
 func (c codec) DecodeWithError(dst, src []byte) ([]byte, error) {
 	// A V2 page of nulls may have no value bytes at all, which is not a valid compressed block.
-	if len(src) == 0 && len(dst) == 0 || c.hadoop && c.decodeFrames(dst, src) {
+	if (len(src) == 0 && len(dst) == 0) || (c.hadoop && c.decodeFrames(dst, src)) {
 		return dst, nil
 	}
 	return compress.Decode(c.Codec, dst, src)
@@ -50,7 +50,8 @@ func (c codec) decodeFrames(dst, src []byte) bool {
 	left := 0 // uncompressed bytes that remain in the frame
 	for len(src) >= 4 {
 		size := int(binary.BigEndian.Uint32(src))
-		if src = src[4:]; left == 0 {
+		src = src[4:]
+		if left == 0 {
 			left = size
 			continue
 		}

@@ -95,7 +95,8 @@ func TestNestedScanIsBounded(t *testing.T) {
 	all, err := scanAll(file.Bytes(), ScanOptions{StartRow: 1})
 	total := int64(1)
 	for _, rec := range all {
-		if total += rec.NumRows(); batch.Bytes(rec.Columns()) > decodeBytes {
+		total += rec.NumRows()
+		if batch.Bytes(rec.Columns()) > decodeBytes {
 			t.Errorf("a batch has %d bytes", batch.Bytes(rec.Columns()))
 		}
 	}

@@ -74,7 +74,8 @@ func (p *pageChecker) verifyPages(at, end int64) error {
 		}
 		read, _ := file.Seek(0, io.SeekCurrent)
 		next := read - int64(r.Buffered()) + int64(h.size)
-		if seek = !h.hasCRC; h.hasCRC {
+		seek = !h.hasCRC
+		if h.hasCRC {
 			buf = slices.Grow(buf[:0], 64<<10)[:64<<10]
 			sum := crc32.NewIEEE()
 			if _, err := io.CopyBuffer(sum, io.LimitReader(r, int64(h.size)), buf); err != nil {

@@ -22,7 +22,8 @@ func TestRoundTrip(t *testing.T) {
 	for _, extra := range []arrow.DataType{arrow.PrimitiveTypes.Int8, arrow.FixedWidthTypes.Float16} {
 		t.Run(extra.Name(), func(t *testing.T) {
 			must := func(err error) {
-				if t.Helper(); err != nil {
+				t.Helper()
+				if err != nil {
 					t.Fatal(err)
 				}
 			}

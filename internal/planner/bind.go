@@ -101,7 +101,8 @@ func (b *binder) bind(n *Node) bool {
 			return false
 		}
 		in := operator.RowType{Columns: columns}
-		if in.All = in.Names(); b.before != nil {
+		in.All = in.Names()
+		if b.before != nil {
 			in.All = b.before[spec.ID].In[0].All
 		}
 		n.In, n.Watermarks = []operator.RowType{in}, b.plan.WatermarksOf(spec)
@@ -127,7 +128,8 @@ func (b *binder) bind(n *Node) bool {
 		if err = b.names.before(n); err != nil {
 			b.problems(spec, err)
 		}
-		if spec = n.Spec; err != nil || b.names.edited {
+		spec = n.Spec
+		if err != nil || b.names.edited {
 			return false
 		}
 		if spec.Others != nil && spec.Others.Results {
@@ -142,7 +144,8 @@ func (b *binder) bind(n *Node) bool {
 	inner := spec.Owner != "" && slices.ContainsFunc(b.plan.Nodes, func(next *plan.Node) bool {
 		return next.Label() == spec.Owner && slices.Contains(next.Inputs, spec.ID)
 	})
-	if n.Out.From = spec.Label(); inner || spec.Kind == plan.KindKeyBy {
+	n.Out.From = spec.Label()
+	if inner || spec.Kind == plan.KindKeyBy {
 		n.Out.From = n.In[0].From
 	}
 	// Names must resolve the same way after column pruning, so All keeps the unpruned columns.
@@ -176,7 +179,8 @@ func (b *binder) chooseKey(n *Node) []string {
 func firstPass(limit kernel.Limit, p *plan.Plan, schemas map[string]*arrow.Schema) *binder {
 	for names := newResolver(p); ; names.edited = false {
 		b := &binder{plan: names.plan, schemas: schemas, names: names, limit: limit}
-		if b.run(); !names.edited {
+		b.run()
+		if !names.edited {
 			return b
 		}
 	}
@@ -255,7 +259,7 @@ func SinkColumns(p *plan.Plan, schemas map[string]*arrow.Schema) (map[string]*ar
 				n.Inputs = append(n.Inputs, id)
 			}
 		}
-		unknown := n.Source != nil && schemas[n.Name] == nil || n.Lookup != nil && n.Lookup.Columns == nil
+		unknown := (n.Source != nil && schemas[n.Name] == nil) || (n.Lookup != nil && n.Lookup.Columns == nil)
 		if !unknown && len(n.Inputs) == len(original.Inputs) {
 			ids[original.ID], part.Nodes = n.ID, append(part.Nodes, &n)
 		}

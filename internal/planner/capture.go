@@ -221,10 +221,10 @@ func (c *capturePlanner) adaptConsumers() {
 	for _, n := range c.nodes {
 		id := n.ID
 		captured[id], retracts[id] = c.after[id] != nil, c.after[id] != nil
-		keyed[id] = n.Kind == plan.KindKeyBy || n.Kind == plan.KindUnion && keyed[n.Inputs[0]]
+		keyed[id] = n.Kind == plan.KindKeyBy || (n.Kind == plan.KindUnion && keyed[n.Inputs[0]])
 		for _, in := range n.Inputs {
 			captured[id] = captured[id] || captured[in]
-			retracts[id] = retracts[id] || retracts[in] && !keyed[id] && n.Kind != plan.KindChanges && n.Kind != plan.KindFinal
+			retracts[id] = retracts[id] || (retracts[in] && !keyed[id] && n.Kind != plan.KindChanges && n.Kind != plan.KindFinal)
 		}
 		switch {
 		case n.Kind == plan.KindUnion && captured[id] && !keyed[id]:
@@ -249,7 +249,8 @@ func (c *capturePlanner) rebuild() (nodes []*plan.Node) {
 	for id, n := range c.nodes {
 		var inputs []int
 		for i, in := range n.Inputs {
-			if inputs = append(inputs, output[in]); c.before[id] != nil {
+			inputs = append(inputs, output[in])
+			if c.before[id] != nil {
 				inputs[i] = add(c.before[id][i], inputs[i])
 			}
 		}

@@ -176,7 +176,8 @@ func (b *binder) projected(used []uses) map[string]*arrow.Schema {
 		in.addInput(n, 0, nil)
 		fields := in.prune(n.Out.Columns)
 		for _, f := range fields {
-			if by := in[f.Name].by; !batch.Supported(f.Type) {
+			by := in[f.Name].by
+			if !batch.Supported(f.Type) {
 				b.problem(by.Spec, "it reads all columns, but column %q of source %q has type %s, "+
 					"which jobs do not support: remove it with drop, or select the columns that are needed, before it",
 					f.Name, n.Spec.Name, f.Type)

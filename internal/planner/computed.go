@@ -34,7 +34,8 @@ func newResolver(p *plan.Plan) *resolver {
 func (r *resolver) before(n *Node) error {
 	missing, err := resolveNames(n)
 	spec := n.Spec
-	if r.plan.Nodes[spec.ID] = spec; err != nil || missing == nil {
+	r.plan.Nodes[spec.ID] = spec
+	if err != nil || missing == nil {
 		return err
 	}
 	for i, e := range missing {
@@ -58,13 +59,13 @@ func (r *resolver) before(n *Node) error {
 func (r *resolver) groups(keyBy *plan.Node) bool {
 	return slices.ContainsFunc(r.plan.Nodes, func(n *plan.Node) bool {
 		return slices.Contains(n.Inputs, keyBy.ID) &&
-			(n.Aggregate != nil || n.Window != nil || n.Kind == plan.KindUnion && r.groups(n))
+			(n.Aggregate != nil || n.Window != nil || (n.Kind == plan.KindUnion && r.groups(n)))
 	})
 }
 
 // partitions reports whether n is a KeyBy or a union of them, which must directly precede its operator.
 func (r *resolver) partitions(n *plan.Node) bool {
-	return n.Kind == plan.KindKeyBy || n.Kind == plan.KindUnion && r.partitions(r.plan.Nodes[n.Inputs[0]])
+	return n.Kind == plan.KindKeyBy || (n.Kind == plan.KindUnion && r.partitions(r.plan.Nodes[n.Inputs[0]]))
 }
 
 // compute adds columns to the inputs of n, upstream of its shuffle.
@@ -121,14 +122,15 @@ func (r *resolver) after(n *Node) {
 // passesColumns reports whether n returns input columns that the user has not asked for by name.
 func passesColumns(n *plan.Node) bool {
 	return n.Top != nil || n.Over != nil || n.Kind == plan.KindLateRows ||
-		n.Join != nil && n.Join.Select == nil || n.Lookup != nil && n.Lookup.Select == nil
+		(n.Join != nil && n.Join.Select == nil) || (n.Lookup != nil && n.Lookup.Select == nil)
 }
 
 // temporaryInputs returns the temporary columns that reach n.
 func (r *resolver) temporaryInputs(n *plan.Node) (names []string) {
 	for _, id := range n.Inputs {
 		in := r.plan.Nodes[id]
-		if names = append(names, r.temporary[in.Name]...); r.partitions(in) || n.Kind == plan.KindLateRows {
+		names = append(names, r.temporary[in.Name]...)
+		if r.partitions(in) || n.Kind == plan.KindLateRows {
 			names = append(names, r.temporaryInputs(in)...)
 		}
 	}

@@ -153,7 +153,8 @@ func (n *Node) readMask(input int, column string, used uses) fieldMask {
 	case spec.Unnest != nil:
 		results = spec.Unnest.Lists
 	case spec.Join != nil: // the shuffles upstream read the keys
-		if results = spec.Join.Select; spec.Join.Where != nil {
+		results = spec.Join.Select
+		if spec.Join.Where != nil {
 			masks.add(*spec.Join.Where, wholeValue)
 		}
 	}

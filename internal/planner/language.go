@@ -35,7 +35,8 @@ func (g *Graph) ChangedMeanings(was *plan.Plan) (lines []string) {
 			before := len(a.found)
 			a.syntax(*e)
 			// Job files name the argument of an aggregate after its text, and the name identifies the state.
-			if a.semantics(*e, plan.Expr{}); len(a.found) > before && strings.ContainsAny(e.Name, " (+-*/%|.") {
+			a.semantics(*e, plan.Expr{})
+			if len(a.found) > before && strings.ContainsAny(e.Name, " (+-*/%|.") {
 				a.found[len(a.found)-1] += fmt.Sprintf("\n    to keep the state of its aggregate: put the rewritten "+
 					"argument into add: {%q: ...}, and aggregate the column `%[1]s`, with the backquotes", e.Name)
 			}
@@ -93,7 +94,7 @@ func (a *audit) semantics(e, parent plan.Expr) {
 		u.operands = append(u.operands, a.scope.typeOf(arg))
 	}
 	// A new cast around the expression states the user's intent.
-	if !a.stored[identity(e)] || parent.Op == plan.OpCast && !a.stored[identity(parent)] {
+	if !a.stored[identity(e)] || (parent.Op == plan.OpCast && !a.stored[identity(parent)]) {
 		return
 	}
 	for _, m := range changedMeanings {
@@ -146,7 +147,7 @@ func (a *audit) orders(now []*plan.Order, was *plan.Node) {
 func (g *Graph) RenamedColumns(was *plan.Plan, committed []*pb.Described) (lines []string) {
 	for _, n := range g.Nodes {
 		i := slices.IndexFunc(committed, func(d *pb.Described) bool { return d.Name == n.Spec.Name })
-		returnsStruct := n.Spec.Process != nil || n.Spec.Func != nil && !n.Out.Passes
+		returnsStruct := n.Spec.Process != nil || (n.Spec.Func != nil && !n.Out.Passes)
 		if was.Language < plan.Language && i >= 0 && returnsStruct && !strings.HasPrefix(n.Out.String(), committed[i].Columns) {
 			lines = append(lines, fmt.Sprintf("%s: the columns of %q\n    before: %s\n    now: %s\n"+
 				"    to keep them: json tags now apply, so give each field its old name in a sabot tag",

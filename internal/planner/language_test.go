@@ -65,7 +65,7 @@ func TestChangedMeanings(t *testing.T) {
 			t.Errorf("%s has changed within one language: %q", c.now, got)
 		}
 		was.Language = 0
-		if got := strings.Join(g.ChangedMeanings(was), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := strings.Join(g.ChangedMeanings(was), "\n"); !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%s: got %q, want %q", c.now, got, c.want)
 		}
 	}

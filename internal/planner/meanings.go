@@ -75,8 +75,8 @@ var changedMeanings = []changedMeaning{{
 	keep:    "write coalesce(a / nullif(b, 0), a * 'Infinity'::float8 + b), or a / nullif(b, 0) for null",
 }, {
 	applies: func(u usage) bool {
-		return u.is("sqrt", "ln", "exp") && !isPositive(u.Args[0]) ||
-			u.is("power") && !(u.Args[1].Lit.Int > 0 || isPositive(u.Args[0]))
+		return (u.is("sqrt", "ln", "exp") && !isPositive(u.Args[0])) ||
+			(u.is("power") && !(u.Args[1].Lit.Int > 0 || isPositive(u.Args[0])))
 	},
 	was:  "a result that is undefined or out of range was NaN, infinite or 0",
 	now:  "it makes a dead letter",
@@ -100,9 +100,9 @@ var changedMeanings = []changedMeaning{{
 	keep:    "write round(x, 0)",
 }, {
 	applies: func(u usage) bool {
-		return u.is("round", "floor", "ceil", "trunc", "nullif") && types.IsInteger(u.operands[0]) && !types.IsInteger(u.result) ||
-			u.is("nullif") && isDecimal(u.operands[0]) && isFloat(u.result) ||
-			u.is("round") && isDecimal(u.operands[0]) && types.Scale(u.result) > types.Scale(u.operands[0])
+		return (u.is("round", "floor", "ceil", "trunc", "nullif") && types.IsInteger(u.operands[0]) && !types.IsInteger(u.result)) ||
+			(u.is("nullif") && isDecimal(u.operands[0]) && isFloat(u.result)) ||
+			(u.is("round") && isDecimal(u.operands[0]) && types.Scale(u.result) > types.Scale(u.operands[0]))
 	},
 	was:  "the result had the type of the first argument",
 	now:  "it is a float, or a decimal with the requested digits",
@@ -136,8 +136,8 @@ var changedMeanings = []changedMeaning{{
 }, {
 	applies: func(u usage) bool {
 		exposed := u.parent.Op == "" || u.is(plan.OpDiv) || u.has(isFloat) || u.has(isDecimal)
-		return types.IsInterval(u.result) && !u.is(plan.OpCol) && exposed ||
-			u.formats() && u.has(types.IsInterval)
+		return (types.IsInterval(u.result) && !u.is(plan.OpCol) && exposed) ||
+			(u.formats() && u.has(types.IsInterval))
 	},
 	was:  "intervals and differences of timestamps were numbers of microseconds",
 	now:  "they have the type interval",
@@ -218,7 +218,7 @@ func (u usage) exposesDecimalLiteral() bool {
 		covered := !u.is(plan.OpMul) && slices.ContainsFunc(slices.Delete(slices.Clone(u.operands), i, i+1),
 			func(t arrow.DataType) bool { return isDecimal(t) && types.Scale(t) >= written })
 		same := unsigned && u.hasDecimalColumn() && (scale == written || covered)
-		if u.formats() || isDecimal(u.result) && !u.is(plan.OpCast) && !same {
+		if u.formats() || (isDecimal(u.result) && !u.is(plan.OpCast) && !same) {
 			return true
 		}
 	}

@@ -86,14 +86,15 @@ func (s scope) column(e plan.Expr) (plan.Expr, bool) {
 	parts := e.Identifiers()
 	for n := len(parts); n > 0; n-- {
 		f, ok := s.find(parts[:n])
-		if !ok || n < len(parts) && !types.IsNested(f.Type) && !types.IsJSON(f.Type) {
+		if !ok || (n < len(parts) && !types.IsNested(f.Type) && !types.IsJSON(f.Type)) {
 			continue
 		}
 		out, t := plan.Col(f.Name), f.Type
 		for _, id := range parts[n:] {
 			// Exact field names make the plan independent of spelling and of field pruning.
 			fields, _ := t.(*arrow.StructType)
-			if t = nil; fields != nil {
+			t = nil
+			if fields != nil {
 				if f, ok := scope(fields.Fields()).find([]plan.Identifier{id}); ok {
 					id, t = plan.Identifier{Name: f.Name, Quoted: true}, f.Type
 				}
@@ -178,7 +179,8 @@ func resolveNames(n *Node) (missing []plan.Expr, err error) {
 			return
 		}
 		e, bad := s.resolve(e)
-		if err = errors.Join(err, bad); e.Op == plan.OpCol {
+		err = errors.Join(err, bad)
+		if e.Op == plan.OpCol {
 			*name = e.Column
 		} else if !slices.ContainsFunc(missing, func(m plan.Expr) bool { return m.Name == *name }) {
 			missing = append(missing, e.As(*name))
@@ -199,7 +201,8 @@ func resolveNames(n *Node) (missing []plan.Expr, err error) {
 		}
 	}
 	if source := spec.Source; source != nil {
-		if bind(&source.TimeCol, plan.Col(source.TimeCol)); missing != nil {
+		bind(&source.TimeCol, plan.Col(source.TimeCol))
+		if missing != nil {
 			source.TimeCol, source.TimeExpr, missing = "", &missing[0], nil
 		}
 	}

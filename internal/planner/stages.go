@@ -188,7 +188,8 @@ func (s *stager) place(numbers map[int]int) {
 		if n.Shuffles() {
 			next := s.g.Stages[numbers[s.stage(n.Spec.ID)]]
 			next.Inputs = append(next.Inputs, &Input{From: n})
-			if key := n.Out.KeyFields(); next.KeyFields == nil {
+			key := n.Out.KeyFields()
+			if next.KeyFields == nil {
 				next.KeyFields = key
 			} else {
 				next.KeyFields = rowkey.Common(next.KeyFields, key)

@@ -60,7 +60,8 @@ func (b *binder) checkTextual() []textual {
 		in := textual{}
 		for i, from := range n.Spec.Inputs {
 			for name, t := range outputs[from] {
-				if in[name] = t; n.Spec.Join != nil {
+				in[name] = t
+				if n.Spec.Join != nil {
 					in[n.Spec.Join.Names[i]+"."+name] = t
 				} else if n.Spec.Lookup != nil {
 					in[n.Spec.Lookup.Names[0]+"."+name] = t
@@ -76,14 +77,14 @@ func (b *binder) checkTextual() []textual {
 		}
 		for _, name := range slices.Sorted(maps.Keys(in)) {
 			t := in[name]
-			if slices.Contains(use.ordered, name) && !SortsAsText(t) || !t.Canonical && slices.Contains(use.equated, name) {
+			if (slices.Contains(use.ordered, name) && !SortsAsText(t)) || (!t.Canonical && slices.Contains(use.equated, name)) {
 				b.problem(n.Spec, "%v", TextualError(name, t))
 			}
 			if n.Spec.Kind == plan.KindUnion {
 				use.literals[name] = b.constantsOf(n, name, map[*Node]bool{})
 			}
 			for _, literal := range use.literals[name] {
-				if s := spellings[t.Name]; s.differs != nil && s.differs(literal) || manySpellings.MatchString(t.Name) {
+				if s := spellings[t.Name]; (s.differs != nil && s.differs(literal)) || manySpellings.MatchString(t.Name) {
 					b.problem(n.Spec, "column %q has type %s in its source and is read as a string, which may not be "+
 						"spelled like %q: write the value %s", name, t.Name, literal, cmp.Or(s.advice, asPrinted))
 				}
@@ -263,7 +264,8 @@ func (c *comparisons) expr(e *plan.Expr) {
 		for _, column := range returned(arg) {
 			c.calls[column] = append(c.calls[column], *e)
 		}
-		switch c.expr(&arg); e.Operation() {
+		c.expr(&arg)
+		switch e.Operation() {
 		case plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, "between", "greatest", "least":
 			c.ordered = append(c.ordered, returned(arg)...)
 		case "array_min", "array_max", "array_sort":
@@ -337,7 +339,7 @@ func elements(e plan.Expr) []string {
 // through returns the textual columns of a node's output.
 func (in textual) through(n *Node, selected []plan.Expr) textual {
 	out := textual{}
-	if n.Out.Columns == nil || n.Spec.Process != nil || n.Spec.Func != nil && !n.Out.Passes {
+	if n.Out.Columns == nil || n.Spec.Process != nil || (n.Spec.Func != nil && !n.Out.Passes) {
 		return out
 	}
 	for _, f := range n.Out.Columns.Fields() {
@@ -346,7 +348,8 @@ func (in textual) through(n *Node, selected []plan.Expr) textual {
 			continue
 		}
 		if i := slices.IndexFunc(selected, func(e plan.Expr) bool { return e.Name == name }); i >= 0 {
-			if from = returned(selected[i]); types.IsNested(f.Type) || n.Spec.Unnest != nil {
+			from = returned(selected[i])
+			if types.IsNested(f.Type) || n.Spec.Unnest != nil {
 				from = elements(selected[i])
 			}
 		} else if i := slices.IndexFunc(n.Out.Copies, func(c operator.Copy) bool { return c.Name == name }); i >= 0 &&

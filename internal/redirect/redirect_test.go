@@ -25,7 +25,7 @@ func TestCheck(t *testing.T) {
 		next := httptest.NewRequest(c.method, c.to+"/s3cret", nil)
 		next.Response = &http.Response{}
 		err := Check(next, []*http.Request{httptest.NewRequest("POST", c.from, nil)})
-		if errors.Is(err, ErrRefused) == c.follow || err != nil && strings.Contains(err.Error(), "s3cret") {
+		if errors.Is(err, ErrRefused) == c.follow || (err != nil && strings.Contains(err.Error(), "s3cret")) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -32,7 +32,7 @@ func (j *job) checkMonotonic(old, manifest *pb.Manifest) {
 		j.fail("the manifest went back: term %d, epoch %d, floor %d after %d, %d, %d", manifest.Term, manifest.Epoch,
 			manifest.Floor, old.Term, old.Epoch, old.Floor)
 	}
-	if manifest.Generation < old.Generation || manifest.Generation == old.Generation && manifest.Term != old.Term {
+	if manifest.Generation < old.Generation || (manifest.Generation == old.Generation && manifest.Term != old.Term) {
 		j.fail("generation %d of term %d follows generation %d of term %d", manifest.Generation, manifest.Term,
 			old.Generation, old.Term)
 	}
@@ -233,7 +233,8 @@ func (a auditor) pins() {
 		held := map[string]bool{}
 		for _, i := range p.Objects {
 			key := a.manifest.Objects[i].Key
-			if held[key] = true; !a.j.exists(key) {
+			held[key] = true
+			if !a.j.exists(key) {
 				a.j.fail("dangling: pin %s names %s, which is missing", p.Id, key)
 			}
 		}

@@ -56,7 +56,7 @@ func (c *coordinator) now() time.Time { return c.j.now.Add(c.skew) }
 // exited reports whether the process has nothing left to do.
 func (c *coordinator) exited() bool {
 	connected := func(x *conn) bool { return !x.broken }
-	return c.dead || c.ended && len(c.deletes) == 0 && !c.sweepDue && !slices.ContainsFunc(c.conns, connected)
+	return c.dead || (c.ended && len(c.deletes) == 0 && !c.sweepDue && !slices.ContainsFunc(c.conns, connected))
 }
 
 func newStore(j *job) checkpoint.Store {
@@ -189,7 +189,7 @@ func (c *coordinator) act() {
 			o.released = !c.j.rules[KeepShuffles]
 		}
 	}
-	c.sweepDue = c.sweepDue || r.Sweep && !c.j.rules[NoSweep]
+	c.sweepDue = c.sweepDue || (r.Sweep && !c.j.rules[NoSweep])
 	c.deletes = append(c.deletes, r.Garbage...)
 	c.garbage.released(r.Garbage)
 	c.copies = append(c.copies, r.Copies...)
@@ -308,7 +308,7 @@ func (c *coordinator) runStep() {
 		c.act()
 	case x == 10:
 		c.writeCopy()
-	case j.invocations && (j.step > c.until || j.healed && c.manifest.Term < j.current.Term):
+	case j.invocations && (j.step > c.until || (j.healed && c.manifest.Term < j.current.Term)):
 		c.until = math.MaxInt
 		if j.intn(2) == 0 {
 			c.m.RequestDrain(c.now(), c.now().Add(2*time.Second))

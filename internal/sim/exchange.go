@@ -309,7 +309,7 @@ func (g *group) align(stage uint32, n uint64) {
 	}
 	switch early := g.j.rules[FreezeEarly]; {
 	case g.taking != nil && g.taking.report.Snapshot == n:
-		if missing == 0 || missing == 1 && early {
+		if missing == 0 || (missing == 1 && early) {
 			g.raise(stage, g.merged(in))
 			g.freeze(stage)
 		}

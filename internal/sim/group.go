@@ -189,7 +189,7 @@ func (g *group) runStep() {
 
 // readRows reads some rows of a random split.
 func (g *group) readRows() {
-	if g.hold || len(g.pos) == 0 || g.j.overrides.rows != nil && !g.j.overrides.rows(g.k) || !g.flush(0) {
+	if g.hold || len(g.pos) == 0 || (g.j.overrides.rows != nil && !g.j.overrides.rows(g.k)) || !g.flush(0) {
 		return
 	}
 	// Sort the splits, because map order would keep a seed from replaying the same history.

@@ -70,7 +70,8 @@ func (w *world) newJob(name string, workers int) *job {
 	}
 	for i := range workers {
 		k := &worker{j: j, name: fmt.Sprint(name, "/worker", i)}
-		if stage := uint32(i); w.staged && workers == 3 {
+		stage := uint32(i)
+		if w.staged && workers == 3 {
 			k.stage = &stage
 		}
 		j.workers = append(j.workers, k)
@@ -92,8 +93,8 @@ func (j *job) runStep() {
 	if j.current != nil && j.current.FinishedUs != 0 {
 		leads = true // a finished job needs no new coordinator
 	}
-	if !leads && j.intn(2) == 0 || j.fault(400) || j.invocations && j.fault(300) ||
-		j.exhausted() && j.current.Sources[0].Live {
+	if (!leads && j.intn(2) == 0) || j.fault(400) || (j.invocations && j.fault(300)) ||
+		(j.exhausted() && j.current.Sources[0].Live) {
 		j.startCoordinator()
 		return
 	}

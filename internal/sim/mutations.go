@@ -141,7 +141,7 @@ func (c *coordinator) mutate(m *pb.FromWorker) *pb.FromWorker {
 		c.streams[id] = &renumbering{}
 	}
 	s := c.streams[id]
-	if off[IgnoreGaps] && n.Sequence > s.last || off[KeepDuplicates] && n.Sequence <= s.last && n.Barrier == 0 {
+	if (off[IgnoreGaps] && n.Sequence > s.last) || (off[KeepDuplicates] && n.Sequence <= s.last && n.Barrier == 0) {
 		s.shift += s.last + 1 - max(n.Sequence, s.last)
 		n.Sequence = max(n.Sequence, s.last)
 	}
@@ -198,7 +198,7 @@ func (c *coordinator) compactions(manifest *pb.Manifest, x *pb.Report) {
 			continue
 		}
 		gone := dropInputs(manifest, x, k)
-		if gone == 0 || off[AppendCompact] && gone < len(k.Inputs) {
+		if gone == 0 || (off[AppendCompact] && gone < len(k.Inputs)) {
 			continue
 		}
 		out := proto.Clone(k.Outputs[0]).(*pb.Reference)
@@ -219,8 +219,8 @@ func dropInputs(manifest *pb.Manifest, x *pb.Report, k *pb.Compaction) (gone int
 		for _, r := range p.Refs {
 			match := false
 			for _, in := range k.Inputs {
-				match = match || manifest.Objects[r.Object].Key == x.Objects[in.Object].Key && r.Offset == in.Offset &&
-					r.Length == in.Length && r.Table == in.Table
+				match = match || (manifest.Objects[r.Object].Key == x.Objects[in.Object].Key && r.Offset == in.Offset &&
+					r.Length == in.Length && r.Table == in.Table)
 			}
 			if match {
 				gone++

@@ -44,7 +44,7 @@ func (j *job) valid(run string) map[string][]row {
 
 func (j *job) voided(run string, number uint64, name string) bool {
 	return slices.ContainsFunc(j.void, func(v voided) bool {
-		return v.run == run && (number > v.above && number < v.upTo || v.listed[name])
+		return v.run == run && ((number > v.above && number < v.upTo) || v.listed[name])
 	})
 }
 

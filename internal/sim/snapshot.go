@@ -25,7 +25,7 @@ type pendingSnapshot struct {
 // snapshot handles a coordinator's request for a snapshot: the sources emit a barrier.
 func (g *group) snapshot(c *pb.Snapshot) {
 	m := g.manifest
-	if c.Term != m.Term || c.Generation != m.Generation && !g.j.rules[NoRequestGeneration] {
+	if c.Term != m.Term || (c.Generation != m.Generation && !g.j.rules[NoRequestGeneration]) {
 		return
 	}
 	if g.taking != nil || g.pending != nil {
@@ -87,7 +87,8 @@ func (g *group) freeze(stage uint32) {
 	} else if g.outboxes[1] != nil {
 		g.sendBarrier(1, f.report.Snapshot, timers.At(base.Time(g.parts[1][0].watermark)))
 	}
-	if f.frozen[stage] = true; f.frozen[1] && f.frozen[2] {
+	f.frozen[stage] = true
+	if f.frozen[1] && f.frozen[2] {
 		g.completeSnapshot()
 	}
 }

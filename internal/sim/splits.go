@@ -247,7 +247,7 @@ func (j *job) covered(manifest *pb.Manifest) (read []row) {
 // complete checks that a finished job has read every split to its end, unless it has disappeared.
 func (j *job) complete(read []row) {
 	for s := range allSplits {
-		if continues(s) && j.splitSchedule == nil || j.vanished(s) {
+		if (continues(s) && j.splitSchedule == nil) || j.vanished(s) {
 			continue
 		}
 		for i := range splitRows {

@@ -116,7 +116,7 @@ func stateScenarios() []scenario {
 				if given == nil && t.Compaction.Inputs[0].Table == "all" {
 					given = t
 				}
-				return given == nil || t == given && s.current.Floor > t.Compaction.Snapshot
+				return given == nil || (t == given && s.current.Floor > t.Compaction.Snapshot)
 			}
 			s.worker("the compaction is done, with a number below the floor",
 				func(k *worker) bool { return len(k.g.results) > 0 })
@@ -185,7 +185,7 @@ func (s *script) giveAllToOneGroup() {
 func (s *script) rescale(n int, when func() bool) {
 	s.until("the coordinator accepts a new number of partitions", func() bool {
 		c := s.leader()
-		if c == nil || when != nil && !when() || c.m.Rescale(n, c.now()) != nil {
+		if c == nil || (when != nil && !when()) || c.m.Rescale(n, c.now()) != nil {
 			return false
 		}
 		c.act()

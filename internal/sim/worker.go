@@ -23,7 +23,7 @@ type worker struct {
 // runStep does one step.
 func (k *worker) runStep() {
 	j := k.j
-	if k.busy || k.frozen > j.step || k.home != nil && (k.home.over() || k.home.frozen > j.step) {
+	if k.busy || k.frozen > j.step || (k.home != nil && (k.home.over() || k.home.frozen > j.step)) {
 		return
 	}
 	// Other actors run during bucket calls. busy keeps this worker from being reentered.

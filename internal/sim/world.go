@@ -172,7 +172,8 @@ func (w *world) heal() {
 	w.tracef("faults end")
 	for _, j := range w.jobs {
 		for _, c := range j.coords {
-			if c.frozen = 0; w.invocations && !c.over() { // a new invocation must finish the job
+			c.frozen = 0
+			if w.invocations && !c.over() { // a new invocation must finish the job
 				c.die()
 			}
 		}

@@ -98,7 +98,8 @@ func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 		// for.
 		if l, ok := loads[x.Stage]; ok {
 			x.Busy, x.Blocked, x.Queue, x.Watermark = &l.busy, &l.blocked, l.queue, l.watermark
-			if x.Own = l.shareOf(o); n.Source != nil && sources == 1 {
+			x.Own = l.shareOf(o)
+			if n.Source != nil && sources == 1 {
 				x.Own = l.unattributed() // reading and decoding
 			}
 		}
@@ -185,7 +186,7 @@ func loadsOf(s *status.Job) map[int]load {
 				}
 				x.queue = &full
 			}
-			if !ok || x.watermark != nil && (l.Watermark == nil || *l.Watermark < *x.watermark) {
+			if !ok || (x.watermark != nil && (l.Watermark == nil || *l.Watermark < *x.watermark)) {
 				x.watermark = l.Watermark
 			}
 			out[int(l.Stage)] = x

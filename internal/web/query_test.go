@@ -43,7 +43,8 @@ func TestQueryAccess(t *testing.T) {
 	r, w := httptest.NewRequestWithContext(t.Context(), "GET", path, nil), httptest.NewRecorder()
 	r.Header.Set("Authorization", "Bearer "+readToken)
 	r.Header.Set("Sec-Fetch-Site", "cross-site")
-	if s.ServeHTTP(w, r); w.Code != http.StatusForbidden {
+	s.ServeHTTP(w, r)
+	if w.Code != http.StatusForbidden {
 		t.Errorf("from another site: got %d", w.Code)
 	}
 }

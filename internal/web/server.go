@@ -167,7 +167,7 @@ func isLoopback(r *http.Request) bool {
 		host = h
 	}
 	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	return host == "localhost" || (ip != nil && ip.IsLoopback())
 }
 
 // send writes a JSON response. It ignores write errors, which mean that the client has

@@ -258,7 +258,8 @@ func TestTokens(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), "GET", "http://"+c.host+"/v1/jobs", nil)
 		r.RemoteAddr = c.from
 		w := httptest.NewRecorder()
-		if open.ServeHTTP(w, r); w.Code != 403 {
+		open.ServeHTTP(w, r)
+		if w.Code != 403 {
 			t.Errorf("a request from %s to %s without a token has status %d, want 403", c.from, c.host, w.Code)
 		}
 	}

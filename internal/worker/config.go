@@ -98,7 +98,8 @@ func newResources(cfg Config) *resources {
 	}
 	// Create all counters now. The maps have no lock, so they must not change once a group runs.
 	for _, n := range cfg.Graph.Nodes {
-		switch name := n.Spec.Name; {
+		name := n.Spec.Name
+		switch {
 		case n.Spec.Source != nil:
 			r.in[name] = &lane.Counter{}
 		case n.Spec.Publishes():

@@ -35,11 +35,12 @@ func (p *publisher) nextDead(ctx context.Context) {
 		listed[key] = true
 		id := p.deadID(manifest, d, ordered)
 		written, begun := p.letters[key]
-		if written || ordered && busy[id.Range] {
+		if written || (ordered && busy[id.Range]) {
 			continue
 		}
 		// A section in flight must block its range too, or the next section could overtake it.
-		if busy[id.Range] = true; begun {
+		busy[id.Range] = true
+		if begun {
 			continue
 		}
 		p.letters[key] = false

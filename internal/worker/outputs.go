@@ -68,7 +68,7 @@ func newOutputs(group uint32, sinks map[string]connectors.Sink, cache *sectionCa
 func (o *outputs) open(manifest *pb.Manifest) map[lane.OutputSlot]*openOutput {
 	open := map[lane.OutputSlot]*openOutput{}
 	for _, out := range manifest.Outputs {
-		if out.Closed || out.Group != o.group && !out.JobWide {
+		if out.Closed || (out.Group != o.group && !out.JobWide) {
 			continue
 		}
 		x := &openOutput{

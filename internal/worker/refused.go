@@ -48,7 +48,8 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 	// The sink may ask its server about each batch, so small batches are combined.
 	if len(recs) > 1 && pack.CountRows(recs) < smallBatch*len(recs) && !connectors.OfSink(s.sink).Dictionaries {
 		one, err := pack.Concatenate(recs)
-		if pack.Release(recs); err != nil {
+		pack.Release(recs)
+		if err != nil {
 			return nil, err
 		}
 		recs = []arrow.RecordBatch{one}

@@ -163,7 +163,8 @@ func (w *Worker) serve(ctx context.Context, conn Coordinator) error {
 			}
 			return lost(err)
 		case err := <-ended:
-			if w.stopGroup(); errors.Is(err, ErrLost) {
+			w.stopGroup()
+			if errors.Is(err, ErrLost) {
 				return err
 			}
 			if full := w.cfg.Guard.Exceeded(); full != nil {
@@ -326,7 +327,7 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 		err = errors.New(crash.Brief()) // the stack is shown once, when the job ends
 	case b.n == 1 && base.KindOf(err) == base.Corrupt && w.storage.forgetPages():
 		// The damage may be in the disk cache alone. The next attempt reads the bucket.
-	case base.KindOf(err) == base.Retry || errors.As(err, &storage) && base.KindOf(err) != base.Corrupt:
+	case base.KindOf(err) == base.Retry || (errors.As(err, &storage) && base.KindOf(err) != base.Corrupt):
 	default:
 		return err
 	}

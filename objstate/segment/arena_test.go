@@ -46,7 +46,8 @@ func TestPackedRows(t *testing.T) {
 	}
 	live := 0
 	for slot, row := range want {
-		if live += len(row); col.Strings[slot] != string(row) {
+		live += len(row)
+		if col.Strings[slot] != string(row) {
 			t.Fatalf("slot %d has another row of %d bytes, want one of %d", slot, len(col.Strings[slot]), len(row))
 		}
 	}

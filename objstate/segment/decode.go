@@ -220,7 +220,8 @@ func (x *blockDecoder) keys(r *Rows, fixed bool) {
 		for i := range r.KeyOffsets {
 			r.KeyOffsets[i] = uint32(i * width)
 		}
-		if r.KeyBytes = b[:x.rows*width]; width < 4 {
+		r.KeyBytes = b[:x.rows*width]
+		if width < 4 {
 			x.fail()
 		}
 		return

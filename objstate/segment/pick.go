@@ -65,10 +65,11 @@ func (d *Decoder) Seek(r *Reader, i int, b []byte) (keys *Keys, err error) {
 	if !fixed {
 		d.keys.offsets = x.sized(4 * (x.rows + 1))
 	}
-	if d.keys.bytes = x.next(); fixed {
+	d.keys.bytes = x.next()
+	if fixed {
 		d.keys.width = len(d.keys.bytes) / max(1, x.rows)
 	}
-	if x.err != nil || fixed && d.keys.width < 4 {
+	if x.err != nil || (fixed && d.keys.width < 4) {
 		return nil, corrupt("block %d: %w", i, errBuffer)
 	}
 	d.seek = x

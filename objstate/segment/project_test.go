@@ -129,7 +129,7 @@ func TestMergeOfSeveralSchemas(t *testing.T) {
 		for c, f := range schema {
 			v, has := want[f.Name]
 			col := rows.Cols[c]
-			if valid := col.Valid == nil || col.Valid[i]; valid != has || valid && col.Ints[i] != v {
+			if valid := col.Valid == nil || col.Valid[i]; valid != has || (valid && col.Ints[i] != v) {
 				t.Fatalf("row %s column %s: %d (%v), want %d (%v)", rows.Key(i), f.Name, col.Ints[i], valid, v, has)
 			}
 		}

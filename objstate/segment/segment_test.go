@@ -350,7 +350,7 @@ func TestTail(t *testing.T) {
 			if f, err := seg.Filter(); err != nil || !f.Has(info.MinHash) || seg.Rows() != rows {
 				t.Fatalf("got %d rows, want %d; filter read %t, error %v", seg.Rows(), rows, f != nil, err)
 			}
-			if want := tail == info.Tail; want && asked != 1 || tail == info.Tail/2 && asked < 2 {
+			if want := tail == info.Tail; (want && asked != 1) || (tail == info.Tail/2 && asked < 2) {
 				t.Errorf("%d rows, %d bytes read of a tail of %d: got %d requests", rows, tail, info.Tail, asked)
 			}
 		}

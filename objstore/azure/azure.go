@@ -116,7 +116,7 @@ func (o Options) service() (azureblob.ServiceURL, error) {
 	}
 	if o.Endpoint != "" {
 		u, err := url.Parse(o.Endpoint)
-		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" {
+		if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") || u.RawQuery != "" {
 			return "", fmt.Errorf("endpoint %q: write it as http://host:port/account or https://host", o.Endpoint)
 		}
 		return azureblob.ServiceURL(strings.TrimSuffix(o.Endpoint, "/")), nil

@@ -329,7 +329,8 @@ func TestFullDisk(t *testing.T) {
 	put := func(from, to int64) {
 		for i := from; i < to; i++ {
 			c.Put("a", i, page("a", i, small))
-			if want(t, c, "a", i, small); i < 6 && c.Stats().Failed > 0 {
+			want(t, c, "a", i, small)
+			if i < 6 && c.Stats().Failed > 0 {
 				t.Fatalf("page %d was not put: %+v", i, c.Stats())
 			}
 		}

@@ -71,7 +71,7 @@ func (s *slots) take(grow bool) (i int, evicted bool) {
 	for range 2 * limit {
 		s.hand = (s.hand + 1) % limit
 		x := &s.all[s.hand]
-		if x.pins.Load() > 0 || x.used && x.hit.Swap(false) {
+		if x.pins.Load() > 0 || (x.used && x.hit.Swap(false)) {
 			continue
 		}
 		evicted = x.used

@@ -90,7 +90,8 @@ func TestLateWriteKeepsItsCondition(t *testing.T) {
 	if _, err := b.PutIf(t.Context(), "k", []byte("other"), v); err != nil {
 		t.Fatal(err)
 	}
-	if b.ApplyLate(); body(t, m) != "other" {
+	b.ApplyLate()
+	if body(t, m) != "other" {
 		t.Errorf("a late write replaced a newer version: the object is %q", body(t, m))
 	}
 }

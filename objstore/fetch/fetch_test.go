@@ -145,7 +145,7 @@ func TestEqualsPlainReads(t *testing.T) {
 			// A read returns at its first error, while its other requests may still be running.
 			tier.Wait(t, "all requests have ended", func() bool { return f.Stats().InFlight == 0 })
 			if st := f.Stats(); answers == 0 || errs == 0 || st.Failed == 0 ||
-				withCache && (st.Hits == 0 || st.Evicted == 0 || st.Corrupt != 0) {
+				(withCache && (st.Hits == 0 || st.Evicted == 0 || st.Corrupt != 0)) {
 				t.Errorf("%d answers, %d errors, %+v", answers, errs, st)
 			}
 		})

@@ -16,7 +16,8 @@ type piece struct {
 func (f *Fetcher) lookUp(ranges []Range, out [][]byte) (missing []piece) {
 	if f.cache == nil {
 		for i, r := range ranges {
-			if out[i] = []byte{}; r.N > 0 {
+			out[i] = []byte{}
+			if r.N > 0 {
 				missing = append(missing, piece{Range: r, of: i})
 			}
 		}

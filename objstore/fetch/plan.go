@@ -82,7 +82,7 @@ func (p planner) split(gets []Range, run Range) []Range {
 // covering returns the indexes of the GETs that contain bytes of a range.
 func covering(gets []Range, r Range) (from, to int) {
 	from = sort.Search(len(gets), func(i int) bool {
-		return gets[i].Object > r.Object || gets[i].Object == r.Object && gets[i].end() > r.Off
+		return gets[i].Object > r.Object || (gets[i].Object == r.Object && gets[i].end() > r.Off)
 	})
 	for to = from; to < len(gets) && gets[to].Object == r.Object && gets[to].Off < r.end(); {
 		to++

@@ -105,8 +105,8 @@ func TestPlansAreRight(t *testing.T) {
 		}
 		gets := p.plan(want)
 		for i, g := range gets {
-			if i > 0 && gets[i-1].Object == g.Object && gets[i-1].end() > g.Off || g.N <= 0 || g.N > p.maxBytes ||
-				g.end() > sizes[g.Object] || p.page > 0 && g.Off%p.page != 0 {
+			if (i > 0 && gets[i-1].Object == g.Object && gets[i-1].end() > g.Off) || g.N <= 0 || g.N > p.maxBytes ||
+				g.end() > sizes[g.Object] || (p.page > 0 && g.Off%p.page != 0) {
 				t.Fatalf("%+v of %+v: GET %d of %+v", p, want, i, gets)
 			}
 		}

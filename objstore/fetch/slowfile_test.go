@@ -20,7 +20,7 @@ type held struct {
 }
 
 func (h held) WriteAt(b []byte, off int64) (int, error) {
-	if len(b) == page && off > 0 || off == 0 && len(b) == page && h.Name()[len(h.Name())-5:] == "pages" {
+	if (len(b) == page && off > 0) || (off == 0 && len(b) == page && h.Name()[len(h.Name())-5:] == "pages") {
 		<-h.hold
 	}
 	return h.File.WriteAt(b, off)

@@ -46,7 +46,7 @@ func replace(path, tmp string, expected objstore.Version, rename func(from, to s
 	// Compare only after revoking the other intents. In the other order, a rival could rename its
 	// intent between the two steps, and its write would be silently overwritten.
 	current, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && versionOf(objstore.Pieces{current}) != expected {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && versionOf(objstore.Pieces{current}) != expected) {
 		return objstore.ErrPrecondition
 	} else if err != nil {
 		return err

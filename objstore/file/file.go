@@ -103,7 +103,8 @@ func (b *Bucket) checkFS() error {
 		return b.explain("open bucket "+b.dir, err)
 	}
 	name, bad := networkFS[int64(st.Type)&0xffffffff]
-	if b.network = bad; bad && !b.opt.Force {
+	b.network = bad
+	if bad && !b.opt.Force {
 		return base.WithKind(base.Invalid,
 			fmt.Errorf("open bucket %s: the folder is on %s, whose locks and renames are not safe for commits; "+
 				"choose a local folder, or append ?force=true to the URL to use it anyway", b.dir, name))

@@ -42,7 +42,8 @@ func (h *Holder) wait(ctx context.Context, seen record, v objstore.Version) (obj
 	asked, unreached := false, error(nil)
 	if h.reachable(seen) {
 		followed := h.answered.of == seen.Nonce
-		if asked, unreached = true, h.follow(ctx, seen); unreached == nil {
+		asked, unreached = true, h.follow(ctx, seen)
+		if unreached == nil {
 			return "", held(seen)
 		}
 		if ctx.Err() != nil {
@@ -125,7 +126,7 @@ func (h *Holder) ping(ctx context.Context, seen record) error {
 			return nil
 		}
 		timeout := time.Duration(silenceFraction * float64(h.lease))
-		if ctx.Err() != nil || !h.answered.within(seen.Nonce, now, timeout) || !late && tries > 1 {
+		if ctx.Err() != nil || !h.answered.within(seen.Nonce, now, timeout) || (!late && tries > 1) {
 			return err
 		}
 	}

@@ -118,7 +118,8 @@ func (h *Holder) run() {
 		// Look for standbys, and check the lease itself unless the renewal below does so.
 		if ago := h.Clock.Now().Sub(polled); waiting || silent || ago >= idlePoll || ago < 0 {
 			polled = h.Clock.Now()
-			if seen = h.pollStandby(ctx, seen); !waiting && h.taken(ctx) {
+			seen = h.pollStandby(ctx, seen)
+			if !waiting && h.taken(ctx) {
 				close(h.lost)
 				return
 			}
@@ -127,7 +128,8 @@ func (h *Holder) run() {
 		// Renew while a standby waits, and one final time after the last standby has left, so that
 		// LEASE shows the long interval again.
 		was := next
-		if next = idlePoll; waiting {
+		next = idlePoll
+		if waiting {
 			next = h.every
 		}
 		if !waiting && was == next && !due {

@@ -129,7 +129,7 @@ func (o *Options) endpoint() (host string, secure bool, err error) {
 		return "s3." + o.Region + ".amazonaws.com", true, nil
 	}
 	u, err := url.Parse(o.Endpoint)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" {
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") || strings.Trim(u.Path, "/") != "" {
 		return "", false, base.WithKind(base.Invalid,
 			fmt.Errorf("S3 endpoint %q: write it as http://host:port or https://host", o.Endpoint))
 	}

@@ -54,7 +54,7 @@ type exporter struct {
 // address that is not an HTTP URL causes an error of kind sabot.Invalid.
 func New(ctx context.Context, address, job, process string, log *slog.Logger) (run.Tracer, error) {
 	u, err := url.Parse(address)
-	if err == nil && (u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
+	if err == nil && (u.Host == "" || (u.Scheme != "http" && u.Scheme != "https")) {
 		err = errors.New("the address must be a URL such as http://localhost:4318")
 	}
 	if err != nil {

@@ -74,7 +74,8 @@ func (s *Session) Execute(ctx context.Context, p *Portal, limit int64, out sql.O
 	if err := s.admit(p.Statement); err != nil {
 		return false, err
 	}
-	if _, isQuery := p.Tree.(*parser.Query); p.result == nil && (limit == 0 || p.Columns == nil) {
+	_, isQuery := p.Tree.(*parser.Query)
+	if p.result == nil && (limit == 0 || p.Columns == nil) {
 		p.result = &Result{Columns: p.Columns, Tag: "SELECT"}
 		return false, s.Exec(ctx, p.Statement, out)
 	} else if p.Columns == nil && !isQuery {
@@ -157,7 +158,8 @@ func (s *Session) fetch(ctx context.Context, st sql.Statement, n *parser.Fetch,
 	if _, isQuery := p.Tree.(*parser.Query); !isQuery {
 		return "", fail(st, parser.Unsupported, "the portal %q is not a query", n.Name)
 	}
-	if tag = "FETCH "; n.Move {
+	tag = "FETCH "
+	if n.Move {
 		tag, out = "MOVE ", discard{}
 	}
 	rows, err := s.advance(ctx, p, n.Count, out)

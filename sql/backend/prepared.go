@@ -156,7 +156,8 @@ func (s *Session) execute(ctx context.Context, st sql.Statement, n *parser.Execu
 func converted(args []parser.Expr, to []arrow.DataType) []parser.Expr {
 	args = slices.Clone(args)
 	for i, arg := range args[:min(len(args), len(to))] {
-		if at := *arg.Pos(); !types.IsNested(to[i]) && to[i].ID() != arrow.DECIMAL128 {
+		at := *arg.Pos()
+		if !types.IsNested(to[i]) && to[i].ID() != arrow.DECIMAL128 {
 			args[i] = &parser.Cast{Span: at, Of: arg, Type: &parser.TypeName{Span: at, Name: sql.TypeName(to[i])}}
 		}
 	}
@@ -175,7 +176,8 @@ func (s *Session) evaluate(ctx context.Context, st sql.Statement, args []parser.
 		return nil, err
 	}
 	for c, column := range r.Batches[0].Columns() {
-		if values = append(values, nil); !column.IsNull(0) {
+		values = append(values, nil)
+		if !column.IsNull(0) {
 			values[c] = new(string(sql.AppendText(nil, r.Columns[c].Type, vector.ValueAt(column, 0))))
 		}
 	}

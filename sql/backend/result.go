@@ -43,7 +43,8 @@ func (r *Result) Rows(rec arrow.RecordBatch) error {
 		}
 	}
 	rec = array.NewRecordBatch(rec.Schema(), builder.Build(), rec.NumRows())
-	if r.Batches = append(r.Batches, rec); r.reserve != nil {
+	r.Batches = append(r.Batches, rec)
+	if r.reserve != nil {
 		return r.reserve(int64(batch.Bytes(rec.Columns())))
 	}
 	return nil
@@ -90,7 +91,8 @@ func (r *Result) Since(earlier *Result) *Result {
 			surplus[row] -= sign
 			for c := range r.Columns {
 				v, null, rest := types.NextElement(row)
-				if row = rest; null {
+				row = rest
+				if null {
 					builder.AppendNull(c)
 				} else {
 					builder.Append(c, v)

@@ -101,7 +101,7 @@ func (s *Session) Sync() {
 // admit refuses a statement that does not end a failed transaction.
 func (s *Session) admit(st sql.Statement) error {
 	t, ok := st.Tree.(*parser.Transaction)
-	if s.Status() != 'E' || ok && (t.Command == "COMMIT" || t.Command == "ROLLBACK") {
+	if s.Status() != 'E' || (ok && (t.Command == "COMMIT" || t.Command == "ROLLBACK")) {
 		return nil
 	}
 	return fail(st, failedTransaction,
@@ -146,7 +146,7 @@ func (s *Session) Exec(ctx context.Context, st sql.Statement, out sql.Output) er
 
 func (s *Session) write(ctx context.Context, st sql.Statement, out sql.Output) error {
 	if s.Settings.Value("transaction_read_only") == "on" ||
-		s.tx == nil && s.Settings.Value("default_transaction_read_only") == "on" {
+		(s.tx == nil && s.Settings.Value("default_transaction_read_only") == "on") {
 		return fail(st, readOnlyTransaction, "the transaction is read-only")
 	}
 	err := s.Session.Exec(ctx, st, out)
@@ -194,11 +194,13 @@ func (s *Session) end(st sql.Statement, command string) (tag string, err error) 
 		return command, nil
 	}
 	s.tx = nil
-	if s.Sync(); command == "COMMIT" && !tx.failed {
+	s.Sync()
+	if command == "COMMIT" && !tx.failed {
 		s.Settings = tx.after
 		return command, nil
 	}
-	if s.Settings = tx.before; tx.wrote {
+	s.Settings = tx.before
+	if tx.wrote {
 		err = fail(st, parser.Unsupported,
 			"rolling back writes is not supported: the transaction has ended, and its writes remain")
 	}

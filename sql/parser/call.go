@@ -52,7 +52,7 @@ func (p *parser) arguments(c *Call) {
 		return
 	}
 	// DISTINCT and ALL are keywords only if an operand follows.
-	if next := p.peek(1); next.startsOperand() || (p.sees("distinct") || p.statements) && (prefixPrecedence[next.key] > 0 || next.key == "[") {
+	if next := p.peek(1); next.startsOperand() || ((p.sees("distinct") || p.statements) && (prefixPrecedence[next.key] > 0 || next.key == "[")) {
 		c.Distinct = p.takeAny("distinct", "all") == "distinct"
 	}
 	c.Args = separated(p, p.expr)
@@ -68,7 +68,8 @@ func (p *parser) keywordArguments(c *Call, keywords ...string) {
 
 func (p *parser) substringArguments(c *Call) {
 	c.Args = separated(p, p.expr)
-	if t := p.peek(0); p.take("for") {
+	t := p.peek(0)
+	if p.take("for") {
 		count, from := p.expr(), Expr(&Literal{t.Span, NumberLiteral, "1"})
 		if p.take("from") {
 			from = p.expr()
@@ -93,7 +94,8 @@ func (p *parser) trimArguments(c *Call) {
 	if p.peek(1).startsOperand() {
 		p.take("from")
 	}
-	if c.Args = separated(p, p.expr); p.take("from") {
+	c.Args = separated(p, p.expr)
+	if p.take("from") {
 		c.Args = slices.Insert(c.Args, 0, p.expr())
 	}
 }
@@ -173,7 +175,7 @@ func (p *parser) orderBy() []SortKey {
 func (p *parser) sortKey() SortKey {
 	k := SortKey{Expr: p.expr(), Descending: p.takeAny("asc", "desc") == "desc"}
 	nulls := p.takeAny("nulls first", "nulls last")
-	k.NullsFirst = nulls == "nulls first" || nulls == "" && k.Descending
+	k.NullsFirst = nulls == "nulls first" || (nulls == "" && k.Descending)
 	return k
 }
 
@@ -191,7 +193,8 @@ func (p *parser) window() *Window {
 	w.OrderBy = p.orderBy()
 	if unit := p.takeAny("rows", "range", "groups"); unit != "" {
 		between := p.take("between")
-		if w.Frame = (&Frame{Unit: unit, Start: p.bound()}); between {
+		w.Frame = (&Frame{Unit: unit, Start: p.bound()})
+		if between {
 			p.expect("and")
 			w.Frame.End = p.bound()
 		}

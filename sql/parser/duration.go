@@ -15,12 +15,13 @@ func Duration(text string) (time.Duration, error) {
 	rest, sum := text, time.Duration(0)
 	if m := days.FindStringSubmatch(text); m != nil {
 		n, _ := strconv.Atoi(m[1]) // has up to five digits
-		if rest, sum = text[len(m[0]):], time.Duration(n)*24*time.Hour; rest == "" {
+		rest, sum = text[len(m[0]):], time.Duration(n)*24*time.Hour
+		if rest == "" {
 			return sum, nil
 		}
 	}
 	d, err := time.ParseDuration(rest)
-	if err != nil || sum > 0 && (d < 0 || sum+d < sum) {
+	if err != nil || (sum > 0 && (d < 0 || sum+d < sum)) {
 		return 0, fmt.Errorf("%q is not a valid duration, such as 90s, 1h30m or 7d", text)
 	}
 	return sum + d, nil

@@ -118,7 +118,8 @@ func (p *parser) binary(left Expr, op string, prec int) *Operation {
 	array := p.expr()
 	p.expect(")")
 	o := p.operation(left.Pos().Start, op, left, array)
-	if o.Quantifier = "any"; quantifier == "all (" {
+	o.Quantifier = "any"
+	if quantifier == "all (" {
 		o.Quantifier = "all"
 	}
 	return o
@@ -172,7 +173,8 @@ func (p *parser) membership(left Expr) Expr {
 	case "":
 		p.expected(`"like", "similar to", "in" or "between"`)
 	case "in":
-		if p.expect("("); p.seesQuery(0) {
+		p.expect("(")
+		if p.seesQuery(0) {
 			q := p.subquery()
 			return p.negatedSubqueryIf(not, &Subquery{p.spanFrom(left.Pos().Start), AnySubquery, q, left, "="})
 		}
@@ -215,7 +217,8 @@ func (p *parser) postfix(e Expr) Expr {
 			if p.take(":") {
 				o.Op, o.Args = "slice", append(o.Args, p.exprUnless("]"))
 			}
-			if p.expect("]"); p.statements && o.Op == "slice" && p.sees("[") {
+			p.expect("]")
+			if p.statements && o.Op == "slice" && p.sees("[") {
 				p.unsupported("a multidimensional slice is not supported: write (a[1:2])[1]")
 			}
 			e = o
@@ -254,7 +257,8 @@ func (p *parser) primary() (e Expr) {
 	case p.take("("):
 		items := separated(p, p.expr)
 		p.expect(")")
-		if e = items[0]; len(items) > 1 {
+		e = items[0]
+		if len(items) > 1 {
 			e = &Operation{Op: "row", Args: items}
 		}
 	case p.take("["), p.take("array", "["):

@@ -93,7 +93,8 @@ func (p *parser) tableFunction() *TableFunction {
 			return
 		}
 		f.Args = append(f.Args, p.tableArgument())
-		if t := p.peek(0); p.take("partition", "by") {
+		t := p.peek(0)
+		if p.take("partition", "by") {
 			name := Ident{Span: t.Span}
 			name.Name = "partition"
 			f.Named = append(f.Named, SelectItem{p.primary(), name})

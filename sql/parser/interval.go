@@ -40,7 +40,8 @@ func (p *parser) intervalFields(t *TypeName) {
 	if !isUnit(0) {
 		return
 	}
-	if t.Units = []string{p.next().key}; isUnit(1) && p.take("to") {
+	t.Units = []string{p.next().key}
+	if isUnit(1) && p.take("to") {
 		t.Units = append(t.Units, p.next().key)
 	}
 	if t.Units[len(t.Units)-1] == "second" && p.take("(") {
@@ -85,7 +86,8 @@ func (p *parser) makeInterval() Expr {
 	p.until(")", func() {
 		i, assign := position, p.peek(1).key
 		named := assign == "=>" || assign == ":="
-		if position++; named {
+		position++
+		if named {
 			i, position = slices.Index(names, p.peek(0).key), len(names)
 		}
 		if i < 0 || i >= len(args) || args[i] != nil {

@@ -61,7 +61,8 @@ func (l *Lowering) lower(tree Expr) plan.Expr {
 	}
 	if l.Intercept != nil {
 		e, replaced, err := l.Intercept(tree)
-		if l.check(tree, err); replaced {
+		l.check(tree, err)
+		if replaced {
 			return e
 		}
 	}

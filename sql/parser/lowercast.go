@@ -148,7 +148,8 @@ func (t *TypeName) resolve(depth int) (arrow.DataType, error) {
 		return nil, errors.New("a map has a key type and a value type, as in map(text, int)")
 	}
 	for i, name := range t.Fields {
-		if fields[i].Name = name; slices.Contains(t.Fields[:i], name) {
+		fields[i].Name = name
+		if slices.Contains(t.Fields[:i], name) {
 			return nil, fmt.Errorf("the struct has two fields %q", name)
 		}
 	}

@@ -39,7 +39,8 @@ func (p *parser) seesQuery(ahead int) bool {
 			depth++
 		case ")":
 			if depth--; depth < open {
-				if open--; !slices.Contains(continuations, p.peek(i+1).key) {
+				open--
+				if !slices.Contains(continuations, p.peek(i+1).key) {
 					return false
 				}
 			}
@@ -97,7 +98,8 @@ func (p *parser) limit(q *Query) bool {
 		q.Offset = p.expr()
 		p.takeAny("rows", "row")
 	case q.Limit == nil && p.takeAny("fetch first", "fetch next") != "":
-		if q.Limit = (&Literal{p.peek(0).Span, NumberLiteral, "1"}); !p.sees("row") && !p.sees("rows") {
+		q.Limit = (&Literal{p.peek(0).Span, NumberLiteral, "1"})
+		if !p.sees("row") && !p.sees("rows") {
 			q.Limit = p.above(precZone)
 		}
 		p.takeAny("rows", "row")
@@ -202,7 +204,8 @@ func (p *parser) clause(keyword string) Expr {
 }
 
 func (p *parser) selectItem() SelectItem {
-	if t := p.peek(0); p.take("*") {
+	t := p.peek(0)
+	if p.take("*") {
 		return SelectItem{Expr: &Star{Span: t.Span}}
 	}
 	return SelectItem{p.expr(), p.aliasName()}
@@ -213,7 +216,7 @@ func (p *parser) aliasName() Ident {
 	if last := p.tokens[p.at-1]; last.kind == number && p.peek(0).kind == word && last.End == p.peek(0).Start {
 		p.fail("a number cannot contain letters or underscores: put a space before a name")
 	}
-	if t := p.peek(0); p.take("as") || t.kind == quoted || t.kind == word && !reservedWords[t.key] {
+	if t := p.peek(0); p.take("as") || t.kind == quoted || (t.kind == word && !reservedWords[t.key]) {
 		return p.ident()
 	}
 	return Ident{}

@@ -74,7 +74,8 @@ func scanPrefix(source string, m *meter) (out []token, err error) {
 		m.addToken()
 		t := token{Span: Span{Start: s.at}}
 		t.kind, t.text = s.token(last)
-		if t.End = s.at; t.kind == word || t.kind == symbol {
+		t.End = s.at
+		if t.kind == word || t.kind == symbol {
 			t.key = strings.ToLower(t.text)
 		}
 		if t.kind == quoted && t.text == "" {
@@ -152,7 +153,7 @@ func (s *scanner) token(last token) (kind, string) {
 	// Flattened columns may have names such as tags.0, in which .0 is not a number.
 	case r == '.' && adjacent && last.kind == word:
 		return symbol, s.advance(1)
-	case r == '_' || unicode.IsLetter(r) || adjacent && last.key == "." && inWord(r):
+	case r == '_' || unicode.IsLetter(r) || (adjacent && last.key == "." && inWord(r)):
 		return word, s.takeWhile(inWord)
 	}
 	if digits := numeral.FindString(s.rest()); digits != "" {

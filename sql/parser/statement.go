@@ -166,7 +166,8 @@ func (p *parser) create() Statement {
 }
 
 func (p *parser) createIndex() Statement {
-	if p.take("if", "not", "exists"); !p.sees("on") {
+	p.take("if", "not", "exists")
+	if !p.sees("on") {
 		p.ident()
 	}
 	p.expect("on")
@@ -259,7 +260,8 @@ func (p *parser) options() (all []Option) {
 			}
 			o.Name = strings.Join(parts, ".")
 		}
-		if o.Span = p.spanFrom(first.Start); p.take("=") || !p.sees(",") && !p.sees(")") {
+		o.Span = p.spanFrom(first.Start)
+		if p.take("=") || (!p.sees(",") && !p.sees(")")) {
 			o.Value = p.expr()
 		}
 		all = append(all, o)
@@ -291,7 +293,8 @@ func (p *parser) insert() *Insert {
 	if !p.seesQuery(1) {
 		s.Columns = p.columnList()
 	}
-	if at := p.peek(0).Span; p.take("default", "values") { // the other columns have their defaults anyway
+	at := p.peek(0).Span
+	if p.take("default", "values") { // the other columns have their defaults anyway
 		row := []Expr{&Name{at, []plan.Identifier{{Name: "default"}}}}
 		s.Query = &Query{Span: at, Body: &Values{at, [][]Expr{row}}}
 	} else {
@@ -313,12 +316,13 @@ func (p *parser) update() *Update {
 	}
 	start := p.peek(0).Start
 	s.Table = &TableRef{Name: p.qualifiedName(), Alias: Alias{Name: p.aliasName()}}
-	if s.Table.Span = p.spanFrom(start); s.Command == "UPDATE" {
+	s.Table.Span = p.spanFrom(start)
+	if s.Command == "UPDATE" {
 		p.expect("set")
 		s.Set = slices.Concat(separated(p, p.assignments)...)
 	}
 	p.refuse(",", s.Command+" with several tables")
-	if s.Command == "UPDATE" && p.take("from") || s.Command == "DELETE" && p.take("using") {
+	if (s.Command == "UPDATE" && p.take("from")) || (s.Command == "DELETE" && p.take("using")) {
 		s.From = separated(p, p.from)
 	}
 	s.Where = p.clause("where")
@@ -356,7 +360,8 @@ func (p *parser) copyTo() Statement {
 	if p.peek(0).kind != text {
 		p.expected("a file name in single quotes")
 	}
-	if s.URL = p.next().text; p.take("with") || p.sees("(") {
+	s.URL = p.next().text
+	if p.take("with") || p.sees("(") {
 		s.Options = p.options()
 	}
 	return s

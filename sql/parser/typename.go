@@ -9,7 +9,8 @@ import (
 func (p *parser) typeName() *TypeName {
 	defer p.descend()()
 	start := p.peek(0).Start
-	if p.take("pg_catalog", "."); p.peek(0).kind == quoted && p.peek(0).text == "char" {
+	p.take("pg_catalog", ".")
+	if p.peek(0).kind == quoted && p.peek(0).text == "char" {
 		return &TypeName{Span: p.next().Span, Name: "text"}
 	}
 	t := &TypeName{Name: p.takeAny("double precision", "character varying")}
@@ -81,10 +82,10 @@ var modifiableTypes = wordSet("time timestamp timestamptz interval varchar")
 func (p *parser) seesTypedLiteral() bool {
 	next := p.peek(1)
 	if next.key == "(" && p.peek(2).kind == number && p.peek(3).key == ")" && modifiableTypes[p.peek(0).key] {
-		return p.peek(4).kind == text || p.peek(5).key == "time" && strings.HasPrefix(p.peek(4).key, "with")
+		return p.peek(4).kind == text || (p.peek(5).key == "time" && strings.HasPrefix(p.peek(4).key, "with"))
 	}
-	return next.kind == text || p.sees("interval") && next.kind == number || p.sees("double", "precision") ||
-		(next.key == "with" || next.key == "without") && p.peek(2).key == "time"
+	return next.kind == text || (p.sees("interval") && next.kind == number) || p.sees("double", "precision") ||
+		((next.key == "with" || next.key == "without") && p.peek(2).key == "time")
 }
 
 // typedLiteral parses a type and a string. The units of an interval follow the string.

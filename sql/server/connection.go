@@ -73,7 +73,8 @@ func (c *connection) run(ctx context.Context) {
 			c.flush()
 		}
 		_, isQuery := message.(*pgproto3.Query)
-		if skipping = err != nil && !isQuery; isSync || isQuery {
+		skipping = err != nil && !isQuery
+		if isSync || isQuery {
 			c.ready()
 		}
 	}
@@ -115,7 +116,8 @@ func (c *connection) receive() (m pgproto3.FrontendMessage, err error) {
 func (c *connection) handle(ctx context.Context, message pgproto3.FrontendMessage) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if c.cancel.Store(&cancel); c.heapFull.Load() {
+	c.cancel.Store(&cancel)
+	if c.heapFull.Load() {
 		cancel(errHeapFull)
 	}
 	c.source = ""
@@ -131,7 +133,8 @@ func (c *connection) handle(ctx context.Context, message pgproto3.FrontendMessag
 	case *pgproto3.Execute:
 		return c.execute(ctx, m)
 	case *pgproto3.Close:
-		if c.send(&pgproto3.CloseComplete{}); m.ObjectType == 'S' {
+		c.send(&pgproto3.CloseComplete{})
+		if m.ObjectType == 'S' {
 			c.CloseStatement(m.Name)
 		} else {
 			c.ClosePortal(m.Name)
@@ -164,7 +167,7 @@ func (c *connection) sendError(severity string, err error) {
 	m := &pgproto3.ErrorResponse{Severity: severity, SeverityUnlocalized: severity, Code: "08006", Message: err.Error()}
 	if e, ok := errors.AsType[*sql.Error](err); ok {
 		m.Code, m.Message = string(e.State), e.Message
-		if e.Source == c.source && c.source != "" && (e.WrongStatement() || e.State.IsInvalidInput() && e.Offset > 0) {
+		if e.Source == c.source && c.source != "" && (e.WrongStatement() || (e.State.IsInvalidInput() && e.Offset > 0)) {
 			m.Position = int32(utf8.RuneCountInString(e.Source[:e.Offset]) + 1)
 		}
 	} else if e, ok := errors.AsType[*parser.Error](err); ok {
@@ -250,7 +253,7 @@ func (c *connection) bind(m *pgproto3.Bind) error {
 		return refusal(protocolViolation, "the statement has %d parameters, not %d", len(p.Types), len(m.Parameters))
 	}
 	if !validFormats(m.ParameterFormatCodes, len(p.Types)) ||
-		p.Columns != nil && !validFormats(m.ResultFormatCodes, len(p.Columns)) {
+		(p.Columns != nil && !validFormats(m.ResultFormatCodes, len(p.Columns))) {
 		return refusal(protocolViolation, "the format codes do not match the parameters and columns")
 	}
 	values := make([]*string, len(m.Parameters))

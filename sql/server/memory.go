@@ -23,7 +23,8 @@ func (s *server) watchHeap(ctx context.Context) {
 		}
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 		metrics.Read(live)
-		if s.heapFull.Store(int64(live[0].Value.Uint64()) > s.Heap); s.heapFull.Load() {
+		s.heapFull.Store(int64(live[0].Value.Uint64()) > s.Heap)
+		if s.heapFull.Load() {
 			s.mu.Lock()
 			for _, c := range s.sessions {
 				c.interrupt(errHeapFull)

@@ -53,7 +53,8 @@ func (s *sender) describeRows(columns []sql.Column, formats []int16) {
 	for c, column := range columns {
 		f := &fields[c]
 		f.DataTypeOID, f.DataTypeSize, f.TypeModifier = pgtypes.Describe(column.Type)
-		if f.Name = []byte(column.Name); isBinary(formats, c) {
+		f.Name = []byte(column.Name)
+		if isBinary(formats, c) {
 			f.Format = pgproto3.BinaryFormat
 		}
 	}
@@ -101,7 +102,8 @@ func (r *rows) Rows(rec arrow.RecordBatch) error {
 	vectors, encoders := make([]vector.Vector, len(r.columns)), make([]encoder, len(r.columns))
 	for c, column := range r.columns {
 		vectors[c].Reset(rec.Column(c))
-		if encoders[c] = textEncoder(column, r.session.Settings); isBinary(r.formats, c) {
+		encoders[c] = textEncoder(column, r.session.Settings)
+		if isBinary(r.formats, c) {
 			encoders[c] = binaryEncoder(column.Type)
 		}
 	}
@@ -116,7 +118,8 @@ func (r *rows) Rows(rec arrow.RecordBatch) error {
 			}
 		}
 		binary.BigEndian.PutUint32(b[start:], uint32(len(b)-start))
-		if r.pending = b; len(b) >= flushBytes {
+		r.pending = b
+		if len(b) >= flushBytes {
 			r.flush()
 		}
 	}

@@ -176,7 +176,8 @@ func (s *server) start(ctx context.Context, c *connection, version types.Version
 			return 0, err
 		}
 	}
-	if c.Settings.Keep(); c.Database == "" {
+	c.Settings.Keep()
+	if c.Database == "" {
 		c.Database = c.User
 	}
 	return s.join(c)

@@ -58,7 +58,8 @@ func startDeclared(t testing.TB, startup, script string, opt Options) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if opt.Log = slog.New(slog.NewTextHandler(failOnLog{t}, nil)); opt.Connections == 0 {
+	opt.Log = slog.New(slog.NewTextHandler(failOnLog{t}, nil))
+	if opt.Connections == 0 {
 		opt.Connections = 100
 	}
 	done := make(chan error)
@@ -240,7 +241,7 @@ func TestValuesRoundTrip(t *testing.T) {
 			var fromText, fromBinary any
 			oid, m := out.FieldDescriptions[0].DataTypeOID, conn.TypeMap()
 			err := errors.Join(m.Scan(oid, 0, []byte(want), &fromText), m.Scan(oid, 1, out.Rows[0][0], &fromBinary))
-			if a, ok := fromText.(time.Time); ok && a.Equal(fromBinary.(time.Time)) || typeName == "numeric" {
+			if a, ok := fromText.(time.Time); (ok && a.Equal(fromBinary.(time.Time))) || typeName == "numeric" {
 				continue
 			}
 			if err != nil || fmt.Sprint(fromText) != fmt.Sprint(fromBinary) {

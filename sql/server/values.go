@@ -140,11 +140,13 @@ func arrayEncoder(t arrow.DataType, oid uint32) encoder {
 	return func(dst []byte, v types.Value) []byte {
 		var length, hasNull uint32
 		for e := range types.Elements(t, v.Bytes) {
-			if length++; e.Null {
+			length++
+			if e.Null {
 				hasNull = 1
 			}
 		}
-		if dst = be.AppendUint32(be.AppendUint32(be.AppendUint32(dst, min(length, 1)), hasNull), oid); length > 0 {
+		dst = be.AppendUint32(be.AppendUint32(be.AppendUint32(dst, min(length, 1)), hasNull), oid)
+		if length > 0 {
 			dst = be.AppendUint32(be.AppendUint32(dst, length), 1)
 		}
 		for e := range types.Elements(t, v.Bytes) {
@@ -168,7 +170,8 @@ func decode(oid uint32, data []byte) (s string, ok bool) {
 	}
 	var v types.Value
 	for i := 0; t.Size > 0 && i < min(8, len(data)); i++ {
-		if v.Int = v.Int<<8 | int64(data[i]); i == 0 && t.Name != "oid" {
+		v.Int = v.Int<<8 | int64(data[i])
+		if i == 0 && t.Name != "oid" {
 			v.Int = int64(int8(data[0]))
 		}
 	}
@@ -248,7 +251,8 @@ func decodeArray(oid uint32, data []byte) (s string, ok bool) {
 	out, length := []byte("{"), be.Uint32(data[12:])
 	for data = data[20:]; length > 0 && len(data) >= 4 && len(out) < maxMessage; length-- {
 		size := int(int32(be.Uint32(data)))
-		if data = data[4:]; size == -1 {
+		data = data[4:]
+		if size == -1 {
 			out = append(out, "NULL,"...)
 			continue
 		} else if size < 0 || size > len(data) {

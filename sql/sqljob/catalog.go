@@ -42,7 +42,7 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 		}
 		return binder.Entry{View: &binder.View{Source: r.text, Query: r.view.Query, Columns: r.view.Columns}}, nil
 	}
-	if r.stream != nil || r.table != nil && r.table.Connector == "http" { // these cannot be read twice
+	if r.stream != nil || (r.table != nil && r.table.Connector == "http") { // these cannot be read twice
 		c.generation = 1
 	}
 	key := instance{r.name, c.generation}
@@ -64,7 +64,8 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
 	url := file.URL
 	key := instance{"'" + url, c.generation}
-	if r := c.binding[len(c.binding)-1]; c.tables[key] == nil {
+	r := c.binding[len(c.binding)-1]
+	if c.tables[key] == nil {
 		t, err := declared.File(r.text, parser.Span{Start: r.offset}, url, nil)
 		if err != nil {
 			return nil, err

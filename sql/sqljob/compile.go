@@ -76,7 +76,7 @@ func (c *compiler) decide(r *relation, continues bool) (q *result, err error) {
 	if _, unknown := fmt.Sscan(c.Earlier[key], &generation, &digest); unknown == nil {
 		q, err = c.bind(r, generation)
 	}
-	if generation == 0 || !continues && (err != nil || q.digest != digest) {
+	if generation == 0 || (!continues && (err != nil || q.digest != digest)) {
 		generation = c.newest + 1
 		q, err = c.bind(r, generation)
 	}
@@ -119,7 +119,8 @@ func (c *compiler) bind(r *relation, generation int) (q *result, err error) {
 	// A later result computes the views that it reads again. Such a copy is not a change of the view.
 	own := generation
 	_, _ = fmt.Sscan(c.Earlier[resultKey+r.name], &own) // a new result has no decision yet
-	if q.label = operatorName(r.name); own != generation {
+	q.label = operatorName(r.name)
+	if own != generation {
 		q.label = fmt.Sprint(q.label, ".", generation)
 	}
 	return q, nil
@@ -145,7 +146,8 @@ func bindInserts(b *binder.Binder, r *relation) (all binder.Relation, err error)
 			}
 			columns = append(columns, plan.Col(o.Column).As(all.Outputs[c].Column))
 		}
-		if rows := next.Node.Project(columns...); i == 0 {
+		rows := next.Node.Project(columns...)
+		if i == 0 {
 			all.Node = rows
 		} else {
 			all.Node = algebra.Union(all.Node, rows)
@@ -230,7 +232,7 @@ func (c *compiler) checkInputs(q *result) (err error) {
 		inputs = append(inputs, input)
 		if i := slices.Index(before, input); i >= 0 {
 			before = slices.Delete(before, i, i+1)
-		} else if resumes && (!isSource || !n.Table.Changing && c.Earlier[columnsKey+source] != "") {
+		} else if resumes && (!isSource || (!n.Table.Changing && c.Earlier[columnsKey+source] != "")) {
 			err = fmt.Errorf("the INSERT into %q continues at its position, so it would miss the earlier rows of "+
 				"%q, which is a new or changed input: insert into a table with another name and destination, "+
 				"or start over with --fresh", q.name, n.Table.Name)

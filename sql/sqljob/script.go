@@ -135,7 +135,7 @@ func (s *Script) declare(r *relation, ifNotExists bool) bool {
 
 func (s *Script) lookup(name []parser.Ident) (*relation, error) {
 	id := name[len(name)-1]
-	if len(name) > 2 || len(name) == 2 && name[0].Normalized() != "public" {
+	if len(name) > 2 || (len(name) == 2 && name[0].Normalized() != "public") {
 		return nil, fmt.Errorf("there is no schema %q", name[len(name)-2].Name)
 	}
 	if found := binder.Find(s.relations, func(r *relation) string { return r.name }, id.Identifier); len(found) == 1 {
@@ -172,7 +172,8 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 			}
 		}
 	}
-	if s.configure(src, options, given); options.Err != nil {
+	s.configure(src, options, given)
+	if options.Err != nil {
 		src.report(s.job, 0, options.Err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(results)) {
@@ -195,7 +196,8 @@ func (s *Script) create(src *source, statement parser.Statement, results map[str
 		}
 		return err
 	case *parser.CreateView:
-		if r.name, r.view = c.Name[len(c.Name)-1].Normalized(), c; s.declare(r, c.IfNotExists) && c.Materialized {
+		r.name, r.view = c.Name[len(c.Name)-1].Normalized(), c
+		if s.declare(r, c.IfNotExists) && c.Materialized {
 			results[r.name] = r
 		}
 		return nil

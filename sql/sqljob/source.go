@@ -28,7 +28,8 @@ func (s *source) place(offset int) string {
 func (s *source) report(job *sabot.Job, offset int, err error) {
 	at, message := parser.Error{Source: s.text, Offset: offset}, err.Error()
 	if located, ok := errors.AsType[*parser.Error](err); ok {
-		if message = located.Message; located.Source != "" {
+		message = located.Message
+		if located.Source != "" {
 			at = *located
 		}
 	}

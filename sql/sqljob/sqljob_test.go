@@ -60,7 +60,8 @@ func expect(t *testing.T, name, columns, want string) {
 			rows = append(rows, strings.Join(values, ","))
 		}
 	}
-	if slices.Sort(rows); strings.Join(rows, " ") != want {
+	slices.Sort(rows)
+	if strings.Join(rows, " ") != want {
 		t.Fatalf("the view %s has %q, want %q", name, rows, want)
 	}
 }

@@ -140,7 +140,8 @@ func runWithRestart(t *testing.T, d *types.Descriptor, ordered bool) results {
 		t.Fatal(err)
 	}
 	for name, s := range sinks {
-		if out["sink "+name] = s.rows(); len(s.rows()) == 0 {
+		out["sink "+name] = s.rows()
+		if len(s.rows()) == 0 {
 			t.Errorf("sink %s is empty", name)
 		}
 	}

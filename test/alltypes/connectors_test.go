@@ -115,7 +115,8 @@ type reader struct {
 }
 
 func (r *reader) Read(context.Context) (connectors.Chunk, error) {
-	switch n := r.rows.NumRows(); {
+	n := r.rows.NumRows()
+	switch {
 	case r.at == "":
 		r.at = "half"
 		return r.chunk(0, n/2), nil

@@ -101,7 +101,7 @@ func protobufFormat(t *testing.T, d *types.Descriptor) protobuf.Format {
 		kind = `MESSAGE type_name: ".google.protobuf.Timestamp"`
 	case d.Type == types.Binary:
 		kind = "BYTES"
-	case d.Numeric && d.Layout != types.Decimal || d.Layout == types.Bool:
+	case (d.Numeric && d.Layout != types.Decimal) || d.Layout == types.Bool:
 		kind = map[types.Layout]string{
 			types.Bool: "BOOL", types.Int: "SINT64", types.Uint: "UINT64", types.Float: "DOUBLE",
 		}[d.Layout]
@@ -139,7 +139,8 @@ func testFileFormats(t *testing.T, d *types.Descriptor) {
 	for format, s := range sinks {
 		want := make([]string, rows.NumRows())
 		for i := range want {
-			if want[i] = cell(rows.Column(0), i) + "|" + cell(rows.Column(1), i) + "|"; format == file.JSONL {
+			want[i] = cell(rows.Column(0), i) + "|" + cell(rows.Column(1), i) + "|"
+			if format == file.JSONL {
 				want[i] = lostInJSON.Replace(want[i])
 			}
 		}

@@ -30,7 +30,8 @@ func everyOperator(t *testing.T, d *types.Descriptor, ordered bool, sinks map[st
 	var running atomic.Int32
 	read := func(name string, changes bool, options ...sabot.SourceOption) *sabot.Stream {
 		s := source{rows: input(d, changes), changes: changes}
-		if running.Add(1); stop != nil {
+		running.Add(1)
+		if stop != nil {
 			s.pause = sync.OnceFunc(func() {
 				if running.Add(-1) == 0 {
 					stop()

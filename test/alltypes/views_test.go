@@ -46,7 +46,8 @@ func TestViewsOfEveryType(t *testing.T) {
 func checkView(t *testing.T, m *view.Materialized, in arrow.RecordBatch) {
 	var columns []string
 	for i, f := range m.Schema.Fields() {
-		if columns = append(columns, f.Name); !arrow.TypeEqual(f.Type, in.Column(i).DataType()) {
+		columns = append(columns, f.Name)
+		if !arrow.TypeEqual(f.Type, in.Column(i).DataType()) {
 			t.Errorf("view %s: column %s has the type %s, want %s", m.Name, f.Name, f.Type, in.Column(i).DataType())
 		}
 	}

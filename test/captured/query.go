@@ -112,7 +112,8 @@ func (b *builder) relation(depth int) relation {
 	x := b.relation(depth - 1)
 	from := " from (" + x.sql + ") x"
 	const order = " order by v desc, id nulls last, s nulls last"
-	switch n := b.r.Int64N(6); b.r.IntN(11) {
+	n := b.r.Int64N(6)
+	switch b.r.IntN(11) {
 	case 0:
 		return relation{x.stream.Filter(v.Gt(n).Or(s.IsNull())),
 			fmt.Sprintf("select *%s where v > %d or s is null", from, n), x.keyed}

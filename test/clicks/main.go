@@ -70,7 +70,7 @@ func leaders(p *sabot.Proc[string, placed, leader]) {
 			if !v.Slot.Add(expect.Slot).Equal(until) {
 				continue
 			}
-			if n > best.Clicks || n == best.Clicks && v.User < best.User {
+			if n > best.Clicks || (n == best.Clicks && v.User < best.User) {
 				best.User, best.Clicks = v.User, n
 			}
 			totals.Remove(v)

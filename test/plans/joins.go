@@ -78,7 +78,7 @@ func (b *builder) joinOf(how howJoin, x, y relation) (relation, bool) {
 		return x, false
 	}
 	b.bound(j)
-	b.semi = b.semi || how.exists && !how.outer[0]
+	b.semi = b.semi || (how.exists && !how.outer[0])
 	var both []column
 	for i, in := range j.in {
 		for _, c := range in.cols {
@@ -120,7 +120,8 @@ func (b *builder) asOf(x relation, depth int) (relation, bool) {
 	}
 	first, second := pick(b, p).name, pick(b, q).name
 	options, limit := []sabot.JoinOption{sabot.Names("x", "y")}, ""
-	if age := b.r.Int64N(9); b.chance(2) {
+	age := b.r.Int64N(9)
+	if b.chance(2) {
 		options, limit = append(options, sabot.Within(time.Duration(age)*time.Second)), fmt.Sprintf(" and x.t_ - y.t_ <= %d", age*int64(time.Second/time.Microsecond))
 	}
 	var exprs []sabot.Expr
@@ -220,7 +221,7 @@ func (b *builder) pairs(j *joined, keys [2][]string, both []column) relation {
 		key:       key,
 		timed:     x.timed && y.timed,
 		vague:     x.vague || y.vague,
-		changes:   x.changes || y.changes || !j.bounded && (j.outer[0] || j.outer[1]),
+		changes:   x.changes || y.changes || (!j.bounded && (j.outer[0] || j.outer[1])),
 		waits:     x.waits || y.waits || waits,
 		watermark: lowest(x, y),
 		size:      max(x.size, x.size*y.size/4),

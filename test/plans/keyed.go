@@ -44,7 +44,8 @@ func (x relation) by(key []column) (rows ordered, partition string) {
 
 // placedBy returns the rows as an operator leaves them that had a key, or none.
 func (x relation) placedBy(key []column) relation {
-	if x.placed, x.key = kindsOf(key), names(key); len(key) == 0 {
+	x.placed, x.key = kindsOf(key), names(key)
+	if len(key) == 0 {
 		x.placed, x.key = []kind{intKind}, []string{"_all"}
 	}
 	return x

@@ -254,7 +254,7 @@ func (b *builder) others(x *row) {
 // its id.
 func (b *builder) table() relation {
 	x := b.source()
-	if !x.timed || b.growing != nil && !b.chance(4) { // tables have no event time
+	if !x.timed || (b.growing != nil && !b.chance(4)) { // tables have no event time
 		return x
 	}
 	in := x.sql

@@ -37,7 +37,8 @@ func (b *builder) condition(cols []column) (sabot.Expr, string) {
 	operand, sql := b.constant(c.kind)
 	same := columnsOf(cols, c.kind)
 	// Only joinOf compares times of two columns, because a join may drop rows by such a condition.
-	if other := pick(b, same); b.chance(3) && c.kind != timestampKind {
+	other := pick(b, same)
+	if b.chance(3) && c.kind != timestampKind {
 		operand, sql = sabot.Col(other.name), other.name
 	}
 	switch b.r.IntN(4) {

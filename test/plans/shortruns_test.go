@@ -64,7 +64,7 @@ func compareShortRuns(ctx context.Context, seed uint64) error {
 		switch mayBeLate := reopens || disorder; {
 		case long.b.semi && long.last.Late+short.last.Late > 0:
 			return errLate
-		case long.last.Late > 0 || short.last.Late > 0 && !mayBeLate:
+		case long.last.Late > 0 || (short.last.Late > 0 && !mayBeLate):
 			return fmt.Errorf("rows in order were late for %v and %v:\n%s", long.last.TooLate, short.last.TooLate, long)
 		case short.last.Late > 0:
 			return errLate

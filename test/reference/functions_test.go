@@ -71,7 +71,8 @@ func (s *source) scalarTable(b *strings.Builder) {
 		if inTables[name] != "" || !identifier.MatchString(name) || slices.Contains(syntaxOnly, name) {
 			continue
 		}
-		if inTables[name] = elsewhere[name]; elsewhere[name] == "" {
+		inTables[name] = elsewhere[name]
+		if elsewhere[name] == "" {
 			s.t.Errorf("docs/functions.md lacks %s", name)
 		}
 	}

@@ -62,7 +62,8 @@ func TestShortRunsShareAnOutput(t *testing.T) {
 		t.Errorf("%d packs: sections were not merged", len(packs))
 	}
 	r.edit("1h", "5s") // due within the grace period
-	if r.run(); len(r.outputs("out")) != 1 {
+	r.run()
+	if len(r.outputs("out")) != 1 {
 		t.Errorf("an idle run has published %v, want one file", r.outputs("out"))
 	}
 	r.expect("out", want)

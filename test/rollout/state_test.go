@@ -126,7 +126,8 @@ func TestLargeStateIsConverted(t *testing.T) {
 	var rows, some []string
 	var want strings.Builder
 	for i := range 500_000 {
-		if rows = append(rows, fmt.Sprintf("a,%d,1,1", i)); i%97 == 0 {
+		rows = append(rows, fmt.Sprintf("a,%d,1,1", i))
+		if i%97 == 0 {
 			some = append(some, rows[i])
 			fmt.Fprintf(&want, "%d.00,2,3+ ", i)
 		}

@@ -72,7 +72,8 @@ func evaluate(t *testing.T, expression string, rows [][]string) (results []strin
 	b := batch.NewBuilder(schema)
 	for _, row := range rows {
 		for col, s := range row {
-			if v, ok := types.Parse(schema.Field(col).Type, s); s == "" {
+			v, ok := types.Parse(schema.Field(col).Type, s)
+			if s == "" {
 				b.AppendNull(col)
 			} else if b.Append(col, v); !ok {
 				t.Fatalf("cannot parse %q", s)
@@ -87,7 +88,8 @@ func evaluate(t *testing.T, expression string, rows [][]string) (results []strin
 	out, _ := p.Eval(b.Build(), len(rows)) // only failed rows are null
 	defer out.Release()
 	for i := range rows {
-		if results = append(results, out.ValueStr(i)); out.IsNull(i) {
+		results = append(results, out.ValueStr(i))
+		if out.IsNull(i) {
 			results[i] = "error"
 		}
 	}

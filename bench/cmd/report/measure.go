@@ -71,7 +71,8 @@ func measure(ctx context.Context, path, commit string, chosen []section, smoke b
 			r.Command = strings.TrimSpace(s.command + " " + s.smoke)
 		}
 		fmt.Printf("== %s: %s\n", s.name, r.Command)
-		if r.Figures, err = figuresOf(ctx, r.Command); ctx.Err() != nil {
+		r.Figures, err = figuresOf(ctx, r.Command)
+		if ctx.Err() != nil {
 			return fmt.Errorf("interrupted in %s; the sections before it are saved", s.name)
 		} else if err != nil {
 			r.Error, failed = err.Error(), append(failed, s.name)

@@ -111,7 +111,7 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return relabel(c, to), nil
 	case from.ID() == arrow.STRING && types.IsInterval(to):
 		return throughText(c, to)
-	case types.IsJSON(to) || types.IsNested(from) && to.ID() == arrow.STRING:
+	case types.IsJSON(to) || (types.IsNested(from) && to.ID() == arrow.STRING):
 		text := formatJSON(c)
 		defer text.Release()
 		return column(text, to, false)

@@ -75,7 +75,8 @@ func hasDuplicateKeys(c arrow.Array) bool {
 				encoded = keys.AppendElement(encoded, int(j))
 				row = append(row, encoded[from:])
 			}
-			if slices.SortFunc(row, bytes.Compare); len(slices.CompactFunc(row, bytes.Equal)) < len(row) {
+			slices.SortFunc(row, bytes.Compare)
+			if len(slices.CompactFunc(row, bytes.Equal)) < len(row) {
 				return true
 			}
 		}

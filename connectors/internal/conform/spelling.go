@@ -13,7 +13,8 @@ import (
 func Find(f arrow.Field, file *arrow.Schema) (at int, t arrow.DataType, err error) {
 	ignoreCase := formats.IgnoresCase(f)
 	at, err = formats.Match(f.Name, ignoreCase, file.NumFields(), func(i int) string { return file.Field(i).Name })
-	if t = f.Type; at >= 0 && ignoreCase {
+	t = f.Type
+	if at >= 0 && ignoreCase {
 		t, err = respell(t, file.Field(at).Type)
 	}
 	return at, t, err

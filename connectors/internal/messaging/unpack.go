@@ -108,7 +108,8 @@ func (u *Unpacker) open(message []byte) {
 		}
 	}
 	// The decoder rejects a blank JSON message, which would otherwise vanish.
-	if u.record = content; u.lines && len(content) > 0 || u.json && jsontext.SkipSpace(content, 0) < len(content) {
+	u.record = content
+	if (u.lines && len(content) > 0) || (u.json && jsontext.SkipSpace(content, 0) < len(content)) {
 		u.splitter, u.rest = u.initial, content
 		u.advance()
 	}
@@ -126,7 +127,8 @@ func (u *Unpacker) advance() {
 		if step.Stalled() {
 			break
 		}
-		if u.rest, u.record, u.err = u.rest[step.N:], step.Record, nil; step.Err != nil {
+		u.rest, u.record, u.err = u.rest[step.N:], step.Record, nil
+		if step.Err != nil {
 			u.record, u.err = bytes.Clone(u.record), &formats.Bad{Reason: step.Err.Error()}
 		}
 		if u.record != nil || u.err != nil {
@@ -144,11 +146,13 @@ func (u *Unpacker) More() bool { return u.more }
 func (u *Unpacker) Next(to *batch.Builder, decode func(record []byte) error) (record []byte, err error) {
 	rows := to.Len()
 	u.fragment = u.err != nil
-	if record, err = u.record, u.err; err == nil {
+	record, err = u.record, u.err
+	if err == nil {
 		err = decode(record)
 	}
 	if err != nil && !formats.KeepsRows(err) {
-		if to.Truncate(rows); formats.AsBad(err) == nil {
+		to.Truncate(rows)
+		if formats.AsBad(err) == nil {
 			return record, err
 		}
 		if u.guess {

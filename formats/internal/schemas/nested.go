@@ -94,7 +94,7 @@ func sameNumber(number []byte, t arrow.DataType, v types.Value) bool {
 
 // jsonType returns a byte that identifies the type of a JSON value.
 func jsonType(value []byte) byte {
-	if c := value[0]; c == '-' || c >= '0' && c <= '9' {
+	if c := value[0]; c == '-' || (c >= '0' && c <= '9') {
 		return '0'
 	}
 	return value[0]

@@ -63,7 +63,7 @@ func (c *Client) Options() map[string]any {
 func (c *Client) Validate() error {
 	var errs []error
 	u, err := url.Parse(c.TokenURL)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.User != nil {
 		errs = append(errs, errors.New("oauth needs a token URL such as https://login.example/oauth2/token"))
 	}
 	if c.ClientID == "" {

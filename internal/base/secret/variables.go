@@ -148,7 +148,8 @@ func addressOf(value string) (a address) {
 		}
 	}
 	for _, m := range keywordPair.FindAllStringSubmatch(pairs, -1) {
-		switch text := m[2] + m[3]; m[1] {
+		text := m[2] + m[3]
+		switch m[1] {
 		case "host":
 			hosts = append(hosts, strings.Split(text, ",")...)
 		case "user":

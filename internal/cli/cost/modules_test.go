@@ -119,7 +119,8 @@ func TestEveryResourceIsPricedOrFree(t *testing.T) {
 			got = append(got, m[1])
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, priced) {
+	slices.Sort(got)
+	if !slices.Equal(got, priced) {
 		t.Errorf("the modules create\n%v, but the estimate covers\n%v", got, priced)
 	}
 }

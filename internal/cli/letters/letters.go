@@ -118,7 +118,8 @@ func Show(ctx context.Context, w io.Writer, s deadletter.Store, f Filter, ids []
 
 func (f Filter) show(w io.Writer, e deadletter.Entry) {
 	e.Reason = secret.RedactReason(e.Reason)
-	if e.Refused = e.Refusal(); f.JSON {
+	e.Refused = e.Refusal()
+	if f.JSON {
 		line, _ := json.Marshal(e) // it was decoded from JSON
 		fmt.Fprintf(w, "%s\n", line)
 		return

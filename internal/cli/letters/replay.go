@@ -66,7 +66,7 @@ func Replay(ctx context.Context, w io.Writer, s deadletter.Store, f ReplayFlags,
 	case replayable && f.Detach:
 		fmt.Fprintln(w, "The replay is requested. The running job, or its next start or invocation, performs it.")
 		return nil
-	case replayable || requests > 0 && before.FinishedUs == 0 && !f.Detach:
+	case replayable || (requests > 0 && before.FinishedUs == 0 && !f.Detach):
 		// Even with nothing left to replay, an interrupted command may have left rows unpublished.
 		if s.Manifest, err = f.await(ctx, w, s, requests, run); err != nil {
 			return err
@@ -103,7 +103,7 @@ func (f ReplayFlags) await(ctx context.Context, w io.Writer, s deadletter.Store,
 		if now.Replay.GetRequest() >= requests {
 			return now, nil
 		}
-		if try = now.FinishedUs != 0; expired || try && run == nil {
+		if try = now.FinishedUs != 0; expired || (try && run == nil) {
 			return nil, errors.New("the replay is requested, but no process is performing it: " +
 				"it continues at the job's next start or invocation")
 		}

@@ -119,7 +119,8 @@ func (f PreviewFlags) sample(ctx context.Context, env connectors.Env, p *plan.Pl
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if samples[name] = s; narrow {
+			samples[name] = s
+			if narrow {
 				delete(wide, name)
 			}
 			return nil
@@ -184,7 +185,7 @@ func (op *userOperator) printDropped(w io.Writer, dropped lane.Previewed, limit 
 	rejected := 0
 	for line := range bytes.Lines(dropped.Dead) {
 		l, err := deadletter.Parse(line)
-		if err != nil || l.Operator != op.name && !slices.Contains(op.nodes, l.Operator) {
+		if err != nil || (l.Operator != op.name && !slices.Contains(op.nodes, l.Operator)) {
 			continue
 		}
 		if rejected++; rejected > limit {

@@ -118,7 +118,8 @@ func (r *Report) Print(w io.Writer) (problems int) {
 	for _, s := range r.sections {
 		s.mu.Lock()
 		verdict, lines := "ok  ", slices.Clone(s.problems)
-		if problems += len(lines); len(lines) > 0 {
+		problems += len(lines)
+		if len(lines) > 0 {
 			verdict = "FAIL"
 		}
 		for _, note := range s.notes {

@@ -123,7 +123,8 @@ func (s *Sample) poll(ctx context.Context, open *[]openSplit) (caughtUp bool, fa
 	*open = slices.DeleteFunc(*open, func(r openSplit) bool {
 		c, err := r.Read(ctx)
 		if err != nil {
-			if r.Close(); !errors.Is(err, io.EOF) {
+			r.Close()
+			if !errors.Is(err, io.EOF) {
 				failed = fmt.Errorf("read %s: %w", r.id, err)
 			}
 			return true

@@ -57,12 +57,14 @@ func Run(ctx context.Context, f Flags, p Process) int {
 		return 0
 	}
 	if e, ok := errors.AsType[*sql.Error](err); ok {
-		if fmt.Fprintln(p.Err, e); e.WrongStatement() {
+		fmt.Fprintln(p.Err, e)
+		if e.WrongStatement() {
 			return 2
 		}
 		return 1
 	}
-	if fmt.Fprintln(p.Err, "error:", err); sabot.KindOf(err) == sabot.Invalid {
+	fmt.Fprintln(p.Err, "error:", err)
+	if sabot.KindOf(err) == sabot.Invalid {
 		return 2
 	}
 	return 1

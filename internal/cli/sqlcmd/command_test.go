@@ -89,7 +89,8 @@ func TestServerWithTLS(t *testing.T) {
 	if _, err := c.Exec(ctx, "select * from t where a = $1", 1); err != nil {
 		t.Error(err)
 	}
-	if stop(); <-code != 0 {
+	stop()
+	if <-code != 0 {
 		t.Error("the server has failed")
 	}
 }

@@ -47,7 +47,8 @@ func (r *Runner) complete(ctx context.Context, line, before string) (words []str
 			} else {
 				tables = append(tables, schema+"."+at(1))
 			}
-			if others = append(others, at(2)); strings.Contains(strings.ToLower(line), at(1)) {
+			others = append(others, at(2))
+			if strings.Contains(strings.ToLower(line), at(1)) {
 				named = append(named, at(2))
 			}
 		}

@@ -101,7 +101,8 @@ func (r *Runner) interact(ctx context.Context, source string, timing bool) {
 			p.start(began, &r.Session.RowsRead)
 		}
 		err = r.exec(ctx, statements[i], p)
-		if p.stop(); live {
+		p.stop()
+		if live {
 			fmt.Fprintln(r.Err) // after the echo of Ctrl-C
 		} else if timing && err == nil {
 			fmt.Fprintf(r.Err, "Time: %.1f ms\n", clock.Real().Now().Sub(began).Seconds()*1000)

@@ -102,7 +102,8 @@ func (o *Output) printRow(cells []string, header bool) {
 		} else if types.IsNumeric(o.columns[c].Type) {
 			left = spare
 		}
-		if o.w.WriteString(strings.Repeat(" ", left+1) + cell); c < len(cells)-1 {
+		o.w.WriteString(strings.Repeat(" ", left+1) + cell)
+		if c < len(cells)-1 {
 			o.w.WriteString(strings.Repeat(" ", spare-left+1) + "|")
 		}
 	}

@@ -58,7 +58,8 @@ func (m *Monitor) flush(ctx context.Context, log Log, before time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	for subject, x := range m.outages {
-		if x.Count = 1; x.LastUs < before.UnixMicro() && log.add(ctx, x) == nil {
+		x.Count = 1
+		if x.LastUs < before.UnixMicro() && log.add(ctx, x) == nil {
 			delete(m.outages, subject)
 		}
 	}
@@ -67,7 +68,8 @@ func (m *Monitor) flush(ctx context.Context, log Log, before time.Time) {
 func (m *Monitor) observe(s coord.Status, now time.Time) {
 	var stalled time.Duration
 	outage := func(subject, cause string, lasts time.Duration) {
-		if stalled = max(stalled, lasts); lasts >= minOutage {
+		stalled = max(stalled, lasts)
+		if lasts >= minOutage {
 			x := checkpoint.NewIncident(pb.Incident_OUTAGE, subject, cause, now)
 			x.FirstUs = now.Add(-lasts).UnixMicro()
 			m.outages[subject] = x
@@ -96,7 +98,7 @@ func (m *Monitor) observe(s coord.Status, now time.Time) {
 
 	failing := s.Manifest.GetFailingSinceUs() != 0 && now.Sub(m.began) < coord.RecoveryTime
 	for _, x := range s.Manifest.GetIncidents() {
-		failing = failing || x.Kind == pb.Incident_WORKER_FAILED && now.Sub(time.UnixMicro(x.LastUs)) < coord.RecoveryTime
+		failing = failing || (x.Kind == pb.Incident_WORKER_FAILED && now.Sub(time.UnixMicro(x.LastUs)) < coord.RecoveryTime)
 	}
 	m.failing.Store(failing)
 }

@@ -69,7 +69,7 @@ func (t *Tracker) Observe(s Sample) Status {
 	}
 	var enough bool
 	f.Arrival, f.PerWorker, enough = t.measure(s)
-	f.Stale = f.Stale || !s.Moving && !enough
+	f.Stale = f.Stale || (!s.Moving && !enough)
 	f.Bottleneck = t.bottleneck()
 	p := Past{Workers: t.workers, Raised: t.raised}
 	p.Highest, p.Full = t.highest(s.At)
@@ -78,7 +78,7 @@ func (t *Tracker) Observe(s Sample) Status {
 	if t.workers == 0 && d.Reason.Frozen() {
 		return Status{d, f}
 	}
-	if d.Workers > cmp.Or(t.workers, d.Workers) || t.workers == 0 && d.Workers > s.Workers {
+	if d.Workers > cmp.Or(t.workers, d.Workers) || (t.workers == 0 && d.Workers > s.Workers) {
 		t.raised = s.At
 	}
 	t.workers = d.Workers

@@ -32,7 +32,8 @@ func floatResult(t *testing.T, a plan.Agg, of Context, values, gone []float64) f
 	rows := make([]int32, len(all))
 	for i, v := range all {
 		in.AppendFloat(0, v)
-		if rows[i] = int32(i); i >= len(values)+len(gone) {
+		rows[i] = int32(i)
+		if i >= len(values)+len(gone) {
 			signs[i] = -1
 		}
 	}

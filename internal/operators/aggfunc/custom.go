@@ -132,7 +132,8 @@ func (storedCustom) accumulators() []arrow.Field { return new(objectAgg).accumul
 func (s storedCustom) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
 	value := []byte(acc[0].Strings[slot]) // see customState.Append
 	n, size := binary.Varint(value)
-	switch value = value[size:]; {
+	value = value[size:]
+	switch {
 	case n == 0:
 		out.AppendNull(col)
 	case s.layout == types.Bytes:

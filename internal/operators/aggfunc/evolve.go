@@ -201,7 +201,8 @@ func retypeNumber(r *evolve.Rewrite, from, k, at int) step {
 		if types.LayoutOf(was) == types.Decimal {
 			v = evolve.JoinDecimal(v, in[second])
 		}
-		if out[at], err = evolve.Convert(v, was, now); types.LayoutOf(now) == types.Decimal {
+		out[at], err = evolve.Convert(v, was, now)
+		if types.LayoutOf(now) == types.Decimal {
 			out[at], out[at+1] = evolve.SplitDecimal(out[at])
 		}
 		if newCarry >= 0 {

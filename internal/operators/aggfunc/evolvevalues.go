@@ -111,7 +111,8 @@ func convertFlags(r *evolve.Rewrite, keys *evolve.Keys, bits []int) error {
 				}
 			}
 			suffix, err := keys.Append(nil, value)
-			if failed = cmp.Or(failed, err); err == nil && flags != 0 {
+			failed = cmp.Or(failed, err)
+			if err == nil && flags != 0 {
 				emit(suffix, []evolve.Cell{evolve.Int(flags), evolve.Null}[:len(r.Writes)])
 			}
 		}

@@ -116,7 +116,8 @@ func (a *exactAgg) round(acc []objstate.Column, slot uint32, exact *exactTotals)
 		*exact = exactTotals{} // drops any rounding error inherited from an earlier version
 		return
 	}
-	if acc[0].Floats[slot], _ = exact.sum.Float64(); !a.stddev {
+	acc[0].Floats[slot], _ = exact.sum.Float64()
+	if !a.stddev {
 		return
 	}
 	acc[0].Floats[slot] /= float64(n)

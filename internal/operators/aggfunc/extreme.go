@@ -78,7 +78,8 @@ func (a *intExtreme) update(acc []objstate.Column, rows []int32, slots []uint32)
 			if !valid[s] {
 				best = v
 			}
-			if valid[s] = true; a.greatest {
+			valid[s] = true
+			if a.greatest {
 				best = max(best, v)
 			} else {
 				best = min(best, v)

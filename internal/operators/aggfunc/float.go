@@ -123,7 +123,7 @@ func (a *floatSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, 
 // withSpecials returns the IEEE 754 sum, given the finite sum and the counts of special values.
 func withSpecials(sum float64, nan, above, below int64) float64 {
 	switch {
-	case nan > 0 || above > 0 && below > 0:
+	case nan > 0 || (above > 0 && below > 0):
 		return math.NaN()
 	case above > 0:
 		return math.Inf(1)

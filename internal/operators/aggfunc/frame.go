@@ -33,7 +33,7 @@ func Rounds(a plan.Agg, in *arrow.Schema) bool {
 }
 
 func (c call) rounding() bool {
-	return c.rounds || (c.Func == plan.SumAgg || c.Func == plan.AvgAgg) && types.LayoutOf(c.argType()) == types.Float
+	return c.rounds || ((c.Func == plan.SumAgg || c.Func == plan.AvgAgg) && types.LayoutOf(c.argType()) == types.Float)
 }
 
 // EmitOne appends the results of one slot to out. Aggregate k goes to column at[k].

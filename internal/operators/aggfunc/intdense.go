@@ -70,7 +70,8 @@ func (s *intSet) growDense(v int64, flags uint64) {
 		was.each(func(v int64, flags uint64) { s.add(v, flags) })
 		return
 	}
-	if slack := words / 2; w < s.first {
+	slack := words / 2
+	if w < s.first {
 		lo, words = lo-slack, words+slack
 	} else {
 		words += slack

@@ -25,7 +25,8 @@ func (r run) each(f func(v int64, flags uint64, known bool)) {
 	v := int64(0)
 	for len(r) > 0 {
 		flags, n := binary.Uvarint(r)
-		if r = r[n:]; flags == 0 {
+		r = r[n:]
+		if flags == 0 {
 			v = 0
 			continue
 		}

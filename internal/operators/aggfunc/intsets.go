@@ -117,7 +117,8 @@ func (x *intSets) probe(slots []uint32, rows []int32, values []int64, masks []ui
 	touched := uint64(0)
 	for k, slot := range slots {
 		s, v := &x.sets[slot], values[rows[k]]
-		if cells[k&(probeBatch-1)] = s.homeCell(v); s.wide {
+		cells[k&(probeBatch-1)] = s.homeCell(v)
+		if s.wide {
 			touched |= s.prefetch(v)
 		}
 	}

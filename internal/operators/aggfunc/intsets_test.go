@@ -27,7 +27,8 @@ func idsOf(r *rand.Rand) map[string]func(i int) int64 {
 		"multiples": func(i int) int64 { return int64(i+r.IntN(100)) << 12 },
 		"falling":   func(i int) int64 { return -int64(i + r.IntN(100)) },
 		"outliers": func(i int) int64 {
-			if v := int64(i + r.IntN(100)); r.IntN(1000) > 0 {
+			v := int64(i + r.IntN(100))
+			if r.IntN(1000) > 0 {
 				return v
 			}
 			return r.Int64N(1 << uint(r.IntN(60)+1)) // a dense set cannot have it
@@ -143,12 +144,14 @@ func TestIntSetsResume(t *testing.T) {
 				for i := range n {
 					keys[i], values[i], flags[i] = r.IntN(5), id(50*snapshot+i), uint64(1+r.IntN(31))
 				}
-				if rig.see(keys, values, flags); r.IntN(4) > 0 {
+				rig.see(keys, values, flags)
+				if r.IntN(4) > 0 {
 					rig.commit()
 				}
 				if r.IntN(20) == 0 {
 					rig.commit()
-					if rig.Open(); r.IntN(2) == 0 {
+					rig.Open()
+					if r.IntN(2) == 0 {
 						rig.disk.Memory = objstate.NewMemory(1) // evicts all keys between batches
 					}
 				}
@@ -160,7 +163,8 @@ func TestIntSetsResume(t *testing.T) {
 				rig.sets.insert([]uint32{slot}, []int32{0}, []int64{1 << 40}, []uint64{1}, nil)
 				got := map[int64]uint64{}
 				rig.sets.sets[slot].each(func(v int64, flags uint64) { got[v] = flags })
-				if rig.want[k][1<<40] |= 1; !maps.Equal(got, rig.want[k]) {
+				rig.want[k][1<<40] |= 1
+				if !maps.Equal(got, rig.want[k]) {
 					t.Errorf("key %d has %d values, want %d", k, len(got), len(rig.want[k]))
 				}
 				if n := rig.sets.runs.Count(slot); n > mergedRuns*runClasses {

@@ -183,7 +183,8 @@ func (g *List) UpdateChecked(cols []objstate.Column, rows []int32, slots []uint3
 			continue
 		}
 		passing, in := g.filtered(k, rows, slots)
-		if a.update(g.acc(k, cols), passing, in); !a.inRange() {
+		a.update(g.acc(k, cols), passing, in)
+		if !a.inRange() {
 			g.undo(k+1, cols, rows, slots)
 			return false
 		}

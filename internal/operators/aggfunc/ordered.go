@@ -53,7 +53,8 @@ func (s *sortKey) appendTo(dst []byte, row int32) []byte {
 
 func newArrayAgg(c call) (aggregate, error) {
 	if c.Distinct { // the sort key then identifies a value
-		if c.Timed = false; c.OrderBy == nil {
+		c.Timed = false
+		if c.OrderBy == nil {
 			c.OrderBy = []plan.Order{{Column: c.Column}}
 		}
 	}
@@ -161,7 +162,8 @@ func (p *percentile) result(of accumulator, out *batch.Builder, col int) {
 	below := math.Floor(rank)
 	neighbors := p.Last([]string{at(below), at(math.Ceil(rank))})
 	defer neighbors.Release()
-	switch p.pair.Reset(neighbors); {
+	p.pair.Reset(neighbors)
+	switch {
 	case !p.continuous:
 		out.Append(col, p.pair.Value(0))
 	case rank == below: // interpolation would turn an infinity into NaN

@@ -87,7 +87,7 @@ func (a *ranked) count(acc []objstate.Column, slot uint32, key []byte, sign int6
 		if valid[slot] && best[slot] == string(key) {
 			best[slot], valid[slot] = "", false
 		}
-	case *n > 0 && (first || valid[slot] && a.better(key, best[slot])):
+	case *n > 0 && (first || (valid[slot] && a.better(key, best[slot]))):
 		best[slot], valid[slot] = string(key), true
 	}
 }

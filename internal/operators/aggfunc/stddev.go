@@ -26,7 +26,8 @@ type stddev struct {
 
 func newStdDev(c call) (aggregate, error) {
 	a := &stddev{variance: c.Func == plan.VarSampAgg || c.Func == plan.VarPopAgg}
-	if a.col = c.col; c.Func == plan.StdDevAgg || c.Func == plan.VarSampAgg {
+	a.col = c.col
+	if c.Func == plan.StdDevAgg || c.Func == plan.VarSampAgg {
 		a.correction = 1
 	}
 	if c.Exact && types.LayoutOf(c.argType()) == types.Decimal {
@@ -158,7 +159,8 @@ func (d *decimalStdDev) result(of accumulator, out *batch.Builder, col int) {
 	below.Exp(big.NewInt(100), big.NewInt(int64(d.scale)), nil)
 	below.Mul(&below, term.Mul(&m[0], big.NewInt(n-d.of.correction)))
 	v, _ := new(big.Rat).SetFrac(&above, &below).Float64()
-	if v = max(0, v); !d.of.variance { // a retraction may precede its insert within a checkpoint
+	v = max(0, v)
+	if !d.of.variance { // a retraction may precede its insert within a checkpoint
 		v = math.Sqrt(v)
 	}
 	out.AppendFloat(col, v)

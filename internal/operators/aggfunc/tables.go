@@ -26,7 +26,8 @@ func (g *List) Columns() []*pb.Column {
 	out := operator.ColumnsOf(g.Schema)
 	for k, a := range g.aggs {
 		for i, f := range a.accumulators() {
-			if c := out[g.offsets[k]+i]; !optional(f.Name) {
+			c := out[g.offsets[k]+i]
+			if !optional(f.Name) {
 				c.Aggregate, c.Shape = g.describe(k), g.specs[k].Shape
 			}
 		}

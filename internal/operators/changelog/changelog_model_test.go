@@ -41,7 +41,8 @@ func TestChanges(t *testing.T) {
 			changed := 0
 			for line, n := range got.Rows {
 				row, insert := strings.CutSuffix(line, " insert]")
-				if row += "]"; !insert {
+				row += "]"
+				if !insert {
 					row, n = strings.TrimSuffix(line, " delete]")+"]", -n
 				}
 				if total[row] += n; total[row] == 0 {

@@ -250,7 +250,8 @@ func (d *during) fire(t timers.Timer, out operator.Collector) error {
 				}
 			}
 		}
-		if entries.Touch(entry); begins {
+		entries.Touch(entry)
+		if begins {
 			entries.Cols[visibleColumn].Ints[entry] = 1
 		} else {
 			entries.Cols[d.rows.Copies].Ints[entry] = 0

@@ -66,7 +66,7 @@ func TestKeyChanges(t *testing.T) {
 				was, had := table[key]
 				if row, op := row[:at]+"]", row[at+1:]; op == "delete" && had && row == was {
 					delete(table, key)
-				} else if op == "insert" && !had || op == "update" && had && row != was {
+				} else if (op == "insert" && !had) || (op == "update" && had && row != was) {
 					table[key] = row
 				} else {
 					t.Fatalf("seed %d: %q follows %q", seed, line, was)

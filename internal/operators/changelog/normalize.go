@@ -232,12 +232,13 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 	}
 	slots := x.scan.Next(truncateStep)
 	if len(slots) == 0 {
-		if x.scan = nil; x.versions != nil {
+		x.scan = nil
+		if x.versions != nil {
 			x.versions.truncating = nil
 		}
 	}
 	for _, slot := range slots {
-		if !x.keys.Has(slot) || x.versions != nil && x.versions.survives(slot) {
+		if !x.keys.Has(slot) || (x.versions != nil && x.versions.survives(slot)) {
 			continue
 		}
 		for *x.copies(slot) > 0 {

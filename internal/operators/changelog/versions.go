@@ -37,7 +37,7 @@ func (s *versions) admit(slot uint32, op string, encoded []byte) bool {
 	last := s.stored(slot)
 	// A truncation forgets which keys were deleted, so any of them may have been.
 	wasDeleted := last.Flags&connectors.WasDeleted != 0 || len(s.truncated) > 0
-	if s.truncated.Follow(v) || v.Flags&connectors.Redundant != 0 && wasDeleted {
+	if s.truncated.Follow(v) || (v.Flags&connectors.Redundant != 0 && wasDeleted) {
 		return false
 	}
 	stale := v.Precedes(last)
@@ -50,7 +50,8 @@ func (s *versions) admit(slot uint32, op string, encoded []byte) bool {
 		}
 		v.Flags |= connectors.WasDeleted
 	}
-	if v.Flags |= last.Flags & connectors.WasDeleted; v != last {
+	v.Flags |= last.Flags & connectors.WasDeleted
+	if v != last {
 		s.keys.TouchOne(slot)
 		s.scratch = v.Append(s.scratch[:0])
 		s.keys.Cols[normalizedVersion].Strings[slot] = string(s.scratch)

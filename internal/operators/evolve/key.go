@@ -66,7 +66,8 @@ func (k *Keys) Append(dst, key []byte) (_ []byte, err error) {
 	start := 0
 	for i, end := range k.ends {
 		field, from, to := key[start:end], k.from[i].Type, k.to[i].Type
-		if start = end; len(field) == 1 || Contains(from, to) { // a null has only its marker
+		start = end
+		if len(field) == 1 || Contains(from, to) { // a null has only its marker
 			dst = append(dst, field...)
 			continue
 		}

@@ -55,7 +55,7 @@ func precision(t arrow.DataType) int32 { return t.(*arrow.Decimal128Type).Precis
 // Convertible reports whether Convert accepts two types. They may differ in numeric types and in the
 // fields of structs, at any depth. added lists the paths of the new fields.
 func Convertible(from, to arrow.DataType) (added [][]string, ok bool) {
-	if Contains(from, to) || types.IsNumeric(from) && types.IsNumeric(to) {
+	if Contains(from, to) || (types.IsNumeric(from) && types.IsNumeric(to)) {
 		return nil, true
 	}
 	if from.ID() != to.ID() || !types.IsNested(to) {
@@ -135,7 +135,8 @@ func convertNumber(v types.Value, from, to arrow.DataType) (out types.Value, exa
 		return out, false
 	}
 	if layout == types.Float {
-		if out.Float = decimal.Float(n, scale); types.Describe(to).Width == 4 {
+		out.Float = decimal.Float(n, scale)
+		if types.Describe(to).Width == 4 {
 			out.Float = float64(float32(out.Float))
 		}
 		back, backScale, ok := asDecimal(out, to)

@@ -77,7 +77,8 @@ func (r *hashAggregate) Batch(_ int, b *batch.Batch, out operator.Collector) err
 		return err
 	}
 	// Count only the accepted rows. The count decides when a group is deleted.
-	switch n := r.keys.Cols[r.rows].Ints; {
+	n := r.keys.Cols[r.rows].Ints
+	switch {
 	case b.Signs != nil:
 		for k, s := range slots {
 			n[s] += int64(b.Signs[rows[k]])

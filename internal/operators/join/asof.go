@@ -129,7 +129,7 @@ func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
 			continue // a null key matches nothing
 		}
 		at := base.Time(b.Times[row]) + 1 // the first watermark that is past the row
-		if at <= objstate.ExpiredAt(a.watermark, 0) || a.closed != base.NoTime && a.behindEnd(in, slot, at-1) {
+		if at <= objstate.ExpiredAt(a.watermark, 0) || (a.closed != base.NoTime && a.behindEnd(in, slot, at-1)) {
 			late = append(late, row)
 			continue
 		}
@@ -254,7 +254,8 @@ func (a *asOf) find(slot uint32, at base.Time) (pending, latest uint32) {
 		return objstate.NoSlot, e
 	}
 	// Break ties by value, so that the result does not depend on arrival order.
-	if t := right.timed.Time(c.row); !c.best {
+	t := right.timed.Time(c.row)
+	if !c.best {
 		for e := right.entries.Next(c.row); e != objstate.NoSlot && right.timed.Time(e) == t; e = right.entries.Next(e) {
 			if a.later(rowstore.Ref{Cols: right.entries.Cols, At: e}, rowstore.Ref{Cols: right.entries.Cols, At: c.row}) {
 				c.row = e

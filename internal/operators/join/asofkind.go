@@ -98,7 +98,7 @@ func (AsOfKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, e
 
 // View implements Kind.
 func (AsOfKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
-	if t.Kind != joinTableKind && t.Kind != timedJoinTable || n.Join == nil {
+	if (t.Kind != joinTableKind && t.Kind != timedJoinTable) || n.Join == nil {
 		return nil, operator.UnknownTable(n, t)
 	}
 	own := 0

@@ -295,7 +295,8 @@ func (e *pairEmitter) emitUnmatched(j *join, side int, out operator.Collector) e
 	}
 	release(stored)
 	d := batch.New(e.columns.schema, cols, n, nil)
-	if d.Rows = w.meta; !j.timed {
+	d.Rows = w.meta
+	if !j.timed {
 		d.Times = nil
 	}
 	w.ends, w.meta = nil, batch.Rows{}

@@ -64,14 +64,15 @@ func (j *join) horizon() base.Time {
 // probe. These rows still join the partners that remain, but are never emitted as unmatched.
 func (j *join) handleMissedPartners(out operator.Collector) {
 	me, horizon := j.state[j.in], j.horizon()
-	if j.replaying || me.expires == nil && horizon == base.NoTime {
+	if j.replaying || (me.expires == nil && horizon == base.NoTime) {
 		return
 	}
 	latest, until, missed := j.latest, me.expiry.until != "", int64(0)
 	for v := range j.probes {
 		x := &j.probes[v]
 		at := base.Time(j.b.Times[x.row])
-		if latest = max(latest, at); until {
+		latest = max(latest, at)
+		if until {
 			latest = max(latest, x.at-1)
 		}
 		switch {

@@ -77,7 +77,7 @@ func (s *joinState) insertMarker(x *probeRow) {
 }
 
 // isMarker reports whether a key suffix belongs to a marker, which has no sequence number.
-func isMarker(suffix []byte, timed bool) bool { return len(suffix) == 0 || timed && len(suffix) == 8 }
+func isMarker(suffix []byte, timed bool) bool { return len(suffix) == 0 || (timed && len(suffix) == 8) }
 
 // withoutMarkers removes, in place, the pairs whose build entry is a marker.
 func (s *joinState) withoutMarkers(pairs []pair) []pair {

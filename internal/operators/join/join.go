@@ -142,7 +142,8 @@ func (j *join) Batch(in int, b *batch.Batch, out operator.Collector) error {
 // process joins one batch: it probes, emits, and inserts the rows or lists them in j.logged.
 func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	j.in, j.b, j.logged = in, b, j.logged[:0]
-	if j.serial++; j.build == 1-in {
+	j.serial++
+	if j.build == 1-in {
 		return j.probeOnly(out)
 	}
 	// Logged rows need no key slot, so only look the keys up. That is valid only while all keys are

@@ -47,7 +47,7 @@ func (j *joinPlan) traits() operator.Traits {
 	// An outer row that is emitted at once is retracted when its first match arrives.
 	changes := in[0].Changelog || in[1].Changelog
 	for i := range j.sides {
-		changes = changes || j.sides[i].outer && !j.defersOuter
+		changes = changes || (j.sides[i].outer && !j.defersOuter)
 	}
 	t := operator.Traits{Changelog: changes}
 	names := j.out.namesOf
@@ -60,7 +60,7 @@ func (j *joinPlan) traits() operator.Traits {
 			t.Firings = of.Firings
 		}
 		// A side's unique keys survive if each of its rows has at most one match.
-		if j.isExistence() || in[1-i].IsUnique(in[1-i].Key) && !j.sides[1-i].outer {
+		if j.isExistence() || (in[1-i].IsUnique(in[1-i].Key) && !j.sides[1-i].outer) {
 			t.Unique = append(t.Unique, of.Unique...)
 		}
 	}
@@ -113,7 +113,7 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 
 // View implements Kind.
 func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
-	if t.Kind != joinTableKind && t.Kind != timedJoinTable || n.Join == nil {
+	if (t.Kind != joinTableKind && t.Kind != timedJoinTable) || n.Join == nil {
 		return nil, operator.UnknownTable(n, t)
 	}
 	own := 0
@@ -148,7 +148,7 @@ func (w joinView) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instan
 	if isMarker(suffix, w.timed) {
 		return false
 	}
-	return !w.timed || len(suffix) >= 8 && objstate.SuffixTime(suffix) > objstate.ExpiredAt(at.Watermark, 0)
+	return !w.timed || (len(suffix) >= 8 && objstate.SuffixTime(suffix) > objstate.ExpiredAt(at.Watermark, 0))
 }
 
 // Show implements RowView.

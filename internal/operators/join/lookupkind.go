@@ -101,7 +101,7 @@ func planLookup(n *plan.Node, in []operator.RowType) (*lookupPlan, error) {
 
 // sameKeys reports whether two types have the same key encoding.
 func sameKeys(a, b arrow.DataType) bool {
-	return arrow.TypeEqual(a, b) || arrow.IsSignedInteger(a.ID()) && arrow.IsSignedInteger(b.ID())
+	return arrow.TypeEqual(a, b) || (arrow.IsSignedInteger(a.ID()) && arrow.IsSignedInteger(b.ID()))
 }
 
 // Bind implements Kind.

@@ -217,7 +217,7 @@ func (t *tableInMemory) link(cols []arrow.Array, n int) {
 func (t *tableInMemory) slot(hash uint64, key []byte) *indexSlot {
 	for i := hash >> t.shift; ; i = (i + 1) & uint64(len(t.slots)-1) {
 		s := &t.slots[i]
-		if s.row == 0 || s.tag == uint32(hash) && string(t.keys.At(int(s.row-1))) == string(key) {
+		if s.row == 0 || (s.tag == uint32(hash) && string(t.keys.At(int(s.row-1))) == string(key)) {
 			return s
 		}
 	}

@@ -153,7 +153,8 @@ func (g *joinRig) Batch(in int) {
 		}
 		x := joinRow{k: g.r.Int64N(4), v: g.r.Int64N(3), t: max(0, int64(g.water)) + g.r.Int64N(12)*joinUnit}
 		if g.node.In[in].Unique != nil {
-			if g.every++; g.r.IntN(2) == 0 {
+			g.every++
+			if g.r.IntN(2) == 0 {
 				continue // the other input has rows of this key in vain
 			}
 			x.k = g.every
@@ -217,8 +218,8 @@ func (g *joinRig) want(yield func(row string)) {
 	for i, a := range g.present[0] {
 		for k, b := range g.present[1] {
 			d := b.t - a.t
-			if a.k != b.k || a.k == nullKey || s.Within != nil && (d < -s.Within.Before.Microseconds() || d > s.Within.After.Microseconds()) ||
-				s.Keep > 0 && max(d, -d) > s.Keep.Microseconds() || s.Where != nil && !rowsMatch(*s.Where, a, b) {
+			if a.k != b.k || a.k == nullKey || (s.Within != nil && (d < -s.Within.Before.Microseconds() || d > s.Within.After.Microseconds())) ||
+				(s.Keep > 0 && max(d, -d) > s.Keep.Microseconds()) || (s.Where != nil && !rowsMatch(*s.Where, a, b)) {
 				continue
 			}
 			for _, end := range ends(a) {
@@ -391,7 +392,7 @@ func randomJoin(r *rand.Rand) (*plan.Node, [2]operator.RowType) {
 		}
 	}
 	for _, c := range []string{"a.k", "a.v", "a.note", "b.k", "b.v", "b.note"} {
-		if c[0] == 'a' || s.How != plan.SemiJoin && s.How != plan.AntiJoin {
+		if c[0] == 'a' || (s.How != plan.SemiJoin && s.How != plan.AntiJoin) {
 			s.Select = append(s.Select, plan.Col(c).As(c))
 		}
 	}
@@ -415,7 +416,8 @@ func TestJoinEmitsDictionaries(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 8))
 		spec, in := randomJoin(r)
 		spec.Join.How, spec.Join.Window = plan.InnerJoin, nil
-		if spec.Join.Select = nil; r.IntN(2) == 0 {
+		spec.Join.Select = nil
+		if r.IntN(2) == 0 {
 			spec.Join.Within = nil
 		}
 		for _, c := range []string{"a.k", "a.v", "a.note", "b.k", "b.v", "b.note"} {

@@ -71,7 +71,8 @@ func (e expiry) ends() bool { return e.window || e.timed || e.until != "" }
 func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	s := n.Join
 	j := &joinPlan{spec: s, names: scope{names: s.Names, in: [2]operator.RowType(in), bounds: s.Window != nil}}
-	if j.build = -1; n.Bounded && !in[0].Changelog && !in[1].Changelog && !in[0].Timed && !in[1].Timed {
+	j.build = -1
+	if n.Bounded && !in[0].Changelog && !in[1].Changelog && !in[0].Timed && !in[1].Timed {
 		j.build = s.Smaller
 	}
 	if s.Window != nil {
@@ -162,7 +163,7 @@ func (j *joinPlan) side(i int, outer bool) {
 		me.unique, me.uniquePartner = false, false
 	}
 	me.existenceOnly = exists && i == 1 && j.spec.Where == nil && !of.Changelog && j.spec.Within == nil && j.spec.Keep == 0
-	me.tracksDegree = outer || exists && i == 0
+	me.tracksDegree = outer || (exists && i == 0)
 	me.dropOnMatch = exists && i == 0 && !other.Changelog
 	if me.expiry = j.expiry(i); me.expiry.ends() {
 		me.unique = me.unique && j.spec.Window == nil

@@ -20,7 +20,8 @@ func (j *join) probe(out operator.Collector) error {
 			continue
 		}
 		for e := other.table.First(x.slot); e != objstate.NoSlot; e = other.table.Next(e) {
-			if x.keyFound = true; x.filtered {
+			x.keyFound = true
+			if x.filtered {
 				break
 			}
 			if bounded && !j.inTimeBounds(x, e) {
@@ -139,7 +140,7 @@ func (j *join) emitAndStore(out operator.Collector) error {
 		}
 		final := me.uniquePartner && x.keyFound                // no other row can match
 		deferred := me.outer && j.defersOuter && x.degree == 0 // emitted on expiry, unless it matches by then
-		if me.outer && x.degree == 0 && !j.defersOuter || j.spec.How == plan.SemiJoin && j.in == 0 && x.degree > 0 {
+		if (me.outer && x.degree == 0 && !j.defersOuter) || (j.spec.How == plan.SemiJoin && j.in == 0 && x.degree > 0) {
 			j.add(&pair{probe: int32(v), row: x.row, stored: objstate.NoSlot, sign: sign, end: int64(x.at)})
 		}
 		switch {
@@ -148,7 +149,7 @@ func (j *join) emitAndStore(out operator.Collector) error {
 			j.writeValues(me)
 			j.remove(me, x)
 		// no future result depends on this row
-		case (x.null || final) && !deferred || me.dropOnMatch && x.degree > 0 || me.existenceOnly && j.hasOne(me, x):
+		case ((x.null || final) && !deferred) || (me.dropOnMatch && x.degree > 0) || (me.existenceOnly && j.hasOne(me, x)):
 		case x.filtered:
 			if me.unique {
 				me.insertMarker(x)
@@ -268,7 +269,8 @@ func (j *join) remove(me *joinState, x *probeRow) {
 		return (me.expires == nil || me.expires.Time(e) == x.at) &&
 			(me.time < 0 || me.timeOf(e) == base.Time(j.b.Times[x.row])) && me.rows.Same(me.table.Cols, e, x.row)
 	}
-	if r := &j.removals; j.indexForRemoval(me, x.slot) {
+	r := &j.removals
+	if j.indexForRemoval(me, x.slot) {
 		key := rowOfKey{x.slot, r.hashes[x.row]}
 		list := r.entries[key]
 		if i := slices.IndexFunc(list, same); i >= 0 {

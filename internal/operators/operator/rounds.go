@@ -88,7 +88,7 @@ func (r *Rounds[T]) shouldFlushEarly() bool {
 	if r.until == 0 {
 		r.until = last
 	}
-	return r.waits == 0 && !r.hasHotKeys() || r.Oldest+barrierRounds <= r.until
+	return (r.waits == 0 && !r.hasHotKeys()) || r.Oldest+barrierRounds <= r.until
 }
 
 func (r *Rounds[T]) hasHotKeys() bool { return 2*r.again > r.emitted }

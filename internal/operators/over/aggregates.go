@@ -153,7 +153,8 @@ func (g *aggregates) caches(slot uint32) bool {
 // cachedBytes returns the size of these accumulators.
 func (g *aggregates) cachedBytes(slot uint32) (n int) {
 	for i := 0; i < len(g.acc) && g.caches(slot); i++ {
-		if n += 8; g.acc[i].Strings != nil {
+		n += 8
+		if g.acc[i].Strings != nil {
 			n += g.acc[i].Size(slot)
 		}
 	}

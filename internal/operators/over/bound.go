@@ -34,7 +34,8 @@ func (w *window) newBound(of plan.FrameBound, ranged, start bool) (bound, error)
 	}
 	if !ranged {
 		rows, err := strconv.ParseInt(of.Number, 10, 32)
-		if b.rows = int(rows); err != nil {
+		b.rows = int(rows)
+		if err != nil {
 			return b, fmt.Errorf("the offset %s is not a valid number of rows: use a range for times and values", of)
 		}
 		return b, nil

@@ -127,10 +127,12 @@ func (m model) rank(a plan.Agg, rows []optest.Row, i int) any {
 	buckets := make([]int64, len(rows))
 	for j := range rows {
 		d := m.peers(rows[j], rows[i])
-		if buckets[j] = int64(j%max(1, a.N) + 1); d > 0 {
+		buckets[j] = int64(j%max(1, a.N) + 1)
+		if d > 0 {
 			continue
 		}
-		if through, before = through+1, before-int64(d); j == 0 || m.peers(rows[j-1], rows[j]) != 0 {
+		through, before = through+1, before-int64(d)
+		if j == 0 || m.peers(rows[j-1], rows[j]) != 0 {
 			groups++
 		}
 	}
@@ -170,7 +172,8 @@ func aggregate(a plan.Agg, frame []optest.Row) any {
 			values = append(values, v)
 		}
 	}
-	if slices.SortFunc(values, ascending); a.Distinct {
+	slices.SortFunc(values, ascending)
+	if a.Distinct {
 		values = slices.Compact(values)
 	}
 	switch {

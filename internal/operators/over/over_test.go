@@ -45,7 +45,8 @@ func newRig(t *testing.T, spec plan.OverSpec, timed, changelog bool) *rig {
 }
 
 func (g *rig) must(err error) {
-	if g.t.Helper(); err != nil {
+	g.t.Helper()
+	if err != nil {
 		g.t.Fatal(err)
 	}
 }
@@ -89,11 +90,13 @@ func (g *rig) Step(name string) {
 	if g.node.Out.Timed {
 		added := g.log.Present[known:]
 		onTime := slices.DeleteFunc(added, func(r optest.Row) bool { return base.Time(r.Time) < g.watermark })
-		if g.log.Present = g.log.Present[:known+len(onTime)]; len(onTime)+len(g.got.LateRows) != len(added) {
+		g.log.Present = g.log.Present[:known+len(onTime)]
+		if len(onTime)+len(g.got.LateRows) != len(added) {
 			g.t.Fatalf("%s: %d rows are late, want %d", name, len(g.got.LateRows), len(added)-len(onTime))
 		}
 	}
-	if g.log.Since += g.log.R.Int64N(6); g.log.R.IntN(2) == 0 {
+	g.log.Since += g.log.R.Int64N(6)
+	if g.log.R.IntN(2) == 0 {
 		g.advance(base.Time(g.log.Since + 1))
 	}
 	if g.log.R.IntN(4) == 0 {
@@ -110,7 +113,7 @@ func (g *rig) check(name string) {
 	passed := func(r optest.Row, wait base.Time) bool { return base.Time(r.Time) < g.watermark.Delayed(wait) }
 	want := model{w.OverSpec, w.in.Timed}.results(g.log.Present, func(rows []optest.Row, i int) bool {
 		return !w.AppendOnly || passed(rows[i], g.node.Out.Delay) ||
-			i+w.ahead < len(rows) && passed(rows[i+w.ahead], 0) && passed(rows[i], w.after())
+			(i+w.ahead < len(rows) && passed(rows[i+w.ahead], 0) && passed(rows[i], w.after()))
 	})
 	optest.Same(g.t, name, g.got.Text(), optest.TallyOf(g.t, want, w.AppendOnly).Text())
 }
@@ -119,7 +122,7 @@ func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
 func randomSpec(r *rand.Rand, timed, streams bool) plan.OverSpec {
 	spec := plan.OverSpec{Frame: &plan.Frame{Range: r.IntN(2) == 0}, Changelog: !streams}
-	if !timed || !streams && r.IntN(2) == 0 {
+	if !timed || (!streams && r.IntN(2) == 0) {
 		spec.By = []plan.Order{{Column: pick(r, "n", "f"), Descending: r.IntN(2) == 0, NullsFirst: r.IntN(2) == 0}}
 	}
 	bound := func(offset int, mayBeUnbounded bool) (b plan.FrameBound) {
@@ -169,7 +172,8 @@ func TestOver(t *testing.T) {
 		name := fmt.Sprintf("seed %d, %+v, %+v", seed, spec, *spec.Frame)
 		optest.NewHistory(r, g.disk, g).Run(name, 60)
 		g.advance(base.EndOfTime)
-		if g.check(name); g.feed.Open != 0 || g.node.Out.Changelog == streams {
+		g.check(name)
+		if g.feed.Open != 0 || g.node.Out.Changelog == streams {
 			t.Fatalf("%s: %d batches were not released; changelog: %t", name, g.feed.Open, g.node.Out.Changelog)
 		}
 	}
@@ -202,7 +206,8 @@ func TestKeepsOnlyItsFrame(t *testing.T) {
 		g.advance(3000)
 		s := g.op.(*streaming)
 		rows := s.rows.Entries.Count(0)
-		if g.advance(3020); rows != c.rows || s.keys.Len() != c.idleKeys || g.got.N != 3000 {
+		g.advance(3020)
+		if rows != c.rows || s.keys.Len() != c.idleKeys || g.got.N != 3000 {
 			t.Errorf("%+v: %d rows emitted, %d rows and %d idle keys kept", c, g.got.N, rows, s.keys.Len())
 		}
 	}
@@ -211,7 +216,8 @@ func TestKeepsOnlyItsFrame(t *testing.T) {
 func TestRetractsOnlyAffectedRows(t *testing.T) {
 	g := newRig(t, plan.OverSpec{Rows: 2, Aggs: sumOfN, Changelog: true}, true, false)
 	g.send(0, make([]int64, 100)...)
-	if g.send(50, 1); g.got.N != 105 {
+	g.send(50, 1)
+	if g.got.N != 105 {
 		t.Errorf("one row causes %d changes, want its insert and two updates", g.got.N-100)
 	}
 }

@@ -136,8 +136,8 @@ func (t *table) isInfinite(v rowstore.Value) bool {
 		return false
 	}
 	id := t.order.Rows.Fields[t.sortField].Type.ID()
-	return id == arrow.TIMESTAMP && types.Infinity(v.I, types.InfiniteTime) != "" ||
-		id == arrow.DATE32 && types.Infinity(v.I, types.InfiniteDate) != ""
+	return (id == arrow.TIMESTAMP && types.Infinity(v.I, types.InfiniteTime) != "") ||
+		(id == arrow.DATE32 && types.Infinity(v.I, types.InfiniteDate) != "")
 }
 
 func (t *table) sortValue(entry uint32) rowstore.Value {

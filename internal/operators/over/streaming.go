@@ -51,7 +51,8 @@ func newStreaming(e *evaluator, name string, lane operator.Lane) *streaming {
 		spec.Schema = append(spec.Schema, e.aggregates[0].list.Schema...)
 	}
 	e.keys.Values(spec)
-	if s.counters = e.keys.Cols; stored {
+	s.counters = e.keys.Cols
+	if stored {
 		e.aggregates[0].acc, e.aggregates[0].buffer = e.keys.Cols[len(counterNames):], nil
 	}
 	e.keys.AddSidecar(s)
@@ -100,7 +101,8 @@ func (s *streaming) insert(b *batch.Batch, rows []int32) {
 		entry := s.rows.Entries.Put(slot, s.suffix)
 		s.rows.Entries.Cols[timeColumn].Ints[entry], *s.copies(entry) = int64(at), 1
 		*received++
-		if s.added, s.latest = append(s.added, entry), max(s.latest, at); s.cached(slot) {
+		s.added, s.latest = append(s.added, entry), max(s.latest, at)
+		if s.cached(slot) {
 			s.cache[slot].waiting.push(waitingRow{at, entry})
 		}
 	}
@@ -220,7 +222,8 @@ func (s *streaming) settle(slot uint32) {
 		due, waits = min(due, key.waiting[0].at), true
 	}
 	s.trim(&key.partition)
-	if s.save(slot); waits {
+	s.save(slot)
+	if waits {
 		s.schedule(slot, due)
 	} else if len(key.rows) == 0 && !s.running && !s.numbered {
 		s.keys.Delete(slot)
@@ -251,7 +254,8 @@ func (s *streaming) trim(p *partition) {
 			s.rows.Entries.Delete(entry)
 		}
 	}
-	if p.offset += n; n < len(p.rows)/2 {
+	p.offset += n
+	if n < len(p.rows)/2 {
 		p.rows = p.rows[n:]
 	} else { // copying is amortized by the deletions, and reuses the memory
 		p.rows = p.rows[:copy(p.rows, p.rows[n:])]

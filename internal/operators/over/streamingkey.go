@@ -49,7 +49,8 @@ func (s *streaming) restore(slot uint32) {
 	key.offset, key.next = get(droppedCounter), get(emittedCounter)
 	key.rank, key.dense = get(rankCounter), get(denseRankCounter)
 	// A sliding frame starts out empty, so its next move aggregates it from the stored rows.
-	if key.lo, key.hi = key.offset, key.offset; s.running {
+	key.lo, key.hi = key.offset, key.offset
+	if s.running {
 		key.lo, key.hi = 0, get(frameEndCounter)
 	}
 	all := slices.SortedFunc(s.rows.Entries.Of(slot), s.compare)

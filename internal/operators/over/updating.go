@@ -59,7 +59,7 @@ func newUpdating(e *evaluator) *updating {
 		Span:       int64(e.before() + e.after()),
 		AppendOnly: !e.in.Changelog,
 	}
-	if !e.running && !e.numbered && !e.whole && (!e.ranged || spec.Rows == 0 && len(e.By) == 0) {
+	if !e.running && !e.numbered && !e.whole && (!e.ranged || (spec.Rows == 0 && len(e.By) == 0)) {
 		u.tail = e.rows.Entries.Tail(spec)
 	}
 	return u
@@ -105,7 +105,8 @@ func (u *updating) apply(slot uint32, row int32, sign int64) error {
 	*u.copies(entry) += sign
 
 	key, c := element(&u.state, slot), element(&u.changes, entry)
-	if c.copies += int(sign); !c.listed {
+	c.copies += int(sign)
+	if !c.listed {
 		c.listed, c.next, key.changed = true, key.changed, entry+1
 	}
 	if u.pending.NeedsEntry(key.round) {
@@ -197,7 +198,8 @@ func (u *updating) merge(key *updatingKey, old *partition) {
 	done := 0 // old rows that have been merged
 	for _, entry := range u.changed {
 		copies := u.changes[entry].copies
-		if u.changes[entry] = (change{}); *u.copies(entry) == 0 {
+		u.changes[entry] = (change{})
+		if *u.copies(entry) == 0 {
 			u.garbage = append(u.garbage, entry)
 		}
 		if copies == 0 {

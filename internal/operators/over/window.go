@@ -112,7 +112,7 @@ func (w *window) streams() bool {
 	}
 	first := w.By[0]
 	switch {
-	case first.Descending || w.ranged && (w.start.Number != "" || w.end.Number != ""):
+	case first.Descending || (w.ranged && (w.start.Number != "" || w.end.Number != "")):
 		return false
 	case slices.Contains(w.in.Time, first.Column):
 		return true
@@ -167,5 +167,5 @@ func (w *window) recomputes(a plan.Agg) bool {
 		return true
 	}
 	small := !w.ranged && !w.end.Unbounded && w.end.rows-w.start.rows < smallFrame
-	return aggfunc.Rounds(a, w.in.Columns) && (small || !w.AppendOnly && w.Frame == nil)
+	return aggfunc.Rounds(a, w.in.Columns) && (small || (!w.AppendOnly && w.Frame == nil))
 }

@@ -74,7 +74,8 @@ func plainProcess(in *optest.BenchInput) (fired int) {
 			for _, key := range due[next] {
 				s := m[key]
 				total += s.sum
-				if s.sum = 0; s.timer > next {
+				s.sum = 0
+				if s.timer > next {
 					m[key] = s
 				} else {
 					delete(m, key)

@@ -238,7 +238,8 @@ func (c *cell[T]) logUndo(slot uint32) {
 }
 
 func (c *cell[T]) undo() {
-	switch slot := c.p.slot; {
+	slot := c.p.slot
+	switch {
 	case !c.in(c.p):
 	case c.before.had:
 		c.set(slot, c.before.value, c.before.used)

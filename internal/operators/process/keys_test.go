@@ -57,7 +57,8 @@ func (c *countRun) Step(name string) {
 			t.Fatalf("%s: the sum of key %x is %d, want %d", name, key, *sum, c.model[key])
 		}
 		*sum += c.r.Int64N(3) - 1
-		if c.model[key] = *sum; *sum == 0 {
+		c.model[key] = *sum
+		if *sum == 0 {
 			c.keys.Delete(slot)
 			delete(c.model, key)
 		} else {

@@ -98,14 +98,15 @@ func (m *processModel) accumulator(k *modelKey, name string, now base.Time, over
 	return accumulatorOps{
 		add: func(n int64) {
 			v, had := get()
-			if name == "count" && (n > 0 && v.n > math.MaxInt64-n || n < 0 && v.n < math.MinInt64-n) {
+			if name == "count" && ((n > 0 && v.n > math.MaxInt64-n) || (n < 0 && v.n < math.MinInt64-n)) {
 				if *overflow == nil {
 					*overflow = fmt.Errorf("the counter %q overflows int64: %d + %d", name, v.n, n)
 				}
 				return
 			}
 			v = modelValue{n: v.n + n, m: v.m + 1, used: stamp(v, had, now)}
-			if k.values[name] = v; name == "count" && v.n == 0 {
+			k.values[name] = v
+			if name == "count" && v.n == 0 {
 				delete(k.values, name)
 			}
 		},

@@ -68,7 +68,8 @@ func (k *modelKey) empty() bool {
 		n += len(m)
 	}
 	for _, l := range k.lists {
-		if n += len(l.elements); l.live {
+		n += len(l.elements)
+		if l.live {
 			n++
 		}
 	}
@@ -160,7 +161,8 @@ func (m *processModel) call(key any, now, age base.Time, f func(h *handles) erro
 }
 
 func (m *processModel) keep(key any, k *modelKey) {
-	if m.keys[key] = k; k.empty() {
+	m.keys[key] = k
+	if k.empty() {
 		delete(m.keys, key)
 	}
 }

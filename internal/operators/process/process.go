@@ -236,7 +236,8 @@ func (p *process) begin(slot uint32) {
 
 // end commits a call, and flushes the output if it fills a batch.
 func (p *process) end(out operator.Collector) error {
-	if p.emitted.commit(); !operator.BatchFull(p.emitted.n, p.emitted.bytes) {
+	p.emitted.commit()
+	if !operator.BatchFull(p.emitted.n, p.emitted.bytes) {
 		return nil
 	}
 	return p.flush(out)

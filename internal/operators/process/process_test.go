@@ -97,7 +97,7 @@ func (p *processRun) Open() {
 // asleep reports whether some timers are only in segments. Keys may then be there that have no
 // other state.
 func (p *processRun) asleep() bool {
-	return p.op.eventTimers != nil && p.op.eventTimers.Unread() || p.op.wallTimers != nil && p.op.wallTimers.Unread()
+	return (p.op.eventTimers != nil && p.op.eventTimers.Unread()) || (p.op.wallTimers != nil && p.op.wallTimers.Unread())
 }
 
 func (p *processRun) rows() []optest.Row {
@@ -106,7 +106,8 @@ func (p *processRun) rows() []optest.Row {
 		rows[i].Time = p.at + (p.r.Int64N(40)-25)*p.unit
 		var key any = p.r.Int64N(p.keys)
 		if p.feed.Schema.Field(0).Nullable {
-			if key = fmt.Sprint("key", key); p.r.IntN(6) == 0 {
+			key = fmt.Sprint("key", key)
+			if p.r.IntN(6) == 0 {
 				key = nil
 			}
 		}
@@ -151,8 +152,8 @@ func (p *processRun) tick(name string) {
 	at, ok := p.op.NextTick()
 	want, some := p.model.next()
 	exact := ok == some && (!ok || int64(at) == want)
-	early := p.op.wallTimers.Unread() && (!some || ok &&
-		int64(at) <= want) // the times within a stored bucket are unknown
+	early := p.op.wallTimers.Unread() && (!some || (ok &&
+		int64(at) <= want)) // the times within a stored bucket are unknown
 	if !exact && !early {
 		t.Fatalf("%s: NextTick is %d %v, want %d %v", name, at, ok, want, some)
 	}

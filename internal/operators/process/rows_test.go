@@ -86,7 +86,8 @@ func TestCounterOverflow(t *testing.T) {
 		})
 		p.OnRow(func(keyed) error {
 			p.Emit(scriptOut{fmt.Sprint(p.Key()), fmt.Sprint(n.Get())})
-			if n.Add(math.MaxInt64 - 1); n.Get() < 0 {
+			n.Add(math.MaxInt64 - 1)
+			if n.Get() < 0 {
 				return errors.New("it went around")
 			}
 			late.Set(time.UnixMicro(50))

@@ -34,7 +34,8 @@ type encodedRow struct {
 
 // sort orders rows by event time, given their span x. The result is valid until the next call.
 func (s *rowSorter) sort(times []int64, rows []int32, x timeSpan) []int32 {
-	if s.rows = append(s.rows[:0], rows...); x.sorted {
+	s.rows = append(s.rows[:0], rows...)
+	if x.sorted {
 		return s.rows
 	}
 	// The time offset and row index usually pack into one word, which sorts several times faster.

@@ -173,7 +173,8 @@ func randomScript(r *rand.Rand, at, unit int64, n int) (script []scriptOp) {
 		case x < 0:
 			op.Do, op.On = []string{"add", "add", "add", "sum", "sum",
 				"zero"}[r.IntN(6)], accumulatorNames[r.IntN(len(accumulatorNames))]
-			if op.N -= 2; op.On == "count" && r.IntN(6) == 0 {
+			op.N -= 2
+			if op.On == "count" && r.IntN(6) == 0 {
 				op.N = math.MaxInt64 - op.K
 			}
 		case x < 8:
@@ -191,7 +192,8 @@ func randomScript(r *rand.Rand, at, unit int64, n int) (script []scriptOp) {
 		case x < 19:
 			op.Do = "clock"
 		default:
-			if op.Do = "fail"; r.IntN(2) == 0 {
+			op.Do = "fail"
+			if r.IntN(2) == 0 {
 				op.Do = "clock"
 			}
 		}

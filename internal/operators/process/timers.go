@@ -49,7 +49,8 @@ func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out opera
 			// A processing-time timer has no event time, so event-time TTLs use the watermark.
 			// Before the first watermark they use the latest row, because state without a timestamp
 			// would never expire.
-			if p.ttlTime = p.watermark; p.watermark == base.NoTime {
+			p.ttlTime = p.watermark
+			if p.watermark == base.NoTime {
 				p.ttlTime = p.latest
 			}
 		case t.At == base.EndOfTime:

@@ -74,7 +74,8 @@ func (k waitingView) Show(b *batch.Builder, col int, suffix []byte, rows *segmen
 	b.AppendInt(col, int64(objstate.SuffixTime(suffix)-1))
 	at := make([]int, len(k.places))
 	for c, place := range k.places {
-		if at[c] = -1; place >= 0 {
+		at[c] = -1
+		if place >= 0 {
 			at[c] = col + 1 + place
 		}
 	}

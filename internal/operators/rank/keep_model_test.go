@@ -84,7 +84,7 @@ func (g *keepRig) pass(name string, watermark base.Time) {
 	last := map[any]int64{}
 	var want []optest.Row
 	for _, r := range rows {
-		if at, ok := last[r.Vals[0]]; base.Time(r.Time) < watermark && (!ok || g.within > 0 && r.Time > at+g.within) {
+		if at, ok := last[r.Vals[0]]; base.Time(r.Time) < watermark && (!ok || (g.within > 0 && r.Time > at+g.within)) {
 			last[r.Vals[0]] = r.Time
 			want = append(want, r)
 		}
@@ -103,7 +103,7 @@ func (g *keepRig) flush(name string) {
 	before := map[any]int64{}
 	var want []optest.Row
 	for _, r := range rows {
-		if at, ok := before[r.Vals[0]]; !ok || g.within > 0 && at > r.Time+g.within {
+		if at, ok := before[r.Vals[0]]; !ok || (g.within > 0 && at > r.Time+g.within) {
 			want = append(want, r)
 		}
 		before[r.Vals[0]] = r.Time

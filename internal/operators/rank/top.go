@@ -296,7 +296,7 @@ func (t *top) refill(slot uint32, n int) {
 	for entry := range t.rows.Entries.Of(slot) {
 		copies := *t.copies(entry)
 		t.state[slot].duplicates = t.state[slot].duplicates || copies > 1
-		if copies == 0 || truncated && t.order.Compare(t.row(entry), last) > 0 {
+		if copies == 0 || (truncated && t.order.Compare(t.row(entry), last) > 0) {
 			continue
 		}
 		if found = append(found, entry); t.retracts && len(found) == 4*n {
@@ -319,7 +319,7 @@ func (t *top) refill(slot uint32, n int) {
 func (t *top) result(slot uint32, dst []uint32) []uint32 {
 	list := t.best.of(slot)
 	end := t.end(slot, list)
-	for t.state[slot].truncated && (t.nth(slot, list) < 0 || t.ties && end == len(list)) {
+	for t.state[slot].truncated && (t.nth(slot, list) < 0 || (t.ties && end == len(list))) {
 		t.refill(slot, 2*len(list)+t.cacheSize())
 		list = t.best.of(slot)
 		end = t.end(slot, list)
@@ -360,7 +360,8 @@ func (t *top) Watermark(watermark base.Time, out operator.Collector) error {
 		rank := uint32(0)
 		for i, entry := range t.now {
 			t.rows.AppendRow(t.out.Builder, 0, t.rows.Entries.Cols, entry)
-			if rank = t.rank(t.now, i, rank); t.ranked {
+			rank = t.rank(t.now, i, rank)
+			if t.ranked {
 				t.out.AppendInt(len(t.rows.Fields), int64(rank))
 			}
 			at := t.rows.Entries.Cols[timeOfRow].Ints[entry]

@@ -175,7 +175,7 @@ func randomTop(r *rand.Rand) plan.TopSpec {
 	if r.IntN(2) == 0 {
 		s.Rank = "rank"
 	}
-	s.Latest = s.Latest || s.By == nil && s.N == 1 // otherwise it is keepFirst
+	s.Latest = s.Latest || (s.By == nil && s.N == 1) // otherwise it is keepFirst
 	return s
 }
 

@@ -56,7 +56,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	if strategyOf(spec, rows) != keepFirstStrategy {
 		errs = append(errs, rows.Firings.CheckDoubleCounting(reads))
 	}
-	if !rows.Timed && (spec.Latest || spec.By == nil && strategyOf(spec, rows) != keepFirstStrategy) {
+	if !rows.Timed && (spec.Latest || (spec.By == nil && strategyOf(spec, rows) != keepFirstStrategy)) {
 		errs = append(errs, errors.New("the first or latest row depends on the event time, but the input has none: "+
 			operator.EventTimeHint+", or choose the order, as in top: {n: 1, by: [COLUMN desc]}"))
 	}
@@ -105,7 +105,8 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		}
 		order += ", "
 	}
-	if order += "time"; spec.Latest {
+	order += "time"
+	if spec.Latest {
 		order += " desc"
 	}
 	t.Terms = []*pb.Term{

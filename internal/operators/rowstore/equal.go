@@ -59,7 +59,7 @@ func (s *Rows) Same(cols []objstate.Column, slot uint32, row int32) bool {
 	for w := range s.in.words {
 		in := &s.in.words[w]
 		v, null := s.layout.word(cols, w, slot)
-		if in.nullable && null != in.isNull(row) || !in.isNull(row) && in.canonical(v) != in.canonical(in.values[row]) {
+		if (in.nullable && null != in.isNull(row)) || (!in.isNull(row) && in.canonical(v) != in.canonical(in.values[row])) {
 			return false
 		}
 	}
@@ -69,7 +69,7 @@ func (s *Rows) Same(cols []objstate.Column, slot uint32, row int32) bool {
 	encoded := s.storedStrings(cols, slot)
 	for _, f := range s.in.strings {
 		v, null, rest := nextString(encoded)
-		if null != f.IsNull(int(row)) || !null && v != f.String(int(row)) {
+		if null != f.IsNull(int(row)) || (!null && v != f.String(int(row))) {
 			return false
 		}
 		encoded = rest

@@ -52,7 +52,8 @@ func (c Change) Rewrite(was, now *pb.Table, extra ...arrow.Field) (_ *evolve.Rew
 		emit(c.suffix(in, values), append(out, in.Cells[len(was.Columns):]...))
 		return nil
 	}
-	if copies := c.Now.First - 1; c.Hashed { // rows may have differed only in dropped fields
+	copies := c.Now.First - 1
+	if c.Hashed { // rows may have differed only in dropped fields
 		r.Merge = func(into, from []evolve.Cell) { into[copies].Int += from[copies].Int }
 	}
 	return r, nil

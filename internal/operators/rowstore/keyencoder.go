@@ -61,7 +61,8 @@ func (c *KeyEncoder) Bind(b *batch.Batch) {
 	}
 	c.null = c.null[:0]
 	for _, i := range c.cols {
-		if cols = append(cols, b.Cols[i]); b.Cols[i].NullN() > 0 {
+		cols = append(cols, b.Cols[i])
+		if b.Cols[i].NullN() > 0 {
 			c.null = append(c.null, b.Cols[i])
 		}
 	}

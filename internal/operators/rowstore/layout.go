@@ -78,7 +78,7 @@ func (l *columnar) gather(cols []objstate.Column, w int, slots []uint32, dst []i
 	clear(nulls)
 	for k, slot := range slots {
 		switch {
-		case slot == objstate.NoSlot || valid != nil && !valid[slot]:
+		case slot == objstate.NoSlot || (valid != nil && !valid[slot]):
 			dst[k], nulls[k], anyNull = 0, true, true
 		case values != nil:
 			dst[k] = values[slot]

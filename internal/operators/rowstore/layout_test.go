@@ -83,7 +83,7 @@ func testLayout(t *testing.T, s *Rows) {
 			if slices.Contains(got, !equal) {
 				t.Fatalf("rows %d and %d: comparisons give %v, want all %v", i, j, got, equal)
 			}
-			if key != order.AbbreviatedKeys[i] || key < order.AbbreviatedKeys[j] && d >= 0 {
+			if key != order.AbbreviatedKeys[i] || (key < order.AbbreviatedKeys[j] && d >= 0) {
 				t.Fatalf("rows %d and %d: abbreviated keys contradict the order", i, j)
 			}
 		}

@@ -40,7 +40,7 @@ func anyTypes() []arrow.Field {
 
 // appendAny appends a random value to a column.
 func appendAny(b *batch.Builder, col int, f arrow.Field, r *rand.Rand) {
-	if f.Type.ID() == arrow.NULL || f.Nullable && r.IntN(3) == 0 {
+	if f.Type.ID() == arrow.NULL || (f.Nullable && r.IntN(3) == 0) {
 		b.AppendNull(col)
 		return
 	}

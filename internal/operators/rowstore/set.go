@@ -51,8 +51,8 @@ func (s *Set) Find(slot uint32, row int32, hash uint64) (entry uint32) {
 	for n := 0; ; n++ {
 		s.suffix[s.prefixLen] = byte(n)
 		entry = s.Entries.Find(slot, s.suffix)
-		if entry == objstate.NoSlot || s.Same(s.Entries.Cols, entry, row) &&
-			(s.time < 0 || s.Entries.Cols[s.time].Ints[entry] == s.times[row]) {
+		if entry == objstate.NoSlot || (s.Same(s.Entries.Cols, entry, row) &&
+			(s.time < 0 || s.Entries.Cols[s.time].Ints[entry] == s.times[row])) {
 			return entry
 		}
 	}
@@ -77,7 +77,8 @@ func (s *Set) Prefetch(slots []uint32, rows []int32, hashes []uint64, signs []in
 	}
 	for k, row := range rows {
 		s.setHash(row, hashes[k])
-		if add(slots[k], 0); operator.SignAt(signs, row) < 0 {
+		add(slots[k], 0)
+		if operator.SignAt(signs, row) < 0 {
 			add(slots[k], 1)
 		}
 	}

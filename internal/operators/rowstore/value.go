@@ -48,7 +48,7 @@ func (v Value) Int128() decimal128.Num {
 func (s *Rows) Value(r Ref, field int) Value {
 	f := &s.in.fields[field]
 	switch {
-	case f.Layout == types.Null || r.Cols == nil && f.IsNull(int(r.At)):
+	case f.Layout == types.Null || (r.Cols == nil && f.IsNull(int(r.At))):
 		return Value{}
 	case f.Layout == types.Bytes:
 		return s.stringValue(r, f)

@@ -45,7 +45,8 @@ func NewTimeAssigner(spec *plan.TimeSpec, columns *arrow.Schema) (*TimeAssigner,
 // none. A source lane calls it after each batch, and thereby attributes it to the batch's split.
 func (a *TimeAssigner) TakeWatermark() base.Time {
 	w := base.Time(a.highest)
-	if a.highest = int64(base.NoTime); w == base.NoTime {
+	a.highest = int64(base.NoTime)
+	if w == base.NoTime {
 		return w
 	}
 	return w - base.Time(a.spec.MaxDelay.Microseconds())

@@ -187,7 +187,8 @@ func (p *project) columns(b *batch.Batch, from []arrow.Array, sel []int32,
 		if bad, err = operator.DeadLetters(err, b, bad, out); err != nil {
 			return nil, nil, err
 		}
-		if cols = append(cols, c); prog.Limit != nil {
+		cols = append(cols, c)
+		if prog.Limit != nil {
 			held += batch.Bytes(cols[len(cols)-1:])
 			if err := prog.Limit(held); err != nil {
 				return nil, nil, err

@@ -102,7 +102,7 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 		if e.KeepsTime && slices.Contains(in[0].TimeKeys, e.Args[0].Column) {
 			out.TimeKeys = append(out.TimeKeys, e.Name)
 		}
-		if e.IsTime || in[0].TimeField != nil && slices.Equal(fieldPath(e), in[0].TimeField) {
+		if e.IsTime || (in[0].TimeField != nil && slices.Equal(fieldPath(e), in[0].TimeField)) {
 			addTimeColumn(&out.Traits, fields[i])
 		}
 	}
@@ -171,7 +171,8 @@ func (FuncKind) Bind(n *plan.Node, in []operator.RowType) (out operator.RowType,
 		out.Columns, reads = f.Schema(), in[0].Names()
 	}
 	out.Reads = [][]string{reads}
-	if out.Firings = in[0].Firings.After(reads); !out.Passes { // the function replaces the columns
+	out.Firings = in[0].Firings.After(reads)
+	if !out.Passes { // the function replaces the columns
 		out.Firings.Columns = nil
 	}
 	return out, err

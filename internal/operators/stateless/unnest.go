@@ -80,7 +80,8 @@ func (UnnestKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator,
 			return nil, err
 		}
 		p.Limit = lane.Limit
-		if u.lists.programs = append(u.lists.programs, p); e.Func == "generate_series" {
+		u.lists.programs = append(u.lists.programs, p)
+		if e.Func == "generate_series" {
 			u.step = 1
 		}
 	}
@@ -250,7 +251,8 @@ func (x *expansion) takePositions() arrow.Array {
 func (x *expansion) takeElements(elements arrow.Array, e extents) arrow.Array {
 	idx := make([]int32, len(x.rows))
 	for k, row := range x.rows {
-		if idx[k] = -1; x.positions[k] >= 0 && x.positions[k] < e.length(row) {
+		idx[k] = -1
+		if x.positions[k] >= 0 && x.positions[k] < e.length(row) {
 			idx[k] = e.offsets[row] + x.positions[k]
 		}
 	}

@@ -13,7 +13,8 @@ const maxDenseSlices = 256
 // assignDense is the fast path of assign for batches that span few adjacent slices of one length.
 // It returns false, without assigning any row, for other batches.
 func (w *window) assignDense(times []int64, rows []int32) bool {
-	if w.ordered = false; len(rows) == 0 {
+	w.ordered = false
+	if len(rows) == 0 {
 		return true
 	}
 	lo, hi := times[rows[0]], times[rows[0]]

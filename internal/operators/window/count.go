@@ -39,7 +39,8 @@ func (w *countWindows) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 		if err := w.update(b, rows[done:k+1], w.slots[done:k+1], out); err != nil {
 			return err
 		}
-		if done = k + 1; n[s] < w.n { // a dead letter has lowered the count again
+		done = k + 1
+		if n[s] < w.n { // a dead letter has lowered the count again
 			continue
 		}
 		w.ends.Cancel(timerOf(s, base.EndOfTime))

@@ -50,7 +50,8 @@ func TestLimitPushdown(t *testing.T) {
 			for range 3 {
 				rows := w.Rows()
 				for op, out := range map[operator.Operator]*optest.Recorder{whole: &want, limited: &got} {
-					if out.T = t; op.Batch(0, w.Feed.Batch(rows, nil), out) != nil {
+					out.T = t
+					if op.Batch(0, w.Feed.Batch(rows, nil), out) != nil {
 						t.Fatal("the operator refuses a batch")
 					}
 				}

@@ -71,7 +71,8 @@ func (p *panes) begin() {
 
 // beginPartials is like begin for partial aggregates, which are always built from small values.
 func (p *panes) beginPartials() {
-	if p.buffering = p.enabled; !p.enabled || p.begun {
+	p.buffering = p.enabled
+	if !p.enabled || p.begun {
 		return
 	}
 	p.begun = true
@@ -111,7 +112,7 @@ func (p *panes) end(targets []target) {
 		keys += len(x.slots)
 	}
 	if len(p.all) > maxPanes || int64(keys)*p.w.bounds.Overlap() > min(maxPaneMerges, p.budget()) ||
-		p.enabled && len(p.all)*p.keys.t.Limit() > maxPaneRows {
+		(p.enabled && len(p.all)*p.keys.t.Limit() > maxPaneRows) {
 		p.flush()
 	}
 	if p.enabled && !p.buffering {
@@ -157,7 +158,8 @@ func (p *panes) fire(watermark base.Time, out operator.Collector) error {
 			if x.next != first || first > x.last {
 				continue
 			}
-			if x.next = following; !onlyPanes {
+			x.next = following
+			if !onlyPanes {
 				p.merge(x, end)
 			}
 		}

@@ -149,7 +149,8 @@ func (p *PreAggregator) assign(b *batch.Batch) {
 	for i, t := range b.Times {
 		if t < from || t >= to {
 			// A time that is out of range has no slice. The window operator counts it as late.
-			if from, to = t, t; calendar.InRange(t) {
+			from, to = t, t
+			if calendar.InRange(t) {
 				from, to = p.bounds.Slice(t)
 			}
 			s = p.pane(from)

@@ -91,7 +91,7 @@ func TestPartialsMatchRows(t *testing.T) {
 				t.Fatalf("%s, seed %d: %d batches were not released", kind, seed, w.Feed.Open)
 			}
 		}
-		if merged == 0 || kind == plan.KindWindow && late == 0 {
+		if merged == 0 || (kind == plan.KindWindow && late == 0) {
 			t.Errorf("%s: %d partials were merged and %d late rows counted, so the test proves nothing", kind, merged, late)
 		}
 	}
@@ -202,7 +202,8 @@ func TestSizeOfPartials(t *testing.T) {
 	if n := partials.Bytes(); n < 1_000_000 || n > 1_100_000 {
 		t.Errorf("10 strings of 100 kB are said to take %d bytes", n)
 	}
-	if partials.Take(); partials.Bytes() != 0 {
+	partials.Take()
+	if partials.Bytes() != 0 {
 		t.Errorf("an empty pre-aggregator reports %d bytes", partials.Bytes())
 	}
 }

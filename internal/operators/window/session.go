@@ -155,7 +155,7 @@ func (s *sessions) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 func (s *sessions) mayMissSession(slot uint32, t int64) bool {
 	at := base.Time(t)
 	if t > s.maxTime() || at <= s.closed ||
-		at+s.lateness >= s.watermark && at > operator.AddSaturating(s.closed, s.gap) {
+		(at+s.lateness >= s.watermark && at > operator.AddSaturating(s.closed, s.gap)) {
 		return false
 	}
 	near, n := s.overlapping(slot, t)

@@ -29,7 +29,7 @@ func Nested(rec arrow.RecordBatch) error {
 
 func tooManyElements(d arrow.ArrayData) bool {
 	return slices.ContainsFunc(d.Children(), func(c arrow.ArrayData) bool {
-		return c.Len() > maxElements && c.SizeInBytes() < uint64(c.Len()/8) || tooManyElements(c)
+		return (c.Len() > maxElements && c.SizeInBytes() < uint64(c.Len()/8)) || tooManyElements(c)
 	})
 }
 

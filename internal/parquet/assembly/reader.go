@@ -110,7 +110,8 @@ func assemble(n *Node, leaves []*leaf) (_ arrow.ArrayData, rest []*leaf, err err
 	valid, length, nulls := first.validity(n.levels)
 	buffers := []*memory.Buffer{valid}
 	if n.IsLeaf() {
-		if buffers = append(buffers, first.out.finish()...); n.Field.Type.ID() == arrow.NULL {
+		buffers = append(buffers, first.out.finish()...)
+		if n.Field.Type.ID() == arrow.NULL {
 			buffers, nulls = []*memory.Buffer{nil}, length
 		}
 		return array.NewData(n.Field.Type, length, buffers, nil, nulls, 0), leaves[1:], nil
@@ -171,7 +172,8 @@ func (l *leaf) offsets(of levels, length int) []int32 {
 		if r > of.repetition && (!open || d < element.slot) { // continues a null or empty list
 			return nil
 		}
-		if open = d >= element.slot; of.starts(r, d) {
+		open = d >= element.slot
+		if of.starts(r, d) {
 			out = append(out, count)
 		}
 		if element.starts(r, d) {

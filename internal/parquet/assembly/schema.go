@@ -107,7 +107,7 @@ func (m *mapper) value(n schema.Node, at levels) *Node {
 	}
 	_, isList := g.LogicalType().(schema.ListLogicalType)
 	_, isMap := g.LogicalType().(schema.MapLogicalType)
-	if !isList && !isMap || g.NumFields() != 1 || !isRepeated(g.Field(0)) {
+	if (!isList && !isMap) || g.NumFields() != 1 || !isRepeated(g.Field(0)) {
 		return newParent(arrow.STRUCT, at, m.fields(g, at)...)
 	}
 	inner := at.element()

@@ -116,13 +116,15 @@ func (b *buffer) extend(n int) []byte {
 }
 
 func (b *buffer) appendNull() {
-	if b.extend(1); b.width == 0 {
+	b.extend(1)
+	if b.width == 0 {
 		b.offsets = append(b.offsets, int32(len(b.data)))
 	}
 }
 
 func appendIntegers[T int32 | int64](b *buffer, values []T) {
-	switch out := b.extend(len(values)); b.width {
+	out := b.extend(len(values))
+	switch b.width {
 	case 1:
 		narrow(out, values)
 	case 2:

@@ -148,7 +148,7 @@ func check(t *testing.T, rng *rand.Rand, name string, body []byte, want arrow.Ar
 			t.Fatalf("%s: %d nulls at %d, want %d", name, got.NullN(), at, part.NullN())
 		}
 		for i := range got.Len() {
-			if wanted(i) && got.IsNull(i) != part.IsNull(i) || wanted(i) && got.ValueStr(i) != part.ValueStr(i) {
+			if (wanted(i) && got.IsNull(i) != part.IsNull(i)) || (wanted(i) && got.ValueStr(i) != part.ValueStr(i)) {
 				t.Fatalf("%s: row %d is %s, want %s", name, at+i, got.ValueStr(i), part.ValueStr(i))
 			}
 		}

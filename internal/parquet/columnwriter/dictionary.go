@@ -101,7 +101,8 @@ func (d *fixedDictionary[T]) encode(plain []byte, indices []uint32) bool {
 			}
 			d.values = append(d.values, v)
 			k = uint32(len(d.values))
-			if table[at&mask] = k; 2*len(d.values) >= len(table) {
+			table[at&mask] = k
+			if 2*len(d.values) >= len(table) {
 				d.rehash()
 				table, shift, mask = d.table, d.shift, uint64(len(d.table)-1)
 			}
@@ -168,7 +169,8 @@ func (d *stringDictionary) encode(plain []byte, indices []uint32) bool {
 			d.data = append(d.data, text...)
 			d.ends, d.hashes = append(d.ends, uint32(len(d.data))), append(d.hashes, h)
 			k = uint32(len(d.hashes))
-			if d.table[at&mask] = k; 2*len(d.hashes) >= len(d.table) {
+			d.table[at&mask] = k
+			if 2*len(d.hashes) >= len(d.table) {
 				d.rehash()
 			}
 		}

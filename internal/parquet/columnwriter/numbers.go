@@ -64,7 +64,8 @@ func (v *numberEncoder[From, To]) stats() (minimum, maximum []byte, ok bool) {
 		return nil, nil, false
 	}
 	lo, hi := v.minimum, v.maximum
-	if negative := To(math.Copysign(0, -1)); lo == 0 { // Parquet requires -0 as min and +0 as max
+	negative := To(math.Copysign(0, -1))
+	if lo == 0 { // Parquet requires -0 as min and +0 as max
 		lo = negative
 	}
 	if hi == 0 {

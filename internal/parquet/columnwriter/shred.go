@@ -51,8 +51,9 @@ func (s *shredder) shred(f arrow.Field, a arrow.Array, slots []slot, depth uint1
 	for i := range slots {
 		switch x := &slots[i]; {
 		case x.index == absent:
-		case allNull || someNull && a.IsNull(int(x.index)):
-			if x.index = absent; !f.Nullable {
+		case allNull || (someNull && a.IsNull(int(x.index))):
+			x.index = absent
+			if !f.Nullable {
 				return errors.New("it has nulls, but is not nullable")
 			}
 		case f.Nullable:
@@ -107,7 +108,8 @@ func (c *column) addSlots(a arrow.Array, slots []slot, w *workspace) {
 			n++
 		}
 		p.addSlots(a, slots[:n], c.values)
-		if slots = slots[n:]; p.rows >= pageRows || p.size() >= pageBytes {
+		slots = slots[n:]
+		if p.rows >= pageRows || p.size() >= pageBytes {
 			c.finish(w)
 		}
 	}

@@ -30,7 +30,8 @@ func (c *column) addDictionary(a *array.Dictionary, w *workspace) error {
 	to, ok := c.translate(values)
 	if !ok {
 		c.finish(w)
-		if c.full = true; c.indexPages == 0 && c.dictionary != nil {
+		c.full = true
+		if c.indexPages == 0 && c.dictionary != nil {
 			c.dictionary.release()
 			c.dictionary = nil
 		}
@@ -45,7 +46,8 @@ func (c *column) addDictionary(a *array.Dictionary, w *workspace) error {
 		n := min(a.Len()-at, pageRows-c.page.rows)
 		c.page.add(a, at, n, indexEncoder{indices: to})
 		c.page.hasIndices = true
-		if at += n; c.page.rows == pageRows {
+		at += n
+		if c.page.rows == pageRows {
 			c.finish(w)
 		}
 	}

@@ -131,7 +131,8 @@ func write(t testing.TB, rng *rand.Rand, nullable bool, all arrow.Array, maximum
 		if err := w.Write(array.NewRecordBatch(of, []arrow.Array{part}, int64(n))); err != nil {
 			t.Fatal(err)
 		}
-		if at += n; rng.IntN(10) == 0 {
+		at += n
+		if rng.IntN(10) == 0 {
 			if err := w.EndRowGroup(); err != nil {
 				t.Fatal(err)
 			}

@@ -42,7 +42,7 @@ func (d *decider) matchAggregates(was, n *plan.Node, old, t *pb.Table) (aggfunc.
 			from = -1
 		}
 		// A changed projection upstream applies to new rows, and does not reset the aggregate.
-		if namesake >= 0 && (same(c.Was[namesake]) || from < 0 && sameJSON(callOf(c.Was[namesake]), callOf(a))) {
+		if namesake >= 0 && (same(c.Was[namesake]) || (from < 0 && sameJSON(callOf(c.Was[namesake]), callOf(a)))) {
 			from = namesake
 		}
 		if from >= 0 && !d.repeats(before, in, callOf(c.Was[from]), callOf(a), false) {
@@ -53,7 +53,7 @@ func (d *decider) matchAggregates(was, n *plan.Node, old, t *pb.Table) (aggfunc.
 	for k, a := range c.Now {
 		namesake := aggregateNamed(c.Was, a.Name)
 		redefined := namesake >= 0 && !slices.Contains(c.From, namesake)
-		if c.From[k] < 0 && (redefined || len(c.Was) > 0 && slices.Max(c.From) < 0) {
+		if c.From[k] < 0 && (redefined || (len(c.Was) > 0 && slices.Max(c.From) < 0)) {
 			advice := "; to keep the others, give a changed aggregate a new name"
 			if slices.Max(c.From) < 0 {
 				advice = ", so none of them continues"
@@ -124,7 +124,8 @@ func (d *decider) reportAggregates(c aggfunc.Change, old, t *pb.Table, backfills
 			d.report(t.Operator, part, New, "it counts rows from %s on; existing %s lack their earlier rows",
 				d.since(), t.Label)
 		case was.Type != now.Type:
-			if d.fates[result] = converted; a.Func == plan.CollectAgg { // its text depends on the type
+			d.fates[result] = converted
+			if a.Func == plan.CollectAgg { // its text depends on the type
 				d.fates[result] = unknown
 			}
 			d.report(t.Operator, part, Changed, "its input was %s and is %s: it keeps its values", was.Type, now.Type)

@@ -18,7 +18,8 @@ func (d *decider) origin(n *plan.Node) (origin *plan.Node, path []*operator.Node
 	path = append(path, d.now.Nodes[n.Name])
 	for {
 		n = d.now.Plan.Nodes[n.Inputs[0]]
-		if path = slices.Insert(path, 0, d.now.Nodes[n.Name]); !slices.Contains(steps, n.Kind) {
+		path = slices.Insert(path, 0, d.now.Nodes[n.Name])
+		if !slices.Contains(steps, n.Kind) {
 			return n, path
 		}
 	}
@@ -45,7 +46,7 @@ func (d *decider) backfill(n *plan.Node) bool {
 	if !d.replays(from) || d.retainer(from) == "" {
 		return false
 	}
-	rerun := from.Over != nil || from.Top != nil && !rank.StoresResult(path[0])
+	rerun := from.Over != nil || (from.Top != nil && !rank.StoresResult(path[0]))
 	d.backfills = append(d.backfills, Backfill{tableOf(d.tables, from.Name), path, rerun})
 	return true
 }

@@ -105,7 +105,7 @@ func keepsTimes(was, now *plan.Node) bool {
 	}
 	before, _ := was.TimeSpec().EventTime()
 	after, _ := now.TimeSpec().EventTime()
-	return text(before) == text(after) || after.Op == plan.OpCoalesce && text(before) == text(after.Args[0])
+	return text(before) == text(after) || (after.Op == plan.OpCoalesce && text(before) == text(after.Args[0]))
 }
 
 // connector reports a source or sink that continues. before and after name the nodes with its columns.
@@ -177,7 +177,7 @@ func Splits(was, now *pb.Source) (differs, added []string) {
 	}
 	for _, s := range now.Splits {
 		known := next[s.Id] == "" && slices.ContainsFunc(was.Splits, func(x *pb.Split) bool { return x.Id == s.Id })
-		if !known && !s.Ended || s.Warning != "" {
+		if (!known && !s.Ended) || s.Warning != "" {
 			added = append(added, s.Id)
 		}
 	}
@@ -207,7 +207,7 @@ func (d *decider) sink(was, n *plan.Node) {
 	case was == nil:
 		d.checkDestination(n)
 		d.newSink(n)
-	case moved && (len(waiting) > 0 && !relocatable || checkpoint.Unswept(d.manifest)):
+	case moved && ((len(waiting) > 0 && !relocatable) || checkpoint.Unswept(d.manifest)):
 		d.report(n.Name, "", Drain, "%s before it publishes to %s", pending(waiting, was.Sink.Identity),
 			n.Sink.Identity)
 	case slices.ContainsFunc(waiting, func(o *pb.Output) bool { return !canPublish(n, o) }):

@@ -48,7 +48,8 @@ func ByOperator(items []Item) []Item {
 		case mixed && step && (i.Outcome == New || i.Outcome == Removed):
 			i.Outcome, i.Reason = Changed, stepsChanged
 		}
-		if i.Operator, i.Label = i.label(), ""; !slices.Contains(merged, i) {
+		i.Operator, i.Label = i.label(), ""
+		if !slices.Contains(merged, i) {
 			merged = append(merged, i)
 		}
 	}

@@ -47,7 +47,7 @@ func sameTree(a, b plan.Expr, typed bool, leaf func(a, b string, typed bool) boo
 		return leaf(a.Column, b.Column, typed)
 	}
 	untyped := []string{"", "field", "subscript", "abs", "round", "greatest", "least"}
-	typed = typed || b.Op == plan.OpDiv || b.Op == plan.OpCast && b.Type != "float64" || !slices.Contains(untyped, b.Func)
+	typed = typed || b.Op == plan.OpDiv || (b.Op == plan.OpCast && b.Type != "float64") || !slices.Contains(untyped, b.Func)
 	x, y := a.Args, b.Args
 	a.Args, b.Args, a.Name, b.Name = nil, nil, "", ""
 	return sameJSON(a, b) && slices.EqualFunc(x, y, func(a, b plan.Expr) bool { return sameTree(a, b, typed, leaf) })
@@ -76,7 +76,7 @@ func (d *decider) repeats(was, n *plan.Node, a, b plan.Expr, typed bool) bool {
 			return a == b && d.inputsRepeat(was, n, b, typed)
 		}
 		f := d.fates[d.storedColumn(n, b)]
-		return d.sameResult(was, n, a, b, typed) && (f == unchanged || f == converted && !typed)
+		return d.sameResult(was, n, a, b, typed) && (f == unchanged || (f == converted && !typed))
 	})
 }
 
@@ -164,7 +164,7 @@ func (d *decider) fillerOfInlined(n *plan.Node, e plan.Expr, fields []string) fa
 		for depth := range len(fields) + 1 {
 			c := d.storedColumn(n, e.Column)
 			c.path = fieldPath(c.path, fields[:depth])
-			if f := d.fates[c]; f == null || f == zero && !padded {
+			if f := d.fates[c]; f == null || (f == zero && !padded) {
 				return f
 			}
 		}

@@ -104,7 +104,7 @@ func (d *decider) canBackfill(n *plan.Node) bool {
 	if from.Kind == plan.KindFinal {
 		from, _ = d.origin(from)
 	}
-	return d.avoidRebuild && (n.View != nil || d.was.Node(n.Name) == nil && n.Publishes()) && d.replays(from) &&
+	return d.avoidRebuild && (n.View != nil || (d.was.Node(n.Name) == nil && n.Publishes())) && d.replays(from) &&
 		d.intact(d.was.Node(from.Name), from)
 }
 
@@ -140,7 +140,7 @@ func (d *decider) intact(was, n *plan.Node) bool {
 	}
 	for _, t := range d.now.Tables {
 		if old := tableOf(d.manifest.Tables, t.Name); t.Operator == n.Name &&
-			(was.Name != n.Name || !d.avoidRebuild && (old == nil || !sameColumns(old.Columns, t.Columns))) {
+			(was.Name != n.Name || (!d.avoidRebuild && (old == nil || !sameColumns(old.Columns, t.Columns)))) {
 			return false
 		}
 	}
@@ -155,10 +155,10 @@ func (d *decider) intact(was, n *plan.Node) bool {
 // hasColumns reports whether the earlier rows of a captured table had the columns that are read now.
 func (d *decider) hasColumns(n *plan.Node) bool {
 	was := columnsOf(d.manifest.Described, n.Name)
-	return was == columnsOf(d.now.Described, n.Name) || d.avoidRebuild && n.Source.Capture.Normalized &&
+	return was == columnsOf(d.now.Described, n.Name) || (d.avoidRebuild && n.Source.Capture.Normalized &&
 		!slices.ContainsFunc(d.now.Nodes[n.Name].Out.Columns.Fields(), func(f arrow.Field) bool {
 			return !listsColumn(was, f)
-		})
+		}))
 }
 
 // rebuild decides on a node that reads a rebuilt table.
@@ -220,7 +220,7 @@ func (d *decider) routineSnapshots() (tables []string) {
 		switch {
 		case !d.rebuilds(n), n.Source != nil && n.Source.Capture == nil:
 		case n.Source != nil && n.Source.Capture.Events,
-			n.IsResult() && was != nil && (!d.selectsSameRows(was, n) || result != nil && !result.Exclusive):
+			n.IsResult() && was != nil && (!d.selectsSameRows(was, n) || (result != nil && !result.Exclusive)):
 			return nil
 		case n.Source != nil && was != nil:
 			tables = append(tables, n.Name)
@@ -253,7 +253,8 @@ func (d *decider) selectsSameRows(was, n *plan.Node) bool {
 func missingEvents(was, now *pb.Source) string {
 	listed := map[string]bool{}
 	for _, s := range now.Splits {
-		if listed[s.Id] = true; s.Warning != "" {
+		listed[s.Id] = true
+		if s.Warning != "" {
 			return s.Warning
 		}
 	}

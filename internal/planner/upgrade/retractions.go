@@ -60,7 +60,7 @@ func (d *decider) changesRows(was, n *plan.Node) string {
 	}
 	was, _ = inline(&d.was, was, plan.Expr{})
 	n, _ = inline(d.now.Plan, n, plan.Expr{})
-	if d.stores(n) && was.Name != n.Name || d.emptied[n.Name] || len(was.Inputs) != len(n.Inputs) || !sameRows(was, n) {
+	if (d.stores(n) && was.Name != n.Name) || d.emptied[n.Name] || len(was.Inputs) != len(n.Inputs) || !sameRows(was, n) {
 		return n.Name
 	}
 	for i := range n.Inputs {
@@ -85,7 +85,8 @@ func (d *decider) changesRows(was, n *plan.Node) string {
 // sameRows is like sameOptions, but ignores the options that only add columns to the result.
 func sameRows(was, n *plan.Node) bool {
 	bare := func(n plan.Node) *plan.Node {
-		if n.Aggregate = nil; n.Join != nil {
+		n.Aggregate = nil
+		if n.Join != nil {
 			n.Join = new(*n.Join)
 			n.Join.Select = nil
 		}
@@ -148,7 +149,8 @@ func (d *decider) retainer(n *plan.Node) string {
 	stores := false
 	for _, t := range d.now.Tables {
 		if t.Operator == n.Name {
-			if stores = true; d.kept[t.Name] != nil && d.stored[t.Name] > 0 {
+			stores = true
+			if d.kept[t.Name] != nil && d.stored[t.Name] > 0 {
 				return n.Name
 			}
 		}

@@ -56,7 +56,7 @@ func (d *decider) evolveRows(was, n *plan.Node, old, t *pb.Table) error {
 	moved := !slices.IsSortedFunc(rows.Names(), func(a, b string) int {
 		return d.position(before, a) - d.position(before, b)
 	})
-	if sameColumns(old.Columns, t.Columns) && (!moved || !c.Hashed && c.Untied == nil) {
+	if sameColumns(old.Columns, t.Columns) && (!moved || (!c.Hashed && c.Untied == nil)) {
 		return nil
 	}
 	for _, f := range c.Now.Fields {
@@ -134,7 +134,7 @@ func (d *decider) tieBreakers(before, n *plan.Node, stored []arrow.Field) []int 
 	switch {
 	case n.Over != nil:
 		by = n.Over.By
-	case n.Top != nil && d.retracts(n) && !n.Top.Ties && (in.Changelog || n.Top.Rank != "" && n.Top.N > 1):
+	case n.Top != nil && d.retracts(n) && !n.Top.Ties && (in.Changelog || (n.Top.Rank != "" && n.Top.N > 1)):
 		by = n.Top.By
 	default:
 		return nil

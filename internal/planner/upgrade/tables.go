@@ -98,7 +98,8 @@ func (d *decider) table(t *pb.Table) {
 		d.kept[t.Name] = was
 		return
 	}
-	if d.items = d.items[:reported]; d.backfillFinal(t) {
+	d.items = d.items[:reported]
+	if d.backfillFinal(t) {
 		return
 	}
 	d.lost(was, why, true)

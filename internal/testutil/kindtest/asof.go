@@ -35,7 +35,7 @@ var asOfSample = withResults(Sample{
 			if b.Value%2 != 0 || d < 0 || d > asOfAge || b.At.Before(match.At) {
 				continue
 			}
-			if b.At.After(match.At) || b.Value > match.Value || b.Value == match.Value && b.Note > match.Note {
+			if b.At.After(match.At) || b.Value > match.Value || (b.Value == match.Value && b.Note > match.Note) {
 				match = b
 			}
 		}

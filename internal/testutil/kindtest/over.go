@@ -76,7 +76,8 @@ var appendOnlyOverSample = withResults(Sample{
 	rows = inTotalOrder(rows)
 	var previous, total int64
 	for i, r := range rows {
-		if total += r.Value; i > 0 {
+		total += r.Value
+		if i > 0 {
 			out[i-1].Next, previous = r.Value, rows[i-1].Value
 		}
 		out = append(out, neighbors{r.Key, r.Note, int64(i + 1), r.Value - previous, -1, rows[0].Value, total})

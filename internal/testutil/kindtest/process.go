@@ -96,7 +96,8 @@ func wantQuarters(rows []Row) (out []quarter) {
 	total, last, around := int64(0), []int64{}, span{1 << 62, 0}
 	for i, from := range order {
 		sum := totals[from]
-		if total += sum; len(last) == 3 {
+		total += sum
+		if len(last) == 3 {
 			last = nil
 		}
 		last = append(last, sum)

@@ -56,13 +56,14 @@ func lastSessions(published []result) (out []result, err error) {
 		for _, r := range all {
 			replaced, replaces := false, 0
 			for _, o := range all {
-				replaced = replaced || o.Pane > r.Pane && within(r, o)
+				replaced = replaced || (o.Pane > r.Pane && within(r, o))
 				if o.Pane < r.Pane && within(o, r) {
 					replaces++
 				}
 			}
 			merged = merged || replaces > int(r.Pane) // it supersedes more than its own earlier firings
-			if r.Pane = 0; !replaced {
+			r.Pane = 0
+			if !replaced {
 				out = append(out, r)
 			}
 		}

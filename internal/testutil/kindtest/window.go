@@ -47,10 +47,10 @@ func resultOf(rows []Row) result {
 		r.N++
 		r.Sum += x.Value
 		r.Least, r.Greatest, dearest = min(r.Least, x.Value), max(r.Greatest, x.Note), max(dearest, x.Value)
-		if x.At.Before(first.At) || x.At.Equal(first.At) && x.Value < first.Value {
+		if x.At.Before(first.At) || (x.At.Equal(first.At) && x.Value < first.Value) {
 			first = x
 		}
-		if x.At.After(last.At) || x.At.Equal(last.At) && x.Note > last.Note {
+		if x.At.After(last.At) || (x.At.Equal(last.At) && x.Note > last.Note) {
 			last = x
 		}
 	}
@@ -125,7 +125,7 @@ func lastFirings(published []result) (out []result, err error) {
 	for w, all := range firings {
 		slices.SortFunc(all, func(a, b result) int { return int(a.Pane - b.Pane) })
 		for i, r := range all {
-			if r.Pane != int64(i) || i > 0 && r.N <= all[i-1].N {
+			if r.Pane != int64(i) || (i > 0 && r.N <= all[i-1].N) {
 				return nil, fmt.Errorf("the window of %v has the firings %+v", w, all)
 			}
 		}

@@ -112,7 +112,8 @@ func (g *Generator) appendValue(b *vector.Builder, col int, t arrow.DataType, nu
 		b.AppendNull(col)
 		return
 	}
-	switch children := types.Children(t); t.ID() {
+	children := types.Children(t)
+	switch t.ID() {
 	case arrow.STRUCT:
 		for i, c := range children {
 			g.appendValue(b, b.Child(col, i), c, true)

@@ -75,7 +75,8 @@ func (c *Changelog) Batch(f *Feed, n int, timed bool) *batch.Batch {
 		sel = []int32{}
 	}
 	b := f.Batch(rows, sel)
-	if b.Signs = signs; !slices.Contains(signs, -1) && c.R.IntN(2) == 0 {
+	b.Signs = signs
+	if !slices.Contains(signs, -1) && c.R.IntN(2) == 0 {
 		b.Signs = nil
 	}
 	if !timed {

@@ -16,7 +16,8 @@ func WithDictionaries(r *rand.Rand, f operator.Features, b *batch.Batch) *batch.
 	}
 	cols := make([]arrow.Array, len(b.Cols))
 	for i, c := range b.Cols {
-		if cols[i] = c; operator.IsBytes(c.DataType()) && c.NullN() == 0 {
+		cols[i] = c
+		if operator.IsBytes(c.DataType()) && c.NullN() == 0 {
 			cols[i] = asDictionary(c)
 		} else {
 			c.Retain()

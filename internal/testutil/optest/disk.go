@@ -209,7 +209,7 @@ func (d *Disk) compact(r *rand.Rand) {
 func overlaps(refs []objstate.Ref, like objstate.Ref, in rowkey.Range) bool {
 	return slices.ContainsFunc(refs, func(x objstate.Ref) bool {
 		return !x.Bounds.Intersect(in).Empty() &&
-			(x.Period == like.Period || x.Period.Lo < like.Period.Hi && like.Period.Lo < x.Period.Hi)
+			(x.Period == like.Period || (x.Period.Lo < like.Period.Hi && like.Period.Lo < x.Period.Hi))
 	})
 }
 
@@ -269,7 +269,8 @@ func (d *Disk) save() (restore func()) {
 
 // Bound limits the memory of all lanes, from the next store on; 0 removes the limit.
 func (d *Disk) Bound(limit int64) {
-	if d.Memory, d.other = nil, nil; limit > 0 {
+	d.Memory, d.other = nil, nil
+	if limit > 0 {
 		d.Memory, d.Bounded = objstate.NewMemory(limit), true
 	}
 }

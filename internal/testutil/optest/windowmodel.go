@@ -236,8 +236,8 @@ func (m *WindowModel) Aggregate(a sabot.Agg, rows []Row) any {
 			if byTime == 0 {
 				byTime = order
 			}
-			better = a.Func == plan.MinAgg && order < 0 || a.Func == plan.MaxAgg && order > 0 ||
-				a.Func == plan.FirstAgg && byTime < 0 || a.Func == plan.LastAgg && byTime > 0
+			better = (a.Func == plan.MinAgg && order < 0) || (a.Func == plan.MaxAgg && order > 0) ||
+				(a.Func == plan.FirstAgg && byTime < 0) || (a.Func == plan.LastAgg && byTime > 0)
 		}
 		if better {
 			best, bestAt = v, r.Time
@@ -294,7 +294,7 @@ func jsonList(rows []Row, col int) any {
 	})
 	all := make([]any, len(rows))
 	for i, r := range rows {
-		if f, ok := r.Vals[col].(float64); !ok || !math.IsNaN(f) && !math.IsInf(f, 0) {
+		if f, ok := r.Vals[col].(float64); !ok || (!math.IsNaN(f) && !math.IsInf(f, 0)) {
 			all[i] = r.Vals[col]
 		}
 	}

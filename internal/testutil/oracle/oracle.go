@@ -199,7 +199,7 @@ func Diff(want, got []string) string {
 		case i < len(want) && j < len(got) && want[i] == got[j]:
 			i++
 			j++
-		case j == len(got) || i < len(want) && cmp.Less(want[i], got[j]):
+		case j == len(got) || (i < len(want) && cmp.Less(want[i], got[j])):
 			fmt.Fprintf(&b, "missing: %s\n", want[i])
 			i++
 			shown++

@@ -211,7 +211,8 @@ func (f *Flow) limit(bytes int64) error { return f.Memory.Check(f.ctx, bytes) }
 
 // take processes a batch, and takes ownership of one reference.
 func (n *node) take(input int, b *batch.Batch) error {
-	switch n.started = true; {
+	n.started = true
+	switch {
 	case b.Len() == 0:
 		b.Release()
 		return nil
@@ -313,7 +314,8 @@ func (n *node) Dead(b *batch.Batch, i int, reason string) error {
 	if !n.ReadsChangelog() && b.Signs == nil {
 		return &RowError{Reason: reason}
 	}
-	if n.flow.rejected[reason]++; b.Signs != nil && b.Signs[i] < 0 {
+	n.flow.rejected[reason]++
+	if b.Signs != nil && b.Signs[i] < 0 {
 		n.flow.rejected[reason] -= 2
 	}
 	return nil

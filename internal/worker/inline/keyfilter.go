@@ -47,7 +47,8 @@ func newKeyFilters(in []operator.RowType) (filters []*keyFilter) {
 
 // add records the keys in a column of the build input, and reports whether the filter still has room.
 func (f *keyFilter) add(column arrow.Array, sel []int32) bool {
-	if f.ints.Reset(column); sel == nil {
+	f.ints.Reset(column)
+	if sel == nil {
 		f.values = append(f.values, f.ints.Ints...)
 	}
 	for _, row := range sel {
@@ -110,7 +111,7 @@ func (n *node) origin(column string) (input int, name string) {
 		return 0, column
 	case spec.Aggregate != nil && !spec.Aggregate.Global && slices.Contains(n.In[0].Key, column):
 		return 0, column
-	case spec.Join != nil && n.join != nil || spec.Kind == plan.KindProject:
+	case (spec.Join != nil && n.join != nil) || spec.Kind == plan.KindProject:
 		for _, c := range n.Out.Copies {
 			if c.Name == column && (spec.Join == nil || !pads(spec.Join.How, c.Input)) {
 				return c.Input, c.Column
@@ -127,5 +128,5 @@ func (n *node) origin(column string) (input int, name string) {
 
 // pads reports whether a join replaces missing rows of an input with nulls.
 func pads(how plan.JoinKind, input int) bool {
-	return how == plan.FullJoin || how == plan.LeftJoin && input == 1 || how == plan.RightJoin && input == 0
+	return how == plan.FullJoin || (how == plan.LeftJoin && input == 1) || (how == plan.RightJoin && input == 0)
 }

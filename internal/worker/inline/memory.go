@@ -28,7 +28,8 @@ func (b *Budget) Resize(held *int64, bytes int64) error {
 	if b == nil {
 		return nil
 	}
-	if b.used, *held = b.used+bytes-*held, bytes; b.used > b.Limit {
+	b.used, *held = b.used+bytes-*held, bytes
+	if b.used > b.Limit {
 		return &MemoryError{b.Limit}
 	}
 	return nil

@@ -77,7 +77,8 @@ func (n *node) drain() error {
 	if n.visited {
 		return nil
 	}
-	if n.visited = true; n.Spec.Source != nil {
+	n.visited = true
+	if n.Spec.Source != nil {
 		if err := n.readAll(); err != nil {
 			return err
 		}
@@ -174,7 +175,8 @@ func (n *node) read(split connectors.Split) (err error) {
 				n.flow.Read.Add(chunk.Rows.NumRows())
 			}
 			err := n.feed(chunk.Rows, chunk.Selection, nil)
-			if chunk.Rows.Release(); err != nil {
+			chunk.Rows.Release()
+			if err != nil {
 				return err
 			}
 		}

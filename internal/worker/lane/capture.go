@@ -228,7 +228,7 @@ func withoutTruncation(rows arrow.RecordBatch, at int, applied bool) arrow.Recor
 	defer rows.Release()
 	truncation, keep := versionOf(rows, at), []int32{}
 	for row := range int(rows.NumRows()) {
-		if row > at || row < at && (!applied || versionOf(rows, row).Survives(truncation)) {
+		if row > at || (row < at && (!applied || versionOf(rows, row).Survives(truncation))) {
 			keep = append(keep, int32(row))
 		}
 	}

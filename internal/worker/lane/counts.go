@@ -38,7 +38,7 @@ func (c counts) plus(d counts) counts {
 	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
 		sum.unknown = checkpoint.CountUnknown(sum.unknown, u.Name, u.Records)
 	}
-	if sum.latest = c.latest; sum.latest == nil || d.latest != nil && *d.latest > *sum.latest {
+	if sum.latest = c.latest; sum.latest == nil || (d.latest != nil && *d.latest > *sum.latest) {
 		sum.latest = d.latest
 	}
 	return sum

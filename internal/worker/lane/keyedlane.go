@@ -168,7 +168,8 @@ func (l *keyedLane) prepare() (more bool, err error) {
 	if !holds || l.prepares >= maxPrepares {
 		return false, nil
 	}
-	if l.prepares++; !more {
+	l.prepares++
+	if !more {
 		l.prepares = maxPrepares
 	}
 	if l.prepares == maxPrepares {

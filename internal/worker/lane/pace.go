@@ -107,7 +107,7 @@ func (a *aligner) ahead(lane int, watermark base.Time) <-chan struct{} {
 	}
 	slack := max(minSlack, stepSlack*a.step[lane])
 	if watermark == base.NoTime || least == base.EndOfTime || least >= watermark ||
-		least != base.NoTime && watermark-least <= slack {
+		(least != base.NoTime && watermark-least <= slack) {
 		return nil
 	}
 	return a.changed

@@ -174,7 +174,8 @@ func (r *replayer) step(ctx context.Context) (err error) {
 func nextLetters(lines [][]byte) (letters []*deadletter.Letter, n int) {
 	for size := 0; n < len(lines) && size < batch.MaxBytes/2; n++ {
 		l, err := deadletter.Parse(lines[n])
-		if size += len(lines[n]); err != nil || l.Record == nil {
+		size += len(lines[n])
+		if err != nil || l.Record == nil {
 			continue // it stays listed
 		}
 		if len(letters) > 0 && (l.Split != letters[0].Split || l.Record.Source != letters[0].Record.Source) {
@@ -227,7 +228,8 @@ func (r *replayer) replay(ctx context.Context, letters []*deadletter.Letter) err
 // keep writes letters again, with the reason for which their replay failed or was refused.
 func (r *replayer) keep(why error, letters ...*deadletter.Letter) error {
 	for _, l := range letters {
-		if l.Refused = why.Error(); formats.AsBad(why) != nil {
+		l.Refused = why.Error()
+		if formats.AsBad(why) != nil {
 			l.Operator, l.Reason, l.Refused = l.Record.Source, why.Error(), ""
 		}
 		if err := r.lane.dead.keep(l); err != nil {

@@ -78,15 +78,18 @@ func TestSplitQuantum(t *testing.T) {
 		t.Errorf("a reopened split is read %d times more, want %d", n, quantumReads-1)
 	}
 	s.done = 1
-	if scheduler.done(s); scheduler.current != s {
+	scheduler.done(s)
+	if scheduler.current != s {
 		t.Error("a split that has given its last row is not read to its end")
 	}
 	s.silence.RecordEmpty(time.Now(), 0)
-	if scheduler.done(s); scheduler.current != nil {
+	scheduler.done(s)
+	if scheduler.current != nil {
 		t.Error("the lane stays with a split that has nothing to give")
 	}
 	s.silence, s.ended = timers.IdleDetector{}, true
-	if scheduler.done(s); scheduler.current != nil {
+	scheduler.done(s)
+	if scheduler.current != nil {
 		t.Error("the lane stays with a split that has ended")
 	}
 }
@@ -148,7 +151,8 @@ func TestBacklog(t *testing.T) {
 	if !b.written(110) || b.full() {
 		t.Error("the backlog is still full after the snapshot was written")
 	}
-	if b.add(1 << 40); (&backlog{}).full() || (&backlog{}).wantsSnapshot() {
+	b.add(1 << 40)
+	if (&backlog{}).full() || (&backlog{}).wantsSnapshot() {
 		t.Error("a backlog without a bound is full")
 	}
 }

@@ -221,7 +221,8 @@ func (l loopback) Send(_ context.Context, m *pb.FromWorker) error { return l.to.
 func throughExchange(lanes int, remote bool) func(*testing.T, []*batch.Batch) []*batch.Batch {
 	return func(t *testing.T, in []*batch.Batch) (out []*batch.Batch) {
 		check := func(err error) {
-			if t.Helper(); err != nil {
+			t.Helper()
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -101,7 +101,8 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 		chunk.Rows.Release()
 	}
 	// Defer the watermark during an unordered scan, or the rest of the scan would be late.
-	if s.watermark = max(s.watermark, s.deferred); chunk.Unordered {
+	s.watermark = max(s.watermark, s.deferred)
+	if chunk.Unordered {
 		s.watermark, s.deferred = before, s.watermark
 	}
 	// No barrier can fall between processing the rows and this update, so snapshots see both or

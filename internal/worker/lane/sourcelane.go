@@ -192,7 +192,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 func (l *sourceLane) countBehind() {
 	l.behind = 0
 	for _, s := range l.splits {
-		if !s.ended && !s.caught || s.interrupted && !s.settled {
+		if (!s.ended && !s.caught) || (s.interrupted && !s.settled) {
 			l.behind++
 		}
 	}

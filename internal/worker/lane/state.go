@@ -99,7 +99,8 @@ func (s *operatorState) spill() error {
 	if f, ok := s.node.op.(operator.EarlyFlusher); ok {
 		leave := l.enter(s.node.call(nil))
 		err := f.FlushEarly(s.node)
-		if leave(); err != nil {
+		leave()
+		if err != nil {
 			return err
 		}
 	}

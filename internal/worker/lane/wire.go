@@ -81,7 +81,8 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		} else if connectors.OfSink(spec.Impl).RollPolicy().Shared {
 			s.slot.Range = checkpoint.GroupRange(b.set.group)
 		}
-		if l.sinks = append(l.sinks, s); !n.In[0].Upserts {
+		l.sinks = append(l.sinks, s)
+		if !n.In[0].Upserts {
 			return s, nil
 		}
 		to[spec.ID] = []target{s} // the rows first pass the operator that maintains the result table

@@ -75,7 +75,8 @@ func (p *Writer) Add(kind Kind, b ...[]byte) (object uint32, offset int64) {
 	if at < 0 || dedicated || p.objs[at].Size+int64(size) > fullBytes {
 		p.objs = append(p.objs, &pb.Object{Key: p.name()})
 		p.data = append(p.data, nil)
-		if at = len(p.data) - 1; !dedicated {
+		at = len(p.data) - 1
+		if !dedicated {
 			p.last[kind] = at + 1
 		}
 	}
@@ -99,7 +100,8 @@ func (p *Writer) Objects() []*pb.Object { return p.objs }
 func (p *Writer) Bodies(yield func(string, objstore.Pieces) bool) {
 	for i, o := range p.objs {
 		body := p.data[i]
-		if p.data[i] = nil; p.uploaded[o] == 0 && !yield(o.Key, body) {
+		p.data[i] = nil
+		if p.uploaded[o] == 0 && !yield(o.Key, body) {
 			return
 		}
 	}

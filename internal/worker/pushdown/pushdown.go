@@ -65,7 +65,7 @@ func Predicate(pushed *plan.Expr, spec *plan.SourceSpec, schema *arrow.Schema,
 	return &connectors.Predicate{Columns: names, Rows: func(columns []arrow.Array, n int) []int32 {
 		// A reader may ignore field pruning. If it has returned other types, keep all rows.
 		if !slices.EqualFunc(columns, fields, func(c arrow.Array, f arrow.Field) bool {
-			return !types.IsNested(f.Type) && !types.IsJSON(f.Type) || arrow.TypeEqual(c.DataType(), f.Type)
+			return (!types.IsNested(f.Type) && !types.IsJSON(f.Type)) || arrow.TypeEqual(c.DataType(), f.Type)
 		}) {
 			return operator.Iota(n)
 		}

@@ -42,7 +42,8 @@ func (w *Rewriter) backfill(ctx context.Context, b upgrade.Backfill) error {
 	}
 	total := int64(0)
 	for _, r := range checkpoint.References(w.manifest) {
-		if at := [2]int64{int64(r.Object), r.Offset}; r.Table == b.Table.Name { // partitions share segments
+		at := [2]int64{int64(r.Object), r.Offset}
+		if r.Table == b.Table.Name { // partitions share segments
 			total, rows[at] = total+r.Rows-rows[at], r.Rows
 		}
 	}

@@ -35,7 +35,8 @@ func (w *Rewriter) replay(ctx context.Context, b upgrade.Backfill, emit collecto
 	rows := 0
 	open := func() error {
 		store, err := emptyStore(b.Table, rowkey.Range{Hi: checkpoint.HashSpace})
-		if rows = 0; err == nil {
+		rows = 0
+		if err == nil {
 			op, err = openPath(b.Path[:1], operator.Lane{Store: store, Now: w.store.Clock.Now}, withoutDictionaries(n, emit),
 				failureCounts{}) // the operator has counted these rows before
 		}
@@ -108,7 +109,8 @@ func (w *Rewriter) stored(ctx context.Context, n *operator.Node, t *pb.Table, ty
 			return nil
 		}
 		same := hash == [4]byte(rows.Key(i))
-		if hash = [4]byte(rows.Key(i)); operator.BatchFull(out.Len(), out.StringBytes()) &&
+		hash = [4]byte(rows.Key(i))
+		if operator.BatchFull(out.Len(), out.StringBytes()) &&
 			(!same || operator.BatchFull(out.Len()/2, out.StringBytes()/2)) {
 			if err := flush(); err != nil {
 				return err

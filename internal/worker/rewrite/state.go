@@ -49,7 +49,8 @@ func (w *Rewriter) clear(table string) {
 }
 
 func (w *Rewriter) table(ctx context.Context, old *pb.Manifest, r *evolve.Rewrite) error {
-	if w.clear(r.To.Name); r.From == nil {
+	w.clear(r.To.Name)
+	if r.From == nil {
 		return nil
 	}
 	keys, err := evolve.TableKeys(r.From, r.To)
@@ -112,7 +113,8 @@ func (t *tableWriter) add(ctx context.Context, rows *segment.Rows, i int) error 
 	hash, rest := binary.BigEndian.Uint32(rows.Key(i)), rows.Key(i)[4:]
 	if hash != t.hash {
 		t.appendMerged()
-		if t.hash = hash; t.bytes >= segmentBytes {
+		t.hash = hash
+		if t.bytes >= segmentBytes {
 			if err := t.flush(ctx, uint64(hash)); err != nil {
 				return err
 			}
@@ -161,7 +163,8 @@ func (t *tableWriter) append(key []byte, cells []evolve.Cell) {
 	}
 	r := t.rows
 	for k, v := range cells {
-		if t.bytes += 8 + len(v.Bytes); v.Null && t.Writes[k].Nullable {
+		t.bytes += 8 + len(v.Bytes)
+		if v.Null && t.Writes[k].Nullable {
 			r.Cols[k].AppendNull(r.Len())
 		} else {
 			appendCell(&r.Cols[k], v)
@@ -174,11 +177,13 @@ func (t *tableWriter) append(key []byte, cells []evolve.Cell) {
 
 // flush writes the rows whose old hashes are below hi.
 func (t *tableWriter) flush(ctx context.Context, hi uint64) error {
-	if t.appendMerged(); t.rows == nil {
+	t.appendMerged()
+	if t.rows == nil {
 		return nil
 	}
 	rows, bounds := t.rows, rowkey.Range{Lo: t.lo, Hi: hi}
-	if t.rows, t.bytes, t.lo = nil, 0, hi; t.to.DryRun {
+	t.rows, t.bytes, t.lo = nil, 0, hi
+	if t.to.DryRun {
 		return nil
 	}
 	if t.keys.Rehashed {

@@ -123,7 +123,7 @@ func (b *Bucket) getRange(ctx context.Context, key string, off, n int64, expecte
 		return nil, short("")
 	}
 	replaced := fmt.Errorf("read %s: %w", key, objstore.ErrPrecondition)
-	if n == 0 || expected != nil && *expected == objstore.Absent { // HTTP has no request for either
+	if n == 0 || (expected != nil && *expected == objstore.Absent) { // HTTP has no request for either
 		size, v, err := b.Stat(ctx, key)
 		if err != nil {
 			return nil, err

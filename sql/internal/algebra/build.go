@@ -30,7 +30,8 @@ func (c *Columns) Build(job *sabot.Job, prefix string, root *Node) *sabot.Stream
 // Bound declares that the plan of a job, to which Build has added a query, runs once.
 func (c *Columns) Bound(p *plan.Plan) {
 	for _, n := range p.Nodes {
-		if n.Bounded = true; n.Join != nil {
+		n.Bounded = true
+		if n.Join != nil {
 			n.Join.Smaller = c.smaller[n.Name]
 		}
 	}
@@ -240,7 +241,7 @@ func (b *builder) union(n *Node) *sabot.Stream {
 		columns = append(columns, b.constant())
 	}
 	shuffles := slices.ContainsFunc(postorder(n), func(n *Node) bool {
-		return n.Op == ScanOp && n.Table.Partitioned ||
+		return (n.Op == ScanOp && n.Table.Partitioned) ||
 			!slices.Contains([]Op{ScanOp, ProjectOp, FilterOp, UnnestOp, UnionOp, LookupOp}, n.Op)
 	})
 	var streams []*sabot.Stream

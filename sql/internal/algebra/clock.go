@@ -68,17 +68,20 @@ func (c *Columns) breakpoints(e plan.Expr) (times []plan.Expr, ok bool) {
 		if t, _ := c.TypeOf(value); t != nil && (t.ID() == arrow.DATE32 || t.ID() == arrow.TIMESTAMP) {
 			value = plan.If(plan.Call("isfinite", value), value, nil)
 		}
-		if value = plan.Cast(value, types.TimestampTZ); !atValue {
+		value = plan.Cast(value, types.TimestampTZ)
+		if !atValue {
 			value = value.Add(time.Microsecond)
 		}
 		found := c.crossings(clock, value)
-		if times = append(times, found...); found == nil {
+		times = append(times, found...)
+		if found == nil {
 			return nil, false
 		}
 	}
 	for i := 0; all == nil && i < len(e.Args); i++ {
 		found, ok := c.breakpoints(e.Args[i])
-		if times = append(times, found...); !ok {
+		times = append(times, found...)
+		if !ok {
 			return nil, false
 		}
 	}

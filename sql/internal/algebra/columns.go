@@ -177,7 +177,8 @@ func substitute(exprs []plan.Expr, definitions map[string]plan.Expr) []plan.Expr
 func definitionsOf(project *Node) map[string]plan.Expr {
 	definitions := map[string]plan.Expr{}
 	for _, e := range project.Exprs {
-		if definitions[e.Name] = e; e.Lit.Kind == "string" {
+		definitions[e.Name] = e
+		if e.Lit.Kind == "string" {
 			definitions[e.Name] = plan.Cast(e.As(""), types.String)
 		}
 	}

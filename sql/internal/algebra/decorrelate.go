@@ -62,7 +62,8 @@ func (u unnested) columns() (columns []string) {
 func (d *decorrelator) rewrite(u unnested, exprs []plan.Expr) []plan.Expr {
 	definitions := map[string]plan.Expr{}
 	for outer, b := range u.bindings {
-		if definitions[outer] = plan.Col(b.column); types.HasKeyForm(d.Type(outer)) {
+		definitions[outer] = plan.Col(b.column)
+		if types.HasKeyForm(d.Type(outer)) {
 			definitions[outer] = reinterpret(b.column, d.Type(outer))
 		}
 	}
@@ -128,8 +129,8 @@ func (d *decorrelator) once(n *Node, outer []string, derive func(origin *Node) u
 // origin returns the earliest input of n that has the same values in the columns, so that a subquery
 // does not depend on the subqueries that were joined before it.
 func origin(n *Node, columns []string) *Node {
-	for len(n.Inputs) > 0 && n.Inputs[0].Has(columns...) && (n.Op == ProjectOp && n.PassesThrough(columns) ||
-		n.Op == WindowOp || n.Op == JoinOp && n.Kind == plan.LeftJoin) {
+	for len(n.Inputs) > 0 && n.Inputs[0].Has(columns...) && ((n.Op == ProjectOp && n.PassesThrough(columns)) ||
+		n.Op == WindowOp || (n.Op == JoinOp && n.Kind == plan.LeftJoin)) {
 		n = n.Inputs[0]
 	}
 	return n
@@ -192,7 +193,8 @@ func (d *decorrelator) push(n *Node) unnested {
 func (d *decorrelator) grouped(n *Node) unnested {
 	u, exprs := d.confine(d.require(d.push(n.Inputs[0]), n.reads()), n.Exprs)
 	u.node = n.with(u.node)
-	switch u.node.Exprs = d.rewrite(u, exprs); n.Op {
+	u.node.Exprs = d.rewrite(u, exprs)
+	switch n.Op {
 	case ProjectOp:
 		u.node.Exprs = append(u.node.Exprs, Refs(u.columns())...)
 	case AggregateOp, TopOp, WindowOp, TimeWindowOp:
@@ -298,8 +300,8 @@ func (d *decorrelator) boundBy(e plan.Expr, u unnested) (outer string, inner pla
 
 // interchangeable reports whether equal values of two types behave the same in all expressions.
 func interchangeable(a, b arrow.DataType) bool {
-	return arrow.IsSignedInteger(a.ID()) && arrow.IsSignedInteger(b.ID()) ||
-		arrow.TypeEqual(a, b) && !types.HasKeyForm(a)
+	return (arrow.IsSignedInteger(a.ID()) && arrow.IsSignedInteger(b.ID())) ||
+		(arrow.TypeEqual(a, b) && !types.HasKeyForm(a))
 }
 
 func (d *decorrelator) join(n *Node) unnested {

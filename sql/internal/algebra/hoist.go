@@ -52,7 +52,7 @@ func (o *optimizer) hoistable(n *Node) *Node {
 	for o.parents[source] <= 1 && (source.Op == ProjectOp || source.Op == FilterOp) {
 		source = source.Inputs[0]
 	}
-	if o.parents[source] > 1 || source.Op != ScanOp && source.Op != JoinOp || !o.projectionMayFail(n) {
+	if o.parents[source] > 1 || (source.Op != ScanOp && source.Op != JoinOp) || !o.projectionMayFail(n) {
 		return nil
 	}
 	return n

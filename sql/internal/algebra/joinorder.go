@@ -41,7 +41,7 @@ func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 // flatten returns the inputs and conditions of a tree of inner joins and filters.
 func (o *optimizer) flatten(n *Node) (inputs []*Node, conditions []plan.Expr) {
 	for _, in := range n.Inputs {
-		if o.parents[in] > 1 || in.Op != FilterOp && in.Kind != plan.InnerJoin {
+		if o.parents[in] > 1 || (in.Op != FilterOp && in.Kind != plan.InnerJoin) {
 			inputs = append(inputs, in)
 			continue
 		}
@@ -114,7 +114,7 @@ func (o *optimizer) bestPair(inputs []*Node, conditions []plan.Expr) (first, sec
 			o.Spend(1)
 			join := inputs[i].Join(plan.InnerJoin, inputs[j], on...)
 			keys, _ := joinKeys(join)
-			if rows, hasKey := o.estimates.rows(join), len(keys) > 0; hasKey && !keyed || hasKey == keyed && rows < least {
+			if rows, hasKey := o.estimates.rows(join), len(keys) > 0; (hasKey && !keyed) || (hasKey == keyed && rows < least) {
 				first, second, least, keyed = i, j, rows, hasKey
 			}
 		}
@@ -139,7 +139,8 @@ func (o *optimizer) placeExistenceJoin(left *Node, kind plan.JoinKind, right *No
 		if i < 0 || len(own) == 0 || slices.ContainsFunc(on, func(e plan.Expr) bool { return !cannotFail(e) }) {
 			break
 		}
-		if n, path = n.Inputs[i], append(path, n.Inputs[i]); o.estimates.rows(n) <= o.estimates.rows(best) {
+		n, path = n.Inputs[i], append(path, n.Inputs[i])
+		if o.estimates.rows(n) <= o.estimates.rows(best) {
 			best, bestOn, depth = n, on, len(path)-1
 		}
 	}

@@ -96,11 +96,13 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 		below, above = partition(conditions, over(n.Inputs[0].Columns()))
 		return n.with(o.push(n.Inputs[0], below), o.push(n.Inputs[1], nil)).Filter(above...)
 	case TimeWindowOp:
-		if below, above = partition(conditions, over(n.Inputs[0].Columns())); n.Window.Kind == plan.SessionWindow {
+		below, above = partition(conditions, over(n.Inputs[0].Columns()))
+		if n.Window.Kind == plan.SessionWindow {
 			below, above = partition(conditions, over(n.Keys))
 		}
 	default: // a condition on the keys removes whole groups
-		if above = conditions; len(n.Keys) > 0 {
+		above = conditions
+		if len(n.Keys) > 0 {
 			below, above = partition(conditions, over(n.Keys))
 		}
 	}
@@ -165,7 +167,7 @@ func rejectsPadding(conditions []plan.Expr, n *Node) bool {
 		return false
 	}
 	return slices.ContainsFunc(conditions, func(e plan.Expr) bool {
-		return isNull(e) || e.Op == plan.OpNot && e.Args[0].Op == plan.OpIsNull && isNull(e.Args[0].Args[0])
+		return isNull(e) || (e.Op == plan.OpNot && e.Args[0].Op == plan.OpIsNull && isNull(e.Args[0].Args[0]))
 	})
 }
 
@@ -227,7 +229,7 @@ func prune(root *Node, keep []string) *Node {
 				needed[in] = map[string]bool{}
 			}
 			for _, c := range in.Columns() {
-				needed[in][c] = needed[in][c] || reads[c] || wanted[c] && n.Op != ProjectOp && n.Op != AggregateOp
+				needed[in][c] = needed[in][c] || reads[c] || (wanted[c] && n.Op != ProjectOp && n.Op != AggregateOp)
 			}
 		}
 	}

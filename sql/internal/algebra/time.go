@@ -199,7 +199,8 @@ func shifted(e plan.Expr) (base plan.Expr, shift time.Duration) {
 // Other conditions yield none.
 func comparisons(conditions ...plan.Expr) (all []plan.Expr) {
 	for _, e := range conditions {
-		switch a := e.Args; e.Operation() {
+		a := e.Args
+		switch e.Operation() {
 		case plan.OpLt, plan.OpLe:
 			all = append(all, e)
 		case plan.OpGt:
@@ -227,7 +228,7 @@ func comparisons(conditions ...plan.Expr) (all []plan.Expr) {
 // topN turns a filter on row_number or rank into a top-N operator, which keeps only the first rows.
 func (p *timePlanner) topN(filter *Node) *Node {
 	w := filter.Inputs[0]
-	if w.Op != WindowOp || len(w.Aggs) != 1 || w.Aggs[0].Func != plan.RowNumberFunc && w.Aggs[0].Func != plan.RankFunc {
+	if w.Op != WindowOp || len(w.Aggs) != 1 || (w.Aggs[0].Func != plan.RowNumberFunc && w.Aggs[0].Func != plan.RankFunc) {
 		return filter
 	}
 	rank, in := w.Aggs[0].Name, w.Inputs[0]
@@ -248,7 +249,8 @@ func (p *timePlanner) topN(filter *Node) *Node {
 		}
 		top := &Node{Op: TopOp, Inputs: w.Inputs, Keys: w.Keys, Order: w.Order, Limit: int(limit), Position: rank}
 		rest := filter.Exprs
-		if top.Ties = w.Aggs[0].Func == plan.RankFunc; len(bounds) == 1 || limit == 1 && condition.Op == plan.OpEq {
+		top.Ties = w.Aggs[0].Func == plan.RankFunc
+		if len(bounds) == 1 || (limit == 1 && condition.Op == plan.OpEq) {
 			rest = slices.Delete(slices.Clone(rest), i, i+1)
 		}
 		if limit > 1 {

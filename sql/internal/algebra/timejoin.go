@@ -39,7 +39,8 @@ func (p *timePlanner) boundJoin(n *Node) *Node {
 	}
 	// A pair has the later of its event times.
 	if n.Kind == plan.InnerJoin {
-		if t.windowed = left.windowed && right.windowed; distance.hi <= 0 {
+		t.windowed = left.windowed && right.windowed
+		if distance.hi <= 0 {
 			maps.Copy(t.offsets, left.offsets)
 		}
 		if distance.lo >= 0 {
@@ -97,7 +98,8 @@ func (p *timePlanner) asOf(n *Node) *Node {
 	for _, e := range n.Exprs[1:] {
 		shared := p.New("key", p.Type(e.Args[0].Column))
 		sides[0], sides[1] = append(sides[0], e.Args[0].As(shared)), append(sides[1], e.Args[1].As(shared))
-		if sorted.Keys = append(sorted.Keys, shared); !slices.Contains(newest.Keys, e.Args[1].Column) {
+		sorted.Keys = append(sorted.Keys, shared)
+		if !slices.Contains(newest.Keys, e.Args[1].Column) {
 			newest.Keys = append(newest.Keys, e.Args[1].Column)
 		}
 	}

@@ -97,7 +97,8 @@ func (p *timePlanner) expandWindows(n, in *Node) *Node {
 	}
 	out, start := in, plan.TruncateTime(t, w.Size)
 	end := start.Add(w.Size)
-	switch slice := plan.TruncateTime(t, w.Slide); w.Kind {
+	slice := plan.TruncateTime(t, w.Slide)
+	switch w.Kind {
 	case plan.SessionWindow:
 		return p.expandSessions(n, in)
 	case plan.HoppingWindow:

@@ -38,11 +38,12 @@ func (b *Binder) resultType(c call) (t arrow.DataType, narrow bool) {
 	if arg.ID() == arrow.NULL {
 		arg = types.String
 	}
-	if t = arg; !c.agg.Func.IsNavigation() {
+	t = arg
+	if !c.agg.Func.IsNavigation() {
 		t = aggfunc.ResultType(c.agg.Func, arg)
 	}
 	compares := c.agg.Func == plan.MinAgg || c.agg.Func == plan.MaxAgg
-	if t == nil || compares && !types.Orderable(arg) {
+	if t == nil || (compares && !types.Orderable(arg)) {
 		b.fail(c.at, parser.UndefinedFunction, "%s cannot take a value of type %s", c.agg.Func, types.Name(arg))
 	}
 	return t, c.agg.Func != plan.SumAgg && !c.agg.Counts() && b.isNarrow(c.args[0])
@@ -104,7 +105,8 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 	if len(args) != want {
 		k.fail(tree, parser.UndefinedFunction, "%s takes %d arguments, not %d", tree.Name, want, len(args))
 	}
-	if c.args = k.exprs(args); tree.Filter != nil {
+	c.args = k.exprs(args)
+	if tree.Filter != nil {
 		inner.name = "FILTER"
 		c.filter = new(k.condition(inner, tree.Filter))
 	}
@@ -139,7 +141,8 @@ func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.E
 	case plan.PercentileContAgg, plan.PercentileDiscAgg:
 		return k.percentile(tree, c, calls)
 	}
-	if c.order = nil; c.args == nil {
+	c.order = nil
+	if c.args == nil {
 		return k.register(calls, c)
 	}
 	x := c.args[0]
@@ -194,7 +197,8 @@ func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	if c.filter != nil {
 		present = c.filter.And(present)
 	}
-	if c.filter = &present; len(separator.Columns()) == 0 {
+	c.filter = &present
+	if len(separator.Columns()) == 0 {
 		return plan.Call("array_to_string", k.register(calls, c.with(plan.ArrayAgg, value)), separator)
 	}
 	if c.agg.Distinct {
@@ -261,7 +265,8 @@ func (k *block) columnsFor(c call) plan.Agg {
 	for i := range order {
 		order[i].expr = k.sameType(order[i].expr, guarded(order[i].expr))
 	}
-	if a.OrderBy = k.orderColumns(order); c.filter != nil {
+	a.OrderBy = k.orderColumns(order)
+	if c.filter != nil {
 		a.Filter = new(plan.Col(k.column(c.at, "filter", *c.filter)))
 	}
 	return a

@@ -154,7 +154,7 @@ func (b *Binder) hint(state parser.State) string {
 	i := slices.IndexFunc(b.unscaled, func(name string) bool {
 		return strings.Contains(strings.ToLower(b.source), strings.ToLower(name))
 	})
-	if i < 0 || state != parser.UndefinedFunction && state != parser.DatatypeMismatch {
+	if i < 0 || (state != parser.UndefinedFunction && state != parser.DatatypeMismatch) {
 		return ""
 	}
 	return fmt.Sprintf("; the column %q is read as text, because its numeric has no scale or over 38 digits: "+

@@ -14,7 +14,8 @@ func (b *Binder) fromList(list []parser.From, outer *scope) source {
 	all := source{node: algebra.Unit(), names: &scope{}}
 	for i, f := range list {
 		next := b.from(f, outer, all.names.within(outer))
-		if next.names = b.merge(f, all.names, next.names); i > 0 {
+		next.names = b.merge(f, all.names, next.names)
+		if i > 0 {
 			joined := b.Apply(plan.InnerJoin, all.node, next.node)
 			next = source{joined, next.names, slices.Concat(all.order, next.order), true}
 		}
@@ -94,7 +95,8 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 		}
 	}
 	entry, err := b.env.Catalog.Relation(f.Name)
-	if b.check(f, parser.UndefinedTable, err); entry.Table != nil {
+	b.check(f, parser.UndefinedTable, err)
+	if entry.Table != nil {
 		return b.scan(entry.Table, name, f.Alias)
 	}
 	height := parser.Height(entry.View.Query)

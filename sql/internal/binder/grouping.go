@@ -42,7 +42,8 @@ func (k *block) groupingSets(tree parser.Expr, items []item) (sets [][]int) {
 		sets = prefix
 	}
 	for _, arg := range o.Args {
-		switch next := k.groupingSets(arg, items); o.Op {
+		next := k.groupingSets(arg, items)
+		switch o.Op {
 		case "row":
 			sets = k.product(o, sets, next)
 		case "cube":
@@ -134,7 +135,8 @@ func (k *block) maskOf(m mask, set []int) (bits int64) {
 		if i < 0 {
 			k.fail(arg.at, parser.GroupingError, "the arguments of grouping must be keys of GROUP BY")
 		}
-		if bits *= 2; !slices.Contains(set, i) {
+		bits *= 2
+		if !slices.Contains(set, i) {
 			bits++
 		}
 	}

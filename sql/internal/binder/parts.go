@@ -91,7 +91,7 @@ func (g *grouping) rewrite(e plan.Expr) plan.Expr {
 	}
 	return algebra.Rewrite(e, func(part plan.Expr) (plan.Expr, bool) {
 		i := g.index(part)
-		if i < 0 || len(part.Columns()) == 0 && (len(g.sets) == 1 || !algebra.Equal(part, e)) {
+		if i < 0 || (len(part.Columns()) == 0 && (len(g.sets) == 1 || !algebra.Equal(part, e))) {
 			return part, false
 		}
 		return plan.Col(g.columns[i]), true

@@ -126,7 +126,8 @@ func (b *Binder) limitedByRow(q *parser.Query, r Relation, outer *scope) Relatio
 // numbered returns the rows of r with their numbers, and the value that LIMIT bounds.
 func (b *Binder) numbered(q *parser.Query, r Relation) (window *algebra.Node, number, bounded plan.Expr) {
 	window = &algebra.Node{Op: algebra.WindowOp, Inputs: []*algebra.Node{r.Node}, Order: r.Order, Frame: defaultFrame}
-	if window.Aggs = []plan.Agg{{Func: plan.RowNumberFunc, Name: b.New("row_number", types.Int64)}}; q.WithTies {
+	window.Aggs = []plan.Agg{{Func: plan.RowNumberFunc, Name: b.New("row_number", types.Int64)}}
+	if q.WithTies {
 		window.Aggs = append(window.Aggs, plan.Agg{Func: plan.RankFunc, Name: b.New("rank", types.Int64)})
 	}
 	return window, plan.Col(window.Aggs[0].Name), plan.Col(window.Aggs[len(window.Aggs)-1].Name)
@@ -139,13 +140,15 @@ func (b *Binder) limited(q *parser.Query, r Relation, p Page) Relation {
 		r.Node = r.Node.Filter(plan.Lit(false))
 	case p.Limit > 0 && last <= algebra.MaxTop && (p.Offset == 0 || !q.WithTies):
 		top := &algebra.Node{Op: algebra.TopOp, Inputs: []*algebra.Node{r.Node}, Order: r.Order, Limit: int(last)}
-		if r.Node, top.Ties = top, q.WithTies; p.Offset > 0 {
+		r.Node, top.Ties = top, q.WithTies
+		if p.Offset > 0 {
 			top.Position = b.New("row_number", types.Int64)
 			r.Node = top.Filter(plan.Col(top.Position).Gt(p.Offset))
 		}
 	case p.Limit > 0 || p.Offset > 0:
 		window, number, bounded := b.numbered(q, r)
-		if r.Node = window.Filter(number.Gt(p.Offset)); p.Limit > 0 {
+		r.Node = window.Filter(number.Gt(p.Offset))
+		if p.Limit > 0 {
 			r.Node = r.Node.Filter(bounded.Le(last))
 		}
 	}

@@ -64,7 +64,7 @@ func (b *Binder) isFloatOfDecimal(e plan.Expr) bool {
 	}
 	inexact := slices.Contains([]string{"sqrt", "power", "pow", "exp", "ln", "log", "log10"}, e.Func)
 	return slices.ContainsFunc(e.Args, func(a plan.Expr) bool {
-		return inexact && b.typeOrNull(a).ID() == arrow.DECIMAL128 || b.isFloatOfDecimal(a)
+		return (inexact && b.typeOrNull(a).ID() == arrow.DECIMAL128) || b.isFloatOfDecimal(a)
 	})
 }
 

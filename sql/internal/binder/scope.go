@@ -87,7 +87,7 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 			columns := level.columns
 			if qualifiers > 0 {
 				t := level.table(n.Parts[qualifiers-1])
-				if t == nil || qualifiers == 2 && b.findColumn(n, level.columns, n.Parts[0]) != nil {
+				if t == nil || (qualifiers == 2 && b.findColumn(n, level.columns, n.Parts[0]) != nil) {
 					continue
 				}
 				columns = t.columns
@@ -238,7 +238,8 @@ func (b *Binder) renamed(columns []Output, names []parser.Ident) []Output {
 	}
 	columns = slices.Clone(columns)
 	for i := range columns {
-		if columns[i].Untyped = false; i < len(names) {
+		columns[i].Untyped = false
+		if i < len(names) {
 			columns[i].Name = names[i].Normalized()
 		}
 	}

@@ -34,12 +34,14 @@ func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *
 	if s.Having != nil {
 		k.filter(s.Having, having)
 	}
-	if k.addWindows(); s.Qualify != nil {
+	k.addWindows()
+	if s.Qualify != nil {
 		k.filter(s.Qualify, qualify)
 	}
 	k.addSets()
 	r := k.outputs(items)
-	if r.Order = k.orderColumns(order); orderBy == nil && !s.Distinct {
+	r.Order = k.orderColumns(order)
+	if orderBy == nil && !s.Distinct {
 		r.Order, r.incidental = k.order, from.incidental || k.sets != nil
 	}
 	r.Node = k.distinct(s, r, distinctOn)

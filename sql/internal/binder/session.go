@@ -27,7 +27,8 @@ func (b *Binder) systemFunction(name string) func([]plan.Expr) (plan.Expr, error
 // sessionValue binds current_user and the like.
 func (b *Binder) sessionValue(n *parser.Name) (e plan.Expr, ok bool) {
 	name := strings.ToLower(n.Parts[0].Name)
-	switch f := b.systemFunction(name); name {
+	f := b.systemFunction(name)
+	switch name {
 	case "current_user", "session_user", "current_role", "user", "current_schema", "current_catalog":
 		if f != nil && len(n.Parts) == 1 && !n.Parts[0].Quoted {
 			e, err := f(nil)
@@ -38,7 +39,8 @@ func (b *Binder) sessionValue(n *parser.Name) (e plan.Expr, ok bool) {
 }
 
 func (b *Binder) now() plan.Expr {
-	if b.ReadsClock = true; b.env.Now.IsZero() {
+	b.ReadsClock = true
+	if b.env.Now.IsZero() {
 		return plan.Col(algebra.Now)
 	}
 	return plan.Cast(plan.Lit(b.env.Now), types.TimestampTZ)

@@ -147,7 +147,8 @@ func (b *Binder) unnest(in *algebra.Node, lists []plan.Expr, position string) *a
 	start, end, name := first, last, ""
 	n = in
 	for _, stride := range []int{1_000_000, 10_000, 100, 1} {
-		if name = series.Name; stride > 1 {
+		name = series.Name
+		if stride > 1 {
 			name = b.New("chunk", types.Int64)
 		}
 		list := plan.Call(series.Func, start, end, step.Mul(stride)).As(name)
@@ -210,7 +211,7 @@ func (k *block) functionColumns(f *parser.TableFunction, values []plan.Expr) (it
 	for _, e := range values {
 		t, ok := k.MustTypeOf(e).(*arrow.StructType)
 		// One column name for a struct with more fields names the struct itself, as in DuckDB.
-		if named := len(f.Alias.Columns); !ok || t.NumFields() > 1 && (named == 1 || named == 2 && f.Ordinality) {
+		if named := len(f.Alias.Columns); !ok || (t.NumFields() > 1 && (named == 1 || (named == 2 && f.Ordinality))) {
 			items = append(items, item{name, e, f})
 			continue
 		}

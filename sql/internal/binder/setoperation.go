@@ -20,7 +20,8 @@ func (b *Binder) setOperation(s *parser.SetOperation, outer *scope) Relation {
 	operands := []Relation{b.body(s.Left, outer), b.body(s.Right, outer)}
 	inputs, r := b.unify(s.Right, strings.ToUpper(s.Op), operands)
 	if s.Op == "union" {
-		if r.Node = algebra.Union(inputs...); !s.All {
+		r.Node = algebra.Union(inputs...)
+		if !s.All {
 			r.Node = r.Node.Aggregate(r.Columns())
 		}
 		return r
@@ -155,7 +156,8 @@ func (b *Binder) constantRows(v *parser.Values, rows [][]plan.Expr, columns []st
 	for i, row := range rows {
 		for c, e := range row {
 			value, null := b.evaluate(v.Rows[i][min(c, len(v.Rows[i])-1)], e)
-			if fmt.Fprintf(digest, "%t %#v\n", null, value); null {
+			fmt.Fprintf(digest, "%t %#v\n", null, value)
+			if null {
 				builder.AppendNull(c)
 			} else {
 				builder.Append(c, value)

@@ -100,7 +100,8 @@ func (k *block) quantified(s *parser.Subquery, r Relation) quantifier {
 	var sides [2][]parser.Expr
 	var x, y plan.Expr
 	for i, tree := range operands {
-		if x, y = k.expr(tree), plan.Col(r.Outputs[i].Column); len(x.Columns()) > 0 {
+		x, y = k.expr(tree), plan.Col(r.Outputs[i].Column)
+		if len(x.Columns()) > 0 {
 			x = k.later(tree, "operand", x)
 		}
 		sides[0], sides[1] = append(sides[0], &bound{*tree.Pos(), x}), append(sides[1], &bound{s.Query.Span, y})
@@ -165,7 +166,8 @@ func (k *block) subqueryValue(s *parser.Subquery) plan.Expr {
 		k.fail(s, parser.SyntaxError, "the subquery must return one column, not %d", len(r.Outputs))
 	}
 	value := r.Outputs[0].Column
-	if k.subqueryNames[s] = r.Outputs[0].Name; s.Kind == parser.ScalarSubquery && r.Node.AtMostOneRow() {
+	k.subqueryNames[s] = r.Outputs[0].Name
+	if s.Kind == parser.ScalarSubquery && r.Node.AtMostOneRow() {
 		copied := k.define(value, plan.Col(value))
 		return k.join(s, r.Node.Project(copied))[0]
 	}

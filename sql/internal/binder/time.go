@@ -151,7 +151,7 @@ func (k *block) groupWindow(groupBy []parser.Expr) []parser.Expr {
 // windowBound binds a function such as tumble_start, or returns false for any other.
 func (k *block) windowBound(c *parser.Call) (e plan.Expr, ok bool) {
 	function, which, _ := strings.Cut(c.Name, "_")
-	if timeWindows[function].kind == "" || which != "start" && which != "end" {
+	if timeWindows[function].kind == "" || (which != "start" && which != "end") {
 		return e, false
 	}
 	g := k.groupedBy
@@ -168,7 +168,7 @@ func (b *Binder) timeJoin(j *parser.Join, left, right *algebra.Node, on parser.E
 	if !j.AsOf && (ref == nil || ref.AsOf == nil) {
 		return nil
 	}
-	if j.Kind != "inner" && j.Kind != "left" || on == nil {
+	if (j.Kind != "inner" && j.Kind != "left") || on == nil {
 		b.unsupported(j, "an as-of join that is not an inner or left join with a condition")
 	}
 	k := b.newBlock(j, left, s)
@@ -235,7 +235,8 @@ func (b *Binder) asOf(at node, inputs [2]*algebra.Node, conditions []plan.Expr, 
 				keys[i] = append(keys[i], operands[i].Column)
 			}
 		}
-		if e.Args = operands; e.Op != plan.OpEq {
+		e.Args = operands
+		if e.Op != plan.OpEq {
 			compare = append(compare, e)
 		}
 	}

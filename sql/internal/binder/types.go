@@ -54,7 +54,7 @@ func (b *Binder) cast(at node, e plan.Expr, to arrow.DataType) plan.Expr {
 func (b *Binder) assign(at node, e plan.Expr, untyped bool, to arrow.DataType) plan.Expr {
 	from := b.MustTypeOf(e)
 	if !untyped && to.ID() != arrow.STRING && (from.ID() == arrow.STRING ||
-		types.IsNumeric(from) && !types.IsNumeric(to) || from.ID() == arrow.BOOL && to.ID() != arrow.BOOL) {
+		(types.IsNumeric(from) && !types.IsNumeric(to)) || (from.ID() == arrow.BOOL && to.ID() != arrow.BOOL)) {
 		b.fail(at, parser.DatatypeMismatch, "a value of type %s cannot be stored in a column of type %s: cast it",
 			types.Name(from), types.Name(to))
 	}
@@ -100,7 +100,7 @@ func (b *Binder) isNarrow(e plan.Expr) bool {
 	case op == plan.OpCol:
 		return b.narrow[e.Column] || !hasWideInteger(b.Type(e.Column))
 	case op == plan.OpLit:
-		return e.Lit.Kind != "int64" || e.Lit.Int >= math.MinInt32 && e.Lit.Int <= math.MaxInt32
+		return e.Lit.Kind != "int64" || (e.Lit.Int >= math.MinInt32 && e.Lit.Int <= math.MaxInt32)
 	case op == plan.OpCast, op == plan.OpExtract, op == "field":
 		return !hasWideInteger(b.MustTypeOf(e))
 	case op == plan.OpIf:

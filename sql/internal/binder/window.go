@@ -56,7 +56,8 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 	case plan.NtileFunc, plan.NthValueFunc:
 		last := tree.Args[len(tree.Args)-1]
 		n, _ := k.constant(last, "an argument of "+tree.Name, arrow.PrimitiveTypes.Int32)
-		if c.agg.N = int(n.Int); n.Int < 1 {
+		c.agg.N = int(n.Int)
+		if n.Int < 1 {
 			k.fail(last, parser.DataException, "the argument of %s must be greater than zero", tree.Name)
 		}
 	}
@@ -156,8 +157,8 @@ func (k *block) inherit(at node, w parser.Window, named []parser.NamedWindow) pa
 		k.fail(at, parser.UndefinedObject, "there is no window %q", w.Name)
 	}
 	from := k.inherit(at, *named[found[0]].Window, named[:found[0]])
-	if w.PartitionBy != nil || w.OrderBy != nil && from.OrderBy != nil ||
-		from.Frame != nil && (w.Frame != nil || w.OrderBy != nil) {
+	if w.PartitionBy != nil || (w.OrderBy != nil && from.OrderBy != nil) ||
+		(from.Frame != nil && (w.Frame != nil || w.OrderBy != nil)) {
 		k.fail(at, parser.WindowingError, "the OVER clause cannot override a clause of window %q", w.Name)
 	}
 	if w.OrderBy != nil {
@@ -170,8 +171,8 @@ func (k *block) inherit(at node, w parser.Window, named []parser.NamedWindow) pa
 }
 
 func (k *block) frame(at node, f *parser.Frame, order []sortKey) plan.Frame {
-	if f.Start.Direction > f.End.Direction || f.Start.Direction > 0 && f.Start.Offset == nil ||
-		f.End.Direction < 0 && f.End.Offset == nil {
+	if f.Start.Direction > f.End.Direction || (f.Start.Direction > 0 && f.Start.Offset == nil) ||
+		(f.End.Direction < 0 && f.End.Offset == nil) {
 		k.fail(at, parser.WindowingError, "the frame starts after its end")
 	}
 	isRange := f.Unit != "rows"
@@ -191,7 +192,8 @@ func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.F
 		if types.IsInterval(k.MustTypeOf(order[0].expr)) {
 			k.unsupported(b.Offset, "a frame offset over intervals")
 		}
-		if t = k.MustTypeOf(k.expr(b.Offset)); !types.IsNumeric(k.MustTypeOf(order[0].expr)) {
+		t = k.MustTypeOf(k.expr(b.Offset))
+		if !types.IsNumeric(k.MustTypeOf(order[0].expr)) {
 			t = types.Interval
 		} else if !types.IsNumeric(t) {
 			t = k.widened(b.Offset, k.MustTypeOf(order[0].expr), k.expr(b.Offset).Lit.Str)
@@ -227,7 +229,7 @@ func (w *window) followsInput() (follows bool) {
 			return false
 		}
 	}
-	return follows || !w.frame.Range && !(w.frame.Start.Unbounded && w.frame.End.Unbounded)
+	return follows || (!w.frame.Range && !(w.frame.Start.Unbounded && w.frame.End.Unbounded))
 }
 
 // addWindows builds one operator for each distinct OVER clause.
@@ -238,7 +240,8 @@ func (k *block) addWindows() {
 		}
 		n := &algebra.Node{Op: algebra.WindowOp, Frame: w.frame, Order: k.orderColumns(w.order)}
 		if w.order == nil && k.order != nil && w.followsInput() {
-			if n.Order = k.order; w.frame.Range { // all rows are peers
+			n.Order = k.order
+			if w.frame.Range { // all rows are peers
 				n.Frame = plan.Frame{Start: plan.FrameBound{Unbounded: true}, End: plan.FrameBound{Unbounded: true}}
 			}
 		}

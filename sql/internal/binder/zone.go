@@ -204,7 +204,7 @@ func (b *Binder) zonedSum(e plan.Expr) plan.Expr {
 			return b.pinned(e)
 		}
 	case b.env.Zone == "", !types.HasZone(t), y.Lit.Kind == "duration" && y.Lit.Int/calendar.Day == 0:
-	case types.IsInterval(u) || y.Lit.Kind == "string" && e.Op == plan.OpAdd:
+	case types.IsInterval(u) || (y.Lit.Kind == "string" && e.Op == plan.OpAdd):
 		function := map[plan.ExprOp]string{plan.OpAdd: "date_add", plan.OpSub: "date_subtract"}[e.Op]
 		return plan.Call(function, x, y, b.env.Zone)
 	}

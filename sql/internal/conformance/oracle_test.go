@@ -72,7 +72,8 @@ func (*answer) End(string) error { return nil }
 func ask(ctx context.Context, s *sql.Session, statement string) (a answer) {
 	a.err = s.Run(ctx, "test", statement, &a)
 	if e, ok := errors.AsType[*sql.Error](a.err); ok {
-		if a.exit = 1; e.WrongStatement() {
+		a.exit = 1
+		if e.WrongStatement() {
 			a.exit = 2
 		} else if e.State == parser.InternalError || e.State == parser.SystemError {
 			a.exit = -1 // agrees with no answer of Postgres
@@ -127,7 +128,8 @@ func (o *oracle) expected(statement string) (a answer) {
 	}
 	_, a.err = r.Close()
 	if e, ok := errors.AsType[*pgconn.PgError](a.err); ok {
-		if a.exit = 1; (&sql.Error{State: parser.State(e.Code)}).WrongStatement() {
+		a.exit = 1
+		if (&sql.Error{State: parser.State(e.Code)}).WrongStatement() {
 			a.exit = 2
 		}
 	} else if a.err != nil {
@@ -226,7 +228,7 @@ func difference(want, got answer, ordered bool) string {
 	}
 	// Roots, powers and logarithms of decimals are floats.
 	if !slices.EqualFunc(want.kinds, got.kinds, func(w, g string) bool {
-		return w == "" || w == g || w == "numeric" && g == "double precision"
+		return w == "" || w == g || (w == "numeric" && g == "double precision")
 	}) {
 		return fmt.Sprintf("the types are %q, want %q", got.kinds, want.kinds)
 	}

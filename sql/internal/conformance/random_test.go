@@ -29,7 +29,8 @@ func forEachSeed(o *oracle, count int, check func(queries []string, steps [][]st
 			}
 		}
 		failed := o.t.Failed()
-		if check(queries, g.steps()); o.t.Failed() && !failed {
+		check(queries, g.steps())
+		if o.t.Failed() && !failed {
 			o.t.Logf("to repeat the first failure: -seed %d -seeds 1", seed)
 		}
 	}
@@ -139,7 +140,7 @@ func columnsOf(alias string) (columns []column) {
 func (g *generator) expr(scope []column, kind byte, depth int) string {
 	k := string(kind)
 	switch choice := g.IntN(10); {
-	case depth <= 0 || choice < 3 && kind != 'b' || choice == 0:
+	case depth <= 0 || (choice < 3 && kind != 'b') || choice == 0:
 		candidates := slices.DeleteFunc(slices.Clone(scope), func(c column) bool { return c.kind != kind })
 		if len(candidates) == 0 || g.oneIn(6) {
 			return g.pick(literals[kind]...)
@@ -197,7 +198,8 @@ func (g *generator) from(outer []column, depth int) (text string, columns []colu
 	right, y := g.from(visible, depth)
 	columns = slices.Concat(x, y)
 	on := g.expr(slices.Concat(outer, columns), 'b', depth)
-	if equal := x[0].text + " = " + y[0].text; g.oneIn(3) {
+	equal := x[0].text + " = " + y[0].text
+	if g.oneIn(3) {
 		on = equal
 	} else if kind == "full join" || g.oneIn(2) {
 		on = equal + " and " + on
@@ -248,17 +250,20 @@ func (g *generator) selection(outer []column, kinds string, depth int) string {
 		}
 		results = append(results, column{g.fill("count(distinct $i)", own, 0), 'i'})
 		grouping := g.pick("()", "%s, %s", "%s, %s", "rollup (%s, %s)", "cube (%s, %s)", "grouping sets (%s, %s, ())")
-		if own = nil; grouping != "()" {
+		own = nil
+		if grouping != "()" {
 			own, grouping = []column{a, b}, fmt.Sprintf(grouping, a.text, b.text)
 			results = append(results, column{"grouping(" + a.text + ")", 'i'})
 		}
-		if from += " group by " + grouping; g.oneIn(3) {
+		from += " group by " + grouping
+		if g.oneIn(3) {
 			from += " having " + g.expr(slices.Concat(outer, own, results), 'b', depth)
 		}
 	}
 	items := make([]string, len(kinds))
 	for i := range items {
-		if items[i] = g.expr(slices.Concat(outer, own, results), kinds[i], depth-g.IntN(2)); g.oneIn(7) && own != nil {
+		items[i] = g.expr(slices.Concat(outer, own, results), kinds[i], depth-g.IntN(2))
+		if g.oneIn(7) && own != nil {
 			items[i] = g.window(own, kinds[i])
 		} else if i == 0 && results == nil && g.oneIn(8) {
 			items[i] = g.rowWindow(own, kinds[i])

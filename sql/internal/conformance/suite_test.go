@@ -31,12 +31,13 @@ func TestSuite(t *testing.T) {
 	}
 	var files, whole, queries, passed int
 	err := filepath.WalkDir(*suite, func(path string, _ fs.DirEntry, err error) error {
-		if ext := filepath.Ext(path); err != nil || ext != ".test" && ext != ".slt" {
+		if ext := filepath.Ext(path); err != nil || (ext != ".test" && ext != ".slt") {
 			return err
 		}
 		db := sql.Open(sql.Options{})
 		s := &script{t: t, session: db.Session(), byRow: filepath.Ext(path) == ".slt"}
-		if s.run(path); s.passed == s.queries && !s.refused {
+		s.run(path)
+		if s.passed == s.queries && !s.refused {
 			whole++
 		}
 		files, queries, passed = files+1, queries+s.queries, passed+s.passed

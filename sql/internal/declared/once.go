@@ -97,7 +97,8 @@ func (r untilCaughtUp) Read(ctx context.Context) (connectors.Chunk, error) {
 		if empty {
 			<-attempt.Done()
 		}
-		if cancel(); !empty {
+		cancel()
+		if !empty {
 			return chunk, err
 		} else if ctx.Err() != nil {
 			return chunk, context.Cause(ctx)

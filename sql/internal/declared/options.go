@@ -127,10 +127,11 @@ func (o *Options) connector(n *option.Node, writes bool) (c option.Connector) {
 	var names []string
 	name := take(n, "connector")
 	for _, c := range allConnectors {
-		if writes && c.Sink == nil || !writes && c.Source == nil {
+		if (writes && c.Sink == nil) || (!writes && c.Source == nil) {
 			continue
 		}
-		if names = append(names, c.Name); name != nil && name.Text == c.Name {
+		names = append(names, c.Name)
+		if name != nil && name.Text == c.Name {
 			return c
 		} else if below := find(n, c.Name); name == nil && below != nil && below.Kind == option.Mapping {
 			n.Entries = append(slices.Clip(n.Entries), take(n, c.Name).Entries...)
@@ -138,7 +139,8 @@ func (o *Options) connector(n *option.Node, writes bool) (c option.Connector) {
 			return c
 		}
 	}
-	if list := strings.Join(names, ", "); name == nil {
+	list := strings.Join(names, ", ")
+	if name == nil {
 		o.Value("", n).Errorf("the connector is missing: add connector = 'NAME', with one of %s", list)
 	} else {
 		verb := map[bool]string{false: "read", true: "write"}[writes]
@@ -155,13 +157,15 @@ func (o *Options) input(n option.Node, columns *option.Node) (in connectors.Sour
 	if o.Err != nil {
 		return nil
 	}
-	if offset, _ := strconv.Atoi(n.Pos); columns != nil {
+	offset, _ := strconv.Atoi(n.Pos)
+	if columns != nil {
 		if own := find(&n, "columns"); own != nil {
 			o.Value("", own).Errorf("the table has a list of columns: remove the option columns")
 		}
 		o.Set(&n, offset, "columns", columns)
 	}
-	if in = c.Source(o.Value(c.Name, &n)); next == nil {
+	in = c.Source(o.Value(c.Name, &n))
+	if next == nil {
 		return in
 	}
 	var from time.Time

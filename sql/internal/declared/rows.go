@@ -216,7 +216,8 @@ func (s *Source) setEventTime(o *Options, r *Rows) {
 	}
 	if t.IsColumn {
 		i := indexOf(names, t.Expr.Column)
-		if at := s.Tree.Start; i < 0 {
+		at := s.Tree.Start
+		if i < 0 {
 			if s.Tree.Watermark != nil {
 				at = s.Tree.Watermark.Column.Start
 			}

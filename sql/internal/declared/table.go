@@ -55,7 +55,8 @@ func New(text string, c *parser.CreateTable) (*Table, error) {
 		}) {
 			o.Fail(column.Name.Start, "there are two columns %q", name)
 		}
-		if names = append(names, name); column.Type == nil {
+		names = append(names, name)
+		if column.Type == nil {
 			continue
 		}
 		typ, err := t.typeOf(column.Type)

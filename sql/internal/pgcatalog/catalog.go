@@ -156,7 +156,8 @@ func parseColumns(list string) (_ *arrow.Schema, defaults []any) {
 		if isList {
 			f.Type = types.ListOf(f.Type)
 		}
-		if fields, defaults = append(fields, f), append(defaults, nil); hasDefault {
+		fields, defaults = append(fields, f), append(defaults, nil)
+		if hasDefault {
 			defaults[len(defaults)-1] = value
 		}
 	}

@@ -174,7 +174,8 @@ func formatType(c *Catalog, a []plan.Expr) (plan.Expr, error) {
 func relationSize(c *Catalog, a []plan.Expr) (plan.Expr, error) {
 	if a[0].Lit.Kind == "string" {
 		oid, err := reference(relationNames, parser.UndefinedTable).expand(c, a)
-		if a = []plan.Expr{oid}; err != nil {
+		a = []plan.Expr{oid}
+		if err != nil {
 			return oid, err
 		}
 	}
@@ -192,7 +193,8 @@ func prettySize(_ *Catalog, a []plan.Expr) (text plan.Expr, _ error) {
 	for i, unit := range []string{" TB", " GB", " MB", " kB", " bytes"} {
 		scale := int64(1) << (40 - 10*i)
 		n := plan.Cast(a[0], types.Int64).Add(scale / 2).Div(scale)
-		if in := plan.Call("||", n, unit); i == 0 {
+		in := plan.Call("||", n, unit)
+		if i == 0 {
 			text = in
 		} else {
 			text = plan.If(n.Lt(10240), in, text)

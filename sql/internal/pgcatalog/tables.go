@@ -110,7 +110,8 @@ var tables = map[string]table{
 func classes(c *Catalog, row func(...any)) {
 	kinds := map[string]string{"table": "r", "view": "v", "materialized view": "m"}
 	for _, r := range c.relations {
-		if row(r.oid, r.Name, c.oids[r.Schema], kinds[r.Kind], r.Columns.NumFields(), r.Key != nil); r.Key != nil {
+		row(r.oid, r.Name, c.oids[r.Schema], kinds[r.Kind], r.Columns.NumFields(), r.Key != nil)
+		if r.Key != nil {
 			row(r.indexOID, r.Name+"_pkey", c.oids[r.Schema], "i", len(r.Key), false)
 		}
 	}

@@ -43,7 +43,7 @@ func (j *Jobs) Names(ctx context.Context) ([]string, error) {
 
 // Views returns the views of a job, and reports whether the job exists.
 func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialized, exists bool, err error) {
-	if j.Bucket == nil || j.Only != "" && job != j.Only || checkpoint.CheckName(job) != nil {
+	if j.Bucket == nil || (j.Only != "" && job != j.Only) || checkpoint.CheckName(job) != nil {
 		return nil, false, nil
 	}
 	v, known := j.opened[job]

@@ -97,7 +97,7 @@ func constants(exprs []plan.Expr, to arrow.DataType) (values []arrow.Array) {
 	for _, e := range exprs {
 		own, err := kernel.Compile(e, none)
 		untyped := e.Op == plan.OpLit && (e.Lit.Kind == "string" || e.Lit.Kind == "null")
-		if err != nil || !untyped && !convertsExactly(own.Type(), to) {
+		if err != nil || (!untyped && !convertsExactly(own.Type(), to)) {
 			return nil
 		}
 		converted, err := kernel.CompileWithin(kernel.AtMost(maxKeyBytes), plan.Cast(e.As(""), to), none)
@@ -119,5 +119,5 @@ func convertsExactly(from, to arrow.DataType) bool {
 		return convertsExactly(types.Children(from)[0], types.Children(to)[0])
 	}
 	exact := func(t arrow.DataType) bool { return types.IsNumeric(t) && types.LayoutOf(t) != types.Float }
-	return arrow.TypeEqual(from, to) || exact(from) && (exact(to) || to.ID() == arrow.FLOAT64)
+	return arrow.TypeEqual(from, to) || (exact(from) && (exact(to) || to.ID() == arrow.FLOAT64))
 }

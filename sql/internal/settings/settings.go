@@ -171,7 +171,8 @@ func (v *Values) Set(name string, values ...string) error {
 	}
 	changed := map[string]string{}
 	maps.Copy(changed, v.changed)
-	if delete(changed, d.name); values != nil {
+	delete(changed, d.name)
+	if values != nil {
 		value, ok := strings.Join(values, ", "), false
 		if changed[d.name], ok = d.parse(value); !ok {
 			return &parser.Error{State: parser.InvalidParameter,

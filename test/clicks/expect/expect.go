@@ -79,7 +79,7 @@ func Of(clicks int64) Published {
 	for k, byUser := range slotClicks {
 		best, most := int64(0), int64(0)
 		for user, n := range byUser {
-			if n > most || n == most && user < best {
+			if n > most || (n == most && user < best) {
 				best, most = user, n
 			}
 		}

@@ -205,7 +205,7 @@ func (t *Table) writeManifests(ctx context.Context, c Change, parent *table.Snap
 	var kept, replaced, written []iceberg.ManifestFile
 	for _, m := range old {
 		kind := manifestKind{m.ManifestContent(), m.PartitionSpecID()}
-		if affected[m.FilePath()] || liveFiles(m) < smallManifestFiles && small[kind] >= mergedManifests {
+		if affected[m.FilePath()] || (liveFiles(m) < smallManifestFiles && small[kind] >= mergedManifests) {
 			replaced = append(replaced, m)
 		} else if m.HasAddedFiles() || m.HasExistingFiles() {
 			kept = append(kept, m)

@@ -176,7 +176,8 @@ func (s *Storage) list(ctx context.Context, prefix string) iter.Seq2[objstore.Ob
 			return
 		}
 		for o, err := range b.List(ctx, key) {
-			if o.Key = strings.TrimSuffix(canonical(prefix), key) + o.Key; !yield(o, err) {
+			o.Key = strings.TrimSuffix(canonical(prefix), key) + o.Key
+			if !yield(o, err) {
 				return
 			}
 		}

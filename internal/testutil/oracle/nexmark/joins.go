@@ -29,7 +29,7 @@ func (e *Events) winners() map[int64]Bid {
 			continue
 		}
 		best, ok := out[a.ID]
-		if !ok || b.Price > best.Price || b.Price == best.Price && b.At < best.At {
+		if !ok || b.Price > best.Price || (b.Price == best.Price && b.At < best.At) {
 			out[a.ID] = b
 		}
 	}

@@ -35,7 +35,7 @@ func TestChangelogs(t *testing.T) {
 		if err != nil {
 			got = err.Error()
 		}
-		if !strings.Contains(got, test.want) || err == nil && got != test.want {
+		if !strings.Contains(got, test.want) || (err == nil && got != test.want) {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
