@@ -131,8 +131,9 @@ helm:
 
 STATICCHECK = $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-lint: ## run gofmt, go vet and staticcheck
+lint: ## run gofmt, the rules for conditions, go vet and staticcheck
 	@test -z "$$(gofmt -l *.go */)" || { echo "run make fmt to format these files:"; gofmt -l *.go */; exit 1; }
+	$(GO) run ./internal/testutil/stylecheck .
 	$(GO) vet ./...
 	cd deploy && $(GO) vet ./...
 	cd test/page && $(GO) vet ./...
