@@ -67,8 +67,8 @@ func (f *customAggregate[In, Acc, Out]) Result(in arrow.DataType) (arrow.DataTyp
 		return nil, f.err
 	}
 	want := f.in.arrow.ID()
-	same := want == in.ID() || (arrow.IsFloating(want) && arrow.IsFloating(in.ID())) ||
-		arrow.TypeEqual(structs.TypeOf(reflect.TypeFor[In]()), in)
+	bothFloats := arrow.IsFloating(want) && arrow.IsFloating(in.ID())
+	same := want == in.ID() || bothFloats || arrow.TypeEqual(structs.TypeOf(reflect.TypeFor[In]()), in)
 	if arrow.IsInteger(want) && arrow.IsInteger(in.ID()) { // a narrower In would truncate values
 		same = reflect.TypeFor[In]().Bits() >= in.(arrow.FixedWidthDataType).BitWidth()
 	}

@@ -260,8 +260,9 @@ func TimeFormat(format string) TimeOption {
 // readTime wraps a source's event time in a function that converts it to a timestamp.
 func (j *Job) readTime(n *plan.Node, function, how string) {
 	s := n.TimeSpec()
-	if s.TimeExpr != nil && s.TimeExpr.Op == plan.OpCall &&
-		(s.TimeExpr.Func == "to_timestamp" || s.TimeExpr.Func == "parse_time") && s.TimeCol == "" {
+	formatted := s.TimeExpr != nil && s.TimeExpr.Op == plan.OpCall &&
+		(s.TimeExpr.Func == "to_timestamp" || s.TimeExpr.Func == "parse_time")
+	if formatted && s.TimeCol == "" {
 		j.problem(n.At, "the event time of %q has more than one format: use one TimeUnit or one TimeFormat", n.Name)
 	}
 	of, _ := s.EventTime()

@@ -49,7 +49,8 @@ type keyBinding struct {
 // bind returns the functions that together set v to the current key.
 func (b *keyBinding) bind(v reflect.Value) ([]func(), error) {
 	t := v.Type()
-	if len(b.columns) != 1 || (t.Kind() == reflect.Struct && structs.TypeOf(t) == nil && !isDocument(b.columns[0].Type)) {
+	hasFields := t.Kind() == reflect.Struct && structs.TypeOf(t) == nil
+	if len(b.columns) != 1 || (hasFields && !isDocument(b.columns[0].Type)) {
 		return b.bindFields(v)
 	}
 	set, err := b.setter(v, 0, fmt.Sprintf("the function's key type %s", t))

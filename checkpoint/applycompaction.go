@@ -137,7 +137,8 @@ func OlderOverlaps(older []*pb.Reference, like *pb.Reference, lo, hi uint64) boo
 
 // overlap reports whether two references have the same table and overlapping periods.
 func overlap(a, b *pb.Reference) bool {
-	return samePeriod(a, b) || (a.Table == b.Table && a.PeriodLo < b.PeriodHi && b.PeriodLo < a.PeriodHi)
+	intersect := a.PeriodLo < b.PeriodHi && b.PeriodLo < a.PeriodHi
+	return samePeriod(a, b) || (a.Table == b.Table && intersect)
 }
 
 // Mergeable reports whether the references at the given ascending positions may be compacted into

@@ -55,7 +55,8 @@ func Collectable(manifest *pb.Manifest, keys []string) []string {
 			term, n, ok = paths.ParseShuffle(k)
 			over = n < manifest.Generation
 		}
-		if ok && !named[k] && (term < manifest.Term || (term == manifest.Term && (over || manifest.FinishedUs != 0))) {
+		writerIsDone := term < manifest.Term || (term == manifest.Term && (over || manifest.FinishedUs != 0))
+		if ok && !named[k] && writerIsDone {
 			out = append(out, k)
 		}
 	}

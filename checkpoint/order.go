@@ -41,7 +41,8 @@ func Publishable(
 	}
 	var now []*pb.Output
 	for _, o := range manifest.Outputs {
-		next := !ordered[o.Sink] || (o.Layout == layout[o.Sink] && o.Number == first[rangeOf{o.Sink, o.Range, o.Layout}])
+		next := !ordered[o.Sink] ||
+			(o.Layout == layout[o.Sink] && o.Number == first[rangeOf{o.Sink, o.Range, o.Layout}])
 		if left[o] && o.Closed && o.Group == group && next {
 			now = append(now, o)
 		}

@@ -165,7 +165,8 @@ func ListJobs(ctx context.Context, bucket objstore.Bucket) ([]string, error) {
 		// Any folder of input may be named dead, so dead letters do not identify a job.
 		paths := NewPaths(name)
 		hasState := paths.followsCommit(o.Key) && !strings.HasPrefix(o.Key, paths.deadLetters())
-		if (object == "CURRENT" || object == "FAILURES" || hasState) && CheckName(name) == nil {
+		identifiesJob := object == "CURRENT" || object == "FAILURES" || hasState
+		if identifiesJob && CheckName(name) == nil {
 			jobs = append(jobs, name)
 		}
 	}

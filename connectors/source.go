@@ -181,8 +181,10 @@ func (k *Known) KeepTypes(fields []arrow.Field, declared *arrow.Schema) []arrow.
 		}
 		composite := types.IsNested(f.Type) || types.IsJSON(f.Type) || types.IsInterval(f.Type)
 		isStruct := func(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }
-		if old := was[0].Type; (f.Type.ID() == arrow.TIME64 && (types.IsString(old) || types.IsInteger(old))) ||
-			(composite && (types.IsString(old) || types.Contains(old, isStruct))) {
+		old := was[0].Type
+		wasPlainTime := f.Type.ID() == arrow.TIME64 && (types.IsString(old) || types.IsInteger(old))
+		wasPlainComposite := composite && (types.IsString(old) || types.Contains(old, isStruct))
+		if wasPlainTime || wasPlainComposite {
 			fields[i].Type = was[0].Type
 		}
 	}

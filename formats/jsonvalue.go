@@ -200,7 +200,8 @@ func (d *jsonDecoder) anyValue(to *batch.Builder, v *jsonValue, col int, m []byt
 		to.AppendBytes(col, d.scratch)
 		return end, nil
 	case first == '"': // decimals may be quoted, which protects their digits from readers that use floats
-		suits = (!t.Numeric || t.Layout == types.Decimal) && t.Layout != types.Bool && v.object == nil && v.element == nil
+		scalar := v.object == nil && v.element == nil
+		suits = scalar && t.Layout != types.Bool && (!t.Numeric || t.Layout == types.Decimal)
 	case v.id == arrow.STRING: // string columns receive other values as JSON
 		d.scratch = appendCompact(d.scratch[:0], value)
 		value, suits = d.scratch, true

@@ -180,10 +180,11 @@ func refuseNested(c *parser.Call) (e plan.Expr, replaced bool, err error) {
 // intercept lowers a call if it is an aggregate or a window function.
 func (l *aggregateLowering) intercept(c *parser.Call) (e plan.Expr, replaced bool, err error) {
 	f, known := functionOf(c)
+	hasAggregateClause := c.WithinGroup != nil || c.Filter != nil || c.OrderBy != nil || c.Distinct
 	switch {
 	case otherAggregates[c.Name] != "":
 		return e, false, fmt.Errorf("unknown aggregate %q: use %s", c.Name, otherAggregates[c.Name])
-	case !known && (c.WithinGroup != nil || c.Filter != nil || c.OrderBy != nil || c.Distinct):
+	case !known && hasAggregateClause:
 		return e, false, fmt.Errorf("unknown aggregate %q: docs/aggregates.md lists the functions", c.Name)
 	case !known:
 		return e, false, nil

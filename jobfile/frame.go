@@ -51,7 +51,9 @@ func (r *reader) frameBounds(n *yaml.Node, key string) (start, end sabot.Bound) 
 	}
 	start, from := r.frameBound(n, first, -1)
 	end, to := r.frameBound(n, second, 1)
-	if from > to || (start.Unbounded && from > 0) || (end.Unbounded && to < 0) {
+	startsAtEnd := start.Unbounded && from > 0
+	endsAtStart := end.Unbounded && to < 0
+	if from > to || startsAtEnd || endsAtStart {
 		r.problem(n, "a frame cannot start at %s and end at %s: write both ends in order, "+
 			"as in %s: [current row, unbounded following]", first, second, key)
 	}

@@ -47,7 +47,8 @@ func maskExpressions(content string) string {
 			text = rest[:n]
 		case (c == '\'' || c == '"') && !inScalar:
 			n = max(1, len(yamlQuoted.FindString(rest)))
-			text, inScalar = rest[:n], continuation.MatchString(rest[n:])
+			text = rest[:n]
+			inScalar = continuation.MatchString(rest[n:])
 			if inScalar {
 				text = mask(text)
 			}

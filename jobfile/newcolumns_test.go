@@ -50,7 +50,8 @@ func TestColumnsDeclaredLater(t *testing.T) {
 			if d := cmp.Diff(want, f.lines("out/[^.]*")); d != "" {
 				t.Errorf("output (-want +got):\n%s", d)
 			}
-			if !strings.Contains(notices, c.notice) || (c.notice == "" && strings.Contains(notices, "original columns")) {
+			if !strings.Contains(notices, c.notice) ||
+				(c.notice == "" && strings.Contains(notices, "original columns")) {
 				t.Errorf("the notices are %q, want %q", notices, c.notice)
 			}
 		})

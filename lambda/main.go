@@ -149,7 +149,8 @@ func (f *function) contend(ctx context.Context, job *sabot.Job, inbox *connector
 	giveUp := time.Now().Add(min(time.Until(deadline)/4, time.Minute))
 	for wait := 250 * time.Millisecond; ; wait, job = 2*wait, f.job() {
 		res, err := run.Invoke(connectors.WithInbox(ctx, inbox), job, f.opt)
-		if res.End != run.InvocationBusy || (len(inbox.Objects) == 0 && !inbox.Lost()) ||
+		hasNotifications := len(inbox.Objects) > 0 || inbox.Lost()
+		if res.End != run.InvocationBusy || !hasNotifications ||
 			time.Until(giveUp) < wait || clock.Real().Sleep(ctx, wait) != nil {
 			return res, err
 		}

@@ -102,7 +102,8 @@ func (t *Table) evict(n int, drop func(slot uint32)) (evicted int) {
 		case f&flagReferenced != 0:
 			t.flags[slot] = f &^ flagReferenced
 		default:
-			found[k], k = slot, k+1
+			found[k] = slot
+			k++
 			if k == probeRows {
 				flush()
 			}

@@ -79,7 +79,8 @@ func (x *index) upsert(hash uint64, key []byte) (slot uint32, fresh bool) {
 		}
 	}
 	slot = x.allocSlot(hash, key)
-	if e := entryOf(hash, slot); p.full() {
+	e := entryOf(hash, slot)
+	if p.full() {
 		x.dir = grow(x.dir, p)
 		x.page(hash).put(e)
 	} else {

@@ -107,8 +107,8 @@ func (k *Keys) begin() {
 	pageTimers := k.s.spill != nil && slices.ContainsFunc(k.timers, func(t *Timers) bool {
 		return t.h.stored().rows > k.s.RowBudget()
 	})
-	if k.writeOnly || pageTimers || stored > k.s.preloadBytes() || rows > min(maxPreloadRows, k.s.RowBudget()) ||
-		(k.s.bounded() && len(k.parts) > 0) {
+	tooLarge := stored > k.s.preloadBytes() || rows > min(maxPreloadRows, k.s.RowBudget())
+	if k.writeOnly || pageTimers || tooLarge || (k.s.bounded() && len(k.parts) > 0) {
 		k.partial = true
 		if k.s.bounded() || rows > k.s.RowBudget() {
 			k.pageRows()

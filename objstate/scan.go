@@ -111,7 +111,8 @@ func (h handle) cursors(rng rowkey.Range, first, last base.Time) ([]*segment.Cur
 	var in []level
 	for _, l := range levels {
 		l.Bounds = l.Bounds.Intersect(rng)
-		if !l.Bounds.Empty() && (h.p.PeriodWidth == 0 || (l.Period.Lo <= last && first < l.Period.Hi)) {
+		inPeriod := h.p.PeriodWidth == 0 || (l.Period.Lo <= last && first < l.Period.Hi)
+		if !l.Bounds.Empty() && inPeriod {
 			in = append(in, l)
 		}
 	}

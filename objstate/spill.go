@@ -67,8 +67,10 @@ func (s *Store) quota() int64 { return s.o.Memory.limit / (4 * s.o.Memory.stores
 func (s *Store) shouldSpill() bool {
 	m, least := s.o.Memory, max(minSpill, s.quota())
 	s.pinned = min(s.pinned, s.reported.live)
-	return (m.uncommitted.Load() > m.limit/2 && s.reported.uncommitted > least) ||
-		(m.live.Load() > m.limit+m.limit/8 && s.reported.uncommitted > 0 && s.reported.live > s.pinned+least)
+	tooMuchUncommitted := m.uncommitted.Load() > m.limit/2 && s.reported.uncommitted > least
+	overLimit := m.live.Load() > m.limit+m.limit/8
+	canFree := s.reported.uncommitted > 0 && s.reported.live > s.pinned+least
+	return tooMuchUncommitted || (overLimit && canFree)
 }
 
 // spillNow writes all changes to segments, which makes every slot evictable.

@@ -277,8 +277,9 @@ func (h handle) load(periods ...Period) {
 	expiry := h.expiry()
 	h.readOnce(func() error {
 		refs := slices.DeleteFunc(slices.Clone(h.s.o.Refs().Of(h.p.Name)), func(r Ref) bool {
-			return (len(periods) > 0 && !slices.Contains(periods, r.Period)) ||
-				(h.p.PeriodWidth > 0 && r.Period.Hi <= expiry)
+			unwanted := len(periods) > 0 && !slices.Contains(periods, r.Period)
+			expired := h.p.PeriodWidth > 0 && r.Period.Hi <= expiry
+			return unwanted || expired
 		})
 		return h.s.load(h.p, refs, expiry)
 	})

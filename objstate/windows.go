@@ -213,7 +213,9 @@ func (w *Windows) Advance(watermark base.Time, due func(end base.Time, t *Table,
 	w.begin()
 	was := w.watermark
 	// Most watermarks reach neither an open nor a stored window.
-	if (len(w.ends) == 0 || w.ends[0] > watermark) && (len(w.stored) == 0 || w.stored[0].Lo > watermark) {
+	reachesOpen := len(w.ends) > 0 && w.ends[0] <= watermark
+	reachesStored := len(w.stored) > 0 && w.stored[0].Lo <= watermark
+	if !reachesOpen && !reachesStored {
 		w.watermark = watermark
 		return nil
 	}

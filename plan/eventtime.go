@@ -49,7 +49,8 @@ func (p *Plan) WatermarksOf(source *Node) (w Watermarks) {
 	survives := make([]bool, len(p.Nodes))
 	for _, n := range slices.Backward(p.Nodes) {
 		for _, in := range n.Inputs {
-			survives[in] = survives[in] || (n.Time == nil && (n.IsResult() || n.Key != nil || survives[n.ID]))
+			usesTime := n.IsResult() || n.Key != nil || survives[n.ID]
+			survives[in] = survives[in] || (n.Time == nil && usesTime)
 		}
 	}
 	for _, n := range p.Nodes {

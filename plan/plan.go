@@ -392,7 +392,9 @@ func (l Literal) MarshalJSON() ([]byte, error) {
 			l.Kind, l.Str = "float64", ""
 		}
 	}
-	if f := l.Float; math.IsNaN(f) || math.IsInf(f, 0) || (f == 0 && math.Signbit(f)) {
+	f := l.Float
+	negativeZero := f == 0 && math.Signbit(f)
+	if math.IsNaN(f) || math.IsInf(f, 0) || negativeZero {
 		l.Float, l.Str = 0, strconv.FormatFloat(f, 'g', -1, 64)
 	}
 	return json.Marshal(literalJSON(l))

@@ -89,8 +89,9 @@ func (a *accidents) move(u *upload, to string) {
 
 func (a *accidents) step() {
 	live := slices.DeleteFunc(slices.Clone(a.files), func(u *upload) bool { return u.deleted })
-	if ext := []string{".csv", ".jsonl", ".csv.gz"}[a.rng.IntN(3)]; len(live) == 0 || a.rng.IntN(6) == 0 {
-		a.create(a.newName(ext), ext)
+	newExt := []string{".csv", ".jsonl", ".csv.gz"}[a.rng.IntN(3)]
+	if len(live) == 0 || a.rng.IntN(6) == 0 {
+		a.create(a.newName(newExt), newExt)
 		return
 	}
 	u := live[a.rng.IntN(len(live))]

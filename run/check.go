@@ -301,7 +301,9 @@ func (c *checker) bindColumns() (columns map[string]*arrow.Schema, bound bool) {
 		return columns, false // resolve has reported why
 	}
 	if slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool {
-		return (n.Source != nil && schemas[n.Name] == nil) || (n.Lookup != nil && c.tables.Node(n.Name) == nil)
+		sourceUnknown := n.Source != nil && schemas[n.Name] == nil
+		tableUnknown := n.Lookup != nil && c.tables.Node(n.Name) == nil
+		return sourceUnknown || tableUnknown
 	}) {
 		c.report.Section("job").Problem(mistakes)
 		return columns, false

@@ -202,7 +202,8 @@ func (r *jobProcess) applyListing(manifest *pb.Manifest, src *pb.Source, l check
 	// An invocation with nothing to read takes no checkpoint. With notifications, the next one
 	// would not make this discovery again.
 	reads := slices.ContainsFunc(found.Added, func(s *pb.Split) bool { return !s.Ended })
-	r.mustCommit = r.mustCommit || relisted || (src.ListedUs != 0 && found.Changed && !reads)
+	foundNothingToRead := src.ListedUs != 0 && found.Changed && !reads
+	r.mustCommit = r.mustCommit || relisted || foundNothingToRead
 	for _, w := range found.Warnings {
 		r.opt.Log.Warn(w, "source", src.Name)
 	}

@@ -113,10 +113,11 @@ func TestRecentBadRecordsStopTheJob(t *testing.T) {
 		h.run("delay", tooMany)
 		first := h.failuresVersion()
 		h.run("delay", tooMany)
-		if j := h.expect(web.Failed, tooMany); h.failuresVersion() != first {
+		failure := h.expect(web.Failed, tooMany).Status.Failure
+		if h.failuresVersion() != first {
 			h.Error("a repeated failure was written again")
-		} else if strings.Contains(j.Status.Failure.Error, "--fresh") {
-			h.Errorf("the error suggests deleting the job: %s", j.Status.Failure.Error)
+		} else if strings.Contains(failure.Error, "--fresh") {
+			h.Errorf("the error suggests deleting the job: %s", failure.Error)
 		}
 		// Once accepted, the bad records do not count against the next one.
 		h.opt.MaxBad = 1

@@ -97,7 +97,8 @@ func TestWorkerLostInsideTransaction(t *testing.T) {
 		for _, n := range []int64{1, 2, 3, 6} {
 			source.available.Store(n)
 			c.wait(leader, "a checkpoint", func(m *pb.Manifest) bool { return checkpoint.RowsInto(m, "out") == n })
-			if m := c.manifest(); n < 3 {
+			if n < 3 {
+				m := c.manifest()
 				workers[checkpoint.GroupOf(m, m.Sources[0].Splits[0].Group).Worker].kill()
 			}
 		}

@@ -66,7 +66,8 @@ func TestRequestsOfInvocations(t *testing.T) {
 				t.Errorf("%s of day %d sent more requests than internal/cli/cost says:\n%s", what, day, strings.Join(calls, "\n"))
 			}
 		}
-		if calls := invocation(InvocationIdle); day > 1 { // before, there is no state to read, and the bucket is new
+		calls := invocation(InvocationIdle)
+		if day > 1 { // before, there is no state to read, and the bucket is new
 			check("the invocation", calls, cost.InvocationReads, cost.InvocationWrites)
 		}
 		check("the idle invocation", invocation(InvocationIdle), cost.IdleReads, 0)

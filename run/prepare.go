@@ -99,8 +99,9 @@ func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*pl
 		if err != nil {
 			return nil, nil, err
 		}
+		mayStartOver := known == nil && r.standbyFingerprint == "" && !r.opt.Drain
 		switch {
-		case known == nil && r.standbyFingerprint == "" && !r.opt.Drain && (len(columns) > 0 || r.splitsChanged(old, now)):
+		case mayStartOver && (len(columns) > 0 || r.splitsChanged(old, now)):
 			resume, run = false, r.opt.Clock.Random(4)
 		case len(columns) > 0 && !r.redeclared(old, now):
 			r.noticeKeptTypes(old, schemas)
@@ -168,7 +169,10 @@ func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Man
 	moved := bindErr == nil && old.Cloned && old.FinishedUs == 0
 	// After the end of input the graph can no longer change, but unpublished rows may still be
 	// redirected.
-	if moved || (bindErr == nil && old.Ended && old.FinishedUs == 0 && r.standbyFingerprint == "" && !graph.Matches(old)) {
+	stillPublishing := old.Ended && old.FinishedUs == 0
+	wasStandby := r.standbyFingerprint != ""
+	redirected := bindErr == nil && stillPublishing && !wasStandby && !graph.Matches(old)
+	if moved || redirected {
 		schemas, err := committedSchemas(old)
 		if err == nil {
 			old, err = r.relocateSinks(old, graph, schemas)

@@ -81,7 +81,8 @@ func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	// A run that has read nothing may be replaced before it has published its truncate.
 	inherited := c.inheritsTruncate(n.Spec)
-	replace := inherited || c.opt.Existing == replaceExisting || (c.opt.Fresh && c.opt.Existing != adoptExisting)
+	requested := c.opt.Existing == replaceExisting || (c.opt.Fresh && c.opt.Existing != adoptExisting)
+	replace := inherited || requested
 	result := checkpoint.ResultOf(c.manifest, n.Spec.Name)
 	if !replace && result == nil && !c.copiesTable(n) {
 		return nil

@@ -53,7 +53,8 @@ func (s *scoreTable) Publish(_ context.Context, out connectors.Output) error {
 	if s.crashes <= 1 && out.ID.Number > s.last[out.ID.Run+out.ID.Range] {
 		s.last[out.ID.Run+out.ID.Range] = out.ID.Number
 		for i := range int(rows.NumRows()) {
-			switch name := rows.Column(index("name")).ValueStr(i); connectors.OpAt(rows, index(connectors.OpColumn), i) {
+			name := rows.Column(index("name")).ValueStr(i)
+			switch connectors.OpAt(rows, index(connectors.OpColumn), i) {
 			case connectors.OpTruncate:
 				clear(s.rows)
 			case connectors.OpDelete:
@@ -173,7 +174,8 @@ func TestReconcile(t *testing.T) {
 	for _, mode := range []string{"bounded", "until idle", "cluster"} {
 		t.Run(mode, func(t *testing.T) {
 			s, names := newScores(t), 100
-			s.opt.UntilIdle, s.shared = mode == "until idle", mode == "cluster"
+			s.opt.UntilIdle = mode == "until idle"
+			s.shared = mode == "cluster"
 			if s.shared {
 				tier.Full(t)
 				names = 40_000

@@ -28,7 +28,8 @@ func (r *jobProcess) hasMore(old *pb.Manifest, now map[string]sourceInfo) bool {
 // findReplay records whether a replay was requested for a job that has reached the end of its input.
 func (r *jobProcess) findReplay(ctx context.Context, old *pb.Manifest) error {
 	r.replays = false
-	if old == nil || r.opt.Fresh || r.opt.Drain || (old.FinishedUs == 0 && !checkpoint.Closing(old)) {
+	hasEnded := old != nil && (old.FinishedUs != 0 || checkpoint.Closing(old))
+	if !hasEnded || r.opt.Fresh || r.opt.Drain {
 		return nil
 	}
 	request, err := deadletter.Store{Bucket: r.bucket, Manifest: old}.Request(ctx, old.Replay.GetRequest())

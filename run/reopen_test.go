@@ -109,7 +109,8 @@ func (d *daily) end() {
 			d.closed = m.At
 		}
 		if d.slide == 0 {
-			if n := len(d.want) - 1; i > 0 && d.open[i-1].Meter == m.Meter && m.At.Sub(d.open[i-1].At) <= d.size {
+			if i > 0 && d.open[i-1].Meter == m.Meter && m.At.Sub(d.open[i-1].At) <= d.size {
+				n := len(d.want) - 1
 				d.want[n].WindowEnd = m.At.Add(d.size)
 				d.want[n].Sum += m.Value
 				continue

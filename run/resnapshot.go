@@ -79,7 +79,8 @@ func (r *jobProcess) resnapshots(p *plan.Plan, n *plan.Node) bool {
 func (c *reconciler) rewrite(n *planner.Node) {
 	name, schema := n.Spec.Name, pack.EncodeSchema(n.In[0].Columns)
 	result := checkpoint.ResultOf(c.manifest, name)
-	if c.copiesTable(n) || (result.GetComplete() && result.GetExclusive() && c.truncateBlocker(n) == "") {
+	ownsAllRows := result.GetComplete() && result.GetExclusive()
+	if c.copiesTable(n) || (ownsAllRows && c.truncateBlocker(n) == "") {
 		checkpoint.Replace(c.manifest, name, schema)
 	} else {
 		checkpoint.Reconcile(c.manifest, name, schema, false)

@@ -187,7 +187,8 @@ func (o *Options) defaults() error {
 	if o.Rate < 0 || o.Lanes < 0 || o.Lanes > 256 {
 		errs = append(errs, errors.New("--rate and --lanes cannot be negative, and --lanes is at most 256"))
 	}
-	if o.MinWorkers < 0 || o.MaxWorkers < 0 || (o.MaxWorkers > 0 && o.MaxWorkers < o.MinWorkers) {
+	inverted := o.MaxWorkers > 0 && o.MaxWorkers < o.MinWorkers
+	if o.MinWorkers < 0 || o.MaxWorkers < 0 || inverted {
 		errs = append(errs, errors.New("--min-workers and --max-workers cannot be negative, "+
 			"and --min-workers cannot exceed --max-workers"))
 	}

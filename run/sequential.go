@@ -18,7 +18,8 @@ func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 		caps := connectors.OfSource(n.Impl)
 		timed := p.WatermarksOf(n).Timed()
 		lastWins := caps.Changes || feedsUpserts(p, n)
-		checkpoint.SetSequential(src, caps.OrderedSplits && (lastWins || (caps.StrictOrder && !timed)))
+		needsOrder := lastWins || (caps.StrictOrder && !timed)
+		checkpoint.SetSequential(src, caps.OrderedSplits && needsOrder)
 		src.ChangeLog = ""
 		if caps.Capture != nil {
 			src.ChangeLog = caps.Capture.Log

@@ -221,8 +221,11 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 					stale++
 				} else if err != nil {
 					t.Fatal(err)
-				} else if l.agrees(t, v.Manifest()); t.Failed() {
-					t.FailNow()
+				} else {
+					l.agrees(t, v.Manifest())
+					if t.Failed() {
+						t.FailNow()
+					}
 				}
 			}
 			return ok(manifest)

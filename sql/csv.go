@@ -55,7 +55,8 @@ func (o *csvOutput) field(c int, value []byte) {
 		o.w.WriteByte(',')
 	}
 	endOfData := len(o.columns) == 1 && string(value) == `\.`
-	if (value != nil && len(value) == 0) || bytes.ContainsAny(value, ",\"\r\n") || endOfData {
+	emptyString := value != nil && len(value) == 0
+	if emptyString || bytes.ContainsAny(value, ",\"\r\n") || endOfData {
 		value = []byte(`"` + string(bytes.ReplaceAll(value, []byte(`"`), []byte(`""`))) + `"`)
 	}
 	o.w.Write(value)

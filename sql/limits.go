@@ -33,7 +33,8 @@ const (
 func (x *execution) plan(job *sabot.Job) (*plan.Plan, error) {
 	p, err := job.Plan()
 	isWide := func(n *plan.Node) bool { return len(n.Project) > maxOperatorColumns }
-	if err == nil && !x.access.isOwner() && (len(p.Nodes) > maxOperators || slices.ContainsFunc(p.Nodes, isWide)) {
+	limited := err == nil && !x.access.isOwner()
+	if limited && (len(p.Nodes) > maxOperators || slices.ContainsFunc(p.Nodes, isWide)) {
 		err = problem(parser.TooComplex, "the statement needs more than %d operators, or one with more than %d "+
 			"columns: store a part of it with CREATE TABLE AS", maxOperators, maxOperatorColumns)
 	}

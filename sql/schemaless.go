@@ -34,7 +34,8 @@ func (s Statement) schemaless() (names []string, members map[string]map[string]b
 		case *parser.Query:
 			keys = n.OrderBy
 		case *parser.Call:
-			others, keys = append(others, n.Filter), slices.Concat(n.OrderBy, n.WithinGroup)
+			others = append(others, n.Filter)
+			keys = slices.Concat(n.OrderBy, n.WithinGroup)
 			if n.Over != nil {
 				others, keys = append(others, n.Over.PartitionBy...), append(keys, n.Over.OrderBy...)
 			}

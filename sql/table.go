@@ -124,7 +124,9 @@ func (t *memoryTable) updateKeys(deleted, inserted []arrow.RecordBatch) error {
 		}
 		for row := range int(rec.NumRows()) {
 			key, insert := string(keys.Bytes[keys.Offsets[row]:keys.Offsets[row+1]]), i >= len(deleted)
-			if now, changed := present[key]; insert && (now || (!changed && t.keys[key])) {
+			now, changed := present[key]
+			exists := now || (!changed && t.keys[key])
+			if insert && exists {
 				return t.duplicate(columns, row)
 			}
 			present[key] = insert

@@ -51,7 +51,8 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 			return "", x.errorAt(&column.Name, parser.DuplicateColumn, "there are two columns %q", f.Name)
 		}
 		t.declared = append(t.declared, column.Type)
-		fields, t.defaults = append(fields, f), append(t.defaults, column.Default)
+		fields = append(fields, f)
+		t.defaults = append(t.defaults, column.Default)
 		if column.NotNull {
 			t.notNull = append(t.notNull, i)
 		}

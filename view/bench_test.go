@@ -84,7 +84,8 @@ func million(b *testing.B) objstore.Bucket {
 			return nil
 		})
 	}).Sink("none", callback.Committed(func(context.Context, connectors.OutputID, []nothing) error { return nil }))
-	if _, err := run.Run(ctx, job, run.Options{Store: bucket, Checkpoint: 200 * time.Millisecond}); ctx.Err() == nil {
+	_, err = run.Run(ctx, job, run.Options{Store: bucket, Checkpoint: 200 * time.Millisecond})
+	if ctx.Err() == nil {
 		b.Fatal(err)
 	}
 	return bucket

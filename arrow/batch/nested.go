@@ -144,7 +144,8 @@ func convertList(c array.ListLike, to arrow.DataType) (arrow.Array, error) {
 	// A batch may be a small slice of a large array, so convert only the elements that it spans.
 	first, last, count := int64(c.ListValues().Len()), int64(0), int64(0)
 	for i := range c.Len() {
-		if from, end := c.ValueOffsets(i); c.IsValid(i) {
+		if c.IsValid(i) {
+			from, end := c.ValueOffsets(i)
 			first, last, count = min(first, from), max(last, end), count+end-from
 		}
 	}

@@ -85,7 +85,8 @@ func dateOfFields(f []string, bc bool) (int64, bool) {
 		f = []string{f[1], f[2], f[0]}
 	}
 	year := number(f[2])
-	if strings.Trim(strings.Join(f, ""), "0123456789") != "" || (year == 0 && (bc || len(f[2]) > 2)) {
+	hasNonDigit := strings.Trim(strings.Join(f, ""), "0123456789") != ""
+	if hasNonDigit || (year == 0 && (bc || len(f[2]) > 2)) {
 		return 0, false
 	}
 	if bc {

@@ -83,7 +83,8 @@ func CutClock(s string) (micros int64, rest string, ok bool) {
 func clockOf(m []string) (micros int64, ok bool) {
 	hour, ok := number(m[1]), true
 	if m[5] != "" {
-		ok, hour = hour <= 12, hour%12
+		ok = hour <= 12
+		hour %= 12
 		if strings.EqualFold(m[5], "p") {
 			hour += 12
 		}

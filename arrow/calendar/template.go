@@ -113,7 +113,8 @@ func NewTemplate(format string) *Template {
 		translated := modifier("TM") != ""
 		if p, n := patternAt(format); p != nil && !quoted {
 			item.pattern, item.text, format = p, format[:n], format[n:]
-			item.ordinal, item.compact = modifier("TH"), item.compact || (translated && p.names != nil)
+			item.ordinal = modifier("TH")
+			item.compact = item.compact || (translated && p.names != nil)
 		} else if rest, ok := strings.CutPrefix(format, `"`); ok || format == "" {
 			format, quoted = rest, !quoted
 			continue

@@ -66,9 +66,13 @@ func (p *templateParser) skipSpace() {
 
 func (p *templateParser) skipLiteral(item *templateItem) {
 	separator := !item.quoted && isSeparator(item.text[0])
-	if !p.exact && ((separator && !isSeparator(p.input[p.at])) || (!separator && p.surplus > 0)) {
-		p.surplus--
-		return
+	if !p.exact {
+		separatorMissing := separator && !isSeparator(p.input[p.at])
+		alreadySkipped := !separator && p.surplus > 0
+		if separatorMissing || alreadySkipped {
+			p.surplus--
+			return
+		}
 	}
 	_, n := utf8.DecodeRuneInString(p.input[p.at:])
 	p.at += n
@@ -83,7 +87,8 @@ func (p *templateParser) read(item *templateItem, fixedWidth bool) error {
 	rest := p.input[p.at:]
 	if item.of == ofZoneHour && rest != "" {
 		// A separator in the template may have consumed the sign.
-		if rest[0] == '-' || (rest[0] != '+' && p.surplus > 0 && p.input[p.at-1] == '-') {
+		signConsumed := rest[0] != '+' && p.surplus > 0 && p.input[p.at-1] == '-'
+		if rest[0] == '-' || signConsumed {
 			p.zoneSign = -1
 		}
 		rest = strings.TrimLeft(rest, "+-")
@@ -112,8 +117,12 @@ func (p *templateParser) read(item *templateItem, fixedWidth bool) error {
 // scanNumber returns the value at the start of s and its length, which is 0 if there is none.
 func (item *templateItem) scanNumber(s string, fixedWidth bool) (value int64, n int) {
 	grouped := item.of == ofYear && item.width == len("Y,YYY")
-	for n < len(s) && (!fixedWidth || n < item.width) &&
-		(isDigit(s[n]) || (n == 0 && (s[0] == '-' || s[0] == '+')) || (grouped && n == 1 && s[1] == ',')) {
+	accepts := func(i int) bool {
+		isSign := i == 0 && (s[0] == '-' || s[0] == '+')
+		isGroupSeparator := grouped && i == 1 && s[1] == ','
+		return isDigit(s[i]) || isSign || isGroupSeparator
+	}
+	for n < len(s) && (!fixedWidth || n < item.width) && accepts(n) {
 		n++
 	}
 	value, err := strconv.ParseInt(strings.ReplaceAll(s[:n], ",", ""), 10, 32)
@@ -122,7 +131,9 @@ func (item *templateItem) scanNumber(s string, fixedWidth bool) (value int64, n 
 		return 0, 0
 	case item.of == ofFraction:
 		unit := powersOfTen[6-item.width]
-		if value *= powersOfTen[6-min(n, 6)]; n > 6 || (n > 3 && strings.EqualFold(item.text, "MS")) || value < 0 {
+		value *= powersOfTen[6-min(n, 6)]
+		tooPrecise := n > 6 || (n > 3 && strings.EqualFold(item.text, "MS"))
+		if tooPrecise || value < 0 {
 			return 0, 0
 		}
 		return FloorTo(value+unit/2, unit), n
@@ -179,8 +190,9 @@ func (p *templateParser) date() (int64, bool) {
 	}
 	date, ok := Date(year, cmp.Or(v[ofMonth], 1), cmp.Or(v[ofDay], 1))
 	iso := p.has[ofISOYear] || p.has[ofISOWeek] || p.has[ofISOWeekday] || p.has[ofISOYearDay]
+	gregorian := p.has[ofYear] || p.has[ofMonth] || v[ofDay] != 0 || v[ofYearDay] != 0
 	switch {
-	case iso && (p.has[ofYear] || p.has[ofMonth] || v[ofDay] != 0 || v[ofYearDay] != 0):
+	case iso && gregorian:
 		return 0, false
 	case v[ofISOWeek] != 0 || v[ofISOYearDay] != 0:
 		if v[ofWeekday] != 0 {

@@ -119,7 +119,8 @@ func AppendPretty(dst, m []byte, newline string) []byte {
 	dst = append(dst, m[0])
 	inner, separator := newline+"    ", ""
 	for name, value := range jsontext.Children(m) {
-		dst, separator = append(append(dst, separator...), inner...), ","
+		dst = append(append(dst, separator...), inner...)
+		separator = ","
 		if m[0] == '{' {
 			dst = append(AppendText(dst, jsontext.AppendJSONString(nil, string(name))), ": "...)
 		}

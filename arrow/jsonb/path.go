@@ -67,7 +67,8 @@ func ParsePath(path string) (steps []Step, err error) {
 // duplicate members, Get returns the first.
 func Get(m []byte, path ...Step) []byte {
 	for _, s := range path {
-		if !s.Objects && IsScalar(m) && (s.Index == 0 || s.Index == -1) {
+		firstOrLast := s.Index == 0 || s.Index == -1
+		if !s.Objects && IsScalar(m) && firstOrLast {
 			continue // for an integer operand of ->, PostgreSQL treats a scalar as an array of one
 		}
 		if _, m = s.find(m); m == nil {

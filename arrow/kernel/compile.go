@@ -207,7 +207,8 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe:
 		return c.comparison(e.Op, args, argTypes)
 	case plan.OpAnd, plan.OpOr:
-		if (isBool(argTypes[0]) || isNull(argTypes[0])) && (isBool(argTypes[1]) || isNull(argTypes[1])) {
+		isLogical := func(t arrow.DataType) bool { return isBool(t) || isNull(t) }
+		if isLogical(argTypes[0]) && isLogical(argTypes[1]) {
 			return &logic{e.Op == plan.OpOr, args[0], args[1]}, types.Boolean, nil
 		}
 	case plan.OpNot:

@@ -165,7 +165,9 @@ func arrayExtremeOf(choose func([]string) string) binder {
 // can overflow.
 func arraySumOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	element := elementType(argTypes[0])
-	if (!isNull(argTypes[0]) && !isList(argTypes[0])) || (!isNull(element) && !types.IsNumeric(element)) {
+	isArray := isNull(argTypes[0]) || isList(argTypes[0])
+	ofNumbers := isNull(element) || types.IsNumeric(element)
+	if !isArray || !ofNumbers {
 		return nil, nil, fmt.Errorf("the argument has type %s, but must be an array of numbers",
 			types.Name(argTypes[0]))
 	}

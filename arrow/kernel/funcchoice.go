@@ -72,8 +72,9 @@ func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) 
 	severalConstants := len(slices.DeleteFunc(slices.Clone(args[1:]), func(n node) bool { return !isLiteral(n) })) > 1
 	for i := 1; i < len(args); i++ {
 		// Unlike a single value, a list of constants takes the type of a real.
-		if t := argTypes[i]; severalConstants && argTypes[0].ID() == arrow.FLOAT32 && isLiteral(args[i]) &&
-			(isDecimal(t) || types.IsInteger(t)) {
+		t := argTypes[i]
+		exactLiteral := isLiteral(args[i]) && (isDecimal(t) || types.IsInteger(t))
+		if severalConstants && argTypes[0].ID() == arrow.FLOAT32 && exactLiteral {
 			args[i], argTypes[i] = narrow(toFloat(args[i], t), argTypes[0]), argTypes[0]
 		}
 		equal, _, err := compiler{}.comparison(plan.OpEq, []node{args[0], args[i]},
@@ -138,7 +139,9 @@ func (o *extreme) eval(f *frame) *result {
 			if vs[k].IsNull(i) {
 				continue
 			}
-			if c := o.compare(vs[k], best, i); best.IsNull(i) || (c > 0 && !o.least) || (c < 0 && o.least) {
+			c := o.compare(vs[k], best, i)
+			better := (c > 0 && !o.least) || (c < 0 && o.least)
+			if best.IsNull(i) || better {
 				from[i] = k
 			}
 		}

@@ -166,10 +166,16 @@ func concatCompositeOf(args []node, argTypes []arrow.DataType) (node, arrow.Data
 		return argTypes[k]
 	}
 	a, b := typeOf(0), typeOf(1)
+	takesAsElement := func(list, other arrow.DataType) bool {
+		if !isList(list) {
+			return false
+		}
+		return !isList(other) || (isList(elementType(list)) && types.Depth(list) > types.Depth(other))
+	}
 	switch {
-	case isList(a) && (!isList(b) || (isList(elementType(a)) && types.Depth(a) > types.Depth(b))):
+	case takesAsElement(a, b):
 		return withElement(1, arrayCatOf)(args, argTypes)
-	case isList(b) && (!isList(a) || (isList(elementType(b)) && types.Depth(b) > types.Depth(a))):
+	case takesAsElement(b, a):
 		return withElement(0, arrayCatOf)(args, argTypes)
 	case isList(a):
 		return arrayCatOf(args, argTypes)

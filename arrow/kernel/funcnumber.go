@@ -25,7 +25,8 @@ func floatFunction(name string, of func(float64) float64) function {
 			for i, x := range a[0].Floats {
 				r := of(x)
 				out.Floats[i] = r
-				if !isFinite(r) && (isFinite(x) || (math.IsNaN(r) && !math.IsNaN(x))) && !out.IsNull(i) {
+				failed := !isFinite(r) && (isFinite(x) || (math.IsNaN(r) && !math.IsNaN(x)))
+				if failed && !out.IsNull(i) {
 					f.fail(i, fmt.Sprintf("%s(%v) is undefined or out of range", name, x))
 				}
 			}
@@ -75,7 +76,10 @@ func logToBase(a arguments) (float64, error) {
 func power(a arguments) (float64, error) {
 	x, y := a.float(0), a.float(1)
 	r := pow(x, y)
-	if (x == 0 && y < 0) || (x < 0 && math.Floor(y) < y) || (isFinite(x) && isFinite(y) && (!isFinite(r) || (r == 0 && x != 0))) {
+	undefined := (x == 0 && y < 0) || (x < 0 && math.Floor(y) < y)
+	underflows := r == 0 && x != 0
+	outOfRange := isFinite(x) && isFinite(y) && (!isFinite(r) || underflows)
+	if undefined || outOfRange {
 		return 0, fmt.Errorf("power(%v, %v) is undefined or out of range", x, y)
 	}
 	return r, nil

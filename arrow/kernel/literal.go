@@ -94,8 +94,9 @@ func (o *broadcast) eval(f *frame) *result { return o.v.at(make([]int32, f.n)) }
 func adoptTypes(args []node, argTypes []arrow.DataType) (err error) {
 	var widest arrow.DataType = arrow.Null
 	for i, t := range argTypes {
-		if _, isLiteral := args[i].(*constString); !isLiteral &&
-			(isNull(widest) || t.ID() == arrow.FLOAT64 || (!isFloat(widest) && (isFloat(t) || isDecimal(t)))) {
+		_, isLiteral := args[i].(*constString)
+		wider := t.ID() == arrow.FLOAT64 || (!isFloat(widest) && (isFloat(t) || isDecimal(t)))
+		if !isLiteral && (isNull(widest) || wider) {
 			widest = t
 		}
 	}

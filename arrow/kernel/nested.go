@@ -220,7 +220,8 @@ func (o *rowwise) eval(f *frame) *result {
 			r.dst = make([]byte, 0, 64*min(f.n, 256))
 		}
 		err := errNull
-		if (nulls == nil || !nulls[r.i]) && f.needs(r.i) && f.failed[int32(r.i)] == "" {
+		isValid := nulls == nil || !nulls[r.i]
+		if isValid && f.needs(r.i) && f.failed[int32(r.i)] == "" {
 			err = o.of(r)
 		}
 		r.out.Nulls[r.i] = err != nil

@@ -101,7 +101,9 @@ func sampleBatch(t testing.TB, columns []sampleColumn) (*arrow.Schema, []arrow.A
 			v, ok := types.Parse(fields[k].Type, s)
 			if s == sqlNull {
 				b.AppendNull(k)
-			} else if b.Append(k, v); !ok {
+			} else if ok {
+				b.Append(k, v)
+			} else {
 				t.Fatalf("%s is not a valid %s", s, c.typ)
 			}
 		}

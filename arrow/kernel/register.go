@@ -31,8 +31,11 @@ func Register(name string, f any) error {
 	wrong := fmt.Errorf("the function %q is a %T, but must take one or more of string, int64 and float64, and return "+
 		"one of these or bool, and perhaps an error", name, f)
 	t := reflect.TypeOf(f)
-	if t == nil || t.Kind() != reflect.Func || t.NumIn() == 0 ||
-		(t.NumOut() != 1 && (t.NumOut() != 2 || t.Out(1) != reflect.TypeFor[error]())) {
+	if t == nil || t.Kind() != reflect.Func || t.NumIn() == 0 {
+		return wrong
+	}
+	returnsError := t.NumOut() == 2 && t.Out(1) == reflect.TypeFor[error]()
+	if t.NumOut() != 1 && !returnsError {
 		return wrong
 	}
 	params := make([]parameter, t.NumIn())

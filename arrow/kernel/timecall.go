@@ -66,7 +66,9 @@ func (o overload) accepts(args []node, argTypes []arrow.DataType) bool {
 	for i, name := range names[:min(len(names), len(args))] {
 		_, literal := args[i].(*constString)
 		literal = literal && types.IsString(argTypes[i])
-		if p := timeParameters[name]; !p.accepts(argTypes[i]) && !isNull(argTypes[i]) && (!literal || p.literal == nil) {
+		p := timeParameters[name]
+		coercible := literal && p.literal != nil
+		if !p.accepts(argTypes[i]) && !isNull(argTypes[i]) && !coercible {
 			return false
 		}
 	}

@@ -159,7 +159,9 @@ func (t *NumberTemplate) Parse(s string) string {
 			}
 			_, fraction, point := strings.Cut(number, ".")
 			digit := s != "" && s[0]-'0' < 10
-			if (digit && (!point || len(fraction) < t.Fraction)) || (strings.HasPrefix(s, ".") && !point && t.Fraction > 0) {
+			takesDigit := digit && (!point || len(fraction) < t.Fraction)
+			takesPoint := strings.HasPrefix(s, ".") && !point && t.Fraction > 0
+			if takesDigit || takesPoint {
 				number, s = number+s[:1], s[1:]
 				if hasS && number != "." {
 					takeSign()

@@ -62,7 +62,8 @@ func AppendFormat(dst []byte, format string, n int, arg func(int) (s string, nul
 		if m == nil {
 			return dst, fmt.Errorf("format has no specifier %.5q: use %%s, %%I, %%L or %%%%", "%"+after)
 		}
-		format, k = after[len(m[0]):], k+1
+		format = after[len(m[0]):]
+		k++
 		if m[1] != "" {
 			k, _ = strconv.Atoi(m[1]) // saturates
 		}

@@ -102,7 +102,8 @@ func (d *Decoder[T]) Reset(cols []arrow.Array) error {
 			continue
 		}
 		got, want := cols[m.column].DataType(), d.in.Field(m.column).Type
-		if got.ID() != want.ID() || got.ID() == arrow.DICTIONARY || (types.IsNested(got) && !arrow.TypeEqual(got, want)) {
+		childrenDiffer := types.IsNested(got) && !arrow.TypeEqual(got, want)
+		if got.ID() != want.ID() || got.ID() == arrow.DICTIONARY || childrenDiffer {
 			return fmt.Errorf("column %q has type %s, but field %s has type %s", m.name, got, m.goName, m.typ)
 		}
 	}

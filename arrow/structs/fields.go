@@ -48,8 +48,8 @@ type tags struct {
 // nullable reports whether the field accepts a null, which sets it to its zero value.
 func (f field) nullable() bool {
 	k := f.typ.Kind()
-	return f.pointer || f.nullIsZero || f.via != nil || k == reflect.Map || k == reflect.Interface ||
-		(k == reflect.Slice && f.arrow.ID() != arrow.BINARY)
+	hasNil := k == reflect.Map || k == reflect.Interface || (k == reflect.Slice && f.arrow.ID() != arrow.BINARY)
+	return f.pointer || f.nullIsZero || f.via != nil || hasNil
 }
 
 var (
@@ -232,7 +232,8 @@ func snake(name string) string {
 	var b strings.Builder
 	rs := []rune(name)
 	for i, r := range rs {
-		if unicode.IsUpper(r) && i > 0 && (!unicode.IsUpper(rs[i-1]) || (i+1 < len(rs) && unicode.IsLower(rs[i+1]))) {
+		beforeLower := i+1 < len(rs) && unicode.IsLower(rs[i+1])
+		if unicode.IsUpper(r) && i > 0 && (!unicode.IsUpper(rs[i-1]) || beforeLower) {
 			b.WriteByte('_')
 		}
 		b.WriteRune(unicode.ToLower(r))

@@ -25,7 +25,8 @@ func jsonToGo(v Value) any { return json.RawMessage(v.Bytes) }
 func AppendJSON(dst []byte, t arrow.DataType, v Value) []byte {
 	if !IsNested(t) {
 		d := Describe(t)
-		if IsJSON(t) || d.Layout == Bool || (d.Numeric && !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0)) {
+		isFiniteNumber := d.Numeric && !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0)
+		if IsJSON(t) || d.Layout == Bool || isFiniteNumber {
 			return d.format(dst, t, v)
 		}
 		if math.IsInf(v.Float, 0) { // as in canonical JSON

@@ -100,7 +100,8 @@ func named(name string, depth int) arrow.DataType {
 			f.Name, argument = strings.ReplaceAll(n[1], `""`, `"`)+n[2], argument[len(n[0]):]
 		}
 		f.Type = named(argument, depth+1)
-		if f.Type == nil || (isStruct && slices.ContainsFunc(fields, func(g arrow.Field) bool { return g.Name == f.Name })) {
+		sameName := func(g arrow.Field) bool { return g.Name == f.Name }
+		if f.Type == nil || (isStruct && slices.ContainsFunc(fields, sameName)) {
 			return nil
 		}
 		fields = append(fields, f)

@@ -33,7 +33,9 @@ func (t TimeOfDay) String() string { return string(formatTimeOfDay(nil, Time, Va
 // parseTimeOfDay accepts 12:34, 12:34:56, and a fraction of up to nine digits.
 func parseTimeOfDay(_ arrow.DataType, s string) (Value, bool) {
 	const pattern = "00:00:00.000000000"
-	if n := len(s); n != len("00:00") && n != len("00:00:00") && (n <= len("00:00:00.") || n > len(pattern)) {
+	n := len(s)
+	hasFraction := n > len("00:00:00.") && n <= len(pattern)
+	if n != len("00:00") && n != len("00:00:00") && !hasFraction {
 		return Value{}, false
 	}
 	var parts [4]int64

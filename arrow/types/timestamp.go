@@ -52,8 +52,11 @@ func ParseMicros(s string) (int64, bool) {
 // parseUTC is the fast path for UTC timestamps, several times faster than time.Parse. If it fails,
 // the caller falls back to ParseTime.
 func parseUTC(s string) (us int64, ok bool) {
-	if len(s) < len("2006-01-02T15:04:05") || s[4] != '-' || s[7] != '-' || (s[10] != 'T' && s[10] != ' ') ||
-		s[13] != ':' || s[16] != ':' {
+	if len(s) < len("2006-01-02T15:04:05") {
+		return 0, false
+	}
+	separated := s[10] == 'T' || s[10] == ' '
+	if s[4] != '-' || s[7] != '-' || !separated || s[13] != ':' || s[16] != ':' {
 		return 0, false
 	}
 	// The date and the clock have fixed positions, so digits are validated once, at the end.
@@ -67,8 +70,10 @@ func parseUTC(s string) (us int64, ok bool) {
 	}
 	year, month, day := two(0)*100+two(2), two(5), two(8)
 	hour, minute, second := two(11), two(14), two(17)
-	if bad != 0 || month < 1 || month > 12 || day < 1 || (day > 28 && day > daysIn(year, month)) || hour > 23 ||
-		minute > 59 || second > 59 {
+	if bad != 0 || month < 1 || month > 12 || hour > 23 || minute > 59 || second > 59 {
+		return 0, false
+	}
+	if day < 1 || (day > 28 && day > daysIn(year, month)) {
 		return 0, false
 	}
 	rest := s[19:]

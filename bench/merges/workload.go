@@ -187,8 +187,8 @@ func (s *sessions) second(now base.Time, put func(row)) {
 	for range s.o.Rows {
 		k := s.first + s.r.Int64N(fresh*int64(max(1, s.ttl()/second/10)))
 		x := s.rows[k]
-		if used := base.Time(x.values[3]); s.isLive(x, now) {
-			s.used[used]--
+		if s.isLive(x, now) {
+			s.used[base.Time(x.values[3])]--
 			s.alive--
 		} else {
 			x = row{key: k}

@@ -372,7 +372,9 @@ func (r *readerRun) step(t *testing.T, ctx context.Context) bool {
 		}
 		r.content.bad = append(r.content.bad, fmt.Sprintf("%s: %q: %s", b.Position, b.Raw, b.Reason))
 	}
-	if (c.Rows == nil || c.Rows.NumRows() == 0) && len(c.Bad) == 0 && (c.After == "" || c.After == r.at) {
+	empty := (c.Rows == nil || c.Rows.NumRows() == 0) && len(c.Bad) == 0
+	samePosition := c.After == "" || c.After == r.at
+	if empty && samePosition {
 		return true // no new rows at the moment
 	}
 	if c.After == "" {

@@ -87,7 +87,8 @@ func (s Source) check() error {
 		"Rate is %v rows per second over %d splits, which makes a row due every %s; use another rate",
 		s.Rate, s.Splits, s.interval())
 	reject(s.Rate == 0 && !s.Begin.IsZero(), "Begin is set without Rate: it is the time at which the first row is due")
-	reject(s.Step < 0 || (s.Step%time.Microsecond != 0 && !s.live()), "Step is %s; it must be whole microseconds", s.Step)
+	reject(s.Step < 0 || (s.Step%time.Microsecond != 0 && !s.live()),
+		"Step is %s; it must be whole microseconds", s.Step)
 	reject(s.Disorder < 0, "Disorder is %s; it must not be negative", s.Disorder)
 	reject(s.Keys < 0, "Keys is %d; it must not be negative", s.Keys)
 	reject(s.Skew < 0 || math.IsNaN(s.Skew) || s.Skew > 10, "Skew is %v; it must be 0 to 10", s.Skew)

@@ -116,8 +116,9 @@ func (p *poll) displace(old *entry, by connectors.Split) connectors.Split {
 func (p *poll) splitFor(c *candidate) connectors.Split {
 	v, e := c.v, c.origin
 	v.verifyAt = c.verifyAt
-	done := v.role == roleLink || (e != nil && e.consumed() && e.finished() && c.same) ||
-		(p.Watch > 0 && v.size == 0 && p.isText(c.path) && c.err == nil)
+	fullyRead := e != nil && e.consumed() && e.finished() && c.same
+	emptyText := p.Watch > 0 && v.size == 0 && p.isText(c.path) && c.err == nil
+	done := v.role == roleLink || fullyRead || emptyText
 	switch {
 	case e != nil && e.v.role == roleAdopted:
 		v.role = roleAdopted
@@ -214,7 +215,8 @@ func (p *poll) decideMissing(e *entry) error {
 // tombstone returns the successor of an entry whose file is gone.
 func (p *poll) tombstone(e *entry) connectors.Split {
 	v := e.v
-	v.missing, v.rest = strconv.FormatInt(p.now().Unix(), 10), ""
+	v.missing = strconv.FormatInt(p.now().Unix(), 10)
+	v.rest = ""
 	if !e.finished() {
 		v.rest = restAbandoned
 	}

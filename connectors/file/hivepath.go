@@ -35,7 +35,8 @@ func appendEscaped(dst []byte, text string) []byte {
 	for i := 0; i < len(text); {
 		r, n := utf8.DecodeRuneInString(text[i:])
 		// Object keys may not contain U+FFFD or invalid UTF-8, and no element may begin with a dot.
-		plain := r >= ' ' && r != utf8.RuneError && !strings.ContainsRune(escapedInNames, r) && (i > 0 || r != '.')
+		leadingDot := i == 0 && r == '.'
+		plain := r >= ' ' && r != utf8.RuneError && !strings.ContainsRune(escapedInNames, r) && !leadingDot
 		for _, c := range []byte(text[i : i+n]) {
 			if plain {
 				dst = append(dst, c)

@@ -275,7 +275,8 @@ func (s Source) aligned(path string, m cursor, last byte) bool {
 // postponed. It is always due at startup, because a short run may end before the deadline.
 func (p *poll) verificationDue(e *entry) bool {
 	deadline, err := strconv.ParseInt(e.v.verifyAt, 10, 64)
-	return p.req.Starting || p.Watch <= 0 || (err == nil && p.now().Unix() >= deadline)
+	overdue := err == nil && p.now().Unix() >= deadline
+	return p.req.Starting || p.Watch <= 0 || overdue
 }
 
 // byteAt returns the byte at an offset, or 0 if it cannot be read.

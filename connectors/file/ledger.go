@@ -36,7 +36,8 @@ func (e *entry) consumed() bool {
 
 // finished reports whether the job has read all rows of the file.
 func (e *entry) finished() bool {
-	return e.Ended && ((e.Problem == "" && e.v.rest == "") || e.v.rest == restNone)
+	endedCleanly := e.Problem == "" && e.v.rest == ""
+	return e.Ended && (endedCleanly || e.v.rest == restNone)
 }
 
 // pending reports whether the file is neither finished nor set aside as unreadable.

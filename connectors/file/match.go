@@ -63,7 +63,8 @@ var matchRules = []func(e *entry, c *candidate) bool{
 // across file systems change the inode but preserve the mtime.
 func provablyMoved(e *entry, c *candidate) bool {
 	if e.v.sameTime(c.v) {
-		return e.v.sameInode(c.v) || e.v.sameEnds(c.v) || (e.v.head != "" && e.v.head == c.v.head)
+		sameHead := e.v.head != "" && e.v.head == c.v.head
+		return e.v.sameInode(c.v) || e.v.sameEnds(c.v) || sameHead
 	}
 	return e.v.sameInode(c.v) && (e.path() != c.path || c.previous == nil || !c.previous.v.sameInode(c.v))
 }

@@ -43,8 +43,11 @@ func (p *poll) awaitWriters(ctx context.Context) error {
 		now, err := statFile(c.path)
 		changing := err == nil && (now.stamp.size != c.stamp.size || !now.modified.Equal(c.modified))
 		appended := now.stamp.size > c.stamp.size && p.appendable(c.path)
-		c.deferred = c.deferred || (changing && !appended) || (blocked && c.previous == nil)
-		blocked = blocked || (changing && p.Order == ByName && c.previous == nil)
+		beingRewritten := changing && !appended
+		waitsItsTurn := blocked && c.previous == nil
+		c.deferred = c.deferred || beingRewritten || waitsItsTurn
+		blocksLaterFiles := changing && p.Order == ByName && c.previous == nil
+		blocked = blocked || blocksLaterFiles
 	}
 	return nil
 }

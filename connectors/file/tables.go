@@ -85,7 +85,8 @@ type bucketTables struct {
 func (t *bucketTables) see(key string) error {
 	for _, l := range tableLogs {
 		root, _, ok := strings.Cut(key, l.folder+"/")
-		if !ok || !strings.HasSuffix(key, l.suffix) || (root != "" && !strings.HasSuffix(root, "/")) {
+		wholeElement := root == "" || strings.HasSuffix(root, "/")
+		if !ok || !strings.HasSuffix(key, l.suffix) || !wholeElement {
 			continue
 		}
 		if t.matched != "" && strings.HasPrefix(t.matched, root) {

@@ -53,8 +53,8 @@ func (x deleteIndex) of(data lake.File) []lake.File {
 // mayDeleteFrom reports whether a file of position deletes may apply to a data file.
 func mayDeleteFrom(deletes, data lake.File) bool {
 	lower, upper := deletes.LowerBoundValues()[pathField], deletes.UpperBoundValues()[pathField]
-	return data.IsCommitted() && data.Sequence() <= deletes.Sequence() &&
-		string(lower) <= data.FilePath() && (upper == nil || data.FilePath() <= string(upper))
+	inBounds := string(lower) <= data.FilePath() && (upper == nil || data.FilePath() <= string(upper))
+	return data.IsCommitted() && data.Sequence() <= deletes.Sequence() && inBounds
 }
 
 // writeDeletes writes a file of position deletes for one data file.

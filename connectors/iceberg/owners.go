@@ -204,7 +204,8 @@ func rollBack(t *lake.Table, w *writer, first connectors.OutputID) (*table.Snaps
 		}
 		rows, _ := strconv.ParseInt(summary.Properties["added-records"], 10, 64) // absent if there are none
 		previous, _ := strconv.ParseUint(summary.Properties[previousProperty], 10, 64)
-		w.Rows, w.Outputs[first.Range] = w.Rows-rows, previous
+		w.Rows -= rows
+		w.Outputs[first.Range] = previous
 		if previous >= first.Number {
 			continue
 		}

@@ -84,7 +84,8 @@ func (s *Sink) Close() error {
 
 func (s *Sink) disconnect() error {
 	t := s.handle
-	s.handle, s.cache = nil, (fileCache{})
+	s.handle = nil
+	s.cache = fileCache{}
 	if t == nil {
 		return nil
 	}

@@ -212,7 +212,7 @@ func (s *sharedTable) Close() error {
 
 func (s *sharedTable) disconnect() error {
 	t := s.table
-	s.table, s.span = nil, (span{})
+	s.table, s.span = nil, span{}
 	if t == nil {
 		return nil
 	}

@@ -52,7 +52,9 @@ func (w *writer) tag() string {
 // has reports whether an output has been committed, or must never be.
 func (w *writer) has(id connectors.OutputID) bool {
 	last, ok := w.Outputs[id.Range]
-	return (ok && id.Number <= last) || (w.Undone[1] > 0 && w.Undone[0] <= id.Number && id.Number <= w.Undone[1])
+	committed := ok && id.Number <= last
+	undone := w.Undone[1] > 0 && w.Undone[0] <= id.Number && id.Number <= w.Undone[1]
+	return committed || undone
 }
 
 func stateOf(t *lake.Table) (s *state, err error) {
@@ -102,7 +104,9 @@ func isRun(job, run string) func(connectors.Owner) bool {
 // mayPublish returns a permanent error if another run has taken the table over from that of id.
 func (s *state) mayPublish(id connectors.OutputID) error {
 	i := slices.IndexFunc(s.Owners, isRun(id.Job, id.Run))
-	if (i >= 0 && s.Owners[i].Fenced) || (i < 0 && slices.ContainsFunc(s.Retired, isRun(id.Job, id.Run))) {
+	fenced := i >= 0 && s.Owners[i].Fenced
+	retired := i < 0 && slices.ContainsFunc(s.Retired, isRun(id.Job, id.Run))
+	if fenced || retired {
 		return invalidf("another run has taken the table over from run %s of job %q: start the job again to see "+
 			"your options", id.Run, id.Job)
 	}

@@ -51,7 +51,8 @@ func TestConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Schema: orders, TLS: test.tls, SASL: test.sasl}
 			_, _, err := s.Describe(t.Context(), connectors.DescribeRequest{Env: env})
-			if (test.want == "" && err != nil) || (test.want != "" && (err == nil || !strings.Contains(err.Error(), test.want))) {
+			if (test.want == "" && err != nil) ||
+				(test.want != "" && (err == nil || !strings.Contains(err.Error(), test.want))) {
 				t.Errorf("error is %v, want one with %q", err, test.want)
 			}
 			if text := fmt.Sprintf("%v %+v %#v", s, test.sasl, test.sasl); strings.Contains(text, "secret") ||

@@ -179,7 +179,8 @@ func (f *fetcher) end(p *partition) (offset int64, uncommitted, known bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	// Under backpressure the offset goes stale, but then the reader is certainly behind.
-	known = p.end >= 0 && (len(p.queue) > 0 || (p.leader >= 0 && f.now().Sub(p.lastResponse) < responseExpiry))
+	respondedRecently := p.leader >= 0 && f.now().Sub(p.lastResponse) < responseExpiry
+	known = p.end >= 0 && (len(p.queue) > 0 || respondedRecently)
 	return p.end, p.uncommitted, known
 }
 

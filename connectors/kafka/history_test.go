@@ -263,7 +263,8 @@ func TestNewPartitionsHoldTheWatermark(t *testing.T) {
 			defer stop()
 			options := run.Options{Bucket: t.TempDir(), Checkpoint: 50 * time.Millisecond}
 			running.Go(func() {
-				if _, err := run.Run(ctx, job, options); ctx.Err() == nil {
+				_, err := run.Run(ctx, job, options)
+				if ctx.Err() == nil {
 					t.Error(err)
 				}
 			})

@@ -58,7 +58,8 @@ func (v Value) Entries() iter.Seq2[Value, Value] {
 		}
 		seen := map[string]bool{}
 		for _, e := range v.node.Entries {
-			if key := v.decoder.Value("a key", e.Key); seen[e.Key.Text] {
+			key := v.decoder.Value("a key", e.Key)
+			if seen[e.Key.Text] {
 				key.Errorf("%s has the key %q twice", v.Name, e.Key.Text)
 			} else if !yield(key, v.decoder.Value(e.Key.Text, e.Value)) {
 				return

@@ -66,8 +66,9 @@ func (c *sourceColumn) readableAs(t arrow.DataType) bool {
 	if t.ID() == arrow.LIST {
 		return c.Element != nil && c.Element.column().readableAs(leafType(t))
 	}
-	return arrow.TypeEqual(c.defaultType(), t) || arrow.TypeEqual(c.arrowType(), t) ||
-		(c.Base == pgtype.TimeOID && t.ID() == arrow.STRING) || (c.Base == pgtype.TimestampOID && types.IsLocalTimestamp(t))
+	timeAsString := c.Base == pgtype.TimeOID && t.ID() == arrow.STRING
+	localTimestamp := c.Base == pgtype.TimestampOID && types.IsLocalTimestamp(t)
+	return arrow.TypeEqual(c.defaultType(), t) || arrow.TypeEqual(c.arrowType(), t) || timeAsString || localTimestamp
 }
 
 // hasLabels reports whether a value of an enum column, or each element of an array, is a current

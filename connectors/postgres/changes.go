@@ -129,7 +129,9 @@ func (t *capture) differs(r relation) string {
 			return fmt.Sprintf("the log has a different type for column %s of table %s", c.Name, t.source.Table)
 		}
 	}
-	if key := t.at.Table.Key; !t.source.InsertsOnly && !r.full && (len(key) == 0 || !containsAll(r.identity, key)) {
+	key := t.at.Table.Key
+	identityCoversKey := len(key) > 0 && containsAll(r.identity, key)
+	if !t.source.InsertsOnly && !r.full && !identityCoversKey {
 		return fmt.Sprintf("the log has a different key or replica identity for table %s", t.source.Table)
 	}
 	return ""
@@ -183,8 +185,8 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	}
 	// An update of the key, or of a table without a key, becomes a delete and an insert. The two
 	// rows may lie on different sides of the snapshot's progress, so each is checked separately.
-	moved := kind == updateMessage && c.hasOld && (len(t.keyAt) == 0 ||
-		slices.ContainsFunc(t.keyAt, func(k int) bool { return !bytes.Equal(c.old.values[k], c.new.values[k]) }))
+	differs := func(k int) bool { return !bytes.Equal(c.old.values[k], c.new.values[k]) }
+	moved := kind == updateMessage && c.hasOld && (len(t.keyAt) == 0 || slices.ContainsFunc(t.keyAt, differs))
 	if (kind == deleteMessage || moved) && t.copied(&c.old) {
 		s.appendRow(t, connectors.OpDelete, &c.old)
 	}

@@ -120,7 +120,9 @@ func (m merge) inserted() []string {
 }
 
 func (m merge) updated() []string {
-	return columnNames(m.columns, func(c boundColumn) bool { return c.spelled || c.respelled || (!c.key && !c.identity) })
+	return columnNames(m.columns, func(c boundColumn) bool {
+		return c.spelled || c.respelled || (!c.key && !c.identity)
+	})
 }
 
 // upsert returns the statement that writes the staged rows that satisfy a condition, preceded by

@@ -52,7 +52,8 @@ func (s *Sink) warnRounding(env connectors.Env, d *destination, rows *arrow.Sche
 	columns, op := s.bind(d, rows)
 	for _, c := range columns {
 		from := rows.Field(c.index).Type
-		if op < 0 && (c.spelled || (c.convertsKey(from) && c.output != "varcharout")) {
+		keysMayCollide := c.spelled || (c.convertsKey(from) && c.output != "varcharout")
+		if op < 0 && keysMayCollide {
 			env.Notice(fmt.Sprintf("Table %s compares key column %q as %s. Rows whose keys are equal in that type "+
 				"replace each other, even if their %s values differ.", s.Table, c.name, c.baseType, types.Name(from)))
 		}
@@ -109,7 +110,9 @@ func rounds(from arrow.DataType, sqlType string) bool {
 	if from.ID() == arrow.STRING { // only strings can fill a wider column
 		return precision <= decimal128.MaxPrecision
 	}
-	return arrow.IsFloating(from.ID()) || (isDecimal && dec.Scale > scale) || (bits > 0 && scale < 0)
+	roundsDecimal := isDecimal && dec.Scale > scale
+	roundsInteger := bits > 0 && scale < 0
+	return arrow.IsFloating(from.ID()) || roundsDecimal || roundsInteger
 }
 
 // roundsStrings matches the types, other than numeric, whose input functions silently drop digits,

@@ -90,7 +90,8 @@ func (s Source) checkPublishable(f *findings, c *catalog) {
 func (s Source) checkPublication(f *findings, c *catalog) {
 	_, obstacle := s.identityObstacle(c)
 	// Other options could break the writes to its other tables, or to this one.
-	unsafe := c.Shared || c.Restricted || obstacle != "" || (c.Partitioned && len(c.table.primary) == 0)
+	partitionedWithoutKey := c.Partitioned && len(c.table.primary) == 0
+	unsafe := c.Shared || c.Restricted || obstacle != "" || partitionedWithoutKey
 	suggest := func(option, problem string) {
 		if unsafe {
 			f.add("", "publication %s %s: set the option publication to another name", s.publication(), problem)

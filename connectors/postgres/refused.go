@@ -112,7 +112,8 @@ func (d *destination) holds(columns []boundColumn, rows arrow.RecordBatch) bool 
 
 func (d *destination) holdsValues(c boundColumn, values arrow.Array) bool {
 	const firstDay, lastDay, dayUs = -2_400_000, 100_000_000, 86_400_000_000 // within the server's range
-	if ((c.notNull || c.key) && values.NullN() > 0) || nestedOrJSON(values.DataType()) {
+	hasForbiddenNull := (c.notNull || c.key) && values.NullN() > 0
+	if hasForbiddenNull || nestedOrJSON(values.DataType()) {
 		return false
 	}
 	switch v := values.(type) {

@@ -153,7 +153,8 @@ func (s *logStream) tick(ctx context.Context) error {
 	s.announced = s.lsn
 	// The first position is sent only at the end of the log, so that a short run releases all of
 	// it.
-	if s.rows > 0 || (now.Sub(s.flushed) >= quietInterval && (s.lsn >= s.verified || !s.flushed.IsZero())) {
+	mayReportPosition := s.lsn >= s.verified || !s.flushed.IsZero()
+	if s.rows > 0 || (now.Sub(s.flushed) >= quietInterval && mayReportPosition) {
 		return s.flush(ctx)
 	}
 	return s.deliver(ctx, nil)
@@ -273,7 +274,9 @@ func (s *logStream) advance(ctx context.Context, at lsn) error {
 		return errCaughtUp
 	}
 	// Chunks end between transactions where they can, because only there can a checkpoint follow.
-	if (s.partial && !s.inTransaction()) || (s.due && s.rows > 0) || 2*s.rows >= s.maxRows {
+	completesTransaction := s.partial && !s.inTransaction()
+	halfFull := 2*s.rows >= s.maxRows
+	if completesTransaction || (s.due && s.rows > 0) || halfFull {
 		s.due = false
 		return s.flush(ctx)
 	}

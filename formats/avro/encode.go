@@ -84,7 +84,9 @@ func defaultOrNull(f *field) ([]byte, error) {
 
 // writer compiles the conversion from a column to an Avro type.
 func writer(s *schema, c arrow.Array) (write, error) {
-	if b := s.nonNull(); types.IsJSON(c.DataType()) && s.kind != str && (len(b) != 1 || b[0].kind != str) {
+	b := s.nonNull()
+	takesString := s.kind == str || (len(b) == 1 && b[0].kind == str)
+	if types.IsJSON(c.DataType()) && !takesString {
 		return jsonWriter(s, c), nil
 	}
 	if s.kind == union {
@@ -109,8 +111,8 @@ func unionWriter(s *schema, c arrow.Array) (write, error) {
 	branch := 0
 	for k, b := range s.branches {
 		// A string accepts any value as text, so it must not shadow the branch for a nested value.
-		if k == nulls ||
-			(b.kind == str && types.IsNested(c.DataType()) && slices.ContainsFunc(s.branches, (*schema).nested)) {
+		shadows := b.kind == str && types.IsNested(c.DataType()) && slices.ContainsFunc(s.branches, (*schema).nested)
+		if k == nulls || shadows {
 			continue
 		}
 		if value, err = nonNullWriter(b, c); err == nil {

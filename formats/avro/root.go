@@ -71,7 +71,8 @@ func (r resolver) wholeColumn(s *schema, columns []formats.Column) (name string,
 	isField := slices.ContainsFunc(columnsOf(s).Fields(), func(f arrow.Field) bool { return formats.Reads(column, f.Name) })
 	// A declared scalar is rather a field that these branches lack.
 	fits := !isOnly || holdsRecords(column.Type)
-	return column.Name, s.kind == union && isRead && !isField && fits && (isOnly || !schemas.HasDeclaredFields(r.topic))
+	mayBeRoot := s.kind == union && isRead && !isField && fits
+	return column.Name, mayBeRoot && (isOnly || !schemas.HasDeclaredFields(r.topic))
 }
 
 func holdsRecords(t arrow.DataType) bool {

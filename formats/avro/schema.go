@@ -133,8 +133,8 @@ func (named namedTypes) define(s *schema, n *avro.SchemaNode) error {
 		}
 		s.fields = append(s.fields, field{name: f.Name, t: t, def: f})
 	}
-	s.empty = (s.kind == fixed && s.size == 0) ||
-		(s.kind == record && !slices.ContainsFunc(s.fields, func(f field) bool { return !f.t.empty }))
+	takesBytes := func(f field) bool { return !f.t.empty }
+	s.empty = (s.kind == fixed && s.size == 0) || (s.kind == record && !slices.ContainsFunc(s.fields, takesBytes))
 	return nil
 }
 

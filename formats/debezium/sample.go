@@ -178,7 +178,10 @@ func (s *sample) observeEncoding(name string, value []byte, t arrow.DataType) {
 		}
 	case value[0] == '"' && types.IsNumeric(t):
 		content := jsontext.Unquote(value)
-		if e := decimalEncoding(content); (e == asString && isNumber(content)) || (e == asBase64 && s.encodings[name] == "") {
+		e := decimalEncoding(content)
+		numberAsString := e == asString && isNumber(content)
+		firstBase64 := e == asBase64 && s.encodings[name] == ""
+		if numberAsString || firstBase64 {
 			s.encodings[name] = e
 		}
 	case isInteger && isTemporal(t) && !isDate(t):

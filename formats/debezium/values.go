@@ -43,7 +43,8 @@ type converter struct {
 
 // append converts v, which must be valid JSON, for a column of type t.
 func (c converter) append(dst, v []byte, t arrow.DataType, s *Schema) ([]byte, error) {
-	if s != nil && (types.IsJSON(t) || (types.IsString(t) && s.Name != jsonName)) && s.Type != "string" {
+	encoded := s != nil && s.Type != "string"
+	if encoded && (types.IsJSON(t) || (types.IsString(t) && s.Name != jsonName)) {
 		t = s.columnType() // show the logical value
 	}
 	switch embedded := (s == nil && c.embedded) || (s != nil && s.Type == "string"); {

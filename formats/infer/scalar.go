@@ -99,7 +99,8 @@ func exactFloat(s string) bool {
 		}
 	}
 	whole, fraction, point := strings.Cut(mantissa, ".")
-	if (len(whole) > 1 && whole[0] == '0') || whole+fraction == "" || !allDigits(whole) || !allDigits(fraction) {
+	leadingZero := len(whole) > 1 && whole[0] == '0'
+	if leadingZero || whole+fraction == "" || !allDigits(whole) || !allDigits(fraction) {
 		return false
 	}
 	if !point && exponent == "" && len(whole) > 18 {

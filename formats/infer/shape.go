@@ -161,7 +161,9 @@ func withMembers(fields []arrow.Field, members map[string]bool) []arrow.Field {
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		// A new field must not capture a reference that finds another one by ignoring case.
-		taken := func(f arrow.Field) bool { return f.Name == name || (!members[name] && strings.EqualFold(f.Name, name)) }
+		taken := func(f arrow.Field) bool {
+			return f.Name == name || (!members[name] && strings.EqualFold(f.Name, name))
+		}
 		if !slices.ContainsFunc(fields, taken) {
 			fields = append(fields, arrow.Field{Name: name, Type: types.JSON, Nullable: true})
 		}

@@ -90,12 +90,15 @@ func (k *skipper) endsAtLine(in window, at int) (done, ok bool) {
 	k.quoted = false
 	switch {
 	case !k.nested && !k.pretty:
-		k.pretty = first == '"' || first == ' ' || (k.last == '[' && (indent > k.indent || k.err == ErrTooLong))
+		firstElement := k.last == '[' && (indent > k.indent || k.err == ErrTooLong)
+		k.pretty = first == '"' || first == ' ' || firstElement
 		return !k.pretty, true
 	case open && (k.err == nil || k.err == ErrTooLong): // valid so far, so ignore the layout
 		return false, true
 	case !k.nested && k.last == '}':
 		k.last = ']' // two objects on separate lines are not concatenated documents
 	}
-	return (indent <= k.indent && oneOf(first, "{[")) || (k.nested && indent < k.indent && first == ']'), true
+	startsRecord := indent <= k.indent && oneOf(first, "{[")
+	closesArray := k.nested && indent < k.indent && first == ']'
+	return startsRecord || closesArray, true
 }

@@ -65,7 +65,8 @@ func BenchmarkDecode(b *testing.B) {
 			m := dynamicpb.NewMessage(bid)
 			err := proto.Unmarshal(messages[i], m)
 			for k := range schema.NumFields() {
-				if v := m.Get(bid.Fields().Get(k)); schema.Field(k).Type.ID() == arrow.INT64 {
+				v := m.Get(bid.Fields().Get(k))
+				if schema.Field(k).Type.ID() == arrow.INT64 {
 					to.AppendInt(k, v.Int())
 				} else {
 					to.AppendString(k, v.String())

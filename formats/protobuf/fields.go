@@ -48,7 +48,8 @@ func writersOf(m protoreflect.MessageDescriptor, names []arrow.Field, columns []
 
 // nullable reports whether a missing field is read as null.
 func nullable(f protoreflect.FieldDescriptor) bool {
-	return f.HasPresence() && (!f.HasDefault() || oneofOf(f) != nil) && !f.ContainingMessage().IsMapEntry()
+	readsDefault := f.HasDefault() && oneofOf(f) == nil
+	return f.HasPresence() && !readsDefault && !f.ContainingMessage().IsMapEntry()
 }
 
 func checkRequired(m protoreflect.MessageDescriptor, written []protoreflect.FieldDescriptor) error {

@@ -110,8 +110,9 @@ func (t transcoder) appendMessage(dst []byte, m protoreflect.Message) []byte {
 		us := m.Get(fields.ByNumber(1)).Int()*1_000_000 + m.Get(fields.ByNumber(2)).Int()/1000
 		return append(types.AppendTime(append(dst, '"'), us), '"')
 	}
-	if d := m.Descriptor(); (t.plain && isDynamic(d)) ||
-		((t.plain || d.Parent().FullName() != "google.protobuf") && wrapped(d) != nil) {
+	d := m.Descriptor()
+	unwraps := t.plain || d.Parent().FullName() != "google.protobuf"
+	if (t.plain && isDynamic(d)) || (unwraps && wrapped(d) != nil) {
 		return t.appendContent(dst, m)
 	}
 	dst = append(dst, '{')

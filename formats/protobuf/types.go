@@ -31,8 +31,9 @@ func wrapped(m protoreflect.MessageDescriptor) protoreflect.FieldDescriptor {
 		return nil
 	}
 	name := string(m.Name())
-	if (m.FullName().Parent() == "google.protobuf" && strings.HasSuffix(name, "Value")) ||
-		((strings.HasPrefix(name, nullablePrefix) || strings.HasPrefix(name, jsonPrefix)) && !recursive(m)) {
+	standardWrapper := m.FullName().Parent() == "google.protobuf" && strings.HasSuffix(name, "Value")
+	generatedWrapper := strings.HasPrefix(name, nullablePrefix) || strings.HasPrefix(name, jsonPrefix)
+	if standardWrapper || (generatedWrapper && !recursive(m)) {
 		return m.Fields().Get(0)
 	}
 	return nil

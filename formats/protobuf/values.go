@@ -87,7 +87,8 @@ func valueWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 }
 
 func floatWriter(k protoreflect.Kind, c arrow.Array) write {
-	if types.LayoutOf(c.DataType()) != types.Float || (k == protoreflect.FloatKind && c.DataType().ID() != arrow.FLOAT32) {
+	if types.LayoutOf(c.DataType()) != types.Float ||
+		(k == protoreflect.FloatKind && c.DataType().ID() != arrow.FLOAT32) {
 		return nil
 	}
 	values := vector.Of(c).Floats

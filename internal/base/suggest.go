@@ -36,8 +36,8 @@ func Misspelling(wanted string, names []string) int {
 	numbered := strings.ContainsAny(wanted, "0123456789") // address2 is no typo of address1
 	return slices.IndexFunc(names, func(n string) bool {
 		n = fold(n)
-		return n == wanted || (len(wanted) >= 5 && !numbered && max(len(n)-len(wanted), len(wanted)-len(n)) <= 1 &&
-			distance(wanted, n) == 1)
+		mayBeTypo := len(wanted) >= 5 && !numbered && max(len(n)-len(wanted), len(wanted)-len(n)) <= 1
+		return n == wanted || (mayBeTypo && distance(wanted, n) == 1)
 	})
 }
 

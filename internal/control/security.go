@@ -94,7 +94,8 @@ func (s Security) server(addr string, admitted func(addr string)) ([]grpc.Server
 	if err != nil {
 		return nil, err
 	}
-	if !token.Set() && (conf == nil || conf.ClientCAs == nil) && !loopback(addr) {
+	verifiesClients := conf != nil && conf.ClientCAs != nil
+	if !token.Set() && !verifiesClients && !loopback(addr) {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf(
 			"listening on %s without a token would let anyone take part in the job: set --token-file or $SABOT_TOKEN, or "+
 				"--tls-cert, --tls-key and --tls-ca, or listen on 127.0.0.1",

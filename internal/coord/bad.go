@@ -65,7 +65,8 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 		}
 		// Good input must never stop the job, or repairing the input would not be a way out.
 		exceeded := all >= minRecords && float64(newBad) > m.set.MaxBad*float64(newRows)
-		allBad := totalBad == total && ended(manifest, o.Name) && (newBad > 0 || !ended(m.manifest, o.Name))
+		justFound := newBad > 0 || !ended(m.manifest, o.Name)
+		allBad := totalBad == total && ended(manifest, o.Name) && justFound
 		fraction := bad / float64(max(1, all))
 		if (!exceeded && !allBad) || fraction <= m.set.MaxBad {
 			continue

@@ -50,8 +50,13 @@ func (m *Machine) wantsCheckpoint() bool {
 		return false
 	}
 	last := m.stopping && m.requestedSince(m.stopFrom)
-	return (m.hasChanges() && (!last || m.unfinished())) ||
-		(m.draining && !last && (m.hasOpenOutput() || (m.set.UntilIdle > 0 && m.stats().lagging)))
+	if m.hasChanges() && (!last || m.unfinished()) {
+		return true
+	}
+	if !m.draining || last {
+		return false
+	}
+	return m.hasOpenOutput() || (m.set.UntilIdle > 0 && m.stats().lagging)
 }
 
 // caughtUp reports whether every discovered split has reached the end of its available rows once.
@@ -111,9 +116,12 @@ func (m *Machine) awaits(o *pb.Output) bool {
 // checkpointDue returns the time of the next checkpoint. The interval is skipped at the end of input,
 // during a stop, before a reassignment and under memory pressure.
 func (m *Machine) checkpointDue(now time.Time) time.Time {
-	if m.stopping || m.blocksIdleStop() || m.reassign.awaitsCheckpoint(m) ||
-		m.anyRunner(func(w *member) bool { return w.progress.Urgent }) ||
-		(m.sourcesEnded() && (m.finals == 0 || m.anyRunner(func(w *member) bool { return w.progress.Pending }))) {
+	isUrgent := func(w *member) bool { return w.progress.Urgent }
+	isPending := func(w *member) bool { return w.progress.Pending }
+	if m.stopping || m.blocksIdleStop() || m.reassign.awaitsCheckpoint(m) || m.anyRunner(isUrgent) {
+		return now
+	}
+	if m.sourcesEnded() && (m.finals == 0 || m.anyRunner(isPending)) {
 		return now
 	}
 	return m.requestedAt.Add(cmp.Or(m.set.Interval, DefaultInterval(len(m.manifest.Groups))))

@@ -33,7 +33,8 @@ func (m *Machine) advance(now time.Time) {
 		m.stopTimedOut()
 		return
 	}
-	if m.set.UntilIdle > 0 && !m.stopping && m.caughtUp() && (m.inOneCheckpoint() || m.quiescent()) {
+	stopsWhenIdle := m.set.UntilIdle > 0 && !m.stopping
+	if stopsWhenIdle && m.caughtUp() && (m.inOneCheckpoint() || m.quiescent()) {
 		m.log(false, "caught up with the input")
 		m.closeUntil = now.Add(connectors.RollGrace).UnixMicro()
 		m.RequestDrain(now, now.Add(m.set.UntilIdle))
@@ -249,7 +250,8 @@ func (m *Machine) CommitDone(now time.Time) {
 	// A restart orphans the shuffle objects that were not announced. Survivors upload more until
 	// they learn of it, so the listing is repeated after their next checkpoint.
 	orphans := c.restart && checkpoint.Distributed(old)
-	m.ready.Sweep, m.sweepAgain = orphans || (c.applied && m.sweepAgain), orphans || (!c.applied && m.sweepAgain)
+	m.ready.Sweep = orphans || (c.applied && m.sweepAgain)
+	m.sweepAgain = orphans || (!c.applied && m.sweepAgain)
 	if m.manifest.FinishedUs != 0 {
 		m.finish(&End{Finished: true}, "the job has finished")
 		return

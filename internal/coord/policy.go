@@ -67,8 +67,10 @@ func inputsOf(k *pb.Compaction, objects []*pb.Object) []refID {
 // overlaps reports whether two key spaces intersect. Tables without periods have the interval
 // [0,0).
 func (a keySpace) overlaps(b keySpace) bool {
-	return a.stage == b.stage && a.lo == b.lo && a.hi == b.hi && a.table == b.table &&
-		((a.periodLo == b.periodLo && a.periodHi == b.periodHi) || (a.periodLo < b.periodHi && b.periodLo < a.periodHi))
+	sameRange := a.stage == b.stage && a.lo == b.lo && a.hi == b.hi && a.table == b.table
+	equalPeriods := a.periodLo == b.periodLo && a.periodHi == b.periodHi
+	periodsIntersect := a.periodLo < b.periodHi && b.periodLo < a.periodHi
+	return sameRange && (equalPeriods || periodsIntersect)
 }
 
 // usage returns how much of each object of manifest is live, and which objects should be rewritten.
@@ -158,7 +160,8 @@ func (p Policy) best(part *pb.Partition, cl cluster, u usage) (best candidate, o
 		}
 		deep = max(deep, cl.depth(part.Refs, b, u))
 	}
-	if len(cl.periods) == 1 || cl.busy || deep < p.FanIn-4 || (ok && best.urgency >= urgencyFanIn) ||
+	hasUrgentMerge := ok && best.urgency >= urgencyFanIn
+	if len(cl.periods) == 1 || cl.busy || deep < p.FanIn-4 || hasUrgentMerge ||
 		!checkpoint.Mergeable(part.Refs, cl.at) {
 		return best, ok
 	}

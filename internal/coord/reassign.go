@@ -65,7 +65,8 @@ func (d *reassignment) settled(m *Machine, now time.Time) bool {
 	case !m.running(), !d.until.IsZero() && !now.Before(d.until):
 		return true
 	}
-	return (m.open == nil || m.complete()) && (m.requestedSince(d.from) || !m.hasChanges())
+	noneInFlight := m.open == nil || m.complete()
+	return noneInFlight && (m.requestedSince(d.from) || !m.hasChanges())
 }
 
 // reassignDue reports whether the manifest that is built now may reassign splits and partitions.

@@ -63,8 +63,8 @@ func (p Policy) chooseTier(sizes []int64, whole bool) (from, to int) {
 		return 0, 0
 	}
 	above := sum(sizes[1:])
-	if whole && above >= sizes[0]/p.Bottom && (len(sizes) >= p.Level0 || above >= p.SmallBytes) &&
-		above+sizes[0] <= p.MaxBytes {
+	worthMerging := len(sizes) >= p.Level0 || above >= p.SmallBytes
+	if whole && above >= sizes[0]/p.Bottom && worthMerging && above+sizes[0] <= p.MaxBytes {
 		return 0, len(sizes)
 	}
 	for level, top := 0, p.level(p.MaxBytes/p.Ratio); level <= top; level++ {

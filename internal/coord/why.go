@@ -59,8 +59,8 @@ func (s Status) Why() Why {
 // BucketFails reports whether requests to the bucket fail or take too long. The throughput of the
 // workers then says nothing about their capacity.
 func (s Status) BucketFails() bool {
-	return (s.BucketError != "" && s.OutageFor >= minOutage) || s.CommitFor >= slowCommit ||
-		slices.ContainsFunc(s.Workers, WorkerStatus.bucketFails)
+	inOutage := s.BucketError != "" && s.OutageFor >= minOutage
+	return inOutage || s.CommitFor >= slowCommit || slices.ContainsFunc(s.Workers, WorkerStatus.bucketFails)
 }
 
 // outageFor returns how long the worker's bucket requests have been failing.
@@ -337,8 +337,9 @@ func (e *explanation) flow() {
 		var behind *pb.LaneLoad // the bottleneck is the last stage with a full queue
 		var maxBlocked, maxThrottled float64
 		for _, l := range w.Load.GetLanes() {
-			if l.Full >= fullQueue &&
-				(behind == nil || l.Stage > behind.Stage || (l.Stage == behind.Stage && l.Full > behind.Full)) {
+			furtherDownstream := behind == nil || l.Stage > behind.Stage ||
+				(l.Stage == behind.Stage && l.Full > behind.Full)
+			if l.Full >= fullQueue && furtherDownstream {
 				behind = l
 			}
 			if l.Hi == 0 {

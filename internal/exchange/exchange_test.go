@@ -169,7 +169,8 @@ func TestGroupsAlignBarriers(t *testing.T) {
 					for from := 0; from < barriers*rows; from += 100 {
 						time.Sleep(time.Duration(id) * time.Millisecond)
 						err := s.Send(numbered(id, from, from+100, width))
-						if barrier := (from + 100) / rows; err == nil && (from+100)%rows == 0 {
+						if err == nil && (from+100)%rows == 0 {
+							barrier := (from + 100) / rows
 							aligned[barrier-1].Wait()
 							err = s.Barrier(Snapshot(barrier))
 						}

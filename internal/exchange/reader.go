@@ -220,7 +220,8 @@ func (r *reader) deliverBlock(ctx context.Context, senders map[edge]*memorySende
 		if err != nil {
 			return r.failed(err)
 		}
-		switch s := senders[rec.to]; {
+		s := senders[rec.to]
+		switch {
 		case rec.rows == nil:
 			err = s.broadcast(Message{Watermark: base.NoTime, Truncate: &rec.truncation})
 		case rec.partial:

@@ -155,7 +155,8 @@ func (s *session) send(all ...*pb.ToWorker) {
 // full reports whether a source task has read as much as it may.
 func (s *session) full() bool {
 	p := s.progress
-	return s.reads && (p.GetUrgent() || p.GetRows() >= s.Rows || (s.maxBytes > 0 && s.sent+p.GetBytes() >= s.maxBytes))
+	tooManyBytes := s.maxBytes > 0 && s.sent+p.GetBytes() >= s.maxBytes
+	return s.reads && (p.GetUrgent() || p.GetRows() >= s.Rows || tooManyBytes)
 }
 
 // until handles the worker's messages until done returns true or timeout fires. It also polls,

@@ -115,8 +115,9 @@ func (g *Guard) above(fraction float64, reserve int64) *ExceededError {
 	resident, anonymous = resident+reserve, anonymous+reserve
 	// The kernel decides how much of the binary is resident, so cap its contribution.
 	charged := min(resident, anonymous+g.limit/2)
-	if (g.limit >= MinEnforced && float64(charged) > fraction*overLimit*float64(g.limit)) ||
-		(g.available > 0 && float64(anonymous) > fraction*ofAvailable*float64(g.available)) {
+	exceedsLimit := g.limit >= MinEnforced && float64(charged) > fraction*overLimit*float64(g.limit)
+	exceedsAvailable := g.available > 0 && float64(anonymous) > fraction*ofAvailable*float64(g.available)
+	if exceedsLimit || exceedsAvailable {
 		return &ExceededError{resident, g.limit, g.available}
 	}
 	return nil

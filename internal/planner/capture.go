@@ -224,7 +224,8 @@ func (c *capturePlanner) adaptConsumers() {
 		keyed[id] = n.Kind == plan.KindKeyBy || (n.Kind == plan.KindUnion && keyed[n.Inputs[0]])
 		for _, in := range n.Inputs {
 			captured[id] = captured[id] || captured[in]
-			retracts[id] = retracts[id] || (retracts[in] && !keyed[id] && n.Kind != plan.KindChanges && n.Kind != plan.KindFinal)
+			passesRetractions := !keyed[id] && n.Kind != plan.KindChanges && n.Kind != plan.KindFinal
+			retracts[id] = retracts[id] || (retracts[in] && passesRetractions)
 		}
 		switch {
 		case n.Kind == plan.KindUnion && captured[id] && !keyed[id]:

@@ -121,8 +121,9 @@ func (r *resolver) after(n *Node) {
 
 // passesColumns reports whether n returns input columns that the user has not asked for by name.
 func passesColumns(n *plan.Node) bool {
-	return n.Top != nil || n.Over != nil || n.Kind == plan.KindLateRows ||
-		(n.Join != nil && n.Join.Select == nil) || (n.Lookup != nil && n.Lookup.Select == nil)
+	joinsAll := n.Join != nil && n.Join.Select == nil
+	looksUpAll := n.Lookup != nil && n.Lookup.Select == nil
+	return n.Top != nil || n.Over != nil || n.Kind == plan.KindLateRows || joinsAll || looksUpAll
 }
 
 // temporaryInputs returns the temporary columns that reach n.

@@ -155,7 +155,8 @@ func (s scope) resolveExprs(exprs []*plan.Expr) error {
 	var bad []error
 	for _, e := range exprs {
 		out, err := s.resolve(*e)
-		if e.Op == plan.OpCol && out.Op != plan.OpCol && !e.KeepName && (e.Name == "" || e.Name == e.Column) {
+		unnamed := !e.KeepName && (e.Name == "" || e.Name == e.Column)
+		if e.Op == plan.OpCol && out.Op != plan.OpCol && unnamed {
 			if out.Name = leafName(out); taken[strings.ToLower(out.Name)] > 1 {
 				out.Name = e.Column
 			}

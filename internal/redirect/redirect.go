@@ -40,7 +40,8 @@ func Check(next *http.Request, via []*http.Request) error {
 // sameServer reports whether two URLs have the same origin, or to is the HTTPS upgrade of from.
 func sameServer(from, to *url.URL) bool {
 	a, b := schemeAndPort(from), schemeAndPort(to)
-	return strings.EqualFold(from.Hostname(), to.Hostname()) && (a == b || (a == "http:80" && b == "https:443"))
+	upgraded := a == "http:80" && b == "https:443"
+	return strings.EqualFold(from.Hostname(), to.Hostname()) && (a == b || upgraded)
 }
 
 func schemeAndPort(u *url.URL) string {

@@ -46,8 +46,9 @@ func (w *world) available(split int) int {
 // split has been idle, or its split appeared later without a predecessor.
 func (w *world) mayBeLate(r row) bool {
 	s := r.split()
-	return r.late() || r.index() >= w.arrived[s].gap || (continues(s) && w.arrived[predecessor(s)].gap < splitRows) ||
-		(w.splitSchedule != nil && s >= firstLate && !continues(s))
+	predecessorWasIdle := continues(s) && w.arrived[predecessor(s)].gap < splitRows
+	appearedLater := w.splitSchedule != nil && s >= firstLate && !continues(s)
+	return r.late() || r.index() >= w.arrived[s].gap || predecessorWasIdle || appearedLater
 }
 
 // idleState tracks how long a split has had no rows. Only the mutation UnaskedIdle uses since.

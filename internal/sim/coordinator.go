@@ -56,7 +56,8 @@ func (c *coordinator) now() time.Time { return c.j.now.Add(c.skew) }
 // exited reports whether the process has nothing left to do.
 func (c *coordinator) exited() bool {
 	connected := func(x *conn) bool { return !x.broken }
-	return c.dead || (c.ended && len(c.deletes) == 0 && !c.sweepDue && !slices.ContainsFunc(c.conns, connected))
+	drained := len(c.deletes) == 0 && !c.sweepDue && !slices.ContainsFunc(c.conns, connected)
+	return c.dead || (c.ended && drained)
 }
 
 func newStore(j *job) checkpoint.Store {

@@ -238,8 +238,9 @@ func (g *group) take(stage uint32) bool {
 	}
 	var ready []*queue
 	for _, q := range in.queues {
-		if len(q.notices) > 0 && (!q.aligning || g.j.rules[BehindBarrier]) &&
-			(q.sender == g.id || !g.j.overrides.holdInput) {
+		unblocked := !q.aligning || g.j.rules[BehindBarrier]
+		released := q.sender == g.id || !g.j.overrides.holdInput
+		if len(q.notices) > 0 && unblocked && released {
 			ready = append(ready, q)
 		}
 	}

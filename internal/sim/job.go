@@ -93,7 +93,8 @@ func (j *job) runStep() {
 	if j.current != nil && j.current.FinishedUs != 0 {
 		leads = true // a finished job needs no new coordinator
 	}
-	if (!leads && j.intn(2) == 0) || j.fault(400) || (j.invocations && j.fault(300)) ||
+	replaced := !leads && j.intn(2) == 0
+	if replaced || j.fault(400) || (j.invocations && j.fault(300)) ||
 		(j.exhausted() && j.current.Sources[0].Live) {
 		j.startCoordinator()
 		return

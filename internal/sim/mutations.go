@@ -141,7 +141,9 @@ func (c *coordinator) mutate(m *pb.FromWorker) *pb.FromWorker {
 		c.streams[id] = &renumbering{}
 	}
 	s := c.streams[id]
-	if (off[IgnoreGaps] && n.Sequence > s.last) || (off[KeepDuplicates] && n.Sequence <= s.last && n.Barrier == 0) {
+	ignoresGap := off[IgnoreGaps] && n.Sequence > s.last
+	keepsDuplicate := off[KeepDuplicates] && n.Sequence <= s.last && n.Barrier == 0
+	if ignoresGap || keepsDuplicate {
 		s.shift += s.last + 1 - max(n.Sequence, s.last)
 		n.Sequence = max(n.Sequence, s.last)
 	}

@@ -23,7 +23,8 @@ type worker struct {
 // runStep does one step.
 func (k *worker) runStep() {
 	j := k.j
-	if k.busy || k.frozen > j.step || (k.home != nil && (k.home.over() || k.home.frozen > j.step)) {
+	homeStalls := k.home != nil && (k.home.over() || k.home.frozen > j.step)
+	if k.busy || k.frozen > j.step || homeStalls {
 		return
 	}
 	// Other actors run during bucket calls. busy keeps this worker from being reentered.
@@ -107,7 +108,8 @@ func (k *worker) connect() {
 	// Deposed coordinators are deliberately included. Safety must not depend on finding the leader.
 	var up []*coordinator
 	for _, c := range j.coords {
-		if !c.over() && !c.busy && c.frozen <= j.step && (k.home == nil || k.home == c) {
+		responsive := !c.over() && !c.busy && c.frozen <= j.step
+		if responsive && (k.home == nil || k.home == c) {
 			up = append(up, c)
 		}
 	}

@@ -186,7 +186,8 @@ func loadsOf(s *status.Job) map[int]load {
 				}
 				x.queue = &full
 			}
-			if !ok || (x.watermark != nil && (l.Watermark == nil || *l.Watermark < *x.watermark)) {
+			lower := x.watermark != nil && (l.Watermark == nil || *l.Watermark < *x.watermark)
+			if !ok || lower {
 				x.watermark = l.Watermark
 			}
 			out[int(l.Stage)] = x

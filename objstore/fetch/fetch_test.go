@@ -128,8 +128,11 @@ func TestEqualsPlainReads(t *testing.T) {
 						mu.Lock()
 						if err == nil {
 							answers++
-						} else if errs++; !errors.Is(err, broken) && !errors.Is(err, io.ErrUnexpectedEOF) {
-							t.Errorf("an error that is not the bucket's: %v", err)
+						} else {
+							errs++
+							if !errors.Is(err, broken) && !errors.Is(err, io.ErrUnexpectedEOF) {
+								t.Errorf("an error that is not the bucket's: %v", err)
+							}
 						}
 						mu.Unlock()
 						if err == nil {

@@ -105,7 +105,8 @@ func (o Options) connect(
 	options := []option.ClientOption{storage.WithJSONReads()}
 	if o.Endpoint != "" {
 		u, err := url.Parse(o.Endpoint)
-		if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") || strings.Trim(u.Path, "/") != "" {
+		if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") ||
+			strings.Trim(u.Path, "/") != "" {
 			return nil, nil, fmt.Errorf("endpoint %q: write it as http://host:port or https://host", o.Endpoint)
 		}
 		return gcp.NewAnonymousHTTPClient(transport), append(options,

@@ -42,7 +42,8 @@ func (h *Holder) wait(ctx context.Context, seen record, v objstore.Version) (obj
 	asked, unreached := false, error(nil)
 	if h.reachable(seen) {
 		followed := h.answered.of == seen.Nonce
-		asked, unreached = true, h.follow(ctx, seen)
+		asked = true
+		unreached = h.follow(ctx, seen)
 		if unreached == nil {
 			return "", held(seen)
 		}

@@ -153,8 +153,9 @@ func TestUnsignedRequests(t *testing.T) {
 		}
 	}
 	a.configure(t, "") // the last case may have left a profile that does not exist
-	if err := put(t, "s3://sabot?anonymous=true"); a.unsigned.Load() != 1 {
-		t.Errorf("anonymous=true sent no unsigned request: %v", err)
+	anonymousErr := put(t, "s3://sabot?anonymous=true")
+	if a.unsigned.Load() != 1 {
+		t.Errorf("anonymous=true sent no unsigned request: %v", anonymousErr)
 	}
 	a.configure(t, "", "AWS_EC2_METADATA_DISABLED=false", "AWS_EC2_METADATA_SERVICE_ENDPOINT="+a.url)
 	a.probes.Store(0)

@@ -101,7 +101,8 @@ func (s *Session) Sync() {
 // admit refuses a statement that does not end a failed transaction.
 func (s *Session) admit(st sql.Statement) error {
 	t, ok := st.Tree.(*parser.Transaction)
-	if s.Status() != 'E' || (ok && (t.Command == "COMMIT" || t.Command == "ROLLBACK")) {
+	endsTransaction := ok && (t.Command == "COMMIT" || t.Command == "ROLLBACK")
+	if s.Status() != 'E' || endsTransaction {
 		return nil
 	}
 	return fail(st, failedTransaction,

@@ -52,7 +52,10 @@ func (p *parser) arguments(c *Call) {
 		return
 	}
 	// DISTINCT and ALL are keywords only if an operand follows.
-	if next := p.peek(1); next.startsOperand() || ((p.sees("distinct") || p.statements) && (prefixPrecedence[next.key] > 0 || next.key == "[")) {
+	next := p.peek(1)
+	mayBeKeyword := p.sees("distinct") || p.statements
+	isPrefix := prefixPrecedence[next.key] > 0 || next.key == "["
+	if next.startsOperand() || (mayBeKeyword && isPrefix) {
 		c.Distinct = p.takeAny("distinct", "all") == "distinct"
 	}
 	c.Args = separated(p, p.expr)

@@ -15,7 +15,8 @@ func Duration(text string) (time.Duration, error) {
 	rest, sum := text, time.Duration(0)
 	if m := days.FindStringSubmatch(text); m != nil {
 		n, _ := strconv.Atoi(m[1]) // has up to five digits
-		rest, sum = text[len(m[0]):], time.Duration(n)*24*time.Hour
+		rest = text[len(m[0]):]
+		sum = time.Duration(n) * 24 * time.Hour
 		if rest == "" {
 			return sum, nil
 		}

@@ -26,12 +26,15 @@ func (p *parser) join(left From) From {
 	p.expect("join")
 	if kind == "cross" || j.Natural {
 		j.Right = p.fromOperand()
-	} else if j.Right = p.from(); p.take("using") { // a JOIN b JOIN c ON x ON y nests to the right
-		if j.Using = p.columnList(); j.Using == nil {
-			p.expected(`"("`)
+	} else {
+		j.Right = p.from() // a JOIN b JOIN c ON x ON y nests to the right
+		if p.take("using") {
+			if j.Using = p.columnList(); j.Using == nil {
+				p.expected(`"("`)
+			}
+		} else if j.On = p.clause("on"); j.On == nil {
+			p.expected(`"on" or "using"`)
 		}
-	} else if j.On = p.clause("on"); j.On == nil {
-		p.expected(`"on" or "using"`)
 	}
 	j.Span = p.spanFrom(left.Pos().Start)
 	return j

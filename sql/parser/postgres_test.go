@@ -262,8 +262,9 @@ func (in input) check(t *testing.T, want answer) {
 		// Our decimals have at most 38 digits and no NaN.
 		exempt := strings.Contains(why, "38 digits") || strings.Contains(why, `"NaN" is not a valid decimal`)
 		// Postgres simplifies "a or true" without evaluating a.
-		exempt = exempt || (why != "" && want.Type == "boolean" && len(slices.Compact(slices.Clone(want.Values))) == 1 &&
-			(strings.Contains(want.Expression, " or ") || strings.Contains(want.Expression, " and ")))
+		exempt = exempt ||
+			(why != "" && want.Type == "boolean" && len(slices.Compact(slices.Clone(want.Values))) == 1 &&
+				(strings.Contains(want.Expression, " or ") || strings.Contains(want.Expression, " and ")))
 		if !exempt && !sameAnswer(want.Type, got, value) {
 			t.Errorf("%s in row %d is %q, want %q %s", want.Expression, row, got, value, why)
 			return
@@ -285,5 +286,6 @@ func sameAnswer(typ, got, want string) bool {
 	}
 	// Postgres gives a large quotient only 16 significant digits.
 	_, fraction, _ := strings.Cut(got, ".")
-	return difference == 0 || (len(fraction) == plan.DefaultScale && math.Abs(difference) <= max(0.51e-12, 1e-15*math.Abs(size)))
+	return difference == 0 ||
+		(len(fraction) == plan.DefaultScale && math.Abs(difference) <= max(0.51e-12, 1e-15*math.Abs(size)))
 }

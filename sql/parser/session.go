@@ -133,8 +133,10 @@ func (p *parser) declare() Statement {
 func (p *parser) fetchRows(move bool) Statement {
 	s := &Fetch{Move: move, Count: 1}
 	p.takeAny("next", "forward")
-	if word := p.peek(0); (wordSet("prior first last absolute relative backward -")[word.key] && p.peek(1).kind != end) ||
-		(word.kind == number && strings.Trim(word.text, "0") == "") {
+	word := p.peek(0)
+	otherDirection := wordSet("prior first last absolute relative backward -")[word.key] && p.peek(1).kind != end
+	zeroRows := word.kind == number && strings.Trim(word.text, "0") == ""
+	if otherDirection || zeroRows {
 		p.unsupported("a cursor can only move forward")
 	}
 	if p.take("all") {

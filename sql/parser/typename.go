@@ -84,8 +84,9 @@ func (p *parser) seesTypedLiteral() bool {
 	if next.key == "(" && p.peek(2).kind == number && p.peek(3).key == ")" && modifiableTypes[p.peek(0).key] {
 		return p.peek(4).kind == text || (p.peek(5).key == "time" && strings.HasPrefix(p.peek(4).key, "with"))
 	}
-	return next.kind == text || (p.sees("interval") && next.kind == number) || p.sees("double", "precision") ||
-		((next.key == "with" || next.key == "without") && p.peek(2).key == "time")
+	intervalOfNumber := p.sees("interval") && next.kind == number
+	zoneClause := (next.key == "with" || next.key == "without") && p.peek(2).key == "time"
+	return next.kind == text || intervalOfNumber || p.sees("double", "precision") || zoneClause
 }
 
 // typedLiteral parses a type and a string. The units of an interval follow the string.

@@ -167,7 +167,8 @@ func (c *connection) sendError(severity string, err error) {
 	m := &pgproto3.ErrorResponse{Severity: severity, SeverityUnlocalized: severity, Code: "08006", Message: err.Error()}
 	if e, ok := errors.AsType[*sql.Error](err); ok {
 		m.Code, m.Message = string(e.State), e.Message
-		if e.Source == c.source && c.source != "" && (e.WrongStatement() || (e.State.IsInvalidInput() && e.Offset > 0)) {
+		hasPosition := e.WrongStatement() || (e.State.IsInvalidInput() && e.Offset > 0)
+		if e.Source == c.source && c.source != "" && hasPosition {
 			m.Position = int32(utf8.RuneCountInString(e.Source[:e.Offset]) + 1)
 		}
 	} else if e, ok := errors.AsType[*parser.Error](err); ok {

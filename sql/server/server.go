@@ -209,7 +209,8 @@ func (c *connection) startupParameter(name, value string) error {
 	case name == "options": // as in -c name=value --name=value
 		for option := range strings.FieldsSeq(strings.ReplaceAll(value, `\ `, "\x00")) {
 			option = strings.TrimPrefix(strings.TrimPrefix(option, "--"), "-c")
-			if name, value, _ := strings.Cut(strings.ReplaceAll(option, "\x00", " "), "="); option != "" {
+			if option != "" {
+				name, value, _ := strings.Cut(strings.ReplaceAll(option, "\x00", " "), "=")
 				if err := c.Settings.Set(strings.ReplaceAll(name, "-", "_"), value); err != nil {
 					return err
 				}

@@ -118,7 +118,9 @@ func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, e
 	key := columnsKey + n.Name
 	identity := hash(cmp.Or(n.Source, &plan.SourceSpec{}).Identity, cmp.Or(n.Lookup, &plan.LookupSpec{}).Identity)
 	stored := cmp.Or(c.Decisions[key], c.Earlier[key])
-	if was := strings.Split(stored, " "); len(was) == 3 && was[0] == identity && (declaration == "" || declaration == was[1]) {
+	was := strings.Split(stored, " ")
+	sameSource := len(was) == 3 && was[0] == identity
+	if sameSource && (declaration == "" || declaration == was[1]) {
 		c.Decisions[key] = stored
 		encoded, err := base64.StdEncoding.DecodeString(was[2])
 		if err != nil {

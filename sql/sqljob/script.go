@@ -196,7 +196,8 @@ func (s *Script) create(src *source, statement parser.Statement, results map[str
 		}
 		return err
 	case *parser.CreateView:
-		r.name, r.view = c.Name[len(c.Name)-1].Normalized(), c
+		r.name = c.Name[len(c.Name)-1].Normalized()
+		r.view = c
 		if s.declare(r, c.IfNotExists) && c.Materialized {
 			results[r.name] = r
 		}

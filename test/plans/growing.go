@@ -27,7 +27,8 @@ func (g *growing) source(b *builder, name string, timed bool) *sabot.Stream {
 	all := b.sources[name]
 	now := &growingSource{source: source{seed: all.seed, most: all.most}, ends: g.ends || g.files, fixed: b.chance(8)}
 	rows := int64(len(slices.Concat(all.splits...)))
-	if split := pick(b, all.splits); g.disorder {
+	split := pick(b, all.splits)
+	if g.disorder {
 		x := &split[b.r.IntN(len(split))]
 		x.at = max(x.at%second, x.at-(3+b.r.Int64N(10))*second)
 	}

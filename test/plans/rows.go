@@ -154,7 +154,8 @@ func (b *builder) extend(x relation, _ int) (relation, bool) {
 	e, sql := b.computed(x.cols)
 	c := column{name: b.name("c"), kind: intKind}
 	x.cols = slices.Clone(x.cols)
-	if at := b.r.IntN(len(x.cols)); b.chance(2) {
+	at := b.r.IntN(len(x.cols))
+	if b.chance(2) {
 		c.name = x.cols[at].name
 		x.cols[at] = c
 		x.sql = b.query("select * replace (%s as %s) from %s", sql, c.name, x.sql)

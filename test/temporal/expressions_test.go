@@ -75,7 +75,9 @@ func evaluate(t *testing.T, expression string, rows [][]string) (results []strin
 			v, ok := types.Parse(schema.Field(col).Type, s)
 			if s == "" {
 				b.AppendNull(col)
-			} else if b.Append(col, v); !ok {
+			} else if ok {
+				b.Append(col, v)
+			} else {
 				t.Fatalf("cannot parse %q", s)
 			}
 		}

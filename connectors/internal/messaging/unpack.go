@@ -81,8 +81,9 @@ func (u *Unpacker) Reset(message []byte, skip int) {
 	u.Taken, u.rest, u.more, u.record, u.err = 0, nil, true, message, nil
 	// Most messages are one JSON object. Trying the decoder first saves the splitter's pass.
 	codec := u.decompressor.Codec
-	u.guess = u.json && !u.path && skip == 0 && len(message) > 0 && message[0] == '{' &&
-		(codec == compression.Auto || codec == compression.None)
+	startsObject := len(message) > 0 && message[0] == '{'
+	mayBePlain := codec == compression.Auto || codec == compression.None
+	u.guess = u.json && !u.path && skip == 0 && startsObject && mayBePlain
 	switch {
 	case u.guess:
 	case message == nil:
@@ -127,7 +128,8 @@ func (u *Unpacker) advance() {
 		if step.Stalled() {
 			break
 		}
-		u.rest, u.record, u.err = u.rest[step.N:], step.Record, nil
+		u.rest = u.rest[step.N:]
+		u.record, u.err = step.Record, nil
 		if step.Err != nil {
 			u.record, u.err = bytes.Clone(u.record), &formats.Bad{Reason: step.Err.Error()}
 		}

@@ -13,7 +13,8 @@ func TestCount(t *testing.T) {
 		if err := got.UnmarshalText([]byte(text)); got != want || (err == nil) != (want >= 0) {
 			t.Errorf("%q is %d, want %d: %v", text, got, want, err)
 		}
-		if back, err := want.MarshalText(); want >= 0 {
+		back, err := want.MarshalText()
+		if want >= 0 {
 			if err := got.UnmarshalText(back); err != nil || got != want {
 				t.Errorf("%d is written as %s, which is read as %d: %v", want, back, got, err)
 			}

@@ -64,10 +64,13 @@ func (o *Output) Rows(rec arrow.RecordBatch) error {
 func (o *Output) End(tag string) error {
 	if !o.inQuery {
 		fmt.Fprintln(o.w, tag)
-	} else if o.printPage(); o.printed == 1 {
-		o.w.WriteString("(1 row)\n\n")
 	} else {
-		fmt.Fprintf(o.w, "(%d rows)\n\n", o.printed)
+		o.printPage()
+		if o.printed == 1 {
+			o.w.WriteString("(1 row)\n\n")
+		} else {
+			fmt.Fprintf(o.w, "(%d rows)\n\n", o.printed)
+		}
 	}
 	o.inQuery = false
 	return o.w.Flush()

@@ -98,7 +98,8 @@ func (m *Monitor) observe(s coord.Status, now time.Time) {
 
 	failing := s.Manifest.GetFailingSinceUs() != 0 && now.Sub(m.began) < coord.RecoveryTime
 	for _, x := range s.Manifest.GetIncidents() {
-		failing = failing || (x.Kind == pb.Incident_WORKER_FAILED && now.Sub(time.UnixMicro(x.LastUs)) < coord.RecoveryTime)
+		failing = failing ||
+			(x.Kind == pb.Incident_WORKER_FAILED && now.Sub(time.UnixMicro(x.LastUs)) < coord.RecoveryTime)
 	}
 	m.failing.Store(failing)
 }

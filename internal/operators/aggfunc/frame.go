@@ -33,7 +33,8 @@ func Rounds(a plan.Agg, in *arrow.Schema) bool {
 }
 
 func (c call) rounding() bool {
-	return c.rounds || ((c.Func == plan.SumAgg || c.Func == plan.AvgAgg) && types.LayoutOf(c.argType()) == types.Float)
+	adds := c.Func == plan.SumAgg || c.Func == plan.AvgAgg
+	return c.rounds || (adds && types.LayoutOf(c.argType()) == types.Float)
 }
 
 // EmitOne appends the results of one slot to out. Aggregate k goes to column at[k].
@@ -263,8 +264,11 @@ func (v *valueCounts) add(key []byte, sign int64) bool {
 	was := v.counts[string(key)]
 	if was+sign == 0 {
 		delete(v.counts, string(key))
-	} else if v.counts[string(key)] = was + sign; was != 0 {
-		return false
+	} else {
+		v.counts[string(key)] = was + sign
+		if was != 0 {
+			return false
+		}
 	}
 	v.size += int(sign) * len(key)
 	return true

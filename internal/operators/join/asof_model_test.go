@@ -58,7 +58,8 @@ func (g asOfRig) want() map[string]int {
 		}
 		var match *joinRow
 		for _, b := range g.present[1] {
-			if a.k != b.k || a.k == nullKey || b.t > a.t || (s.Within != nil && a.t-b.t > s.Within.Before.Microseconds()) {
+			if a.k != b.k || a.k == nullKey || b.t > a.t ||
+				(s.Within != nil && a.t-b.t > s.Within.Before.Microseconds()) {
 				continue
 			}
 			if match == nil || cmp.Or(cmp.Compare(b.t, match.t), cmp.Compare(b.v, match.v), cmp.Compare(b.note, match.note)) > 0 {

@@ -148,7 +148,8 @@ func lookupNode(r *rand.Rand, impl any) *plan.Node {
 // wantLookup returns the results for a row by brute force.
 func wantLookup(s *plan.LookupSpec, x optest.Row, table []optest.Row) (out []optest.Row) {
 	for _, r := range table {
-		same := x.Vals[1] != nil && x.Vals[1] == r.Vals[0] && (len(s.On) < 2 || (x.Vals[3] != nil && x.Vals[3] == r.Vals[1]))
+		same := x.Vals[1] != nil && x.Vals[1] == r.Vals[0] &&
+			(len(s.On) < 2 || (x.Vals[3] != nil && x.Vals[3] == r.Vals[1]))
 		if same && (s.Where == nil || r.Vals[3].(int64) <= x.Vals[0].(int64)) {
 			out = append(out, optest.Row{Time: x.Time, Vals: []any{x.Vals[0], x.Vals[1], x.Vals[3], r.Vals[2], r.Vals[3].(int64) + x.Vals[0].(int64)}})
 		}

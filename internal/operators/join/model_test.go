@@ -218,7 +218,8 @@ func (g *joinRig) want(yield func(row string)) {
 	for i, a := range g.present[0] {
 		for k, b := range g.present[1] {
 			d := b.t - a.t
-			if a.k != b.k || a.k == nullKey || (s.Within != nil && (d < -s.Within.Before.Microseconds() || d > s.Within.After.Microseconds())) ||
+			if a.k != b.k || a.k == nullKey ||
+				(s.Within != nil && (d < -s.Within.Before.Microseconds() || d > s.Within.After.Microseconds())) ||
 				(s.Keep > 0 && max(d, -d) > s.Keep.Microseconds()) || (s.Where != nil && !rowsMatch(*s.Where, a, b)) {
 				continue
 			}

@@ -85,7 +85,8 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 		return nil, fmt.Errorf("both inputs are called %q: give them different names", s.Names[0])
 	}
 	timed := in[0].Timed && in[1].Timed
-	if (s.Within != nil || s.Window != nil || s.Keep > 0) && !timed {
+	byTime := s.Within != nil || s.Window != nil || s.Keep > 0
+	if byTime && !timed {
 		return nil, errors.New("a join by time needs inputs with an event time: " + operator.EventTimeHint)
 	}
 	if err := j.bound(); err != nil {

@@ -140,7 +140,9 @@ func (j *join) emitAndStore(out operator.Collector) error {
 		}
 		final := me.uniquePartner && x.keyFound                // no other row can match
 		deferred := me.outer && j.defersOuter && x.degree == 0 // emitted on expiry, unless it matches by then
-		if (me.outer && x.degree == 0 && !j.defersOuter) || (j.spec.How == plan.SemiJoin && j.in == 0 && x.degree > 0) {
+		padded := me.outer && x.degree == 0 && !j.defersOuter
+		semiMatched := j.spec.How == plan.SemiJoin && j.in == 0 && x.degree > 0
+		if padded || semiMatched {
 			j.add(&pair{probe: int32(v), row: x.row, stored: objstate.NoSlot, sign: sign, end: int64(x.at)})
 		}
 		switch {
@@ -149,7 +151,9 @@ func (j *join) emitAndStore(out operator.Collector) error {
 			j.writeValues(me)
 			j.remove(me, x)
 		// no future result depends on this row
-		case ((x.null || final) && !deferred) || (me.dropOnMatch && x.degree > 0) || (me.existenceOnly && j.hasOne(me, x)):
+		case (x.null || final) && !deferred,
+			me.dropOnMatch && x.degree > 0,
+			me.existenceOnly && j.hasOne(me, x):
 		case x.filtered:
 			if me.unique {
 				me.insertMarker(x)
@@ -266,8 +270,11 @@ type rowOfKey struct {
 // remove deletes the entry that a retraction refers to, if it was stored.
 func (j *join) remove(me *joinState, x *probeRow) {
 	same := func(e uint32) bool {
-		return (me.expires == nil || me.expires.Time(e) == x.at) &&
-			(me.time < 0 || me.timeOf(e) == base.Time(j.b.Times[x.row])) && me.rows.Same(me.table.Cols, e, x.row)
+		if me.expires != nil && me.expires.Time(e) != x.at {
+			return false
+		}
+		sameTime := me.time < 0 || me.timeOf(e) == base.Time(j.b.Times[x.row])
+		return sameTime && me.rows.Same(me.table.Cols, e, x.row)
 	}
 	r := &j.removals
 	if j.indexForRemoval(me, x.slot) {

@@ -101,7 +101,8 @@ func (s *streaming) insert(b *batch.Batch, rows []int32) {
 		entry := s.rows.Entries.Put(slot, s.suffix)
 		s.rows.Entries.Cols[timeColumn].Ints[entry], *s.copies(entry) = int64(at), 1
 		*received++
-		s.added, s.latest = append(s.added, entry), max(s.latest, at)
+		s.added = append(s.added, entry)
+		s.latest = max(s.latest, at)
 		if s.cached(slot) {
 			s.cache[slot].waiting.push(waitingRow{at, entry})
 		}

@@ -111,8 +111,9 @@ func (w *window) streams() bool {
 		return true
 	}
 	first := w.By[0]
+	hasRangeOffset := w.ranged && (w.start.Number != "" || w.end.Number != "")
 	switch {
-	case first.Descending || (w.ranged && (w.start.Number != "" || w.end.Number != "")):
+	case first.Descending || hasRangeOffset:
 		return false
 	case slices.Contains(w.in.Time, first.Column):
 		return true

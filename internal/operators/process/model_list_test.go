@@ -37,7 +37,8 @@ func (m *processModel) list(k *modelKey, name string, now base.Time) listOps {
 		k.lists[name] = l
 	}
 	read := func(l *modelList, i int) string {
-		if v := &l.elements[i]; ttl.onRead {
+		if ttl.onRead {
+			v := &l.elements[i]
 			v.used = max(v.used, now)
 		}
 		return l.elements[i].text

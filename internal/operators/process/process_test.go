@@ -97,7 +97,8 @@ func (p *processRun) Open() {
 // asleep reports whether some timers are only in segments. Keys may then be there that have no
 // other state.
 func (p *processRun) asleep() bool {
-	return (p.op.eventTimers != nil && p.op.eventTimers.Unread()) || (p.op.wallTimers != nil && p.op.wallTimers.Unread())
+	return (p.op.eventTimers != nil && p.op.eventTimers.Unread()) ||
+		(p.op.wallTimers != nil && p.op.wallTimers.Unread())
 }
 
 func (p *processRun) rows() []optest.Row {

@@ -208,7 +208,8 @@ func TestTimerSetAgainBeforeLoad(t *testing.T) {
 				return nil
 			})
 			p.OnRow(func(r row) error {
-				if at := base.Time(100).UTC(); r.Set {
+				at := base.Time(100).UTC()
+				if r.Set {
 					timer.Set(at)
 				} else {
 					timer.Cancel(at)

@@ -97,8 +97,9 @@ func (l *keepLast) add(slot uint32, row int32, at int64, out operator.Collector)
 		return
 	}
 	// A late row that starts a run, or moves its start, might have continued an expired run.
-	if t := base.Time(at); (t < l.watermark || t <= l.closed) && before == objstate.NoSlot &&
-		(run == objstate.NoSlot || at < l.runs.Cols[firstOfRun].Ints[run]) {
+	t := base.Time(at)
+	late := t < l.watermark || t <= l.closed
+	if late && before == objstate.NoSlot && (run == objstate.NoSlot || at < l.runs.Cols[firstOfRun].Ints[run]) {
 		out.CountLate(1)
 	}
 	l.latest = max(l.latest, base.Time(at))

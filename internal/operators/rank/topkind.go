@@ -56,7 +56,8 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	if strategyOf(spec, rows) != keepFirstStrategy {
 		errs = append(errs, rows.Firings.CheckDoubleCounting(reads))
 	}
-	if !rows.Timed && (spec.Latest || (spec.By == nil && strategyOf(spec, rows) != keepFirstStrategy)) {
+	ordersByTime := spec.Latest || (spec.By == nil && strategyOf(spec, rows) != keepFirstStrategy)
+	if !rows.Timed && ordersByTime {
 		errs = append(errs, errors.New("the first or latest row depends on the event time, but the input has none: "+
 			operator.EventTimeHint+", or choose the order, as in top: {n: 1, by: [COLUMN desc]}"))
 	}

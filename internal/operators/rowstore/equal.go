@@ -59,7 +59,10 @@ func (s *Rows) Same(cols []objstate.Column, slot uint32, row int32) bool {
 	for w := range s.in.words {
 		in := &s.in.words[w]
 		v, null := s.layout.word(cols, w, slot)
-		if (in.nullable && null != in.isNull(row)) || (!in.isNull(row) && in.canonical(v) != in.canonical(in.values[row])) {
+		if in.nullable && null != in.isNull(row) {
+			return false
+		}
+		if !in.isNull(row) && in.canonical(v) != in.canonical(in.values[row]) {
 			return false
 		}
 	}

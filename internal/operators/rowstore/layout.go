@@ -38,7 +38,8 @@ func wordsOf(c *objstate.Column) []int64 {
 func (l *columnar) put(cols []objstate.Column, in *input, rows []int32, slots []uint32) {
 	for w := range in.words {
 		c, from := &cols[l.first+w], &in.words[w]
-		if to, values := wordsOf(c), from.values; to != nil {
+		values := from.values
+		if to := wordsOf(c); to != nil {
 			for k, slot := range slots {
 				to[slot] = values[rows[k]]
 			}

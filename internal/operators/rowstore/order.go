@@ -86,7 +86,8 @@ func (o *Order) Bind(b *batch.Batch, rows []int32) {
 			}
 			return
 		}
-		ints, mask = v.Ints, reverseMask(c.descending)
+		ints = v.Ints
+		mask = reverseMask(c.descending)
 		if v.Layout == types.Uint {
 			mask ^= math.MinInt64
 		}

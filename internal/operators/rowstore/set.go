@@ -51,8 +51,10 @@ func (s *Set) Find(slot uint32, row int32, hash uint64) (entry uint32) {
 	for n := 0; ; n++ {
 		s.suffix[s.prefixLen] = byte(n)
 		entry = s.Entries.Find(slot, s.suffix)
-		if entry == objstate.NoSlot || (s.Same(s.Entries.Cols, entry, row) &&
-			(s.time < 0 || s.Entries.Cols[s.time].Ints[entry] == s.times[row])) {
+		if entry == objstate.NoSlot {
+			return entry
+		}
+		if s.Same(s.Entries.Cols, entry, row) && (s.time < 0 || s.Entries.Cols[s.time].Ints[entry] == s.times[row]) {
 			return entry
 		}
 	}

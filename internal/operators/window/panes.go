@@ -111,8 +111,9 @@ func (p *panes) end(targets []target) {
 	for _, x := range p.all {
 		keys += len(x.slots)
 	}
-	if len(p.all) > maxPanes || int64(keys)*p.w.bounds.Overlap() > min(maxPaneMerges, p.budget()) ||
-		(p.enabled && len(p.all)*p.keys.t.Limit() > maxPaneRows) {
+	tooManyMerges := int64(keys)*p.w.bounds.Overlap() > min(maxPaneMerges, p.budget())
+	tooManyRows := p.enabled && len(p.all)*p.keys.t.Limit() > maxPaneRows
+	if len(p.all) > maxPanes || tooManyMerges || tooManyRows {
 		p.flush()
 	}
 	if p.enabled && !p.buffering {

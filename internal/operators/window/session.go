@@ -154,8 +154,9 @@ func (s *sessions) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 // session. Only a row that starts a session, or moves its start back, can do so.
 func (s *sessions) mayMissSession(slot uint32, t int64) bool {
 	at := base.Time(t)
-	if t > s.maxTime() || at <= s.closed ||
-		(at+s.lateness >= s.watermark && at > operator.AddSaturating(s.closed, s.gap)) {
+	rejected := t > s.maxTime() || at <= s.closed
+	beyondExpired := at+s.lateness >= s.watermark && at > operator.AddSaturating(s.closed, s.gap)
+	if rejected || beyondExpired {
 		return false
 	}
 	near, n := s.overlapping(slot, t)

@@ -46,7 +46,8 @@ func (l *leaf) advance(n int, keep bool) error {
 		} else {
 			l.values.skip(l.countValues(definitions))
 		}
-		b.at, n = b.at+count, n-rows
+		b.at += count
+		n -= rows
 		if b.at < b.end {
 			break
 		}

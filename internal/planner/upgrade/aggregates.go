@@ -53,7 +53,8 @@ func (d *decider) matchAggregates(was, n *plan.Node, old, t *pb.Table) (aggfunc.
 	for k, a := range c.Now {
 		namesake := aggregateNamed(c.Was, a.Name)
 		redefined := namesake >= 0 && !slices.Contains(c.From, namesake)
-		if c.From[k] < 0 && (redefined || (len(c.Was) > 0 && slices.Max(c.From) < 0)) {
+		noneKept := len(c.Was) > 0 && slices.Max(c.From) < 0
+		if c.From[k] < 0 && (redefined || noneKept) {
 			advice := "; to keep the others, give a changed aggregate a new name"
 			if slices.Max(c.From) < 0 {
 				advice = ", so none of them continues"

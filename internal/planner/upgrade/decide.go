@@ -25,7 +25,8 @@ func Decide(manifest *pb.Manifest, now Job) (Decision, error) {
 	// Results over captured tables are converted if nothing is lost that way, and otherwise rebuilt.
 	// A rebuild would not save the state of a removed operator.
 	loses := func(i Item) bool {
-		return i.Outcome > Dropped || (i.Outcome == Dropped && (i.Operator == "" || now.Plan.Node(i.Operator) != nil))
+		removed := i.Operator != "" && now.Plan.Node(i.Operator) == nil
+		return i.Outcome > Dropped || (i.Outcome == Dropped && !removed)
 	}
 	if len(now.Resnapshot) == 0 {
 		if d, err := decide(manifest, now, true); err != nil || !slices.ContainsFunc(d.Items, loses) {
@@ -124,7 +125,8 @@ func (d *decider) node(n *plan.Node) {
 		d.sink(was, n)
 	case n.View != nil:
 		d.view(was, n)
-	case slices.ContainsFunc(d.now.Tables, hasState) || (was != nil && slices.ContainsFunc(d.manifest.Tables, hasState)):
+	case slices.ContainsFunc(d.now.Tables, hasState) ||
+		(was != nil && slices.ContainsFunc(d.manifest.Tables, hasState)):
 		d.stateful(was, n)
 	default:
 		d.stateless(was, n)

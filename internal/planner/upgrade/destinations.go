@@ -38,7 +38,8 @@ func (d *decider) readsChanges(n *plan.Node) bool {
 		if in.Source != nil {
 			return mirrors(in)
 		}
-		passes := (!d.stores(in) && in.Kind != plan.KindInserts) || in.Kind == plan.KindFinal || in.Kind == plan.KindChanges
+		convertsChanges := in.Kind == plan.KindFinal || in.Kind == plan.KindChanges
+		passes := (!d.stores(in) && in.Kind != plan.KindInserts) || convertsChanges
 		return d.retracts(in) || (passes && d.readsChanges(in))
 	})
 }

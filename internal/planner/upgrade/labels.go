@@ -40,7 +40,8 @@ func ByOperator(items []Item) []Item {
 			return other.label() == i.label() && other.Operator != i.Operator && other.Part == "" && other.Outcome != i.Outcome
 		})
 		addedOrRemoved := slices.ContainsFunc(items, func(owner Item) bool {
-			return owner.Operator == i.label() && owner.Part == "" && (owner.Outcome == New || owner.Outcome == Removed)
+			isOwner := owner.Operator == i.label() && owner.Part == ""
+			return isOwner && (owner.Outcome == New || owner.Outcome == Removed)
 		})
 		switch step := i.label() != i.Operator; {
 		case mixed && i.Outcome == Kept, step && addedOrRemoved && i.Outcome < Dropped:

@@ -47,7 +47,8 @@ func sameTree(a, b plan.Expr, typed bool, leaf func(a, b string, typed bool) boo
 		return leaf(a.Column, b.Column, typed)
 	}
 	untyped := []string{"", "field", "subscript", "abs", "round", "greatest", "least"}
-	typed = typed || b.Op == plan.OpDiv || (b.Op == plan.OpCast && b.Type != "float64") || !slices.Contains(untyped, b.Func)
+	casts := b.Op == plan.OpCast && b.Type != "float64"
+	typed = typed || b.Op == plan.OpDiv || casts || !slices.Contains(untyped, b.Func)
 	x, y := a.Args, b.Args
 	a.Args, b.Args, a.Name, b.Name = nil, nil, "", ""
 	return sameJSON(a, b) && slices.EqualFunc(x, y, func(a, b plan.Expr) bool { return sameTree(a, b, typed, leaf) })
@@ -76,7 +77,8 @@ func (d *decider) repeats(was, n *plan.Node, a, b plan.Expr, typed bool) bool {
 			return a == b && d.inputsRepeat(was, n, b, typed)
 		}
 		f := d.fates[d.storedColumn(n, b)]
-		return d.sameResult(was, n, a, b, typed) && (f == unchanged || (f == converted && !typed))
+		keepsValue := f == unchanged || (f == converted && !typed)
+		return d.sameResult(was, n, a, b, typed) && keepsValue
 	})
 }
 

@@ -104,7 +104,8 @@ func (d *decider) canBackfill(n *plan.Node) bool {
 	if from.Kind == plan.KindFinal {
 		from, _ = d.origin(from)
 	}
-	return d.avoidRebuild && (n.View != nil || (d.was.Node(n.Name) == nil && n.Publishes())) && d.replays(from) &&
+	isNewSink := d.was.Node(n.Name) == nil && n.Publishes()
+	return d.avoidRebuild && (n.View != nil || isNewSink) && d.replays(from) &&
 		d.intact(d.was.Node(from.Name), from)
 }
 
@@ -139,8 +140,9 @@ func (d *decider) intact(was, n *plan.Node) bool {
 		return false
 	}
 	for _, t := range d.now.Tables {
-		if old := tableOf(d.manifest.Tables, t.Name); t.Operator == n.Name &&
-			(was.Name != n.Name || (!d.avoidRebuild && (old == nil || !sameColumns(old.Columns, t.Columns)))) {
+		old := tableOf(d.manifest.Tables, t.Name)
+		columnsChanged := old == nil || !sameColumns(old.Columns, t.Columns)
+		if t.Operator == n.Name && (was.Name != n.Name || (!d.avoidRebuild && columnsChanged)) {
 			return false
 		}
 	}
@@ -155,10 +157,12 @@ func (d *decider) intact(was, n *plan.Node) bool {
 // hasColumns reports whether the earlier rows of a captured table had the columns that are read now.
 func (d *decider) hasColumns(n *plan.Node) bool {
 	was := columnsOf(d.manifest.Described, n.Name)
-	return was == columnsOf(d.now.Described, n.Name) || (d.avoidRebuild && n.Source.Capture.Normalized &&
-		!slices.ContainsFunc(d.now.Nodes[n.Name].Out.Columns.Fields(), func(f arrow.Field) bool {
-			return !listsColumn(was, f)
-		}))
+	if was == columnsOf(d.now.Described, n.Name) {
+		return true
+	}
+	isNew := func(f arrow.Field) bool { return !listsColumn(was, f) }
+	return d.avoidRebuild && n.Source.Capture.Normalized &&
+		!slices.ContainsFunc(d.now.Nodes[n.Name].Out.Columns.Fields(), isNew)
 }
 
 // rebuild decides on a node that reads a rebuilt table.

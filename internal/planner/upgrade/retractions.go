@@ -60,7 +60,8 @@ func (d *decider) changesRows(was, n *plan.Node) string {
 	}
 	was, _ = inline(&d.was, was, plan.Expr{})
 	n, _ = inline(d.now.Plan, n, plan.Expr{})
-	if (d.stores(n) && was.Name != n.Name) || d.emptied[n.Name] || len(was.Inputs) != len(n.Inputs) || !sameRows(was, n) {
+	losesState := (d.stores(n) && was.Name != n.Name) || d.emptied[n.Name]
+	if losesState || len(was.Inputs) != len(n.Inputs) || !sameRows(was, n) {
 		return n.Name
 	}
 	for i := range n.Inputs {

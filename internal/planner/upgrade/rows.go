@@ -56,7 +56,8 @@ func (d *decider) evolveRows(was, n *plan.Node, old, t *pb.Table) error {
 	moved := !slices.IsSortedFunc(rows.Names(), func(a, b string) int {
 		return d.position(before, a) - d.position(before, b)
 	})
-	if sameColumns(old.Columns, t.Columns) && (!moved || (!c.Hashed && c.Untied == nil)) {
+	dependsOnOrder := c.Hashed || c.Untied != nil
+	if sameColumns(old.Columns, t.Columns) && (!moved || !dependsOnOrder) {
 		return nil
 	}
 	for _, f := range c.Now.Fields {

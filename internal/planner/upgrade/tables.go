@@ -33,8 +33,8 @@ func (d *decider) stateful(was, n *plan.Node) {
 		}
 	}
 	for _, t := range d.manifest.Tables {
-		if t.Operator == n.Name && tableOf(d.now.Tables, t.Name) == nil && was != nil &&
-			(!isValueTable(t) || d.kept[t.Needs] == nil) {
+		removed := t.Operator == n.Name && tableOf(d.now.Tables, t.Name) == nil && was != nil
+		if removed && (!isValueTable(t) || d.kept[t.Needs] == nil) {
 			d.lost(t, "it was removed", false)
 		}
 	}

@@ -53,9 +53,13 @@ func Decode(t testing.TB, f formats.Format, schema *arrow.Schema, messages ...[]
 	}
 	to, rows := batch.NewBuilder(schema), 0
 	for _, m := range messages {
-		if err := d.Decode(t.Context(), to, m); err == nil {
+		err := d.Decode(t.Context(), to, m)
+		if err == nil {
 			rows++
-		} else if to.Truncate(rows); formats.AsBad(err) == nil {
+			continue
+		}
+		to.Truncate(rows)
+		if formats.AsBad(err) == nil {
 			t.Fatal(err)
 		}
 	}

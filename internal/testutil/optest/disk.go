@@ -208,8 +208,8 @@ func (d *Disk) compact(r *rand.Rand) {
 // range.
 func overlaps(refs []objstate.Ref, like objstate.Ref, in rowkey.Range) bool {
 	return slices.ContainsFunc(refs, func(x objstate.Ref) bool {
-		return !x.Bounds.Intersect(in).Empty() &&
-			(x.Period == like.Period || (x.Period.Lo < like.Period.Hi && like.Period.Lo < x.Period.Hi))
+		periodsIntersect := x.Period.Lo < like.Period.Hi && like.Period.Lo < x.Period.Hi
+		return !x.Bounds.Intersect(in).Empty() && (x.Period == like.Period || periodsIntersect)
 	})
 }
 

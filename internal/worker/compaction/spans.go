@@ -27,8 +27,10 @@ func spansOf(ranges []span) (out []span) {
 	})
 	for _, r := range sorted {
 		if n := len(out); n > 0 {
-			if last := &out[n-1]; last.object == r.object && (r.to <= last.to || (r.off <= last.to+nearBytes &&
-				r.to-last.off <= spanBytes)) {
+			last := &out[n-1]
+			contained := r.to <= last.to
+			near := r.off <= last.to+nearBytes && r.to-last.off <= spanBytes
+			if last.object == r.object && (contained || near) {
 				last.to = max(last.to, r.to)
 				continue
 			}

@@ -28,7 +28,8 @@ func (b *Budget) Resize(held *int64, bytes int64) error {
 	if b == nil {
 		return nil
 	}
-	b.used, *held = b.used+bytes-*held, bytes
+	b.used += bytes - *held
+	*held = bytes
 	if b.used > b.Limit {
 		return &MemoryError{b.Limit}
 	}

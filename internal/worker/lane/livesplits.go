@@ -74,9 +74,14 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 			}
 			k := splitKey{src.Name, s.Id, s.Added}
 			listed[k], place[k] = s, len(place)
-			if i, ok := old[k]; !ok {
+			i, ok := old[k]
+			if !ok {
 				added = append(added, k)
-			} else if d.lane[k], update[i].splits[k] = i, s; !s.Ended {
+				continue
+			}
+			d.lane[k] = i
+			update[i].splits[k] = s
+			if !s.Ended {
 				reading[i]++
 			}
 		}

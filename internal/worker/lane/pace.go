@@ -106,8 +106,8 @@ func (a *aligner) ahead(lane int, watermark base.Time) <-chan struct{} {
 		}
 	}
 	slack := max(minSlack, stepSlack*a.step[lane])
-	if watermark == base.NoTime || least == base.EndOfTime || least >= watermark ||
-		(least != base.NoTime && watermark-least <= slack) {
+	withinSlack := least != base.NoTime && watermark-least <= slack
+	if watermark == base.NoTime || least == base.EndOfTime || least >= watermark || withinSlack {
 		return nil
 	}
 	return a.changed

@@ -83,7 +83,8 @@ func (t *splitScheduler) done(s *activeSplit) {
 	}
 	t.left = max(0, t.left-1)
 	t.current = nil
-	if !s.ended && !s.silence.Quiet() && s.split.Bounded && (t.left > 0 || s.done >= 1) {
+	hasRows := !s.ended && !s.silence.Quiet()
+	if hasRows && s.split.Bounded && (t.left > 0 || s.done >= 1) {
 		t.current = s
 	} else {
 		t.left = 0

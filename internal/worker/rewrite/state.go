@@ -182,7 +182,8 @@ func (t *tableWriter) flush(ctx context.Context, hi uint64) error {
 		return nil
 	}
 	rows, bounds := t.rows, rowkey.Range{Lo: t.lo, Hi: hi}
-	t.rows, t.bytes, t.lo = nil, 0, hi
+	t.rows, t.bytes = nil, 0
+	t.lo = hi
 	if t.to.DryRun {
 		return nil
 	}

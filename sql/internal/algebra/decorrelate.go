@@ -129,8 +129,11 @@ func (d *decorrelator) once(n *Node, outer []string, derive func(origin *Node) u
 // origin returns the earliest input of n that has the same values in the columns, so that a subquery
 // does not depend on the subqueries that were joined before it.
 func origin(n *Node, columns []string) *Node {
-	for len(n.Inputs) > 0 && n.Inputs[0].Has(columns...) && ((n.Op == ProjectOp && n.PassesThrough(columns)) ||
-		n.Op == WindowOp || (n.Op == JoinOp && n.Kind == plan.LeftJoin)) {
+	keepsValues := func(n *Node) bool {
+		isLeftJoin := n.Op == JoinOp && n.Kind == plan.LeftJoin
+		return isLeftJoin || n.Op == WindowOp || (n.Op == ProjectOp && n.PassesThrough(columns))
+	}
+	for len(n.Inputs) > 0 && n.Inputs[0].Has(columns...) && keepsValues(n) {
 		n = n.Inputs[0]
 	}
 	return n
@@ -262,8 +265,8 @@ func (c *Columns) MayFail(e plan.Expr) bool {
 		return len(e.Args) == 2 && len(e.Args[1].Columns()) > 0 && !excludesZero(e.Args[1]) && c.isTyped(e)
 	case plan.OpCast:
 		from, _ := c.TypeOf(e.Args[0]) // nil after an error
-		return from != nil && (types.IsString(from) || types.IsJSON(from)) && e.Type != types.CastName(types.String) &&
-			len(e.Columns()) > 0 && c.isTyped(e)
+		fromText := from != nil && (types.IsString(from) || types.IsJSON(from))
+		return fromText && e.Type != types.CastName(types.String) && len(e.Columns()) > 0 && c.isTyped(e)
 	case "single_element", "sqrt", "ln", "log", "log10", "to_date", "make_date", "make_time", "make_timestamp", "asin",
 		"acos", "jsonb_array_length", "jsonb_array_elements", "jsonb_array_elements_text", "jsonb_object_keys",
 		"jsonb_each", "jsonb_each_text":

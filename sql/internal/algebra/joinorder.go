@@ -114,7 +114,10 @@ func (o *optimizer) bestPair(inputs []*Node, conditions []plan.Expr) (first, sec
 			o.Spend(1)
 			join := inputs[i].Join(plan.InnerJoin, inputs[j], on...)
 			keys, _ := joinKeys(join)
-			if rows, hasKey := o.estimates.rows(join), len(keys) > 0; (hasKey && !keyed) || (hasKey == keyed && rows < least) {
+			rows, hasKey := o.estimates.rows(join), len(keys) > 0
+			firstWithKey := hasKey && !keyed
+			smaller := hasKey == keyed && rows < least
+			if firstWithKey || smaller {
 				first, second, least, keyed = i, j, rows, hasKey
 			}
 		}
@@ -139,7 +142,8 @@ func (o *optimizer) placeExistenceJoin(left *Node, kind plan.JoinKind, right *No
 		if i < 0 || len(own) == 0 || slices.ContainsFunc(on, func(e plan.Expr) bool { return !cannotFail(e) }) {
 			break
 		}
-		n, path = n.Inputs[i], append(path, n.Inputs[i])
+		n = n.Inputs[i]
+		path = append(path, n)
 		if o.estimates.rows(n) <= o.estimates.rows(best) {
 			best, bestOn, depth = n, on, len(path)-1
 		}

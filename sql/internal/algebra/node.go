@@ -247,7 +247,8 @@ func (n *Node) atMostOneRow() bool {
 	case AggregateOp:
 		return len(n.Keys) == 0 || n.Inputs[0].AtMostOneRow()
 	case TopOp:
-		return (len(n.Keys) == 0 && n.Limit <= 1 && !n.Ties) || n.Inputs[0].AtMostOneRow()
+		keepsOne := len(n.Keys) == 0 && n.Limit <= 1 && !n.Ties
+		return keepsOne || n.Inputs[0].AtMostOneRow()
 	case JoinOp:
 		return n.Inputs[0].AtMostOneRow() &&
 			(n.testsExistence() || (n.Kind != plan.FullJoin && n.Inputs[1].AtMostOneRow()))

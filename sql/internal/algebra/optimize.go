@@ -229,7 +229,8 @@ func prune(root *Node, keep []string) *Node {
 				needed[in] = map[string]bool{}
 			}
 			for _, c := range in.Columns() {
-				needed[in][c] = needed[in][c] || reads[c] || (wanted[c] && n.Op != ProjectOp && n.Op != AggregateOp)
+				passedOn := wanted[c] && n.Op != ProjectOp && n.Op != AggregateOp
+				needed[in][c] = needed[in][c] || reads[c] || passedOn
 			}
 		}
 	}

@@ -140,11 +140,12 @@ func scanTraits(n *Node) traits {
 
 // looksBack reports whether window functions need no later rows.
 func looksBack(n *Node) bool {
-	return n.Frame.End == plan.FrameBound{} && (!n.Frame.Range || n.Frame.Start.Number == "") &&
-		!slices.ContainsFunc(n.Aggs, func(a plan.Agg) bool {
-			return slices.Contains([]plan.AggFunc{plan.LeadFunc, plan.NtileFunc, plan.PercentRankFunc,
-				plan.CumeDistFunc}, a.Func)
-		})
+	endsAtCurrentRow := n.Frame.End == plan.FrameBound{} && (!n.Frame.Range || n.Frame.Start.Number == "")
+	looksAhead := func(a plan.Agg) bool {
+		return slices.Contains([]plan.AggFunc{plan.LeadFunc, plan.NtileFunc, plan.PercentRankFunc,
+			plan.CumeDistFunc}, a.Func)
+	}
+	return endsAtCurrentRow && !slices.ContainsFunc(n.Aggs, looksAhead)
 }
 
 func (t traits) projected(columns []plan.Expr) traits {
@@ -228,7 +229,10 @@ func comparisons(conditions ...plan.Expr) (all []plan.Expr) {
 // topN turns a filter on row_number or rank into a top-N operator, which keeps only the first rows.
 func (p *timePlanner) topN(filter *Node) *Node {
 	w := filter.Inputs[0]
-	if w.Op != WindowOp || len(w.Aggs) != 1 || (w.Aggs[0].Func != plan.RowNumberFunc && w.Aggs[0].Func != plan.RankFunc) {
+	if w.Op != WindowOp || len(w.Aggs) != 1 {
+		return filter
+	}
+	if f := w.Aggs[0].Func; f != plan.RowNumberFunc && f != plan.RankFunc {
 		return filter
 	}
 	rank, in := w.Aggs[0].Name, w.Inputs[0]

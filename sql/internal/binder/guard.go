@@ -86,9 +86,10 @@ func (g *guard) bind() plan.Expr {
 // checkConstants fails if e has a constant quotient or a cast of a literal that fails. As in
 // Postgres, that does not depend on the rows.
 func (b *Binder) checkConstants(at node, e plan.Expr, conditional bool) {
-	if (e.Op == plan.OpCast && e.Args[0].Lit.Kind == "string") ||
-		((e.Op == plan.OpDiv || e.Op == plan.OpMod) && !conditional &&
-			e.Args[0].Op == plan.OpLit && e.Args[1].Op == plan.OpLit) {
+	castsLiteral := e.Op == plan.OpCast && e.Args[0].Lit.Kind == "string"
+	divides := e.Op == plan.OpDiv || e.Op == plan.OpMod
+	dividesLiterals := divides && !conditional && e.Args[0].Op == plan.OpLit && e.Args[1].Op == plan.OpLit
+	if castsLiteral || dividesLiterals {
 		b.evaluate(at, e)
 		return
 	}

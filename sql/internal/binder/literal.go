@@ -43,7 +43,8 @@ func (b *Binder) parameter(at node, e plan.Expr) plan.Expr {
 	}
 	utc, separator := []byte("{"), ""
 	if !text.ParseArray(literal, false, func(s string, null bool) {
-		utc, separator = append(utc, separator...), ","
+		utc = append(utc, separator...)
+		separator = ","
 		if null {
 			utc = append(utc, "NULL"...)
 			return

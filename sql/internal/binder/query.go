@@ -27,8 +27,11 @@ func (b *Binder) sorted(q *parser.Query, outer *scope) (r Relation, page Page) {
 	}
 	if s, ok := q.Body.(*parser.Select); ok {
 		r = b.selectBlock(s, q.OrderBy, outer)
-	} else if r = b.body(q.Body, outer); q.OrderBy != nil {
-		r = b.orderOutputs(r, q.OrderBy, outer)
+	} else {
+		r = b.body(q.Body, outer)
+		if q.OrderBy != nil {
+			r = b.orderOutputs(r, q.OrderBy, outer)
+		}
 	}
 	if q.WithTies && q.OrderBy == nil {
 		b.fail(q, parser.SyntaxError, "WITH TIES needs an ORDER BY clause")
@@ -140,7 +143,8 @@ func (b *Binder) limited(q *parser.Query, r Relation, p Page) Relation {
 		r.Node = r.Node.Filter(plan.Lit(false))
 	case p.Limit > 0 && last <= algebra.MaxTop && (p.Offset == 0 || !q.WithTies):
 		top := &algebra.Node{Op: algebra.TopOp, Inputs: []*algebra.Node{r.Node}, Order: r.Order, Limit: int(last)}
-		r.Node, top.Ties = top, q.WithTies
+		top.Ties = q.WithTies
+		r.Node = top
 		if p.Offset > 0 {
 			top.Position = b.New("row_number", types.Int64)
 			r.Node = top.Filter(plan.Col(top.Position).Gt(p.Offset))

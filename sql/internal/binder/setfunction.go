@@ -211,7 +211,9 @@ func (k *block) functionColumns(f *parser.TableFunction, values []plan.Expr) (it
 	for _, e := range values {
 		t, ok := k.MustTypeOf(e).(*arrow.StructType)
 		// One column name for a struct with more fields names the struct itself, as in DuckDB.
-		if named := len(f.Alias.Columns); !ok || (t.NumFields() > 1 && (named == 1 || (named == 2 && f.Ordinality))) {
+		named := len(f.Alias.Columns)
+		namesOneColumn := named == 1 || (named == 2 && f.Ordinality)
+		if !ok || (t.NumFields() > 1 && namesOneColumn) {
 			items = append(items, item{name, e, f})
 			continue
 		}

@@ -53,8 +53,10 @@ func (b *Binder) cast(at node, e plan.Expr, to arrow.DataType) plan.Expr {
 // another type by itself.
 func (b *Binder) assign(at node, e plan.Expr, untyped bool, to arrow.DataType) plan.Expr {
 	from := b.MustTypeOf(e)
-	if !untyped && to.ID() != arrow.STRING && (from.ID() == arrow.STRING ||
-		(types.IsNumeric(from) && !types.IsNumeric(to)) || (from.ID() == arrow.BOOL && to.ID() != arrow.BOOL)) {
+	fromNumber := types.IsNumeric(from) && !types.IsNumeric(to)
+	fromBool := from.ID() == arrow.BOOL && to.ID() != arrow.BOOL
+	needsCast := from.ID() == arrow.STRING || fromNumber || fromBool
+	if !untyped && to.ID() != arrow.STRING && needsCast {
 		b.fail(at, parser.DatatypeMismatch, "a value of type %s cannot be stored in a column of type %s: cast it",
 			types.Name(from), types.Name(to))
 	}

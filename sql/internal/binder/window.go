@@ -157,8 +157,9 @@ func (k *block) inherit(at node, w parser.Window, named []parser.NamedWindow) pa
 		k.fail(at, parser.UndefinedObject, "there is no window %q", w.Name)
 	}
 	from := k.inherit(at, *named[found[0]].Window, named[:found[0]])
-	if w.PartitionBy != nil || (w.OrderBy != nil && from.OrderBy != nil) ||
-		(from.Frame != nil && (w.Frame != nil || w.OrderBy != nil)) {
+	overridesOrder := w.OrderBy != nil && from.OrderBy != nil
+	overridesFrame := from.Frame != nil && (w.Frame != nil || w.OrderBy != nil)
+	if w.PartitionBy != nil || overridesOrder || overridesFrame {
 		k.fail(at, parser.WindowingError, "the OVER clause cannot override a clause of window %q", w.Name)
 	}
 	if w.OrderBy != nil {
@@ -171,8 +172,9 @@ func (k *block) inherit(at node, w parser.Window, named []parser.NamedWindow) pa
 }
 
 func (k *block) frame(at node, f *parser.Frame, order []sortKey) plan.Frame {
-	if f.Start.Direction > f.End.Direction || (f.Start.Direction > 0 && f.Start.Offset == nil) ||
-		(f.End.Direction < 0 && f.End.Offset == nil) {
+	startsAtEnd := f.Start.Direction > 0 && f.Start.Offset == nil
+	endsAtStart := f.End.Direction < 0 && f.End.Offset == nil
+	if f.Start.Direction > f.End.Direction || startsAtEnd || endsAtStart {
 		k.fail(at, parser.WindowingError, "the frame starts after its end")
 	}
 	isRange := f.Unit != "rows"

@@ -93,7 +93,8 @@ func (r untilCaughtUp) Read(ctx context.Context) (connectors.Chunk, error) {
 	for r.Lag().Rows != 0 { // negative until the end is known
 		attempt, cancel := context.WithTimeout(ctx, poll)
 		chunk, err := r.Reader.Read(attempt)
-		empty := chunk.Rows == nil && chunk.Bad == nil && (err == nil || errors.Is(err, context.DeadlineExceeded))
+		noError := err == nil || errors.Is(err, context.DeadlineExceeded)
+		empty := chunk.Rows == nil && chunk.Bad == nil && noError
 		if empty {
 			<-attempt.Done()
 		}
