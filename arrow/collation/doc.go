@@ -1,0 +1,2 @@
+// Package collation orders strings as Postgres' deterministic collations do.
+package collation
