@@ -14,12 +14,10 @@ import (
 // Fingerprint returns a hash of everything that must be the same when a job resumes: the nodes with
 // their options, and the columns that each of them returns, as text. It does not depend on the names
 // of Go types.
-func (p *Plan) Fingerprint(columns []string) string { return p.hash(columns, (*Node).options) }
-
-func (p *Plan) hash(columns []string, options func(*Node) []byte) string {
+func (p *Plan) Fingerprint(columns []string) string {
 	h := xxh3.New()
 	for i, n := range p.Nodes {
-		_, _ = h.Write(options(n)) // a hash never fails
+		_, _ = h.Write(n.options()) // a hash never fails
 		_, _ = h.WriteString(columns[i])
 	}
 	sum := h.Sum128().Bytes()
@@ -38,8 +36,7 @@ func (n *Node) options() []byte {
 	if err != nil { // unreachable: plans consist of strings, numbers and lists
 		panic(fmt.Sprintf("encode node %q: %v", n.Name, err))
 	}
-	// Earlier versions had no kind for durations. Quotes within strings are escaped, so this occurs nowhere else.
-	return bytes.ReplaceAll(b, []byte(`"kind":"duration"`), []byte(`"kind":"int64"`))
+	return b
 }
 
 // Diff describes the differences between two plans, one per line.

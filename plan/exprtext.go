@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,26 +17,6 @@ var infix = map[ExprOp]string{
 
 // Operation returns the name of the function that e calls, or else its Op.
 func (e Expr) Operation() ExprOp { return cmp.Or(ExprOp(strings.ToLower(e.Func)), e.Op) }
-
-// Tokens returns the names, constants and operators of e in the order in which they are written,
-// without quotes or parentheses. Two readings of one text have the same tokens.
-func (e Expr) Tokens() (tokens []string) {
-	switch e.Op {
-	case OpCol:
-		return []string{e.Column}
-	case OpLit:
-		return []string{e.Lit.text()}
-	}
-	at := 0
-	for i, a := range e.Args {
-		tokens = append(tokens, a.Tokens()...)
-		if i == 0 && infix[e.Operation()] != "" {
-			at = len(tokens)
-		}
-	}
-	op := cmp.Or(infix[e.Operation()], string(e.Operation()))
-	return slices.Insert(tokens, at, op+e.Type+e.Part)
-}
 
 // Text formats e for messages, with parentheses around nested operators.
 func (e Expr) Text() string {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"math/big"
 	"slices"
 	"strconv"
 	"time"
@@ -22,16 +21,10 @@ type Plan struct {
 	// Layouts maps StateDecl.Shape to a description of the Go type. Programs without that type
 	// use it to show state that is stored as bytes.
 	Layouts map[string]string `json:"layouts,omitempty"`
-	// Language is the version of the expression language with which a stored plan ran. It is not
-	// part of the fingerprint, so that jobs without affected expressions resume unchanged.
-	Language int `json:"language,omitempty"`
 	// Decisions records what the deferred parts of the job were built from, so that every process
 	// builds them alike. It is not part of the fingerprint.
 	Decisions map[string]string `json:"decisions,omitempty"`
 }
-
-// Language is the current version of the expression language. Version 1 follows Postgres.
-const Language = 1
 
 // Node returns the node with the given name, or nil.
 func (p *Plan) Node(name string) *Node {
@@ -72,7 +65,6 @@ func (p *Plan) SharesDestination(sink *Node) *Node {
 // Encode returns the plan as JSON, including the layouts of all declared state.
 func (p *Plan) Encode() ([]byte, error) {
 	full := *p
-	full.Language = Language
 	full.Layouts = maps.Clone(p.Layouts)
 	note := func(shape, layout string) {
 		if layout != "" {
@@ -383,18 +375,9 @@ type literalJSON Literal
 // MarshalJSON encodes floats that JSON cannot represent as text: NaN, the infinities, and -0,
 // which omitempty would drop.
 func (l Literal) MarshalJSON() ([]byte, error) {
-	// A decimal is stored as the float that identifies it, if there is one. Earlier versions had only
-	// floats, and fingerprints depend on this encoding.
-	if l.Kind == "decimal" {
-		written, _ := new(big.Rat).SetString(l.Str)
-		shortest, _ := new(big.Rat).SetString(strconv.FormatFloat(l.Float, 'g', -1, 64))
-		if written != nil && shortest != nil && written.Cmp(shortest) == 0 {
-			l.Kind, l.Str = "float64", ""
-		}
-	}
 	f := l.Float
 	negativeZero := f == 0 && math.Signbit(f)
-	if math.IsNaN(f) || math.IsInf(f, 0) || negativeZero {
+	if l.Kind == "float64" && (math.IsNaN(f) || math.IsInf(f, 0) || negativeZero) {
 		l.Float, l.Str = 0, strconv.FormatFloat(f, 'g', -1, 64)
 	}
 	return json.Marshal(literalJSON(l))

@@ -457,7 +457,7 @@ func (k *clusterWorker) ensureWorker(ctx context.Context, manifest *pb.Manifest)
 		return &graphMismatchError{err}
 	}
 	graph, err := planner.Bind(withTables(p, was).KeepChangelogs(was), schemas, k.opt.DisableRules...)
-	if err == nil && (!graph.Matches(manifest) || graph.ChangedMeanings(was) != nil) {
+	if err == nil && !graph.Matches(manifest) {
 		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("the graph of worker %q differs from the committed one: "+
 			"start it with the same program and parameters as the coordinator", k.name))
 	}

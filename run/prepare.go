@@ -12,7 +12,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -161,11 +160,6 @@ func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*pl
 // job to old's schemas.
 func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Manifest, graph *planner.Graph,
 	bindErr error, now map[string]sourceInfo) (*planner.Graph, *pb.Manifest, error) {
-	if bindErr == nil && (old.FinishedUs == 0 || r.mustReconcile(old)) {
-		if err := r.checkMeanings(old, graph); err != nil {
-			return nil, nil, err
-		}
-	}
 	moved := bindErr == nil && old.Cloned && old.FinishedUs == 0
 	// After the end of input the graph can no longer change, but unpublished rows may still be
 	// redirected.
@@ -189,10 +183,6 @@ func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Man
 				"lost a column, list the remaining columns in the query, or start over with --fresh", err)
 		}
 		return graph, manifest, err
-	}
-	if reason := outdatedState(old, graph); reason != "" {
-		r.opt.Notice("An earlier version of Sabot " + reason + ". The job is treated as changed.")
-		return r.upgradeJob(ctx, env, old, now)
 	}
 	if added := r.addedColumns(old, schemasOf(now)); len(added) > 0 && old.FinishedUs == 0 {
 		r.opt.Notice(fmt.Sprintf("The run keeps its original columns, without %s. "+
@@ -407,14 +397,7 @@ func committedSchemas(manifest *pb.Manifest) (map[string]*arrow.Schema, error) {
 		if err != nil {
 			return nil, fmt.Errorf("source %q: %w", s.Name, err)
 		}
-		// Earlier versions stored unused time, interval and nested columns with their file's types.
-		fields, metadata := schema.Fields(), schema.Metadata()
-		for i, f := range fields {
-			if t := batch.Canonical(f.Type); t != nil {
-				fields[i].Type = t
-			}
-		}
-		out[s.Name] = arrow.NewSchema(fields, &metadata)
+		out[s.Name] = schema
 	}
 	return out, nil
 }

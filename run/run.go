@@ -54,11 +54,10 @@ type Options struct {
 	Query   view.QueryFunc    // enables the query tab of the web page, see Queries; may be nil
 	As      string            // overrides the job's name, for example to run a clone
 
-	Fresh             bool   // start a new run with empty state
-	Existing          string // policy for other runs' outputs: refuse (the default), adopt or replace
-	AllowStateLoss    bool   // resume a changed job even if that drops state or positions
-	AcceptNewMeanings bool   // resume even if this version evaluates expressions differently
-	Drain             bool   // read no new input: process and publish everything committed, then stop
+	Fresh          bool   // start a new run with empty state
+	Existing       string // policy for other runs' outputs: refuse (the default), adopt or replace
+	AllowStateLoss bool   // resume a changed job even if that drops state or positions
+	Drain          bool   // read no new input: process and publish everything committed, then stop
 	// Resnapshot names CDC sources that must read their tables again. The results are corrected to
 	// match.
 	Resnapshot []string

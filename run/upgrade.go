@@ -83,45 +83,6 @@ func (r *jobProcess) upgradeJob(ctx context.Context, env connectors.Env, old *pb
 	return graph, manifest, nil
 }
 
-// outdatedState returns why the state that an earlier version has written for the same plan cannot be used,
-// or "" if it can.
-func outdatedState(old *pb.Manifest, graph *planner.Graph) string {
-	tables, err := graph.Tables()
-	if err != nil || old.FinishedUs != 0 { // takeOver reports the error
-		return ""
-	}
-	for _, now := range tables {
-		i := slices.IndexFunc(old.Tables, func(t *pb.Table) bool { return t.Name == now.Name })
-		if i < 0 {
-			continue
-		}
-		was, n := old.Tables[i], graph.Plan.Node(now.Operator)
-		if n.Join != nil && !slices.EqualFunc(was.Terms, now.Terms, func(a, b *pb.Term) bool { return a.Value == b.Value }) {
-			return "discarded rows that a join of this job needs, so the join's state cannot be used"
-		}
-		if n.Aggs() != nil && slices.ContainsFunc(was.Columns, func(a *pb.Column) bool {
-			return !slices.ContainsFunc(now.Columns, func(b *pb.Column) bool { return a.Name == b.Name })
-		}) {
-			return fmt.Sprintf("stored an aggregate of %q in another form", n.Label())
-		}
-	}
-	return ""
-}
-
-// checkMeanings fails if an earlier version of Sabot committed old, and evaluated some of the job's
-// expressions differently. The next manifest records the current language, so consent is needed once.
-func (r *jobProcess) checkMeanings(old *pb.Manifest, graph *planner.Graph) error {
-	was, err := committedPlan(old)
-	if err != nil || r.opt.AcceptNewMeanings {
-		return err
-	}
-	if changed := append(graph.ChangedMeanings(was), graph.RenamedColumns(was, old.Described)...); changed != nil {
-		return r.cannotResume(changed, "This version of Sabot evaluates expressions as Postgres does. "+
-			"To continue from the checkpoint, rewrite them as shown, or start once with --accept-new-meanings")
-	}
-	return nil
-}
-
 // checkStaleStandby fails if the job was upgraded while this process was a standby, because its
 // takeover would revert the upgrade.
 func (r *jobProcess) checkStaleStandby(old *pb.Manifest) error {
@@ -146,9 +107,6 @@ func (r *jobProcess) planUpgrade(ctx context.Context, old *pb.Manifest,
 	graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...)
 	if err != nil {
 		return nil, upgrade.Decision{}, r.explainKeptColumns(err)
-	}
-	if err := r.checkMeanings(old, graph); err != nil {
-		return nil, upgrade.Decision{}, err
 	}
 	tables, err := graph.Tables()
 	if err != nil {

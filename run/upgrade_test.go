@@ -1,7 +1,6 @@
 package run
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -12,7 +11,6 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
-	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // Rows that the jobs read before the change, and in total.
@@ -335,28 +333,5 @@ func TestStandbyDoesNotRevertAChange(t *testing.T) {
 		if err := standby.checkStaleStandby(manifest); err != nil {
 			t.Errorf("standby that waited for graph %q: %v", waited, err)
 		}
-	}
-}
-
-// A new version may store an aggregate differently, although the plan is the same.
-func TestAccumulatorsOfAnEarlierVersion(t *testing.T) {
-	r := newChangeRig(t, all)
-	r.until(half, r.hours())
-	old := r.manifest()
-	plan, errPlan := r.hours().Plan()
-	schemas, errSchemas := committedSchemas(old)
-	if err := errors.Join(errPlan, errSchemas); err != nil {
-		t.Fatal(err)
-	}
-	graph, err := planner.Bind(plan, schemas)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if reason := outdatedState(old, graph); reason != "" {
-		t.Errorf("the current version has %s", reason)
-	}
-	old.Tables[0].Columns[0].Name = "0.former"
-	if reason := outdatedState(old, graph); !strings.Contains(reason, `"hourly"`) {
-		t.Errorf("got the reason %q, want one that names the operator", reason)
 	}
 }

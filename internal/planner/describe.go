@@ -20,7 +20,7 @@ func (g *Graph) Fingerprint() string { return g.Plan.Fingerprint(g.columns()) }
 
 // Matches reports whether a manifest was committed by the same job, so that it needs no upgrade.
 func (g *Graph) Matches(manifest *pb.Manifest) bool {
-	return g.Plan.Matches(manifest.Fingerprint, manifest.Plan, g.columns())
+	return manifest.Fingerprint == g.Fingerprint()
 }
 
 // columns returns the columns of each node as text.

@@ -11,7 +11,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -194,38 +193,8 @@ func TestFingerprintIsStable(t *testing.T) {
 	}
 }
 
-// Earlier versions stored durations as integers. Jobs with them resume without a change.
-func TestDurationInStoredPlan(t *testing.T) {
-	build := func(wait any) string {
-		j := sabot.NewJob("job")
-		j.Source("in", place("")).Filter(sabot.Col("b").Sub(sabot.Col("a")).Gt(wait)).Sink("end", destination(""))
-		p, err := j.Plan()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return p.Fingerprint(make([]string, len(p.Nodes)))
-	}
-	if now, before := build(time.Minute), build(time.Minute.Microseconds()); now != before {
-		t.Errorf("the fingerprint is %s with a duration, and %s with an integer", now, before)
-	}
-}
-
-// Names of Go types belong to the program, not to the job. Earlier versions stored them in the plan
-// and its fingerprint, which still matches after the types are renamed.
+// Names of Go types belong to the program, not to the job.
 func TestRenamedGoTypes(t *testing.T) {
-	_, graph := baseline().plan(t)
-	manifest := &pb.Manifest{
-		Fingerprint: "38b4ad1ac8144a95ac0d3a44c53b2591",
-		Plan:        []byte(`{"nodes":[{"name":"p","process":{"In":"bind.order","Out":"bind.order","state":[]}}]}`),
-	}
-	if !graph.Matches(manifest) {
-		t.Error("the graph does not match its fingerprint of an earlier version")
-	}
-	other := baseline()
-	other.key = "paid"
-	if _, g := other.plan(t); g.Matches(manifest) {
-		t.Error("another graph matches the fingerprint of an earlier version")
-	}
 	type item struct{ A int64 }
 	type renamed struct{ A int64 }
 	build := func(f func(*sabot.Stream) *sabot.Stream) *Graph {
@@ -289,23 +258,5 @@ func TestStageInputs(t *testing.T) {
 	if s := fmt.Sprintf("%d %t %t %s", len(g.Stages), g.Stages[0].Keyed(), g.Stages[1].Keyed(),
 		g.Stages[2].Inputs[0].From.Spec.Name); s != "3 false true key-by-2" {
 		t.Errorf("the stages are %s, want 3, the first not keyed, the last fed by key-by-2", s)
-	}
-}
-
-func TestColumnsRenamedByJSONTags(t *testing.T) {
-	type row struct {
-		Amount *int64 `json:"cents"`
-	}
-	j := sabot.NewJob("job")
-	sabot.Map(j.Source("in", place("")), "m", func(r row) (row, error) { return r, nil }).Sink("end", destination(""))
-	p, _ := j.Plan()
-	g, err := Bind(p, map[string]*arrow.Schema{"in": events})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for columns, want := range map[string]int{"amount int64": 1, "cents int64": 0} {
-		if got := g.RenamedColumns(&plan.Plan{}, []*pb.Described{{Name: "m", Columns: columns}}); len(got) != want {
-			t.Errorf("after %s: got %q, want %d findings", columns, got, want)
-		}
 	}
 }

@@ -123,7 +123,7 @@ func (s scope) resolve(e plan.Expr) (plan.Expr, error) {
 	for i, a := range e.Args {
 		e.Args[i], bad[i] = s.resolve(a)
 	}
-	// On strings the operator is json_text, and stored plans have it under that name.
+	// On strings the operator is json_text.
 	if e.Func == "->>" && len(e.Args) == 2 && e.Args[1].Lit.Kind == "string" && types.IsString(s.typeOf(e.Args[0])) {
 		e.Func = "json_text"
 	}
