@@ -117,6 +117,7 @@ full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terrafo
 postgres:
 	@.ci/need postgresql initdb /usr/lib/postgresql/*/bin/initdb
 	@.ci/need pgbouncer pgbouncer /usr/sbin/pgbouncer
+	@test -f /usr/share/i18n/locales/en_US || .ci/need locales locale-gen
 
 POSTGRES18 = $(or $(SABOT_POSTGRES18),$(CURDIR)/.tools/conda/postgres18/bin)
 

@@ -2,59 +2,58 @@ package collation
 
 import (
 	"bytes"
-	"fmt"
+	"cmp"
 	"strings"
 	"sync"
-
-	"golang.org/x/text/collate"
-	"golang.org/x/text/language"
 )
 
 // Collation is a total order of strings. It is immutable and safe for concurrent use.
 type Collation struct {
-	name string
+	name  string
+	table func() *table // nil for the order of bytes
 }
 
 var (
 	byteOrder = &Collation{name: "C"}
-	icuRoot   = &Collation{name: "en-US-x-icu"}
-	glibcRoot = &Collation{name: "en_US.utf8"}
+	icuRoot   = &Collation{"en-US-x-icu", sync.OnceValue(func() *table { return loadTable(icuFile, icu) })}
+	glibcRoot = &Collation{"en_US.utf8", sync.OnceValue(func() *table { return loadTable(glibcFile, glibc) })}
 )
 
-// Named returns the collation that has this name in Postgres. Names of the same order give the same
-// pointer. It returns an error for a collation whose order this package cannot match.
-func Named(name string) (*Collation, error) {
-	switch name {
-	case "C", "POSIX", "ucs_basic", "C.UTF-8", "C.utf8", "pg_c_utf8":
-		return byteOrder, nil
-	case "en-US-x-icu", "en-x-icu", "und-x-icu", "unicode":
-		return icuRoot, nil
-	case "en_US", "en_US.utf8", "en_US.UTF-8":
-		return glibcRoot, nil
-	}
-	return nil, fmt.Errorf(`the collation %q is not supported: write COLLATE "C" to order by bytes`, name)
-}
-
-// Name returns the canonical name, which Named accepts: "C" for the order of bytes.
+// Name returns the canonical name, which Named accepts: "C", "en-US-x-icu" or "en_US.utf8".
 func (c *Collation) Name() string { return c.name }
 
-var collators = sync.Pool{New: func() any { return collate.New(language.Und) }}
-
 // AppendKey appends the sort key of s to dst. Keys compare with bytes.Compare as their strings do
-// with Compare, and are equal only for equal strings.
+// with Compare, and are equal only for equal strings. A key may contain any byte, and may be a prefix
+// of another key. s need not be valid UTF-8.
 func (c *Collation) AppendKey(dst []byte, s string) []byte {
-	if c != byteOrder {
-		collator := collators.Get().(*collate.Collator)
-		defer collators.Put(collator)
-		dst = append(append(dst, collator.KeyFromString(new(collate.Buffer), s)...), 0)
+	if c.table != nil {
+		dst = c.table().appendLevels(dst, s)
 	}
 	return append(dst, s...)
 }
 
-// Compare returns -1, 0 or +1 as a sorts before b, equals it or sorts after it.
+// Compare returns -1, 0 or +1 as a sorts before b, equals it or sorts after it. It allocates only for
+// long strings that have the same base letters.
 func (c *Collation) Compare(a, b string) int {
-	if c == byteOrder {
+	if c.table == nil || a == b {
 		return strings.Compare(a, b)
 	}
-	return bytes.Compare(c.AppendKey(nil, a), c.AppendKey(nil, b))
+	t := c.table()
+
+	// Most strings differ in an early letter, which needs no key.
+	left := primaries{scanner: scanner{table: t, text: a}}
+	right := primaries{scanner: scanner{table: t, text: b}}
+	for {
+		x, y := left.next(), right.next()
+		if x != y {
+			return cmp.Compare(x, y)
+		}
+		if x == 0 {
+			break
+		}
+	}
+
+	var leftKey, rightKey [256]byte
+	order := bytes.Compare(t.appendLevels(leftKey[:0], a), t.appendLevels(rightKey[:0], b))
+	return cmp.Or(order, strings.Compare(a, b))
 }

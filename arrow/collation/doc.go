@@ -1,2 +1,38 @@
-// Package collation orders strings as Postgres' deterministic collations do.
+// Package collation orders strings as Postgres' deterministic collations do. It has three orders:
+//
+//   - "C" compares bytes.
+//   - "en-US-x-icu" is the root collation of ICU 72, which has the characters of Unicode 15. Spaces
+//     and punctuation sort before digits and letters, so "a c" precedes "ab".
+//   - "en_US.utf8" is the default order of glibc 2.36, whose table dates from glibc 2.28. Spaces,
+//     punctuation and most symbols only break ties, so "ab" precedes "a c".
+//
+// Named maps the names of other locales to these orders if they are the same, and refuses the rest.
+//
+// # Algorithm
+//
+// Both linguistic orders are variants of the Unicode Collation Algorithm. A table gives each character,
+// and each contraction of several characters, a list of weights for each level: base letters, accents,
+// case, and in glibc a fourth level for the characters that the others ignore. Strings are compared
+// level by level, and then by their bytes, as Postgres does. A sort key is
+//
+//	primary weights, 0, secondary weights, 0, tertiary weights, 0, [quaternary weights, 0,] the string
+//
+// with runs of the most common secondary and tertiary weight compressed. For ASCII text, it has about
+// twice the length of the string in ICU's order, and three times in glibc's.
+//
+// The tables record the weights that the two libraries return. A table is decoded on first use, and
+// takes up to 5 MB of memory. Keys are stored in state, so neither tables nor encoding may change
+// without a new format of buckets.
+//
+// # Other characters and versions
+//
+// In ICU's order, unassigned and private-use characters sort by code point after all letters, and each
+// invalid byte sorts as U+FFFD. Other versions of ICU differ from this package for characters that are
+// new in either, and for the few that Unicode has moved.
+//
+// In glibc's order, characters without weights, and invalid bytes, count only at the fourth level.
+// They include Hangul syllables, the Han extensions, and everything newer than Unicode 9. Before version
+// 2.28, glibc had a different order, and so have musl, macOS and Windows.
+//
+// The package has no tailorings, no options such as numeric order, and no nondeterministic collations.
 package collation
