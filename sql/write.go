@@ -193,7 +193,11 @@ func (x *execution) update(ctx context.Context, s *parser.Update) (tag string, e
 	catalog := x.snapshot(ctx)
 	catalog.numbered = s.Table
 	b, schema := catalog.binder(), arrow.NewSchema(fields, nil)
-	r, err := b.Insert(q, target.table.target(schema, nil))
+	into := target.table.target(schema, nil)
+	if s.Set == nil { // DELETE selects only the row ids, to which the declared types do not apply
+		into = binder.Target{Schema: schema}
+	}
+	r, err := b.Insert(q, into)
 	if err != nil {
 		return "", err
 	}
