@@ -84,6 +84,11 @@ func FileNames(tree parser.Statement) (names []FileName) {
 }
 
 func (b *Binder) derived(r Relation, name string, alias parser.Alias) source {
+	// Equal outputs share a column, but a grouping set may make only one of them null, as in
+	// SELECT a, b FROM (SELECT k AS a, k AS b FROM t) s GROUP BY GROUPING SETS (a, b).
+	if len(unique(r.Columns())) < len(r.Outputs) {
+		r = b.copyOf(r)
+	}
 	return source{r.Node, b.aliased(table{name: name, columns: r.Outputs}, alias), r.Order, r.incidental}
 }
 

@@ -12,10 +12,59 @@ import (
 // maxGroupingSets bounds the operators of a query, which has one aggregation for each set.
 const maxGroupingSets = 256
 
+// groupTerm is one occurrence of an expression in GROUP BY.
+type groupTerm struct {
+	item
+	output int // the index of the item of the select list that it stands for, or -1
+}
+
 func (k *block) groupBy(list []parser.Expr, items []item) {
-	k.grouping.sets = [][]int{nil}
+	var terms []groupTerm
+	addTerm := func(tree parser.Expr) int {
+		terms = append(terms, k.groupTerm(tree, items))
+		return len(terms) - 1
+	}
+	sets := [][]int{nil} // of indices into terms
 	for _, tree := range list {
-		k.grouping.sets = k.product(tree, k.grouping.sets, k.groupingSets(tree, items))
+		sets = k.product(tree, sets, k.groupingSets(tree, addTerm))
+	}
+	if len(sets) > 1 {
+		k.separateEqualOutputs(terms, items)
+	}
+	g := &k.grouping
+	keyOf := make([]int, len(terms))
+	for i, term := range terms {
+		if g.index(term.expr) < 0 {
+			g.keys = append(g.keys, term.item)
+		}
+		keyOf[i] = g.index(term.expr)
+	}
+	g.sets = make([][]int, len(sets))
+	for i, set := range sets {
+		for _, term := range set {
+			g.sets[i] = append(g.sets[i], keyOf[term])
+		}
+	}
+}
+
+// separateEqualOutputs gives an item of the select list a column of its own if GROUP BY has both it and
+// an earlier, equal item. In SELECT id AS a, id AS b ... GROUP BY a, ROLLUP (b), only b becomes null.
+func (k *block) separateEqualOutputs(terms []groupTerm, items []item) {
+	for i, it := range slices.Backward(items) {
+		isGrouped := slices.ContainsFunc(terms, func(t groupTerm) bool { return t.output == i })
+		if !isGrouped || !slices.ContainsFunc(terms, func(t groupTerm) bool {
+			return t.output < i && algebra.Equal(t.expr, it.expr)
+		}) {
+			continue
+		}
+		column := k.define(it.name, it.expr)
+		k.deferred[column.Name] = &deferred{at: it.at, value: column}
+		items[i].expr = plan.Col(column.Name)
+		for t := range terms {
+			if terms[t].output == i {
+				terms[t].expr = items[i].expr
+			}
+		}
 	}
 }
 
@@ -31,18 +80,18 @@ func (k *block) product(at node, a, b [][]int) (sets [][]int) {
 	return sets
 }
 
-// groupingSets expands one item of GROUP BY.
-func (k *block) groupingSets(tree parser.Expr, items []item) (sets [][]int) {
+// groupingSets expands one item of GROUP BY. addTerm binds an expression, and returns its index.
+func (k *block) groupingSets(tree parser.Expr, addTerm func(parser.Expr) int) (sets [][]int) {
 	o, ok := tree.(*parser.Operation)
 	if !ok || !slices.Contains([]string{"row", "rollup", "cube", "grouping sets"}, o.Op) {
-		return [][]int{{k.groupKey(tree, items)}}
+		return [][]int{{addTerm(tree)}}
 	}
 	prefix := [][]int{nil}
 	if o.Op != "grouping sets" {
 		sets = prefix
 	}
 	for _, arg := range o.Args {
-		next := k.groupingSets(arg, items)
+		next := k.groupingSets(arg, addTerm)
 		switch o.Op {
 		case "row":
 			sets = k.product(o, sets, next)
@@ -58,22 +107,27 @@ func (k *block) groupingSets(tree parser.Expr, items []item) (sets [][]int) {
 	return sets
 }
 
-// groupKey returns the index of an expression among the keys. Unlike in ORDER BY, a column of FROM takes
-// precedence over an alias.
-func (k *block) groupKey(tree parser.Expr, items []item) int {
-	if n, ok := tree.(*parser.Name); ok && Find(k.scope.columns, outputName, n.Parts[0]) != nil {
-		items = nil
+// groupTerm binds an expression of GROUP BY. Unlike in ORDER BY, a column of FROM takes precedence over
+// an alias.
+func (k *block) groupTerm(tree parser.Expr, items []item) groupTerm {
+	in, output := clause{name: "GROUP BY"}, -1
+	if n, ok := tree.(*parser.Name); !ok || Find(k.scope.columns, outputName, n.Parts[0]) == nil {
+		output = k.outputIndex(in, tree, items)
 	}
-	e, g := k.outputOrExpr(clause{name: "GROUP BY"}, tree, items), &k.grouping
+	var e plan.Expr
+	if output >= 0 {
+		e = items[output].expr
+	} else {
+		e = k.in(in, tree)
+		output = slices.IndexFunc(items, func(it item) bool { return algebra.Equal(it.expr, e) })
+	}
+	g := &k.grouping
 	for _, c := range e.Columns() {
 		if slices.ContainsFunc(g.calls, func(a call) bool { return a.agg.Name == c }) || k.windows.defines(c) {
 			k.fail(tree, parser.GroupingError, "aggregates and window functions are not allowed in GROUP BY")
 		}
 	}
-	if g.index(e) < 0 {
-		g.keys = append(g.keys, item{"key", e, tree})
-	}
-	return g.index(e)
+	return groupTerm{item{"key", e, tree}, output}
 }
 
 func (k *block) groupingCall(c *parser.Call) plan.Expr {
@@ -143,18 +197,26 @@ func (k *block) maskOf(m mask, set []int) (bits int64) {
 	return bits
 }
 
-// addDependentKeys groups by the other columns of a table if the query groups by its primary key.
+// addDependentKeys groups by the other columns of a table if every grouping set has its primary key.
 func (k *block) addDependentKeys() {
 	g := &k.grouping
+	isLacking := func(column string) bool {
+		key := g.index(plan.Col(column))
+		return slices.ContainsFunc(g.sets, func(set []int) bool { return !slices.Contains(set, key) })
+	}
 	for _, t := range k.scope.tables {
-		if len(g.sets) != 1 || t.key == nil ||
-			slices.ContainsFunc(t.key, func(c string) bool { return g.index(plan.Col(c)) < 0 }) {
+		if t.key == nil || slices.ContainsFunc(t.key, isLacking) {
 			continue
 		}
 		for _, c := range append(slices.Clip(t.columns), Output{Name: "present", Column: t.present}) {
-			if e := plan.Col(c.Column); g.index(e) < 0 && k.mentions[c.Column] != nil {
-				g.sets[0], g.keys = append(g.sets[0], len(g.keys)), append(g.keys, item{c.Name, e, g.keys[0].at})
+			e := plan.Col(c.Column)
+			if g.index(e) >= 0 || k.mentions[c.Column] == nil {
+				continue
 			}
+			for i := range g.sets {
+				g.sets[i] = append(g.sets[i], len(g.keys))
+			}
+			g.keys = append(g.keys, item{c.Name, e, g.keys[0].at})
 		}
 	}
 }

@@ -24,6 +24,14 @@ func (k *block) sortKeys(c clause, keys []parser.SortKey, items []item) (all []s
 // outputOrExpr binds an expression in which a number or a plain name may denote an item of the select
 // list. items is nil where that is not so.
 func (k *block) outputOrExpr(c clause, tree parser.Expr, items []item) plan.Expr {
+	if i := k.outputIndex(c, tree, items); i >= 0 {
+		return items[i].expr
+	}
+	return k.in(c, tree)
+}
+
+// outputIndex returns the index of the item that a number or a plain name denotes, or -1.
+func (k *block) outputIndex(c clause, tree parser.Expr, items []item) int {
 	switch n := tree.(type) {
 	case *parser.Literal:
 		if items == nil {
@@ -36,7 +44,7 @@ func (k *block) outputOrExpr(c clause, tree parser.Expr, items []item) plan.Expr
 		if position < 1 || position > len(items) {
 			k.fail(n, parser.InvalidColumnRef, "%s position %d is not in the select list", c.name, position)
 		}
-		return items[position-1].expr
+		return position - 1
 	case *parser.Name:
 		found := Find(items, func(i item) string { return i.name }, n.Parts[0])
 		if len(n.Parts) > 1 || found == nil {
@@ -45,9 +53,9 @@ func (k *block) outputOrExpr(c clause, tree parser.Expr, items []item) plan.Expr
 		if slices.ContainsFunc(found, func(i int) bool { return !algebra.Equal(items[i].expr, items[found[0]].expr) }) {
 			k.fail(n, parser.AmbiguousColumn, "%s %q is ambiguous", c.name, n.Parts[0].Name)
 		}
-		return items[found[0]].expr
+		return found[0]
 	}
-	return k.in(c, tree)
+	return -1
 }
 
 // orderColumns computes sort keys as columns. A repeated key has no effect, and is dropped.

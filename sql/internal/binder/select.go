@@ -38,6 +38,10 @@ func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *
 	if s.Qualify != nil {
 		k.filter(s.Qualify, qualify)
 	}
+	if k.expandsSetsLast(distinctOn, order) {
+		k.keepFirst(distinctOn, k.orderColumns(order))
+		distinctOn = nil
+	}
 	k.addSets()
 	r := k.outputs(items)
 	r.Order = k.orderColumns(order)

@@ -107,16 +107,37 @@ func (k *block) distinct(s *parser.Select, r Relation, on []item) *algebra.Node 
 		return k.node.Aggregate(unique(columns))
 	}
 	if on != nil {
-		top := &algebra.Node{Op: algebra.TopOp, Keys: unique(k.outputs(on).Columns()), Limit: 1}
-		top.Order = slices.DeleteFunc(slices.Clone(r.Order), func(o plan.Order) bool {
-			return slices.Contains(top.Keys, o.Column)
-		})
-		top.Inputs, k.node = []*algebra.Node{k.node}, top
+		k.keepFirst(on, r.Order)
 	}
 	for _, o := range r.Order {
 		columns = append(columns, o.Column)
 	}
 	return k.node.Project(algebra.Refs(unique(columns))...)
+}
+
+// keepFirst applies DISTINCT ON.
+func (k *block) keepFirst(on []item, order []plan.Order) {
+	top := &algebra.Node{Op: algebra.TopOp, Keys: unique(k.outputs(on).Columns()), Limit: 1}
+	top.Order = slices.DeleteFunc(slices.Clone(order), func(o plan.Order) bool {
+		return slices.Contains(top.Keys, o.Column)
+	})
+	top.Inputs, k.node = []*algebra.Node{k.node}, top
+}
+
+// expandsSetsLast reports whether DISTINCT ON precedes the set-returning functions of the select list.
+// Postgres postpones these until it has sorted the rows, unless a key needs one of their results.
+func (k *block) expandsSetsLast(on []item, order []sortKey) bool {
+	if on == nil || order == nil || k.sets == nil {
+		return false
+	}
+	var read []string
+	for _, key := range on {
+		read = append(read, key.expr.Columns()...)
+	}
+	for _, key := range order {
+		read = append(read, key.expr.Columns()...)
+	}
+	return !slices.ContainsFunc(k.sets, func(s setCall) bool { return slices.Contains(read, s.list.Name) })
 }
 
 // nameOf returns the name that Postgres gives a result column, and whether an enclosing cast keeps it.
