@@ -171,7 +171,7 @@ func (s *snapshot) describeFile(grant fileGrant) (*algebra.Table, error) {
 		return nil, fmt.Errorf("read %s: %w", url, err)
 	}
 	t := &algebra.Table{Name: strings.ToLower(name), Schema: batch.NormalizeSchema(schema), Rows: 1}
-	files := describedFiles{source, description{schema, splits}}
+	files := describedFiles{source, description{schema: schema, splits: splits}}
 	t.Rows = max(1, files.rows(s.ctx, req.Env))
 	t.Source = func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, files) }
 	return t, nil
@@ -301,6 +301,9 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 		s.watchSource(s.ctx, source.Input)
 		d.schema, d.splits, err = source.Input.Describe(dryrun.With(s.ctx, nil),
 			connectors.DescribeRequest{Env: s.env()})
+		if err == nil && !s.asJob {
+			d.key = source.EnforcedKey(s.ctx, s.env())
+		}
 		return d, err
 	})
 	schema, splits := described.schema, described.splits
@@ -314,7 +317,8 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 		return nil, s.inputFailed(input, err)
 	}
 	if !s.asJob {
-		rows.Rows, rows.EventTime, rows.Options, rows.Key = 1, "", nil, nil // nothing enforces the key
+		rows.Rows, rows.EventTime, rows.Options = 1, "", nil
+		rows.SetKey(described.key)
 		for _, split := range splits {
 			rows.Rows += float64(split.Bytes / bytesPerTableRow)
 		}

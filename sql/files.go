@@ -26,6 +26,7 @@ type describedFiles struct {
 type description struct {
 	schema *arrow.Schema
 	splits []connectors.Split
+	key    []string // that the source enforces; may be nil
 }
 
 // Describe implements connectors.Source.
@@ -90,7 +91,7 @@ func describeIceberg(ctx context.Context, env connectors.Env, name, url string) 
 		t.Rows += float64(split.Bytes / defaultRowBytes)
 	}
 	t.Source = func(name string, job *sabot.Job) *sabot.Stream {
-		return job.Source(name, describedIceberg{source, description{schema, splits}})
+		return job.Source(name, describedIceberg{source, description{schema: schema, splits: splits}})
 	}
 	return t, nil
 }

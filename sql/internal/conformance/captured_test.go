@@ -125,3 +125,16 @@ func TestADroppedColumn(t *testing.T) {
 	start("id, a", "")
 	o.checkPublished(options.Bucket, []string{"select id, a from acct"}, 0)
 }
+
+// The primary key of a table in Postgres determines its other columns, also in a query that runs once.
+func TestGroupingByACapturedKey(t *testing.T) {
+	o := newOracle(t)
+	o.inPostgres("create table keyed (id int primary key, name text)", "insert into keyed values (1, 'a'), (2, 'a')",
+		"create table keyless as table keyed")
+	if err := ask(t.Context(), o.session, o.connected("keyed", "")+o.connected("keyless", "")).err; err != nil {
+		t.Fatal(err)
+	}
+	o.once("select id, name, count(*) from keyed group by id")
+	o.once("select id, name, count(*) from keyless group by id")
+	o.once("select id, name from keyless")
+}

@@ -24,7 +24,9 @@ import (
 func (s *Source) Once() error {
 	switch in := s.Input.(type) {
 	case postgres.Source:
-		in.InsertsOnly, in.ChangesOnly = true, false // the rows of a snapshot need no operation
+		in.InsertsOnly, in.ChangesOnly = false, false
+		s.changelog = in
+		in.InsertsOnly = true // the rows of a snapshot need no operation
 		s.Input = currentRows{in}
 	case file.Source:
 		in.Watch, in.Settle, in.Order = 0, 0, ""
@@ -49,6 +51,21 @@ func (s *Source) Once() error {
 		return &parser.Error{State: parser.Unsupported, Message: "only a job can read a table with debezium or compacted"}
 	}
 	return nil
+}
+
+// EnforcedKey returns the key that the database behind a source enforces, in the names of the
+// connector's columns, or nil. It must follow Once. A declared key does not count, because nothing
+// checks it in a query that runs once.
+func (s *Source) EnforcedKey(ctx context.Context, env connectors.Env) []string {
+	if s.changelog == nil {
+		return nil
+	}
+	schema, _, err := s.changelog.Describe(dryrun.With(ctx, nil), connectors.DescribeRequest{Env: env})
+	if err != nil { // a table without a key may be readable once, although it cannot be captured
+		return nil
+	}
+	key, _ := connectors.ChangeKey(schema)
+	return key
 }
 
 // currentRows reads a source until it has caught up. As in a preview, it leaves no trace in the source,

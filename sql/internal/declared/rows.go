@@ -197,6 +197,13 @@ func (s *Source) setKey(r *Rows, described *arrow.Schema) {
 			r.Options = append(r.Options, sabot.Unique(key...))
 		}
 	}
+	r.SetKey(key)
+}
+
+// SetKey sets the primary key to columns of the connector, if the table has them all unchanged.
+// Otherwise the table has no key.
+func (r *Rows) SetKey(key []string) {
+	r.Key = nil
 	for _, name := range key { // a cast may make different keys equal
 		if !slices.ContainsFunc(r.Columns, func(e plan.Expr) bool { return e.Name == name && e.Column == name }) {
 			return

@@ -157,6 +157,7 @@ type Source struct {
 	sourceOptions []sabot.SourceOption
 	unique        []string
 	time          *frontend.EventTime // may be nil
+	changelog     connectors.Source   // a captured table, whose Input Once has replaced; otherwise nil
 }
 
 // Source decodes the options for reading.
