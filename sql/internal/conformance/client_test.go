@@ -126,9 +126,15 @@ func TestCanaryNoticesAnOpenedFile(t *testing.T) {
 
 // FuzzBind parses and binds the queries of a client without running them.
 func FuzzBind(f *testing.F) {
-	for name, statements := range sections(f, "testdata/corpus.sql") {
-		for i := 0; i < len(statements) && name != "writes"; i++ {
-			f.Add(statements[i])
+	for _, path := range recordedFiles(f) {
+		if !strings.HasPrefix(filepath.Base(path), "mixed_") { // the other files need other tables
+			continue
+		}
+		records, _ := readRecords(f, path)
+		for _, r := range records {
+			if r.Command == "query" {
+				f.Add(r.SQL)
+			}
 		}
 	}
 	for _, place := range hidingPlaces {
@@ -137,9 +143,7 @@ func FuzzBind(f *testing.F) {
 		}
 	}
 	c := newCanary(f)
-	if a := ask(f.Context(), c.client, strings.Join(sections(f, "testdata/tables.sql")["create"], ";")); a.err != nil {
-		f.Fatal(a.err)
-	}
+	addMixedTables(f, c.client)
 	f.Fuzz(func(t *testing.T, query string) { _ = c.try(t, "describe ", query) })
 }
 

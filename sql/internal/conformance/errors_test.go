@@ -13,13 +13,20 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// filled returns a session with the tables of the corpus.
+// filled returns a session with the tables t, u, w and e.
 func filled(t testing.TB) *sql.Session {
-	s, data := sql.Open(sql.Options{}).Session(), sections(t, "testdata/tables.sql")
-	if a := ask(t.Context(), s, strings.Join(append(data["create"], data["fill"]...), ";")); a.err != nil {
-		t.Fatal(a.err)
-	}
+	s := sql.Open(sql.Options{}).Session()
+	addMixedTables(t, s)
 	return s
+}
+
+func addMixedTables(t testing.TB, s *sql.Session) {
+	_, records := readRecords(t, "testdata/slt/tables/mixed.slt")
+	for _, r := range records {
+		if a := ask(t.Context(), s, r.SQL); a.err != nil {
+			t.Fatal(a.err)
+		}
+	}
 }
 
 func TestErrorsPointAtTheirCause(t *testing.T) {

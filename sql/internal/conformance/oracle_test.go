@@ -117,15 +117,7 @@ func (o *oracle) expected(statement string) (a answer) {
 	for _, f := range r.FieldDescriptions() {
 		a.columns, a.kinds = append(a.columns, sql.Column{Name: f.Name}), append(a.kinds, postgresKinds[f.DataTypeOID])
 	}
-	for r.NextRow() {
-		row := slices.Repeat([]string{null}, len(a.columns))
-		for c, v := range r.Values() {
-			if v != nil {
-				row[c] = string(v)
-			}
-		}
-		a.rows = append(a.rows, row)
-	}
+	a.rows = readRows(r)
 	_, a.err = r.Close()
 	if e, ok := errors.AsType[*pgconn.PgError](a.err); ok {
 		a.exit = 1
@@ -136,6 +128,19 @@ func (o *oracle) expected(statement string) (a answer) {
 		o.t.Fatal(a.err)
 	}
 	return a
+}
+
+func readRows(r *pgconn.ResultReader) (rows [][]string) {
+	for r.NextRow() {
+		row := slices.Repeat([]string{null}, len(r.Values()))
+		for c, v := range r.Values() {
+			if v != nil {
+				row[c] = string(v)
+			}
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // exec runs statements that must succeed in both systems.
@@ -259,38 +264,4 @@ func (a answer) comparable(kinds []string, ordered bool) (lines []string) {
 		slices.Sort(lines)
 	}
 	return lines
-}
-
-// sections reads a file with one statement on each line, under headings that begin with "--".
-func sections(t testing.TB, path string) map[string][]string {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	all, heading := map[string][]string{}, ""
-	for line := range strings.Lines(string(text)) {
-		if name, ok := strings.CutPrefix(line, "-- "); ok {
-			heading = strings.TrimSpace(name)
-		} else if line = strings.TrimSpace(line); line != "" {
-			all[heading] = append(all[heading], line)
-		}
-	}
-	return all
-}
-
-func TestCorpus(t *testing.T) {
-	o, data, corpus := newOracle(t), sections(t, "testdata/tables.sql"), sections(t, "testdata/corpus.sql")
-	steps := [][]string{data["fill"], data["change"], data["empty"]}
-	o.exec(data["create"]...)
-	for _, name := range []string{"types", "queries", "expressions", "aggregates", "over", "functions", "time", "arrays",
-		"json", "equal values", "errors"} {
-		o.check(corpus[name], steps)
-	}
-	for _, zone := range []string{"America/New_York", "Asia/Kolkata"} {
-		o.exec("set time zone '" + zone + "'")
-		o.check(corpus["time"], steps)
-	}
-	for _, statement := range corpus["writes"] {
-		o.once(statement)
-	}
 }

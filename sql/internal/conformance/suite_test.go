@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/internal/slt"
 )
 
 var (
@@ -60,71 +60,52 @@ type script struct {
 	seen, queries, passed int
 }
 
-var (
-	ignored = regexp.MustCompile(`(?i)^\s*(set|explain|(create|drop) (unique )?index)\b`)
-	include = regexp.MustCompile(`(?m)^include .*$`) // a record of its own, even without an empty line
-)
+var ignored = regexp.MustCompile(`(?i)^\s*(set|explain|(create|drop) (unique )?index)\b`)
 
 func (s *script) run(path string) {
-	text, err := os.ReadFile(path)
+	records, err := slt.ReadFile(path)
+	if err == nil {
+		records, err = slt.Expand(records)
+	}
 	if err != nil {
 		s.t.Logf("refused: %v", err)
 		s.refused = true
 	}
-	records := include.ReplaceAllString(strings.ReplaceAll(string(text), "\r", ""), "$0\n")
-	for record := range strings.SplitSeq(records, "\n\n") {
-		lines := applicable(record)
-		if len(lines) == 0 {
+	for _, r := range records {
+		if _, fails := r.ExpectedError(); fails || !r.AppliesTo("postgresql") || ignored.MatchString(r.SQL) {
 			continue
 		}
-		head := strings.Fields(lines[0])
-		statement, want, _ := strings.Cut(strings.Join(lines[1:], "\n"), "\n----")
-		switch {
-		case head[0] == "halt":
+		switch r.Command {
+		case "halt":
 			return
-		case head[0] == "include":
-			included, _ := filepath.Glob(filepath.Join(filepath.Dir(path), head[1])) // a bad pattern matches nothing
-			for _, file := range included {
-				s.run(file)
-			}
-			s.refused = s.refused || included == nil
-		case ignored.MatchString(statement), slices.Contains(head, "error"):
-		case head[0] == "statement":
-			if a := ask(s.t.Context(), s.session, statement); a.err != nil {
-				s.t.Logf("refused: %s: %v", path, a.err)
+		case "statement":
+			if a := ask(s.t.Context(), s.session, r.SQL); a.err != nil {
+				s.t.Logf("refused: %s: %v", r.Path, a.err)
 				s.refused = true
 			}
-		case head[0] == "query":
-			if s.seen++; s.seen%*every == 0 {
-				s.query(path, append(head, "", ""), statement, strings.TrimSpace(want))
+		case "query":
+			s.seen++
+			if s.seen%*every == 0 {
+				s.query(r)
 			}
 		}
 	}
 }
 
-// applicable returns the lines of a record without comments, or nil if it is for other systems.
-func applicable(record string) (lines []string) {
-	for line := range strings.SplitSeq(record, "\n") {
-		switch words := strings.Fields(line); {
-		case len(words) == 0, lines == nil && line[0] == '#':
-		case lines == nil && (words[0] == "skipif" || words[0] == "onlyif"):
-			if slices.Contains(words[1:2], "postgresql") == (words[0] == "skipif") {
-				return nil
-			}
-		default:
-			lines = append(lines, line)
-		}
-	}
-	return lines
-}
-
-func (s *script) query(path string, head []string, query, want string) {
+func (s *script) query(r *slt.Record) {
 	s.queries++
-	sorted := head[2] == "rowsort" || s.byRow
+	path, query := r.Path, r.SQL
+	var kinds, want string
+	if len(r.Args) > 0 {
+		kinds = r.Args[0]
+	}
+	if r.Results != nil {
+		want = strings.TrimSpace(strings.Join(r.Results[0].Lines, "\n"))
+	}
 	if *asViews {
 		// A view has no order, so its rows are compared with those of the query, which must also be right.
 		got := ask(s.t.Context(), s.session, "drop materialized view if exists v; "+
-			createView("v", len(head[1]), query)+"; table v")
+			createView("v", len(kinds), query)+"; table v")
 		if d := difference(ask(s.t.Context(), s.session, query), got, false); d != "" {
 			s.t.Errorf("%s: %s\nas a view: %s", path, query, d)
 			return
@@ -146,7 +127,8 @@ func (s *script) query(path string, head []string, query, want string) {
 		}
 		got, want = normalized(strings.Join(rows, "\n")), normalized(want)
 	} else {
-		got = valueList(a.rows, head[1], sorted, head[2] == "valuesort", strings.Contains(want, "hashing to"))
+		sortValues := slices.Contains(r.Args, "valuesort")
+		got = valueList(a.rows, kinds, r.IgnoresOrder(), sortValues, strings.Contains(want, "hashing to"))
 	}
 	switch {
 	case got == want:
