@@ -252,6 +252,7 @@ func (f *applier) applyCounts() {
 		c.Dead += o.Dead
 		c.RowsGone += o.RowsGone
 		c.Replayed += o.Replayed
+		c.Stale += o.Stale
 		c.Reason = cmp.Or(o.Reason, c.Reason)
 		f.applyFailures(c, o.Failures.GetChanges())
 		if o.LatestUs != nil && (c.LatestUs == nil || *o.LatestUs > *c.LatestUs) {

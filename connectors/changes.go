@@ -66,6 +66,7 @@ type ChangeVersion struct {
 	Server   uint32    // hash of the server, if each server has its own positions
 	Position [2]uint64 // log sequence number, with the most significant word first
 	Millis   int64     // when the database made the change, since 1970
+	Emitted  int64     // when the producer sent the event, in milliseconds on its own clock
 }
 
 // ChangeFlags are properties of a change. Their values are stored.
@@ -88,10 +89,20 @@ func (v ChangeVersion) HasPosition() bool { return v.Position != [2]uint64{} }
 // Precedes reports whether v is certainly older than w. If in doubt, it returns false: a replay
 // ends with the newest change anyway, whereas a skipped change is lost.
 //
+// An event that seems older but was emitted later is in doubt. It is either a replay, or comes from a
+// server that has taken over with lower positions and a clock that is behind.
+func (v ChangeVersion) Precedes(w ChangeVersion) bool { return v.SeemsOlder(w) && !v.emittedAfter(w) }
+
+func (v ChangeVersion) emittedAfter(w ChangeVersion) bool {
+	return w.Emitted != 0 && v.Emitted > w.Emitted
+}
+
+// SeemsOlder reports whether v is older than w according to both the database's log and its clock.
+//
 // Positions start over if a database is restored, migrated or switched to another server, which shows
 // as a lower position at a later time. So does a transaction that began before a snapshot and
 // committed after it.
-func (v ChangeVersion) Precedes(w ChangeVersion) bool {
+func (v ChangeVersion) SeemsOlder(w ChangeVersion) bool {
 	if v.Flags&FromSnapshot == 0 && w.Flags&FromSnapshot != 0 {
 		return v.precedes(w, -lockWait)
 	}
@@ -109,13 +120,13 @@ func (v ChangeVersion) precedes(w ChangeVersion, tolerance int64) bool {
 	return slices.Compare(v.Position[:], w.Position[:]) < 0 && v.Millis <= w.Millis+tolerance
 }
 
-// precedesAcrossKeys is Precedes for a change and a truncation, which no replay puts in order. MySQL,
+// precedesAcrossKeys is SeemsOlder for a change and a truncation, which no replay puts in order. MySQL,
 // which names its servers, reports when a statement began, so its times do not follow its log exactly.
 func (v ChangeVersion) precedesAcrossKeys(w ChangeVersion) bool {
 	if v.Server != 0 && w.Server != 0 && (v.Flags|w.Flags)&FromSnapshot == 0 {
 		return v.precedes(w, lockWait)
 	}
-	return v.Precedes(w)
+	return v.SeemsOlder(w)
 }
 
 // Survives reports whether a row that was written at v is unaffected by a truncation.
@@ -127,6 +138,8 @@ func (v ChangeVersion) Survives(truncation ChangeVersion) bool {
 	switch {
 	case v.HasPosition() && truncation.precedesAcrossKeys(v):
 		return true
+	case truncation.HasPosition() && v.emittedAfter(truncation):
+		return true // if the change was replayed, so is the truncation
 	case v.precedesAcrossKeys(truncation):
 		return false
 	}
@@ -138,6 +151,7 @@ func (v ChangeVersion) Survives(truncation ChangeVersion) bool {
 func (v ChangeVersion) Append(dst []byte) []byte {
 	for _, x := range [...]uint64{
 		uint64(v.Flags), uint64(v.Table), uint64(v.Server), v.Position[0], v.Position[1], uint64(v.Millis),
+		uint64(v.Emitted),
 	} {
 		dst = binary.AppendUvarint(dst, x)
 	}
@@ -151,7 +165,9 @@ func ParseChangeVersion(b []byte) (v ChangeVersion, rest []byte) {
 		b = b[max(n, 0):]
 		return x
 	}
-	v = ChangeVersion{ChangeFlags(next()), uint32(next()), uint32(next()), [2]uint64{next(), next()}, int64(next())}
+	v = ChangeVersion{
+		ChangeFlags(next()), uint32(next()), uint32(next()), [2]uint64{next(), next()}, int64(next()), int64(next()),
+	}
 	return v, b
 }
 
@@ -162,7 +178,7 @@ type Truncations [][]byte
 func (t Truncations) Follow(v ChangeVersion) bool {
 	return slices.ContainsFunc(t, func(encoded []byte) bool {
 		truncation, _ := ParseChangeVersion(encoded)
-		return v.precedesAcrossKeys(truncation)
+		return v.precedesAcrossKeys(truncation) && !v.emittedAfter(truncation)
 	})
 }
 

@@ -34,6 +34,7 @@ type Result struct {
 	Replayed int64 // dead letters that a replay has since accepted
 	Failing  int64 // current rows of changelogs on which an operator fails; not part of Dead
 	Lost     int64 // rows known to have been deleted from a source before they were read
+	Stale    int64 // change events that were skipped because their key had a later change
 	Started  time.Time
 	Ended    time.Time
 	DeadAt   string // where the dead letters are: a folder, a URL or the name of a sink
@@ -125,6 +126,7 @@ func resultOf(manifest *pb.Manifest) Result {
 		r.Ended = time.UnixMicro(manifest.FinishedUs)
 	}
 	for _, o := range manifest.Operators {
+		r.Stale += o.Stale
 		if o.Late > 0 {
 			r.TooLate = append(r.TooLate, strconv.Quote(checkpoint.LabelOf(manifest, o.Name)))
 			r.Reopened = r.Reopened || o.ClosedUs != nil
@@ -185,6 +187,10 @@ func (r Result) Warnings() string {
 	}
 	if r.Lost > 0 {
 		fmt.Fprintf(&b, "%s no longer existed when the job tried to read them, and are missing.\n", plural(r.Lost, "row"))
+	}
+	if r.Stale > 0 {
+		fmt.Fprintf(&b, "The job has skipped %s as redelivered or older than the last change of the same key.\n",
+			plural(r.Stale, "change event"))
 	}
 	if left := r.Dead - r.Replayed; left > 0 {
 		fmt.Fprintf(&b, "The dead letters have %s%s, with reasons: %s\n",

@@ -103,3 +103,6 @@ func (c *collector) DeadKey(key []byte, _ base.Time, reason string) error {
 func (c *collector) Dropped(int) {}
 
 func (c *collector) CountLate(int64) {}
+
+// CountStale implements operator.Collector.
+func (c *collector) CountStale(int64) {}

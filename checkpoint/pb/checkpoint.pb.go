@@ -3730,6 +3730,7 @@ type OperatorCounts struct {
 	Failures      *FailingRows `protobuf:"bytes,231,opt,name=failures,proto3" json:"failures,omitempty"`  // unset: no row of a changelog fails here
 	Replayed      int64        `protobuf:"varint,232,opt,name=replayed,proto3" json:"replayed,omitempty"` // sources only: dead letters that a replay has accepted
 	Reason        string       `protobuf:"bytes,233,opt,name=reason,proto3" json:"reason,omitempty"`      // of the most recent dead letters that dead counts
+	Stale         int64        `protobuf:"varint,300,opt,name=stale,proto3" json:"stale,omitempty"`       // change events that were skipped as redelivered or out of order
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3874,6 +3875,13 @@ func (x *OperatorCounts) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *OperatorCounts) GetStale() int64 {
+	if x != nil {
+		return x.Stale
+	}
+	return 0
 }
 
 // FailingRows counts the rows of a changelog on which an operator fails. Retracting such a row removes its
@@ -7550,7 +7558,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05group\x18\x04 \x01(\rR\x05group\x12\x14\n" +
 	"\x05range\x18\x05 \x01(\tR\x05range\x12\x19\n" +
 	"\achanges\x18\xe6\x01 \x01(\bR\achanges\x12\x13\n" +
-	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xa0\x04\n" +
+	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xb7\x04\n" +
 	"\x0eOperatorCounts\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\arows_in\x18\x02 \x01(\x03R\x06rowsIn\x12\x19\n" +
@@ -7570,7 +7578,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\trows_gone\x18\xe6\x01 \x01(\x03R\browsGone\x12=\n" +
 	"\bfailures\x18\xe7\x01 \x01(\v2 .sabot.checkpoint.v1.FailingRowsR\bfailures\x12\x1b\n" +
 	"\breplayed\x18\xe8\x01 \x01(\x03R\breplayed\x12\x17\n" +
-	"\x06reason\x18\xe9\x01 \x01(\tR\x06reasonB\f\n" +
+	"\x06reason\x18\xe9\x01 \x01(\tR\x06reason\x12\x15\n" +
+	"\x05stale\x18\xac\x02 \x01(\x03R\x05staleB\f\n" +
 	"\n" +
 	"_latest_usB\f\n" +
 	"\n" +

@@ -98,6 +98,7 @@ func member(object []byte, name string) []byte {
 type event struct {
 	op                    byte // c, r, u, d or t; 0 for a message that changes nothing
 	before, after, source []byte
+	emitted               []byte // the envelope's ts_ms
 }
 
 // parseEvent splits a valid JSON value.
@@ -116,7 +117,10 @@ func parseEvent(m []byte) (e event, err error) {
 				e.after = value
 			case "source":
 				e.source = value
-			case "ts_ms", "ts_us", "ts_ns": // a heartbeat has nothing else
+			case "ts_ms": // a heartbeat has nothing but times
+				e.emitted = value
+				members--
+			case "ts_us", "ts_ns":
 				members--
 			case "ddl", "tableChanges", "data_collections", "event_count":
 				control = true
@@ -171,6 +175,7 @@ func (e *event) version() (v connectors.ChangeVersion) {
 	if !isObject(e.source) {
 		return v
 	}
+	v.Emitted = int64(unsigned(text.UnsafeString(e.emitted), 10))
 	incremental := false
 	for name, value := range jsontext.Children(e.source) {
 		if value[0] == 'n' {
@@ -204,6 +209,9 @@ func (e *event) version() (v connectors.ChangeVersion) {
 
 // unsigned parses a number, or returns 0.
 func unsigned(s string, base int) uint64 {
+	if s == "" {
+		return 0 // avoids allocating an error
+	}
 	n, err := strconv.ParseUint(s, base, 64)
 	if err != nil {
 		return 0

@@ -86,7 +86,7 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		if b.Times != nil {
 			time = b.Times[row]
 		}
-		if x.versions != nil && !x.versions.admit(slot, op, b.Cols[len(b.Cols)-2].(*array.Binary).Value(int(row))) {
+		if x.versions != nil && !x.versions.admit(slot, op, b.Cols[len(b.Cols)-2].(*array.Binary).Value(int(row)), out) {
 			continue
 		}
 		var err error
@@ -115,7 +115,7 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 
 // remove frees the state of a key without a row, except for a version that is still needed.
 func (x *normalize) remove(slot uint32, row int32) {
-	if x.versions != nil && x.versions.stored(slot).HasPosition() {
+	if x.versions != nil && x.versions.hasPosition(slot) {
 		x.keys.TouchOne(slot)
 		x.rows.PutRow(x.keys.Cols, row, slot) // a delete has nulls outside its key
 	} else if x.keys.Has(slot) {

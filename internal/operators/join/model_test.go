@@ -345,6 +345,9 @@ func (g *joinRig) DeadKey([]byte, base.Time, string) error { return nil }
 // Dropped implements Collector.
 func (g *joinRig) Dropped(int) {}
 
+// CountStale implements Collector.
+func (g *joinRig) CountStale(int64) {}
+
 func (g *joinRig) CountLate(rows int64) {
 	if rows > 0 {
 		g.t.Errorf("%d rows count as late, but none is behind the watermark", rows)

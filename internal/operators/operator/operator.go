@@ -80,6 +80,8 @@ type Collector interface {
 	// CountLate counts late rows without sending them to the late output. They were either processed
 	// but may be missing from some results, or they arrived as partial aggregates.
 	CountLate(rows int64)
+	// CountStale counts change events that are skipped because their key has a later change.
+	CountStale(rows int64)
 	// Dead sends row i of b to the job's dead letters. i is an index into the columns, not into the
 	// selection. The caller keeps its reference of b.
 	//

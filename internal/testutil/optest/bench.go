@@ -31,6 +31,9 @@ func (d *Discard) DeadKey([]byte, base.Time, string) error { panic("unexpected d
 
 func (d *Discard) CountLate(int64) {}
 
+// CountStale implements operator.Collector.
+func (d *Discard) CountStale(int64) {}
+
 func (d *Discard) Dropped(int) {}
 
 // PerRow reports the benchmark's time per input row.

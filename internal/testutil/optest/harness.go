@@ -208,6 +208,9 @@ func (r *Recorder) DeadKey(key []byte, at base.Time, reason string) error {
 
 func (r *Recorder) CountLate(rows int64) { r.LateCount += rows }
 
+// CountStale implements operator.Collector.
+func (r *Recorder) CountStale(int64) {}
+
 func (r *Recorder) Dropped(timers int) { r.DroppedTimers += timers }
 
 // Lines returns rows as text for comparison, sorted if their order is not defined.

@@ -331,4 +331,7 @@ func (n *node) Late(b *batch.Batch) error {
 }
 
 func (*node) CountLate(int64) {}
-func (*node) Dropped(int)     {}
+
+// CountStale implements operator.Collector.
+func (*node) CountStale(int64) {}
+func (*node) Dropped(int)      {}

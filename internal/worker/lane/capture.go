@@ -208,6 +208,8 @@ func (l *sourceLane) consumeChanges(s *activeSplit, chunk connectors.Chunk) erro
 				s.truncating = &chunk
 				return err
 			}
+		} else {
+			s.in.counts.stale++
 		}
 		s.in.truncations, s.truncations = truncations, truncations
 		read := chunk.Rows.NumRows()

@@ -14,6 +14,7 @@ import (
 type counts struct {
 	in, out, late, dead int64
 	gone                int64  // as in pb.OperatorCounts.rows_gone
+	stale               int64  // as in pb.OperatorCounts.stale
 	replayed            int64  // sources only: dead letters that a replay has accepted
 	lost                int64  // sources only: rows that no longer existed
 	label               string // the operator's name in its dead letters, if it is not a source
@@ -31,6 +32,7 @@ func (c counts) plus(d counts) counts {
 		dead:  c.dead + d.dead,
 		lost:  c.lost + d.lost,
 		gone:  c.gone + d.gone,
+		stale: c.stale + d.stale,
 
 		replayed: c.replayed + d.replayed,
 		failures: checkpoint.SumFailures(c.failures, d.failures),
@@ -73,6 +75,7 @@ func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 			Dead:     n.dead,
 			RowsGone: n.gone,
 			Replayed: n.replayed,
+			Stale:    n.stale,
 			Failures: failures,
 			Unknown:  n.unknown,
 			Reason:   worst.reason,

@@ -156,6 +156,9 @@ func (n *node) Late(b *batch.Batch) error {
 
 func (n *node) CountLate(rows int64) { n.counts.late += rows }
 
+// CountStale implements operator.Collector.
+func (n *node) CountStale(rows int64) { n.counts.stale += rows }
+
 func (n *node) Dead(b *batch.Batch, i int, reason string) error {
 	if n.changelog || b.Signs != nil {
 		dead := n.scope.dead

@@ -1,0 +1,109 @@
+package file_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
+)
+
+// changeFolder is a job that logs the changes of the column v in a watched folder of Debezium events.
+type changeFolder struct {
+	t       *testing.T
+	in, out string
+	options run.Options
+	files   int
+}
+
+func newChangeFolder(t *testing.T) *changeFolder {
+	return &changeFolder{t: t, in: t.TempDir(), out: t.TempDir(), options: run.Options{Store: mem.New(), UntilIdle: true}}
+}
+
+// add writes the next file.
+func (f *changeFolder) add(events ...string) {
+	f.files++
+	path := filepath.Join(f.in, fmt.Sprintf("%04d.jsonl", f.files))
+	if err := os.WriteFile(path, []byte(strings.Join(events, "\n")+"\n"), 0o600); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *changeFolder) run() (run.Result, error) {
+	job := sabot.NewJob("changes")
+	job.Source("in", file.Source{
+		URL: f.in + "/*.jsonl", Debezium: true, Key: []string{"id"}, Like: struct {
+			ID int64
+			V  *int64
+		}{}, Watch: time.Millisecond,
+	}).Changes().Sink("out", file.Sink{URL: f.out, Format: file.JSON})
+	return run.Run(f.t.Context(), job, f.options)
+}
+
+// updateAt returns an event that sets v to its position. The times are the database's and Debezium's.
+func updateAt(lsn, changed, emitted int) string {
+	return fmt.Sprintf(`{"op":"u","after":{"id":1,"v":%d},"source":{"lsn":%[1]d,"ts_ms":%d},"ts_ms":%d}`,
+		lsn, changed, emitted)
+}
+
+func TestChangesThatSeemOlder(t *testing.T) {
+	const truncation = `{"op":"t","source":{"lsn":850,"ts_ms":85},"ts_ms":85}`
+	for name, c := range map[string]struct {
+		first, second []string
+		stale         int64
+		want, never   string // in the output
+	}{
+		"switchover to a clock that is behind": {
+			first:  []string{updateAt(800, 80, 80), updateAt(900, 90, 90)},
+			second: []string{updateAt(850, 85, 200)},
+			want:   `"v":850`,
+		},
+		"switchover after a truncation": {
+			first:  []string{updateAt(800, 80, 80), truncation},
+			second: []string{updateAt(500, 50, 200)},
+			want:   `"v":500`,
+		},
+		"replay by the connector": {
+			first:  []string{updateAt(800, 80, 80), updateAt(900, 90, 90)},
+			second: []string{updateAt(800, 80, 200)},
+			stale:  1,
+		},
+		"out of order": {
+			first:  []string{updateAt(900, 90, 90)},
+			second: []string{updateAt(850, 85, 85)},
+			stale:  1,
+			never:  `"v":850`,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newChangeFolder(t)
+			var result run.Result
+			for _, events := range [][]string{c.first, c.second} {
+				f.add(events...)
+				var err error
+				if result, err = f.run(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var output string
+			paths, _ := filepath.Glob(f.out + "/*.jsonl") // the pattern is valid
+			for _, path := range paths {
+				b, err := os.ReadFile(path)
+				if err != nil {
+					t.Fatal(err)
+				}
+				output += string(b)
+			}
+			isWrong := !strings.Contains(output, c.want) || (c.never != "" && strings.Contains(output, c.never))
+			if isWrong || result.Stale != c.stale {
+				t.Errorf("%d changes were skipped, want %d. The output is:\n%s", result.Stale, c.stale, output)
+			}
+		})
+	}
+}
