@@ -83,6 +83,8 @@ type OpenRequest struct {
 	// EventTime means that the rows advance a watermark. The reader of a Discoverer then must not run
 	// ahead of splits that have yet to be discovered; see SetAside.Interrupted.
 	EventTime bool
+	// SkipLost means that the job continues if the input is replaced, once a discovery has noticed that.
+	SkipLost bool
 	// Dictionaries allows the reader to dictionary-encode string columns, with 32-bit indices, in any
 	// chunk.
 	Dictionaries bool

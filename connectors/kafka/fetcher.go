@@ -68,9 +68,10 @@ type loop struct {
 
 // partition is the fetch state of an open partition, guarded by the fetcher's mutex.
 type partition struct {
-	topic  string
-	id     [16]byte
-	number int32
+	topic    string
+	id       [16]byte
+	number   int32
+	skipLost bool // as in connectors.OpenRequest
 
 	leader      int32 // broker id, or -1 if unknown
 	leaderEpoch int32
@@ -287,7 +288,12 @@ func (f *fetcher) assignLeader(p *partition, t kadm.TopicDetail) {
 		p.fail(denied(permDescribe, p.topic))
 		return
 	}
-	// A deleted or recreated topic stays leaderless until discovery reports the loss.
+	hasOtherID := t.Err == nil && t.ID != p.id && versionOf(t.ID) != "" && versionOf(p.id) != ""
+	if hasOtherID && !p.skipLost {
+		p.fail(recreated(p.topic))
+		return
+	}
+	// A topic that is deleted, or whose successor the job accepts, stays leaderless until a discovery.
 	d, ok := t.Partitions[p.number]
 	if !ok || d.Leader < 0 || t.ID != p.id {
 		signal(f.leaderless)

@@ -17,6 +17,11 @@ import (
 // election; and a witness reveals a cluster that was restored from a backup, which keeps its topic ids
 // and reuses its epochs.
 
+// recreated returns the error for a topic that has another id.
+func recreated(topic string) error {
+	return connectors.Changed(connectors.Replaced, fmt.Sprintf("topic %q", topic), "it was deleted and created again")
+}
+
 // diverged returns the error for a partition that has lost records after the job read them. Reading
 // can resume at an offset.
 func (p *partition) diverged(resume int64, evidence string) error {

@@ -191,6 +191,26 @@ func TestRecreatedSourceTopic(t *testing.T) {
 	}
 }
 
+// The reader itself notices, long before the next discovery.
+func TestTopicRecreatedWhileRead(t *testing.T) {
+	tier.Integration(t) // the client caches metadata for seconds
+	c := cluster(t, 2)
+	write(t, c, 0, 1)
+	readers, _ := open(t, kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Schema: numbers})
+	recreate(t, c)
+	for _, r := range readers {
+		var err error
+		tier.Wait(t, "an error", func() bool {
+			var chunk connectors.Chunk
+			if chunk, err = r.Read(t.Context()); chunk.Rows != nil {
+				chunk.Rows.Release()
+			}
+			return err != nil
+		})
+		wantChange(t, err, connectors.Replaced)
+	}
+}
+
 func TestRecreatedSinkTopic(t *testing.T) {
 	c := cluster(t, 1)
 	sink := &kafka.Sink{Brokers: c.ListenAddrs(), Topic: "orders"}

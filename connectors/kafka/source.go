@@ -375,7 +375,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	// Offsets are meaningless in a recreated topic.
 	t, err := f.topic(ctx, topic, req.Split.Version)
 	if err == nil && versionOf(t.ID) != req.Split.Version {
-		err = connectors.Changed(connectors.Replaced, fmt.Sprintf("topic %q", topic), "it was deleted and created again")
+		err = recreated(topic)
 	}
 	if err == nil {
 		r.decode, err = newDecoder(ctx, s, s.messages(req, topic), number, req.Schema)
@@ -393,6 +393,8 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		last:   at.last,
 		gated:  req.EventTime && s.DiscoverEvery >= 0,
 		layout: at.layout,
+
+		skipLost: req.SkipLost,
 	}
 	f.add(r.partition, t)
 	return r, nil

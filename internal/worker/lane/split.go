@@ -58,6 +58,7 @@ type sourceInput struct {
 func (in *sourceInput) request(req connectors.OpenRequest, split connectors.Split) connectors.OpenRequest {
 	req.Schema, req.Split = in.requested(), split
 	req.Columns, req.Described, req.SharedClient = in.columns, in.described, in.sharedClient
+	req.SkipLost = in.spec.SkipLost && !in.normalized()
 	req.EventTime = len(in.assigners) > 0
 	return req
 }
