@@ -214,3 +214,19 @@ func TestCorruptBatchIsNeverSkipped(t *testing.T) {
 		}
 	}
 }
+
+// The witness is the last record read, so it cannot vouch for records that are still queued.
+func TestUnprovenLeaderWaitsForTheReader(t *testing.T) {
+	now := time.Now()
+	p := &partition{next: 10, read: 4, proven: true, lastResponse: now}
+	if !p.mayFetch(now) {
+		t.Error("a proven leader is not fetched from")
+	}
+	if p.mayFetch(now.Add(time.Minute)) {
+		t.Error("after a pause, the fetch does not wait for the reader")
+	}
+	p.read = p.next
+	if !p.mayFetch(now.Add(time.Minute)) || p.proven {
+		t.Error("the fetch does not continue with a new proof")
+	}
+}

@@ -103,13 +103,13 @@ func (f *fetcher) request(broker int32) (req *kmsg.FetchRequest, in requested, f
 	if f.committed {
 		req.IsolationLevel = 1
 	}
-	topics := map[string]int{}
+	topics, now := map[string]int{}, f.now()
 	for p := range f.partitions { // random order prevents starvation
 		at := address{p.topic, p.number}
 		if p.leader != broker || p.err != nil || in.partitions[at] != nil {
 			continue
 		}
-		if p.queuedBytes >= quota {
+		if p.queuedBytes >= quota || !p.mayFetch(now) {
 			full = true
 			continue
 		}

@@ -89,6 +89,7 @@ type partition struct {
 
 	last   witness // the last record that the reader has read
 	proven bool    // the current leader has that record
+	read   int64   // the reader's offset
 
 	gated    bool   // records wait for a check of the layout
 	layout   layout // that the engine knows
@@ -166,11 +167,14 @@ func (f *fetcher) take(p *partition) (fetched, bool, error) {
 	return data, true, nil
 }
 
-// noteRead records the last record that a reader has read, and returns the layout for its position.
-func (f *fetcher) noteRead(p *partition, last witness) layout {
+// noteRead records a reader's offset and last record, and returns the layout for its position.
+func (f *fetcher) noteRead(p *partition, offset int64, last witness) layout {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	p.last = last
+	if l := f.loops[p.leader]; l != nil && !p.proven && offset != p.read {
+		signal(l.changed) // see mayFetch
+	}
+	p.read, p.last = offset, last
 	return p.layout
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -39,50 +40,77 @@ type divergence struct {
 
 func (d *divergence) Unwrap() []error { return []error{d.error, d.gap} }
 
+// witnessOf returns the witness for a record.
+func witnessOf(r *record) witness {
+	digest := crc32.Update(crc32.Checksum(r.key, castagnoli), castagnoli, r.value)
+	return witness{r.offset, r.ms, max(digest, 1)}
+}
+
+// mayFetch reports whether a fetch can prove that it continues the partition's history. If the leader is
+// not proven, the reader must first read all fetched records, because its witness says nothing about them.
+// The caller holds the mutex.
+func (p *partition) mayFetch(now time.Time) bool {
+	// Under backpressure, no request fails while the cluster is replaced.
+	if now.Sub(p.lastResponse) > maxUnwatched {
+		p.proven = false
+	}
+	return p.proven || p.read >= p.next
+}
+
+// maxUnwatched is less than the time that it takes to restore a broker and to start it.
+const maxUnwatched = 2 * time.Second
+
 // checkWitnesses fails the partitions of a fetch whose last record has been replaced by another. It checks
-// each partition once per leader.
+// each partition once per leader, and after each pause.
 func (f *fetcher) checkWitnesses(ctx context.Context, broker int32, in requested) error {
 	for _, p := range in.partitions {
 		f.mu.Lock()
-		w, due := p.last, !p.proven && p.last.millis > 0
+		w, due := p.last, !p.proven && p.last != witness{}
 		f.mu.Unlock()
-		found := w
+		difference := ""
 		if due {
 			var err error
-			if found, err = f.reread(ctx, broker, p, w); err != nil {
+			if difference, err = f.reread(ctx, broker, p, w); err != nil {
 				return err
 			}
 		}
 		f.mu.Lock()
 		p.proven = true
-		if found != w {
-			text := func(w witness) string { return time.UnixMilli(w.millis).UTC().Format(time.RFC3339Nano) }
-			p.fail(p.diverged(p.next, fmt.Sprintf("the record at offset %d had the timestamp %s, and now has %s",
-				w.offset, text(w), text(found))))
+		if difference != "" {
+			p.fail(p.diverged(p.next, fmt.Sprintf("the record at offset %d %s", w.offset, difference)))
 		}
 		f.mu.Unlock()
 	}
 	return nil
 }
 
-// reread returns the record that is now at the offset of a witness, or the witness if there is none, as
-// after compaction.
-func (f *fetcher) reread(ctx context.Context, broker int32, p *partition, w witness) (witness, error) {
+// reread describes how the record at the offset of a witness differs from it. It returns "" if it is the
+// same, or if there is none, as after compaction.
+func (f *fetcher) reread(ctx context.Context, broker int32, p *partition, w witness) (difference string, err error) {
 	t := kadm.TopicDetail{Topic: p.topic, ID: p.id, Partitions: kadm.PartitionDetails{p.number: {Leader: broker}}}
 	resp, err := fetchAt(ctx, f.client, t, p.number, w.offset, 1) // the broker always returns the first batch
 	if err != nil {
-		return w, err
+		return "", err
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); errors.Is(err, kerr.OffsetOutOfRange) || isDenied(err) {
-		return w, nil // the fetch reports it if it matters
+		return "", nil // the fetch reports it if it matters
 	} else if err != nil {
-		return w, err
+		return "", err
 	}
 	first, _, _ := splitBatch(resp.RecordBatches) // a damaged batch proves nothing
+	if first != nil && first.attributes()&controlBit != 0 && first.baseOffset() == w.offset {
+		return "is now the end of a transaction", nil
+	}
 	var r record
 	ok, err := newRecords(fetched{from: w.offset, epoch: -1, records: first}, newDecompressor()).next(&r)
-	if ok && err == nil && r.offset == w.offset {
-		w.millis = r.ms
+	switch {
+	case !ok || err != nil || r.offset != w.offset:
+		return "", nil
+	case r.ms != w.millis:
+		text := func(millis int64) string { return time.UnixMilli(millis).UTC().Format(time.RFC3339Nano) }
+		return fmt.Sprintf("had the timestamp %s, and now has %s", text(w.millis), text(r.ms)), nil
+	case w.digest != 0 && w != witnessOf(&r):
+		return "now has another key or value", nil
 	}
-	return w, nil
+	return "", nil
 }

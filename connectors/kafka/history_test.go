@@ -119,6 +119,19 @@ func TestRestoredCluster(t *testing.T) {
 	}
 }
 
+// Producers that stamp records with their event time may repeat a timestamp after a restore.
+func TestRestoredClusterWithEqualTimestamps(t *testing.T) {
+	original, restored, at := cluster(t, 1), cluster(t, 1), time.Now()
+	send(t, original, &kgo.Record{Value: []byte(`{"id":1}`), Timestamp: at})
+	send(t, restored, &kgo.Record{Value: []byte(`{"id":2}`), Timestamp: at})
+	send(t, restored, &kgo.Record{Value: []byte(`{"id":3}`), Timestamp: at})
+	readers, _ := open(t, kafka.Source{Brokers: original.ListenAddrs(), Topic: "orders", Schema: numbers})
+	s := kafka.Source{Brokers: restored.ListenAddrs(), Topic: "orders", Schema: numbers}
+	req := firstSplit(t, s)
+	_, req.Position = ids(t, readers["orders/0"], 1)
+	wantChange(t, readError(t, s, req), connectors.Diverged)
+}
+
 // answerFetches makes the brokers answer every fetch with the result of edit.
 func answerFetches(c *kfake.Cluster, edit func(*kmsg.FetchResponseTopicPartition)) {
 	c.ControlKey(kmsg.Fetch.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {

@@ -11,7 +11,7 @@ import (
 
 // cursor is a decoded position. Its text is OFFSET/EPOCH, followed by the parts that are set:
 //
-//	1200/7/3@1199:1740830400000#9f3c01aa
+//	1200/7/3@1199:1740830400000:5be0cd19#9f3c01aa
 type cursor struct {
 	offset int64   // of the next record
 	epoch  int32   // leader epoch of the previous record; -1: unknown
@@ -30,8 +30,8 @@ func (c cursor) position() connectors.Position {
 	if c.taken > 0 {
 		text = fmt.Appendf(text, "/%d", c.taken)
 	}
-	if c.last.millis > 0 {
-		text = fmt.Appendf(text, "@%d:%d", c.last.offset, c.last.millis)
+	if c.last != (witness{}) {
+		text = fmt.Appendf(text, "@%d:%d:%x", c.last.offset, c.last.millis, c.last.digest)
 	}
 	if c.layout != 0 {
 		text = fmt.Appendf(text, "#%x", c.layout)
@@ -51,7 +51,10 @@ func parsePosition(at connectors.Position) (c cursor, err error) {
 	}
 	_, err = fmt.Sscanf(text, "%d/%d/%d\n", &c.offset, &c.epoch, &c.taken)
 	if err == nil && hasLast {
-		_, err = fmt.Sscanf(last, "%d:%d\n", &c.last.offset, &c.last.millis)
+		if strings.Count(last, ":") == 1 { // earlier versions stored no digest
+			last += ":0"
+		}
+		_, err = fmt.Sscanf(last, "%d:%d:%x\n", &c.last.offset, &c.last.millis, &c.last.digest)
 	}
 	if err == nil && hasLayout {
 		_, err = fmt.Sscanf(layout, "%x\n", &c.layout)
@@ -78,10 +81,12 @@ func idOf(version string) (id [16]byte) {
 	return id
 }
 
-// witness is a record that the job has read. Its timestamp survives compaction and recompression.
+// witness is a record that the job has read. Its timestamp, key and value survive compaction and
+// recompression. The zero value is no record.
 type witness struct {
 	offset int64
-	millis int64 // at most 0: there is no witness
+	millis int64
+	digest uint32 // of the key and the value; 0: unknown
 }
 
 // layout is a checksum of the partitions of a source's topics.

@@ -34,8 +34,12 @@ type reader struct {
 	offset  atomic.Int64 // of the next record
 	taken   int          // rows and dead letters already read from it
 	epoch   int32        // leader epoch of the record before it
-	last    witness      // the newest record that the reader has seen
+	last    witness      // the newest record that the reader has seen, unless hasNewer is set
 	ms      atomic.Int64 // timestamp of the last record; 0: none has been read
+
+	// To digest only one record per batch, the reader keeps the newest while its buffer is valid.
+	newer    record
+	hasNewer bool
 }
 
 // Notify implements connectors.Notifier.
@@ -84,7 +88,9 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		}
 	}
 	// The position advances even without rows, for example past transaction markers.
-	chunk.After = cursor{r.offset.Load(), r.epoch, r.taken, r.last, r.fetcher.noteRead(r.partition, r.last)}.position()
+	r.updateWitness()
+	offset := r.offset.Load()
+	chunk.After = cursor{offset, r.epoch, r.taken, r.last, r.fetcher.noteRead(r.partition, offset, r.last)}.position()
 	chunk.Unknown = formats.TakeUnknown(r.decode.value)
 	if rows > 0 {
 		r.ms.Store(r.current.ms)
@@ -111,7 +117,10 @@ func (r *reader) next() (bool, error) {
 			return false, err
 		}
 		if ok {
-			r.last = witness{r.current.offset, r.current.ms}
+			r.newer, r.hasNewer = r.current, true
+		}
+		if r.records.left == 0 { // the next batch overwrites the buffer
+			r.updateWitness()
 		}
 		if ok && (r.current.value != nil || !r.skipNull) {
 			// After a gap, the earlier epoch may not reach this offset, and a partly read record has
@@ -129,6 +138,14 @@ func (r *reader) next() (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// updateWitness makes the newest record the witness.
+func (r *reader) updateWitness() {
+	if r.hasNewer {
+		r.last = witnessOf(&r.newer)
+		r.newer, r.hasNewer = record{}, false
+	}
 }
 
 // advance moves the position past the records that the iterator has returned or skipped.

@@ -389,6 +389,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		id:     t.ID,
 		number: number,
 		next:   at.offset,
+		read:   at.offset,
 		epoch:  at.epoch,
 		last:   at.last,
 		gated:  req.EventTime && s.DiscoverEvery >= 0,
