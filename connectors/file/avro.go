@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -27,8 +29,8 @@ func (s Source) avroSchema(path string, in input) (*arrow.Schema, error) {
 	return schema, readError(path, err)
 }
 
-// withAvroIdentity returns schema with the identity of the source's Avro files, if it has any. A sample of
-// the new files adds to the record, because each file may have only one link of a chain of aliases.
+// withAvroIdentity returns schema with the identity of the source's Avro files, if it has any. Every
+// new file adds to the record, because a single file may have the only link in a chain of aliases.
 func (s Source) withAvroIdentity(ctx context.Context, known *connectors.Known, schema *arrow.Schema,
 	files []connectors.Split) *arrow.Schema {
 	var identity connectors.Identity
@@ -44,14 +46,7 @@ func (s Source) withAvroIdentity(ctx context.Context, known *connectors.Known, s
 		return f != Avro || isKnown[file.ID]
 	})
 	slices.Reverse(files) // the last file names the record
-	plain := s
-	plain.Schema, plain.Like = nil, nil
-	for i := 0; i < len(files); i += 1 + len(files)/maxSchemaFiles {
-		own, err := plain.schemaOf(ctx, string(files[i].ID), Avro)
-		if err != nil {
-			continue // its reader reports it
-		}
-		found := connectors.IdentityOf(own)
+	for _, found := range s.avroIdentities(ctx, files) {
 		if identity.Objects == nil {
 			identity.Objects = found.Objects
 		}
@@ -65,6 +60,33 @@ func (s Source) withAvroIdentity(ctx context.Context, known *connectors.Known, s
 		return schema
 	}
 	return connectors.WithIdentity(schema, identity)
+}
+
+// concurrentHeaders is the number of Avro headers that a start reads at once.
+const concurrentHeaders = 16
+
+// avroIdentities returns the distinct identities of the files, in the order of the first file that has each.
+func (s Source) avroIdentities(ctx context.Context, files []connectors.Split) (distinct []connectors.Identity) {
+	s.Schema, s.Like = nil, nil
+	for group := range slices.Chunk(files, concurrentHeaders) {
+		found := make([]connectors.Identity, len(group))
+		var reading sync.WaitGroup
+		for i, file := range group {
+			reading.Go(func() {
+				if own, err := s.schemaOf(ctx, string(file.ID), Avro); err == nil { // else its reader reports it
+					found[i] = connectors.IdentityOf(own)
+				}
+			})
+		}
+		reading.Wait()
+		for _, own := range found {
+			isSame := func(other connectors.Identity) bool { return reflect.DeepEqual(other, own) }
+			if !slices.ContainsFunc(distinct, isSame) {
+				distinct = append(distinct, own)
+			}
+		}
+	}
+	return distinct
 }
 
 // avroTopic describes the records of Avro files to their format.

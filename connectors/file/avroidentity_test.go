@@ -2,7 +2,9 @@ package file_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -27,22 +29,32 @@ type payments struct {
 	rows, sum   int64
 }
 
-// step writes a file with one record of one field, whose value is 10, and runs the job.
+// step writes a file and runs the job.
 func (p *payments) step(record, field string, aliases ...string) error {
-	type payment struct{ Cents int64 }
-	f, err := os.Create(filepath.Join(p.dir, field+".avro"))
+	p.write(field, record, field, aliases...)
+	return p.run()
+}
+
+// write writes a file with one record of one field, whose value is 10.
+func (p *payments) write(name, record, field string, aliases ...string) {
+	f, err := os.Create(filepath.Join(p.dir, name+".avro"))
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	defer f.Close()
+	list, _ := json.Marshal(append([]string{}, aliases...)) // strings always encode
 	w, err := ocf.NewWriter(f, avro.MustParse(`{"type":"record","name":"`+record+`","fields":[`+
-		`{"name":"`+field+`","aliases":["`+strings.Join(aliases, `","`)+`"],"type":"long"}]}`))
+		`{"name":"`+field+`","aliases":`+string(list)+`,"type":"long"}]}`))
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	if err := errors.Join(w.Encode(map[string]any{field: int64(10)}), w.Close()); err != nil {
 		p.t.Fatal(err)
 	}
+}
+
+func (p *payments) run() error {
+	type payment struct{ Cents int64 }
 	job := sabot.NewJob("aliases")
 	job.Source("in", file.Source{URL: p.dir + "/*.avro", Avro: sabotavro.Files{}, Like: payment{}, Watch: p.watch}).
 		Immediate("out", callback.Immediate(func(_ context.Context, rows []payment) error {
@@ -51,7 +63,7 @@ func (p *payments) step(record, field string, aliases ...string) error {
 			}
 			return nil
 		}))
-	_, err = run.Run(p.t.Context(), job, run.Options{Bucket: p.bucket, UntilIdle: true})
+	_, err := run.Run(p.t.Context(), job, run.Options{Bucket: p.bucket, UntilIdle: true})
 	return err
 }
 
@@ -79,5 +91,23 @@ func TestAvroFieldRenamedTwice(t *testing.T) {
 	}
 	if err := p.step("Paid", "total", "sum", "cents"); err != nil || p.sum != 30 {
 		t.Errorf("after the remedy, the sum is %d: %v", p.sum, err)
+	}
+}
+
+// Only one of many files connects the two names.
+func TestAvroAliasInOneFile(t *testing.T) {
+	p := payments{t: t, dir: t.TempDir(), bucket: t.TempDir()}
+	for i := range 103 {
+		switch name := fmt.Sprintf("%03d", i); {
+		case i < 51:
+			p.write(name, "Paid", "sum")
+		case i == 51:
+			p.write(name, "Paid", "cents", "sum")
+		default:
+			p.write(name, "Paid", "cents")
+		}
+	}
+	if err := p.run(); err != nil || p.sum != 1030 {
+		t.Errorf("the sum is %d: %v", p.sum, err)
 	}
 }
