@@ -1,14 +1,17 @@
 package file_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -23,7 +26,8 @@ type changeFolder struct {
 }
 
 func newChangeFolder(t *testing.T) *changeFolder {
-	return &changeFolder{t: t, in: t.TempDir(), out: t.TempDir(), options: run.Options{Store: mem.New(), UntilIdle: true}}
+	options := run.Options{Store: mem.New(), UntilIdle: true}
+	return &changeFolder{t: t, in: t.TempDir(), out: t.TempDir(), options: options}
 }
 
 // add writes the next file.
@@ -82,6 +86,7 @@ func TestChangesThatSeemOlder(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			f := newChangeFolder(t)
 			var result run.Result
 			for _, events := range [][]string{c.first, c.second} {
@@ -105,5 +110,38 @@ func TestChangesThatSeemOlder(t *testing.T) {
 				t.Errorf("%d changes were skipped, want %d. The output is:\n%s", result.Stale, c.stale, output)
 			}
 		})
+	}
+}
+
+// No sample shows the column, because the only file that has it is gone at the next start.
+func TestColumnVanishesBetweenRuns(t *testing.T) {
+	without := func(millis int) string {
+		return fmt.Sprintf(`{"op":"u","after":{"id":1},"source":{"ts_ms":%d}}`, millis)
+	}
+	f := newChangeFolder(t)
+	f.add(without(1))
+	if _, err := f.run(); err != nil {
+		t.Fatal(err)
+	}
+	// Samples cover the first records of a file.
+	f.add(append(slices.Repeat([]string{without(2)}, 12_000), updateAt(1, 3, 3))...)
+	if _, err := f.run(); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(filepath.Join(f.in, "0002.jsonl")); err != nil {
+		t.Fatal(err)
+	}
+	f.add(without(4))
+	for range 2 { // the stop commits nothing
+		_, err := f.run()
+		change, ok := errors.AsType[*connectors.ChangeError](err)
+		if !ok || !strings.Contains(change.Detail, "a change at") {
+			t.Fatalf("got %v, want a dropped column", err)
+		}
+	}
+	f.add(updateAt(2, 5, 5))
+	f.options.Resnapshot, f.options.AllowStateLoss = []string{"in"}, true
+	if _, err := f.run(); err != nil {
+		t.Errorf("after the remedy: %v", err)
 	}
 }

@@ -130,6 +130,7 @@ func (d *Decoder) Len() int { return d.changes.Len() }
 func (d *Decoder) TakeChanges(n int) connectors.Changes {
 	taken := d.changes
 	taken.Truncate(n)
+	taken.Sightings = d.sightings()
 	d.changes = connectors.Changes{}
 	return taken
 }

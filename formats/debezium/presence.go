@@ -17,7 +17,8 @@ import (
 
 // Debezium's events have every column of their table, but no column ids. An event therefore lacks a
 // column either because it is older than the column, or because the column has been dropped or
-// renamed. To tell these apart, a column's identity has the source time since which it exists.
+// renamed. To tell these apart, a column's identity has the source time since which it exists, as far
+// as a sample shows. For all other events, the decoder reports a connectors.Sighting.
 
 // existenceFormat is the connectors.Field.ID of a column, with that time in milliseconds.
 const existenceFormat = "since %d: %s"
@@ -116,24 +117,50 @@ func firstSighting(events []sighting, column arrow.Field) (since int64, ok bool)
 // requiredColumn is a column that must not vanish from the events.
 type requiredColumn struct {
 	formats.Column
-	since int64
-	// seen replaces since if the sample lacked the column. It has the first time at which this decoder
-	// has seen the column, by table.
-	seen map[uint32]int64
+	since     int64                           // unsampled if no sample has shown the column
+	sightings map[uint32]*connectors.Sighting // of the events before since, by table
 }
+
+// unsampled is later than any event, and differs from optional.
+const unsampled = optional - 1
 
 // requiredColumns returns the requirements for columns, given their recorded identity.
 func requiredColumns(columns []formats.Column, recorded connectors.Identity) (required []requiredColumn) {
 	for _, c := range columns {
-		r := requiredColumn{Column: c}
-		if since, ok := existsSince(recorded, c.Name); ok {
-			r.since = since
-		} else {
-			r.seen = map[uint32]int64{}
+		since, ok := existsSince(recorded, c.Name)
+		if !ok {
+			since = unsampled
 		}
-		required = append(required, r)
+		if since != optional {
+			required = append(required, requiredColumn{c, since, map[uint32]*connectors.Sighting{}})
+		}
 	}
 	return required
+}
+
+// note records whether an event has the column, and returns an error if the column has vanished.
+func (c *requiredColumn) note(v connectors.ChangeVersion, has bool) error {
+	s := c.sightings[v.Table]
+	if s == nil {
+		s = new(connectors.NewSighting(c.Name, v.Table))
+		c.sightings[v.Table] = s
+	}
+	if has {
+		s.FirstWith = min(s.FirstWith, v.Millis)
+	} else {
+		s.LastWithout = max(s.LastWithout, v.Millis)
+	}
+	return s.Check()
+}
+
+// sightings returns all that the decoder has noted, in any order.
+func (d *Decoder) sightings() (all []connectors.Sighting) {
+	for _, c := range d.required {
+		for _, s := range c.sightings {
+			all = append(all, *s)
+		}
+	}
+	return all
 }
 
 // checkColumnsExist returns an error as from connectors.Changed if the new row lacks a column that the
@@ -141,14 +168,12 @@ func requiredColumns(columns []formats.Column, recorded connectors.Identity) (re
 func (d *Decoder) checkColumnsExist(e *event) error {
 	for i := range d.required {
 		c := &d.required[i]
-		since, known := c.since, true
-		if c.seen != nil {
-			since, known = c.seen[d.change.Table]
-		}
-		switch has := d.after.values[c.At] != nil; {
-		case has && !known:
-			c.seen[d.change.Table] = d.change.Millis + 1
-		case !has && known && d.change.Millis >= since && d.after.schema.child(c.Name) == nil:
+		has := d.after.values[c.At] != nil || d.after.schema.child(c.Name) != nil
+		if d.change.Millis < c.since {
+			if err := c.note(d.change, has); err != nil {
+				return err
+			}
+		} else if !has {
 			var names []string
 			for name := range jsontext.Children(e.after) {
 				names = append(names, string(name))

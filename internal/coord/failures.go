@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -52,6 +53,16 @@ func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) er
 			alternative+"; they are then listed as dead letters until they are corrected."))
 	}
 	return nil
+}
+
+// vanishedColumn returns an error if a column has vanished from a source of change events. No reader
+// can tell if the events with the column and those without are in different splits or runs.
+func vanishedColumn(manifest *pb.Manifest) error {
+	source, err := checkpoint.VanishedColumn(manifest)
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("source %q: %w", source, connectors.SourceCapabilities{Changes: true}.Advise(err, source))
 }
 
 // awaitsRepair reports whether a checkpoint with too many failing rows may be followed by their

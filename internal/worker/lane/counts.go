@@ -19,6 +19,7 @@ type counts struct {
 	lost                int64  // sources only: rows that no longer existed
 	label               string // the operator's name in its dead letters, if it is not a source
 	unknown             []*pb.UnknownField
+	sightings           []*pb.Sighting
 	failures            []*pb.FailureCause // changes to the failing rows
 	latest              *base.Time         // see operator.Finalizer; nil: no rows
 }
@@ -37,6 +38,7 @@ func (c counts) plus(d counts) counts {
 		replayed: c.replayed + d.replayed,
 		failures: checkpoint.SumFailures(c.failures, d.failures),
 	}
+	sum.sightings = checkpoint.MergeSightings(nil, slices.Concat(c.sightings, d.sightings)...)
 	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
 		sum.unknown = checkpoint.CountUnknown(sum.unknown, u.Name, u.Records)
 	}
@@ -82,6 +84,8 @@ func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 			Cause:    worst.example,
 			Remedy:   worst.remedy,
 			LatestUs: (*int64)(n.latest),
+
+			Sightings: n.sightings,
 		})
 		r.Late += n.late
 		r.Dead += n.dead

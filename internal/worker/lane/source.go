@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/secret"
@@ -49,6 +50,11 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	if err != nil {
 		return l.lost(s, fmt.Errorf(
 			"read split %q of source %q after position %q: %w", s.id, s.in.name, s.position, err))
+	}
+	for _, seen := range chunk.Changes.Sightings {
+		s.in.counts.sightings = checkpoint.MergeSightings(s.in.counts.sightings, &pb.Sighting{
+			Column: seen.Column, Table: seen.Table, FirstWithMs: seen.FirstWith, LastWithoutMs: seen.LastWithout,
+		})
 	}
 	if err := s.in.attachChanges(&chunk); err != nil {
 		return err

@@ -1,0 +1,41 @@
+package checkpoint
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// MergeSightings merges more into all, which is sorted by column and table. It does not retain more.
+func MergeSightings(all []*pb.Sighting, more ...*pb.Sighting) []*pb.Sighting {
+	for _, s := range more {
+		i, found := slices.BinarySearchFunc(all, s, func(a, b *pb.Sighting) int {
+			return cmp.Or(cmp.Compare(a.Column, b.Column), cmp.Compare(a.Table, b.Table))
+		})
+		if !found {
+			all = slices.Insert(all, i, proto.CloneOf(s))
+			continue
+		}
+		all[i].FirstWithMs = min(all[i].FirstWithMs, s.FirstWithMs)
+		all[i].LastWithoutMs = max(all[i].LastWithoutMs, s.LastWithoutMs)
+	}
+	return all
+}
+
+// VanishedColumn returns the name of a source whose change events have lost a column, and an error as
+// from connectors.Changed. The error is nil if there is no such source.
+func VanishedColumn(manifest *pb.Manifest) (source string, err error) {
+	for _, src := range manifest.Sources {
+		for _, s := range src.Sightings {
+			sighting := connectors.Sighting{Column: s.Column, FirstWith: s.FirstWithMs, LastWithout: s.LastWithoutMs}
+			if err := sighting.Check(); err != nil {
+				return src.Name, err
+			}
+		}
+	}
+	return "", nil
+}
