@@ -263,6 +263,7 @@ func (f *applier) applyCounts() {
 		}
 		if src := SourceOf(f.manifest, o.Name); src != nil {
 			src.Sightings = MergeSightings(src.Sightings, o.Sightings...)
+			src.Schemas = mergeSchemas(src.Schemas, o.Schemas)
 		}
 	}
 }

@@ -39,3 +39,16 @@ func VanishedColumn(manifest *pb.Manifest) (source string, err error) {
 	}
 	return "", nil
 }
+
+// mergeSchemas adds schemas to all, which is sorted by name. A lane has accepted each new digest.
+func mergeSchemas(all, more []*pb.SchemaUse) []*pb.SchemaUse {
+	for _, s := range more {
+		i, found := slices.BinarySearchFunc(all, s, func(a, b *pb.SchemaUse) int { return cmp.Compare(a.Name, b.Name) })
+		if found {
+			all[i] = proto.CloneOf(s)
+		} else {
+			all = slices.Insert(all, i, proto.CloneOf(s))
+		}
+	}
+	return all
+}

@@ -104,6 +104,18 @@ type Chunk struct {
 	// Unordered means that rows of any event time may follow, as in the snapshot of a table. The
 	// watermark of the split does not rise until a chunk with a new position lacks the flag.
 	Unordered bool
+	// Schemas lists the registered schemas with which the rows were decoded.
+	Schemas []SchemaUse
+}
+
+// SchemaUse says what a schema id meant to a reader. A registry that is reset may give the id to another
+// schema, so the engine records its meaning, and confirms it before it commits the rows.
+type SchemaUse struct {
+	Name   string // unique within the source: "schema 7"
+	Digest uint64 // of the schema that the reader has used
+	// Reassigned asks the registry whether the id has another meaning now. It reports false if the
+	// registry does not answer. The lane's goroutine calls it, perhaps after the reader is closed.
+	Reassigned func(context.Context) bool
 }
 
 // BadRecord is a record that could not be decoded. It becomes a dead letter.

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Format is a message format with its options. Implementations must be safe for concurrent use.
@@ -53,6 +54,8 @@ func (t Topic) ReadsAllTypes() bool { return t.Columns != nil && t.Columns.HasFi
 type Registered interface {
 	// KeyFormat returns the format of keys from the same producer, or nil if there is no registry.
 	KeyFormat() Format
+	// SchemaUse is as for registry.Registry. It returns nil if there is no registry.
+	SchemaUse(SchemaID) func() connectors.SchemaUse
 }
 
 // Column is a column that a Decoder fills.

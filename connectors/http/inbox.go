@@ -36,6 +36,7 @@ type inbox struct {
 	closed   bool
 	unpack   *messaging.Unpacker
 	decoder  formats.Decoder
+	schemas  messaging.Schemas
 	build    *batch.Builder // rows of the buffered requests
 	count    int            // rows in build
 	buffered []*request
@@ -66,6 +67,7 @@ type chunk struct {
 	bad     []connectors.BadRecord
 	ids     []digest
 	unknown map[string]int64
+	schemas []connectors.SchemaUse
 	last    int64
 }
 
@@ -171,7 +173,9 @@ type receipt struct {
 const badRecordBytes = 512
 
 func (b *inbox) appendRow(ctx context.Context, record []byte, id string, received time.Time) error {
-	if err := b.decoder.Decode(ctx, b.build, record); err != nil {
+	err := b.decoder.Decode(ctx, b.build, record)
+	b.schemas.Note(record)
+	if err != nil {
 		return err
 	}
 	for _, c := range b.metadata {
@@ -256,7 +260,9 @@ func (b *inbox) Read(ctx context.Context) (connectors.Chunk, error) {
 	for _, id := range c.ids {
 		b.ids.add(id)
 	}
-	return connectors.Chunk{Rows: c.rows, Bad: c.bad, Unknown: c.unknown, After: b.ids.position(c.last)}, nil
+	return connectors.Chunk{
+		Rows: c.rows, Bad: c.bad, Unknown: c.unknown, Schemas: c.schemas, After: b.ids.position(c.last),
+	}, nil
 }
 
 // flush splits the buffered rows into chunks at request boundaries.
@@ -267,7 +273,7 @@ func (b *inbox) flush() {
 	all := messaging.Record(b.schema, b.build, b.count)
 	defer all.Release()
 	from, to := 0, 0
-	c := chunk{unknown: b.unknown}
+	c := chunk{unknown: b.unknown, schemas: b.schemas.Take()}
 	for i, r := range b.buffered {
 		to += r.rows
 		c.bad, c.last = append(c.bad, r.bad...), r.number

@@ -157,6 +157,7 @@ func (s Source) newInbox(req connectors.OpenRequest, schema *arrow.Schema) *inbo
 		schema:  schema,
 		maxRows: cmp.Or(req.MaxRows, 8192),
 		unpack:  framing.NewUnpacker(),
+		schemas: messaging.NewSchemas(s.format(), ""),
 		batches: s.Records != "",
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)),
 		build:   batch.NewBuilder(schema),

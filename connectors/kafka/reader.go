@@ -29,6 +29,8 @@ type reader struct {
 	maxRows    int
 	skipNull   bool // skip tombstones
 
+	valueSchemas, keySchemas messaging.Schemas
+
 	records *records     // data taken from the fetcher; nil: none
 	current record       // the record in unpack
 	offset  atomic.Int64 // of the next record
@@ -58,7 +60,10 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	rows, raw := 0, 0 // raw counts the bytes of bad records
 	decode := func(value []byte) error {
 		r.current.value = value
-		return r.decode.append(ctx, r.build, &r.current)
+		err := r.decode.append(ctx, r.build, &r.current)
+		r.valueSchemas.Note(value)
+		r.keySchemas.Note(r.current.key)
+		return err
 	}
 	for rows+len(chunk.Bad) < r.maxRows && r.build.StringBytes()+raw < batch.MaxBytes {
 		ok, err := r.next()
@@ -91,6 +96,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	r.updateWitness()
 	offset := r.offset.Load()
 	chunk.After = cursor{offset, r.epoch, r.taken, r.last, r.fetcher.noteRead(r.partition, offset, r.last)}.position()
+	chunk.Schemas = append(r.valueSchemas.Take(), r.keySchemas.Take()...)
 	chunk.Unknown = formats.TakeUnknown(r.decode.value)
 	if rows > 0 {
 		r.ms.Store(r.current.ms)

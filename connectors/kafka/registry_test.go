@@ -2,12 +2,15 @@ package kafka_test
 
 import (
 	"context"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/formats"
@@ -85,4 +88,49 @@ func TestRegisteredKeysAndOtherTypes(t *testing.T) {
 		return len(got)+bad == 4
 	})
 	nestedtest.Equal(t, got, []string{`{"_key":"north"}`, `{"_key":"{\"shop\":\"east\"}"}`, `{"_key":"south"}`})
+}
+
+// A client that outlives a run has the cache of a running job. A new one is that of a restart.
+func TestRegistryReusesAnID(t *testing.T) {
+	type order struct{ ID, Cents int64 }
+	c, server := cluster(t, 1), registrytest.New(t)
+	options := run.Options{Bucket: t.TempDir(), UntilIdle: true}
+	register := func(first, second string) []byte {
+		return formats.AppendSchemaHeader(nil, server.Add("orders-value", registry.Schema{
+			Text: `{"type":"record","name":"Order","fields":[{"name":"` + first + `","type":"long"},` +
+				`{"name":"` + second + `","type":"long"}]}`,
+		}))
+	}
+	var got []order
+	step := func(client *registry.Client, with ...sabot.SourceOption) error {
+		job := sabot.NewJob("reset")
+		job.Source("orders", kafka.Source{
+			Brokers: c.ListenAddrs(), Topic: "orders", Like: order{}, Format: avro.Format{Registry: client},
+		}, with...).Sink("out", callback.Committed(func(_ context.Context, _ connectors.OutputID, rows []order) error {
+			got = append(got, rows...)
+			return nil
+		}))
+		_, err := run.Run(t.Context(), job, options)
+		return err
+	}
+	cached := server.Client()
+	send(t, c, &kgo.Record{Value: append(register("id", "cents"), 2, 20)})
+	if err := step(cached); err != nil {
+		t.Fatal(err)
+	}
+	server.Reset()
+	send(t, c, &kgo.Record{Value: append(register("cents", "id"), 40, 4)})
+	for _, client := range []*registry.Client{cached, server.Client()} {
+		if err := step(client); err == nil || !strings.Contains(err.Error(), "registry has been reset") {
+			t.Fatalf("got %v, want a stop", err)
+		}
+	}
+	if err := step(cached, sabot.SkipLost()); err != nil {
+		t.Fatal(err)
+	}
+	send(t, c, &kgo.Record{Value: append(register("cents", "id"), 60, 6)})
+	server.Fail(http.StatusServiceUnavailable)
+	if err := step(cached); err != nil || !slices.Equal(got, []order{{1, 10}, {2, 20}, {3, 30}}) {
+		t.Errorf("after the remedy and during an outage, the rows are %v: %v", got, err)
+	}
 }

@@ -370,6 +370,9 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		taken:      at.taken,
 		last:       at.last,
 		unpack:     s.framing().NewUnpacker(),
+
+		valueSchemas: messaging.NewSchemas(s.format(), ""),
+		keySchemas:   messaging.NewSchemas(cmp.Or(s.KeyFormat, s.format()), "key "),
 	}
 	r.offset.Store(at.offset)
 	// Offsets are meaningless in a recreated topic.

@@ -35,6 +35,7 @@ type reader struct {
 	schema   *arrow.Schema
 	build    *batch.Builder
 	unpack   *messaging.Unpacker
+	schemas  messaging.Schemas
 	decoder  formats.Decoder
 	metadata []formats.Column // columns that the reader fills itself
 	maxRows  int
@@ -128,6 +129,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 // chunk completes a chunk with the rows in the builder and the position after them.
 func (r *reader) chunk(c connectors.Chunk, rows int) connectors.Chunk {
 	r.reported, c.After = wall.Now(), r.at.encode()
+	c.Schemas = r.schemas.Take()
 	c.Unknown = formats.TakeUnknown(r.decoder)
 	if rows > 0 {
 		c.Rows = messaging.Record(r.schema, r.build, rows)
@@ -159,7 +161,9 @@ func (r *reader) origin() origin {
 }
 
 func (r *reader) decode(ctx context.Context, data []byte, from origin) error {
-	if err := r.decoder.Decode(ctx, r.build, data); err != nil {
+	err := r.decoder.Decode(ctx, r.build, data)
+	r.schemas.Note(data)
+	if err != nil {
 		return err
 	}
 	for _, c := range r.metadata {

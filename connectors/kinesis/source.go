@@ -281,6 +281,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		fetcher:  f,
 		hashes:   hashes,
 		strays:   s.Strays,
+		schemas:  messaging.NewSchemas(s.input().Format, ""),
 		unpack:   s.framing().NewUnpacker(),
 		schema:   req.Schema,
 		build:    batch.NewBuilder(req.Schema),

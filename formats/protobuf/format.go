@@ -57,6 +57,14 @@ func (f Format) Validate() error {
 
 func (f Format) subject(t formats.Topic) string { return schemas.Subject(f.Registry, f.Subject, t) }
 
+// SchemaUse implements formats.Registered.
+func (f Format) SchemaUse(id formats.SchemaID) func() connectors.SchemaUse {
+	if f.Registry == nil {
+		return nil
+	}
+	return f.Registry.SchemaUse(id)
+}
+
 // KeyFormat implements formats.Registered.
 func (f Format) KeyFormat() formats.Format {
 	if f.Registry == nil {

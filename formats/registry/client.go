@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
@@ -34,8 +35,10 @@ type Client struct {
 	OAuth        *OAuth       // obtains and refreshes bearer tokens; replaces User and Password
 	HTTP         *http.Client // for custom TLS certificates; defaults to http.DefaultClient
 
-	inFlight singleflight.Group // concurrent lookups of a schema wait for one request
-	cache    sync.Map           // Schema by resource name, for immutable resources
+	inFlight          singleflight.Group // concurrent lookups of a schema wait for one request
+	cache             sync.Map           // Schema by resource name, for immutable resources
+	used              sync.Map           // *usedSchema by formats.SchemaID
+	unresponsiveUntil atomic.Int64       // in nanoseconds since 1970; see usedSchema.reassigned
 }
 
 // OAuth holds OAuth 2.0 client credentials: TokenURL, ClientID, either ClientSecret or
@@ -85,17 +88,22 @@ func (c *Client) ByID(ctx context.Context, id formats.SchemaID) (Schema, error) 
 
 // Serialized implements Registry.
 func (c *Client) Serialized(ctx context.Context, id formats.SchemaID) (Schema, error) {
-	return c.byID(sr.WithParams(ctx, sr.Format("serialized")), "serialized schema", id)
+	return c.byID(ctx, "serialized schema", id, sr.Format("serialized"))
 }
 
-func (c *Client) byID(ctx context.Context, form string, id formats.SchemaID) (Schema, error) {
+func (c *Client) byID(ctx context.Context, form string, id formats.SchemaID, params ...sr.Param) (Schema, error) {
 	if id.IsGlue() {
 		return Schema{}, ErrNeedsGlue
 	}
-	return c.cached(ctx, fmt.Sprint(form, " ", id), func(ctx context.Context, api *sr.Client) (Schema, error) {
-		s, err := api.SchemaByID(ctx, id.Number)
+	get := func(ctx context.Context, api *sr.Client) (Schema, error) {
+		s, err := api.SchemaByID(sr.WithParams(ctx, params...), id.Number)
 		return Schema{ID: id, Type: s.Type, Text: s.Schema, References: s.References}, err
-	})
+	}
+	s, err := c.cached(ctx, fmt.Sprint(form, " ", id), get)
+	if err == nil {
+		c.used.LoadOrStore(id, &usedSchema{client: c, get: get, digest: digestOf(s)})
+	}
+	return s, err
 }
 
 // Version returns one version of a subject.

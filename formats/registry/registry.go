@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -22,6 +23,9 @@ type Registry interface {
 	ByID(context.Context, formats.SchemaID) (Schema, error)
 	// Serialized is like ByID, but may return a Protobuf schema as a base64 file descriptor.
 	Serialized(context.Context, formats.SchemaID) (Schema, error)
+	// SchemaUse returns nil if the schema has not been looked up, or if its id can never be reused. It does
+	// no I/O. Otherwise, each call of the result describes the use of the cached schema up to that moment.
+	SchemaUse(formats.SchemaID) func() connectors.SchemaUse
 	// Versions returns a subject's version numbers in ascending order. Some may have been deleted.
 	Versions(ctx context.Context, subject string) ([]int, error)
 	// Version returns one version of a subject.

@@ -22,6 +22,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/glue"
 	"github.com/aws/aws-sdk-go-v2/service/glue/types"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -186,6 +187,9 @@ func (r *Registry) ByID(ctx context.Context, id formats.SchemaID) (registry.Sche
 func (r *Registry) Serialized(ctx context.Context, id formats.SchemaID) (registry.Schema, error) {
 	return r.ByID(ctx, id)
 }
+
+// SchemaUse implements registry.Registry. Glue's ids are UUIDs, which it never reuses.
+func (*Registry) SchemaUse(formats.SchemaID) func() connectors.SchemaUse { return nil }
 
 // Version implements registry.Registry.
 func (r *Registry) Version(ctx context.Context, subject string, number int) (registry.Schema, error) {

@@ -50,6 +50,9 @@ func (s *Server) Add(subject string, v registry.Schema) formats.SchemaID {
 	return formats.SchemaID{Number: id}
 }
 
+// Reset forgets all schemas, so that their ids are reused.
+func (s *Server) Reset() { s.fake.Reset() }
+
 // Fail makes every request fail with an HTTP status, until it is called with 0.
 func (s *Server) Fail(status int) { s.status.Store(int64(status)) }
 

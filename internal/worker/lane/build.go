@@ -334,6 +334,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 		committed := checkpoint.SourceOf(b.manifest, src.Spec.Name)
 		in.live, in.high = committed.GetLive(), checkpoint.WatermarkOf(committed)
 		in.sequential = committed.GetSequential()
+		in.schemas = newSchemaUses(committed.GetSchemas())
 		in.parallel, in.truncations = !in.sequential && len(committed.GetSplits()) > 1, committed.GetTruncations()
 		if err := in.setColumns(committed.GetSchema()); err != nil {
 			return err

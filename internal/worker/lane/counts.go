@@ -20,6 +20,7 @@ type counts struct {
 	label               string // the operator's name in its dead letters, if it is not a source
 	unknown             []*pb.UnknownField
 	sightings           []*pb.Sighting
+	schemas             []*pb.SchemaUse
 	failures            []*pb.FailureCause // changes to the failing rows
 	latest              *base.Time         // see operator.Finalizer; nil: no rows
 }
@@ -38,6 +39,7 @@ func (c counts) plus(d counts) counts {
 		replayed: c.replayed + d.replayed,
 		failures: checkpoint.SumFailures(c.failures, d.failures),
 	}
+	sum.schemas = slices.Concat(c.schemas, d.schemas)
 	sum.sightings = checkpoint.MergeSightings(nil, slices.Concat(c.sightings, d.sightings)...)
 	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
 		sum.unknown = checkpoint.CountUnknown(sum.unknown, u.Name, u.Records)
@@ -86,6 +88,7 @@ func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 			LatestUs: (*int64)(n.latest),
 
 			Sightings: n.sightings,
+			Schemas:   n.schemas,
 		})
 		r.Late += n.late
 		r.Dead += n.dead

@@ -51,6 +51,12 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 		return l.lost(s, fmt.Errorf(
 			"read split %q of source %q after position %q: %w", s.id, s.in.name, s.position, err))
 	}
+	if err := l.noteSchemas(s.in, chunk.Schemas); err != nil {
+		if chunk.Rows != nil {
+			chunk.Rows.Release()
+		}
+		return err
+	}
 	for _, seen := range chunk.Changes.Sightings {
 		s.in.counts.sightings = checkpoint.MergeSightings(s.in.counts.sightings, &pb.Sighting{
 			Column: seen.Column, Table: seen.Table, FirstWithMs: seen.FirstWith, LastWithoutMs: seen.LastWithout,

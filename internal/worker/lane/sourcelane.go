@@ -101,6 +101,12 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			} else if ctx.Err() != nil {
 				return nil
 			}
+			if err := l.confirmSchemas(ctx); err != nil {
+				return err
+			}
+			if ctx.Err() != nil { // the registry may not have been asked
+				return nil
+			}
 			if err := l.snapshot(barrier); err != nil {
 				return err
 			}

@@ -45,6 +45,7 @@ type sourceInput struct {
 	sent         base.Time // watermark sent last
 	peers        *sourcePeers
 	counts       counts
+	schemas      schemaUses
 	unknown      []*pb.UnknownField     // since the lane started
 	truncations  connectors.Truncations // committed, or completed by this lane
 
