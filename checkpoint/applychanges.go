@@ -261,6 +261,9 @@ func (f *applier) applyCounts() {
 		for _, u := range o.Unknown {
 			c.Unknown = CountUnknown(c.Unknown, u.Name, u.Records)
 		}
+		for _, u := range o.Removed {
+			c.Removed = CountUnknown(c.Removed, u.Name, u.Records)
+		}
 		if src := SourceOf(f.manifest, o.Name); src != nil {
 			src.Sightings = MergeSightings(src.Sightings, o.Sightings...)
 			src.Schemas = mergeSchemas(src.Schemas, o.Schemas)

@@ -100,6 +100,9 @@ type Chunk struct {
 	// Unknown counts, by field name, the chunk's records with a field that is not in OpenRequest.Columns.
 	// The job's summary lists these fields.
 	Unknown map[string]int64
+	// Removed counts, by column, the chunk's records whose schema has removed its field. They have null or a
+	// default there. The job's summary lists these columns.
+	Removed map[string]int64
 	Done    float64 // fraction of the split that has been read, from 0 to 1
 	// Unordered means that rows of any event time may follow, as in the snapshot of a table. The
 	// watermark of the split does not rise until a chunk with a new position lacks the flag.

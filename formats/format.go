@@ -37,7 +37,7 @@ type Topic struct {
 	// recorded identity, and for that purpose is passed to Describe when a run resumes.
 	Described *arrow.Schema
 	// Table means that the messages are the rows of a table, as in a compacted topic. A field that a
-	// newer schema has removed is then an error, whereas an event just has null there.
+	// newer schema has removed is then always an error; for events, see RemovedFields.
 	Table bool
 	// Whole means that the only column receives the whole message, even if that has fields.
 	Whole bool
@@ -97,6 +97,21 @@ type UnknownFields interface {
 func TakeUnknown(d Decoder) map[string]int64 {
 	if u, ok := d.(UnknownFields); ok {
 		return u.UnknownFields()
+	}
+	return nil
+}
+
+// RemovedFields is implemented by decoders that know the versions of their messages' schema.
+type RemovedFields interface {
+	// RemovedFields returns the number of messages since the last call that lacked each column because
+	// their schema has removed its field, or nil if there were none.
+	RemovedFields() map[string]int64
+}
+
+// TakeRemoved is like TakeUnknown, for [RemovedFields] and connectors.Chunk.Removed.
+func TakeRemoved(d Decoder) map[string]int64 {
+	if r, ok := d.(RemovedFields); ok {
+		return r.RemovedFields()
 	}
 	return nil
 }

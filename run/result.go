@@ -79,6 +79,8 @@ type SourceResult struct {
 	// Unknown counts records by field name, for fields that the source's schema lacks. Only the
 	// first few fields are named; the key "" counts the rest.
 	Unknown map[string]int64
+	// Removed counts, by column, the records that have null or a default because their schema has removed it.
+	Removed map[string]int64
 }
 
 // result returns the Result of a committed manifest, which may be nil.
@@ -140,7 +142,7 @@ func resultOf(manifest *pb.Manifest) Result {
 		}
 		for _, o := range manifest.Operators {
 			if o.Name == s.Name {
-				sr.Unknown = unknownOf(o)
+				sr.Unknown, sr.Removed = countsByName(o.Unknown), countsByName(o.Removed)
 			}
 		}
 		r.Sources = append(r.Sources, sr)
@@ -202,6 +204,7 @@ func (r Result) Warnings() string {
 	}
 	for _, s := range r.Sources {
 		b.WriteString(s.unknown())
+		b.WriteString(s.removed())
 	}
 	for _, w := range r.InputWarnings {
 		fmt.Fprintf(&b, "Warning: %s\n", w)
@@ -224,15 +227,29 @@ func inThisRun(n, total int64) string {
 	return fmt.Sprintf(" (%s in this run)", humanize.Comma(n))
 }
 
-func unknownOf(o *pb.OperatorCounts) map[string]int64 {
-	if len(o.Unknown) == 0 {
+func countsByName(fields []*pb.UnknownField) map[string]int64 {
+	if len(fields) == 0 {
 		return nil
 	}
 	out := map[string]int64{}
-	for _, u := range o.Unknown {
+	for _, u := range fields {
 		out[u.Name] = u.Records
 	}
 	return out
+}
+
+// listCounts formats the result of countsByName.
+func listCounts(counts map[string]int64) string {
+	var fields []string
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		if name != "" {
+			fields = append(fields, fmt.Sprintf("%q (%s)", name, plural(counts[name], "record")))
+		}
+	}
+	if counts[""] > 0 {
+		fields = append(fields, "and others")
+	}
+	return strings.Join(fields, ", ")
 }
 
 // unknown returns a message that lists the fields that were not read, or an empty string.
@@ -240,18 +257,18 @@ func (s SourceResult) unknown() string {
 	if len(s.Unknown) == 0 {
 		return ""
 	}
-	var fields []string
-	for _, name := range slices.Sorted(maps.Keys(s.Unknown)) {
-		if name != "" {
-			fields = append(fields, fmt.Sprintf("%q (%s)", name, plural(s.Unknown[name], "record")))
-		}
-	}
-	if s.Unknown[""] > 0 {
-		fields = append(fields, "and others")
-	}
 	return fmt.Sprintf("Not read, because source %q has no such columns: %s. "+
 		"Its columns were fixed at the job's first start; declare them to include these fields.\n", s.Name,
-		strings.Join(fields, ", "))
+		listCounts(s.Unknown))
+}
+
+// removed returns a message that lists the columns that newer schemas lack, or an empty string.
+func (s SourceResult) removed() string {
+	if len(s.Removed) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Warning: a newer schema has removed columns of source %q, which are null or have their "+
+		"defaults: %s.\n", s.Name, listCounts(s.Removed))
 }
 
 // plural returns a number with its noun, as in "1 row" and "1,500 rows".

@@ -3864,13 +3864,14 @@ type OperatorCounts struct {
 	RecentRows int64   `protobuf:"varint,180,opt,name=recent_rows,json=recentRows,proto3" json:"recent_rows,omitempty"`
 	RecentBad  float64 `protobuf:"fixed64,181,opt,name=recent_bad,json=recentBad,proto3" json:"recent_bad,omitempty"`
 	// The part of rows_in that is no longer current: retractions, and the rows that they have retracted.
-	RowsGone      int64        `protobuf:"varint,230,opt,name=rows_gone,json=rowsGone,proto3" json:"rows_gone,omitempty"`
-	Failures      *FailingRows `protobuf:"bytes,231,opt,name=failures,proto3" json:"failures,omitempty"`   // unset: no row of a changelog fails here
-	Replayed      int64        `protobuf:"varint,232,opt,name=replayed,proto3" json:"replayed,omitempty"`  // sources only: dead letters that a replay has accepted
-	Reason        string       `protobuf:"bytes,233,opt,name=reason,proto3" json:"reason,omitempty"`       // of the most recent dead letters that dead counts
-	Stale         int64        `protobuf:"varint,300,opt,name=stale,proto3" json:"stale,omitempty"`        // change events that were skipped as redelivered or out of order
-	Sightings     []*Sighting  `protobuf:"bytes,301,rep,name=sightings,proto3" json:"sightings,omitempty"` // reports only: for Source.sightings
-	Schemas       []*SchemaUse `protobuf:"bytes,302,rep,name=schemas,proto3" json:"schemas,omitempty"`     // reports only: for Source.schemas
+	RowsGone      int64           `protobuf:"varint,230,opt,name=rows_gone,json=rowsGone,proto3" json:"rows_gone,omitempty"`
+	Failures      *FailingRows    `protobuf:"bytes,231,opt,name=failures,proto3" json:"failures,omitempty"`   // unset: no row of a changelog fails here
+	Replayed      int64           `protobuf:"varint,232,opt,name=replayed,proto3" json:"replayed,omitempty"`  // sources only: dead letters that a replay has accepted
+	Reason        string          `protobuf:"bytes,233,opt,name=reason,proto3" json:"reason,omitempty"`       // of the most recent dead letters that dead counts
+	Stale         int64           `protobuf:"varint,300,opt,name=stale,proto3" json:"stale,omitempty"`        // change events that were skipped as redelivered or out of order
+	Sightings     []*Sighting     `protobuf:"bytes,301,rep,name=sightings,proto3" json:"sightings,omitempty"` // reports only: for Source.sightings
+	Schemas       []*SchemaUse    `protobuf:"bytes,302,rep,name=schemas,proto3" json:"schemas,omitempty"`     // reports only: for Source.schemas
+	Removed       []*UnknownField `protobuf:"bytes,303,rep,name=removed,proto3" json:"removed,omitempty"`     // sources only: columns whose fields the records' schema has removed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4034,6 +4035,13 @@ func (x *OperatorCounts) GetSightings() []*Sighting {
 func (x *OperatorCounts) GetSchemas() []*SchemaUse {
 	if x != nil {
 		return x.Schemas
+	}
+	return nil
+}
+
+func (x *OperatorCounts) GetRemoved() []*UnknownField {
+	if x != nil {
+		return x.Removed
 	}
 	return nil
 }
@@ -7722,7 +7730,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05group\x18\x04 \x01(\rR\x05group\x12\x14\n" +
 	"\x05range\x18\x05 \x01(\tR\x05range\x12\x19\n" +
 	"\achanges\x18\xe6\x01 \x01(\bR\achanges\x12\x13\n" +
-	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xb0\x05\n" +
+	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xee\x05\n" +
 	"\x0eOperatorCounts\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\arows_in\x18\x02 \x01(\x03R\x06rowsIn\x12\x19\n" +
@@ -7745,7 +7753,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06reason\x18\xe9\x01 \x01(\tR\x06reason\x12\x15\n" +
 	"\x05stale\x18\xac\x02 \x01(\x03R\x05stale\x12<\n" +
 	"\tsightings\x18\xad\x02 \x03(\v2\x1d.sabot.checkpoint.v1.SightingR\tsightings\x129\n" +
-	"\aschemas\x18\xae\x02 \x03(\v2\x1e.sabot.checkpoint.v1.SchemaUseR\aschemasB\f\n" +
+	"\aschemas\x18\xae\x02 \x03(\v2\x1e.sabot.checkpoint.v1.SchemaUseR\aschemas\x12<\n" +
+	"\aremoved\x18\xaf\x02 \x03(\v2!.sabot.checkpoint.v1.UnknownFieldR\aremovedB\f\n" +
 	"\n" +
 	"_latest_usB\f\n" +
 	"\n" +
@@ -8195,64 +8204,65 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	39,  // 49: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
 	28,  // 50: sabot.checkpoint.v1.OperatorCounts.sightings:type_name -> sabot.checkpoint.v1.Sighting
 	27,  // 51: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	40,  // 52: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	40,  // 53: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	25,  // 54: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	43,  // 55: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	44,  // 56: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	53,  // 57: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	46,  // 58: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	48,  // 59: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	38,  // 60: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	37,  // 61: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	52,  // 62: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	49,  // 63: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	49,  // 64: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	12,  // 65: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	17,  // 66: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	47,  // 67: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	33,  // 68: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	45,  // 69: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	48,  // 70: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	36,  // 71: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	48,  // 72: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	36,  // 73: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	33,  // 74: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	33,  // 75: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	55,  // 76: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	56,  // 77: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	57,  // 78: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	63,  // 79: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	64,  // 80: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	58,  // 81: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	62,  // 82: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	4,   // 83: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	4,   // 84: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	59,  // 85: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	60,  // 86: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	61,  // 87: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	53,  // 88: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	25,  // 89: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	68,  // 90: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	69,  // 91: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	42,  // 92: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	77,  // 93: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	67,  // 94: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	66,  // 95: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	58,  // 96: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	62,  // 97: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	70,  // 98: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	74,  // 99: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	75,  // 100: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	73,  // 101: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	71,  // 102: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	72,  // 103: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	76,  // 104: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	105, // [105:105] is the sub-list for method output_type
-	105, // [105:105] is the sub-list for method input_type
-	105, // [105:105] is the sub-list for extension type_name
-	105, // [105:105] is the sub-list for extension extendee
-	0,   // [0:105] is the sub-list for field type_name
+	41,  // 52: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
+	40,  // 53: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	40,  // 54: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	25,  // 55: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	43,  // 56: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	44,  // 57: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	53,  // 58: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	46,  // 59: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	48,  // 60: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	38,  // 61: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	37,  // 62: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	52,  // 63: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	49,  // 64: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	49,  // 65: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	12,  // 66: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	17,  // 67: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	47,  // 68: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	33,  // 69: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	45,  // 70: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	48,  // 71: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	36,  // 72: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	48,  // 73: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	36,  // 74: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	33,  // 75: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	33,  // 76: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	55,  // 77: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	56,  // 78: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	57,  // 79: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	63,  // 80: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	64,  // 81: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	58,  // 82: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	62,  // 83: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	4,   // 84: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	4,   // 85: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	59,  // 86: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	60,  // 87: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	61,  // 88: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	53,  // 89: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	25,  // 90: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	68,  // 91: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	69,  // 92: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	42,  // 93: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	77,  // 94: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	67,  // 95: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	66,  // 96: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	58,  // 97: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	62,  // 98: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	70,  // 99: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	74,  // 100: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	75,  // 101: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	73,  // 102: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	71,  // 103: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	72,  // 104: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	76,  // 105: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	106, // [106:106] is the sub-list for method output_type
+	106, // [106:106] is the sub-list for method input_type
+	106, // [106:106] is the sub-list for extension type_name
+	106, // [106:106] is the sub-list for extension extendee
+	0,   // [0:106] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }

@@ -68,6 +68,7 @@ type chunk struct {
 	ids     []digest
 	unknown map[string]int64
 	schemas []connectors.SchemaUse
+	removed map[string]int64
 	last    int64
 }
 
@@ -261,7 +262,8 @@ func (b *inbox) Read(ctx context.Context) (connectors.Chunk, error) {
 		b.ids.add(id)
 	}
 	return connectors.Chunk{
-		Rows: c.rows, Bad: c.bad, Unknown: c.unknown, Schemas: c.schemas, After: b.ids.position(c.last),
+		Rows: c.rows, Bad: c.bad, Unknown: c.unknown, Removed: c.removed, Schemas: c.schemas,
+		After: b.ids.position(c.last),
 	}, nil
 }
 
@@ -273,7 +275,7 @@ func (b *inbox) flush() {
 	all := messaging.Record(b.schema, b.build, b.count)
 	defer all.Release()
 	from, to := 0, 0
-	c := chunk{unknown: b.unknown, schemas: b.schemas.Take()}
+	c := chunk{unknown: b.unknown, schemas: b.schemas.Take(), removed: formats.TakeRemoved(b.decoder)}
 	for i, r := range b.buffered {
 		to += r.rows
 		c.bad, c.last = append(c.bad, r.bad...), r.number

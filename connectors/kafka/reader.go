@@ -97,6 +97,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	offset := r.offset.Load()
 	chunk.After = cursor{offset, r.epoch, r.taken, r.last, r.fetcher.noteRead(r.partition, offset, r.last)}.position()
 	chunk.Schemas = append(r.valueSchemas.Take(), r.keySchemas.Take()...)
+	chunk.Removed = formats.TakeRemoved(r.decode.value)
 	chunk.Unknown = formats.TakeUnknown(r.decode.value)
 	if rows > 0 {
 		r.ms.Store(r.current.ms)

@@ -134,3 +134,29 @@ func TestRegistryReusesAnID(t *testing.T) {
 		t.Errorf("after the remedy and during an outage, the rows are %v: %v", got, err)
 	}
 }
+
+func TestRemovedFieldIsCounted(t *testing.T) {
+	c, server := cluster(t, 1), registrytest.New(t)
+	options := run.Options{Bucket: t.TempDir(), UntilIdle: true}
+	var result run.Result
+	for _, version := range []struct{ fields, body string }{
+		{`{"name":"id","type":"long"},{"name":"cents","type":"long","default":0}`, "\x02\x14"},
+		{`{"name":"id","type":"long"}`, "\x04"},
+	} {
+		id := server.Add("orders-value", registry.Schema{
+			Text: `{"type":"record","name":"Order","fields":[` + version.fields + `]}`,
+		})
+		send(t, c, &kgo.Record{Value: append(formats.AppendSchemaHeader(nil, id), version.body...)})
+		job := sabot.NewJob("removed")
+		job.Source("orders", kafka.Source{
+			Brokers: c.ListenAddrs(), Topic: "orders", Format: avro.Format{Registry: server.Client()},
+		}).Immediate("out", callback.Immediate(func(context.Context, []struct{ ID, Cents int64 }) error { return nil }))
+		var err error
+		if result, err = run.Run(t.Context(), job, options); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if warnings := result.Warnings(); !strings.Contains(warnings, `"cents" (1 record)`) {
+		t.Errorf("the warnings are %q", warnings)
+	}
+}

@@ -130,6 +130,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 func (r *reader) chunk(c connectors.Chunk, rows int) connectors.Chunk {
 	r.reported, c.After = wall.Now(), r.at.encode()
 	c.Schemas = r.schemas.Take()
+	c.Removed = formats.TakeRemoved(r.decoder)
 	c.Unknown = formats.TakeUnknown(r.decoder)
 	if rows > 0 {
 		c.Rows = messaging.Record(r.schema, r.build, rows)

@@ -3,6 +3,8 @@ package avro
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -72,5 +74,10 @@ func (d *decoder) resolve(ctx context.Context, id formats.SchemaID) (*plan, erro
 			return nil, err
 		}
 	}
-	return r.rootPlan(s, d.columns)
+	p, err := r.rootPlan(s, d.columns)
+	if err != nil {
+		return nil, err
+	}
+	p.Removed = slices.Sorted(maps.Keys(r.removed))
+	return p, nil
 }

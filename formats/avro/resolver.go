@@ -19,7 +19,8 @@ type resolver struct {
 	expected string           // the full name of the topic's record; empty: any
 	writer   formats.SchemaID // of the schema that is being resolved
 	path     []string
-	inFiles  bool // the records come from files, which have no history
+	removed  map[string]bool // collects the columns whose fields the writer's schema has removed
+	inFiles  bool            // the records come from files, which have no history
 	// history returns the record at the path in each version of the subject, or nil where there is none.
 	// It supplies aliases and defaults. Versions are immutable, so a replay gets the same ones.
 	history func() (history, error)
@@ -30,6 +31,7 @@ func newResolver(t formats.Topic) resolver {
 	return resolver{
 		topic:    t,
 		recorded: connectors.IdentityOf(t.Described),
+		removed:  map[string]bool{},
 		history:  func() (history, error) { return nil, nil },
 	}
 }
@@ -112,10 +114,20 @@ func (r resolver) match(s *schema, c *formats.Column, name string) (own, definit
 	if err := r.checkRenames(s, l); err != nil {
 		return nil, nil, err
 	}
-	if r.topic.Table {
-		err = schemas.Removed(l.versions, r.writer, c.Name, func(v *schema) bool { return l.in(v) != nil })
+	if err := schemas.Removed(l.versions, r.writer, c.Name, func(v *schema) bool { return l.in(v) != nil }); err != nil {
+		if r.topic.Table || r.isRequired(l) {
+			return nil, nil, err
+		}
+		r.removed[c.Name] = true
 	}
-	return nil, l.first(), err
+	return nil, l.first(), nil
+}
+
+// isRequired reports whether events must keep a field. As in Avro's schema resolution, a default makes it
+// optional. So does a removal before the job's first start: the user has then declared a former field.
+func (r resolver) isRequired(column lineage) bool {
+	isColumn := func(name string) bool { return slices.Contains(column.names, name) }
+	return !column.first().def.HasDefault && slices.ContainsFunc(slices.Concat(r.recordedGroups()...), isColumn)
 }
 
 // checkRenames fails if a record lacks a column that may have been renamed twice. Files have no registry

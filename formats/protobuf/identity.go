@@ -55,6 +55,7 @@ type scope struct {
 	prefix   string           // of the recorded ids that apply; field numbers mean nothing in another type
 	writer   formats.SchemaID // of the schema that is being resolved
 	path     []string
+	removed  map[string]bool         // collects the columns whose fields the writer's schema has removed
 	history  func() (history, error) // of the message type at the path
 }
 
@@ -63,6 +64,7 @@ func newScope(m protoreflect.MessageDescriptor, t formats.Topic) scope {
 	return scope{
 		topic:    t,
 		recorded: connectors.IdentityOf(t.Described),
+		removed:  map[string]bool{},
 		prefix:   string(m.FullName()) + "/",
 		history:  func() (history, error) { return nil, nil },
 	}
@@ -140,15 +142,17 @@ func (s scope) match(m protoreflect.MessageDescriptor, c formats.Column, name st
 			return m.Fields().ByNumber(number), err
 		}
 	}
-	if !s.topic.Table {
-		return nil, nil
-	}
 	versions, err := s.history()
 	if err != nil {
 		return nil, err
 	}
-	return nil, schemas.Removed(versions, s.writer, c.Name,
-		func(v protoreflect.MessageDescriptor) bool { return has(v, number) })
+	hasField := func(v protoreflect.MessageDescriptor) bool { return has(v, number) }
+	err = schemas.Removed(versions, s.writer, c.Name, hasField)
+	if err != nil && !s.topic.Table { // in Protobuf, any field may be absent
+		s.removed[c.Name] = true
+		return nil, nil
+	}
+	return nil, err
 }
 
 // knows reports whether a top-level field belongs to a column of the source, even to an unused one.

@@ -3,6 +3,8 @@ package protobuf
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -68,6 +70,7 @@ func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, s scope
 	if err != nil {
 		return nil, err
 	}
+	p.Removed = slices.Sorted(maps.Keys(s.removed))
 	p.AddNested(s.topic, columnsOf(m))
 	for i := range m.Fields().Len() {
 		if f := m.Fields().Get(i); s.topic.Known != nil && !s.knows(f) && !p.reads(f) {

@@ -3,6 +3,8 @@ package schemas_test
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,6 +31,7 @@ type evolution struct {
 	body          string // of a message with the last version, or with the version that writer numbers
 	writer        int
 	want          string // the row, "bad" or "stop"
+	removed       string // the column that the decoder must report
 }
 
 // check decodes the message while the job is running, and again after a restart.
@@ -80,6 +83,9 @@ func (e evolution) check(t *testing.T, language registry.Language, format func(r
 		if got != e.want {
 			t.Errorf("got %s (%v), want %s", got, err, e.want)
 		}
+		if removed := slices.Collect(maps.Keys(formats.TakeRemoved(d))); strings.Join(removed, " ") != e.removed {
+			t.Errorf("the removed columns are %q, want %q", removed, e.removed)
+		}
 	}
 }
 
@@ -118,7 +124,11 @@ func TestAvroIdentity(t *testing.T) {
 		"renamed at depth": {before: versions(record("R", "l="+list("x"))),
 			after: versions(record("R", "m<l="+list("y<x")), record("R", "m="+list("z<y"))), body: "\x02\x06\x00",
 			want: `{"l":[{"x":3}]}`},
-		"removed from events": {before: versions(a), after: versions(record("s.R", "z")), body: "\x02", want: `{"a":null}`},
+		"removed from events": {before: versions(a), after: versions(record("s.R", "z")), body: "\x02", want: "stop"},
+		"removed with a default": {before: versions(record("s.R", `a="long","default":7`)),
+			after: versions(record("s.R", "z")), body: "\x02", want: `{"a":7}`, removed: "a"},
+		"removed before the first start": {before: versions(a, record("s.R", "z")), columns: "a int64", body: "\x02",
+			want: `{"a":null}`, removed: "a"},
 		"removed from a table": {before: versions(a), after: versions(record("s.R", "z")), table: true, body: "\x02",
 			want: "stop"},
 		"added to a table": {before: versions(a, record("s.R", "a", "z")), writer: 1, table: true, body: "\x02",
@@ -158,7 +168,7 @@ func TestProtobufIdentity(t *testing.T) {
 			after: versions(file("map<string, J> n = 1;", "message J { int64 y = 1; }")),
 			body:  "\x00\x0a\x07\x0a\x01k\x12\x02\x08\x03", want: `{"m":{"k":{"x":3}}}`},
 		"removed from events": {before: versions(a), after: versions(file("int64 z = 2;", "")), body: "\x00",
-			want: `{"a":null}`},
+			want: `{"a":null}`, removed: "a"},
 		"removed from a table": {before: versions(a), after: versions(file("int64 z = 2;", "")), table: true,
 			body: "\x00", want: "stop"},
 		"other type": {before: versions(a), after: versions(two), body: "\x02\x02\x10\x01", want: "bad"},

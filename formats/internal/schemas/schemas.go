@@ -23,7 +23,10 @@ func AppendNulls(to *batch.Builder, columns []formats.Column) error {
 // Usage counts the messages that a plan has decoded. Plans embed it.
 type Usage struct {
 	Unknown  []string // schema fields that the source has no column for
-	Messages int64    // since the last call of UnknownFields
+	Removed  []string // columns whose fields the schema has removed
+	Messages int64
+
+	unknownUntil, removedUntil int64 // Messages at the last call of UnknownFields and RemovedFields
 }
 
 func (u *Usage) usage() *Usage { return u }
@@ -88,17 +91,37 @@ func Unregistered(message []byte, err error) error {
 // UnknownFields implements formats.UnknownFields.
 func (c Plans[P]) UnknownFields() (counts map[string]int64) {
 	for _, cached := range c {
-		if cached.err != nil || cached.plan.usage().Messages == 0 {
-			continue
+		if cached.err == nil {
+			u := cached.plan.usage()
+			counts = addCounts(counts, u.Unknown, u.Messages-u.unknownUntil)
+			u.unknownUntil = u.Messages
 		}
-		u := cached.plan.usage()
-		for _, name := range u.Unknown {
-			if counts == nil {
-				counts = map[string]int64{}
-			}
-			counts[name] += u.Messages
+	}
+	return counts
+}
+
+// RemovedFields implements formats.RemovedFields.
+func (c Plans[P]) RemovedFields() (counts map[string]int64) {
+	for _, cached := range c {
+		if cached.err == nil {
+			u := cached.plan.usage()
+			counts = addCounts(counts, u.Removed, u.Messages-u.removedUntil)
+			u.removedUntil = u.Messages
 		}
-		u.Messages = 0
+	}
+	return counts
+}
+
+// addCounts adds n to the count of each name. It creates the map only if it needs one.
+func addCounts(counts map[string]int64, names []string, n int64) map[string]int64 {
+	if n == 0 {
+		return counts
+	}
+	for _, name := range names {
+		if counts == nil {
+			counts = map[string]int64{}
+		}
+		counts[name] += n
 	}
 	return counts
 }

@@ -18,7 +18,7 @@ type counts struct {
 	replayed            int64  // sources only: dead letters that a replay has accepted
 	lost                int64  // sources only: rows that no longer existed
 	label               string // the operator's name in its dead letters, if it is not a source
-	unknown             []*pb.UnknownField
+	unknown, removed    []*pb.UnknownField
 	sightings           []*pb.Sighting
 	schemas             []*pb.SchemaUse
 	failures            []*pb.FailureCause // changes to the failing rows
@@ -44,7 +44,10 @@ func (c counts) plus(d counts) counts {
 	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
 		sum.unknown = checkpoint.CountUnknown(sum.unknown, u.Name, u.Records)
 	}
-	if sum.latest = c.latest; sum.latest == nil || (d.latest != nil && *d.latest > *sum.latest) {
+	for _, u := range slices.Concat(c.removed, d.removed) {
+		sum.removed = checkpoint.CountUnknown(sum.removed, u.Name, u.Records)
+	}
+	if sum.latest = c.latest; sum.latest == nil || d.latest != nil && *d.latest > *sum.latest {
 		sum.latest = d.latest
 	}
 	return sum
@@ -82,6 +85,7 @@ func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 			Stale:    n.stale,
 			Failures: failures,
 			Unknown:  n.unknown,
+			Removed:  n.removed,
 			Reason:   worst.reason,
 			Cause:    worst.example,
 			Remedy:   worst.remedy,

@@ -80,6 +80,7 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	}
 	s.in.counts.dead += int64(len(chunk.Bad))
 	l.unknown(s.in, chunk.Unknown)
+	l.removed(s.in, chunk.Removed)
 	n := int64(len(chunk.Bad))
 	if chunk.Rows != nil {
 		n += chunk.Rows.NumRows()
@@ -182,6 +183,18 @@ func (l *sourceLane) unknown(in *sourceInput, fields map[string]int64) {
 			l.request.Log.Warn("ignoring a field that is not a column of the source", "source", in.name, "field", name)
 		}
 		in.counts.unknown = checkpoint.CountUnknown(in.counts.unknown, name, fields[name])
+	}
+}
+
+// removed counts the records that lack a column because of their schema, and warns once per column.
+func (l *sourceLane) removed(in *sourceInput, columns map[string]int64) {
+	for _, name := range slices.Sorted(maps.Keys(columns)) {
+		before := len(in.removed)
+		if in.removed = checkpoint.CountUnknown(in.removed, name, columns[name]); len(in.removed) > before {
+			l.request.Log.Warn("a newer schema has removed a column, which is null or has its default",
+				"source", in.name, "column", name)
+		}
+		in.counts.removed = checkpoint.CountUnknown(in.counts.removed, name, columns[name])
 	}
 }
 

@@ -47,6 +47,7 @@ type sourceInput struct {
 	counts       counts
 	schemas      schemaUses
 	unknown      []*pb.UnknownField     // since the lane started
+	removed      []*pb.UnknownField     // since the lane started
 	truncations  connectors.Truncations // committed, or completed by this lane
 
 	parallel     bool // it has several splits, and is not sequential
