@@ -23,8 +23,8 @@ func fetchRaw(t *testing.T, client *kgo.Client, offset int64) kmsg.FetchResponse
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fetcher{partitions: map[*partition]struct{}{}, committed: true}
-	p := &partition{topic: testTopic, id: topics[testTopic].ID, next: offset, epoch: -1, leaderEpoch: -1}
+	f := &fetcher{now: time.Now, partitions: map[*partition]struct{}{}, committed: true}
+	p := &partition{topic: testTopic, id: topics[testTopic].ID, next: offset, read: offset, epoch: -1, leaderEpoch: -1}
 	f.partitions[p] = struct{}{}
 	req, _, _ := f.request(0)
 	resp, err := client.Broker(int(topics[testTopic].Partitions[0].Leader)).Request(t.Context(), req)
