@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -207,6 +208,14 @@ func foreignCommit(t *testing.T, at Table) {
 	must(t, load(t, at).Commit(t.Context(), lake.Change{}))
 }
 
+// expireAll removes all snapshots but the current one.
+func expireAll(t *testing.T, at Table) {
+	must(t, load(t, at).Expire(t.Context(), lake.Retention{Age: time.Nanosecond}))
+	if n := len(load(t, at).Snapshots()); n != 1 {
+		t.Fatalf("%d snapshots remain", n)
+	}
+}
+
 func TestSinkNoticesAnotherHistory(t *testing.T) {
 	rollBack := func(t *testing.T, at Table) {
 		alter(t, at, table.NewSetSnapshotRefUpdate("main", *load(t, at).CurrentSnapshot().ParentSnapshotID, table.BranchRef, 0, 0, 0))
@@ -221,10 +230,14 @@ func TestSinkNoticesAnotherHistory(t *testing.T) {
 	}{
 		"rolled back":             {[]func(*testing.T, Table){rollBack}, connectors.Diverged, "1 4"},
 		"rolled back and written": {[]func(*testing.T, Table){rollBack, foreignCommit}, connectors.Diverged, "1 4"},
-		"replaced":                {[]func(*testing.T, Table){replace}, connectors.Diverged, "4"},
-		"replaced and written":    {[]func(*testing.T, Table){replace, foreignCommit}, connectors.Diverged, "4"},
-		"dropped":                 {[]func(*testing.T, Table){drop}, connectors.Replaced, "4"},
-		"created again":           {[]func(*testing.T, Table){drop, recreate}, connectors.Replaced, "4"},
+		"rolled back and expired": {[]func(*testing.T, Table){rollBack, foreignCommit, expireAll, foreignCommit,
+			foreignCommit, expireAll}, connectors.Diverged, "1 4"},
+		"replaced and expired": {[]func(*testing.T, Table){replace, foreignCommit, foreignCommit, expireAll},
+			connectors.Diverged, "4"},
+		"replaced":             {[]func(*testing.T, Table){replace}, connectors.Diverged, "4"},
+		"replaced and written": {[]func(*testing.T, Table){replace, foreignCommit}, connectors.Diverged, "4"},
+		"dropped":              {[]func(*testing.T, Table){drop}, connectors.Replaced, "4"},
+		"created again":        {[]func(*testing.T, Table){drop, recreate}, connectors.Replaced, "4"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := startRun(t, &Sink{}, "k int64")
@@ -244,9 +257,14 @@ func TestExpiryAndRewindsAreNoOtherHistory(t *testing.T) {
 	must(t, errors.Join(r.write("1"), r.write("2")))
 	must(t, errors.Join(r.Rewind(t.Context(), output(2), 2), r.start(), r.write("3")))
 	foreignCommit(t, r.Table)
-	must(t, load(t, r.Table).Expire(t.Context(), lake.Retention{Age: time.Nanosecond}))
-	if n := len(load(t, r.Table).Snapshots()); n != 1 {
-		t.Fatalf("%d snapshots remain", n)
+	expireAll(t, r.Table)
+	must(t, r.start())
+	foreignCommit(t, r.Table)
+	expireAll(t, r.Table)
+	must(t, r.start())
+	earlier := slices.Collect(load(t, r.Table).PreviousFiles())
+	for _, version := range earlier {
+		must(t, os.Remove(strings.TrimPrefix(version.MetadataFile, "file://")))
 	}
 	must(t, errors.Join(r.start(), r.write("4")))
 	expect(t, r.Table, "1", "3", "4")

@@ -45,30 +45,6 @@ func (c Change) operation() table.Operation {
 // NextSequence returns the sequence number that the snapshot of the next Commit gets.
 func (t *Table) NextSequence() int64 { return t.LastSequenceNumber() + 1 }
 
-// HasAbandoned reports whether the snapshot with a sequence number, which was once current, is provably no
-// longer an ancestor of the current one. The proof may be lost when snapshots expire.
-func (t *Table) HasAbandoned(ctx context.Context, sequence int64) (bool, error) {
-	var oldest *table.Snapshot
-	for s := range t.Ancestors(t.CurrentSnapshot()) {
-		if s.SequenceNumber <= sequence {
-			return s.SequenceNumber != sequence, nil
-		}
-		oldest = s
-	}
-	if oldest == nil { // CREATE OR REPLACE leaves no current snapshot
-		return true, nil
-	}
-	if oldest.ParentSnapshotID != nil {
-		return false, nil
-	}
-	// Some engines erase the parent when it expires. A true root neither inherits nor removes a file.
-	manifests, err := t.manifestsOf(ctx, oldest)
-	inherits := slices.ContainsFunc(manifests, func(m iceberg.ManifestFile) bool {
-		return m.SequenceNum() < oldest.SequenceNumber || m.HasExistingFiles() || m.DeletedDataFiles() != 0
-	})
-	return err == nil && !inherits, err
-}
-
 // Commit adds a snapshot to the branch main. The error is ErrConflict if that has moved since the table
 // was loaded.
 func (t *Table) Commit(ctx context.Context, c Change) error {

@@ -119,7 +119,7 @@ func without[T any, K comparable](all, others []T, keyOf func(T) K) (rest []T) {
 // Changes compares a snapshot with its parent. If the parent has expired, it relies on the status of the
 // entries in the manifests that the snapshot has added.
 func (t *Table) Changes(ctx context.Context, s *table.Snapshot) (d Diff, err error) {
-	if parent := t.parentOf(s); parent != nil {
+	if parent := parentIn(t.Metadata, s); parent != nil {
 		return t.Diff(ctx, parent, s)
 	}
 	manifests, err := t.manifestsOf(ctx, s)
@@ -142,13 +142,6 @@ func (t *Table) Changes(ctx context.Context, s *table.Snapshot) (d Diff, err err
 		}
 	}
 	return d, nil
-}
-
-func (t *Table) parentOf(s *table.Snapshot) *table.Snapshot {
-	if s.ParentSnapshotID == nil {
-		return nil
-	}
-	return t.SnapshotByID(*s.ParentSnapshotID)
 }
 
 // IsCompaction reports whether a snapshot with the given changes has the rows of its parent. Manifests

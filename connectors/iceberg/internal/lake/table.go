@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"maps"
 	"path"
 	"path/filepath"
@@ -208,15 +207,6 @@ func (s *Storage) fileSystem(ctx context.Context) (iceio.IO, error) { return fil
 // Reader returns the loaded version as a table of iceberg-go. It is safe for concurrent use.
 func (t *Table) Reader() *table.Table {
 	return table.New(nil, t.Metadata, "", t.Storage.fileSystem, nil)
-}
-
-// Ancestors yields s, which may be nil, and then its ancestors until one has expired.
-func (t *Table) Ancestors(s *table.Snapshot) iter.Seq[*table.Snapshot] {
-	return func(yield func(*table.Snapshot) bool) {
-		for s != nil && yield(s) && s.ParentSnapshotID != nil {
-			s = t.SnapshotByID(*s.ParentSnapshotID)
-		}
-	}
 }
 
 // Summary returns the operation and the properties of a snapshot. Format 1 need not have them.
