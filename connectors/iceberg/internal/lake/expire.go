@@ -44,7 +44,7 @@ func (t *Table) Expire(ctx context.Context, r Retention) error {
 	if err := t.Update(ctx, unmoved, t.removals(expired)); err != nil {
 		return err
 	}
-	seen := &reachable{storage: t.Storage, files: t.statisticsFiles(), contents: map[string]bool{}}
+	seen := &reachable{storage: t.Storage, version: t.Metadata, files: t.statisticsFiles(), contents: map[string]bool{}}
 	if err := seen.add(ctx, t.Snapshots()); err != nil {
 		return err
 	}
@@ -129,6 +129,7 @@ func (t *Table) addOrphans(ctx context.Context, files map[string]bool, before ti
 // reachable collects the canonical locations of the files that snapshots refer to.
 type reachable struct {
 	storage  *Storage
+	version  table.Metadata
 	mu       sync.Mutex
 	files    map[string]bool
 	contents map[string]bool // the data and delete files among them
@@ -153,7 +154,7 @@ func (r *reachable) add(ctx context.Context, snapshots []table.Snapshot) error {
 			if s.ManifestList != "" {
 				r.visit(s.ManifestList)
 			}
-			manifests, err := readList(files, &s)
+			manifests, err := readList(files, r.version, &s)
 			for i := 0; i < len(manifests) && err == nil; i++ {
 				err = r.addManifest(files, manifests[i])
 			}

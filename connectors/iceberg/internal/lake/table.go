@@ -251,7 +251,7 @@ func (t *Table) manifestsOf(ctx context.Context, s *table.Snapshot) ([]iceberg.M
 			return list.manifests, nil
 		}
 	}
-	manifests, err := readList(fileIO{ctx, t.Storage}, s)
+	manifests, err := readList(fileIO{ctx, t.Storage}, t.Metadata, s)
 	if err != nil {
 		return nil, err
 	}
