@@ -155,10 +155,14 @@ const (
 	Replaced   ChangeKind = iota // another object has the same name
 	Diverged                     // a restore, rollback or failover has removed history that the job has seen
 	Dropped                      // a column or field that the job uses is gone
+	Renamed                      // it has another name, and the connector can address it only by name
 	Retyped                      // it has a type whose values the job cannot convert
 	Altered                      // DDL has changed a table's key or its values, and its change log does not show how
 	Incomplete                   // a change log lacks changes that the job has not read
 )
+
+// ConcernsColumn reports whether the subject of such a change is a column or a field.
+func (k ChangeKind) ConcernsColumn() bool { return k == Dropped || k == Renamed || k == Retyped }
 
 // ChangeError reports a change in another system that a job cannot follow. The engine stops the job,
 // and adds the remedy.
@@ -182,6 +186,7 @@ func (e *ChangeError) Error() string {
 		Replaced:   " has been replaced",
 		Diverged:   " has been restored or rolled back to another history",
 		Dropped:    " has been dropped",
+		Renamed:    " has been renamed",
 		Retyped:    " has changed its type",
 		Altered:    " has been altered",
 		Incomplete: " is incomplete",

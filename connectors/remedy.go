@@ -36,7 +36,6 @@ func (c SourceCapabilities) Advise(err error, names ...string) error {
 	if change.Source != "" {
 		names = []string{change.Source}
 	}
-	concernsColumn := change.Kind == Dropped || change.Kind == Retyped
 	remedy := "start over with --fresh"
 	switch {
 	case c.Capture != nil && (c.Capture.ChangesOnly || c.Capture.InsertsOnly):
@@ -45,12 +44,15 @@ func (c SourceCapabilities) Advise(err error, names ...string) error {
 	case c.Capture != nil || c.Changes:
 		remedy = fmt.Sprintf("start the job with --resnapshot %s, which takes a new snapshot",
 			strings.Join(names, " --resnapshot "))
-	case !concernsColumn:
+	case !change.Kind.ConcernsColumn():
 		remedy = "to keep the job's state and read on from what is there now, set on_loss = 'skip' " +
 			"(sabot.SkipLost in Go); or start over with --fresh"
 	}
-	if change.Kind == Dropped {
+	switch change.Kind {
+	case Dropped:
 		remedy = "remove the column from the job" + rebuildsInSQL + "; or, if it is needed and exists again, " + remedy
+	case Renamed:
+		remedy = "use the new name in the job" + rebuildsInSQL + ", and " + remedy + "; or remove the column from the job"
 	}
 	return advisedError{err, remedy}
 }
@@ -71,6 +73,8 @@ func (c SinkCapabilities) Advise(err error) error {
 		remedy += "; or write all rows again with --fresh"
 	case Dropped:
 		remedy = "remove the column from the sink's rows" + rebuildsInSQL + "; or, " + remedy
+	case Renamed:
+		remedy = "rename it back; or use the new name in the sink's rows, or remove the column from them" + rebuildsInSQL
 	case Retyped:
 		remedy = "change the type back, or cast the column in the job"
 	}

@@ -182,8 +182,9 @@ func (r *jobProcess) checkWaiting(ctx context.Context, env connectors.Env, graph
 			req := connectors.CheckRequest{Env: env, Sink: o.Sink, Schema: columns}
 			req.Identity = worker.RecordedIdentity(manifest, o.Sink, connectors.OfSink(sink))
 			_, err = sink.Check(dryrun.With(ctx, nil), req)
-			// This start forgets a dropped column, and a drain could not write it either.
-			if change, ok := errors.AsType[*connectors.ChangeError](err); ok && change.Kind == connectors.Dropped {
+			// This start forgets a dropped or renamed column, and a drain could not write it either.
+			change, changed := errors.AsType[*connectors.ChangeError](err)
+			if changed && (change.Kind == connectors.Dropped || change.Kind == connectors.Renamed) {
 				req.Identity.Fields = nil
 				_, err = sink.Check(dryrun.With(ctx, nil), req)
 			}

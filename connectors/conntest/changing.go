@@ -36,7 +36,7 @@ type change struct {
 }
 
 var changes = []change{
-	{"rename", func(x Table) bool { return x.Rename != nil }, connectors.Dropped, []int64{1, 2, 3}, true},
+	{"rename", func(x Table) bool { return x.Rename != nil }, connectors.Renamed, []int64{1, 2, 3}, true},
 	{"drop", func(x Table) bool { return x.Drop != nil }, connectors.Dropped, []int64{1, 2, 3}, false},
 	{"retype", func(x Table) bool { return x.Retype != nil }, connectors.Retyped, []int64{1, 2, 3}, true},
 	{"replace", func(x Table) bool { return x.Replace != nil }, connectors.Replaced, nil, false},
@@ -117,7 +117,7 @@ func ChangingSource(t *testing.T, open func(*testing.T) (connectors.Source, Tabl
 		}
 		j.checkKind(change, c)
 		switch {
-		case change.Kind == connectors.Dropped:
+		case change.Kind == connectors.Dropped, change.Kind == connectors.Renamed:
 			j.advises("remove the column")
 			j.columns = []string{"k"}
 			j.start(run.Options{AllowStateLoss: true})
@@ -174,7 +174,7 @@ func ChangingSink(t *testing.T, open func(*testing.T) (connectors.Sink, Table)) 
 		}
 		j.checkKind(change, c)
 		switch change.Kind {
-		case connectors.Dropped:
+		case connectors.Dropped, connectors.Renamed:
 			j.advises("remove the column")
 			j.columns = []string{"k"}
 			j.start(run.Options{AllowStateLoss: true})

@@ -171,8 +171,7 @@ func (j *changingJob) mustReachKeys(want []Row) {
 // table from a replaced one, or a column with another type from another column.
 func (j *changingJob) checkKind(got *connectors.ChangeError, c change) {
 	j.t.Helper()
-	ofColumn := func(k connectors.ChangeKind) bool { return k == connectors.Dropped || k == connectors.Retyped }
-	if ofColumn(got.Kind) != ofColumn(c.kind) {
+	if got.Kind.ConcernsColumn() != c.kind.ConcernsColumn() {
 		j.t.Fatalf("after a %s, the job has ended with: %v", c.name, j.err)
 	}
 }

@@ -58,15 +58,15 @@ func (o objectIDs) identity(recorded connectors.Identity) (now connectors.Identi
 }
 
 // compareIdentities returns an error unless now continues the recorded identity. The log and COPY know
-// columns only by name, so a used column that was renamed counts as dropped.
+// columns only by name, so a used column must also have kept its name.
 func compareIdentities(recorded, now connectors.Identity, used *arrow.Schema) error {
 	if err := recorded.Compare(now, used); err != nil {
 		return err
 	}
 	for _, f := range used.Fields() {
 		if name := currentName(recorded, now, f.Name); name != f.Name {
-			return connectors.Changed(connectors.Dropped, fmt.Sprintf("column %q", f.Name),
-				fmt.Sprintf("it is called %q now: rename it back, or use that name in the job", name))
+			return connectors.Changed(connectors.Renamed, fmt.Sprintf("column %q", f.Name),
+				fmt.Sprintf("it is called %q now", name))
 		}
 	}
 	return nil

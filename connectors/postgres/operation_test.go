@@ -244,7 +244,20 @@ func TestWaitingRowsFollowRename(t *testing.T) {
 	(&remoteShop{shop: s, origin: s.Database}).mustReach(job, "select id, cents from accounts", func() {})
 	s.Exec("alter table result rename cents to amount", "insert into accounts values (4, 'c', 5)")
 	tier.Wait(t, "the job to stop", job.ended)
-	s.checkChange(job.err, connectors.Dropped, `it is called "amount" now`)
+	s.checkChange(job.err, connectors.Renamed, `it is called "amount" now`)
 	name = "amount"
 	s.expect("select id, cents from accounts")
+}
+
+func TestSourceColumnRenamed(t *testing.T) {
+	t.Parallel()
+	s, name := newShop(t, accounts), "cents"
+	s.build = func(j *sabot.Job) {
+		s.write(s.table(j, "accounts").Select(sabot.Col("id"), sabot.Col(name).As("cents")), "id")
+	}
+	s.expect("select id, cents from accounts")
+	s.Exec("alter table accounts rename cents to amount", "insert into accounts values (4, 'c', 5)")
+	s.checkChange(s.run(), connectors.Renamed, `"amount"`, "use the new name in the job", "--resnapshot accounts")
+	name = "amount"
+	s.expect("select id, amount from accounts", "accounts")
 }
