@@ -285,6 +285,9 @@ func (s Source) queryCatalog(ctx context.Context, db *pgx.Conn, publications []s
 	if err == nil {
 		err = json.Unmarshal([]byte(encoded), c)
 	}
+	if sqlState(err) == lockNotAvailable { // another attempt would only wait again
+		return nil, retry("read the definition of table %s: %w", s.Table, err)
+	}
 	if err != nil {
 		// Concurrent DDL can fail the query with any code, so no code counts as permanent.
 		described := fmt.Errorf("%w of table %s: %v", errCatalog, s.Table, err)

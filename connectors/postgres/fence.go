@@ -32,8 +32,8 @@ const (
 	retired      = math.MaxInt64 // the number in the fence of a whole run
 	fenceTimeout = time.Second   // how long a new fence waits for transactions in progress
 
-	// lockTimeout bounds the wait for a lock that another session holds. The output is retried without
-	// limit, but as an outage, which the status shows and which ends a run with --until-idle.
+	// lockTimeout bounds the wait for a lock that another session holds. The output or read is retried
+	// without limit, but as an outage, which the status shows and which ends a run with --until-idle.
 	lockTimeout = 10 * time.Second
 
 	// terminateHolders terminates the other sessions that hold an advisory lock.

@@ -12,7 +12,7 @@ import (
 )
 
 // captureSettings make queries and the log format values identically. They also keep timeouts and
-// row-level security from truncating a snapshot.
+// row-level security from truncating a snapshot. A wait for a lock fails, so that it counts as an outage.
 var captureSettings = map[string]string{
 	"datestyle":                           "ISO",
 	"intervalstyle":                       "postgres",
@@ -23,6 +23,7 @@ var captureSettings = map[string]string{
 	"row_security":                        "off",
 	"statement_timeout":                   "0",
 	"idle_in_transaction_session_timeout": "0",
+	"lock_timeout":                        strconv.FormatInt(lockTimeout.Milliseconds(), 10),
 	"jit":                                 "off",
 }
 
@@ -55,6 +56,8 @@ func (f *feed) dialReplication(ctx context.Context) (*pgconn.PgConn, error) {
 		return nil, err
 	}
 	c.RuntimeParams["replication"], c.RuntimeParams["application_name"] = "database", f.process
+	// A new slot waits for the locks of open transactions. If it started over, a busy server could starve it.
+	c.RuntimeParams["lock_timeout"] = "0"
 	conn, err := pgconn.ConnectConfig(ctx, &c.Config)
 	if err != nil {
 		return nil, connectError(f.db.String()+" for replication", err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/postgres"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -86,4 +87,28 @@ func TestOpenTransactionEndsARunUntilIdle(t *testing.T) {
 	}
 	other.Exec("commit")
 	s.expect("table accounts")
+}
+
+// So does a lock on the source's table, before the first copy or after it. In version 15, reading the
+// definition of a table does not wait for its lock.
+func TestSourceLockEndsARunUntilIdle(t *testing.T) {
+	tier.Full(t)
+	for _, resumed := range []bool{false, true} {
+		t.Run(fmt.Sprint("resumed ", resumed), func(t *testing.T) {
+			t.Parallel()
+			// The lock would keep the snapshots of other tests on its server from beginning.
+			s := newShopOn(t, servertest.StartLatestPostgres(t), accounts)
+			if resumed {
+				s.expect("table accounts")
+			}
+			s.Exec("update accounts set cents = cents + 1")
+			lock := s.For(t)
+			lock.Exec("begin", "lock table accounts")
+			if err := s.run(); sabot.KindOf(err) != sabot.Retry || !strings.Contains(err.Error(), "lock timeout") {
+				t.Fatalf("the run has ended with %v, want an outage", err)
+			}
+			lock.Exec("commit")
+			s.expect("table accounts")
+		})
+	}
 }

@@ -2,9 +2,11 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
@@ -84,7 +86,7 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	if s.Table == "" {
 		return nil, nil, invalid("the table option is required")
 	}
-	db, err := s.database().connect(ctx)
+	db, err := s.connectToDescribe(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -135,6 +137,18 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	schema = connectors.WithIdentity(schema, c.objectIDs(incarnation, s.Table).identity(recorded))
 	schema = connectors.WithOmittedColumns(connectors.WithTextualColumns(schema, textual), omitted)
 	return schema, []connectors.Split{{ID: connectors.SplitID(c.table.schema + "." + c.table.name)}}, nil
+}
+
+// connectToDescribe opens a connection that gives up on a locked table.
+func (s Source) connectToDescribe(ctx context.Context) (*pgx.Conn, error) {
+	impatient := s.database()
+	// Behind a connection pooler, a SET would stay in effect for the next client.
+	impatient.settings = map[string]string{"lock_timeout": captureSettings["lock_timeout"]}
+	db, err := impatient.connect(ctx)
+	if _, refused := errors.AsType[loginRefusal](err); refused { // by a pooler, which the reader explains
+		return s.database().connect(ctx)
+	}
+	return db, err
 }
 
 // generatedColumn explains why a source omits a column.
