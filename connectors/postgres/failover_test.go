@@ -210,6 +210,30 @@ func TestRestoredFiles(t *testing.T) {
 	}
 }
 
+// A copy is the only way to get a new slot at the very LSN of the old one.
+func TestSlotReplacedAtThePosition(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, accounts)
+	s.source.InsertsOnly, s.source.Slot = true, s.Name
+	s.build = func(j *sabot.Job) { s.write(s.table(j, "accounts")) } // appends, so duplicates would show
+	replace := func(create string) {
+		tier.Wait(t, "the slot to be released", func() bool {
+			return s.Int("select count(*) from pg_replication_slots where active and database = current_database()") == 0
+		})
+		s.Exec(fmt.Sprintf("select pg_copy_logical_replication_slot('%s', '%[1]s_copy')", s.Name),
+			fmt.Sprintf("select pg_drop_replication_slot('%s')", s.Name), fmt.Sprintf(create, s.Name),
+			fmt.Sprintf("select pg_drop_replication_slot('%s_copy')", s.Name))
+	}
+	s.expect("table accounts")
+	s.Exec("insert into accounts values (4)")
+	s.expect("table accounts")
+	s.Exec("insert into accounts values (5)")
+	replace("select pg_copy_logical_replication_slot('%s_copy', '%[1]s')")
+	s.expect("table accounts")
+	replace("select pg_create_logical_replication_slot('%s', 'pgoutput')")
+	s.checkChange(s.run(), connectors.Incomplete, "is ahead of the job")
+}
+
 // A snapshot that the slot has not reached cannot be read again, so nothing shows whether a restore has
 // undone a part of it.
 func TestRestoredBeforeSnapshot(t *testing.T) {

@@ -16,6 +16,15 @@ import (
 //     already past it, and no other.
 //
 // Timelines are additional evidence. They cover the cases in which the slot cannot provide either part.
+//
+// A slot has no identity, and needs none within one history. It sends every transaction that commits from its
+// confirmed LSN on, however it came about. If a slot of the same name has replaced it at or before the position,
+// nothing is lost, and the job skips what it has read. If it is past the position, checkSlot stops. A new slot
+// on a primary always is, because it begins after a record that its creation writes.
+//
+// That leaves a restore after which a new slot begins, to the byte, at an LSN that the job has confirmed in the
+// lost history. It looks like a restart: all that the server shows of a slot are LSNs and transaction IDs, and a
+// new slot cannot send the log before it.
 
 // history is the evidence in a position. Its zero value stands for a position of an earlier version.
 type history struct {
