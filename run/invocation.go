@@ -28,6 +28,8 @@ const (
 	// Bounds of the time reserved for the final checkpoint. See invocation.margin.
 	minMargin = 2 * time.Second
 	maxMargin = time.Minute
+	// maxTransactionWait bounds the part of the margin that a barrier may wait for a source transaction.
+	maxTransactionWait = time.Second
 	// callerMargin is the time left to the caller after Invoke returns.
 	callerMargin = 200 * time.Millisecond
 )
@@ -73,7 +75,7 @@ type invocation struct {
 	began, deadline time.Time // deadline is zero if there is none
 	slowest         atomic.Int64
 	snapshot        atomic.Int64 // elapsed time of the current snapshot
-	overdue         atomic.Bool  // only the margin is left
+	overdue         atomic.Bool  // the last checkpoint can wait no longer
 	driver          atomic.Pointer[coord.Driver]
 	lag, lagRows    atomic.Int64 // when the invocation stopped reading
 
@@ -129,7 +131,9 @@ func (t *invocation) watch(ctx context.Context, stop context.CancelCauseFunc) {
 		}
 	}
 	t.measure(ctx)
-	t.overdue.Store(true)
+	// The end of a source transaction is worth a part of the margin. Without the rest, the last checkpoint would
+	// fail, and no invocation would get through a long transaction.
+	time.AfterFunc(min(maxTransactionWait, time.Until(t.deadline)/4), func() { t.overdue.Store(true) })
 	stop(errInvocationOver)
 }
 

@@ -37,8 +37,11 @@ import (
 
 // TestMain runs a job instead of the tests if this is a process of conntest.ChaosJob.
 func TestMain(m *testing.M) {
-	if os.Getenv(conntest.JobVariable) != "" {
+	switch os.Getenv(conntest.JobVariable) {
+	case "lake":
 		run.Main(lakeJob.build)
+	case "follow":
+		run.Main(followJob.build)
 	}
 	os.Exit(m.Run())
 }
@@ -269,12 +272,8 @@ func TestCluster(t *testing.T) {
 	t.Parallel()
 	j, bucket, address := lakeJob{t.TempDir(), 60_000}, t.TempDir(), freeport.Must(t)
 	start := func(args ...string) *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], append(args, "--bucket", bucket, "--lake", j.Lake,
-			"--rows", fmt.Sprint(j.Rows), "--lease", "2s")...)
-		cmd.Env, cmd.Stderr = append(os.Environ(), conntest.JobVariable+"=lake"), t.Output()
-		must(t, cmd.Start())
-		t.Cleanup(func() { _ = cmd.Wait() }) // it has been killed, or waited for
-		return cmd
+		return startProcess(t, "lake", append(args, "--bucket", bucket, "--lake", j.Lake, "--rows", fmt.Sprint(j.Rows),
+			"--lease", "2s")...)
 	}
 	worker := func(rate string) *exec.Cmd { return start("worker", "--coordinator", address, "--rate", rate) }
 	coordinator := start("coordinator", "--listen", address, "--checkpoint", "100ms")

@@ -255,12 +255,11 @@ func (l *sourceLane) openTransaction() *changeLog {
 // the last checkpoint of a run with a deadline.
 func (l *sourceLane) finishTransactions(ctx context.Context) error {
 	began, timeout := l.clock.Now(), transactionTimeout
-	overdue := l.overdue
 	if l.snapshots.hold.Load() {
-		timeout, overdue = stoppingTimeout, nil
+		timeout = stoppingTimeout
 	}
 	for ctx.Err() == nil && !l.backpressure.blocked() && l.clock.Now().Sub(began) < timeout &&
-		(overdue == nil || !overdue.Load()) {
+		(l.overdue == nil || !l.overdue.Load()) {
 		c := l.openTransaction()
 		if c == nil {
 			break
