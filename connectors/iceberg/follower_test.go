@@ -133,7 +133,11 @@ func (r *replica) expectOps(want string) {
 // Each history is followed by replicas that restart at every position, that fall behind, and that stop in the
 // middle of a step while the table changes.
 func TestFollowRandomHistories(t *testing.T) {
-	for seed := range uint64(tier.Pick(3, 12)) {
+	seeds, changes := uint64(3), tier.Pick(8, 12)
+	if tier.IsFull() {
+		seeds, changes = 12, 30
+	}
+	for seed := range seeds {
 		partitionBy := [][]string{nil, {"bucket(2, k)"}, {"p"}}[seed%3]
 		t.Run(fmt.Sprint(seed, partitionBy), func(t *testing.T) {
 			random, e := rand.New(rand.NewPCG(seed, 40)), newOtherEngine(t, partitionBy...)
@@ -142,7 +146,7 @@ func TestFollowRandomHistories(t *testing.T) {
 			for _, r := range slices.Concat(restarting, lagging) {
 				r.maxRows = 2
 			}
-			for range tier.Pick(8, 30) {
+			for range changes {
 				e.changeRandomly(random)
 				expect(t, e.at, e.current()...)
 				for _, r := range restarting {

@@ -289,7 +289,7 @@ func TestCluster(t *testing.T) {
 
 // Tasks of an invocation are killed and duplicated.
 func TestFanOut(t *testing.T) {
-	tier.Integration(t)
+	tier.Full(t)
 	t.Parallel()
 	j := lakeJob{t.TempDir(), 24_000}
 	o := run.Options{Store: mem.New(), Lanes: 1, Rate: 1500, Partitions: 16, MaxWorkers: 3, CatchUp: 3 * time.Second}

@@ -57,6 +57,9 @@ func TestUpsertsAgainstAModel(t *testing.T) {
 		memory int64 // so little that every batch is a chunk, and no keys stay pending
 	}{"plain": {}, "partitioned": {by: []string{"truncate(50, v)"}}, "chunks": {memory: 2000}} {
 		t.Run(name, func(t *testing.T) {
+			if name == "plain" { // the other cases include it
+				tier.Full(t)
+			}
 			t.Parallel()
 			s := ready(t, &Sink{Key: []string{"a", "b"}, PartitionBy: c.by, Maintain: new(false), memory: c.memory}, schema)
 			rival := &Sink{Table: s.Table, Key: s.Key, KeepSnapshots: time.Hour}

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -105,6 +106,8 @@ func (s *shop) stops(words ...string) {
 // A migration while the job is down is followed, or stops the job by name until a resnapshot.
 func TestMigrations(t *testing.T) {
 	const all = "'insert, update, delete, truncate'"
+	common := []string{"truncate", "harmless", "column replaced", "column widened", "key changed", "table swapped",
+		"deletes unpublished", "enum renamed", "partition attached"}
 	for name, c := range map[string]struct{ setup, migration, stop string }{
 		"truncate":         {accounts, "truncate accounts; insert into accounts values (4, 'c', 5)", ""},
 		"harmless":         {accounts, "alter table accounts alter bank type varchar, alter cents set not null; create table other ()", ""},
@@ -146,6 +149,9 @@ func TestMigrations(t *testing.T) {
 	} {
 		for job, query := range map[string]string{"copy": "table accounts", "sum": totalsQuery} {
 			t.Run(name+"/"+job, func(t *testing.T) {
+				if job == "copy" || !slices.Contains(common, name) {
+					tier.Full(t)
+				}
 				t.Parallel()
 				s := newShop(t, c.setup)
 				if job == "sum" {
@@ -184,6 +190,9 @@ func TestTemporarilyUnpublished(t *testing.T) {
 	} {
 		for _, insertsOnly := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, "/", insertsOnly), func(t *testing.T) {
+				if name != "unlogged" {
+					tier.Full(t)
+				}
 				s := newShop(t, c.setup)
 				s.source.InsertsOnly = insertsOnly
 				s.expect("table accounts")

@@ -151,6 +151,9 @@ func TestFailover(t *testing.T) {
 		{fmt.Sprintf(grow, 100), ""},
 		{"delete from accounts where id = 1", "timeline 4"},
 	} {
+		if c.lost != "" && !tier.IsFull() { // TestRestoredFiles has a lost tail too
+			break
+		}
 		standby := s.server.Standby(t)
 		s.synchronizeSlot(standby, func() {
 			s.origin.Exec("update accounts set cents = cents + 1")
@@ -258,6 +261,7 @@ func TestRestoredBeforeSnapshot(t *testing.T) {
 
 // A short run confirms its snapshot, so a restart of the server leaves no doubt about it.
 func TestRestartAfterSnapshot(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newRemoteShop(t, servertest.StartPostgres(t), accounts+"create publication sabot_accounts for table accounts")
 	s.source.InsertsOnly = true
@@ -313,6 +317,9 @@ func TestStandbyAsSource(t *testing.T) {
 	s.origin.Exec("delete from accounts where id = 1")
 	s.awaitReplay(standby)
 	s.expect("table accounts")
+	if !tier.IsFull() {
+		return
+	}
 
 	// Without feedback, the primary removes catalog rows that the slot needs.
 	replica.Exec("alter system set hot_standby_feedback = off", "alter system set wal_receiver_status_interval = '1s'", "select pg_reload_conf()")

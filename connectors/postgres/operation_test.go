@@ -105,6 +105,7 @@ func TestChangingSink(t *testing.T) {
 
 // A dump renumbers tables and columns. The job continues if the dump has all of its outputs.
 func TestSinkRestoredFromDump(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	server := postgres.Server(t)
 	s := newShop(t, "create table result (gone int, id int primary key, bank text, cents int); alter table result drop gone")

@@ -217,6 +217,9 @@ func TestCopyWhileRowsChange(t *testing.T) {
 	db := server.Get(t).Database(t)
 	for _, key := range []string{"bigint", "text", "char(8)"} {
 		t.Run(key, func(t *testing.T) {
+			if key != "text" {
+				tier.Full(t)
+			}
 			table := "t_" + strings.Trim(key, "(8)")
 			const n = 5000
 			db.Exec(fmt.Sprintf("create table %s (id %s, part int, v bigint, primary key (id, part))", table, key),
@@ -297,7 +300,10 @@ func TestSourceConformance(t *testing.T) {
 		"delete from customers where id > 3", "insert into customers values (7, null)")
 	rec = rows(t, `[{"id":4},{"id":5},{"id":7}]`,
 		field("id", arrow.PrimitiveTypes.Int64), shopAs("name"))
-	t.Run("changes", func(t *testing.T) { conntest.Source(t, func() connectors.Source { return s }, rec) })
+	t.Run("changes", func(t *testing.T) {
+		tier.Full(t)
+		conntest.Source(t, func() connectors.Source { return s }, rec)
+	})
 }
 
 // Large values that an update leaves alone are not in the log.
