@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -47,10 +48,44 @@ func (r *jobProcess) resolve(ctx context.Context, old *pb.Manifest) error {
 		r.plan = &plan.Plan{Job: r.plan.Job, Nodes: append([]*plan.Node{d.failed}, r.plan.Nodes...)}
 		return &noInputError{d.failure, []string{d.failed.Name}, d.req}
 	}
+	if err != nil && d.failure == nil && d.old != nil {
+		return r.explainRenames(*d, err)
+	}
 	if err != nil {
 		return cmp.Or(d.failure, err) // the failure has kept its kind, and may be retried
 	}
 	return nil
+}
+
+// renameSearchTimeout bounds the delay of an error while explainRenames waits for a source.
+const renameSearchTimeout = 10 * time.Second
+
+// explainRenames adds the renamed columns of the sources to the error of an edited job, which may have used a
+// new name. Deferred parts keep the columns of their first start.
+func (r *jobProcess) explainRenames(d describer, err error) error {
+	ctx, cancel := context.WithTimeout(d.ctx, renameSearchTimeout)
+	defer cancel()
+	d.ctx = ctx
+	// Without its earlier decisions, the job asks for all sources again. Only their columns matter here.
+	_, _ = r.job.Resolve(nil, func(n *plan.Node) (*arrow.Schema, error) {
+		now, failure := d.describe(n)
+		known := knownOf(d.old, n.Name)
+		if failure != nil || known == nil || known.Schema == nil {
+			return now, failure
+		}
+		recorded := connectors.IdentityOf(known.Schema)
+		for _, f := range connectors.IdentityOf(now).Fields {
+			for _, column := range known.Schema.Fields() {
+				id, _ := recorded.IDOf(column.Name)
+				if id == f.ID && len(f.Path) == 1 && !known.Schema.HasField(f.Path[0]) {
+					err = fmt.Errorf("%w\nSource %q has renamed a column to %q, which the job still knows as %q: use "+
+						"that name", err, n.Name, f.Path[0], column.Name)
+				}
+			}
+		}
+		return now, nil
+	})
+	return err
 }
 
 // describer describes the inputs of deferred parts.
