@@ -91,11 +91,11 @@ func (c *fileCache) positions(ctx context.Context, t *lake.Table, f ice.DataFile
 	return positions, err
 }
 
-// deletedFrom returns the positions that have been deleted from a data file. The caller owns the result.
-func (c *fileCache) deletedFrom(ctx context.Context, t *lake.Table, f lake.File, deletes deleteIndex) (
+// deletedFrom returns the positions in a data file that files of position deletes list. The caller owns the result.
+func (c *fileCache) deletedFrom(ctx context.Context, t *lake.Table, f lake.File, deletes []lake.File) (
 	*roaring64.Bitmap, error) {
 	all := roaring64.New()
-	for _, d := range deletes.of(f) {
+	for _, d := range deletes {
 		positions, err := c.positions(ctx, t, d.DataFile)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", d.FilePath(), err)

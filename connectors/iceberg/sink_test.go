@@ -379,3 +379,21 @@ func publishRejecting(t *testing.T, s *Sink, id connectors.OutputID, rows array.
 	out.Reject = reject
 	return s.Publish(t.Context(), out)
 }
+
+// Readers ignore a delete that is filed under another partition than its data file, so an upsert must not
+// rely on it.
+func TestUpsertOfARowWithAMisfiledDelete(t *testing.T) {
+	e := newOtherEngine(t, "p")
+	files := e.write([]storedRow{{k: 1, v: 1}, {k: 3, v: 1}, {k: 2, v: 1}})
+	e.commit(lake.Change{Added: files})
+	args := table.DataFileArgs{Schema: ice.PositionalDeleteSchema, Content: ice.EntryContentPosDeletes}
+	misfiled := writeFile(t, e.table, partitionOf(files[1]), args, files[0].FilePath()+"|0", "~gone|0")
+	e.commit(lake.Change{Added: []ice.DataFile{misfiled}})
+	expect(t, e.at, "1|1|0", "2|1|1", "3|1|0")
+
+	r := &sinkRun{Sink: &Sink{Table: e.at, Key: []string{"k"}}, t: t, rows: schemaOf(t, engineColumns)}
+	defer r.Close()
+	must(t, r.start())
+	must(t, r.write("1|5|0"))
+	expect(t, e.at, "1|5|0", "2|1|1", "3|1|0")
+}

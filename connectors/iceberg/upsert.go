@@ -173,7 +173,7 @@ func (u *upsert) change(ctx context.Context, staged []ice.DataFile) (c lake.Chan
 	for _, f := range staged {
 		files = append(files, lake.File{DataFile: f})
 	}
-	deletes := newDeleteIndex(files)
+	deletes, applicable := newDeleteIndex(files), scan.NewDeleteIndex(u.table, files)
 	var mu sync.Mutex
 	emptied := map[string]bool{}
 	all, ctx := errgroup.WithContext(ctx)
@@ -183,7 +183,13 @@ func (u *upsert) change(ctx context.Context, staged []ice.DataFile) (c lake.Chan
 			continue
 		}
 		all.Go(func() error {
-			own, empty, err := u.deleteFrom(ctx, f, deletes)
+			// Readers ignore deletes that are filed under another partition than their data file, as DuckDB's
+			// are after the partitioning has changed. Such rows must be deleted again.
+			var earlier []lake.File
+			if f.IsCommitted() {
+				earlier = slices.DeleteFunc(applicable.Task(f).Deletes, scan.IsEquality)
+			}
+			own, empty, err := u.deleteFrom(ctx, f, earlier, deletes.exclusive[f.FilePath()])
 			mu.Lock()
 			defer mu.Unlock()
 			c.Added, c.Removed = append(c.Added, own.Added...), append(c.Removed, own.Removed...)
@@ -209,14 +215,14 @@ const (
 )
 
 // deleteFrom returns the change of delete files that removes the hits from a data file, and reports whether
-// no row remains. The caller then removes the data file.
-func (u *upsert) deleteFrom(ctx context.Context, f lake.File, deletes deleteIndex) (
+// no row remains. The caller then removes the data file. Earlier lists its position deletes, and own those that
+// refer to no other data file.
+func (u *upsert) deleteFrom(ctx context.Context, f lake.File, earlier, own []lake.File) (
 	c lake.Change, empty bool, err error) {
-	all, err := u.cache.deletedFrom(ctx, u.table, f, deletes)
+	all, err := u.cache.deletedFrom(ctx, u.table, f, earlier)
 	if err != nil {
 		return c, false, err
 	}
-	own := deletes.exclusive[f.FilePath()]
 	positions := roaring64.AndNot(u.hits[f.FilePath()], all)
 	if positions.IsEmpty() {
 		return c, false, nil

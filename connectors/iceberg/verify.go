@@ -66,7 +66,7 @@ func (c *stagedCompaction) verify(ctx context.Context, t *lake.Table) error {
 	liveRows, leastValues := int64(0), make([]int64, len(columns))
 	var cache fileCache
 	for _, f := range c.replaced {
-		positions, err := cache.deletedFrom(ctx, t, f, c.deletes)
+		positions, err := cache.deletedFrom(ctx, t, f, c.deletes.of(f))
 		if err != nil {
 			return err
 		}

@@ -9,7 +9,7 @@ import pyarrow
 import pyarrow.parquet
 
 from engines import Table, canonical
-from jobs import Follower, Writer, Wrong, compare, read_once
+from jobs import PATIENCE, Follower, Writer, Wrong, compare, read_once
 
 STEPS = 10
 SHOPS = ["north", "south", "a/b c", "", None]
@@ -28,6 +28,7 @@ class History:
         self.nested = "a"  # the name of the first field of s
         self.partitions, self.extras = [], []
         self.last_id, self.rolled_back = 0, False
+        self.misfiled = False  # see delete_with_duckdb
         self.rows, self.checksums = [], {(0, 0)}
         self.steps, self.counts = [], collections.Counter()
         self.follower = Follower(program, self.folder + "/follower", self.table, self.unique, self.names)
@@ -79,6 +80,23 @@ class History:
         self.counts[f"{change.__name__} {outcome}"] += 1
         self.rows = self.table.spark("SELECT * FROM $t")
         self.checksums.add(self.checksum(self.rows))
+        if self.unique and len({row[self.names["id"]] for row in self.rows}) < len(self.rows):
+            self.give_up_key()
+
+    def give_up_key(self):
+        """Checks that the follower refuses duplicates, and continues with one that has no key. See delete_with_duckdb."""
+        if self.follower.process.wait(PATIENCE) == 0 or "same key" not in self.follower.log():
+            raise Wrong(f"the follower has accepted duplicate keys: {self.follower.log()}")
+        self.counts["duplicate keys that the follower refused"] += 1
+        self.unique = False
+        self.replace_follower()
+
+    def replace_follower(self):
+        self.check_commits()
+        self.follower.kill()
+        self.follower = Follower(self.program, f"{self.folder}/follower{len(self.steps)}", self.table, self.unique, self.names)
+        self.follower.start()
+        self.follower.await_rows(self.followed_rows())
 
     # The checks.
 
@@ -239,11 +257,7 @@ class History:
         self.sql(f"ALTER TABLE $t ALTER COLUMN {{{column}}} TYPE {wider}")
         if column != "price":
             # The job's state has the narrow type, so its next start would ask for a new snapshot.
-            self.check_commits()
-            self.follower.kill()
-            self.follower = Follower(self.program, f"{self.folder}/follower{len(self.steps)}", self.table, self.unique, self.names)
-            self.follower.start()
-            self.follower.await_rows(self.followed_rows())
+            self.replace_follower()
 
     def add_partition_field(self):
         field = self.random.choice(["{shop}", "bucket(2, {id})", "truncate(40, {id})", "month({day})", "truncate(1, {shop})"])
@@ -266,10 +280,21 @@ class History:
             SELECT i, i % 100, ['north', 'west'][1 + i % 2] FROM range({ids.start}, {ids.stop}) r(i)""", Table.duckdb)
 
     def duckdb_delete(self):
-        self.sql("DELETE FROM $t WHERE " + self.condition(), Table.duckdb)
+        return self.delete_with_duckdb("DELETE FROM $t WHERE " + self.condition())
 
     def duckdb_update(self):
-        self.sql("UPDATE $t SET {cents} = {cents} + 2 WHERE " + self.condition(), Table.duckdb)
+        return self.delete_with_duckdb("UPDATE $t SET {cents} = {cents} + 2 WHERE " + self.condition())
+
+    def delete_with_duckdb(self, statement):
+        """DuckDB files its deletes under the newest partition spec, even those for the rows of older specs.
+
+        Spark ignores such deletes, so an update leaves a duplicate. In format 3, it refuses to read the table.
+        """
+        if len(self.table.pyiceberg().specs()) > 1:
+            if self.version == 3:
+                return "skipped"
+            self.misfiled = True
+        self.sql(statement, Table.duckdb)
 
     def pyiceberg_append(self):
         self.table.pyiceberg().append(self.table.as_arrow(self.renamed(self.some_rows(self.new_ids(10)))))
@@ -310,7 +335,10 @@ class History:
             self.counts["rollbacks that the writer noticed"] += 1
         self.rolled_back = False
         if "maintenance has failed" in self.writer.log():
-            raise Wrong(self.writer.log())
+            # If the engines disagree about the live rows, a compaction must not decide for them.
+            if not self.misfiled:
+                raise Wrong(self.writer.log())
+            self.counts["compactions that Sabot refused"] += 1
 
         try:
             results = self.table.read_by_others() | {"Spark": canonical(self.table.spark("SELECT * FROM $t"))}
