@@ -40,7 +40,7 @@ func Named(name string) (*Collation, error) {
 		`or COLLATE "en-US-x-icu" for the default order of Unicode`, name)
 }
 
-// hasRootOrder reports whether an ICU locale, such as en-US or en_US.UTF-8, has the root collation.
+// hasRootOrder reports whether an ICU locale, such as "en-US" or "en_US.UTF-8", has the root collation.
 // Anything after the region may select another order, as in en-US-u-kn.
 func hasRootOrder(locale string) bool {
 	locale = strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(locale), ".utf-8"), ".utf8")

@@ -98,7 +98,8 @@ func TestAvroFieldRenamedTwice(t *testing.T) {
 func TestAvroAliasInOneFile(t *testing.T) {
 	p := payments{t: t, dir: t.TempDir(), bucket: t.TempDir()}
 	for i := range 103 {
-		switch name := fmt.Sprintf("%03d", i); {
+		name := fmt.Sprintf("%03d", i)
+		switch {
 		case i < 51:
 			p.write(name, "Paid", "sum")
 		case i == 51:

@@ -5,6 +5,8 @@ import (
 	"go/token"
 	"slices"
 	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func TestRules(t *testing.T) {

@@ -47,7 +47,8 @@ func (c counts) plus(d counts) counts {
 	for _, u := range slices.Concat(c.removed, d.removed) {
 		sum.removed = checkpoint.CountUnknown(sum.removed, u.Name, u.Records)
 	}
-	if sum.latest = c.latest; sum.latest == nil || d.latest != nil && *d.latest > *sum.latest {
+	sum.latest = c.latest
+	if sum.latest == nil || (d.latest != nil && *d.latest > *sum.latest) {
 		sum.latest = d.latest
 	}
 	return sum
