@@ -83,6 +83,8 @@ const (
 	Redundant
 	// WasDeleted marks the stored version of such a key. Only the engine sets it.
 	WasDeleted
+	// Replayed marks a truncation that the job has applied before. Only the engine sets it.
+	Replayed
 )
 
 // HasPosition reports whether the position is known.
@@ -138,6 +140,10 @@ func (v ChangeVersion) Survives(truncation ChangeVersion) bool {
 	}
 	v.Flags = 0 // a truncation locks the table, so it cannot overlap a snapshot
 	switch {
+	case truncation.emittedAfter(v) && truncation.Flags&Replayed == 0:
+		// Whatever the positions say, which may come from a new server. If the truncation is older after
+		// all, the producer is replaying its log, and will send the row again.
+		return false
 	case v.HasPosition() && truncation.precedesAcrossKeys(v):
 		return true
 	case truncation.HasPosition() && v.emittedAfter(truncation):
@@ -181,6 +187,15 @@ func (t Truncations) Follow(v ChangeVersion) bool {
 	return slices.ContainsFunc(t, func(encoded []byte) bool {
 		truncation, _ := ParseChangeVersion(encoded)
 		return v.precedesAcrossKeys(truncation) && !v.emittedAfter(truncation)
+	})
+}
+
+// Has reports whether v is one of the truncations, whenever it was emitted.
+func (t Truncations) Has(v ChangeVersion) bool {
+	return slices.ContainsFunc(t, func(encoded []byte) bool {
+		known, _ := ParseChangeVersion(encoded)
+		known.Emitted = v.Emitted
+		return known == v
 	})
 }
 

@@ -36,16 +36,22 @@ func TestChangesAroundTruncations(t *testing.T) {
 	at := func(position uint64, seconds int64, server uint32) connectors.ChangeVersion {
 		return connectors.ChangeVersion{Server: server, Position: [2]uint64{0, position}, Millis: seconds * 1000}
 	}
+	emitted := func(v connectors.ChangeVersion, millis int64, flags connectors.ChangeFlags) connectors.ChangeVersion {
+		v.Emitted, v.Flags = millis, flags
+		return v
+	}
 	for name, c := range map[string]struct {
 		row, truncation connectors.ChangeVersion
 		survives        bool
 	}{
-		"older":                         {at(40, 90, 0), at(50, 100, 0), false},
-		"newer":                         {at(60, 100, 0), at(50, 100, 0), true},
-		"written after a switchover":    {at(40, 130, 0), at(50, 100, 0), true},
-		"truncated after a switchover":  {at(60, 70, 0), at(50, 100, 0), false},
-		"the row waited for its lock":   {at(60, 95, 1), at(50, 100, 1), true},
-		"the truncation waited for one": {at(40, 105, 1), at(50, 100, 1), false},
+		"older":                            {at(40, 90, 0), at(50, 100, 0), false},
+		"newer":                            {at(60, 100, 0), at(50, 100, 0), true},
+		"written after a switchover":       {at(40, 130, 0), at(50, 100, 0), true},
+		"truncated after a switchover":     {at(60, 70, 0), at(50, 100, 0), false},
+		"the new server's clock is behind": {emitted(at(60, 110, 0), 1, 0), emitted(at(50, 100, 0), 2, 0), false},
+		"a replayed truncation":            {emitted(at(60, 110, 0), 1, 0), emitted(at(50, 100, 0), 2, connectors.Replayed), true},
+		"the row waited for its lock":      {at(60, 95, 1), at(50, 100, 1), true},
+		"the truncation waited for one":    {at(40, 105, 1), at(50, 100, 1), false},
 	} {
 		if got := c.row.Survives(c.truncation); got != c.survives {
 			t.Errorf("%s: Survives is %t", name, got)

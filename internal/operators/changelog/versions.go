@@ -116,6 +116,9 @@ func (s *versions) store(slot uint32, v connectors.ChangeVersion, seen history) 
 // it, so the scan spares newer rows, and admit refuses older changes from now on.
 func (s *versions) beginTruncation(encoded []byte) {
 	v, _ := connectors.ParseChangeVersion(encoded)
+	if s.truncated.Has(v) {
+		v.Flags |= connectors.Replayed
+	}
 	s.truncating = append(s.truncating, v)
 	s.truncated, _ = s.truncated.With(encoded)
 }
