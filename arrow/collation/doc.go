@@ -28,7 +28,7 @@
 //
 // In ICU's order, unassigned and private-use characters sort by code point after all letters, and each
 // invalid byte sorts as U+FFFD. Other versions of ICU differ from this package for characters that are
-// new in either, and for the few that Unicode has moved.
+// new in either, and for the symbols and Han characters that Unicode has moved.
 //
 // In glibc's order, characters without weights, and invalid bytes, count only at the fourth level.
 // They include Hangul syllables, the Han extensions, and everything newer than Unicode 9. Before version
