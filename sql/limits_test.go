@@ -59,7 +59,8 @@ func TestHostileStatementsFailEarly(t *testing.T) {
 			"select to_jsonb(array_agg(" + longField + ")) is null" + rows,
 			"select array_agg(" + longField + ")" + rows,
 			nested("select "+strings.Repeat("*, ", 19)+"* from (%s) t", "select 1", 9),
-			"select 'a' ~ repeat('(a?)', 1000)",
+			"select 'a' ~ repeat('(a?)', 10000)",
+			"select regexp_extract('a', repeat('(a?)', 1000))",
 			"select regexp_match(a, '(((((((.*)))))))')" + big,
 			"select array_replace(string_to_array(repeat('a', 5000), null), 'a', a)" + big,
 			"select array_sort(string_to_array(left(a, 100000), null))" + big,
@@ -68,8 +69,8 @@ func TestHostileStatementsFailEarly(t *testing.T) {
 		parser.TooComplex: {
 			"select translate(a, a, '')" + big,
 			"select '" + strings.Repeat("[", 299) + strings.Repeat(" ", 1_000_000) + strings.Repeat("]", 299) + "'::jsonb",
-			"select 'a' ~ '" + strings.Repeat("(a|b){1000}", 100) + "'",
-			"select 'a' ~* '" + strings.Repeat("[B-\U0001e941]", 200) + "'",
+			"select regexp_extract('a', '" + strings.Repeat("(a|b){1000}", 100) + "')",
+			"select regexp_extract('a', '(?i)" + strings.Repeat("[B-\U0001e941]", 200) + "')",
 		},
 	} {
 		for _, st := range statements {

@@ -1,22 +1,19 @@
 package kernel
 
 import (
-	"fmt"
 	"regexp"
 	"regexp/syntax"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/sabot-stream/sabot/arrow/strfunc"
 )
 
-// matcher is a regular expression that observes a meter. Package regexp cannot be canceled, except
+// matcher is a pattern of RE2 that observes a meter. Package regexp cannot be canceled, except
 // through an io.RuneReader, which is slower than a string. A search therefore uses a reader only if
 // its worst case is long.
 type matcher struct {
 	*regexp.Regexp
-	stepsPerByte int            // in the worst case; 0 if it was compiled without a limit
-	resumed      *regexp.Regexp // see findFrom; nil until it is needed
+	stepsPerByte int // in the worst case; 0 if it was compiled without a limit
 }
 
 const (
@@ -104,61 +101,4 @@ func (m *meter) find(re *matcher, s string) []int {
 		return re.FindStringSubmatchIndex(s)
 	}
 	return re.FindReaderSubmatchIndex(m.reader(re, s))
-}
-
-// findAll is regexp.Regexp.FindAllStringSubmatchIndex. The search for each match may read all the
-// rest of s, as for a*b|a, and the matches may take much more memory than s.
-func (m *meter) findAll(re *matcher, s string) (all [][]int) {
-	if m.isQuick(re, len(s)*len(s)) {
-		return re.FindAllStringSubmatchIndex(s, -1)
-	}
-	for from, previousEnd := 0, -1; from <= len(s); {
-		match := m.findFrom(re, s, from)
-		if match == nil {
-			break
-		}
-		if match[1] != previousEnd { // an empty match right after another does not count
-			all = append(all, match)
-			m.reserve(len(all) * (64 + 8*len(match)))
-		}
-		if match[1] == from {
-			_, size := utf8.DecodeRuneInString(s[from:])
-			from += max(1, size)
-		} else {
-			from = match[1]
-		}
-		previousEnd = match[1]
-	}
-	return all
-}
-
-// findFrom is like find for the matches that begin at or after an offset. ^ and \b depend on the
-// character before it, so the search starts there, with a pattern that skips that character.
-func (m *meter) findFrom(re *matcher, s string, from int) []int {
-	if from == 0 {
-		return m.find(re, s)
-	}
-	if re.resumed == nil {
-		open := `\A(?s:..*?)(` + re.String()
-		var err error
-		if re.resumed, err = regexp.Compile(open + ")"); err != nil { // the pattern may end inside \Q
-			re.resumed, err = regexp.Compile(open + `\E)`)
-		}
-		if err != nil { // it was at the limit of nesting
-			panic(stop{fmt.Errorf("a pattern match: %w: use a simpler pattern", ErrTooCostly)})
-		}
-	}
-	_, size := utf8.DecodeLastRuneInString(s[:from])
-	start := from - size
-	match := re.resumed.FindReaderSubmatchIndex(m.reader(re, s[start:]))
-	if match == nil {
-		return nil
-	}
-	match = match[2:]
-	for i, offset := range match {
-		if offset >= 0 {
-			match[i] = start + offset
-		}
-	}
-	return match
 }

@@ -31,8 +31,8 @@ func TestSearchesThroughReadersEqualRegexp(t *testing.T) {
 				text.WriteString(pieces[random.IntN(len(pieces))])
 			}
 			s := text.String()
-			got := []any{slow.matches(re, s), slow.find(re, s), slow.findAll(re, s)}
-			want := []any{re.MatchString(s), re.FindStringSubmatchIndex(s), re.FindAllStringSubmatchIndex(s, -1)}
+			got := []any{slow.matches(re, s), slow.find(re, s)}
+			want := []any{re.MatchString(s), re.FindStringSubmatchIndex(s)}
 			if !reflect.DeepEqual(got, want) {
 				t.Fatalf("%q in %q: got %v, want %v", pattern, s, got, want)
 			}
@@ -44,7 +44,8 @@ func TestSearchesThroughReadersEqualRegexp(t *testing.T) {
 func TestLongSearchesCanBeCanceled(t *testing.T) {
 	subject, canceled := strings.Repeat("a", 1<<20), errors.New("canceled")
 	for _, c := range []plan.Expr{
-		plan.Call("regexp_like", subject, "(a|b){1,1000}z"),
+		plan.Call("regexp_matches", subject, "(a|b){1,1000}z"),
+		plan.Call("regexp_like", subject, `^(.*)(.*)\2\1a$`),
 		plan.Call("regexp_count", subject, "a*b|a"), // the search for each match reads the rest of the text
 	} {
 		p, err := CompileWithin(AtMost(1<<30), c, arrow.NewSchema(nil, nil))

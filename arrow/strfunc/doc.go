@@ -1,5 +1,5 @@
 // Package strfunc implements the string algorithms behind scalar functions: the translation of
-// patterns to RE2, templates for numbers, quoting, encodings and URLs. Those that PostgreSQL 15 has
+// LIKE to RE2, templates for numbers, quoting, encodings and URLs. Those that PostgreSQL 15 has
 // behave as they do there.
 //
 // Its functions work on single values. Package kernel checks types and applies them to columns.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
-	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -26,11 +25,7 @@ func (k *block) flinkCall(c *parser.Call) (e plan.Expr, ok bool) {
 	case c.Name == "date_format" && n == 2:
 		e = plan.Call("format_time", k.expr(c.Args[0]), k.strftime(c.Args[1]))
 	case c.Name == "regexp_extract" && (n == 2 || n == 3): // unlike in job files, it is null without a match
-		args := k.exprs(c.Args)
-		e = plan.Call("regexp_substr", args[0], args[1])
-		if n == 3 && !algebra.Equal(args[2], plan.Lit(0)) {
-			e = plan.Call("regexp_match", args[0], args[1]).Index(args[2])
-		}
+		e = plan.Expr{Op: plan.OpCall, Func: "regexp_group", Args: k.exprs(c.Args)}
 	default:
 		return k.windowBound(c)
 	}

@@ -144,7 +144,7 @@ func (k *block) result(at node, hint string, e plan.Expr) string {
 // These functions return a length or a position, or values in the range of their arguments.
 var (
 	measures = strings.Fields(`length char_length character_length octet_length position strpos ascii
-		cardinality array_length array_position jsonb_array_length`)
+		cardinality array_length array_position jsonb_array_length regexp_count regexp_instr`)
 	selections = strings.Fields(`coalesce nullif greatest least array generate_series`)
 )
 

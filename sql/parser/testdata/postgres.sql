@@ -39,6 +39,12 @@ s like 'a\_b%'; s like '%\\%'; s like 'a!_%' escape '!'; s like '%\%' escape '';
 s similar to '(a|b)%'; s not similar to '[a-c,]+'; s similar to 'a.b%'; s similar to '%\d{2}%'; s similar to 'a#_%' escape '#'
 s ~ '^a.b'; s ~* 'ABC'; s !~ '\d'; s !~* 'A'; regexp_like(s, '^B', 'in'); regexp_count(s, 'a*'); regexp_substr(s, '\d+')
 substring(s from '\d+'); substring(s, 'a(.)'); regexp_replace(s, '[a-c]', '#'); regexp_replace(s, '([A-C])(x)?', '<\1\2\&\\\3$1\q>', 'gi')
+s ~ '^\w+ \w+$'; s ~* '\yAAB\y'; substring(s from 'a|ab|abc'); substring(s from '(.*?)\d+'); s ~ '(.)\1'; s ~ '(?<=a)b(?!c)'
+regexp_count(s, '\w', n); regexp_count(s, 'A*', 3, 'i'); regexp_count(s, '', 5); regexp_like(s, 'a \. b # dot', 'x')
+regexp_substr(s, '\w', 2); regexp_substr(s, '\w', 1, n); regexp_substr(s, '(A)|(B)', 1, 2, 'i', 2); regexp_substr(s, '.', 1, 1, '', n)
+regexp_instr(s, '\w+'); regexp_instr(s, '\w', n); regexp_instr(s, '^.|l', 2, 1, 1); regexp_instr(s, '.', 1, 2, n)
+regexp_instr(s, '(\w)(X)?(.)', 1, 1, 1, 'i', n); regexp_replace(s, '\w', '#', n); regexp_replace(s, '\w', '<\&>', 2, n)
+regexp_replace(s, '[A-C]', '#', 1, 2, 'gi'); substring(s similar '%#"[ab]+#"%' escape '#'); s similar to '[]a%]%'
 regexp_replace(s, 'a*', '-', 'g'); regexp_replace(s, '^\s*|\s*$', '|', 'g'); regexp_replace(s, '', '-', 'g')
 (regexp_match(s, '(a)(x)?(.*)'))[3]; (regexp_match(s, '(a)(x)?'))[2]; (regexp_match(s, 'B.', 'i'))[1]
 array_to_string(regexp_split_to_array(s, ','), '|'); array_to_string(regexp_split_to_array(s, '\s*'), '|')
