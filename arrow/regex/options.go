@@ -43,31 +43,27 @@ func (o *options) set(flags string) error {
 	return nil
 }
 
-// readOptions returns the options, and the pattern without its director and embedded options.
-func readOptions(pattern, flags string) (o options, rest string, err error) {
-	if err := o.set(flags); err != nil {
-		return o, "", err
-	}
+// readPrefixes applies a director and embedded options, and returns the rest of the pattern.
+func (o *options) readPrefixes(pattern string) (rest string, err error) {
 	if o.literal {
 		if o.expanded || o.stopAtNewline || o.anchorAtLines {
 			err = errors.New("the flag q can be combined only with i")
 		}
-		return o, pattern, err
+		return pattern, err
 	}
 	if rest, ok := strings.CutPrefix(pattern, "***="); ok {
 		o.literal = true
-		return o, rest, nil
+		return rest, nil
 	}
 	pattern = strings.TrimPrefix(pattern, "***:")
 
 	rest, ok := strings.CutPrefix(pattern, "(?")
 	if !ok || rest == "" || !isASCIILetter(rune(rest[0])) {
-		return o, pattern, nil
+		return pattern, nil
 	}
 	embedded, rest, ok := strings.Cut(rest, ")")
 	if !ok || strings.ContainsAny(embedded, ":<") {
-		return o, "", errGroupSyntax
+		return "", errGroupSyntax
 	}
-	err = o.set(embedded)
-	return o, rest, err
+	return rest, o.set(embedded)
 }

@@ -1,6 +1,7 @@
 package regex
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -28,23 +29,33 @@ type Regexp struct {
 	prefix      string    // with which every match begins
 }
 
+// Each error of Compile wraps one of these.
+var (
+	ErrPattern = errors.New("invalid regular expression")
+	ErrFlags   = errors.New("invalid flags of a regular expression")
+)
+
 // bytesPerPatternByte estimates the memory for the trees of a pattern.
 const bytesPerPatternByte = 512
 
 // Compile parses a pattern, with flags as Postgres' functions take them, except for g.
 func Compile(m Meter, pattern, flags string, l Locale) (*Regexp, error) {
 	m.Reserve(len(pattern) * bytesPerPatternByte)
-	o, rest, err := readOptions(pattern, flags)
+	var o options
+	if err := o.set(flags); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrFlags, err)
+	}
+	rest, err := o.readPrefixes(pattern)
 	if err != nil {
-		return nil, fmt.Errorf("invalid regular expression: %w", err)
+		return nil, fmt.Errorf("%w: %w", ErrPattern, err)
 	}
 	if len(rest) > maxSize {
-		return nil, fmt.Errorf("%w: it must have at most %d bytes", errTooComplex, maxSize)
+		return nil, fmt.Errorf("%w: it must have at most %d bytes", ErrPattern, maxSize)
 	}
 	p := parser{options: o, locale: l, meter: m, rest: rest, literals: map[rune]*expr{}}
 	e, err := p.parse()
 	if err != nil {
-		return nil, fmt.Errorf("invalid regular expression: %w", err)
+		return nil, fmt.Errorf("%w: %w", ErrPattern, err)
 	}
 
 	re := &Regexp{

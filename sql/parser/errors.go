@@ -54,6 +54,7 @@ const (
 	InvalidText          State = "22P02"
 	InvalidTime          State = "22007"
 	TimeOverflow         State = "22008"
+	InvalidRegexp        State = "2201B"
 	NegativeLimit        State = "2201W"
 	NegativeOffset       State = "2201X"
 	NotNullViolation     State = "23502"

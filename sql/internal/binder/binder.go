@@ -18,6 +18,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/regex"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -179,6 +180,10 @@ func (b *Binder) check(at node, state parser.State, err error) {
 		b.fail(at, parser.StateOf(row.Reason), "%v", err)
 	} else if errors.Is(err, kernel.ErrTooCostly) {
 		b.fail(at, parser.TooComplex, "%v", err)
+	} else if errors.Is(err, regex.ErrPattern) {
+		b.fail(at, parser.InvalidRegexp, "%v", err)
+	} else if errors.Is(err, regex.ErrFlags) {
+		b.fail(at, parser.InvalidParameter, "%v", err)
 	} else if err != nil && parser.StateOf(err.Error()).IsInvalidInput() {
 		b.fail(at, parser.StateOf(err.Error()), "%v", err)
 	} else if err != nil {
