@@ -51,7 +51,7 @@ func TestRecordedOrder(t *testing.T) {
 func TestExamples(t *testing.T) {
 	checkSorted(t, byteOrder, []string{"", "Bob", "Zoe", "a c", "ab", "ann", "Émile"})
 	checkSorted(t, icuRoot, []string{"", "a c", "ab", "ann", "Ann", "Bob", "Émile", "Zoe"})
-	checkSorted(t, glibcRoot, []string{"", "1 A", "1a", "ab", "a c", "ann", "Ann", "Bob", "Émile", "Zoe"})
+	checkSorted(t, glibcRoot, []string{"", "\x01", "\u0378", "1 A", "1a", "ab", "a c", "ann", "Ann", "Bob", "Émile", "Zoe"})
 }
 
 // The lengths are on both sides of the longest run that one byte encodes.
@@ -72,8 +72,8 @@ func TestKeysAreStable(t *testing.T) {
 		collation   *Collation
 		key, digest string
 	}{
-		{icuRoot, "76604c023b3c4677598a78d36b00fb0200130600fe0409005a6fc3ab20313262e4b8adff", "cb838d25dc8f6bc3"},
-		{glibcRoot, "402a1605061041391300fb020a0200fe0306009f55421e0227293bfe010000005a6fc3ab20313262e4b8adff", "bd975284850ea363"},
+		{icuRoot, "76604c023b3c4677598a78d36b00fb0200130600fe0409005a6fc3ab20313262e4b8adff", "cd07a57c299d9971"},
+		{glibcRoot, "402a1605061041391300fb020a0200fe0306009f55421e0227293bfe010000005a6fc3ab20313262e4b8adff", "f0806de134f2c14c"},
 	} {
 		c := golden.collation
 		if got := fmt.Sprintf("%x", c.AppendKey(nil, "Zoë 12b中\xff")); got != golden.key {

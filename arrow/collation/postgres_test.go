@@ -158,8 +158,9 @@ func TestRandomStringsSortAsInPostgres(t *testing.T) {
 func TestAllCharactersSortAsInPostgres(t *testing.T) {
 	tier.Full(t)
 	conn := startServer(t, "en_US")
+	assigned := append(span(1, 0x33000), span(0xe0000, 0xe1000)...) // the other planes are empty or private
 	for _, c := range []*Collation{icuRoot, glibcRoot} {
-		checkSorted(t, c, sortedByServer(t, conn, c.name, span(1, unicode.MaxRune)))
+		checkSorted(t, c, sortedByServer(t, conn, c.name, assigned))
 	}
 }
 

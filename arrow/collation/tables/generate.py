@@ -114,8 +114,9 @@ class Glibc:
         return self.weights(text)[3] != expected
 
     def entries(self, candidates):
+        # For UTF-8, unlike for wide strings, each byte of an unknown character has the weights of U+0001.
+        entries = {"": (self.is_backward("\x01"), self.weights("\x01"))}
         unlisted = self.weights(UNASSIGNED)
-        entries = {"": (self.is_backward(UNASSIGNED), unlisted)}
         for c in CHARACTERS:
             weights = self.weights(c)
             if weights != unlisted:
