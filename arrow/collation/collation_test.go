@@ -72,8 +72,12 @@ func TestKeysAreStable(t *testing.T) {
 		collation   *Collation
 		key, digest string
 	}{
-		{icuRoot, "76604c023b3c4677598a78d36b00fb0200130600fe0409005a6fc3ab20313262e4b8adff", "cd07a57c299d9971"},
-		{glibcRoot, "402a1605061041391300fb020a0200fe0306009f55421e0227293bfe010000005a6fc3ab20313262e4b8adff", "f0806de134f2c14c"},
+		{icuRoot,
+			"76604c023b3c4677598a78d36b00fb0200130600fe0409005a6fc3ab20313262e4b8adff",
+			"cd07a57c299d9971"},
+		{glibcRoot,
+			"402a1605061041391300fb020a0200fe0306009f55421e0227293bfe010000005a6fc3ab20313262e4b8adff",
+			"f0806de134f2c14c"},
 	} {
 		c := golden.collation
 		if got := fmt.Sprintf("%x", c.AppendKey(nil, "Zoë 12b中\xff")); got != golden.key {

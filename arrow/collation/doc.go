@@ -32,7 +32,7 @@
 //
 // In glibc's order, characters without weights, and invalid bytes, count only at the fourth level.
 // They include Hangul syllables, the Han extensions, and everything newer than Unicode 9. Before version
-// 2.28, glibc had a different order, and so have musl, macOS and Windows.
+// 2.28, glibc had a different order, and so do other C libraries.
 //
 // The package has no tailorings, no options such as numeric order, and no nondeterministic collations.
 package collation

@@ -90,8 +90,8 @@ func substringOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 	return patternFunction(types.String, similarDialect, firstGroup, textParam).bind(args, argTypes)
 }
 
-// likeFunction defines LIKE. A constant pattern whose only wildcard is % needs just a search for its parts,
-// which is many times faster than a regular expression.
+// likeFunction defines LIKE. A constant pattern whose only wildcard is % needs just a search for its
+// parts, which is many times faster than a regular expression.
 func likeFunction() function {
 	general := patternFunction(types.Boolean, likeDialect, matchesPattern, textParam)
 	return function{general.min, general.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {

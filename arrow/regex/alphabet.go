@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// color numbers a group of characters that the pattern cannot tell apart. Automata have one transition
+// color numbers a group of characters that the pattern does not distinguish. Automata have one transition
 // for each color, not for each character.
 type color int32
 

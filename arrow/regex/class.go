@@ -10,12 +10,12 @@ import (
 type Locale uint8
 
 const (
-	// Libc is that of glibc's UTF-8 locales, such as en_US.utf8 and C.utf8. Only 0 to 9 are digits,
+	// Libc follows glibc's UTF-8 locales, which all have the same classes. Only 0 to 9 are digits,
 	// and symbols count as punctuation.
 	Libc Locale = iota
 	// ICU follows Unicode's general categories. $, + and other symbols are not punctuation.
 	ICU
-	// ASCII is that of the collation "C", in which no other character has a class or a case.
+	// ASCII follows the collation "C", in which only ASCII characters have a class or a case.
 	ASCII
 )
 

@@ -91,7 +91,7 @@ func (s *search) keepStarts(positions []int, p *part, end int) []int {
 // attempt is a repetition that begins at a position.
 type attempt struct{ count, start int }
 
-// attempt merges the counts that a repetition without an upper bound cannot tell apart.
+// attempt merges the counts that a repetition without an upper bound treats alike.
 func (p *part) attempt(count, start int) attempt {
 	if p.max == unbounded {
 		count = min(count, p.min)

@@ -23,7 +23,7 @@
 // Testing for a match, and finding the first one, therefore take time linear in the text. So does
 // finding its groups, except under a repetition, where it is quadratic in the worst case, as is
 // finding all matches. An automaton treats a back reference as a copy of its group, and dissect
-// backtracks until the texts are equal, which may take exponential time. A Meter can end any search.
+// backtracks until the strings are equal, which may take exponential time. A Meter can end any search.
 //
 // # Limits
 //

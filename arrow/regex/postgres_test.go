@@ -121,9 +121,11 @@ func (g *generator) examples() []example {
 			Flags: g.join(1, "i"), Texts: g.texts("a a a b A")},
 		{Pattern: g.pattern(1, `a É ß ǅ k İ i ς . \w \W \d \D \s \S [^a] [^\w] [a-k] [À-ž] [[:upper:]] [[:punct:]] \n`),
 			Flags: g.join(2, "i i n p w s c"), Locale: locale, Texts: g.texts(letters)},
-		{Pattern: g.join(6, tokens), Flags: g.join(1, "i x x t q n"), Texts: g.texts(`a a b A é 1 2 0 ␣ ␤ # - , { } ] \`)},
+		{Pattern: g.join(6, tokens), Flags: g.join(1, "i x x t q n"),
+			Texts: g.texts(`a a b A é 1 2 0 ␣ ␤ # - , { } ] \`)},
 		{Pattern: "[" + g.join(4, bracketed) + "]", Flags: g.join(1, "i n x"), Texts: g.texts(bracketed + " ␤")},
-		{Pattern: g.join(7, `a a b % % _ #" #" #% #d ## | * + ? {2} (a|ab) ( ) [ ] [^ [a%] [[:alpha:]_] . ^ $ \ é`),
+		{Pattern: g.join(7, `a a b % % _ #" #" #% #d ## | * + ? {2} (a|ab) ( ) [ ] [^ `+
+			`[a%] [[:alpha:]_] . ^ $ \ é`),
 			Similar: true, Locale: ASCII, Texts: g.texts(`a a a b b % . 1 \ é`)},
 	}
 }
@@ -138,7 +140,8 @@ func TestRandomPatternsMatchAsInPostgres(t *testing.T) {
 		for _, e := range g.examples() {
 			query := fmt.Sprintf(`select array(select answer(s collate %q, $2, $3, $4) from unnest($1::text[]) s)`,
 				collations[e.Locale])
-			if err := conn.QueryRow(t.Context(), query, e.Texts, e.Pattern, e.Flags, e.Similar).Scan(&e.Answers); err != nil {
+			row := conn.QueryRow(t.Context(), query, e.Texts, e.Pattern, e.Flags, e.Similar)
+			if err := row.Scan(&e.Answers); err != nil {
 				t.Fatalf("%q: %v", e.Pattern, err)
 			}
 			if !e.check(t) {

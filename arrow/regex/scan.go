@@ -122,7 +122,7 @@ func (s *search) push(pos int) {
 	s.positions = append(s.positions, pos)
 }
 
-// evaluateLookarounds requires that each comes after those that it contains.
+// evaluateLookarounds requires that nested lookarounds precede the ones that contain them.
 func (s *search) evaluateLookarounds(lookarounds []*automaton) {
 	n := len(s.text) + 1
 	s.meter.Reserve(8 * n)
