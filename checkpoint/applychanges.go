@@ -344,7 +344,4 @@ func eachLive(manifest *pb.Manifest, f func(*uint32)) {
 	for s := range Sections(manifest) {
 		f(&s.Object)
 	}
-	for _, e := range manifest.Exchanges {
-		f(&e.Object)
-	}
 }

@@ -58,7 +58,7 @@ func (s Store) archivedFrom(
 		}
 		key := archiveKey(manifest, src)
 		in := &rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: src.Archive.Ids, at: offset, step: step}
-		for split, err := range readArchive(in, src.Archive.Versions) {
+		for split, err := range readArchive(in) {
 			if err != nil {
 				yield(nil, in.classify(fmt.Errorf("read %s, the split archive of source %q: %w", key, src.Name, err)))
 				return
@@ -77,9 +77,7 @@ func ArchiveDue(manifest *pb.Manifest, l Listing) bool {
 	}
 	src := SourceOf(manifest, l.Source)
 	changes := len(archivable(src, l)) + len(l.forgotten()) + len(src.GetArchive().GetGone())
-	// Notified keys are looked up through the index, which earlier versions did not write.
-	unindexed := src.GetArchive().GetIds().GetRows() > archiveBlock && src.Archive.IndexBytes == 0
-	if changes >= archiveAfter || (unindexed && l.ListedUs != 0) {
+	if changes >= archiveAfter {
 		return true
 	}
 	// A clone has the archive of another job until it writes its own.
@@ -192,7 +190,7 @@ func (l Listing) applyArchive(manifest *pb.Manifest, src *pb.Source) bool {
 	ids := shallow(l.Archive.ids)
 	ids.Object = uint32(len(manifest.Objects))
 	manifest.Objects = append(manifest.Objects, l.Archive.object)
-	src.Archive = &pb.Archive{Ids: ids, Versions: true, IndexBytes: l.Archive.indexBytes}
+	src.Archive = &pb.Archive{Ids: ids, IndexBytes: l.Archive.indexBytes}
 	dropUnreferenced(manifest)
 	return true
 }

@@ -51,7 +51,7 @@ func (s Store) readIndex(ctx context.Context, key string, a *pb.Archive) (blocks
 		return nil, damaged
 	}
 	in := &rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: a.Ids, at: start, step: archivePart}
-	for entry, err := range readArchive(in, true) {
+	for entry, err := range readArchive(in) {
 		if err != nil {
 			return nil, in.classify(fmt.Errorf("read the index of the split archive %s: %w", key, err))
 		}

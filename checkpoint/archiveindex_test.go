@@ -39,11 +39,6 @@ func TestArchivedNear(t *testing.T) {
 	for file, block := range map[int]int{-1: 0, 0: 0, 3*archiveBlock - 1: 1, 3 * archiveBlock: 2, files: 4} {
 		seek(file, block)
 	}
-	src.Archive.IndexBytes = 0 // as written by earlier versions
-	seek(files, 0)
-	if !ArchiveDue(manifest, Listing{Source: "src", Archives: true, ListedUs: 1}) {
-		t.Error("a source with notifications keeps an archive without an index")
-	}
 }
 
 func FuzzArchiveIndex(f *testing.F) {
@@ -58,7 +53,7 @@ func FuzzArchiveIndex(f *testing.F) {
 		if err := store.Bucket.Put(t.Context(), "a", body); err != nil {
 			t.Fatal(err)
 		}
-		a := &pb.Archive{Ids: &pb.Section{Length: int64(len(body))}, Versions: true, IndexBytes: indexBytes}
+		a := &pb.Archive{Ids: &pb.Section{Length: int64(len(body))}, IndexBytes: indexBytes}
 		manifest := &pb.Manifest{Objects: []*pb.Object{{Key: "a"}}}
 		for range store.ArchivedNear(t.Context(), manifest, &pb.Source{Archive: a})("z") {
 		}

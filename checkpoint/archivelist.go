@@ -18,9 +18,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// An archive is a zstd stream of (id, version, final position) triples, or of ids alone without
-// pb.Archive.Versions. Each string is front-coded against the same field of the previous split:
-// varint prefix length, varint suffix length, suffix.
+// An archive is a zstd stream of (id, version, final position) triples. Each string is front-coded
+// against the same field of the previous split: varint prefix length, varint suffix length, suffix.
 //
 // Every block of splits is a zstd frame that restarts the front coding. If there are several blocks,
 // a skippable frame with an index follows. It is itself an archive, of each block's first id with
@@ -98,7 +97,7 @@ func (w *archiveWriter) close() (body []byte, indexBytes uint32, err error) {
 }
 
 // readArchive iterates over the splits of an archive.
-func readArchive(in io.Reader, versions bool) iter.Seq2[*pb.Split, error] {
+func readArchive(in io.Reader) iter.Seq2[*pb.Split, error] {
 	return func(yield func(*pb.Split, error) bool) {
 		// The archive grows with the number of files, so it is streamed with bounded memory.
 		zip, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
@@ -115,10 +114,10 @@ func readArchive(in io.Reader, versions bool) iter.Seq2[*pb.Split, error] {
 			if id, err = nextField(r, id); errors.Is(err, io.EOF) {
 				return
 			}
-			if versions && err == nil {
+			if err == nil {
 				version, err = nextField(r, version)
 			}
-			if versions && err == nil {
+			if err == nil {
 				position, err = nextField(r, position)
 			}
 			s := &pb.Split{

@@ -22,7 +22,7 @@ func (s Store) WriteBackup(ctx context.Context, manifest *pb.Manifest) error {
 	return s.write(ctx, s.Paths.Backup(), manifest)
 }
 
-// ReadBackup returns the manifest in BACKUP, or nil if that is missing or corrupt.
+// ReadBackup returns the manifest in BACKUP, or nil if that is missing, corrupt or obsolete.
 func (s Store) ReadBackup(ctx context.Context) (*pb.Manifest, error) {
 	return s.readIfIntact(ctx, s.Paths.Backup())
 }

@@ -52,8 +52,9 @@
 //
 // # Layout of CURRENT
 //
-// Integers are little-endian. All formats share the header, so that an old reader can distinguish a
-// newer format from corruption.
+// Integers are little-endian. All formats share the header, so that a reader can distinguish another
+// format from corruption. It refuses a newer format, and one that is obsolete. Only a fresh start
+// replaces an obsolete manifest; see Store.ReadHeadToReplace.
 //
 //	offset  size
 //	0       8     magic "SabotRt" and a newline

@@ -156,8 +156,7 @@ func commitChanges(o *pb.OperatorCounts) {
 	}
 	f.Current, f.Changes = SumFailures(f.Current, f.Changes), nil
 	f.Current = slices.DeleteFunc(f.Current, func(c *pb.FailureCause) bool { return c.Rows == 0 })
-	// The total is negative after the retraction of a row whose failure was never counted, as in a run
-	// that an earlier version began.
+	// The total is negative after the retraction of a row whose failure was never counted.
 	if rows, _ := Failing(o); rows <= 0 {
 		f.Current = nil
 	}

@@ -12,45 +12,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Format is the newest manifest format that this package reads. A manifest is written in the lowest
-// format that covers its features, so older versions refuse it only if they would misread it:
-//
-//	1  state and rows in packs
-//	2  retractions
-//	3  split archives
-//	4  partial aggregates in exchanges, which only earlier versions wrote
-//	5  per-input watermarks, versioned archives, set-aside splits, result tables, truncates
-const Format = 5
+// Format is the format of the manifests that this package writes. It stands for everything that a
+// manifest contains or refers to, such as plans, positions and state. Raise it for any change that
+// the previous release would misread.
+const Format = 6
 
-// formatOf returns the lowest format that suffices for a manifest.
-func formatOf(manifest *pb.Manifest) uint32 {
-	if slices.ContainsFunc(manifest.Outputs, Reconciles) ||
-		slices.ContainsFunc(manifest.Tables, func(t *pb.Table) bool { return t.Kind == ResultKind }) {
-		return 5
-	}
-	for _, src := range manifest.Sources {
-		if src.Archive.GetVersions() ||
-			slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return s.Problem != "" }) {
-			return 5
-		}
-	}
-	for _, p := range Partitions(manifest) {
-		if len(p.InputWatermarksUs) > 0 {
-			return 5
-		}
-	}
-	if len(manifest.Exchanges) > 0 {
-		return 4
-	}
-	if slices.ContainsFunc(manifest.Sources, func(s *pb.Source) bool { return s.Archive != nil }) {
-		return 3
-	}
-	retracts := func(o *pb.Output) bool { return slices.ContainsFunc(o.Sections, (*pb.Section).GetSigns) }
-	if slices.ContainsFunc(manifest.Outputs, retracts) {
-		return 2
-	}
-	return 1
-}
+// oldestFormat is the lowest format that this package reads. Builds before 0.1 wrote the lower ones.
+const oldestFormat = 6
 
 const (
 	magic      = "SabotRt\n"
@@ -61,8 +29,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // EncodeManifest validates a manifest, sets its format and encodes it deterministically.
 func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
-	if f := formatOf(manifest); manifest.Format != f { // avoid a racy write to a shared manifest
-		manifest.Format = f
+	if manifest.Format != Format { // avoid a racy write to a shared manifest
+		manifest.Format = Format
 	}
 	if err := Validate(manifest); err != nil {
 		return nil, fmt.Errorf("encode manifest: %w", err)
@@ -80,7 +48,7 @@ func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
 }
 
 // DecodeManifest decodes and validates the body of CURRENT. If the body is truncated or damaged,
-// the error is Corrupt; if its format is newer than Format, the error is Invalid.
+// the error is Corrupt; if its format is too new or too old, the error is Invalid.
 func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	corrupt := func(format string, args ...any) (*pb.Manifest, error) {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("manifest is corrupt: "+format, args...))
@@ -103,7 +71,10 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	}
 	// The checksum covers the format, so a flipped bit cannot pass for a newer version. Check the
 	// format before decoding, because protobuf silently accepts fields that it does not know.
-	if f := binary.LittleEndian.Uint32(b[8:]); f > Format {
+	switch f := binary.LittleEndian.Uint32(b[8:]); {
+	case f < oldestFormat:
+		return nil, base.WithKind(base.Invalid, &obsoleteError{format: f})
+	case f > Format:
 		return nil, base.WithKind(base.Invalid, fmt.Errorf(
 			"it was written by a newer Sabot (format %d; this one reads up to %d): upgrade",
 			f, Format))
@@ -116,7 +87,6 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	if err := Validate(manifest); err != nil {
 		return corrupt("%v", err)
 	}
-	upgradeTables(manifest)
 	return manifest, nil
 }
 
@@ -127,7 +97,7 @@ func manifestChecksum(b []byte) uint32 {
 }
 
 // WithFormat returns a copy of an encoded manifest with another format in its header. Tests use it
-// to check that readers refuse manifests of a newer format.
+// to check that readers refuse manifests of other formats.
 func WithFormat(b []byte, format uint32) []byte {
 	c := slices.Clone(b)
 	binary.LittleEndian.PutUint32(c[8:], format)

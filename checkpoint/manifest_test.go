@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -33,7 +34,7 @@ func sampleManifest() *pb.Manifest {
 	}
 	const mid = HashSpace / 2
 	return &pb.Manifest{
-		Format: 1, Job: "job", Run: "run1", Term: 2, Generation: 5, Epoch: 4, Floor: 3,
+		Format: Format, Job: "job", Run: "run1", Term: 2, Generation: 5, Epoch: 4, Floor: 3,
 		Nonce: "n0", StartedUs: 1, CommittedUs: 2, Fingerprint: "fp", Late: 1, Dead: 2,
 		Sources: []*pb.Source{{Name: "src", Splits: []*pb.Split{
 			{Id: "a", Version: "v", Bounded: true, Position: "10", Rows: 10, WatermarkUs: 100, HasWatermark: true},
@@ -108,29 +109,11 @@ func TestDecodeManifestRefusesDamage(t *testing.T) {
 }
 
 func TestDecodeManifestOfNewerFormat(t *testing.T) {
-	b := reseal(append(bytes.Clone(encoded(t, sampleManifest())[:headerSize]), "anything"...), 7)
+	b := reseal(append(bytes.Clone(encoded(t, sampleManifest())[:headerSize]), "anything"...), 70)
 	_, err := DecodeManifest(b)
 	if base.KindOf(err) != base.Invalid || err == nil ||
-		!strings.Contains(err.Error(), "format 7; this one reads up to 5") {
+		!strings.Contains(err.Error(), fmt.Sprint("format 70; this one reads up to ", Format)) {
 		t.Errorf("error %v", err)
-	}
-}
-
-// A manifest that names retractions is refused by versions that would misread them. Without any,
-// they can read it.
-func TestFormatOfRows(t *testing.T) {
-	written := func(r *pb.Manifest) uint32 { return binary.LittleEndian.Uint32(encoded(t, r)[8:]) }
-	r := sampleManifest()
-	if f := written(r); f != 1 {
-		t.Errorf("a manifest without retractions has format %d, want 1", f)
-	}
-	r.Outputs[0].Sections[0].Signs = true
-	if f := written(r); f != 2 {
-		t.Errorf("a manifest whose output has retractions has format %d, want 2", f)
-	}
-	r.Outputs[0].Sections[0].Signs = false
-	if f := written(r); f != 1 {
-		t.Errorf("after the retractions have been published, the manifest has format %d, want 1", f)
 	}
 }
 
@@ -148,13 +131,12 @@ func TestValidate(t *testing.T) {
 		want  string
 		spoil func(*pb.Manifest)
 	}{
-		{"format 7", func(r *pb.Manifest) { r.Format = 7 }},
+		{"format 70", func(r *pb.Manifest) { r.Format = 70 }},
 		{"no term", func(r *pb.Manifest) { r.Term = 0 }},
 		{"no run", func(r *pb.Manifest) { r.Run = "" }},
 		{"job name", func(r *pb.Manifest) { r.Job = "../x" }},
 		{"is listed twice", func(r *pb.Manifest) { r.Objects[1].Key = r.Objects[0].Key }},
 		{"group 0 is listed twice", func(r *pb.Manifest) { r.Groups = append(r.Groups, &pb.Group{}) }},
-		{"exchange 0 names object 4", func(r *pb.Manifest) { r.Exchanges = []*pb.Exchange{{Object: 4}} }},
 		{"split \"a\"", func(r *pb.Manifest) { r.Sources[0].Splits[1].Id = "a" }},
 		{"group 3, which is not listed", func(r *pb.Manifest) { r.Sources[0].Splits[1].Group = 3 }},
 		{"source \"src\"", func(r *pb.Manifest) { r.Sources = append(r.Sources, &pb.Source{Name: "src"}) }},

@@ -1,14 +1,12 @@
 package checkpoint
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Start describes a new run that begins with empty state.
@@ -107,18 +105,4 @@ func Finish(manifest *pb.Manifest, now time.Time) bool {
 }
 
 // Begun reports whether the run has committed any progress or is a clone.
-func Begun(manifest *pb.Manifest) bool {
-	// Earlier versions did not set Checkpointed.
-	return manifest.Checkpointed || manifest.Cloned || RowsRead(manifest) > 0 || len(manifest.Operators) > 0
-}
-
-// CheckResumable returns an Invalid error if a manifest holds work that only an earlier version of
-// Sabot can finish.
-func CheckResumable(manifest *pb.Manifest) error {
-	if len(manifest.GetExchanges()) == 0 {
-		return nil
-	}
-	return base.WithKind(base.Invalid, fmt.Errorf("checkpoint %d of job %q has rows in flight between stages, which "+
-		"only the earlier version of Sabot that wrote them can process: run that version once with --drain, and "+
-		"then start this one", manifest.Epoch, manifest.Job))
-}
+func Begun(manifest *pb.Manifest) bool { return manifest.Checkpointed || manifest.Cloned }

@@ -1,17 +1,11 @@
 package checkpoint
 
 import (
-	"bytes"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
-
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 )
 
 func TestFreshManifest(t *testing.T) {
@@ -107,66 +101,5 @@ func TestPartitionsCoverTheSpace(t *testing.T) {
 		if err := Validate(r); err != nil || len(r.Stages[0].Partitions) != n {
 			t.Errorf("%d: %v", n, err)
 		}
-	}
-}
-
-// oldManifest decodes a manifest as earlier versions wrote it, with a generation and a snapshot
-// number for each group. With inFlight, it also lists an exchange, the only user of its last
-// object.
-func oldManifest(t *testing.T, inFlight bool) *pb.Manifest {
-	t.Helper()
-	number := func(b []byte, field protowire.Number, v uint64) []byte {
-		return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), v)
-	}
-	message := func(b []byte, field protowire.Number, body []byte) []byte {
-		return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), body)
-	}
-	old := sampleManifest()
-	old.Generation, old.Groups = 0, nil
-	unknown := message(nil, 15, number(number(nil, 2, 5), 4, 4))
-	if inFlight {
-		old.Format, old.Objects = 4, append(old.Objects, &pb.Object{Key: NewPaths("job").Pack(2, 4, "rows"), Size: 9})
-		unknown = message(unknown, 25, message(number(number(nil, 1, 1), 5, 4), 7, number(nil, 2, 9)))
-	}
-	body, err := proto.Marshal(old)
-	if err != nil {
-		t.Fatal(err)
-	}
-	header := bytes.Clone(encoded(t, sampleManifest())[:headerSize])
-	manifest, err := DecodeManifest(reseal(slices.Concat(header, body, unknown), old.Format))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return manifest
-}
-
-func TestOldManifestResumes(t *testing.T) {
-	old := oldManifest(t, false)
-	if err := CheckResumable(old); err != nil {
-		t.Fatal(err)
-	}
-	manifest, r := TakeOver(old), sampleReport()
-	r.Term, r.Generation, r.Objects[0].Key = manifest.Term, manifest.Generation, NewPaths("job").Pack(3, 5, "e")
-	mustApply(t, manifest, r)
-	if manifest.Generation == 0 {
-		t.Error("the job runs in generation 0, which stands for none in pb.Register")
-	}
-}
-
-func TestOldManifestWithRowsInFlight(t *testing.T) {
-	old := oldManifest(t, true)
-	if err := CheckResumable(old); base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "--drain") {
-		t.Errorf("error %v, want an Invalid one that advises --drain", err)
-	}
-	if _, _, err := Restored(sampleManifest(), old, &pb.Pin{}); base.KindOf(err) != base.Invalid {
-		t.Errorf("restored it: %v", err)
-	}
-	// Offline commands rewrite the manifest. The earlier version must still find its rows
-	// afterwards.
-	edited := proto.CloneOf(old)
-	DropUnreferenced(edited)
-	again, err := DecodeManifest(encoded(t, edited))
-	if err != nil || !proto.Equal(again, old) {
-		t.Errorf("after a rewrite, the manifest is %v, %v; want %v", again, err, old)
 	}
 }

@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -56,21 +55,5 @@ func GroupRange(group uint32) string { return fmt.Sprintf("g%d", group) }
 // IsGroupRange reports whether an output's range is the GroupRange of any group.
 func IsGroupRange(rng string) bool { return strings.HasPrefix(rng, "g") }
 
-// JobRange is the range of new job-wide outputs.
+// JobRange is the range of job-wide outputs.
 const JobRange = "g0"
-
-// MakeJobWide converts the open outputs that an earlier version wrote for a transactional sink, one
-// for each group. An output may end inside a source transaction, so it stays open if it follows all
-// others. No group may be running.
-func MakeJobWide(manifest *pb.Manifest, sink string) {
-	for _, o := range manifest.Outputs {
-		if o.Sink != sink || o.Closed || o.JobWide {
-			continue
-		}
-		o.JobWide = IsGroupRange(o.Range) && !slices.ContainsFunc(manifest.Outputs, func(x *pb.Output) bool {
-			precedes := x.Closed && (x.Layout < o.Layout || (x.Range == o.Range && x.Number < o.Number))
-			return x.Sink == sink && x != o && !precedes
-		})
-		o.Closed = !o.JobWide
-	}
-}

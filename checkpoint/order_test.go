@@ -64,30 +64,3 @@ func TestLayoutRises(t *testing.T) {
 		}
 	}
 }
-
-// An open output of an earlier version stays open, unless new rows could then overtake another
-// output.
-func TestMakeJobWide(t *testing.T) {
-	for _, c := range []struct {
-		rng   string
-		other *pb.Output
-		open  bool
-	}{
-		{"g0", &pb.Output{Sink: "db", Range: "g0", Number: 4, Layout: 2, Closed: true}, true},
-		{"g0", &pb.Output{Sink: "db", Range: "g1", Number: 4, Layout: 1, Closed: true}, true},
-		{"g1", &pb.Output{Sink: "files", Range: "g0", Number: 4, Layout: 2}, true},
-		{"g0", &pb.Output{Sink: "db", Range: "g1", Number: 4, Layout: 2, Closed: true}, false},
-		{"g0", &pb.Output{Sink: "db", Range: "g1", Number: 6, Layout: 2, Group: 1}, false},
-		{"r0", &pb.Output{Sink: "files", Range: "g0", Number: 4, Layout: 2}, false},
-	} {
-		o := &pb.Output{Sink: "db", Range: c.rng, Number: 5, Layout: 2}
-		manifest := &pb.Manifest{Outputs: []*pb.Output{c.other, o}}
-		MakeJobWide(manifest, "db")
-		if o.JobWide != c.open || o.Closed == c.open {
-			t.Errorf("beside %v: the output is %v, want it open and job-wide: %t", c.other, o, c.open)
-		}
-		if c.other.JobWide || c.other.Closed != (c.other.Sink == "db") {
-			t.Errorf("the other output is %v, want it closed only if it has the same sink", c.other)
-		}
-	}
-}

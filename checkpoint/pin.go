@@ -92,8 +92,8 @@ func AddClone(manifest *pb.Manifest, of, id, job string, now time.Time) (*pb.Pin
 	if err != nil {
 		return nil, err
 	}
-	p.Term, p.Epoch, p.Objects, p.Written, p.Unapplied =
-		from.Term, from.Epoch, slices.Clone(from.Objects), true, slices.Clone(from.Unapplied)
+	p.Term, p.Epoch, p.Objects = from.Term, from.Epoch, slices.Clone(from.Objects)
+	p.Written = true
 	return p, nil
 }
 

@@ -14,7 +14,8 @@ func Repartition(manifest *pb.Manifest, n, listed int) error {
 	if n < 1 || n > MaxPartitions {
 		return fmt.Errorf("invalid number of partitions %d: it must be between 1 and %d", n, MaxPartitions)
 	}
-	// Aligned barriers give all partitions the same watermarks. Earlier versions did not.
+	// Aligned barriers give all partitions the same watermarks. If they differed, merged entries would
+	// fire windows twice.
 	for st, p := range Partitions(manifest) {
 		if !SameWatermarks(p, st.Partitions[0]) {
 			return errors.New("the partitions have different watermarks: try again after the job has read more input")

@@ -189,8 +189,8 @@ func TestRepartitionMaximum(t *testing.T) {
 	}
 }
 
-// Earlier versions stored an entry with its own references for every partition. Fit shrinks such a
-// manifest to the size that the lanes need, because adjacent hash ranges of a segment become one.
+// Fit shrinks a manifest with an entry for every partition to the size that the lanes need, because
+// adjacent hash ranges of a segment become one.
 func TestFitOfManyEntries(t *testing.T) {
 	manifest := sharedManifest(rand.New(rand.NewPCG(1, 4)), 4096)
 	for _, p := range manifest.Stages[0].Partitions {

@@ -17,8 +17,6 @@ import (
 type Repeated struct {
 	Run   string
 	Above uint64 // every output of the run with a higher number
-	// Snapshots lists lower numbers that an earlier version committed after the pin, out of order.
-	Snapshots []uint64
 	// Open lists the outputs that were open at the pin and may have been published since.
 	Open []*pb.OutputKey
 }
@@ -42,9 +40,6 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 				"start a new job from it with --as",
 			current.Job, pin.Epoch))
 	}
-	if err := CheckResumable(copied); err != nil {
-		return nil, Repeated{}, fmt.Errorf("restore it with that version: %w", err)
-	}
 	manifest := withoutCommit(copied)
 	manifest.Term, manifest.Generation = current.Term+1, current.Generation+1
 	manifest.Layout = max(current.Layout, copied.Layout) + 1
@@ -55,11 +50,12 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	manifest.Rewound = rewound(current, copied)
 	manifest.VoidOutputs = voidOutputs(current, copied, manifest.Rewound)
 	manifest.Destinations = slices.Clone(current.Destinations) // a restore does not empty them
-	manifest.Undone = undone(current, copied, pin)
+	undone := &pb.SnapshotRange{First: copied.Epoch + 1, Last: current.Epoch}
+	manifest.Undone = append(slices.Clone(current.Undone), undone)
 	for _, t := range manifest.Tables { // the user may have chosen to keep other rows since
 		t.Exclusive = t.Exclusive && ResultOf(current, t.Name).GetExclusive()
 	}
-	rep := Repeated{Run: current.Run, Above: copied.Epoch, Snapshots: slices.Clone(pin.Unapplied)}
+	rep := Repeated{Run: current.Run, Above: copied.Epoch}
 	for _, o := range manifest.Outputs {
 		if o.Closed {
 			continue
@@ -85,15 +81,6 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 		p.Abandoned = p.Abandoned || later[p.Id]
 	}
 	return manifest, rep, nil
-}
-
-// undone returns the snapshots whose dead letters are void after a restore.
-func undone(current, copied *pb.Manifest, pin *pb.Pin) []*pb.SnapshotRange {
-	all := slices.Clone(current.Undone)
-	for _, n := range pin.Unapplied {
-		all = append(all, &pb.SnapshotRange{First: n, Last: n})
-	}
-	return append(all, &pb.SnapshotRange{First: copied.Epoch + 1, Last: current.Epoch})
 }
 
 // Cloned returns the first manifest of a copy-on-write clone. It references the original job's

@@ -56,9 +56,11 @@ func (s Store) ReadHead(ctx context.Context) (Head, error) {
 	return head, s.pinClones(ctx, head.Manifest)
 }
 
+// readIfIntact returns nil if a manifest is missing, corrupt or obsolete. After a fresh start, obsolete
+// copies remain until they are replaced or collected, and other jobs of the bucket may be obsolete too.
 func (s Store) readIfIntact(ctx context.Context, key string) (*pb.Manifest, error) {
 	manifest, _, err := s.read(ctx, key)
-	if errors.Is(err, objstore.ErrNotFound) || base.KindOf(err) == base.Corrupt {
+	if errors.Is(err, objstore.ErrNotFound) || base.KindOf(err) == base.Corrupt || isObsolete(err) {
 		return nil, nil
 	}
 	return manifest, err

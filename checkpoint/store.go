@@ -28,6 +28,8 @@ type Store struct {
 	Clock   clock.Clock
 	Log     *slog.Logger  // logs repeated requests; may be nil
 	Timeout time.Duration // for retries; 0: five minutes; negative: until the context ends
+
+	readsObsolete bool // see ReadHeadToReplace
 }
 
 // Read returns the committed manifest and its version. If there is no CURRENT, the error wraps
@@ -43,11 +45,14 @@ func (s Store) read(ctx context.Context, key string) (*pb.Manifest, objstore.Ver
 		return nil, objstore.Absent, fmt.Errorf("read %s: %w", key, err)
 	}
 	manifest, err := DecodeManifest(b)
+	if s.readsObsolete && isObsolete(err) {
+		manifest, err = decodeObsolete(b)
+	}
 	switch {
 	case base.KindOf(err) == base.Corrupt:
 		return nil, v, base.Damaged(fmt.Errorf("read %s: %w", key, err))
 	case err != nil:
-		return nil, objstore.Absent, fmt.Errorf("read %s: %w", key, err)
+		return nil, v, fmt.Errorf("read %s: %w", key, err)
 	case manifest.Job != s.Paths.Job():
 		return nil, v, base.Damaged(fmt.Errorf("read %s: it holds the manifest of another job, %q", key, manifest.Job))
 	}
@@ -59,6 +64,9 @@ func (s Store) read(ctx context.Context, key string) (*pb.Manifest, objstore.Ver
 // Otherwise it is Corrupt.
 func (s Store) Find(ctx context.Context) (*pb.Manifest, objstore.Version, error) {
 	manifest, version, err := s.Read(ctx)
+	if base.KindOf(err) == base.Corrupt {
+		return nil, version, s.orObsoleteBackup(ctx, err)
+	}
 	if !errors.Is(err, objstore.ErrNotFound) {
 		return manifest, version, err
 	}
@@ -69,8 +77,8 @@ func (s Store) Find(ctx context.Context) (*pb.Manifest, objstore.Version, error)
 	// An overlapping first start may have committed since the read.
 	manifest, version, err = s.Read(ctx)
 	if errors.Is(err, objstore.ErrNotFound) {
-		err = base.Damaged(fmt.Errorf("%s is missing, although %s shows that the job has run before",
-			s.Paths.Current(), trace))
+		err = s.orObsoleteBackup(ctx, base.Damaged(fmt.Errorf(
+			"%s is missing, although %s shows that the job has run before", s.Paths.Current(), trace)))
 	}
 	return manifest, version, err
 }
@@ -155,7 +163,7 @@ func (c *commit) readBack(ctx context.Context, cause error) (v objstore.Version,
 		switch {
 		case err == nil && cur.Nonce == c.body.Nonce:
 			return at, true, nil
-		case err == nil && at == c.expected:
+		case (err == nil || isObsolete(err)) && at == c.expected:
 			return objstore.Absent, false, nil
 		case err == nil:
 			return objstore.Absent, false, base.WithKind(base.Fenced, fmt.Errorf(

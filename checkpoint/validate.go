@@ -14,7 +14,7 @@ const HashSpace = 1 << 32
 // coverage and reference bounds. The indexes of a valid manifest need no further checks.
 func Validate(manifest *pb.Manifest) error {
 	switch {
-	case manifest.Format == 0 || manifest.Format > Format:
+	case manifest.Format < oldestFormat || manifest.Format > Format:
 		return fmt.Errorf("unknown format %d", manifest.Format)
 	case manifest.Term == 0:
 		return errors.New("it has no term")
@@ -26,7 +26,7 @@ func Validate(manifest *pb.Manifest) error {
 	}
 	v := validator{manifest: manifest, groups: map[uint32]bool{}}
 	for _, check := range []func() error{
-		v.checkObjects, v.checkGroups, v.sources, v.stages, v.outputs, v.deadSections, v.exchanges, v.pins, v.held,
+		v.checkObjects, v.checkGroups, v.sources, v.stages, v.outputs, v.deadSections, v.pins, v.held,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -60,15 +60,6 @@ func (v *validator) checkGroups() error {
 			return fmt.Errorf("group %d is listed twice", g.Id)
 		}
 		v.groups[g.Id] = true
-	}
-	return nil
-}
-
-func (v *validator) exchanges() error {
-	for i, e := range v.manifest.Exchanges {
-		if int(e.Object) >= len(v.manifest.Objects) {
-			return fmt.Errorf("exchange %d names object %d, which is not listed", i, e.Object)
-		}
 	}
 	return nil
 }

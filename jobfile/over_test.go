@@ -43,7 +43,7 @@ func TestLagAcrossRuns(t *testing.T) {
 	f.checkIn("late", job, `{"device":"b","kwh":5}`)
 }
 
-// Earlier versions committed the same plan as changelog: true does.
+// An operator that has emitted a changelog keeps doing so after changelog: true is removed.
 func TestOverKeepsItsChangelog(t *testing.T) {
 	f := newFolder(t, map[string]string{"1.csv": readings})
 	job := overReadings("o: {from: in, key_by: device, over: {changelog: true}, aggregate: {n: count()}}, " +

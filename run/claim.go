@@ -196,7 +196,7 @@ func (c claimant) examine(ctx context.Context, d destination) (v verdict, versio
 	var held []connectors.Published
 	switch {
 	case version == "":
-		// There is no record: the destination is empty or predates owner records. Infer the owners
+		// There is no record: the destination is empty, or its record was deleted. Infer the owners
 		// from file names. A resumed run is an owner even if it has not published yet.
 		if held, err = d.Published(ctx, nil); err != nil {
 			return v, "", err

@@ -23,7 +23,7 @@ func TestClaims(t *testing.T) {
 		return connectors.Owner{Job: job, Run: run, State: state}
 	}
 	r0, r1, me := owner("j", "r0", "b"), owner("j", "r1", "b"), owner("j", "r2", "b")
-	moved, legacy, other := owner("j", "r1", "elsewhere"), owner("j", "r1", ""), owner("k", "r9", "b")
+	moved, unrecorded, other := owner("j", "r1", "elsewhere"), owner("j", "r1", ""), owner("k", "r9", "b")
 	cases := map[string]struct {
 		claim   claimant
 		owners  []connectors.Owner
@@ -105,8 +105,8 @@ func TestClaims(t *testing.T) {
 		},
 		"a folder without a record, --fresh": {
 			claim:   claimant{isNew: true, fresh: true},
-			owners:  []connectors.Owner{legacy},
-			held:    []connectors.Owner{legacy},
+			owners:  []connectors.Owner{unrecorded},
+			held:    []connectors.Owner{unrecorded},
 			want:    []connectors.Owner{me},
 			removed: []string{"r1"},
 		},

@@ -12,7 +12,6 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/coord"
@@ -186,11 +185,6 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 	}
 	if us := old.GetFailingSinceUs(); us != 0 {
 		r.failingSince = time.UnixMicro(us)
-	}
-	for _, n := range r.plan.Nodes {
-		if old != nil && connectors.OfSink(n.Impl).Transactional {
-			checkpoint.MakeJobWide(old, n.Name)
-		}
 	}
 	// A standby usually has the same flags as the leader, which has already applied these one-time
 	// actions.

@@ -15,13 +15,13 @@ import (
 )
 
 // lastManifest returns the manifest that a start follows, or nil if the job has never run. If CURRENT
-// is lost, only --fresh can do without it.
+// is lost or obsolete, only --fresh can do without it.
 func (r *jobProcess) lastManifest(ctx context.Context, store *checkpoint.Store) (*pb.Manifest, objstore.Version, error) {
 	var head checkpoint.Head
 	var err error
 	switch {
 	case r.opt.Fresh && r.standbyFingerprint == "": // a standby ignores --fresh, see tryStart
-		head, err = store.ReadHead(ctx)
+		head, err = store.ReadHeadToReplace(ctx)
 	case r.opt.invocation != nil: // an idle one need not read BACKUP; see coord.Options.Unchecked
 		head.Manifest, head.Version, err = store.Find(ctx)
 	default:

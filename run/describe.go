@@ -115,7 +115,7 @@ func knownOf(manifest *pb.Manifest, source string) *connectors.Known {
 		return nil
 	}
 	known := &connectors.Known{}
-	if schema, err := pack.DecodeSourceSchema(s.Schema); err == nil { // committedSchemas reports the error
+	if schema, err := pack.DecodeSchema(s.Schema); err == nil { // committedSchemas reports the error
 		known.Schema = schema
 	}
 	for _, sp := range s.Splits {

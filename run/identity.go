@@ -61,7 +61,7 @@ func isReplaced(err error) bool {
 }
 
 func (r *jobProcess) recordSource(source *pb.Source, identity connectors.Identity) error {
-	schema, err := pack.DecodeSourceSchema(source.Schema)
+	schema, err := pack.DecodeSchema(source.Schema)
 	if err != nil || reflect.DeepEqual(connectors.IdentityOf(schema), identity) {
 		return err
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
@@ -63,9 +62,6 @@ func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*pl
 	}
 	if resume {
 		r.resumed = old
-	}
-	if err := checkpoint.CheckResumable(old); err != nil && resume {
-		return nil, nil, err
 	}
 	if !resume && r.opt.Drain {
 		return nil, nil, sabot.WithKind(sabot.Invalid,
@@ -128,7 +124,7 @@ func (r *jobProcess) prepareManifest(ctx context.Context, old *pb.Manifest) (*pl
 			return nil, nil, err
 		}
 		r.recordSinks(manifest)
-		setComponents(manifest, r.plan) // older manifests lack this field
+		setComponents(manifest, r.plan)
 		orderSplits(manifest, r.plan)
 		r.resnapshot(manifest, now)
 		r.restoreIdleness(manifest)
@@ -294,23 +290,7 @@ func (r *jobProcess) takeOver(old *pb.Manifest, graph *planner.Graph, now map[st
 	if err != nil {
 		return nil, err
 	}
-	// The graph is unchanged, but an earlier version may have encoded it differently.
-	manifest.Plan, manifest.Fingerprint = plan, graph.Fingerprint()
-	tables, err := graph.Tables()
-	if err != nil {
-		return nil, err
-	}
-	if len(manifest.Tables) == 0 { // older manifests lack the tables
-		manifest.Tables = tables
-	}
-	for _, t := range manifest.Tables { // or only their inputs, or some optional accumulators
-		if i := slices.IndexFunc(tables, func(now *pb.Table) bool { return now.Name == t.Name }); i >= 0 {
-			t.Inputs = tables[i].Inputs
-			if t.Kind == aggfunc.GroupsTable {
-				t.Columns = tables[i].Columns
-			}
-		}
-	}
+	manifest.Plan = plan // the parts outside the fingerprint may have changed
 	if rows := checkpoint.RowsRead(old); rows > 0 || old.Epoch > 0 {
 		r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d: %s read so far.", r.plan.Job, old.Epoch,
 			plural(rows, "row")))
@@ -393,7 +373,7 @@ func committedPlan(manifest *pb.Manifest) (*plan.Plan, error) {
 func committedSchemas(manifest *pb.Manifest) (map[string]*arrow.Schema, error) {
 	out := map[string]*arrow.Schema{}
 	for _, s := range manifest.Sources {
-		schema, err := pack.DecodeSourceSchema(s.Schema)
+		schema, err := pack.DecodeSchema(s.Schema)
 		if err != nil {
 			return nil, fmt.Errorf("source %q: %w", s.Name, err)
 		}

@@ -42,15 +42,6 @@ type reconciler struct {
 // reconcile edits manifest, the successor of old, and returns the deletions to confirm.
 func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 	old, manifest *pb.Manifest) ([]removal, error) {
-	tables, err := graph.Tables()
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range tables {
-		if t.Kind == checkpoint.ResultKind && checkpoint.ResultOf(manifest, t.Name) == nil {
-			manifest.Tables = append(manifest.Tables, t) // older manifests lack result tables
-		}
-	}
 	c := &reconciler{jobProcess: r, graph: graph, old: old, manifest: manifest}
 	var refused []error
 	for _, n := range graph.Nodes {

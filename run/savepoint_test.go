@@ -96,7 +96,7 @@ func (l *ledger) forget(rep checkpoint.Repeated) {
 // publishedAgain reports whether a restored job publishes the rows of an output again.
 func publishedAgain(rep checkpoint.Repeated, id connectors.OutputID) bool {
 	return id.Run == rep.Run &&
-		(id.Number > rep.Above || slices.Contains(rep.Snapshots, id.Number) ||
+		(id.Number > rep.Above ||
 			slices.ContainsFunc(rep.Open, func(o *pb.OutputKey) bool {
 				return o.Sink == id.Sink && o.Range == id.Range && o.Number == id.Number
 			}))

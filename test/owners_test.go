@@ -64,8 +64,7 @@ func TestOutputOfAnotherJob(t *testing.T) {
 	}
 }
 
-// If a folder has no record of its owners, because an older version wrote it, its files belong to
-// the runs in their names.
+// If a folder has no record of its owners, its files belong to the runs in their names.
 func TestOutputWithoutARecord(t *testing.T) {
 	j := newJob(t, "flights", slice)
 	j.killCommitted()

@@ -24,13 +24,16 @@ import (
 // defaultClicks is the number of clicks that the clicks job generates by default.
 const defaultClicks = 100_000
 
-// Jobs of earlier versions resume in the middle of their input. TestRecordBuckets has written each
+// Jobs of earlier releases resume in the middle of their input. TestRecordBuckets has written each
 // archive; its name ends with the version.
 func TestEarlierBuckets(t *testing.T) {
 	tier.Integration(t)
 	archives, err := filepath.Glob("testdata/buckets-*.tar.zst")
-	if err != nil || len(archives) == 0 {
-		t.Fatalf("archives %v, %v", archives, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(archives) == 0 {
+		t.Skip("there is no release yet") // TestLastReleaseIsRecorded fails if there is one
 	}
 	for _, archive := range archives {
 		for _, example := range recorded {
@@ -45,8 +48,7 @@ func TestEarlierBuckets(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%v\n%s", err, out)
 				}
-				edited := slices.Contains(changed[filepath.Base(archive)], example)
-				if how := resumed.FindSubmatch(out); how == nil || len(how[1]) > 0 != edited {
+				if how := resumed.FindSubmatch(out); how == nil || len(how[1]) > 0 {
 					t.Errorf("the job does not resume from its checkpoint, or not with the graph of then:\n%s", out)
 				}
 				published := filepath.Join(j.dir, "out", example)
@@ -66,13 +68,6 @@ func TestEarlierBuckets(t *testing.T) {
 // resumed matches the message of a job that resumes. The group is empty if the graph is unchanged
 // from the archive.
 var resumed = regexp.MustCompile(`from checkpoint \d+( with a changed graph)?:`)
-
-// changed lists, for each archive, the jobs whose graph has changed since it was written. They
-// resume without any loss of state. Routes now gets its rows in time order.
-var changed = map[string][]string{
-	"buckets-6926a78.tar.zst": {"routes"},
-	"buckets-89743ad.tar.zst": {"routes"},
-}
 
 // publishedDelays compares the view and the changelog of the SQL job with brute force.
 func (j *job) publishedDelays(folder string, flights []oracle.Flight) {

@@ -10,7 +10,7 @@ import (
 // process. The job's dead letters list them.
 type Omitted struct {
 	Rows   int64  // those that fail now, and dead letters that no replay has accepted
-	Reason string // the most frequent; empty if Rows is 0, or if an earlier version has rejected them
+	Reason string // the most frequent; empty if Rows is 0
 }
 
 // omittedBy returns the rows that are missing from the input of a node.
@@ -37,8 +37,7 @@ func omittedBy(manifest *pb.Manifest, job *plan.Plan, view *plan.Node) (o Omitte
 			most, o.Reason = rejected, counts.Reason
 		}
 	}
-	// Earlier versions counted replays only for the whole job.
-	o.Rows = failing + max(0, min(dead, manifest.Dead-manifest.Replay.GetAccepted()))
+	o.Rows = failing + max(0, dead)
 	if o.Rows == 0 {
 		o.Reason = ""
 	}

@@ -76,9 +76,6 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 		out.View = n.View.Name
 		out.fields = slices.Clone(v.Values[:len(v.Values)-1]) // without the number of copies
 	}
-	if v.Stored != nil {
-		out.stored = v.Stored
-	}
 	out.deduplicateNames()
 	withLayouts(out.More, layouts)
 	withLayouts(out.Values, layouts)
@@ -104,14 +101,6 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 	var job plan.Plan
 	if err := json.Unmarshal(manifest.Plan, &job); err != nil {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", manifest.Job, err))
-	}
-	if len(manifest.Tables) == 0 && slices.ContainsFunc(manifest.Stages, func(s *pb.Stage) bool {
-		return slices.ContainsFunc(s.Partitions, func(p *pb.Partition) bool { return len(p.Refs) > 0 })
-	}) {
-		return nil, base.WithKind(base.Invalid,
-			fmt.Errorf("checkpoint %d of job %s does not describe its tables, because an earlier version "+
-				"of sabot wrote it: run the job with this version until it has made a checkpoint", manifest.Epoch,
-				manifest.Job))
 	}
 	var out []*table
 	for _, t := range manifest.Tables {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -78,13 +77,6 @@ func Parse(line []byte) (l Letter, err error) {
 	d.UseNumber()
 	if err := d.Decode(&l); err != nil {
 		return Letter{}, base.WithKind(base.Corrupt, fmt.Errorf("decode dead letter: %w", err))
-	}
-	// Earlier versions stored no Record. Their connector decides whether the raw bytes suffice.
-	if l.Record == nil && l.Refused == "" && l.Split != "" && l.Position != "" && l.Columns == nil {
-		l.Record = &Record{Source: l.Operator}
-		if len(l.Bytes()) >= connectors.MaxRaw {
-			l.Record, l.Refused = nil, connectors.Truncated
-		}
 	}
 	return l, nil
 }

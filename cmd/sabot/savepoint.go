@@ -219,9 +219,6 @@ func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
 	// A restore does not withdraw published outputs, so warn about the duplicates.
 	fmt.Fprintf(w, "Output that run %s has published since will be published again: numbers above %d", rep.Run,
 		rep.Above)
-	if len(rep.Snapshots) > 0 {
-		fmt.Fprintf(w, ", numbers %v", rep.Snapshots)
-	}
 	for _, o := range rep.Open {
 		fmt.Fprintf(w, ", and number %d of %s %s", o.Number, o.Sink, o.Range)
 	}

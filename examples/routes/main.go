@@ -44,16 +44,6 @@ type spell struct {
 // spells compares each flight with the route's previous flight. Rows arrive in event time order.
 func spells(p *sabot.Proc[route, flight, spell]) {
 	last := sabot.NewValue[time.Time](p, "last")
-	next := func(at time.Time) (first bool) {
-		before, known := last.Get()
-		if known && at.After(before.Add(quiet)) {
-			k, resumed, minutes := p.Key(), at, int64(at.Sub(before)/time.Minute)
-			p.Emit(spell{k.Origin, k.Destination, before, &resumed, &minutes})
-		}
-		last.Put(at)
-		return !known
-	}
-	resumeEarlier(p, next)
 	finish := p.Timer("finish", sabot.ByEventTime, func(time.Time) error {
 		at, _ := last.Get()
 		k := p.Key()
@@ -62,9 +52,14 @@ func spells(p *sabot.Proc[route, flight, spell]) {
 		return nil
 	})
 	p.OnRow(func(f flight) error {
-		if next(f.Date) {
+		before, known := last.Get()
+		if !known {
 			finish.Set(sabot.EndOfTime)
+		} else if f.Date.After(before.Add(quiet)) {
+			k, minutes := p.Key(), int64(f.Date.Sub(before)/time.Minute)
+			p.Emit(spell{k.Origin, k.Destination, before, &f.Date, &minutes})
 		}
+		last.Put(f.Date)
 		return nil
 	})
 }

@@ -116,7 +116,7 @@ func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 }
 
 // locationOf returns the identity of a source or sink without secrets. Only the job knows all of
-// them, so it has stored the text, unless an older version has written the manifest.
+// them, so it has stored the text, unless a recovery has emptied the manifest.
 func locationOf(manifest *pb.Manifest, node, identity string) string {
 	for _, d := range manifest.Described {
 		if d.Name == node && d.Location != "" {

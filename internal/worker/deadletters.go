@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -67,7 +66,7 @@ func (p *publisher) deadID(manifest *pb.Manifest, d *pb.DeadSection, ordered boo
 		Number: d.Snapshot,
 	}
 	if ordered {
-		id.Range = cmp.Or(d.Range, id.Range) // earlier versions recorded no range
+		id.Range = d.Range
 	}
 	return id
 }

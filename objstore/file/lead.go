@@ -158,7 +158,7 @@ func (l *leadership) tryLock() bool {
 }
 
 // heartbeat is the content of .LEADER: "now start pid nonce host", followed by "unlocked" if the
-// leader does not hold the lock, and by "held". A release empties the file.
+// leader does not hold the lock. A release empties the file.
 type heartbeat string
 
 func (l *leadership) heartbeat() heartbeat {
@@ -176,8 +176,7 @@ func (m heartbeat) field(i int) string {
 
 func (m heartbeat) unlocked() bool { return m.field(5) == "unlocked" }
 
-// unreleased is false for the heartbeats of earlier versions, which outlasted a release.
-func (m heartbeat) unreleased() bool { return strings.HasSuffix(string(m), " held") }
+func (m heartbeat) unreleased() bool { return m != "" }
 
 func (m heartbeat) owner() string { return "process " + m.field(2) + " on " + m.field(4) }
 
@@ -193,7 +192,7 @@ func (l *leadership) writeHeartbeat() error {
 	if !l.locked {
 		line += " unlocked"
 	}
-	_, err := l.file.WriteAt([]byte(fmt.Sprintf("%-511s\n", line+" held")), 0)
+	_, err := l.file.WriteAt([]byte(fmt.Sprintf("%-511s\n", line)), 0)
 	return err
 }
 

@@ -86,9 +86,6 @@ func (t *exporter) Close(ctx context.Context) error { return t.provider.Shutdown
 // Committed traces the snapshots of a commit that has just been made.
 func (t *exporter) Committed(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time) {
 	for _, c := range snapshots {
-		if c.UploadedUs == 0 {
-			continue // workers of earlier versions report no times
-		}
 		uploaded := time.UnixMicro(c.UploadedUs)
 		encoded := uploaded.Add(-us(c.UploadUs))
 		aligned := encoded.Add(-us(c.EncodeUs))

@@ -126,7 +126,7 @@ func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, e
 		if err != nil {
 			return nil, err
 		}
-		return pack.DecodeSourceSchema(encoded)
+		return pack.DecodeSchema(encoded)
 	}
 	schema, err := c.Describe(n)
 	if err != nil {

@@ -209,9 +209,6 @@ func (e explanation) sink(n *plan.Node) string {
 	}
 	text := fmt.Sprintf("rows in %s may repeat: those of the outputs of run %s with numbers above %d", place,
 		e.repeated.Run, e.repeated.Above)
-	for _, number := range e.repeated.Snapshots {
-		text += fmt.Sprintf(", number %d", number)
-	}
 	for _, o := range e.repeated.Open {
 		if o.Sink == n.Name {
 			text += fmt.Sprintf(", number %d of range %s", o.Number, o.Range)

@@ -107,8 +107,7 @@ func (d *Diagnosis) findTarget(ctx context.Context, s checkpoint.Store) error {
 	d.Action = StartOver
 	consider := func(manifest *pb.Manifest, pin *pb.Pin) {
 		// The outputs of another run were removed, and a manifest that starts over has no state.
-		restorable := manifest.Run == d.Manifest.Run && !manifest.Recovery.GetFromStart() &&
-			checkpoint.CheckResumable(manifest) == nil
+		restorable := manifest.Run == d.Manifest.Run && !manifest.Recovery.GetFromStart()
 		if restorable && (d.Target == nil || checkpoint.CompareCommits(manifest, d.Target) > 0) {
 			d.Action, d.Target, d.Pin = GoBack, manifest, pin
 		}

@@ -20,7 +20,7 @@ import (
 type intSets struct {
 	argument
 	runs       *objstate.Entries
-	decodeKey  func(suffix []byte) int64 // decodes the one-row-per-value format of earlier versions
+	decodeKey  func(suffix []byte) int64 // decodes a row with a single value; see convertFlags
 	all        uint64                    // mask of the filters in use
 	sets       []keyInts                 // indexed by slot
 	changes    []intChange               // not yet appended to runs
@@ -241,7 +241,7 @@ func (x *intSets) load(slot uint32) {
 	x.bytes += 8 * int64(len(s.table))
 }
 
-// run returns the run in a state row. It converts the single-value rows of earlier versions.
+// run returns the run in a state row. It converts the single-value rows that convertFlags writes.
 func (x *intSets) run(row uint32) run {
 	column := &x.runs.Cols[1]
 	if r, ok := column.Object(row).(*run); ok {

@@ -11,9 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstate"
@@ -175,7 +173,7 @@ func TestIntSetsResume(t *testing.T) {
 	}
 }
 
-// Earlier versions had a row for each value. Their state is read, and the rows become runs.
+// After an edit of the job, the state has a row for each value. It is read, and the rows become runs.
 func TestIntSetsReadSingleValues(t *testing.T) {
 	tier.Integration(t)
 	rig := newIntSetsRig(t, 1)
@@ -217,23 +215,5 @@ func TestRun(t *testing.T) {
 	all.each(func(v int64, flags uint64, known bool) { got = append(got, change{v, flags, known}) })
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
-	}
-}
-
-// A checkpoint may describe the table as the version did that began the job, without the column of changes. Views read
-// it all the same.
-func TestViewOfIntSetsThatEarlierVersionsBegan(t *testing.T) {
-	table := &pb.Table{Kind: DistinctTable, Columns: []*pb.Column{{Name: seenColumn, Type: "int64",
-		Aggregate: &pb.Aggregate{Function: "count", Column: "v", Type: "int64", Distinct: true}}}}
-	s, err := operator.NewStoredTable(table)
-	if err != nil {
-		t.Fatal(err)
-	}
-	v, err := ViewValues(s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(v.Stored) != 2 || v.Stored[1].Name != changesColumn {
-		t.Errorf("the view reads the columns %v", v.Stored)
 	}
 }

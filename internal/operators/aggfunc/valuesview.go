@@ -1,8 +1,6 @@
 package aggfunc
 
 import (
-	"slices"
-
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -36,12 +34,6 @@ func ViewValues(t *operator.StoredTable) (*operator.View, error) {
 		return nil, err
 	}
 	v := &operator.View{Values: fields}
-	// A table created by an earlier version is described without the runs column, although its
-	// newer segments have it.
-	if t.Schema[0].Name == seenColumn && intDecoder(fields[0].Type) != nil && t.ColumnIndex(changesColumn) < 0 {
-		t.Schema = append(slices.Clone(t.Schema), changesField)
-		v.Stored = t.Schema
-	}
 	k := valueRows{
 		decoder:  d,
 		fields:   len(fields),

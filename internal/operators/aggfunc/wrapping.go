@@ -8,8 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// wrapsColumn is null unless the sum has wrapped around or left the range of floats, and
-// in state from earlier versions.
+// wrapsColumn is null unless the sum has wrapped around or left the range of floats.
 const wrapsColumn = "wraps"
 
 // optional reports whether state may lack an accumulator. Such accumulators come last.

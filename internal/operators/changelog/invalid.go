@@ -8,13 +8,12 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
 // invalidColumn holds a key's invalidRows as JSON, or null if it has none.
-var invalidColumn = arrow.Field{Name: checkpoint.InvalidColumn, Type: types.Binary, Nullable: true}
+var invalidColumn = arrow.Field{Name: ":invalid", Type: types.Binary, Nullable: true}
 
 // invalidRows lists the copies of a key's row that have invalid values. A table with a key has at
 // most one. Without a key, rows are equal even if their nulls stand for different invalid values.

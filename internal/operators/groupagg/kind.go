@@ -35,12 +35,12 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		return nil, err
 	}
 	t := operator.TableOf(n, aggfunc.GroupsTable, "", "groups")
-	t.Evolution = pb.Evolution_TRUNCATED
+	t.Evolution = pb.Evolution_POSITIONAL
 	t.Columns = append(g.Columns(), operator.ColumnsOf(groupColumns())...)
 	all := []*pb.Table{t}
 	for _, v := range g.ValueTables() {
 		x := operator.TableOf(n, v.Kind, v.Part, v.Label)
-		x.Evolution, x.Needs = pb.Evolution_TRUNCATED, t.Name
+		x.Evolution, x.Needs = pb.Evolution_POSITIONAL, t.Name
 		x.Columns = operator.ColumnsOf(v.Schema)
 		for i, a := range v.Aggregates {
 			x.Columns[i].Aggregate = a

@@ -85,11 +85,5 @@ func (s *joinState) withoutMarkers(pairs []pair) []pair {
 	if s.unique || s.uniquePartner {
 		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return isMarker(s.table.Suffix(p.stored), s.expires != nil) })
 	}
-	if s.rows.StringColumn() < 0 {
-		return pairs
-	}
-	// Earlier versions stored a filtered row without its packed strings. A real row always has some
-	// bytes there, even if all of its strings are empty.
-	strs := s.table.Cols[s.rows.StringColumn()].Strings
-	return slices.DeleteFunc(pairs, func(p pair) bool { return strs[p.stored] == "" })
+	return pairs
 }

@@ -16,9 +16,6 @@ type View struct {
 	Subkey []arrow.Field // at most one column, which distinguishes the rows of a key
 	Values []arrow.Field // all other columns
 	Rows   RowView
-	// Stored overrides the segment schema if an earlier version described the table incompletely;
-	// usually nil.
-	Stored segment.Schema
 }
 
 // RowView converts stored rows to query results.

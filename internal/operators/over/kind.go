@@ -98,7 +98,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		return nil, err
 	}
 	keys := operator.TableOf(n, keysPart, keysPart, "frames")
-	keys.Evolution, keys.Columns, keys.Terms = pb.Evolution_TRUNCATED, operator.ColumnsOf(counterFields()), w.terms()
+	keys.Evolution, keys.Columns, keys.Terms = pb.Evolution_POSITIONAL, operator.ColumnsOf(counterFields()), w.terms()
 	g, err := newAggregates(w, false)
 	if g != nil && w.running {
 		keys.Columns = append(keys.Columns, g.list.Columns()...)

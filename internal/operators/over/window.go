@@ -158,8 +158,8 @@ const smallFrame = 128
 // recomputes reports whether an aggregate starts from scratch for each frame.
 //
 // Sketches cannot remove rows. Floats can, with exact arithmetic, but the last digits then differ
-// from a sum in row order, which PostgreSQL computes. Changelogs of frames that end at the current
-// row must use row order too, because they retract rows that earlier versions have published.
+// from a sum in row order, which PostgreSQL computes. Changelogs with the default frame use row
+// order too, so that their running sums equal those over append-only input.
 func (w *window) recomputes(a plan.Agg) bool {
 	switch {
 	case w.running: // reading this sketch may change its representation, and so its later results

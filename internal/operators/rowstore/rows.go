@@ -274,13 +274,3 @@ func (s *Rows) storedStrings(cols []objstate.Column, slot uint32) string {
 	row := cols[col].String(int(slot))
 	return row[min(offset, len(row)):]
 }
-
-// StringColumn returns the table column that holds the strings, or -1 if there are no string
-// fields. Put never stores an empty value in it.
-func (s *Rows) StringColumn() int {
-	if len(s.in.strings) == 0 {
-		return -1
-	}
-	col, _ := s.layout.strings()
-	return col
-}

@@ -247,7 +247,7 @@ func (d *decider) columns(before, n *plan.Node, was, t *pb.Table) error {
 			d.values(was, t)
 		}
 	case isValueTable(t): // its aggregates are unchanged
-	case t.Evolution == pb.Evolution_TRUNCATED:
+	case t.Evolution == pb.Evolution_POSITIONAL:
 		return d.evolveAggregates(before, n, was, t)
 	case holdsRows(n, t):
 		return d.evolveRows(before, n, was, t)

@@ -82,7 +82,7 @@ func (in *sourceInput) setColumns(schema []byte) error {
 	if len(schema) == 0 {
 		return nil
 	}
-	all, err := pack.DecodeSourceSchema(schema)
+	all, err := pack.DecodeSchema(schema)
 	if err != nil {
 		return fmt.Errorf("source %q: %w", in.name, err)
 	}

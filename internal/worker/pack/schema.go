@@ -10,9 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/changecodec"
 )
 
 // EncodeSchema encodes a schema for the manifest, as an Arrow IPC stream without rows.
@@ -24,7 +22,7 @@ func EncodeSchema(s *arrow.Schema) []byte {
 	return buf.Bytes()
 }
 
-// DecodeSchema decodes the result of EncodeSchema.
+// DecodeSchema decodes the result of EncodeSchema or EncodeSourceSchema.
 func DecodeSchema(b []byte) (*arrow.Schema, error) {
 	r, err := ipc.NewReader(bytes.NewReader(b))
 	if err != nil {
@@ -43,19 +41,6 @@ func DecodeSchema(b []byte) (*arrow.Schema, error) {
 
 // variantZones holds the zones under which the schema of a source stores the variants of timestamp.
 var variantZones = map[arrow.DataType]string{types.TimestampTZ: "UTC", types.TimestampUnzoned: "unzoned"}
-
-// DecodeSourceSchema is the inverse of EncodeSourceSchema.
-func DecodeSourceSchema(b []byte) (*arrow.Schema, error) {
-	s, err := DecodeSchema(b)
-	if err != nil {
-		return nil, err
-	}
-	// Earlier versions recorded a changelog with the columns for its changes.
-	if _, isChangelog := connectors.ChangeKey(s); isChangelog {
-		return changecodec.WithoutColumns(s), nil
-	}
-	return s, nil
-}
 
 // EncodeSourceSchema is like EncodeSchema, but preserves the variants of timestamp, so that AT TIME
 // ZONE has the same direction in every worker and after a restart.
