@@ -28,4 +28,4 @@ type Redecoder interface {
 type RedecodeFunc func(to *vector.Builder, raw, saved []byte) error
 
 // ErrNoContext is returned for a record that cannot be decoded without its BadRecord.Context.
-var ErrNoContext = errors.New("it was stored without its header or metadata, as by an earlier version of Sabot")
+var ErrNoContext = errors.New("it was stored without its header or metadata")

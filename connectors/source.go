@@ -152,7 +152,7 @@ type Known struct {
 	Splits []Split
 	// Archived iterates over the splits that SourceCapabilities.Archives has removed from Splits, in
 	// ascending byte order of ID. It may be nil, and may be iterated more than once. The splits have ID,
-	// Version, Position and Ended, except that early releases stored neither Version nor Position.
+	// Version, Position and Ended.
 	Archived iter.Seq2[Split, error]
 }
 
@@ -181,10 +181,9 @@ type Notifier interface {
 	Notify(wake func())
 }
 
-// KeepTypes changes each time, interval, nested or json field back to the type that the run has
-// recorded for it, unless the user has declared the column. Earlier versions read such values as
-// strings or integers, and a run's state and outputs must keep their types. A struct also
-// keeps its recorded fields when its schema evolves. Both k and declared may be nil.
+// KeepTypes changes each composite field back to the type that the run has recorded for it, if that has a
+// struct and the user has not declared the column. A struct thus keeps its recorded fields when its
+// schema evolves, as the run's state and outputs require. Both k and declared may be nil.
 func (k *Known) KeepTypes(fields []arrow.Field, declared *arrow.Schema) []arrow.Field {
 	if k == nil || k.Schema == nil {
 		return fields
@@ -196,10 +195,7 @@ func (k *Known) KeepTypes(fields []arrow.Field, declared *arrow.Schema) []arrow.
 		}
 		composite := types.IsNested(f.Type) || types.IsJSON(f.Type) || types.IsInterval(f.Type)
 		isStruct := func(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }
-		old := was[0].Type
-		wasPlainTime := f.Type.ID() == arrow.TIME64 && (types.IsString(old) || types.IsInteger(old))
-		wasPlainComposite := composite && (types.IsString(old) || types.Contains(old, isStruct))
-		if wasPlainTime || wasPlainComposite {
+		if composite && types.Contains(was[0].Type, isStruct) {
 			fields[i].Type = was[0].Type
 		}
 	}

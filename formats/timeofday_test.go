@@ -15,14 +15,13 @@ import (
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/protobuf"
 )
 
-// Each format maps its own type for a time of day. A run that started when the field was read as
-// another type keeps that type and its values.
+// Each format maps its own type for a time of day. A column that is declared with the underlying
+// type gets the underlying values.
 func TestTimeOfDay(t *testing.T) {
 	var set descriptorpb.FileDescriptorSet
 	parseErr := prototext.Unmarshal([]byte(`file {name: "t.proto" package: "google.type" syntax: "proto3"
@@ -40,8 +39,8 @@ func TestTimeOfDay(t *testing.T) {
 	}
 	for _, c := range []struct {
 		format   formats.Format
-		oldType  arrow.DataType
-		oldValue string
+		rawType  arrow.DataType
+		rawValue string
 	}{
 		{avroOf(`{"type":"int","logicalType":"time-millis"}`), arrow.PrimitiveTypes.Int32, "3723500"},
 		{avroOf(`{"type":"long","logicalType":"time-micros"}`), types.Int64, "3723500000"},
@@ -62,9 +61,8 @@ func TestTimeOfDay(t *testing.T) {
 		column := vector.Vector{Type: types.Time, Len: 1, Ints: []int64{3_723_500_000}}
 		must(encoder.Encode(t.Context(), &messages, array.NewRecordBatch(schema, []arrow.Array{column.Array()}, 1)))
 
-		known := &connectors.Known{Schema: arrow.NewSchema([]arrow.Field{{Name: "t", Type: c.oldType}}, nil)}
-		resumed := arrow.NewSchema(known.KeepTypes(schema.Fields(), nil), nil)
-		for schema, want := range map[*arrow.Schema]string{schema: "01:02:03.5", resumed: c.oldValue} {
+		declared := arrow.NewSchema([]arrow.Field{{Name: "t", Type: c.rawType}}, nil)
+		for schema, want := range map[*arrow.Schema]string{schema: "01:02:03.5", declared: c.rawValue} {
 			decoder, err := c.format.NewDecoder(t.Context(), formats.Topic{}, formats.Columns(schema))
 			must(err)
 			b := vector.NewBuilder(schema)

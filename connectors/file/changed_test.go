@@ -268,28 +268,6 @@ func flip(path string, at int) error {
 	return overwrite(path, body)
 }
 
-// Versions that earlier releases recorded remain valid.
-func TestEarlierVersions(t *testing.T) {
-	path := write(t, "in.csv", []byte("n,s\n1,x\n2,y\n"))
-	o := open(t.Context(), t, path)
-	o.split.Version = "12 bytes, checksum 5b1bd1ba4a1fd4c5"
-	err := o.reopen()
-	if err == nil {
-		t.Error("a file with another checksum was accepted")
-	}
-	o.split.Version = "12 bytes, checksum " + earlierSum
-	o.at = "byte 8 line 3"
-	if err := o.reopen(); err != nil {
-		t.Fatal(err)
-	}
-	if n, err := o.rest(10); n != 1 || err != nil {
-		t.Errorf("%d rows after an earlier position, %v, want 1", n, err)
-	}
-}
-
-// earlierSum is the checksum that release 6926a78 recorded for the file above.
-const earlierSum = "f9af4c7bee226718"
-
 // If an object is replaced while it is read, no row of the new content is returned.
 func TestObjectReplacedWhileRead(t *testing.T) {
 	tier.Integration(t)

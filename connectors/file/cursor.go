@@ -23,7 +23,7 @@ type cursor struct {
 	rows int64 // see countedRows; 0 if they are not counted
 }
 
-// unknownSum marks a cursor without a checksum, as written by early releases.
+// unknownSum marks the cursor of a sample, which skips the preceding bytes. It is never a position.
 const unknownSum = -1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -31,10 +31,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 var startOfText = cursor{place: place{0, 1}}
 
 func (m cursor) String() string {
-	s := fmt.Sprintf("byte %d line %d", m.offset, m.line)
-	if m.sum != unknownSum {
-		s += fmt.Sprintf(" sum %08x", m.sum)
-	}
+	s := fmt.Sprintf("byte %d line %d sum %08x", m.offset, m.line, m.sum)
 	if m.end == '\r' {
 		s += " end cr"
 	}
@@ -48,10 +45,10 @@ func (m cursor) String() string {
 }
 
 func parseCursor(path string, at connectors.Position) (cursor, error) {
-	m := cursor{sum: unknownSum, end: '\n'}
+	m := cursor{end: '\n'}
 	bad := sabot.WithKind(sabot.Corrupt, fmt.Errorf("open %s: %q is not a valid position in a text file", path, at))
 	words := strings.Fields(string(at))
-	if len(words) < 4 || len(words)%2 != 0 || words[0] != "byte" || words[2] != "line" {
+	if len(words) < 6 || len(words)%2 != 0 || words[0] != "byte" || words[2] != "line" || words[4] != "sum" {
 		return m, bad
 	}
 	for i := 0; i < len(words); i += 2 {

@@ -120,8 +120,6 @@ func (p *poll) splitFor(c *candidate) connectors.Split {
 	emptyText := p.Watch > 0 && v.size == 0 && p.isText(c.path) && c.err == nil
 	done := v.role == roleLink || fullyRead || emptyText
 	switch {
-	case e != nil && e.v.role == roleAdopted:
-		v.role = roleAdopted
 	case c.err != nil: // omit the stamp, so that the next poll inspects the file again
 		v = version{size: v.size, born: unknownBirth}
 	case !done && p.appendable(c.path) && p.mayGrow(c.listedFile):
@@ -185,9 +183,6 @@ func (p *poll) awaitRewrite(old *entry, c *candidate) bool {
 func (p *poll) decideMissing(e *entry) error {
 	s := p.tombstone(e)
 	switch {
-	case e.Version == "": // read by an early release
-		p.keep(e)
-		return nil
 	case !e.consumed() && !e.pending():
 		p.forget(e)
 		return nil

@@ -121,7 +121,7 @@ func (r *guardedReader) ctimeChanged() bool {
 // verify returns an error if the consumed bytes have changed. Without a checksum it logs a warning.
 func (r *guardedReader) verify() error {
 	switch m, err := parseCursor(r.path, r.at); {
-	case err == nil && m.sum != unknownSum:
+	case err == nil:
 		if sum, _, err := prefixCRC(r.path, r.in, m.offset); ignoreEOF(err) != nil || sum == m.sum {
 			return err
 		}

@@ -167,10 +167,6 @@ func (p *poll) continues(ctx context.Context, e *entry, c *candidate) (*continua
 		was.size == now.size && was.sameTime(now) && was.inode == now.inode && was.verifyAt == "",
 		was.sameEnds(now) && was.size <= 2*endBytes:
 		return &continuation{start: e.Position, same: true}, nil
-	case was.role == roleAdopted && was.size == now.size:
-		return &continuation{same: true, warning: unverified(c.path)}, nil
-	case was.role == roleAdopted:
-		return nil, nil
 	}
 	in, err := p.openInput(ctx, c.path)
 	if err != nil {
@@ -209,7 +205,6 @@ func extends(in input, was version) bool {
 // continuesRows is continues for binary files.
 func continuesRows(in input, e *entry, c *candidate) (*continuation, error) {
 	at, content := splitChecksum(e.Position)
-	content = cmp.Or(content, e.v.content)
 	grown := e.v.size != c.v.size // only an Arrow stream or an Avro file can be appended to
 	if grown && !extends(in, e.v) {
 		return nil, nil
@@ -251,9 +246,6 @@ func (p *poll) continuesText(in input, e *entry, c *candidate) (*continuation, e
 		return &continuation{start: at, verifyAt: cmp.Or(e.v.verifyAt, deadline)}, nil
 	}
 	sum, last, err := prefixCRC(c.path, in, m.offset)
-	if m.sum == unknownSum && (next.same || largeAppend) {
-		m.sum, next.warning = sum, unverified(c.path)
-	}
 	if err != nil || sum != m.sum {
 		return nil, ignoreEOF(err)
 	}

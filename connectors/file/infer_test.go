@@ -175,7 +175,7 @@ func TestInferenceNotice(t *testing.T) {
 	}
 }
 
-// A run keeps its columns, even if an earlier version inferred them differently.
+// A run keeps its columns, even if they would now be inferred differently.
 func TestRunKeepsItsColumns(t *testing.T) {
 	s := file.Source{URL: write(t, "in.csv", []byte("zip,n\n02134,1\n"))}
 	_, splits, err := s.Describe(t.Context(), connectors.DescribeRequest{})

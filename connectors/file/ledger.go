@@ -31,7 +31,7 @@ func (e *entry) path() string {
 
 // consumed reports whether the job has read any row of the file.
 func (e *entry) consumed() bool {
-	return (e.Position != "" && e.Position != misplacedPosition) || e.v.role == roleAdopted
+	return e.Position != "" && e.Position != misplacedPosition
 }
 
 // finished reports whether the job has read all rows of the file.
@@ -43,12 +43,10 @@ func (e *entry) finished() bool {
 // pending reports whether the file is neither finished nor set aside as unreadable.
 func (e *entry) pending() bool { return !e.Ended || e.Interrupted }
 
-// legacy reports whether the entry predates fingerprints.
-func (e *entry) legacy() bool { return e.v.born == "" && e.v.listed == "" }
-
 // unchanged reports whether a listing shows the file exactly as it was recorded.
 func (e *entry) unchanged(f listedFile) bool {
-	return !e.legacy() && e.v.missing == "" && e.v.size == f.stamp.size && e.v.modified == f.stamp.modified &&
+	fingerprinted := e.v.born != "" || e.v.listed != "" // see identify
+	return fingerprinted && e.v.missing == "" && e.v.size == f.stamp.size && e.v.modified == f.stamp.modified &&
 		e.v.inode == f.stamp.inode && e.v.listed == f.stamp.listed
 }
 
@@ -78,12 +76,8 @@ func byID(a, b connectors.Split) int { return cmp.Compare(a.ID, b.ID) }
 // entries merges the manifest and the archive in ID order. The manifest shadows the archive.
 func (l ledger) entries(yield func(*entry, error) bool) {
 	emit := func(s connectors.Split, archived bool) bool {
-		e := &entry{Split: s, archived: archived}
-		var err error
-		if s.Version != "" {
-			e.v, err = parseVersion(s.Version)
-		}
-		return yield(e, err)
+		v, err := parseVersion(s.Version)
+		return yield(&entry{Split: s, v: v, archived: archived}, err)
 	}
 	// Both inputs are sorted, so the archive can be streamed instead of loaded. A shadowing entry
 	// stays in known, and is emitted with the next archived entry or by the final loop.
@@ -109,17 +103,4 @@ func (l ledger) entries(yield func(*entry, error) bool) {
 			return
 		}
 	}
-}
-
-// legacyEnd returns the greatest ID if all entries are legacy, and "" otherwise. With ByName, early
-// releases kept only this high-water mark and forgot the files before it.
-func (l ledger) legacyEnd() (string, error) {
-	end := ""
-	for e, err := range l.entries {
-		if err != nil || !e.legacy() {
-			return "", err
-		}
-		end = string(e.ID)
-	}
-	return end, nil
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -147,30 +146,6 @@ func TestFoldersOfOtherTools(t *testing.T) {
 			if got := fmt.Sprint(len(splits), " files, ", err); !strings.Contains(got, c.want) {
 				t.Errorf("%s with %s: %s, want %s", root+c.url, c.other, got, c.want)
 			}
-		}
-	}
-}
-
-// Early releases archived only names and, by name, forgot all files but the last. None is read again.
-func TestFilesOfEarlyReleases(t *testing.T) {
-	for order, archived := range map[file.Order][]string{file.ByTime: {"a", "b"}, file.ByName: {"b"}} {
-		b := &inbox{t: t, ext: ".csv", dir: t.TempDir(), clock: time.Now().Add(-time.Hour)}
-		for i, name := range []string{"a", "b", "c"} {
-			b.Put(name, int64(i))
-		}
-		var archive []connectors.Split
-		for _, name := range archived {
-			archive = append(archive, connectors.Split{ID: connectors.SplitID(filepath.Join(b.dir, name+".csv")), Ended: true})
-		}
-		s := file.Source{URL: b.dir, Watch: time.Second, Order: order}
-		d, err := s.Discover(t.Context(), knowing(nil, sorted(archive)))
-		b.must(err)
-		b.Rename("a", "z")
-		splits, err := discover(t, s, d.Splits...)
-		b.must(err)
-		splits = slices.DeleteFunc(splits, func(s connectors.Split) bool { return s.Ended })
-		if len(splits) != 1 || filepath.Base(string(splits[0].ID)) != "c.csv" {
-			t.Errorf("by %s, the job would read %+v, want only c.csv", order, splits)
 		}
 	}
 }

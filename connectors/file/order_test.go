@@ -183,12 +183,6 @@ func TestOrderOfNewFiles(t *testing.T) {
 			t.Errorf("by %s: %v, %v; want %s", order, names, err, want)
 		}
 	}
-	// Earlier versions did read _b.csv. A job that has begun with it must find the rest.
-	begun := connectors.Split{ID: connectors.SplitID(filepath.Join(dir, "_b.csv"))}
-	found, err := discover(t, file.Source{URL: dir, Watch: time.Second}, begun)
-	if err != nil || !slices.ContainsFunc(found, func(s connectors.Split) bool { return s.ID == begun.ID }) {
-		t.Errorf("an unread file of an earlier version is missing: %v, %v", found, err)
-	}
 }
 
 // A look takes a part of many new files, and the rest when that has been read.

@@ -2,7 +2,6 @@ package file_test
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -117,23 +116,6 @@ func TestPublishedWithSlashes(t *testing.T) {
 	got, err := sink.Published(t.Context(), []connectors.Owner{{Job: "etl", Run: run}})
 	if err != nil || len(got) != 2 {
 		t.Errorf("Published returns %+v, error %v, want two sinks", got, err)
-	}
-}
-
-// Earlier versions made folders of the slashes. Such an output is not published again.
-func TestPublishedInFolderOfEarlierVersion(t *testing.T) {
-	dir := t.TempDir()
-	id := connectors.OutputID{Job: "etl", Run: "0000000b", Sink: "eu/out", Range: "s000", Number: 1}
-	earlier := filepath.Join(dir, id.String()+".csv")
-	if err := errors.Join(os.MkdirAll(filepath.Dir(earlier), 0o700), os.WriteFile(earlier, nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if err := (file.Sink{URL: dir, Format: file.CSV}).Publish(t.Context(),
-		connectors.NewOutput(id, small(t))); err != nil {
-		t.Fatal(err)
-	}
-	if found, err := filepath.Glob(filepath.Join(dir, "*.csv")); err != nil || len(found) != 0 {
-		t.Errorf("published %v, error %v, although the output is there", found, err)
 	}
 }
 

@@ -130,33 +130,15 @@ func (p *poll) mergeJoin(ctx context.Context, emit func(*entry, listedFile) erro
 	return emitNew(func() bool { return true })
 }
 
-func (p *poll) scan(ctx context.Context) (err error) {
-	legacyEnd, adopted := "", false
-	// Early releases kept only the last name read. The files before it have no entry, and would be
-	// read again unless they are adopted.
-	if p.Order == ByName && p.partial == nil {
-		if legacyEnd, err = p.ledger.legacyEnd(); err != nil {
-			return err
-		}
-	}
+func (p *poll) scan(ctx context.Context) error {
 	// The listing is in path order, which may differ from the reading order, so new files can be
 	// chosen only after the whole listing.
 	fresh := backlog{compare: p.readingOrder, quota: p.quota()}
-	err = p.mergeJoin(ctx, func(e *entry, f listedFile) error {
-		switch {
-		case e == nil && f.path < legacyEnd:
-			s := adopt(f)
-			if !adopted {
-				s.Warning = fmt.Sprintf("%s and the other files that sort before %s are assumed to have been read: "+
-					"the previous release kept no list of them", f.path, legacyEnd)
-			}
-			adopted = true
-			p.add(s)
-		case e == nil:
-			fresh.add(&candidate{listedFile: f})
-		default:
+	err := p.mergeJoin(ctx, func(e *entry, f listedFile) error {
+		if e != nil {
 			return p.classify(e, f)
 		}
+		fresh.add(&candidate{listedFile: f})
 		return nil
 	})
 	p.candidates = append(p.candidates, fresh.first()...)
@@ -170,17 +152,12 @@ func (p *poll) scan(ctx context.Context) (err error) {
 // classify sorts an entry into unchanged or stale, given the file now at its path.
 func (p *poll) classify(e *entry, f listedFile) error {
 	switch {
-	case f.path == "" && p.unlisted(e),
-		f.path == "" && e.legacy() && !e.Ended && p.pattern().skips(e.path()): // early releases read hidden files
+	case f.path == "" && p.unlisted(e):
 		p.keep(e)
 	case f.path == "" && p.partial != nil && !e.finished() && e.v.missing == "":
 		return errRelist // its unread rows may have moved to any other key
 	case f.path == "":
 		p.stale = append(p.stale, e)
-	case e.Version == "" && e.Ended:
-		s := adopt(f)
-		s.Replaces = e.ID
-		p.add(s)
 	case e.unchanged(f) && (e.v.verifyAt == "" || e.busy || !p.verificationDue(e)):
 		p.last = f.path
 		return p.keepOrRetry(e, f)
@@ -189,14 +166,6 @@ func (p *poll) classify(e *entry, f listedFile) error {
 		p.stale, p.candidates = append(p.stale, e), append(p.candidates, e.occupant)
 	}
 	return nil
-}
-
-// adopt creates an entry for a file that an early release read without recording a version.
-func adopt(f listedFile) connectors.Split {
-	f.stamp.born, f.stamp.role = unknownBirth, roleAdopted
-	s := splitOf(f.path, f.stamp)
-	s.Ended = true
-	return s
 }
 
 // keepOrRetry keeps an unchanged file, or reopens it if it was set aside and a retry is due.

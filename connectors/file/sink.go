@@ -167,11 +167,6 @@ func (s Sink) fileName(id connectors.OutputID) string {
 func (s Sink) put(
 	ctx context.Context, b objstore.Bucket, id connectors.OutputID, folder string, body objstore.Pieces,
 ) error {
-	if strings.Contains(id.String(), "/") { // early releases did not escape slashes
-		if _, _, err := b.Stat(ctx, folder+id.String()+"."+string(s.format())); !errors.Is(err, objstore.ErrNotFound) {
-			return err
-		}
-	}
 	_, err := objstore.PutPiecesIf(ctx, b, folder+s.fileName(id), body, objstore.Absent)
 	if errors.Is(err, objstore.ErrPrecondition) {
 		return nil

@@ -300,8 +300,7 @@ func (s Source) openColumns(ctx context.Context, req connectors.OpenRequest, sch
 		return r, err
 	}
 	in = s.pinned(path, in, was)
-	at, known := splitChecksum(at)
-	was.content = cmp.Or(was.content, known)
+	at, was.content = splitChecksum(at)
 	opened, err := s.openFile(ctx, req, path, in, schema, was, at)
 	if err != nil {
 		in.Close()

@@ -27,7 +27,7 @@ type version struct {
 	tag      string // version of an object in a bucket
 	modified string // modification time of a local file
 	inode    string // inode of a local file and its ctime, which cannot be set back
-	content  string // checksum of the whole content; from a position, or recorded by an earlier release
+	content  string // checksum of the whole content; from a position, and not part of the string
 	ends     string // checksum of both ends
 
 	// Fingerprints that recognize a moved or changed file. See identify.
@@ -36,7 +36,7 @@ type version struct {
 	head   string // checksum of a text file up to the end of its first row, or of a Parquet footer
 
 	// State carried from one poll to the next.
-	role     string // roleGrowing, roleLink, roleAdopted, or empty
+	role     string // roleGrowing, roleLink, or empty
 	rest     string // restNone, restAbandoned, or empty
 	missing  string // when a poll first missed the file, in Unix seconds
 	misses   string // consecutive times that workers did not find the file; see maxMisses
@@ -48,7 +48,6 @@ const (
 
 	roleGrowing = "growing" // the file may still be written, so an unterminated last line is not read
 	roleLink    = "link"    // a link to a file that is read under another name
-	roleAdopted = "adopted" // read by an early release, which kept no position
 
 	restNone      = "none"      // all rows have been read; the split's problem concerns newer content
 	restAbandoned = "abandoned" // the file disappeared with unread rows, and the job has moved on
@@ -74,7 +73,6 @@ func (v *version) fields() []versionField {
 		{"version", &v.tag},
 		{"modified", &v.modified},
 		{"inode", &v.inode},
-		{"content", &v.content},
 		{"born", &v.born},
 		{"listed", &v.listed},
 		{"head", &v.head},
@@ -99,7 +97,7 @@ func parseVersion(s string) (version, error) {
 			}
 		}
 	}
-	if digits := len(v.content) + len(v.ends); err != nil || v.String() != s || (digits != 0 && digits != sumDigits) {
+	if digits := len(v.ends); err != nil || v.String() != s || (digits != 0 && digits != sumDigits) {
 		return v, invalidf("%q is not the version of a file", s)
 	}
 	return v, nil

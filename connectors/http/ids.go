@@ -82,8 +82,7 @@ func (l *idLog) restore(at connectors.Position) (int64, error) {
 	}
 	parts := strings.Split(string(at), ":")
 	number, err := strconv.ParseInt(parts[0], 10, 64)
-	if err == nil && ((len(parts) == 2 && l.restoreHashes(parts[1])) ||
-		(len(parts) == 4 && l.restoreGenerations(parts[1], parts[2], parts[3]))) {
+	if err == nil && len(parts) == 4 && l.restoreGenerations(parts[1], parts[2], parts[3]) {
 		return number, nil
 	}
 	return 0, sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid position %.60q of an HTTP source", at))
@@ -100,17 +99,4 @@ func (l *idLog) restoreGenerations(started, counts, digests string) bool {
 	// Senders cannot retry while the job is down, so any downtime counts as at most one generation.
 	l.started = l.started.Add(-min(l.step, max(0, l.started.Sub(time.UnixMicro(us)))))
 	return json.Unmarshal([]byte(counts), &l.counts) == nil
-}
-
-// restoreHashes reads the older position format, which has one base64 string of all hashes and no
-// ages.
-func (l *idLog) restoreHashes(text string) bool {
-	hashes, err := base64.RawStdEncoding.DecodeString(text)
-	if err != nil || len(hashes)%8 != 0 {
-		return false
-	}
-	for h := range slices.Chunk(hashes, 8) {
-		l.add(digest(base64.RawStdEncoding.AppendEncode(nil, h)))
-	}
-	return true
 }

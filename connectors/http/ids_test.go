@@ -39,11 +39,8 @@ func TestIDsExpireByAge(t *testing.T) {
 	}
 }
 
-func TestRestoreOlderAndInvalidPositions(t *testing.T) {
+func TestRestoreInvalidPositions(t *testing.T) {
 	l := newIDLog(defaultRetention, time.Now())
-	if n, err := l.restore("3:r2PcTIYB7IyvY99MhgHxpQ"); n != 3 || err != nil || !l.index[digestOf("b")] {
-		t.Errorf("restore returned %d, %v, with the ids %s", n, err, l.digests)
-	}
 	for _, at := range []connectors.Position{"x:", "1", "1:abc", "1:2:[:", "1:2:[]:short"} {
 		if _, err := l.restore(at); err == nil {
 			t.Errorf("position %q is accepted", at)

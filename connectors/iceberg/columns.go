@@ -1,7 +1,6 @@
 package iceberg
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -54,18 +53,6 @@ func newResolver(t *lake.Table, described *arrow.Schema) resolver {
 	if r.recorded.Compare(identityOf(t), nil) != nil {
 		// The user has accepted a replacement, whose field IDs are unrelated.
 		return resolver{table: t}
-	}
-	if described == nil {
-		return r
-	}
-	// Before the engine recorded identities, the source kept each column's field in its encoding. The column may
-	// have been renamed since, so that record comes first.
-	for name, encoded := range connectors.Encodings(described) {
-		if f := (ice.NestedField{}); json.Unmarshal([]byte(encoded), &f) == nil {
-			f.Name = name
-			earlier := appendFieldIDs(nil, nil, &ice.StructType{FieldList: []ice.NestedField{f}})
-			r.recorded.Fields = append(earlier, r.recorded.Fields...)
-		}
 	}
 	return r
 }

@@ -17,8 +17,6 @@ import (
 // A split is one of several parts of a span. Two kinds of splits have no rows. One records the cursor, which is
 // the last snapshot that has been listed, so that the engine commits it together with the others. The other
 // stands for a snapshot that changes rows, and fails when it is opened, after all earlier splits.
-//
-// The last number of a part and of a cursor is missing in the checkpoints of earlier versions.
 const (
 	partFormat   = "snapshots %d to %d, part %d of %d, %d files in all"
 	cursorFormat = "listed up to snapshot %d, sequence number %d, time %d, %d records"
@@ -30,7 +28,7 @@ const (
 // last.
 type span struct {
 	first, last int64
-	files       int // negative in a split of an earlier version
+	files       int
 }
 
 // part is every nth file of a span.
@@ -40,15 +38,13 @@ type part struct {
 }
 
 func parsePart(id connectors.SplitID) (p part, ok bool) {
-	p.files = -1
-	n, _ := fmt.Sscanf(string(id), partFormat, &p.first, &p.last, &p.number, &p.of, &p.files)
-	return p, n >= 4
+	_, err := fmt.Sscanf(string(id), partFormat, &p.first, &p.last, &p.number, &p.of, &p.files)
+	return p, err == nil
 }
 
 func parseCursor(id connectors.SplitID) (m lake.Mark, ok bool) {
-	m.Records = -1
-	n, _ := fmt.Sscanf(string(id), cursorFormat, &m.ID, &m.Sequence, &m.Millis, &m.Records)
-	return m, n >= 3
+	_, err := fmt.Sscanf(string(id), cursorFormat, &m.ID, &m.Sequence, &m.Millis, &m.Records)
+	return m, err == nil
 }
 
 // changeError returns the error for a split that stands for a change, or nil.
@@ -260,15 +256,10 @@ func plan(ctx context.Context, t *lake.Table, s span) (tasks []scan.Task, comple
 		if err != nil {
 			return nil, false, err
 		}
-		if s.files >= 0 {
-			files = oldestFirst(files)
-		} else if lake.Summary(snapshot).Operation != table.OpAppend {
-			continue // earlier versions read only these, in the order of their manifests
-		}
-		tasks = append(tasks, scan.Plan(t, files)...)
+		tasks = append(tasks, scan.Plan(t, oldestFirst(files))...)
 	}
 	// The changes of a snapshot may look different once its parent has expired, which would shift all positions.
-	return tasks, first >= 0 && (s.files < 0 || s.files == len(tasks)), nil
+	return tasks, first >= 0 && s.files == len(tasks), nil
 }
 
 // oldestFirst sorts files in place, in an order that does not depend on their manifests.

@@ -15,10 +15,8 @@ import (
 )
 
 // A position counts the files of a split, and the rows of the next one, including those that are deleted.
-// Earlier versions counted only the others.
 const (
 	positionFormat = "file %d, position %d"
-	liveRowsFormat = "file %d, row %d"
 	endOfSplit     = connectors.Position("end")
 )
 
@@ -56,7 +54,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	}
 	err := s.shared(ctx, req.SharedClient, func(shared *sharedTable) error { return r.prepare(ctx, shared) })
 	if err == nil {
-		err = r.seek(ctx, req.Position)
+		err = r.seek(req.Position)
 	}
 	if err != nil {
 		return nil, s.explain(err)
@@ -101,19 +99,9 @@ func (r *reader) prepare(ctx context.Context, shared *sharedTable) error {
 	return err
 }
 
-func (r *reader) seek(ctx context.Context, at connectors.Position) error {
-	if _, err := fmt.Sscanf(string(at), positionFormat, &r.file, &r.row); err == nil || at == "" {
-		return nil
-	}
-	if _, err := fmt.Sscanf(string(at), liveRowsFormat, &r.file, &r.row); err != nil || r.file >= len(r.tasks) {
+func (r *reader) seek(at connectors.Position) error {
+	if _, err := fmt.Sscanf(string(at), positionFormat, &r.file, &r.row); err != nil && at != "" {
 		return invalidf("%q is not a position", at)
-	}
-	deleted, err := r.scanner.Deleted(ctx, r.tasks[r.file])
-	if err != nil {
-		return err
-	}
-	for all := deleted.Iterator(); all.HasNext() && int64(all.Next()) < r.row; {
-		r.row++
 	}
 	return nil
 }

@@ -102,29 +102,22 @@ func TestAWidenedColumnStopsTheSourceIfAValueNeedsIt(t *testing.T) {
 	}
 }
 
-// A run keeps the names of declared columns and their fields, by the engine's record or that of earlier versions.
+// A run keeps the names of declared columns and their fields.
 func TestDeclaredColumnsKeepTheirNames(t *testing.T) {
 	at, handle := newTable(t, "a int64; s struct<x int64>")
 	source := Source{Table: at, Columns: []string{"a", "s"}}
 	first, _, err := source.Describe(t.Context(), connectors.DescribeRequest{})
 	must(t, err)
-	fields, encodings := handle.CurrentSchema().Fields(), map[string]string{}
-	for _, f := range fields {
-		encoded, err := f.MarshalJSON()
-		must(t, err)
-		encodings[f.Name] = string(encoded)
-	}
+	fields := handle.CurrentSchema().Fields()
 	inner := fields[1].Type.(*ice.StructType).FieldList[0]
 	inner.Name = "y"
 	fields[0].Name, fields[1].Name, fields[1].Type = "s", "a", &ice.StructType{FieldList: []ice.NestedField{inner}}
 	setFields(t, handle, fields...)
 	appendRows(t, handle, `1|{"y":2}`)
-	for _, known := range []*arrow.Schema{first, connectors.WithEncodings(arrow.NewSchema(first.Fields(), nil), encodings)} {
-		now, splits, err := source.Describe(t.Context(), connectors.DescribeRequest{Known: &connectors.Known{Schema: known}})
-		must(t, err)
-		if rows := readSplits(t, source, known, splits); !now.Equal(first) || !slices.Equal(rows, []string{`1|{"x":2}`}) {
-			t.Errorf("got the rows %q with the columns %v", rows, now.Fields())
-		}
+	now, splits, err := source.Describe(t.Context(), connectors.DescribeRequest{Known: &connectors.Known{Schema: first}})
+	must(t, err)
+	if rows := readSplits(t, source, first, splits); !now.Equal(first) || !slices.Equal(rows, []string{`1|{"x":2}`}) {
+		t.Errorf("got the rows %q with the columns %v", rows, now.Fields())
 	}
 }
 
@@ -281,11 +274,11 @@ func readChunks(t *testing.T, s Source, req connectors.OpenRequest) (chunks []co
 	}
 }
 
-// wholeTable returns a request for all files in one split, with the ID that earlier versions gave it.
+// wholeTable returns a request for all files in one split.
 func wholeTable(t *testing.T, at Table) connectors.OpenRequest {
 	schema, splits, err := Source{Table: at}.Describe(t.Context(), connectors.DescribeRequest{})
 	must(t, err)
-	splits[0].ID = connectors.SplitID(fmt.Sprintf("snapshots 0 to %d, part 1 of 1", load(t, at).CurrentSnapshot().SnapshotID))
+	splits[0].ID = connectors.SplitID(fmt.Sprintf(partFormat, 0, load(t, at).CurrentSnapshot().SnapshotID, 1, 1, 0))
 	return connectors.OpenRequest{Schema: schema, Described: schema, Split: splits[0]}
 }
 
@@ -294,7 +287,7 @@ func TestDeletesShiftPositionsAndSelections(t *testing.T) {
 	e.merge(nil, nil, []int64{0, 1, 2, 3, 4, 5})
 	e.merge(byPosition, []int64{0, 2}, nil)
 	req := wholeTable(t, e.at)
-	req.Position = "file 0, row 2" // earlier versions did not count deleted rows
+	req.Position = position(0, 4) // deleted rows count
 	if rows := readChunks(t, Source{Table: e.at}, req)[0].Rows; !slices.Equal(vector.Of(rows.Column(0)).Ints, []int64{4, 5}) {
 		t.Errorf("got the keys %v", rows.Column(0))
 	}

@@ -109,7 +109,7 @@ func (f *fetcher) reread(ctx context.Context, broker int32, p *partition, w witn
 	case r.ms != w.millis:
 		text := func(millis int64) string { return time.UnixMilli(millis).UTC().Format(time.RFC3339Nano) }
 		return fmt.Sprintf("had the timestamp %s, and now has %s", text(w.millis), text(r.ms)), nil
-	case w.digest != 0 && w != witnessOf(&r):
+	case w != witnessOf(&r):
 		return "now has another key or value", nil
 	}
 	return "", nil

@@ -66,7 +66,7 @@ func (f *fetcher) checked(ends map[*partition]int64, now layout) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for p, end := range ends {
-		p.layout = cmp.Or(p.layout, now) // the positions of earlier versions have none
+		p.layout = cmp.Or(p.layout, now) // 0 is unknown
 		if p.layout != now {
 			p.outdated = true
 		} else {

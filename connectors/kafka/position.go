@@ -51,9 +51,6 @@ func parsePosition(at connectors.Position) (c cursor, err error) {
 	}
 	_, err = fmt.Sscanf(text, "%d/%d/%d\n", &c.offset, &c.epoch, &c.taken)
 	if err == nil && hasLast {
-		if strings.Count(last, ":") == 1 { // earlier versions stored no digest
-			last += ":0"
-		}
 		_, err = fmt.Sscanf(last, "%d:%d:%x\n", &c.last.offset, &c.last.millis, &c.last.digest)
 	}
 	if err == nil && hasLayout {
@@ -86,7 +83,7 @@ func idOf(version string) (id [16]byte) {
 type witness struct {
 	offset int64
 	millis int64
-	digest uint32 // of the key and the value; 0: unknown
+	digest uint32 // of the key and the value; never 0, so that no witness is the zero value
 }
 
 // layout is a checksum of the partitions of a source's topics.

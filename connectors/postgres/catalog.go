@@ -54,7 +54,7 @@ type sourceColumn struct {
 	BaseName string        `json:"basename"`
 	Enum     []string      `json:"enum,omitempty"` // the labels of an enum, or of an array's elements
 	Array    bool          `json:"array,omitempty"`
-	Element  *arrayElement `json:"element,omitempty"` // nil unless it is an array; older positions lack it
+	Element  *arrayElement `json:"element,omitempty"` // nil unless it is an array
 	Labels   []string      `json:"labels,omitempty"`  // versions of an enum's labels, or a composite type's fields
 }
 

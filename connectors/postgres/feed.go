@@ -146,11 +146,6 @@ func (f *feed) rewind() (err error) {
 			return err
 		}
 		switch {
-		case t.at.Version != positionVersion && !t.source.mirrors() && t.source.Slot == "":
-			return t.incomplete("it was captured by an earlier version of Sabot; to miss no changes, set slot: %s",
-				t.source.legacySlot(f.job))
-		case t.at.Version != positionVersion:
-			return t.incomplete("it was captured by an earlier version of Sabot")
 		case !t.at.follows():
 		case f.lsn != 0 && f.lsn != t.at.LSN:
 			return t.incomplete("it was read through another replication slot before")

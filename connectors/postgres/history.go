@@ -26,7 +26,7 @@ import (
 // lost history. It looks like a restart: all that the server shows of a slot are LSNs and transaction IDs, and a
 // new slot cannot send the log before it.
 
-// history is the evidence in a position. Its zero value stands for a position of an earlier version.
+// history is the evidence in a position. Its zero value stands for a position before the first snapshot.
 type history struct {
 	origin
 	// Since is the LSN of the last snapshot or rewind. Earlier positions must not be confirmed any more,

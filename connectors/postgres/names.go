@@ -18,9 +18,6 @@ func (s Source) slot(job string) string {
 	return cmp.Or(s.Slot, slotName("sabot_"+job+"_"+s.database().name()))
 }
 
-// legacySlot returns the default slot name of earlier versions, which used one slot per table.
-func (s Source) legacySlot(job string) string { return slotName("sabot_" + job + "_" + s.Table) }
-
 // slotName converts s to a valid slot name. Names that are too long end with a hash.
 func slotName(s string) string {
 	out := strings.Map(func(r rune) rune {

@@ -30,21 +30,15 @@ func (l *lsn) UnmarshalText(text []byte) error {
 	return err
 }
 
-// positionVersion is the current position format. Unversioned positions date from one slot per
-// table.
-const positionVersion = 2
-
 // position is the decoded connectors.Position of one table. The rows returned up to it are the
 // table as of LSN or, while it is being copied, the part of it up to the key After.
 type position struct {
-	Version int `json:"v"`
-
 	// LSN and Until are the same for all tables of a reader.
 	LSN   lsn   `json:"lsn,omitempty"`   // all transactions that commit before it have been read
 	Until lsn   `json:"until,omitempty"` // while LSN is lower, the rows are not a state that the database had
 	Step  int64 `json:"step,omitempty"`  // changes of the table read from the transaction that commits at LSN
 
-	History history `json:"history,omitzero"` // the same for all tables; earlier versions have none
+	History history `json:"history,omitzero"` // the same for all tables
 
 	Copying  bool     `json:"copying,omitempty"`  // the snapshot is incomplete
 	After    []string `json:"after,omitempty"`    // the last key that was copied; nil: none
@@ -56,7 +50,7 @@ type position struct {
 
 func decodePosition(at connectors.Position) (p position, err error) {
 	if at == "" {
-		return position{Version: positionVersion, Copying: true}, nil
+		return position{Copying: true}, nil
 	}
 	if err := json.Unmarshal([]byte(at), &p); err != nil {
 		return p, sabot.WithKind(sabot.Corrupt, fmt.Errorf("decode position %q: %w", at, err))
@@ -65,7 +59,6 @@ func decodePosition(at connectors.Position) (p position, err error) {
 }
 
 func (p position) encode() connectors.Position {
-	p.Version = positionVersion
 	b, _ := json.Marshal(p) // it has only strings and numbers
 	return connectors.Position(b)
 }

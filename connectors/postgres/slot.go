@@ -69,12 +69,6 @@ func (f *feed) checkSlot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if f.lsn == 0 { // a position of an earlier version, at the beginning of its slot
-		f.lsn = slot.confirmed
-	}
-	if !f.history.known() { // a position of an earlier version has no evidence, so it is taken on trust
-		f.history = historyAt(f.server.origin, f.lsn)
-	}
 	end, err := f.endOfLog(ctx)
 	if err != nil {
 		return err
@@ -131,29 +125,12 @@ func (f *feed) skipGap(ctx context.Context, kind connectors.ChangeKind, why stri
 		case t.source.mirrors():
 			f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
 		default:
-			if err := f.checkLegacySlot(ctx, t); err != nil {
-				return err
-			}
 			f.log.Warn("changes are lost", "table", t.source.Table, "reason", why)
 		}
 		t.at = position{Copying: true, Truncate: t.source.mirrors(), Resync: true}
 	}
 	f.lsn, f.until, f.history = 0, 0, history{}
 	return f.restart(ctx)
-}
-
-// checkLegacySlot fails if a table's slot is missing only because earlier versions had another name for it.
-func (f *feed) checkLegacySlot(ctx context.Context, t *capture) error {
-	legacy := t.source.legacySlot(f.job)
-	old, err := f.readSlot(ctx, legacy)
-	if err != nil || !old.exists {
-		return err
-	}
-	if current, err := f.readSlot(ctx, f.slot); err != nil || current.exists {
-		return err
-	}
-	return invalid("source %q: its unread changes are in the slot of an earlier version: set slot: %s, "+
-		"or drop that slot to skip them", t.Name, legacy)
 }
 
 // resolveDoubt handles a log that may or may not continue the position. An ordinary crash can cause

@@ -92,11 +92,6 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			}
 			slot.confirmed = 0 // the log before this point cannot be decoded with the publication
 		}
-		if legacy := t.source.legacySlot(f.job); legacy != f.slot {
-			if s, err := f.readSlot(ctx, legacy); err == nil && s.exists {
-				f.log.Warn("a slot of an earlier version retains the server's log: drop it", "sql", dropSlot(legacy))
-			}
-		}
 	}
 	return slot, nil
 }

@@ -165,9 +165,6 @@ func (s Source) Resnapshot(at connectors.Position) connectors.Position {
 	if !s.mirrors() && !p.follows() {
 		return p.encode() // the first snapshot is still to be taken
 	}
-	if p.Version != positionVersion {
-		p.Step = 0 // it had another unit, so an incomplete transaction is read again
-	}
 	p.Resync, p.Table = true, nil
 	return p.encode()
 }

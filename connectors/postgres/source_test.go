@@ -430,17 +430,6 @@ func TestCaptureConformance(t *testing.T) {
 	})
 }
 
-// A source that cannot take a new snapshot continues from the slot of an earlier version.
-func TestLegacyPosition(t *testing.T) {
-	db, s := customers(t)
-	t.Cleanup(db.DropSlots)
-	s.InsertsOnly = true
-	db.Exec("create publication sabot_customers for table customers", createSlot(s.Slot, false), "insert into customers values (6, 'a')")
-	f := follow(t, s)
-	f.at = s.Resnapshot(`{"copied":[{"snapshot":"1:1:","until":"0/1"}]}`)
-	f.want("6|a")
-}
-
 // If the checks miss a reason, the server's own verdict keeps the table unpublished.
 func TestPublicationIsRolledBack(t *testing.T) {
 	db := server.Get(t).Database(t)
@@ -458,24 +447,3 @@ func TestPublicationIsRolledBack(t *testing.T) {
 	db.Exec("delete from events")
 }
 
-// A position from before positions had a history is taken on trust, and gets one.
-func TestPositionWithoutHistory(t *testing.T) {
-	db, s := customers(t)
-	t.Cleanup(db.DropSlots)
-	f := follow(t, s)
-	f.rows(5)
-	db.Exec("insert into customers values (6, 'a')")
-	f.want("6|a|insert")
-	f.close()
-	p, err := decodePosition(f.at)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.History = history{}
-	f.at = p.encode()
-	db.Exec("insert into customers values (7, 'b')")
-	f.want("7|b|insert")
-	if p, err = decodePosition(f.at); err != nil || !p.History.known() {
-		t.Errorf("the next position is %s, %v, want one with a history", f.at, err)
-	}
-}

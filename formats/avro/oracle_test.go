@@ -20,7 +20,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/registry"
@@ -51,13 +50,14 @@ func TestOracle(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		if seed%4 == 0 { // as runs that began before nested types read them
+		if seed%4 == 0 { // as if nested columns were declared as strings
 			fields := columns.Fields()
-			for i := range fields {
-				fields[i].Type = types.String
+			for i, f := range fields {
+				if types.IsNested(f.Type) || types.IsJSON(f.Type) || types.IsInterval(f.Type) || f.Type.ID() == arrow.TIME64 {
+					fields[i].Type = types.String
+				}
 			}
-			known := &connectors.Known{Schema: arrow.NewSchema(fields, nil)}
-			columns = arrow.NewSchema(known.KeepTypes(columns.Fields(), nil), nil)
+			columns = arrow.NewSchema(fields, nil)
 		}
 		d, err := format.NewDecoder(t.Context(), topic, formats.Columns(columns))
 		if err != nil {

@@ -96,7 +96,6 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return nil, fmt.Errorf("is damaged: %w", err)
 	}
 	defer c.Release()
-	asBytes := from.ID() == arrow.STRING && to.ID() == arrow.BINARY // early releases read JSON as binary
 	switch same := arrow.TypeEqual(from, to); {
 	case types.IsNested(to) && from.ID() == to.ID():
 		return batch.MapLeaves(c, to, nestedLeaf)
@@ -105,8 +104,6 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return c, nil
 	case same:
 		return repairUTF8(c.(*array.String)), nil
-	case types.IsInterval(from) && to.ID() == arrow.BINARY:
-		return rawIntervals(c), nil
 	case from.ID() == arrow.TIMESTAMP && to.ID() == arrow.TIMESTAMP:
 		return relabel(c, to), nil
 	case from.ID() == arrow.STRING && types.IsInterval(to):
@@ -117,7 +114,7 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return column(text, to, false)
 	case from.ID() == arrow.UINT64 && to.ID() == arrow.DECIMAL128:
 		return throughText(c, to)
-	case !asBytes && (promote(from, to) == nil || to.ID() == arrow.FLOAT32):
+	case promote(from, to) == nil || to.ID() == arrow.FLOAT32:
 		return nil, fmt.Errorf("is %s, not %s", types.Name(from), types.Name(to))
 	}
 	cast, err := compute.CastArray(context.Background(), c, compute.SafeCastOptions(to))
@@ -125,20 +122,6 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return nil, fmt.Errorf("is %s, and a value does not fit the job's type %s: %w", from, to, err)
 	}
 	return cast, nil
-}
-
-// rawIntervals restores the 12 bytes of Parquet's INTERVAL, which early releases read as binary.
-func rawIntervals(c arrow.Array) arrow.Array {
-	in := vector.Of(c)
-	out := vector.Vector{Type: types.Binary, Len: in.Len, Nulls: in.Nulls, Offsets: make([]int32, in.Len+1)}
-	for i := range in.Len {
-		v := types.IntervalOf(in.String(i))
-		for _, part := range []uint32{uint32(v.Months), uint32(v.Days), uint32(v.Micros / 1000)} {
-			out.Data = binary.LittleEndian.AppendUint32(out.Data, part)
-		}
-		out.Offsets[i+1] = int32(len(out.Data))
-	}
-	return out.Array()
 }
 
 // formatJSON returns a string column with the values of c as JSON text.
