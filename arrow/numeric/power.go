@@ -1,0 +1,244 @@
+package numeric
+
+import (
+	"errors"
+	"math"
+	"strconv"
+
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
+	"github.com/cockroachdb/apd/v3"
+)
+
+// The errors for arguments outside a function's domain.
+var (
+	ErrNegativeRoot   = errors.New("the square root of a negative number is undefined")
+	ErrLogarithm      = errors.New("the logarithm of zero or a negative number is undefined")
+	ErrUndefinedPower = errors.New("a negative power of zero, or a fractional power of a negative number, is undefined")
+)
+
+var errTooManyDigits = errors.New("the result is out of range for numeric: an inexact power has at most 5,000 digits")
+
+var one, ten, oneTenth = FromInt(1), FromInt(10), FromDecimal(decimal128.FromI64(1), 1)
+
+const (
+	guardDigits = 8 // computed beyond the result's scale, so that it rounds correctly
+	// maxPowerDigits bounds the time of an inexact power, which grows with the cube of its digits.
+	maxPowerDigits = 5000
+)
+
+// Sqrt returns the square root of x.
+func Sqrt(x Number) (Number, error) {
+	switch {
+	case x.negative:
+		return Number{}, ErrNegativeRoot
+	case !x.IsFinite():
+		return x, nil
+	}
+	weight, _ := x.leadingGroup()
+	return SqrtAt(x, resultScale(2*weight+1, x)), nil
+}
+
+// SqrtAt returns the square root of a finite x that is not negative, rounded to a scale.
+func SqrtAt(x Number, scale int32) Number {
+	// Truncating to one more digit does not affect the rounding.
+	square, root := x.Round(2*(scale+1), TowardZero), Number{scale: scale + 1}
+	root.coeff.Sqrt(&square.coeff)
+	return root.Round(scale, HalfAwayFromZero)
+}
+
+// Exp returns e^x.
+func Exp(x Number) (Number, error) {
+	switch {
+	case x.form == infinite && x.negative:
+		return Number{}, nil
+	case !x.IsFinite():
+		return x, nil
+	}
+	magnitude := x.Float64() * math.Log10E
+	return approximate(magnitude, resultScale(clamped(magnitude), x), func(c *apd.Context, out *apd.Decimal) error {
+		_, err := c.Exp(out, x.decimal())
+		return err
+	})
+}
+
+// Ln returns the natural logarithm of x.
+func Ln(x Number) (Number, error) {
+	switch {
+	case x.Sign() <= 0:
+		return Number{}, ErrLogarithm
+	case !x.IsFinite():
+		return x, nil
+	}
+	magnitude := x.logMagnitude()
+	return lnAt(x, magnitude, resultScale(magnitude, x))
+}
+
+func lnAt(x Number, magnitude int, scale int32) (Number, error) {
+	return approximate(float64(magnitude), scale, func(c *apd.Context, out *apd.Decimal) error {
+		_, err := c.Ln(out, x.decimal())
+		return err
+	})
+}
+
+// Log10 returns the decimal logarithm of x.
+func Log10(x Number) (Number, error) { return Log(ten, x) }
+
+// Log returns the logarithm of x to a base.
+func Log(base, x Number) (Number, error) {
+	switch {
+	case base.IsNaN() || x.IsNaN():
+		return NaN(), nil
+	case base.Sign() <= 0 || x.Sign() <= 0:
+		return Number{}, ErrLogarithm
+	case !base.IsFinite() || !x.IsFinite():
+		return divideSpecial(x, base)
+	}
+	magnitudeX, magnitudeBase := x.logMagnitude(), base.logMagnitude()
+	scale := resultScale(magnitudeX-magnitudeBase, base, x)
+	digits := int(scale) + magnitudeX - magnitudeBase + guardDigits
+	dividend, errX := lnAt(x, magnitudeX, int32(max(digits-magnitudeX, 0)))
+	divisor, errBase := lnAt(base, magnitudeBase, int32(max(digits-magnitudeBase, 0)))
+	if err := errors.Join(errX, errBase); err != nil {
+		return Number{}, err
+	}
+	return Quotient(dividend, divisor, scale, HalfAwayFromZero)
+}
+
+// logMagnitude estimates the decimal logarithm of |ln x| for a finite x above zero.
+func (x Number) logMagnitude() int {
+	distance, _ := Sub(x, one) // only the most negative number could overflow
+	switch {
+	case distance.Sign() == 0:
+		return 0
+	case Compare(distance.Abs(), oneTenth) <= 0: // ln x is about x - 1
+		return distance.WholeDigits() - 1
+	}
+	return int(math.Log10(math.Abs(x.log10() * math.Ln10)))
+}
+
+// log10 approximates the decimal logarithm of |x|, even outside the range of float64.
+func (x Number) log10() float64 {
+	if distance, _ := Sub(x.Abs(), one); distance.Sign() == 0 || distance.WholeDigits() < 0 {
+		return math.Log1p(distance.Float64()) * math.Log10E
+	}
+	digits := x.coeff.String()
+	mantissa, _ := strconv.ParseFloat("0."+digits[:min(len(digits), 17)], 64)
+	return math.Log10(mantissa) + float64(x.WholeDigits())
+}
+
+// Pow returns x^y.
+func Pow(x, y Number) (Number, error) {
+	trimmed := y.Trim()
+	whole := y.IsFinite() && trimmed.scale == 0
+	switch {
+	case x.IsNaN() && y.Sign() == 0, y.IsNaN() && Compare(x, one) == 0:
+		return one, nil
+	case x.IsNaN() || y.IsNaN():
+		return NaN(), nil
+	case x.Sign() == 0 && y.negative, x.negative && y.IsFinite() && !whole:
+		return Number{}, ErrUndefinedPower
+	}
+	var result Number
+	var err error
+	switch n, small := y.Int64(); {
+	case !x.IsFinite() || !y.IsFinite():
+		result = powSpecial(x.Abs(), y)
+	case whole && small && n == int64(int32(n)):
+		result, err = powWhole(x.Abs(), n)
+	case x.Sign() == 0:
+		result = Number{scale: minSignificantDigits}
+	default:
+		magnitude := x.log10() * y.Float64()
+		result, err = powAt(x.Abs(), y, magnitude, resultScale(clamped(magnitude), x, y))
+	}
+	odd := whole && trimmed.coeff.Bit(0) == 1
+	return result.withSign(x.negative && odd), err
+}
+
+// powSpecial returns x^y if one of them is infinite, and x is not negative.
+func powSpecial(x, y Number) Number {
+	switch growth := Compare(x, one) * y.Sign(); {
+	case growth == 0:
+		return one
+	case growth < 0:
+		return Number{}
+	}
+	return Inf(1)
+}
+
+// powWhole returns x^n for a finite x that is not negative.
+func powWhole(x Number, n int64) (Number, error) {
+	scale := resultScale(0, x)
+	switch {
+	case n == 0:
+		return one.withScale(scale), nil
+	case x.Sign() == 0:
+		return Number{scale: scale}, nil
+	}
+	// PostgreSQL 15 keeps 16 places, however small the result. Like its successors, keep 16 digits.
+	magnitude := x.log10() * float64(n)
+	finer := max(scale, resultScale(clamped(magnitude), x))
+	result, err := exactPower(x.Trim(), n, finer)
+	if err == errTooManyDigits {
+		result, err = powAt(x, FromInt(n), magnitude, finer)
+	}
+	if result.Trim().scale <= scale {
+		result = result.Round(scale, TowardZero)
+	}
+	return result, err
+}
+
+// exactPower computes all digits of x^n, and then rounds them.
+func exactPower(x Number, n int64, scale int32) (Number, error) {
+	count := max(n, -n)
+	if int64(x.coeff.BitLen())*count > 4*MaxWholeDigits || int64(x.scale)*count > MaxWholeDigits {
+		return Number{}, errTooManyDigits
+	}
+	power := Number{scale: x.scale * int32(count)}
+	power.coeff.Exp(&x.coeff, apd.NewBigInt(count), nil)
+	if n < 0 {
+		return Quotient(one, power, scale, HalfAwayFromZero)
+	}
+	return power.Round(scale, HalfAwayFromZero).checked()
+}
+
+func powAt(x, y Number, magnitude float64, scale int32) (Number, error) {
+	if Compare(x, one) == 0 {
+		return one.withScale(scale), nil
+	}
+	return approximate(magnitude, scale, func(c *apd.Context, out *apd.Decimal) error {
+		steps := apd.MakeErrDecimal(c.WithPrecision(c.Precision + guardDigits))
+		var exponent apd.Decimal
+		steps.Exp(out, steps.Mul(&exponent, steps.Ln(&exponent, x.decimal()), y.decimal()))
+		return steps.Err()
+	})
+}
+
+// approximate rounds a result whose decimal logarithm is about magnitude to a scale. It gives compute
+// a context with enough precision for that.
+func approximate(magnitude float64, scale int32, compute func(*apd.Context, *apd.Decimal) error) (Number, error) {
+	switch {
+	case magnitude > MaxWholeDigits:
+		return Number{}, ErrOverflow
+	case magnitude > maxPowerDigits:
+		return Number{}, errTooManyDigits
+	case magnitude < -float64(scale)-2:
+		return Number{scale: scale}, nil
+	}
+	var out apd.Decimal
+	digits := max(int(magnitude)+int(scale), 0) + guardDigits
+	if err := compute(apd.BaseContext.WithPrecision(uint32(digits)), &out); err != nil {
+		return Number{}, ErrOverflow
+	}
+	result := Number{scale: -out.Exponent, coeff: out.Coeff}
+	return result.withSign(out.Negative).Round(scale, HalfAwayFromZero), nil
+}
+
+// clamped truncates a magnitude to a range in which it still decides a scale.
+func clamped(magnitude float64) int { return int(max(-2*MaxPrecision, min(magnitude, 2*MaxPrecision))) }
+
+func (x Number) decimal() *apd.Decimal {
+	d := apd.NewWithBigInt(&x.coeff, -x.scale)
+	d.Negative = x.negative
+	return d
+}
