@@ -54,8 +54,8 @@ func CountDistinct(column string) Agg {
 // SumDistinct returns the sum of the distinct values of the column.
 func SumDistinct(column string) Agg { return Agg{Func: plan.SumAgg, Column: column, Distinct: true} }
 
-// Sum returns the sum of the column: int64 for integers, float64 for floats, and a decimal for
-// decimals.
+// Sum returns the sum of the column: int64 for integers, and float64 for floats. The sum of a
+// decimal(p, s) is a decimal(p+19, s) if that has at most 38 digits. Other exact sums are numeric.
 func Sum(column string) Agg { return Agg{Func: plan.SumAgg, Column: column} }
 
 // Min returns the smallest value of the column.
@@ -64,11 +64,11 @@ func Min(column string) Agg { return Agg{Func: plan.MinAgg, Column: column} }
 // Max returns the largest value of the column.
 func Max(column string) Agg { return Agg{Func: plan.MaxAgg, Column: column} }
 
-// Avg returns the mean of the column as float64.
+// Avg returns the mean of the column: numeric for a numeric column, and otherwise float64.
 func Avg(column string) Agg { return Agg{Func: plan.AvgAgg, Column: column} }
 
-// StdDev returns the sample standard deviation of the column as float64, or null for a single
-// value.
+// StdDev returns the sample standard deviation of the column with the type of [Avg], or null for
+// a single value.
 func StdDev(column string) Agg { return Agg{Func: plan.StdDevAgg, Column: column} }
 
 // First returns the column's value at the earliest event time. Ties go to the smallest value.
@@ -98,13 +98,13 @@ func Quantile(column string, q float64) Agg {
 	return Agg{Func: plan.QuantileAgg, Column: column, Quantile: q}
 }
 
-// StdDevPop returns the population standard deviation of the column as float64.
+// StdDevPop returns the population standard deviation of the column, with the type of [Avg].
 func StdDevPop(column string) Agg { return Agg{Func: plan.StdDevPopAgg, Column: column} }
 
-// VarSamp returns the sample variance of the column as float64, or null for a single value.
+// VarSamp returns the sample variance of the column with the type of [Avg], or null for a single value.
 func VarSamp(column string) Agg { return Agg{Func: plan.VarSampAgg, Column: column} }
 
-// VarPop returns the population variance of the column as float64.
+// VarPop returns the population variance of the column, with the type of [Avg].
 func VarPop(column string) Agg { return Agg{Func: plan.VarPopAgg, Column: column} }
 
 // BoolAnd reports whether all non-null values of a bool column are true.

@@ -6,18 +6,23 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // Custom returns a user-defined aggregate over the non-null values of a column. In is the column's
-// type and Out the result type: a number, bool, string, []byte or time.Time. The accumulator type
-// Acc may be any type that [NewValue] accepts.
+// type and Out the result type: a number, bool, string, []byte or time.Time. In may also be a string
+// for a type such as uuid or an enum, [16]byte for uuid, netip.Prefix for inet and cidr, and
+// numeric.Number or float64 for decimal and numeric. The accumulator type Acc may be any type that
+// [NewValue] accepts.
 //
 //	product := sabot.Custom("factor", sabot.Aggregator[float64, float64, float64]{
 //		New:    func() float64 { return 1 },
@@ -46,7 +51,8 @@ func Custom[In, Acc, Out any](column string, agg Aggregator[In, Acc, Out]) (a Ag
 		f.agg.New = func() (a Acc) { return a }
 	}
 	f.in, f.acc, f.out = conversionOf[In]("In"), conversionOf[Acc]("Acc"), conversionOf[Out]("Out")
-	if f.in.layout != "" || f.out.layout != "" {
+	in := reflect.TypeFor[In]()
+	if (structs.TypeOf(in) == nil && !structs.Fits(types.UUID, in)) || f.out.layout != "" {
 		panic(setupError{"In and Out must be column types: only Acc may be a struct"})
 	}
 	a.Shape, a.Layout = f.acc.arrow.String()+" "+f.acc.shape, f.acc.layout
@@ -66,17 +72,30 @@ func (f *customAggregate[In, Acc, Out]) Result(in arrow.DataType) (arrow.DataTyp
 	if f.err != nil {
 		return nil, f.err
 	}
+	if needsConversion[In](in) {
+		return f.out.arrow, nil
+	}
 	want := f.in.arrow.ID()
 	bothFloats := arrow.IsFloating(want) && arrow.IsFloating(in.ID())
 	same := want == in.ID() || bothFloats || arrow.TypeEqual(structs.TypeOf(reflect.TypeFor[In]()), in)
 	if arrow.IsInteger(want) && arrow.IsInteger(in.ID()) { // a narrower In would truncate values
 		same = reflect.TypeFor[In]().Bits() >= in.(arrow.FixedWidthDataType).BitWidth()
 	}
-	if !same {
+	if !same || f.in.layout != "" {
 		var v In
 		return nil, fmt.Errorf("the column has type %s, but the function takes a %T", in, v)
 	}
 	return f.out.arrow, nil
+}
+
+// needsConversion reports whether an In can hold the values of a column, but not as they are stored.
+func needsConversion[In any](column arrow.DataType) bool {
+	in := reflect.TypeFor[In]()
+	if types.IsBigNumeric(column) && in.Kind() == reflect.Float64 {
+		return true
+	}
+	isEncoded := types.IsExtension(column) || types.LayoutOf(column) == types.Decimal
+	return (isEncoded || in.Kind() == reflect.Struct) && in != reflect.TypeFor[time.Time]() && structs.Fits(column, in)
 }
 
 func (f *customAggregate[In, Acc, Out]) Merges() bool  { return f.agg.Merge != nil }
@@ -91,13 +110,26 @@ func (f *customAggregate[In, Acc, Out]) Open() udf.AggregateLane {
 // customLane implements udf.AggregateLane.
 type customLane[In, Acc, Out any] struct {
 	*customAggregate[In, Acc, Out]
-	column vector.Vector
+	column   vector.Vector
+	converts bool // see needsConversion
 }
 
-func (l *customLane[In, Acc, Out]) Reset(column arrow.Array) { l.column.Reset(column) }
+func (l *customLane[In, Acc, Out]) Reset(column arrow.Array) {
+	l.column.Reset(column)
+	l.converts = needsConversion[In](l.column.Type)
+}
+
+func (l *customLane[In, Acc, Out]) converted(row int) (v In) {
+	x := l.column.Value(row)
+	x.Bytes = strings.Clone(x.Bytes) // the function may keep it
+	structs.Set(reflect.ValueOf(&v).Elem(), l.column.Type, x.Physical(l.column.Layout))
+	return v
+}
 
 func (l *customLane[In, Acc, Out]) value(row int) In {
 	switch c := l.in; {
+	case l.converts:
+		return l.converted(row)
 	case c.fromInt != nil:
 		return c.fromInt(l.column.Ints[row])
 	case c.fromFloat != nil:

@@ -35,6 +35,8 @@ type Expansion struct {
 	// as a result of Describe, must be taken from there if possible, and be stored in Decisions.
 	Earlier, Decisions map[string]string
 	Shared             map[any]any // for the parts of one front end
+	// Resnapshot names the sources that this start reads again. Their columns may take new types.
+	Resnapshot []string
 
 	streams map[*plan.Node]*Stream // by node of the outline
 }
@@ -64,24 +66,25 @@ func (x *Expansion) Upstream(s *Stream) *plan.Plan {
 }
 
 // Resolve returns the complete plan of a job with deferred parts, which package run does at every start.
-// Earlier has the decisions of the committed plan, and is nil for a new run. The job is not modified.
-func (j *Job) Resolve(earlier map[string]string, describe DescribeFunc) (*plan.Plan, error) {
-	p, err := j.expand(earlier, describe)
+// Earlier has the decisions of the committed plan, and is nil for a new run. Resnapshot is as in
+// Expansion. The job is not modified.
+func (j *Job) Resolve(earlier map[string]string, describe DescribeFunc, resnapshot ...string) (*plan.Plan, error) {
+	p, err := j.expand(earlier, describe, resnapshot)
 	if err != nil || maps.Equal(p.Decisions, earlier) {
 		return p, err
 	}
 	// Other processes start from the new decisions, and must arrive at the same plan.
-	return j.expand(p.Decisions, describe)
+	return j.expand(p.Decisions, describe, nil)
 }
 
-func (j *Job) expand(earlier map[string]string, describe DescribeFunc) (*plan.Plan, error) {
+func (j *Job) expand(earlier map[string]string, describe DescribeFunc, resnapshot []string) (*plan.Plan, error) {
 	if _, err := j.Plan(); err != nil {
 		return nil, err
 	}
 	out := NewJob(j.name)
 	out.at, out.unnamed, out.decisions = j.at, maps.Clone(j.unnamed), map[string]string{}
 	x := &Expansion{Job: out, Describe: describe, Earlier: earlier, Decisions: out.decisions, Shared: map[any]any{},
-		streams: map[*plan.Node]*Stream{}}
+		Resnapshot: resnapshot, streams: map[*plan.Node]*Stream{}}
 	for _, n := range j.nodes {
 		var inputs []*Stream
 		for _, in := range n.Inputs {

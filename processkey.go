@@ -90,7 +90,7 @@ func (b *keyBinding) setter(v reflect.Value, i int, what string) (func(), error)
 	switch {
 	case v.CanSet() && structs.Fits(c.Type, t):
 		return keySetter(v, c.Type, i, b.host), nil
-	case !v.CanSet() || (!isDocument(c.Type) && !isByteArray && !types.IsInterval(c.Type)):
+	case !v.CanSet() || (!isDocument(c.Type) && !isByteArray && !types.IsExtension(c.Type)):
 		return nil, fmt.Errorf("the key column %q has type %s, which does not fit %s", c.Name, c.Type, what)
 	}
 	decode, err := structs.NewKeyDecoder(c.Type, c.Name, v)
@@ -108,7 +108,7 @@ func (b *keyBinding) setter(v reflect.Value, i int, what string) (func(), error)
 func keySetter(v reflect.Value, t arrow.DataType, i int, h udf.Host) func() {
 	switch p := v.Addr().Interface().(type) {
 	case *string:
-		if t.ID() == arrow.STRING {
+		if t.ID() == arrow.STRING || types.Describe(t).Textual {
 			return func() { *p = h.KeyString(i) }
 		}
 	case *int64:

@@ -116,7 +116,8 @@ func (s *Stream) Immediate(name string, sink connectors.ImmediateSink) {
 type Keyed struct{ stream *Stream }
 
 // KeyBy hash-partitions the stream by the given columns. In keys, null equals null, NaN equals NaN,
-// and -0 equals +0.
+// and -0 equals +0. If equal values can be written differently, the key of a result has a canonical
+// form: a numeric has no trailing zeros, and a citext is in lower case.
 func (s *Stream) KeyBy(columns ...string) *Keyed {
 	out, n := s.then(plan.KindKeyBy, "", nil)
 	n.Key = slices.Clone(columns)

@@ -144,8 +144,9 @@ func TestArchive(t *testing.T) {
 	if len(f.reads) != created || RowsRead(f.manifest) != int64(created) {
 		t.Errorf("%d files were read, and the manifest counts %d rows, want %d", len(f.reads), RowsRead(f.manifest), created)
 	}
-	if f.manifest.Format != 5 || len(f.manifest.Objects) != 1 {
-		t.Errorf("the manifest has format %d and %d objects, want 5 and 1", f.manifest.Format, len(f.manifest.Objects))
+	if f.manifest.Format != Format || len(f.manifest.Objects) != 1 {
+		t.Errorf("the manifest has format %d and %d objects, want %d and 1", f.manifest.Format, len(f.manifest.Objects),
+			Format)
 	}
 	if _, err := f.store.Commit(t.Context(), f.manifest, ""); err != nil {
 		t.Fatal(err)

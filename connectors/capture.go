@@ -41,8 +41,8 @@ type CapturedTable struct {
 	Position Position
 	// Described is the recorded schema, as in OpenRequest. It is nil if unknown.
 	Described *arrow.Schema
-	// Stored lists the string, binary and json columns whose previous value the job keeps by key.
-	// In an OpUpdate, they may be among Gaps.Omitted.
+	// Stored lists the columns of variable size, except nested ones, whose previous value the job
+	// keeps by key. In an OpUpdate, they may be among Gaps.Omitted.
 	Stored   []string
 	SkipLost bool // if the log has a gap, take a new snapshot instead of failing
 	// AtomicSnapshot makes the initial snapshot count as one transaction. It is set unless the job

@@ -4,17 +4,13 @@ import (
 	"encoding/json"
 
 	"github.com/apache/arrow-go/v18/arrow"
-
-	"github.com/sabot-stream/sabot/plan"
 )
 
 // Schema metadata keys. Their values are JSON, and are checkpointed with the source's schema.
 const (
 	keyMetadata      = "sabot.change_key"
-	textualMetadata  = "sabot.textual"
 	encodingMetadata = "sabot.encodings"
 	identityMetadata = "sabot.identity"
-	omittedMetadata  = "sabot.omitted"
 )
 
 func annotate(s *arrow.Schema, key string, value any) *arrow.Schema {
@@ -30,10 +26,9 @@ func annotation[T any](s *arrow.Schema, key string) (value T, ok bool) {
 	return value, ok
 }
 
-// KeepAnnotations returns s with the change key, textual column types, encodings, identity and
-// omitted columns copied from another schema.
+// KeepAnnotations returns s with the change key, encodings and identity copied from another schema.
 func KeepAnnotations(s, from *arrow.Schema) *arrow.Schema {
-	for _, key := range []string{keyMetadata, textualMetadata, encodingMetadata, identityMetadata, omittedMetadata} {
+	for _, key := range []string{keyMetadata, encodingMetadata, identityMetadata} {
 		if value, ok := annotation[json.RawMessage](from, key); ok {
 			s = annotate(s, key, value)
 		}
@@ -49,39 +44,6 @@ func ChangeSchema(columns []arrow.Field, key []string) *arrow.Schema {
 
 // ChangeKey returns the key of a ChangeSchema. For any other schema, ok is false.
 func ChangeKey(s *arrow.Schema) (key []string, ok bool) { return annotation[[]string](s, keyMetadata) }
-
-// TextualType is a type that a source returns as strings which do not compare like its values. The
-// planner refuses the comparisons that would differ, unless the column is cast.
-type TextualType = plan.TextualType
-
-// WithTextualColumns returns s with the types that its string columns stand for, by column name.
-func WithTextualColumns(s *arrow.Schema, types map[string]TextualType) *arrow.Schema {
-	if len(types) == 0 {
-		return s
-	}
-	return annotate(s, textualMetadata, types)
-}
-
-// TextualColumns returns the types that were passed to WithTextualColumns, or nil.
-func TextualColumns(s *arrow.Schema) map[string]TextualType {
-	types, _ := annotation[map[string]TextualType](s, textualMetadata)
-	return types
-}
-
-// WithOmittedColumns returns s with the columns that its table has, but that the source cannot read. Each
-// name maps to the reason and a remedy, for the error of a query that uses it.
-func WithOmittedColumns(s *arrow.Schema, reasons map[string]string) *arrow.Schema {
-	if len(reasons) == 0 {
-		return s
-	}
-	return annotate(s, omittedMetadata, reasons)
-}
-
-// OmittedColumns returns the reasons that were passed to WithOmittedColumns, or nil.
-func OmittedColumns(s *arrow.Schema) map[string]string {
-	reasons, _ := annotation[map[string]string](s, omittedMetadata)
-	return reasons
-}
 
 // WithEncodings returns s with the encodings that a source has inferred for its columns, by name.
 // The engine passes them to Open in OpenRequest.Described.

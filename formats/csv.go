@@ -101,6 +101,11 @@ func (f CSV) isNull(v text.CSVField, t arrow.DataType) bool {
 	if v.Quoted && types.IsString(t) {
 		return false
 	}
+	if v.Quoted && types.IsExtension(t) { // for some, such as citext, the empty string is a value
+		if _, isValue := types.Parse(t, text.UnsafeString(v.Text)); isValue {
+			return false
+		}
+	}
 	return len(v.Text) == 0 || slices.Contains(f.Null, text.UnsafeString(v.Text))
 }
 

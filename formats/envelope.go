@@ -4,11 +4,10 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // envelopeDepth is how many levels of nested objects are searched for misplaced columns.
@@ -74,7 +73,7 @@ func (d *jsonDecoder) checkDecimals(schema, payload []byte) (err error) {
 	}
 	jsontext.Members(payload, func(name []byte, first byte, _ []byte) {
 		c := d.members[d.index[string(name)]].column
-		if c >= 0 && first == '"' && arrow.IsDecimal(d.columns[c].Type.ID()) {
+		if c >= 0 && first == '"' && types.IsExact(d.columns[c].Type) && !types.IsInteger(d.columns[c].Type) {
 			err = &Bad{
 				Reason: fmt.Sprintf("column %q: the Kafka Connect payload encodes decimals in base64", name),
 				Column: string(name),

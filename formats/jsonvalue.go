@@ -201,8 +201,8 @@ func (d *jsonDecoder) anyValue(to *batch.Builder, v *jsonValue, col int, m []byt
 		return end, nil
 	case first == '"': // decimals may be quoted, which protects their digits from readers that use floats
 		scalar := v.object == nil && v.element == nil
-		suits = scalar && t.Layout != types.Bool && (!t.Numeric || t.Layout == types.Decimal)
-	case v.id == arrow.STRING: // string columns receive other values as JSON
+		suits = scalar && t.Layout != types.Bool && (!t.Numeric || t.Layout == types.Decimal || types.IsBigNumeric(v.Type))
+	case types.IsText(v.Type): // string columns receive other values as JSON
 		d.scratch = appendCompact(d.scratch[:0], value)
 		value, suits = d.scratch, true
 	case first == 't' || first == 'f':

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -102,6 +103,11 @@ func (c *Column) parse(s string) (v types.Value, ok bool) {
 	if t, isDecimal := c.Type.(*arrow.Decimal128Type); isDecimal && IsSQL(c.Field) {
 		v.Decimal, ok = decimal.ParseRounded(strings.TrimSpace(s), t.Scale)
 		return v, ok && decimal.Fits(v.Decimal, t.Precision)
+	}
+	if types.IsBigNumeric(c.Type) && IsSQL(c.Field) {
+		written, isNumber := numeric.Parse(strings.TrimSpace(s))
+		rounded, fits := types.FitNumeric(c.Type, written)
+		return types.Value{Bytes: string(rounded.Encode(nil))}, isNumber && fits
 	}
 	return v, false
 }

@@ -40,6 +40,7 @@ var (
 	oneValue    = signature{[]parameter{valueParam}, 1, "one column or expression"}
 	valueAndBy  = signature{[]parameter{valueParam, byParam}, 2,
 		"two columns: the one to return, and the one that selects the row"}
+	twoNumbers       = signature{[]parameter{valueParam, byParam}, 2, "two numeric columns: (y, x)"}
 	valueAndFraction = signature{[]parameter{valueParam, fractionParam}, 2,
 		"a column and a number from 0 to 1: (ms, 0.99), or (0.99) within group (order by ms)"}
 	valueAndOffset = signature{[]parameter{valueParam, countParam, defaultParam}, 1,
@@ -71,6 +72,22 @@ var signatures = map[plan.AggFunc]signature{
 	plan.QuantileAgg:       valueAndFraction,
 	plan.PercentileContAgg: valueAndFraction,
 	plan.PercentileDiscAgg: valueAndFraction,
+	plan.ModeAgg:           oneValue,
+	plan.BitAndAgg:         oneValue,
+	plan.BitOrAgg:          oneValue,
+	plan.BitXorAgg:         oneValue,
+	plan.CorrAgg:           twoNumbers,
+	plan.CovarPopAgg:       twoNumbers,
+	plan.CovarSampAgg:      twoNumbers,
+	plan.RegrSlopeAgg:      twoNumbers,
+	plan.RegrInterceptAgg:  twoNumbers,
+	plan.RegrR2Agg:         twoNumbers,
+	plan.RegrCountAgg:      twoNumbers,
+	plan.RegrAvgXAgg:       twoNumbers,
+	plan.RegrAvgYAgg:       twoNumbers,
+	plan.RegrSXXAgg:        twoNumbers,
+	plan.RegrSYYAgg:        twoNumbers,
+	plan.RegrSXYAgg:        twoNumbers,
 
 	plan.RowNumberFunc:   noArguments,
 	plan.RankFunc:        noArguments,
@@ -205,8 +222,8 @@ func (l *aggregateLowering) call(f plan.AggFunc, c *parser.Call) (a plan.Agg, er
 	if f == plan.LagFunc || f == plan.LeadFunc {
 		a.N = 1
 	}
-	// WITHIN GROUP supplies the value of a percentile, and possibly reverses its order.
-	if len(c.WithinGroup) == 1 && slices.Contains(s.params, fractionParam) {
+	// WITHIN GROUP supplies the value of a percentile or a mode, and possibly reverses its order.
+	if len(c.WithinGroup) == 1 && (slices.Contains(s.params, fractionParam) || f == plan.ModeAgg) {
 		args = append([]parser.Expr{c.WithinGroup[0].Expr}, args...)
 		if c.WithinGroup[0].Descending {
 			order = c.WithinGroup

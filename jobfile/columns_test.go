@@ -14,6 +14,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // writeColumnar writes rows, given as JSON, as in.parquet and in.arrow.
@@ -54,25 +56,29 @@ func (f folder) writeColumnar(schema *arrow.Schema, rows string) {
 // error names the operator.
 func TestUnusedColumnsOfAnyType(t *testing.T) {
 	ints := arrow.PrimitiveTypes.Int64
+	tooDeep := arrow.ListOf(ints)
+	for range types.MaxDepth {
+		tooDeep = arrow.ListOf(tooDeep)
+	}
 	schema := arrow.NewSchema([]arrow.Field{{Name: "tags", Type: arrow.ListOf(ints), Nullable: true},
 		{Name: "s", Type: arrow.StructOf(arrow.Field{Name: "n", Type: ints, Nullable: true},
 			arrow.Field{Name: "m", Type: ints, Nullable: true}), Nullable: true},
 		{Name: "m", Type: arrow.MapOf(arrow.BinaryTypes.String, ints), Nullable: true},
-		{Name: "at", Type: &arrow.Decimal256Type{Precision: 50}, Nullable: true},
+		{Name: "at", Type: tooDeep, Nullable: true},
 		{Name: "id", Type: extensions.NewUUIDType(), Nullable: true},
 		{Name: "n", Type: ints, Nullable: true}}, nil)
 	for _, name := range []string{"in.parquet", "in.arrow"} {
 		t.Run(name, func(t *testing.T) {
 			f := newFolder(t, nil)
-			f.writeColumnar(schema, `[{"tags":[1,2],"s":{"n":7,"m":8},"m":[{"key":"a","value":1}],"at":"123","id":"0f3b1c9e-1111-2222-3333-444455556666","n":1},
+			f.writeColumnar(schema, `[{"tags":[1,2],"s":{"n":7,"m":8},"m":[{"key":"a","value":1}],"at":[],"id":"0f3b1c9e-1111-2222-3333-444455556666","n":1},
 				{"tags":null,"s":null,"m":null,"at":null,"id":null,"n":2}]`)
 			const head = "job: j\nsources: {in: {file: {url: DIR/"
 			f.check(head+name+"}}}\noperators: {few: {from: in, select: {id: id, n: n}}}\nsinks: {out: {from: few, file: {url: DIR/out, format: jsonl}}}",
 				`{"id":"0f3b1c9e-1111-2222-3333-444455556666","n":1}`, `{"id":null,"n":2}`)
 			for text, want := range map[string]string{
-				"sinks: {out: {from: in, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: sink "out": it reads all columns, but column "at" of source "in" has type decimal256`,
+				"sinks: {out: {from: in, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: sink "out": it reads all columns, but column "at" of source "in" has type int64[][]`,
 				"operators: {few: {from: in, select: {at: at}}}\nsinks: {out: {from: few, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: the columns of "few": ` +
-					`column "at" has type decimal256(50, 0), which jobs do not support`,
+					`column "at" has type ` + types.Name(tooDeep) + `, which jobs do not support`,
 			} {
 				_, err := f.run(strings.Replace(head, "job: j", "job: k", 1) + name + "}}}\n" + text)
 				if err == nil || !strings.Contains(err.Error(), want) {

@@ -170,7 +170,7 @@ func TestMistakesNameTheirLine(t *testing.T) {
 		head + "operators:\n  w: {from: a, key_by: k, window: {tumbling: 1h}, aggregate: {n: median(v)}}":         `unknown aggregate "median": use quantile(a, 0.5)`,
 		head + "operators:\n  w: {from: a, key_by: k, window: {tumbling: 1h}, aggregate: {n: sum()}}":             "sum takes one column",
 		"job: j\nsources: {a: {file: {url: \"${x}\"}}}":                                                           `j.yaml:2: parameter "x" is not defined`,
-		"job: j\nsources: {a: {file: {url: a.csv, columns: {v: decimal}}}}":                                       `column "v": unknown type "decimal"`,
+		"job: j\nsources: {a: {file: {url: a.csv, columns: {v: money}}}}":                                       `column "v": unknown type "money"`,
 		head + "operators:\n  f: {from: aa, filter: v}":                                                           `there is no source or operator "aa" above this line (did you mean "a"?)`,
 		head + "operators:\n  f: {from: a, filter: v, filter: w}":                                                 `j.yaml:5: operator f has the key "filter" twice`,
 		head + "operators:\n\tf: {from: a}":                                                                       "indent lines with spaces",
@@ -195,7 +195,7 @@ func TestMistakesNameTheirLine(t *testing.T) {
 	// Nothing follows from the first mistake.
 	for _, f := range []string{
 		"{join: [a, b], on: k}",
-		"{from: a, key_by: k, aggregate: {n: mode(v)}}",
+		"{from: a, key_by: k, aggregate: {n: middle(v)}}",
 		"{from: a, key_by: k, over: {rows: 1}}",
 	} {
 		text := head + "operators:\n  f: " + f + "\n  g: {from: f, filter: v}\nsinks:\n  s: {from: g, stdout: {}}"

@@ -60,14 +60,14 @@ func TestOverKeepsItsChangelog(t *testing.T) {
 func TestExpressionsOverAggregates(t *testing.T) {
 	for operators, want := range map[string][]string{
 		"r: {from: in, key_by: device, aggregate: {x: 78 / sum(kwh), n: count(), y: upper(device)}}": {
-			`{"device":"a","x":2.000000000000,"n":3,"y":"A"}`, `{"device":"b","x":null,"n":1,"y":"B"}`},
+			`{"device":"a","x":2.0000000000000000,"n":3,"y":"A"}`, `{"device":"b","x":null,"n":1,"y":"B"}`},
 		// As in PostgreSQL, sum(bigint) and avg(bigint) behave like numeric, unlike sum(int) and avg(float8).
 		"r: {from: in, aggregate: {x: (sum(kwh) + 2) / count(), y: sum(kwh::int) / 4, z: sum(kwh)::bigint / 4}}": {
-			`{"x":10.250000000000,"y":9,"z":9}`},
+			`{"x":10.2500000000000000,"y":9,"z":9}`},
 		"r: {from: in, filter: kwh > 10, aggregate: {x: round(avg(kwh)), y: avg(kwh)::int, z: round(avg(kwh::float8))}}": {
 			`{"x":15,"y":15,"z":14}`},
 		"o: {from: in, add: {m: struct(kwh as v)}, key_by: device, over: {changelog: true}, " +
-			"aggregate: {x: kwh / sum(m.v)}}, r: {from: o, filter: kwh = 12, select: [x]}": {`{"x":0.545454545455}`},
+			"aggregate: {x: kwh / sum(m.v)}}, r: {from: o, filter: kwh = 12, select: [x]}": {`{"x":0.54545454545454545455}`},
 		"r: {from: in, aggregate: {share: 100 * count(*) filter (where kwh > 0) / count(*)}}": {`{"share":75}`},
 		"r: {from: in, add: {m: struct(kwh as v)}, aggregate: {x: sum(m.v) - max(m.v)}}":      {`{"x":22}`},
 		"r: {from: in, add: {j: cast(case kwh when 12 then '0.0' else '0.00' end as jsonb)}, filter: kwh > 10, " +

@@ -42,7 +42,7 @@ func TestErrorsNameTheWayOut(t *testing.T) {
 		{"event_time: at, window: {tumbling: 1d, time_zone: CET}, aggregate: {n: count()}", "Europe/Paris"},
 		{"event_time: {expr: s ->> 'at'}", "::timestamptz"},
 		{"select: {x: unnest(a)}", "unnest: {item: LIST}"},
-		{"aggregate: {x: mode() within group (order by s)}", `unknown aggregate "mode"`},
+		{"aggregate: {x: middle() within group (order by s)}", `unknown aggregate "middle"`},
 	} {
 		if _, err := f.run(overJSON(c.operator)); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %v, want %q", c.operator, err, c.want)

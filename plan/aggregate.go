@@ -10,8 +10,8 @@ const (
 	SumAgg            AggFunc = "sum"   // integers: int64, overflow is an error; floats: float64
 	MinAgg            AggFunc = "min"
 	MaxAgg            AggFunc = "max"
-	AvgAgg            AggFunc = "avg"    // float64
-	StdDevAgg         AggFunc = "stddev" // of a sample, float64; null for a single value
+	AvgAgg            AggFunc = "avg"    // float64, or numeric for numeric values
+	StdDevAgg         AggFunc = "stddev" // of a sample, with the type of avg; null for a single value
 	FirstAgg          AggFunc = "first"  // by event time, ties by value
 	LastAgg           AggFunc = "last"
 	ArgMinAgg         AggFunc = "arg_min" // of the row with the smallest By, ties by value
@@ -29,6 +29,24 @@ const (
 	PercentileContAgg AggFunc = "percentile_cont" // exact, interpolated; float64
 	PercentileDiscAgg AggFunc = "percentile_disc" // exact; one of the values
 	ArrayAgg          AggFunc = "array_agg"       // a list, including nulls
+	ModeAgg           AggFunc = "mode"            // the most frequent value; ties go to the first in order
+	BitAndAgg         AggFunc = "bit_and"
+	BitOrAgg          AggFunc = "bit_or"
+	BitXorAgg         AggFunc = "bit_xor"
+
+	// These statistics of pairs take y from Column and x from By, and ignore rows in which either is null.
+	CorrAgg          AggFunc = "corr"
+	CovarPopAgg      AggFunc = "covar_pop"
+	CovarSampAgg     AggFunc = "covar_samp"
+	RegrSlopeAgg     AggFunc = "regr_slope"
+	RegrInterceptAgg AggFunc = "regr_intercept"
+	RegrR2Agg        AggFunc = "regr_r2"
+	RegrCountAgg     AggFunc = "regr_count"
+	RegrAvgXAgg      AggFunc = "regr_avgx"
+	RegrAvgYAgg      AggFunc = "regr_avgy"
+	RegrSXXAgg       AggFunc = "regr_sxx"
+	RegrSYYAgg       AggFunc = "regr_syy"
+	RegrSXYAgg       AggFunc = "regr_sxy"
 
 	// The job builder rewrites these to expressions over ArrayAgg.
 	StringAgg AggFunc = "string_agg"
@@ -39,15 +57,14 @@ const (
 type Agg struct {
 	Func     AggFunc `json:"func"`
 	Column   string  `json:"column,omitempty"`   // empty: count of rows
-	By       string  `json:"by,omitempty"`       // of arg_min and arg_max
+	By       string  `json:"by,omitempty"`       // of arg_min and arg_max; x in a statistic of pairs
 	Quantile float64 `json:"quantile,omitempty"` // from 0 to 1; the median is 0.5
 	Distinct bool    `json:"distinct,omitempty"` // equal values count once
 	Filter   *Expr   `json:"where,omitempty"`    // only rows for which it is true count; nil: all
 	Shape    string  `json:"shape,omitempty"`    // type of a custom accumulator
 	Name     string  `json:"name"`               // output column
-	OrderBy  []Order `json:"order_by,omitempty"` // of array_agg and percentiles
+	OrderBy  []Order `json:"order_by,omitempty"` // of array_agg, percentiles and mode
 	N        int     `json:"n,omitempty"`        // of lag, lead, nth_value and ntile
-	Exact    bool    `json:"exact,omitempty"`    // a variance or standard deviation of decimals is rounded only once
 
 	// The job builder moves these to a projection, so plans never have them.
 	Result    *Expr  `json:"-"` // an expression over other aggregates, instead of Func
@@ -88,7 +105,9 @@ func (a Agg) Where(e Expr) Agg {
 }
 
 // Counts reports whether the result is a number of rows or values, which is never null.
-func (a Agg) Counts() bool { return a.Func == CountAgg || a.Func == ApproxDistinctAgg }
+func (a Agg) Counts() bool {
+	return a.Func == CountAgg || a.Func == ApproxDistinctAgg || a.Func == RegrCountAgg
+}
 
 // Columns returns the columns that the aggregate reads.
 func (a Agg) Columns() (out []string) {

@@ -182,6 +182,12 @@ type Node struct {
 // Label returns the name by which the user knows the node. Several nodes may share a label.
 func (n *Node) Label() string { return cmp.Or(n.Owner, n.Name) }
 
+// GroupsByKey reports whether the results of the node depend on which keys are equal. Other nodes use
+// a key only to distribute or identify rows, for which any type will do.
+func (n *Node) GroupsByKey() bool {
+	return n.Aggregate != nil || n.Window != nil || n.Top != nil || n.Over != nil || n.Join != nil || n.Process != nil
+}
+
 // Publishes reports whether the node is a committed sink, whose outputs are published once their
 // checkpoint is committed.
 func (n *Node) Publishes() bool { return n.Kind == KindSink }
@@ -352,12 +358,9 @@ type Expr struct {
 	Path   []Identifier `json:"-"` // OpCol: the parts of Column if any is quoted; nil after binding
 }
 
-// AnyDecimal is the Type of a cast to a decimal without a declared scale. The result keeps the
-// scale of an integer, a decimal or a literal, and otherwise has DefaultScale.
-const AnyDecimal = "numeric"
-
-// DefaultScale is the number of decimal places of a value whose exact scale is unknown.
-const DefaultScale = 12
+// AnyDecimal is the Type of a cast to numeric without a declared scale. The value does not change, so an
+// integer, a decimal or a literal keeps its bounds. Any other type becomes types.Numeric.
+const AnyDecimal = "decimal"
 
 // Literal is a constant. Kind determines which of the other fields holds the value. An empty Kind
 // or "null" is null.

@@ -101,15 +101,6 @@ type ViewSpec struct {
 	// Columns lists the column names in order, which a stored table does not record. The planner sets
 	// them.
 	Columns []string `json:"columns,omitempty"`
-	// Textual has the string columns that stand for another type. The planner sets them.
-	Textual map[string]TextualType `json:"textual,omitempty"`
-}
-
-// TextualType is a type that a source returns as strings which do not sort like its values. The
-// planner refuses to order such a column without a cast.
-type TextualType struct {
-	Name      string
-	Canonical bool // equal values have equal text, so the column may be grouped, joined and tested for equality
 }
 
 // LookupSpec describes a join with a table that is not a stream.

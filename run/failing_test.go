@@ -271,10 +271,8 @@ func TestFailureOfAJoinCondition(t *testing.T) {
 }
 
 func TestOverflowedSumRecovers(t *testing.T) {
-	nines := strings.Repeat("9", 38)
 	for _, sum := range []struct{ name, column, call, large string }{
-		{"decimal", "numeric(38, 0)", "sum(x)", nines},
-		{"distinct", "numeric(38, 0)", "sum(distinct x - id)", nines},
+		{"distinct", "int", "sum(distinct (x - id) * interval '1 month')", "2000000000"},
 		{"float", "float8", "sum(x)", "1e308"},
 		{"mean of floats", "float8", "avg(x)", "1e308"},
 		{"variance", "float8", "var_pop(x * id)", "1e200"},

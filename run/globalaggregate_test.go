@@ -16,10 +16,10 @@ func TestGlobalAggregateOverEmptyInput(t *testing.T) {
 			}{
 				{nil, "0,,,"},
 				{[]string{"10:00,x,1"}, "0,,,"},
-				{[]string{"10:01,x,7"}, "1,7,7,3.5"},
+				{[]string{"10:01,x,7"}, "1,7,7,3.5000000000000000"},
 				{[]string{"10:02,x,2"}, "0,,,"},
 				{nil, "0,,,"},
-				{[]string{"10:03,y,9"}, "1,9,9,4.5"},
+				{[]string{"10:03,y,9"}, "1,9,9,4.5000000000000000"},
 			} {
 				j.add("a", step.rows...)
 				j.exits(exitDone, flag, "--lanes", fmt.Sprint(1+i%3))

@@ -33,10 +33,10 @@ func (r *jobProcess) resolve(ctx context.Context, old *pb.Manifest) error {
 		}
 		d.old, d.req.Run = old, old.Run
 	}
-	p, err := r.job.Resolve(d.was.Decisions, d.describe)
+	p, err := r.job.Resolve(d.was.Decisions, d.describe, r.opt.Resnapshot...)
 	if err == nil { // the use of JSON operators decides which types are inferred
 		if d.req.Schemaless, d.req.JSONMembers = p.Schemaless(); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
-			p, err = r.job.Resolve(d.was.Decisions, d.describe)
+			p, err = r.job.Resolve(d.was.Decisions, d.describe, r.opt.Resnapshot...)
 		}
 	}
 	switch {

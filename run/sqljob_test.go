@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot"
@@ -136,11 +135,4 @@ func (c *capturedTrial) agree(answers map[string]string) {
 		}
 		return (c.mode == "cluster" || !c.leader.running()) && difference() == ""
 	}, difference)
-}
-
-func TestSQLJobExplainsAGeneratedColumn(t *testing.T) {
-	db := servertest.StartPostgres(t).Database(t)
-	db.Exec("create table orders (id int primary key, k int, n int generated always as (k * 2) stored)")
-	w := sqlWorkspace(t, strings.ReplaceAll(capturedJob, "URL", db.URL))
-	w.expect("run --until-idle", 2, `"n"`, "cannot be read: generated columns are not captured")
 }

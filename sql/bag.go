@@ -26,7 +26,7 @@ const (
 // bag is a multiset of rows, which it consolidates from a changelog. Rows stay in the order of
 // their first insertion.
 //
-// A row is the sequence of its values as elements of a struct, which sort as the values do. That
+// A row is the sequence of its values as elements of a struct, in their physical order. That
 // encoding has no negative zero, so the row ends with the index of each column that has one.
 type bag struct {
 	schema  *arrow.Schema
@@ -166,9 +166,9 @@ func (b *bag) appendSortKey(key []byte, row string, first int, order []plan.Orde
 		if null != o.NullsFirst {
 			key[len(key)-1] = 1
 		}
-		if t := b.schema.Field(c).Type; !null && types.HasKeyForm(t) {
-			v.Bytes = string(types.AppendKeyForm(nil, t, v.Bytes))
-			element = string(types.AppendElement(nil, t, v))
+		if t := b.schema.Field(c).Type; !null && types.HasSortKey(t) {
+			v.Bytes = string(types.AppendSortKey(nil, t, v.Bytes))
+			element = string(types.AppendElement(nil, types.Binary, v))
 		}
 		key = append(key, element...)
 		for i := len(key) - len(element); o.Descending && i < len(key); i++ {

@@ -126,7 +126,6 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	default:
 		rows.Batches, key = slices.Clone(r.table.chunks), r.table.key
 	}
-	rows.Schema = connectors.WithTextualColumns(rows.Schema, r.textual)
 	t := algebra.Constant(rows)
 	t.Name, t.Key, t.Rows = r.name, key, max(1, t.Rows)
 	t.Source = func(name string, job *sabot.Job) *sabot.Stream {

@@ -49,6 +49,7 @@ type DB struct {
 	mu        chan struct{}
 	version   int64       // increases whenever relations or their rows may have changed
 	relations []*relation // in order of creation, so a view follows the relations that it reads
+	types     parser.UserTypes
 }
 
 // Open returns a DB without tables.
@@ -123,8 +124,6 @@ type execution struct {
 
 	schemas  map[*parser.Ident]string // of the names that have been resolved
 	inferred map[int]arrow.DataType   // the types of parameters by number; nil unless the statement is being prepared
-	// textual has the outputs of the latest query that are strings standing for another type.
-	textual map[string]connectors.TextualType
 }
 
 // begin starts a run of a statement. The caller must call admit first, and close its jobs.

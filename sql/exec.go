@@ -70,6 +70,7 @@ func (x *execution) admit() error {
 			return err
 		}
 	}
+	x.db.types.Resolve(x.Tree)
 	for _, name := range binder.FileNames(x.Tree) {
 		grant, err := x.access.grant(name.URL)
 		if err != nil {
@@ -135,6 +136,10 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 	case *parser.CreateIndex:
 		_, err := x.table(n.Table)
 		return "CREATE INDEX", err
+	case *parser.CreateType:
+		return n.Tag(), x.db.types.Define(x.Source, n)
+	case *parser.CreateExtension:
+		return "CREATE EXTENSION", nil
 	case *parser.CreateFunction:
 		return "", problem(parser.Unsupported, "CREATE FUNCTION is supported only in the jobs of a Go program")
 	case *parser.Drop:

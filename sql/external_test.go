@@ -108,8 +108,8 @@ func TestPostgresIsReadAndWrittenOnce(t *testing.T) {
 	}
 }
 
-// A numeric without a scale is read as text, and a timestamp has no time zone. Both hold wherever
-// the rows are stored.
+// A numeric without a scale is a number, and a timestamp has no time zone. Both hold wherever the rows
+// are stored.
 func TestPostgresTypesSurviveViews(t *testing.T) {
 	tier.Integration(t)
 	db := servertest.StartPostgres(t).Database(t)
@@ -123,18 +123,13 @@ func TestPostgresTypesSurviveViews(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, query := range []string{
-		table + "select n from a order by n",
-		table + "create table b as table a; select max(n) from b",
-		table + "create table b as table a; create materialized view c as table b; select id from c order by n",
-		"select max(n) from shop.v",
+		table + "select n from a order by n desc limit 1",
+		table + "create table b as table a; select max(n) n from b",
+		table + "create table b as table a; create materialized view c as table b; select n from c order by n offset 1",
+		"select max(n) n from shop.v",
 	} {
-		if got, err := askBucket(t, bucket, query); !strings.Contains(fmt.Sprint(err), "has type numeric") {
-			t.Errorf("%s: got %q and the error %v, want a refusal", query, got, err)
-		}
-	}
-	for _, query := range []string{"select sum(n) from a", "select n + 1 from a"} {
-		if got, err := askBucket(t, nil, table+query); !strings.Contains(fmt.Sprint(err), "declare it in CREATE TABLE") {
-			t.Errorf("%s: got %q and the error %v, want advice", query, got, err)
+		if got, err := askBucket(t, bucket, query); got != "n 100" || err != nil {
+			t.Errorf("%s: got %q and the error %v, want 100", query, got, err)
 		}
 	}
 	db.Exec(`alter table a add "userId" int default 4; update a set n = 9.505 where id = 1`)
@@ -148,30 +143,28 @@ func TestPostgresTypesSurviveViews(t *testing.T) {
 	}
 }
 
-func TestLiteralsThatCannotMatchAreRefused(t *testing.T) {
+func TestLiteralsTakeTheTypeOfTheirColumn(t *testing.T) {
 	tier.Integration(t)
 	const id = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"
 	db := servertest.StartPostgres(t).Database(t)
-	db.Exec("create table a (u uuid primary key, c char(4), ip inet, tz timetz); insert into a values ('" + id + "', 'ab')")
+	db.Exec("create table a (u uuid primary key, c char(4), ip inet, tz timetz); insert into a values ('" +
+		id + "', 'ab', '10.0.0.2')")
 	t.Setenv("PGURL", db.URL)
-	const query = "create table a with (connector = 'postgres', url = '${PGURL}', table = 'a'); select c from a where "
+	const query = "create table a with (connector = 'postgres', url = '${PGURL}', table = 'a'); select c::text from a where "
 	upper := strings.ToUpper(id)
 	for _, condition := range []string{"u = '" + upper + "'", "u in ('" + id + "', '" + upper + "')",
 		"u >= '" + strings.ReplaceAll(id, "-", "") + "'", "u = '{" + id + "}'", "u = any('{" + upper + "}')",
-		"u = any(array['" + upper + "'])", "c = 'ab  '", "c like 'ab'", "ip = '10.0.0.2/32'", "tz = '10:00+02'"} {
-		if got, err := askBucket(t, nil, query+condition); !strings.Contains(fmt.Sprint(err), "is read") {
-			t.Errorf("%s: got %q and the error %v, want a refusal", condition, got, err)
-		}
-	}
-	declared := strings.Replace(query, "with", "(u uuid, c char(4)) with", 1)
-	if got, err := askBucket(t, nil, declared+"u = '"+upper+"'"); !strings.Contains(fmt.Sprint(err), "is read") {
-		t.Errorf("with declared columns: got %q and the error %v, want a refusal", got, err)
-	}
-	for _, condition := range []string{"u = '" + id + "'", "u = any('{" + id + ", " + id + "}')",
-		"c = 'ab' and c like 'a%' and c < 'b' order by u, c"} {
+		"u = any(array['" + upper + "']::uuid[])", "c = 'ab  '", "c not like 'ab'", "ip = '10.0.0.2/32'"} {
 		if got, err := askBucket(t, nil, query+condition); got != "c ab" || err != nil {
 			t.Errorf("%s: got %q and the error %v, want the row", condition, got, err)
 		}
+	}
+	declared := strings.Replace(query, "with", "(u uuid, c char(4)) with", 1)
+	if got, err := askBucket(t, nil, declared+"u = '"+upper+"'"); got != "c ab" || err != nil {
+		t.Errorf("with declared columns: got %q and the error %v, want the row", got, err)
+	}
+	if got, err := askBucket(t, nil, query+"tz = '10:00+02'"); !strings.Contains(fmt.Sprint(err), "cannot be compared") {
+		t.Errorf("an opaque type: got %q and the error %v, want a refusal", got, err)
 	}
 }
 

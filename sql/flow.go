@@ -2,7 +2,6 @@ package sql
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -11,8 +10,6 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
@@ -38,20 +35,8 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 	if err != nil {
 		return nil, err
 	}
-	nodes := flow.Graph.Nodes
-	textual := nodes[nodes[len(nodes)-1].Spec.Inputs[0]].Textual
 	sink.memory = x.memory
-	flow.Memory, flow.Read, x.textual = x.memory, &x.RowsRead, map[string]connectors.TextualType{}
-	for _, o := range r.Outputs {
-		if t, ok := textual[o.Column]; ok {
-			x.textual[o.Name] = t
-		}
-	}
-	for _, o := range r.Order { // the final sort is not an operator, so the planner has not checked it
-		if t, ok := textual[o.Column]; ok && !planner.SortsAsText(t) {
-			return nil, errors.Join(base.WithKind(base.Invalid, planner.TextualError(o.Column, t)), flow.Close())
-		}
-	}
+	flow.Memory, flow.Read = x.memory, &x.RowsRead
 	return flow, nil
 }
 

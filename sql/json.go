@@ -61,7 +61,7 @@ func appendJSON(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zone
 		return types.AppendJSON(dst, t, v)
 	case t.ID() == arrow.TIMESTAMP, t.ID() == arrow.DATE32:
 		return append(types.AppendPostgresTime(append(dst, '"'), t, v.Int, zone, true), '"')
-	case types.IsJSON(t), types.IsNumeric(t) && !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0):
+	case types.IsJSON(t), isFiniteNumber(t, v):
 		return appendText(dst, t, v, zone)
 	case !types.IsNested(t):
 		return appendJSONString(dst, string(appendText(nil, t, v, zone)))
@@ -85,6 +85,13 @@ func appendJSON(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zone
 		}
 	}
 	return jsontext.Close(dst, brackets[1])
+}
+
+func isFiniteNumber(t arrow.DataType, v types.Value) bool {
+	if types.IsBigNumeric(t) {
+		return types.NumberOf(t, v).IsFinite()
+	}
+	return types.IsNumeric(t) && !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0)
 }
 
 // appendJSONString quotes a string with the escapes of Postgres.

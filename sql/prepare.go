@@ -14,6 +14,7 @@ import (
 
 // Parameter returns the value of a parameter from its text form. A nil value is null.
 func Parameter(t arrow.DataType, value *string) plan.Expr {
+	t = types.MapLeaves(t, withoutModifier)
 	e := plan.Lit(nil)
 	if value != nil {
 		e = plan.Lit(*value)
@@ -22,10 +23,22 @@ func Parameter(t arrow.DataType, value *string) plan.Expr {
 		}
 	}
 	cast := plan.Expr{Op: plan.OpCast, Args: []plan.Expr{e}, Type: types.CastName(t)}
-	if _, ok := t.(arrow.DecimalType); ok {
+	if types.IsBigNumeric(t) {
 		cast.Type = plan.AnyDecimal
 	}
 	return cast
+}
+
+// withoutModifier removes the length or precision of an inferred type, which would alter the value of a
+// parameter: in code = $1, a longer string must not be truncated to the char(n) of code.
+func withoutModifier(t arrow.DataType) arrow.DataType {
+	switch {
+	case types.CharLength(t) > 0:
+		return types.WithCollation(types.BlankPadded, types.Collation(t))
+	case t.ID() == arrow.DECIMAL128, types.IsBigNumeric(t):
+		return types.Numeric
+	}
+	return t
 }
 
 // maxParameters is the most that the protocol of Postgres can bind.

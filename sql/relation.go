@@ -3,7 +3,6 @@ package sql
 import (
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/internal/declared"
@@ -18,8 +17,6 @@ type relation struct {
 	declared  bool        // by the owner, so clients can only read it
 	files     fileGrants  // for the files that its definition names
 	hasSecret bool        // its columns are computed from a variable
-	// textual has the stored columns that are strings standing for another type.
-	textual map[string]connectors.TextualType
 
 	table        *memoryTable
 	view         *binder.View

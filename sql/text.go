@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/jsonb"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 )
 
 // AppendText appends a value in the text form of Postgres, with instants in UTC.
@@ -40,6 +41,8 @@ func appendText(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zone
 		return appendFloat(dst, v.Float, 64, 15)
 	case t.ID() == arrow.TIMESTAMP, t.ID() == arrow.DATE32:
 		return types.AppendPostgresTime(dst, t, v.Int, zone, false)
+	case types.IsRange(t):
+		return types.AppendPostgresRange(dst, t, v, zone)
 	case t.ID() == arrow.LIST:
 		return appendArray(dst, t, v, zone)
 	case isRecord(t):
@@ -128,6 +131,8 @@ func TypeName(t arrow.DataType) string {
 			fields = append(fields, f.Name+" "+TypeName(f.Type))
 		}
 		return "struct(" + strings.Join(fields, ", ") + ")"
+	case *types.Extension:
+		return extensionName(t)
 	case arrow.DecimalType:
 		return fmt.Sprintf("numeric(%d,%d)", t.GetPrecision(), t.GetScale())
 	case *arrow.TimestampType:
@@ -140,4 +145,21 @@ func TypeName(t arrow.DataType) string {
 		return name
 	}
 	return types.Name(t)
+}
+
+// extensionName omits what Postgres does not count as part of a type: collations, labels and derived scales.
+func extensionName(t arrow.DataType) string {
+	precision, scale, hasDigits := pgtypes.Digits(t)
+	switch {
+	case hasDigits:
+		return fmt.Sprintf("numeric(%d,%d)", precision, scale)
+	case types.CharLength(t) > 0:
+		return fmt.Sprintf("character(%d)", types.CharLength(t))
+	case types.IsPadded(t):
+		return "bpchar" // plain character would mean character(1)
+	case types.IsOpaque(t):
+		return strings.TrimPrefix(types.ForeignName(t), "public.")
+	}
+	pg, _ := pgtypes.Of(t)
+	return pg.SQLName
 }

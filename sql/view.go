@@ -88,7 +88,6 @@ func (x *execution) materialize(ctx context.Context, b *binder.Binder, query bin
 	if err != nil {
 		return err
 	}
-	r.textual = x.textual
 	if err = v.flow.Load(ctx); err == nil {
 		err = v.flow.Flush(ctx)
 	}

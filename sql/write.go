@@ -47,6 +47,9 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 		if f.Type, err = binder.TypeOf(column.Type); err != nil {
 			return "", x.errorAt(column.Type, parser.UndefinedObject, "%v", err)
 		}
+		if column.Type.IsVarchar() { // in a table with a connector, it is another name for text
+			f.Type = types.DeriveCollation(types.Varchar, f.Type)
+		}
 		if slices.ContainsFunc(fields, func(other arrow.Field) bool { return other.Name == f.Name }) {
 			return "", x.errorAt(&column.Name, parser.DuplicateColumn, "there are two columns %q", f.Name)
 		}
@@ -83,7 +86,7 @@ func (x *execution) createTableAs(ctx context.Context, name string, q *parser.Qu
 	if t.chunks, rows, err = x.collect(ctx, b, r, t.schema); err != nil {
 		return "", err
 	}
-	x.add(&relation{name: name, schema: t.schema, textual: x.textual, table: t})
+	x.add(&relation{name: name, schema: t.schema, table: t})
 	return fmt.Sprint("SELECT ", rows), nil
 }
 

@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
@@ -88,6 +90,15 @@ func (t Table) keyText() string {
 
 // keyValue converts a non-nil Go value to the type of a key column.
 func (t Table) keyValue(f arrow.Field, x any) (types.Value, error) {
+	if types.IsExtension(f.Type) {
+		switch id := reflect.ValueOf(x); {
+		case id.Kind() == reflect.Array && structs.Fits(f.Type, id.Type()): // the bytes of a UUID
+			raw := id.Convert(reflect.TypeFor[[types.UUIDSize]byte]()).Interface().([types.UUIDSize]byte)
+			return types.Value{Bytes: string(raw[:])}, nil
+		case types.IsNetwork(f.Type): // accepts netip.Addr and netip.Prefix
+			x = fmt.Sprint(x)
+		}
+	}
 	v, ok := types.FromGo(f.Type, x)
 	if !ok {
 		return v, t.badKey("column %q: %v (%T) is not of type %s", f.Name, x, x, f.Type)

@@ -15,7 +15,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -60,7 +59,7 @@ func (v *View) Materialized() (all []*Materialized, err error) {
 		for i := range key {
 			key[i].Nullable = true
 		}
-		schema := connectors.WithTextualColumns(arrow.NewSchema(fields, nil), t.published.Textual)
+		schema := arrow.NewSchema(fields, nil)
 		all = append(all, &Materialized{t.published.Name, schema, key, sizes[t.Name].Rows, t.omitted, v, s, t})
 	}
 	return all, s.err

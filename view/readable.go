@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
@@ -104,7 +105,10 @@ func decoded(t reflect.Type, to arrow.DataType, from *array.Binary) (arrow.Array
 
 // arrowOf returns the Arrow type for a Go type that structs.Codec supports.
 func arrowOf(t reflect.Type) arrow.DataType {
-	if scalar := structs.TypeOf(t); scalar != nil {
+	switch scalar := structs.TypeOf(t); {
+	case scalar != nil && types.IsExtension(scalar): // such as netip.Addr, which is shown as text
+		return types.String
+	case scalar != nil:
 		return scalar
 	}
 	switch t.Kind() {
@@ -179,7 +183,7 @@ func appendTo(b array.Builder, v reflect.Value) {
 	case *array.Float64Builder:
 		b.Append(v.Float())
 	case *array.StringBuilder:
-		b.Append(v.String())
+		b.Append(fmt.Sprint(v))
 	case *array.BinaryBuilder:
 		b.Append(v.Bytes())
 	case *array.ListBuilder:

@@ -17,8 +17,9 @@ type Row struct {
 func (r Row) Schema() *arrow.Schema { return r.rec.Schema() }
 
 // Value returns the value of a column: bool, int64, uint64, float64, string, []byte,
-// decimal128.Num, or time.Time in UTC for timestamps and dates; see types.ToGo for nested values. It
-// returns nil if the value is null or there is no such column.
+// decimal128.Num, or time.Time in UTC for timestamps and dates; numeric.Number for numeric, and
+// the text form for uuid, enums and similar types. See types.ToGo for the others. It returns nil if
+// the value is null or there is no such column.
 func (r Row) Value(column string) any {
 	for i, f := range r.rec.Schema().Fields() {
 		if f.Name == column {

@@ -30,9 +30,11 @@ func Text(c arrow.Array, i int) string {
 		return "end of time"
 	case t.ID() == arrow.BINARY:
 		return "0x" + hex.EncodeToString([]byte(v.Bytes))
-	case !types.IsNested(t) && (v.Bytes == "null" || isQuoted(v.Bytes)): // ParseKey would misread these without quotes
-		return string(jsontext.AppendJSONString(nil, v.Bytes))
 	default:
-		return types.Format(t, v)
+		s := types.Format(t, v)
+		if s == "null" || isQuoted(s) { // ParseKey would misread these without quotes
+			return string(jsontext.AppendJSONString(nil, s))
+		}
+		return s
 	}
 }

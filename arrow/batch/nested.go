@@ -84,8 +84,8 @@ func MapLeaves(
 				}
 			}
 			where = "field " + name
-			// Under a null struct, other writers leave placeholders that are not valid JSON.
-			if types.Contains(in[i].DataType(), isForeignJSON) {
+			// Under a null struct, writers leave placeholders, which must not make a conversion fail.
+			if mayRejectValues(in[i].DataType(), t) {
 				in[i] = vector.WithNulls(in[i], vector.Nulls(c))
 			}
 		}
@@ -97,6 +97,15 @@ func MapLeaves(
 		out = append(out, child)
 	}
 	return vector.Nest(to, c.Len(), vector.Nulls(c), offsets, out), nil
+}
+
+// mayRejectValues reports whether a conversion parses values, or checks their range.
+func mayRejectValues(from, to arrow.DataType) bool {
+	if from.ID() == arrow.DICTIONARY { // it cannot be masked
+		return false
+	}
+	hasExtension := types.Contains(from, types.IsExtension) || types.Contains(to, types.IsExtension)
+	return types.Contains(from, isForeignJSON) || (hasExtension && !arrow.TypeEqual(from, to))
 }
 
 // canonicalNested implements Canonical for structs, maps and all kinds of list.

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -38,18 +39,22 @@ func Canonical(t arrow.DataType) arrow.DataType {
 		return &arrow.Decimal128Type{Precision: t.Precision, Scale: t.Scale}
 	case *arrow.Decimal64Type:
 		return &arrow.Decimal128Type{Precision: t.Precision, Scale: t.Scale}
+	case *arrow.Decimal256Type:
+		if t.Scale >= 0 && t.Scale <= numeric.MaxPrecision && t.Precision > 0 {
+			return types.DeclaredNumeric(t.Precision, t.Scale)
+		}
 	case *arrow.DictionaryType:
 		return Canonical(t.ValueType)
 	case *arrow.StructType, arrow.ListLikeType:
 		return canonicalNested(t)
+	case *types.Extension:
+		return t
 	case arrow.ExtensionType:
 		switch t.ExtensionName() {
 		case "arrow.uuid":
-			return types.String
+			return types.UUID
 		case "arrow.json":
 			return types.JSON
-		case "sabot.interval":
-			return types.Interval
 		}
 	default:
 		if types.LayoutOf(t) != types.Unknown && types.Scale(t) >= 0 {
@@ -156,6 +161,8 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return convertUnit(c, Int64s(c), to), nil
 	case *array.Duration, *array.MonthInterval, *array.DayTimeInterval, *array.MonthDayNanoInterval:
 		return convertIntervals(c)
+	case *array.Decimal256:
+		return convertWideDecimals(c, to)
 	case *array.Dictionary:
 		return convertDictionary(c, to)
 	case array.ListLike:
@@ -194,25 +201,6 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		default:
 			return nil, fmt.Errorf("cannot convert %s to %s", c.DataType(), to)
 		}
-	}
-	return b.NewArray(), nil
-}
-
-// convertUUIDs converts UUIDs to their standard string form.
-func convertUUIDs(c array.ExtensionArray) (arrow.Array, error) {
-	ids, ok := c.Storage().(*array.FixedSizeBinary)
-	if !ok || ids.DataType().(*arrow.FixedSizeBinaryType).ByteWidth != 16 {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("a UUID is stored as %s", c.Storage().DataType()))
-	}
-	b := array.NewStringBuilder(memory.DefaultAllocator)
-	defer b.Release()
-	for i := range ids.Len() {
-		if ids.IsNull(i) {
-			b.AppendNull()
-			continue
-		}
-		v := ids.Value(i)
-		b.Append(fmt.Sprintf("%x-%x-%x-%x-%x", v[:4], v[4:6], v[6:8], v[8:10], v[10:]))
 	}
 	return b.NewArray(), nil
 }

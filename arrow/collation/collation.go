@@ -15,12 +15,17 @@ type Collation struct {
 
 var (
 	byteOrder = &Collation{name: "C"}
-	icuRoot   = &Collation{"en-US-x-icu", sync.OnceValue(func() *table { return loadTable(icuFile, icu) })}
-	glibcRoot = &Collation{"en_US.utf8", sync.OnceValue(func() *table { return loadTable(glibcFile, glibc) })}
+	// This has the same order, but Postgres knows the classes and cases of all characters in it.
+	codePointOrder = &Collation{name: "C.utf8"}
+	icuRoot        = &Collation{"en-US-x-icu", sync.OnceValue(func() *table { return loadTable(icuFile, icu) })}
+	glibcRoot      = &Collation{"en_US.utf8", sync.OnceValue(func() *table { return loadTable(glibcFile, glibc) })}
 )
 
-// Name returns the canonical name, which Named accepts: "C", "en-US-x-icu" or "en_US.utf8".
+// Name returns the canonical name, which Named accepts: "C", "C.utf8", "en-US-x-icu" or "en_US.utf8".
 func (c *Collation) Name() string { return c.name }
+
+// IsByteOrder reports whether strings sort like their bytes.
+func (c *Collation) IsByteOrder() bool { return c.table == nil }
 
 // AppendKey appends the sort key of s to dst. Keys compare with bytes.Compare as their strings do
 // with Compare, and are equal only for equal strings. A key may contain any byte, and may be a prefix

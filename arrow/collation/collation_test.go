@@ -98,9 +98,10 @@ func TestKeysAreStable(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	for want, names := range map[*Collation]string{
-		byteOrder: "C POSIX ucs_basic C.UTF-8 C.utf8 pg_c_utf8",
-		icuRoot:   "en-US-x-icu en-x-icu und-x-icu unicode en_US-x-icu en_US.UTF-8-x-icu de-AT-x-icu en-150-x-icu",
-		glibcRoot: "en_US en_US.utf8 en_US.UTF-8 de_DE.utf8",
+		byteOrder:      "C POSIX ucs_basic",
+		codePointOrder: "C.UTF-8 C.utf8 pg_c_utf8",
+		icuRoot:        "en-US-x-icu en-x-icu und-x-icu unicode en_US-x-icu en_US.UTF-8-x-icu de-AT-x-icu en-150-x-icu",
+		glibcRoot:      "en_US en_US.utf8 en_US.UTF-8 de_DE.utf8",
 		nil: "default c en-US sv-x-icu fr-CA-x-icu en-US-u-va-posix-x-icu en-u-kn-x-icu en@colNumeric=yes-x-icu " +
 			"en_CA.utf8 es_ES.utf8 en_US.iso88591 de_DE@euro",
 	} {

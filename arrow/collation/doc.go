@@ -1,6 +1,6 @@
 // Package collation orders strings as Postgres' deterministic collations do. It has three orders:
 //
-//   - "C" compares bytes.
+//   - "C" and "C.utf8" compare bytes.
 //   - "en-US-x-icu" is the root collation of ICU 72, which has the characters of Unicode 15. Spaces
 //     and punctuation sort before digits and letters, so "a c" precedes "ab".
 //   - "en_US.utf8" is the default order of glibc 2.36, whose table dates from glibc 2.28. Spaces,

@@ -16,12 +16,14 @@ var (
 )
 
 // Named returns the collation that has this name in Postgres. For an ICU locale, such as that of a
-// database, append "-x-icu". Names of the same order give the same pointer. It returns an error for
+// database, append "-x-icu". Names of the same collation give the same pointer. It returns an error for
 // a collation whose order this package cannot match.
 func Named(name string) (*Collation, error) {
 	switch name {
-	case "POSIX", "ucs_basic", "pg_c_utf8", "pg_unicode_fast":
+	case "C", "POSIX", "ucs_basic":
 		return byteOrder, nil
+	case "pg_c_utf8", "pg_unicode_fast":
+		return codePointOrder, nil
 	case "unicode":
 		return icuRoot, nil
 	}
@@ -32,7 +34,7 @@ func Named(name string) (*Collation, error) {
 	isUTF8 := !hasEncoding || strings.EqualFold(encoding, "utf8") || strings.EqualFold(encoding, "utf-8")
 	switch {
 	case isUTF8 && locale == "C":
-		return byteOrder, nil
+		return codePointOrder, nil
 	case isUTF8 && slices.Contains(glibcLocales, locale):
 		return glibcRoot, nil
 	}

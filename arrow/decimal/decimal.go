@@ -25,7 +25,7 @@ type Num = decimal128.Num
 // MaxDigits is the maximum precision.
 const MaxDigits = 38
 
-// Computed returns the result type of decimal arithmetic: the given scale, at maximum precision.
+// Computed returns the type with the given scale and the maximum precision.
 func Computed(scale int32) *arrow.Decimal128Type {
 	return &arrow.Decimal128Type{Precision: MaxDigits, Scale: scale}
 }
@@ -88,25 +88,6 @@ func Mul(a, b Num) (product Num, ok bool) {
 	return product, Fits(product, MaxDigits)
 }
 
-// MulRounded returns a * b without its last digits, rounded half away from zero. ok reports whether the
-// result fits. It allocates only if the exact product does not.
-func MulRounded(a, b Num, dropped int32) (product Num, ok bool) {
-	if product, ok = Mul(a, b); ok {
-		product, _, ok = Rescale(product, dropped, 0)
-		return product, ok
-	}
-	exact, unit := new(big.Int).Mul(a.BigInt(), b.BigInt()), pow(dropped).BigInt()
-	half := new(big.Int).Rsh(unit, 1)
-	if exact.Sign() < 0 {
-		half.Neg(half)
-	}
-	if exact.Quo(exact.Add(exact, half), unit).BitLen() > 127 {
-		return Num{}, false
-	}
-	product = decimal128.FromBigInt(exact)
-	return product, Fits(product, MaxDigits)
-}
-
 // MulInts returns x * y. The product is at most 2^126, which has 38 digits.
 func MulInts(x, y int64) Num {
 	hi, lo := bits.Mul64(uint64(x), uint64(y))
@@ -133,20 +114,6 @@ func QuoRem(a, b Num) (quotient, rest Num) {
 		rest = rest.Negate()
 	}
 	return quotient, rest
-}
-
-// Div returns a * 10^shift / b, rounded half away from zero. b must not be zero, and shift not
-// negative. ok reports whether the quotient fits.
-func Div(a, b Num, shift int32) (quotient Num, ok bool) {
-	scaled, _, ok := Rescale(a, 0, shift)
-	if !ok {
-		return fromRatio(new(big.Rat).SetFrac(a.BigInt(), b.BigInt()), shift)
-	}
-	quotient, rest := QuoRem(scaled, b)
-	if rest = rest.Abs(); !rest.Less(b.Abs().Sub(rest)) {
-		quotient = quotient.Add(decimal128.FromI64(int64(a.Sign() * b.Sign())))
-	}
-	return quotient, true
 }
 
 // fromRatio rounds r to a scale, half away from zero, and reports whether the result fits.

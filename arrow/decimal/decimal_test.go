@@ -100,24 +100,14 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestDivAndFormatAgainstRationals(t *testing.T) {
+func TestFormatAgainstRationals(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
-	random := func() Num {
-		n := decimal128.New(int64(r.Uint64())>>1, r.Uint64()).BigInt()
-		return decimal128.FromBigInt(n.Rsh(n, r.UintN(126)))
-	}
 	for range 5000 {
-		a, b, scale := random(), random(), r.Int32N(MaxDigits)
-		if b.Sign() == 0 {
-			continue
-		}
-		want := new(big.Rat).SetFrac(a.BigInt(), b.BigInt()).FloatString(int(scale))
-		digits := strings.TrimLeft(strings.Replace(want, ".", "", 1), "-0")
-		if digits == "" {
-			want = strings.TrimPrefix(want, "-")
-		}
-		if q, ok := Div(a, b, scale); ok != (len(digits) <= MaxDigits) || (ok && Format(q, scale) != want) {
-			t.Fatalf("%s / %s is %s, %t; want %s", a.BigInt(), b.BigInt(), Format(q, scale), ok, want)
+		n, scale := decimal128.New(int64(r.Uint64())>>1, r.Uint64()).BigInt(), r.Int32N(MaxDigits)
+		v := decimal128.FromBigInt(n.Rsh(n, r.UintN(126)))
+		want := new(big.Rat).SetFrac(v.BigInt(), pow(scale).BigInt()).FloatString(int(scale))
+		if got := Format(v, scale); got != want {
+			t.Fatalf("%s with the scale %d is %s, want %s", v.BigInt(), scale, got, want)
 		}
 	}
 }

@@ -33,6 +33,8 @@ func toFloat(n node, t arrow.DataType) node {
 		return n
 	case isDecimal(t):
 		return &decimalToFloat{n, types.Scale(t)}
+	case types.IsBigNumeric(t):
+		return numericToFloat(n)
 	}
 	return &intToFloat{n}
 }
@@ -118,7 +120,8 @@ func (o *floatToInt) eval(f *frame) *result {
 	return out
 }
 
-// castOf converts n, of type t, to the type with the given name.
+// castOf converts n, of type t, to the type with the given name. As in PostgreSQL, a string keeps its
+// collation unless the name has one.
 func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 	if to == plan.AnyDecimal {
 		return castToAnyDecimal(n, t)
@@ -126,6 +129,19 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 	u := types.Named(to)
 	if u == nil {
 		return nil, nil, fmt.Errorf("cannot cast to %q", to)
+	}
+	n, u, err := castTo(n, t, u)
+	if err != nil {
+		return nil, nil, err
+	}
+	return withOperandCollation(n, u, []arrow.DataType{t})
+}
+
+// castTo converts n from type t to type u. Only for a timestamp can the result have another type.
+func castTo(n node, t, u arrow.DataType) (node, arrow.DataType, error) {
+	if isCharacter(t) || isCharacter(u) {
+		n, err := castCharacter(n, t, u)
+		return n, u, err
 	}
 	if isComposite(t) || isComposite(u) {
 		u = types.MapLeaves(u, func(leaf arrow.DataType) arrow.DataType {
@@ -138,10 +154,14 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 		return n, u, err
 	}
 	if u.ID() == arrow.UINT64 && !arrow.TypeEqual(t, u) {
-		return nil, nil, fmt.Errorf("cannot cast to %q: expressions compute in int64, float64 or decimal(p, s)", to)
+		return nil, nil, fmt.Errorf("cannot cast to %q: expressions compute in int64, float64 or numeric", types.Name(u))
+	}
+	if isExtended(t) || isExtended(u) {
+		n, err := castExtended(n, t, u)
+		return n, u, err
 	}
 	if types.IsInteger(u) && types.Describe(u).Width < 8 {
-		n, _, err := castOf(n, t, "int64")
+		n, _, err := castTo(n, t, types.Int64)
 		return narrow(n, u), u, err
 	}
 	temporal, u := castTemporal(n, t, u)

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
@@ -139,6 +141,7 @@ func (c compiler) operands(op plan.ExprOp, exprs []plan.Expr) ([]node, []arrow.D
 		}
 		args[i], argTypes[i] = n, t
 	}
+	fixTextConstants(exprs, args, argTypes)
 	return args, argTypes, nil
 }
 
@@ -170,6 +173,9 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	if (n >= 0 && len(args) != n) || len(args) == 0 {
 		return nil, nil, fmt.Errorf("%s takes %d arguments, not %d", e.Op, n, len(args))
 	}
+	if f, ok := findScalar(symbols[e.Op], argTypes); ok && len(args) == 2 { // such as the sum of two ranges
+		return f.bind(args, argTypes)
+	}
 	if _, ok := temporalOperators[e.Op]; ok && slices.ContainsFunc(argTypes, isTemporal) {
 		return temporalArithmetic(e.Op, args, argTypes)
 	}
@@ -182,7 +188,12 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 		if e.Op == plan.OpSub && isComposite(argTypes[0]) && !isList(argTypes[0]) {
 			return jsonMinusOf(args, argTypes)
 		}
-		if anyDecimal(argTypes) {
+		if anyFraction(argTypes) {
+			for i, operand := range e.Args {
+				if operand.Lit.Kind == "int64" { // its own digits bound the result, as in 1 - discount
+					args[i], argTypes[i], _ = decimalLiteral(strconv.FormatInt(operand.Lit.Int, 10))
+				}
+			}
 			return decimalOperation(e.Op, args, argTypes)
 		}
 		t := arithmeticType(argTypes[0], argTypes[1])
@@ -194,6 +205,9 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 		}
 		return &intArithmetic{e.Op, args[0], args[1]}, t, nil
 	case plan.OpNeg:
+		if types.IsBigNumeric(argTypes[0]) {
+			return mapNumeric(args[0], numeric.Number.Neg), argTypes[0], nil
+		}
 		if isDecimal(argTypes[0]) {
 			return &decimalArithmetic{op: plan.OpSub, a: &constDecimal{}, b: args[0]}, argTypes[0], nil
 		}
@@ -216,6 +230,9 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 			return &not{args[0]}, types.Boolean, nil
 		}
 	case plan.OpIsNull:
+		if types.IsOpaqueRow(argTypes[0]) { // PostgreSQL would test its fields
+			return nil, nil, fmt.Errorf("is null: %w", checkTransparent(argTypes[0]))
+		}
 		if types.IsNested(argTypes[0]) {
 			return nestedIsNull(args[0], argTypes[0]), types.Boolean, nil
 		}
@@ -265,11 +282,11 @@ func arithmeticType(a, b arrow.DataType) arrow.DataType {
 }
 
 func (c compiler) comparison(op plan.ExprOp, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	if slices.ContainsFunc(argTypes, isComposite) {
-		return compareComposite(op, args, argTypes)
+	args, argTypes = slices.Clone(args), slices.Clone(argTypes) // callers compare one operand repeatedly
+	if slices.ContainsFunc(argTypes, isEncoded) {
+		return compareEncoded(op, args, argTypes)
 	}
 	t := types.Boolean
-	args, argTypes = slices.Clone(args), slices.Clone(argTypes) // callers compare one operand repeatedly
 	if err := adoptTypes(args, argTypes); err != nil {
 		return nil, nil, err
 	}
@@ -281,7 +298,7 @@ func (c compiler) comparison(op plan.ExprOp, args []node, argTypes []arrow.DataT
 	if err != nil {
 		return nil, nil, err
 	}
-	if (isNumber(a) || isDecimal(a)) && (isNumber(b) || isDecimal(b)) {
+	if types.IsNumeric(a) && types.IsNumeric(b) {
 		x, a = unsignedOf(x, a)
 		y, b = unsignedOf(y, b)
 	}
@@ -295,7 +312,7 @@ func (c compiler) comparison(op plan.ExprOp, args []node, argTypes []arrow.DataT
 		return nil, nil, fmt.Errorf("%s does not compare %s: %s", symbolOf(op), types.Names(argTypes), intervalHint)
 	case isInt(a) && isInt(b), isInstant(a) && isInstant(b), arrow.TypeEqual(a, b) && layoutOf(a) == types.Int:
 		return &intCompare{op, alignUnits(args[0], a, b), alignUnits(args[1], b, a)}, t, nil
-	case anyDecimal(argTypes) && (isDecimal(a) || isNumber(a)) && (isDecimal(b) || isNumber(b)):
+	case anyFraction(argTypes) && types.IsNumeric(a) && types.IsNumeric(b):
 		return decimalComparison(op, args, argTypes), t, nil
 	case isNumber(a) && isNumber(b):
 		return &floatCompare{op, toFloat(args[0], argTypes[0]), toFloat(args[1], argTypes[1])}, t, nil
@@ -332,7 +349,7 @@ func literal(l plan.Literal) (node, arrow.DataType, error) {
 
 // unify returns the common type of the branches of a conditional, and casts args to it in place.
 func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.DataType, s types.Layout, err error) {
-	if slices.ContainsFunc(argTypes, isComposite) {
+	if slices.ContainsFunc(argTypes, isEncoded) {
 		t, err = unifyValues(args, argTypes)
 		return t, types.Bytes, err
 	}
@@ -345,10 +362,11 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 		}
 		return t, types.Float, nil
 	}
-	if anyDecimal(argTypes) {
-		if t = unifyDecimals(args, argTypes); t != nil {
-			argTypes = []arrow.DataType{t}
+	if anyFraction(argTypes) && checkArgs(argTypes, aNumber) == nil {
+		if t, err = unifyDecimals(args, argTypes); err != nil {
+			return nil, 0, err
 		}
+		return t, layoutOf(t), nil
 	}
 	for _, u := range argTypes {
 		switch {

@@ -9,7 +9,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
@@ -194,10 +193,15 @@ func seriesOf(args []node, argTypes []arrow.DataType) (_ node, t arrow.DataType,
 		}
 		return series(args[:3], t, step, zone), types.ListOf(t), nil
 	}
-	exact := kind{"an integer or a decimal", func(t arrow.DataType) bool { return isInt(t) || isDecimal(t) }}
+	if takesNumeric(argTypes) {
+		if err := bindExact(args[:3], argTypes[:3]); err != nil {
+			return nil, nil, err
+		}
+		return numericSeries(args[:3], argTypes[:3]), types.ListOf(commonExtended(argTypes[0], argTypes[2])), nil
+	}
 	all := append(args, &allNull{}) // widens narrow integers
 	t, err = unifyValues(all, append(argTypes, types.Int64))
-	if err = cmp.Or(checkArgs(argTypes, exact), err); err != nil {
+	if err = cmp.Or(checkArgs(argTypes, kind{"an integer or a numeric", isInt}), err); err != nil {
 		return nil, nil, err
 	}
 	return series(all[:3], t, t, zone), types.ListOf(t), nil
@@ -205,7 +209,7 @@ func seriesOf(args []node, argTypes []arrow.DataType) (_ node, t arrow.DataType,
 
 // series lists the values of type t from args[0] to args[1], in steps of args[2].
 func series(args []node, t, stepType arrow.DataType, zone *calendar.Zone) node {
-	compare := func(a, b types.Value) int { return cmp.Or(cmp.Compare(a.Int, b.Int), a.Decimal.Cmp(b.Decimal)) }
+	compare := func(a, b types.Value) int { return cmp.Compare(a.Int, b.Int) }
 	return bytesFunc(func(r *rowCall) error {
 		x, last, step := r.value(0, t), r.value(1, t), r.value(2, stepType)
 		direction := compare(step, types.Value{})
@@ -223,13 +227,10 @@ func series(args []node, t, stepType arrow.DataType, zone *calendar.Zone) node {
 				return errLongSeries
 			}
 			r.dst = types.AppendElement(r.dst, t, x)
-			switch {
-			case step.Bytes != "":
+			if step.Bytes != "" {
 				x.Int, ok = zone.Add(x.Int, types.IntervalOf(step.Bytes))
-			case step.Int != 0:
+			} else {
 				x.Int, ok = x.Int+step.Int, cmp.Compare(x.Int+step.Int, x.Int) == direction
-			default:
-				x.Decimal, ok = decimal.Add(x.Decimal, step.Decimal)
 			}
 		}
 		return nil

@@ -15,15 +15,12 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Arithmetic on decimals, integers and literals is exact. Results have a precision of 38, and the
-// scale that the operation requires. Quotients are rounded to at least plan.DefaultScale places. An
-// operation with a float column returns float64.
-
-const decimalOverflow = "the result has more than 38 digits: round an operand, or cast it to float64"
+// Arithmetic on decimals, integers and literals is exact. The precision and scale of a result follow from
+// those of the operands, so it cannot overflow. If it may need more than 38 digits, or if its scale
+// depends on the values, as for a quotient, it is a big numeric. An operation with a float column
+// returns float64.
 
 func isDecimal(t arrow.DataType) bool { return t.ID() == arrow.DECIMAL128 }
-
-func anyDecimal(argTypes []arrow.DataType) bool { return slices.ContainsFunc(argTypes, isDecimal) }
 
 type (
 	constDecimal struct{ v decimal.Num }
@@ -43,25 +40,40 @@ type (
 	}
 )
 
-// toDecimal converts n, of type t, to a decimal, and returns its scale. ok is false if the type has
-// no fixed scale, like a column of floats.
-func toDecimal(n node, t arrow.DataType) (d node, scale int32, ok bool) {
-	switch c := n.(type) {
-	case *constInt:
-		return &constDecimal{decimal128.FromI64(c.v)}, 0, isInt(t)
-	case *constFloat: // a Go literal such as 9.99 means its decimal digits, not the nearest float
-		v, scale, ok := decimal.Parse(strconv.FormatFloat(c.v, 'g', -1, 64))
-		return &constDecimal{v}, scale, ok
+// toDecimal converts n, an integer, a decimal or null, to a decimal of the same scale.
+func toDecimal(n node, t arrow.DataType) node {
+	if c, ok := n.(*constInt); ok {
+		return &constDecimal{decimal128.FromI64(c.v)}
 	}
+	if isInt(t) {
+		return &intToDecimal{n}
+	}
+	return n
+}
+
+// wholeDigits returns the largest number of digits before the decimal point of an integer or a decimal.
+func wholeDigits(t arrow.DataType) int32 { return max(types.Precision(t)-types.Scale(t), 0) }
+
+// decimalWith returns the type with the given digits before and after the point, or nil if it has too many.
+func decimalWith(whole, scale int32) arrow.DataType {
+	if whole+scale > decimal.MaxDigits {
+		return nil
+	}
+	return &arrow.Decimal128Type{Precision: max(whole+scale, 1), Scale: scale}
+}
+
+// resultType returns the decimal that holds every result of an operator, or nil if there is none.
+func resultType(op plan.ExprOp, a, b arrow.DataType) arrow.DataType {
+	whole, scale := max(wholeDigits(a), wholeDigits(b)), max(types.Scale(a), types.Scale(b))
 	switch {
-	case isDecimal(t):
-		return n, types.Scale(t), true
-	case isNull(t):
-		return n, 0, true
-	case isInt(t):
-		return &intToDecimal{n}, 0, true
+	case op == plan.OpDiv, types.IsBigNumeric(a), types.IsBigNumeric(b):
+		return nil
+	case op == plan.OpMul:
+		return decimalWith(wholeDigits(a)+wholeDigits(b), types.Scale(a)+types.Scale(b))
+	case op == plan.OpMod:
+		return decimalWith(whole, scale)
 	}
-	return n, 0, false
+	return decimalWith(whole+1, scale)
 }
 
 // withScale converts a decimal to another scale.
@@ -82,48 +94,38 @@ func withScale(n node, from, to int32) node {
 	return &rescale{n, from, decimal.Computed(to)}
 }
 
-// decimalOperation compiles arithmetic with at least one decimal operand.
+// decimalOperation compiles arithmetic with at least one operand that is a decimal or a big numeric.
 func decimalOperation(op plan.ExprOp, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	for _, t := range argTypes {
-		if !isNumber(t) && !isDecimal(t) && !isNull(t) {
-			return nil, nil, operandTypeError(op, argTypes)
-		}
+	if checkArgs(argTypes, aNumber) != nil {
+		return nil, nil, operandTypeError(op, argTypes)
 	}
-	a, scaleA, okA := toDecimal(args[0], argTypes[0])
-	b, scaleB, okB := toDecimal(args[1], argTypes[1])
-	if op == plan.OpDiv && okA && okB {
-		scale := max(scaleA, scaleB, plan.DefaultScale)
-		if n := intQuotientOf(a, b, scale+scaleB-scaleA); n != nil {
-			return n, decimal.Computed(scale), nil
-		}
-		return &quotient{a, b, scale + scaleB - scaleA}, decimal.Computed(scale), nil
-	}
-	if !okA || !okB {
+	if !exactOperands(args, argTypes) {
 		return floatOperation(op, args, argTypes)
 	}
-	scale := max(scaleA, scaleB)
+	t := resultType(op, argTypes[0], argTypes[1])
+	if t == nil {
+		n, t := numericOperation(op, args, argTypes)
+		return n, t, nil
+	}
+	a, b := toDecimal(args[0], argTypes[0]), toDecimal(args[1], argTypes[1])
 	if op != plan.OpMul {
-		a, b = withScale(a, scaleA, scale), withScale(b, scaleB, scale)
-		return &decimalArithmetic{op: op, a: a, b: b}, decimal.Computed(scale), nil
+		a, b = withScale(a, types.Scale(argTypes[0]), types.Scale(t)), withScale(b, types.Scale(argTypes[1]), types.Scale(t))
+	} else if n := cmp.Or(scaledIntOf(a, b), scaledIntOf(b, a)); n != nil {
+		return n, t, nil
 	}
-	scale = max(scale, min(scaleA+scaleB, maxProductScale))
-	if n := cmp.Or(scaledIntOf(a, b), scaledIntOf(b, a)); n != nil {
-		return n, decimal.Computed(scale), nil
-	}
-	return &decimalArithmetic{op, a, b, scaleA + scaleB - scale}, decimal.Computed(scale), nil
+	return &decimalArithmetic{op, a, b}, t, nil
 }
 
-// maxProductScale bounds the decimal places that a product gains, so that a product of several quotients
-// keeps 14 digits before the point.
-const maxProductScale = 24
-
-// decimalComparison compiles a comparison with at least one decimal operand.
+// decimalComparison compiles a comparison of numbers, at least one of which is a decimal or a big numeric.
 func decimalComparison(op plan.ExprOp, args []node, argTypes []arrow.DataType) node {
-	a, scaleA, okA := toDecimal(args[0], argTypes[0])
-	b, scaleB, okB := toDecimal(args[1], argTypes[1])
-	if !okA || !okB {
+	switch {
+	case !exactOperands(args, argTypes):
 		return &floatCompare{op, toFloat(args[0], argTypes[0]), toFloat(args[1], argTypes[1])}
+	case slices.ContainsFunc(argTypes, types.IsBigNumeric):
+		return compareNumbers(op, args, argTypes)
 	}
+	a, scaleA := toDecimal(args[0], argTypes[0]), types.Scale(argTypes[0])
+	b, scaleB := toDecimal(args[1], argTypes[1]), types.Scale(argTypes[1])
 	if c, ok := b.(*constDecimal); ok && scaleB < scaleA {
 		if v, _, ok := decimal.Rescale(c.v, scaleB, scaleA); ok {
 			b, scaleB = &constDecimal{v}, scaleA
@@ -174,65 +176,33 @@ func scaledIntOf(a, b node) node {
 	}}
 }
 
-// intQuotientOf is like scaledIntOf for a division by a positive constant, as in delay / 60.0. The
-// integers are first multiplied by 10^shift.
-func intQuotientOf(a, b node, shift int32) node {
-	ints, _ := a.(*intToDecimal)
-	c, _ := b.(*constDecimal)
-	if ints == nil || c == nil || c.v.Sign() <= 0 || !decimal.Fits(c.v, 18) || shift > 18 {
-		return nil
+// unifyDecimals converts numbers, at least one of which is a decimal or a big numeric, to their common type
+// in place. As in PostgreSQL, each keeps its scale, so only those of the same scale remain decimals.
+func unifyDecimals(args []node, argTypes []arrow.DataType) (common arrow.DataType, err error) {
+	if !exactOperands(args, argTypes) {
+		common = types.Float64
 	}
-	factor, divisor := decimal128.GetScaleMultiplier(int(shift)).LowBits(), c.v.LowBits()
-	return &strict{[]node{ints.a}, types.Decimal, func(_ *frame, a []*result, out *result) {
-		for i, x := range a[0].Ints {
-			hi, lo := bits.Mul64(uint64(abs(x)), factor)
-			lo, carry := bits.Add64(lo, divisor/2, 0) // rounds half away from zero
-			var upper uint64
-			if hi += carry; hi >= divisor {
-				upper, hi = hi/divisor, hi%divisor
-			}
-			lower, _ := bits.Div64(hi, lo, divisor)
-			out.Decimals[i] = decimal128.New(int64(upper), lower)
-			if x < 0 {
-				out.Decimals[i] = out.Decimals[i].Negate()
-			}
-		}
-	}}
-}
-
-// unifyDecimals converts arguments, at least one of which is a decimal, to their common type. It
-// returns nil if there is none.
-func unifyDecimals(args []node, argTypes []arrow.DataType) arrow.DataType {
-	scale, same, all := int32(0), true, true
-	var first arrow.DataType
-	for i, t := range argTypes {
-		if !isNumber(t) && !isDecimal(t) && !isNull(t) {
-			return nil
-		}
-		_, s, ok := toDecimal(args[i], t)
-		scale, all = max(scale, s), all && ok
-		if first == nil && !isNull(t) {
-			first = t
-		}
-		same = same && (isNull(t) || arrow.TypeEqual(t, first))
-	}
-	for i, t := range argTypes {
+	for _, t := range argTypes {
 		switch {
-		case isNull(t) || same:
-		case !all:
-			args[i] = toFloat(args[i], t)
+		case isNull(t), common == types.Float64:
+		case common == nil:
+			common = t
+		case types.IsBigNumeric(common) || types.IsBigNumeric(t) || types.Scale(common) != types.Scale(t):
+			if !arrow.TypeEqual(common, t) {
+				common = commonExtended(common, t)
+			}
 		default:
-			d, s, _ := toDecimal(args[i], t)
-			args[i] = withScale(d, s, scale)
+			common = decimalWith(max(wholeDigits(common), wholeDigits(t)), types.Scale(t))
 		}
 	}
-	switch {
-	case same:
-		return first
-	case !all:
-		return types.Float64
+	for i, t := range argTypes {
+		if isDecimal(common) {
+			args[i] = toDecimal(args[i], t)
+		} else if args[i], err = convert(args[i], t, common); err != nil {
+			return nil, err
+		}
 	}
-	return decimal.Computed(scale)
+	return common, nil
 }
 
 // castToDecimal casts n from type t, rounding excess fractional digits. It returns nil if there is
@@ -245,9 +215,8 @@ func castToDecimal(n node, t arrow.DataType, to *arrow.Decimal128Type) node {
 		return &parseString{rowByRow([]node{n}, types.String, func(a arguments) (string, error) {
 			return strconv.FormatFloat(a.float(0), 'g', reliableDigits(t), 64), nil
 		}), to}
-	}
-	if d, scale, ok := toDecimal(n, t); ok {
-		return &rescale{d, scale, to}
+	case types.IsExact(t):
+		return &rescale{toDecimal(n, t), types.Scale(t), to}
 	}
 	return nil
 }
@@ -255,17 +224,17 @@ func castToDecimal(n node, t arrow.DataType, to *arrow.Decimal128Type) node {
 // castToAnyDecimal compiles a cast to plan.AnyDecimal.
 func castToAnyDecimal(n node, t arrow.DataType) (node, arrow.DataType, error) {
 	if c, ok := n.(*constString); ok {
-		if n, t, err := decimalLiteral(c.v); err == nil && isDecimal(t) {
+		if n, t, err := decimalLiteral(c.v); err == nil {
 			return n, t, nil
 		}
 	}
-	scale := int32(plan.DefaultScale)
-	if isDecimal(t) {
-		scale = types.Scale(t)
-	} else if isInt(t) || isNull(t) {
-		scale = 0
+	switch n, t = unsignedOf(n, t); {
+	case isFraction(t):
+		return n, t, nil
+	case isInt(t):
+		return toDecimal(n, t), decimalWith(wholeDigits(t), 0), nil
 	}
-	return castOf(n, t, types.ArrowName(decimal.Computed(scale)))
+	return castTo(n, t, types.Numeric)
 }
 
 func (c *constDecimal) eval(f *frame) *result {
@@ -322,9 +291,8 @@ func (o *decimalToInt) eval(f *frame) *result {
 
 // decimalArithmetic is +, - or % on decimals of the same scale, or * on decimals of any scale.
 type decimalArithmetic struct {
-	op      plan.ExprOp
-	a, b    node
-	dropped int32 // the last digits of a product, which are rounded away
+	op   plan.ExprOp
+	a, b node
 }
 
 func (o *decimalArithmetic) eval(f *frame) *result {
@@ -342,11 +310,7 @@ func (o *decimalArithmetic) eval(f *frame) *result {
 		case plan.OpSub:
 			x, ok = decimal.Add(x, y.Negate())
 		case plan.OpMul:
-			if o.dropped == 0 {
-				x, ok = decimal.Mul(x, y)
-			} else {
-				x, ok = decimal.MulRounded(x, y, o.dropped)
-			}
+			x, ok = decimal.Mul(x, y)
 		default:
 			if y.Sign() == 0 {
 				f.fail(i, "division by zero")
@@ -354,7 +318,7 @@ func (o *decimalArithmetic) eval(f *frame) *result {
 			}
 			_, x = decimal.QuoRem(x, y)
 		}
-		if !ok {
+		if !ok { // a file may have values that exceed its declared precision
 			f.fail(i, decimalOverflow)
 		}
 		out.Decimals[i] = x
@@ -362,28 +326,7 @@ func (o *decimalArithmetic) eval(f *frame) *result {
 	return out
 }
 
-// quotient divides decimals, after multiplying the dividend by 10^shift.
-type quotient struct {
-	a, b  node
-	shift int32
-}
-
-func (o *quotient) eval(f *frame) *result {
-	a, b := o.a.eval(f), o.b.eval(f)
-	out := f.newResult(types.Decimal, f.either(a, b))
-	for i := range out.Decimals {
-		if out.IsNull(i) {
-			continue
-		}
-		ok := false
-		if b.Decimals[i] == (decimal.Num{}) {
-			f.fail(i, "division by zero")
-		} else if out.Decimals[i], ok = decimal.Div(a.Decimals[i], b.Decimals[i], o.shift); !ok {
-			f.fail(i, decimalOverflow)
-		}
-	}
-	return out
-}
+const decimalOverflow = "an operand has more digits than its type allows"
 
 // decimalOrder compares decimals and returns -1, 0 or 1.
 type decimalOrder struct {

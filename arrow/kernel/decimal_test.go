@@ -82,7 +82,7 @@ func truth(b bool) *big.Rat {
 	return new(big.Rat)
 }
 
-// Every result of an operation on decimals is exact, or an error of the row.
+// Every result of an operation on decimals is exact.
 func TestDecimalsAgainstRationals(t *testing.T) {
 	p, r, n, x, s := sabot.Col("p"), sabot.Col("r"), sabot.Col("n"), sabot.Col("x"), sabot.Col("s")
 	type row = map[string]*big.Rat
@@ -92,15 +92,15 @@ func TestDecimalsAgainstRationals(t *testing.T) {
 		uses string // columns that make the result null if they are null
 		want func(row) *big.Rat
 	}{
-		"p + r": {p.Add(r), "decimal(38, 5)", "pr",
+		"p + r": {p.Add(r), "numeric(*, 5)", "pr",
 			func(v row) *big.Rat { return new(big.Rat).Add(v["p"], v["r"]) }},
-		"p - n": {p.Sub(n), "decimal(38, 2)", "pn",
+		"p - n": {p.Sub(n), "decimal(22, 2)", "pn",
 			func(v row) *big.Rat { return new(big.Rat).Sub(v["p"], v["n"]) }},
-		"n - r": {n.Sub(r), "decimal(38, 5)", "nr",
+		"n - r": {n.Sub(r), "numeric(*, 5)", "nr",
 			func(v row) *big.Rat { return new(big.Rat).Sub(v["n"], v["r"]) }},
-		"p * r": {p.Mul(r), "decimal(38, 7)", "pr",
+		"p * r": {p.Mul(r), "numeric(*, 7)", "pr",
 			func(v row) *big.Rat { return new(big.Rat).Mul(v["p"], v["r"]) }},
-		"p * 1.19": {p.Mul(1.19), "decimal(38, 4)", "p",
+		"p * 1.19": {p.Mul(1.19), "decimal(13, 4)", "p",
 			func(v row) *big.Rat { return new(big.Rat).Mul(v["p"], rat("1.19")) }},
 		"p * x":     {p.Mul(x), "float64", "px", func(v row) *big.Rat { return new(big.Rat).Mul(v["p"], v["x"]) }},
 		"-p":        {p.Neg(), "decimal(10, 2)", "p", func(v row) *big.Rat { return new(big.Rat).Neg(v["p"]) }},
@@ -110,9 +110,9 @@ func TestDecimalsAgainstRationals(t *testing.T) {
 		"x < p":     {x.Lt(p), "bool", "px", func(v row) *big.Rat { return truth(v["x"].Cmp(v["p"]) < 0) }},
 		"n != p":    {n.Ne(p), "bool", "pn", func(v row) *big.Rat { return truth(v["n"].Cmp(v["p"]) != 0) }},
 		"p is null": {p.IsNull(), "bool", "", func(v row) *big.Rat { return truth(v["p"] == nil) }},
-		"p % 0.7": {p.Mod(0.7), "decimal(38, 2)", "p",
+		"p % 0.7": {p.Mod(0.7), "decimal(10, 2)", "p",
 			func(v row) *big.Rat { return remainder(v["p"], rat("0.7")) }},
-		"p / 8": {p.Div(8), "decimal(38, 12)", "p", func(v row) *big.Rat { return new(big.Rat).Quo(v["p"], rat("8")) }},
+		"p / 8": {p.Div(8), "numeric", "p", func(v row) *big.Rat { return new(big.Rat).Quo(v["p"], rat("8")) }},
 		"as decimal": {sabot.Cast(s, &arrow.Decimal128Type{Precision: 9, Scale: 1}), "decimal(9, 1)", "s",
 			func(v row) *big.Rat { return rounded(v["s"], 1) }},
 		"fewer digits": {sabot.Cast(p, &arrow.Decimal128Type{Precision: 9, Scale: 1}), "decimal(9, 1)", "p",
@@ -122,7 +122,7 @@ func TestDecimalsAgainstRationals(t *testing.T) {
 		"as int64": {sabot.Cast(p, arrow.PrimitiveTypes.Int64), "int64", "p", func(v row) *big.Rat {
 			return rounded(v["p"], 0)
 		}},
-		"coalesce": {sabot.Coalesce(p, n, 0.125), "decimal(38, 3)", "", func(v row) *big.Rat {
+		"coalesce": {sabot.Coalesce(p, n, 0.125), "numeric(*, 3)", "", func(v row) *big.Rat {
 			if v["p"] != nil {
 				return v["p"]
 			} else if v["n"] != nil {
@@ -130,21 +130,21 @@ func TestDecimalsAgainstRationals(t *testing.T) {
 			}
 			return rat("0.125")
 		}},
-		"round": {sabot.Call("round", p, 1), "decimal(38, 1)", "p",
+		"round": {sabot.Call("round", p, 1), "decimal(10, 1)", "p",
 			func(v row) *big.Rat { return rounded(v["p"], 1) }},
-		"round up": {sabot.Call("round", p.Mul(1.55), 2), "decimal(38, 2)", "p",
+		"round up": {sabot.Call("round", p.Mul(1.55), 2), "decimal(12, 2)", "p",
 			func(v row) *big.Rat { return rounded(new(big.Rat).Mul(v["p"], rat("1.55")), 2) }},
-		"round to tens": {sabot.Call("round", p, -1), "decimal(38, 0)", "p", func(v row) *big.Rat {
+		"round to tens": {sabot.Call("round", p, -1), "decimal(9, 0)", "p", func(v row) *big.Rat {
 			return new(big.Rat).Mul(rounded(new(big.Rat).Mul(v["p"], rat("0.1")), 0), rat("10"))
 		}},
-		"floor": {sabot.Call("floor", p), "decimal(38, 0)", "p", func(v row) *big.Rat { return floor(v["p"]) }},
-		"ceil": {sabot.Call("ceil", p), "decimal(38, 0)", "p",
+		"floor": {sabot.Call("floor", p), "decimal(9, 0)", "p", func(v row) *big.Rat { return floor(v["p"]) }},
+		"ceil": {sabot.Call("ceil", p), "decimal(9, 0)", "p",
 			func(v row) *big.Rat { return new(big.Rat).Neg(floor(new(big.Rat).Neg(v["p"]))) }},
 		"abs": {sabot.Call("abs", p), "decimal(10, 2)", "p",
 			func(v row) *big.Rat { return new(big.Rat).Abs(v["p"]) }},
-		"sqrt": {sabot.Call("sqrt", p.Mul(p)), "float64", "p",
+		"sqrt": {sabot.Call("sqrt", p.Mul(p)), "numeric", "p",
 			func(v row) *big.Rat { return new(big.Rat).Abs(v["p"]) }},
-		"greatest": {sabot.Call("greatest", p, 0.125), "decimal(38, 3)", "", func(v row) *big.Rat {
+		"greatest": {sabot.Call("greatest", p, 0.125), "numeric(*, 3)", "", func(v row) *big.Rat {
 			if v["p"] != nil && v["p"].Cmp(rat("0.125")) > 0 {
 				return v["p"]
 			}
@@ -205,27 +205,21 @@ func remainder(a, b *big.Rat) *big.Rat {
 	return new(big.Rat).Sub(a, whole.Mul(whole, b))
 }
 
-// checkExact compares row i of an array with an exact value. A value of more than 38 digits must be
-// an error of the row.
+// checkExact compares row i of an array with an exact value.
 func checkExact(t *testing.T, what string, got arrow.Array, i int, want *big.Rat, failed bool) {
 	t.Helper()
-	if want == nil || failed {
-		if !got.IsNull(i) || (failed && want == nil) {
-			t.Fatalf("%s: %s, failed %v, want null", what, got.ValueStr(i), failed)
-		}
-		if d, ok := got.DataType().(*arrow.Decimal128Type); failed && ok {
-			unit := new(big.Rat).SetInt(decimal128.GetScaleMultiplier(int(d.Scale)).BigInt())
-			limit := new(big.Rat).SetInt(new(big.Int).Exp(big.NewInt(10), big.NewInt(38), nil))
-			if unit.Mul(unit, want).Abs(unit).Cmp(limit) < 0 {
-				t.Fatalf("%s: failed, want %s", what, want)
-			}
-		}
+	if failed || got.IsNull(i) != (want == nil) {
+		t.Fatalf("%s: %s, failed %v, want %v", what, got.ValueStr(i), failed, want)
+	}
+	if want == nil {
 		return
 	}
 	var have *big.Rat
 	switch a := got.(type) {
 	case *array.Decimal128:
 		have = rat(decimal.Format(a.Value(i), types.Scale(a.DataType())))
+	case array.ExtensionArray:
+		have = rat(a.ValueStr(i))
 	case *array.Int64:
 		have = big.NewRat(a.Value(i), 1)
 	case *array.Boolean:

@@ -16,6 +16,7 @@
 // A [Limit] bounds the temporary values of an evaluation, and can interrupt it between two rows.
 //
 // Integers are computed as int64; a uint64 above its range fails its row. An operation on
-// an integer and a float is computed as float64. Types, rounding and errors follow Postgres 15.
+// an integer and a float is computed as float64. Exact fractions are 128-bit decimals if the types of the
+// operands bound the result, and otherwise have any size. Types, rounding and errors follow Postgres 15.
 // Scalar functions are listed in functions.go, one line each.
 package kernel

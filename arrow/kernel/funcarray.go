@@ -44,10 +44,13 @@ func withElement(element int, bind binder) binder {
 		if isNull(common) && types.IsString(argTypes[list]) {
 			common = types.String
 		}
-		t := types.ListOf(common)
-		if wider := widenedFor(common, args[list]); !arrow.TypeEqual(wider, common) {
-			pair[1], t = withScale(pair[1], types.Scale(common), types.Scale(wider)), types.ListOf(wider)
+		if _, literal := args[list].(*constString); literal {
+			if pair[1], err = convert(pair[1], common, LiteralType(common)); err != nil {
+				return nil, nil, err
+			}
+			common = LiteralType(common)
 		}
+		t := types.ListOf(common)
 		if args[list], err = coerce(args[list], argTypes[list], t); err != nil {
 			return nil, nil, err
 		}
@@ -136,28 +139,30 @@ func arrayDistinctOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 
 // arraySortOf compiles array_sort(a, descending). Null is the greatest element.
 func arraySortOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	compare := types.Comparator(argTypes[0])
 	return editList(func(r *rowCall, elements []string) []string {
-		r.sortElements(elements)
+		r.sortElements(elements, compare)
 		if len(args) == 2 && r.args[1].Bools[r.i] {
 			slices.Reverse(elements)
 		}
 		return elements
-	}, args...), argTypes[0], cmp.Or(checkArgs(argTypes, aList, aFlag), checkOrderable(argTypes[0]))
+	}, args...), argTypes[0], cmp.Or(checkArgs(argTypes, aList, aFlag), types.CheckOrderable(argTypes[0]))
 }
 
 // arrayExtremeOf compiles array_min or array_max, which ignore nulls.
-func arrayExtremeOf(choose func([]string) string) binder {
+func arrayExtremeOf(choose func([]string, func(a, b string) int) string) binder {
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		compare := types.Comparator(argTypes[0])
 		best := editList(func(_ *rowCall, elements []string) []string {
 			elements = slices.DeleteFunc(elements, func(e string) bool { return e == nullElement })
 			if len(elements) == 0 {
 				return nil
 			}
-			return append(elements[:0], choose(elements))
+			return append(elements[:0], choose(elements, compare))
 		}, args...)
 		t := elementType(argTypes[0])
 		return listElement(best, types.ListOf(t), &constInt{1}), t,
-			cmp.Or(checkArgs(argTypes, aList), checkOrderable(t))
+			cmp.Or(checkArgs(argTypes, aList), types.CheckOrderable(t))
 	}
 }
 
@@ -171,9 +176,14 @@ func arraySumOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, e
 		return nil, nil, fmt.Errorf("the argument has type %s, but must be an array of numbers",
 			types.Name(argTypes[0]))
 	}
-	t := arrow.DataType(decimal.Computed(types.Scale(element)))
-	if isFloat(element) {
+	// A list has fewer than 10^10 elements.
+	t := decimalWith(wholeDigits(element)+10, types.Scale(element))
+	switch {
+	case isFloat(element):
 		t = types.Float64
+	case t == nil || types.IsBigNumeric(element):
+		list, err := convert(args[0], argTypes[0], types.ListOf(types.Numeric))
+		return sumNumerics(list), types.BoundedNumeric(types.MaxScale(element)), err
 	}
 	list, err := convert(args[0], argTypes[0], types.ListOf(t))
 	sum := node(nodeFunc(func(f *frame) *result { return sumLists(f, f.unpack(list, types.ListOf(t))) }))
@@ -200,7 +210,7 @@ func sumLists(f *frame, u unpacked) *result {
 			} else if sum, ok := decimal.Add(out.Decimals[i], v.Decimals[j]); ok {
 				out.Decimals[i] = sum
 			} else {
-				f.fail(i, "the sum of an array has more than 38 digits")
+				f.fail(i, decimalOverflow)
 			}
 		}
 	}
@@ -258,7 +268,7 @@ func overlapOf(all bool) binder {
 		var have, want []string
 		return boolFunc(func(r *rowCall) bool {
 			have, want = r.splitElements(have[:0], r.str(0)), r.splitElements(want[:0], r.str(1))
-			r.sortElements(have)
+			r.sortElements(have, strings.Compare)
 			for _, e := range want {
 				if _, found := slices.BinarySearch(have, e); (found && e != nullElement) != all {
 					return !all
@@ -354,7 +364,7 @@ func stringToArrayOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 func quantified(all bool, op binder, args []node, argTypes []arrow.DataType) (_ node, err error) {
 	list, t := args[1], argTypes[1]
 	if _, literal := list.(*constString); literal || isNull(t) {
-		t = widenedFor(types.WithoutNulls(types.ListOf(argTypes[0])), list)
+		t = LiteralType(types.ListOf(argTypes[0]))
 		list, err = coerce(list, argTypes[1], t)
 	} else if !isList(t) {
 		err = fmt.Errorf("the argument has type %s, but must be %s", types.Name(t), aList.name)

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -22,9 +20,15 @@ func nullifOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 	switch a, b := argTypes[0], argTypes[1]; {
 	case isNull(a):
 		return args[0], b, nil
-	case types.IsInteger(a) && isDecimal(b):
-		args[0], argTypes[0] = &intToDecimal{args[0]}, decimal.Computed(0)
-	case (types.IsInteger(a) || isDecimal(a)) && isFloat(b) && !isFloatLiteral(args[1]):
+	case types.IsInteger(a) && isFraction(b):
+		args[0], argTypes[0], _ = castToAnyDecimal(args[0], a) // an integer always converts
+	case isLiteral(args[0]) && a.ID() == arrow.STRING && isExtended(b):
+		n, err := coerce(args[0], a, LiteralType(b))
+		if err != nil {
+			return nil, nil, err
+		}
+		args[0], argTypes[0] = n, LiteralType(b)
+	case types.IsExact(a) && isFloat(b) && !isFloatLiteral(args[1]):
 		args[0], argTypes[0] = toFloat(args[0], a), types.Float64
 	}
 	args[0] = shared(args[0], argTypes[0])
@@ -93,7 +97,9 @@ func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) 
 
 // inStrings compiles IN over string literals to a hash lookup. It returns nil for other arguments.
 func inStrings(args []node, argTypes []arrow.DataType) node {
-	if !types.IsString(argTypes[0]) {
+	t := argTypes[0]
+	equalAsBytes := types.IsString(t) || (types.IsText(t) && !types.IsPadded(t) && !types.HasKeyForm(t))
+	if !equalAsBytes {
 		return nil
 	}
 	set := make(map[string]bool, len(args)-1)
@@ -113,16 +119,17 @@ func inStrings(args []node, argTypes []arrow.DataType) node {
 func extremeOf(op plan.ExprOp) binder {
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		t, s, err := unify("the function", args, argTypes)
-		if err == nil {
-			err = checkOrderable(t)
+		if err != nil {
+			return nil, nil, err
 		}
-		return &extreme{args, s, op == plan.OpLt}, t, err
+		return &extreme{args, s, types.Comparator(t), op == plan.OpLt}, t, types.CheckOrderable(t)
 	}
 }
 
 type extreme struct {
 	args   []node
 	layout types.Layout
+	bytes  func(a, b string) int // compares the layout Bytes
 	least  bool
 }
 
@@ -159,7 +166,7 @@ func (o *extreme) compare(a, b *result, i int) int {
 		}
 		return cmp.Compare(x, y)
 	case types.Bytes:
-		return strings.Compare(a.str(i), b.str(i))
+		return o.bytes(a.str(i), b.str(i))
 	case types.Decimal:
 		return a.Decimals[i].Cmp(b.Decimals[i])
 	case types.Bool:

@@ -8,7 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -37,7 +37,7 @@ func formatOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 			return errTooLong
 		}
 		return err
-	}}, types.String, errors.Join(err, checkArgs(argTypes[:1], aString))
+	}}, types.String, errors.Join(err, checkArgs(argTypes[:1], aText))
 }
 
 func numberTemplateOf(n node) (*strfunc.NumberTemplate, error) {
@@ -80,9 +80,12 @@ func numberToCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTyp
 			return template.Format(strconv.FormatFloat(x, 'f', template.Fraction, 64)), nil
 		}), types.String, nil
 	}
-	n, from, _ := toDecimal(n, t)
-	to := min(from, int32(template.Fraction))
-	return rowByRow([]node{withScale(n, from, to)}, types.String, func(a arguments) (string, error) {
-		return template.Format(decimal.Format(a.decimal(0), to)), nil
+	return overNumbers(types.Bytes, []node{n}, []arrow.DataType{t}, func(r *rowCall, x []numeric.Number) error {
+		if !x[0].IsFinite() {
+			return fmt.Errorf("%s does not fit a format: cast it to text", x[0])
+		}
+		rounded := x[0].Round(min(x[0].Scale(), int32(template.Fraction)), numeric.HalfAwayFromZero)
+		r.dst = append(r.dst, template.Format(rounded.String())...)
+		return nil
 	}), types.String, nil
 }

@@ -348,7 +348,7 @@ func jsonEach(t arrow.DataType, addValue func(r *rowCall, name, value []byte)) f
 
 func toJSONOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	zone, err := zoneArgument(args, 1)
-	return toJSON(spellLeaves(args[0], argTypes[0], zone, true)), types.JSON, err
+	return toJSON(spellLeaves(args[0], argTypes[0], zone, true)), types.JSON, cmp.Or(err, checkTransparent(argTypes[0]))
 }
 
 // spellLeaves replaces dates, timestamps and binary values, at any depth, with the strings that
@@ -363,6 +363,11 @@ func spellLeaves(n node, t arrow.DataType, zone *calendar.Zone, json bool) (node
 	case isInstant(t):
 		return bytesFunc(func(r *rowCall) error {
 			r.dst = types.AppendPostgresTime(r.dst, t, r.args[0].Ints[r.i], zone, json)
+			return nil
+		}, n), types.String
+	case types.IsRange(t):
+		return bytesFunc(func(r *rowCall) error {
+			r.dst = types.AppendPostgresRange(r.dst, t, r.value(0, t), zone)
 			return nil
 		}, n), types.String
 	case !types.IsNested(t):
@@ -385,6 +390,9 @@ func jsonBuildOf(brackets string) binder {
 		object := brackets == "{}"
 		if object && len(args)%2 != 0 {
 			return nil, nil, errOddArguments
+		}
+		if err := checkTransparent(argTypes...); err != nil {
+			return nil, nil, err
 		}
 		for k, t := range argTypes {
 			value := toJSON(spellLeaves(args[k], t, calendar.UTC, true))

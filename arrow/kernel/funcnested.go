@@ -25,28 +25,28 @@ var nestedFunctions = map[string]function{
 	"any":             {3, 3, quantifierOf(false)},
 	"all":             {3, 3, quantifierOf(true)},
 	"||":              {2, 2, concatCompositeOf},
-	"@>":              {2, 2, containmentOf(0)},
-	"<@":              {2, 2, containmentOf(1)},
-	"&&":              {2, 2, overlapOf(false)},
+	"@>":              {2, 2, withEquality(containmentOf(0))},
+	"<@":              {2, 2, withEquality(containmentOf(1))},
+	"&&":              {2, 2, withEquality(overlapOf(false))},
 	"length":          {1, 1, cardinalityOf},
 	"single_element":  {1, 1, singleElementOf},
 	"cardinality":     {1, 1, cardinalityOf},
 	"array_length":    {1, 2, arrayLengthOf},
 	"array_upper":     {2, 2, arrayLengthOf},
 	"array_lower":     {2, 2, arrayLowerOf},
-	"array_positions": {2, 2, withElement(1, arrayPositionsOf)},
-	"array_replace":   {3, 3, arrayReplaceOf},
-	"array_position":  {2, 3, withElement(1, arrayPositionOf)},
-	"array_contains":  {2, 2, withElement(1, arrayContainsOf)},
-	"contains":        {2, 2, withElement(1, arrayContainsOf)},
+	"array_positions": {2, 2, withEquality(withElement(1, arrayPositionsOf))},
+	"array_replace":   {3, 3, withEquality(arrayReplaceOf)},
+	"array_position":  {2, 3, withEquality(withElement(1, arrayPositionOf))},
+	"array_contains":  {2, 2, withEquality(withElement(1, arrayContainsOf))},
+	"contains":        {2, 2, withEquality(withElement(1, arrayContainsOf))},
 	"array_append":    {2, 2, withElement(1, arrayCatOf)},
 	"array_prepend":   {2, 2, withElement(0, arrayCatOf)},
 	"array_cat":       {2, 2, arrayCatOf},
-	"array_remove":    {2, 2, withElement(1, arrayRemoveOf)},
-	"array_distinct":  {1, 1, arrayDistinctOf},
+	"array_remove":    {2, 2, withEquality(withElement(1, arrayRemoveOf))},
+	"array_distinct":  {1, 1, withEquality(arrayDistinctOf)},
 	"array_sort":      {1, 2, arraySortOf},
-	"array_min":       {1, 1, arrayExtremeOf(slices.Min)},
-	"array_max":       {1, 1, arrayExtremeOf(slices.Max)},
+	"array_min":       {1, 1, arrayExtremeOf(slices.MinFunc)},
+	"array_max":       {1, 1, arrayExtremeOf(slices.MaxFunc)},
 	"array_sum":       {1, 1, arraySumOf},
 	"array_to_string": {2, 3, arrayToStringOf},
 	"string_to_array": {2, 3, stringToArrayOf},
@@ -85,7 +85,7 @@ var nestedFunctions = map[string]function{
 	"jsonb_each_text":           jsonEach(types.String, addJSONText),
 }
 
-// findFunction resolves a name. If both tables have it, the types of the arguments decide. In
+// findFunction resolves a name. If several tables have it, the types of the arguments decide. In
 // names, json is an alias of jsonb.
 func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 	if f, ok := registered.Load(name); ok {
@@ -94,7 +94,7 @@ func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 	if name == plan.Reinterpret {
 		return function{2, 2, reinterpretOf}, true
 	}
-	f, scalar := functions[name]
+	f, scalar := findScalar(name, argTypes)
 	if !scalar || slices.ContainsFunc(argTypes, isComposite) {
 		for _, name := range []string{name, strings.Replace(name, "json", "jsonb", 1)} {
 			if f, ok := nestedFunctions[name]; ok {
@@ -102,7 +102,41 @@ func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 			}
 		}
 	}
+	// If only a family has the name, it converts literals, and reports arguments of other types.
+	for i := 0; !scalar && i < len(families); i++ {
+		f, scalar = families[i].functions[name]
+	}
 	return f, scalar
+}
+
+// families lists the overloads for particular types, which take precedence over the general functions.
+var families = []struct {
+	applies   func(argTypes []arrow.DataType) bool // there is at least one
+	functions map[string]function
+}{
+	{takesNumeric, numericFunctions},
+	{func(argTypes []arrow.DataType) bool { return slices.ContainsFunc(argTypes, types.IsRange) }, rangeFunctions},
+	{func(argTypes []arrow.DataType) bool { return slices.ContainsFunc(argTypes, types.IsNetwork) }, networkFunctions},
+	{func(argTypes []arrow.DataType) bool { return types.IsPadded(argTypes[0]) }, paddedFunctions},
+	{func(argTypes []arrow.DataType) bool { return types.Is(argTypes[0], types.CIText) }, caselessFunctions},
+}
+
+func findScalar(name string, argTypes []arrow.DataType) (function, bool) {
+	for _, family := range families {
+		if f, ok := family.functions[name]; ok && len(argTypes) > 0 && family.applies(argTypes) {
+			return f, true
+		}
+	}
+	f, ok := functions[name]
+	return f, ok
+}
+
+// matching returns the binder of a pattern operator.
+func matching(name string) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		f, _ := findScalar(name, argTypes)
+		return f.bindImplicitly(nil, args, argTypes)
+	}
 }
 
 // quantifierOf compiles all(op, x, a) or any(op, x, a), where op is the symbol of a predicate.
@@ -112,8 +146,7 @@ func quantifierOf(all bool) binder {
 			"=": comparing(plan.OpEq), "!=": comparing(plan.OpNe), "<>": comparing(plan.OpNe),
 			"<": comparing(plan.OpLt), "<=": comparing(plan.OpLe),
 			">": comparing(plan.OpGt), ">=": comparing(plan.OpGe),
-			"like": functions["like"].bind, "ilike": functions["ilike"].bind,
-			"~": functions["~"].bind, "~*": functions["~*"].bind,
+			"like": matching("like"), "ilike": matching("ilike"), "~": matching("~"), "~*": matching("~*"),
 		})
 		if err != nil {
 			return nil, nil, err

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
-	"slices"
 	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -106,14 +106,20 @@ func mapDecimals(n node, of func(decimal.Num) decimal.Num) node {
 }
 
 func signOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if types.IsBigNumeric(argTypes[0]) {
+		return mapNumeric(args[0], numericSign), types.BoundedNumeric(0), nil
+	}
 	if !isDecimal(argTypes[0]) {
 		return floatFunction("sign", floatSign).bind(args, argTypes)
 	}
 	sign := func(x decimal.Num) decimal.Num { return decimal128.FromI64(int64(x.Sign())) }
-	return mapDecimals(args[0], sign), decimal.Computed(0), nil
+	return mapDecimals(args[0], sign), decimalWith(1, 0), nil
 }
 
 func absOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if types.IsBigNumeric(argTypes[0]) {
+		return mapNumeric(args[0], numeric.Number.Abs), argTypes[0], nil
+	}
 	if isDecimal(argTypes[0]) {
 		return mapDecimals(args[0], decimal.Num.Abs), argTypes[0], nil
 	}
@@ -131,37 +137,13 @@ func modOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error)
 		return nil, nil, err
 	}
 	switch err := checkArgs(argTypes, aNumber); {
-	case anyDecimal(argTypes):
+	case anyFraction(argTypes):
 		return decimalOperation(plan.OpMod, args, argTypes)
 	case err == nil && (isFloat(argTypes[0]) || isFloat(argTypes[1])):
 		return floatOperation(plan.OpMod, args, argTypes)
 	default:
 		return &intArithmetic{plan.OpMod, args[0], args[1]}, types.Int64, err
 	}
-}
-
-// asDecimals converts integers, decimals and literals in place to decimals of one scale.
-func asDecimals(args []node, argTypes []arrow.DataType) error {
-	all := append(slices.Clone(args), &constDecimal{})
-	t, _, err := unify("the function", all, append(slices.Clone(argTypes), decimal.Computed(0)))
-	copy(args, all)
-	if err != nil || !isDecimal(t) {
-		return fmt.Errorf("it takes integers or decimals, not %s", types.Names(argTypes))
-	}
-	return nil
-}
-
-// divOf compiles div, which truncates the exact quotient.
-func divOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	err := asDecimals(args, argTypes)
-	return &rowwise{args, 2, types.Decimal, func(r *rowCall) error {
-		x, y := r.args[0].Decimals[r.i], r.args[1].Decimals[r.i]
-		if y.Sign() == 0 {
-			return errors.New("division by zero")
-		}
-		r.out.Decimals[r.i], _ = decimal.QuoRem(x, y)
-		return nil
-	}}, decimal.Computed(0), err
 }
 
 func greatestDivisor(a arguments) (int64, error) {
@@ -192,40 +174,26 @@ func leastMultiple(a arguments) (int64, error) {
 
 func hexDigits(a arguments) (string, error) { return strconv.FormatUint(uint64(a.int64(0)), 16), nil }
 
-// widthBucketOf compiles width_bucket(x, from, to, count). It is exact for decimals, whose bounds
-// would otherwise fall into either bucket.
+// widthBucketOf compiles width_bucket(x, from, to, count).
 func widthBucketOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	exact := anyDecimal(argTypes) && !slices.ContainsFunc(argTypes, isFloat)
-	operands, err := bindParameters(args, argTypes, []parameter{floatParam, floatParam, floatParam, intParam})
-	if err == nil && exact {
-		err = asDecimals(args[:3], argTypes[:3])
-		operands = append(args[:3], operands[3])
+	if takesNumeric(argTypes) && isInt(argTypes[3]) {
+		err := bindExact(args, argTypes)
+		return overNumbers(types.Int, args, argTypes, exactBucket), types.Int64, err
 	}
-	return rowByRow(operands, types.Int64, func(a arguments) (int64, error) {
-		var offset, width float64
-		count, distance := a.int64(3), func(k int) decimal.Num { return a.decimal(k).Sub(a.decimal(1)) }
-		if exact {
-			offset, width = decimal.Float(distance(0), 0), decimal.Float(distance(2), 0)
-		} else {
-			offset, width = a.float(0)-a.float(1), a.float(2)-a.float(1)
-		}
-		switch share := offset / width; {
-		case count <= 0 || count >= math.MaxInt32 || width == 0 || math.IsNaN(share) || !isFinite(width):
-			return 0, errors.New("width_bucket needs a number, two different finite bounds and a positive count")
-		case share < 0:
-			return 0, nil
-		case share >= 1:
-			return count + 1, nil
-		case !exact:
-			return int64(float64(count)*offset/width + 1), nil
-		}
-		scaled, ok := decimal.Mul(distance(0), decimal128.FromI64(count))
-		if !ok {
-			return 0, errors.New(decimalOverflow)
-		}
-		bucket, _ := decimal.QuoRem(scaled, distance(2))
-		return int64(bucket.LowBits()) + 1, nil
-	}), types.Int64, err
+	return rowFunction(types.Int64, floatBucket, floatParam, floatParam, floatParam, intParam).bind(args, argTypes)
+}
+
+func floatBucket(a arguments) (int64, error) {
+	offset, width, count := a.float(0)-a.float(1), a.float(2)-a.float(1), a.int64(3)
+	switch share := offset / width; {
+	case count <= 0 || count >= math.MaxInt32 || width == 0 || math.IsNaN(share) || !isFinite(width):
+		return 0, errBuckets
+	case share < 0:
+		return 0, nil
+	case share >= 1:
+		return count + 1, nil
+	}
+	return int64(float64(count)*offset/width + 1), nil
 }
 
 // bitOperator defines an operator on two integers, which are widened to 64 bits.
@@ -234,18 +202,30 @@ func bitOperator(of func(a, b int64) int64) function {
 	return rowFunction(types.Int64, apply, intParam, intParam)
 }
 
-var roundFunction = function{1, 2, roundingOf(math.RoundToEven, math.Round)}
+var roundFunction = function{1, 2, roundingOf(numeric.HalfAwayFromZero)}
+
+var floatRounding = map[numeric.Rounding]func(float64) float64{
+	numeric.HalfAwayFromZero: math.Round, numeric.TowardZero: math.Trunc, numeric.Floor: math.Floor, numeric.Ceiling: math.Ceil,
+}
 
 // roundingOf compiles round, trunc, floor or ceil. As in Postgres, a lone integer or float argument
-// is rounded as a float, by whole. Decimals, and calls with a number of digits, use direction.
-func roundingOf(whole, direction func(float64) float64) binder {
+// is rounded as a float, and halves then go to the even number.
+func roundingOf(mode numeric.Rounding) binder {
+	direction := floatRounding[mode]
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		if len(args) == 2 {
+			if err := adoptAll(args[:1], argTypes, types.Numeric); err != nil {
+				return nil, nil, err
+			}
+		}
 		switch t := argTypes[0]; {
-		case len(args) == 1 && isDecimal(t):
-			args = []node{args[0], &constInt{0}}
+		case len(args) == 1 && isFraction(t):
+			args, argTypes = append(args, &constInt{0}), append(argTypes, types.Int64)
+		case len(args) == 1 && mode == numeric.HalfAwayFromZero:
+			return floatFunction("round", math.RoundToEven).bind(args, argTypes)
 		case len(args) == 1:
-			return floatFunction("round", whole).bind(args, argTypes)
-		case !isInt(t) && !isDecimal(t):
+			return floatFunction("round", direction).bind(args, argTypes)
+		case !types.IsExact(t):
 			return rowFunction(types.Float64, func(a arguments) (float64, error) {
 				// Scaling can overflow, but a value that large has no such digits to round.
 				scale := math.Pow10(max(a.int(1), -308))
@@ -255,25 +235,32 @@ func roundingOf(whole, direction func(float64) float64) binder {
 				return a.float(0), nil
 			}, floatParam, intParam).bind(args, argTypes)
 		}
-		// A column has one scale, so only a constant number of digits can change it.
-		x, from, _ := toDecimal(args[0], argTypes[0])
-		to := from
-		if digits, ok := constantInt(args[1]); ok {
-			to = int32(max(digits, 0))
-			if digits > decimal.MaxDigits {
-				return nil, nil, errors.New("a decimal has at most 38 digits")
+		if err := checkArgs(argTypes, aNumber, anInt); err != nil {
+			return nil, nil, err
+		}
+		// A decimal has one scale, so it takes a constant number of places.
+		places, constant := constantInt(args[1])
+		if constant && abs(places) <= decimal.MaxDigits && !types.IsBigNumeric(argTypes[0]) {
+			if n, t := roundDecimal(args[0], argTypes[0], int32(places), direction); t != nil {
+				return n, t, nil
 			}
 		}
-		return &strict{[]node{x, args[1]}, types.Decimal, func(f *frame, a []*result, out *result) {
-			out.each(f.n, func(i int) {
-				digits, ok := int32(max(-2*decimal.MaxDigits, min(a[1].Ints[i], int64(from)))), false
-				v := decimal.DropDigits(a[0].Decimals[i], from-digits, direction)
-				if out.Decimals[i], _, ok = decimal.Rescale(v, digits, to); !ok {
-					f.fail(i, decimalOverflow)
-				}
-			})
-		}}, decimal.Computed(to), checkArgs(argTypes, aNumber, anInt)
+		n, t := roundNumeric(args, argTypes, mode)
+		return n, t, nil
 	}
+}
+
+// roundDecimal rounds an integer or a decimal. The type is nil if the result may have too many digits.
+func roundDecimal(n node, t arrow.DataType, places int32, direction func(float64) float64) (node, arrow.DataType) {
+	from, to := types.Scale(t), max(places, 0)
+	kept, whole := min(places, from), wholeDigits(t)
+	if kept < from { // 9.5 gains a digit
+		whole++
+	}
+	return mapDecimals(toDecimal(n, t), func(x decimal.Num) decimal.Num {
+		rounded, _, _ := decimal.Rescale(decimal.DropDigits(x, from-kept, direction), kept, to) // the type holds it
+		return rounded
+	}), decimalWith(whole, to)
 }
 
 // constantInt returns the value of a constant integer expression.

@@ -7,13 +7,14 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/regex"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // dialect compiles the second argument of a function to an R.
 type dialect[R any] struct {
-	compile  func(m *meter, pattern, option string) (*R, error)
+	compile  func(m *meter, pattern, option string, classes regex.Locale) (*R, error)
 	optionAt int    // index of the optional argument with flags or an escape character
 	option   string // its default
 }
@@ -27,8 +28,8 @@ var (
 	re2Dialect = dialect[matcher]{viaRE2(strfunc.ApplyFlags), many, "p"}
 )
 
-func viaRE2(translate func(pattern, option string) (string, error)) func(*meter, string, string) (*matcher, error) {
-	return func(m *meter, pattern, option string) (*matcher, error) {
+func viaRE2(translate func(pattern, option string) (string, error)) func(*meter, string, string, regex.Locale) (*matcher, error) {
+	return func(m *meter, pattern, option string, _ regex.Locale) (*matcher, error) {
 		expr, err := translate(pattern, option)
 		if err != nil {
 			return nil, err
@@ -38,7 +39,7 @@ func viaRE2(translate func(pattern, option string) (string, error)) func(*meter,
 }
 
 // constant compiles the pattern if it and its option are literals, and otherwise returns nil.
-func (d dialect[R]) constant(m *meter, args []node) (*R, error) {
+func (d dialect[R]) constant(m *meter, args []node, classes regex.Locale) (*R, error) {
 	pattern, _ := args[1].(*constString)
 	option := &constString{d.option}
 	if d.optionAt < len(args) {
@@ -47,7 +48,7 @@ func (d dialect[R]) constant(m *meter, args []node) (*R, error) {
 	if pattern == nil || option == nil {
 		return nil, nil
 	}
-	return d.compile(m, pattern.v, option.v)
+	return d.compile(m, pattern.v, option.v, classes)
 }
 
 // patternFunction defines a function of a string, a pattern and more parameters, of which the last
@@ -56,13 +57,15 @@ func patternFunction[T string | int64 | bool, R any](returns arrow.DataType, d d
 	of func(*R, arguments) (T, error), more ...parameter) function {
 	params := append([]parameter{textParam, textParam}, more...)
 	bind := func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		classes := classesOf(types.DeriveCollation(types.String, argTypes...))
+		asStrings(args, argTypes)
 		var re *R
 		varies, pattern, option := true, "", ""
 		n, t, err := rowFunction(returns, func(a arguments) (none T, err error) {
 			if varies && (re == nil || a.str(1) != pattern || a.strOr(d.optionAt, d.option) != option) {
 				// The batch's memory may be reused.
 				pattern, option = strings.Clone(a.str(1)), strings.Clone(a.strOr(d.optionAt, d.option))
-				if re, err = d.compile(a.meter, pattern, option); err != nil {
+				if re, err = d.compile(a.meter, pattern, option, classes); err != nil {
 					re = nil
 					return none, err
 				}
@@ -70,7 +73,7 @@ func patternFunction[T string | int64 | bool, R any](returns arrow.DataType, d d
 			return of(re, a)
 		}, params...).bind(args, argTypes)
 		return &unprepared{n, func(m *meter) (err error) {
-			re, err = d.constant(m, args)
+			re, err = d.constant(m, args, classes)
 			varies = re == nil
 			return err
 		}}, t, err
@@ -82,7 +85,7 @@ func patternFunction[T string | int64 | bool, R any](returns arrow.DataType, d d
 // SIMILAR TO and its escape character.
 func substringOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	switch {
-	case isBinary(argTypes[0]) || !types.IsString(argTypes[1]) || (len(args) == 3 && !types.IsString(argTypes[2])):
+	case isBinary(argTypes[0]) || !types.IsText(argTypes[1]) || (len(args) == 3 && !types.IsText(argTypes[2])):
 		return substrFunction.bind(args, argTypes)
 	case len(args) == 2:
 		return patternFunction(types.String, regexpDialect(2), firstGroup).bind(args, argTypes)
@@ -184,7 +187,7 @@ const maxGroupsPatternBytes = 64 << 20
 // regexpGroupsOf compiles regexp_groups, whose result has one field for each named group.
 func regexpGroupsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	// The type of the result depends on the pattern, so this cannot wait for the compiler's meter.
-	re, err := groupsDialect.constant(newMeter(AtMost(maxGroupsPatternBytes)), args)
+	re, err := groupsDialect.constant(newMeter(AtMost(maxGroupsPatternBytes)), args, regex.Libc)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -18,8 +18,8 @@ type regexMeter struct{ meter *meter }
 func (m regexMeter) Spend(steps int)   { m.meter.spend(steps) }
 func (m regexMeter) Reserve(bytes int) { m.meter.reserve(bytes) }
 
-func compileRegexp(m *meter, pattern, flags string) (*regex.Regexp, error) {
-	return regex.Compile(regexMeter{m}, pattern, flags, regex.Libc)
+func compileRegexp(m *meter, pattern, flags string, classes regex.Locale) (*regex.Regexp, error) {
+	return regex.Compile(regexMeter{m}, pattern, flags, classes)
 }
 
 // regexpDialect is that of Postgres' regular expressions, with flags in the given argument.
@@ -29,18 +29,18 @@ func regexpDialect(flagsAt int) dialect[regex.Regexp] {
 
 // replaceDialect also allows the flag g, which the function itself reads.
 func replaceDialect(flagsAt int) dialect[regex.Regexp] {
-	compile := func(m *meter, pattern, flags string) (*regex.Regexp, error) {
-		return compileRegexp(m, pattern, strings.ReplaceAll(flags, "g", ""))
+	compile := func(m *meter, pattern, flags string, classes regex.Locale) (*regex.Regexp, error) {
+		return compileRegexp(m, pattern, strings.ReplaceAll(flags, "g", ""), classes)
 	}
 	return dialect[regex.Regexp]{compile, flagsAt, ""}
 }
 
-func compileSimilar(m *meter, pattern, escape string) (*regex.Regexp, error) {
+func compileSimilar(m *meter, pattern, escape string, classes regex.Locale) (*regex.Regexp, error) {
 	translated, err := regex.FromSimilar(pattern, escape)
 	if err != nil {
 		return nil, err
 	}
-	return compileRegexp(m, translated, "")
+	return compileRegexp(m, translated, "", classes)
 }
 
 var (
@@ -61,7 +61,7 @@ var (
 
 // regexpReplaceOf compiles regexp_replace, whose fourth argument is either flags or a position.
 func regexpReplaceOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	if len(args) == 3 || (len(args) == 4 && types.IsString(argTypes[3])) {
+	if len(args) == 3 || (len(args) == 4 && types.IsText(argTypes[3])) {
 		return patternFunction(types.String, replaceDialect(3), replaceByFlags, textParam, textParam).bind(args, argTypes)
 	}
 	return patternFunction(types.String, replaceDialect(5), replaceByPosition,

@@ -256,18 +256,18 @@ func concatOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 // concatSeparatedOf compiles concat_ws, whose first argument is the separator.
 func concatSeparatedOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	parts, err := outputTexts(args, argTypes)
-	return &concatenation{parts}, types.String, errors.Join(err, checkArgs(argTypes[:1], aString))
+	return &concatenation{parts}, types.String, errors.Join(err, checkArgs(argTypes[:1], aText))
 }
 
-// outputTexts is like castToStrings, but abbreviates true and false.
-func outputTexts(args []node, argTypes []arrow.DataType) ([]node, error) {
-	parts, err := castToStrings(args, argTypes)
-	for i := range parts {
-		if isBool(argTypes[i]) {
-			parts[i] = rowByRow([]node{parts[i], &constInt{1}}, types.String, leftChars)
+// outputTexts applies outputText to each argument.
+func outputTexts(args []node, argTypes []arrow.DataType) (out []node, err error) {
+	out = make([]node, len(args))
+	for i, t := range argTypes {
+		if out[i], err = outputText(args[i], t); err != nil {
+			return nil, err
 		}
 	}
-	return parts, err
+	return out, nil
 }
 
 // concatenation joins the non-null values of its arguments, separated by the first argument.
@@ -302,14 +302,15 @@ func joinOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error
 			return rowByRow(args, types.Binary, join), types.Binary, err
 		}
 	}
+	// Many opaque types have a || of their own.
 	parts, err := castToStrings(args, argTypes)
-	return rowByRow(parts, types.String, join), types.String, err
+	return rowByRow(parts, types.String, join), types.String, errors.Join(err, checkTransparent(argTypes...))
 }
 
 func castToStrings(args []node, argTypes []arrow.DataType) (out []node, err error) {
 	out = make([]node, len(args))
 	for i, t := range argTypes {
-		if out[i], _, err = castOf(args[i], t, "utf8"); err != nil {
+		if out[i], err = convert(args[i], t, types.String); err != nil {
 			return nil, err
 		}
 	}

@@ -236,7 +236,7 @@ func fieldSetter(layout types.Layout, scale int32) (arrow.DataType, func(r *time
 			r.out.Floats[r.i] = (float64(float64(whole)*one) + float64(fraction)) / one
 		}
 	}
-	return decimal.Computed(scale), func(r *timeRow, whole, fraction int64) {
+	return decimalWith(min(19, decimal.MaxDigits-scale), scale), func(r *timeRow, whole, fraction int64) {
 		v, _ := decimal.Mul(decimal128.FromI64(whole), decimal128.FromI64(int64(one))) // has at most 31 digits
 		r.out.Decimals[r.i] = v.Add(decimal128.FromI64(fraction))
 	}

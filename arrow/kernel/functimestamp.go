@@ -47,9 +47,13 @@ func toTimestampOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType
 		const digits = 9 // after the decimal point: nanoseconds
 		since.a, since.scale = &parseString{args[0], decimal.Computed(digits)}, digits
 	default:
-		d, scale, ok := toDecimal(args[0], t)
-		if !ok {
+		if !types.IsExact(t) && !isNull(t) {
 			return nil, nil, fmt.Errorf("argument 1 has type %s, but must be a number", types.Name(t))
+		}
+		d, scale := toDecimal(args[0], t), types.Scale(t)
+		if types.IsBigNumeric(t) {
+			scale = 9 // nanoseconds
+			d, _ = castNumber(args[0], t, decimal.Computed(scale))
 		}
 		if len(args) == 1 && scale > power { // Postgres rounds
 			d, scale = withScale(d, scale, power), power

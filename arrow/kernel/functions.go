@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -8,8 +9,10 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/text/cases"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
@@ -31,14 +34,14 @@ const many = math.MaxInt
 
 // functions lists all scalar functions by name. Those that Postgres 15 has behave as they do there.
 var functions = map[string]function{
-	"lower":            stringFunction(strings.ToLower),
-	"upper":            stringFunction(strings.ToUpper),
+	"lower":            caseFunction(strings.ToLower, cases.Lower),
+	"upper":            caseFunction(strings.ToUpper, cases.Upper),
 	"reverse":          stringFunction(reversed),
 	"trim":             trimFunction(strings.Trim),
 	"ltrim":            trimFunction(strings.TrimLeft),
 	"rtrim":            trimFunction(strings.TrimRight),
 	"btrim":            trimFunction(strings.Trim),
-	"initcap":          stringFunction(strfunc.Capitalize),
+	"initcap":          caseFunction(strfunc.Capitalize, cases.Title),
 	"length":           overloaded(charLength, 0, isBinary, octetLength),
 	"char_length":      charLength,
 	"character_length": charLength,
@@ -69,6 +72,7 @@ var functions = map[string]function{
 	"quote_ident":      stringFunction(strfunc.QuoteIdentifier),
 	"quote_literal":    {1, 1, quoteLiteralOf},
 	"quote_nullable":   {1, 1, quoteNullableOf},
+	"collate":          {2, 2, collateOf},
 	"starts_with":      stringPredicate(strings.HasPrefix),
 	"ends_with":        stringPredicate(strings.HasSuffix),
 	"contains":         stringPredicate(strings.Contains),
@@ -115,17 +119,17 @@ var functions = map[string]function{
 	"abs":     {1, 1, absOf},
 	"sign":    {1, 1, signOf},
 	"mod":     {2, 2, modOf},
-	"div":     {2, 2, divOf},
+	"div":     numericFunction(2, types.BoundedNumeric(0), truncatedQuotient),
 	"gcd":     rowFunction(types.Int64, greatestDivisor, intParam, intParam),
 	"lcm":     rowFunction(types.Int64, leastMultiple, intParam, intParam),
 	"round":   overloaded(roundFunction, 0, isTemporal, function{2, 2, roundTimeOf}),
-	"trunc":   {1, 2, roundingOf(math.Trunc, math.Trunc)},
-	"floor":   {1, 1, roundingOf(math.Floor, math.Floor)},
-	"ceil":    {1, 1, roundingOf(math.Ceil, math.Ceil)},
-	"ceiling": {1, 1, roundingOf(math.Ceil, math.Ceil)},
+	"trunc":   {1, 2, roundingOf(numeric.TowardZero)},
+	"floor":   {1, 1, roundingOf(numeric.Floor)},
+	"ceil":    {1, 1, roundingOf(numeric.Ceiling)},
+	"ceiling": {1, 1, roundingOf(numeric.Ceiling)},
 	"ln":      floatFunction("ln", math.Log),
 	"exp":     floatFunction("exp", exponential),
-	"log":     rowFunction(types.Float64, logToBase, floatParam, floatParam).optional(1),
+	"log":     {1, 2, logOf},
 	"log10":   rowFunction(types.Float64, logToBase, floatParam),
 	"power":   rowFunction(types.Float64, power, floatParam, floatParam),
 	"pow":     rowFunction(types.Float64, power, floatParam, floatParam),
@@ -151,6 +155,9 @@ var functions = map[string]function{
 	"<<":      bitOperator(func(a, b int64) int64 { return a << (b & 63) }),
 	">>":      bitOperator(func(a, b int64) int64 { return a >> (b & 63) }),
 
+	"scale":        {1, 1, scaleOf(false)},
+	"min_scale":    {1, 1, scaleOf(true)},
+	"trim_scale":   unaryNumeric(trimScale),
 	"to_number":    {2, 2, toNumberOf},
 	"width_bucket": {4, 4, widthBucketOf},
 
@@ -246,7 +253,7 @@ type unprepared struct {
 // bindWithin binds and prepares a call.
 func (f function) bindWithin(m *meter, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	n, t, err := f.bind(args, argTypes)
-	if u, ok := n.(*unprepared); ok && err == nil {
+	if u, ok := n.(*unprepared); ok && err == nil && m != nil {
 		return u.node, t, u.prepare(m)
 	}
 	return n, t, err
@@ -260,6 +267,9 @@ func call(m *meter, name string, args []node, argTypes []arrow.DataType) (node, 
 	}
 	if !ok {
 		names := slices.AppendSeq(slices.Collect(maps.Keys(functions)), maps.Keys(nestedFunctions))
+		for _, family := range families {
+			names = slices.AppendSeq(names, maps.Keys(family.functions))
+		}
 		slices.Sort(names)
 		names = slices.Compact(names)
 		return nil, nil, fmt.Errorf("unknown function %q%s; the functions are %s", name, base.DidYouMean(name, names),
@@ -268,16 +278,30 @@ func call(m *meter, name string, args []node, argTypes []arrow.DataType) (node, 
 	if len(args) < f.min || len(args) > f.max {
 		return nil, nil, fmt.Errorf("%s takes %s, not %d", name, f.arity(), len(args))
 	}
-	n, t, err := f.bindWithin(m, slices.Clone(args), slices.Clone(argTypes))
-	if err == nil {
-		return n, t, nil
+	n, t, err := f.bindImplicitly(m, args, argTypes)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	}
-	if numericLiterals(args, argTypes) {
-		if n, t, err := f.bindWithin(m, args, argTypes); err == nil {
+	return withOperandCollation(n, t, argTypes)
+}
+
+// bindImplicitly binds a call. If the function does not take the arguments as they are, it tries their
+// implicit casts. The meter may be nil, which leaves the call unprepared.
+func (f function) bindImplicitly(m *meter, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	args, argTypes = slices.Clone(args), slices.Clone(argTypes)
+	attempt := func() (node, arrow.DataType, error) {
+		return f.bindWithin(m, slices.Clone(args), slices.Clone(argTypes))
+	}
+	n, t, err := attempt()
+	if err != nil && !errors.Is(err, types.ErrNoOrder) && asStrings(args, argTypes) {
+		n, t, err = attempt()
+	}
+	if err != nil && numericLiterals(args, argTypes) {
+		if n, t, err := attempt(); err == nil {
 			return n, t, nil
 		}
 	}
-	return nil, nil, fmt.Errorf("%s: %w", name, err)
+	return n, t, err
 }
 
 // numericLiterals converts the string literals that spell integers in place, as in
@@ -323,7 +347,8 @@ type kind struct {
 
 var (
 	aString = kind{"a string", types.IsString}
-	aNumber = kind{"a number", func(t arrow.DataType) bool { return isNumber(t) || isDecimal(t) }}
+	aText   = kind{"a string", types.IsText}
+	aNumber = kind{"a number", types.IsNumeric}
 	anInt   = kind{"an integer", isInt}
 	aTime   = kind{"a timestamp or a date", isInstant}
 )

@@ -83,7 +83,6 @@ func TestFunctionErrors(t *testing.T) {
 		"lower()":                       "lower takes one argument, not 0",
 		"lower(a)":                      "lower: argument 1 has type int64, but must be a string",
 		"substring(s)":                  "substring takes 2 to 3 arguments, not 1",
-		"round(a, 39)":                  "at most 38 digits",
 		"date_trunc('age', t)":          "the unit must be one of microsecond",
 		"regexp_extract(s, '(')":        "missing closing )",
 		"json_text(s, '$.a.')":          `at "."`,

@@ -3,43 +3,33 @@ package kernel
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// decimalLiteral compiles a number with the scale in which it is written. A number that needs more
-// than 38 digits, such as 1e300, becomes a float.
+// decimalLiteral compiles a number with the precision and the scale in which it is written.
 func decimalLiteral(digits string) (node, arrow.DataType, error) {
-	digits = strings.TrimSpace(digits)
-	v, scale, ok := decimal.Parse(digits)
+	x, ok := numeric.Parse(strings.TrimSpace(digits))
 	if !ok {
-		f, err := strconv.ParseFloat(digits, 64)
-		if err != nil {
-			return nil, nil, fmt.Errorf("%.40q is not a valid number", digits)
-		}
-		return &constFloat{f}, types.Float64, nil
+		return nil, nil, fmt.Errorf("%.40q is not a valid number", digits)
 	}
-	// Parse has dropped trailing zeros.
-	mantissa, exponent, _ := strings.Cut(strings.ToLower(digits), "e")
-	_, fraction, _ := strings.Cut(mantissa, ".")
-	shift, _ := strconv.Atoi(exponent) // 0 if there is none
-	written := int32(min(max(len(fraction)-shift, 0), decimal.MaxDigits))
-	if padded, _, ok := decimal.Rescale(v, scale, written); ok {
-		v, scale = padded, written
+	if t := decimalWith(int32(max(x.WholeDigits(), 0)), x.Scale()); t != nil && x.IsFinite() {
+		v, _ := x.Decimal(decimal.MaxDigits, x.Scale())
+		return &constDecimal{v}, t, nil
 	}
-	return &constDecimal{v}, decimal.Computed(scale), nil
+	return &constEncoded{constString{string(x.Encode(nil))}}, types.BoundedNumeric(x.Scale()), nil
 }
 
-// fold replaces an integer or decimal expression without columns by its value. One that fails is
+// fold replaces an exact number without columns by its value. One that fails is
 // kept, because a conditional may never need it.
 func fold(n node, t arrow.DataType) node {
-	if !types.IsInteger(t) && !isDecimal(t) {
+	if !types.IsExact(t) {
 		return n
 	}
 	switch v, f := evalConstant(n); {
@@ -47,6 +37,8 @@ func fold(n node, t arrow.DataType) node {
 		return n
 	case isDecimal(t):
 		return &constDecimal{v.Decimals[0]}
+	case types.IsBigNumeric(t):
+		return &constEncoded{constString{v.str(0)}}
 	default:
 		return &constInt{v.Ints[0]}
 	}
@@ -68,7 +60,7 @@ func adoptType(n node, t, other arrow.DataType) (node, arrow.DataType, error) {
 	switch {
 	case !ok || !types.IsString(t):
 		return n, t, nil
-	case isDecimal(other), other.ID() == arrow.UINT64:
+	case isFraction(other), other.ID() == arrow.UINT64:
 		return decimalLiteral(c.v)
 	case types.IsInteger(other):
 		other = types.Int64
@@ -95,7 +87,7 @@ func adoptTypes(args []node, argTypes []arrow.DataType) (err error) {
 	var widest arrow.DataType = arrow.Null
 	for i, t := range argTypes {
 		_, isLiteral := args[i].(*constString)
-		wider := t.ID() == arrow.FLOAT64 || (!isFloat(widest) && (isFloat(t) || isDecimal(t)))
+		wider := t.ID() == arrow.FLOAT64 || (!isFloat(widest) && (isFloat(t) || isFraction(t)))
 		if !isLiteral && (isNull(widest) || wider) {
 			widest = t
 		}

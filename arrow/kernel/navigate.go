@@ -75,7 +75,7 @@ func subscriptOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 // roundIndices casts the floats and decimals among subscripts to integers, in place.
 func roundIndices(args []node, argTypes []arrow.DataType) {
 	for k, t := range argTypes {
-		if isFloat(t) || isDecimal(t) {
+		if isFloat(t) || isFraction(t) {
 			args[k], argTypes[k], _ = castOf(args[k], t, "int64") // numbers always convert
 		}
 	}

@@ -2,9 +2,7 @@ package kernel
 
 import (
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -24,6 +22,12 @@ func isStruct(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }
 
 // isComposite reports whether t is a nested type or json.
 func isComposite(t arrow.DataType) bool { return types.IsNested(t) || types.IsJSON(t) }
+
+// isEncoded reports whether values of t are compared and unified in their physical encoding. Numbers and
+// intervals have rules of their own.
+func isEncoded(t arrow.DataType) bool {
+	return isComposite(t) || (isExtended(t) && !types.IsNumeric(t))
+}
 
 var stringList = types.ListOf(types.String)
 
@@ -249,7 +253,7 @@ func boolFunc(of func(r *rowCall) bool, args ...node) node {
 	}}
 }
 
-// constEncoded is a constant of a composite type. Unlike a string literal, its type is fixed.
+// constEncoded is a constant of a composite or extended type. Unlike a string literal, its type is fixed.
 type constEncoded struct{ constString }
 
 // isLiteral reports whether n is a constant whose value the compiler can inspect.
@@ -262,13 +266,13 @@ func isLiteral(n node) bool {
 }
 
 // precompute evaluates n, which has type t and reads no column, and returns a constant if t is
-// composite. If the evaluation fails, it returns n and the error.
+// composite or extended. If the evaluation fails, it returns n and the error.
 func precompute(n node, t arrow.DataType) (node, error) {
 	f := &frame{meter: newMeter(nil), n: 1} // its operands are literals, which bound its cost
 	switch v := n.eval(f); {
 	case len(f.failed) > 0:
 		return n, errors.New(f.failed[0])
-	case isComposite(t) && !v.IsNull(0):
+	case (isComposite(t) || isExtended(t)) && !v.IsNull(0):
 		return &constEncoded{constString{v.str(0)}}, nil
 	}
 	return n, nil
@@ -289,15 +293,11 @@ func (m *meter) splitElements(dst []string, list string) []string {
 // bytesPerIndexed is the memory for a string in a slice or a map that grows, without its text.
 const bytesPerIndexed = 48
 
-// sortElements sorts encoded elements. Counting the comparisons pays only for a long list.
-func (m *meter) sortElements(elements []string) {
-	if len(elements) < checkEvery {
-		slices.Sort(elements)
-		return
-	}
+// sortElements sorts encoded elements.
+func (m *meter) sortElements(elements []string, compare func(a, b string) int) {
 	slices.SortFunc(elements, func(a, b string) int {
 		m.spend(1)
-		return strings.Compare(a, b)
+		return compare(a, b)
 	})
 }
 
@@ -311,7 +311,7 @@ func keyFunc(t arrow.DataType) func(string) string {
 	return func(v string) string { return text.UnsafeString(types.AppendKeyForm(nil, t, v)) }
 }
 
-// keysOf converts n, of the composite type t, to a form in which equal values have equal bytes.
+// keysOf converts n, of a type with the layout Bytes, to a form in which equal values have equal bytes.
 func keysOf(n node, t arrow.DataType) node {
 	if !types.HasKeyForm(t) {
 		return n
@@ -320,14 +320,6 @@ func keysOf(n node, t arrow.DataType) node {
 		r.dst = types.AppendKeyForm(r.dst, t, r.str(0))
 		return nil
 	}, n)
-}
-
-// checkOrderable returns an error if values of type t have no order.
-func checkOrderable(t arrow.DataType) error {
-	if !types.Orderable(t) {
-		return fmt.Errorf("%s has no order: extract a value and cast it, as in cast(j ->> 'n' as int64)", types.Name(t))
-	}
-	return nil
 }
 
 var (

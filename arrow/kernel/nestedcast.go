@@ -19,10 +19,12 @@ func convert(n node, t, u arrow.DataType) (node, error) {
 	switch {
 	case arrow.TypeEqual(t, u), isNull(t):
 		return n, nil
+	case isCharacter(t) || isCharacter(u):
+		return castCharacter(n, t, u)
 	case isComposite(t) || isComposite(u):
 		return castComposite(n, t, u)
 	}
-	n, _, err := castOf(n, t, types.CastName(u))
+	n, _, err := castTo(n, t, u)
 	return n, err
 }
 
@@ -30,7 +32,7 @@ func convert(n node, t, u arrow.DataType) (node, error) {
 func castComposite(n node, t, u arrow.DataType) (out node, err error) {
 	switch {
 	case types.IsJSON(u):
-		out = asJSON(n, t)
+		out, err = asJSON(n, t), checkTransparent(t)
 	case types.IsJSON(t):
 		out, err = castFromJSON(n, u)
 	case isList(t) && u.ID() == arrow.STRING:
@@ -143,8 +145,8 @@ func castFromJSON(n node, u arrow.DataType) (node, error) {
 		return parseNested(n, u), nil
 	}
 	s := bytesFunc(func(r *rowCall) error { return r.setJSON(r.bytes(0), jsonb.AppendCompact) }, n)
-	whole := decimal.Computed(0)
 	if types.IsInteger(u) { // unlike a string, a number is rounded
+		whole := decimal.Computed(0)
 		return convert(&parseString{s, whole}, whole, u)
 	}
 	return convert(s, types.String, u)
@@ -178,17 +180,13 @@ func parseArray(n node, u arrow.DataType) (node, error) {
 	return &coalesce{[]node{elements, parseNested(n, u)}, types.Bytes}, err
 }
 
-// elementTexts casts a list to string[], with bools as t and f like PostgreSQL's output function.
+// elementTexts converts a list to string[] with outputText.
 func elementTexts(n node, t arrow.DataType) (node, error) {
-	if !isBool(elementType(t)) {
+	if !isList(t) {
 		return convert(n, t, stringList)
 	}
-	return bytesFunc(func(r *rowCall) error {
-		for e := range types.Elements(t, r.str(0)) {
-			r.addString("ft"[e.Int:e.Int+1], e.Null)
-		}
-		return nil
-	}, n), nil
+	element, err := outputText(&column{0}, elementType(t))
+	return mapChildren(n, t, stringList, []node{element}), err
 }
 
 // formatArray casts a list to PostgreSQL's text form.
@@ -215,10 +213,10 @@ func formatArray(n node, t arrow.DataType) (node, error) {
 
 // textForm converts n to the text that sinks write, which is compact JSON for a nested type.
 func textForm(n node, t arrow.DataType) node {
-	if t.ID() == arrow.STRING {
+	d := types.Describe(t)
+	if t.ID() == arrow.STRING || d.Textual {
 		return n
 	}
-	d := types.Describe(t)
 	return bytesFunc(func(r *rowCall) error {
 		r.dst = d.Format(r.dst, t, r.value(0, t))
 		return nil

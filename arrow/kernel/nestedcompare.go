@@ -2,13 +2,10 @@ package kernel
 
 import (
 	"fmt"
-	"regexp"
-	"slices"
 	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/plan"
@@ -40,7 +37,7 @@ func unifyValues(args []node, argTypes []arrow.DataType) (t arrow.DataType, err 
 	if literals && isNull(t) {
 		t = types.String
 	} else if literals {
-		t = widenedFor(types.WithoutNulls(t), args...)
+		t = LiteralType(t)
 	}
 	for i, u := range argTypes {
 		if args[i], err = coerce(args[i], u, t); err != nil {
@@ -48,25 +45,6 @@ func unifyValues(args []node, argTypes []arrow.DataType) (t arrow.DataType, err 
 		}
 	}
 	return t, nil
-}
-
-var numeral = regexp.MustCompile(`[\d.]+([eE][+-]?\d+)?`)
-
-// widenedFor widens a decimal, or a list of decimals, so that the string literals among args take
-// that type without rounding.
-func widenedFor(t arrow.DataType, args ...node) arrow.DataType {
-	if isList(t) {
-		return types.ListOf(widenedFor(elementType(t), args...))
-	}
-	for _, n := range args {
-		if c, ok := n.(*constString); ok && isDecimal(t) {
-			for _, digits := range numeral.FindAllString(c.v, -1) {
-				_, scale, _ := decimal.Parse(digits) // the cast reports an invalid number
-				t = decimal.Computed(max(scale, types.Scale(t)))
-			}
-		}
-	}
-	return t
 }
 
 // commonType returns the type to which values of both a and b convert implicitly.
@@ -78,6 +56,10 @@ func commonType(a, b arrow.DataType) (_ arrow.DataType, err error) {
 		return a, nil
 	case isNull(a), types.IsJSON(b) && types.IsNested(a):
 		return b, nil
+	case isExtended(a) || isExtended(b):
+		if t := commonExtended(a, b); t != nil {
+			return t, nil
+		}
 	case !isComposite(a) && !isComposite(b):
 		_, x := unsignedOf(&column{}, a)
 		_, y := unsignedOf(&column{}, b)
@@ -137,18 +119,28 @@ func comparing(op plan.ExprOp) binder {
 	}
 }
 
-// compareComposite compares encodings, in which null elements are equal and sort last. The parser
-// expands comparisons of ROW constructors, which have three-valued logic instead.
-func compareComposite(op plan.ExprOp, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	args = slices.Clone(args)
+// compareEncoded compares values of a composite or extended type. Null elements are equal and sort last. The
+// parser expands comparisons of ROW constructors, which have three-valued logic instead.
+func compareEncoded(op plan.ExprOp, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	asOperands(args, argTypes)
 	t, err := unifyValues(args, argTypes)
-	if err == nil && op != plan.OpEq && op != plan.OpNe {
-		err = checkOrderable(t)
+	if err == nil && (op == plan.OpEq || op == plan.OpNe) {
+		if err = types.CheckComparable(t); err == nil {
+			return &stringCompare{op, keysOf(args[0], t), keysOf(args[1], t)}, types.Boolean, nil
+		}
+	}
+	if err == nil {
+		err = types.CheckOrderable(t)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", symbolOf(op), err)
 	}
-	return &stringCompare{op, keysOf(args[0], t), keysOf(args[1], t)}, types.Boolean, nil
+	compare := types.Comparator(t)
+	order := &rowwise{args, 2, types.Int, func(r *rowCall) error {
+		r.out.Ints[r.i] = int64(compare(r.str(0), r.str(1)))
+		return nil
+	}}
+	return &intCompare{op, order, &constInt{0}}, types.Boolean, nil
 }
 
 // nestedIsNull tests the validity of a nested value without encoding it.

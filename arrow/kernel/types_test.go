@@ -29,7 +29,8 @@ func TestResultsHaveTheirDeclaredType(t *testing.T) {
 		cols := b.Build()
 		for i, e := range exprs {
 			p, err := Compile(e, schema)
-			if e.Func == "greatest" && !types.Orderable(d.Type) && err != nil {
+			refused := (e.Func == "greatest" && !types.Orderable(d.Type)) || (e.Func == "nullif" && types.IsOpaque(d.Type))
+			if refused && err != nil {
 				continue
 			}
 			if err != nil {

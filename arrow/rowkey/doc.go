@@ -15,6 +15,9 @@
 // Null sorts before all values, and a prefix before longer strings. All NaNs are encoded alike
 // and sort last; -0 is encoded as +0. Fields are self-delimiting, given their layouts.
 //
+// A value with the layout Bytes is encoded in its key form, so equal values have equal keys. If its
+// type has a sort key, as numeric and collated strings do, the order of its keys means nothing.
+//
 // The hash of a key is the xxh3-64 of its bytes. The upper 32 bits, called hash32, determine the
 // partition and the order of stored state. Hash tables use the lower 32.
 //

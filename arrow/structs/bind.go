@@ -140,8 +140,13 @@ func (b *binding) plain(f field, t arrow.DataType, at location) binder {
 		return b.mapOf(f, t.(*arrow.MapType), at)
 	case from == arrow.STRUCT && to == arrow.MAP && TypeOf(f.typ.Key()) != nil:
 		return b.mapOfStruct(f, t.(*arrow.StructType), at)
-	case f.typ.Kind() == reflect.Array && types.IsString(f.arrow) && types.IsString(t):
+	case f.typ.Kind() == reflect.Array && types.IsString(f.arrow) && (types.IsString(t) || isText(t)),
+		holdsUUID(f.typ, t):
 		return b.byteArrayOf(f, at)
+	case opaqueStructs[f.typ] != nil && opaqueStructs[f.typ].reads(t):
+		return b.opaqueStructOf(f, at)
+	case types.IsBigNumeric(t) && to == arrow.FLOAT64:
+		return b.floatOfNumeric(f, at)
 	case f.typ == durationType && types.IsInterval(t):
 		return b.durationOf(at)
 	case f.typ.Kind() != reflect.Array && fits(t, f):
@@ -263,7 +268,7 @@ func (b *binding) mapOfStruct(f field, t *arrow.StructType, at location) binder 
 
 func (b *binding) byteArrayOf(f field, at location) binder {
 	return withVector(func(c *vector.Vector) step {
-		parse := f.arrow.ID() == arrow.STRING && c.Type.ID() == arrow.STRING
+		parse := f.arrow.ID() == arrow.STRING && isText(c.Type)
 		return step{nulls: c.Nulls, set: func(p unsafe.Pointer, i int) {
 			switch v := c.Bytes(i); {
 			case parse:

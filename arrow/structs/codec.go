@@ -52,6 +52,10 @@ func describe(t reflect.Type, h *uint32, depth int) error {
 	if t == timeOfDayType { // must match Layout, which names only the underlying type
 		t = reflect.TypeFor[int64]()
 	}
+	if opaqueStructs[t] != nil {
+		mix(h, t.String())
+		return nil
+	}
 	if TypeOf(t) != nil && t != intervalType { // an interval is stored as a plain struct
 		mix(h, TypeOf(t).Name()+t.Kind().String())
 		return nil
@@ -154,6 +158,9 @@ func appendValue(dst []byte, v reflect.Value) []byte {
 		}
 		return appendValue(append(dst, 1), v.Elem())
 	}
+	if opaqueStructs[v.Type()] != nil {
+		return appendValue(dst, reflect.ValueOf(textOf(v)))
+	}
 	// Only structs remain, since describe rejects other kinds. Field names are not stored, because
 	// the fingerprint covers their names and order.
 	for i := range v.NumField() {
@@ -233,12 +240,30 @@ func decodeValue(b []byte, v reflect.Value) (rest []byte, err error) {
 		v.Set(reflect.New(v.Type().Elem()))
 		return decodeValue(b[1:], v.Elem())
 	}
+	if s := opaqueStructs[v.Type()]; s != nil {
+		return s.decode(b, v)
+	}
 	for i := range v.NumField() {
 		if b, err = decodeValue(b, v.Field(i)); err != nil {
 			return nil, err
 		}
 	}
 	return b, nil
+}
+
+func (s *opaqueStruct) decode(b []byte, v reflect.Value) ([]byte, error) {
+	var text string
+	rest, err := decodeSequence(b, reflect.ValueOf(&text).Elem())
+	if err != nil || text == "" {
+		v.SetZero()
+		return rest, err
+	}
+	x, ok := s.parse(text)
+	if !ok {
+		return nil, fmt.Errorf("invalid %s", v.Type())
+	}
+	v.Set(reflect.ValueOf(x))
+	return rest, nil
 }
 
 func decodeSequence(b []byte, v reflect.Value) ([]byte, error) {

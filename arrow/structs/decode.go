@@ -44,7 +44,9 @@ func NewDecoder[T any](in *arrow.Schema) (*Decoder[T], error) {
 func fits(t arrow.DataType, f field) bool {
 	from, to := types.Describe(t), types.Describe(f.arrow)
 	switch {
-	case arrow.TypeEqual(t, f.arrow):
+	case opaqueStructs[f.typ] != nil: // an Addr lacks the length of a network
+		return opaqueStructs[f.typ].reads(t) && f.typ != addrType
+	case arrow.TypeEqual(t, f.arrow), types.IsExtension(t) && to.Type == types.String:
 		return true
 	case f.typ == timeType:
 		return from.Type == types.Date || t.ID() == arrow.TIMESTAMP
@@ -56,19 +58,29 @@ func fits(t arrow.DataType, f field) bool {
 		return from.Width < to.Width &&
 			(from.Layout == to.Layout || (from.Layout == types.Uint && to.Layout == types.Int))
 	}
-	return from.Type == types.String && to.Type == types.Binary
+	return isText(t) && to.Type == types.Binary
 }
 
 // Fits reports whether a Go type, which must not be a pointer, can hold every value of type t.
 func Fits(t arrow.DataType, goType reflect.Type) bool {
 	f := field{typ: goType, arrow: TypeOf(goType)}
-	return f.arrow != nil && fits(t, f)
+	return holdsUUID(goType, t) || (f.arrow != nil && fits(t, f))
 }
 
 // Set converts a single value as a Decoder would. x is a non-null physical value of type t, as
-// decoded from a key, and the type of dst must fit t.
+// decoded from a key, and dst must be addressable. Its type must fit t, or be float64 for a Numeric.
 func Set(dst reflect.Value, t arrow.DataType, x any) {
 	switch num, isDecimal := x.(decimal.Num); {
+	case opaqueStructs[dst.Type()] != nil:
+		opaqueStructs[dst.Type()].set(dst.Addr().UnsafePointer(), t, valueOf(x))
+		return
+	case holdsUUID(dst.Type(), t):
+		copy(dst.Bytes(), x.(string))
+		return
+	case types.IsExtension(t) && dst.Kind() == reflect.String:
+		x = types.Format(t, valueOf(x))
+	case types.IsBigNumeric(t):
+		x = types.NumberOf(t, valueOf(x)).Float64()
 	case dst.Type() == timeType:
 		x = types.ToGo(t, types.Value{Int: x.(int64)})
 	case dst.Type() == intervalType:
@@ -81,6 +93,21 @@ func Set(dst reflect.Value, t arrow.DataType, x any) {
 		x = decimal.Float(num, types.Scale(t))
 	}
 	dst.Set(reflect.ValueOf(x).Convert(dst.Type()))
+}
+
+// valueOf is the inverse of types.Value.Physical for exact numbers and byte strings.
+func valueOf(physical any) (v types.Value) {
+	switch x := physical.(type) {
+	case int64:
+		v.Int = x
+	case uint64:
+		v.Int = int64(x)
+	case decimal.Num:
+		v.Decimal = x
+	case string:
+		v.Bytes = x
+	}
+	return v
 }
 
 // Columns returns the names of the columns that T reads.

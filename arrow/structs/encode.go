@@ -233,6 +233,9 @@ func (e *encoder) appendText(col int, f field, text []byte, err error) {
 // field keeps reflection out of the row loop.
 func (e *encoder) plain(col int, f field) func(unsafe.Pointer) {
 	b := e.b
+	if opaqueStructs[f.typ] != nil {
+		return e.opaqueStructAdder(col, f)
+	}
 	switch f.typ {
 	case timeType:
 		return func(p unsafe.Pointer) { b.AppendInt(col, (*time.Time)(p).UnixMicro()) }
@@ -266,4 +269,20 @@ func (e *encoder) plain(col int, f field) func(unsafe.Pointer) {
 		return func(p unsafe.Pointer) { b.AppendInt(col, int64(*(*uint32)(p))) }
 	}
 	return func(p unsafe.Pointer) { b.AppendInt(col, *(*int64)(p)) } // int, int64, uint, uint64
+}
+
+func (e *encoder) opaqueStructAdder(col int, f field) func(unsafe.Pointer) {
+	physical := opaqueStructs[f.typ].physical
+	var value []byte
+	return func(p unsafe.Pointer) {
+		var ok bool
+		if value, ok = physical(value[:0], p); !ok {
+			e.err = fmt.Errorf("encode %s: it is not a valid %s", cmp.Or(f.goName, "an element"), types.Name(f.arrow))
+		}
+		if len(value) == 0 {
+			e.b.AppendNull(col)
+		} else {
+			e.b.AppendBytes(col, value)
+		}
+	}
 }

@@ -49,6 +49,9 @@ type tags struct {
 func (f field) nullable() bool {
 	k := f.typ.Kind()
 	hasNil := k == reflect.Map || k == reflect.Interface || (k == reflect.Slice && f.arrow.ID() != arrow.BINARY)
+	if s := opaqueStructs[f.typ]; s != nil {
+		hasNil = s.nullable
+	}
 	return f.pointer || f.nullIsZero || f.via != nil || hasNil
 }
 
@@ -166,6 +169,9 @@ func (f *field) resolve(outer []reflect.Type) (err error) {
 		if err == nil && (f.children[0].pointer || types.Contains(f.children[0].arrow, types.IsJSON)) {
 			return errors.New("a map key must not be a pointer or an interface")
 		}
+		if opaqueStructs[t.Key()] != nil {
+			return fmt.Errorf("a map key must not be a %s: use a string", t.Key())
+		}
 	case kind == reflect.Struct:
 		if f.children, err = appendFields(nil, t, field{typ: t}, outer); err == nil && f.children == nil {
 			return fmt.Errorf("%s has no exported fields", t)
@@ -198,6 +204,8 @@ func TypeOf(t reflect.Type) arrow.DataType {
 		return types.Timestamp
 	case t == intervalType:
 		return types.Interval
+	case opaqueStructs[t] != nil:
+		return opaqueStructs[t].column
 	case t == timeOfDayType:
 		return types.Time
 	case k == reflect.Slice && t.Elem().Kind() == reflect.Uint8:

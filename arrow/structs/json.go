@@ -55,9 +55,9 @@ func jsonSetter(f field, c *vector.Vector, nested bool) setter {
 		return func(p unsafe.Pointer, i int) { *(*any)(p) = dynamic(types.AppendJSON(nil, c.Type, c.Value(i))) }
 	}
 	// A top-level string that holds a document is passed through. Any other string is quoted.
-	isText := types.IsString(c.Type) && !nested
+	mayBeDocument := (types.IsString(c.Type) || isText(c.Type)) && !nested
 	return func(p unsafe.Pointer, i int) {
-		if isText && (c.Type.ID() == arrow.BINARY || json.Valid(c.Bytes(i))) {
+		if mayBeDocument && (c.Type.ID() == arrow.BINARY || json.Valid(c.Bytes(i))) {
 			*(*[]byte)(p) = slices.Clone(c.Bytes(i))
 		} else {
 			*(*[]byte)(p) = types.AppendJSON(nil, c.Type, c.Value(i))

@@ -15,8 +15,8 @@ import (
 // type, such as the command-line tool, decode the output of the type's Codec.
 func Layout(t reflect.Type) string {
 	switch {
-	case t == timeType:
-		return "time.Time"
+	case t == timeType, opaqueStructs[t] != nil:
+		return t.String()
 	case t.Kind() == reflect.Slice:
 		return "[]" + Layout(t.Elem())
 	case t.Kind() == reflect.Array:
@@ -77,6 +77,11 @@ func typeOfSyntax(x ast.Expr) (reflect.Type, bool) {
 		t, ok := scalars[x.Name]
 		return t, ok
 	case *ast.SelectorExpr:
+		for t := range opaqueStructs {
+			if t.Name() == x.Sel.Name {
+				return t, true
+			}
+		}
 		return timeType, x.Sel.Name == "Time"
 	case *ast.StarExpr:
 		t, ok := typeOfSyntax(x.X)

@@ -46,7 +46,7 @@ func runSteps(steps []step, base unsafe.Pointer, i int) {
 func scalarStep(f field, c *vector.Vector) step {
 	s := step{nulls: c.Nulls}
 	switch kind := f.typ.Kind(); {
-	case kind == reflect.String && types.IsString(c.Type) && c.Indices == nil:
+	case kind == reflect.String && (types.IsString(c.Type) || isText(c.Type)) && c.Indices == nil:
 		offsets, first := c.Offsets, c.Offsets[0]
 		text := string(c.Data[first:offsets[c.Len]])
 		s.offsets, s.text = offsets, text

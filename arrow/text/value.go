@@ -62,6 +62,9 @@ func (x dialect) nonNull(c arrow.Array) Formatter {
 		}
 		return func(dst []byte, i int) ([]byte, error) { return appendFloat(dst, d, floats[i]), nil }
 	}
+	if types.IsExtension(c.DataType()) {
+		return extensionFormatter(c)
+	}
 	plain := PlainFormatter(c)
 	if d.Numeric || d.Layout == types.Bool || d.Type == types.JSON || !hasTextForm(d) {
 		return plain
@@ -70,6 +73,19 @@ func (x dialect) nonNull(c arrow.Array) Formatter {
 	return func(dst []byte, i int) ([]byte, error) {
 		dst, err := plain(append(dst, '"'), i)
 		return append(dst, '"'), err
+	}
+}
+
+// extensionFormatter writes a numeric as types.AppendJSON does, and any other extension as a string.
+func extensionFormatter(c arrow.Array) Formatter {
+	v, d := vector.Of(c), types.Describe(c.DataType())
+	if d.Numeric {
+		return func(dst []byte, i int) ([]byte, error) { return types.AppendJSON(dst, v.Type, v.Value(i)), nil }
+	}
+	var plain []byte
+	return func(dst []byte, i int) ([]byte, error) {
+		plain = d.Format(plain[:0], v.Type, v.Value(i))
+		return jsontext.AppendJSONString(dst, UnsafeString(plain)), nil
 	}
 }
 
@@ -92,7 +108,7 @@ func PlainFormatter(c arrow.Array) Formatter {
 	switch {
 	case d.Layout == types.Int && d.Numeric:
 		return func(dst []byte, i int) ([]byte, error) { return strconv.AppendInt(dst, v.Ints[i], 10), nil }
-	case d.Type == types.String, d.Type == types.JSON:
+	case d.Type == types.String, d.Type == types.JSON, d.Textual:
 		return func(dst []byte, i int) ([]byte, error) { return append(dst, v.Bytes(i)...), nil }
 	}
 	return func(dst []byte, i int) ([]byte, error) { return d.Format(dst, v.Type, v.Value(i)), nil }

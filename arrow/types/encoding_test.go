@@ -29,6 +29,9 @@ func TestElementOrder(t *testing.T) {
 			if got, null, rest := NextElement(e + "\xff"); null || rest != "\xff" || Format(d.Type, got) != s {
 				t.Errorf("%s: %s decodes as %s, %t, %q", d.Name, s, Format(d.Type, got), null, rest)
 			}
+			if HasSortKey(d.Type) {
+				e = string(AppendSortKey(nil, ListOf(d.Type), e))
+			}
 			encoded = append(encoded, e+"\xff")
 		}
 		if encoded = append(encoded, string(AppendNullElement(nil))); !slices.IsSorted(encoded) {

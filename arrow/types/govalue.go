@@ -14,13 +14,17 @@ import (
 
 // ToGo returns a value of type t as a bool, int64, uint64, float64, decimal.Num, string or []byte.
 // Timestamps and dates become a time.Time in UTC, and times a TimeOfDay. JSON becomes a
-// json.RawMessage, a list []any, and a struct or map map[string]any.
+// json.RawMessage, a list []any, and a struct or map map[string]any. An interval becomes a
+// calendar.Interval, a Numeric a numeric.Number, and any other Extension its text.
 func ToGo(t arrow.DataType, v Value) any {
 	if IsNested(t) {
 		return nestedToGo(t, v)
 	}
 	if d := Describe(t); d.toGo != nil {
 		return d.toGo(v)
+	}
+	if IsExtension(t) {
+		return Format(t, v)
 	}
 	return v.Physical(LayoutOf(t))
 }
@@ -53,9 +57,15 @@ func FromGo(t arrow.DataType, x any) (Value, bool) {
 	}
 	d, r := Describe(t), reflect.ValueOf(x)
 	if d.fromGo != nil {
-		if v, ok := d.fromGo(x); ok || IsInterval(t) { // arbitrary bytes are not an interval
-			return v, ok
+		if v, ok := d.fromGo(t, x); ok {
+			return v, true
 		}
+	}
+	if IsExtension(t) { // arbitrary bytes are not a physical value
+		if r.Kind() != reflect.String {
+			return Value{}, false
+		}
+		return Parse(t, r.String())
 	}
 	bits := 8 * d.Width
 	switch l := d.Layout; {
@@ -84,7 +94,7 @@ func binaryToGo(v Value) any    { return []byte(v.Bytes) }
 func timestampToGo(v Value) any { return base.Time(v.Int).UTC() }
 func dateToGo(v Value) any      { return time.Unix(v.Int*86400, 0).UTC() }
 
-func timestampFromGo(x any) (Value, bool) {
+func timestampFromGo(_ arrow.DataType, x any) (Value, bool) {
 	t, ok := x.(time.Time)
 	if us := t.UnixMicro(); time.UnixMicro(us).Equal(t) { // exact even at the limits, unlike TimeOf
 		return Value{Int: us}, ok
@@ -92,7 +102,7 @@ func timestampFromGo(x any) (Value, bool) {
 	return Value{Int: int64(base.TimeOf(t))}, ok
 }
 
-func dateFromGo(x any) (Value, bool) {
+func dateFromGo(_ arrow.DataType, x any) (Value, bool) {
 	t, ok := x.(time.Time)
 	return Value{Int: int64(math.Floor(float64(t.Unix()) / 86400))}, ok
 }

@@ -2,66 +2,28 @@ package types
 
 import (
 	"encoding/binary"
-	"errors"
 	"math"
-	"reflect"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 )
 
-// Interval is the column type of calendar.Interval. It is an extension of binary whose values have
-// the form of AppendInterval. Arrow's own interval counts nanoseconds, so a sum would overflow at
-// 292 years.
-var Interval arrow.DataType = &intervalType{arrow.ExtensionBase{Storage: Binary}}
+// Interval is the column type of calendar.Interval, whose values have the form of AppendInterval.
+// Arrow's own interval counts nanoseconds, so a sum would overflow at 292 years.
+var Interval arrow.DataType = newExtension(&Descriptor{
+	Name: "interval", Example: "1 day 02:30:00",
+	Samples: []string{
+		"-2147483648 days", "-1 days -00:00:00.000001", "-00:00:01", "00:00:00", "1 day 02:03:04.5",
+		"2147483647 days 23:59:59.999999",
+	},
+	parse: parseInterval, format: formatInterval, toGo: intervalToGo, fromGo: intervalFromGo,
+	keyForm: intervalKeyForm,
+}, Extension{})
 
 // IsInterval reports whether t is the type interval.
-func IsInterval(t arrow.DataType) bool {
-	_, ok := t.(*intervalType)
-	return ok
-}
-
-// intervalType implements arrow.ExtensionType.
-type intervalType struct{ arrow.ExtensionBase }
-
-func (*intervalType) ArrayType() reflect.Type                    { return reflect.TypeFor[intervalArray]() }
-func (*intervalType) ExtensionName() string                      { return "sabot.interval" }
-func (*intervalType) String() string                             { return "interval" }
-func (*intervalType) Serialize() string                          { return "" }
-func (*intervalType) ExtensionEquals(t arrow.ExtensionType) bool { return IsInterval(t) }
-
-func (t *intervalType) Deserialize(storage arrow.DataType, _ string) (arrow.ExtensionType, error) {
-	if storage.ID() != arrow.BINARY {
-		return nil, errors.New("an interval must be stored as binary")
-	}
-	return t, nil
-}
-
-type intervalArray struct{ array.ExtensionArrayBase }
-
-// GetOneForMarshal implements arrow.Array.
-func (a *intervalArray) GetOneForMarshal(i int) any {
-	if a.IsNull(i) {
-		return nil
-	}
-	return a.ValueStr(i)
-}
-
-// ValueStr implements arrow.Array.
-func (a *intervalArray) ValueStr(i int) string {
-	if a.IsNull(i) {
-		return array.NullValueStr
-	}
-	return IntervalOf(a.Storage().(*array.Binary).ValueString(i)).String()
-}
-
-// Arrow's IPC reader finds extension types only in its global registry.
-func init() {
-	_ = arrow.RegisterExtensionType(Interval.(arrow.ExtensionType)) // fails only for a duplicate name
-}
+func IsInterval(t arrow.DataType) bool { return t == Interval }
 
 // IntervalSize is the length of an interval's physical value. Two intervals are equal if their
 // first IntervalSpanSize bytes are.
@@ -96,7 +58,7 @@ func IntervalOf(physical string) (v calendar.Interval) {
 
 // intervalKeyForm expresses an interval in days and a remainder, like a difference of timestamps.
 // It uses months only if the days would overflow.
-func intervalKeyForm(dst []byte, physical string) []byte {
+func intervalKeyForm(dst []byte, _ arrow.DataType, physical string) []byte {
 	clamp := func(n int64) int64 { return max(math.MinInt32, min(n, math.MaxInt32)) }
 	days, micros := IntervalOf(physical).Span()
 	months := clamp((days - clamp(days)) / 30)
@@ -116,14 +78,12 @@ func formatInterval(dst []byte, _ arrow.DataType, v Value) []byte {
 
 func intervalToGo(v Value) any { return IntervalOf(v.Bytes) }
 
-func intervalFromGo(x any) (Value, bool) {
+func intervalFromGo(_ arrow.DataType, x any) (Value, bool) {
 	switch x := x.(type) {
 	case calendar.Interval:
 		return IntervalValue(x), true
 	case time.Duration:
 		return IntervalValue(calendar.Interval{Micros: x.Microseconds()}), true
-	case string:
-		return parseInterval(nil, x)
 	}
 	return Value{}, false
 }

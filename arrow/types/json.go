@@ -15,7 +15,9 @@ func parseJSON(_ arrow.DataType, s string) (Value, bool) {
 	return bytesValue(b), ok
 }
 
-func jsonKeyForm(dst []byte, v string) []byte { return jsontext.AppendKey(dst, bytesOf(v)) }
+func jsonKeyForm(dst []byte, _ arrow.DataType, v string) []byte {
+	return jsontext.AppendKey(dst, bytesOf(v))
+}
 
 func jsonToGo(v Value) any { return json.RawMessage(v.Bytes) }
 
@@ -26,6 +28,9 @@ func AppendJSON(dst []byte, t arrow.DataType, v Value) []byte {
 	if !IsNested(t) {
 		d := Describe(t)
 		isFiniteNumber := d.Numeric && !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0)
+		if IsBigNumeric(t) {
+			isFiniteNumber = NumberOf(t, v).IsFinite()
+		}
 		if IsJSON(t) || d.Layout == Bool || isFiniteNumber {
 			return d.format(dst, t, v)
 		}

@@ -2,8 +2,8 @@ package types
 
 import "github.com/apache/arrow-go/v18/arrow"
 
-// Layout is the physical representation of a type in vectors, state and keys. Values of a type
-// compare and sort like their physical values, so operators need nothing but the layout.
+// Layout is the physical representation of a type in vectors, state and keys. Values compare and
+// sort like their physical values, unless their type HasKeyForm or HasSortKey.
 type Layout uint8
 
 // The physical layouts.
@@ -32,7 +32,7 @@ func IsInteger(t arrow.DataType) bool {
 // IsPredicate reports whether an expression of type t can be a condition: it is a bool, or null.
 func IsPredicate(t arrow.DataType) bool { return LayoutOf(t) == Bool || LayoutOf(t) == Null }
 
-// IsNumeric reports whether t is an integer, a float or a decimal.
+// IsNumeric reports whether t is an integer, a float, a decimal or a Numeric.
 func IsNumeric(t arrow.DataType) bool { return Describe(t).Numeric }
 
 // IsString reports whether t is string or binary, the types that may be dictionary-encoded.

@@ -37,7 +37,7 @@ func nameWith(t arrow.DataType, child func(arrow.DataType) string) string {
 		fields := make([]string, t.NumFields())
 		for i, f := range t.Fields() {
 			if !plainName.MatchString(f.Name) {
-				f.Name = `"` + strings.ReplaceAll(f.Name, `"`, `""`) + `"`
+				f.Name = quote(f.Name)
 			}
 			fields[i] = f.Name + " " + child(f.Type)
 		}
@@ -46,6 +46,8 @@ func nameWith(t arrow.DataType, child func(arrow.DataType) string) string {
 		return "map(" + child(t.KeyType()) + ", " + child(t.ItemType()) + ")"
 	case *arrow.ListType:
 		return child(t.Elem()) + "[]"
+	case *Extension:
+		return t.String()
 	}
 	if d := Describe(t); d.Name != "" && d.instantiate == nil && t.ID() != arrow.DICTIONARY {
 		return d.Name
@@ -89,7 +91,10 @@ func named(name string, depth int) arrow.DataType {
 	}
 	m := constructor.FindStringSubmatch(name)
 	if m == nil || depth == MaxDepth {
-		return scalarNamed(name)
+		if t := scalarNamed(name); t != nil {
+			return t
+		}
+		return extensionNamed(name)
 	}
 	kind := strings.ToLower(m[1])
 	isStruct := kind == "struct" || kind == "row"
@@ -117,35 +122,13 @@ func named(name string, depth int) arrow.DataType {
 	return nil
 }
 
-// splitArguments splits s at the commas that are outside quotes and brackets.
-func splitArguments(s string) (arguments []string) {
-	from, depth, quoted := 0, 0, false
-	for i, c := range s {
-		switch {
-		case c == '"':
-			quoted = !quoted
-		case quoted:
-		case c == '(' || c == '<':
-			depth++
-		case c == ')' || c == '>':
-			depth--
-		case c == ',' && depth == 0:
-			arguments, from = append(arguments, s[from:i]), i+1
-		}
-	}
-	if strings.TrimSpace(s) == "" {
-		return nil
-	}
-	return append(arguments, s[from:])
-}
-
 func scalarNamed(name string) arrow.DataType {
 	name = strings.ToLower(name)
 	if name == "timestamptz" || name == "timestamp with time zone" {
 		return TimestampTZ
 	}
 	for _, d := range table {
-		if IsNested(d.Type) {
+		if IsNested(d.Type) || IsExtension(d.Type) {
 			continue
 		}
 		if d.instantiate != nil {
@@ -182,4 +165,61 @@ func FromArrowName(name string) (arrow.DataType, error) {
 		return d, nil
 	}
 	return nil, base.WithKind(base.Invalid, fmt.Errorf("this version of sabot does not know the type %q", name))
+}
+
+// Deserialize implements arrow.ExtensionType.
+func (*Extension) Deserialize(storage arrow.DataType, name string) (arrow.ExtensionType, error) {
+	if e, ok := Named(name).(*Extension); ok && arrow.TypeEqual(storage, e.Storage) {
+		return e, nil
+	}
+	return nil, fmt.Errorf("this version of sabot does not know the type %.100q, stored as %s", name, storage)
+}
+
+var extensionName = regexp.MustCompile(`(?is)^([\w ]+?)\s*(?:\((.*)\))?(?:\s+collate\s+(` + quoted + `))?$`)
+
+// extensionNamed parses the result of Extension.String. It returns nil for any other name.
+func extensionNamed(name string) arrow.DataType {
+	m := extensionName.FindStringSubmatch(name)
+	if m == nil {
+		return nil
+	}
+	kind, arguments, collate := strings.ToLower(m[1]), strings.TrimSpace(m[2]), m[3]
+	var t arrow.DataType
+	if arguments == "" && collate != "" {
+		t = scalarNamed(kind)
+	}
+	for _, d := range table {
+		if example, ok := d.Type.(*Extension); ok && t == nil && d.hasName(kind) {
+			t = d.instance(*example, arguments)
+		}
+	}
+	switch {
+	case t == nil || collate == "":
+		return t
+	case IsText(t):
+		return WithCollation(t, unquote(collate))
+	}
+	return nil
+}
+
+// hasName reports whether an Extension has a name or alias, apart from its arguments.
+func (d *Descriptor) hasName(name string) bool {
+	own, _, _ := strings.Cut(d.Name, "(")
+	return name == own || slices.Contains(d.Aliases, name)
+}
+
+// instance returns the type of an entry with the given arguments, or nil if they are invalid.
+func (d *Descriptor) instance(e Extension, arguments string) arrow.DataType {
+	switch {
+	case d.setArguments == nil && arguments == "":
+		return d.Type
+	case d.setArguments != nil && d.setArguments(&e, arguments):
+		return &e
+	}
+	return nil
+}
+
+// Arrow's IPC reader finds extension types only in its global registry.
+func init() {
+	_ = arrow.RegisterExtensionType(Interval.(*Extension)) // fails only for a duplicate name
 }

@@ -86,38 +86,6 @@ func Depth(t arrow.DataType) (depth int) {
 	return depth
 }
 
-// Orderable reports whether the physical order of t is meaningful to users. JSON values compare as
-// text, which is good only for breaking ties.
-func Orderable(t arrow.DataType) bool { return !Contains(t, IsJSON) }
-
-// HasKeyForm reports whether equal values of t may differ in their bytes, as 1 and 1.0 do in JSON.
-// Such values must pass through AppendKeyForm before they are compared or hashed.
-func HasKeyForm(t arrow.DataType) bool {
-	return Contains(t, func(t arrow.DataType) bool { return Describe(t).keyForm != nil })
-}
-
-// AppendKeyForm appends the representative of all values of type t that equal v. The type must have
-// the layout Bytes.
-func AppendKeyForm(dst []byte, t arrow.DataType, v string) []byte {
-	if f := Describe(t).keyForm; f != nil {
-		return f(dst, v)
-	}
-	if !IsNested(t) {
-		return append(dst, v...)
-	}
-	for e := range Elements(t, v) {
-		switch {
-		case e.Null:
-			dst = AppendNullElement(dst)
-		case LayoutOf(e.Type) == Bytes:
-			dst = AppendElement(dst, e.Type, bytesValue(AppendKeyForm(nil, e.Type, e.Bytes)))
-		default:
-			dst = AppendElement(dst, e.Type, e.Value)
-		}
-	}
-	return dst
-}
-
 // MapLeaves returns t with each type that is not nested replaced by the result of leaf.
 func MapLeaves(t arrow.DataType, leaf func(arrow.DataType) arrow.DataType) arrow.DataType {
 	if !IsNested(t) {

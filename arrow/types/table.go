@@ -10,28 +10,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 )
 
-// Descriptor is an entry of the type table. Callers must not modify it.
-type Descriptor struct {
-	Name    string         // used in job files, casts and messages
-	Aliases []string       // accepted in place of Name, as is Arrow's name for Type
-	Type    arrow.DataType // for a type with parameters, the instance that Samples belong to
-	Layout  Layout         // also determines the key encoding; see package rowkey
-	Width   int            // bytes per value in an Arrow array; 0 for bits and variable widths
-	Numeric bool           // supports arithmetic, and is a number in JSON
-	Example string         // shows the syntax of a temporal type in error messages
-
-	// Samples are edge values in text form, in ascending order. The tests carry them through
-	// every operator and format.
-	Samples []string
-
-	instantiate func(name string) arrow.DataType // parses a name with parameters; nil if invalid
-	parse       func(t arrow.DataType, s string) (Value, bool)
-	format      func(dst []byte, t arrow.DataType, v Value) []byte
-	toGo        func(Value) any // nil if the Go value is the physical value
-	fromGo      func(any) (Value, bool)
-	keyForm     func(dst []byte, v string) []byte // nil if equal values have equal bytes; see AppendKeyForm
-}
-
 var table = []*Descriptor{
 	{
 		Name: "bool", Aliases: []string{"boolean"}, Type: Boolean, Layout: Bool,
@@ -66,11 +44,13 @@ var table = []*Descriptor{
 		},
 		instantiate: decimalNamed, parse: parseDecimal, format: formatDecimal,
 	},
+	Describe(Numeric),
 	{
 		Name: "string", Aliases: []string{"text", "varchar"}, Type: String, Layout: Bytes,
 		Samples: []string{"", " a", "a", "a\x00b", "a, \"quoted\"\nand longer than two words", "null", "żółw"},
 		parse:   parseString, format: formatString,
 	},
+	Describe(collatedExample), Describe(Varchar), Describe(charExample), Describe(BlankPadded), Describe(CIText),
 	{
 		Name: "binary", Aliases: []string{"bytea"}, Type: Binary, Layout: Bytes,
 		Samples: []string{"", "AA==", "AAE=", "AP8=", "YQ==", "//8="},
@@ -84,8 +64,15 @@ var table = []*Descriptor{
 		},
 		parse: parseTimestamp, format: formatTimestamp, toGo: timestampToGo, fromGo: timestampFromGo,
 	},
-	localTimestampDescriptor,
-	intervalDescriptor,
+	{
+		Name: "timestamp_ntz", Aliases: []string{"timestamp without time zone"},
+		Type: LocalTimestamp, Layout: Int, Width: 8, Example: "2024-02-29 12:34:56",
+		Samples: []string{
+			"-infinity", "0001-01-01T00:00:00", "1969-12-31T23:59:59.999999", "2024-02-29T12:34:56.789", "infinity",
+		},
+		parse: parseLocalTimestamp, format: formatLocalTimestamp, toGo: timestampToGo, fromGo: timestampFromGo,
+	},
+	Describe(Interval),
 	{
 		Name: "date", Type: Date, Layout: Int, Width: 4, Example: "2024-02-29",
 		Samples: []string{
@@ -103,38 +90,14 @@ var table = []*Descriptor{
 		Samples: []string{`""`, `"a"`, `1.5`, `[1,null,{}]`, `true`, `{"b":[],"aa":{"c":"\""}}`},
 		parse:   parseJSON, format: formatString, toGo: jsonToGo, keyForm: jsonKeyForm,
 	},
+	Describe(UUID), Describe(enumExample), Describe(Inet), Describe(CIDR),
+	Describe(Int4Range), Describe(Int8Range), Describe(NumRange), Describe(DateRange), Describe(TSRange), Describe(TSTZRange),
+	Describe(opaqueExample), Describe(opaqueRowExample),
 	nested("type[]", ListOf(Int64), `[]`, `[-9223372036854775808]`, `[-1,256]`, `[0]`, `[0,1]`, `[0,null]`, `[null]`),
 	nested("map(key, value)", MapOf(String, Float64), `{}`, `{"":-1.5}`, `{"a":0,"b":null}`, `{"a":null}`),
 	nested("struct(name type, ...)", StructOf(arrow.Field{Name: "a", Type: Int64}, arrow.Field{Name: "b", Type: ListOf(String)}),
 		`{"a":1,"b":[]}`, `{"a":1,"b":["",null]}`, `{"a":1,"b":["x"]}`, `{"a":1,"b":null}`, `{"a":null,"b":null}`),
 }
-
-// These entries share their Arrow type ids with timestamp and json.
-var (
-	localTimestampDescriptor = &Descriptor{
-		Name: "timestamp_ntz", Aliases: []string{"timestamp without time zone"},
-		Type: LocalTimestamp, Layout: Int, Width: 8, Example: "2024-02-29 12:34:56",
-		Samples: []string{
-			"-infinity", "0001-01-01T00:00:00", "1969-12-31T23:59:59.999999", "2024-02-29T12:34:56.789", "infinity",
-		},
-		parse: parseLocalTimestamp, format: formatLocalTimestamp, toGo: timestampToGo, fromGo: timestampFromGo,
-	}
-	intervalDescriptor = &Descriptor{
-		Name: "interval", Type: Interval, Layout: Bytes, Example: "1 day 02:30:00",
-		Samples: []string{
-			"-2147483648 days", "-1 days -00:00:00.000001", "-00:00:01", "00:00:00", "1 day 02:03:04.5",
-			"2147483647 days 23:59:59.999999",
-		},
-		parse: parseInterval, format: formatInterval, toGo: intervalToGo, fromGo: intervalFromGo,
-		keyForm: intervalKeyForm,
-	}
-)
-
-// The type of the null literal is not in the table, because no column can be declared with it.
-var (
-	nullDescriptor    = &Descriptor{Name: "null", Type: arrow.Null, Layout: Null, parse: parseNothing}
-	unknownDescriptor = &Descriptor{parse: parseNothing}
-)
 
 func signed(t arrow.DataType, bits int, aliases ...string) *Descriptor {
 	limit := int64(math.MaxInt64) >> (64 - bits)
@@ -158,13 +121,15 @@ func nested(name string, t arrow.DataType, samples ...string) *Descriptor {
 	return &Descriptor{Name: name, Type: t, Layout: Bytes, Samples: samples, parse: parseNested, format: AppendJSON}
 }
 
-// byID is filled by init, because the functions of nested entries call Describe.
-var byID [256]*Descriptor
-
 func init() {
-	byID[arrow.NULL] = nullDescriptor
+	// The type of the null literal is not in the table, because no column can be declared with it.
+	byID[arrow.NULL] = &Descriptor{Name: "null", Type: arrow.Null, Layout: Null, parse: parseNothing}
 	for _, d := range table {
-		if d != localTimestampDescriptor && d != intervalDescriptor {
+		switch {
+		case IsExtension(d.Type): // it points to its entry
+		case IsLocalTimestamp(d.Type):
+			localTimestampDescriptor = d
+		default:
 			byID[d.Type.ID()] = d
 		}
 	}
@@ -172,21 +137,3 @@ func init() {
 
 // All returns the entries of the type table.
 func All() []*Descriptor { return slices.Clone(table) }
-
-// Describe returns the table entry for t, or for the values of a dictionary. It ignores the
-// parameters of t, such as a unit. If there is no entry, the result has the layout Unknown.
-func Describe(t arrow.DataType) *Descriptor {
-	switch {
-	case IsLocalTimestamp(t):
-		return localTimestampDescriptor
-	case IsInterval(t):
-		return intervalDescriptor
-	}
-	if id := t.ID(); byID[id] != nil && (id != arrow.EXTENSION || IsJSON(t)) {
-		return byID[id]
-	}
-	if dict, ok := t.(*arrow.DictionaryType); ok {
-		return Describe(dict.ValueType)
-	}
-	return unknownDescriptor
-}

@@ -16,22 +16,14 @@ import (
 
 // Parse parses the text form of a value of type t, and reports whether s is valid. It rejects
 // values that t cannot hold, such as a decimal with too many digits. Surrounding white space is
-// ignored, except in strings. The result may alias s.
+// ignored, except in character types and labels. The result may alias s.
 func Parse(t arrow.DataType, s string) (Value, bool) {
 	parse := Describe(t).parse
-	if v, ok := parse(t, s); ok {
-		return v, true
+	if v, ok := parse(t, s); ok || IsText(t) || IsEnum(t) {
+		return v, ok
 	}
 	return parse(t, strings.TrimSpace(s))
 }
-
-// Format appends the text form of v, which Parse accepts. The type must be an instance of d.
-func (d *Descriptor) Format(dst []byte, t arrow.DataType, v Value) []byte { return d.format(dst, t, v) }
-
-// Format returns the text form of a value of type t, which must be in the table.
-func Format(t arrow.DataType, v Value) string { return string(Describe(t).format(nil, t, v)) }
-
-func parseNothing(arrow.DataType, string) (Value, bool) { return Value{}, false }
 
 func parseBool(_ arrow.DataType, s string) (Value, bool) {
 	if s == "1" || strings.EqualFold(s, "true") || strings.EqualFold(s, "t") {

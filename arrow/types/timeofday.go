@@ -74,7 +74,7 @@ func formatTimeOfDay(dst []byte, _ arrow.DataType, v Value) []byte {
 func timeOfDayToGo(v Value) any { return TimeOfDay(v.Int) }
 
 // timeOfDayFromGo converts a duration since midnight. A TimeOfDay is already the physical value.
-func timeOfDayFromGo(x any) (Value, bool) {
+func timeOfDayFromGo(_ arrow.DataType, x any) (Value, bool) {
 	d, ok := x.(time.Duration)
 	return Value{Int: d.Microseconds()}, ok
 }

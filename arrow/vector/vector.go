@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -181,6 +182,12 @@ func (v *Vector) AsFloats() []float64 {
 		out, scale := resize(&v.buffers().floats, v.Len), types.Scale(v.Type)
 		for i, x := range v.Decimals {
 			out[i] = decimal.Float(x, scale)
+		}
+		return out
+	case types.Bytes:
+		out := resize(&v.buffers().floats, v.Len)
+		for i := range out {
+			out[i] = numeric.Decode(v.String(i)).Float64()
 		}
 		return out
 	}

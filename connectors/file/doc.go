@@ -24,7 +24,7 @@
 // Fields that appear only later are not read, but are counted and reported.
 //
 // Parquet and Arrow files may contain unsupported types, such as lists and structs, if the job does
-// not use these columns. UUIDs are read as strings, and timestamps are converted to microseconds.
+// not use these columns. Timestamps are converted to microseconds.
 //
 // # Text formats
 //

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
@@ -92,6 +93,9 @@ func newFanoutWriter(s Sink, schema *arrow.Schema, by []int) (*fanoutWriter, err
 	fields := make([]arrow.Field, len(by))
 	for k, c := range by {
 		fields[k] = schema.Field(c)
+		if types.HasKeyForm(fields[k].Type) { // only the folder records the spelling, as of 1.0 and 1.00
+			fields[k].Type = types.Binary
+		}
 	}
 	var err error
 	d.keys, err = rowkey.NewEncoder(fields)

@@ -1,7 +1,6 @@
 package file
 
 import (
-	"context"
 	"fmt"
 	"net/url"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -125,11 +125,10 @@ func inPartition(key string) (name string, ok bool) {
 	return name, !slices.ContainsFunc(folders, func(f string) bool { return strings.Index(f, "=") < 1 })
 }
 
-// Refused implements connectors.Refuser. It rejects rows whose partition path would be too long.
-func (s Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
-	by, err := s.partitionColumns(rows.Schema())
-	if err != nil || !maybeTooLong(by, rows) {
-		return nil, err
+// tooLong returns the rows whose partition path would be too long.
+func tooLong(by []int, rows arrow.RecordBatch) (_ []connectors.Refusal, err error) {
+	if !maybeTooLong(by, rows) {
+		return nil, nil
 	}
 	names := newFolderNames(by, rows)
 	var refused []connectors.Refusal
@@ -155,11 +154,14 @@ func (s Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connectors.R
 	return refused, nil
 }
 
-// maybeTooLong is a cheap, conservative check that lets Refused skip formatting most batches.
+// maybeTooLong is a cheap, conservative check that lets tooLong skip formatting most batches.
 func maybeTooLong(by []int, rows arrow.RecordBatch) bool {
 	const fixed = 45 // upper bound for a formatted fixed-width value
 	all := 0
 	for _, c := range by {
+		if t := rows.Column(c).DataType(); t.ID() == arrow.EXTENSION || types.IsNested(t) {
+			return true // there is no cheap bound on the length of its text
+		}
 		longest := fixed
 		if values, ok := rows.Column(c).(interface{ ValueLen(int) int }); ok {
 			for row := range int(rows.NumRows()) {

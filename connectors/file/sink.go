@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/conform"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/objstore"
@@ -107,6 +110,11 @@ func (s Sink) Check(ctx context.Context, req connectors.CheckRequest) (connector
 	if _, err := s.encode(empty); err != nil {
 		return connectors.Identity{}, invalidf("the rows cannot be written as %s: %w", s.format(), err)
 	}
+	if s.hasDecimals() {
+		for _, column := range stored.Fields() {
+			conform.NoticeText(req, column)
+		}
+	}
 	if dryrun.Active(ctx) { // opening the folder would create it
 		return connectors.Identity{}, nil
 	}
@@ -122,6 +130,27 @@ func (s Sink) Check(ctx context.Context, req connectors.CheckRequest) (connector
 		break
 	}
 	return connectors.Identity{}, nil
+}
+
+// hasDecimals reports whether the format stores numerics as formats.StoredDecimal says.
+func (s Sink) hasDecimals() bool {
+	return s.format() == Parquet || s.format() == Arrow || s.format() == Avro
+}
+
+// Refused implements connectors.Refuser. It rejects rows whose partition path would be too long, or
+// that have a numeric that does not fit the file's decimal.
+func (s Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
+	by, err := s.partitionColumns(rows.Schema())
+	if err != nil {
+		return nil, err
+	}
+	refused, err := tooLong(by, rows)
+	if err != nil || !s.hasDecimals() {
+		return refused, err
+	}
+	refused = append(refused, conform.Refused(rows, by)...)
+	slices.SortStableFunc(refused, func(a, b connectors.Refusal) int { return cmp.Compare(a.Row, b.Row) })
+	return slices.CompactFunc(refused, func(a, b connectors.Refusal) bool { return a.Row == b.Row }), nil
 }
 
 // Probe implements connectors.Prober.

@@ -9,8 +9,10 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/connectors/internal/conform"
 )
 
 // Check implements connectors.Checker. It creates the table, and evolves its schema. The identity has the
@@ -85,6 +87,11 @@ func (s *Sink) checkTable(ctx context.Context, t *lake.Table, st *state, req con
 	}
 	if c, err = s.prepare(ctx, t, req.Schema, req.Identity); err != nil {
 		return found, err
+	}
+	for k, i := range c.columns {
+		if types.Contains(types.MapLeaves(c.kept[k].Type, storedType), types.IsString) {
+			conform.NoticeText(req, req.Schema.Field(i))
+		}
 	}
 	// Without a record, the user has accepted the current history. Later checks start from there.
 	lost, err := w.hasLostRows(ctx, t)

@@ -26,6 +26,7 @@ type matcher struct {
 	current  *ice.Schema
 	schemas  []*ice.Schema // all of the table's, the latest first
 	recorded connectors.Identity
+	evolves  bool // the sink may widen columns
 
 	found   []connectors.Field // the fields that the table has, under the names of the rows
 	renamed []connectors.Field // the fields that the table has renamed
@@ -69,7 +70,7 @@ func findField(fields []ice.NestedField, name string) (ice.NestedField, bool) {
 // matchedField is a field of the rows, with the table's names at any depth.
 type matchedField struct {
 	spelled arrow.Field // has all fields of the rows
-	kept    arrow.Field // without the omitted fields
+	kept    arrow.Field // without the omitted fields, and with the types in which it is written
 	omitted bool
 }
 
@@ -112,7 +113,7 @@ func (m *matcher) matchType(t arrow.DataType, stored ice.NestedField, path []str
 	spelled, kept arrow.DataType, err error) {
 	nested, isNested := stored.Type.(ice.NestedType)
 	if !isNested || !types.IsNested(t) {
-		return t, t, nil
+		return t, typeInColumn(t, stored.Type, m.evolves), nil
 	}
 	if s, isStruct := t.(*arrow.StructType); isStruct {
 		matched, err := m.matchFields(s.Fields(), stored.ID, path)

@@ -229,6 +229,8 @@ func literalOf(t ice.Type, v types.Value) ice.Literal {
 		return ice.TimestampLiteral(v.Int)
 	case ice.StringType:
 		return ice.StringLiteral(v.Bytes)
+	case ice.UUIDType:
+		return ice.UUIDLiteral([]byte(v.Bytes))
 	case ice.BinaryType:
 		return ice.BinaryLiteral(v.Bytes)
 	}

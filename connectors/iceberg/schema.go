@@ -16,7 +16,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
 	"github.com/sabot-stream/sabot/connectors/internal/conform"
+	"github.com/sabot-stream/sabot/formats"
 )
 
 // storedType returns the Arrow form of the narrowest type of Iceberg that holds all values of a scalar type.
@@ -24,8 +26,10 @@ func storedType(t arrow.DataType) arrow.DataType {
 	switch t = batch.Canonical(t); {
 	case t == nil:
 		return arrow.Null
-	case types.IsJSON(t), types.IsInterval(t):
+	case types.IsJSON(t):
 		return types.String
+	case types.IsExtension(t):
+		return conform.ExportType(t)
 	case types.IsLocalTimestamp(t), t == arrow.DataType(types.TimestampUnzoned):
 		return &arrow.TimestampType{Unit: arrow.Microsecond}
 	}
@@ -40,6 +44,27 @@ func storedType(t arrow.DataType) arrow.DataType {
 		return &arrow.Decimal128Type{Precision: 20}
 	}
 	return t
+}
+
+// typeInColumn returns the type as which a scalar is written to an existing column. An extension adapts to
+// the column, and its values that do not fit are rejected. If evolves is set, a decimal may be widened.
+func typeInColumn(t arrow.DataType, column ice.Type, evolves bool) arrow.DataType {
+	stored := scan.ArrowType(column)
+	switch {
+	case !types.IsExtension(t) || stored == nil:
+		return t
+	case stored.ID() == arrow.STRING:
+		return stored
+	case !types.IsBigNumeric(t) || !types.IsNumeric(stored) || stored.ID() == arrow.FLOAT32:
+		return t
+	case stored.ID() == arrow.FLOAT64 || formats.StoredDecimal(t) == nil:
+		return stored
+	case types.MaxScale(t) > types.Scale(stored): // refused at the start, like a decimal of that scale
+		return t
+	case evolves && stored.ID() == arrow.DECIMAL128:
+		return decimal.Computed(types.Scale(stored))
+	}
+	return stored
 }
 
 // schemaFor returns the schema of a new table for rows. All columns are optional.
@@ -151,9 +176,9 @@ func evolve(ctx context.Context, t *lake.Table, rows []arrow.Field, allowed, dry
 		wide, ok := widenStruct(&ice.StructType{FieldList: fields}, &ice.StructType{FieldList: []ice.NestedField{f}},
 			nextID).(*ice.StructType)
 		switch {
-		case !ok && (was.Type.Type() == "uuid" || was.Type.Type() == "fixed"):
+		case !ok && was.Type.Type() == "fixed":
 			problems = append(problems, invalidf("column %q is %s, which the sink cannot write: use a "+
-				"string or binary column instead", f.Name, was.Type))
+				"binary column instead", f.Name, was.Type))
 		case !ok:
 			problems = append(problems, invalidf("column %q is %s, which cannot hold the job's %s: cast it "+
 				"in the job, give it another name, or write to a new table", f.Name, was.Type, f.Type))
@@ -245,7 +270,8 @@ func (c *converter) bind() (err error) {
 	return nil
 }
 
-// convert returns the columns of a batch as c.values. It does not consume the batch.
+// convert returns the columns of a batch as c.values. It does not consume the batch. If a value does not
+// fit, the error wraps a *formats.Bad.
 func (c *converter) convert(rows arrow.RecordBatch, dictionaries bool) (arrow.RecordBatch, error) {
 	columns := make([]arrow.Array, len(c.columns))
 	defer vector.Release(columns)
@@ -255,7 +281,7 @@ func (c *converter) convert(rows arrow.RecordBatch, dictionaries bool) (arrow.Re
 	}
 	spelled := array.NewRecordBatch(batch.SchemaOf(c.spelled, columns), columns, rows.NumRows())
 	defer spelled.Release()
-	exported, err := conform.Export(spelled, conform.ExportSchema(c.spelled))
+	exported, err := conform.Export(spelled, c.spelled) // only removes duplicate keys from maps
 	if err != nil {
 		return nil, err
 	}

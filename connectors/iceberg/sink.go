@@ -150,7 +150,9 @@ func (s *Sink) match(t table.Metadata, rows *arrow.Schema, recorded connectors.I
 	if err != nil {
 		return nil, err
 	}
-	return newConverter(newMatcher(t, recorded), rows, columns)
+	m := newMatcher(t, recorded)
+	m.evolves = s.creates()
+	return newConverter(m, rows, columns)
 }
 
 // prepare makes the loaded table hold the rows, and returns their converter. In a dry run, it changes nothing,
@@ -215,7 +217,8 @@ func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
 	return empty, err
 }
 
-// Publish implements connectors.Sink. It rejects rows with a null in a required field.
+// Publish implements connectors.Sink. It rejects rows with a null in a required field, or with a numeric
+// that does not fit its column.
 func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 	return s.with(ctx, func(t *lake.Table) error {
 		var staged *staging

@@ -16,9 +16,12 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
+	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
@@ -93,6 +96,9 @@ func (s *staging) write(ctx context.Context, rows array.RecordReader, reject con
 func (s *staging) add(ctx context.Context, in arrow.RecordBatch, offset int, reject connectors.RejectFunc) error {
 	direct := s.upsert == nil && s.partitions.fields == nil
 	rows, err := s.convert(in, direct)
+	if bad := formats.AsBad(err); bad != nil {
+		return s.addUnfit(ctx, in, offset, reject, bad)
+	}
 	if err != nil {
 		return err
 	}
@@ -131,6 +137,67 @@ func (s *staging) add(ctx context.Context, in arrow.RecordBatch, offset int, rej
 	return s.writeChunk(ctx)
 }
 
+// addUnfit bisects a batch with a value that does not fit its column, and rejects the rows at fault.
+func (s *staging) addUnfit(ctx context.Context, in arrow.RecordBatch, offset int, reject connectors.RejectFunc,
+	bad *formats.Bad) error {
+	if n := in.NumRows(); n > 1 {
+		first, second := in.NewSlice(0, n/2), in.NewSlice(n/2, n)
+		defer first.Release()
+		defer second.Release()
+		if err := s.add(ctx, first, offset, reject); err != nil {
+			return err
+		}
+		return s.add(ctx, second, offset+int(n/2), reject)
+	}
+	if connectors.OpAt(in, s.op, 0) != connectors.OpDelete {
+		if err := reject(ctx, in, offset, bad.Refusal(0)); err != nil {
+			return err
+		}
+	}
+	if s.upsert == nil || s.op < 0 {
+		return nil
+	}
+	return s.deleteKey(in)
+}
+
+// deleteKey deletes the previous row of a rejected row's key, which the result no longer has.
+func (s *staging) deleteKey(row arrow.RecordBatch) error {
+	columns := make([]arrow.Array, row.NumCols())
+	defer vector.Release(columns)
+	for i, c := range row.Columns() {
+		if slices.Contains(s.upsert.columns, slices.Index(s.columns, i)) {
+			c.Retain()
+			columns[i] = c
+		} else {
+			columns[i] = batch.Nulls(c.DataType(), 1)
+		}
+	}
+	key := array.NewRecordBatch(row.Schema(), columns, 1)
+	defer key.Release()
+	converted, err := s.convert(key, false)
+	if formats.AsBad(err) != nil { // the table cannot have a row with this key
+		return nil
+	}
+	if err == nil {
+		s.chunk, s.actions = append(s.chunk, converted), append(s.actions, deleteRow)
+	}
+	return err
+}
+
+// writeFile appends converted rows to the file of a partition; see fileWriter.write.
+func (s *staging) writeFile(p partition, rows arrow.RecordBatch, alone bool) error {
+	isUUID := func(t arrow.DataType) bool { return types.Is(t, types.UUID) }
+	if !types.Contains(types.StructOf(s.values.Fields()...), isUUID) { // other types have the layout of the file
+		return s.files.write(p, rows, alone)
+	}
+	stored, err := scan.ToStored(rows, s.file)
+	if err != nil {
+		return err
+	}
+	defer stored.Release()
+	return s.files.write(p, stored, alone)
+}
+
 // actionsOf returns the action for each row. A truncation takes effect at once.
 func (s *staging) actionsOf(rows arrow.RecordBatch) []action {
 	actions := make([]action, rows.NumRows())
@@ -160,7 +227,7 @@ func (s *staging) writeDirectly(ctx context.Context, rows arrow.RecordBatch, act
 	}
 	var err error
 	for _, part := range connectors.Accepted(rows, rejected) {
-		err = cmp.Or(err, s.files.write(partition{spec: s.partitions.spec}, part, false))
+		err = cmp.Or(err, s.writeFile(partition{spec: s.partitions.spec}, part, false))
 		part.Release()
 	}
 	if err != nil {
@@ -195,8 +262,11 @@ func (s *staging) writeChunk(ctx context.Context) error {
 		}
 	}
 	if s.upsert != nil {
-		var keys rowkey.Column
-		rows, keys = lastOfEachKey(s.upsert.keysOf(columns), rows)
+		keys, err := s.upsert.keysOf(columns)
+		if err != nil {
+			return err
+		}
+		rows, keys = lastOfEachKey(keys, rows)
 		if err := s.upsert.supersede(ctx, keys, s.files.done); err != nil {
 			return err
 		}
@@ -219,7 +289,7 @@ func (s *staging) writeRows(columns []arrow.Array, rows []int32) error {
 			own[k] = batch.Take(c, groups[g])
 		}
 		part := array.NewRecordBatch(batch.SchemaOf(s.values, own), own, int64(len(groups[g])))
-		err = s.files.write(partitions[g], part, true)
+		err = s.writeFile(partitions[g], part, true)
 		part.Release()
 		vector.Release(own)
 	}

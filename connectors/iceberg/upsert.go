@@ -8,12 +8,16 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 	ice "github.com/apache/iceberg-go"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
+	"github.com/sabot-stream/sabot/connectors/internal/conform"
 )
 
 // upsert finds the rows that the keys of one output replace or delete.
@@ -23,8 +27,9 @@ type upsert struct {
 	cache   *fileCache
 	budgets budgets
 	columns []int         // of the key, among those of the converter
-	key     *arrow.Schema // their canonical types
+	key     *arrow.Schema // the types in which they are compared; see comparedType
 	fields  []ice.NestedField
+	bounded ice.NestedField // the first field, or none if its bounds do not apply to the compared type
 
 	truncated bool
 	pending   []keySet        // not yet looked up in all files of the table
@@ -43,12 +48,34 @@ func (s *Sink) newUpsert(t *lake.Table, c *converter, columns []int, tag string)
 	var fields []arrow.Field
 	for _, k := range columns {
 		stored, _ := t.CurrentSchema().FindFieldByID(scan.FieldID(c.file.Field(k)))
-		fields, u.fields = append(fields, c.values.Field(k)), append(u.fields, stored)
+		compared := c.values.Field(k)
+		compared.Type = comparedType(c.spelled.Field(k).Type, compared.Type)
+		fields, u.fields = append(fields, compared), append(u.fields, stored)
 	}
 	u.key = arrow.NewSchema(fields, nil)
-	s.cache.useKey(fmt.Sprint(u.fields))
+	if !types.HasKeyForm(fields[0].Type) {
+		u.bounded = u.fields[0]
+	}
+	s.cache.useKey(fmt.Sprint(u.fields, u.key))
 	_, err := rowkey.NewEncoder(fields)
 	return u, err
+}
+
+// comparedType returns the type in which the values of a key column are compared. That is the stored type, unless
+// the table has the text of values that can be spelled in several ways, such as 1.0 and 1.00.
+func comparedType(job, stored arrow.DataType) arrow.DataType {
+	if !types.HasKeyForm(job) || !types.Contains(stored, types.IsString) {
+		return stored
+	}
+	return types.MapLeaves(job, func(t arrow.DataType) arrow.DataType {
+		switch {
+		case types.IsBigNumeric(t): // earlier rows may have had other bounds
+			return types.Numeric
+		case types.HasKeyForm(t):
+			return t
+		}
+		return batch.Canonical(storedType(t))
+	})
 }
 
 func (u *upsert) encode(key []arrow.Array) (keys rowkey.Column) {
@@ -58,12 +85,18 @@ func (u *upsert) encode(key []arrow.Array) (keys rowkey.Column) {
 }
 
 // keysOf returns the keys of converted rows.
-func (u *upsert) keysOf(columns []arrow.Array) rowkey.Column {
-	key := make([]arrow.Array, len(u.columns))
+func (u *upsert) keysOf(columns []arrow.Array) (rowkey.Column, error) {
+	key, fields := make([]arrow.Array, len(u.columns)), u.key.Fields()
 	for i, k := range u.columns {
-		key[i] = columns[k]
+		key[i], fields[i].Type = columns[k], columns[k].DataType()
 	}
-	return u.encode(key)
+	stored := array.NewRecordBatch(arrow.NewSchema(fields, nil), key, int64(key[0].Len()))
+	compared, err := conform.Batch(stored, u.key, false)
+	if err != nil {
+		return rowkey.Column{}, err
+	}
+	defer compared.Release()
+	return u.encode(compared.Columns()), nil
 }
 
 func (u *upsert) truncate() {
@@ -115,7 +148,7 @@ func (u *upsert) search(ctx context.Context, sets []keySet, files []ice.DataFile
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(searchers)
 	for _, f := range files {
-		sets := slices.DeleteFunc(slices.Clone(sets), func(s keySet) bool { return !s.overlaps(f, u.fields[0]) })
+		sets := slices.DeleteFunc(slices.Clone(sets), func(s keySet) bool { return !s.overlaps(f, u.bounded) })
 		if len(sets) > 0 {
 			all.Go(func() error { return u.searchFile(ctx, sets, f) })
 		}

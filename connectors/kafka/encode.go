@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
@@ -32,6 +33,7 @@ type encoder struct {
 type projection struct {
 	schema  *arrow.Schema
 	columns []int
+	isKey   bool // Kafka compares bytes, so equal values such as 1.0 and 1.00 must be spelled alike
 }
 
 func project(from *arrow.Schema, columns []int) projection {
@@ -39,7 +41,7 @@ func project(from *arrow.Schema, columns []int) projection {
 	for i, c := range columns {
 		fields[i] = from.Field(c)
 	}
-	return projection{arrow.NewSchema(fields, nil), columns}
+	return projection{schema: arrow.NewSchema(fields, nil), columns: columns}
 }
 
 // of returns the selected columns of a batch. The caller releases the result.
@@ -47,6 +49,10 @@ func (p projection) of(rows arrow.RecordBatch) arrow.RecordBatch {
 	cols := make([]arrow.Array, len(p.columns))
 	for i, c := range p.columns {
 		cols[i] = rows.Column(c)
+		if p.isKey {
+			cols[i] = batch.KeyForms(cols[i])
+			defer cols[i].Release()
+		}
 	}
 	return array.NewRecordBatch(p.schema, cols, rows.NumRows())
 }
@@ -78,6 +84,7 @@ func newEncoder(ctx context.Context, s *Sink, rows *arrow.Schema) (*encoder, err
 		return e, nil
 	}
 	e.keys = project(rows, keys)
+	e.keys.isKey = true
 	if e.key, err = s.keyFormat().NewEncoder(ctx, formats.Topic{Name: s.Topic, Key: true}, e.keys.schema); err != nil {
 		return nil, fmt.Errorf("encode the keys of topic %q: %w", s.Topic, err)
 	}

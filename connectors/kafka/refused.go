@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
@@ -139,8 +141,13 @@ func (s *Sink) mayReject(l limits, rows arrow.RecordBatch) bool {
 		if types.IsNested(f.Type) || types.IsJSON(f.Type) { // there is no cheap bound on its size
 			return true
 		}
+		c := rows.Column(i)
+		if e, ok := c.(array.ExtensionArray); ok {
+			c = e.Storage()
+			size += unstoredText(f.Type)
+		}
 		longest := int32(0)
-		if t, ok := rows.Column(i).(interface{ ValueOffsets() []int32 }); ok && rows.NumRows() > 0 {
+		if t, ok := c.(interface{ ValueOffsets() []int32 }); ok && rows.NumRows() > 0 {
 			ends := t.ValueOffsets()
 			for i := range len(ends) - 1 {
 				longest = max(longest, ends[i+1]-ends[i])
@@ -149,4 +156,12 @@ func (s *Sink) mayReject(l limits, rows arrow.RecordBatch) bool {
 		size += maxExpansion*(len(f.Name)+int(longest)) + other
 	}
 	return 2*size > l.record() // key columns are encoded twice
+}
+
+// unstoredText bounds the characters in the text of an extension that its physical value does not account for.
+func unstoredText(t arrow.DataType) int {
+	if types.IsBigNumeric(t) || types.IsRange(t) {
+		return 2 * numeric.MaxScale // zeros after the point, in both bounds of a range
+	}
+	return types.CharLength(t) // padding
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
+	columntypes "github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
@@ -216,13 +218,25 @@ func (s *Sink) key(rec arrow.RecordBatch, row int, id string) string {
 	}
 	parts := make([]string, len(s.Key))
 	for i, k := range s.Key {
-		parts[i] = rec.Column(rec.Schema().FieldIndices(k)[0]).ValueStr(row)
+		parts[i] = keyText(rec.Column(rec.Schema().FieldIndices(k)[0]), row)
 	}
 	key := strings.Join(parts, "|")
 	if key == "" || len(key) > maxKeyLength {
 		return fmt.Sprintf("%x", sha256.Sum256([]byte(key)))
 	}
 	return key
+}
+
+// keyText spells equal values such as 1.0 and 1.00 alike, so that their rows stay in order in one shard.
+func keyText(c arrow.Array, row int) string {
+	if !columntypes.HasKeyForm(c.DataType()) {
+		return c.ValueStr(row)
+	}
+	value := array.NewSlice(c, int64(row), int64(row)+1)
+	defer value.Release()
+	key := batch.KeyForms(value)
+	defer key.Release()
+	return key.ValueStr(0)
 }
 
 // put batches records for PutRecords.

@@ -16,12 +16,12 @@ import (
 // alterTable returns the statement that adds or widens the changed columns, or "". It adds the new
 // columns to t, so that the other checks see the table as it will be.
 func (s *Sink) alterTable(ctx context.Context, db *pgx.Conn, f *findings, t *table, rows *arrow.Schema,
-	changed []string) (string, error) {
+	changed []string, known userTypes) (string, error) {
 	var actions []string
 	written, _ := s.columns(rows)
 	for _, i := range written {
 		field := rows.Field(i)
-		c, name, want := t.column(field.Name), quoteIfNeeded(field.Name), typeFor(field.Type)
+		c, name, want := t.column(field.Name), quoteIfNeeded(field.Name), known.typeFor(field.Type)
 		switch {
 		case !s.Create || !slices.Contains(changed, field.Name):
 		case c == nil:
@@ -82,7 +82,7 @@ func widened(has, want string) string {
 		return "double precision"
 	case digits+scale == 0:
 		return ""
-	case float:
+	case float, want == "numeric":
 		return "numeric"
 	case wantDigits <= digits && wantScale <= scale:
 		return ""

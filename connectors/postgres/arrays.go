@@ -16,7 +16,9 @@ import (
 type valueParser struct {
 	padded    bool // the values or elements are character(n), whose trailing spaces are insignificant
 	delimiter byte // of array elements
-	scratch   []byte
+	// labels has the values of an enum. It may have more than the type that the job was planned with.
+	labels  map[string]types.Value
+	scratch []byte
 }
 
 // append appends a value, and reports whether the type can hold it. If not, the caller must
@@ -25,6 +27,13 @@ func (p *valueParser) append(to *batch.Builder, col int, t arrow.DataType, text 
 	if list, ok := t.(*arrow.ListType); ok {
 		rest, ok := p.appendArray(to, col, list, text)
 		return ok && len(rest) == 0
+	}
+	if p.labels != nil {
+		v, ok := p.labels[string(text)]
+		if ok {
+			to.Append(col, v)
+		}
+		return ok
 	}
 	if p.padded {
 		text = bytes.TrimRight(text, " ")

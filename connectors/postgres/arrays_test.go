@@ -42,6 +42,7 @@ func TestArraysAndJSONAreMirrored(t *testing.T) {
 // The aggregate makes the job store rows, and so fill in unchanged large values itself.
 func TestArraysInCreatedTable(t *testing.T) {
 	s := newShop(t, arrayTable)
+	s.source.Columns = arrow.NewSchema([]arrow.Field{{Name: "grid", Type: types.String}, {Name: "odd", Type: types.String}}, nil)
 	s.build = func(j *sabot.Job) {
 		rows := s.table(j, "accounts").KeyBy("id", "i", "c", "js", "big", "doc", "grid", "odd")
 		s.write(rows.Aggregate("count", sabot.Count().As("n")), "id", "i", "c", "js", "big", "doc", "grid", "odd")

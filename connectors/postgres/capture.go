@@ -30,12 +30,13 @@ type capture struct {
 	catalog *catalog
 	order   keyOrder
 
-	layout   []string      // the columns of incoming tuples
-	columnAt []int         // by column: its index in a tuple
-	keyAt    []int         // by key column
-	parsers  []valueParser // by column
-	enums    []int         // the columns with an enum type
-	mismatch string        // why the log's tuples cannot be decoded; empty if they can
+	layout    []string      // the columns of incoming tuples
+	columnAt  []int         // by column: its index in a tuple; those in generator follow the layout
+	keyAt     []int         // by key column
+	parsers   []valueParser // by column
+	enumAt    []int         // the indices in a tuple of the enums in use
+	generator generator
+	mismatch  string // why the log's tuples cannot be decoded; empty if they can
 
 	build   *batch.Builder
 	changes connectors.Changes // of the rows in build
@@ -56,23 +57,32 @@ func newCapture(table connectors.CapturedTable) *capture {
 	return t
 }
 
-// setLayout sets the columns of the tuples that follow.
+// define adopts a definition of the table.
+func (t *capture) define(d *definition, c *catalog) {
+	t.at.Table, t.catalog, t.order, t.parsers = d, c, orderOf(d), nil
+	for i, name := range t.columns {
+		t.parsers = append(t.parsers, d.column(name).parser(t.types[i]))
+	}
+}
+
+// setLayout sets the columns of the tuples that follow. No rows may be waiting for the generator.
 func (t *capture) setLayout(layout []string) {
-	find := func(names []string) (at []int) {
-		for _, name := range names {
-			at = append(at, slices.Index(layout, name))
-		}
-		return at
-	}
-	t.layout, t.columnAt, t.keyAt = layout, find(t.columns), find(t.at.Table.Key)
-	t.parsers, t.enums = nil, nil
-	for c, name := range t.columns {
-		column := t.at.Table.column(name)
-		t.parsers = append(t.parsers, column.parser(t.types[c]))
-		if len(column.Enum) > 0 {
-			t.enums = append(t.enums, c)
+	t.layout, t.keyAt, t.enumAt = layout, indicesOf(t.at.Table.Key, layout), nil
+	t.generator = newGenerator(t.at.Table, t.columns, layout)
+	t.columnAt = indicesOf(t.columns, slices.Concat(layout, t.generator.columns))
+	for at, name := range layout {
+		if column := t.at.Table.column(name); column != nil && column.isEnum() {
+			t.enumAt = append(t.enumAt, at)
 		}
 	}
+}
+
+// indicesOf returns the index of each name in all, or -1.
+func indicesOf(names, all []string) (at []int) {
+	for _, name := range names {
+		at = append(at, slices.Index(all, name))
+	}
+	return at
 }
 
 // keyOf returns the key of a row, or nil if the table has none.
@@ -102,19 +112,20 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 		case row.kinds[at] == unchangedValue && op == connectors.OpUpdate:
 			t.build.AppendNull(c)
 			gaps.Omitted = append(gaps.Omitted, c)
-		case row.kinds[at] != textValue, op == connectors.OpDelete && len(t.keyAt) > 0 && !slices.Contains(t.keyAt, at):
+		case row.kinds[at] == nullValue, row.kinds[at] == unchangedValue,
+			op == connectors.OpDelete && len(t.keyAt) > 0 && !slices.Contains(t.keyAt, at):
 			t.build.TruncateColumn(c, rows) // the parser may have left elements
 			t.build.AppendNull(c)
 		case t.KeepsInvalid && !slices.Contains(t.keyAt, at): // a null in the key could merge two rows
 			t.build.TruncateColumn(c, rows)
 			t.build.AppendNull(c)
-			reason, remedy := t.explain(c, value)
+			reason, remedy := t.explain(c, row)
 			gaps.Invalid = append(gaps.Invalid,
 				connectors.Invalid{Columns: t.columns[c : c+1], Reason: reason + ": " + remedy})
 		default:
 			t.build.Truncate(rows)
 			if op != connectors.OpDelete {
-				reason, remedy := t.explain(c, value)
+				reason, remedy := t.explain(c, row)
 				f.reject(t, row, t.columns[c], reason, remedy)
 			}
 			if op == connectors.OpUpdate {
@@ -131,8 +142,16 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 const correctRow = "correct the row in the table"
 
 // explain describes a value that does not fit the type of column c.
-func (t *capture) explain(c int, value []byte) (reason, remedy string) {
+func (t *capture) explain(c int, row *tuple) (reason, remedy string) {
+	value := row.values[t.columnAt[c]]
+	if row.kinds[t.columnAt[c]] == failedValue {
+		return fmt.Sprintf("column %q cannot be generated: %.200s", t.columns[c], value), correctRow
+	}
 	reason = fmt.Sprintf("column %q: %.60q is not a value of type %s", t.columns[c], value, types.Name(t.types[c]))
+	if t.types[c].ID() == arrow.DECIMAL128 { // the value is NaN
+		return reason, fmt.Sprintf("%s, or declare the column as numeric (in a job file, columns: {%s: numeric})",
+			correctRow, t.columns[c])
+	}
 	if !nestedOrJSON(t.types[c]) {
 		return reason, correctRow
 	}
@@ -168,12 +187,15 @@ func (t *capture) save(row *tuple) []byte {
 	values := map[string]savedValue{}
 	for c, at := range t.columnAt {
 		v := savedValue{Column: t.at.Table.column(t.columns[c])}
+		if at < 0 || at >= len(row.kinds) || row.kinds[at] == failedValue {
+			continue // the row lacks the value, so it cannot be replayed
+		}
 		if row.kinds[at] == textValue {
 			v.Text = new(string(row.values[at]))
 		}
 		values[t.columns[c]] = v
 	}
-	encoded, _ := json.Marshal(values) // it has only strings and integers
+	encoded, _ := json.Marshal(values) // it has only strings and finite numbers
 	return encoded
 }
 

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
@@ -129,6 +128,8 @@ func TestMigrations(t *testing.T) {
 			"alter type bank rename value 'b' to 'c'", "column bank"},
 		"enum label added and renamed": {"create type bank as enum ('a', 'b');" + strings.Replace(accounts, "bank text", "bank bank", 1),
 			"alter type bank add value 'c'; commit; update accounts set bank = 'c'; alter type bank rename value 'c' to 'd'", "column bank"},
+		"enum label added": {"create type bank as enum ('a', 'b');" + strings.Replace(accounts, "bank text", "bank bank", 1),
+			"alter type bank add value 'c' before 'b'; commit; update accounts set bank = 'c' where id = 2", ""},
 		"enum array": {enumArray, `update accounts set bank = '{"a b",null,c}' where id = 2`, ""},
 		"enum array of two dimensions": {strings.Replace(enumArray, "[]", "[][]", 1),
 			`update accounts set bank = '{{"a b",null},{c,c}}' where id = 2`, ""},
@@ -402,22 +403,6 @@ func TestResnapshotRewritesSink(t *testing.T) {
 	s.stops("result_n_key")
 	s.Exec("insert into accounts values (4, 'b', 1)")
 	s.expect(totalsQuery, "accounts")
-}
-
-// Values that are read as strings are compared as PostgreSQL compares them, or only after a cast.
-func TestTextualTypes(t *testing.T) {
-	s := newShop(t, `create table items (id int primary key, code char(5), price numeric);
-		insert into items values (1, 'de', 9), (2, 'de', 100), (3, 'fr', 9.0)`)
-	price, key := sabot.Col("price"), "code"
-	s.build = func(j *sabot.Job) {
-		s.write(s.table(j, "items").Filter(sabot.Col("code").Eq("de")).Add(price.As("p")).KeyBy(key).
-			Aggregate("most", sabot.Max("p").As("most")), key)
-	}
-	s.stops(`column "p" has type numeric`)
-	price, key = sabot.Cast(price, arrow.PrimitiveTypes.Float64), "price"
-	s.stops(`column "price" has type numeric`)
-	key = "code"
-	s.expect("values ('de', 100)")
 }
 
 // A group has no result while its sum is out of range.

@@ -7,13 +7,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/connectors"
 )
 
 // definition is the part of the system catalog on which a snapshot and the log after it depend. The
@@ -45,60 +42,21 @@ func (s storage) maybeUnloggedSince(old storage) bool {
 }
 
 type sourceColumn struct {
-	Name     string        `json:"name"`
-	Number   int           `json:"n"`
-	Version  string        `json:"v"`
-	Type     uint32        `json:"type"`
-	Base     uint32        `json:"base"` // Type, or the underlying type of a domain
-	Modifier int32         `json:"mod"`  // of Base
-	BaseName string        `json:"basename"`
-	Enum     []string      `json:"enum,omitempty"` // the labels of an enum, or of an array's elements
-	Array    bool          `json:"array,omitempty"`
-	Element  *arrayElement `json:"element,omitempty"` // nil unless it is an array
-	Labels   []string      `json:"labels,omitempty"`  // versions of an enum's labels, or a composite type's fields
-}
+	Name    string `json:"name"`
+	Number  int    `json:"n"`
+	Version string `json:"v"`
+	Type    uint32 `json:"type"`
+	baseType
+	Element *arrayElement `json:"element,omitempty"` // nil unless it is an array
 
-// arrowType returns the flat type of the column, in which arrays, JSON and intervals are strings.
-func (c *sourceColumn) arrowType() arrow.DataType { return arrowType(c.Base, c.Modifier) }
+	// In an array, these describe the elements.
+	Enum             []types.Label `json:"enum,omitempty"`
+	Labels           []string      `json:"labels,omitempty"`    // versions of an enum's labels, or a composite type's fields
+	Collation        string        `json:"collation,omitempty"` // for types.WithCollation
+	Nondeterministic bool          `json:"nondeterministic,omitempty"`
 
-// readableAs reports whether the column can be decoded as t; see connectors.Known.KeepTypes.
-func (c *sourceColumn) readableAs(t arrow.DataType) bool {
-	if t.ID() == arrow.LIST {
-		return c.Element != nil && c.Element.column().readableAs(leafType(t))
-	}
-	timeAsString := c.Base == pgtype.TimeOID && t.ID() == arrow.STRING
-	localTimestamp := c.Base == pgtype.TimestampOID && types.IsLocalTimestamp(t)
-	return arrow.TypeEqual(c.defaultType(), t) || arrow.TypeEqual(c.arrowType(), t) || timeAsString || localTimestamp
-}
-
-// hasLabels reports whether a value of an enum column, or each element of an array, is a current
-// label.
-func (c *sourceColumn) hasLabels(value []byte) bool {
-	if !c.Array {
-		return slices.Contains(c.Enum, string(value))
-	}
-	var labels pgtype.FlatArray[pgtype.Text]
-	return pgtype.NewMap().Scan(pgtype.TextArrayOID, pgtype.TextFormatCode, value, &labels) == nil &&
-		!slices.ContainsFunc(labels, func(l pgtype.Text) bool { return l.Valid && !slices.Contains(c.Enum, l.String) })
-}
-
-// textual returns the column's type if it is read as strings that do not compare like its values.
-func (c *sourceColumn) textual(as arrow.DataType) (t connectors.TextualType, ok bool) {
-	if as.ID() == arrow.LIST {
-		return c.Element.column().textual(leafType(as))
-	}
-	if as.ID() != arrow.STRING || c.arrowType().ID() != arrow.STRING {
-		return t, false
-	}
-	switch c.BaseName {
-	case "text", "char", "name": // not varchar, which ignores trailing spaces next to a char(n)
-		return t, false
-	case "numeric", "_numeric":
-		return connectors.TextualType{Name: c.BaseName, Canonical: c.Modifier >= 0}, true
-	case "citext", "_citext", "interval", "_interval", "jsonb", "_jsonb", "numrange":
-		return connectors.TextualType{Name: c.BaseName}, true
-	}
-	return connectors.TextualType{Name: c.BaseName, Canonical: true}, true
+	Generated uint32   `json:"generated,omitempty"` // the OID of a generated column's expression
+	Inputs    []string `json:"inputs,omitempty"`    // the columns in that expression
 }
 
 // partition is a partition at any depth.
@@ -123,6 +81,18 @@ func (d *definition) column(name string) *sourceColumn {
 	return nil
 }
 
+// withInputs returns the names of some columns, and of those from which any of them is generated.
+func (d *definition) withInputs(names ...[]string) []string {
+	all := slices.Concat(names...)
+	for _, c := range d.Columns {
+		if slices.Contains(all, c.Name) {
+			all = append(all, c.Inputs...) // an input is never generated itself
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
 func (d *definition) partition(oid uint32) *partition {
 	if i := slices.IndexFunc(d.Partitions, func(p partition) bool { return p.OID == oid }); i >= 0 {
 		return &d.Partitions[i]
@@ -135,6 +105,9 @@ func (d *definition) partition(oid uint32) *partition {
 type catalog struct {
 	definition
 	table *table
+
+	Collations  map[string]*serverCollation // by column; the empty name has the database's default
+	Expressions map[string]expression       // by generated column
 
 	KeyIDs      map[string]uint32 // by unique index: the OID of its constraint, or else its own
 	Server      int               // the server's version, such as 180001
@@ -192,6 +165,13 @@ with recursive children as (
 		where t.typtype <> 'd' and t.typoutput = 'array_out'::regproc
 	union all
 	select attnum, t.typbasetype, t.typtypmod from elements join pg_type t using (oid) where t.typtype = 'd'
+), bases as (
+	select attnum, element, t.oid, modifier, t.typrelid, t.typdelim::text as delimiter,
+		case when t.typname = 'citext' and t.typtype = 'b' then 'citext' else t.typtype::text end as kind,
+		case s.nspname when 'pg_catalog' then format_type(t.oid, modifier)
+			else format('%I.%I', s.nspname, t.typname) end as name
+	from (select *, false as element from types union all select *, true from elements) x
+	join pg_type t using (oid) join pg_namespace s on s.oid = t.typnamespace where t.typtype <> 'd'
 ), ancestors as (select relid::oid as oid from pg_partition_ancestors($1::bigint::oid) where relid <> $1::bigint::oid)
 select json_build_object(
 	'oid', c.oid::bigint, 'file', c.relfilenode::bigint, 'toast', c.reltoastrelid::bigint,
@@ -200,18 +180,26 @@ select json_build_object(
 	'logged', c.relkind in ('r', 'p') and c.relpersistence = 'p', 'rowsecurity', row_security_active(c.oid),
 	'columns', (select json_agg(json_build_object(
 			'name', a.attname, 'n', a.attnum, 'v', a.xmin::text, 'type', a.atttypid::bigint,
-			'base', t.oid::bigint, 'basename', t.typname, 'mod', b.modifier,
-			'element', (select json_build_object('base', e.oid::bigint, 'basename', e.typname, 'mod', x.modifier,
-					'delim', e.typdelim::text, 'dims', a.attndims)
-				from elements x join pg_type e using (oid) where x.attnum = a.attnum and e.typtype <> 'd'),
-			'enum', array(select enumlabel from pg_enum where enumtypid in (t.oid, t.typelem) order by oid),
-			'array', t.typcategory = 'A', 'labels', array(
-				select e.oid || '.' || e.xmin::text from pg_enum e where e.enumtypid in (t.oid, t.typelem)
+			'base', t.oid::bigint, 'typename', t.name, 'kind', t.kind, 'mod', t.modifier,
+			'element', case when e.oid is not null then json_build_object('base', e.oid::bigint, 'typename', e.name,
+				'kind', e.kind, 'mod', e.modifier, 'delim', e.delimiter, 'dims', a.attndims) end,
+			'enum', (select json_agg(json_build_object('text', enumlabel, 'order', enumsortorder::float8)
+				order by enumsortorder) from pg_enum where enumtypid = coalesce(e.oid, t.oid)),
+			'labels', array(
+				select l.oid || '.' || l.xmin::text from pg_enum l where l.enumtypid = coalesce(e.oid, t.oid)
 				union all
 				select string_agg(f.attnum::text, ',' order by f.attnum) from pg_attribute f
-				where f.attrelid = t.typrelid and not f.attisdropped having count(*) > 0)) order by a.attnum)
-		from pg_attribute a join types b using (attnum) join pg_type t on t.oid = b.oid and t.typtype <> 'd'
-		where a.attrelid = c.oid and not a.attisdropped and a.attgenerated = ''),
+				where f.attrelid = coalesce(e.typrelid, t.typrelid) and not f.attisdropped having count(*) > 0),
+			'generated', g.oid::bigint, 'inputs', array(select distinct i.attname from pg_depend d
+				join pg_attribute i on i.attrelid = d.refobjid and i.attnum = d.refobjsubid
+				where d.classid = 'pg_attrdef'::regclass and d.objid = g.oid and d.refclassid = 'pg_class'::regclass
+					and i.attrelid = c.oid and i.attnum <> a.attnum order by 1)) order by a.attnum)
+		from pg_attribute a join bases t on t.attnum = a.attnum and not t.element
+		left join bases e on e.attnum = a.attnum and e.element
+		left join pg_attrdef g on g.adrelid = a.attrelid and g.adnum = a.attnum and a.attgenerated <> ''
+		where a.attrelid = c.oid and not a.attisdropped),
+	'collations', (` + collationsQuery + `),
+	'expressions', (` + expressionsQuery + `),
 	'keyids', (select json_object_agg(k.relname, coalesce(u.oid, k.oid)::bigint)
 		from pg_index i join pg_class k on k.oid = i.indexrelid
 		left join pg_constraint u on u.conindid = k.oid and u.contype in ('p', 'u')
@@ -296,6 +284,7 @@ func (s Source) queryCatalog(ctx context.Context, db *pgx.Conn, publications []s
 		}
 		return nil, described
 	}
+	c.resolveCollations()
 	c.Key = t.rowKey()
 	for i, columns := range t.unique {
 		if slices.Equal(columns, c.Key) && c.KeyIDs != nil {

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -101,7 +99,11 @@ func (s *logStream) describe(ctx context.Context, r relation) error {
 				return err
 			}
 		}
+		if err := s.generate(ctx, t); err != nil {
+			return err
+		}
 		t.setLayout(r.columns)
+		t.generator.wholeOldRows = r.full || len(t.keyAt) == 0
 		t.mismatch = t.differs(r)
 	}
 	s.relation = r.id
@@ -121,11 +123,11 @@ func (s *logStream) verifyVisible(ctx context.Context) error {
 func (t *capture) differs(r relation) string {
 	for _, c := range t.at.Table.Columns {
 		i := slices.Index(r.columns, c.Name)
-		if i < 0 {
+		switch {
+		case i < 0 && c.Generated != 0: // the generator supplies it
+		case i < 0:
 			return fmt.Sprintf("the log lacks column %s of table %s", c.Name, t.source.Table)
-		}
-		if logged := r.types[i]; !t.at.Resync && logged.id != c.Type &&
-			!arrow.TypeEqual(arrowType(logged.id, logged.modifier), c.arrowType()) {
+		case !t.at.Resync && !c.decodes(r.types[i]):
 			return fmt.Sprintf("the log has a different type for column %s of table %s", c.Name, t.source.Table)
 		}
 	}
@@ -188,7 +190,7 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	differs := func(k int) bool { return !bytes.Equal(c.old.values[k], c.new.values[k]) }
 	moved := kind == updateMessage && c.hasOld && (len(t.keyAt) == 0 || slices.ContainsFunc(t.keyAt, differs))
 	if (kind == deleteMessage || moved) && t.copied(&c.old) {
-		s.appendRow(t, connectors.OpDelete, &c.old)
+		s.appendLogged(t, connectors.OpDelete, &c.old)
 	}
 	if kind == deleteMessage || !t.copied(&c.new) {
 		return nil
@@ -197,30 +199,36 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	if kind == updateMessage && !moved {
 		op = connectors.OpUpdate
 	}
-	if err := s.checkLabels(ctx, t); err != nil {
+	row, err := s.detoast(ctx, t, op)
+	if row == nil {
 		return err
 	}
-	row, err := s.detoast(ctx, t, op)
-	if row != nil {
-		s.appendRow(t, op, row)
+	if err := s.checkLabels(ctx, t, row); err != nil {
+		return err
 	}
-	return err
+	s.appendLogged(t, op, row)
+	return nil
 }
 
-// checkLabels verifies that the enum values of the new row still exist. A label that was added and
-// renamed between two verifications leaves no other trace.
-func (s *logStream) checkLabels(ctx context.Context, t *capture) error {
-	for _, c := range t.enums {
-		row, at := &s.change.new, t.columnAt[c]
-		known := func() bool { return t.at.Table.column(t.columns[c]).hasLabels(row.values[at]) }
-		if row.kinds[at] != textValue || t.at.Resync || known() {
+// checkLabels looks up the enum values of a row that the definition lacks, as after ALTER TYPE ... ADD
+// VALUE. They must still exist: a label that was added and renamed between two verifications leaves no
+// other trace.
+func (s *logStream) checkLabels(ctx context.Context, t *capture, row *tuple) error {
+	for _, at := range t.enumAt {
+		known := func() bool {
+			column := t.at.Table.column(t.layout[at])
+			return column == nil || column.hasLabels(row.values[at])
+		}
+		// A resnapshot has accepted the labels that were renamed before it. Their rows become dead letters.
+		accepted := t.at.Resync && s.lsn < s.verified
+		if row.kinds[at] != textValue || accepted || known() {
 			continue
 		}
 		if err := s.verifyVisible(ctx); err != nil {
 			return err
 		}
 		if !known() {
-			return t.altered("a label of the enum in column %s was renamed", t.columns[c])
+			return t.altered("a label of the enum in column %s was renamed", t.layout[at])
 		}
 	}
 	return nil

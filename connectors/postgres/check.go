@@ -116,6 +116,10 @@ func (s *Sink) prepareTables(ctx context.Context, db *pgx.Conn, req connectors.C
 		return err
 	}
 	columns, op := s.columns(req.Schema)
+	known, err := s.findUserTypes(ctx, db, req, t)
+	if err != nil {
+		return err
+	}
 	schema, alter := "", ""
 	if t == nil {
 		given, name := splitName(s.Table)
@@ -124,19 +128,21 @@ func (s *Sink) prepareTables(ctx context.Context, db *pgx.Conn, req connectors.C
 		if err != nil {
 			return fmt.Errorf("find the current schema: %w", err)
 		}
-		missing.add(createTable(quoteIfNeeded(schema, name), req.Schema, columns, s.Key),
+		missing.add(createTable(quoteIfNeeded(schema, name), req.Schema, columns, s.Key, known),
 			"table %s does not exist in %s", s.Table, s.database())
+		s.checkNewKey(&f, req.Schema, known)
 	} else {
 		schema = t.schema
-		if alter, err = s.alterTable(ctx, db, &f, t, req.Schema, req.ChangedColumns); err != nil {
+		if alter, err = s.alterTable(ctx, db, &f, t, req.Schema, req.ChangedColumns, known); err != nil {
 			return err
 		}
-		s.checkColumns(&f, t, req.Schema, columns)
+		s.checkColumns(&f, t, req.Schema, columns, known)
 		d, err := s.describe(ctx, db)
 		if err != nil {
 			return err
 		}
 		s.checkKey(&f, t, d)
+		s.checkKeyEquality(&f, d, req.Schema)
 		if alter == "" {
 			s.warnRounding(req.Env, d, req.Schema)
 		}
@@ -212,7 +218,7 @@ func checkCreate(ctx context.Context, db *pgx.Conn, schema string, missing findi
 	return f.err("")
 }
 
-func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns []int) {
+func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns []int, known userTypes) {
 	written := map[string]bool{}
 	for _, i := range columns {
 		field := rows.Field(i)
@@ -220,7 +226,7 @@ func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns [
 		switch c := t.column(field.Name); {
 		case c == nil:
 			f.add(fmt.Sprintf("alter table %s add column %s %s", t.display(), quoteIfNeeded(field.Name),
-				typeFor(field.Type)), "table %s has no column %q", s.Table, field.Name)
+				known.typeFor(field.Type)), "table %s has no column %q", s.Table, field.Name)
 		case c.generated: // the table computes the value itself
 		case !c.accepts(field.Type):
 			f.add("", "column %q of table %s is %s, which cannot hold the rows' %s: convert it in a select",

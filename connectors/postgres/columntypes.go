@@ -4,51 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
-
-// arrayElement is the element type of an array, with domains resolved.
-type arrayElement struct {
-	Base       uint32 `json:"base"`
-	Modifier   int32  `json:"mod"`
-	BaseName   string `json:"basename"`
-	Delimiter  string `json:"delim"`
-	Dimensions int    `json:"dims"` // as declared; the server does not enforce it
-}
-
-func (e *arrayElement) column() *sourceColumn {
-	return &sourceColumn{Base: e.Base, Modifier: e.Modifier, BaseName: e.BaseName}
-}
-
-// defaultType returns the type that a new run reads the column as.
-func (c *sourceColumn) defaultType() arrow.DataType {
-	switch {
-	case c.Base == pgtype.JSONOID || c.Base == pgtype.JSONBOID:
-		return types.JSON
-	case c.Base == pgtype.IntervalOID:
-		return types.Interval
-	case c.Element != nil && c.Element.Dimensions <= 1:
-		return types.ListOf(c.Element.column().defaultType())
-	}
-	return c.arrowType()
-}
-
-// parser returns a parser for reading the column as t.
-func (c *sourceColumn) parser(t arrow.DataType) valueParser {
-	if c.Element != nil && t.ID() == arrow.LIST {
-		return valueParser{padded: c.Element.Base == pgtype.BPCharOID, delimiter: c.Element.Delimiter[0]}
-	}
-	return valueParser{padded: c.Base == pgtype.BPCharOID}
-}
 
 // fields returns the table's columns with the types that the run reads them as.
 func (s Source) fields(ctx context.Context, db *pgx.Conn, req connectors.DescribeRequest, c *catalog) ([]arrow.Field,
@@ -60,18 +23,34 @@ func (s Source) fields(ctx context.Context, db *pgx.Conn, req connectors.Describ
 	var fields []arrow.Field
 	for _, column := range c.Columns {
 		f := arrow.Field{Name: column.Name, Type: column.defaultType(), Nullable: true}
-		if own, ok := declared.FieldsByName(f.Name); ok {
+		own, isDeclared := declared.FieldsByName(f.Name)
+		switch {
+		case isDeclared:
 			f.Type = own[0].Type
-		} else if f.Type.ID() == arrow.LIST && req.Known == nil && hasIrregularArrays(ctx, db, c.table, f.Name) {
-			f.Type = types.String
+		case f.Type.ID() != arrow.LIST: // only arrays have two possible types
+		case req.Known != nil:
+			if wasOpaque(req.Known, f.Name) {
+				f.Type = column.opaqueType()
+			}
+		case hasIrregularArrays(ctx, db, c.table, f.Name):
+			f.Type = column.opaqueType()
 			if req.Notice != nil {
-				req.Notice(fmt.Sprintf("Column %q of table %s is read as a string, because some of its arrays have "+
+				req.Notice(fmt.Sprintf("Column %q of table %s is opaque, because some of its arrays have "+
 					"several dimensions or do not start at 1. To choose its type, set columns.", f.Name, s.Table))
 			}
 		}
 		fields = append(fields, f)
 	}
-	return req.Known.KeepTypes(fields, declared), nil
+	return fields, nil
+}
+
+// wasOpaque reports whether the run has recorded an opaque type for a column.
+func wasOpaque(known *connectors.Known, column string) bool {
+	if known.Schema == nil {
+		return false
+	}
+	was, ok := known.Schema.FieldsByName(column)
+	return ok && types.IsOpaque(was[0].Type)
 }
 
 // declared returns the types that Columns overrides, by the names in the table. It omits a column of SQL
@@ -81,15 +60,15 @@ func (s Source) declared(c *catalog) (*arrow.Schema, error) {
 	for _, f := range cmp.Or(s.Columns, arrow.NewSchema(nil, nil)).Fields() {
 		at, err := formats.Match(f.Name, formats.IgnoresCase(f), len(c.Columns),
 			func(i int) string { return c.Columns[i].Name })
-		sameName := func(name string) bool { return strings.EqualFold(name, f.Name) }
 		switch {
 		case err != nil:
 			return nil, invalid("table %s: %v", s.Table, err)
-		case at < 0 && slices.ContainsFunc(c.table.generatedColumns(), sameName):
-			return nil, invalid("column %q of table %s cannot be read: %s", f.Name, s.Table, generatedColumn)
 		case at < 0:
 			return nil, invalid("table %s has no column %q: remove it from columns", s.Table, f.Name)
 		case c.Columns[at].readableAs(f.Type):
+			if formats.IsSQL(f) {
+				f.Type = c.Columns[at].refine(f.Type)
+			}
 			fields = append(fields, arrow.Field{Name: c.Columns[at].Name, Type: f.Type})
 		case !formats.IsSQL(f):
 			return nil, invalid("column %q of table %s is %s, which cannot be read as %s: convert it in a select",

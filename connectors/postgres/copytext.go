@@ -137,6 +137,9 @@ func (c *targetColumn) appendCell(b []byte, values arrow.Array, row int) []byte 
 // appendInteger appends a value for an integer column, which accepts neither an exponent nor a
 // decimal point. A value with a fraction stays as it is, so the server rejects it.
 func appendInteger(b []byte, col arrow.Array, i int) []byte {
+	if t := col.DataType(); types.IsBigNumeric(t) && col.IsValid(i) {
+		return types.NumberOf(t, vector.ValueAt(col, i)).Trim().Append(b)
+	}
 	v := math.NaN()
 	switch c := col.(type) {
 	case *array.Float64:
@@ -208,6 +211,9 @@ func appendValue(b []byte, col arrow.Array, i int) []byte {
 	}
 	if types.LayoutOf(col.DataType()) == types.Null {
 		return append(b, `\N`...)
+	}
+	if types.IsText(col.DataType()) { // as in the server's own casts, a char(n) loses its padding
+		return appendEscaped(b, vector.ValueAt(col, i).Bytes)
 	}
 	return appendEscaped(b, types.Format(col.DataType(), vector.ValueAt(col, i)))
 }

@@ -84,7 +84,8 @@ select current_setting('server_encoding') in ('UTF8', 'SQL_ASCII'),
 from (select $1::bigint::oid) x(t)`
 
 	findTargetColumns = `
-select a.attname, format_type(a.atttypid, a.atttypmod), t.typoutput::text, t.typtype = 'd', a.attnotnull,
+select a.attname, format_type(a.atttypid, a.atttypmod),
+	(select proname::text from pg_proc where oid = t.typoutput), t.typtype = 'd', a.attnotnull,
 	a.attidentity = 'a', case a.attgenerated when '' then '' else pg_get_expr(d.adbin, d.adrelid) end,
 	exists (select from pg_index i where i.indrelid = a.attrelid and (i.indisunique or i.indisexclusion)
 		and (a.attnum = any(i.indkey) or exists (select from pg_depend
@@ -92,7 +93,7 @@ select a.attname, format_type(a.atttypid, a.atttypmod), t.typoutput::text, t.typ
 				and refobjid = a.attrelid and refobjsubid = a.attnum))),
 	case t.typtype when 'd' then format_type(t.typbasetype, t.typtypmod) else format_type(t.oid, a.atttypmod) end,
 	exists (select from pg_collation c where c.oid = a.attcollation and not c.collisdeterministic),
-	coalesce(e.typoutput::text, ''), t.typdelim::text
+	coalesce((select proname::text from pg_proc where oid = e.typoutput), ''), t.typdelim::text
 from pg_attribute a join pg_type t on t.oid = a.atttypid
 	left join pg_type e on e.typarray in (t.oid, t.typbasetype) and e.typarray <> 0
 	left join pg_attrdef d on d.adrelid = a.attrelid and d.adnum = a.attnum
@@ -193,8 +194,9 @@ func (s *Sink) bind(d *destination, rows *arrow.Schema) (columns []boundColumn, 
 		c.name, c.sqlType = f.Name, typeFor(f.Type)
 		if k := slices.IndexFunc(d.columns, func(c targetColumn) bool { return c.name == f.Name }); k >= 0 {
 			c.targetColumn = d.columns[k]
-			c.spelled = c.key && c.generated == "" && leafType(f.Type).ID() == arrow.STRING && c.hasSpellings()
 			c.respelled = c.key && c.generated == "" && types.HasKeyForm(f.Type)
+			c.spelled = c.key && c.generated == "" && !c.respelled && isWrittenAsText(leafType(f.Type)) &&
+				c.hasSpellings()
 		}
 		if c.generated == "" || c.key {
 			columns = append(columns, c)

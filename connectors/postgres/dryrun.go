@@ -132,7 +132,8 @@ func openSample(ctx context.Context, req connectors.OpenRequest, table connector
 		closeNow(db)
 		return nil, t.source.Capabilities().Advise(err, unnamed)
 	}
-	f.queries, t.at = db, position{Copying: true, Table: &c.definition}
+	f.queries, t.at = db, position{Copying: true}
+	t.define(&c.definition, c)
 	t.setLayout(t.columns)
 	query := fmt.Sprintf("select %s from %s", quoteList(t.columns), c.table.sql())
 	return &sampleReader{f, db.PgConn().ExecParams(ctx, query, nil, nil, nil, nil)}, nil

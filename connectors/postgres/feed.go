@@ -141,7 +141,7 @@ func (f *feed) rewind() (err error) {
 	f.history, f.replay = history{}, nil
 	for _, t := range f.tables {
 		t.build.Truncate(0)
-		t.bad = nil
+		t.changes, t.bad, t.generator.waiting = connectors.Changes{}, nil, nil
 		if t.at, err = decodePosition(t.Position); err != nil {
 			return err
 		}
@@ -186,6 +186,11 @@ func (f *feed) full() bool { return f.rows >= f.maxRows || f.bytes >= maxChunkBy
 
 // flush delivers the decoded rows with the positions after them.
 func (f *feed) flush(ctx context.Context) error {
+	for _, t := range f.tables {
+		if err := f.generate(ctx, t); err != nil {
+			return err
+		}
+	}
 	if f.until <= f.lsn {
 		f.until = 0
 	}

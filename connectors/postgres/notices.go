@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -76,8 +75,12 @@ func rounds(from arrow.DataType, sqlType string) bool {
 	if element, ok := strings.CutSuffix(sqlType, "[]"); ok && from.ID() == arrow.LIST {
 		return rounds(leafType(from), element)
 	}
-	if (from.ID() == arrow.STRING || types.IsInterval(from)) && roundsStrings.MatchString(sqlType) {
+	isText := isWrittenAsText(from)
+	if (isText || types.IsInterval(from)) && roundsStrings.MatchString(sqlType) {
 		return true
+	}
+	if types.IsRange(from) {
+		return sqlType == "daterange" && !types.Is(from, types.DateRange)
 	}
 	var precision, scale int32
 	if from.ID() == arrow.TIME64 {
@@ -88,31 +91,29 @@ func rounds(from arrow.DataType, sqlType string) bool {
 		_, err := fmt.Sscanf(sqlType, "timestamp(%d)", &precision)
 		return (err == nil && precision < 6) || sqlType == "date"
 	}
-	dec, isDecimal := from.(*arrow.Decimal128Type)
+	isDecimal := types.IsExact(from) && !types.IsInteger(from)
+	exceeds := func(digits int32) bool { return types.Precision(from) == 0 || types.Precision(from) > digits }
 	bits := 0
 	if arrow.IsInteger(from.ID()) {
 		bits = from.(arrow.FixedWidthDataType).BitWidth()
 	}
 	switch sqlType {
 	case "real":
-		return from.ID() == arrow.FLOAT64 || bits > 24 || (isDecimal && dec.Precision > 6)
+		return from.ID() == arrow.FLOAT64 || bits > 24 || (isDecimal && exceeds(6))
 	case "double precision":
-		return bits > 53 || (isDecimal && dec.Precision > 15)
+		return bits > 53 || (isDecimal && exceeds(15))
 	case "money":
 		sqlType = "numeric(19,2)"
-		if from.ID() == arrow.STRING { // as it is captured
+		if isText { // as it is captured
 			return false
 		}
 	}
 	if _, err := fmt.Sscanf(sqlType, "numeric(%d,%d)", &precision, &scale); err != nil {
 		return false
 	}
-	if from.ID() == arrow.STRING { // only strings can fill a wider column
-		return precision <= decimal128.MaxPrecision
-	}
-	roundsDecimal := isDecimal && dec.Scale > scale
+	roundsDecimal := isDecimal && (types.MaxScale(from) == types.AnyScale || types.MaxScale(from) > scale)
 	roundsInteger := bits > 0 && scale < 0
-	return arrow.IsFloating(from.ID()) || roundsDecimal || roundsInteger
+	return isText || arrow.IsFloating(from.ID()) || roundsDecimal || roundsInteger
 }
 
 // roundsStrings matches the types, other than numeric, whose input functions silently drop digits,

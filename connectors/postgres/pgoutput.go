@@ -75,14 +75,9 @@ func (w *wire) time() time.Time {
 type relation struct {
 	id       uint32
 	columns  []string
-	types    []loggedType // by column
-	full     bool         // the replica identity is the whole row
-	identity []string     // the columns of the replica identity
-}
-
-type loggedType struct {
-	id       uint32
-	modifier int32
+	types    []uint32 // OIDs, by column
+	full     bool     // the replica identity is the whole row
+	identity []string // the columns of the replica identity
 }
 
 func parseRelation(data []byte) (relation, error) {
@@ -93,7 +88,8 @@ func parseRelation(data []byte) (relation, error) {
 	r.full = w.uint8() == fullIdentity[0]
 	for range w.uint16() {
 		flags, name := w.uint8(), w.cstring()
-		r.columns, r.types = append(r.columns, name), append(r.types, loggedType{w.uint32(), int32(w.uint32())})
+		r.columns, r.types = append(r.columns, name), append(r.types, w.uint32())
+		w.uint32() // the modifier
 		if flags&1 != 0 {
 			r.identity = append(r.identity, name)
 		}
@@ -106,6 +102,7 @@ const (
 	nullValue      = 'n'
 	textValue      = 't'
 	unchangedValue = 'u' // a TOASTed value that the update did not modify
+	failedValue    = 'f' // not in the protocol: the value is the error of a generated column's expression
 )
 
 // tuple is a row in text form. Its values alias the message buffer.
@@ -118,6 +115,15 @@ func (t *tuple) reset() { t.kinds, t.values = t.kinds[:0], t.values[:0] }
 
 func (t *tuple) add(kind byte, value []byte) {
 	t.kinds, t.values = append(t.kinds, kind), append(t.values, value)
+}
+
+// clone returns a copy that does not alias the message buffer.
+func (t *tuple) clone() tuple {
+	c := tuple{kinds: bytes.Clone(t.kinds)}
+	for _, v := range t.values {
+		c.values = append(c.values, bytes.Clone(v))
+	}
+	return c
 }
 
 func (t *tuple) read(w *wire) {

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 )
@@ -76,29 +74,12 @@ func TestWritesKeepWorking(t *testing.T) {
 					err = describe()
 				}
 				if c.stop == "" {
-					s.expect("select id, cents from accounts")
+					s.expect("table accounts")
 				} else if err == nil || !strings.Contains(err.Error(), c.stop) {
 					t.Errorf("error is %v, want one with %q", err, c.stop)
 				}
 				s.Exec("update accounts set cents = cents + 1", "delete from accounts where id = 2", "delete from other")
 			}
 		})
-	}
-}
-
-func TestGeneratedColumnIsExplained(t *testing.T) {
-	s := newShop(t, "create table accounts (id int primary key, twice int generated always as (id * 2) stored)")
-	source, req := s.source, connectors.DescribeRequest{Env: connectors.Env{Job: "shop"}}
-	source.Table = "accounts"
-	schema, _, err := source.Describe(t.Context(), req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if reason := connectors.OmittedColumns(schema)["twice"]; !strings.Contains(reason, "generated") {
-		t.Errorf("the reason for omitting the column is %q", reason)
-	}
-	source.Columns = arrow.NewSchema([]arrow.Field{{Name: "twice", Type: arrow.PrimitiveTypes.Int32}}, nil)
-	if _, _, err = source.Describe(t.Context(), req); err == nil || !strings.Contains(err.Error(), "generated") {
-		t.Errorf("declaring the column: error is %v", err)
 	}
 }

@@ -113,8 +113,12 @@ func (d *destination) holds(columns []boundColumn, rows arrow.RecordBatch) bool 
 func (d *destination) holdsValues(c boundColumn, values arrow.Array) bool {
 	const firstDay, lastDay, dayUs = -2_400_000, 100_000_000, 86_400_000_000 // within the server's range
 	hasForbiddenNull := (c.notNull || c.key) && values.NullN() > 0
-	if hasForbiddenNull || nestedOrJSON(values.DataType()) {
+	t := values.DataType()
+	if hasForbiddenNull || nestedOrJSON(t) || types.IsRange(t) {
 		return false
+	}
+	if e, ok := values.(array.ExtensionArray); ok {
+		values = e.Storage()
 	}
 	switch v := values.(type) {
 	case *array.Timestamp:
@@ -135,7 +139,7 @@ func (d *destination) holdsValues(c boundColumn, values arrow.Array) bool {
 			}
 		}
 	}
-	return d.utf8 && c.sqlType == strings.ReplaceAll(typeFor(values.DataType()), ", ", ",")
+	return d.utf8 && c.sqlType == strings.ReplaceAll(typeFor(t), ", ", ",")
 }
 
 // probe tries rows in a temporary table with the types and row-level constraints of a destination.

@@ -83,7 +83,7 @@ func (s Source) checkTable(f *findings, c *catalog, user string) {
 			"row-level security hides rows of table %s from user %s, but does not apply to the log", s.Table, user)
 	}
 	for _, k := range c.Key {
-		if c.column(k) == nil {
+		if c.table.column(k).generated {
 			f.add("", "the key of table %s has the generated column %s, which the log lacks", s.Table, k)
 		}
 	}

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,38 @@ import (
 //   - It stores values verbatim, but has a coarser equality, as citext does. The merge then finds
 //     actual collisions by comparing the spellings of equal keys.
 
+// Conversely, keys that are equal in the job must be equal in the table. Otherwise an upsert of ANN would
+// not replace the row of ann. That depends only on the types, so it is checked at the start.
+
+// checkKeyEquality adds a finding for each key column that tells spellings of one key apart.
+func (s *Sink) checkKeyEquality(f *findings, d *destination, rows *arrow.Schema) {
+	columns, op := s.bind(d, rows)
+	for _, c := range columns {
+		from := rows.Field(c.index).Type
+		if op < 0 || !c.respelled {
+			continue
+		}
+		stored := targetColumn{output: cmp.Or(c.elementOutput, c.output)}
+		isCaseless := types.Is(leafType(from), types.CIText) && stored.output == "citextout"
+		isPadded := types.IsPadded(leafType(from)) && stored.output == "bpcharout"
+		if stored.isString() && !isCaseless && !isPadded {
+			f.add("", "key column %q of table %s is %s, in which equal values of the rows' %s may differ: change "+
+				"the column's type, or cast the key to text in a select", c.name, s.Table, c.sqlType, types.Name(from))
+		}
+	}
+}
+
+// checkNewKey is like checkKeyEquality for a table that is yet to be created.
+func (s *Sink) checkNewKey(f *findings, rows *arrow.Schema, known userTypes) {
+	for _, field := range rows.Fields() {
+		leaf := leafType(field.Type)
+		lacksType := types.Is(leaf, types.CIText) && known.typeFor(leaf) == "text"
+		if lacksType && slices.Contains(s.Key, field.Name) && rows.HasField(connectors.OpColumn) {
+			f.add("create extension citext", "key column %q is citext, which %s lacks", field.Name, s.database())
+		}
+	}
+}
+
 // convertsKey reports whether c is a key column that may alter values of the given type.
 func (c *boundColumn) convertsKey(from arrow.DataType) bool {
 	if from.ID() == arrow.LIST && c.isArray() {
@@ -31,7 +64,10 @@ func (c *boundColumn) convertsKey(from arrow.DataType) bool {
 		element.output, element.baseType = c.elementOutput, strings.TrimSuffix(c.baseType, "[]")
 		return element.convertsKey(leafType(from))
 	}
-	if from.ID() == arrow.STRING {
+	if types.IsPadded(from) && c.output == "bpcharout" { // both ignore trailing spaces
+		return false
+	}
+	if isWrittenAsText(from) {
 		return c.key && c.baseType != "character varying" &&
 			!slices.Contains([]string{"", "textout", "citextout", "enum_out"}, c.output)
 	}
@@ -70,8 +106,11 @@ func replacesCharacters(values arrow.Array, row int) bool {
 			}
 		}
 	}
-	s, ok := values.(*array.String)
-	return ok && (strings.IndexByte(s.Value(row), 0) >= 0 || !utf8.ValidString(s.Value(row)))
+	if !isWrittenAsText(values.DataType()) {
+		return false
+	}
+	s := values.ValueStr(row)
+	return strings.IndexByte(s, 0) >= 0 || !utf8.ValidString(s)
 }
 
 // refuseAlteredKeys adds a refusal for each row whose key the table would not store exactly.
@@ -96,8 +135,6 @@ func (w *writer) refuseAlteredKeys(ctx context.Context, c boundColumn, all []bou
 		case done || nullKey(all, rec, row) != "":
 		case replacesCharacters(column, row):
 			refuse(row, string(appendValue(nil, column, row)))
-		case converts && column.DataType().ID() == arrow.STRING:
-			rows, values = append(rows, row), append(values, column.ValueStr(row))
 		case converts:
 			text := unescapeCopy.Replace(string(c.appendCell(nil, column, row)))
 			rows, values = append(rows, row), append(values, text)

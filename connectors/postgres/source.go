@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
@@ -13,7 +12,7 @@ import (
 )
 
 // Source captures a table: it reads a snapshot of the rows, and then each committed change. To the
-// job, the table is a changelog of its non-generated columns. Updates, deletes and TRUNCATE retract
+// job, the table is a changelog of its rows. Updates, deletes and TRUNCATE retract
 // rows, so every result equals the same query over the table's current rows.
 //
 // The sources of a job that read one database share a replication slot, and checkpoints fall
@@ -26,8 +25,9 @@ type Source struct {
 	// Table is the name of the table, with or without its schema. It needs a primary key, a unique
 	// index as its replica identity, or the replica identity full.
 	Table string
-	// Columns overrides the types of some columns. An array or JSON column may be a string, which
-	// holds any value verbatim, and a multidimensional array may be a list of lists.
+	// Columns overrides the types of some columns. A column whose type Arrow lacks, or an array, may be a
+	// string, which holds any value verbatim and sorts by its bytes. A multidimensional array may be a
+	// list of lists, and a numeric(p, s) may be a numeric, which can hold NaN.
 	Columns *arrow.Schema
 	// ChangesOnly skips the snapshot. Unless InsertsOnly is set too, the job can then only copy the
 	// changes or write them as a log.
@@ -113,19 +113,6 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	if !s.InsertsOnly {
 		schema = connectors.ChangeSchema(fields, c.Key)
 	}
-	textual := map[string]connectors.TextualType{}
-	for i, column := range c.Columns {
-		if t, ok := column.textual(fields[i].Type); ok {
-			textual[column.Name] = t
-		}
-	}
-	omitted := map[string]string{}
-	for _, name := range c.table.generatedColumns() {
-		omitted[name] = generatedColumn
-		if req.Known == nil && req.Notice != nil {
-			req.Notice(fmt.Sprintf("Column %q of table %s cannot be read: %s.", name, s.Table, generatedColumn))
-		}
-	}
 	incarnation, err := incarnationOf(ctx, db)
 	if err != nil {
 		return nil, nil, err
@@ -135,7 +122,6 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 		recorded = connectors.IdentityOf(req.Known.Schema)
 	}
 	schema = connectors.WithIdentity(schema, c.objectIDs(incarnation, s.Table).identity(recorded))
-	schema = connectors.WithOmittedColumns(connectors.WithTextualColumns(schema, textual), omitted)
 	return schema, []connectors.Split{{ID: connectors.SplitID(c.table.schema + "." + c.table.name)}}, nil
 }
 
@@ -150,9 +136,6 @@ func (s Source) connectToDescribe(ctx context.Context) (*pgx.Conn, error) {
 	}
 	return db, err
 }
-
-// generatedColumn explains why a source omits a column.
-const generatedColumn = "generated columns are not captured; compute it in the job from the other columns"
 
 // Resnapshot implements connectors.CaptureSource. With ChangesOnly or InsertsOnly, no snapshot can
 // replace the rows that were read. The source then accepts the table's current definition, and

@@ -215,7 +215,7 @@ func TestReplicaIdentities(t *testing.T) {
 // changes yields the table, and each row was delivered once.
 func TestCopyWhileRowsChange(t *testing.T) {
 	db := server.Get(t).Database(t)
-	for _, key := range []string{"bigint", "text", "char(8)"} {
+	for _, key := range []string{"bigint", "text", "char(8)", "numeric"} {
 		t.Run(key, func(t *testing.T) {
 			if key != "text" {
 				tier.Full(t)
@@ -313,11 +313,11 @@ func TestLargeValues(t *testing.T) {
 		"insert into docs values (1, repeat('x', 10000), 1)")
 	f := follow(t, Source{URL: db.URL, Table: "docs", Create: true, Slot: "slot_" + db.Name})
 	body := strings.Repeat("x", 10000)
-	f.want("1|" + body + "|1|insert")
+	f.want("1|" + body + "|1|2|insert")
 	db.Exec("update docs set n = 2")
-	f.want("1|" + body + "|2|update")
+	f.want("1|" + body + "|2|4|update")
 	db.Exec("alter table docs replica identity full", "update docs set n = 3", "delete from docs")
-	f.want("1|"+body+"|3|update", "1|"+body+"|3|delete")
+	f.want("1|"+body+"|3|6|update", "1|"+body+"|3|6|delete")
 }
 
 // A reader resumes after a restart of the server, and another owner takes the slot from it.
@@ -446,4 +446,3 @@ func TestPublicationIsRolledBack(t *testing.T) {
 	}
 	db.Exec("delete from events")
 }
-

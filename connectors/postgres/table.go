@@ -9,8 +9,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
-
-	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // table is a table's definition in the system catalog.
@@ -135,85 +133,12 @@ func describe(ctx context.Context, db *pgx.Conn, name string) (*table, error) {
 	return t, nil
 }
 
-// typeFor returns the SQL type that holds all values of an Arrow type.
-func typeFor(t arrow.DataType) string {
-	if list, ok := t.(*arrow.ListType); ok && !types.IsNested(list.Elem()) {
-		return typeFor(list.Elem()) + "[]"
-	}
-	switch {
-	case types.IsInterval(t):
-		return "interval"
-	case types.IsLocalTimestamp(t):
-		return "timestamp without time zone"
-	case nestedOrJSON(t):
-		return "jsonb"
-	}
-	switch t.ID() {
-	case arrow.BOOL:
-		return "boolean"
-	case arrow.INT8, arrow.INT16, arrow.UINT8:
-		return "smallint"
-	case arrow.INT32, arrow.UINT16:
-		return "integer"
-	case arrow.INT64, arrow.UINT32:
-		return "bigint"
-	case arrow.UINT64:
-		return "numeric(20, 0)"
-	case arrow.FLOAT32:
-		return "real"
-	case arrow.FLOAT64:
-		return "double precision"
-	case arrow.BINARY:
-		return "bytea"
-	case arrow.TIMESTAMP:
-		return "timestamptz"
-	case arrow.TIME64:
-		return "time without time zone"
-	case arrow.DATE32:
-		return "date"
-	case arrow.DECIMAL128:
-		d := t.(*arrow.Decimal128Type)
-		return fmt.Sprintf("numeric(%d, %d)", d.Precision, d.Scale)
-	}
-	return "text"
-}
-
-// accepts reports whether values of a type can be converted to the column's type. Every column
-// accepts strings, whose conversion is checked value by value.
-func (c *column) accepts(t arrow.DataType) bool {
-	if c.category == "S" { // text
-		return true
-	}
-	if t.ID() == arrow.LIST && c.category == "A" {
-		element := column{sqlType: strings.TrimSuffix(c.sqlType, "[]"), category: c.elementCategory}
-		// The elements of a domain over an array, and JSON elements, are checked value by value.
-		return element.category == "" || element.category == "U" || element.accepts(leafType(t))
-	}
-	if nestedOrJSON(t) {
-		return c.json
-	}
-	switch t.ID() {
-	case arrow.STRING, arrow.NULL:
-		return true
-	case arrow.BOOL:
-		return c.category == "B"
-	case arrow.BINARY:
-		return c.sqlType == "bytea"
-	case arrow.TIME64:
-		return c.category == "D" && c.sqlType != "date" && !strings.HasPrefix(c.sqlType, "timestamp") &&
-			!strings.HasSuffix(c.sqlType, "with time zone")
-	case arrow.TIMESTAMP, arrow.DATE32:
-		return c.category == "D" && !strings.HasPrefix(c.sqlType, "time ") && !strings.HasPrefix(c.sqlType, "time(")
-	}
-	return (c.category == "N" && types.IsNumeric(t)) || (c.category == "T" && types.IsInterval(t))
-}
-
 // createTable returns the statement that creates a table for rows.
-func createTable(name string, rows *arrow.Schema, columns []int, key []string) string {
+func createTable(name string, rows *arrow.Schema, columns []int, key []string, known userTypes) string {
 	lines := make([]string, 0, len(columns)+1)
 	for _, i := range columns {
 		f := rows.Field(i)
-		line := "\t" + quoteIfNeeded(f.Name) + " " + typeFor(f.Type)
+		line := "\t" + quoteIfNeeded(f.Name) + " " + known.typeFor(f.Type)
 		if slices.Contains(key, f.Name) {
 			line += " not null"
 		}

@@ -19,9 +19,12 @@ import (
 func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple, error) {
 	logged := &s.change.new
 	var missing []int
-	for c, at := range t.columnAt {
-		if logged.kinds[at] == unchangedValue &&
-			(op != connectors.OpUpdate || !slices.Contains(t.Stored, t.columns[c])) {
+	for at, kind := range logged.kinds {
+		if kind != unchangedValue {
+			continue
+		}
+		isStored := op == connectors.OpUpdate && slices.Contains(t.Stored, t.layout[at])
+		if (slices.Contains(t.columnAt, at) && !isStored) || slices.Contains(t.generator.inputAt, at) {
 			missing = append(missing, at)
 		}
 	}

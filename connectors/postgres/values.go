@@ -10,49 +10,10 @@ import (
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
-
-// arrowType returns the flat type of a column's values. Types without a flat counterpart
-// are strings as psql shows them.
-func arrowType(oid uint32, modifier int32) arrow.DataType {
-	switch oid {
-	case pgtype.BoolOID:
-		return arrow.FixedWidthTypes.Boolean
-	case pgtype.Int2OID:
-		return arrow.PrimitiveTypes.Int16
-	case pgtype.Int4OID:
-		return arrow.PrimitiveTypes.Int32
-	case pgtype.Int8OID:
-		return arrow.PrimitiveTypes.Int64
-	case pgtype.Float4OID:
-		return arrow.PrimitiveTypes.Float32
-	case pgtype.Float8OID:
-		return arrow.PrimitiveTypes.Float64
-	case pgtype.ByteaOID:
-		return arrow.BinaryTypes.Binary
-	case pgtype.TimeOID:
-		return types.Time
-	case pgtype.DateOID:
-		return arrow.FixedWidthTypes.Date32
-	case pgtype.TimestampOID:
-		return types.TimestampUnzoned
-	case pgtype.TimestamptzOID:
-		return types.TimestampTZ
-	case pgtype.NumericOID:
-		// The modifier has precision and scale. Without them, the digits are not limited.
-		precision, scale := (modifier-4)>>16&0xffff, (modifier-4)&0x7ff
-		if modifier >= 4 && precision <= 38 && scale <= precision {
-			return &arrow.Decimal128Type{Precision: precision, Scale: scale}
-		}
-	}
-	return arrow.BinaryTypes.String
-}
-
-func isText(oid uint32) bool { return oid == pgtype.TextOID || oid == pgtype.VarcharOID }
 
 // infinity and its negative stand for the times infinity and -infinity.
 const infinity = math.MaxInt64
@@ -61,22 +22,28 @@ const infinity = math.MaxInt64
 // nothing, if the column's type cannot hold the value.
 func appendParsed(to *batch.Builder, col int, t arrow.DataType, text []byte) bool {
 	s := unsafe.String(unsafe.SliceData(text), len(text)) // no parser keeps it
-	switch id := t.ID(); id {
-	case arrow.STRING:
+	switch id := t.ID(); {
+	case id == arrow.STRING:
 		to.AppendBytes(col, text)
-	case arrow.BINARY:
+	case id == arrow.BINARY:
 		hexadecimal, ok := bytes.CutPrefix(text, []byte(`\x`))
 		v, err := hex.AppendDecode(nil, hexadecimal)
 		if !ok || err != nil {
 			return false
 		}
 		to.AppendBytes(col, v)
-	case arrow.DATE32, arrow.TIMESTAMP: // the server has its own syntax for years outside 1 to 9999
+	case id == arrow.DATE32, id == arrow.TIMESTAMP: // the server has its own syntax for years outside 1 to 9999
 		v, ok := parseTime(s, id == arrow.DATE32)
 		if !ok {
 			return false
 		}
 		to.AppendInt(col, v)
+	case types.IsRange(t) && !types.IsNumeric(types.RangeElement(t)):
+		v, ok := parseTimeRange(t, s)
+		if !ok {
+			return false
+		}
+		to.AppendBytes(col, v)
 	default:
 		v, ok := types.Parse(t, s)
 		if !ok {
@@ -85,6 +52,27 @@ func appendParsed(to *batch.Builder, col int, t arrow.DataType, text []byte) boo
 		to.Append(col, v)
 	}
 	return true
+}
+
+// parseTimeRange returns the physical value of a range of dates or times, whose bounds are as for
+// parseTime.
+func parseTimeRange(t arrow.DataType, s string) (physical []byte, ok bool) {
+	lower, upper, ok := strings.Cut(s, ",")
+	if !ok || lower == "" || upper == "" {
+		return nil, s == "empty"
+	}
+	bound := func(text string, inclusive bool) types.Bound {
+		if text == "" {
+			return types.Bound{Unbounded: true}
+		}
+		v, valid := parseTime(strings.Trim(text, `"`), types.RangeElement(t).ID() == arrow.DATE32)
+		ok = ok && valid
+		return types.Bound{Value: types.Value{Int: v}, Inclusive: inclusive}
+	}
+	last := len(upper) - 1
+	r := types.Range{Lower: bound(lower[1:], lower[0] == '['), Upper: bound(upper[:last], upper[last] == ']')}
+	physical, err := types.AppendRange(nil, t, r)
+	return physical, ok && err == nil
 }
 
 // parseTime parses a time, as microseconds since 1970, or a date, as days. The connection's time

@@ -80,10 +80,9 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
 	}
 	// Record only the columns in use, so that DDL on other columns does not stop the job.
 	now := c.definition
-	now.Columns = slices.DeleteFunc(now.Columns, func(c sourceColumn) bool {
-		return !slices.Contains(t.columns, c.Name) && !slices.Contains(now.Key, c.Name)
-	})
-	t.at.Table, t.catalog, t.order = &now, c, orderOf(&now)
+	used := now.withInputs(t.columns, now.Key)
+	now.Columns = slices.DeleteFunc(now.Columns, func(c sourceColumn) bool { return !slices.Contains(used, c.Name) })
+	t.define(&now, c)
 	return nil
 }
 
@@ -91,7 +90,8 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
 func (t *capture) compare(was *definition, c *catalog) error {
 	// The position has a record of its own, which also covers the time since the job started.
 	var used []arrow.Field
-	for _, name := range slices.Concat(t.columns, was.Key) {
+	names := was.withInputs(t.columns, was.Key)
+	for _, name := range names {
 		used = append(used, arrow.Field{Name: name, Type: arrow.Null})
 	}
 	recorded := was.objectIDs("", t.source.Table).identity(connectors.Identity{})
@@ -107,14 +107,18 @@ func (t *capture) compare(was *definition, c *catalog) error {
 	for _, old := range was.Columns {
 		now := c.column(old.Name)
 		switch {
-		case !slices.Contains(t.columns, old.Name) && !slices.Contains(was.Key, old.Name):
-		case !arrow.TypeEqual(now.arrowType(), old.arrowType()),
-			now.Base != old.Base && !(isText(now.Base) && isText(old.Base)):
+		case !slices.Contains(names, old.Name):
+		case now.Collation != old.Collation && now.Base == old.Base:
+			return t.changed(connectors.Retyped, t.columnName(old.Name), "its collation is %q now",
+				cmp.Or(now.Collation, "default"))
+		case now.Base == old.Base && !containsAll(now.Labels, old.Labels): // also if an enum was renumbered
+			return t.altered("the enum or composite type of column %s has changed", old.Name)
+		case !now.readableAs(old.defaultType()), !now.decodes(old.Base):
 			return t.changed(connectors.Retyped, t.columnName(old.Name), "it is %s now", c.table.column(old.Name).sqlType)
 		case rewritten && now.Version != old.Version: // as in ALTER COLUMN ... TYPE ... USING
 			return t.altered("column %s was altered and the table rewritten, which may have changed its values", old.Name)
-		case !containsAll(now.Labels, old.Labels):
-			return t.altered("the enum or composite type of column %s has changed", old.Name)
+		case now.Generated != old.Generated:
+			return t.altered("the expression of the generated column %s has changed", old.Name)
 		}
 	}
 	// Under the replica identity full, the log does not show that a table had no key for a while.
@@ -161,8 +165,12 @@ func (t *capture) checkPlan(c *catalog, user string) error {
 			return t.changed(connectors.Retyped, t.columnName(name), "it can no longer be read as %s", types.Name(want))
 		}
 	}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.columns, c.Key)))) {
-		if p := c.Published; p != nil && p.Attnames != nil && !slices.Contains(p.Attnames, name) {
+	for _, name := range c.withInputs(t.columns, c.Key) {
+		switch column, p := c.column(name), c.Published; {
+		case column == nil: // a system column, which checkGenerated reports
+		case column.Generated != 0:
+			t.source.checkGenerated(&f, c, column)
+		case p != nil && p.Attnames != nil && !slices.Contains(p.Attnames, name):
 			f.add("", "publication %s omits column %s of table %s: publish the column, or select only published "+
 				"columns in the job", t.source.publication(), name, t.source.Table)
 		}

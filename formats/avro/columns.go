@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"math/big"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -12,14 +13,19 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
 
 // columnType returns the lossless column type for a scalar schema.
 func columnType(s *schema) arrow.DataType {
 	if s.timeUnit != 0 {
 		return types.Time
+	}
+	if s.logical == "uuid" {
+		return types.UUID
 	}
 	switch s.kind {
 	case boolean:
@@ -42,8 +48,11 @@ func columnType(s *schema) arrow.DataType {
 	case double:
 		return arrow.PrimitiveTypes.Float64
 	case octets, fixed:
-		if s.logical == "decimal" && s.digits <= decimal.MaxDigits {
-			return &arrow.Decimal128Type{Precision: s.digits, Scale: s.scale}
+		if s.logical == "decimal" && s.digits > numeric.MaxPrecision {
+			return types.Numeric
+		}
+		if s.logical == "decimal" {
+			return types.DeclaredNumeric(s.digits, s.scale)
 		}
 		if s.logical == "" {
 			return arrow.BinaryTypes.Binary
@@ -62,16 +71,23 @@ func scalarReader(s *schema, c *formats.Column) (read, error) {
 	case s.kind == null:
 		return func(to *batch.Builder, in *input) { appendNull(to, in, c) }, nil
 	case id == arrow.STRING:
-		return stringReader(s, c), nil
+		text := textReader(s, stringStyle)
+		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, text(in)) }, nil
 	case s.kind == str && id == arrow.BINARY: // Avro widens strings to bytes
 		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, in.bytes()) }, nil
-	case s.kind == str: // as in JSON, parse the string as the column's type
+	// As in JSON, a string is parsed as the column's type, and a character type accepts any value.
+	case s.kind == str, types.IsText(c.Type), s.kind == enum && types.IsExtension(c.Type):
+		return parsingReader(textReader(s, stringStyle), c), nil
+	case types.IsBigNumeric(c.Type) && types.IsNumeric(columnType(s)):
+		return parsingReader(textReader(s, jsonStyle), c), nil
+	case types.Is(c.Type, types.UUID) && (s.kind == octets || s.kind == fixed) && s.logical != "decimal":
 		return func(to *batch.Builder, in *input) {
-			b := in.text()
-			if in.err == nil {
-				if err := formats.AppendText(to, c, b); err != nil {
-					in.fail(err)
-				}
+			id := in.blob(s)
+			if in.err != nil {
+				return
+			}
+			if err := schemas.AppendUUID(to, c, id); err != nil {
+				in.fail(err)
 			}
 		}, nil
 	case id == arrow.BINARY && (s.kind == octets || s.kind == fixed):
@@ -91,12 +107,7 @@ func scalarReader(s *schema, c *formats.Column) (read, error) {
 	case arrow.IsInteger(id) && (s.kind == integer || s.kind == long):
 		return integerReader(c), nil
 	case arrow.IsInteger(id) && s.logical == "decimal": // as generated for uint64
-		return func(to *batch.Builder, in *input) {
-			in.buf = in.appendJSON(in.buf[:0], s, jsonStyle)
-			if err := formats.AppendText(to, c, in.buf); err != nil {
-				in.fail(err)
-			}
-		}, nil
+		return parsingReader(textReader(s, jsonStyle), c), nil
 	case arrow.IsFloating(id) && s.kind == integer, arrow.IsFloating(id) && s.kind == long:
 		return func(to *batch.Builder, in *input) { to.AppendFloat(c.At, float64(in.long())) }, nil
 	case arrow.IsFloating(id) && s.kind == float:
@@ -185,24 +196,37 @@ func decimalReader(s *schema, c *formats.Column) read {
 	}
 }
 
-// stringReader reads any type into a string column: strings and symbols verbatim, timestamps as RFC
-// 3339, and other values as JSON.
-func stringReader(s *schema, c *formats.Column) read {
+// textReader reads any type as text: strings and symbols verbatim, timestamps as RFC 3339, and other
+// values as JSON. The text is valid until the next read.
+func textReader(s *schema, how style) func(*input) []byte {
 	switch {
-	case s.kind == str:
-		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, in.text()) }
+	case s.kind == str, s.kind == octets && s.logical == "":
+		return (*input).text
 	case s.kind == enum:
-		return func(to *batch.Builder, in *input) { to.AppendString(c.At, in.symbol(s)) }
-	case s.kind == octets && s.logical == "":
-		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, in.text()) }
-	}
-	return func(to *batch.Builder, in *input) {
-		in.buf = in.appendJSON(in.buf[:0], s, stringStyle)
-		b := in.buf
-		if len(b) > 1 && b[0] == '"' { // a time or a UUID, which has no escapes
-			b = b[1 : len(b)-1]
+		return func(in *input) []byte {
+			in.buf = append(in.buf[:0], in.symbol(s)...)
+			return in.buf
 		}
-		to.AppendBytes(c.At, b)
+	}
+	return func(in *input) []byte {
+		in.buf = in.appendJSON(in.buf[:0], s, how)
+		if b := in.buf; len(b) > 1 && b[0] == '"' { // a time, a UUID or NaN, which have no escapes
+			return b[1 : len(b)-1]
+		}
+		return in.buf
+	}
+}
+
+// parsingReader parses the text of a value as the column's type.
+func parsingReader(text func(*input) []byte, c *formats.Column) read {
+	return func(to *batch.Builder, in *input) {
+		b := text(in)
+		if in.err != nil {
+			return
+		}
+		if err := formats.AppendText(to, c, b); err != nil {
+			in.fail(err)
+		}
 	}
 }
 
@@ -251,4 +275,18 @@ func (in *input) decimal(s *schema) (v decimal.Num, ok bool) {
 		hi, lo = hi<<8|int64(lo>>56), lo<<8|uint64(x)
 	}
 	return decimal128.New(hi, lo), true
+}
+
+// wideDecimal reads a decimal with any number of digits.
+func (in *input) wideDecimal(s *schema) numeric.Number {
+	b := in.blob(s)
+	if len(b) > numeric.MaxWholeDigits/3 || s.scale > numeric.MaxScale { // a byte has fewer than three digits
+		in.invalid("a decimal has too many digits")
+		return numeric.Number{}
+	}
+	n := new(big.Int).SetBytes(b)
+	if len(b) > 0 && b[0] >= 0x80 {
+		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
+	}
+	return numeric.FromBig(n, s.scale)
 }

@@ -89,7 +89,7 @@ func (done connectSchemas) of(s *schema) *debezium.Schema {
 			"connect.decimal.precision": strconv.Itoa(int(s.digits)),
 		}
 	case s.logical == "uuid":
-		c.Type = "string"
+		c.Type, c.Name = "string", debezium.UUIDName
 	case s.logical == "date":
 		c.Name = debezium.DateName
 	case s.logical != "": // appendJSON formats logical times, so their units do not matter

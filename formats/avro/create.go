@@ -55,7 +55,7 @@ func (g *generator) typeOf(path string, t arrow.DataType, wide bool) any {
 	case *arrow.ListType:
 		return map[string]any{"type": list, "items": []any{null, g.typeOf(path, t.Elem(), true)}}
 	case *arrow.MapType:
-		if t.KeyType().ID() == arrow.STRING {
+		if types.IsText(t.KeyType()) {
 			return map[string]any{"type": mapping, "values": []any{null, g.typeOf(path, t.ItemType(), true)}}
 		}
 		pair := []arrow.Field{{Name: "key", Type: t.KeyType()}, {Name: "value", Type: t.ItemType(), Nullable: true}}
@@ -110,6 +110,12 @@ func typeOf(t arrow.DataType) any {
 		return map[string]any{"type": integer, "logicalType": "date"}
 	case *arrow.Decimal128Type:
 		return map[string]any{"type": octets, "logicalType": "decimal", "precision": t.Precision, "scale": t.Scale}
+	}
+	if stored := formats.StoredDecimal(t); stored != nil {
+		return typeOf(stored)
+	}
+	if types.Is(t, types.UUID) {
+		return map[string]any{"type": str, "logicalType": "uuid"}
 	}
 	return str
 }

@@ -24,7 +24,8 @@ var compressors = sync.Pool{New: func() any {
 	return w
 }}
 
-// NewWriter implements formats.Container. Its schema can express every value of the columns.
+// NewWriter implements formats.Container. Its schema can express every value of the columns, except
+// those that do not fit formats.StoredDecimal.
 func (Files) NewWriter(to io.Writer, columns *arrow.Schema) (formats.FileWriter, error) {
 	nullable := arrow.NewSchema(types.StructOf(columns.Fields()...).Fields(), nil)
 	text := (&generator{wide: true}).schemaText(formats.Topic{Name: "Row"}, nullable)

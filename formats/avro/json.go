@@ -3,7 +3,6 @@ package avro
 import (
 	"cmp"
 	"encoding/base64"
-	"encoding/hex"
 	"slices"
 	"strconv"
 
@@ -30,6 +29,8 @@ func (in *input) appendJSON(dst []byte, s *schema, how style) []byte {
 	in.checkSize(len(dst))
 	// Logical types come first, or they would be written as their underlying integers and bytes.
 	switch {
+	case s.logical == "decimal" && s.digits > decimal.MaxDigits:
+		return in.wideDecimal(s).Append(dst)
 	case s.logical == "decimal":
 		v, ok := in.decimal(s)
 		if !ok {
@@ -47,7 +48,7 @@ func (in *input) appendJSON(dst []byte, s *schema, how style) []byte {
 	case s.kind == long && s.logical != "":
 		return append(types.AppendTime(append(dst, '"'), in.micros(s)), '"')
 	case s.logical == "uuid" && s.kind == fixed:
-		return appendUUID(dst, in.take(16))
+		return types.AppendJSON(dst, types.UUID, types.Value{Bytes: text.UnsafeString(in.take(types.UUIDSize))})
 	}
 	switch s.kind {
 	case boolean:
@@ -128,19 +129,4 @@ func (in *input) appendItems(dst []byte, s *schema, how style) []byte {
 		dst = in.appendJSON(dst, s.items, how)
 	})
 	return append(dst, brackets[1])
-}
-
-func appendUUID(dst, id []byte) []byte {
-	if len(id) != 16 {
-		return dst
-	}
-	dst = append(dst, '"')
-	for i, end := range [...]int{4, 6, 8, 10, 16} {
-		from := [...]int{0, 4, 6, 8, 10}[i]
-		if i > 0 {
-			dst = append(dst, '-')
-		}
-		dst = hex.AppendEncode(dst, id[from:end])
-	}
-	return append(dst, '"')
 }

@@ -102,10 +102,13 @@ func TestExcessiveValues(t *testing.T) {
 	}
 }
 
-// generator omits local timestamps, which an inferred schema reads as instants.
+// generator omits local timestamps, which an inferred schema reads as instants, and unbounded
+// numerics, which it reads as strings.
 func generator(seed uint64) *nestedtest.Generator {
 	g := nestedtest.New(seed)
-	g.Leaves = slices.DeleteFunc(g.Leaves, func(t arrow.DataType) bool { return arrow.TypeEqual(t, types.LocalTimestamp) })
+	g.Leaves = slices.DeleteFunc(g.Leaves, func(t arrow.DataType) bool {
+		return arrow.TypeEqual(t, types.LocalTimestamp) || types.IsBigNumeric(t)
+	})
 	return g
 }
 

@@ -3,21 +3,21 @@ package avro
 import (
 	"bytes"
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
 
 // valueWriter compiles a writer for non-null scalars, or for any value as a string.
@@ -60,11 +60,11 @@ func valueWriter(s *schema, c arrow.Array) (write, error) {
 			}, nil
 		}
 	case enum:
-		if c, ok := c.(*array.String); ok {
+		if label := schemas.Labels(c); label != nil {
 			return func(dst []byte, i int) ([]byte, error) {
-				k := slices.Index(s.symbols, c.Value(i))
+				k := slices.Index(s.symbols, label(i))
 				if k < 0 {
-					return dst, fmt.Errorf("%q is not a symbol of %s", c.Value(i), s.name)
+					return dst, fmt.Errorf("%q is not a symbol of %s", label(i), s.name)
 				}
 				return binary.AppendVarint(dst, int64(k)), nil
 			}, nil
@@ -110,8 +110,11 @@ func longOf(s *schema, c arrow.Array) func(i int) (v int64, ok bool) {
 		}
 		return nil
 	}
-	if s.logical != "" || !types.IsInteger(c.DataType()) {
+	if s.logical != "" {
 		return nil
+	}
+	if !types.IsInteger(c.DataType()) {
+		return schemas.WholeNumerics(c)
 	}
 	v := vector.Of(c)
 	return func(i int) (int64, bool) { return v.Ints[i], v.Ints[i] >= 0 || v.Layout == types.Int }
@@ -144,28 +147,26 @@ func doubleOf(c arrow.Array) func(i int) float64 {
 	case *array.Int32:
 		return func(i int) float64 { return float64(c.Value(i)) }
 	}
-	return nil
+	return schemas.NearestFloats(c)
 }
 
 // blobWriter writes bytes, decimals and UUIDs. It returns nil for an incompatible column.
 func blobWriter(s *schema, c arrow.Array) write {
 	var value func(i int) ([]byte, error)
-	switch c := c.(type) {
-	case *array.Binary:
-		value = func(i int) ([]byte, error) { return c.Value(i), nil }
-	case *array.Decimal128, *array.Uint64:
-		if s.logical == "decimal" {
-			value = decimalBytes(s, c)
-		}
-	case *array.String:
-		if s.logical == "uuid" {
-			value = func(i int) ([]byte, error) { return parseUUID(c.Value(i)) }
-		}
-	}
-	// Raw bytes are refused for a logical type, because they need not be a valid value of that
-	// type.
-	if value == nil || (s.logical != "" && c.DataType().ID() == arrow.BINARY) {
+	switch t := c.DataType(); {
+	// Raw bytes are refused for a logical type, because they need not be a valid value of that type.
+	case t.ID() == arrow.BINARY && s.logical == "", types.Is(t, types.UUID) && s.logical != "decimal":
+		values := vector.Of(c)
+		value = func(i int) ([]byte, error) { return values.Bytes(i), nil }
+	case t.ID() == arrow.STRING && s.logical == "uuid":
+		values := vector.Of(c)
+		value = func(i int) ([]byte, error) { return parseUUID(values.String(i)) }
+	case s.logical != "decimal", !types.IsExact(t), types.IsInteger(t) && t.ID() != arrow.UINT64:
 		return nil
+	case types.IsBigNumeric(t), s.digits > decimal.MaxDigits:
+		value = numericBytes(s, c)
+	default:
+		value = decimalBytes(s, c)
 	}
 	return func(dst []byte, i int) ([]byte, error) {
 		b, err := value(i)
@@ -190,11 +191,35 @@ func blobWriter(s *schema, c arrow.Array) write {
 
 // parseUUID returns the 16 bytes of an id such as 123e4567-e89b-12d3-a456-426614174000.
 func parseUUID(text string) ([]byte, error) {
-	id, err := hex.DecodeString(strings.ReplaceAll(text, "-", ""))
-	if err != nil || len(id) != 16 {
+	id, ok := types.Parse(types.UUID, text)
+	if !ok {
 		return nil, fmt.Errorf("%q is not a UUID", text)
 	}
-	return id, nil
+	return []byte(id.Bytes), nil
+}
+
+// numericBytes is decimalBytes for any number of digits.
+func numericBytes(s *schema, c arrow.Array) func(i int) ([]byte, error) {
+	values := vector.Of(c)
+	return func(i int) ([]byte, error) {
+		x := types.NumberOf(values.Type, values.Value(i))
+		scaled := x.Round(min(s.scale, numeric.MaxScale), numeric.HalfAwayFromZero)
+		isExact := x.IsFinite() && scaled.Scale() == s.scale && numeric.Compare(x, scaled) == 0
+		if !isExact || (x.Sign() != 0 && x.WholeDigits() > int(s.digits-s.scale)) {
+			return nil, fmt.Errorf("%.60s does not fit decimal(%d, %d)", x, s.digits, s.scale)
+		}
+		// The two's complement of a negative number is the complement of -n - 1, which Not computes.
+		n := scaled.Big()
+		if n.Sign() >= 0 {
+			return n.FillBytes(make([]byte, n.BitLen()/8+1)), nil
+		}
+		n.Not(n)
+		b := n.FillBytes(make([]byte, n.BitLen()/8+1))
+		for k := range b {
+			b[k] = ^b[k]
+		}
+		return b, nil
+	}
 }
 
 func decimalBytes(s *schema, c arrow.Array) func(i int) ([]byte, error) {

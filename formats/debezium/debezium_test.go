@@ -106,7 +106,7 @@ var values = []struct{ declared, schema, value, want string }{
 	{"decimal(10, 2)", "", `"12.34"`, `12.34`},
 	{"decimal(10, 2)", "", `"1234"`, ``},
 	{"float64", "", `"BNI="`, ``},
-	{"", "", `{"scale":3,"value":"BNI="}`, `1.234000000`},
+	{"", "", `{"scale":3,"value":"BNI="}`, `1.234`},
 	{"int64", "", `{"scale":-2,"value":"BNI="}`, `123400`},
 	{"", timeType("Date"), `-1`, `"1969-12-31"`},
 	{"timestamp", timeType("Date"), `20454`, `"2026-01-01T00:00:00Z"`},
@@ -250,7 +250,7 @@ func TestAvro(t *testing.T) {
 	o := events
 	o.Format = avro.Format{Registry: server.Client()}
 	got, err := decode(t, o, "", value+"\x00\x02\x0e\x04\x04\xd2\x02\x06\x02\x02\x0f\x02c", key+"\x0e|", value+"\x02")
-	if want := `update {"id":7,"p":12.34,"t":"1970-01-01T00:00:00.003Z","n":1.500000000}; ` +
+	if want := `update {"id":7,"p":12.34,"t":"1970-01-01T00:00:00.003Z","n":1.5}; ` +
 		`delete {"id":7,"p":null,"t":null,"n":null}; bad`; got != want {
 		t.Errorf("got %s, %v, want %s", got, err, want)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -143,9 +142,9 @@ func (s *sample) observeRow(into *infer.Sample, row []byte, schema *Schema) {
 		if field != nil {
 			s.widen(name, field.columnType())
 		}
-		scale, _, ok := variableDecimal(value)
+		_, _, ok := variableDecimal(value)
 		if ok && ((field == nil && !s.Upserts) || types.IsNumeric(field.columnType())) {
-			s.widen(name, decimalType(decimal.MaxDigits, max(scale, variableScale)))
+			s.widen(name, types.Numeric)
 		}
 		i := slices.IndexFunc(s.declared, func(f arrow.Field) bool { return formats.Reads(f, name) })
 		if i >= 0 && (field == nil || field.Name == "") {
@@ -159,14 +158,19 @@ func (s *sample) observeRow(into *infer.Sample, row []byte, schema *Schema) {
 }
 
 // widen records the type of a column. A later schema wins, but a decimal never loses digits.
-func (s *sample) widen(name string, t arrow.DataType) {
-	a, wasDecimal := s.typed[name].(*arrow.Decimal128Type)
-	if b, ok := t.(*arrow.Decimal128Type); ok && wasDecimal {
-		scale := max(a.Scale, b.Scale)
-		t = decimalType(max(a.Precision-a.Scale, b.Precision-b.Scale)+scale, scale)
+func (s *sample) widen(name string, latest arrow.DataType) {
+	t := latest
+	if was := s.typed[name]; was != nil && isDecimal(was) && isDecimal(t) {
+		t = types.Numeric
+		if types.Precision(was) > 0 && types.Precision(latest) > 0 {
+			scale := max(types.MaxScale(was), types.MaxScale(latest))
+			t = decimalType(max(wholeDigits(was), wholeDigits(latest))+scale, scale)
+		}
 	}
 	s.typed[name] = t
 }
+
+func wholeDigits(t arrow.DataType) int32 { return types.Precision(t) - types.MaxScale(t) }
 
 // observeEncoding records the encoding that a value suggests. The finest unit wins, because small
 // values occur in any unit.

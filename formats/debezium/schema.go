@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -52,10 +53,10 @@ const (
 	TimestampName = "org.apache.kafka.connect.data.Timestamp"
 )
 
-const jsonName = "io.debezium.data.Json"
+// UUIDName is the semantic type of strings that are UUIDs.
+const UUIDName = "io.debezium.data.Uuid"
 
-// variableScale is the minimum scale of a column whose values each have their own.
-const variableScale = 9
+const jsonName = "io.debezium.data.Json"
 
 // semanticTypes has the column type of each semantic type, and the unit of its numbers.
 var semanticTypes = map[string]struct {
@@ -79,8 +80,9 @@ var semanticTypes = map[string]struct {
 	"io.debezium.time.MicroDuration":  {types.Interval, micros},
 	"io.debezium.time.Interval":       {types.Interval, ""},
 	jsonName:                          {types.JSON, ""},
+	UUIDName:                          {types.UUID, ""},
 
-	"io.debezium.data.VariableScaleDecimal": {decimal.Computed(variableScale), ""},
+	"io.debezium.data.VariableScaleDecimal": {types.Numeric, ""},
 }
 
 // primitiveTypes maps all integers to int64, so that a column can be widened in the database.
@@ -172,7 +174,7 @@ func (s *Schema) deriveType() arrow.DataType {
 		return decimalType(precision, scale)
 	case s.Type == "array":
 		return types.ListOf(s.Items.columnType())
-	case s.Type == "map" && types.IsString(s.Keys.columnType()):
+	case s.Type == "map" && (types.IsString(s.Keys.columnType()) || types.Is(s.Keys.columnType(), types.UUID)):
 		return types.MapOf(types.String, s.Values.columnType())
 	case len(fields) > 0:
 		return types.StructOf(fields...)
@@ -186,8 +188,14 @@ func (s *Schema) parameter(name string) int32 {
 	return int32(n)
 }
 
-// decimalType returns the closest valid decimal type.
+func isDecimal(t arrow.DataType) bool { return types.IsExact(t) && !types.IsInteger(t) }
+
+// decimalType returns the narrowest type that holds a decimal.
 func decimalType(precision, scale int32) arrow.DataType {
-	scale = min(max(scale, 0), decimal.MaxDigits)
-	return &arrow.Decimal128Type{Precision: min(max(precision, scale), decimal.MaxDigits), Scale: scale}
+	scale = max(scale, 0)
+	precision = max(precision, scale)
+	if precision > numeric.MaxPrecision {
+		return types.Numeric
+	}
+	return types.DeclaredNumeric(precision, scale)
 }

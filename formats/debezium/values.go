@@ -44,7 +44,8 @@ type converter struct {
 // append converts v, which must be valid JSON, for a column of type t.
 func (c converter) append(dst, v []byte, t arrow.DataType, s *Schema) ([]byte, error) {
 	encoded := s != nil && s.Type != "string"
-	if encoded && (types.IsJSON(t) || (types.IsString(t) && s.Name != jsonName)) {
+	isString := types.IsString(t) || types.IsText(t)
+	if encoded && (types.IsJSON(t) || (isString && s.Name != jsonName)) {
 		t = s.columnType() // show the logical value
 	}
 	switch embedded := (s == nil && c.embedded) || (s != nil && s.Type == "string"); {
@@ -114,11 +115,11 @@ func (c converter) appendNumber(dst, v []byte, t arrow.DataType, s *Schema) ([]b
 	} else if certain := decimalEncoding(content); certain == asString || encoding == "" {
 		encoding = certain
 	}
-	switch declared, isDecimal := t.(*arrow.Decimal128Type); {
+	switch {
 	case encoding == "":
 		return dst, errDecimalEncoding
-	case encoding == asBase64 && isDecimal:
-		return appendUnscaled(dst, content, declared.Scale)
+	case encoding == asBase64 && isDecimal(t) && types.Precision(t) > 0:
+		return appendUnscaled(dst, content, types.MaxScale(t))
 	case encoding == asBase64:
 		return dst, errors.New("is not a number: if it is a decimal in base64, declare the column with its exact scale")
 	case isNumber(content):

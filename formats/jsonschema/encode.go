@@ -94,7 +94,11 @@ func (n *node) checkType(t arrow.DataType) error {
 	if n == nil || n.kind == "" || kindOf(t) == "" {
 		return nil
 	}
-	if kind := kindOf(t); kind != n.kind && (kind != "integer" || n.kind != "number") {
+	kind := kindOf(t)
+	if types.IsExact(t) && types.MaxScale(t) == 0 {
+		kind = "integer"
+	}
+	if kind != n.kind && (kind != "integer" || n.kind != "number") {
 		return fmt.Errorf("its type is %s, but the property is of type %s", types.Name(t), n.kind)
 	}
 	switch t := t.(type) {
@@ -135,6 +139,9 @@ var errNull = errors.New("it has a null, which the schema does not allow")
 func (n *node) appendValue(dst, value []byte) (_ []byte, culprit string, err error) {
 	if n != nil && n.notNull && value[0] == 'n' {
 		return dst, "", errNull
+	}
+	if n != nil && value[0] == '"' && (n.kind == "number" || n.kind == "integer") { // such as a numeric's "NaN"
+		return dst, "", fmt.Errorf("it has the value %.60s, but the schema requires a number", value)
 	}
 	isComposite := value[0] == '{' || value[0] == '['
 	if n == nil || !isComposite || (n.properties == nil && n.items == nil) {

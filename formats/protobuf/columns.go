@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
 
 var wireTypes = map[protoreflect.Kind]protowire.Type{
@@ -74,7 +75,7 @@ func scalarReader(f protoreflect.FieldDescriptor, c *formats.Column) (read, erro
 	}
 	id := c.Type.ID()
 	switch k := f.Kind(); {
-	case k == protoreflect.StringKind, id == arrow.STRING && k == protoreflect.BytesKind:
+	case k == protoreflect.StringKind, types.IsText(c.Type) && k == protoreflect.BytesKind:
 		return func(to *batch.Builder, _ uint64, b []byte) error {
 			if !text.ValidUTF8(b) {
 				return invalid("field %d is not valid UTF-8", f.Number())
@@ -86,6 +87,8 @@ func scalarReader(f protoreflect.FieldDescriptor, c *formats.Column) (read, erro
 			to.AppendBytes(c.At, b)
 			return nil
 		}, nil
+	case types.Is(c.Type, types.UUID) && k == protoreflect.BytesKind:
+		return func(to *batch.Builder, _ uint64, b []byte) error { return schemas.AppendUUID(to, c, b) }, nil
 	case k == protoreflect.BytesKind, k == protoreflect.MessageKind, k == protoreflect.GroupKind:
 	case id == arrow.BOOL && k == protoreflect.BoolKind:
 		return func(to *batch.Builder, v uint64, _ []byte) error {
@@ -97,8 +100,9 @@ func scalarReader(f protoreflect.FieldDescriptor, c *formats.Column) (read, erro
 			to.AppendFloat(c.At, floatOf(k, v))
 			return nil
 		}, nil
-	case id == arrow.STRING, arrow.IsInteger(id) && scalarTypes[k] != nil && arrow.IsInteger(scalarTypes[k].ID()),
-		arrow.IsDecimal(id) && scalarTypes[k] != nil && arrow.IsInteger(scalarTypes[k].ID()):
+	case types.IsText(c.Type), k == protoreflect.EnumKind && types.IsExtension(c.Type),
+		types.IsExact(c.Type) && types.IsInteger(columnType(f)),
+		types.IsBigNumeric(c.Type) && types.IsNumeric(columnType(f)):
 		if arrow.TypeEqual(c.Type, scalarTypes[k]) {
 			return func(to *batch.Builder, v uint64, _ []byte) error {
 				to.AppendInt(c.At, integerOf(k, v))

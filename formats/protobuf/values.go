@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
 
 // scalarWriter writes non-null scalars with their tag. It returns nil for incompatible types.
@@ -70,6 +71,10 @@ func valueWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 		if c, ok := c.(*array.Binary); ok {
 			return func(dst []byte, i int) ([]byte, error) { return protowire.AppendBytes(dst, c.Value(i)), nil }
 		}
+		if types.Is(c.DataType(), types.UUID) {
+			ids := vector.Of(c)
+			return func(dst []byte, i int) ([]byte, error) { return protowire.AppendBytes(dst, ids.Bytes(i)), nil }
+		}
 		return nil
 	case protoreflect.BoolKind:
 		if c, ok := c.(*array.Boolean); ok {
@@ -87,6 +92,11 @@ func valueWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 }
 
 func floatWriter(k protoreflect.Kind, c arrow.Array) write {
+	if nearest := schemas.NearestFloats(c); nearest != nil && k == protoreflect.DoubleKind {
+		return func(dst []byte, i int) ([]byte, error) {
+			return protowire.AppendFixed64(dst, math.Float64bits(nearest(i))), nil
+		}
+	}
 	if types.LayoutOf(c.DataType()) != types.Float ||
 		(k == protoreflect.FloatKind && c.DataType().ID() != arrow.FLOAT32) {
 		return nil
@@ -101,24 +111,29 @@ func floatWriter(k protoreflect.Kind, c arrow.Array) write {
 }
 
 func symbolWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
-	names, ok := c.(*array.String)
-	if !ok {
+	label := schemas.Labels(c)
+	if label == nil {
 		return nil
 	}
 	return func(dst []byte, i int) ([]byte, error) {
-		v := f.Enum().Values().ByName(protoreflect.Name(names.Value(i)))
+		v := f.Enum().Values().ByName(protoreflect.Name(label(i)))
 		if v == nil {
-			return dst, fmt.Errorf("%q is not a value of %s", names.Value(i), f.Enum().FullName())
+			return dst, fmt.Errorf("%q is not a value of %s", label(i), f.Enum().FullName())
 		}
 		return protowire.AppendVarint(dst, uint64(v.Number())), nil
 	}
 }
 
 func integerWriter(k protoreflect.Kind, c arrow.Array) write {
-	if !types.IsInteger(c.DataType()) || scalarTypes[k] == nil {
+	value := schemas.WholeNumerics(c)
+	if types.IsInteger(c.DataType()) {
+		values := vector.Of(c).Ints
+		value = func(i int) (int64, bool) { return values[i], true }
+	}
+	if value == nil || scalarTypes[k] == nil {
 		return nil
 	}
-	values := vector.Of(c)
+	isSigned := types.LayoutOf(c.DataType()) != types.Uint
 	lo, hi := int64(0), uint64(math.MaxUint64)
 	switch scalarTypes[k].ID() {
 	case arrow.INT32:
@@ -129,8 +144,9 @@ func integerWriter(k protoreflect.Kind, c arrow.Array) write {
 		hi = math.MaxUint32
 	}
 	return func(dst []byte, i int) ([]byte, error) {
-		v, negative := uint64(values.Ints[i]), values.Ints[i] < 0 && values.Layout == types.Int
-		if (negative && int64(v) < lo) || (!negative && v > hi) {
+		n, ok := value(i)
+		v, negative := uint64(n), n < 0 && isSigned
+		if !ok || (negative && int64(v) < lo) || (!negative && v > hi) {
 			return dst, fmt.Errorf("%s does not fit %s", c.ValueStr(i), k)
 		}
 		switch wireTypes[k] {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
 	"github.com/sabot-stream/sabot/internal/parquet/assembly"
@@ -117,8 +116,8 @@ func (s *Scanner) Close() {
 
 // isLate reports whether scanned column i is decoded after the filter.
 func (s *Scanner) isLate(i int) bool {
-	if s.opts.Types != nil && types.IsJSON(s.opts.Types[i]) {
-		return false // the blank strings of unselected rows would not be valid JSON
+	if s.opts.Types != nil && s.opts.Types[i].ID() == arrow.EXTENSION {
+		return false // the blank strings of unselected rows would not parse as JSON, a uuid and so on
 	}
 	return s.opts.Filter != nil && !slices.Contains(s.opts.FilterColumns, s.opts.Columns[i])
 }

@@ -136,6 +136,10 @@ func (b *binder) bind(n *Node) bool {
 			b.followNumeric(n)
 		}
 	}
+	if err := checkKeys(n); err != nil {
+		b.problems(spec, err)
+		return false
+	}
 	if n.Out, err = b.bindPruned(kind, n); err != nil {
 		b.problems(spec, err)
 		return false
@@ -159,6 +163,19 @@ func (b *binder) bind(n *Node) bool {
 		b.names.after(n)
 	}
 	return true
+}
+
+// checkKeys returns an error if n groups or joins rows by a type whose equality Sabot does not know.
+func checkKeys(n *Node) error {
+	if !n.Spec.GroupsByKey() {
+		return nil
+	}
+	// The keys of all inputs must have matching types, so the first is enough.
+	var errs []error
+	for _, f := range n.In[0].KeyFields() {
+		errs = append(errs, operator.CheckComparable(f))
+	}
+	return errors.Join(errs...)
 }
 
 // chooseKey returns the columns of a KeyBy for which the job names none.
@@ -215,7 +232,6 @@ func bind(limit kernel.Limit, plan *plan.Plan, schemas map[string]*arrow.Schema,
 	if len(first.bad) > 0 {
 		return nil, base.WithKind(base.Invalid, errors.Join(first.bad...))
 	}
-	textual := first.checkTextual()
 	// Bind again with only the columns in use. An error in this pass is a bug in the planner.
 	first.wide = wide
 	live := first.used()
@@ -228,11 +244,6 @@ func bind(limit kernel.Limit, plan *plan.Plan, schemas map[string]*arrow.Schema,
 	again.run()
 	if len(again.bad) > 0 {
 		return nil, base.WithKind(base.Internal, fmt.Errorf("bind the columns in use: %w", errors.Join(again.bad...)))
-	}
-	for id, n := range again.nodes {
-		if n.Textual = textual[id]; n.Spec.View != nil && len(n.Textual) > 0 {
-			n.Spec.View.Textual = n.Textual
-		}
 	}
 	again.recordUses()
 	g := &Graph{Plan: plan, Nodes: again.nodes}

@@ -33,8 +33,6 @@ type Node struct {
 	// may have more, for its other consumers.
 	Uses    [][]string
 	Applied []AppliedRule
-	// Textual has the string columns of its output that stand for another type.
-	Textual map[string]plan.TextualType
 
 	Watermarks plan.Watermarks // of a source
 }

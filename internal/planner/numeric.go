@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -62,5 +63,6 @@ func (r numericRewrite) apply(e plan.Expr) plan.Expr {
 
 // standsForNumeric reports whether e has a type of the given kind here, but is numeric in PostgreSQL.
 func (r numericRewrite) standsForNumeric(e plan.Expr, kind func(arrow.Type) bool) bool {
-	return kind(r.actual.typeOf(e).ID()) && arrow.IsDecimal(r.postgres.typeOf(e).ID())
+	t := r.postgres.typeOf(e)
+	return kind(r.actual.typeOf(e).ID()) && types.IsExact(t) && !types.IsInteger(t)
 }

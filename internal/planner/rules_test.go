@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/jobfile"
 )
@@ -25,7 +24,6 @@ var header = map[string]string{
 // TestPlans runs the files in testdata. Each input is a job file without its name and sources.
 //
 //	plan [disable=RULE]   prints the whole plan
-//	plan numeric          declares that the column list holds numbers as strings
 //	plan nested           gives the sources a nested column
 //	rule RULE             prints where one rule applies
 //
@@ -38,9 +36,6 @@ func TestPlans(t *testing.T) {
 
 func runCommand(t *testing.T, d *datadriven.TestData) string {
 	columns := planner.Events
-	if d.HasArg("numeric") {
-		columns = connectors.WithTextualColumns(columns, map[string]connectors.TextualType{"list": {Name: "numeric"}})
-	}
 	if d.HasArg("nested") {
 		doc := types.Named("struct(id int64, buyer struct(name string, city string), items struct(sku string, n int64)[])")
 		columns = arrow.NewSchema(append(planner.Events.Fields()[:2], arrow.Field{Name: "doc", Type: doc, Nullable: true}), nil)

@@ -152,12 +152,12 @@ func (s *Session) execute(ctx context.Context, st sql.Statement, n *parser.Execu
 }
 
 // converted casts arguments to the types of their parameters. Decimals keep their digits, and nested values
-// are converted by their text.
+// and extension types are converted by their text.
 func converted(args []parser.Expr, to []arrow.DataType) []parser.Expr {
 	args = slices.Clone(args)
 	for i, arg := range args[:min(len(args), len(to))] {
 		at := *arg.Pos()
-		if !types.IsNested(to[i]) && to[i].ID() != arrow.DECIMAL128 {
+		if !types.IsNested(to[i]) && !types.IsExtension(to[i]) && to[i].ID() != arrow.DECIMAL128 {
 			args[i] = &parser.Cast{Span: at, Of: arg, Type: &parser.TypeName{Span: at, Name: sql.TypeName(to[i])}}
 		}
 	}

@@ -1,6 +1,10 @@
 package parser
 
-import "github.com/sabot-stream/sabot/plan"
+import (
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/plan"
+)
 
 // Span is a range of byte offsets in the source text. End is exclusive.
 type Span struct{ Start, End int }
@@ -86,6 +90,11 @@ type TypeName struct {
 	Units     []string // of an interval, as in interval day to minute
 	Children  []*TypeName
 	Fields    []string // of a struct, parallel to Children
+	Schema    string   // in lower case; empty if the name is not qualified
+	Collation string   // of a column or a domain; may be empty
+
+	// Defined is the enum or domain that the name denotes. The parser leaves it nil; see UserTypes.Resolve.
+	Defined *UserType
 }
 
 // Case is a CASE expression. Operand and Else may be nil.
@@ -129,4 +138,14 @@ func fieldsOf(e Expr) []Expr {
 		return o.Args
 	}
 	return nil
+}
+
+// UserType is the definition of an enum or a domain.
+type UserType struct {
+	Type arrow.DataType // for a domain, that of its base
+
+	name    string
+	base    *TypeName // nil for an enum
+	notNull bool
+	checks  []plan.Expr // over the column domainValue
 }

@@ -30,6 +30,7 @@ const (
 	UndefinedParameter    State = "42P02"
 	AmbiguousColumn       State = "42702"
 	DuplicateTable        State = "42P07"
+	DuplicateObject       State = "42710"
 	DuplicateColumn       State = "42701"
 	DuplicateAlias        State = "42712"
 	GroupingError         State = "42803"
@@ -78,11 +79,12 @@ var reasons = sync.OnceValue(func() (all []reasonPattern) {
 		{`is not a valid (date|time|interval)`, string(InvalidTime)},
 		{`is not a valid|invalid JSON`, string(InvalidText)},
 		{`is too long for`, string(TooLong)},
-		{`cannot be null`, string(NotNullViolation)},
+		{`cannot be null|violates the not-null`, string(NotNullViolation)},
+		{`violates the check`, "23514"},
 		{`division by zero`, string(DivisionByZero)},
 		{`more than one row`, string(CardinalityViolation)},
-		{`^(sqrt\(|power\(0, -)`, "2201F"},
-		{`^(ln|log)\(`, "2201E"},
+		{`^(sqrt\(|power\(0, -|the square root of|a negative power of)`, "2201F"},
+		{`^((ln|log)\(|the logarithm of)`, "2201E"},
 		{`does not fit|out of range|overflow`, string(OutOfRange)},
 		{`the length of a substring`, "22011"},
 		{`the step of a series`, string(InvalidParameter)},

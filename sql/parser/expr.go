@@ -33,7 +33,7 @@ var infixPrecedence = func() map[string]int {
 		precIs:         "is isnull notnull",
 		precCompare:    "= == != <> < <= > >=",
 		precMembership: "not between in like ilike similar overlaps",
-		precOther:      "|| -> ->> #> #>> #- ? ?| ?& @> <@ && ~ ~* !~ !~* ~~ ~~* !~~ !~~* ^@ & | # << >>",
+		precOther:      "|| -> ->> #> #>> #- ? ?| ?& @> <@ && ~ ~* !~ !~* ~~ ~~* !~~ !~~* ^@ & | # << >> <<= >>= -|- &< &>",
 		precSum:        "+ -",
 		precProduct:    "* / %",
 		precPower:      "^",
@@ -206,8 +206,8 @@ func (p *parser) postfix(e Expr) Expr {
 		switch {
 		case p.take("::"):
 			e = &Cast{Of: e, Type: p.typeName()}
-		case p.statements && p.take("collate"):
-			p.collation()
+		case p.take("collate"):
+			e = p.operation(start, "collate", e, p.collation())
 		case p.statements && p.take(".", "*"):
 			e = &Star{Of: e}
 		case p.take("."):
@@ -376,13 +376,14 @@ func (p *parser) caseExpr() Expr {
 	return c
 }
 
-// collation parses the name after COLLATE. Text is always in byte order.
-func (p *parser) collation() {
+// collation parses the name after COLLATE.
+func (p *parser) collation() *Literal {
 	p.take("pg_catalog", ".")
-	if name := p.peek(0).text; !wordSet("default c posix ucs_basic")[strings.ToLower(name)] {
-		p.unsupported("the collation " + strconv.Quote(name) + ` is not supported: text is in byte order, as with "C"`)
+	if k := p.peek(0).kind; k != quoted && k != word {
+		p.expected("the name of a collation")
 	}
-	p.next()
+	name := p.next()
+	return &Literal{name.Span, StringLiteral, name.text}
 }
 
 // unwrapOperator replaces the tokens OPERATOR(pg_catalog.op), if they come next, by op.

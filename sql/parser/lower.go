@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -109,7 +110,7 @@ func (l *Lowering) literal(n *Literal) plan.Expr {
 	if i, err := strconv.ParseInt(n.Text, 10, 64); err == nil {
 		return plan.Lit(i)
 	}
-	if _, err := strconv.ParseFloat(n.Text, 64); err != nil {
+	if _, ok := numeric.Parse(n.Text); !ok {
 		l.check(n, errors.New("the number is out of range"))
 	}
 	return plan.Decimal(n.Text)
@@ -136,7 +137,7 @@ func (l *Lowering) lowerOr(tree Expr, absent any) plan.Expr {
 }
 
 // castFunctions lists the types whose names Postgres also accepts as functions, as in date(t).
-var castFunctions = wordSet("bool int2 int4 int8 float4 float8 text date timestamptz jsonb")
+var castFunctions = wordSet("bool int2 int4 int8 float4 float8 text date timestamptz jsonb uuid inet cidr citext")
 
 func (l *Lowering) call(c *Call) plan.Expr {
 	if c.Star || c.Distinct || c.OrderBy != nil || c.WithinGroup != nil || c.Filter != nil || c.Over != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/collation"
 	arraytext "github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
@@ -20,8 +21,8 @@ var sqlTypes = map[string]string{
 	"tinyint": "int8",
 	"int":     "int32", "integer": "int32", "int8": "int64",
 	"numeric": "decimal", "dec": "decimal",
-	"character varying": "varchar", "jsonb": "json",
-	"oid": "int64", "name": "text",
+	"character varying": "varchar", "char varying": "varchar", "jsonb": "json",
+	"character": "char", "oid": "int64", "name": "text",
 
 	"timestamp without time zone": "timestamp_ntz",
 	"timestamp with time zone":    "timestamptz",
@@ -32,6 +33,17 @@ func (t *TypeName) canonical() string { return cmp.Or(sqlTypes[t.Name], t.Name) 
 
 func (l *Lowering) cast(c *Cast) plan.Expr {
 	t := c.Type
+	if t.Defined != nil && t.Defined.base != nil {
+		if c.Try && (t.Defined.notNull || t.Defined.checks != nil) {
+			l.check(t, errors.New("try_cast does not take a domain with constraints: cast to its base type"))
+		}
+		return t.Defined.constrain(l.lower(&Cast{c.Span, c.Of, t.Defined.base, c.Try}))
+	}
+	if t.Collation != "" { // the base of a domain
+		uncollated := *t
+		uncollated.Collation = ""
+		return plan.Call("collate", l.lower(&Cast{c.Span, c.Of, &uncollated, c.Try}), t.Collation)
+	}
 	plain := *t
 	plain.Modifiers = nil
 	if digits, ok := t.precision(); ok {
@@ -93,9 +105,12 @@ func castElements(c *Cast) (elements []Expr) {
 // Type returns the column type that t denotes.
 func (t *TypeName) Type() (arrow.DataType, error) { return t.resolve(0) }
 
+// IsVarchar reports whether t is varchar, with or without a length.
+func (t *TypeName) IsVarchar() bool { return t.canonical() == "varchar" }
+
 // Length returns the n of varchar(n), and otherwise 0.
 func (t *TypeName) Length() int {
-	if t.canonical() == "varchar" && len(t.Modifiers) == 1 {
+	if t.IsVarchar() && len(t.Modifiers) == 1 {
 		return t.Modifiers[0]
 	}
 	return 0
@@ -113,9 +128,12 @@ func (t *TypeName) isTemporal() bool {
 	return strings.HasPrefix(t.Name, "time") || t.Name == "interval"
 }
 
-// Fit applies the length or precision of t to a value that is stored in a column of that type.
+// Fit applies the length, precision or constraints of t to a value that is stored in a column of that
+// type. The result has the type of the value.
 func (t *TypeName) Fit(value plan.Expr) plan.Expr {
 	switch digits, rounds := t.precision(); {
+	case t.Defined != nil && t.Defined.base != nil:
+		return t.Defined.constrain(t.Defined.base.Fit(value))
 	case rounds:
 		return plan.Call("round", value, digits)
 	case t.Length() > 0:
@@ -126,6 +144,12 @@ func (t *TypeName) Fit(value plan.Expr) plan.Expr {
 
 // resolve returns the column type that t denotes. depth counts the enclosing types.
 func (t *TypeName) resolve(depth int) (arrow.DataType, error) {
+	if t.Collation != "" && t.Collation != "default" {
+		return t.collated(depth)
+	}
+	if t.Defined != nil {
+		return t.Defined.Type, nil
+	}
 	if t.Children == nil {
 		return t.scalar()
 	}
@@ -156,14 +180,28 @@ func (t *TypeName) resolve(depth int) (arrow.DataType, error) {
 	return types.StructOf(fields...), nil
 }
 
+func (t *TypeName) collated(depth int) (arrow.DataType, error) {
+	plain := *t
+	plain.Collation = ""
+	of, err := plain.resolve(depth)
+	if err != nil {
+		return nil, err
+	}
+	if !types.Contains(of, types.IsText) {
+		return nil, fmt.Errorf("only strings have a collation, not %s", types.Name(of))
+	}
+	_, err = collation.Named(t.Collation)
+	return types.MapLeaves(of, func(leaf arrow.DataType) arrow.DataType { return types.WithCollation(leaf, t.Collation) }), err
+}
+
 func (t *TypeName) scalar() (arrow.DataType, error) {
 	name, m := t.canonical(), t.Modifiers
 	switch {
 	case t.Units != nil:
 		return nil, errors.New("only an interval literal can have units: omit them, and write n * interval '1 day' " +
 			"or date_trunc('day', v)")
-	case name == "decimal" && len(m) == 0:
-		name = fmt.Sprintf("decimal(38, %d)", plan.DefaultScale)
+	case (name == "char" || name == "bpchar") && len(m) == 1:
+		name = fmt.Sprintf("char(%d)", m[0])
 	case name == "decimal" && len(m) == 1:
 		name = fmt.Sprintf("decimal(%d, 0)", m[0])
 	case name == "decimal" && len(m) == 2:
@@ -181,9 +219,11 @@ func (t *TypeName) scalar() (arrow.DataType, error) {
 		return found, nil
 	}
 	if t.canonical() == "decimal" {
-		return nil, errors.New("numeric(p, s) takes a precision from 1 to 38, and a scale of at most the precision")
+		return nil, errors.New("numeric(p, s) takes a precision from 1 to 1000, and a scale from 0 to 1000")
 	}
-	return nil, fmt.Errorf("unknown type %q: use one of boolean, smallint, int, bigint, real, double precision, "+
-		"numeric(p, s), text, varchar(n), bytea, date, time, timestamp, timestamptz, interval, jsonb, type[], "+
-		"struct(name type, ...), map(key, value)", name)
+	return nil, fmt.Errorf("unknown type %q: define it with CREATE TYPE, or use one of boolean, smallint, int, bigint, real, double precision, "+
+		"numeric, text, varchar(n), char(n), citext, bytea, date, time, timestamp, timestamptz, interval, jsonb, uuid, "+
+		"inet, cidr, a range such as daterange, type[], struct(name type, ...), map(key, value)", name)
 }
+
+func isBuiltIn(name string) bool { return types.Named((&TypeName{Name: name}).canonical()) != nil }

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"math/big"
 	"math/rand/v2"
 	"os"
 	"regexp"
@@ -25,7 +24,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/plan"
 )
 
 var (
@@ -240,7 +238,8 @@ func (in input) check(t *testing.T, want answer) {
 		}
 		return
 	}
-	if !strings.Contains(postgresTypes[want.Type], column.DataType().Name()) {
+	isNumeric := want.Type == "numeric" && types.IsBigNumeric(column.DataType())
+	if !isNumeric && !strings.Contains(postgresTypes[want.Type], column.DataType().Name()) {
 		t.Errorf("%s has type %s, want %s", want.Expression, types.Name(column.DataType()), want.Type)
 	}
 	reasons := map[int]string{}
@@ -272,20 +271,10 @@ func (in input) check(t *testing.T, want answer) {
 	}
 }
 
-// sameAnswer compares decimals up to the scale of quotients, and floats up to their last digits.
+// sameAnswer compares floats up to their last digits.
 func sameAnswer(typ, got, want string) bool {
-	g, _ := new(big.Rat).SetString(got)
-	w, _ := new(big.Rat).SetString(want)
-	if got == want || g == nil || w == nil {
-		return got == want
-	}
-	difference, _ := g.Sub(g, w).Float64()
-	size, _ := strconv.ParseFloat(want, 64)
-	if typ != "numeric" {
-		return typ == "double precision" && math.Abs(difference) < 1e-14*math.Abs(size)
-	}
-	// Postgres gives a large quotient only 16 significant digits.
-	_, fraction, _ := strings.Cut(got, ".")
-	return difference == 0 ||
-		(len(fraction) == plan.DefaultScale && math.Abs(difference) <= max(0.51e-12, 1e-15*math.Abs(size)))
+	g, errGot := strconv.ParseFloat(got, 64)
+	w, errWant := strconv.ParseFloat(want, 64)
+	areFloats := typ == "double precision" && errGot == nil && errWant == nil
+	return got == want || (areFloats && math.Abs(g-w) <= 1e-14*math.Abs(w))
 }

@@ -37,7 +37,8 @@ func (t token) String() string {
 }
 
 // symbols lists longer symbols first, so that the longest match wins.
-var symbols = strings.Fields(`!~~* ->> #>> !~* !~~ ~~* ||/ == != <> <= >= || -> #> #- ?| ?& @> <@ && << >> !~ ~* ~~
+var symbols = strings.Fields(`!~~* ->> #>> !~* !~~ ~~* ||/ <<= >>= -|- &< &>
+	== != <> <= >= || -> #> #- ?| ?& @> <@ && << >> !~ ~* ~~
 	|/ ^@ :: := => = < > + - * / % ^ & | # ~ @ ? ( ) [ ] { } , . : ;`)
 
 var (

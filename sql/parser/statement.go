@@ -143,7 +143,17 @@ func (p *parser) create() Statement {
 		p.next()
 		return f
 	}
-	switch kind := p.takeAny("table", "view", "materialized view", "index"); kind {
+	switch kind := p.takeAny("table", "view", "materialized view", "index", "type", "domain", "extension"); kind {
+	case "type":
+		return p.createEnum()
+	case "domain":
+		return p.createDomain()
+	case "extension":
+		p.take("if", "not", "exists")
+		if !p.take("citext") {
+			p.unsupported("CREATE EXTENSION is not supported, except for citext, which is built in")
+		}
+		return &CreateExtension{}
 	case "table":
 		return p.createTable()
 	case "index":
@@ -234,6 +244,8 @@ func (p *parser) columnDefinition(t *CreateTable) ColumnDefinition {
 		case p.take("not", "null"):
 			c.NotNull = true
 		case p.take("null"):
+		case p.take("collate"):
+			c.Type.Collation = p.collation().Text
 		case p.take("primary", "key"):
 			p.primaryKey(t, []Ident{c.Name})
 		case p.take("default"):

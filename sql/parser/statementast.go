@@ -53,6 +53,9 @@ type CreateIndex struct {
 	Table []Ident
 }
 
+// CreateExtension is CREATE EXTENSION for one that is built in. It has no effect.
+type CreateExtension struct{ Span }
+
 // CreateFunction is Flink's CREATE FUNCTION name AS 'class', which declares a function that is
 // implemented elsewhere.
 type CreateFunction struct {

@@ -3,6 +3,8 @@ package parser
 import (
 	"strconv"
 	"strings"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // typeName parses a type, such as double precision, numeric(10, 2) or struct(a int, b text[]).
@@ -13,11 +15,15 @@ func (p *parser) typeName() *TypeName {
 	if p.peek(0).kind == quoted && p.peek(0).text == "char" {
 		return &TypeName{Span: p.next().Span, Name: "text"}
 	}
-	t := &TypeName{Name: p.takeAny("double precision", "character varying")}
+	t := &TypeName{Name: p.takeAny("double precision", "character varying", "char varying")}
 	if t.Name == "" && p.peek(0).kind == text {
 		t.Name = strings.ToLower(p.next().text)
 	} else if t.Name == "" {
 		t.Name = strings.ToLower(p.identifier().Name)
+	}
+	if p.statements && p.sees(".") && types.Named(t.Name) == nil { // the dot after a built-in type selects a field
+		p.next()
+		t.Schema, t.Name = t.Name, strings.ToLower(p.identifier().Name)
 	}
 	if t.Name == "row" {
 		t.Name = "struct"
@@ -76,7 +82,7 @@ func (p *parser) typeArgument(t *TypeName) {
 	}
 }
 
-var modifiableTypes = wordSet("time timestamp timestamptz interval varchar")
+var modifiableTypes = wordSet("time timestamp timestamptz interval varchar char character numeric decimal")
 
 // seesTypedLiteral reports whether a type and a string follow, as in date '2024-02-29'.
 func (p *parser) seesTypedLiteral() bool {

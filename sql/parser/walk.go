@@ -16,7 +16,7 @@ func Walk(s Statement, visit func(node Statement, depth int) error) error {
 		case reflect.Interface:
 			stack = append(stack, pending{v.Elem(), v.depth})
 		case reflect.Pointer:
-			if v.IsNil() {
+			if v.IsNil() || v.Type() == reflect.TypeFor[*UserType]() { // a definition is not part of the statement
 				continue
 			}
 			if node, ok := v.Interface().(Statement); ok {

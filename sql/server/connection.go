@@ -218,6 +218,8 @@ func (c *connection) parse(ctx context.Context, m *pgproto3.Parse) error {
 		switch t, isArray := pgtypes.Find(oid); {
 		case oid == 0 || oid == unknown:
 			m.ParameterOIDs[i] = 0
+		case t.OID == 0 && oid >= pgtypes.FirstUserOID:
+			// It is an enum. The use of the parameter tells which one.
 		case t.OID == 0:
 			return refusal(parser.Unsupported, "the type of parameter $%d is not supported: it has the OID %d",
 				i+1, oid)
@@ -245,6 +247,21 @@ func parameterOID(p *backend.Prepared, i int) uint32 {
 	return oid
 }
 
+// maxParameterText leaves room for a message that is full of bytea, whose text is twice as long.
+const maxParameterText = 4 * maxMessage
+
+// decodeParameter converts a parameter from its binary form to its text form.
+func decodeParameter(p *backend.Prepared, i int, data []byte) (text string, ok bool) {
+	t, isArray := pgtypes.Find(parameterOID(p, i))
+	if t.OID == 0 { // an enum
+		t, isArray = pgtypes.Of(p.Types[i])
+	}
+	if isArray {
+		return decodeArray(t, data)
+	}
+	return decode(t, data)
+}
+
 func (c *connection) bind(m *pgproto3.Bind) error {
 	p, err := c.Statement(m.PreparedStatement)
 	if err != nil {
@@ -257,19 +274,23 @@ func (c *connection) bind(m *pgproto3.Bind) error {
 		(p.Columns != nil && !validFormats(m.ResultFormatCodes, len(p.Columns))) {
 		return refusal(protocolViolation, "the format codes do not match the parameters and columns")
 	}
-	values := make([]*string, len(m.Parameters))
+	values, size := make([]*string, len(m.Parameters)), 0
 	for i, data := range m.Parameters {
 		if data == nil {
 			continue
 		}
 		text, ok := string(data), true
 		if isBinary(m.ParameterFormatCodes, i) {
-			if text, ok = decode(parameterOID(p, i), data); !ok {
+			if text, ok = decodeParameter(p, i, data); !ok {
 				return refusal("22P03", "parameter $%d has an invalid binary form", i+1)
 			}
 		}
 		if !utf8.ValidString(text) || strings.Contains(text, "\x00") {
 			return refusal("22021", "parameter $%d is not valid UTF-8 text", i+1)
+		}
+		size += len(text)
+		if size > maxParameterText { // ten bytes of a binary numeric can stand for 131,072 digits
+			return refusal(parser.TooComplex, "the parameters take more than %d bytes as text", maxParameterText)
 		}
 		values[i] = &text
 	}

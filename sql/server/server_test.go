@@ -222,10 +222,17 @@ func TestValuesRoundTrip(t *testing.T) {
 	for typeName, values := range map[string][]string{
 		"bool": {"t", "f"}, "smallint": {"-32768"}, "int": {"-5"}, "bigint": {"9223372036854775807"},
 		"real": {"1.5"}, "float8": {"-1e+100", "NaN"}, "text": {"", "é'"}, "bytea": {`\x00ff`},
-		"numeric": {"0", "0.00", "-12345.678", "0.00001", "100000000"}, "date": {"1969-12-31", "infinity"},
+		"numeric": {"0", "0.00", "-12345.678", "0.00001", "100000000", "NaN", "Infinity", "-Infinity",
+			"1" + strings.Repeat("0", 5000) + "." + strings.Repeat("0", 2000) + "10"},
+		"date": {"1969-12-31", "infinity"},
 		"time": {"23:59:59.5"}, "timestamp": {"1999-12-31 23:59:59.000001", "-infinity"},
 		"timestamptz": {"2024-05-17 12:00:00+00"}, "interval": {"1 year 2 mons 3 days 04:05:06.5", "-1 days"},
 		"jsonb": {`{"a": [1, null]}`}, "int[]": {"{}", "{1,NULL}"}, "text[]": {`{"a b","",NULL}`},
+		"uuid": {"a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"}, "uuid[]": {"{a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11,NULL}"},
+		"inet": {"10.0.0.9/8", "::1"}, "cidr": {"10.0.0.0/8", "2001:db8::/32"}, "char(4)": {"é   "},
+		"int4range": {"empty", "(,)", "[1,)", "(,5)"}, "int8range[]": {`{"[1,2)",empty}`},
+		"numrange": {"(1.50,2]"}, "daterange": {"[2024-02-29,infinity)"}, "citext": {"Ann"},
+		"tsrange": {`("1969-03-15 12:00:00",)`}, "tstzrange": {`(,"2024-05-17 12:00:00+00"]`},
 	} {
 		for _, want := range values {
 			query, c := "select $1::"+typeName, conn.PgConn()
@@ -241,12 +248,43 @@ func TestValuesRoundTrip(t *testing.T) {
 			var fromText, fromBinary any
 			oid, m := out.FieldDescriptions[0].DataTypeOID, conn.TypeMap()
 			err := errors.Join(m.Scan(oid, 0, []byte(want), &fromText), m.Scan(oid, 1, out.Rows[0][0], &fromBinary))
-			if a, ok := fromText.(time.Time); (ok && a.Equal(fromBinary.(time.Time))) || typeName == "numeric" {
+			// pgx does not know citext, and prints equal numbers and instants in different ways.
+			incomparable := slices.Contains([]string{"citext", "numeric", "numrange", "tstzrange"}, typeName)
+			if a, ok := fromText.(time.Time); incomparable || (ok && a.Equal(fromBinary.(time.Time))) {
 				continue
 			}
 			if err != nil || fmt.Sprint(fromText) != fmt.Sprint(fromBinary) {
 				t.Errorf("%s %s: pgx reads %v, want %v (%v)", typeName, want, fromBinary, fromText, err)
 			}
+		}
+	}
+}
+
+// A client finds an enum in the catalog by the OID of a result, and can send and receive it in binary form.
+func TestEnums(t *testing.T) {
+	c := connect(t, start(t, `create type size as enum ('small', 'large');
+		create table boxes (s size, code char(4), n numeric(40, 15)); insert into boxes values ('large')`, Options{}))
+	result := c.PgConn().ExecParams(t.Context(), "select s, array[s] from boxes", nil, nil, nil, []int16{1}).Read()
+	if result.Err != nil {
+		t.Fatal(result.Err)
+	}
+	enum, array := result.FieldDescriptions[0].DataTypeOID, result.FieldDescriptions[1].DataTypeOID
+	for query, want := range map[string]string{
+		fmt.Sprintf("select concat(typname, typtype, typarray = %d) from pg_type where oid = %d", array, enum):       "sizeet",
+		fmt.Sprint("select string_agg(enumlabel, ' ' order by enumsortorder) from pg_enum where enumtypid = ", enum): "small large",
+		"select string_agg(format_type(atttypid, atttypmod), ' ' order by attnum) from pg_attribute " +
+			"where attrelid = 'boxes'::regclass": "size character(4) numeric(40,15)",
+	} {
+		var got string
+		if err := c.QueryRow(t.Context(), query).Scan(&got); err != nil || got != want {
+			t.Errorf("%s: got %q and the error %v, want %q", query, got, err, want)
+		}
+	}
+	for _, oids := range [][]uint32{nil, {enum, array}} {
+		back := c.PgConn().ExecParams(t.Context(), "select s from boxes where s = $1 and s = any($2)", result.Rows[0],
+			oids, []int16{1}, nil).Read()
+		if back.Err != nil || len(back.Rows) != 1 {
+			t.Errorf("with the OIDs %d: got %s, %v", oids, back.Rows, back.Err)
 		}
 	}
 }

@@ -1,15 +1,12 @@
 package server
 
 import (
-	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -22,8 +19,6 @@ const (
 	epochDays   = 10957
 	epochMicros = epochDays * types.MicrosPerDay
 )
-
-var be = binary.BigEndian
 
 // encoder appends a value that is not null.
 type encoder func(dst []byte, v types.Value) []byte
@@ -57,6 +52,14 @@ func binaryEncoder(t arrow.DataType) encoder {
 	if isArray {
 		return arrayEncoder(t, pg.OID)
 	}
+	switch {
+	case types.IsRange(t):
+		return rangeEncoder(t)
+	case types.IsNetwork(t):
+		return networkEncoder(t)
+	case types.IsEnum(t): // whatever its name is
+		pg.Name = "text"
+	}
 	switch pg.Name {
 	case "bool":
 		return func(dst []byte, v types.Value) []byte { return append(dst, byte(v.Int)) }
@@ -72,7 +75,7 @@ func binaryEncoder(t arrow.DataType) encoder {
 		}
 	case "float8":
 		return func(dst []byte, v types.Value) []byte { return be.AppendUint64(dst, math.Float64bits(v.Float)) }
-	case "bytea":
+	case "bytea", "uuid":
 		return func(dst []byte, v types.Value) []byte { return append(dst, v.Bytes...) }
 	case "date":
 		return func(dst []byte, v types.Value) []byte {
@@ -108,33 +111,6 @@ func sinceEpoch(v, infinite, epoch, extreme int64) int64 {
 	return v - epoch
 }
 
-// appendNumeric converts a decimal to digits in base 10,000.
-func appendNumeric(dst []byte, s string) []byte {
-	s, negative := strings.CutPrefix(s, "-")
-	whole, fraction, _ := strings.Cut(s, ".")
-	digits := "000"[:-len(whole)&3] + whole + fraction + "000"[:-len(fraction)&3]
-	weight, sign := (len(whole)+3)/4-1, uint16(0)
-	for strings.HasPrefix(digits, "0000") {
-		digits, weight = digits[4:], weight-1
-	}
-	for strings.HasSuffix(digits, "0000") {
-		digits = digits[:len(digits)-4]
-	}
-	if digits == "" {
-		weight = 0
-	} else if negative {
-		sign = 0x4000
-	}
-	for _, field := range []uint16{uint16(len(digits) / 4), uint16(weight), sign, uint16(len(fraction))} {
-		dst = be.AppendUint16(dst, field)
-	}
-	for ; digits != ""; digits = digits[4:] {
-		n, _ := strconv.Atoi(digits[:4])
-		dst = be.AppendUint16(dst, uint16(n))
-	}
-	return dst
-}
-
 func arrayEncoder(t arrow.DataType, oid uint32) encoder {
 	element := binaryEncoder(t.(*arrow.ListType).Elem())
 	return func(dst []byte, v types.Value) []byte {
@@ -161,12 +137,16 @@ func arrayEncoder(t arrow.DataType, oid uint32) encoder {
 }
 
 // decode converts a parameter from its binary form to its text form.
-func decode(oid uint32, data []byte) (s string, ok bool) {
-	t, isArray := pgtypes.Find(oid)
-	if isArray {
-		return decodeArray(t.OID, data)
-	} else if t.Size > 0 && t.Name != "name" && len(data) != int(t.Size) {
+func decode(t pgtypes.Type, data []byte) (s string, ok bool) {
+	switch {
+	case types.IsEnum(t.Column), t.Name == "name": // their size is that in storage
+		return string(data), true
+	case t.Size > 0 && len(data) != int(t.Size):
 		return "", false
+	case types.IsRange(t.Column):
+		return decodeRange(t.Column, data)
+	case types.IsNetwork(t.Column):
+		return decodeNetwork(data)
 	}
 	var v types.Value
 	for i := 0; t.Size > 0 && i < min(8, len(data)); i++ {
@@ -183,7 +163,7 @@ func decode(oid uint32, data []byte) (s string, ok bool) {
 		v.Float = float64(math.Float32frombits(uint32(v.Int)))
 	case "float8":
 		v.Float = math.Float64frombits(uint64(v.Int))
-	case "bytea":
+	case "bytea", "uuid":
 		v.Bytes = string(data)
 	case "time":
 		if v.Int < 0 || v.Int > types.MicrosPerDay {
@@ -198,9 +178,6 @@ func decode(oid uint32, data []byte) (s string, ok bool) {
 		return decodeNumeric(data)
 	case "jsonb":
 		return strings.CutPrefix(string(data), "\x01")
-	case "uuid":
-		h := hex.EncodeToString(data)
-		return strings.Join([]string{h[:8], h[8:12], h[12:16], h[16:20], h[20:]}, "-"), true
 	default:
 		return string(data), true
 	}
@@ -223,26 +200,8 @@ func decodeTime(t pgtypes.Type, v int64) (s string, ok bool) {
 	return string(sql.AppendText(nil, t.Column, types.Value{Int: v + epoch})), true
 }
 
-func decodeNumeric(data []byte) (s string, ok bool) {
-	// The weight and the scale decide the length of the text, so they must be small.
-	const limit = 1000
-	if len(data) < 8 || len(data) > limit || be.Uint16(data[2:])+limit > 2*limit || be.Uint16(data[6:]) > limit {
-		return "", false
-	}
-	if be.Uint16(data) == 0 && be.Uint16(data[4:]) == 0 { // pgtype would drop the scale of zero
-		return strconv.FormatFloat(0, 'f', int(be.Uint16(data[6:])), 64), true
-	}
-	var n pgtype.Numeric
-	if (pgtype.NumericCodec{}).PlanScan(nil, pgtype.NumericOID, pgtype.BinaryFormatCode, &n).Scan(data, &n) != nil {
-		return "", false
-	}
-	value, err := n.Value()
-	s, ok = value.(string)
-	return s, ok && err == nil
-}
-
 // decodeArray accepts at most one dimension.
-func decodeArray(oid uint32, data []byte) (s string, ok bool) {
+func decodeArray(t pgtypes.Type, data []byte) (s string, ok bool) {
 	if len(data) == 12 && be.Uint32(data) == 0 {
 		return "{}", true
 	} else if len(data) < 20 || be.Uint32(data) != 1 {
@@ -258,7 +217,7 @@ func decodeArray(oid uint32, data []byte) (s string, ok bool) {
 		} else if size < 0 || size > len(data) {
 			return "", false
 		}
-		element, ok := decode(oid, data[:size])
+		element, ok := decode(t, data[:size])
 		if !ok {
 			return "", false
 		}

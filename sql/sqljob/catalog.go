@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors/stdout"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
@@ -120,20 +121,47 @@ func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, e
 	stored := cmp.Or(c.Decisions[key], c.Earlier[key])
 	was := strings.Split(stored, " ")
 	sameSource := len(was) == 3 && was[0] == identity
-	if sameSource && (declaration == "" || declaration == was[1]) {
-		c.Decisions[key] = stored
-		encoded, err := base64.StdEncoding.DecodeString(was[2])
-		if err != nil {
-			return nil, err
-		}
-		return pack.DecodeSchema(encoded)
+	record := func(declaration string, schema *arrow.Schema) {
+		encoded := base64.StdEncoding.EncodeToString(pack.EncodeSourceSchema(schema))
+		c.Decisions[key] = identity + " " + declaration + " " + encoded
 	}
-	schema, err := c.Describe(n)
+	if !sameSource || (declaration != "" && declaration != was[1]) {
+		schema, err := c.Describe(n)
+		if err == nil {
+			record(declaration, schema)
+		}
+		return schema, err
+	}
+	c.Decisions[key] = stored
+	encoded, err := base64.StdEncoding.DecodeString(was[2])
 	if err != nil {
 		return nil, err
 	}
-	c.Decisions[key] = identity + " " + declaration + " " + base64.StdEncoding.EncodeToString(pack.EncodeSourceSchema(schema))
+	schema, err := pack.DecodeSchema(encoded)
+	if err != nil || !slices.Contains(c.Resnapshot, n.Name) {
+		return schema, err
+	}
+	now, err := c.Describe(n)
+	if err != nil {
+		return nil, err
+	}
+	schema = withCurrentOrders(schema, now)
+	record(was[1], schema)
 	return schema, nil
+}
+
+// withCurrentOrders returns a recorded schema with the enums and collations that its columns have now. A
+// plan has copies of both in its casts and literals, which would otherwise keep an outdated order.
+func withCurrentOrders(recorded, now *arrow.Schema) *arrow.Schema {
+	hasOwnOrder := func(t arrow.DataType) bool { return types.IsEnum(t) || types.Collation(t) != "" }
+	fields := recorded.Fields()
+	for i, f := range fields {
+		current, ok := now.FieldsByName(f.Name)
+		if ok && (types.Contains(f.Type, hasOwnOrder) || types.Contains(current[0].Type, hasOwnOrder)) {
+			fields[i].Type = current[0].Type
+		}
+	}
+	return arrow.NewSchema(fields, new(recorded.Metadata()))
 }
 
 func (c catalog) viewTable(r *relation) (*algebra.Table, error) {

@@ -57,6 +57,7 @@ type Script struct {
 	job       *sabot.Job
 	relations []*relation
 	streams   []*sabot.Stream // of Table
+	types     parser.UserTypes
 }
 
 // New returns a script without tables, which adds its operators to a job.
@@ -98,6 +99,7 @@ func (s *Script) Query(name, query string) *sabot.Stream {
 	statements, err := r.parse(nil)
 	if len(statements) == 1 {
 		if q, ok := statements[0].(*parser.Query); ok {
+			s.types.Resolve(q)
 			r.view = &parser.CreateView{Query: q}
 		}
 	}
@@ -156,6 +158,7 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 	given := options.Tree(0, nil)
 	for _, inserts := range []bool{false, true} {
 		for _, statement := range statements {
+			s.types.Resolve(statement) // a type must be created before its use
 			var err error
 			if insert, ok := statement.(*parser.Insert); ok != inserts {
 				continue
@@ -201,6 +204,10 @@ func (s *Script) create(src *source, statement parser.Statement, results map[str
 		if s.declare(r, c.IfNotExists) && c.Materialized {
 			results[r.name] = r
 		}
+		return nil
+	case *parser.CreateType:
+		return s.types.Define(src.text, c)
+	case *parser.CreateExtension:
 		return nil
 	case *parser.CreateFunction:
 		if !kernel.IsRegistered(c.Name.Name) {

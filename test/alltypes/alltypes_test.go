@@ -44,6 +44,9 @@ func TestEveryType(t *testing.T) {
 			t.Run("parsers", func(t *testing.T) { testParsersAgree(t, d) })
 			t.Run("messages", func(t *testing.T) { testMessageFormats(t, d) })
 			t.Run("files", func(t *testing.T) { testFileFormats(t, d) })
+			if types.CheckComparable(d.Type) != nil {
+				return // the job groups and joins by the type; TestViewsOfEveryType stores it
+			}
 			t.Run("operators", func(t *testing.T) {
 				got := runWithRestart(t, d, ordered)
 				for name, rows := range reference {

@@ -35,8 +35,13 @@ import (
 
 const rejected = "<rejected>"
 
-// JSON has no numbers for these floats.
-var lostInJSON = strings.NewReplacer("NaN", null, "+Inf", null, "-Inf", null)
+// throughJSON replaces the floats for which JSON has no numbers.
+func throughJSON(d *types.Descriptor, text string) string {
+	if d.Layout != types.Float {
+		return text
+	}
+	return strings.NewReplacer("NaN", null, "+Inf", null, "-Inf", null).Replace(text)
+}
 
 // outOfRange lists the values that a format must reject, by format and type.
 var outOfRange = map[string][]string{
@@ -83,7 +88,7 @@ func testMessageFormats(t *testing.T, d *types.Descriptor) {
 			if slices.Contains(outOfRange[name+" "+d.Name], want) {
 				want = rejected
 			} else if name == "json" {
-				want = lostInJSON.Replace(want)
+				want = throughJSON(d, want)
 			}
 			if got != want {
 				t.Errorf("%s: got %q, want %q", name, got, want)
@@ -101,7 +106,7 @@ func protobufFormat(t *testing.T, d *types.Descriptor) protobuf.Format {
 		kind = `MESSAGE type_name: ".google.protobuf.Timestamp"`
 	case d.Type == types.Binary:
 		kind = "BYTES"
-	case (d.Numeric && d.Layout != types.Decimal) || d.Layout == types.Bool:
+	case types.IsInteger(d.Type), d.Layout == types.Float, d.Layout == types.Bool:
 		kind = map[types.Layout]string{
 			types.Bool: "BOOL", types.Int: "SINT64", types.Uint: "UINT64", types.Float: "DOUBLE",
 		}[d.Layout]
@@ -141,7 +146,7 @@ func testFileFormats(t *testing.T, d *types.Descriptor) {
 		for i := range want {
 			want[i] = cell(rows.Column(0), i) + "|" + cell(rows.Column(1), i) + "|"
 			if format == file.JSONL {
-				want[i] = lostInJSON.Replace(want[i])
+				want[i] = throughJSON(d, want[i])
 			}
 		}
 		wantRows(t, string(format), s.rows(), want)
@@ -150,7 +155,7 @@ func testFileFormats(t *testing.T, d *types.Descriptor) {
 
 // testParsersAgree offers the samples of all types, and other spellings, to each reader of text.
 func testParsersAgree(t *testing.T, d *types.Descriptor) {
-	if types.IsString(d.Type) || types.IsJSON(d.Type) || types.IsNested(d.Type) {
+	if types.IsString(d.Type) || types.IsText(d.Type) || d.Textual || types.IsJSON(d.Type) || types.IsNested(d.Type) {
 		return // each reader has its own quoting, which the round trips cover
 	}
 	inputs := []string{" 12 ", "+7", "1e3", "1_000", "TRUE", "f", "2024-01-02 03:04:05+01", "2024-02-30", "12:30"}
@@ -177,7 +182,10 @@ func testParsersAgree(t *testing.T, d *types.Descriptor) {
 			got["key"] = types.Format(d.Type, value)
 		}
 		// A cast may also round a value that is too precise for a decimal or a date, or take its time of day.
-		if rounds := d.Layout == types.Decimal || d.Type == types.Date || d.Type == types.Time; cast != nil && (want != rejected || !rounds) {
+		rounds := d.Layout == types.Decimal || d.Type == types.Date || d.Type == types.Time
+		// As in PostgreSQL, it also accepts a numeric's spelling of infinity for a timestamp.
+		ignoresCase := d.Type.ID() == arrow.TIMESTAMP && strings.HasSuffix(s, "Infinity")
+		if cast != nil && (want != rejected || (!rounds && !ignoresCase)) {
 			got["cast"] = rejected
 			if c, err := cast.Eval([]arrow.Array{parsed(types.String, s)}, 1); err == nil {
 				got["cast"] = cell(c, 0)

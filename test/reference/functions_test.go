@@ -47,7 +47,8 @@ func (s *source) functionsPage() string {
 // scalarTable lists each function with its first mention in docs/functions.md. The page's tables
 // also supply the functions that the parser expands, such as coalesce.
 func (s *source) scalarTable(b *strings.Builder) {
-	names := slices.Concat(s.keys("arrow/kernel", "functions"), s.keys("arrow/kernel", "nestedFunctions"))
+	names := slices.Concat(s.keys("arrow/kernel", "functions"), s.keys("arrow/kernel", "nestedFunctions"),
+		s.keys("arrow/kernel", "rangeFunctions"), s.keys("arrow/kernel", "networkFunctions"))
 	inTables, elsewhere := map[string]string{}, map[string]string{}
 	topic := "[expressions](../functions.md)"
 	for line := range strings.Lines(read(s.t, "../../docs/functions.md")) {

@@ -40,6 +40,15 @@ func TestStateSurvivesChanges(t *testing.T) {
 		"key widens": {"w: {from: in, key_by: [n], window: {session: 5m}, " +
 			"aggregate: {a: sum(m)}}" + bounds, files,
 			decimal, "a,2,5,4 a,5,1,4 x,0,0,30", "1.00,10 2.00,25 5.00,31"},
+		"groups become numeric": {"z: {from: in, key_by: [k], aggregate: {a: sum(n), b: max(n), " +
+			"c: count(distinct n), d: 'arg_max(m, n)'}}", changes,
+			[]string{"int32", "numeric"}, "a,2.0,5,4 a,10.00,5,4", "a,3,2,2,20- a,15.00,10.00,3,5+"},
+		"changelog becomes numeric": {latest + "z: {from: d, aggregate: {a: sum(n), b: max(n)}}", changes,
+			[]string{"int32", "numeric"}, "b,-1.0,5,4", "7,5- 1.0,2+"},
+		"key becomes numeric": {"z: {from: in, key_by: [n], aggregate: {a: sum(m)}}", changes,
+			[]string{"int32", "numeric"}, "a,2.00,5,4", "2,20- 2,25+"},
+		"key becomes varchar": {"z: {from: in, key_by: [k], aggregate: {a: max(k), b: count()}}", changes,
+			[]string{"k: string", "k: character varying"}, "a,2,5,4", "a,a,2- a,a,3+"},
 		"key keeps its hash": {"z: {from: in, key_by: [n], aggregate: {a: sum(m)}}", changes,
 			[]string{"int32", "int64"}, "a,2,5,4", "2,20- 2,25+"},
 		"distinct gains a filter": {"z: {from: in, key_by: [k], aggregate: {a: count(distinct n)}}", changes,
@@ -99,6 +108,22 @@ func TestInexactConversionWritesNothing(t *testing.T) {
 	r.edit("m: float64", "m: int64")
 	r.run("a,1,1,2")
 	r.expect("out", "a,9007199254740993+")
+}
+
+// Rows that lost under one collation are gone, so the state is of no use under another.
+func TestChangedCollationIsRefused(t *testing.T) {
+	tier.Integration(t)
+	for name, operator := range map[string]string{"min": "aggregate: {a: min(k)}", "top": "top: {n: 1, by: [k]}"} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, job("z: {from: in, "+operator+"}", changes))
+			r.run("a,1,1,1", "B,1,1,1")
+			r.edit("k: string", `k: 'string collate "en-US-x-icu"'`)
+			_, err := r.start(run.Options{UntilIdle: true, TakeOver: true})
+			if !strings.Contains(fmt.Sprint(err), "en-US-x-icu") {
+				t.Errorf("got %v, want a refusal that names the collation", err)
+			}
+		})
+	}
 }
 
 func TestPostgresTableFollowsTheJob(t *testing.T) {

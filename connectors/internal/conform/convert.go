@@ -18,7 +18,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Batch selects the columns of schema from a file's rows, and converts them to its types. Struct
@@ -45,7 +44,7 @@ func Batch(rec arrow.RecordBatch, schema *arrow.Schema, dictionaries bool) (arro
 			err = errors.New("has nulls, but was a required column in the files of the job's first start")
 		}
 		if err != nil {
-			return nil, base.WithKind(base.Invalid, fmt.Errorf("column %q %w", f.Name, err))
+			return nil, columnError(f.Name, err)
 		}
 	}
 	if slices.ContainsFunc(schema.Fields(), formats.IsSQL) {
@@ -106,14 +105,18 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		return repairUTF8(c.(*array.String)), nil
 	case from.ID() == arrow.TIMESTAMP && to.ID() == arrow.TIMESTAMP:
 		return relabel(c, to), nil
-	case from.ID() == arrow.STRING && types.IsInterval(to):
-		return throughText(c, to)
-	case types.IsJSON(to) || (types.IsNested(from) && to.ID() == arrow.STRING):
+	case extensionConverts(from, to):
+		if !validUTF8(c) {
+			c = repairUTF8(c.(*array.String))
+			defer c.Release()
+		}
+		return convertExtension(c, to)
+	case types.IsJSON(to) || (types.IsNested(from) && types.IsText(to)):
 		text := formatJSON(c)
 		defer text.Release()
 		return column(text, to, false)
 	case from.ID() == arrow.UINT64 && to.ID() == arrow.DECIMAL128:
-		return throughText(c, to)
+		return convertEach(c, to, throughText)
 	case promote(from, to) == nil || to.ID() == arrow.FLOAT32:
 		return nil, fmt.Errorf("is %s, not %s", types.Name(from), types.Name(to))
 	}

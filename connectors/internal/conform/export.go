@@ -2,44 +2,52 @@ package conform
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/extensions"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/formats"
 )
 
 // ExportSchema returns the schema with which rows are written to Parquet and Arrow files.
 //
 // At any depth, instants get the zone UTC, because other tools treat a timestamp without a zone as
-// local time. Intervals become text: Parquet's INTERVAL has no sign and no microseconds, and Arrow's
+// local time. A uuid gets Arrow's type, and a numeric its formats.StoredDecimal. All other extensions
+// become text. That includes intervals: Parquet's INTERVAL has no sign and no microseconds, and Arrow's
 // has a smaller range.
 func ExportSchema(schema *arrow.Schema) *arrow.Schema {
 	fields, meta := schema.Fields(), schema.Metadata()
 	for i, f := range fields {
-		fields[i].Type = types.MapLeaves(f.Type, exportType)
+		fields[i].Type = types.MapLeaves(f.Type, ExportType)
 	}
 	return arrow.NewSchema(fields, &meta)
 }
 
-func exportType(t arrow.DataType) arrow.DataType {
+// ExportType is ExportSchema for a scalar type.
+func ExportType(t arrow.DataType) arrow.DataType {
 	switch ts, ok := t.(*arrow.TimestampType); {
 	case types.IsLocalTimestamp(t):
 		return &arrow.TimestampType{Unit: ts.Unit}
 	case ok && ts.TimeZone == "":
 		return &arrow.TimestampType{Unit: ts.Unit, TimeZone: "UTC"}
-	case types.IsInterval(t):
+	case types.Is(t, types.UUID):
+		return extensions.NewUUIDType()
+	case formats.StoredDecimal(t) != nil:
+		return formats.StoredDecimal(t)
+	case types.IsExtension(t):
 		return types.String
 	}
 	return t
 }
 
 // Export converts rows to their ExportSchema. It does not consume them, and the caller must release
-// the result.
+// the result. If a value does not fit, the error wraps a *formats.Bad; see Refused.
 func Export(rows arrow.RecordBatch, schema *arrow.Schema) (_ arrow.RecordBatch, err error) {
 	columns := make([]arrow.Array, rows.NumCols())
 	defer vector.Release(columns)
@@ -51,7 +59,7 @@ func Export(rows arrow.RecordBatch, schema *arrow.Schema) (_ arrow.RecordBatch, 
 			defer c.Release()
 		}
 		if columns[i], err = batch.MapLeaves(c, schema.Field(i).Type, exportLeaf); err != nil {
-			return nil, err
+			return nil, columnError(rows.ColumnName(i), err)
 		}
 	}
 	return array.NewRecordBatch(batch.SchemaOf(schema, columns), columns, rows.NumRows()), nil
@@ -88,11 +96,25 @@ func exportLeaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	switch {
 	case to.ID() == arrow.TIMESTAMP:
 		return relabel(c, to), nil
-	case types.IsInterval(c.DataType()):
-		return throughText(c, to)
+	case !types.IsExtension(c.DataType()) || types.IsExtension(to):
+		c.Retain()
+		return c, nil
+	case to.ID() == arrow.EXTENSION:
+		return ExportUUIDs(c, to.(arrow.ExtensionType)), nil
 	}
-	c.Retain()
-	return c, nil
+	return convertExtension(c, to)
+}
+
+// ExportUUIDs converts a uuid column to Arrow's type. The caller must release the result.
+func ExportUUIDs(c arrow.Array, to arrow.ExtensionType) arrow.Array {
+	in := vector.Of(c)
+	ids := make([]byte, in.Len*types.UUIDSize)
+	for i := range in.Len {
+		copy(ids[i*types.UUIDSize:][:types.UUIDSize], in.Bytes(i))
+	}
+	d := array.NewData(to, in.Len, []*memory.Buffer{nil, memory.NewBufferBytes(ids)}, nil, 0, 0)
+	defer d.Release()
+	return vector.WithNulls(array.MakeFromData(d), in.Nulls)
 }
 
 // relabel returns the values of c with another type of the same layout.
@@ -100,22 +122,4 @@ func relabel(c arrow.Array, to arrow.DataType) arrow.Array {
 	d := array.NewData(to, c.Len(), c.Data().Buffers(), nil, c.NullN(), c.Data().Offset())
 	defer d.Release()
 	return array.MakeFromData(d)
-}
-
-// throughText converts a column by formatting and parsing each value.
-func throughText(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
-	in, out := vector.Of(c), vector.NewBuilder(arrow.NewSchema([]arrow.Field{{Type: to}}, nil))
-	for i := range in.Len {
-		if in.IsNull(i) {
-			out.AppendNull(0)
-			continue
-		}
-		text := types.Format(in.Type, in.Value(i))
-		v, ok := types.Parse(to, text)
-		if !ok {
-			return nil, fmt.Errorf("has the value %.60q, which is not a valid %s", text, types.Name(to))
-		}
-		out.Append(0, v)
-	}
-	return out.Build()[0], nil
 }

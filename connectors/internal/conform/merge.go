@@ -84,6 +84,10 @@ func promote(a, b arrow.DataType) arrow.DataType {
 		scale := max(x.Scale, y.Scale)
 		digits := max(x.Precision-x.Scale, y.Precision-y.Scale) + scale
 		return &arrow.Decimal128Type{Precision: min(digits, decimal.MaxDigits), Scale: scale}
+	case types.IsExact(a) && types.IsExact(b) && (types.IsBigNumeric(a) || types.IsBigNumeric(b)):
+		return types.Numeric
+	case types.Is(a, types.UUID) && b.ID() == arrow.STRING, a.ID() == arrow.STRING && types.Is(b, types.UUID):
+		return types.String // not every writer annotates UUIDs
 	case !number(a) || !number(b):
 		return nil
 	case arrow.IsFloating(a.ID()) || arrow.IsFloating(b.ID()):
@@ -100,11 +104,13 @@ func promote(a, b arrow.DataType) arrow.DataType {
 func Declarable(stored, declared arrow.DataType) bool {
 	switch {
 	case types.IsNested(stored):
-		return isDocument(declared) || declared.ID() == arrow.STRING
+		return isDocument(declared) || types.IsText(declared)
 	case types.IsJSON(stored):
-		return declared.ID() == arrow.STRING
+		return types.IsText(declared)
+	case extensionConverts(stored, declared):
+		return true
 	case stored.ID() == arrow.STRING:
-		return types.IsJSON(declared) || types.IsInterval(declared)
+		return types.IsJSON(declared)
 	}
 	return stored.ID() == arrow.TIMESTAMP && declared.ID() == arrow.TIMESTAMP && declared != types.Timestamp
 }

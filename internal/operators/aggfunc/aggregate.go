@@ -1,6 +1,8 @@
 package aggfunc
 
 import (
+	"slices"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -65,8 +67,6 @@ type checked interface {
 	fits(acc []objstate.Column, row int32, slot uint32) bool
 	// carry returns by how many times the accumulator's range adding row to slot would wrap around.
 	carry(acc []objstate.Column, row int32, slot uint32) int64
-	// representable reports whether the result type holds the accumulator's value.
-	representable(acc []objstate.Column, slot uint32) bool
 }
 
 // commutative is an aggregate whose result is independent of row order, so it can be computed from
@@ -106,6 +106,9 @@ type function struct {
 	greatest   bool // selects the last row in its order rather than the first
 	rounds     bool // see Rounds
 	compares   bool // the result depends on the order of the argument's type
+	equates    bool // it depends on which values are equal, even without DISTINCT
+	orderedSet bool // see IsOrderedSet
+	paired     bool // see IsPaired
 	list       bool // the result grows with the input, so emitting it must reserve memory
 }
 
@@ -168,4 +171,12 @@ func appendStored(b *batch.Builder, col int, c *objstate.Column, slot uint32) {
 	default:
 		b.AppendString(col, c.Strings[slot])
 	}
+}
+
+// implement reports whether all of aggs implement the interface T.
+func implement[T any](aggs ...aggregate) bool {
+	return !slices.ContainsFunc(aggs, func(a aggregate) bool {
+		_, ok := a.(T)
+		return !ok
+	})
 }

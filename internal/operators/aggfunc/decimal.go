@@ -1,23 +1,40 @@
 package aggfunc
 
 import (
+	"math/big"
+	"math/bits"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // State columns are 64 bits wide, so a decimal is stored as an upper and a lower half.
 
-// decimalSum is sum or avg over decimals. The sum is exact, and the average is a float.
+// decimalSum is sum or avg over decimals. The sum is exact, and the average is a float. It cannot
+// overflow: the 128 bits wrap around, and the last accumulator counts how often they have.
 type decimalSum struct {
 	argument
-	mean  bool
-	scale int32
-	over  bool // the last update exceeded the maximum precision
+	mean    bool
+	big     bool // the sum is a Numeric
+	scale   int32
+	encoded []byte // scratch
+}
+
+func newDecimalSum(c call) *decimalSum {
+	t := c.argType()
+	return &decimalSum{
+		argument: argument{col: c.col},
+		mean:     c.Func == plan.AvgAgg,
+		big:      types.IsBigNumeric(sumType(t)),
+		scale:    types.Scale(t),
+	}
 }
 
 func (a *decimalSum) accumulators() []arrow.Field {
@@ -25,93 +42,75 @@ func (a *decimalSum) accumulators() []arrow.Field {
 		{Name: "upper", Type: types.Int64},
 		{Name: "lower", Type: types.Int64},
 		{Name: "n", Type: types.Int64},
+		{Name: wrapsColumn, Type: types.Int64, Nullable: true},
 	}
-}
-
-// signed returns the value of a row, negated if the row is a retraction.
-func (a *decimalSum) signed(row int32) decimal.Num {
-	if a.signs != nil && a.signs[row] < 0 {
-		return a.Decimals[row].Negate()
-	}
-	return a.Decimals[row]
 }
 
 func (a *decimalSum) update(acc []objstate.Column, rows []int32, slots []uint32) {
-	a.over = false
-	n := acc[2].Ints
+	upper, lower, n := acc[0].Ints, acc[1].Ints, acc[2].Ints
 	for k, s := range slots {
 		if a.IsNull(int(rows[k])) {
 			continue
 		}
-		sum, ok := decimal.Add(operator.DecimalAt(acc, s), a.signed(rows[k]))
-		a.over = a.over || !ok
-		operator.SetDecimal(acc, s, sum)
-		n[s] += operator.SignAt(a.signs, rows[k])
-	}
-}
-
-func (a *decimalSum) inRange() bool { return !a.over }
-
-func (a *decimalSum) revert(acc []objstate.Column, rows []int32, slots []uint32) {
-	for k, s := range slots {
-		if !a.IsNull(int(rows[k])) {
-			operator.SetDecimal(acc, s, operator.DecimalAt(acc, s).Sub(a.signed(rows[k]))) // wraps around
-			acc[2].Ints[s] -= operator.SignAt(a.signs, rows[k])
+		v, sign := a.Decimals[rows[k]], operator.SignAt(a.signs, rows[k])
+		if sign < 0 {
+			v = v.Negate()
+		}
+		old := upper[s]
+		low, carry := bits.Add64(uint64(lower[s]), v.LowBits(), 0)
+		high := old + v.HighBits() + int64(carry)
+		upper[s], lower[s] = high, int64(low)
+		n[s] += sign
+		if (high^old)&(high^v.HighBits()) < 0 {
+			addWraps(&acc[3], s, wrapsAround(old, v.HighBits(), high, 1))
 		}
 	}
-}
-
-func (a *decimalSum) fits(acc []objstate.Column, row int32, slot uint32) bool {
-	if a.IsNull(int(row)) {
-		return true
-	}
-	_, ok := decimal.Add(operator.DecimalAt(acc, slot), a.signed(row))
-	return ok
-}
-
-func (a *decimalSum) carry(acc []objstate.Column, row int32, slot uint32) int64 {
-	if a.IsNull(int(row)) {
-		return 0
-	}
-	old, v := operator.DecimalAt(acc, slot), a.signed(row)
-	return wrapsAround(old.HighBits(), v.HighBits(), old.Add(v).HighBits(), 1)
-}
-
-func (a *decimalSum) representable(acc []objstate.Column, slot uint32) bool {
-	return decimal.Fits(operator.DecimalAt(acc, slot), decimal.MaxDigits)
 }
 
 func (a *decimalSum) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
-	sum, ok := decimal.Add(operator.DecimalAt(acc, i), operator.DecimalAt(from, j))
+	old, v := operator.DecimalAt(acc, i), operator.DecimalAt(from, j)
+	sum := old.Add(v)
 	operator.SetDecimal(acc, i, sum)
 	acc[2].Ints[i] += from[2].Ints[j]
-	return ok
-}
-
-func (a *decimalSum) small() bool {
-	for _, v := range a.Decimals {
-		if v.HighBits() != v.HighBits()>>63 {
-			return false
-		}
-	}
+	addWraps(&acc[3], i, wrapsAt(&from[3], j)+wrapsAround(old.HighBits(), v.HighBits(), sum.HighBits(), 1))
 	return true
 }
 
+func (a *decimalSum) small() bool { return true }
+
 func (a *decimalSum) subtract(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) {
-	operator.SetDecimal(acc, i, operator.DecimalAt(acc, i).Sub(operator.DecimalAt(from, j)))
+	old, v := operator.DecimalAt(acc, i), operator.DecimalAt(from, j)
+	rest := old.Sub(v)
+	operator.SetDecimal(acc, i, rest)
 	acc[2].Ints[i] -= from[2].Ints[j]
+	addWraps(&acc[3], i, wrapsAround(old.HighBits(), v.HighBits(), rest.HighBits(), -1)-wrapsAt(&from[3], j))
 }
 
 func (a *decimalSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
-	sum, n := operator.DecimalAt(acc, slot), acc[2].Ints[slot]
+	sum, n, wraps := operator.DecimalAt(acc, slot), acc[2].Ints[slot], wrapsAt(&acc[3], slot)
 	switch {
 	case n == 0:
 		out.AppendNull(col)
+	case wraps != 0 && a.mean:
+		out.AppendFloat(col, a.unwrapped(sum, wraps).Float64()/float64(n))
 	case a.mean:
 		out.AppendFloat(col, decimal.Float(sum, a.scale)/float64(n))
-	default:
+	case !a.big:
 		out.AppendDecimal(col, sum)
+	case wraps != 0:
+		out.AppendBytes(col, a.unwrapped(sum, wraps).Encode(nil))
+	default:
+		a.encoded = numeric.EncodeDecimal(a.encoded[:0], sum, a.scale)
+		out.AppendBytes(col, a.encoded)
 	}
+}
+
+// unwrapped returns the true value of a sum.
+func (a *decimalSum) unwrapped(sum decimal.Num, wraps int64) numeric.Number {
+	v := big.NewInt(wraps)
+	v.Lsh(v, 64).Add(v, big.NewInt(sum.HighBits()))
+	v.Lsh(v, 64).Add(v, new(big.Int).SetUint64(sum.LowBits()))
+	return numeric.FromBig(v, a.scale)
 }
 
 // decimalExtreme is the extreme for the layout Decimal.

@@ -13,33 +13,32 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// newDistinct returns the implementation of a call with DISTINCT. Except for sums of intervals, this is a
-// decorator: an aggregate that deduplicates the input of the plain function. It exposes none of the
-// function's algebraic properties, because deduplicated partial results cannot be combined.
+// newDistinct returns the implementation of a call with DISTINCT. This is a decorator: an aggregate
+// that deduplicates the input of the plain function. It exposes none of the function's algebraic
+// properties, because deduplicated partial results cannot be combined.
 func newDistinct(c call) (aggregate, error) {
 	keys, err := rowstore.NewKeyEncoder(c.in, false, c.col)
 	if err != nil {
 		return nil, err
 	}
-	if types.IsInterval(c.argType()) && (c.Func == plan.SumAgg || c.Func == plan.AvgAgg) {
-		keys.Verbatim = true
-		f := &distinctIntervalSum{KeyEncoder: keys, mean: c.Func == plan.AvgAgg, set: !c.Changelog}
-		return &objectAgg{f: f, set: f.set}, nil
-	}
+	keys.Verbatim = dependsOnSpelling(c.Func, c.argType())
 	c.Timed = false // a distinct value has no single event time
 	// A frame that only grows sorts its floats like a window, so that both round alike.
 	inFrames := c.InFrames && (c.Changelog || !c.rounding())
-	if c.InWindow && !inFrames {
-		c.in, c.col = arrow.NewSchema(keys.Fields, nil), 0
+	if keys.Verbatim || (c.InWindow && !inFrames) {
+		d, err := newDistinctList(c, keys)
+		return &objectAgg{f: d, set: keys.Verbatim && d.set}, err
 	}
 	inner, err := c.build(c)
-	switch {
-	case inFrames:
+	if inFrames {
 		return &distinctInFrames{inner: inner, keys: keys}, err
-	case c.InWindow:
-		return &objectAgg{f: &distinctInWindow{KeyEncoder: keys, inner: inner, schema: c.in}}, err
 	}
 	return &distinctInGroup{aggregate: inner}, err
+}
+
+// dependsOnSpelling reports whether it matters to a DISTINCT aggregate which of the equal values it gets.
+func dependsOnSpelling(f plan.AggFunc, argument arrow.DataType) bool {
+	return f != plan.CountAgg && types.HasKeyForm(argument)
 }
 
 // distinctInGroup implements DISTINCT in group aggregation. The inner aggregate sees only the rows

@@ -8,8 +8,12 @@
 //
 // Evaluation is vectorized, as in Boncz et al., "MonetDB/X100" (CIDR 2005). The operator maps each
 // row of a batch to the slot of its group, and each aggregate then runs one loop over these pairs.
-// Implementations are chosen by physical layout, never by logical type. Optional interfaces declare
-// the algebraic properties that optimizations need: commutative, invertible, checked and sortable.
+// Implementations are chosen by physical layout, and only sums know logical types. Optional
+// interfaces declare the algebraic properties that optimizations need: commutative, invertible,
+// checked and sortable.
+//
+// Values are ordered by types.Comparator, and equal values such as 1.0 and 1.00 by their bytes. A
+// result is therefore a value that occurs, and does not depend on the order of the rows.
 //
 // # State
 //

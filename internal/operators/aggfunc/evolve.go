@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
@@ -105,7 +106,17 @@ func argumentKeys(was, now *pb.Aggregate, timed bool) (*evolve.Keys, error) {
 	if err := cmp.Or(errFrom, errTo); err != nil {
 		return nil, err
 	}
-	return evolve.NewKeys(rowstore.KeyFields(timed, from...), rowstore.KeyFields(timed, to...))
+	keys, err := evolve.NewKeys(rowstore.KeyFields(timed, from...), rowstore.KeyFields(timed, to...))
+	if err != nil || keys.Unchanged {
+		return keys, err
+	}
+	f := plan.AggFunc(now.Function)
+	distinct := now.Distinct && functions[f].distinct
+	if distinct && (dependsOnSpelling(f, from[len(from)-1].Type) || dependsOnSpelling(f, to[len(to)-1].Type)) {
+		return nil, fmt.Errorf("its distinct values of type %s cannot be converted to %s", was.Type, now.Type)
+	}
+	keys.Verbatim = !distinct && !functions[f].equates
+	return keys, nil
 }
 
 // retype returns the step that converts aggregate from to the argument types of aggregate k. It
@@ -116,16 +127,23 @@ func retype(r *evolve.Rewrite, from, k int) (step, error) {
 	at := slices.IndexFunc(r.Writes, func(f arrow.Field) bool { return f.Name == accumulatorPrefix(k)+names[0] })
 	keys, err := argumentKeys(was, now, names[0] == timedObjectColumn || functions[f].byTime)
 	alike := slices.Equal(old, names)
+	holdsFloats := names[0] == stddevColumn || f == plan.QuantileAgg || IsPaired(f)
+	isBitwise := f == plan.BitAndAgg || f == plan.BitOrAgg || f == plan.BitXorAgg
 	switch {
-	case alike && (names[0] == "n" || names[0] == "mean" || f == plan.QuantileAgg): // independent of the type
+	case alike && (names[0] == "n" || holdsFloats): // independent of the type
 		return nil, nil
 	case err != nil:
 		return nil, err
 	case f == plan.ArrayAgg && was.Condition != now.Condition: // includes the types of the sort keys
 	case alike && keys.Unchanged:
 		return nil, nil
-	case keys.Unchanged || f == plan.ArrayAgg || f == plan.CustomAgg:
-	case functions[f].rounds && len(names) == 1: // the moments of a decimalStdDev depend on the scale
+	case keys.Unchanged || f == plan.ArrayAgg || f == plan.CustomAgg || isBitwise:
+	case f == plan.SumAgg && slices.Contains(names, scaleColumn):
+		if s := retypeToNumeric(r, from, k, at); s != nil {
+			return s, nil
+		}
+	case f == plan.SumAgg && slices.Contains(old, scaleColumn) && numberType(r.To, k) != nil:
+		return retypeFromNumeric(r, from, at, numberType(r.To, k)), nil
 	case f == plan.ApproxDistinctAgg: // the sketch holds hashes of keys
 		if !keys.Rehashed {
 			return nil, nil
@@ -133,7 +151,7 @@ func retype(r *evolve.Rewrite, from, k int) (step, error) {
 	case alike && len(names) == 1:
 		return retypeKeys(keys, at, names[0] != "best"), nil
 	case len(old) > 1 && len(names) > 1:
-		if s := retypeNumber(r, from, k, at); s != nil {
+		if s := retypeNumber(r, from, at, numberType(r.To, k)); s != nil {
 			return s, nil
 		}
 	}
@@ -170,7 +188,7 @@ func numberType(t *pb.Table, k int) arrow.DataType {
 	a, names := Described(t, k), accumulatorNames(t, k)
 	arg, err := types.FromArrowName(a.Type)
 	switch {
-	case err != nil:
+	case err != nil || slices.Contains(names, scaleColumn):
 		return nil
 	case slices.Contains(names, "at"):
 		return arg
@@ -182,20 +200,18 @@ func numberType(t *pb.Table, k int) arrow.DataType {
 	return nil
 }
 
-// retypeNumber converts a sum or an extreme, or returns nil for any other aggregate.
-func retypeNumber(r *evolve.Rewrite, from, k, at int) step {
-	was, now := numberType(r.From, from), numberType(r.To, k)
+// retypeNumber converts a sum or an extreme to the type now, or returns nil for any other aggregate.
+func retypeNumber(r *evolve.Rewrite, from, at int, now arrow.DataType) step {
+	was := numberType(r.From, from)
 	if was == nil || now == nil {
 		return nil
 	}
 	names := accumulatorNames(r.From, from)
 	first, second := r.Read(accumulatorPrefix(from)+names[0]), r.Read(accumulatorPrefix(from)+names[1])
-	// A wideSum extends its sign into one more word, unless it has overflowed.
-	carry, newCarry := r.Read(accumulatorPrefix(from)+"carry"), slices.Index(accumulatorNames(r.To, k), "carry")
 	wraps := r.Read(accumulatorPrefix(from) + wrapsColumn)
 	return func(in, out []evolve.Cell) (err error) {
 		v := in[first]
-		if !in[wraps].Null || (!in[carry].Null && in[carry].Int != v.Int>>63) {
+		if !in[wraps].Null {
 			return &evolve.LossError{Reason: "a stored sum has overflowed"}
 		}
 		if types.LayoutOf(was) == types.Decimal {
@@ -205,8 +221,53 @@ func retypeNumber(r *evolve.Rewrite, from, k, at int) step {
 		if types.LayoutOf(now) == types.Decimal {
 			out[at], out[at+1] = evolve.SplitDecimal(out[at])
 		}
-		if newCarry >= 0 {
-			out[at+newCarry] = evolve.Int(out[at].Int >> 63)
+		return err
+	}
+}
+
+// retypeToNumeric converts a sum of integers or decimals to a numericSum. It returns nil for other sums.
+func retypeToNumeric(r *evolve.Rewrite, from, k, at int) step {
+	was := numberType(r.From, from)
+	now, err := types.FromArrowName(Described(r.To, k).Type)
+	if was == nil || err != nil || !types.IsExact(was) {
+		return nil
+	}
+	// The values keep their scale, unless the new type declares one.
+	scale, limit := types.Scale(was), types.MaxScale(now)
+	if limit != types.AnyScale && limit < scale {
+		return nil
+	}
+	if types.Precision(now) > 0 {
+		scale = limit
+	}
+	convert := retypeNumber(r, from, at, decimal.Computed(scale))
+	scales := slices.Index(accumulatorNames(r.To, k), scalesColumn)
+	return func(in, out []evolve.Cell) error {
+		out[at+totalScale] = evolve.Int(int64(scale))
+		if scales >= 0 {
+			var counts scaleCounts
+			counts.add(scale, out[at+valueCount].Int)
+			out[at+scales] = evolve.Bytes(counts.Append(nil))
+		}
+		return convert(in, out)
+	}
+}
+
+// retypeFromNumeric converts a numericSum to a sum of the type now.
+func retypeFromNumeric(r *evolve.Rewrite, from, at int, now arrow.DataType) step {
+	var old []int
+	for _, name := range accumulatorNames(r.From, from) {
+		old = append(old, r.Read(accumulatorPrefix(from)+name))
+	}
+	return func(in, out []evolve.Cell) (err error) {
+		isSpecial := slices.ContainsFunc(old[nanCount:belowCount+1], func(c int) bool { return in[c].Int != 0 })
+		if isSpecial || in[old[totalExcess]].Bytes != "" {
+			return &evolve.LossError{Reason: "a stored sum is out of range for its new type"}
+		}
+		sum, scale := evolve.JoinDecimal(in[old[0]], in[old[1]]), int32(in[old[totalScale]].Int)
+		out[at], err = evolve.Convert(evolve.Bytes(numeric.EncodeDecimal(nil, sum.Decimal, scale)), types.Numeric, now)
+		if types.LayoutOf(now) == types.Decimal {
+			out[at], out[at+1] = evolve.SplitDecimal(out[at])
 		}
 		return err
 	}

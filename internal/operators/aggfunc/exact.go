@@ -96,11 +96,11 @@ func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactTotals {
 	case !a.stddev:
 		exact.sum.SetFloat64(first)
 	default:
-		mean, squares := big.NewFloat(first), acc[1].Floats[slot]
+		mean, squares := big.NewFloat(first/float64(n)), acc[1].Floats[slot]
 		if !isFinite(squares) {
 			return nil
 		}
-		unrounded(&exact.sum).Mul(mean, unrounded(&a.x).SetInt64(n))
+		exact.sum.SetFloat64(first)
 		a.add(unrounded(&exact.squares).Mul(mean, &exact.sum), big.NewFloat(squares))
 	}
 	c.SetObject(slot, exact)
@@ -120,7 +120,6 @@ func (a *exactAgg) round(acc []objstate.Column, slot uint32, exact *exactTotals)
 	if !a.stddev {
 		return
 	}
-	acc[0].Floats[slot] /= float64(n)
 	// The sum of squared deviations is (n*squares - sum*sum) / n.
 	unrounded(&a.x).Mul(&exact.squares, unrounded(&a.z).SetInt64(n))
 	unrounded(&a.z).Sub(&a.x, unrounded(&a.y).Mul(&exact.sum, &exact.sum))
@@ -133,23 +132,26 @@ type exactTotals struct {
 	stale        bool // the rounded values are out of date
 }
 
-// Append implements objstate.Object. It writes each sum in gob encoding, after its length.
+// Append implements objstate.Object.
 func (s *exactTotals) Append(dst []byte) []byte {
-	for _, f := range []*big.Float{&s.sum, &s.squares} {
-		code, _ := f.GobEncode() // never fails
-		dst = append(binary.AppendUvarint(dst, uint64(len(code))), code...)
-	}
-	return dst
+	return appendFloat(appendFloat(dst, &s.sum), &s.squares)
 }
 
-func (s *exactTotals) decode(b []byte) {
-	for _, f := range []*big.Float{&s.sum, &s.squares} {
-		size, n := binary.Uvarint(b)
-		if err := f.GobDecode(b[n:][:size]); err != nil { // impossible in a segment with a valid checksum
-			panic(fmt.Sprintf("decode an exact sum: %v", err))
-		}
-		b = b[n:][size:]
+func (s *exactTotals) decode(b []byte) { decodeFloat(decodeFloat(b, &s.sum), &s.squares) }
+
+// appendFloat appends f in gob encoding, after its length.
+func appendFloat(dst []byte, f *big.Float) []byte {
+	code, _ := f.GobEncode() // never fails
+	return append(binary.AppendUvarint(dst, uint64(len(code))), code...)
+}
+
+// decodeFloat is the inverse of appendFloat. It returns the rest of b.
+func decodeFloat(b []byte, f *big.Float) []byte {
+	size, n := binary.Uvarint(b)
+	if err := f.GobDecode(b[n:][:size]); err != nil { // impossible in a segment with a valid checksum
+		panic(fmt.Sprintf("decode an exact sum: %v", err))
 	}
+	return b[n:][size:]
 }
 
 // Size implements objstate.Object.

@@ -145,8 +145,30 @@ func (a *floatExtreme) merge(acc []objstate.Column, i uint32, from []objstate.Co
 // bytesExtreme is the extreme for the layout Bytes.
 type bytesExtreme struct {
 	extreme
-	typ  arrow.DataType
-	last string // the most recently stored value
+	typ   arrow.DataType        // of the accumulator
+	order func(a, b string) int // nil if the values sort by their bytes
+	last  string                // the most recently stored value
+}
+
+func newBytesExtreme(e extreme, t arrow.DataType) *bytesExtreme {
+	a := &bytesExtreme{extreme: e, typ: t}
+	if types.IsExtension(t) { // state has no such columns
+		a.typ = types.Binary
+	}
+	if types.HasSortKey(t) {
+		a.order = types.Comparator(t)
+	}
+	return a
+}
+
+// compare orders equal values, such as 1.0 and 1.00, by their bytes, as ranked does.
+func (a *bytesExtreme) compare(x, y string) int {
+	if a.order != nil && x != y {
+		if d := a.order(x, y); d != 0 {
+			return d
+		}
+	}
+	return strings.Compare(x, y)
 }
 
 func (a *bytesExtreme) accumulators() []arrow.Field { return a.fields(a.typ) }
@@ -159,7 +181,7 @@ func (a *bytesExtreme) update(acc []objstate.Column, rows []int32, slots []uint3
 			continue
 		}
 		v, now := a.String(int(r)), a.time(r)
-		if !valid[s] || a.better(now, times[s], strings.Compare(v, values[s])) {
+		if !valid[s] || a.better(now, times[s], a.compare(v, values[s])) {
 			if v != a.last {
 				a.last = strings.Clone(v) // with sorted input, many slots share this copy
 			}
@@ -170,7 +192,7 @@ func (a *bytesExtreme) update(acc []objstate.Column, rows []int32, slots []uint3
 
 func (a *bytesExtreme) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	v, old, at := from[0].Strings[j], acc[0].Strings[i], from[1].Ints[j]
-	if from[0].Valid[j] && (!acc[0].Valid[i] || a.better(at, acc[1].Ints[i], strings.Compare(v, old))) {
+	if from[0].Valid[j] && (!acc[0].Valid[i] || a.better(at, acc[1].Ints[i], a.compare(v, old))) {
 		acc[0].Strings[i], acc[0].Valid[i], acc[1].Ints[i] = v, true, at
 	}
 	return true

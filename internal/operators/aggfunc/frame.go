@@ -2,7 +2,6 @@ package aggfunc
 
 import (
 	"maps"
-	"math/bits"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -34,7 +33,8 @@ func Rounds(a plan.Agg, in *arrow.Schema) bool {
 
 func (c call) rounding() bool {
 	adds := c.Func == plan.SumAgg || c.Func == plan.AvgAgg
-	return c.rounds || (adds && types.LayoutOf(c.argType()) == types.Float)
+	isExact := c.Func != plan.CustomAgg && types.IsBigNumeric(c.argType())
+	return (c.rounds && !isExact) || (adds && types.LayoutOf(c.argType()) == types.Float)
 }
 
 // EmitOne appends the results of one slot to out. Aggregate k goes to column at[k].
@@ -51,83 +51,56 @@ func (unmerged) merge([]objstate.Column, uint32, []objstate.Column, uint32) bool
 	panic("aggfunc: frames are never merged")
 }
 
-// wideSum is sum or avg over the integers or decimals of a frame. It has 192 bits, so that an
-// overflow affects only the frames whose sum is out of range.
+// wideSum is sum or avg over the integers of a frame. It has 128 bits, so that an overflow affects
+// only the frames whose sum is out of range.
 type wideSum struct {
 	argument
 	unmerged
-	mean    bool
-	decimal bool
-	scale   int32
+	mean bool
 }
 
 func newWideSum(c call) aggregate {
-	a := &wideSum{argument: argument{col: c.col}, mean: c.Func == plan.AvgAgg}
+	arg, mean := argument{col: c.col}, c.Func == plan.AvgAgg
 	if types.IsInterval(c.argType()) {
-		return &wideIntervalSum{narrow: intervalSum{argument: a.argument, mean: a.mean}}
+		return &wideIntervalSum{narrow: intervalSum{argument: arg, mean: mean}}
 	}
-	if a.decimal = types.LayoutOf(c.argType()) == types.Decimal; a.decimal {
-		a.scale = types.Scale(c.argType())
-	}
-	return a
+	return &wideSum{argument: arg, mean: mean}
 }
 
-func (a *wideSum) accumulators() []arrow.Field {
-	return append(new(decimalSum).accumulators(), arrow.Field{Name: "carry", Type: types.Int64})
-}
+// The accumulators are those of a decimalSum, so that a job can change between the two types.
+func (a *wideSum) accumulators() []arrow.Field { return new(decimalSum).accumulators() }
 
 func (a *wideSum) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	for k, s := range slots {
-		var v decimal.Num
-		switch row := rows[k]; {
-		case a.IsNull(int(row)):
+		row := rows[k]
+		if a.IsNull(int(row)) {
 			continue
-		case a.decimal:
-			v = a.Decimals[row]
-		case a.Layout == types.Uint:
-			v = decimal128.FromU64(uint64(a.Ints[row]))
-		default:
-			v = decimal128.FromI64(a.Ints[row])
 		}
-		sign := operator.SignAt(a.signs, rows[k])
+		v, sign := decimal128.FromI64(a.Ints[row]), operator.SignAt(a.signs, row)
+		if a.Layout == types.Uint {
+			v = decimal128.FromU64(uint64(a.Ints[row]))
+		}
 		if sign < 0 {
 			v = v.Negate()
 		}
-		lower, carry := bits.Add64(uint64(acc[1].Ints[s]), v.LowBits(), 0)
-		upper, carry := bits.Add64(uint64(acc[0].Ints[s]), uint64(v.HighBits()), carry)
-		acc[0].Ints[s], acc[1].Ints[s] = int64(upper), int64(lower)
+		operator.SetDecimal(acc, s, operator.DecimalAt(acc, s).Add(v))
 		acc[2].Ints[s] += sign
-		acc[3].Ints[s] += v.HighBits()>>63 + int64(carry)
 	}
 }
 
 // overflows implements overflowing.
 func (a *wideSum) overflows(acc []objstate.Column, slot uint32) bool {
-	sum := operator.DecimalAt(acc, slot)
-	switch {
-	case acc[3].Ints[slot] != sum.HighBits()>>63:
-		return true
-	case a.mean: // a float
-		return false
-	case a.decimal:
-		return !sum.FitsInPrecision(decimal128.MaxPrecision)
-	}
-	return sum.HighBits() != acc[1].Ints[slot]>>63
+	return !a.mean && acc[0].Ints[slot] != acc[1].Ints[slot]>>63
 }
 
 func (a *wideSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
-	sum, lower, n := operator.DecimalAt(acc, slot), acc[1].Ints[slot], acc[2].Ints[slot]
-	switch isInt := !a.decimal && sum.HighBits() == lower>>63; {
+	switch n := acc[2].Ints[slot]; {
 	case n == 0 || a.overflows(acc, slot):
 		out.AppendNull(col)
-	case isInt && a.mean:
-		out.AppendFloat(col, float64(lower)/float64(n))
-	case isInt:
-		out.AppendInt(col, lower)
 	case a.mean:
-		out.AppendFloat(col, decimal.Float(sum, a.scale)/float64(n))
+		out.AppendFloat(col, decimal.Float(operator.DecimalAt(acc, slot), 0)/float64(n))
 	default:
-		out.AppendDecimal(col, sum)
+		out.AppendInt(col, acc[1].Ints[slot])
 	}
 }
 

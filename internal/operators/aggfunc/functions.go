@@ -5,7 +5,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -14,11 +13,11 @@ import (
 var functions = map[plan.AggFunc]function{
 	plan.CountAgg:          {result: anyTo(types.Int64), build: newCount, distinct: true},
 	plan.SumAgg:            {result: orInterval(sumType), build: newSum, distinct: true},
-	plan.AvgAgg:            {result: orInterval(numberToFloat), build: newSum, distinct: true},
-	plan.StdDevAgg:         {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},
-	plan.StdDevPopAgg:      {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},
-	plan.VarSampAgg:        {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},
-	plan.VarPopAgg:         {result: numberToFloat, build: newStdDev, distinct: true, rounds: true},
+	plan.AvgAgg:            {result: orInterval(statisticType), build: newSum, distinct: true},
+	plan.StdDevAgg:         {result: statisticType, build: newStdDev, distinct: true, rounds: true},
+	plan.StdDevPopAgg:      {result: statisticType, build: newStdDev, distinct: true, rounds: true},
+	plan.VarSampAgg:        {result: statisticType, build: newStdDev, distinct: true, rounds: true},
+	plan.VarPopAgg:         {result: statisticType, build: newStdDev, distinct: true, rounds: true},
 	plan.BoolAndAgg:        {result: boolType, build: newExtreme},
 	plan.BoolOrAgg:         {result: boolType, build: newExtreme, greatest: true},
 	plan.MinAgg:            {result: sameType, build: newExtreme, compares: true},
@@ -29,54 +28,41 @@ var functions = map[plan.AggFunc]function{
 	plan.ArgMaxAgg:         {result: sameType, build: newRanked, greatest: true},
 	plan.CollectAgg:        {result: anyTo(arrow.BinaryTypes.String), build: newCollect, distinct: true, list: true},
 	plan.ArrayAgg:          {result: listType, build: newArrayAgg, list: true}, // implements DISTINCT itself
-	plan.PercentileContAgg: {result: numberToFloat, build: newPercentile, distinct: true},
-	plan.PercentileDiscAgg: {result: sameType, build: newPercentile, distinct: true, compares: true},
-	plan.ApproxDistinctAgg: {result: anyTo(types.Int64), build: newApproxDistinct, appendOnly: true},
+	plan.PercentileContAgg: {result: numberToFloat, build: newPercentile, distinct: true, orderedSet: true},
+	plan.PercentileDiscAgg: {result: sameType, build: newPercentile, distinct: true, compares: true, orderedSet: true},
+	plan.ApproxDistinctAgg: {result: anyTo(types.Int64), build: newApproxDistinct, appendOnly: true, equates: true},
 	plan.QuantileAgg:       {result: numberToFloat, build: newQuantile, appendOnly: true},
+	plan.ModeAgg:           {result: sameType, build: newMode, distinct: true, compares: true, orderedSet: true},
+	plan.BitAndAgg:         {result: integerType, build: newBitwise},
+	plan.BitOrAgg:          {result: integerType, build: newBitwise},
+	plan.BitXorAgg:         {result: integerType, build: newBitwise, distinct: true},
+	plan.CorrAgg:           {result: numberToFloat, build: newRegression, paired: true},
+	plan.CovarPopAgg:       {result: numberToFloat, build: newRegression, paired: true},
+	plan.CovarSampAgg:      {result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrSlopeAgg:      {result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrInterceptAgg:  {result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrR2Agg:         {result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrCountAgg:      {result: numberToCount, build: newRegression, paired: true},
+	plan.RegrAvgXAgg:       {result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrAvgYAgg:       {result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrSXXAgg:        {result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrSYYAgg:        {result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrSXYAgg:        {result: numberToFloat, build: newRegression, paired: true},
 	plan.CustomAgg:         {build: newCustom, rounds: true}, // the user's code supplies the types
 }
 
-func anyTo(t arrow.DataType) func(arrow.DataType) arrow.DataType {
-	return func(arrow.DataType) arrow.DataType { return t }
-}
-
-// sameType accepts every type whose values can be ordered.
-func sameType(t arrow.DataType) arrow.DataType {
-	if l := types.LayoutOf(t); l == types.Unknown || l == types.Null {
+func integerType(t arrow.DataType) arrow.DataType {
+	if !types.IsInteger(t) {
 		return nil
 	}
 	return t
 }
 
-func boolType(t arrow.DataType) arrow.DataType {
-	if t.ID() != arrow.BOOL {
-		return nil
-	}
-	return t
-}
-
-func listType(t arrow.DataType) arrow.DataType {
-	if sameType(t) == nil {
-		return nil
-	}
-	return types.ListOf(t)
-}
-
-func numberToFloat(t arrow.DataType) arrow.DataType {
+func numberToCount(t arrow.DataType) arrow.DataType {
 	if !types.IsNumeric(t) {
 		return nil
 	}
-	return types.Float64
-}
-
-func sumType(t arrow.DataType) arrow.DataType {
-	switch {
-	case types.IsInteger(t):
-		return types.Int64
-	case types.LayoutOf(t) == types.Decimal:
-		return decimal.Computed(types.Scale(t))
-	}
-	return numberToFloat(t)
+	return types.Int64
 }
 
 // ResultType returns the result type of a built-in function for an argument of type t, or nil if
@@ -87,6 +73,12 @@ func ResultType(f plan.AggFunc, t arrow.DataType) arrow.DataType {
 	}
 	return nil
 }
+
+// IsPaired reports whether f is a statistic of pairs of numbers, such as corr.
+func IsPaired(f plan.AggFunc) bool { return functions[f].paired }
+
+// IsOrderedSet reports whether SQL passes the value of f in WITHIN GROUP.
+func IsOrderedSet(f plan.AggFunc) bool { return functions[f].orderedSet }
 
 // newAggregate returns the implementation of a for the given input. It ignores a's filter.
 func newAggregate(a plan.Agg, in *arrow.Schema, ctx Context) (aggregate, error) {
@@ -123,8 +115,8 @@ func newExtreme(c call) (aggregate, error) {
 	case types.Decimal:
 		return &decimalExtreme{e}, nil
 	case types.Bytes:
-		if types.IsString(c.argType()) { // the accumulator has the argument's type, which state must support
-			return &bytesExtreme{extreme: e, typ: c.argType()}, nil
+		if t := c.argType(); types.IsString(t) || types.IsExtension(t) {
+			return newBytesExtreme(e, t), nil
 		}
 	}
 	return newRanked(c)

@@ -6,9 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -91,8 +89,6 @@ func (a *intervalSum) carry(acc []objstate.Column, row int32, slot uint32) int64
 	return months<<42 + days<<21 + wrapsAround(old.sum.Micros, v.sum.Micros, now.sum.Micros, sign)
 }
 
-func (a *intervalSum) representable([]objstate.Column, uint32) bool { return true }
-
 func (a *intervalSum) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	return intervalTotalAt(from, j).addTo(acc, i, 1)
 }
@@ -114,48 +110,6 @@ func (t intervalTotal) emit(mean bool, out *batch.Builder, col int) {
 		t.sum, _ = t.sum.Scale(1, float64(t.n)) // at most half of a sum that fits
 	}
 	out.Append(col, types.IntervalValue(t.sum))
-}
-
-// distinctIntervalSum is sum or avg over distinct intervals. It keeps all values, because the row that
-// retracts 1 month from a set may be the equal 30 days, which a running sum could not subtract.
-type distinctIntervalSum struct {
-	rowstore.KeyEncoder
-	mean bool
-	set  bool // there are no retractions, so identical values are kept once
-}
-
-func (d *distinctIntervalSum) decode(encoded string) accumulator { return decodeList(encoded, d.set) }
-
-func (d *distinctIntervalSum) add(to accumulator, row int32, sign int64) {
-	to.(*valueList).apply(d.Of(row), sign)
-}
-
-func (d *distinctIntervalSum) result(of accumulator, out *batch.Builder, col int) {
-	if total, fits := d.total(of); fits {
-		total.emit(d.mean, out, col)
-	} else {
-		out.AppendNull(col)
-	}
-}
-
-func (*distinctIntervalSum) sums() bool { return true }
-
-func (d *distinctIntervalSum) overflows(of accumulator) bool {
-	_, fits := d.total(of)
-	return !fits
-}
-
-func (d *distinctIntervalSum) total(of accumulator) (intervalTotal, bool) {
-	sorted := d.Last(of.(*valueList).all())
-	defer sorted.Release()
-	values, total, previous, fits := vector.Of(sorted), intervalTotal{}, "", true
-	for i := 0; i < values.Len && fits; i++ {
-		if v := values.String(i); v[:types.IntervalSpanSize] != previous {
-			total, fits = total.plus(intervalTotal{types.IntervalOf(v), 1}, 1)
-			previous = v[:types.IntervalSpanSize]
-		}
-	}
-	return total, fits
 }
 
 // orInterval extends the result type of sum or avg to intervals.

@@ -109,14 +109,6 @@ func (g *List) deduplicatorFor(column string, f *filter) (*deduplicator, error) 
 	return d, err
 }
 
-// implement reports whether all of aggs implement the interface T.
-func implement[T any](aggs ...aggregate) bool {
-	return !slices.ContainsFunc(aggs, func(a aggregate) bool {
-		_, ok := a.(T)
-		return !ok
-	})
-}
-
 // Commutative reports whether all results are independent of row order, and can therefore be
 // computed from partial aggregates.
 func (g *List) Commutative() bool { return implement[commutative](g.aggs...) }

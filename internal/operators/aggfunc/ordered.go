@@ -3,11 +3,13 @@ package aggfunc
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -16,12 +18,13 @@ import (
 
 // arrayAgg collects values, including nulls, into a list. Each element of its accumulator is
 //
-//	sort keys | event time, if any | value | length of the value, 4 bytes
+//	sort keys | event time, if any | sort key of the value, if any | value | its length, 4 bytes
 //
 // so that a Reader can find the value without knowing the types of the sort keys.
 type arrayAgg struct {
 	call
-	by      []sortKey
+	by      []*sortKey
+	byValue *sortKey // nil if the bytes of the value suffice to break ties
 	codec   *rowstore.Codec
 	values  rowkey.Column
 	times   []int64
@@ -32,23 +35,42 @@ type arrayAgg struct {
 // sortKey encodes one column of an aggregate's ORDER BY.
 type sortKey struct {
 	plan.Order
-	rowstore.KeyEncoder
+	argument
+	keys     rowstore.KeyEncoder // unused if the type has a sort key
+	computed bool                // it has one
+	scratch  []byte
+}
+
+func (s *sortKey) Bind(b *batch.Batch) {
+	s.argument.Bind(b)
+	if !s.computed {
+		s.keys.Bind(b)
+	}
 }
 
 func (s *sortKey) appendTo(dst []byte, row int32) []byte {
-	key := s.Of(row)
-	switch {
-	case key == nil && s.NullsFirst:
+	start := len(dst)
+	switch null := s.IsNull(int(row)); {
+	case null && s.NullsFirst:
 		return append(dst, 0)
-	case key == nil: // the first byte of any other key is 1, or its complement
+	case null: // the first byte of any other key is 1, or its complement
 		return append(dst, 0xff)
-	case !s.Descending:
-		return append(dst, key...)
+	case s.computed:
+		s.scratch = types.AppendSortKey(s.scratch[:0], s.Type, s.String(int(row)))
+		dst = rowkey.AppendString(dst, s.scratch)
+	default:
+		dst = append(dst, s.keys.Of(row)...)
 	}
-	for _, c := range key {
-		dst = append(dst, ^c)
+	for i := start; s.Descending && i < len(dst); i++ {
+		dst[i] = ^dst[i]
 	}
 	return dst
+}
+
+func newSortKey(o plan.Order, in *arrow.Schema) (*sortKey, error) {
+	col := in.FieldIndices(o.Column)[0]
+	keys, err := rowstore.NewKeyEncoder(in, false, col)
+	return &sortKey{Order: o, argument: argument{col: col}, keys: keys, computed: !keys.SortsByBytes()}, err
 }
 
 func newArrayAgg(c call) (aggregate, error) {
@@ -60,19 +82,28 @@ func newArrayAgg(c call) (aggregate, error) {
 	}
 	a := &arrayAgg{call: c}
 	for _, o := range c.OrderBy {
-		keys, err := rowstore.NewKeyEncoder(c.in, false, c.in.FieldIndices(o.Column)[0])
+		key, err := newSortKey(o, c.in)
 		if err != nil {
 			return nil, err
 		}
-		a.by = append(a.by, sortKey{o, keys})
+		a.by = append(a.by, key)
 	}
 	var err error
+	isSorted := slices.ContainsFunc(c.OrderBy, func(o plan.Order) bool { return o.Column == c.Column })
+	if types.HasSortKey(c.argType()) && !isSorted && !a.isQueue() {
+		if a.byValue, err = newSortKey(plan.Order{Column: c.Column, NullsFirst: true}, c.in); err != nil {
+			return nil, err
+		}
+	}
 	a.codec, err = rowstore.NewCodec([]arrow.Field{c.in.Field(c.col)})
 	return &objectAgg{f: a, timed: c.Timed, set: c.Distinct && !c.Changelog}, err
 }
 
+// isQueue reports whether the values keep the order of their frame.
+func (a *arrayAgg) isQueue() bool { return a.InFrames && a.by == nil }
+
 func (a *arrayAgg) decode(encoded string) accumulator {
-	if a.InFrames && a.by == nil {
+	if a.isQueue() {
 		return decodeQueue(encoded)
 	}
 	return decodeList(encoded, a.Distinct && !a.Changelog)
@@ -81,6 +112,9 @@ func (a *arrayAgg) decode(encoded string) accumulator {
 func (a *arrayAgg) Bind(b *batch.Batch) {
 	for i := range a.by {
 		a.by[i].Bind(b)
+	}
+	if a.byValue != nil {
+		a.byValue.Bind(b)
 	}
 	a.codec.Encode(b.Cols[a.col:a.col+1], a.all.First(b.N), &a.values)
 	a.times = b.Times
@@ -93,6 +127,9 @@ func (a *arrayAgg) add(to accumulator, row int32, sign int64) {
 	}
 	if a.Timed {
 		e = binary.BigEndian.AppendUint64(e, uint64(a.times[row]^math.MinInt64))
+	}
+	if a.byValue != nil {
+		e = a.byValue.appendTo(e, row)
 	}
 	a.element = binary.BigEndian.AppendUint32(append(e, value...), uint32(len(value)))
 	to.(*valueList).apply(a.element, sign)
@@ -128,7 +165,7 @@ type percentile struct {
 
 func newPercentile(c call) (aggregate, error) {
 	keys, err := rowstore.NewKeyEncoder(c.in, false, c.col)
-	keys.Verbatim = !c.Distinct // see newCollect
+	keys.Verbatim = true
 	return &objectAgg{f: &percentile{
 		KeyEncoder: keys,
 		fraction:   c.Quantile,
@@ -137,7 +174,9 @@ func newPercentile(c call) (aggregate, error) {
 	}}, err
 }
 
-func (p *percentile) decode(encoded string) accumulator { return decodeList(encoded, false) }
+func (p *percentile) decode(encoded string) accumulator {
+	return decodeList(encoded, false).orderedBy(&p.KeyEncoder)
+}
 
 func (p *percentile) add(to accumulator, row int32, sign int64) {
 	to.(*valueList).apply(p.Of(row), sign)
@@ -171,5 +210,42 @@ func (p *percentile) result(of accumulator, out *batch.Builder, col int) {
 	default:
 		v := p.pair.AsFloats()
 		out.AppendFloat(col, v[0]+float64((rank-below)*(v[1]-v[0])))
+	}
+}
+
+// mode selects the most frequent value. Like percentile, it keeps all values.
+type mode struct {
+	rowstore.KeyEncoder
+	descending bool // ties go to the largest value
+}
+
+func newMode(c call) (aggregate, error) {
+	keys, err := rowstore.NewKeyEncoder(c.in, false, c.col)
+	keys.Verbatim = true
+	return &objectAgg{f: &mode{keys, len(c.OrderBy) > 0 && c.OrderBy[0].Descending}}, err
+}
+
+func (m *mode) decode(encoded string) accumulator {
+	return decodeList(encoded, false).orderedBy(&m.KeyEncoder)
+}
+
+func (m *mode) add(to accumulator, row int32, sign int64) { to.(*valueList).apply(m.Of(row), sign) }
+
+func (m *mode) result(of accumulator, out *batch.Builder, col int) {
+	values, best, most := of.(*valueList).all(), "", 0
+	for len(values) > 0 {
+		n := 1
+		for n < len(values) && m.CompareValues(values[0], values[n]) == 0 {
+			n++
+		}
+		if n > most || (n == most && m.descending) {
+			best, most = values[0], n
+		}
+		values = values[n:]
+	}
+	if most == 0 {
+		out.AppendNull(col)
+	} else if err := m.Decoder.AppendTo([]byte(best), &operator.KeyFields{Out: out, At: col}); err != nil {
+		panic(err) // impossible in a segment with a valid checksum
 	}
 }

@@ -1,17 +1,16 @@
 package aggfunc
 
 import (
-	"bytes"
-
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// ranked selects the smallest or largest row by an order-preserving key, whose last field is the
+// ranked selects the smallest or largest row by a key, whose last field is the
 // result. It implements arg_min and arg_max, and is the general path for min, max, first and last.
 //
 // Over a changelog, the best row may be retracted, so ranked keeps a multiset of all keys. After
@@ -53,10 +52,11 @@ func (a *ranked) Bind(b *batch.Batch) {
 
 // better reports whether key ranks before old.
 func (a *ranked) better(key []byte, old string) bool {
+	order := a.Compare(text.UnsafeString(key), old)
 	if a.greatest {
-		return string(key) > old
+		return order > 0
 	}
-	return string(key) < old
+	return order < 0
 }
 
 func (a *ranked) update(acc []objstate.Column, rows []int32, slots []uint32) {
@@ -126,7 +126,7 @@ func (a *ranked) rescan(acc []objstate.Column, slot uint32) {
 	var best []byte
 	for x := range a.values.Of(slot) {
 		key := a.values.Suffix(x)
-		if a.values.Cols[0].Ints[x] > 0 && (best == nil || bytes.Compare(key, best) > 0 == a.greatest) {
+		if a.values.Cols[0].Ints[x] > 0 && (best == nil || a.better(key, text.UnsafeString(best))) {
 			best = key
 		}
 	}

@@ -12,7 +12,12 @@ import (
 
 // newSum returns the implementation of sum or avg.
 func newSum(c call) (aggregate, error) {
-	if c.InFrames && !c.rounding() {
+	switch t := c.argType(); {
+	case types.IsBigNumeric(t):
+		return newNumericSum(c), nil
+	case types.LayoutOf(t) == types.Decimal:
+		return newDecimalSum(c), nil
+	case c.InFrames && !c.rounding():
 		return newWideSum(c), nil
 	}
 	arg, mean := argument{col: c.col}, c.Func == plan.AvgAgg
@@ -22,8 +27,6 @@ func newSum(c call) (aggregate, error) {
 		sum = &intSum{argument: arg, mean: mean, unsigned: c.unsigned64()}
 	case types.Bytes:
 		sum = &intervalSum{argument: arg, mean: mean}
-	case types.Decimal:
-		sum = &decimalSum{argument: arg, mean: mean, scale: types.Scale(c.argType())}
 	default:
 		return newFloatSum(arg, mean, c.Changelog), nil
 	}
@@ -119,8 +122,6 @@ func (a *intSum) carry(acc []objstate.Column, row int32, slot uint32) int64 {
 	}
 	return carry
 }
-
-func (a *intSum) representable([]objstate.Column, uint32) bool { return true }
 
 func (a *intSum) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	v, old := from[0].Ints[j], acc[0].Ints[i]

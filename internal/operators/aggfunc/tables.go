@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -60,9 +62,18 @@ func (g *List) describe(k int) *pb.Aggregate {
 		d.Condition = string(text)
 	}
 	for _, o := range a.OrderBy {
-		d.Condition += fmt.Sprintf(" order by %q %s %t %t", o.Column, typeOf(o.Column), o.Descending, o.NullsFirst)
+		t := types.MapLeaves(g.in.Field(g.in.FieldIndices(o.Column)[0]).Type, withoutLabels)
+		d.Condition += fmt.Sprintf(" order by %q %s %t %t", o.Column, types.ArrowName(t), o.Descending, o.NullsFirst)
 	}
 	return d
+}
+
+// withoutLabels lets an enum gain labels, which does not change the order of stored values.
+func withoutLabels(t arrow.DataType) arrow.DataType {
+	if types.IsEnum(t) {
+		return types.Enum(types.ForeignName(t))
+	}
+	return t
 }
 
 // ValueTable is a table of per-group values that a group aggregation must create for its List.

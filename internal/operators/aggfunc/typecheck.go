@@ -71,6 +71,14 @@ func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 	if err := checkOrder(a, in); err != nil {
 		return nil, fmt.Errorf("%s: %w", a.Func, err)
 	}
+	if err := checkPair(a, in); err != nil {
+		return nil, err
+	}
+	if a.Distinct || functions[a.Func].equates {
+		if err := types.CheckComparable(f.Type); err != nil {
+			return nil, fmt.Errorf("%s cannot find the distinct values of column %q: %w", a.Func, a.Column, err)
+		}
+	}
 	if in.Changelog && functions[a.Func].appendOnly {
 		return nil, fmt.Errorf("%s does not support retractions, but %q emits a changelog: use an exact function, such as "+
 			"count(distinct), or aggregate the rows before %q", a.Func, in.From, in.From)
@@ -85,6 +93,22 @@ func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 	return nil, fmt.Errorf("%s does not support column %q of type %s", a.Func, a.Column, types.Name(f.Type))
 }
 
+// checkPair checks the second argument of a statistic of pairs.
+func checkPair(a plan.Agg, in operator.RowType) error {
+	if !IsPaired(a.Func) {
+		return nil
+	}
+	switch x, err := in.Field(a.By); {
+	case err != nil:
+		return err
+	case !types.IsNumeric(x.Type):
+		return fmt.Errorf("%s does not support column %q of type %s", a.Func, a.By, types.Name(x.Type))
+	case a.Distinct:
+		return fmt.Errorf("%s does not support distinct: remove the duplicate pairs in an earlier operator", a.Func)
+	}
+	return nil
+}
+
 // checkOrder checks the columns that an aggregate sorts by.
 func checkOrder(a plan.Agg, in operator.RowType) error {
 	var errs []error
@@ -92,11 +116,11 @@ func checkOrder(a plan.Agg, in operator.RowType) error {
 		errs = append(errs, CheckOrderable(in, cmp.Or(a.By, a.Column)))
 	}
 	for _, o := range a.OrderBy {
-		percentile := a.Func == plan.PercentileContAgg || a.Func == plan.PercentileDiscAgg
+		orderedSet := IsOrderedSet(a.Func)
 		switch {
-		case a.Func != plan.ArrayAgg && !percentile:
+		case a.Func != plan.ArrayAgg && !orderedSet:
 			return errors.New("order by is not supported: remove it, or use array_agg, arg_min or arg_max")
-		case (a.Distinct || percentile) && o.Column != a.Column:
+		case (a.Distinct || orderedSet) && o.Column != a.Column:
 			return fmt.Errorf("distinct values and percentiles can be ordered only by their argument, not by %q", o.Column)
 		}
 		errs = append(errs, CheckOrderable(in, o.Column))
@@ -107,11 +131,13 @@ func checkOrder(a plan.Agg, in operator.RowType) error {
 // CheckOrderable returns an error unless rows can be sorted by a column.
 func CheckOrderable(in operator.RowType, column string) error {
 	f, err := in.Field(column)
-	if err == nil && (sameType(f.Type) == nil || !types.Orderable(f.Type)) {
-		return fmt.Errorf("cannot order rows by column %q of type %s: extract a value with ->> and cast it",
-			column, types.Name(f.Type))
+	if err != nil {
+		return err
 	}
-	return err
+	if sameType(f.Type) == nil {
+		return fmt.Errorf("cannot order rows by column %q, which has no type: cast it", column)
+	}
+	return operator.CheckOrderable(f)
 }
 
 // customType returns the type of a user-defined aggregate.

@@ -4,16 +4,12 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
-	"github.com/sabot-stream/sabot/objstate"
 )
 
-// valueList is a lazily sorted multiset of order-preserving keys, or a set if distinct is true.
+// valueList is a lazily sorted multiset of keys, or a set if distinct is true.
 type valueList struct {
 	distinct bool
 	queue    bool // values are not sorted, and leave in the order in which they were added
@@ -22,6 +18,24 @@ type valueList struct {
 	sorted int
 	size   int
 	seen   map[string]struct{} // only if distinct
+
+	compare func(a, b string) int // nil if the keys sort by their bytes
+}
+
+// orderedBy makes l a list of the keys of an encoder, and returns it.
+func (l *valueList) orderedBy(keys *rowstore.KeyEncoder) *valueList {
+	if !keys.SortsByBytes() {
+		l.compare = keys.Compare
+	}
+	return l
+}
+
+// search returns the position of v among sorted values, and reports whether it is there.
+func (l *valueList) search(sorted []string, v string) (int, bool) {
+	if l.compare == nil {
+		return slices.BinarySearch(sorted, v)
+	}
+	return slices.BinarySearchFunc(sorted, v, l.compare)
 }
 
 func (l *valueList) add(v string) {
@@ -54,7 +68,7 @@ func (l *valueList) remove(v string) {
 	if l.queue {
 		l.values[0] = ""
 		l.values, l.size = l.values[1:], l.size-len(v)
-	} else if i, ok := slices.BinarySearch(l.all(), v); ok {
+	} else if i, ok := l.search(l.all(), v); ok {
 		l.values = slices.Delete(l.values, i, i+1)
 		l.sorted--
 		l.size -= len(v)
@@ -68,9 +82,13 @@ func (l *valueList) all() []string {
 	}
 	// Merge the new values in from the back. There are often few, so avoid sorting all again.
 	added := slices.Clone(l.values[l.sorted:])
-	slices.Sort(added)
+	if l.compare == nil {
+		slices.Sort(added)
+	} else {
+		slices.SortFunc(added, l.compare)
+	}
 	for k, end := len(added)-1, l.sorted; k >= 0; k-- {
-		i, _ := slices.BinarySearch(l.values[:end], added[k])
+		i, _ := l.search(l.values[:end], added[k])
 		copy(l.values[i+k+1:], l.values[i:end])
 		l.values[i+k], end = added[k], i
 	}
@@ -128,11 +146,13 @@ type collect struct {
 
 func newCollect(c call) (aggregate, error) {
 	keys, err := rowstore.NewKeyEncoder(c.in, c.Timed, c.col)
-	keys.Verbatim = !c.Distinct // the row that removes a distinct value may spell it differently
+	keys.Verbatim = true
 	return &objectAgg{f: &collect{KeyEncoder: keys}, timed: c.Timed}, err
 }
 
-func (c *collect) decode(encoded string) accumulator { return decodeList(encoded, false) }
+func (c *collect) decode(encoded string) accumulator {
+	return decodeList(encoded, false).orderedBy(&c.KeyEncoder)
+}
 
 func (c *collect) add(to accumulator, row int32, sign int64) { to.(*valueList).apply(c.Of(row), sign) }
 
@@ -167,59 +187,4 @@ func (c *collect) results(of []accumulator, out *batch.Builder, col int) {
 		c.json[len(c.json)-1] = ']'
 		out.AppendBytes(col, c.json)
 	}
-}
-
-// distinctInWindow implements DISTINCT in windows. Sessions can merge, so the accumulator is the
-// value set itself, and the inner aggregate runs over the sorted set at each firing.
-type distinctInWindow struct {
-	rowstore.KeyEncoder
-	inner  aggregate // reads a single-column batch
-	schema *arrow.Schema
-}
-
-func (d *distinctInWindow) decode(encoded string) accumulator { return decodeList(encoded, true) }
-
-func (d *distinctInWindow) add(to accumulator, row int32, _ int64) {
-	if v := d.KeyEncoder.Of(row); v != nil {
-		l := to.(*valueList)
-		if _, ok := l.seen[string(v)]; !ok { // does not allocate
-			l.add(string(v))
-		}
-	}
-}
-
-func (d *distinctInWindow) result(of accumulator, out *batch.Builder, col int) {
-	if _, ok := d.inner.(*count); ok {
-		out.AppendInt(col, int64(len(of.(*valueList).values)))
-		return
-	}
-	if acc, fits := d.aggregate(of); fits {
-		d.inner.emit(acc, 0, out, col)
-	} else {
-		out.AppendNull(col)
-	}
-}
-
-func (d *distinctInWindow) sums() bool {
-	_, ok := d.inner.(checked)
-	return ok
-}
-
-func (d *distinctInWindow) overflows(of accumulator) bool {
-	_, fits := d.aggregate(of)
-	return !fits
-}
-
-// aggregate runs the inner aggregate over the set, and returns its accumulators.
-func (d *distinctInWindow) aggregate(of accumulator) (acc []objstate.Column, fits bool) {
-	all := of.(*valueList).all()
-	b := batch.New(d.schema, []arrow.Array{d.Last(all)}, len(all), nil)
-	defer b.Release()
-	for _, f := range d.inner.accumulators() {
-		acc = append(acc, objstate.OneSlot(f))
-	}
-	d.inner.Bind(b)
-	d.inner.update(acc, operator.Iota(len(all)), make([]uint32, len(all)))
-	c, ok := d.inner.(checked)
-	return acc, !ok || c.inRange()
 }

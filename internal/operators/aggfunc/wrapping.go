@@ -40,17 +40,15 @@ func (a *wrappingSum) update(acc []objstate.Column, rows []int32, slots []uint32
 		return
 	}
 	a.sum.revert(acc, rows, slots)
-	wraps := &acc[a.wraps]
 	for k, slot := range slots {
-		wraps.Ints[slot] += a.sum.carry(acc, rows[k], slot)
-		wraps.Valid[slot] = wraps.Ints[slot] != 0
+		addWraps(&acc[a.wraps], slot, a.sum.carry(acc, rows[k], slot))
 		a.sum.update(acc, rows[k:k+1], slots[k:k+1])
 	}
 }
 
 // overflows implements overflowing.
 func (a *wrappingSum) overflows(acc []objstate.Column, slot uint32) bool {
-	return acc[a.wraps].Valid[slot] || !a.sum.representable(acc, slot)
+	return acc[a.wraps].Valid[slot]
 }
 
 func (a *wrappingSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
@@ -59,6 +57,19 @@ func (a *wrappingSum) emit(acc []objstate.Column, slot uint32, out *batch.Builde
 		return
 	}
 	a.sum.emit(acc, slot, out, col)
+}
+
+// wrapsAt returns how often the sum of a slot has wrapped around.
+func wrapsAt(wraps *objstate.Column, slot uint32) int64 {
+	if !wraps.Valid[slot] { // the value under a null is arbitrary
+		return 0
+	}
+	return wraps.Ints[slot]
+}
+
+func addWraps(wraps *objstate.Column, slot uint32, n int64) {
+	n += wrapsAt(wraps, slot)
+	wraps.Ints[slot], wraps.Valid[slot] = n, n != 0
 }
 
 // wrapsAround returns 1 if old + sign*v exceeds the range of a signed integer, -1 if it falls below

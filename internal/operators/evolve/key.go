@@ -20,6 +20,7 @@ type Keys struct {
 	*rowkey.Decoder      // for the old keys
 	Unchanged       bool // every old key is a valid new key
 	Rehashed        bool // the bytes of a key change, and with them its partition
+	Verbatim        bool // set by the caller if the last field is a value rather than its key form
 
 	from, to []arrow.Field
 	ends     []int
@@ -71,16 +72,24 @@ func (k *Keys) Append(dst, key []byte) (_ []byte, err error) {
 			dst = append(dst, field...)
 			continue
 		}
-		c, err := Convert(decodeNumber(field[1:], from), from, to)
+		c, err := Convert(decodeNumber(field, from), from, to)
 		if err != nil {
 			return nil, err
+		}
+		keepsSpelling := k.Verbatim && i == len(k.ends)-1
+		if types.HasKeyForm(to) && !keepsSpelling {
+			c = Bytes(types.AppendKeyForm(nil, to, c.Bytes))
 		}
 		dst = AppendNumber(dst, c, to)
 	}
 	return dst, nil
 }
 
-func decodeNumber(b []byte, t arrow.DataType) Cell {
+func decodeNumber(field []byte, t arrow.DataType) Cell {
+	if types.LayoutOf(t) == types.Bytes {
+		return Cell{Value: types.Value{Bytes: rowkey.String(string(field))}}
+	}
+	b := field[1:]
 	word := int64(binary.BigEndian.Uint64(b))
 	switch types.LayoutOf(t) {
 	case types.Uint:
@@ -93,9 +102,11 @@ func decodeNumber(b []byte, t arrow.DataType) Cell {
 	return Int(word ^ math.MinInt64)
 }
 
-// AppendNumber appends a key field with a numeric layout. c must not be null.
+// AppendNumber appends a key field of a numeric type. c must not be null.
 func AppendNumber(dst []byte, c Cell, t arrow.DataType) []byte {
 	switch types.LayoutOf(t) {
+	case types.Bytes:
+		return rowkey.AppendString(dst, c.Bytes)
 	case types.Uint:
 		return rowkey.AppendUint64(dst, uint64(c.Int))
 	case types.Float:

@@ -9,7 +9,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -38,19 +39,36 @@ func SplitDecimal(c Cell) (upper, lower Cell) {
 	return Cell{types.Value{Int: c.Decimal.HighBits()}, c.Null}, Int(int64(c.Decimal.LowBits()))
 }
 
-// Contains reports whether every value of from is a value of to, with the same encoding.
+// Contains reports whether every value of from is a value of to, with the same encoding and order.
+// State that is sorted by one collation is thus never reused with another.
 func Contains(from, to arrow.DataType) bool {
 	a, b := types.Describe(from), types.Describe(to)
 	switch {
+	case types.IsEnum(from): // stored values have the text and the position of their label
+		return arrow.TypeEqual(from, to) && !slices.ContainsFunc(types.Labels(from), func(l types.Label) bool {
+			return !slices.Contains(types.Labels(to), l)
+		})
+	case types.IsNested(from):
+		return arrow.TypeEqual(from, to) && slices.EqualFunc(types.Children(from), types.Children(to), Contains)
+	case rowkey.IsPlainText(from) && rowkey.IsPlainText(to):
+		return types.Collation(from) == types.Collation(to)
 	case !a.Numeric || !b.Numeric || a.Layout != b.Layout:
 		return arrow.TypeEqual(from, to)
-	case a.Layout == types.Decimal:
-		return types.Scale(from) == types.Scale(to) && precision(from) <= precision(to)
+	case a.Layout == types.Decimal, a.Layout == types.Bytes:
+		return containsExact(from, to)
 	}
 	return a.Width <= b.Width
 }
 
-func precision(t arrow.DataType) int32 { return t.(*arrow.Decimal128Type).Precision }
+// containsExact is Contains for two decimals or two Numeric types.
+func containsExact(from, to arrow.DataType) bool {
+	p, q := types.Precision(from), types.Precision(to)
+	s, t := types.MaxScale(from), types.MaxScale(to)
+	if p > 0 || q > 0 { // only a type with a declared scale keeps trailing zeros in its keys
+		return s == t && p > 0 && p <= q
+	}
+	return t == types.AnyScale || (s != types.AnyScale && s <= t)
+}
 
 // Convertible reports whether Convert accepts two types. They may differ in numeric types and in the
 // fields of structs, at any depth. added lists the paths of the new fields.
@@ -130,41 +148,32 @@ func convertNumber(v types.Value, from, to arrow.DataType) (out types.Value, exa
 	if layout == types.Float && types.LayoutOf(from) == types.Float {
 		return v, float64(float32(v.Float)) == v.Float || math.IsNaN(v.Float)
 	}
-	n, scale, ok := asDecimal(v, from)
-	if !ok {
+	x, ok := asNumber(v, from)
+	switch {
+	case !ok:
 		return out, false
-	}
-	if layout == types.Float {
-		out.Float = decimal.Float(n, scale)
+	case layout == types.Float:
+		out.Float = x.Float64()
 		if types.Describe(to).Width == 4 {
 			out.Float = float64(float32(out.Float))
 		}
-		back, backScale, ok := asDecimal(out, to)
-		return out, ok && decimal.Compare(n, scale, back, backScale) == 0
+		back, ok := asNumber(out, to)
+		return out, ok && numeric.Compare(x, back) == 0
+	case layout != types.Bytes: // the other types reject surplus zeros
+		x = x.Trim()
 	}
-	if out.Decimal, exact, ok = decimal.Rescale(n, scale, types.Scale(to)); !exact || !ok {
-		return out, false
-	}
-	if layout == types.Decimal {
-		return out, decimal.Fits(out.Decimal, precision(to))
-	}
-	return types.Parse(to, decimal.Format(out.Decimal, 0))
+	return types.Parse(to, x.String())
 }
 
-// asDecimal returns a number as a decimal. A float with a fraction stands for its shortest text, so
-// that 0.1 remains the value that a source reads for 0.1.
-func asDecimal(v types.Value, t arrow.DataType) (n decimal.Num, scale int32, ok bool) {
-	switch types.LayoutOf(t) {
-	case types.Int:
-		return decimal128.FromI64(v.Int), 0, true
-	case types.Uint:
-		return decimal128.FromU64(uint64(v.Int)), 0, true
-	case types.Decimal:
-		return v.Decimal, types.Scale(t), true
+// asNumber converts a value of any numeric type. A float with a fraction stands for its shortest
+// text, so that 0.1 remains the value that a source reads for 0.1.
+func asNumber(v types.Value, t arrow.DataType) (numeric.Number, bool) {
+	if types.IsExact(t) {
+		return types.NumberOf(t, v), true
 	}
 	digits := -1
 	if v.Float == math.Trunc(v.Float) {
 		digits = 0
 	}
-	return decimal.Parse(strconv.FormatFloat(v.Float, 'f', digits, 8*types.Describe(t).Width))
+	return numeric.Parse(strconv.FormatFloat(v.Float, 'f', digits, 8*types.Describe(t).Width))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -72,9 +73,12 @@ func planLookup(n *plan.Node, in []operator.RowType) (*lookupPlan, error) {
 	for _, on := range s.On {
 		a, errA := in[0].Field(on.Column)
 		b, errB := in[1].Field(on.Table)
-		if errA == nil && errB == nil && !sameKeys(a.Type, b.Type) {
+		if errA == nil && errB == nil && !canLookUp(n, a.Type, b.Type) {
 			errA = fmt.Errorf("column %q has type %s, but column %q of the table has type %s: convert one of them with Cast",
 				a.Name, a.Type, b.Name, b.Type)
+		}
+		if errA == nil {
+			errA = operator.CheckComparable(a)
 		}
 		if err := errors.Join(errA, errB); err != nil {
 			bad = append(bad, err)
@@ -99,9 +103,14 @@ func planLookup(n *plan.Node, in []operator.RowType) (*lookupPlan, error) {
 	return l, err
 }
 
-// sameKeys reports whether two types have the same key encoding.
-func sameKeys(a, b arrow.DataType) bool {
-	return arrow.TypeEqual(a, b) || (arrow.IsSignedInteger(a.ID()) && arrow.IsSignedInteger(b.ID()))
+// canLookUp reports whether a column of the rows can be matched with a key column of the table.
+func canLookUp(n *plan.Node, column, key arrow.DataType) bool {
+	if rowkey.CommonType(column, key) != nil || (types.Is(column, types.UUID) && key.ID() == arrow.BINARY) {
+		return true
+	}
+	// A table that is queried converts the keys itself, so a function can take a uuid or an enum as a string.
+	_, whole := n.Impl.(connectors.WholeTable)
+	return !whole && key.ID() == arrow.STRING && types.IsExtension(column) && !types.HasKeyForm(column)
 }
 
 // Bind implements Kind.

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -23,6 +24,7 @@ type bound struct {
 	rows  int            // in a ROWS frame
 	exact decimal128.Num // in a RANGE over integers, decimals or times
 	float float64        // in a RANGE over floats
+	big   numeric.Number // in a RANGE over a Numeric
 }
 
 func (b *bound) hasOffset() bool { return b.Number != "" || b.Time != 0 }
@@ -43,6 +45,10 @@ func (w *window) newBound(of plan.FrameBound, ranged, start bool) (bound, error)
 	t, err := w.rangeType()
 	if err != nil {
 		return b, err
+	}
+	if offset, ok := numeric.Parse(of.Number); ok && offset.IsFinite() && types.IsBigNumeric(t) {
+		b.big = offset
+		return b, nil
 	}
 	offset, err := offsetIn(t, of)
 	if err != nil {
@@ -88,7 +94,7 @@ func offsetIn(t arrow.DataType, b plan.FrameBound) (*big.Rat, error) {
 		return big.NewRat(int64(b.Time), int64(unit)), nil
 	}
 	offset, ok := new(big.Rat).SetString(b.Number)
-	if !ok || !types.IsNumeric(t) {
+	if !ok || !types.IsNumeric(t) || types.IsBigNumeric(t) { // newBound has converted a valid offset for a Numeric
 		return nil, fmt.Errorf("a range over type %s cannot have the offset %s: "+
 			"times and dates take a duration such as 1h, and numbers take a number",
 			types.Name(t), strings.TrimPrefix(b.String(), "-"))
@@ -101,6 +107,9 @@ func offsetIn(t arrow.DataType, b plan.FrameBound) (*big.Rat, error) {
 
 // compare compares x with the bound of current's frame, in sort order. Neither may be null.
 func (b *bound) compare(x, current rowstore.Value, descending bool) int {
+	if x.Kind == rowstore.StringValue {
+		return b.compareNumbers(numeric.Decode(x.S), numeric.Decode(current.S), descending)
+	}
 	if x.Kind == rowstore.FloatValue {
 		if descending {
 			return operator.CompareFloats(current.F-b.float, x.F)
@@ -116,4 +125,16 @@ func (b *bound) compare(x, current rowstore.Value, descending bool) int {
 		return order
 	}
 	return distance.Cmp(b.exact)
+}
+
+// compareNumbers is compare for a Numeric. No offset moves NaN or an infinity.
+func (b *bound) compareNumbers(x, current numeric.Number, descending bool) int {
+	if descending {
+		x, current = current, x
+	}
+	distance, err := numeric.Sub(x, current)
+	if err != nil || !distance.IsFinite() {
+		return numeric.Compare(x, current)
+	}
+	return numeric.Compare(distance, b.big)
 }

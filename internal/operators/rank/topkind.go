@@ -26,10 +26,11 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	reads := slices.Clone(rows.Key)
 	var errs []error
 	for _, o := range spec.By {
-		if _, err := rows.Field(o.Column); err != nil {
-			errs = append(errs, err)
+		f, err := rows.Field(o.Column)
+		if err == nil {
+			err = operator.CheckOrderable(f)
 		}
-		reads = append(reads, o.Column)
+		errs, reads = append(errs, err), append(reads, o.Column)
 	}
 	out.Reads = [][]string{reads}
 	// Derive the unique keys of the output, which sinks and joins rely on.

@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// Codec is a lossless, order-preserving encoding of whole rows. It is the encoding of package
+// Codec is a lossless encoding of whole rows, in physical order. It is the encoding of package
 // rowkey, except for floats: keys normalize -0 and NaN, so Codec first converts floats to integers.
 // For the same reason, it treats values that have a key form as binary.
 type Codec struct {

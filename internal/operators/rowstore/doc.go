@@ -4,7 +4,7 @@
 // Rows maps the fields of a stream to table columns. An operator binds an input batch, copies rows
 // into slots, compares batch rows with stored rows, and gathers slots into output columns. On top
 // of it, Set is a multiset with retractions, and Order sorts with abbreviated keys, as PostgreSQL
-// does. KeyEncoder and Codec produce order-preserving bytes, for rows that are part of a key.
+// does. KeyEncoder and Codec encode rows that are part of a key.
 //
 // # Stored format
 //
@@ -17,7 +17,7 @@
 //
 // The shared column holds, for each field, a uvarint of the length plus one (0 for null) followed
 // by the bytes. A row therefore needs one allocation, however many strings it has. Bytes is also
-// the general path: it supports any type whose values are order-preserving byte strings.
+// the general path: it supports any type whose values are byte strings.
 //
 // # Memory layouts
 //
@@ -29,5 +29,6 @@
 //
 //   - Both layouts produce the same segment format, so an operator can switch between them.
 //   - Equality is SQL's IS NOT DISTINCT FROM: nulls are equal, NaNs are equal, and -0 equals +0.
+//     However, byte strings must be identical, so that retracting 1.0 does not remove 1.00.
 //   - Row hashes are part of stored keys and must never change.
 package rowstore

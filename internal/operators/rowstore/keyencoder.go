@@ -1,6 +1,8 @@
 package rowstore
 
 import (
+	"slices"
+	"strings"
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -13,8 +15,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// KeyEncoder encodes selected columns of each row as an order-preserving key. A row with a null in
-// any of these columns has no key.
+// KeyEncoder encodes selected columns of each row as a key. A row with a null in any of these
+// columns has no key. Keys sort by their bytes unless a type has a sort key, so use Compare.
 type KeyEncoder struct {
 	cols     []int
 	Timed    bool // the event time comes first
@@ -25,6 +27,9 @@ type KeyEncoder struct {
 	keys     rowkey.Column
 	null     []arrow.Array  // bound columns that have nulls
 	out      *batch.Builder // for Last; created lazily
+
+	comparators []func(a, b string) int // by field; nil if the bytes of all fields sort correctly
+	ends        [2][]int                // scratch for CompareValues
 }
 
 // NewKeyEncoder returns an encoder for the given columns, preceded by the event time if timed is
@@ -35,6 +40,14 @@ func NewKeyEncoder(in *arrow.Schema, timed bool, cols ...int) (KeyEncoder, error
 		c.Fields = append(c.Fields, in.Field(i))
 	}
 	c.Fields = KeyFields(timed, c.Fields...)
+	if slices.ContainsFunc(c.Fields, func(f arrow.Field) bool { return types.HasSortKey(f.Type) }) {
+		c.comparators = make([]func(a, b string) int, len(c.Fields))
+		for i, f := range c.Fields {
+			if types.HasSortKey(f.Type) {
+				c.comparators[i] = types.Comparator(f.Type)
+			}
+		}
+	}
 	var err error
 	if c.encoder, err = rowkey.NewEncoder(c.Fields); err != nil {
 		return c, err
@@ -81,6 +94,45 @@ func (c *KeyEncoder) Of(row int32) []byte {
 		}
 	}
 	return c.keys.At(int(row))
+}
+
+// SortsByBytes reports whether Compare is the same as strings.Compare.
+func (c *KeyEncoder) SortsByBytes() bool { return c.comparators == nil }
+
+// Compare is a total order on keys. It orders equal values, such as 1.0 and 1.00, by their bytes.
+func (c *KeyEncoder) Compare(a, b string) int {
+	if d := c.CompareValues(a, b); d != 0 {
+		return d
+	}
+	return strings.Compare(a, b)
+}
+
+// CompareValues orders two keys by the values of their fields.
+func (c *KeyEncoder) CompareValues(a, b string) int {
+	if c.SortsByBytes() || a == b {
+		return strings.Compare(a, b)
+	}
+	c.ends[0], c.ends[1] = c.split(a, c.ends[0][:0]), c.split(b, c.ends[1][:0])
+	for i, compare := range c.comparators {
+		x, y := a[c.ends[0][i]:c.ends[0][i+1]], b[c.ends[1][i]:c.ends[1][i+1]]
+		d := strings.Compare(x, y)
+		if d != 0 && compare != nil {
+			d = compare(rowkey.String(x), rowkey.String(y))
+		}
+		if d != 0 {
+			return d
+		}
+	}
+	return 0
+}
+
+// split appends 0 and the end of each field.
+func (c *KeyEncoder) split(key string, ends []int) []int {
+	ends, err := c.Decoder.Split(unsafe.Slice(unsafe.StringData(key), len(key)), append(ends, 0))
+	if err != nil {
+		panic(err) // impossible in a segment with a valid checksum
+	}
+	return ends
 }
 
 // Last decodes the last field of each key into an array, which the caller must release.

@@ -15,7 +15,8 @@ import (
 )
 
 // Order is a total order on rows: by the sort columns, then by event time, then by position or
-// else by all fields. The tie-breakers make results independent of arrival order.
+// else by the physical values of all fields. The tie-breakers make results independent of arrival
+// order, even among values that are equal but written differently, such as 1.0 and 1.00.
 //
 // Each row has an abbreviated key, an int64 derived from its leading sort value. A row with a lower
 // key sorts first, so Compare is needed only if the keys are equal.
@@ -29,14 +30,14 @@ type Order struct {
 	leading  sortColumn // source of abbreviated keys; field is -1 for the event time
 	timeMask int64      // see reverseMask
 	bound    batch.Rows // event times and positions of the bound batch
-	keys     [2][]byte  // scratch for CompareBy
+	sortKey  []byte     // scratch for AbbreviatedKey
 }
 
 type sortColumn struct {
 	field      int
 	descending bool
 	nullsFirst bool
-	keyForm    arrow.DataType // the column's type if equal values may differ in their bytes, otherwise nil
+	compare    func(a, b string) int // nil if the values sort by their physical form
 }
 
 // Ref refers to slot At of a table or, if Cols is nil, to row At of the bound batch.
@@ -52,8 +53,8 @@ func NewOrder(by []plan.Order, rows *Rows, time int, latest bool) *Order {
 	for _, c := range by {
 		i := slices.IndexFunc(rows.Fields, func(f arrow.Field) bool { return f.Name == c.Column })
 		column := sortColumn{field: i, descending: c.Descending, nullsFirst: c.NullsFirst}
-		if t := rows.Fields[i].Type; types.HasKeyForm(t) {
-			column.keyForm = t
+		if t := rows.Fields[i].Type; types.HasSortKey(t) {
+			column.compare = types.Comparator(t)
 		}
 		o.by = append(o.by, column)
 	}
@@ -102,7 +103,12 @@ func (o *Order) AbbreviatedKey(r Ref) int64 {
 	if o.leading.field < 0 {
 		return o.timeKey(r)
 	}
-	return AbbreviatedKey(o.Rows.Value(r, o.leading.field), o.leading.descending, o.leading.nullsFirst)
+	v := o.Rows.Value(r, o.leading.field)
+	if o.leading.compare != nil && !v.IsNull() {
+		o.sortKey = types.AppendSortKey(o.sortKey[:0], o.Rows.Fields[o.leading.field].Type, v.S)
+		v.S = text.UnsafeString(o.sortKey)
+	}
+	return AbbreviatedKey(v, o.leading.descending, o.leading.nullsFirst)
 }
 
 func (o *Order) timeKey(r Ref) int64 {
@@ -116,19 +122,23 @@ func (o *Order) timeKey(r Ref) int64 {
 func (o *Order) CompareBy(a, b Ref) int {
 	for _, c := range o.by {
 		x, y := o.Rows.Value(a, c.field), o.Rows.Value(b, c.field)
-		if c.keyForm != nil && !x.IsNull() && !y.IsNull() {
-			o.keys[0] = types.AppendKeyForm(o.keys[0][:0], c.keyForm, x.S)
-			o.keys[1] = types.AppendKeyForm(o.keys[1][:0], c.keyForm, y.S)
-			x.S, y.S = text.UnsafeString(o.keys[0]), text.UnsafeString(o.keys[1])
-		}
-		if d := CompareValues(x, y, c.descending); d != 0 {
-			if c.nullsFirst && (x.Kind == nullValue || y.Kind == nullValue) {
-				return -d
-			}
+		if d := c.compareValues(x, y); d != 0 {
 			return d
 		}
 	}
 	return 0
+}
+
+func (c *sortColumn) compareValues(x, y Value) int {
+	switch hasNull := x.IsNull() || y.IsNull(); {
+	case hasNull && c.nullsFirst:
+		return -CompareValues(x, y, c.descending)
+	case hasNull || c.compare == nil:
+		return CompareValues(x, y, c.descending)
+	case c.descending:
+		return c.compare(y.S, x.S)
+	}
+	return c.compare(x.S, y.S)
 }
 
 // Compare compares two rows. It returns 0 only if they are equal.

@@ -57,7 +57,7 @@ func appendAny(b *batch.Builder, col int, f arrow.Field, r *rand.Rand) {
 	default:
 		v := types.Value{Int: n}
 		if d := types.Describe(f.Type); d.Layout == types.Bytes {
-			v, _ = types.Parse(f.Type, d.Samples[n+1])
+			v, _ = types.Parse(f.Type, d.Samples[int(n+1)%len(d.Samples)])
 		}
 		b.Append(col, v)
 	}

@@ -89,7 +89,7 @@ func (s *Rows) stringValue(r Ref, f *field) Value {
 	return Value{Kind: StringValue, S: v}
 }
 
-// CompareValues compares two values of one type. NaN is the greatest number, and nulls sort last.
+// CompareValues compares two physical values of one type. NaN is the greatest number, and nulls sort last.
 func CompareValues(a, b Value, descending bool) int {
 	if a.Kind == nullValue || b.Kind == nullValue {
 		return cmp.Compare(b.Kind, a.Kind)

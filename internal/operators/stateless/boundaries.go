@@ -50,10 +50,10 @@ func EventTime(spec *plan.TimeSpec, columns *arrow.Schema) (*kernel.Program, err
 		return p, nil
 	case t.ID() == arrow.DATE32:
 		return kernel.Compile(plan.Cast(e, types.Timestamp), columns)
-	case arrow.IsInteger(t.ID()) || arrow.IsFloating(t.ID()) || arrow.IsDecimal(t.ID()):
+	case types.IsNumeric(t):
 		return nil, fmt.Errorf("the event time %s is %s: name its unit, as in {column: ts, unit: ms}, "+
 			"or TimeUnit(time.Millisecond) in Go", TimeName(spec), t)
-	case t.ID() == arrow.STRING:
+	case types.IsText(t):
 		return nil, fmt.Errorf("the event time %s is a string: name its format, as in "+
 			"{column: at, format: \"%%Y-%%m-%%d %%H:%%M\"}, or TimeFormat in Go; "+
 			"for ISO 8601, cast it, as in {expr: at::timestamptz}", TimeName(spec))

@@ -51,6 +51,8 @@ func Array(c arrow.Array) error {
 	switch c := c.(type) {
 	case *array.Struct, *array.List, *array.Map:
 		return checkChildren(c)
+	case array.ExtensionArray:
+		return Array(c.Storage())
 	case *array.String:
 		return c.ValidateFull()
 	case *array.Binary:

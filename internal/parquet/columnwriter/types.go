@@ -38,6 +38,10 @@ func newEncoder(t arrow.DataType) encoder {
 		return &boolEncoder{}
 	case *arrow.StringType, *arrow.BinaryType:
 		return &stringEncoder{}
+	case *arrow.FixedSizeBinaryType:
+		if t.ByteWidth > 0 {
+			return &fixedBinaryEncoder{size: t.ByteWidth}
+		}
 	case *arrow.Decimal128Type:
 		return &decimalEncoder{size: int(pqarrow.DecimalSize(t.Precision))}
 	}

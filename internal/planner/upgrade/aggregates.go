@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
@@ -124,7 +127,7 @@ func (d *decider) reportAggregates(c aggfunc.Change, old, t *pb.Table, backfills
 			d.fates[result] = emptyResult(a)
 			d.report(t.Operator, part, New, "it counts rows from %s on; existing %s lack their earlier rows",
 				d.since(), t.Label)
-		case was.Type != now.Type:
+		case !sameType(was.Type, now.Type):
 			d.fates[result] = converted
 			if a.Func == plan.CollectAgg { // its text depends on the type
 				d.fates[result] = unknown
@@ -139,6 +142,12 @@ func (d *decider) reportAggregates(c aggfunc.Change, old, t *pb.Table, backfills
 			d.report(t.Operator, "aggregate "+a.Name, Removed, "its values are discarded")
 		}
 	}
+}
+
+// sameType compares two stored type names. An enum remains the same type when it gains labels.
+func sameType(was, now string) bool {
+	a, b := types.Named(was), types.Named(now)
+	return was == now || (a != nil && b != nil && types.Contains(a, types.IsEnum) && arrow.TypeEqual(a, b))
 }
 
 func emptyResult(a plan.Agg) fate {

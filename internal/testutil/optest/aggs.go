@@ -175,5 +175,5 @@ func (w *RowGenerator) Rows() []Row {
 
 var (
 	TimestampType = &arrow.TimestampType{Unit: arrow.Microsecond}
-	moneyType     = &arrow.Decimal128Type{Precision: 38, Scale: 2} // also the type of its sum
+	moneyType     = &arrow.Decimal128Type{Precision: 38, Scale: 2} // its sum is a Numeric
 )

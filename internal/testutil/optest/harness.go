@@ -132,13 +132,16 @@ func AppendPlain(b *batch.Builder, c int, v any) {
 	}
 }
 
-// PlainValue returns row i of a column as a plain value.
+// PlainValue returns row i of a column as a plain value. A Numeric becomes its text.
 func PlainValue(c arrow.Array, i int) any {
 	if c.IsNull(i) {
 		return nil
 	}
 	if ints, ok := c.(*array.Int64); ok { // the most common type, without an allocation
 		return ints.Value(i)
+	}
+	if types.IsBigNumeric(c.DataType()) {
+		return types.Format(c.DataType(), vector.ValueAt(c, i))
 	}
 	return vector.ValueAt(c, i).Physical(types.LayoutOf(c.DataType()))
 }

@@ -142,11 +142,8 @@ func (m *WindowModel) Overflow(rows []Row) bool {
 	for _, a := range m.Spec.Aggs {
 		if a.Func == plan.SumAgg || a.Func == plan.AvgAgg {
 			sum, _ := m.intSum(a.Column, filtered(a, rows))
-			fits := sum.IsInt64()
-			if m.in.Field(m.in.FieldIndices(a.Column)[0]).Type.ID() == arrow.DECIMAL128 {
-				fits = len(new(big.Int).Abs(sum).String()) <= 38
-			}
-			if !fits {
+			isDecimal := m.in.Field(m.in.FieldIndices(a.Column)[0]).Type.ID() == arrow.DECIMAL128
+			if !sum.IsInt64() && !isDecimal {
 				return true
 			}
 		}
@@ -255,7 +252,7 @@ func (m *WindowModel) Aggregate(a sabot.Agg, rows []Row) any {
 	case a.Func == plan.SumAgg && floats:
 		return sum
 	case a.Func == plan.SumAgg && decimals:
-		return decimal128.FromBigInt(exact)
+		return new(big.Rat).SetFrac(exact, big.NewInt(100)).FloatString(2)
 	case a.Func == plan.SumAgg:
 		return exact.Int64()
 	case a.Func == plan.AvgAgg && floats:

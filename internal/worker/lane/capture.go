@@ -82,16 +82,13 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 	}
 	eventTime, _ := s.in.spec.EventTime() // is computed before the stored values are filled in
 	for _, f := range t.Schema.Fields() {
-		flat := types.IsString(f.Type) || types.IsJSON(f.Type)
+		flat := types.LayoutOf(f.Type) == types.Bytes && !types.IsNested(f.Type)
 		if s.in.normalized() && flat && !slices.Contains(eventTime.Columns(), f.Name) {
 			t.Stored = append(t.Stored, f.Name)
 		}
 	}
 	return t
 }
-
-// normalized reports whether the source's only target is the shuffle to a normalize operator.
-func (in *sourceInput) normalized() bool { return in.spec.Capture != nil && in.spec.Capture.Normalized }
 
 // attachChanges turns the changes of a chunk into the last columns of its rows, if the source has changes.
 func (in *sourceInput) attachChanges(chunk *connectors.Chunk) error {

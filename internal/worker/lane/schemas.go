@@ -1,10 +1,7 @@
 package lane
 
 import (
-	"context"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -24,39 +21,6 @@ func newSchemaUses(committed []*pb.SchemaUse) schemaUses {
 		u.digests[s.Name] = s.Digest
 	}
 	return u
-}
-
-// noteSchemas records the schemas of a chunk, or fails if one of their ids has had another meaning.
-func (l *sourceLane) noteSchemas(in *sourceInput, uses []connectors.SchemaUse) error {
-	for _, use := range uses {
-		was, known := in.schemas.digests[use.Name]
-		if known && was != use.Digest {
-			if !in.spec.SkipLost {
-				return reassigned(in, use)
-			}
-			l.request.Log.Warn("the schema registry has given an id to another schema, which the job accepts",
-				"source", in.name, "schema", use.Name)
-		}
-		if !known || was != use.Digest {
-			in.schemas.digests[use.Name] = use.Digest
-			in.counts.schemas = append(in.counts.schemas, &pb.SchemaUse{Name: use.Name, Digest: use.Digest})
-		}
-		in.schemas.unconfirmed[use.Name] = use
-	}
-	return nil
-}
-
-// confirmSchemas fails if rows since the last barrier may have been decoded with the wrong schema.
-func (l *sourceLane) confirmSchemas(ctx context.Context) error {
-	for _, in := range l.inputs {
-		for _, name := range slices.Sorted(maps.Keys(in.schemas.unconfirmed)) {
-			if use := in.schemas.unconfirmed[name]; use.Reassigned(ctx) {
-				return reassigned(in, use)
-			}
-		}
-		clear(in.schemas.unconfirmed)
-	}
-	return nil
 }
 
 // reassigned returns the error for a reused id. The usual remedies would read old messages with the new

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -320,5 +321,38 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 		p.replayFrom, p.replayTo = l.replay.take()
 	}
 	l.snapshots.add(n, p)
+	return nil
+}
+
+// confirmSchemas fails if rows since the last barrier may have been decoded with the wrong schema.
+func (l *sourceLane) confirmSchemas(ctx context.Context) error {
+	for _, in := range l.inputs {
+		for _, name := range slices.Sorted(maps.Keys(in.schemas.unconfirmed)) {
+			if use := in.schemas.unconfirmed[name]; use.Reassigned(ctx) {
+				return reassigned(in, use)
+			}
+		}
+		clear(in.schemas.unconfirmed)
+	}
+	return nil
+}
+
+// noteSchemas records the schemas of a chunk, or fails if one of their ids has had another meaning.
+func (l *sourceLane) noteSchemas(in *sourceInput, uses []connectors.SchemaUse) error {
+	for _, use := range uses {
+		was, known := in.schemas.digests[use.Name]
+		if known && was != use.Digest {
+			if !in.spec.SkipLost {
+				return reassigned(in, use)
+			}
+			l.request.Log.Warn("the schema registry has given an id to another schema, which the job accepts",
+				"source", in.name, "schema", use.Name)
+		}
+		if !known || was != use.Digest {
+			in.schemas.digests[use.Name] = use.Digest
+			in.counts.schemas = append(in.counts.schemas, &pb.SchemaUse{Name: use.Name, Digest: use.Digest})
+		}
+		in.schemas.unconfirmed[use.Name] = use
+	}
 	return nil
 }

@@ -347,3 +347,6 @@ func (in *sourceInput) requested() *arrow.Schema {
 	}
 	return changecodec.WithoutColumns(in.schema)
 }
+
+// normalized reports whether the source's only target is the shuffle to a normalize operator.
+func (in *sourceInput) normalized() bool { return in.spec.Capture != nil && in.spec.Capture.Normalized }

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
@@ -122,8 +123,18 @@ func outOfRange(column string, op plan.ExprOp, value plan.Expr) (plan.Expr, bool
 
 // isConstant excludes calls, because a function such as random has another value for each row.
 func isConstant(e plan.Expr) bool {
+	if e.Op == plan.OpCast && imposesOrder(e.Type) {
+		return false
+	}
 	if e.Op == plan.OpCast || e.Op == plan.OpNeg {
 		return isConstant(e.Args[0])
 	}
 	return e.Op == plan.OpLit
+}
+
+// imposesOrder reports whether a string column may not compare by its bytes with a constant of the named type,
+// such as citext or a string with a collation. The bounds of a file are in byte order.
+func imposesOrder(typeName string) bool {
+	t, err := types.FromArrowName(typeName)
+	return err == nil && types.IsText(t) && (types.HasSortKey(t) || types.IsPadded(t))
 }

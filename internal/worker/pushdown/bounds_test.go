@@ -36,3 +36,15 @@ func TestExcludes(t *testing.T) {
 		t.Error("a source with an event time may skip rows")
 	}
 }
+
+// The bounds of a file are in byte order, in which "B" precedes "a".
+func TestBoundsDoNotApplyToACollation(t *testing.T) {
+	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: types.String}}, nil)
+	bounds := func(string) (lower, upper types.Value, ok bool) {
+		return types.Value{Bytes: "B"}, types.Value{Bytes: "a"}, true
+	}
+	filter := plan.Col("s").Lt(plan.Cast("A", types.WithCollation(types.String, "en-US-x-icu")))
+	if excludes := Excludes(&filter, &plan.SourceSpec{}, schema); excludes != nil && excludes(bounds) {
+		t.Errorf("%v excludes a file that has the value a", filter)
+	}
+}

@@ -29,6 +29,7 @@ type Columns struct {
 	spent int64
 
 	types map[string]arrow.DataType
+	enums []arrow.DataType
 	taken map[string]int // by name in lower case: the last suffix that was tried for it
 
 	smaller   map[string]int // by name of a join that Build has added: its input with fewer rows
@@ -59,8 +60,17 @@ func (c *Columns) New(hint string, t arrow.DataType) string {
 		name = fmt.Sprintf("%s_%d", hint, c.taken[lower])
 	}
 	c.types[name], c.taken[strings.ToLower(name)] = t, 1
+	types.Contains(t, func(leaf arrow.DataType) bool {
+		if types.IsEnum(leaf) && !slices.Contains(c.enums, leaf) {
+			c.enums = append(c.enums, leaf)
+		}
+		return false
+	})
 	return name
 }
+
+// Enums returns the enumerated types of the columns so far, at any depth.
+func (c *Columns) Enums() []arrow.DataType { return c.enums }
 
 // Define adds a column for a well-typed expression, and returns the expression with that name.
 func (c *Columns) Define(hint string, e plan.Expr) plan.Expr {
@@ -109,7 +119,15 @@ func (c *Columns) Convert(e plan.Expr, t arrow.DataType) plan.Expr {
 	if arrow.TypeEqual(c.MustTypeOf(e), t) {
 		return e
 	}
-	return plan.Cast(e.As(""), t)
+	return c.WithCollationOf(plan.Cast(e.As(""), t), t)
+}
+
+// WithCollationOf completes a cast to t. A cast keeps the collation of its operand if t has none.
+func (c *Columns) WithCollationOf(cast plan.Expr, t arrow.DataType) plan.Expr {
+	if got, err := c.TypeOf(cast); err == nil && types.Contains(got, types.IsText) && !arrow.TypeEqual(got, t) {
+		return plan.Call("collate", cast, "default")
+	}
+	return cast
 }
 
 // Scan returns a scan of a table, with one new column for each of its fields.
@@ -172,14 +190,17 @@ func substitute(exprs []plan.Expr, definitions map[string]plan.Expr) []plan.Expr
 	return out
 }
 
-// definitionsOf returns the expressions of a projection by name. A string literal becomes a cast,
-// because it would otherwise adopt the type of its new context.
+// definitionsOf returns the expressions of a projection by name. A literal string or integer becomes a
+// cast, because its new context would otherwise change its type or its bounds.
 func definitionsOf(project *Node) map[string]plan.Expr {
 	definitions := map[string]plan.Expr{}
 	for _, e := range project.Exprs {
 		definitions[e.Name] = e
-		if e.Lit.Kind == "string" {
+		switch e.Lit.Kind {
+		case "string":
 			definitions[e.Name] = plan.Cast(e.As(""), types.String)
+		case "int64":
+			definitions[e.Name] = plan.Cast(e.As(""), types.Int64)
 		}
 	}
 	return definitions

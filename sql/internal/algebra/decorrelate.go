@@ -39,10 +39,16 @@ type binding struct {
 // bindingOf returns the value that represents an outer column. A subquery can tell some equal values
 // apart, such as the intervals 1 month and 30 days, so those are represented by their bytes.
 func (c *Columns) bindingOf(outer string) plan.Expr {
-	if !types.HasKeyForm(c.Type(outer)) {
+	if c.equalsByBytes(outer) {
 		return plan.Col(outer)
 	}
 	return reinterpret(outer, types.Binary)
+}
+
+// equalsByBytes reports whether the type of a column has an equality, which is that of its physical values.
+func (c *Columns) equalsByBytes(column string) bool {
+	t := c.Type(column)
+	return !types.HasKeyForm(t) && types.CheckComparable(t) == nil
 }
 
 func reinterpret(column string, t arrow.DataType) plan.Expr {
@@ -63,7 +69,7 @@ func (d *decorrelator) rewrite(u unnested, exprs []plan.Expr) []plan.Expr {
 	definitions := map[string]plan.Expr{}
 	for outer, b := range u.bindings {
 		definitions[outer] = plan.Col(b.column)
-		if types.HasKeyForm(d.Type(outer)) {
+		if !d.equalsByBytes(outer) {
 			definitions[outer] = reinterpret(b.column, d.Type(outer))
 		}
 	}

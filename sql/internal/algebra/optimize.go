@@ -29,20 +29,34 @@ func (c *Columns) preserveKeys(root *Node) *Node {
 		}
 		n.Keys = slices.Clone(n.Keys)
 		for i, key := range n.Keys {
-			if n.Op == AggregateOp && types.HasKeyForm(c.Type(key)) {
-				preferred := plan.Lit(true)
-				if n.Preferred != "" {
-					preferred = plan.Col(n.Preferred)
+			if n.Op == AggregateOp && !c.equalsByBytes(key) {
+				value := plan.Col(key)
+				if types.CheckComparable(c.Type(key)) != nil { // such as a column that depends on a primary key
+					value = reinterpret(key, types.Binary)
 				}
-				grouped, rank := c.Define(key, plan.Col(key)), c.Define("rank", preferred)
-				n.Inputs[0], n.Keys[i] = n.Inputs[0].Extend(grouped, rank), grouped.Name
-				n.Aggs = append(slices.Clip(n.Aggs),
-					plan.Agg{Func: plan.ArgMaxAgg, Column: key, By: rank.Name, Name: key})
+				grouped := c.Define(key, value)
+				n.Inputs[0], n.Keys[i] = n.Inputs[0].Extend(grouped), grouped.Name
+				c.addRepresentative(n, key)
 			}
 		}
 		rewritten[original] = n
 	}
 	return rewritten[root]
+}
+
+// addRepresentative adds an aggregate that selects one of the equal values of a column, under its name.
+func (c *Columns) addRepresentative(n *Node, column string) {
+	choice := plan.Agg{Func: plan.MaxAgg, Column: column, Name: column} // is faster than arg_max
+	if n.Preferred != "" || !types.Orderable(c.Type(column)) {
+		preferred := plan.Lit(true)
+		if n.Preferred != "" {
+			preferred = plan.Col(n.Preferred)
+		}
+		rank := c.Define("rank", preferred)
+		n.Inputs[0] = n.Inputs[0].Extend(rank)
+		choice.Func, choice.By = plan.ArgMaxAgg, rank.Name
+	}
+	n.Aggs = append(slices.Clip(n.Aggs), choice)
 }
 
 // optimizer pushes predicates towards the scans, and orders the inner joins that it passes.

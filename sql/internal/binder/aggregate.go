@@ -5,7 +5,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
@@ -42,9 +41,14 @@ func (b *Binder) resultType(c call) (t arrow.DataType, narrow bool) {
 	if !c.agg.Func.IsNavigation() {
 		t = aggfunc.ResultType(c.agg.Func, arg)
 	}
-	compares := c.agg.Func == plan.MinAgg || c.agg.Func == plan.MaxAgg
-	if t == nil || (compares && !types.Orderable(arg)) {
+	if t == nil {
 		b.fail(c.at, parser.UndefinedFunction, "%s cannot take a value of type %s", c.agg.Func, types.Name(arg))
+	}
+	switch c.agg.Func {
+	case plan.MinAgg, plan.MaxAgg:
+		b.check(c.at, parser.UndefinedFunction, types.CheckOrderable(arg))
+	case plan.ArgMinAgg, plan.ArgMaxAgg:
+		b.check(c.at, parser.UndefinedFunction, types.CheckOrderable(b.MustTypeOf(c.args[1])))
 	}
 	return t, c.agg.Func != plan.SumAgg && !c.agg.Counts() && b.isNarrow(c.args[0])
 }
@@ -75,6 +79,11 @@ func (k *block) aggregateCall(tree *parser.Call) plan.Expr {
 	return k.expandAggregate(tree, c, &owner.grouping.calls)
 }
 
+// checkComparable fails unless the user may group rows by e.
+func (b *Binder) checkComparable(at node, e plan.Expr) {
+	b.check(at, parser.UndefinedFunction, types.CheckComparable(b.MustTypeOf(e)))
+}
+
 // inputsOf replaces the deferred columns in a list with the columns that they read, at any depth.
 func (k *block) inputsOf(columns []string) (inputs, deferred []string) {
 	for i := 0; i < len(columns); i++ {
@@ -97,9 +106,9 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 	c := call{at: tree, agg: plan.Agg{Func: aggregates[tree.Name], Distinct: tree.Distinct}}
 	args, want := tree.Args, 1
 	switch f := c.agg.Func; {
-	case f == plan.CountAgg && len(args) == 0:
+	case f == plan.CountAgg && len(args) == 0, f == plan.ModeAgg:
 		want = 0
-	case f == plan.StringAgg, f == jsonObjectAgg, f == plan.ArgMinAgg, f == plan.ArgMaxAgg:
+	case f == plan.StringAgg, f == jsonObjectAgg, f == plan.ArgMinAgg, f == plan.ArgMaxAgg, aggfunc.IsPaired(f):
 		want = 2
 	}
 	if len(args) != want {
@@ -110,16 +119,21 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 		inner.name = "FILTER"
 		c.filter = new(k.condition(inner, tree.Filter))
 	}
-	percentile := c.agg.Func == plan.PercentileContAgg || c.agg.Func == plan.PercentileDiscAgg
-	if percentile != (len(tree.WithinGroup) == 1) {
+	if aggfunc.IsOrderedSet(c.agg.Func) != (len(tree.WithinGroup) == 1) {
 		k.fail(tree, parser.WrongObjectType,
-			"WITHIN GROUP (ORDER BY value) goes with percentile_cont and percentile_disc")
+			"WITHIN GROUP (ORDER BY value) goes with mode, percentile_cont and percentile_disc")
 	}
 	c.order = k.sortKeys(inner, slices.Concat(tree.OrderBy, tree.WithinGroup), nil)
+	if tree.Distinct && (tree.WithinGroup != nil || aggfunc.IsPaired(c.agg.Func)) {
+		k.unsupported(tree, tree.Name+" with DISTINCT")
+	}
 	for _, key := range c.order {
 		if tree.Distinct && !algebra.Equal(key.expr, c.args[0]) {
 			k.fail(key.at, parser.InvalidColumnRef, "with DISTINCT, an aggregate can only be ordered by its argument")
 		}
+	}
+	if (tree.Distinct || c.agg.Func == plan.ApproxDistinctAgg) && c.args != nil {
+		k.checkComparable(tree, c.args[0])
 	}
 	if tree.Distinct && c.order == nil && c.args != nil && types.Orderable(k.MustTypeOf(c.args[0])) {
 		c.order = []sortKey{{expr: c.args[0], at: tree}} // Postgres sorts to find the duplicates
@@ -140,58 +154,70 @@ func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.E
 		return k.stringAgg(tree, c, calls)
 	case plan.PercentileContAgg, plan.PercentileDiscAgg:
 		return k.percentile(tree, c, calls)
+	case plan.ModeAgg:
+		return k.register(calls, c.ofOrderedSet())
 	}
 	c.order = nil
+	if aggfunc.IsPaired(c.agg.Func) {
+		return k.pairStatistic(c, calls)
+	}
 	if c.args == nil {
 		return k.register(calls, c)
 	}
 	x := c.args[0]
 	t := k.MustTypeOf(x)
-	exact, wide := types.IsInteger(t) || types.LayoutOf(t) == types.Decimal, x
+	exact, wide := types.IsExact(t), x
 	if types.IsInteger(t) && !k.isNarrow(x) {
-		wide = plan.Cast(x, decimal.Computed(0))
+		wide = numeric(x)
 	}
 	switch f := c.agg.Func; {
 	case f == plan.SumAgg && t.ID() == arrow.FLOAT32:
 		return plan.Cast(k.register(calls, c), t)
-	case (f == plan.VarSampAgg || f == plan.VarPopAgg) && types.IsInteger(t) && k.isNarrow(x):
-		return k.exactVariance(c, calls)
 	case f == plan.SumAgg:
 		return k.register(calls, c.with(f, wide))
 	case f == plan.AvgAgg && exact:
 		sum, count := k.register(calls, c.with(plan.SumAgg, wide)), k.register(calls, c.with(plan.CountAgg, x))
 		return numeric(sum).Div(plan.Call("nullif", count, 0))
 	case exact && (f == plan.StdDevAgg || f == plan.StdDevPopAgg || f == plan.VarSampAgg || f == plan.VarPopAgg):
-		c = c.with(f, numeric(x))
-		c.agg.Exact = true
-		return numeric(k.register(calls, c))
+		return k.register(calls, c.with(f, k.Convert(x, types.Numeric)))
 	case f == plan.MinAgg || f == plan.MaxAgg || f == plan.BoolAndAgg || f == plan.BoolOrAgg:
 		c.agg.Distinct = false
 	}
 	return k.register(calls, c)
 }
 
-// exactVariance computes the variance of 32-bit integers from decimal sums. Larger squares could overflow.
-func (k *block) exactVariance(c call, calls *[]call) plan.Expr {
-	x := plan.Cast(c.args[0], decimal.Computed(0))
-	if c.agg.Distinct { // two values may have the same square
-		return numeric(k.register(calls, c))
+// pairStatistic binds corr and its relatives, which take floats.
+func (k *block) pairStatistic(c call, calls *[]call) plan.Expr {
+	args := slices.Clone(c.args)
+	for i, arg := range args {
+		if t := k.MustTypeOf(k.infer(arg, types.Float64)); !types.IsNumeric(t) && !isUntyped(arg) {
+			k.fail(c.at, parser.UndefinedFunction, "%s cannot take a value of type %s", c.agg.Func, types.Name(t))
+		}
+		args[i] = k.cast(c.at, arg, types.Float64)
 	}
-	sum, squares := k.register(calls, c.with(plan.SumAgg, x)), k.register(calls, c.with(plan.SumAgg, x.Mul(x)))
-	n := k.register(calls, c.with(plan.CountAgg, x))
-	degrees := n
-	if c.agg.Func == plan.VarSampAgg {
-		degrees = n.Sub(1)
+	if c.agg.Func == plan.RegrCountAgg { // a plain count is faster
+		return k.register(calls, c.with(plan.CountAgg, plan.If(args[1].IsNotNull(), args[0], nil)))
 	}
-	return squares.Mul(n).Sub(sum.Mul(sum)).Div(plan.Call("nullif", numeric(n).Mul(degrees), 0))
+	return k.register(calls, c.with(c.agg.Func, args...))
 }
 
 // stringAgg joins a list. A separator that is not constant is stored in front of its value.
 func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	value, separator := c.args[0], plan.Coalesce(c.args[1], "")
-	if t := k.MustTypeOf(value); t.ID() != arrow.STRING && t.ID() != arrow.NULL {
+	if t := k.MustTypeOf(value); !types.IsText(t) && t.ID() != arrow.NULL {
 		k.fail(tree, parser.UndefinedFunction, "string_agg takes strings, not %s: cast the value to text",
 			types.Name(t))
+	}
+	if t := k.MustTypeOf(value); types.IsPadded(t) || types.HasKeyForm(t) {
+		// The function takes text, so char(n) loses its padding, and DISTINCT respects the case of citext.
+		text := plan.Cast(value, types.String)
+		if c.agg.Distinct {
+			c.order = slices.Clone(c.order)
+			for i := range c.order {
+				c.order[i].expr = text
+			}
+		}
+		value = text
 	}
 	present := value.IsNotNull()
 	if c.filter != nil {
@@ -204,7 +230,12 @@ func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	if c.agg.Distinct {
 		k.unsupported(tree, "string_agg with DISTINCT and a separator that is not a constant")
 	}
-	c.order = append(c.order, sortKey{expr: value, at: tree}, sortKey{expr: separator, at: tree})
+	for _, tieBreaker := range []plan.Expr{value, separator} {
+		if !types.Orderable(k.MustTypeOf(tieBreaker)) { // Sabot lacks its collation
+			tieBreaker = plan.Call("collate", tieBreaker, "C")
+		}
+		c.order = append(c.order, sortKey{expr: tieBreaker, at: tree})
+	}
 	parts := k.register(calls, c.with(plan.ArrayAgg, plan.Call("||", separator, value)))
 	first := k.register(calls, c.with(plan.ArrayAgg, plan.Call("length", separator))).Index(1)
 	return plan.Call("substr", plan.Call("array_to_string", parts, ""), first.Add(1))
@@ -239,10 +270,8 @@ func (k *block) percentile(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	if !(fraction.Float >= 0 && fraction.Float <= 1) {
 		k.fail(tree.Args[0], parser.OutOfRange, "the percentile %v is not between 0 and 1", fraction.Float)
 	}
-	c.agg.Quantile, c.args = fraction.Float, []plan.Expr{c.order[0].expr}
-	if !c.order[0].descending {
-		c.order = nil
-	}
+	c = c.ofOrderedSet()
+	c.agg.Quantile = fraction.Float
 	if null {
 		return plan.If(plan.Lit(false), k.register(calls, c), nil)
 	}

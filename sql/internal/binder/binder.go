@@ -11,8 +11,6 @@ package binder
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -88,10 +86,10 @@ func (r Relation) result() Relation {
 
 // Output is a column of a result. Several outputs may have the same name, or the same column.
 type Output struct {
-	Name    string
-	Column  string
-	Untyped bool   // a null or a string literal, which takes the type that its context expects
-	literal string // the text of such a string literal
+	Name     string
+	Column   string
+	Untyped  bool // a null or a string literal, which takes the type that its context expects
+	isString bool // it is such a string literal
 }
 
 // Columns returns the column of each output.
@@ -115,10 +113,9 @@ type Binder struct {
 	guards []*guard        // of the enclosing subqueries
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool
-	work                  int      // the number of query blocks so far
-	unscaled              []string // the scanned columns that are a numeric in Postgres, but text here
-	viewHeight            int      // the sum of the heights of the views that are being bound
-	literalZone           string   // see writtenIn; empty: the zone of the session
+	work                  int    // the number of query blocks so far
+	viewHeight            int    // the sum of the heights of the views that are being bound
+	literalZone           string // see writtenIn; empty: the zone of the session
 
 	// bindExpr is block.lower. The grammar is recursive: an expression may contain any construct, and each
 	// construct contains expressions. The constructs recurse through this field, so that they do not depend
@@ -146,20 +143,7 @@ func (b *Binder) Field(o Output) arrow.Field {
 }
 
 func (b *Binder) fail(at node, state parser.State, format string, args ...any) {
-	panic(&parser.Error{Source: b.source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...) + b.hint(state),
-		State: state})
-}
-
-// hint explains a type error in a statement that names a numeric which is read as text.
-func (b *Binder) hint(state parser.State) string {
-	i := slices.IndexFunc(b.unscaled, func(name string) bool {
-		return strings.Contains(strings.ToLower(b.source), strings.ToLower(name))
-	})
-	if i < 0 || (state != parser.UndefinedFunction && state != parser.DatatypeMismatch) {
-		return ""
-	}
-	return fmt.Sprintf("; the column %q is read as text, because its numeric has no scale or over 38 digits: "+
-		"declare it in CREATE TABLE, for example as numeric(18, 2), or cast it", b.unscaled[i])
+	panic(&parser.Error{Source: b.source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...), State: state})
 }
 
 func (b *Binder) unsupported(at node, feature string) {
@@ -172,7 +156,6 @@ func (b *Binder) check(at node, state parser.State, err error) {
 		if s := parser.StateOf(located.Message); s.IsInvalidInput() {
 			located.State = s
 		}
-		located.Message += b.hint(located.State)
 		panic(located)
 	} else if ok {
 		b.fail(at, located.State, "%s", located.Message)

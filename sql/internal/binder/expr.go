@@ -4,6 +4,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
+	"slices"
 )
 
 // lower implements expr.
@@ -68,6 +69,10 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 			return k.expr(name), true
 		}
 		k.fail(n, parser.SyntaxError, "* can only be an item of the select list")
+	case *parser.Cast:
+		if t := k.withSourceEnum(n.Type); t != nil {
+			return k.expr(&parser.Cast{Span: n.Span, Of: n.Of, Type: t, Try: n.Try}), true
+		}
 	case *parser.Subquery:
 		return k.subquery(n), true
 	case *parser.Operation:
@@ -96,6 +101,9 @@ func (k *block) expandRows(o *parser.Operation) *parser.Operation {
 		} else if isStar && o.Op == "row" {
 			args, expanded = append(args, k.fieldsOf(arg)...), true
 			continue
+		} else if fields := k.comparedFields(o, arg); fields != nil {
+			// Such rows compare by position, and unlike in a row constructor, their nulls are equal.
+			arg, expanded = &bound{*arg.Pos(), plan.Expr{Op: plan.OpCall, Func: "row", Args: k.exprs(fields)}}, true
 		} else if o.Op == "is null" || o.Op == "is not null" {
 			if fields := k.fieldsOf(arg); fields != nil {
 				arg, expanded = &parser.Operation{Span: *arg.Pos(), Op: "row", Args: fields}, true
@@ -107,6 +115,14 @@ func (k *block) expandRows(o *parser.Operation) *parser.Operation {
 		return nil
 	}
 	return &parser.Operation{Span: o.Span, Op: o.Op, Quantifier: o.Quantifier, Args: args}
+}
+
+// comparedFields is like fieldsOf for an operand of a comparison, and returns nil for other operations.
+func (k *block) comparedFields(o *parser.Operation, operand parser.Expr) []parser.Expr {
+	if !slices.Contains([]string{"=", "<>", "!=", "<", "<=", ">", ">=", "is distinct from"}, o.Op) || o.Quantifier != "" {
+		return nil
+	}
+	return k.fieldsOf(operand)
 }
 
 // fieldsOf returns the columns that a star or the name of a table stands for, and otherwise nil.

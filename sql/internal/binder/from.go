@@ -3,7 +3,6 @@ package binder
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -139,12 +138,8 @@ func (b *Binder) copyOf(r Relation) Relation {
 }
 
 func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source {
-	n, names := b.Scan(t), table{name: name, omitted: connectors.OmittedColumns(t.Schema)}
-	textual := connectors.TextualColumns(t.Schema)
+	n, names := b.Scan(t), table{name: name}
 	for i, e := range n.Exprs {
-		if textual[e.Column].Name == "numeric" {
-			b.unscaled = append(b.unscaled, e.Column)
-		}
 		b.narrow[e.Name] = t.Schema.Field(i).Metadata.FindKey(narrowKey) >= 0
 		b.eventTimes[e.Name] = t.EventTime != "" && e.Column == t.EventTime
 		names.columns = append(names.columns, Output{Name: e.Column, Column: e.Name})

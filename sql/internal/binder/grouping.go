@@ -127,6 +127,7 @@ func (k *block) groupTerm(tree parser.Expr, items []item) groupTerm {
 			k.fail(tree, parser.GroupingError, "aggregates and window functions are not allowed in GROUP BY")
 		}
 	}
+	k.checkComparable(tree, e)
 	return groupTerm{item{"key", e, tree}, output}
 }
 

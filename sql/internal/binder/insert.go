@@ -60,7 +60,7 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 			value = b.defaultOf(t, c)
 		}
 		if c < len(t.Declared) {
-			value = t.Declared[c].Fit(value)
+			value = b.sameType(value, t.Declared[c].Fit(value))
 		}
 		if c < len(t.NotNull) && t.NotNull[c] {
 			value = plan.If(NotNull(value, f.Name), value, nil)

@@ -6,27 +6,12 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// widened returns t with the digits that a string literal needs, if t is a decimal or a list of decimals. Postgres
-// never rounds a literal to the scale of another value.
-func (b *Binder) widened(at node, t arrow.DataType, literal string) arrow.DataType {
-	if list, ok := t.(*arrow.ListType); ok && list.Elem().ID() == arrow.DECIMAL128 {
-		element := list.Elem()
-		text.ParseArray(literal, false, func(s string, _ bool) { element = b.widened(at, element, s) })
-		return types.ListOf(element)
-	}
-	if number := numeric(plan.Lit(literal)); t.ID() == arrow.DECIMAL128 && b.typeOrNull(number).ID() == t.ID() {
-		return b.commonType(at, "a literal", []plan.Expr{plan.Cast(nil, t), number})
-	}
-	return t
-}
-
-// parameter binds the value of a parameter. The elements of an array get the digits and the time zone that
+// parameter binds the value of a parameter. The elements of an array get the time zone that
 // they would get as single values.
 func (b *Binder) parameter(at node, e plan.Expr) plan.Expr {
 	defer b.writtenIn(cmp.Or(b.env.Zone, "UTC"))()
@@ -35,9 +20,6 @@ func (b *Binder) parameter(at node, e plan.Expr) plan.Expr {
 		return b.zoned(e)
 	}
 	literal := e.Args[0].Lit.Str
-	if list.Elem().ID() == arrow.DECIMAL128 {
-		return plan.Cast(literal, b.widened(at, types.ListOf(decimal.Computed(0)), literal))
-	}
 	if !types.HasZone(list.Elem()) || b.env.Zone == "" {
 		return e
 	}

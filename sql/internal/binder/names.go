@@ -21,6 +21,12 @@ var aggregates = map[string]plan.AggFunc{
 	"percentile_cont": plan.PercentileContAgg, "percentile_disc": plan.PercentileDiscAgg,
 	"arg_min": plan.ArgMinAgg, "arg_max": plan.ArgMaxAgg, "min_by": plan.ArgMinAgg, "max_by": plan.ArgMaxAgg,
 	"approx_count_distinct": plan.ApproxDistinctAgg,
+
+	"mode": plan.ModeAgg, "bit_and": plan.BitAndAgg, "bit_or": plan.BitOrAgg, "bit_xor": plan.BitXorAgg,
+	"corr": plan.CorrAgg, "covar_pop": plan.CovarPopAgg, "covar_samp": plan.CovarSampAgg,
+	"regr_slope": plan.RegrSlopeAgg, "regr_intercept": plan.RegrInterceptAgg, "regr_r2": plan.RegrR2Agg,
+	"regr_count": plan.RegrCountAgg, "regr_avgx": plan.RegrAvgXAgg, "regr_avgy": plan.RegrAvgYAgg,
+	"regr_sxx": plan.RegrSXXAgg, "regr_syy": plan.RegrSYYAgg, "regr_sxy": plan.RegrSXYAgg,
 }
 
 var windowFunctions = map[string]plan.AggFunc{

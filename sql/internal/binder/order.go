@@ -13,9 +13,7 @@ import (
 func (k *block) sortKeys(c clause, keys []parser.SortKey, items []item) (all []sortKey) {
 	for _, key := range keys {
 		e := k.outputOrExpr(c, key.Expr, items)
-		if t := k.MustTypeOf(e); !types.Orderable(t) {
-			k.fail(key.Expr, parser.UndefinedFunction, "values of type %s have no order: cast them", types.Name(t))
-		}
+		k.check(key.Expr, parser.UndefinedFunction, types.CheckOrderable(k.MustTypeOf(e)))
 		all = append(all, sortKey{e, key.Descending, key.NullsFirst, key.Expr})
 	}
 	return all

@@ -59,7 +59,7 @@ func (c call) exprs() []plan.Expr {
 
 func (c call) equal(d call) bool {
 	a, b := c.agg, d.agg
-	return a.Func == b.Func && a.Distinct == b.Distinct && a.N == b.N && a.Exact == b.Exact && a.Quantile == b.Quantile &&
+	return a.Func == b.Func && a.Distinct == b.Distinct && a.N == b.N && a.Quantile == b.Quantile &&
 		len(c.args) == len(d.args) && slices.EqualFunc(c.order, d.order, sameSortKey) &&
 		slices.EqualFunc(c.exprs(), d.exprs(), algebra.Equal)
 }
@@ -67,6 +67,15 @@ func (c call) equal(d call) bool {
 // with returns c with another function and other arguments.
 func (c call) with(f plan.AggFunc, args ...plan.Expr) call {
 	c.agg.Func, c.args = f, args
+	return c
+}
+
+// ofOrderedSet returns c with the key of WITHIN GROUP as its argument.
+func (c call) ofOrderedSet() call {
+	c.args = []plan.Expr{c.order[0].expr}
+	if !c.order[0].descending {
+		c.order = nil
+	}
 	return c
 }
 

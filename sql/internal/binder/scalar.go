@@ -33,8 +33,6 @@ func (b *Binder) scalar(at node, e plan.Expr) plan.Expr {
 		e.Args = []plan.Expr{b.cast(at, b.now(), types.Date), a[0]}
 	case op == "to_hex" && len(a) == 1 && types.IsInteger(b.typeOrNull(a[0])) && b.isNarrow(a[0]):
 		e.Args = []plan.Expr{plan.Call("&", a[0], int64(math.MaxUint32))}
-	case rounds(e) && b.isFloatOfDecimal(a[0]):
-		e.Args = append([]plan.Expr{numeric(a[0])}, a[1:]...)
 	case op == "nullif" && len(a) == 2 && !isUntyped(a[0]) && types.HasZone(b.typeOrNull(a[1])) &&
 		!types.HasZone(b.typeOrNull(a[0])): // the result stays a local time
 		return plan.If(b.zoned(a[0].Eq(a[1])), nil, a[0])
@@ -45,27 +43,6 @@ func (b *Binder) scalar(at node, e plan.Expr) plan.Expr {
 		b.fail(at, parser.UndefinedFunction, "a timestamp takes an interval, not an integer: write n * interval '1 day'")
 	}
 	return e
-}
-
-// rounds reports whether e rounds its first operand, so that the error of a float could change the result.
-func rounds(e plan.Expr) bool {
-	if e.Op == plan.OpCast {
-		to := types.Named(e.Type)
-		return to != nil && types.IsInteger(to)
-	}
-	return len(e.Args) > 0 && slices.Contains([]string{"round", "trunc", "floor", "ceil", "ceiling"}, e.Func)
-}
-
-// isFloatOfDecimal reports whether e is a float because it has a root, power or logarithm of a
-// decimal. In Postgres, those are decimals.
-func (b *Binder) isFloatOfDecimal(e plan.Expr) bool {
-	if e.Op == plan.OpCast || b.typeOrNull(e).ID() != arrow.FLOAT64 {
-		return false
-	}
-	inexact := slices.Contains([]string{"sqrt", "power", "pow", "exp", "ln", "log", "log10"}, e.Func)
-	return slices.ContainsFunc(e.Args, func(a plan.Expr) bool {
-		return (inexact && b.typeOrNull(a).ID() == arrow.DECIMAL128) || b.isFloatOfDecimal(a)
-	})
 }
 
 var relativeDays = map[string]int{"now": 0, "yesterday": -1, "today": 0, "tomorrow": 1}

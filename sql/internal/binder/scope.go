@@ -29,8 +29,6 @@ type table struct {
 	key     []string // the columns of its primary key; nil: none
 	present string   // a column that is null where an outer join has padded the row; empty: none
 	scalar  bool     // it is a function with one column, which the name of the table also denotes
-
-	omitted map[string]string // why its source cannot read a column, by name
 }
 
 // Find returns the indices of the items that an identifier names. An unquoted one means its lower-case
@@ -187,9 +185,6 @@ func (b *Binder) noColumn(n *parser.Name, s *scope) {
 		}
 		for _, t := range s.tables {
 			tables = append(tables, t.name)
-			if reason, ok := t.omitted[parser.Ident{Identifier: last}.Normalized()]; ok {
-				b.fail(n, parser.UndefinedColumn, "column %q cannot be read: %s", last.Name, reason)
-			}
 		}
 	}
 	if len(n.Parts) > 1 && tables != nil && !slices.Contains(tables, strings.ToLower(first.Name)) {

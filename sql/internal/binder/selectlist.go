@@ -75,7 +75,7 @@ func (k *block) expandStruct(star *parser.Star) (items []item) {
 func (k *block) outputs(items []item) (r Relation) {
 	for _, it := range items {
 		untyped := isUntyped(it.expr) || k.MustTypeOf(it.expr).ID() == arrow.NULL
-		r.Outputs = append(r.Outputs, Output{it.name, k.result(it.at, it.name, it.expr), untyped, it.expr.Lit.Str})
+		r.Outputs = append(r.Outputs, Output{it.name, k.result(it.at, it.name, it.expr), untyped, it.expr.Lit.Kind == "string"})
 	}
 	return r
 }
@@ -85,6 +85,13 @@ func (k *block) distinctOn(s *parser.Select, items []item, order []sortKey) (on 
 	for _, tree := range s.DistinctOn {
 		c := clause{name: "DISTINCT ON", aggregates: true, windows: true}
 		on = append(on, item{"key", k.outputOrExpr(c, tree, items), tree})
+	}
+	compared := on
+	if s.Distinct {
+		compared = items
+	}
+	for _, it := range compared {
+		k.checkComparable(it.at, it.expr)
 	}
 	unsorted := slices.Clone(on)
 	for _, key := range order {
@@ -169,7 +176,7 @@ func (k *block) nameOf(tree parser.Expr) (name string, strong bool) {
 		}
 	case *parser.Operation:
 		switch n.Op {
-		case "subscript", "slice":
+		case "subscript", "slice", "collate":
 			return k.nameOf(n.Args[0])
 		case "array", "row", "extract", "timezone", "make_interval", "overlaps":
 			return n.Op, true
@@ -181,7 +188,7 @@ func (k *block) nameOf(tree parser.Expr) (name string, strong bool) {
 var typeLabels = map[string]string{
 	"smallint": "int2", "int": "int4", "integer": "int4", "bigint": "int8", "real": "float4", "float": "float8",
 	"double precision": "float8", "decimal": "numeric", "dec": "numeric", "boolean": "bool",
-	"character varying": "varchar", "time without time zone": "time",
+	"char": "bpchar", "character": "bpchar", "character varying": "varchar", "time without time zone": "time",
 	"timestamp without time zone": "timestamp", "timestamp with time zone": "timestamptz",
 }
 

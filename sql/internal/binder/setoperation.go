@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/plan"
@@ -19,6 +20,11 @@ import (
 func (b *Binder) setOperation(s *parser.SetOperation, outer *scope) Relation {
 	operands := []Relation{b.body(s.Left, outer), b.body(s.Right, outer)}
 	inputs, r := b.unify(s.Right, strings.ToUpper(s.Op), operands)
+	if s.Op != "union" || !s.All {
+		for _, column := range r.Columns() {
+			b.checkComparable(s.Right, plan.Col(column))
+		}
+	}
 	if s.Op == "union" {
 		r.Node = algebra.Union(inputs...)
 		if !s.All {
@@ -60,15 +66,15 @@ func (b *Binder) unify(at node, construct string, operands []Relation) (inputs [
 	}
 	for i, first := range operands[0].Outputs {
 		var typed []plan.Expr
-		var literals []string
+		hasLiterals := false
 		for _, operand := range operands {
 			if o := operand.Outputs[i]; o.Untyped {
-				literals = append(literals, o.literal)
+				hasLiterals = hasLiterals || o.isString
 			} else {
 				typed = append(typed, plan.Col(o.Column))
 			}
 		}
-		column := b.newCommon(at, construct, first.Name, typed, literals)
+		column := b.newCommon(at, construct, first.Name, typed, hasLiterals)
 		for j, operand := range operands {
 			projections[j] = append(projections[j],
 				b.cast(at, plan.Col(operand.Outputs[i].Column), b.Type(column)).As(column))
@@ -82,10 +88,10 @@ func (b *Binder) unify(at node, construct string, operands []Relation) (inputs [
 }
 
 // newCommon adds a column for several values and string literals.
-func (b *Binder) newCommon(at node, construct, name string, values []plan.Expr, literals []string) string {
+func (b *Binder) newCommon(at node, construct, name string, values []plan.Expr, hasLiterals bool) string {
 	t := b.commonType(at, construct, values)
-	for _, literal := range literals {
-		t = b.widened(at, t, literal)
+	if hasLiterals {
+		t = kernel.LiteralType(t)
 	}
 	column := b.New(name, t)
 	b.narrow[column] = !slices.ContainsFunc(values, func(e plan.Expr) bool { return !b.isNarrow(e) })
@@ -106,7 +112,7 @@ func (b *Binder) values(v *parser.Values, outer *scope, want []arrow.DataType) (
 	}
 	for c := range v.Rows[0] {
 		var typed []plan.Expr
-		var literals []string
+		hasLiterals := false
 		for i, row := range rows {
 			if c < len(want) {
 				row[c] = b.assign(v.Rows[i][c], row[c], isUntyped(row[c]), want[c])
@@ -114,13 +120,13 @@ func (b *Binder) values(v *parser.Values, outer *scope, want []arrow.DataType) (
 				row[c] = b.withSmallType(row[c])
 			}
 			if isUntyped(row[c]) {
-				literals = append(literals, row[c].Lit.Str)
+				hasLiterals = hasLiterals || row[c].Lit.Kind == "string"
 			} else {
 				typed = append(typed, row[c])
 			}
 		}
 		name := fmt.Sprint("column", c+1)
-		column := b.newCommon(v.Rows[0][c], "VALUES", name, typed, literals)
+		column := b.newCommon(v.Rows[0][c], "VALUES", name, typed, hasLiterals)
 		r.Outputs = append(r.Outputs, Output{Name: name, Column: column})
 		for i, row := range rows {
 			row[c] = b.cast(v.Rows[i][c], row[c], b.Type(column)).As(column)

@@ -42,7 +42,7 @@ func (b *Binder) cast(at node, e plan.Expr, to arrow.DataType) plan.Expr {
 	if from := b.MustTypeOf(e); !arrow.TypeEqual(from, to) || types.HasZone(from) != types.HasZone(to) {
 		e = plan.Cast(e.As(""), instantVariant(to))
 		b.checkNestedZones(at, e)
-		e = b.zoned(e)
+		e = b.WithCollationOf(b.zoned(e), to)
 	}
 	_, err := b.TypeOf(e)
 	b.check(at, parser.DatatypeMismatch, err)
@@ -55,10 +55,13 @@ func (b *Binder) assign(at node, e plan.Expr, untyped bool, to arrow.DataType) p
 	from := b.MustTypeOf(e)
 	fromNumber := types.IsNumeric(from) && !types.IsNumeric(to)
 	fromBool := from.ID() == arrow.BOOL && to.ID() != arrow.BOOL
-	needsCast := from.ID() == arrow.STRING || fromNumber || fromBool
-	if !untyped && to.ID() != arrow.STRING && needsCast {
+	needsCast := types.IsText(from) || fromNumber || fromBool
+	if !untyped && !types.IsText(to) && needsCast {
 		b.fail(at, parser.DatatypeMismatch, "a value of type %s cannot be stored in a column of type %s: cast it",
 			types.Name(from), types.Name(to))
+	}
+	if length := types.CharLength(to); length > 0 { // a cast would truncate the value
+		e = plan.Call("to_varchar", b.cast(at, e, types.String), length)
 	}
 	return b.cast(at, e, to)
 }
@@ -74,7 +77,7 @@ func (b *Binder) commonType(at node, construct string, values []plan.Expr) (comm
 			common = types.MergeVariants(common, t)
 		default:
 			both, err := b.TypeOf(plan.Coalesce(plan.Cast(nil, common), plan.Cast(nil, t)))
-			if err != nil || (common.ID() == arrow.STRING) != (t.ID() == arrow.STRING) {
+			if err != nil || types.IsText(common) != types.IsText(t) {
 				b.fail(at, parser.DatatypeMismatch, "%s cannot combine the types %s and %s: cast one of them",
 					construct, types.Name(common), types.Name(t))
 			}
@@ -195,6 +198,29 @@ func (b *Binder) duration(at node, v types.Value) time.Duration {
 	}
 	us, _ := interval.TotalMicros()
 	return time.Duration(us) * time.Microsecond
+}
+
+// withSourceEnum resolves a name that denotes the enum of a column which the statement has read, or an
+// array of it. Such a type is defined in another database. It returns nil for other names.
+func (b *Binder) withSourceEnum(name *parser.TypeName) *parser.TypeName {
+	resolved := *name
+	if name.Name == "array" && len(name.Children) == 1 {
+		if element := b.withSourceEnum(name.Children[0]); element != nil {
+			resolved.Children = []*parser.TypeName{element}
+			return &resolved
+		}
+	}
+	if _, err := name.Type(); err == nil {
+		return nil
+	}
+	for _, t := range b.Enums() {
+		schema, own, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(types.ForeignName(t), `"`, "")), ".")
+		if own == name.Name && (name.Schema == "" || name.Schema == schema) {
+			resolved.Defined = &parser.UserType{Type: t}
+			return &resolved
+		}
+	}
+	return nil
 }
 
 // TypeOf returns the column type for a type of SQL, in which a plain timestamp has no time zone.

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
@@ -121,6 +122,9 @@ func (k *block) window(tree *parser.Call, c clause) *window {
 	spec := k.inherit(tree, *tree.Over, k.windows.named)
 	w := &window{at: tree, partition: k.exprs(spec.PartitionBy), order: k.sortKeys(c, spec.OrderBy, nil),
 		frame: defaultFrame}
+	for i, e := range w.partition {
+		k.checkComparable(spec.PartitionBy[i], e)
+	}
 	if spec.Frame != nil && spec.Frame.Unit == "groups" { // that is a range of dense ranks
 		if w.order == nil {
 			k.fail(tree, parser.WindowingError, "GROUPS needs an ORDER BY clause")
@@ -198,7 +202,7 @@ func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.F
 		if !types.IsNumeric(k.MustTypeOf(order[0].expr)) {
 			t = types.Interval
 		} else if !types.IsNumeric(t) {
-			t = k.widened(b.Offset, k.MustTypeOf(order[0].expr), k.expr(b.Offset).Lit.Str)
+			t = kernel.LiteralType(k.MustTypeOf(order[0].expr))
 		}
 	}
 	v, null := k.constant(b.Offset, "a frame offset", t)

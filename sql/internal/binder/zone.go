@@ -82,11 +82,14 @@ func (b *Binder) instant(e plan.Expr) plan.Expr {
 // spelled converts a value with instants by to_text or to_jsonb, and returns other values
 // unchanged.
 func (b *Binder) spelled(function string, e plan.Expr) plan.Expr {
-	if e = b.pinned(e); b.env.Zone != "" && types.Contains(b.typeOrNull(e), types.HasZone) {
+	if e = b.pinned(e); b.env.Zone != "" && types.Contains(b.typeOrNull(e), showsZone) {
 		return plan.Call(function, e, b.env.Zone)
 	}
 	return e
 }
+
+// showsZone reports whether the text of a value depends on the session time zone.
+func showsZone(t arrow.DataType) bool { return types.HasZone(t) || types.Is(t, types.TSTZRange) }
 
 func mapped(exprs []plan.Expr, f func(plan.Expr) plan.Expr) (out []plan.Expr) {
 	for _, e := range exprs {
@@ -126,6 +129,7 @@ func (b *Binder) checkNestedZones(at node, e plan.Expr) {
 	if b.env.Zone == "" || b.Zone() == calendar.UTC {
 		return
 	}
+	b.checkRangeZones(at, e)
 	var operands []arrow.DataType
 	args, nested := e.Args, false
 	switch e.Operation() {
@@ -153,7 +157,7 @@ func (b *Binder) checkNestedZones(at node, e plan.Expr) {
 		if types.Contains(t, types.HasZone) {
 			instant = true
 		} else if types.Contains(t, func(leaf arrow.DataType) bool {
-			return slices.Contains([]arrow.Type{arrow.STRING, arrow.DATE32, arrow.TIME64, arrow.TIMESTAMP}, leaf.ID())
+			return types.IsText(leaf) || slices.Contains([]arrow.Type{arrow.DATE32, arrow.TIME64, arrow.TIMESTAMP}, leaf.ID())
 		}) {
 			local = true
 		}
@@ -164,20 +168,37 @@ func (b *Binder) checkNestedZones(at node, e plan.Expr) {
 	}
 }
 
+// checkRangeZones refuses an operation that parses a tstzrange, or compares one with a local time, because
+// the kernel does that only in UTC.
+func (b *Binder) checkRangeZones(at node, e plan.Expr) {
+	hasRange := func(e plan.Expr) bool {
+		return types.Contains(b.typeOrNull(e), func(t arrow.DataType) bool { return types.Is(t, types.TSTZRange) })
+	}
+	isLocal := func(a plan.Expr) bool {
+		t := b.typeOrNull(a)
+		parsed := types.IsText(t) && (e.Op == plan.OpCast || strings.ContainsAny(a.Lit.Str, "[("))
+		return parsed || t.ID() == arrow.DATE32 || (t.ID() == arrow.TIMESTAMP && !types.HasZone(t))
+	}
+	if e.Func != "tstzrange" && slices.ContainsFunc(e.Args, isLocal) && (hasRange(e) || slices.ContainsFunc(e.Args, hasRange)) {
+		b.fail(at, parser.Unsupported, "text and local times convert to a tstzrange only in the time zone UTC: "+
+			"write tstzrange('2020-01-01', '2020-02-01'), or cast the time to timestamptz")
+	}
+}
+
 func (b *Binder) zonedCast(e plan.Expr) plan.Expr {
 	to, x := types.Named(e.Type), e.Args[0]
-	if to != nil && to.ID() == arrow.STRING {
+	if to != nil && types.IsText(to) {
 		e.Args = []plan.Expr{b.spelled("to_text", x)}
 	}
 	if to == nil || b.env.Zone == "" {
 		return e
 	}
 	switch isInstant := to == arrow.DataType(types.TimestampTZ); {
-	case isInstant && b.typeOrNull(x).ID() == arrow.STRING && e.Try:
+	case isInstant && types.IsText(b.typeOrNull(x)) && e.Try:
 		return plan.If(e.IsNull(), nil, plan.Call("to_timestamptz", x, b.env.Zone))
 	case isInstant && x.Lit.Kind == "string":
 		return b.instant(x)
-	case isInstant && b.typeOrNull(x).ID() == arrow.STRING:
+	case isInstant && types.IsText(b.typeOrNull(x)):
 		return plan.Call("to_timestamptz", x, b.env.Zone)
 	case isInstant:
 		e.Args = []plan.Expr{b.instant(x)}
@@ -270,13 +291,15 @@ func (b *Binder) zonedCall(e plan.Expr) plan.Expr {
 	}
 	switch name, n := string(e.Operation()), len(a); {
 	case name == "date_trunc" && n == 2 && instantAt(1), name == "to_char" && n == 2 && instantAt(0),
-		name == "to_timestamp" && n == 2 && b.typeOrNull(a[0]).ID() == arrow.STRING,
+		name == "to_timestamp" && n == 2 && types.IsText(b.typeOrNull(a[0])),
 		(name == "date_add" || name == "date_subtract") && n == 2:
 		a = append(a, zone)
 	case name == "date_trunc" && n == 3, name == "timezone" && n == 2 && b.typeOrNull(a[1]).ID() != arrow.TIMESTAMP:
 		a[1] = b.instant(a[1])
 	case name == "date_bin" && n == 3 && types.HasZone(b.typeOrNull(e)):
 		a[1], a[2] = b.instant(a[1]), b.instant(a[2])
+	case name == "tstzrange" && n >= 2:
+		a[0], a[1] = b.instant(a[0]), b.instant(a[1])
 	case name == "age" && n == 2:
 		a = mapped(a, b.local)
 	case name == "make_timestamptz" && n == 6:
@@ -284,7 +307,7 @@ func (b *Binder) zonedCall(e plan.Expr) plan.Expr {
 		return b.instant(e)
 	case name == "generate_series" && n == 3 && types.Contains(b.typeOrNull(e), types.HasZone):
 		a = []plan.Expr{b.instant(a[0]), b.instant(a[1]), a[2], zone}
-	case name == "array_to_string" && n > 0 && types.Contains(b.typeOrNull(a[0]), types.HasZone):
+	case name == "array_to_string" && n > 0 && types.Contains(b.typeOrNull(a[0]), showsZone):
 		a[0] = plan.Cast(b.spelled("to_text", a[0]), types.ListOf(types.String))
 	case (name == "extract" || name == "date_part") && n > 0 && types.HasZone(b.typeOrNull(a[n-1])):
 		part := strings.ToLower(cmp.Or(e.Part, a[0].Lit.Str))

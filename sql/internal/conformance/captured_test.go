@@ -3,6 +3,7 @@ package conformance
 import (
 	"fmt"
 	"log/slog"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -63,44 +64,73 @@ func TestEqualValuesInCapturedTables(t *testing.T) {
 	}
 }
 
-// Some types are read as strings. No detour may let a query treat them as strings where that differs.
-func TestTextualTypesAreNotMisread(t *testing.T) {
+// The types of a Postgres table keep their meaning through any detour.
+func TestTypesOfACapturedTable(t *testing.T) {
 	o := newOracle(t)
-	o.inPostgres("create table p (id int primary key, a numeric, b numeric, l numeric[], c char(4), u uuid)",
-		"create extension citext", "alter table p add i citext, add v varchar(6)",
-		"insert into p values (1, 9, 9.0, '{1}'), (2, 10, 10.00, '{1.0}')")
+	o.inPostgres("create extension citext", "create type tier as enum ('free', 'business')",
+		"create table p (id int primary key, a numeric, b numeric, l numeric[], c char(4), u uuid, i citext, "+
+			"v varchar(6), e tier)",
+		"insert into p values (1, 9, 9.0, '{1}', 'ab', md5('a')::uuid, 'Ann', 'ab ', 'business'), "+
+			"(2, 10, 10.00, '{1.0}', 'a b', null, 'ANNA', 'b', 'free')")
 	if err := ask(t.Context(), o.session, o.connected("p", "")).err; err != nil {
 		t.Fatal(err)
 	}
 	for _, q := range []string{
 		"select id from p order by (select a from p x where x.id = p.id) desc limit 1",
 		"select id from p where (select a from p x where x.id = p.id) > '9'",
-		"select distinct a from p",
 		"select a from p union select b from p",
 		"select max(x) from p, unnest(array[a, b]) x",
-		"select max(x) from p, unnest(l || l) x",
+		"select count(distinct x) from p, unnest(l || l) x",
 		"select max(x) from (select (array_agg(a))[1] x from p group by id) q",
-		"select id from p where a = any (array[b])",
-		"select id from p where a > all (l)",
-		"select id from p where l @> array[a]",
-		"select id from p where (a, id) is not distinct from (b, id)",
+		"select a = any (array[b]), a > all (l), l @> array[a], (a, id) is not distinct from (b, id) from p",
+		"select to_jsonb(b), to_jsonb(u), i like 'a%', i = 'ann' from p",
+		"select u from p union select 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'",
+		"select c = v, c in (select v from p), c like 'ab_%', c ~ 'b$', c = rtrim(v), max(v) over () from p",
+		"select max(e), count(*) filter (where e > 'free'::public.tier) from p",
 	} {
-		if err := ask(t.Context(), o.session, q).err; err == nil || !strings.Contains(err.Error(), "compares differently") {
-			t.Errorf("%s: got the error %v", q, err)
-		}
+		o.once(q)
 	}
-	for _, e := range []string{"to_jsonb(a)", "to_jsonb(p)", "jsonb_agg(a)", "i like '%a%'", "strpos(i, 'a')",
-		"u from p union select 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'",
-		"c = v", "c in (select v from p)", "c like 'ab_%'", "c ~ 'b$'", "coalesce(u, 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11')"} {
-		if err := ask(t.Context(), o.session, "select "+e+" from p").err; !strings.Contains(fmt.Sprint(err), "in its source") {
-			t.Errorf("%s: got the error %v", e, err)
+}
+
+// A view follows the order of its source, also if that changes.
+func TestChangedEnumsAndCollations(t *testing.T) {
+	o, options := newOracle(t), run.Options{Bucket: t.TempDir()}
+	defer o.dropSlots()
+	o.inPostgres("create type size as enum ('small', 'large')",
+		"create table boxes (id int primary key, s size, n text, twice int generated always as (id * 2) stored)",
+		"insert into boxes values (1, 'small', 'a'), (2, 'large', 'B')")
+	query := "select max(s), min(n), count(*) filter (where s > 'small' and n > 'a'), sum(twice) from boxes"
+	for n, step := range []struct {
+		changes []string
+		edit    string
+		stops   bool
+	}{
+		{},
+		{changes: []string{"alter type size add value 'huge'", "insert into boxes values (3, 'huge', 'c')"}},
+		{edit: " where s <> 'huge'"},
+		{changes: []string{"alter type size rename value 'large' to 'big'"}, stops: true},
+		{changes: []string{`alter table boxes alter n type text collate "en-US-x-icu"`}, stops: true},
+		{changes: []string{"insert into boxes values (4, 'big', 'A')"}},
+	} {
+		o.inPostgres(step.changes...)
+		query += step.edit
+		script := o.connected("boxes", "") + createView("view0", 4, query)
+		options.AllowStateLoss = step.edit != "" || step.stops // the view is rebuilt
+		err := o.runJob(script, options)
+		if step.stops {
+			advice := regexp.MustCompile(`--resnapshot ([\w.]+)`).FindStringSubmatch(fmt.Sprint(err))
+			if advice == nil {
+				t.Fatalf("step %d: got the error %v, want one that asks for a resnapshot", n, err)
+			}
+			repair := options
+			repair.Resnapshot = advice[1:]
+			err = o.runJob(script, repair)
 		}
+		if err != nil {
+			t.Fatalf("step %d: %v", n, err)
+		}
+		o.checkPublished(options.Bucket, []string{query}, n)
 	}
-	o.once("select u::text from (select u from p union select 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11') x")
-	o.once("select c = rtrim(v), v < 'b', max(v) over () from p order by v")
-	o.once("select c like 'a b%', i ilike 'a%', coalesce(u::text, 'none'), to_jsonb(u) from p")
-	o.once("select id, (select a from p x where x.id = p.id)::int, a || 'x' > '5' from p")
-	o.once("select max(x::numeric) from p, unnest(array[a, b]) x")
 }
 
 // The errors after a column has been dropped must lead to a job that runs.

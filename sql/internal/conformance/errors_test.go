@@ -53,7 +53,7 @@ func TestErrorsPointAtTheirCause(t *testing.T) {
 		{"select ‸current_time", parser.Unsupported, "use localtime", 2},
 		{"select ‸to_char(a, '9EEEE') from t", parser.UndefinedFunction, "EEEE is not supported", 2},
 		{"select v::‸interval day from w", parser.UndefinedObject, "only an interval literal", 2},
-		{"select a::‸char from t", parser.UndefinedObject, "smallint, int, bigint", 2},
+		{"select a::‸money from t", parser.UndefinedObject, "smallint, int, bigint", 2},
 		{"create materialized view v as select ‸day > 'today' from w", parser.Unsupported, "use now()", 2},
 		{"select ‸'x'::int", parser.InvalidText, `"x"`, 1},
 		{"‸select 1 / a from t", parser.DivisionByZero, "division by zero", 1},

@@ -49,7 +49,7 @@ func (a *answer) Begin(columns []sql.Column) error {
 	a.columns = columns
 	for _, c := range columns {
 		kind := width.ReplaceAllString(sql.TypeName(c.Type), "")
-		a.kinds = append(a.kinds, strings.NewReplacer("smallint", "integer", "bigint", "integer").Replace(kind))
+		a.kinds = append(a.kinds, strings.NewReplacer("smallint", "integer", "bigint", "integer", "character varying", "text").Replace(kind))
 	}
 	return nil
 }
@@ -231,10 +231,7 @@ func difference(want, got answer, ordered bool) string {
 	if want.err != nil {
 		return ""
 	}
-	// Roots, powers and logarithms of decimals are floats.
-	if !slices.EqualFunc(want.kinds, got.kinds, func(w, g string) bool {
-		return w == "" || w == g || (w == "numeric" && g == "double precision")
-	}) {
+	if !slices.EqualFunc(want.kinds, got.kinds, func(w, g string) bool { return w == "" || w == g }) {
 		return fmt.Sprintf("the types are %q, want %q", got.kinds, want.kinds)
 	}
 	w, g := want.comparable(want.kinds, ordered), got.comparable(want.kinds, ordered)
@@ -247,14 +244,14 @@ func difference(want, got answer, ordered bool) string {
 	return ""
 }
 
-// comparable returns the rows as lines. It rounds fractions, because a decimal column has one scale
-// and the order of a sum of floats is unspecified.
+// comparable returns the rows as lines. It rounds fractions, because any of equal numerics may stand
+// for a group, and the order of a sum of floats is unspecified.
 func (a answer) comparable(kinds []string, ordered bool) (lines []string) {
 	for _, row := range a.rows {
 		row = slices.Clone(row)
 		for c, kind := range kinds {
 			x, err := strconv.ParseFloat(row[c], 64)
-			if err == nil && (kind == "numeric" || kind == "double precision") && math.Abs(x) < 1e15 {
+			if err == nil && (kind == "numeric" || kind == "double precision") {
 				row[c] = strconv.FormatFloat(x+math.Pi*1e-7, 'f', 6, 64) // the offset avoids ties
 			}
 		}

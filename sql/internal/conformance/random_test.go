@@ -15,7 +15,8 @@ var (
 	firstSeed = flag.Int("seed", 1, "the first seed")
 )
 
-const definition = " (i int, j bigint, n numeric(6, 2), s text, b boolean, d date, l int[])"
+const definition = " (i int, j bigint, n numeric(6, 2), s text, b boolean, d date, l int[], " +
+	`m numeric, k text collate "en-US-x-icu", c char(3), u uuid, r int4range, a inet)`
 
 // forEachSeed calls check with random queries that Postgres accepts, and with steps as for oracle.check.
 func forEachSeed(o *oracle, count int, check func(queries []string, steps [][]string)) {
@@ -48,7 +49,8 @@ func TestRandomQueries(t *testing.T) {
 var tables = []string{"r", "q", "p"}
 
 // A kind is a letter for a type: i for integers, n for numeric, s for text, b for boolean, d for
-// date and l for an array of integers.
+// date and l for an array of integers. The rarer ones are m for a numeric without bounds, k for text with a
+// collation, c for char(3), u for uuid, r for a range and a for an address.
 var literals = map[byte][]string{
 	'i': {"0", "1", "2", "3", "(-1)", "1", "2", "null::int"},
 	'n': {"0.50", "1.00", "2.00", "(-1.25)", "null::numeric(6, 2)"},
@@ -56,6 +58,13 @@ var literals = map[byte][]string{
 	'b': {"true", "false", "true", "null::boolean"},
 	'd': {"date '2024-02-28'", "date '2024-02-29'", "date '2024-03-01'", "null::date"},
 	'l': {"array[1]", "array[2, 1, 2]", "array[3, null]", "'{}'::int[]", "null::int[]"},
+	'm': {"1.5::numeric", "1.50::numeric", "(-0.001)", "10::numeric", "9::numeric", "1e40", "null::numeric"},
+	'k': {`('a' collate "en-US-x-icu")`, `('B' collate "en-US-x-icu")`, `('é' collate "en-US-x-icu")`,
+		`('_f' collate "en-US-x-icu")`, `(null::text collate "en-US-x-icu")`},
+	'c': {"'a'::char(3)", "'a b'::char(3)", "''::char(3)", "'ab '::char(3)", "null::char(3)"},
+	'u': {"md5('a')::uuid", "md5('b')::uuid", "md5('c')::uuid", "null::uuid"},
+	'r': {"int4range(1, 3)", "int4range(2, 9)", "int4range(null, 2)", "'empty'::int4range", "null::int4range"},
+	'a': {"'10.0.0.9'::inet", "'10.0.0.10'::inet", "'10.0.0.1/8'::inet", "'::1'::inet", "null::inet"},
 }
 
 // forms lists expressions by kind. $ and a kind stand for an operand, and # repeats the previous one.
@@ -65,10 +74,18 @@ var forms = map[byte][]string{
 	'd': {"($d + $i::int)", "date_trunc('month', $d)::date"},
 	'l': {"($l || $i::int)", "array[$i::int, $i::int]", "($l)[2:]"},
 	'n': {"($n + $i)", "($n - $n)", "($n * $i)", "round($n, 1)", "coalesce($n, $i)"},
-	's': {"($s || $s)", "upper($s)", "$i::text", "left($s, 1)"},
+	's': {"($s || $s)", "upper($s)", "$i::text", "left($s, 1)", "$c::text", "concat($c, '.')", "$u::text", "$r::text",
+		"host($a)"},
+	'm': {"($m + $n)", "($m - $i)", "($m * $n)", "(-$m)", "round($m / 7, 3)", "coalesce($n, $m)"},
+	'k': {"($k || $s)", "upper($k)", "left($k, 1)"},
+	'c': {"$s::char(3)"},
+	'u': {"md5($s)::uuid"},
+	'r': {"($r * $r)", "range_merge($r, $r)", "int4range($i::int, null)"},
+	'a': {"network($a)::inet", "set_masklen($a, 16)"},
 	'b': {"($i = $i)", "($i = $i)", "($i < $i)", "($i <> $n)", "($s = $s)", "($n >= $i)", "($b and $b)", "($b or $b)",
 		"(not $b)", "($i is null)", "($s is distinct from $s)", "($i in ($i, $i))", "($i between $i and $i)",
-		"(($i, $s) < ($i, $s))", "($d <= $d)", "($l = $l)", "($i = any($l))"},
+		"(($i, $s) < ($i, $s))", "($d <= $d)", "($l = $l)", "($i = any($l))", "($m < $n)", "($m = $m)", "($k < $k)",
+		"($c = $s)", "($c < $c)", "($u < $u)", "($r && $r)", "($r < $r)", "($r @> $i::int)", "($a < $a)", "($a << $a)"},
 }
 
 var aggregateForms = map[byte][]string{
@@ -79,6 +96,12 @@ var aggregateForms = map[byte][]string{
 	'n': {"sum($n)", "max($n)", "sum($i::bigint)", "sum($n) filter (where $b)", "round(avg($n), 2)"},
 	's': {"min($s)", "max($s)", "string_agg($s, ',' order by #)"},
 	'b': {"bool_and($b)", "bool_or($b)"},
+	'm': {"sum($m)", "min($m)", "max($m)", "sum(distinct $m)"},
+	'k': {"min($k)", "max($k)", "string_agg($k, ',' order by #)"},
+	'c': {"min($c)", "max($c)"},
+	'u': {"max($u::text)::uuid"},
+	'r': {"max($r::text)::int4range"},
+	'a': {"min($a)", "max($a)"},
 }
 
 // column is a value that a query can refer to.
@@ -95,7 +118,7 @@ type generator struct {
 
 func (g *generator) pick(choices ...string) string { return choices[g.IntN(len(choices))] }
 func (g *generator) oneIn(n int) bool              { return g.IntN(n) == 0 }
-func (g *generator) kind() byte                    { return "iiiinsbdl"[g.IntN(9)] }
+func (g *generator) kind() byte                    { return "iiiiiinnssbdlmmkkcura"[g.IntN(21)] }
 
 func (g *generator) kinds() string {
 	return string([]byte{g.kind(), g.kind(), g.kind()}[:1+g.IntN(3)])
@@ -117,7 +140,7 @@ func (g *generator) steps() [][]string {
 		insert := func(n int) string {
 			rows := make([]string, n)
 			for i := range rows {
-				rows[i] = g.fill("($i, $i, $n, $s, $b, $d, $l)", nil, 0)
+				rows[i] = g.fill("($i, $i, $n, $s, $b, $d, $l, $m, $k, $c, $u, $r, $a)", nil, 0)
 			}
 			return "insert into " + name + " values " + strings.Join(rows, ", ")
 		}
@@ -131,8 +154,8 @@ func (g *generator) steps() [][]string {
 }
 
 func columnsOf(alias string) (columns []column) {
-	for i, name := range "ijnsbdl" {
-		columns = append(columns, column{alias + "." + string(name), "iinsbdl"[i]})
+	for i, name := range "ijnsbdlmkcura" {
+		columns = append(columns, column{alias + "." + string(name), "iinsbdlmkcura"[i]})
 	}
 	return columns
 }
@@ -150,7 +173,7 @@ func (g *generator) expr(scope []column, kind byte, depth int) string {
 		return g.fill(strings.ReplaceAll(g.pick("coalesce(?, ?)", "case when $b then ? else ? end", "nullif(?, ?)",
 			"greatest(?, ?)"), "?", "$"+k), scope, depth-1)
 	case choice < 7 && depth > 1 && kind == 'b':
-		other := g.pick("i", "i", "s", "n", "is")
+		other := g.pick("i", "i", "s", "n", "is", "m", "k")
 		if g.oneIn(3) {
 			return "(" + g.pick("", "not ") + "exists (" + g.query(scope, other, depth-1) + "))"
 		}

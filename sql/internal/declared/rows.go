@@ -48,7 +48,6 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 		r.Checks = append(r.Checks, s.checks(i)...)
 	}
 	r.Complete = r.complete
-	r.annotate(described)
 	s.setKey(r, described)
 	s.setEventTime(o, r)
 	return r, o.Err
@@ -65,18 +64,6 @@ func (t *Table) checks(column int) (checks []plan.Expr) {
 		checks = append(checks, plan.Call("to_varchar", value, n).IsNull().Eq(value.IsNull()))
 	}
 	return checks
-}
-
-// annotate notes the columns that are text in place of another type, and those that are omitted.
-func (r *Rows) annotate(described *arrow.Schema) {
-	all, textual := connectors.TextualColumns(described), map[string]connectors.TextualType{}
-	for _, e := range r.Columns {
-		if t, ok := all[e.Column]; ok && e.Op == plan.OpCol {
-			textual[e.Name] = t
-		}
-	}
-	r.Schema = connectors.WithTextualColumns(r.Schema, textual)
-	r.Schema = connectors.WithOmittedColumns(r.Schema, connectors.OmittedColumns(described))
 }
 
 // Convert applies the conversions and constraints that all scans of the table share. The Table's
@@ -141,9 +128,7 @@ func (s *Source) storedColumns(o *Options, stored []arrow.Field) (fields []arrow
 			o.Fail(c.Name.Start, "%v", err)
 			return nil, nil
 		}
-		if f.Type.ID() == arrow.DECIMAL128 && c.Type.Modifiers == nil && stored[i].Type.ID() == arrow.DECIMAL128 {
-			f.Type = stored[i].Type // a plain numeric keeps the scale of its values
-		}
+		f.Type = refine(f.Type, stored[i].Type)
 		value := plan.Col(names[i])
 		if !arrow.TypeEqual(stored[i].Type, f.Type) {
 			value = plan.Cast(value, f.Type)
@@ -151,6 +136,22 @@ func (s *Source) storedColumns(o *Options, stored []arrow.Field) (fields []arrow
 		columns = append(columns, value.As(f.Name))
 	}
 	return fields, columns
+}
+
+// refine completes a declared type with what only the input knows: the collation of its strings, whether
+// they are varchar, the bounds of a plain numeric, and the current labels of an enum.
+func refine(declared, stored arrow.DataType) arrow.DataType {
+	switch {
+	case declared.ID() == arrow.LIST && stored.ID() == arrow.LIST:
+		return types.ListOf(refine(types.Children(declared)[0], types.Children(stored)[0]))
+	case declared.ID() == arrow.STRING && types.Is(stored, types.Varchar),
+		arrow.TypeEqual(declared, types.Numeric) && stored.ID() == arrow.DECIMAL128,
+		types.IsEnum(declared) && arrow.TypeEqual(declared, stored):
+		return stored
+	case types.Collation(declared) == "":
+		return types.WithCollation(declared, types.Collation(stored))
+	}
+	return declared
 }
 
 // indexOf finds a name, or else one that differs only in case. It returns -1 if there is none.

@@ -84,7 +84,6 @@ func New(text string, c *parser.CreateTable) (*Table, error) {
 
 // postgresTypes has the types that only a postgres table may declare, and the types that stand for them.
 var postgresTypes = map[string]arrow.DataType{
-	"uuid": types.String, "char": types.String, "character": types.String,
 	"smallserial": arrow.PrimitiveTypes.Int16, "serial": arrow.PrimitiveTypes.Int32, "bigserial": types.Int64,
 }
 

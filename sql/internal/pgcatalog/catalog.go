@@ -18,6 +18,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 	"github.com/sabot-stream/sabot/sql/internal/settings"
 )
 
@@ -44,6 +45,7 @@ type Catalog struct {
 	List func() ([]Relation, error)
 
 	relations []Relation
+	types     []pgtypes.Type // the built-in ones, and the enums of the relations
 	schemas   []string
 	oids      map[string]int64 // of the schemas
 }
@@ -54,7 +56,7 @@ const (
 	catalogOID    = 11
 	publicOID     = 2200
 	varcharOID    = 1043
-	firstUserOID  = 16384
+	bpcharOID     = 1042
 	catalogSchema = "pg_catalog"
 )
 
@@ -74,7 +76,7 @@ func (c *Catalog) load() (err error) {
 	}
 	taken := map[int64]bool{}
 	assign := func(name string) int64 {
-		oid := firstUserOID + int64(crc32.ChecksumIEEE([]byte(name))>>2)
+		oid := pgtypes.FirstUserOID + int64(crc32.ChecksumIEEE([]byte(name))>>2)
 		for taken[oid] {
 			oid++
 		}
@@ -83,12 +85,19 @@ func (c *Catalog) load() (err error) {
 	}
 	c.schemas = []string{catalogSchema, "public"}
 	c.oids = map[string]int64{catalogSchema: catalogOID, "public": publicOID}
+	addSchema := func(name string) {
+		if c.oids[name] == 0 {
+			c.schemas, c.oids[name] = append(c.schemas, name), assign(name)
+		}
+	}
 	for i := range c.relations {
 		r := &c.relations[i]
-		if c.oids[r.Schema] == 0 {
-			c.schemas, c.oids[r.Schema] = append(c.schemas, r.Schema), assign(r.Schema)
-		}
+		addSchema(r.Schema)
 		r.oid, r.indexOID = assign(r.Schema+"."+r.Name), assign(r.Schema+"."+r.Name+" key")
+	}
+	c.types = typesOf(c.relations)
+	for _, t := range c.types {
+		addSchema(schemaOf(t))
 	}
 	return nil
 }

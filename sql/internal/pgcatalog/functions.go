@@ -8,7 +8,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
-	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -74,7 +73,7 @@ var functions = map[string]function{
 	"pg_relation_size":       {1, 1, true, relationSize},
 	"pg_total_relation_size": {1, 1, true, relationSize},
 	"pg_size_pretty":         {1, 1, false, prettySize},
-	"format_type":            {2, 2, false, formatType},
+	"format_type":            {2, 2, true, formatType},
 
 	"regclass":        reference(relationNames, parser.UndefinedTable),
 	"regnamespace":    reference(schemaNames, parser.UndefinedObject),
@@ -166,7 +165,8 @@ func definition(maxArgs int, of func(Relation) (oid int64, text string)) functio
 func formatType(c *Catalog, a []plan.Expr) (plan.Expr, error) {
 	modifier := plan.Cast(a[1], types.Int64).Sub(4)
 	numeric := plan.Call("concat", "numeric(", modifier.Div(1<<16), ",", modifier.Mod(1<<16), ")")
-	name := plan.If(modifier.Gt(0), plan.Call("concat", "character varying(", modifier, ")"), typeNames(c).at(a[0]))
+	character := plan.If(plan.Cast(a[0], types.Int64).Eq(bpcharOID), "character(", "character varying(")
+	name := plan.If(modifier.Gt(0), plan.Call("concat", character, modifier, ")"), typeNames(c).at(a[0]))
 	return plan.If(modifier.Ge(1<<16), numeric, name), nil
 }
 
@@ -249,10 +249,11 @@ func schemaNames(c *Catalog) (m mapping) {
 	return m
 }
 
-func typeNames(*Catalog) (m mapping) {
-	for _, t := range pgtypes.All {
+func typeNames(c *Catalog) (m mapping) {
+	for _, t := range c.types {
 		m.add(int64(t.OID), t.SQLName)
 		m.add(int64(t.OID), t.Name)
+		m.add(int64(t.OID), schemaOf(t)+"."+t.Name)
 		m.add(int64(t.ArrayOID), t.SQLName+"[]")
 	}
 	return m

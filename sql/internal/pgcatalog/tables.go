@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 )
 
@@ -46,14 +47,11 @@ var tables = map[string]table{
 				row(a.of.oid, a.number, a.value)
 			}
 		})},
-	"pg_catalog.pg_type": {`oid:oid typname typlen:int typelem:oid typarray:oid typinput typnamespace:oid=11
-			typowner:oid=10 typtype=b typdelim=, typrelid:oid=0 typbasetype:oid=0 typtypmod:int=-1 typnotnull:bool=false
-			typcollation:oid=0 typndims:int=0 typisdefined:bool=true typdefault`, func(_ *Catalog, row func(...any)) {
-		for _, t := range pgtypes.All {
-			row(t.OID, t.Name, t.Size, 0, t.ArrayOID, t.Name+"in")
-			row(t.ArrayOID, "_"+t.Name, -1, t.OID, 0, "array_in")
-		}
-	}},
+	"pg_catalog.pg_type": {`oid:oid typname typlen:int typelem:oid typarray:oid typinput typnamespace:oid typtype=b
+			typowner:oid=10 typdelim=, typrelid:oid=0 typbasetype:oid=0 typtypmod:int=-1 typnotnull:bool=false
+			typcollation:oid=0 typndims:int=0 typisdefined:bool=true typdefault`, typeRows},
+	"pg_catalog.pg_enum":  {`oid:oid enumtypid:oid enumsortorder:real enumlabel`, labelRows},
+	"pg_catalog.pg_range": {`rngtypid:oid rngsubtype:oid rngmultitypid:oid=0`, rangeRows},
 	"pg_catalog.pg_index": {`indexrelid:oid indrelid:oid indnatts:int indnkeyatts:int indkey:int[]
 			indisprimary:bool=true indisunique:bool=true indisclustered:bool=false indisvalid:bool=true
 			indisreplident:bool=false indpred indexprs`,
@@ -83,7 +81,6 @@ var tables = map[string]table{
 	"pg_catalog.pg_am":          {columns: `oid:oid amname amtype`},
 	"pg_catalog.pg_collation":   {columns: `oid:oid collname collnamespace:oid`},
 	"pg_catalog.pg_description": {columns: `objoid:oid classoid:oid objsubid:int description`},
-	"pg_catalog.pg_enum":        {columns: `oid:oid enumtypid:oid enumsortorder:real enumlabel`},
 	"pg_catalog.pg_extension":   {columns: `oid:oid extname extnamespace:oid extversion`},
 	"pg_catalog.pg_inherits":    {columns: `inhrelid:oid inhparent:oid inhseqno:int inhdetachpending:bool`},
 	"pg_catalog.pg_policy": {
@@ -103,7 +100,7 @@ var tables = map[string]table{
 	"information_schema.tables": {`table_catalog table_schema table_name table_type`, standardTables},
 	"information_schema.columns": {`table_catalog table_schema table_name column_name ordinal_position:int
 			column_default is_nullable data_type udt_name numeric_precision:int numeric_scale:int
-			character_maximum_length:int datetime_precision:int udt_schema=pg_catalog
+			character_maximum_length:int datetime_precision:int udt_schema
 			is_identity=NO is_generated=NEVER`, eachColumn(standardColumn)},
 }
 
@@ -142,23 +139,29 @@ func standardTables(c *Catalog, row func(...any)) {
 func standardColumn(c *Catalog, a attribute, row func(...any)) {
 	var length any
 	t, isArray := pgtypes.Of(a.Type)
-	if isArray {
+	schema := schemaOf(t)
+	switch {
+	case isArray:
 		t.Name, t.SQLName = "_"+t.Name, "ARRAY"
-	} else if a.length > 0 {
+	case a.length > 0:
 		t, _ = pgtypes.Find(varcharOID)
 		length = a.length
+	case types.CharLength(a.Type) > 0:
+		length = types.CharLength(a.Type)
+	case t.OID >= pgtypes.FirstUserOID:
+		t.SQLName = "USER-DEFINED"
 	}
 	fraction := map[string]any{"date": 0, "time": 6, "timestamp": 6, "timestamptz": 6, "interval": 6}[t.Name]
 	precision := map[string]any{"int2": 16, "int4": 32, "int8": 64, "float4": 24, "float8": 53}[t.Name]
 	var scale any
-	if d, ok := a.Type.(arrow.DecimalType); ok {
-		precision, scale = d.GetPrecision(), d.GetScale()
+	if p, s, ok := pgtypes.Digits(a.Type); ok {
+		precision, scale = p, s
 	} else if precision != nil && t.Name[0] == 'i' {
 		scale = 0
 	}
 	nullable := map[bool]string{true: "NO", false: "YES"}[a.notNull]
 	row(c.Database, a.of.Schema, a.of.Name, a.Name, a.number, a.value, nullable, t.SQLName, t.Name, precision, scale,
-		length, fraction)
+		length, fraction, schema)
 }
 
 // attribute is a column of a relation.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/plan"
@@ -118,6 +119,7 @@ func convertsExactly(from, to arrow.DataType) bool {
 	if from.ID() == arrow.LIST && to.ID() == arrow.LIST {
 		return convertsExactly(types.Children(from)[0], types.Children(to)[0])
 	}
-	exact := func(t arrow.DataType) bool { return types.IsNumeric(t) && types.LayoutOf(t) != types.Float }
-	return arrow.TypeEqual(from, to) || (exact(from) && (exact(to) || to.ID() == arrow.FLOAT64))
+	fitsNumber := types.IsExact(to) || to.ID() == arrow.FLOAT64
+	bothPlain := rowkey.IsPlainText(from) && rowkey.IsPlainText(to)
+	return arrow.TypeEqual(from, to) || bothPlain || (types.IsExact(from) && fitsNumber)
 }

@@ -1,11 +1,11 @@
 package scan
 
 import (
+	"encoding"
 	"encoding/hex"
 	"fmt"
 	"math"
 	"strconv"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/connectors/internal/conform"
 )
 
 // ArrowType returns the column type in which a scan returns a type of Iceberg, or nil if jobs have none.
@@ -65,8 +66,9 @@ func partitionValue(x any) (v types.Value, ok bool) {
 		v.Bytes = x
 	case []byte:
 		v.Bytes = string(x)
-	case fmt.Stringer: // a UUID
-		v.Bytes = x.String()
+	case encoding.BinaryMarshaler: // a UUID
+		id, err := x.MarshalBinary()
+		return types.Value{Bytes: string(id)}, err == nil
 	default:
 		return v, false
 	}
@@ -86,7 +88,12 @@ func identityValue(t ice.Type, x any) (types.Value, bool) {
 		} else if hasNanoseconds(t) {
 			v.Int = floorToMicros(v.Int)
 		}
-	case ice.DecimalType, ice.UUIDType: // a manifest may lack the annotation that makes iceberg-go decode them
+	case ice.UUIDType:
+		if text, isText := x.(string); isText {
+			return types.Parse(types.UUID, text)
+		}
+		return v, ok && len(v.Bytes) == types.UUIDSize
+	case ice.DecimalType: // a manifest may lack the annotation that makes iceberg-go decode them
 		if isBytes {
 			return decodeBound(t, []byte(v.Bytes))
 		}
@@ -155,10 +162,6 @@ func coerce(c arrow.Array, t ice.Type) arrow.Array {
 			defer text.Release()
 			return array.MakeFromData(text)
 		}
-	case ice.UUIDType:
-		if ids, ok := c.(*array.FixedSizeBinary); ok && ids.DataType().(*arrow.FixedSizeBinaryType).ByteWidth == 16 {
-			return formatUUIDs(ids) // early versions of Iceberg omit the annotation
-		}
 	case ice.TimestampType, ice.TimestampNsType:
 		if days, ok := c.(*array.Date32); ok { // a promotion of format 3
 			defer c.Release()
@@ -172,17 +175,6 @@ func coerce(c arrow.Array, t ice.Type) arrow.Array {
 	return c
 }
 
-func formatUUIDs(ids *array.FixedSizeBinary) arrow.Array {
-	defer ids.Release()
-	out := vector.Vector{Type: types.String, Len: ids.Len(), Nulls: vector.Nulls(ids), Offsets: []int32{0}}
-	for i := range ids.Len() {
-		v := ids.Value(i)
-		out.Data = fmt.Appendf(out.Data, "%x-%x-%x-%x-%x", v[:4], v[4:6], v[6:8], v[8:10], v[10:])
-		out.Offsets = append(out.Offsets, int32(len(out.Data)))
-	}
-	return out.Array()
-}
-
 // ToStored converts the rows of a scan to the schema of a data file with the same fields, in which uuid and
 // fixed have types of their own. It does not consume the rows, and the caller releases the result.
 func ToStored(rows arrow.RecordBatch, schema *arrow.Schema) (_ arrow.RecordBatch, err error) {
@@ -193,22 +185,19 @@ func ToStored(rows arrow.RecordBatch, schema *arrow.Schema) (_ arrow.RecordBatch
 			return nil, fmt.Errorf("column %q: %w", f.Name, err)
 		}
 	}
-	return array.NewRecordBatch(schema, columns, rows.NumRows()), nil
+	return array.NewRecordBatch(batch.SchemaOf(schema, columns), columns, rows.NumRows()), nil
 }
 
 func storeLeaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	switch to := to.(type) {
 	case *arrow.FixedSizeBinaryType:
-		return toFixed(c, to, func(v string) ([]byte, error) { return []byte(v), nil })
+		return toFixed(c, to)
 	case arrow.ExtensionType: // uuid is the only one
-		ids, err := toFixed(c, &arrow.FixedSizeBinaryType{ByteWidth: 16}, func(v string) ([]byte, error) {
-			return hex.DecodeString(strings.ReplaceAll(v, "-", ""))
-		})
-		if err != nil {
-			return nil, err
-		}
-		defer ids.Release()
-		return array.NewExtensionArrayWithStorage(to, ids), nil
+		return conform.ExportUUIDs(c, to), nil
+	}
+	if batch.IsStringDictionary(c) {
+		c.Retain()
+		return c, nil
 	}
 	d := c.Data() // timestamps differ in the name of their zone
 	stored := array.NewData(to, d.Len(), d.Buffers(), nil, d.NullN(), d.Offset())
@@ -216,7 +205,7 @@ func storeLeaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	return array.MakeFromData(stored), nil
 }
 
-func toFixed(c arrow.Array, t *arrow.FixedSizeBinaryType, decode func(string) ([]byte, error)) (arrow.Array, error) {
+func toFixed(c arrow.Array, t *arrow.FixedSizeBinaryType) (arrow.Array, error) {
 	in, out := vector.Of(c), array.NewFixedSizeBinaryBuilder(memory.DefaultAllocator, t)
 	defer out.Release()
 	for i := range in.Len {
@@ -224,8 +213,8 @@ func toFixed(c arrow.Array, t *arrow.FixedSizeBinaryType, decode func(string) ([
 			out.AppendNull()
 			continue
 		}
-		v, err := decode(in.String(i))
-		if err != nil || len(v) != t.ByteWidth {
+		v := in.Bytes(i)
+		if len(v) != t.ByteWidth {
 			return nil, invalidf("it has a value that does not consist of %d bytes", t.ByteWidth)
 		}
 		out.Append(v)

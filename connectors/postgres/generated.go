@@ -1,0 +1,189 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// The log has a generated column only if it is stored, and PostgreSQL 18 or later publishes it. For any
+// other, the server evaluates the column's expression on the logged values. The expression is immutable,
+// so the result is the value that the row had, whatever functions it calls.
+
+// expression defines a generated column.
+type expression struct {
+	SQL    string
+	Varies bool // a partition has another one
+}
+
+// expressionsQuery returns catalog.Expressions. It is a part of catalogQuery.
+const expressionsQuery = `
+select json_object_agg(a.attname, json_build_object('sql', pg_get_expr(g.adbin, g.adrelid), 'varies', exists (
+	select from children k join pg_attribute b on b.attrelid = k.oid and b.attname = a.attname
+	left join pg_attrdef h on h.adrelid = b.attrelid and h.adnum = b.attnum
+	where pg_get_expr(h.adbin, h.adrelid) is distinct from pg_get_expr(g.adbin, g.adrelid))))
+from pg_attribute a join pg_attrdef g on g.adrelid = a.attrelid and g.adnum = a.attnum
+where a.attrelid = $1::bigint::oid and a.attgenerated <> ''`
+
+// checkGenerated adds a finding if the logged columns of a row do not determine a generated column.
+func (s Source) checkGenerated(f *findings, c *catalog, column *sourceColumn) {
+	const problem = "the generated column %s of table %s cannot be captured, because %s: select only the other columns"
+	if slices.Contains(column.Inputs, "tableoid") { // the only system column that is allowed
+		f.add("", problem, column.Name, s.Table, "it reads tableoid")
+	} else if c.Expressions[column.Name].Varies {
+		f.add("", problem, column.Name, s.Table, "a partition has another expression for it")
+	}
+}
+
+// generator collects the logged rows of a table that lack generated columns, so that one query can
+// complete all rows of a chunk.
+type generator struct {
+	columns      []string // that the job reads and the log lacks
+	inputAt      []int    // the indices in a tuple of the columns that they are computed from
+	wholeOldRows bool     // a delete has all inputs, rather than only its key
+	waiting      []waitingRow
+}
+
+type waitingRow struct {
+	op string
+	tuple
+}
+
+// newGenerator returns the generator for a job that reads some columns from tuples with a layout.
+func newGenerator(d *definition, columns, layout []string) (g generator) {
+	for _, name := range columns {
+		if c := d.column(name); c.Generated != 0 && !slices.Contains(layout, name) {
+			g.columns, g.inputAt = append(g.columns, name), append(g.inputAt, indicesOf(c.Inputs, layout)...)
+		}
+	}
+	slices.Sort(g.inputAt)
+	g.inputAt = slices.Compact(g.inputAt)
+	return g
+}
+
+// appendLogged is like appendRow for a row of the log, which may have to wait for generate.
+func (f *feed) appendLogged(t *capture, op string, row *tuple) {
+	if t.generator.columns == nil {
+		f.appendRow(t, op, row)
+		return
+	}
+	t.generator.waiting = append(t.generator.waiting, waitingRow{op, row.clone()})
+	f.rows++
+	for _, v := range row.values {
+		f.bytes += len(v)
+	}
+}
+
+// generate completes the waiting rows of a table, and appends them.
+func (f *feed) generate(ctx context.Context, t *capture) error {
+	g := &t.generator
+	if len(g.waiting) == 0 {
+		return nil
+	}
+	var rows []*tuple
+	for i := range g.waiting {
+		row := &g.waiting[i]
+		if row.op != connectors.OpDelete || g.wholeOldRows {
+			rows = append(rows, &row.tuple)
+			continue
+		}
+		for range g.columns {
+			row.add(nullValue, nil)
+		}
+	}
+	if err := f.evaluate(ctx, t, g.columns, rows); err != nil {
+		return fmt.Errorf("compute the generated columns of table %s: %w", t.source.Table, err)
+	}
+	f.rows -= len(g.waiting) // appendRow counts them again
+	for i := range g.waiting {
+		f.appendRow(t, g.waiting[i].op, &g.waiting[i].tuple)
+	}
+	g.waiting = nil
+	return nil
+}
+
+// evaluate adds the values of generated columns to rows. The expression of a virtual column may fail,
+// because nothing evaluates it when a row is written. Bisection then finds the values that are affected.
+func (f *feed) evaluate(ctx context.Context, t *capture, columns []string, rows []*tuple) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	inputs, err := t.generator.encodeInputs(rows)
+	if err != nil {
+		return err
+	}
+	result := f.queries.PgConn().ExecParams(ctx, t.generatorQuery(columns, len(rows)), inputs, nil, nil, nil).Read()
+	switch err := result.Err; {
+	case err == nil:
+		for i, values := range result.Rows {
+			for _, v := range values {
+				rows[i].addNullable(v)
+			}
+		}
+		return nil
+	case !isValueError(err):
+		return err
+	case len(rows) > 1:
+		if err := f.evaluate(ctx, t, columns, rows[:len(rows)/2]); err != nil {
+			return err
+		}
+		return f.evaluate(ctx, t, columns, rows[len(rows)/2:])
+	case len(columns) > 1:
+		if err := f.evaluate(ctx, t, columns[:1], rows); err != nil {
+			return err
+		}
+		return f.evaluate(ctx, t, columns[1:], rows)
+	}
+	rows[0].add(failedValue, []byte(result.Err.Error()))
+	return nil
+}
+
+// isValueError reports whether the server has rejected a value, or the constraint of a domain has.
+func isValueError(err error) bool {
+	return strings.HasPrefix(sqlState(err), "22") || strings.HasPrefix(sqlState(err), "23")
+}
+
+// encodeInputs returns the parameters of generatorQuery: for each input, an array of its values' text.
+func (g *generator) encodeInputs(rows []*tuple) (arrays [][]byte, err error) {
+	codecs, values := pgtype.NewMap(), make([]pgtype.Text, len(rows))
+	for _, at := range g.inputAt {
+		for i, row := range rows {
+			values[i] = pgtype.Text{String: string(row.values[at]), Valid: row.kinds[at] == textValue}
+		}
+		array, err := codecs.Encode(pgtype.TextArrayOID, pgtype.TextFormatCode, values, nil)
+		if err != nil {
+			return nil, err
+		}
+		arrays = append(arrays, array)
+	}
+	return arrays, nil
+}
+
+// generatorQuery returns a query for the values of generated columns in a number of rows. Its subquery
+// gives each input the name, type and collation that it has in the table.
+func (t *capture) generatorQuery(columns []string, rows int) string {
+	c := t.catalog
+	var outputs []string
+	for _, name := range columns {
+		outputs = append(outputs, fmt.Sprintf("(%s)::%s", c.Expressions[name].SQL, c.table.column(name).sqlType))
+	}
+	inputs := []string{"v0 as " + numberColumn}
+	arrays, aliases := []string{fmt.Sprintf("generate_series(1, %d)", rows)}, []string{"v0"}
+	for i, at := range t.generator.inputAt {
+		name, alias := t.layout[at], fmt.Sprint("v", i+1)
+		value := alias + "::" + c.table.column(name).sqlType
+		if k := c.Collations[name]; k != nil {
+			value += " collate " + k.SQL
+		}
+		inputs = append(inputs, value+" as "+identifier(name))
+		arrays, aliases = append(arrays, fmt.Sprintf("unnest($%d::text[])", i+1)), append(aliases, alias)
+	}
+	return fmt.Sprintf("select %s from (select %s from rows from (%s) u(%s)) t order by t.%s",
+		strings.Join(outputs, ", "), strings.Join(inputs, ", "), strings.Join(arrays, ", "),
+		strings.Join(aliases, ", "), numberColumn)
+}
