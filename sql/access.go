@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -64,7 +65,7 @@ func (ownerAccess) isOwner() bool                                 { return true 
 type clientAccess struct{}
 
 func errNamesFile() error {
-	return problem(parser.InsufficientPrivilege, "permission denied: a client cannot name files or connectors. "+
+	return problem(sqlstate.InsufficientPrivilege, "permission denied: a client cannot name files or connectors. "+
 		"Declare a table or view for them in the file that the server runs with -f")
 }
 
@@ -75,7 +76,7 @@ func (clientAccess) declare(string, *parser.CreateTable) (*declared.Table, error
 }
 
 func (clientAccess) sink(*declared.Table) (declared.Sink, error) {
-	return declared.Sink{}, problem(parser.InsufficientPrivilege,
+	return declared.Sink{}, problem(sqlstate.InsufficientPrivilege,
 		"permission denied: a client cannot write to a connector")
 }
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // sortedLines runs a script, and returns its CSV output in sorted order.
@@ -91,7 +91,7 @@ func TestMemoryLimit(t *testing.T) {
 		"create materialized view u as " + pairs,
 	} {
 		err := s.Run(t.Context(), "test", q, CSV(new(strings.Builder)))
-		if e, _ := errors.AsType[*Error](err); e == nil || e.State != parser.OutOfMemory {
+		if e, _ := errors.AsType[*Error](err); e == nil || e.State != sqlstate.OutOfMemory {
 			t.Errorf("%s: the error is %v", q, err)
 		}
 	}
@@ -118,7 +118,7 @@ func TestCancelJoinWithoutMatches(t *testing.T) {
 	sortedLines(t, s, "create table t as select i from generate_series(1, 200000) i")
 	ctx := &countdown{Context: t.Context(), checks: 1000} // far more than the tables have batches
 	err := s.Run(ctx, "test", "select count(*) from t a, t b where a.i + b.i < 0", CSV(new(strings.Builder)))
-	if e, _ := errors.AsType[*Error](err); e == nil || e.State != parser.QueryCanceled {
+	if e, _ := errors.AsType[*Error](err); e == nil || e.State != sqlstate.QueryCanceled {
 		t.Errorf("the error is %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -74,7 +75,7 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 			return published.Table(views[found[0]]), x.checkOnce(job, names[found[0]])
 		}
 		if exists && (len(name) > 1 || job == x.db.opt.Job) {
-			missing = problem(parser.UndefinedTable, "job %s has no view %q among %q%s", job, id.Name, names,
+			missing = problem(sqlstate.UndefinedTable, "job %s has no view %q among %q%s", job, id.Name, names,
 				base.DidYouMean(id.Name, names))
 		}
 	}
@@ -97,7 +98,7 @@ func (x *execution) warnOfOmissions(job string, v *view.Materialized) {
 // checkOnce refuses a statement that would have to follow the changes of a job's view.
 func (x *execution) checkOnce(job, name string) error {
 	if c, ok := x.Tree.(*parser.CreateView); ok && c.Materialized {
-		return problem(parser.Unsupported, "a materialized view cannot follow %s.%s, which is in the bucket: "+
+		return problem(sqlstate.Unsupported, "a materialized view cannot follow %s.%s, which is in the bucket: "+
 			"use CREATE VIEW, or add the materialized view to the job", job, name)
 	}
 	return nil

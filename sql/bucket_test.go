@@ -17,6 +17,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
@@ -25,7 +26,6 @@ import (
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
-	"github.com/sabot-stream/sabot/sql/parser"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -232,9 +232,9 @@ func TestQueryJobIsConfined(t *testing.T) {
 		t.Errorf("got %+v, %v, want five rows of more", a, err)
 	}
 	for _, c := range [][3]string{
-		{"shop", "select * from 'go.mod'", string(parser.InsufficientPrivilege)},
-		{"shop", "select (select 1 from 'https://example.com/a.csv')", string(parser.InsufficientPrivilege)},
-		{"other", "select * from shop.orders", string(parser.UndefinedTable)},
+		{"shop", "select * from 'go.mod'", string(sqlstate.InsufficientPrivilege)},
+		{"shop", "select (select 1 from 'https://example.com/a.csv')", string(sqlstate.InsufficientPrivilege)},
+		{"other", "select * from shop.orders", string(sqlstate.UndefinedTable)},
 		{"shop", "select a.id, b.id from orders a, orders b order by a.note || b.note", "53200"},
 		{"shop", "copy (select 1) to 'out.csv'", ""},
 		{"shop", "select 1; create table t (a int)", ""},

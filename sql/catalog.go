@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/formats/avro"
@@ -29,7 +30,7 @@ import (
 func (db *DB) lookup(name []parser.Ident) (*relation, error) {
 	id := name[len(name)-1]
 	if len(name) > 2 || (len(name) == 2 && name[0].Normalized() != "public") {
-		return nil, problem(parser.UndefinedTable, "there is no schema %q", name[len(name)-2].Name)
+		return nil, problem(sqlstate.UndefinedTable, "there is no schema %q", name[len(name)-2].Name)
 	}
 	if found := binder.Find(db.relations, func(r *relation) string { return r.name }, id.Identifier); len(found) == 1 {
 		return db.relations[found[0]], nil
@@ -38,7 +39,7 @@ func (db *DB) lookup(name []parser.Ident) (*relation, error) {
 	for _, r := range db.relations {
 		names = append(names, r.name)
 	}
-	return nil, problem(parser.UndefinedTable, "there is no table or view %q%s", id.Name,
+	return nil, problem(sqlstate.UndefinedTable, "there is no table or view %q%s", id.Name,
 		base.DidYouMean(id.Name, names))
 }
 
@@ -181,14 +182,14 @@ func (s *snapshot) describeFile(grant fileGrant) (*algebra.Table, error) {
 func (x *execution) newName(name []parser.Ident, ifNotExists bool) (string, error) {
 	id := name[len(name)-1]
 	if len(name) > 2 || (len(name) == 2 && name[0].Normalized() != "public") {
-		return "", x.errorAt(&name[0], parser.InsufficientPrivilege,
+		return "", x.errorAt(&name[0], sqlstate.InsufficientPrivilege,
 			"tables and views can only be created in the schema public")
 	}
 	switch taken := slices.ContainsFunc(x.db.relations, func(r *relation) bool { return r.name == id.Normalized() }); {
 	case taken && ifNotExists:
 		return "", nil
 	case taken:
-		return "", x.errorAt(&id, parser.DuplicateTable, "there is already a table or view %q", id.Normalized())
+		return "", x.errorAt(&id, sqlstate.DuplicateTable, "there is already a table or view %q", id.Normalized())
 	}
 	// An unquoted name finds a table in any case, so "orders" would hide a declared "Orders".
 	for _, r := range x.db.relations {
@@ -211,7 +212,7 @@ func (x *execution) add(r *relation) {
 // checkOwner returns an error unless the session may change, drop or replace a relation.
 func (x *execution) checkOwner(r *relation) error {
 	if r.declared && !x.access.isOwner() {
-		return problem(parser.InsufficientPrivilege, "permission denied: the server has declared the %s %q, so a "+
+		return problem(sqlstate.InsufficientPrivilege, "permission denied: the server has declared the %s %q, so a "+
 			"client can only read it. Copy its rows with CREATE TABLE AS, under another name", r.kind(), r.name)
 	}
 	return nil
@@ -222,12 +223,12 @@ func schemaOf(b *binder.Binder, r binder.Relation) (*arrow.Schema, error) {
 	var fields []arrow.Field
 	for _, o := range r.Outputs {
 		if slices.ContainsFunc(fields, func(f arrow.Field) bool { return f.Name == o.Name }) {
-			return nil, problem(parser.DuplicateColumn, "there are two columns %q: rename one with AS", o.Name)
+			return nil, problem(sqlstate.DuplicateColumn, "there are two columns %q: rename one with AS", o.Name)
 		}
 		fields = append(fields, b.Field(o))
 	}
 	if fields == nil {
-		return nil, problem(parser.Unsupported, "a table or view needs at least one column")
+		return nil, problem(sqlstate.Unsupported, "a table or view needs at least one column")
 	}
 	return arrow.NewSchema(fields, nil), nil
 }
@@ -245,7 +246,7 @@ func (x *execution) drop(d *parser.Drop) (string, error) {
 		case err != nil:
 			return "", x.at(&name[0], err)
 		case r.kind() != d.Kind:
-			return "", x.errorAt(&name[0], parser.WrongObjectType, "%q is a %s: use DROP %s", r.name, r.kind(),
+			return "", x.errorAt(&name[0], sqlstate.WrongObjectType, "%q is a %s: use DROP %s", r.name, r.kind(),
 				strings.ToUpper(r.kind()))
 		default:
 			dropped = append(dropped, r)
@@ -267,7 +268,7 @@ func (x *execution) remove(dropped []*relation, cascade bool) error {
 			continue
 		}
 		if !cascade {
-			return problem(parser.DependentObjects, "the %s %q reads %q: drop it first, or use DROP with CASCADE",
+			return problem(sqlstate.DependentObjects, "the %s %q reads %q: drop it first, or use DROP with CASCADE",
 				r.kind(), r.name, r.uses[i].name)
 		}
 		dropped = append(dropped, r)
@@ -308,7 +309,7 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 	schema, splits := described.schema, described.splits
 	s.check(0)
 	if err != nil {
-		return nil, s.inputFailed(input, problem(parser.SystemError, "read %s: %v", input, err))
+		return nil, s.inputFailed(input, problem(sqlstate.SystemError, "read %s: %v", input, err))
 	}
 	schema = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
 	rows, err := source.Bind(schema, binder.Env{Catalog: s, Now: s.now, Zone: s.timeZone()})

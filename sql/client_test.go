@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
 // served is a DB after its startup script. The value tiger42 is in a file, a variable and a
@@ -44,11 +44,11 @@ func serve(t *testing.T, script string) *served {
 
 // ask runs a script as the client, checks its SQLSTATE, and returns its output and error. An empty
 // state means success.
-func (s *served) ask(script string, want parser.State) string {
+func (s *served) ask(script string, want sqlstate.Code) string {
 	s.Helper()
 	var out strings.Builder
 	err := s.client.Run(s.Context(), "client", script, CSV(&out))
-	got := parser.State("")
+	got := sqlstate.Code("")
 	if err != nil {
 		got = stateOf(err)
 		fmt.Fprint(&out, err)
@@ -80,7 +80,7 @@ func TestClientCannotNameFiles(t *testing.T) {
 		`select row((select 1 from tumble('${PAYROLL_KEY}/x.csv', now(), interval '1 hour')), 1)
 			or (select a, b from public_rows)`,
 	} {
-		s.ask(statement, parser.InsufficientPrivilege)
+		s.ask(statement, sqlstate.InsufficientPrivilege)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestCatalogOpensOnlyGrantedFiles(t *testing.T) {
 	s := serve(t, "")
 	statements, _ := Parse("test", "select * from 'private.csv'")
 	x := s.client.db.Session().begin(statements[0])
-	if _, err := x.run(t.Context(), CSV(new(strings.Builder))); stateOf(x.locate(err)) != parser.InsufficientPrivilege {
+	if _, err := x.run(t.Context(), CSV(new(strings.Builder))); stateOf(x.locate(err)) != sqlstate.InsufficientPrivilege {
 		t.Errorf("the error is %v", err)
 	}
 }
@@ -120,7 +120,7 @@ func TestClientOnlyReadsWhatIsDeclared(t *testing.T) {
 		"with w as (select 2) insert into public.t table w", "insert into sink values (2)",
 		"create table mixed (a int)", `create view "T" as select 2`, "create table pg_catalog.t (a int)",
 	} {
-		s.ask(statement, parser.InsufficientPrivilege)
+		s.ask(statement, sqlstate.InsufficientPrivilege)
 	}
 	if got := s.ask("with t as (select 2 a) select * from v, m", ""); got != "a,a\n1,1\n" {
 		t.Errorf("the views have %q", got)
@@ -143,17 +143,17 @@ func TestClientDoesNotSeeTheErrorsOfInputs(t *testing.T) {
 	for _, name := range []string{"gone", "misspelled", "remote", "removed"} {
 		for _, prefix := range []string{"", "explain ", "describe ", "create table c as ", "create view c as "} {
 			s.log.Reset()
-			got := s.ask(prefix+"select * from "+name, parser.SystemError)
+			got := s.ask(prefix+"select * from "+name, sqlstate.SystemError)
 			if !strings.Contains(got, "cannot read the ") || !strings.Contains(s.log.String(), "error=") {
 				t.Errorf("%s%s: the client has %q, and the log %q", prefix, name, got, &s.log)
 			}
 		}
 	}
-	s.ask("table damaged", parser.InvalidText)
-	s.ask("create materialized view c as table damaged", parser.InvalidText)
+	s.ask("table damaged", sqlstate.InvalidText)
+	s.ask("create materialized view c as table damaged", sqlstate.InvalidText)
 	s.ask("select masked from salted", "")
-	s.ask("select n from failing", parser.InvalidText)
-	s.ask("explain select masked from salted", parser.InsufficientPrivilege)
+	s.ask("select n from failing", sqlstate.InvalidText)
+	s.ask("explain select masked from salted", sqlstate.InsufficientPrivilege)
 }
 
 // If the guess were redacted, the client would know that it is right.
@@ -177,7 +177,7 @@ func TestAViewCannotMistakeAVariableForText(t *testing.T) {
 	}
 	for _, kind := range []string{"view", "materialized view", "table"} {
 		err := s.client.db.Session().Run(t.Context(), "script", "create "+kind+" v as select md5('${PAYROLL_KEY}')", CSV(io.Discard))
-		if err == nil || stateOf(err) != parser.Unsupported {
+		if err == nil || stateOf(err) != sqlstate.Unsupported {
 			t.Errorf("%s: got the error %v", kind, err)
 		}
 	}

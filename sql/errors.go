@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -18,7 +19,7 @@ type Error struct {
 	Source  string // its text
 	Offset  int    // in bytes; the start of the statement if no part of it is to blame
 	Message string
-	State   parser.State
+	State   sqlstate.Code
 	cause   error // may be nil
 }
 
@@ -39,12 +40,12 @@ func (e *Error) WrongStatement() bool {
 }
 
 // problem returns an error without a position. The statement or the binder adds one.
-func problem(state parser.State, format string, args ...any) error {
+func problem(state sqlstate.Code, format string, args ...any) error {
 	return &parser.Error{Message: fmt.Sprintf(format, args...), State: state}
 }
 
 // errorAt returns an error at a part of a statement.
-func (s Statement) errorAt(at interface{ Pos() *parser.Span }, state parser.State, format string, args ...any) error {
+func (s Statement) errorAt(at interface{ Pos() *parser.Span }, state sqlstate.Code, format string, args ...any) error {
 	return &Error{File: s.File, Source: s.Source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...),
 		State: state}
 }
@@ -63,7 +64,7 @@ func recovered(panicked any, err error) error {
 	case *parser.Error:
 		return p
 	}
-	return problem(parser.InternalError, "internal error: %v", panicked)
+	return problem(sqlstate.InternalError, "internal error: %v", panicked)
 }
 
 // locate converts any error of a statement to an *Error.
@@ -71,7 +72,7 @@ func (s Statement) locate(err error) error {
 	if _, done := errors.AsType[*Error](err); done || err == nil {
 		return err
 	}
-	e := &Error{File: s.File, Source: s.Source, Message: err.Error(), State: parser.SystemError, cause: err}
+	e := &Error{File: s.File, Source: s.Source, Message: err.Error(), State: sqlstate.SystemError, cause: err}
 	if s.Tree != nil {
 		e.Offset = s.Tree.Pos().Start
 	}
@@ -81,15 +82,15 @@ func (s Statement) locate(err error) error {
 			e.Source, e.Offset = located.Source, located.Offset
 		}
 	} else if row, ok := errors.AsType[*inline.RowError](err); ok {
-		e.State = parser.StateOf(row.Reason)
+		e.State = row.State
 	} else if _, ok := errors.AsType[*inline.MemoryError](err); ok {
-		e.State = parser.OutOfMemory
+		e.State = sqlstate.OutOfMemory
 	} else if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		e.State = parser.QueryCanceled
+		e.State = sqlstate.QueryCanceled
 	} else if errors.Is(err, kernel.ErrTooCostly) {
-		e.State = parser.TooComplex
+		e.State = sqlstate.TooComplex
 	} else if sabot.KindOf(err) == sabot.Invalid {
-		e.State = parser.Unsupported
+		e.State = sqlstate.Unsupported
 	}
 	return e
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -102,7 +103,7 @@ func (x *execution) checkVariables() error {
 		if _, namesFile := x.files[l.Pos()]; namesFile {
 			return nil
 		}
-		return x.at(l.Pos(), problem(parser.Unsupported, "outside of a job, ${NAME} is expanded only in the names of "+
+		return x.at(l.Pos(), problem(sqlstate.Unsupported, "outside of a job, ${NAME} is expanded only in the names of "+
 			"files and in tables with a connector: compute the value in a column of such a table, or write "+
 			"'$' || '{NAME}' for the plain text"))
 	})
@@ -141,7 +142,7 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 	case *parser.CreateExtension:
 		return "CREATE EXTENSION", nil
 	case *parser.CreateFunction:
-		return "", problem(parser.Unsupported, "CREATE FUNCTION is supported only in the jobs of a Go program")
+		return "", problem(sqlstate.Unsupported, "CREATE FUNCTION is supported only in the jobs of a Go program")
 	case *parser.Drop:
 		return x.drop(n)
 	case *parser.Insert:
@@ -157,7 +158,7 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 		return "FLUSH", x.db.flush(ctx)
 	}
 	keyword := strings.Fields(x.Tree.Pos().In(x.Source))[0]
-	return "", problem(parser.Unsupported, "%s is not supported", strings.ToUpper(keyword))
+	return "", problem(sqlstate.Unsupported, "%s is not supported", strings.ToUpper(keyword))
 }
 
 // maxAttempts limits how often a statement starts over on a newer commit.
@@ -188,6 +189,6 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 			break
 		}
 	}
-	return "", problem(parser.SerializationFailure, "a job has deleted the commit that this statement was reading: "+
+	return "", problem(sqlstate.SerializationFailure, "a job has deleted the commit that this statement was reading: "+
 		"run it again, or ask for fewer rows")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -28,7 +29,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 		q = s.Query
 	}
 	if q == nil {
-		return x.errorAt(e.Statement, parser.Unsupported, "EXPLAIN takes a query, CREATE VIEW or INSERT")
+		return x.errorAt(e.Statement, sqlstate.Unsupported, "EXPLAIN takes a query, CREATE VIEW or INSERT")
 	}
 	catalog := x.snapshot(ctx)
 	catalog.asJob = true
@@ -38,7 +39,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 		return err
 	}
 	if x.secretTable != "" && !x.access.isOwner() {
-		return problem(parser.InsufficientPrivilege, "permission denied: the plan would show the variables from which "+
+		return problem(sqlstate.InsufficientPrivilege, "permission denied: the plan would show the variables from which "+
 			"the table %q computes its columns", x.secretTable)
 	}
 	job := sabot.NewJob("query")

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
@@ -21,7 +22,7 @@ import (
 // createExternal declares a table with a connector, which is not contacted until the table is used.
 func (x *execution) createExternal(name string, c *parser.CreateTable) error {
 	if c.Options == nil {
-		return x.errorAt(&c.Watermark.Column, parser.Unsupported, "only a table with a connector can have a watermark")
+		return x.errorAt(&c.Watermark.Column, sqlstate.Unsupported, "only a table with a connector can have a watermark")
 	}
 	hasSecret := slices.ContainsFunc(c.Columns, func(column parser.ColumnDefinition) bool {
 		return declared.HasVariables(column.Computed)
@@ -44,7 +45,7 @@ func (x *execution) insertExternal(ctx context.Context, s *parser.Insert, t *dec
 		return 0, x.at(&s.Table[0], err)
 	}
 	if len(sink.Modes) > 0 && sink.Modes[len(sink.Modes)-1] == "changes" {
-		return 0, problem(parser.Unsupported, "only a job can write to a table with changes = true")
+		return 0, problem(sqlstate.Unsupported, "only a job can write to a table with changes = true")
 	}
 	b := x.snapshot(ctx).binder()
 	r, err := t.BindInsert(b, x.Source, s)
@@ -75,12 +76,12 @@ func (x *execution) copyTo(ctx context.Context, c *parser.Copy) (string, error) 
 		case o.Name == "format":
 			options = append(options, o)
 		case o.Name != "header" || (o.Value != nil && (value == nil || !strings.EqualFold(value.Text, "true"))):
-			return "", x.errorAt(&o, parser.Unsupported,
+			return "", x.errorAt(&o, sqlstate.Unsupported,
 				"COPY takes only the options FORMAT and HEADER, which is always on")
 		}
 	}
 	if _, err := file.FormatOf(target.url); options == nil && err != nil {
-		return "", problem(parser.SyntaxError, "the name %q implies no format: add (FORMAT csv), jsonl or parquet", c.URL)
+		return "", problem(sqlstate.SyntaxError, "the name %q implies no format: add (FORMAT csv), jsonl or parquet", c.URL)
 	}
 	t, err := declared.File(x.Source, c.Span, target.url, options)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -16,7 +17,7 @@ const maxHeight = 2500
 func (s Statement) checkHeight() error {
 	return parser.Walk(s.Tree, func(node parser.Statement, depth int) error {
 		if depth > maxHeight {
-			return s.errorAt(node, parser.TooComplex, "the statement nests deeper than %d", maxHeight)
+			return s.errorAt(node, sqlstate.TooComplex, "the statement nests deeper than %d", maxHeight)
 		}
 		return nil
 	})
@@ -35,7 +36,7 @@ func (x *execution) plan(job *sabot.Job) (*plan.Plan, error) {
 	isWide := func(n *plan.Node) bool { return len(n.Project) > maxOperatorColumns }
 	limited := err == nil && !x.access.isOwner()
 	if limited && (len(p.Nodes) > maxOperators || slices.ContainsFunc(p.Nodes, isWide)) {
-		err = problem(parser.TooComplex, "the statement needs more than %d operators, or one with more than %d "+
+		err = problem(sqlstate.TooComplex, "the statement needs more than %d operators, or one with more than %d "+
 			"columns: store a part of it with CREATE TABLE AS", maxOperators, maxOperatorColumns)
 	}
 	return p, err

@@ -12,14 +12,14 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
-func stateOf(err error) parser.State {
+func stateOf(err error) sqlstate.Code {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.State
 	}
-	return parser.State(fmt.Sprint(err))
+	return sqlstate.Code(fmt.Sprint(err))
 }
 
 // nested applies a format with one %s to itself.
@@ -36,8 +36,8 @@ func TestHostileStatementsFailEarly(t *testing.T) {
 	many := strings.Repeat("a, ", 1500) + "a"
 	longField := "named_struct('" + strings.Repeat("k", 100_000) + "', n)"
 	file := "'" + filepath.Join(t.TempDir(), "a.parquet") + "'"
-	for state, statements := range map[parser.State][]string{
-		parser.OutOfMemory: {
+	for state, statements := range map[sqlstate.Code][]string{
+		sqlstate.OutOfMemory: {
 			"select repeat('x', 1000000 + n)" + rows,
 			"select 1" + rows + " where lpad('', 1000000 + n) = ''",
 			"copy (select n, 'a' s" + rows + ") to " + file + "; select s from " + file +
@@ -66,7 +66,7 @@ func TestHostileStatementsFailEarly(t *testing.T) {
 			"select array_sort(string_to_array(left(a, 100000), null))" + big,
 			"with t as (select 1 " + strings.Repeat("n", 100_000) + ") select " + strings.Repeat("*, ", 99) + "* from t",
 		},
-		parser.TooComplex: {
+		sqlstate.TooComplex: {
 			"select translate(a, a, '')" + big,
 			"select '" + strings.Repeat("[", 299) + strings.Repeat(" ", 1_000_000) + strings.Repeat("]", 299) + "'::jsonb",
 			"select regexp_extract('a', '" + strings.Repeat("(a|b){1000}", 100) + "')",
@@ -93,7 +93,7 @@ func TestCancelPlanningAndOneBatch(t *testing.T) {
 	} {
 		ctx := &countdown{Context: t.Context(), checks: 2000}
 		err := Open(Options{}).Session().Run(ctx, "test", st, CSV(io.Discard))
-		if stateOf(err) != parser.QueryCanceled {
+		if stateOf(err) != sqlstate.QueryCanceled {
 			t.Errorf("%.80s: the error is %.200v", st, err)
 		}
 	}
@@ -101,12 +101,12 @@ func TestCancelPlanningAndOneBatch(t *testing.T) {
 
 func TestParsingHasTheLimitsOfAStatement(t *testing.T) {
 	s := Open(Options{Memory: 8 << 20}).ClientSession()
-	if _, err := s.Parse(t.Context(), "test", strings.Repeat(";", 4<<20)); stateOf(err) != parser.OutOfMemory {
+	if _, err := s.Parse(t.Context(), "test", strings.Repeat(";", 4<<20)); stateOf(err) != sqlstate.OutOfMemory {
 		t.Errorf("the error for many tokens is %.200v", err)
 	}
 	// For each column named case, the parser looks for a WHEN in the rest of the text.
 	ctx := &countdown{Context: t.Context(), checks: 100}
-	if _, err := s.Parse(ctx, "test", "select 1"+strings.Repeat(", case - 1", 5000)); stateOf(err) != parser.QueryCanceled {
+	if _, err := s.Parse(ctx, "test", "select 1"+strings.Repeat(", case - 1", 5000)); stateOf(err) != sqlstate.QueryCanceled {
 		t.Errorf("the error for a long lookahead is %.200v", err)
 	}
 }
@@ -122,7 +122,7 @@ func TestViewsCannotNestWithoutBound(t *testing.T) {
 		query = "(" + query + ")" + strings.Repeat(" union all values (true)", 200)
 		err = s.Run(t.Context(), "test", fmt.Sprintf("create view v%d as %s", i, query), CSV(io.Discard))
 	}
-	if stateOf(err) != parser.TooComplex || !strings.Contains(err.Error(), "the views nest too deeply") {
+	if stateOf(err) != sqlstate.TooComplex || !strings.Contains(err.Error(), "the views nest too deeply") {
 		t.Errorf("the error is %.200v", err)
 	}
 }
@@ -133,7 +133,7 @@ func TestUpdateOfViewHasTimeout(t *testing.T) {
 	sortedLines(t, s, `create table t (n bigint); create materialized view v as
 		select count(*) from t, generate_series(1, n); insert into t values (9000000000)`)
 	db.opt.Timeout = 50 * time.Millisecond
-	if err := s.Run(t.Context(), "test", "flush", CSV(io.Discard)); stateOf(err) != parser.QueryCanceled {
+	if err := s.Run(t.Context(), "test", "flush", CSV(io.Discard)); stateOf(err) != sqlstate.QueryCanceled {
 		t.Errorf("the error is %v", err)
 	}
 }
@@ -143,7 +143,7 @@ func TestWaitForLockCanBeCanceled(t *testing.T) {
 	if err := db.lock(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := db.Session().Run(t.Context(), "test", "select 1", CSV(io.Discard)); stateOf(err) != parser.QueryCanceled {
+	if err := db.Session().Run(t.Context(), "test", "select 1", CSV(io.Discard)); stateOf(err) != sqlstate.QueryCanceled {
 		t.Errorf("the error is %v", err)
 	}
 }
@@ -157,7 +157,7 @@ func TestPanicFailsOnlyItsStatement(t *testing.T) {
 	s := Open(Options{}).Session()
 	for _, st := range []string{"select 1", "explain select 1"} {
 		err := s.Run(t.Context(), "test", st, panickingOutput{CSV(io.Discard)})
-		if stateOf(err) != parser.InternalError {
+		if stateOf(err) != sqlstate.InternalError {
 			t.Errorf("%s: the error is %v", st, err)
 		}
 	}

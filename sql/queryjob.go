@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/sql/parser"
 	"github.com/sabot-stream/sabot/view"
@@ -35,7 +36,7 @@ func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 	if out.More {
 		return out.Answer, nil
 	}
-	if e, ok := errors.AsType[*Error](err); ok && e.State != parser.SystemError && e.State != parser.InternalError {
+	if e, ok := errors.AsType[*Error](err); ok && e.State != sqlstate.SystemError && e.State != sqlstate.InternalError {
 		err = base.WithKind(base.Invalid, err)
 	}
 	return out.Answer, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/sql/internal/settings"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -40,5 +41,5 @@ func withTimeout(ctx context.Context, limit, other time.Duration) (context.Conte
 		return ctx, func() {}
 	}
 	return context.WithTimeoutCause(ctx, limit,
-		problem(parser.QueryCanceled, "the statement was canceled at its timeout of %v", limit))
+		problem(sqlstate.QueryCanceled, "the statement was canceled at its timeout of %v", limit))
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
@@ -35,12 +36,12 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 	}
 	if !pgcatalog.Has(schema, table) {
 		if len(name) > 1 && (schema == "pg_catalog" || schema == "information_schema") {
-			return entry, true, problem(parser.UndefinedTable, "the system table %s.%s is not supported", schema, table)
+			return entry, true, problem(sqlstate.UndefinedTable, "the system table %s.%s is not supported", schema, table)
 		}
 		return entry, false, nil
 	}
 	if v, ok := s.Tree.(*parser.CreateView); ok && v.Materialized {
-		return entry, true, problem(parser.Unsupported, "a materialized view cannot read the system table %s", table)
+		return entry, true, problem(sqlstate.Unsupported, "a materialized view cannot read the system table %s", table)
 	}
 	rows, err := s.system().Table(schema, table)
 	if err == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -105,7 +106,7 @@ func (t *memoryTable) checkNulls(inserted []arrow.RecordBatch) error {
 	for _, rec := range inserted {
 		for _, c := range t.notNull {
 			if rec.Column(c).NullN() > 0 {
-				return problem(parser.NotNullViolation, "the column %q cannot be null", t.schema.Field(c).Name)
+				return problem(sqlstate.NotNullViolation, "the column %q cannot be null", t.schema.Field(c).Name)
 			}
 		}
 	}
@@ -159,6 +160,6 @@ func (t *memoryTable) duplicate(key []arrow.Array, row int) error {
 	for _, c := range key {
 		values = append(values, string(AppendText(nil, c.DataType(), vector.ValueAt(c, row))))
 	}
-	return problem(parser.UniqueViolation, "duplicate key: there is already a row with (%s) = (%s)",
+	return problem(sqlstate.UniqueViolation, "duplicate key: there is already a row with (%s) = (%s)",
 		strings.Join(t.key, ", "), strings.Join(values, ", "))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
@@ -73,7 +74,7 @@ func (x *execution) materialize(ctx context.Context, b *binder.Binder, query bin
 	for _, used := range r.uses {
 		if t := used.external; t != nil && (t.Connector != "file" ||
 			slices.ContainsFunc(t.Tree.Options, func(o parser.Option) bool { return o.Name == "watch" })) {
-			return problem(parser.Unsupported, "only a job can follow the changes of %q: use sabot run, or copy its "+
+			return problem(sqlstate.Unsupported, "only a job can follow the changes of %q: use sabot run, or copy its "+
 				"rows with CREATE TABLE AS", used.name)
 		}
 	}
@@ -160,7 +161,7 @@ const cancelGrace = 10 * time.Second
 // updateContext returns the context for the update of one view. A view that is interrupted fails
 // for good, so a session cannot shorten the timeout of the DB.
 func (db *DB) updateContext(statement context.Context, view string) (context.Context, func()) {
-	cause := problem(parser.QueryCanceled,
+	cause := problem(sqlstate.QueryCanceled,
 		"an update of the materialized view %q took too long: drop the view, and create it again", view)
 	if db.opt.Timeout > 0 {
 		return context.WithTimeoutCause(context.WithoutCancel(statement), db.opt.Timeout, cause)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -20,7 +21,7 @@ func (x *execution) inputFailed(input string, err error) error {
 	if x.access.isOwner() || x.outdated { // an outdated statement starts over
 		return err
 	}
-	return problem(parser.SystemError, "%s", x.withhold("cannot read "+input, err))
+	return problem(sqlstate.SystemError, "%s", x.withhold("cannot read "+input, err))
 }
 
 // withhold logs the cause of a failure, and returns the message for the client.
@@ -51,11 +52,11 @@ func (x *execution) messageForClient(e *Error) string {
 	source, fromSource := errors.AsType[*inline.SourceError](e.cause)
 	_, fromStatement := errors.AsType[*parser.Error](e.cause)
 	memory, outOfMemory := errors.AsType[*inline.MemoryError](e.cause)
-	isUnexpected := e.State == parser.SystemError || e.State == parser.InternalError
+	isUnexpected := e.State == sqlstate.SystemError || e.State == sqlstate.InternalError
 	switch {
 	case len(x.inputs) == 0, e.cause == nil:
 		return e.Message
-	case fromStatement && e.State != parser.InternalError:
+	case fromStatement && e.State != sqlstate.InternalError:
 		// This includes the causes of cancellation. The message lacks those of the errors around it.
 		return e.Message
 	case outOfMemory:

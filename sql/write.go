@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
@@ -28,30 +29,30 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 	case name == "":
 		return tag, err
 	case len(c.Columns) > maxDeclaredColumns && c.Options == nil:
-		return "", problem(parser.TooComplex, "a table may have at most %d columns", maxDeclaredColumns)
+		return "", problem(sqlstate.TooComplex, "a table may have at most %d columns", maxDeclaredColumns)
 	case c.Options != nil || c.Watermark != nil:
 		return tag, x.createExternal(name, c)
 	case c.As != nil && c.Columns == nil:
 		return x.createTableAs(ctx, name, c.As)
 	case c.As != nil || c.Columns == nil:
-		return "", problem(parser.SyntaxError, "a table needs either a list of columns, or AS and a query")
+		return "", problem(sqlstate.SyntaxError, "a table needs either a list of columns, or AS and a query")
 	}
 	t := &memoryTable{keys: map[string]bool{}, source: x.Source, zone: cmp.Or(x.timeZone(), "UTC")}
 	var fields []arrow.Field
 	for i, column := range c.Columns {
 		if column.Type == nil {
-			return "", x.errorAt(&column.Name, parser.Unsupported,
+			return "", x.errorAt(&column.Name, sqlstate.Unsupported,
 				"only a table with a connector can have computed columns")
 		}
 		f := arrow.Field{Name: column.Name.Normalized(), Nullable: true}
 		if f.Type, err = binder.TypeOf(column.Type); err != nil {
-			return "", x.errorAt(column.Type, parser.UndefinedObject, "%v", err)
+			return "", x.errorAt(column.Type, sqlstate.UndefinedObject, "%v", err)
 		}
 		if column.Type.IsVarchar() { // in a table with a connector, it is another name for text
 			f.Type = types.DeriveCollation(types.Varchar, f.Type)
 		}
 		if slices.ContainsFunc(fields, func(other arrow.Field) bool { return other.Name == f.Name }) {
-			return "", x.errorAt(&column.Name, parser.DuplicateColumn, "there are two columns %q", f.Name)
+			return "", x.errorAt(&column.Name, sqlstate.DuplicateColumn, "there are two columns %q", f.Name)
 		}
 		t.declared = append(t.declared, column.Type)
 		fields = append(fields, f)
@@ -99,11 +100,11 @@ func (x *execution) columnsNamed(schema *arrow.Schema, names []parser.Ident) (in
 	for _, id := range names {
 		found := binder.Find(all, func(name string) string { return name }, id.Identifier)
 		if len(found) != 1 {
-			return nil, x.errorAt(&id, parser.UndefinedColumn, "the table has no column %q%s", id.Name,
+			return nil, x.errorAt(&id, sqlstate.UndefinedColumn, "the table has no column %q%s", id.Name,
 				base.DidYouMean(id.Name, all))
 		}
 		if slices.Contains(indices, found[0]) {
-			return nil, x.errorAt(&id, parser.DuplicateColumn, "the column %q appears twice", id.Name)
+			return nil, x.errorAt(&id, sqlstate.DuplicateColumn, "the column %q appears twice", id.Name)
 		}
 		indices = append(indices, found[0])
 	}
@@ -117,9 +118,9 @@ func (x *execution) table(name []parser.Ident) (*relation, error) {
 		err = x.checkOwner(r)
 	}
 	if err == nil && r.external != nil {
-		err = problem(parser.WrongObjectType, "%q has a connector, so it only takes INSERT", r.name)
+		err = problem(sqlstate.WrongObjectType, "%q has a connector, so it only takes INSERT", r.name)
 	} else if err == nil && r.table == nil {
-		err = problem(parser.WrongObjectType, "%q is a %s, which cannot be changed", r.name, r.kind())
+		err = problem(sqlstate.WrongObjectType, "%q is a %s, which cannot be changed", r.name, r.kind())
 	}
 	return r, x.at(&name[0], err)
 }

@@ -5,6 +5,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/numeric"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -18,7 +20,7 @@ type intArithmetic struct {
 	a, b node
 }
 
-const overflow = "the result overflows int64"
+var errOverflow = sqlstate.OutOfRange.Errorf("the result overflows int64")
 
 func (o *intArithmetic) eval(f *frame) *result {
 	// Only 0 and -1 can make a division fail, so other constants have a cheaper loop.
@@ -36,26 +38,26 @@ func (o *intArithmetic) eval(f *frame) *result {
 	for i := range out.Ints {
 		x, y := a.Ints[i], b.Ints[i]
 		var r int64
-		bad := ""
+		var bad error
 		switch o.op {
 		case plan.OpAdd:
 			if r = x + y; (r^x)&(r^y) < 0 {
-				bad = overflow
+				bad = errOverflow
 			}
 		case plan.OpSub:
 			if r = x - y; (x^y)&(r^x) < 0 {
-				bad = overflow
+				bad = errOverflow
 			}
 		case plan.OpMul:
 			if r = x * y; x != 0 && (r/x != y || (x == -1 && y == math.MinInt64)) {
-				bad = overflow
+				bad = errOverflow
 			}
 		default:
 			switch {
 			case y == 0:
-				bad = "division by zero"
+				bad = numeric.ErrDivisionByZero
 			case x == math.MinInt64 && y == -1 && o.op == plan.OpDiv:
-				bad = overflow
+				bad = errOverflow
 			case o.op == plan.OpDiv:
 				r = x / y
 			default:
@@ -63,7 +65,7 @@ func (o *intArithmetic) eval(f *frame) *result {
 			}
 		}
 		out.Ints[i] = r
-		if bad != "" && !out.IsNull(i) {
+		if bad != nil && !out.IsNull(i) {
 			f.fail(i, bad)
 		}
 	}
@@ -86,7 +88,7 @@ func (o *intArithmetic) timesConst(f *frame, c int64) *result {
 	}
 	for i, x := range a.Ints {
 		if out.Ints[i]/c != x && !out.IsNull(i) {
-			f.fail(i, overflow)
+			f.fail(i, errOverflow)
 		}
 	}
 	return out
@@ -176,9 +178,9 @@ func (o *floatArithmetic) eval(f *frame) *result {
 func (o *floatArithmetic) check(f *frame, i int, x, y, r float64) {
 	switch {
 	case y == 0 && !math.IsNaN(x) && (o.op == plan.OpDiv || o.op == plan.OpMod):
-		f.fail(i, "division by zero")
+		f.fail(i, numeric.ErrDivisionByZero)
 	case x == 0 || y == 0 || !isFinite(x) || !isFinite(y):
 	case r != 0 || o.op == plan.OpMul || o.op == plan.OpDiv:
-		f.fail(i, "the result is out of range for float64")
+		f.fail(i, sqlstate.OutOfRange.Errorf("the result is out of range for float64"))
 	}
 }

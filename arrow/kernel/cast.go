@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -112,7 +113,7 @@ func (o *floatToInt) eval(f *frame) *result {
 			continue
 		}
 		if !(x >= -(1<<63) && x < 1<<63) {
-			f.fail(i, fmt.Sprintf("%v does not fit into int64", x))
+			f.fail(i, sqlstate.OutOfRange.Errorf("%v does not fit into int64", x))
 			continue
 		}
 		out.Ints[i] = int64(math.RoundToEven(x))
@@ -221,7 +222,7 @@ func narrow(n node, to arrow.DataType) node {
 			if r := float64(float32(x)); isFinite(r) == isFinite(x) && (r == 0) == (x == 0) {
 				return r, nil
 			}
-			return 0, fmt.Errorf("%v does not fit into float32", x)
+			return 0, sqlstate.OutOfRange.Errorf("%v does not fit into float32", x)
 		})
 	}
 	lowest := int64(-1) << (bits - 1)
@@ -232,7 +233,7 @@ func narrow(n node, to arrow.DataType) node {
 		out.Layout, out.Ints = layoutOf(to), a[0].Ints
 		for i, x := range out.Ints {
 			if uint64(x-lowest)>>bits != 0 && !out.IsNull(i) {
-				f.fail(i, fmt.Sprintf("%d does not fit into %s: cast it to bigint", x, types.Name(to)))
+				f.fail(i, sqlstate.OutOfRange.Errorf("%d does not fit into %s: cast it to bigint", x, types.Name(to)))
 			}
 		}
 	}}

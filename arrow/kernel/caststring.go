@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -42,7 +42,7 @@ func (o *parseString) eval(f *frame) *result {
 			v, ok = parseRounded(o.to, a.str(i))
 		}
 		if !ok {
-			f.fail(i, fmt.Sprintf("%.40q is not a valid %s", a.str(i), types.Name(o.to)))
+			f.fail(i, invalidInput(a.str(i), o.to))
 		}
 		switch out.Layout {
 		case types.Bool:
@@ -135,15 +135,16 @@ func coerceLiteral(n node, t, other arrow.DataType) (node, arrow.DataType, error
 func toVarchar(a arguments) (string, error) {
 	s, err := leftChars(a)
 	if err == nil && strings.Trim(a.str(0)[len(s):], " ") != "" {
-		err = fmt.Errorf("%.40q is too long for varchar(%d)", a.str(0), a.int(1))
+		err = sqlstate.TooLong.Errorf("%.40q is too long for varchar(%d)", a.str(0), a.int(1))
 	}
 	return s, err
 }
 
-// assert fails the row with a message if a condition is false.
+// assert fails the row with a message, and optionally an SQLSTATE, if a condition is false.
 func assert(a arguments) (bool, error) {
 	if !a.values[0].Bools[a.row] {
-		return false, errors.New(strings.Clone(a.str(1)))
+		code := sqlstate.Code(strings.Clone(a.strOr(2, string(sqlstate.DataException))))
+		return false, code.Errorf("%s", a.str(1))
 	}
 	return true, nil
 }

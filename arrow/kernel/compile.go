@@ -29,7 +29,7 @@ type Program struct {
 // RowErrors lists the rows for which an expression failed, with one reason per row.
 type RowErrors struct {
 	Rows    []int32 // ascending
-	Reasons []string
+	Reasons []error // sqlstate.Of classifies them
 }
 
 func (e *RowErrors) Error() string {

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
@@ -55,7 +56,7 @@ func collect(t arrow.DataType, args ...node) node {
 			case !r.null(k):
 				r.dst = types.AppendElement(r.dst, child, r.value(k, child))
 			case keyed && k%2 == 0:
-				return errors.New("a map key is null")
+				return sqlstate.NullNotAllowed.Errorf("a map key is null")
 			default:
 				r.dst = types.AppendNullElement(r.dst)
 			}
@@ -168,7 +169,7 @@ func mapChildOf(child int) binder {
 // at once.
 const maxSeries = 10_000
 
-var errLongSeries = fmt.Errorf("the series has more than %d elements: use a larger step, or unnest two series",
+var errLongSeries = sqlstate.LimitExceeded.Errorf("the series has more than %d elements: use a larger step, or unnest two series",
 	maxSeries)
 
 // seriesOf compiles generate_series(first, last, step, zone) to a list.
@@ -218,7 +219,7 @@ func series(args []node, t, stepType arrow.DataType, zone *calendar.Zone) node {
 			direction = cmp.Compare(cmp.Or(days, micros), 0)
 		}
 		if direction == 0 {
-			return errors.New("the step of a series is zero")
+			return sqlstate.InvalidParameter.Errorf("the step of a series is zero")
 		}
 		// A sum that overflows is beyond the last value, so it ends the series.
 		for n, ok := 0, true; ok && compare(x, last) != direction; n++ {

@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"cmp"
-	"fmt"
 	"math/bits"
 	"slices"
 	"strconv"
@@ -11,6 +10,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -258,7 +259,7 @@ func (o *rescale) eval(f *frame) *result {
 	for i, x := range a.Decimals {
 		v, _, ok := decimal.Rescale(x, o.from, o.to.Scale)
 		if !(ok && decimal.Fits(v, o.to.Precision)) && !out.IsNull(i) {
-			f.fail(i, fmt.Sprintf("%s does not fit %s", decimal.Format(x, o.from), o.to))
+			f.fail(i, sqlstate.OutOfRange.Errorf("%s does not fit %s", decimal.Format(x, o.from), o.to))
 		}
 		out.Decimals[i] = v
 	}
@@ -283,7 +284,7 @@ func (o *decimalToInt) eval(f *frame) *result {
 		if v := int64(whole.LowBits()); whole == decimal128.FromI64(v) {
 			out.Ints[i] = v
 		} else if !out.IsNull(i) {
-			f.fail(i, fmt.Sprintf("%s does not fit into int64", decimal.Format(x, o.scale)))
+			f.fail(i, sqlstate.OutOfRange.Errorf("%s does not fit into int64", decimal.Format(x, o.scale)))
 		}
 	}
 	return out
@@ -313,20 +314,20 @@ func (o *decimalArithmetic) eval(f *frame) *result {
 			x, ok = decimal.Mul(x, y)
 		default:
 			if y.Sign() == 0 {
-				f.fail(i, "division by zero")
+				f.fail(i, numeric.ErrDivisionByZero)
 				continue
 			}
 			_, x = decimal.QuoRem(x, y)
 		}
 		if !ok { // a file may have values that exceed its declared precision
-			f.fail(i, decimalOverflow)
+			f.fail(i, errDecimalOverflow)
 		}
 		out.Decimals[i] = x
 	}
 	return out
 }
 
-const decimalOverflow = "an operand has more digits than its type allows"
+var errDecimalOverflow = sqlstate.OutOfRange.Errorf("an operand has more digits than its type allows")
 
 // decimalOrder compares decimals and returns -1, 0 or 1.
 type decimalOrder struct {

@@ -21,7 +21,7 @@ type dictionaryCache struct {
 	source  arrow.ArrayData // identifies the cached dictionary
 	rows    int             // rows seen with this dictionary
 	values  *result         // the result for each entry and then for null; nil until evaluated
-	failed  map[int32]string
+	failed  map[int32]error
 	entries arrow.Array // values as a string array; built on demand
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
@@ -30,7 +31,7 @@ type frame struct {
 	*meter
 	cols   []arrow.Array
 	n      int
-	failed map[int32]string   // the reason for each failed row
+	failed map[int32]error    // the reason for each failed row
 	needed []func(i int) bool // masks of the enclosing conditionals
 
 	cache map[*commonExpr]cachedResult
@@ -47,16 +48,16 @@ func (f *frame) needs(i int) bool {
 }
 
 // fail records the first error of row i, unless a conditional masks the row.
-func (f *frame) fail(i int, reason string) {
+func (f *frame) fail(i int, reason error) {
 	if !f.needs(i) {
 		return
 	}
 	if f.failed == nil {
-		f.failed = map[int32]string{}
+		f.failed = map[int32]error{}
 	}
 	if _, ok := f.failed[int32(i)]; !ok {
 		f.failed[int32(i)] = reason
-		f.hold(len(reason)) // it may quote a long value
+		f.hold(len(reason.Error())) // it may quote a long value
 	}
 }
 
@@ -244,8 +245,8 @@ func (f *frame) operand(v *result) *result {
 	case types.Uint:
 		for i, x := range v.Ints {
 			if x < 0 && !v.IsNull(i) {
-				f.fail(i, "the value does not fit into int64, in which expressions compute integers: "+
-					"use cast(a as decimal(20, 0))")
+				f.fail(i, sqlstate.OutOfRange.Errorf("the value does not fit into int64, in which expressions compute integers: "+
+					"use cast(a as decimal(20, 0))"))
 			}
 		}
 	}

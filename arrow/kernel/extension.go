@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -50,7 +51,7 @@ func parseExtended(n node, u arrow.DataType) node {
 	n = bytesFunc(func(r *rowCall) error {
 		v, ok := types.Parse(parsed, r.str(0))
 		if !ok {
-			return fmt.Errorf("%.40q is not a valid %.200s", r.str(0), types.Name(u))
+			return sqlstate.InvalidText.Errorf("%.40q is not a valid %.200s", r.str(0), types.Name(u))
 		}
 		r.dst = append(r.dst, v.Bytes...)
 		return nil

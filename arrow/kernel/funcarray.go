@@ -210,7 +210,7 @@ func sumLists(f *frame, u unpacked) *result {
 			} else if sum, ok := decimal.Add(out.Decimals[i], v.Decimals[j]); ok {
 				out.Decimals[i] = sum
 			} else {
-				f.fail(i, decimalOverflow)
+				f.fail(i, errDecimalOverflow)
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/jsonb"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
@@ -195,7 +196,7 @@ func jsonConcatOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType,
 // expectJSON returns an error unless m has one of the given JSON types.
 func expectJSON(m []byte, want ...string) error {
 	if !slices.Contains(want, jsonb.TypeOf(m)) {
-		return fmt.Errorf("%.40s is not a JSON %s: test the value with jsonb_typeof", m, strings.Join(want, " or "))
+		return sqlstate.InvalidParameter.Errorf("%.40s is not a JSON %s: test the value with jsonb_typeof", m, strings.Join(want, " or "))
 	}
 	return nil
 }
@@ -249,7 +250,7 @@ func jsonSetOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType
 		case !create && len(m) == len("[]"): // PostgreSQL does not check the path for an empty value
 			return append(dst, m...), nil
 		case !ok && jsonb.Get(m, path...) != nil:
-			return dst, errors.New("an element of the path is null")
+			return dst, sqlstate.NullNotAllowed.Errorf("an element of the path is null")
 		}
 		return jsonb.AppendSet(dst, m, path, value, create && ok)
 	}, args...), types.JSON, cmp.Or(err, checkArgs(argTypes, aDocument, aDocument, aDocument, aFlag))
@@ -263,7 +264,7 @@ func jsonInsertOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataT
 	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
 		path, ok := pathSteps(nil, r.str(1))
 		if err := expectJSON(r.bytes(0), "object", "array"); err != nil || !ok {
-			return dst, cmp.Or(err, errors.New("an element of the path is null"))
+			return dst, cmp.Or(err, sqlstate.NullNotAllowed.Errorf("an element of the path is null"))
 		}
 		return jsonb.AppendInsert(dst, r.bytes(0), path, r.bytes(2), len(args) == 4 && r.args[3].Bools[r.i])
 	}, args...), types.JSON, cmp.Or(err, checkArgs(argTypes, aDocument, aDocument, aDocument, aFlag))
@@ -407,7 +408,7 @@ func jsonBuildOf(brackets string) binder {
 				case m[0] == '"':
 					dst = append(append(dst, m...), ':')
 				case m[0] == 'n' || !jsonb.IsScalar(m):
-					return dst, fmt.Errorf("%.40s cannot be the key of a JSON object", m)
+					return dst, sqlstate.InvalidParameter.Errorf("%.40s cannot be the key of a JSON object", m)
 				default:
 					dst = fmt.Appendf(dst, `"%s":`, m)
 				}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -243,7 +244,7 @@ func singleElementOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 	count, _, err := cardinalityOf(args, argTypes)
 	first := rowByRow([]node{count}, types.Int64, func(a arguments) (int64, error) {
 		if a.int64(0) > 1 {
-			return 0, errors.New("a subquery that is used as a value has more than one row")
+			return 0, sqlstate.CardinalityViolation.Errorf("a subquery that is used as a value has more than one row")
 		}
 		return 1, nil
 	})

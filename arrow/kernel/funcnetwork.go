@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -80,7 +81,7 @@ func networkRelation(holds func(a, b netip.Prefix) bool) function {
 
 func sameFamily(a, b netip.Prefix) bool { return a.Addr().BitLen() == b.Addr().BitLen() }
 
-var errFamilies = errors.New("the result is undefined for addresses of different families")
+var errFamilies = sqlstate.InvalidParameter.Errorf("the result is undefined for addresses of different families")
 
 func hostText(a arguments) (string, error) {
 	return string(types.AppendHost(nil, a.address(0).Addr())), nil
@@ -167,13 +168,13 @@ func setMaskLengthOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 			bits = address.BitLen()
 		}
 		if bits < 0 || bits > address.BitLen() {
-			return netip.Prefix{}, fmt.Errorf("the mask length %d is out of range", bits)
+			return netip.Prefix{}, sqlstate.InvalidParameter.Errorf("the mask length %d is out of range", bits)
 		}
 		return netip.PrefixFrom(address, bits), nil
 	})), t), t, err
 }
 
-var errAddressRange = errors.New("the result is out of range for its address family")
+var errAddressRange = sqlstate.OutOfRange.Errorf("the result is out of range for its address family")
 
 // addressSumOf compiles an address plus or minus an integer, and the difference of two addresses.
 func addressSumOf(sign int64) binder {
@@ -185,7 +186,7 @@ func addressSumOf(sign int64) binder {
 		case !sameFamily(p, q):
 			return 0, errFamilies
 		case !difference.IsInt64():
-			return 0, errors.New(overflow)
+			return 0, errOverflow
 		}
 		return difference.Int64(), nil
 	})

@@ -1,8 +1,6 @@
 package kernel
 
 import (
-	"errors"
-	"fmt"
 	"math"
 	"math/bits"
 	"strconv"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/numeric"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -19,6 +18,11 @@ import (
 // floatFunction lifts a float function to any numeric type. A row fails if the function turns a
 // number into NaN, or a finite number into an infinite one.
 func floatFunction(name string, of func(float64) float64) function {
+	return partialFunction(name, of, sqlstate.OutOfRange)
+}
+
+// partialFunction is like floatFunction, with the code for an argument outside the function's domain.
+func partialFunction(name string, of func(float64) float64, code sqlstate.Code) function {
 	return function{1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		args, err := bindParameters(args, argTypes, []parameter{floatParam})
 		return &strict{args, types.Float, func(f *frame, a []*result, out *result) {
@@ -27,7 +31,7 @@ func floatFunction(name string, of func(float64) float64) function {
 				out.Floats[i] = r
 				failed := !isFinite(r) && (isFinite(x) || (math.IsNaN(r) && !math.IsNaN(x)))
 				if failed && !out.IsNull(i) {
-					f.fail(i, fmt.Sprintf("%s(%v) is undefined or out of range", name, x))
+					f.fail(i, code.Errorf("%s(%v) is undefined or out of range", name, x))
 				}
 			}
 		}}, types.Float64, err
@@ -68,7 +72,7 @@ func logToBase(a arguments) (float64, error) {
 		base, x = x, a.float(1)
 	}
 	if x <= 0 || base <= 0 || base == 1 {
-		return 0, fmt.Errorf("the logarithm of %v to base %v is undefined", x, base)
+		return 0, sqlstate.InvalidLogarithm.Errorf("the logarithm of %v to base %v is undefined", x, base)
 	}
 	return logarithm(base, x), nil
 }
@@ -79,8 +83,11 @@ func power(a arguments) (float64, error) {
 	undefined := (x == 0 && y < 0) || (x < 0 && math.Floor(y) < y)
 	underflows := r == 0 && x != 0
 	outOfRange := isFinite(x) && isFinite(y) && (!isFinite(r) || underflows)
-	if undefined || outOfRange {
-		return 0, fmt.Errorf("power(%v, %v) is undefined or out of range", x, y)
+	switch {
+	case undefined:
+		return 0, sqlstate.InvalidPower.Errorf("power(%v, %v) is undefined", x, y)
+	case outOfRange:
+		return 0, sqlstate.OutOfRange.Errorf("power(%v, %v) is out of range", x, y)
 	}
 	return r, nil
 }
@@ -152,7 +159,7 @@ func greatestDivisor(a arguments) (int64, error) {
 		x, y = y, x%y
 	}
 	if x == math.MinInt64 {
-		return 0, errors.New(overflow)
+		return 0, errOverflow
 	}
 	return abs(x), nil
 }
@@ -167,7 +174,7 @@ func leastMultiple(a arguments) (int64, error) {
 	}
 	high, low := bits.Mul64(uint64(abs(a.int64(0)/divisor)), uint64(abs(a.int64(1))))
 	if high != 0 || low > math.MaxInt64 {
-		return 0, errors.New(overflow)
+		return 0, errOverflow
 	}
 	return int64(low), nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -262,4 +263,4 @@ func rangeConstructor(t arrow.DataType) function {
 	}}
 }
 
-var errBrackets = errors.New("the third argument must be '[)', '[]', '(]' or '()'")
+var errBrackets = sqlstate.SyntaxError.Errorf("the third argument must be '[)', '[]', '(]' or '()'")

@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"fmt"
 	"iter"
 	"strings"
 	"unicode/utf8"
@@ -9,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/regex"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -74,7 +74,7 @@ func (a arguments) intAtLeast(k int, name string, lowest int) (int, error) {
 		return lowest, nil
 	}
 	if a.int(k) < lowest {
-		return 0, fmt.Errorf("%s must be at least %d, not %d", name, lowest, a.int64(k))
+		return 0, sqlstate.InvalidParameter.Errorf("%s must be at least %d, not %d", name, lowest, a.int64(k))
 	}
 	return a.int(k), nil
 }
@@ -145,7 +145,7 @@ func matchedText(re *regex.Regexp, a arguments) (string, error) {
 func matchedPosition(re *regex.Regexp, a arguments) (int64, error) {
 	atEnd := a.has(4) && a.int(4) != 0
 	if atEnd && a.int(4) != 1 {
-		return 0, fmt.Errorf("end must be 0 or 1, not %d", a.int64(4))
+		return 0, sqlstate.InvalidParameter.Errorf("end must be 0 or 1, not %d", a.int64(4))
 	}
 	offset, to, err := selectedBounds(re, a, 6)
 	if err != nil || offset < 0 {

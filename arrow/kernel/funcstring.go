@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"unicode"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -97,7 +97,7 @@ func substringBy(offset func(s string, n int) int) func(arguments) (string, erro
 		s, skip := a.str(0), a.int(1)-1
 		if a.has(2) {
 			if a.int(2) < 0 {
-				return "", errors.New("the length of a substring cannot be negative")
+				return "", sqlstate.SubstringError.Errorf("the length of a substring cannot be negative")
 			}
 			s = s[:offset(s, skip+a.int(2))]
 		}
@@ -125,7 +125,7 @@ func rightChars(a arguments) (string, error) {
 func overlay(a arguments) (string, error) {
 	s, keep, count := a.str(0), a.int(2)-1, utf8.RuneCountInString(a.str(1))
 	if keep < 0 {
-		return "", errors.New("the position of overlay must be at least 1")
+		return "", sqlstate.SubstringError.Errorf("the position of overlay must be at least 1")
 	}
 	if a.has(3) {
 		count = a.int(3)
@@ -206,7 +206,7 @@ func byteAt(a arguments) (int64, error) {
 	if i := a.int(1); i >= 0 && i < len(a.str(0)) {
 		return int64(a.str(0)[i]), nil
 	}
-	return 0, fmt.Errorf("the index %d is out of range for %d bytes: the first is 0", a.int64(1), len(a.str(0)))
+	return 0, sqlstate.OutOfRange.Errorf("the index %d is out of range for %d bytes: the first is 0", a.int64(1), len(a.str(0)))
 }
 
 func firstCodePoint(a arguments) (int64, error) {
@@ -218,7 +218,7 @@ func firstCodePoint(a arguments) (int64, error) {
 
 func fromCodePoint(a arguments) (string, error) {
 	if n := a.int(0); n <= 0 || n > unicode.MaxRune || !utf8.ValidRune(rune(n)) {
-		return "", fmt.Errorf("%d is not the code of a character", a.int64(0))
+		return "", sqlstate.LimitExceeded.Errorf("%d is not the code of a character", a.int64(0))
 	}
 	return string(rune(a.int(0))), nil
 }
@@ -228,7 +228,7 @@ func splitPart(a arguments) (string, error) {
 	s, separator, n := a.str(0), a.str(1), a.int(2)
 	switch {
 	case n == 0:
-		return "", errors.New("the position of split_part cannot be 0: the first field is 1")
+		return "", sqlstate.InvalidParameter.Errorf("the position of split_part cannot be 0: the first field is 1")
 	case separator == "" && (n == 1 || n == -1):
 		return s, nil
 	case n < 0:

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -48,7 +49,7 @@ func timezoneOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, e
 		overload{"interval timestamp", result, func(r *timeRow) {
 			v := r.interval(0)
 			if v.Months != 0 || v.Days != 0 {
-				r.fail("the offset %s must not have months or days", v)
+				r.fail(sqlstate.InvalidParameter.Errorf("the offset %s must not have months or days", v))
 			}
 			r.setInt(calendar.UTC.Add(r.int(1), microsInterval(sign*(v.Micros-v.Micros%calendar.Second))))
 		}},
@@ -66,7 +67,7 @@ var (
 		stride, origin := r.interval(0), r.int(2)
 		width, ok := stride.TotalMicros()
 		if !ok || width <= 0 || stride.Months != 0 || !calendar.InRange(width) || !calendar.InRange(origin) {
-			r.fail("date_bin needs a finite origin and a positive stride without months, not %s", stride)
+			r.fail(sqlstate.TimeOverflow.Errorf("date_bin needs a finite origin and a positive stride without months, not %s", stride))
 			return
 		}
 		r.mapTime(1, func(t int64) int64 { return calendar.FloorTo(t-origin, width) + origin })
@@ -88,7 +89,7 @@ func (r *timeRow) truncateInterval(v calendar.Interval) {
 	v, ok := r.unit(0).TruncateInterval(v)
 	r.setInterval(v, true)
 	if !ok {
-		r.fail("an interval cannot be truncated to weeks")
+		r.fail(sqlstate.Unsupported.Errorf("an interval cannot be truncated to weeks"))
 	}
 }
 
@@ -134,7 +135,7 @@ func (r *timeRow) makeDate() int64 {
 	}
 	t, ok := calendar.Date(year, r.int(1), r.int(2))
 	if !ok || r.int(0) == 0 {
-		r.fail("%d-%02d-%02d is not a valid date", r.int(0), r.int(1), r.int(2))
+		r.fail(sqlstate.TimeOverflow.Errorf("%d-%02d-%02d is not a valid date", r.int(0), r.int(1), r.int(2)))
 	}
 	return t
 }
@@ -144,7 +145,7 @@ func (r *timeRow) makeTime(k int) int64 {
 	hour, minute, micros := r.int(k), r.int(k+1), math.RoundToEven(r.float(k+2)*1e6)
 	t := hour*calendar.Hour + minute*calendar.Minute + int64(micros)
 	if uint64(hour) > 24 || uint64(minute) > 59 || !(micros >= 0 && micros <= 60e6) || t > calendar.Day {
-		r.fail("%d:%02d:%02g is not a valid time", hour, minute, r.float(k+2))
+		r.fail(sqlstate.TimeOverflow.Errorf("%d:%02d:%02g is not a valid time", hour, minute, r.float(k+2)))
 		return 0
 	}
 	return t
@@ -201,7 +202,7 @@ func extractOf(layout types.Layout) binder {
 				case layout == types.Float:
 					r.out.Floats[r.i] = math.Inf(cmp.Compare(t, 0))
 				default:
-					r.fail("the %s of an infinite time is not a decimal: use date_part", name.v)
+					r.fail(sqlstate.OutOfRange.Errorf("the %s of an infinite time is not a decimal: use date_part", name.v))
 				}
 			}},
 			overload{"interval", result, func(r *timeRow) {

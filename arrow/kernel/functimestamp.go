@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -83,7 +84,7 @@ func (o *sinceEpoch) eval(f *frame) *result {
 		if a.Floats != nil {
 			us := math.Round(a.Floats[i] * factor)
 			if !(us >= math.MinInt64 && us < math.MaxInt64) {
-				f.fail(i, fmt.Sprintf("%v %s since 1970 is out of range for a timestamp", a.Floats[i], o.unit))
+				f.fail(i, sqlstate.TimeOverflow.Errorf("%v %s since 1970 is out of range for a timestamp", a.Floats[i], o.unit))
 				continue
 			}
 			out.Ints[i] = int64(us)
@@ -91,7 +92,7 @@ func (o *sinceEpoch) eval(f *frame) *result {
 		}
 		us, ok := decimal.ShiftedInt(a.Decimals[i], o.power-o.scale)
 		if !ok {
-			f.fail(i, fmt.Sprintf("%s %s since 1970 is out of range for a timestamp",
+			f.fail(i, sqlstate.TimeOverflow.Errorf("%s %s since 1970 is out of range for a timestamp",
 				decimal.Format(a.Decimals[i], o.scale), o.unit))
 		}
 		out.Ints[i] = us
@@ -124,7 +125,7 @@ func parseTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 				return
 			}
 		}
-		r.fail("%.60q is not a time of the format %s", r.string(0), c.v)
+		r.fail(sqlstate.InvalidTime.Errorf("%.60q is not a time of the format %s", r.string(0), c.v))
 	}
 	result := types.TimestampTZ
 	if !hasOffset { // the format may still spell out a zone, as in %H:%M:%SZ
@@ -180,7 +181,7 @@ func toCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 		s, err := r.template(1).FormatInterval(v)
 		r.setString(s)
 		if err != nil {
-			r.fail("%v", err)
+			r.fail(sqlstate.InvalidParameter.Wrap(err))
 		} else if r.string(1) == "" {
 			r.setNull()
 		}
@@ -203,7 +204,7 @@ func parseTemplateOf(result arrow.DataType) binder {
 	parse := func(r *timeRow) {
 		switch local, offset, err := r.template(1).Parse(r.string(0)); {
 		case err != nil:
-			r.fail("%.60q is not a time of the format %.60s: %v", r.string(0), r.string(1), err)
+			r.fail(sqlstate.InvalidTime.Errorf("%.60q is not a time of the format %.60s: %v", r.string(0), r.string(1), err))
 		case isDate(result):
 			r.setInt(dateOf(local), true)
 		case len(r.in) == 3 && !strings.Contains(strings.ToUpper(r.string(1)), "TZH"):
@@ -248,6 +249,6 @@ var toTimestampTZOf = firstOverload(overload{"string zone", types.TimestampTZ, f
 	if t, ok := parseTimestampIn(r.string(0), r.zone(1)); ok {
 		r.setInt(t+calendar.Rounding(r.string(0)), true)
 	} else {
-		r.fail("%.40q is not a valid timestamp", r.string(0))
+		r.fail(invalidInput(r.string(0), types.TimestampTZ))
 	}
 }})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/numeric"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
@@ -60,7 +61,7 @@ var functions = map[string]function{
 	"lpad":             padFunction(true),
 	"rpad":             padFunction(false),
 	"to_varchar":       rowFunction(types.String, toVarchar, textParam, intParam),
-	"assert":           rowFunction(types.Boolean, assert, boolParam, textParam),
+	"assert":           rowFunction(types.Boolean, assert, boolParam, textParam, textParam).optional(1),
 	"ascii":            rowFunction(types.Int64, firstCodePoint, textParam),
 	"chr":              rowFunction(types.String, fromCodePoint, intParam),
 	"split_part":       rowFunction(types.String, splitPart, textParam, textParam, intParam),
@@ -127,13 +128,13 @@ var functions = map[string]function{
 	"floor":   {1, 1, roundingOf(numeric.Floor)},
 	"ceil":    {1, 1, roundingOf(numeric.Ceiling)},
 	"ceiling": {1, 1, roundingOf(numeric.Ceiling)},
-	"ln":      floatFunction("ln", math.Log),
+	"ln":      partialFunction("ln", math.Log, sqlstate.InvalidLogarithm),
 	"exp":     floatFunction("exp", exponential),
 	"log":     {1, 2, logOf},
 	"log10":   rowFunction(types.Float64, logToBase, floatParam),
 	"power":   rowFunction(types.Float64, power, floatParam, floatParam),
 	"pow":     rowFunction(types.Float64, power, floatParam, floatParam),
-	"sqrt":    floatFunction("sqrt", math.Sqrt),
+	"sqrt":    partialFunction("sqrt", math.Sqrt, sqlstate.InvalidPower),
 	"cbrt":    floatFunction("cbrt", math.Cbrt),
 	"sin":     floatFunction("sin", math.Sin),
 	"cos":     floatFunction("cos", math.Cos),

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
 // Limit bounds the time and memory of a computation, which calls it often with the bytes of its
@@ -31,7 +33,7 @@ func AtMost(limit int64) Limit {
 var errTooLarge = errors.New("the values are too large")
 
 // ErrTooCostly refuses a call that would ignore its Limit for too long.
-var ErrTooCostly = errors.New("the arguments are too large for a call that cannot be canceled")
+var ErrTooCostly = sqlstate.TooComplex.Errorf("the arguments are too large for a call that cannot be canceled")
 
 const (
 	checkEvery = 64 << 10 // bytes read or written between two calls of a Limit

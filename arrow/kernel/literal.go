@@ -1,14 +1,13 @@
 package kernel
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/numeric"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -17,7 +16,7 @@ import (
 func decimalLiteral(digits string) (node, arrow.DataType, error) {
 	x, ok := numeric.Parse(strings.TrimSpace(digits))
 	if !ok {
-		return nil, nil, fmt.Errorf("%.40q is not a valid number", digits)
+		return nil, nil, sqlstate.InvalidText.Errorf("%.40q is not a valid number", digits)
 	}
 	if t := decimalWith(int32(max(x.WholeDigits(), 0)), x.Scale()); t != nil && x.IsFinite() {
 		v, _ := x.Decimal(decimal.MaxDigits, x.Scale())
@@ -71,7 +70,7 @@ func adoptType(n node, t, other arrow.DataType) (node, arrow.DataType, error) {
 	f := &frame{meter: newMeter(nil), n: 1}
 	v := n.eval(f)
 	if f.failed != nil {
-		return nil, nil, errors.New(f.failed[0])
+		return nil, nil, f.failed[0]
 	}
 	return &broadcast{v}, other, nil
 }

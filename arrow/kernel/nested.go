@@ -225,7 +225,7 @@ func (o *rowwise) eval(f *frame) *result {
 		}
 		err := errNull
 		isValid := nulls == nil || !nulls[r.i]
-		if isValid && f.needs(r.i) && f.failed[int32(r.i)] == "" {
+		if isValid && f.needs(r.i) && f.failed[int32(r.i)] == nil {
 			err = o.of(r)
 		}
 		r.out.Nulls[r.i] = err != nil
@@ -234,7 +234,7 @@ func (o *rowwise) eval(f *frame) *result {
 			values[r.i] = text.UnsafeString(r.dst)
 			f.hold(len(r.dst))
 		case err != nil && err != errNull:
-			f.fail(r.i, err.Error())
+			f.fail(r.i, err)
 		}
 	}
 	return r.out
@@ -271,7 +271,7 @@ func precompute(n node, t arrow.DataType) (node, error) {
 	f := &frame{meter: newMeter(nil), n: 1} // its operands are literals, which bound its cost
 	switch v := n.eval(f); {
 	case len(f.failed) > 0:
-		return n, errors.New(f.failed[0])
+		return n, f.failed[0]
 	case (isComposite(t) || isExtended(t)) && !v.IsNull(0):
 		return &constEncoded{constString{v.str(0)}}, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/jsonb"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
@@ -102,7 +103,7 @@ func requireKeys(n node) node {
 		v := *n.eval(f)
 		for i, null := range v.Nulls {
 			if null {
-				f.fail(i, "a map key is null")
+				f.fail(i, sqlstate.NullNotAllowed.Errorf("a map key is null"))
 			}
 		}
 		v.Nulls = nil
@@ -162,7 +163,7 @@ func parseNested(n node, u arrow.DataType) node {
 		v, ok := types.Parse(u, r.str(0))
 		r.dst = append(r.dst, v.Bytes...)
 		if !ok {
-			return fmt.Errorf("%.40q is not a valid %s", r.str(0), name)
+			return sqlstate.InvalidText.Errorf("%.40q is not a valid %s", r.str(0), name)
 		}
 		return nil
 	}, n)
@@ -291,7 +292,9 @@ func jsonFunc(of func(dst []byte, r *rowCall) ([]byte, error), args ...node) nod
 	}, args...)
 }
 
-func invalidJSON(s string) error { return fmt.Errorf("invalid JSON, or too deeply nested: %.40q", s) }
+func invalidJSON(s string) error {
+	return sqlstate.InvalidText.Errorf("invalid JSON, or too deeply nested: %.40q", s)
+}
 
 // jsonFormat appends the text of a JSON value.
 type jsonFormat func(dst, m []byte) []byte

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/numeric"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -185,7 +186,7 @@ func errUnlessFits(ok bool, x numeric.Number, t arrow.DataType) error {
 	if ok {
 		return nil
 	}
-	return fmt.Errorf("%.60s does not fit into %s", x, types.Name(t))
+	return sqlstate.OutOfRange.Errorf("%.60s does not fit into %s", x, types.Name(t))
 }
 
 func numericToFloat(n node) node {
@@ -310,7 +311,7 @@ func roundNumeric(args []node, argTypes []arrow.DataType, mode numeric.Rounding)
 	}), t
 }
 
-var errBuckets = errors.New("width_bucket needs a number, two different finite bounds and a positive count")
+var errBuckets = sqlstate.InvalidBuckets.Errorf("width_bucket needs a number, two different finite bounds and a positive count")
 
 // exactBucket implements width_bucket(x, from, to, count) without the rounding errors of floats, which would
 // put a value on a boundary into either bucket.
@@ -343,7 +344,7 @@ func numericSeries(args []node, argTypes []arrow.DataType) node {
 	return overNumbers(types.Bytes, args, argTypes, func(r *rowCall, x []numeric.Number) (err error) {
 		next, last, step := x[0], x[1], x[2]
 		if !next.IsFinite() || !last.IsFinite() || !step.IsFinite() || step.Sign() == 0 {
-			return errors.New("the step of a series is zero, or one of its arguments is not finite")
+			return sqlstate.InvalidParameter.Errorf("the step of a series is zero, or one of its arguments is not finite")
 		}
 		for n := 0; err == nil && numeric.Compare(next, last) != step.Sign(); n++ {
 			if n == maxSeries {

@@ -123,7 +123,7 @@ func rowByRow[T string | int64 | float64 | bool](args []node, returns arrow.Data
 				continue
 			}
 			if err != errNullResult {
-				f.fail(i, err.Error())
+				f.fail(i, err)
 			}
 			if !ownsNulls { // the mask may belong to an argument
 				out.Nulls, ownsNulls = f.copyNulls(out), true

@@ -29,7 +29,7 @@ func shared(n node, t arrow.DataType) node {
 // cachedResult is the result of a common subexpression, with its unmasked errors.
 type cachedResult struct {
 	v      *result
-	failed map[int32]string
+	failed map[int32]error
 }
 
 // eval replays the errors for each occurrence, because occurrences may have different masks.

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -111,7 +112,7 @@ func temporalLiteral(s string, t arrow.DataType) (node, arrow.DataType, error) {
 	v, ok := parseTemporalValue(t, s)
 	switch {
 	case !ok:
-		return nil, nil, fmt.Errorf("%q is not a valid %s, such as '%s'", s, types.Name(t), types.Describe(t).Example)
+		return nil, nil, fmt.Errorf("%w, such as '%s'", invalidInput(s, t), types.Describe(t).Example)
 	case types.IsInterval(t):
 		return &constInterval{constString{v.Bytes}}, t, nil
 	}
@@ -256,7 +257,7 @@ func (r *timeRow) loadLookups() bool {
 	for k := range r.lookups {
 		if c := &r.lookups[k]; c.lookup != nil {
 			if err := c.load(r.string(k)); err != nil {
-				r.fail("%v", err)
+				r.fail(sqlstate.InvalidParameter.Wrap(err))
 				return false
 			}
 		}
@@ -271,12 +272,12 @@ func (r *timeRow) interval(k int) calendar.Interval  { return types.IntervalOf(r
 func (r *timeRow) zone(k int) *calendar.Zone         { return r.lookups[k].value.(*calendar.Zone) }
 func (r *timeRow) unit(k int) calendar.Unit          { return r.lookups[k].value.(calendar.Unit) }
 func (r *timeRow) template(k int) *calendar.Template { return r.lookups[k].value.(*calendar.Template) }
-func (r *timeRow) fail(format string, args ...any)   { r.f.fail(r.i, fmt.Sprintf(format, args...)) }
+func (r *timeRow) fail(reason error)                 { r.f.fail(r.i, reason) }
 func (r *timeRow) setString(s string)                { r.out.Data = append(r.out.Data, s...) }
 
 func (r *timeRow) check(inRange bool) {
 	if !inRange {
-		r.fail("the result is out of range for the type %s", types.Name(r.typ))
+		r.fail(sqlstate.TimeOverflow.Errorf("the result is out of range for the type %s", types.Name(r.typ)))
 	}
 }
 

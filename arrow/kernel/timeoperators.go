@@ -7,6 +7,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/numeric"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -44,7 +46,7 @@ var temporalOperators = map[plan.ExprOp][]overload{
 	},
 	plan.OpDiv: {{"interval number", types.Interval, func(r *timeRow) {
 		if r.float(1) == 0 {
-			r.fail("division by zero")
+			r.fail(numeric.ErrDivisionByZero)
 		}
 		r.setInterval(r.interval(0).Scale(1, r.float(1)))
 	}}},
@@ -149,7 +151,7 @@ func (o *timeShift) eval(f *frame) *result {
 		}
 		out.Ints[i] = t
 		if !calendar.Infinite(t) && !out.IsNull(i) {
-			f.fail(i, "the result is out of range for the type timestamp")
+			f.fail(i, sqlstate.TimeOverflow.Errorf("the result is out of range for the type timestamp"))
 		}
 	}
 	return out
@@ -172,7 +174,7 @@ func intervalMicros(n node) node {
 			u := a[1].Ints[i]
 			out.Ints[i] = t - u
 			if (!calendar.InRange(t) || !calendar.InRange(u)) && !out.IsNull(i) {
-				f.fail(i, "the result is out of range for the type interval")
+				f.fail(i, sqlstate.TimeOverflow.Errorf("the result is out of range for the type interval"))
 			}
 		}
 	}}
@@ -254,7 +256,7 @@ func parseTemporal(n node, t arrow.DataType) node {
 		v, ok := parseTemporalValue(t, r.string(0))
 		switch {
 		case !ok:
-			r.fail("%.40q is not a valid %s", r.string(0), types.Name(t))
+			r.fail(invalidInput(r.string(0), t))
 		case types.IsInterval(t):
 			r.setString(v.Bytes)
 		default:

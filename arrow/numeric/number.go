@@ -2,12 +2,13 @@ package numeric
 
 import (
 	"cmp"
-	"errors"
 	"math/big"
 	"math/bits"
 
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/cockroachdb/apd/v3"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
 // The limits of a Number.
@@ -19,8 +20,8 @@ const (
 
 // The errors of arithmetic.
 var (
-	ErrDivisionByZero = errors.New("division by zero")
-	ErrOverflow       = errors.New("the result is out of range for numeric")
+	ErrDivisionByZero = sqlstate.DivisionByZero.Errorf("division by zero")
+	ErrOverflow       = sqlstate.OutOfRange.Errorf("the result is out of range for numeric")
 )
 
 type form uint8

@@ -7,16 +7,18 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/cockroachdb/apd/v3"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
 // The errors for arguments outside a function's domain.
 var (
-	ErrNegativeRoot   = errors.New("the square root of a negative number is undefined")
-	ErrLogarithm      = errors.New("the logarithm of zero or a negative number is undefined")
-	ErrUndefinedPower = errors.New("a negative power of zero, or a fractional power of a negative number, is undefined")
+	ErrNegativeRoot   = sqlstate.InvalidPower.Errorf("the square root of a negative number is undefined")
+	ErrLogarithm      = sqlstate.InvalidLogarithm.Errorf("the logarithm of zero or a negative number is undefined")
+	ErrUndefinedPower = sqlstate.InvalidPower.Errorf("a negative power of zero, or a fractional power of a negative number, is undefined")
 )
 
-var errTooManyDigits = errors.New("the result is out of range for numeric: an inexact power has at most 5,000 digits")
+var errTooManyDigits = sqlstate.OutOfRange.Errorf("the result is out of range for numeric: an inexact power has at most 5,000 digits")
 
 var one, ten, oneTenth = FromInt(1), FromInt(10), FromDecimal(decimal128.FromI64(1), 1)
 

@@ -1,12 +1,13 @@
 package regex
 
 import (
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
 // Regexp is a compiled pattern. It caches its automata, and is not safe for concurrent use.
@@ -22,8 +23,8 @@ type Regexp struct {
 
 // Each error of Compile wraps one of these.
 var (
-	ErrPattern = errors.New("invalid regular expression")
-	ErrFlags   = errors.New("invalid flags of a regular expression")
+	ErrPattern = sqlstate.InvalidRegexp.Errorf("invalid regular expression")
+	ErrFlags   = sqlstate.InvalidParameter.Errorf("invalid flags of a regular expression")
 )
 
 // bytesPerPatternByte estimates the memory for the trees of a pattern.

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
 // PostgreSQL's built-in range types.
@@ -87,7 +88,7 @@ func RangeOf(physical string) (r Range) {
 // The errors of AppendRange.
 var (
 	ErrRangeOrder    = errors.New("the lower bound of a range must not be greater than its upper bound")
-	ErrRangeOverflow = errors.New("a bound of the range is out of range for its type")
+	ErrRangeOverflow = sqlstate.OutOfRange.Errorf("a bound of the range is out of range for its type")
 )
 
 // AppendRange appends the physical value of r, of type t. As in PostgreSQL, a range without any

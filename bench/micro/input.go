@@ -92,11 +92,11 @@ func (c *collector) Emit(b *batch.Batch) error {
 
 func (c *collector) Late(b *batch.Batch) error { return c.Emit(b) }
 
-func (c *collector) Dead(_ *batch.Batch, i int, reason string) error {
+func (c *collector) Dead(_ *batch.Batch, i int, reason error) error {
 	return fmt.Errorf("row %d became a dead letter: %s", i, reason)
 }
 
-func (c *collector) DeadKey(key []byte, _ base.Time, reason string) error {
+func (c *collector) DeadKey(key []byte, _ base.Time, reason error) error {
 	return fmt.Errorf("a timer of key %x became a dead letter: %s", key, reason)
 }
 

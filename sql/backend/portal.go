@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -156,7 +157,7 @@ func (s *Session) fetch(ctx context.Context, st sql.Statement, n *parser.Fetch,
 		return "", err
 	}
 	if _, isQuery := p.Tree.(*parser.Query); !isQuery {
-		return "", fail(st, parser.Unsupported, "the portal %q is not a query", n.Name)
+		return "", fail(st, sqlstate.Unsupported, "the portal %q is not a query", n.Name)
 	}
 	tag = "FETCH "
 	if n.Move {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/sql"
@@ -30,7 +31,7 @@ func (p *Prepared) size() int64 { return int64(1024 + 32*(len(p.Source)+len(p.Ty
 func (p *Prepared) With(values []*string) (sql.Statement, error) {
 	st := p.Statement
 	if len(values) != len(p.Types) {
-		return st, fail(st, parser.SyntaxError, "the statement has %d parameters, not %d", len(p.Types), len(values))
+		return st, fail(st, sqlstate.SyntaxError, "the statement has %d parameters, not %d", len(p.Types), len(values))
 	}
 	st.Parameters = nil
 	for i, v := range values {
@@ -121,7 +122,7 @@ func (s *Session) prepare(ctx context.Context, st sql.Statement, n *parser.Prepa
 	for _, name := range n.Types {
 		t, err := binder.TypeOf(name)
 		if err != nil {
-			return fail(st, parser.UndefinedObject, "%v", err)
+			return fail(st, sqlstate.UndefinedObject, "%v", err)
 		}
 		declared = append(declared, t)
 	}
@@ -130,7 +131,7 @@ func (s *Session) prepare(ctx context.Context, st sql.Statement, n *parser.Prepa
 		_, err := s.Prepare(ctx, n.Name, st, declared)
 		return err
 	}
-	return fail(st, parser.SyntaxError, "PREPARE takes a query, INSERT, UPDATE or DELETE")
+	return fail(st, sqlstate.SyntaxError, "PREPARE takes a query, INSERT, UPDATE or DELETE")
 }
 
 func (s *Session) execute(ctx context.Context, st sql.Statement, n *parser.Execute, out sql.Output) error {
@@ -139,7 +140,7 @@ func (s *Session) execute(ctx context.Context, st sql.Statement, n *parser.Execu
 		return err
 	}
 	if _, recursive := p.Tree.(*parser.Execute); recursive || p.Tree == nil {
-		return fail(st, parser.Unsupported, "the prepared statement %q is not a query or a write", n.Name)
+		return fail(st, sqlstate.Unsupported, "the prepared statement %q is not a query or a write", n.Name)
 	}
 	values, err := s.evaluate(ctx, st, converted(n.Args, p.Types))
 	if err == nil {

@@ -10,21 +10,22 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // The SQLSTATEs of this package.
 const (
-	activeTransaction   parser.State = "25001"
-	readOnlyTransaction parser.State = "25006"
-	noTransaction       parser.State = "25P01"
-	failedTransaction   parser.State = "25P02"
-	undefinedStatement  parser.State = "26000"
-	undefinedCursor     parser.State = "34000"
-	duplicateCursor     parser.State = "42P03"
-	duplicateStatement  parser.State = "42P05"
-	outOfMemory         parser.State = "53200"
+	activeTransaction   sqlstate.Code = "25001"
+	readOnlyTransaction sqlstate.Code = "25006"
+	noTransaction       sqlstate.Code = "25P01"
+	failedTransaction   sqlstate.Code = "25P02"
+	undefinedStatement  sqlstate.Code = "26000"
+	undefinedCursor     sqlstate.Code = "34000"
+	duplicateCursor     sqlstate.Code = "42P03"
+	duplicateStatement  sqlstate.Code = "42P05"
+	outOfMemory         sqlstate.Code = "53200"
 )
 
 // Session runs statements one at a time. It is not safe for concurrent use. Errors have the type
@@ -51,7 +52,7 @@ func New(s *sql.Session, memory int64) *Session {
 	return &Session{Session: s, memory: memory, prepared: map[string]*Prepared{}, portals: map[string]*Portal{}}
 }
 
-func fail(st sql.Statement, state parser.State, format string, args ...any) error {
+func fail(st sql.Statement, state sqlstate.Code, format string, args ...any) error {
 	e := &sql.Error{File: st.File, Source: st.Source, State: state, Message: fmt.Sprintf(format, args...)}
 	if st.Tree != nil {
 		e.Offset = st.Tree.Pos().Start
@@ -132,7 +133,7 @@ func (s *Session) Exec(ctx context.Context, st sql.Statement, out sql.Output) er
 	case *parser.Set:
 		return s.set(ctx, st, n, out)
 	case *parser.Subscribe:
-		return fail(st, parser.Unsupported,
+		return fail(st, sqlstate.Unsupported,
 			"SUBSCRIBE is only supported by the command sabot sql: in psql, use \\watch")
 	case *parser.Query, *parser.Show, *parser.Describe, *parser.Explain, *parser.Flush:
 		return s.Session.Exec(ctx, st, out)
@@ -202,7 +203,7 @@ func (s *Session) end(st sql.Statement, command string) (tag string, err error) 
 	}
 	s.Settings = tx.before
 	if tx.wrote {
-		err = fail(st, parser.Unsupported,
+		err = fail(st, sqlstate.Unsupported,
 			"rolling back writes is not supported: the transaction has ended, and its writes remain")
 	}
 	return "ROLLBACK", err
@@ -213,7 +214,7 @@ func (s *Session) release(st sql.Statement, n *parser.Release) (tag string, err 
 	case n.Command == "DISCARD" && (n.Name == "plans" || n.Name == "sequences"):
 		return "DISCARD " + strings.ToUpper(n.Name), nil
 	case n.Command == "DISCARD" && n.Name != "":
-		return "", fail(st, parser.Unsupported, "DISCARD %s is not supported", strings.ToUpper(n.Name))
+		return "", fail(st, sqlstate.Unsupported, "DISCARD %s is not supported", strings.ToUpper(n.Name))
 	case n.Command == "DISCARD" && s.tx != nil:
 		return "", fail(st, activeTransaction, "DISCARD ALL cannot run inside a transaction")
 	case n.Command == "DISCARD":

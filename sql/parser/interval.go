@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -16,7 +17,8 @@ import (
 func intervalLiteral(s string) (plan.Expr, error) {
 	v, ok := calendar.ParseInterval(s)
 	if !ok {
-		return plan.Expr{}, fmt.Errorf("%q is not a valid interval, such as '1 month', '1 hour 30 minutes' or '90s'", s)
+		return plan.Expr{}, sqlstate.InvalidTime.Errorf(
+			"%q is not a valid interval, such as '1 month', '1 hour 30 minutes' or '90s'", s)
 	}
 	us, _ := v.TotalMicros()
 	if d, err := time.ParseDuration(s); err == nil && d < 0 && us > d.Microseconds() {

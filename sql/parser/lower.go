@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/sabot-stream/sabot/arrow/numeric"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -50,7 +51,7 @@ func (l *Lowering) check(at Expr, err error) {
 	if located := (*Error)(nil); errors.As(err, &located) {
 		panic(located)
 	} else if err != nil {
-		failAt(l.Source, at.Pos().Start, "%v", err)
+		panic(&Error{l.Source, at.Pos().Start, err.Error(), sqlstate.Of(err, sqlstate.SyntaxError)})
 	}
 }
 

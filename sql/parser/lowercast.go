@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/collation"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	arraytext "github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
@@ -69,7 +70,7 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 	}
 	to, err := t.resolve(0)
 	if err != nil {
-		panic(&Error{Source: l.Source, Offset: t.Start, Message: err.Error(), State: UndefinedObject})
+		panic(&Error{Source: l.Source, Offset: t.Start, Message: err.Error(), State: sqlstate.UndefinedObject})
 	}
 	e := plan.Cast(value, to)
 	e.Try = c.Try

@@ -3,6 +3,7 @@ package parser
 import (
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -86,7 +87,7 @@ func (p *parser) expected(what string) { p.fail("expected %s, not %s", what, p.p
 func (p *parser) fail(format string, args ...any) { failAt(p.source, p.peek(0).Start, format, args...) }
 
 func (p *parser) unsupported(message string) {
-	panic(&Error{Source: p.source, Offset: p.peek(0).Start, Message: message, State: Unsupported})
+	panic(&Error{Source: p.source, Offset: p.peek(0).Start, Message: message, State: sqlstate.Unsupported})
 }
 
 // refuse fails if the next token is the keyword that begins an unsupported feature.

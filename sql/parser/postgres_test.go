@@ -245,7 +245,7 @@ func (in input) check(t *testing.T, want answer) {
 	reasons := map[int]string{}
 	if failed, ok := errors.AsType[*kernel.RowErrors](err); ok {
 		for k, row := range failed.Rows {
-			reasons[int(row)] = failed.Reasons[k]
+			reasons[int(row)] = failed.Reasons[k].Error()
 		}
 	}
 	asText, err := only(column).eval("coalesce(v::text, '" + nullAnswer + "')")

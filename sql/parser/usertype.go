@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -90,16 +91,16 @@ func (u *UserTypes) Define(source string, c *CreateType) (err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	name := strings.ToLower(c.Name[len(c.Name)-1].Name) // as in TypeName
-	fail := func(state State, format string, args ...any) error {
+	fail := func(state sqlstate.Code, format string, args ...any) error {
 		return &Error{Source: source, Offset: c.Name[0].Start, Message: fmt.Sprintf(format, args...), State: state}
 	}
 	switch {
 	case len(c.Name) > 2 || (len(c.Name) == 2 && c.Name[0].Normalized() != "public"):
-		return fail(InsufficientPrivilege, "types can only be created in the schema public")
+		return fail(sqlstate.InsufficientPrivilege, "types can only be created in the schema public")
 	case u.byName[name] != nil || isBuiltIn(name):
-		return fail(DuplicateObject, "there is already a type %q", name)
+		return fail(sqlstate.DuplicateObject, "there is already a type %q", name)
 	case c.Default != nil:
-		return fail(Unsupported, "a domain cannot have a default: declare it for each column")
+		return fail(sqlstate.Unsupported, "a domain cannot have a default: declare it for each column")
 	}
 	labels := make([]types.Label, len(c.Labels))
 	for i, label := range c.Labels {
@@ -108,13 +109,13 @@ func (u *UserTypes) Define(source string, c *CreateType) (err error) {
 	t := &UserType{Type: types.Enum(name, labels...), name: name, base: c.Base, notNull: c.NotNull}
 	if c.Base != nil {
 		if t.Type, err = c.Base.Type(); err != nil {
-			return fail(UndefinedObject, "%v", err)
+			return fail(sqlstate.UndefinedObject, "%v", err)
 		}
 	}
 	for _, check := range c.Checks {
 		condition := (&Lowering{Source: source}).lower(check)
 		if slices.ContainsFunc(condition.Columns(), func(column string) bool { return !strings.EqualFold(column, domainValue) }) {
-			return fail(UndefinedColumn, "the constraint of a domain can only refer to VALUE")
+			return fail(sqlstate.UndefinedColumn, "the constraint of a domain can only refer to VALUE")
 		}
 		t.checks = append(t.checks, condition)
 	}
@@ -146,15 +147,15 @@ func (u *UserTypes) Resolve(s Statement) {
 // It does nothing for an enum.
 func (t *UserType) constrain(value plan.Expr) plan.Expr {
 	checked := value
-	require := func(condition plan.Expr, what string) {
+	require := func(condition plan.Expr, what string, code sqlstate.Code) {
 		message := fmt.Sprintf("the value violates the %s constraint of the domain %s", what, t.name)
-		checked = plan.If(plan.Call("assert", plan.Coalesce(condition, true), message), checked, nil)
+		checked = plan.If(plan.Call("assert", plan.Coalesce(condition, true), message, string(code)), checked, nil)
 	}
 	for _, check := range t.checks {
-		require(withValue(check, value), "check")
+		require(withValue(check, value), "check", sqlstate.CheckViolation)
 	}
 	if t.notNull {
-		require(value.IsNotNull(), "not-null")
+		require(value.IsNotNull(), "not-null", sqlstate.NotNullViolation)
 	}
 	return checked
 }

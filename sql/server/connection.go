@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jeroenrinzema/psql-wire/pkg/buffer"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/backend"
@@ -21,7 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-const protocolViolation parser.State = "08P01"
+const protocolViolation sqlstate.Code = "08P01"
 
 // connection is the state of one client. Other goroutines only call interrupt.
 type connection struct {
@@ -47,7 +48,7 @@ func (c *connection) interrupt(cause error) {
 	}
 }
 
-func refusal(state parser.State, format string, args ...any) error {
+func refusal(state sqlstate.Code, format string, args ...any) error {
 	return &parser.Error{State: state, Message: fmt.Sprintf(format, args...)}
 }
 
@@ -210,7 +211,7 @@ func (c *connection) parse(ctx context.Context, m *pgproto3.Parse) error {
 	if err != nil {
 		return err
 	} else if len(statements) > 1 {
-		return refusal(parser.SyntaxError, "cannot insert multiple commands into a prepared statement")
+		return refusal(sqlstate.SyntaxError, "cannot insert multiple commands into a prepared statement")
 	}
 	declared := make([]arrow.DataType, len(m.ParameterOIDs))
 	for i, oid := range m.ParameterOIDs {
@@ -221,7 +222,7 @@ func (c *connection) parse(ctx context.Context, m *pgproto3.Parse) error {
 		case t.OID == 0 && oid >= pgtypes.FirstUserOID:
 			// It is an enum. The use of the parameter tells which one.
 		case t.OID == 0:
-			return refusal(parser.Unsupported, "the type of parameter $%d is not supported: it has the OID %d",
+			return refusal(sqlstate.Unsupported, "the type of parameter $%d is not supported: it has the OID %d",
 				i+1, oid)
 		case isArray:
 			declared[i] = types.ListOf(t.Column)
@@ -290,7 +291,7 @@ func (c *connection) bind(m *pgproto3.Bind) error {
 		}
 		size += len(text)
 		if size > maxParameterText { // ten bytes of a binary numeric can stand for 131,072 digits
-			return refusal(parser.TooComplex, "the parameters take more than %d bytes as text", maxParameterText)
+			return refusal(sqlstate.TooComplex, "the parameters take more than %d bytes as text", maxParameterText)
 		}
 		values[i] = &text
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
-	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // sender buffers the messages to a client.
@@ -88,11 +88,11 @@ func (r *rows) Begin(columns []sql.Column) error {
 	}
 	switch {
 	case len(columns) > maxColumns:
-		return refusal(parser.TooComplex, "a result may have at most %d columns", maxColumns)
+		return refusal(sqlstate.TooComplex, "a result may have at most %d columns", maxColumns)
 	case !r.described:
 		r.describeRows(append([]sql.Column{}, columns...), nil)
 	case !slices.EqualFunc(columns, r.columns, sameType):
-		return refusal(parser.Unsupported, "cached plan must not change result type") // drivers look for these words
+		return refusal(sqlstate.Unsupported, "cached plan must not change result type") // drivers look for these words
 	}
 	r.columns = columns
 	return r.err

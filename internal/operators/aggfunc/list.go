@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
@@ -208,7 +209,7 @@ func (g *List) updateRowByRow(b *batch.Batch, cols []objstate.Column, rows []int
 			fit, in = append(fit, row), append(in, slots[k])
 			continue
 		}
-		reason := fmt.Sprintf("the sum of column %q overflows", g.Overflowing(cols, row, slots[k]))
+		reason := sqlstate.OutOfRange.Errorf("the sum of column %q overflows", g.Overflowing(cols, row, slots[k]))
 		if err := out.Dead(b, int(row), reason); err != nil {
 			return nil, nil, err
 		}

@@ -1,11 +1,10 @@
 package aggfunc
 
 import (
-	"fmt"
-
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -153,7 +152,7 @@ func PartialColumns(b *batch.Batch) []objstate.Column {
 // RejectPartial reports an overflowing partial aggregate as a dead letter. Only its key is
 // reported, because the original rows are gone.
 func RejectPartial(b *batch.Batch, from []objstate.Column, row int32, column string, out operator.Collector) error {
-	return out.DeadKey(b.Keys.At(int(row)), base.Time(b.Times[row]), fmt.Sprintf(
+	return out.DeadKey(b.Keys.At(int(row)), base.Time(b.Times[row]), sqlstate.OutOfRange.Errorf(
 		"the sum of column %q overflows with %d pre-aggregated rows: convert it to a decimal or a float", column,
 		from[len(from)-1].Ints[row]))
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -21,7 +22,8 @@ var duplicatesColumn = arrow.Field{Name: ":duplicates", Type: types.Binary, Null
 
 const duplicatesAt = 1 // its index
 
-const duplicateReason = "the result has several rows with the same key, of which its sink could keep only one"
+var errDuplicateKey = sqlstate.UniqueViolation.Errorf(
+	"the result has several rows with the same key, of which its sink could keep only one")
 
 // materializer is the resultWriter of a result whose key may not identify its rows. A transaction that
 // adds a person's new address and then retires the old one leaves two rows for a while. The sink keeps
@@ -150,9 +152,9 @@ func (m *materializer) changeDuplicates(b *batch.Batch, k int, op string, out op
 	}
 	switch op {
 	case connectors.OpInsert:
-		return operator.FailKey(b, row, 1, duplicateReason, out)
+		return operator.FailKey(b, row, 1, errDuplicateKey, out)
 	case connectors.OpDelete:
-		return operator.FailKey(b, row, -1, duplicateReason, out)
+		return operator.FailKey(b, row, -1, errDuplicateKey, out)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 )
@@ -100,14 +101,14 @@ func (c *changeBuffer) failure(slot uint32) string {
 // stands for a result.
 func replaceFailure(results *batch.Batch, k int, was, now string, out operator.Collector) error {
 	if was != "" {
-		if err := operator.FailKey(results, int32(k), -1, was, out); err != nil {
+		if err := operator.FailKey(results, int32(k), -1, sqlstate.OutOfRange.Errorf("%s", was), out); err != nil {
 			return err
 		}
 	}
 	if now == "" {
 		return nil
 	}
-	return operator.FailKey(results, int32(k), 1, now, out)
+	return operator.FailKey(results, int32(k), 1, sqlstate.OutOfRange.Errorf("%s", now), out)
 }
 
 // prepare emits the oldest round ahead of a barrier, to shorten the checkpoint stall.

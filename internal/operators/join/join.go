@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -216,7 +217,8 @@ func (j *join) prepareProbes(out operator.Collector) error {
 		null := isNull != nil && isNull(row)
 		// Retention relies on uniqueness, so a duplicate would silently miss matches.
 		if me.unique && !null && j.isDuplicate(me, slot) {
-			if err := out.Dead(b, int(row), "another row has the same key, although the column is declared as unique"); err != nil {
+			reason := sqlstate.UniqueViolation.Errorf("another row has the same key, although the column is declared as unique")
+			if err := out.Dead(b, int(row), reason); err != nil {
 				return err
 			}
 			continue

@@ -2,6 +2,7 @@ package join
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -51,7 +52,7 @@ func (f *keyedFinder) find(l *lookup, b *batch.Batch, out operator.Collector) (*
 	for _, i := range l.probes {
 		if reason, bad := found.Bad[l.heads[i]]; bad {
 			l.heads[i], l.matched[i] = noRow, true
-			if err := out.Dead(b, int(i), reason); err != nil {
+			if err := out.Dead(b, int(i), errors.New(reason)); err != nil {
 				return nil, err
 			}
 			continue

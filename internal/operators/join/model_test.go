@@ -335,12 +335,12 @@ func (g *joinRig) Late(b *batch.Batch) error {
 }
 
 // Dead implements Collector.
-func (g *joinRig) Dead(_ *batch.Batch, i int, reason string) error {
+func (g *joinRig) Dead(_ *batch.Batch, i int, reason error) error {
 	return fmt.Errorf("row %d is dead: %s", i, reason)
 }
 
 // DeadKey implements Collector.
-func (g *joinRig) DeadKey([]byte, base.Time, string) error { return nil }
+func (g *joinRig) DeadKey([]byte, base.Time, error) error { return nil }
 
 // Dropped implements Collector.
 func (g *joinRig) Dropped(int) {}

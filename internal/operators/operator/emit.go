@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -37,7 +38,7 @@ func DeadLetters(err error, b *batch.Batch, bad []int32, out Collector) ([]int32
 
 // FailKey reports a failure of the key of a row of b, or its end if sign is -1. The dead letter shows no
 // columns, so that it stays the same while they change.
-func FailKey(b *batch.Batch, row int32, sign int8, reason string, out Collector) error {
+func FailKey(b *batch.Batch, row int32, sign int8, reason error, out Collector) error {
 	key := batch.New(arrow.NewSchema(nil, nil), nil, 1, nil)
 	defer key.Release()
 	key.Rows = b.Rows.Take([]int32{row})
@@ -52,10 +53,11 @@ type FailedResults struct {
 	errors    kernel.RowErrors
 }
 
-// Add marks a row, unless the reason is empty. Rows must be added in ascending order.
+// Add marks a row whose result is out of range, unless the reason is empty. Rows must be added in ascending order.
 func (f *FailedResults) Add(row int, reason string) {
 	if reason != "" {
-		f.errors.Rows, f.errors.Reasons = append(f.errors.Rows, int32(row)), append(f.errors.Reasons, reason)
+		f.errors.Rows = append(f.errors.Rows, int32(row))
+		f.errors.Reasons = append(f.errors.Reasons, sqlstate.OutOfRange.Errorf("%s", reason))
 	}
 }
 

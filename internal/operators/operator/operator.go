@@ -87,9 +87,9 @@ type Collector interface {
 	//
 	// If the operator reads a changelog, or b has signs, the failure has the sign of the row. The
 	// operator must then report the retraction of the row with the same columns, key and reason.
-	Dead(b *batch.Batch, i int, reason string) error
+	Dead(b *batch.Batch, i int, reason error) error
 	// DeadKey records a dead letter that has a key but no row, such as a failed timer.
-	DeadKey(key []byte, at base.Time, reason string) error
+	DeadKey(key []byte, at base.Time, reason error) error
 	// Dropped counts processing-time timers that are dropped at the end of input.
 	Dropped(timers int)
 }

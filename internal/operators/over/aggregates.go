@@ -166,4 +166,4 @@ func (g *aggregates) cachedBytes(slot uint32) (n int) {
 type ignoreDead struct{ operator.Collector }
 
 // Dead implements Collector.
-func (ignoreDead) Dead(*batch.Batch, int, string) error { return nil }
+func (ignoreDead) Dead(*batch.Batch, int, error) error { return nil }

@@ -208,7 +208,7 @@ func (p *process) byRow(b *batch.Batch, rows []int32, out operator.Collector) er
 		// A failed call is rolled back, and only its row becomes a dead letter.
 		if err := p.handler.Row(i); err != nil {
 			p.rollback()
-			if err := out.Dead(b, i, err.Error()); err != nil {
+			if err := out.Dead(b, i, err); err != nil {
 				return err
 			}
 		}

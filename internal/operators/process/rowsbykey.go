@@ -152,7 +152,7 @@ func (r *rowsByKey) deadLetter(b *batch.Batch, rows []int32, failed error, out o
 		if reason == nil {
 			continue
 		}
-		if err := out.Dead(b, int(i), reason.Error()); err != nil {
+		if err := out.Dead(b, int(i), reason); err != nil {
 			return err
 		}
 	}

@@ -58,7 +58,7 @@ func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out opera
 		}
 		if err := p.fire[t.ID](t.At.UTC()); err != nil {
 			p.rollback()
-			if err := out.DeadKey(p.keys.Key(t.Slot), t.At, err.Error()); err != nil {
+			if err := out.DeadKey(p.keys.Key(t.Slot), t.At, err); err != nil {
 				return err
 			}
 		}

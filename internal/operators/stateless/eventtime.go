@@ -185,7 +185,7 @@ func (o *TimeOperator) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 		if remedy != "" {
 			reason += ": " + remedy
 		}
-		return false, out.Dead(b, row, reason)
+		return false, out.Dead(b, row, errors.New(reason))
 	})
 	if err != nil {
 		b.Release()

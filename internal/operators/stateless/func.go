@@ -52,7 +52,7 @@ func (f *rowFunc) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		f.row = int(i)
 		if err := f.lane.Row(f.row); err != nil {
 			f.lane.Truncate(len(from)) // a failed row emits nothing
-			return out.Dead(b, int(i), err.Error())
+			return out.Dead(b, int(i), err)
 		}
 		for n := f.lane.Emitted(); len(from) < n; {
 			from = append(from, i)
@@ -100,7 +100,7 @@ func (f *filterFunc) Batch(_ int, b *batch.Batch, out operator.Collector) error 
 		f.row = int(i)
 		keep, err := f.lane.Keep(f.row)
 		if err != nil {
-			return out.Dead(b, int(i), err.Error())
+			return out.Dead(b, int(i), err)
 		}
 		if keep {
 			sel = append(sel, i)
@@ -133,7 +133,7 @@ func (f *batchFunc) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	if err != nil {
 		// The error names no row, so the whole batch becomes dead letters.
 		for i := range c.N {
-			if err := out.Dead(c, i, err.Error()); err != nil {
+			if err := out.Dead(c, i, err); err != nil {
 				return err
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
@@ -234,7 +235,7 @@ func (w *window) updateRowByRow(b *batch.Batch, out operator.Collector) error {
 		in := w.windows[w.sliceOf[k]]
 		reason := w.overflow(r, in)
 		if reason != "" {
-			if err := out.Dead(b, int(r), reason); err != nil {
+			if err := out.Dead(b, int(r), sqlstate.OutOfRange.Errorf("%s", reason)); err != nil {
 				return err
 			}
 		}

@@ -131,7 +131,7 @@ const maxPanes = 1024
 type noDeadLetters struct{ operator.Collector }
 
 // Dead implements Collector.
-func (noDeadLetters) Dead(*batch.Batch, int, string) error {
+func (noDeadLetters) Dead(*batch.Batch, int, error) error {
 	return errors.New("filter evaluation failed")
 }
 

@@ -1,7 +1,6 @@
 package window
 
 import (
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -9,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
@@ -331,7 +331,7 @@ func (s *sessions) insert(b *batch.Batch, row int32, slot uint32, out operator.C
 		if n == 0 {
 			s.open.Delete(x)
 		}
-		return out.Dead(b, int(row), fmt.Sprintf("the sum of column %q overflows in the session that ends at %s",
+		return out.Dead(b, int(row), sqlstate.OutOfRange.Errorf("the sum of column %q overflows in the session that ends at %s",
 			overflowing, (base.Time(merged.last)+s.gap).UTC()))
 	}
 	// The row fits. Move may renumber the surviving session, so remove its old number from refired.

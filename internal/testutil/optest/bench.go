@@ -25,9 +25,9 @@ func (d *Discard) Emit(b *batch.Batch) error {
 
 func (d *Discard) Late(b *batch.Batch) error { return d.Emit(b) }
 
-func (d *Discard) Dead(*batch.Batch, int, string) error { panic("unexpected dead letter") }
+func (d *Discard) Dead(*batch.Batch, int, error) error { panic("unexpected dead letter") }
 
-func (d *Discard) DeadKey([]byte, base.Time, string) error { panic("unexpected dead timer") }
+func (d *Discard) DeadKey([]byte, base.Time, error) error { panic("unexpected dead timer") }
 
 func (d *Discard) CountLate(int64) {}
 

@@ -198,13 +198,13 @@ func (r *Recorder) Late(b *batch.Batch) error {
 	return nil
 }
 
-func (r *Recorder) Dead(b *batch.Batch, i int, reason string) error {
+func (r *Recorder) Dead(b *batch.Batch, i int, reason error) error {
 	r.DeadRows = append(r.DeadRows, r.Row(b, i))
-	r.Reasons = append(r.Reasons, reason)
+	r.Reasons = append(r.Reasons, reason.Error())
 	return nil
 }
 
-func (r *Recorder) DeadKey(key []byte, at base.Time, reason string) error {
+func (r *Recorder) DeadKey(key []byte, at base.Time, reason error) error {
 	r.DeadKeys = append(r.DeadKeys, fmt.Sprintf("%x %d %s", key, at, reason))
 	return nil
 }

@@ -14,6 +14,7 @@
 package inline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/exchange"
@@ -46,18 +48,23 @@ type Flow struct {
 	ctx      context.Context // of the current call
 	env      connectors.Env
 	clients  connectors.SharedClients
-	inputs   map[string]input // by source
-	nodes    []*node          // in the order of the plan
-	rejected map[string]int64 // rows by reason, counting retractions as -1
+	inputs   map[string]input   // by source
+	nodes    []*node            // in the order of the plan
+	rejected map[RowError]int64 // rows by reason, counting retractions as -1
 }
 
 // RowError reports a row that could not be read or computed.
 type RowError struct {
 	Reason      string
+	State       sqlstate.Code
 	Retractable bool // the flow has skipped the row, and is right again once the row is retracted
 }
 
 func (e *RowError) Error() string { return e.Reason }
+
+func rowError(reason error) *RowError {
+	return &RowError{Reason: reason.Error(), State: sqlstate.Of(reason, sqlstate.DataException)}
+}
 
 // Open describes the sources of a plan, binds it and opens its operators. The caller must close the flow.
 func Open(ctx context.Context, p *plan.Plan, now func() time.Time) (f *Flow, err error) {
@@ -65,7 +72,7 @@ func Open(ctx context.Context, p *plan.Plan, now func() time.Time) (f *Flow, err
 		ctx:      ctx,
 		env:      connectors.Env{Job: p.Job, Log: slog.New(slog.DiscardHandler), Now: now},
 		inputs:   map[string]input{},
-		rejected: map[string]int64{},
+		rejected: map[RowError]int64{},
 	}
 	schemas, err := f.describe(ctx, p)
 	if err != nil {
@@ -129,11 +136,15 @@ func (n *node) due(now base.Time) bool {
 }
 
 func (f *Flow) rejection() error {
-	maps.DeleteFunc(f.rejected, func(_ string, rows int64) bool { return rows == 0 })
+	maps.DeleteFunc(f.rejected, func(_ RowError, rows int64) bool { return rows == 0 })
 	if len(f.rejected) == 0 {
 		return nil
 	}
-	return &RowError{slices.Min(slices.Collect(maps.Keys(f.rejected))), true}
+	first := slices.MinFunc(slices.Collect(maps.Keys(f.rejected)), func(a, b RowError) int {
+		return cmp.Compare(a.Reason, b.Reason)
+	})
+	first.Retractable = true
+	return &first
 }
 
 // node is an operator with its consumers. It is the operator's Collector.
@@ -296,7 +307,7 @@ func (n *node) Emit(b *batch.Batch) error {
 			if screen, ok := e.node.op.(operator.Screen); ok && screen.Discards(b) {
 				continue
 			}
-			if err := e.node.Dead(b, 0, invalid.Reason); err != nil {
+			if err := e.node.Dead(b, 0, sqlstate.InvalidText.Errorf("%s", invalid.Reason)); err != nil {
 				return err
 			}
 			continue
@@ -310,19 +321,19 @@ func (n *node) Emit(b *batch.Batch) error {
 }
 
 // Dead implements operator.Collector.
-func (n *node) Dead(b *batch.Batch, i int, reason string) error {
+func (n *node) Dead(b *batch.Batch, i int, reason error) error {
 	if !n.ReadsChangelog() && b.Signs == nil {
-		return &RowError{Reason: reason}
+		return rowError(reason)
 	}
-	n.flow.rejected[reason]++
+	n.flow.rejected[*rowError(reason)]++
 	if b.Signs != nil && b.Signs[i] < 0 {
-		n.flow.rejected[reason] -= 2
+		n.flow.rejected[*rowError(reason)] -= 2
 	}
 	return nil
 }
 
 // DeadKey implements operator.Collector.
-func (n *node) DeadKey(_ []byte, _ base.Time, reason string) error { return &RowError{Reason: reason} }
+func (n *node) DeadKey(_ []byte, _ base.Time, reason error) error { return rowError(reason) }
 
 // Late implements operator.Collector. Without watermarks, no row can be late.
 func (n *node) Late(b *batch.Batch) error {

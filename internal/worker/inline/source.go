@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -134,7 +135,7 @@ func (n *node) read(split connectors.Split) (err error) {
 	failed := func(err error) error { return fromSource(n.Spec.Name, err) }
 	switch {
 	case split.Problem != "":
-		return failed(&RowError{Reason: fmt.Sprintf("%s: %s", split.ID, split.Problem)})
+		return failed(rowError(fmt.Errorf("%s: %s", split.ID, split.Problem)))
 	case split.Ended:
 		return nil
 	case !split.Bounded:
@@ -169,7 +170,7 @@ func (n *node) read(split connectors.Split) (err error) {
 			return failed(fmt.Errorf("read %s: %w", split.ID, err))
 		case len(chunk.Bad) > 0:
 			bad := chunk.Bad[0]
-			return failed(&RowError{Reason: fmt.Sprintf("%s, %s: %s", split.ID, bad.Position, bad.Reason)})
+			return failed(rowError(sqlstate.InvalidText.Errorf("%s, %s: %s", split.ID, bad.Position, bad.Reason)))
 		case chunk.Rows != nil:
 			if n.flow.Read != nil {
 				n.flow.Read.Add(chunk.Rows.NumRows())

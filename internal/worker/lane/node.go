@@ -159,20 +159,20 @@ func (n *node) CountLate(rows int64) { n.counts.late += rows }
 // CountStale implements operator.Collector.
 func (n *node) CountStale(rows int64) { n.counts.stale += rows }
 
-func (n *node) Dead(b *batch.Batch, i int, reason string) error {
+func (n *node) Dead(b *batch.Batch, i int, reason error) error {
 	if n.changelog || b.Signs != nil {
 		dead := n.scope.dead
-		return n.emitted(dead.failure(n.name, dead.letter(n.label, b, i, reason), b, i))
+		return n.emitted(dead.failure(n.name, dead.letter(n.label, b, i, reason.Error()), b, i))
 	}
 	if n.scope.dead.source.retryOf(n.name, b, i) == nil {
 		n.counts.dead++
 	}
-	return n.emitted(n.scope.dead.row(n.name, n.label, b, i, reason))
+	return n.emitted(n.scope.dead.row(n.name, n.label, b, i, reason.Error()))
 }
 
-func (n *node) DeadKey(key []byte, at base.Time, reason string) error {
+func (n *node) DeadKey(key []byte, at base.Time, reason error) error {
 	n.counts.dead++
-	return n.emitted(n.scope.dead.key(n.label, n.scope.keyValues(key), at, reason))
+	return n.emitted(n.scope.dead.key(n.label, n.scope.keyValues(key), at, reason.Error()))
 }
 
 func (n *node) Dropped(timers int) { n.scope.dropped += int64(timers) }

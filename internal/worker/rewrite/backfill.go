@@ -222,10 +222,10 @@ func discard(b *batch.Batch) error {
 	return nil
 }
 
-func (c collector) Emit(b *batch.Batch) error             { return c(b) }
-func (collector) Late(b *batch.Batch) error               { return discard(b) }
-func (collector) CountStale(int64)                        {}
-func (collector) CountLate(int64)                         {}
-func (collector) Dead(*batch.Batch, int, string) error    { return nil }
-func (collector) DeadKey([]byte, base.Time, string) error { return nil }
-func (collector) Dropped(int)                             {}
+func (c collector) Emit(b *batch.Batch) error            { return c(b) }
+func (collector) Late(b *batch.Batch) error              { return discard(b) }
+func (collector) CountStale(int64)                       {}
+func (collector) CountLate(int64)                        {}
+func (collector) Dead(*batch.Batch, int, error) error    { return nil }
+func (collector) DeadKey([]byte, base.Time, error) error { return nil }
+func (collector) Dropped(int)                            {}

@@ -20,12 +20,12 @@ type failureCounter struct {
 }
 
 // Dead implements operator.Collector.
-func (c *failureCounter) Dead(_ *batch.Batch, _ int, reason string) error {
-	hash := checkpoint.CauseHash(reason)
+func (c *failureCounter) Dead(_ *batch.Batch, _ int, reason error) error {
+	hash := checkpoint.CauseHash(reason.Error())
 	i := slices.IndexFunc(c.causes, func(x *pb.FailureCause) bool { return x.Hash == hash })
 	if i < 0 {
 		i = len(c.causes)
-		c.causes = append(c.causes, &pb.FailureCause{Hash: hash, Reason: checkpoint.Excerpt(reason), Example: "a stored row"})
+		c.causes = append(c.causes, &pb.FailureCause{Hash: hash, Reason: checkpoint.Excerpt(reason.Error()), Example: "a stored row"})
 	}
 	c.causes[i].Rows++
 	return nil

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -46,7 +47,7 @@ func (c *Columns) Compile(e plan.Expr, in *arrow.Schema) (*kernel.Program, error
 // CheckSize panics with a *parser.Error if an expression is too large.
 func CheckSize(e plan.Expr) {
 	if left := maxExprSize; !fits(&e, &left, maxExprDepth) {
-		panic(&parser.Error{State: parser.TooComplex,
+		panic(&parser.Error{State: sqlstate.TooComplex,
 			Message: "an expression is too large once it is expanded: compute parts of it in a table"})
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
@@ -42,13 +43,13 @@ func (b *Binder) resultType(c call) (t arrow.DataType, narrow bool) {
 		t = aggfunc.ResultType(c.agg.Func, arg)
 	}
 	if t == nil {
-		b.fail(c.at, parser.UndefinedFunction, "%s cannot take a value of type %s", c.agg.Func, types.Name(arg))
+		b.fail(c.at, sqlstate.UndefinedFunction, "%s cannot take a value of type %s", c.agg.Func, types.Name(arg))
 	}
 	switch c.agg.Func {
 	case plan.MinAgg, plan.MaxAgg:
-		b.check(c.at, parser.UndefinedFunction, types.CheckOrderable(arg))
+		b.check(c.at, sqlstate.UndefinedFunction, types.CheckOrderable(arg))
 	case plan.ArgMinAgg, plan.ArgMaxAgg:
-		b.check(c.at, parser.UndefinedFunction, types.CheckOrderable(b.MustTypeOf(c.args[1])))
+		b.check(c.at, sqlstate.UndefinedFunction, types.CheckOrderable(b.MustTypeOf(c.args[1])))
 	}
 	return t, c.agg.Func != plan.SumAgg && !c.agg.Counts() && b.isNarrow(c.args[0])
 }
@@ -70,7 +71,7 @@ func (k *block) aggregateCall(tree *parser.Call) plan.Expr {
 		owner.deferred[column] = k.deferred[column]
 	}
 	if !owner.clause.aggregates {
-		k.fail(tree, parser.GroupingError, "the aggregate %s is not allowed in %s", tree.Name, owner.clause.name)
+		k.fail(tree, sqlstate.GroupingError, "the aggregate %s is not allowed in %s", tree.Name, owner.clause.name)
 	}
 	for i := 0; tree.OrderBy == nil && tree.WithinGroup == nil && !tree.Distinct && i < len(owner.order); i++ {
 		o := owner.order[i]
@@ -81,7 +82,7 @@ func (k *block) aggregateCall(tree *parser.Call) plan.Expr {
 
 // checkComparable fails unless the user may group rows by e.
 func (b *Binder) checkComparable(at node, e plan.Expr) {
-	b.check(at, parser.UndefinedFunction, types.CheckComparable(b.MustTypeOf(e)))
+	b.check(at, sqlstate.UndefinedFunction, types.CheckComparable(b.MustTypeOf(e)))
 }
 
 // inputsOf replaces the deferred columns in a list with the columns that they read, at any depth.
@@ -112,7 +113,7 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 		want = 2
 	}
 	if len(args) != want {
-		k.fail(tree, parser.UndefinedFunction, "%s takes %d arguments, not %d", tree.Name, want, len(args))
+		k.fail(tree, sqlstate.UndefinedFunction, "%s takes %d arguments, not %d", tree.Name, want, len(args))
 	}
 	c.args = k.exprs(args)
 	if tree.Filter != nil {
@@ -120,7 +121,7 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 		c.filter = new(k.condition(inner, tree.Filter))
 	}
 	if aggfunc.IsOrderedSet(c.agg.Func) != (len(tree.WithinGroup) == 1) {
-		k.fail(tree, parser.WrongObjectType,
+		k.fail(tree, sqlstate.WrongObjectType,
 			"WITHIN GROUP (ORDER BY value) goes with mode, percentile_cont and percentile_disc")
 	}
 	c.order = k.sortKeys(inner, slices.Concat(tree.OrderBy, tree.WithinGroup), nil)
@@ -129,7 +130,7 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 	}
 	for _, key := range c.order {
 		if tree.Distinct && !algebra.Equal(key.expr, c.args[0]) {
-			k.fail(key.at, parser.InvalidColumnRef, "with DISTINCT, an aggregate can only be ordered by its argument")
+			k.fail(key.at, sqlstate.InvalidColumnRef, "with DISTINCT, an aggregate can only be ordered by its argument")
 		}
 	}
 	if (tree.Distinct || c.agg.Func == plan.ApproxDistinctAgg) && c.args != nil {
@@ -191,7 +192,7 @@ func (k *block) pairStatistic(c call, calls *[]call) plan.Expr {
 	args := slices.Clone(c.args)
 	for i, arg := range args {
 		if t := k.MustTypeOf(k.infer(arg, types.Float64)); !types.IsNumeric(t) && !isUntyped(arg) {
-			k.fail(c.at, parser.UndefinedFunction, "%s cannot take a value of type %s", c.agg.Func, types.Name(t))
+			k.fail(c.at, sqlstate.UndefinedFunction, "%s cannot take a value of type %s", c.agg.Func, types.Name(t))
 		}
 		args[i] = k.cast(c.at, arg, types.Float64)
 	}
@@ -205,7 +206,7 @@ func (k *block) pairStatistic(c call, calls *[]call) plan.Expr {
 func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	value, separator := c.args[0], plan.Coalesce(c.args[1], "")
 	if t := k.MustTypeOf(value); !types.IsText(t) && t.ID() != arrow.NULL {
-		k.fail(tree, parser.UndefinedFunction, "string_agg takes strings, not %s: cast the value to text",
+		k.fail(tree, sqlstate.UndefinedFunction, "string_agg takes strings, not %s: cast the value to text",
 			types.Name(t))
 	}
 	if t := k.MustTypeOf(value); types.IsPadded(t) || types.HasKeyForm(t) {
@@ -268,7 +269,7 @@ func (k *block) percentile(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	}
 	fraction, null := k.constant(tree.Args[0], "a percentile", types.Float64)
 	if !(fraction.Float >= 0 && fraction.Float <= 1) {
-		k.fail(tree.Args[0], parser.OutOfRange, "the percentile %v is not between 0 and 1", fraction.Float)
+		k.fail(tree.Args[0], sqlstate.OutOfRange, "the percentile %v is not between 0 and 1", fraction.Float)
 	}
 	c = c.ofOrderedSet()
 	c.agg.Quantile = fraction.Float
@@ -302,6 +303,6 @@ func (k *block) columnsFor(c call) plan.Agg {
 }
 
 func (k *block) unknownAggregate(c *parser.Call) {
-	k.fail(c, parser.UndefinedFunction, "there is no aggregate %q%s",
+	k.fail(c, sqlstate.UndefinedFunction, "there is no aggregate %q%s",
 		c.Name, base.DidYouMean(c.Name, sortedKeys(aggregates)))
 }

@@ -15,8 +15,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/kernel"
-	"github.com/sabot-stream/sabot/arrow/regex"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -142,35 +141,27 @@ func (b *Binder) Field(o Output) arrow.Field {
 	return f
 }
 
-func (b *Binder) fail(at node, state parser.State, format string, args ...any) {
+func (b *Binder) fail(at node, state sqlstate.Code, format string, args ...any) {
 	panic(&parser.Error{Source: b.source, Offset: at.Pos().Start, Message: fmt.Sprintf(format, args...), State: state})
 }
 
 func (b *Binder) unsupported(at node, feature string) {
-	b.fail(at, parser.Unsupported, "%s is not supported", feature)
+	b.fail(at, sqlstate.Unsupported, "%s is not supported", feature)
 }
 
-// check fails if err is not nil. An error that has a position stays as it is.
-func (b *Binder) check(at node, state parser.State, err error) {
-	if located, ok := errors.AsType[*parser.Error](err); ok && located.Source != "" {
-		if s := parser.StateOf(located.Message); s.IsInvalidInput() {
-			located.State = s
-		}
+// check fails if err is not nil. state applies unless err has its own, and so does the position.
+func (b *Binder) check(at node, state sqlstate.Code, err error) {
+	located, fromParser := errors.AsType[*parser.Error](err)
+	row, fromRow := errors.AsType[*inline.RowError](err)
+	switch {
+	case fromParser && located.Source != "":
 		panic(located)
-	} else if ok {
+	case fromParser:
 		b.fail(at, located.State, "%s", located.Message)
-	} else if row, ok := errors.AsType[*inline.RowError](err); ok {
-		b.fail(at, parser.StateOf(row.Reason), "%v", err)
-	} else if errors.Is(err, kernel.ErrTooCostly) {
-		b.fail(at, parser.TooComplex, "%v", err)
-	} else if errors.Is(err, regex.ErrPattern) {
-		b.fail(at, parser.InvalidRegexp, "%v", err)
-	} else if errors.Is(err, regex.ErrFlags) {
-		b.fail(at, parser.InvalidParameter, "%v", err)
-	} else if err != nil && parser.StateOf(err.Error()).IsInvalidInput() {
-		b.fail(at, parser.StateOf(err.Error()), "%v", err)
-	} else if err != nil {
-		b.fail(at, state, "%v", err)
+	case fromRow:
+		b.fail(at, row.State, "%v", err)
+	case err != nil:
+		b.fail(at, sqlstate.Of(err, state), "%v", err)
 	}
 }
 

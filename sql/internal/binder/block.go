@@ -3,6 +3,7 @@ package binder
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -49,7 +50,7 @@ type deferred struct {
 
 func (b *Binder) newBlock(at node, input *algebra.Node, s *scope) *block {
 	if b.work++; b.work > maxBlocks {
-		b.fail(at, parser.TooComplex, "the statement has more than %d queries, counting those in views", maxBlocks)
+		b.fail(at, sqlstate.TooComplex, "the statement has more than %d queries, counting those in views", maxBlocks)
 	}
 	s.block = &block{
 		Binder:        b,
@@ -178,5 +179,5 @@ func (k *block) ungrouped(at node, column string) {
 			at = mention
 		}
 	}
-	k.fail(at, parser.GroupingError, "the column %q must be in GROUP BY or inside an aggregate", name)
+	k.fail(at, sqlstate.GroupingError, "the column %q must be in GROUP BY or inside an aggregate", name)
 }

@@ -1,6 +1,7 @@
 package binder
 
 import (
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -34,7 +35,7 @@ func (k *block) lower(tree parser.Expr) plan.Expr {
 		},
 	}
 	e, err := l.Lower(tree)
-	k.check(tree, parser.SyntaxError, err)
+	k.check(tree, sqlstate.SyntaxError, err)
 	if _, err := k.TypeOf(e); err != nil {
 		for _, part := range parts { // blame the innermost part
 			k.typeOf(&part, part.expr)
@@ -61,14 +62,14 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 		return e, true
 	case *parser.Parameter:
 		if n.Number < 1 || n.Number > len(k.env.Parameters) {
-			k.fail(n, parser.UndefinedParameter, "there is no parameter $%d", n.Number)
+			k.fail(n, sqlstate.UndefinedParameter, "there is no parameter $%d", n.Number)
 		}
 		return k.parameter(n, k.env.Parameters[n.Number-1]), true
 	case *parser.Star:
 		if name, ok := n.Of.(*parser.Name); ok {
 			return k.expr(name), true
 		}
-		k.fail(n, parser.SyntaxError, "* can only be an item of the select list")
+		k.fail(n, sqlstate.SyntaxError, "* can only be an item of the select list")
 	case *parser.Cast:
 		if t := k.withSourceEnum(n.Type); t != nil {
 			return k.expr(&parser.Cast{Span: n.Span, Of: n.Of, Type: t, Try: n.Try}), true
@@ -150,7 +151,7 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 	case isAggregate:
 		return k.aggregateCall(c), true
 	case windowFunctions[c.Name] != "":
-		k.fail(c, parser.WindowingError, "the window function %s needs an OVER clause", c.Name)
+		k.fail(c, sqlstate.WindowingError, "the window function %s needs an OVER clause", c.Name)
 	case c.Star || c.Distinct || c.OrderBy != nil || c.WithinGroup != nil || c.Filter != nil:
 		k.unknownAggregate(c)
 	case c.Name == "grouping":

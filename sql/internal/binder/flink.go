@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -49,7 +50,7 @@ func (k *block) strftime(tree parser.Expr) string {
 		case javaFields[token] != "":
 			return javaFields[token]
 		case token[0] != '\'':
-			k.fail(tree, parser.Unsupported, "the field %s of date_format is not supported: use to_char", token)
+			k.fail(tree, sqlstate.Unsupported, "the field %s of date_format is not supported: use to_char", token)
 		}
 		return strings.ReplaceAll(strings.Trim(token, "'"), "%", "%%")
 	})

@@ -3,6 +3,7 @@ package binder
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -49,7 +50,7 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 
 func (b *Binder) file(name FileName, alias parser.Alias) source {
 	t, err := b.env.Catalog.File(name)
-	b.check(name.At, parser.UndefinedTable, err)
+	b.check(name.At, sqlstate.UndefinedTable, err)
 	return b.scan(t, t.Name, alias)
 }
 
@@ -99,7 +100,7 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 		}
 	}
 	entry, err := b.env.Catalog.Relation(f.Name)
-	b.check(f, parser.UndefinedTable, err)
+	b.check(f, sqlstate.UndefinedTable, err)
 	if entry.Table != nil {
 		return b.scan(entry.Table, name, f.Alias)
 	}
@@ -107,7 +108,7 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	b.viewHeight += height
 	defer func() { b.viewHeight -= height }()
 	if b.viewHeight > maxViewHeight {
-		b.fail(f, parser.TooComplex, "the views nest too deeply: make one of them a materialized view or a table")
+		b.fail(f, sqlstate.TooComplex, "the views nest too deeply: make one of them a materialized view or a table")
 	}
 	source := b.source
 	b.source = entry.View.Source
@@ -263,7 +264,7 @@ func (b *Binder) using(j *parser.Join, left, right, both *scope) (on parser.Expr
 	for _, id := range names {
 		l, r := b.findColumn(&id, left.columns, id.Identifier), b.findColumn(&id, right.columns, id.Identifier)
 		if l == nil || r == nil {
-			b.fail(&id, parser.UndefinedColumn, "the column %q of USING must be in both tables", id.Name)
+			b.fail(&id, sqlstate.UndefinedColumn, "the column %q of USING must be in both tables", id.Name)
 		}
 		x, y := plan.Col(l.Column), plan.Col(r.Column)
 		var equal parser.Expr = &parser.Operation{Span: id.Span, Op: "=",
@@ -303,7 +304,7 @@ func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
 	case *parser.Literal:
 		in = b.file(FileName{t.Pos(), t.Text}, parser.Alias{})
 	default:
-		b.fail(t, parser.SyntaxError, "the first argument of %s must be a table, a file or a subquery", f.Name)
+		b.fail(t, sqlstate.SyntaxError, "the first argument of %s must be a table, a file or a subquery", f.Name)
 	}
 	k := b.newBlock(f, in.node, in.names.within(outer))
 	defer k.enter(clause{name: f.Name})()

@@ -3,6 +3,7 @@ package binder
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -70,7 +71,7 @@ func (k *block) separateEqualOutputs(terms []groupTerm, items []item) {
 
 func (k *block) product(at node, a, b [][]int) (sets [][]int) {
 	if len(a)*len(b) > maxGroupingSets {
-		k.fail(at, parser.TooComplex, "the query has more than %d grouping sets", maxGroupingSets)
+		k.fail(at, sqlstate.TooComplex, "the query has more than %d grouping sets", maxGroupingSets)
 	}
 	for _, x := range a {
 		for _, y := range b {
@@ -124,7 +125,7 @@ func (k *block) groupTerm(tree parser.Expr, items []item) groupTerm {
 	g := &k.grouping
 	for _, c := range e.Columns() {
 		if slices.ContainsFunc(g.calls, func(a call) bool { return a.agg.Name == c }) || k.windows.defines(c) {
-			k.fail(tree, parser.GroupingError, "aggregates and window functions are not allowed in GROUP BY")
+			k.fail(tree, sqlstate.GroupingError, "aggregates and window functions are not allowed in GROUP BY")
 		}
 	}
 	k.checkComparable(tree, e)
@@ -146,7 +147,7 @@ func (k *block) groupingCall(c *parser.Call) plan.Expr {
 		}
 	}
 	if !k.clause.aggregates || len(c.Args) == 0 || len(c.Args) > 31 {
-		k.fail(c, parser.GroupingError, "grouping takes 1 to 31 keys of GROUP BY, where an aggregate is allowed")
+		k.fail(c, sqlstate.GroupingError, "grouping takes 1 to 31 keys of GROUP BY, where an aggregate is allowed")
 	}
 	k.grouping.masks, k.narrow[m.column] = append(k.grouping.masks, m), true
 	return plan.Col(m.column)
@@ -188,7 +189,7 @@ func (k *block) maskOf(m mask, set []int) (bits int64) {
 	for _, arg := range m.args {
 		i := k.grouping.index(arg.expr)
 		if i < 0 {
-			k.fail(arg.at, parser.GroupingError, "the arguments of grouping must be keys of GROUP BY")
+			k.fail(arg.at, sqlstate.GroupingError, "the arguments of grouping must be keys of GROUP BY")
 		}
 		bits *= 2
 		if !slices.Contains(set, i) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -25,7 +26,8 @@ type Target struct {
 
 // NotNull returns a condition that is true, or fails the row if the value of a column is null.
 func NotNull(value plan.Expr, column string) plan.Expr {
-	return plan.Call("assert", value.IsNotNull(), fmt.Sprintf("the column %q cannot be null", column))
+	message := fmt.Sprintf("the column %q cannot be null", column)
+	return plan.Call("assert", value.IsNotNull(), message, string(sqlstate.NotNullViolation))
 }
 
 // Insert binds a query, and converts it to the columns of a table.
@@ -47,7 +49,7 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 		r = b.query(q, nil)
 	}
 	if len(r.Outputs) > len(want) || len(r.Outputs) < len(t.Columns) {
-		b.fail(q, parser.SyntaxError, "the query has %d columns, but there are %d to insert into",
+		b.fail(q, sqlstate.SyntaxError, "the query has %d columns, but there are %d to insert into",
 			len(r.Outputs), len(want))
 	}
 	k := b.newBlock(q, r.Node, &scope{})

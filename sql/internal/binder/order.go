@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -13,7 +14,7 @@ import (
 func (k *block) sortKeys(c clause, keys []parser.SortKey, items []item) (all []sortKey) {
 	for _, key := range keys {
 		e := k.outputOrExpr(c, key.Expr, items)
-		k.check(key.Expr, parser.UndefinedFunction, types.CheckOrderable(k.MustTypeOf(e)))
+		k.check(key.Expr, sqlstate.UndefinedFunction, types.CheckOrderable(k.MustTypeOf(e)))
 		all = append(all, sortKey{e, key.Descending, key.NullsFirst, key.Expr})
 	}
 	return all
@@ -37,10 +38,10 @@ func (k *block) outputIndex(c clause, tree parser.Expr, items []item) int {
 		}
 		position, err := strconv.Atoi(n.Text)
 		if err != nil || n.Kind != parser.NumberLiteral {
-			k.fail(n, parser.SyntaxError, "a constant in %s must be the position of a column", c.name)
+			k.fail(n, sqlstate.SyntaxError, "a constant in %s must be the position of a column", c.name)
 		}
 		if position < 1 || position > len(items) {
-			k.fail(n, parser.InvalidColumnRef, "%s position %d is not in the select list", c.name, position)
+			k.fail(n, sqlstate.InvalidColumnRef, "%s position %d is not in the select list", c.name, position)
 		}
 		return position - 1
 	case *parser.Name:
@@ -49,7 +50,7 @@ func (k *block) outputIndex(c clause, tree parser.Expr, items []item) int {
 			break
 		}
 		if slices.ContainsFunc(found, func(i int) bool { return !algebra.Equal(items[i].expr, items[found[0]].expr) }) {
-			k.fail(n, parser.AmbiguousColumn, "%s %q is ambiguous", c.name, n.Parts[0].Name)
+			k.fail(n, sqlstate.AmbiguousColumn, "%s %q is ambiguous", c.name, n.Parts[0].Name)
 		}
 		return found[0]
 	}

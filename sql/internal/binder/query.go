@@ -3,6 +3,7 @@ package binder
 import (
 	"math"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -34,14 +35,14 @@ func (b *Binder) sorted(q *parser.Query, outer *scope) (r Relation, page Page) {
 		}
 	}
 	if q.WithTies && q.OrderBy == nil {
-		b.fail(q, parser.SyntaxError, "WITH TIES needs an ORDER BY clause")
+		b.fail(q, sqlstate.SyntaxError, "WITH TIES needs an ORDER BY clause")
 	}
 	k := b.newBlock(q, algebra.Unit(), &scope{outer: outer})
 	if hasColumns(q.Offset) || hasColumns(q.Limit) {
 		return b.limitedByRow(q, r, outer), Page{Limit: -1}
 	}
-	return r, Page{Offset: k.count(q.Offset, "an OFFSET", 0, parser.NegativeOffset),
-		Limit: k.count(q.Limit, "a LIMIT", -1, parser.NegativeLimit)}
+	return r, Page{Offset: k.count(q.Offset, "an OFFSET", 0, sqlstate.NegativeOffset),
+		Limit: k.count(q.Limit, "a LIMIT", -1, sqlstate.NegativeLimit)}
 }
 
 func (b *Binder) with(ctes []parser.CTE, outer *scope) *scope {
@@ -49,7 +50,7 @@ func (b *Binder) with(ctes []parser.CTE, outer *scope) *scope {
 	for _, cte := range ctes {
 		r, name := b.query(cte.Query, s), cte.Name.Normalized()
 		if s.ctes[name].Node != nil {
-			b.fail(&cte.Name, parser.DuplicateAlias, "WITH defines %q twice", name)
+			b.fail(&cte.Name, sqlstate.DuplicateAlias, "WITH defines %q twice", name)
 		}
 		r.Outputs = b.renamed(r.Outputs, cte.Columns)
 		s.ctes[name] = r
@@ -83,7 +84,7 @@ func (b *Binder) orderOutputs(r Relation, keys []parser.SortKey, outer *scope) R
 }
 
 // count binds the argument of LIMIT or OFFSET.
-func (k *block) count(tree parser.Expr, what string, absent int64, negative parser.State) int64 {
+func (k *block) count(tree parser.Expr, what string, absent int64, negative sqlstate.Code) int64 {
 	if tree == nil {
 		return absent
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -40,7 +41,7 @@ func (b *Binder) scalar(at node, e plan.Expr) plan.Expr {
 		b.unsupported(at, "a multidimensional array")
 	case op != plan.OpAdd && op != plan.OpSub, a[0].Op == op: // typing each prefix of a long sum is quadratic
 	case types.IsInteger(b.typeOrNull(a[1])) && b.typeOrNull(a[0]).ID() == arrow.TIMESTAMP:
-		b.fail(at, parser.UndefinedFunction, "a timestamp takes an interval, not an integer: write n * interval '1 day'")
+		b.fail(at, sqlstate.UndefinedFunction, "a timestamp takes an interval, not an integer: write n * interval '1 day'")
 	}
 	return e
 }
@@ -68,7 +69,7 @@ func (b *Binder) relativeTimes(at node, e plan.Expr) []plan.Expr {
 		case t == nil, t.ID() != arrow.DATE32 && t.ID() != arrow.TIMESTAMP && (t.ID() != arrow.TIME64 || word != "now"):
 			return a
 		case b.env.Now.IsZero(): // Postgres would keep the time at which the view was created
-			b.fail(at, parser.Unsupported, "a materialized view cannot have the literal '%s': use now() or a date", word)
+			b.fail(at, sqlstate.Unsupported, "a materialized view cannot have the literal '%s': use now() or a date", word)
 		case word == "now":
 			return b.cast(at, b.now(), t)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
@@ -58,7 +59,7 @@ func tableName(t table) string   { return t.name }
 func (b *Binder) findColumn(at node, columns []Output, id plan.Identifier) *Output {
 	found := Find(columns, outputName, id)
 	if len(found) > 1 {
-		b.fail(at, parser.AmbiguousColumn, "the column name %q is ambiguous: qualify it with its table", id.Name)
+		b.fail(at, sqlstate.AmbiguousColumn, "the column name %q is ambiguous: qualify it with its table", id.Name)
 	}
 	if found == nil {
 		return nil
@@ -188,21 +189,21 @@ func (b *Binder) noColumn(n *parser.Name, s *scope) {
 		}
 	}
 	if len(n.Parts) > 1 && tables != nil && !slices.Contains(tables, strings.ToLower(first.Name)) {
-		b.fail(n, parser.UndefinedTable, "FROM has no table or nested column %q here%s", first.Name,
+		b.fail(n, sqlstate.UndefinedTable, "FROM has no table or nested column %q here%s", first.Name,
 			base.DidYouMean(first.Name, slices.Concat(tables, columns)))
 	}
 	hint := base.DidYouMean(last.Name, columns)
 	if hint == "" && last.Quoted && len(n.Parts) == 1 {
 		hint = "; double quotes name a column, and string literals use single quotes"
 	}
-	b.fail(n, parser.UndefinedColumn, "there is no column %q%s", plan.ColumnPath(n.Parts...).Column, hint)
+	b.fail(n, sqlstate.UndefinedColumn, "there is no column %q%s", plan.ColumnPath(n.Parts...).Column, hint)
 }
 
 // merge returns the names of two items of FROM together.
 func (b *Binder) merge(at node, left, right *scope) *scope {
 	for _, t := range right.tables {
 		if slices.ContainsFunc(left.tables, func(other table) bool { return other.name == t.name }) {
-			b.fail(at, parser.DuplicateAlias, "the table name %q appears twice: give one an alias", t.name)
+			b.fail(at, sqlstate.DuplicateAlias, "the table name %q appears twice: give one an alias", t.name)
 		}
 	}
 	return &scope{columns: slices.Concat(left.columns, right.columns), tables: slices.Concat(left.tables, right.tables)}
@@ -228,7 +229,7 @@ func (b *Binder) aliased(t table, alias parser.Alias) *scope {
 // renamed gives the first columns new names. Outside their own SELECT, literals are strings.
 func (b *Binder) renamed(columns []Output, names []parser.Ident) []Output {
 	if len(names) > len(columns) {
-		b.fail(&names[len(columns)], parser.InvalidColumnRef, "there are %d column names for %d columns",
+		b.fail(&names[len(columns)], sqlstate.InvalidColumnRef, "there are %d column names for %d columns",
 			len(names), len(columns))
 	}
 	columns = slices.Clone(columns)

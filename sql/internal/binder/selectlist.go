@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -31,7 +32,7 @@ func (k *block) selectList(c clause, list []parser.SelectItem) []item {
 func (k *block) expand(star *parser.Star) (items []item) {
 	columns := k.scope.columns
 	if star.Of == nil && k.input.Table == algebra.Unit().Table {
-		k.fail(star, parser.SyntaxError, "SELECT * needs a FROM clause")
+		k.fail(star, sqlstate.SyntaxError, "SELECT * needs a FROM clause")
 	}
 	if star.Of != nil {
 		t := k.tableNamed(star.Of)
@@ -62,7 +63,7 @@ func (k *block) expandStruct(star *parser.Star) (items []item) {
 	e := k.expr(star.Of)
 	t, ok := k.MustTypeOf(e).(*arrow.StructType)
 	if !ok {
-		k.fail(star, parser.WrongObjectType, ".* needs a table or a struct")
+		k.fail(star, sqlstate.WrongObjectType, ".* needs a table or a struct")
 	}
 	k.Spend(2 * t.NumFields())
 	for _, f := range t.Fields() {
@@ -97,11 +98,11 @@ func (k *block) distinctOn(s *parser.Select, items []item, order []sortKey) (on 
 	for _, key := range order {
 		isKey := func(it item) bool { return algebra.Equal(it.expr, key.expr) }
 		if s.Distinct && !slices.ContainsFunc(items, isKey) {
-			k.fail(key.at, parser.InvalidColumnRef,
+			k.fail(key.at, sqlstate.InvalidColumnRef,
 				"with SELECT DISTINCT, the keys of ORDER BY must be in the select list")
 		}
 		if unsorted = slices.DeleteFunc(unsorted, isKey); len(unsorted) > 0 && !slices.ContainsFunc(on, isKey) {
-			k.fail(key.at, parser.InvalidColumnRef, "ORDER BY must begin with the expressions of DISTINCT ON")
+			k.fail(key.at, sqlstate.InvalidColumnRef, "ORDER BY must begin with the expressions of DISTINCT ON")
 		}
 	}
 	return on

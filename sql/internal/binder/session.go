@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -57,7 +58,7 @@ var clockTypes = map[string]arrow.DataType{
 func (b *Binder) niladic(n *parser.Name) (e plan.Expr, ok bool) {
 	name := strings.ToLower(n.Parts[0].Name)
 	if name == "current_time" && len(n.Parts) == 1 {
-		b.fail(n, parser.Unsupported, "current_time is not supported: use localtime or now()")
+		b.fail(n, sqlstate.Unsupported, "current_time is not supported: use localtime or now()")
 	}
 	t := clockTypes[name]
 	if t == nil || len(n.Parts) > 1 || n.Parts[0].Quoted {

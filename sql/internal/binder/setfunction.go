@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/plan"
@@ -16,7 +17,7 @@ import (
 // setCall binds a set-returning function in an expression.
 func (k *block) setCall(c *parser.Call) plan.Expr {
 	if !k.clause.sets {
-		k.fail(c, parser.Unsupported, "the set-returning function %s is not allowed in %s: move it to FROM", c.Name,
+		k.fail(c, sqlstate.Unsupported, "the set-returning function %s is not allowed in %s: move it to FROM", c.Name,
 			k.clause.name)
 	}
 	inner := k.clause
@@ -24,7 +25,7 @@ func (k *block) setCall(c *parser.Call) plan.Expr {
 	defer k.enter(inner)()
 	lists := k.lists(c, c.Name, c.Args)
 	if len(lists) != 1 {
-		k.fail(c, parser.UndefinedFunction, "unnest takes several arrays only in FROM")
+		k.fail(c, sqlstate.UndefinedFunction, "unnest takes several arrays only in FROM")
 	}
 	for _, known := range k.sets {
 		if algebra.Equal(known.list, lists[0]) {
@@ -45,7 +46,7 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 		lists = []plan.Expr{k.zoned(plan.Expr{Op: plan.OpCall, Func: setFunctions[name], Args: lists})}
 	}
 	if len(lists) == 0 {
-		k.fail(at, parser.UndefinedFunction, "unnest needs an array")
+		k.fail(at, sqlstate.UndefinedFunction, "unnest needs an array")
 	}
 	for i, e := range lists {
 		t := k.typeOf(at, e)
@@ -59,7 +60,7 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 		}
 		if !types.IsJSON(t) {
 			if t.ID() != arrow.LIST && t.ID() != arrow.MAP {
-				k.fail(at, parser.UndefinedFunction, "unnest takes an array, a map or JSON, not %s", types.Name(t))
+				k.fail(at, sqlstate.UndefinedFunction, "unnest takes an array, a map or JSON, not %s", types.Name(t))
 			}
 			t = vector.ElementType(t)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/plan"
@@ -60,7 +61,7 @@ func (b *Binder) unify(at node, construct string, operands []Relation) (inputs [
 	projections := make([][]plan.Expr, len(operands))
 	for _, operand := range operands {
 		if len(operand.Outputs) != len(operands[0].Outputs) {
-			b.fail(at, parser.SyntaxError, "the queries of %s have %d and %d columns",
+			b.fail(at, sqlstate.SyntaxError, "the queries of %s have %d and %d columns",
 				construct, len(operands[0].Outputs), len(operand.Outputs))
 		}
 	}
@@ -105,7 +106,7 @@ func (b *Binder) values(v *parser.Values, outer *scope, want []arrow.DataType) (
 	rows, constant := make([][]plan.Expr, len(v.Rows)), true
 	for i, row := range v.Rows {
 		if len(row) != len(v.Rows[0]) {
-			b.fail(row[0], parser.SyntaxError, "the rows of VALUES have %d and %d columns", len(v.Rows[0]), len(row))
+			b.fail(row[0], sqlstate.SyntaxError, "the rows of VALUES have %d and %d columns", len(v.Rows[0]), len(row))
 		}
 		rows[i] = k.exprs(row)
 		constant = constant && len(algebra.ColumnsOf(rows[i]...)) == 0

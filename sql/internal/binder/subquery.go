@@ -3,6 +3,7 @@ package binder
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -94,7 +95,7 @@ func (k *block) quantified(s *parser.Subquery, r Relation) quantifier {
 		operands = row.Args
 	}
 	if len(operands) != len(r.Outputs) {
-		k.fail(s.Query, parser.SyntaxError, "the subquery has %d columns, but is compared with %d", len(r.Outputs),
+		k.fail(s.Query, sqlstate.SyntaxError, "the subquery has %d columns, but is compared with %d", len(r.Outputs),
 			len(operands))
 	}
 	var sides [2][]parser.Expr
@@ -163,7 +164,7 @@ func (k *block) subqueryValue(s *parser.Subquery) plan.Expr {
 		return plan.If(k.exists(s, r.Node.Filter(q.match)), found, plan.If(unknown, nil, !found))
 	}
 	if len(r.Outputs) != 1 {
-		k.fail(s, parser.SyntaxError, "the subquery must return one column, not %d", len(r.Outputs))
+		k.fail(s, sqlstate.SyntaxError, "the subquery must return one column, not %d", len(r.Outputs))
 	}
 	value := r.Outputs[0].Column
 	k.subqueryNames[s] = r.Outputs[0].Name
@@ -206,7 +207,7 @@ func (k *block) rowComparison(o *parser.Operation) (e plan.Expr, ok bool) {
 	}
 	r := k.guardedQuery(s)
 	if len(r.Outputs) != len(row.Args) {
-		k.fail(s, parser.SyntaxError, "the subquery has %d columns, but is compared with %d",
+		k.fail(s, sqlstate.SyntaxError, "the subquery has %d columns, but is compared with %d",
 			len(r.Outputs), len(row.Args))
 	}
 	var lists []plan.Agg

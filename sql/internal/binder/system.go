@@ -3,6 +3,7 @@ package binder
 import (
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -30,6 +31,6 @@ func (k *block) system(tree parser.Expr) (e plan.Expr, ok bool) {
 		return e, false
 	}
 	e, err := f(k.exprs(args))
-	k.check(tree, parser.UndefinedFunction, err)
+	k.check(tree, sqlstate.UndefinedFunction, err)
 	return e, true
 }

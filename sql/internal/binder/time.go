@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -58,7 +59,7 @@ func (b *Binder) windowArguments(f *parser.TableFunction) (args, partition []par
 		case i >= 0 && args[i] == nil:
 			args[i] = a.Expr
 		case a.Alias.Normalized() != "partition" || f.Name != "session":
-			b.fail(&a.Alias, parser.UndefinedFunction, "%s cannot take the argument %q", f.Name, a.Alias.Name)
+			b.fail(&a.Alias, sqlstate.UndefinedFunction, "%s cannot take the argument %q", f.Name, a.Alias.Name)
 		case isRow && row.Op == "row":
 			partition = row.Args
 		default:
@@ -66,7 +67,7 @@ func (b *Binder) windowArguments(f *parser.TableFunction) (args, partition []par
 		}
 	}
 	if len(args) != len(names) || args[0] == nil || slices.Contains(args[2:], nil) || f.Ordinality {
-		b.fail(f, parser.UndefinedFunction, "%s takes a table, optionally its time column, and the %s", f.Name,
+		b.fail(f, sqlstate.UndefinedFunction, "%s takes a table, optionally its time column, and the %s", f.Name,
 			strings.Join(names[2:], " and the "))
 	}
 	return args, partition
@@ -84,7 +85,7 @@ func (k *block) eventTime(f *parser.TableFunction) parser.Expr {
 		}
 	}
 	if len(times) != 1 {
-		k.fail(f, parser.UndefinedColumn, "the table has no WATERMARK: name its time column, as in %s(t, at, ...)",
+		k.fail(f, sqlstate.UndefinedColumn, "the table has no WATERMARK: name its time column, as in %s(t, at, ...)",
 			f.Name)
 	}
 	return &bound{f.Span, plan.Col(times[0].Column)}
@@ -96,20 +97,20 @@ func (k *block) assignWindows(at node, function string, args []parser.Expr, part
 	if id := k.MustTypeOf(t).ID(); id == arrow.DATE32 {
 		t = plan.Cast(t, types.LocalTimestamp)
 	} else if id != arrow.TIMESTAMP {
-		k.fail(args[0], parser.DatatypeMismatch, "the time of %s must be a timestamp, not %s",
+		k.fail(args[0], sqlstate.DatatypeMismatch, "the time of %s must be a timestamp, not %s",
 			function, types.Name(k.MustTypeOf(t)))
 	}
 	var lengths []time.Duration
 	for _, tree := range args[1:] {
 		v, null := k.constant(tree, "a window length", types.Interval)
 		if lengths = append(lengths, k.duration(tree, v)); null || lengths[len(lengths)-1] <= 0 {
-			k.fail(tree, parser.SyntaxError, "the length of a window must be positive")
+			k.fail(tree, sqlstate.SyntaxError, "the length of a window must be positive")
 		}
 	}
 	w := &algebra.TimeWindow{Time: k.column(at, "time", t)}
 	w.Kind, w.Slide, w.Size = timeWindows[function].kind, lengths[0], lengths[len(lengths)-1]
 	if w.Size%w.Slide != 0 || w.Size/w.Slide > maxOverlap {
-		k.fail(args[2], parser.Unsupported, "the size of %s must be a multiple of its %s, and at most %d times as long",
+		k.fail(args[2], sqlstate.Unsupported, "the size of %s must be a multiple of its %s, and at most %d times as long",
 			function, timeWindows[function].lengths[0], maxOverlap)
 	}
 	if w.Kind == plan.SessionWindow {
@@ -137,7 +138,7 @@ func (k *block) groupWindow(groupBy []parser.Expr) []parser.Expr {
 	defer k.enter(clause{name: "GROUP BY"})()
 	c, others := groupBy[i].(*parser.Call), slices.Delete(slices.Clone(groupBy), i, i+1)
 	if lengths := timeWindows[c.Name].lengths; len(c.Args) != 1+len(lengths) {
-		k.fail(c, parser.UndefinedFunction, "%s takes a time and the %s", c.Name, strings.Join(lengths, " and the "))
+		k.fail(c, sqlstate.UndefinedFunction, "%s takes a time and the %s", c.Name, strings.Join(lengths, " and the "))
 	}
 	var partition []plan.Expr
 	if c.Name == "session" {
@@ -156,7 +157,7 @@ func (k *block) windowBound(c *parser.Call) (e plan.Expr, ok bool) {
 	}
 	g := k.groupedBy
 	if g.function != function || !slices.EqualFunc(g.args, k.exprs(c.Args), algebra.Equal) {
-		k.fail(c, parser.GroupingError, "%s needs %s with the same arguments in GROUP BY", c.Name, function)
+		k.fail(c, sqlstate.GroupingError, "%s needs %s with the same arguments in GROUP BY", c.Name, function)
 	}
 	return plan.Col(map[string]string{"start": g.Start, "end": g.End}[which]), true
 }
@@ -189,7 +190,7 @@ func (b *Binder) timeJoin(j *parser.Join, left, right *algebra.Node, on parser.E
 		}
 		i := slices.IndexFunc(right.Columns(), func(c string) bool { return b.eventTimes[c] })
 		if i < 0 {
-			b.fail(ref.AsOf, parser.Unsupported, "FOR SYSTEM_TIME AS OF needs proctime(), or a table with a WATERMARK")
+			b.fail(ref.AsOf, sqlstate.Unsupported, "FOR SYSTEM_TIME AS OF needs proctime(), or a table with a WATERMARK")
 		}
 		conditions = append(conditions, at.Ge(plan.Col(right.Columns()[i])))
 	}
@@ -241,7 +242,7 @@ func (b *Binder) asOf(at node, inputs [2]*algebra.Node, conditions []plan.Expr, 
 		}
 	}
 	if len(compare) != 1 {
-		b.fail(at, parser.Unsupported, "the condition of an as-of join must have one inequality between its inputs, "+
+		b.fail(at, sqlstate.Unsupported, "the condition of an as-of join must have one inequality between its inputs, "+
 			"and otherwise only equalities between them")
 	}
 	return algebra.AsOf(inputs[0], inputs[1], keys, compare[0], keepUnmatched)

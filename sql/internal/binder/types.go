@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -28,9 +29,9 @@ func (b *Binder) typeOf(at node, e plan.Expr) arrow.DataType {
 				sortedKeys(setFunctions), []string{"coalesce", "now"})
 			message = fmt.Sprintf("there is no function %q%s", e.Func, base.DidYouMean(e.Func, names))
 		}
-		b.fail(at, parser.UndefinedFunction, "%s", message)
+		b.fail(at, sqlstate.UndefinedFunction, "%s", message)
 	}
-	b.check(at, parser.UndefinedFunction, err)
+	b.check(at, sqlstate.UndefinedFunction, err)
 	return t
 }
 
@@ -45,7 +46,7 @@ func (b *Binder) cast(at node, e plan.Expr, to arrow.DataType) plan.Expr {
 		e = b.WithCollationOf(b.zoned(e), to)
 	}
 	_, err := b.TypeOf(e)
-	b.check(at, parser.DatatypeMismatch, err)
+	b.check(at, sqlstate.DatatypeMismatch, err)
 	return e
 }
 
@@ -57,7 +58,7 @@ func (b *Binder) assign(at node, e plan.Expr, untyped bool, to arrow.DataType) p
 	fromBool := from.ID() == arrow.BOOL && to.ID() != arrow.BOOL
 	needsCast := types.IsText(from) || fromNumber || fromBool
 	if !untyped && !types.IsText(to) && needsCast {
-		b.fail(at, parser.DatatypeMismatch, "a value of type %s cannot be stored in a column of type %s: cast it",
+		b.fail(at, sqlstate.DatatypeMismatch, "a value of type %s cannot be stored in a column of type %s: cast it",
 			types.Name(from), types.Name(to))
 	}
 	if length := types.CharLength(to); length > 0 { // a cast would truncate the value
@@ -78,7 +79,7 @@ func (b *Binder) commonType(at node, construct string, values []plan.Expr) (comm
 		default:
 			both, err := b.TypeOf(plan.Coalesce(plan.Cast(nil, common), plan.Cast(nil, t)))
 			if err != nil || types.IsText(common) != types.IsText(t) {
-				b.fail(at, parser.DatatypeMismatch, "%s cannot combine the types %s and %s: cast one of them",
+				b.fail(at, sqlstate.DatatypeMismatch, "%s cannot combine the types %s and %s: cast one of them",
 					construct, types.Name(common), types.Name(t))
 			}
 			common = both
@@ -127,12 +128,12 @@ func hasWideInteger(t arrow.DataType) bool {
 // evaluate computes an expression without columns.
 func (b *Binder) evaluate(at node, e plan.Expr) (v types.Value, null bool) {
 	p, err := b.Compile(e, arrow.NewSchema(nil, nil))
-	b.check(at, parser.DatatypeMismatch, err)
+	b.check(at, sqlstate.DatatypeMismatch, err)
 	result, err := p.Eval(nil, 1)
 	if failed, ok := errors.AsType[*kernel.RowErrors](err); ok {
-		b.fail(at, parser.StateOf(failed.Reasons[0]), "%s", failed.Reasons[0])
+		b.fail(at, sqlstate.Of(failed.Reasons[0], sqlstate.DataException), "%v", failed.Reasons[0])
 	}
-	b.check(at, parser.DatatypeMismatch, err)
+	b.check(at, sqlstate.DatatypeMismatch, err)
 	if result.IsNull(0) || result.DataType().ID() == arrow.NULL {
 		return v, true
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
@@ -20,7 +21,7 @@ var defaultFrame = plan.Frame{Range: true, Start: plan.FrameBound{Unbounded: tru
 
 func (k *block) windowCall(tree *parser.Call) plan.Expr {
 	if !k.clause.windows {
-		k.fail(tree, parser.WindowingError, "the window function %s is not allowed in %s", tree.Name, k.clause.name)
+		k.fail(tree, sqlstate.WindowingError, "the window function %s is not allowed in %s", tree.Name, k.clause.name)
 	}
 	inner := clause{name: "another window function", aggregates: true}
 	defer k.enter(inner)()
@@ -33,7 +34,7 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 	}
 	f := windowFunctions[tree.Name]
 	if f == "" {
-		k.fail(tree, parser.UndefinedFunction, "there is no window function %q%s", tree.Name,
+		k.fail(tree, sqlstate.UndefinedFunction, "there is no window function %q%s", tree.Name,
 			base.DidYouMean(tree.Name, append(sortedKeys(windowFunctions), sortedKeys(aggregates)...)))
 	}
 	arity := map[plan.AggFunc][2]int{
@@ -41,7 +42,7 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 		plan.FirstValueFunc: {1, 1}, plan.LastValueFunc: {1, 1}, plan.NthValueFunc: {2, 2},
 	}[f]
 	if len(tree.Args) < arity[0] || len(tree.Args) > arity[1] || tree.Filter != nil {
-		k.fail(tree, parser.UndefinedFunction, "%s cannot take %d arguments or a FILTER clause",
+		k.fail(tree, sqlstate.UndefinedFunction, "%s cannot take %d arguments or a FILTER clause",
 			tree.Name, len(tree.Args))
 	}
 	c := call{at: tree, agg: plan.Agg{Func: f}}
@@ -59,7 +60,7 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 		n, _ := k.constant(last, "an argument of "+tree.Name, arrow.PrimitiveTypes.Int32)
 		c.agg.N = int(n.Int)
 		if n.Int < 1 {
-			k.fail(last, parser.DataException, "the argument of %s must be greater than zero", tree.Name)
+			k.fail(last, sqlstate.DataException, "the argument of %s must be greater than zero", tree.Name)
 		}
 	}
 	return k.register(&w.calls, c)
@@ -71,7 +72,7 @@ func (k *block) varying(tree *parser.Call, c call, w *window) plan.Expr {
 	args := k.exprs(tree.Args)
 	f, n := c.agg.Func, args[min(1, len(args)-1)]
 	if t := k.MustTypeOf(n); !types.IsInteger(t) {
-		k.fail(c.at, parser.UndefinedFunction, "%s takes an integer, not %s", f, types.Name(t))
+		k.fail(c.at, sqlstate.UndefinedFunction, "%s takes an integer, not %s", f, types.Name(t))
 	}
 	// Division by zero rejects a number below 1.
 	positive := func(e plan.Expr) plan.Expr { return e.Div(plan.If(e.Lt(1), 0, 1)) }
@@ -127,7 +128,7 @@ func (k *block) window(tree *parser.Call, c clause) *window {
 	}
 	if spec.Frame != nil && spec.Frame.Unit == "groups" { // that is a range of dense ranks
 		if w.order == nil {
-			k.fail(tree, parser.WindowingError, "GROUPS needs an ORDER BY clause")
+			k.fail(tree, sqlstate.WindowingError, "GROUPS needs an ORDER BY clause")
 		}
 		rank := k.register(&k.known(w).calls, call{at: tree, agg: plan.Agg{Func: plan.DenseRankFunc}})
 		w = &window{at: tree, partition: w.partition, order: []sortKey{{expr: rank, at: tree}}}
@@ -158,13 +159,13 @@ func (k *block) inherit(at node, w parser.Window, named []parser.NamedWindow) pa
 	found := Find(named, func(n parser.NamedWindow) string { return n.Name.Normalized() },
 		plan.Identifier{Name: w.Name})
 	if found == nil {
-		k.fail(at, parser.UndefinedObject, "there is no window %q", w.Name)
+		k.fail(at, sqlstate.UndefinedObject, "there is no window %q", w.Name)
 	}
 	from := k.inherit(at, *named[found[0]].Window, named[:found[0]])
 	overridesOrder := w.OrderBy != nil && from.OrderBy != nil
 	overridesFrame := from.Frame != nil && (w.Frame != nil || w.OrderBy != nil)
 	if w.PartitionBy != nil || overridesOrder || overridesFrame {
-		k.fail(at, parser.WindowingError, "the OVER clause cannot override a clause of window %q", w.Name)
+		k.fail(at, sqlstate.WindowingError, "the OVER clause cannot override a clause of window %q", w.Name)
 	}
 	if w.OrderBy != nil {
 		from.OrderBy = w.OrderBy
@@ -179,7 +180,7 @@ func (k *block) frame(at node, f *parser.Frame, order []sortKey) plan.Frame {
 	startsAtEnd := f.Start.Direction > 0 && f.Start.Offset == nil
 	endsAtStart := f.End.Direction < 0 && f.End.Offset == nil
 	if f.Start.Direction > f.End.Direction || startsAtEnd || endsAtStart {
-		k.fail(at, parser.WindowingError, "the frame starts after its end")
+		k.fail(at, sqlstate.WindowingError, "the frame starts after its end")
 	}
 	isRange := f.Unit != "rows"
 	return plan.Frame{Range: isRange, Start: k.frameBound(f.Start, isRange, order),
@@ -193,7 +194,7 @@ func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.F
 	var t arrow.DataType = types.Int64
 	if isRange {
 		if len(order) != 1 {
-			k.fail(b.Offset, parser.WindowingError, "RANGE with an offset needs exactly one key in ORDER BY")
+			k.fail(b.Offset, sqlstate.WindowingError, "RANGE with an offset needs exactly one key in ORDER BY")
 		}
 		if types.IsInterval(k.MustTypeOf(order[0].expr)) {
 			k.unsupported(b.Offset, "a frame offset over intervals")
@@ -208,12 +209,12 @@ func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.F
 	v, null := k.constant(b.Offset, "a frame offset", t)
 	text, sign := types.Format(t, v), map[int]string{-1: "-"}[b.Direction]
 	if null || text[0] == '-' {
-		k.fail(b.Offset, parser.DataException, "a frame offset must not be null or negative")
+		k.fail(b.Offset, sqlstate.DataException, "a frame offset must not be null or negative")
 	}
 	if types.IsInterval(t) {
 		if types.IntervalOf(v.Bytes).Days != 0 && k.Zone() != calendar.UTC &&
 			types.HasZone(k.MustTypeOf(order[0].expr)) {
-			k.fail(b.Offset, parser.Unsupported,
+			k.fail(b.Offset, sqlstate.Unsupported,
 				"a frame offset in days needs the time zone UTC, where all days are equally long: write it in hours")
 		}
 		return plan.FrameBound{Time: time.Duration(b.Direction) * k.duration(b.Offset, v)}

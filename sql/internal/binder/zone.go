@@ -8,9 +8,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
-	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // The kernel computes in UTC unless a function is given a zone. This file passes the session time
@@ -163,7 +163,7 @@ func (b *Binder) checkNestedZones(at node, e plan.Expr) {
 		}
 	}
 	if nested && instant && local {
-		b.fail(at, parser.Unsupported, "an array or struct converts to or from timestamptz only in the time zone UTC: "+
+		b.fail(at, sqlstate.Unsupported, "an array or struct converts to or from timestamptz only in the time zone UTC: "+
 			"cast each element, as in array['2020-01-01 12:00'::timestamptz]")
 	}
 }
@@ -180,7 +180,7 @@ func (b *Binder) checkRangeZones(at node, e plan.Expr) {
 		return parsed || t.ID() == arrow.DATE32 || (t.ID() == arrow.TIMESTAMP && !types.HasZone(t))
 	}
 	if e.Func != "tstzrange" && slices.ContainsFunc(e.Args, isLocal) && (hasRange(e) || slices.ContainsFunc(e.Args, hasRange)) {
-		b.fail(at, parser.Unsupported, "text and local times convert to a tstzrange only in the time zone UTC: "+
+		b.fail(at, sqlstate.Unsupported, "text and local times convert to a tstzrange only in the time zone UTC: "+
 			"write tstzrange('2020-01-01', '2020-02-01'), or cast the time to timestamptz")
 	}
 }

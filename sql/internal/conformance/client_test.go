@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 const (
@@ -87,7 +87,7 @@ func (c *canary) try(t *testing.T, verb, query string) error {
 	}
 	ask(ctx, c.client, "drop view if exists tried")
 	for _, err := range errs {
-		if e, ok := errors.AsType[*sql.Error](err); ok && (e.State == parser.InternalError || ctx.Err() != nil) {
+		if e, ok := errors.AsType[*sql.Error](err); ok && (e.State == sqlstate.InternalError || ctx.Err() != nil) {
 			t.Errorf("%s: %v", query, err)
 		}
 	}
@@ -168,7 +168,7 @@ func TestRandomQueriesWithAForbiddenFile(t *testing.T) {
 			at := places[g.IntN(len(places))][0]
 			q = q[:at] + "(" + fmt.Sprintf(g.pick(hidingPlaces...), g.pick(forbidden...)) + ")" + q[at+1:]
 			err := c.try(t, "", generatedTable.ReplaceAllString(q, "declared$1"))
-			if e, _ := errors.AsType[*sql.Error](err); e == nil || e.State != parser.InsufficientPrivilege {
+			if e, _ := errors.AsType[*sql.Error](err); e == nil || e.State != sqlstate.InsufficientPrivilege {
 				t.Errorf("%s: the error is %v", q, err)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -34,37 +35,37 @@ func TestErrorsPointAtTheirCause(t *testing.T) {
 	const zoned = "set time zone 'Japan'; "
 	for _, c := range []struct {
 		statement string // ‸ marks the position
-		state     parser.State
+		state     sqlstate.Code
 		message   string
 		exit      int
 	}{
-		{"‸selct 1", parser.SyntaxError, `did you mean "select"`, 2},
-		{"select a\nfrom t where ‸", parser.SyntaxError, "expected a value", 2},
-		{"select 1,\n  ‸idd from t", parser.UndefinedColumn, `did you mean "id"`, 2},
-		{"select * from ‸tt", parser.UndefinedTable, `"tt"`, 2},
-		{"select 1 + ‸lenght(s) from t", parser.UndefinedFunction, `did you mean "length"`, 2},
-		{`select ‸"$reinterpret"('x'::bytea, null::int[])`, parser.SyntaxError, "is internal", 2},
-		{"select ‸cont(a) from t", parser.UndefinedFunction, `did you mean "count"`, 2},
-		{"select ‸a from t, u", parser.AmbiguousColumn, "ambiguous", 2},
-		{"select count(*), ‸a from t", parser.GroupingError, "GROUP BY", 2},
-		{"select sum(a) over (order by a rows 1 preceding ‸exclude ties) from t", parser.Unsupported, "EXCLUDE", 2},
-		{"select ‸array[l, l] from w", parser.Unsupported, "multidimensional", 2},
-		{"select l[1:2]‸[1] from w", parser.Unsupported, "multidimensional", 2},
-		{"select ‸current_time", parser.Unsupported, "use localtime", 2},
-		{"select ‸to_char(a, '9EEEE') from t", parser.UndefinedFunction, "EEEE is not supported", 2},
-		{"select v::‸interval day from w", parser.UndefinedObject, "only an interval literal", 2},
-		{"select a::‸money from t", parser.UndefinedObject, "smallint, int, bigint", 2},
-		{"create materialized view v as select ‸day > 'today' from w", parser.Unsupported, "use now()", 2},
-		{"select ‸'x'::int", parser.InvalidText, `"x"`, 1},
-		{"‸select 1 / a from t", parser.DivisionByZero, "division by zero", 1},
-		{"‸select (select a from u)", parser.CardinalityViolation, "more than one row", 1},
-		{"‸insert into t (id) values (1)", parser.UniqueViolation, "(id) = (1)", 1},
-		{"‸insert into u (s) values ('123456789')", parser.TooLong, "varchar(8)", 1},
-		{zoned + "select ‸'{2020-01-01 12:00}'::timestamptz[]", parser.Unsupported, "UTC", 2},
-		{zoned + "select ‸tz = any('{2020-01-01}') from w", parser.Unsupported, "UTC", 2},
-		{zoned + "select ‸array_append(array[tz], ts) from w", parser.Unsupported, "UTC", 2},
+		{"‸selct 1", sqlstate.SyntaxError, `did you mean "select"`, 2},
+		{"select a\nfrom t where ‸", sqlstate.SyntaxError, "expected a value", 2},
+		{"select 1,\n  ‸idd from t", sqlstate.UndefinedColumn, `did you mean "id"`, 2},
+		{"select * from ‸tt", sqlstate.UndefinedTable, `"tt"`, 2},
+		{"select 1 + ‸lenght(s) from t", sqlstate.UndefinedFunction, `did you mean "length"`, 2},
+		{`select ‸"$reinterpret"('x'::bytea, null::int[])`, sqlstate.SyntaxError, "is internal", 2},
+		{"select ‸cont(a) from t", sqlstate.UndefinedFunction, `did you mean "count"`, 2},
+		{"select ‸a from t, u", sqlstate.AmbiguousColumn, "ambiguous", 2},
+		{"select count(*), ‸a from t", sqlstate.GroupingError, "GROUP BY", 2},
+		{"select sum(a) over (order by a rows 1 preceding ‸exclude ties) from t", sqlstate.Unsupported, "EXCLUDE", 2},
+		{"select ‸array[l, l] from w", sqlstate.Unsupported, "multidimensional", 2},
+		{"select l[1:2]‸[1] from w", sqlstate.Unsupported, "multidimensional", 2},
+		{"select ‸current_time", sqlstate.Unsupported, "use localtime", 2},
+		{"select ‸to_char(a, '9EEEE') from t", sqlstate.UndefinedFunction, "EEEE is not supported", 2},
+		{"select v::‸interval day from w", sqlstate.UndefinedObject, "only an interval literal", 2},
+		{"select a::‸money from t", sqlstate.UndefinedObject, "smallint, int, bigint", 2},
+		{"create materialized view v as select ‸day > 'today' from w", sqlstate.Unsupported, "use now()", 2},
+		{"select ‸'x'::int", sqlstate.InvalidText, `"x"`, 1},
+		{"‸select 1 / a from t", sqlstate.DivisionByZero, "division by zero", 1},
+		{"‸select (select a from u)", sqlstate.CardinalityViolation, "more than one row", 1},
+		{"‸insert into t (id) values (1)", sqlstate.UniqueViolation, "(id) = (1)", 1},
+		{"‸insert into u (s) values ('123456789')", sqlstate.TooLong, "varchar(8)", 1},
+		{zoned + "select ‸'{2020-01-01 12:00}'::timestamptz[]", sqlstate.Unsupported, "UTC", 2},
+		{zoned + "select ‸tz = any('{2020-01-01}') from w", sqlstate.Unsupported, "UTC", 2},
+		{zoned + "select ‸array_append(array[tz], ts) from w", sqlstate.Unsupported, "UTC", 2},
 		{zoned + "select max(id) over (order by tz range\n‸'1 day' preceding) from w",
-			parser.Unsupported, "in hours", 2},
+			sqlstate.Unsupported, "in hours", 2},
 	} {
 		before, after, _ := strings.Cut(c.statement, "‸")
 		a := ask(t.Context(), s, before+after)

@@ -17,11 +17,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 var server servertest.SharedPostgres
@@ -75,7 +75,7 @@ func ask(ctx context.Context, s *sql.Session, statement string) (a answer) {
 		a.exit = 1
 		if e.WrongStatement() {
 			a.exit = 2
-		} else if e.State == parser.InternalError || e.State == parser.SystemError {
+		} else if e.State == sqlstate.InternalError || e.State == sqlstate.SystemError {
 			a.exit = -1 // agrees with no answer of Postgres
 		}
 	}
@@ -121,7 +121,7 @@ func (o *oracle) expected(statement string) (a answer) {
 	_, a.err = r.Close()
 	if e, ok := errors.AsType[*pgconn.PgError](a.err); ok {
 		a.exit = 1
-		if (&sql.Error{State: parser.State(e.Code)}).WrongStatement() {
+		if (&sql.Error{State: sqlstate.Code(e.Code)}).WrongStatement() {
 			a.exit = 2
 		}
 	} else if a.err != nil {

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/internal/slt"
-	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // outcome is a result in the terms of a recorded file.
@@ -33,7 +33,7 @@ func outcomeOf(a answer) (o outcome) {
 		return outcome{state: string(e.State), message: e.Message}
 	}
 	if a.err != nil {
-		return outcome{state: string(parser.SystemError), message: a.err.Error()}
+		return outcome{state: string(sqlstate.SystemError), message: a.err.Error()}
 	}
 	for _, c := range a.columns {
 		o.names = append(o.names, c.Name)

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/iceberg"
@@ -41,14 +42,14 @@ func (s *Source) Once() error {
 		s.Input = currentRows{in}
 	case nexmark.Source:
 	default:
-		return &parser.Error{State: parser.Unsupported, Message: "this table has no end, so only a job can read it"}
+		return &parser.Error{State: sqlstate.Unsupported, Message: "this table has no end, so only a job can read it"}
 	}
 	source := s.Input
 	if current, ok := source.(currentRows); ok && s.Connector == "kafka" {
 		source = current.source
 	}
 	if source.Capabilities().IsChangelog() {
-		return &parser.Error{State: parser.Unsupported, Message: "only a job can read a table with debezium or compacted"}
+		return &parser.Error{State: sqlstate.Unsupported, Message: "only a job can read a table with debezium or compacted"}
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/connectors/option"
@@ -28,7 +29,7 @@ type Options struct {
 // Fail records an error at a byte offset.
 func (o *Options) Fail(offset int, format string, args ...any) {
 	if o.Err == nil {
-		o.Err = &parser.Error{Source: o.Source, Offset: offset, Message: fmt.Sprintf(format, args...), State: parser.SyntaxError}
+		o.Err = &parser.Error{Source: o.Source, Offset: offset, Message: fmt.Sprintf(format, args...), State: sqlstate.SyntaxError}
 	}
 }
 

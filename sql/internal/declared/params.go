@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -15,7 +16,7 @@ func Expand(s string, lookup func(name string) (string, bool)) (_ string, err er
 		name := ref[2 : len(ref)-1]
 		value, ok := lookup(name)
 		if !ok && err == nil {
-			err = &parser.Error{State: parser.UndefinedParameter, Message: fmt.Sprintf(
+			err = &parser.Error{State: sqlstate.UndefinedParameter, Message: fmt.Sprintf(
 				"parameter %q is not defined: set the environment variable, or in a job pass --param %[1]s=VALUE "+
 					"or add SET params.%[1]s = 'VALUE'", name)}
 		}

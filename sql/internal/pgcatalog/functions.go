@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -75,9 +76,9 @@ var functions = map[string]function{
 	"pg_size_pretty":         {1, 1, false, prettySize},
 	"format_type":            {2, 2, true, formatType},
 
-	"regclass":        reference(relationNames, parser.UndefinedTable),
-	"regnamespace":    reference(schemaNames, parser.UndefinedObject),
-	"regtype":         reference(typeNames, parser.UndefinedObject),
+	"regclass":        reference(relationNames, sqlstate.UndefinedTable),
+	"regnamespace":    reference(schemaNames, sqlstate.UndefinedObject),
+	"regtype":         reference(typeNames, sqlstate.UndefinedObject),
 	"to_regclass":     reference(relationNames, ""),
 	"to_regnamespace": reference(schemaNames, ""),
 	"to_regtype":      reference(typeNames, ""),
@@ -173,7 +174,7 @@ func formatType(c *Catalog, a []plan.Expr) (plan.Expr, error) {
 // relationSize is null for a relation whose rows are not in memory.
 func relationSize(c *Catalog, a []plan.Expr) (plan.Expr, error) {
 	if a[0].Lit.Kind == "string" {
-		oid, err := reference(relationNames, parser.UndefinedTable).expand(c, a)
+		oid, err := reference(relationNames, sqlstate.UndefinedTable).expand(c, a)
 		a = []plan.Expr{oid}
 		if err != nil {
 			return oid, err
@@ -205,7 +206,7 @@ func prettySize(_ *Catalog, a []plan.Expr) (text plan.Expr, _ error) {
 
 // reference defines a cast to a type such as regclass. A constant name yields its OID, and an OID
 // its name. An unknown name is an error with the given state, or null if that is empty.
-func reference(names func(*Catalog) mapping, state parser.State) function {
+func reference(names func(*Catalog) mapping, state sqlstate.Code) function {
 	return function{1, 1, true, func(c *Catalog, a []plan.Expr) (plan.Expr, error) {
 		m, name := names(c), a[0].Lit.Str
 		if a[0].Op == plan.OpCast && a[0].Type == types.CastName(types.String) && a[0].Args[0].Lit.Kind == "null" {

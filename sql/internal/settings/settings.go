@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -127,7 +128,7 @@ func find(name string) (definition, error) {
 		}
 		names = append(names, strings.ToLower(d.name))
 	}
-	return definition{}, &parser.Error{State: parser.UndefinedObject,
+	return definition{}, &parser.Error{State: sqlstate.UndefinedObject,
 		Message: fmt.Sprintf("there is no setting %q%s", name, base.DidYouMean(name, names))}
 }
 
@@ -166,7 +167,7 @@ func (v *Values) Set(name string, values ...string) error {
 	if err != nil {
 		return err
 	} else if d.parse == nil {
-		return &parser.Error{State: parser.ReadOnlySetting,
+		return &parser.Error{State: sqlstate.ReadOnlySetting,
 			Message: fmt.Sprintf("the setting %q cannot be changed", d.name)}
 	}
 	changed := map[string]string{}
@@ -175,7 +176,7 @@ func (v *Values) Set(name string, values ...string) error {
 	if values != nil {
 		value, ok := strings.Join(values, ", "), false
 		if changed[d.name], ok = d.parse(value); !ok {
-			return &parser.Error{State: parser.InvalidParameter,
+			return &parser.Error{State: sqlstate.InvalidParameter,
 				Message: fmt.Sprintf("%.100q is not a supported value for the setting %q", value, d.name)}
 		}
 	}
