@@ -45,7 +45,7 @@ func conversionOf[T any](name string) *conversion[T] {
 	t := reflect.TypeFor[T]()
 	c := &conversion[T]{}
 	if t == reflect.TypeFor[time.Time]() {
-		c.arrow = &arrow.TimestampType{Unit: arrow.Microsecond}
+		c.arrow = types.TimestampTZ
 		// T is time.Time here, but the compiler cannot know that.
 		c.toInt = as[func(T) int64](func(v time.Time) int64 { return int64(base.TimeOf(v)) })
 		c.fromInt = as[func(int64) T](func(v int64) time.Time { return base.Time(v).UTC() })

@@ -18,7 +18,7 @@ var (
 	text    = arrow.BinaryTypes.String
 	binary  = arrow.BinaryTypes.Binary
 	boolean = arrow.FixedWidthTypes.Boolean
-	moment  = &arrow.TimestampType{Unit: arrow.Microsecond}
+	moment  = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 )
 
 // column is a nullable column.

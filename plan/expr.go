@@ -167,7 +167,7 @@ func Cast(v any, to arrow.DataType) Expr {
 	if to == nil {
 		return Expr{Op: OpCast, Args: []Expr{operand(v)}} // without a type, which binding reports
 	}
-	return Expr{Op: OpCast, Args: []Expr{operand(v)}, Type: types.CastName(to)}
+	return Expr{Op: OpCast, Args: []Expr{operand(v)}, Type: types.ArrowName(to)}
 }
 
 // TruncateTime rounds a time down to a multiple of d since 1970-01-01 UTC.

@@ -25,7 +25,7 @@ func calls(e Expr, functions []string) bool {
 }
 
 func copiesJSON(e Expr) bool {
-	return calls(e, jsonCopiers) || (e.Op == OpCast && e.Type == types.CastName(types.JSON))
+	return calls(e, jsonCopiers) || (e.Op == OpCast && e.Type == types.ArrowName(types.JSON))
 }
 
 // Schemaless describes what the plan reads with JSON operators such as ->>. It runs before types

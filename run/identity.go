@@ -65,7 +65,7 @@ func (r *jobProcess) recordSource(source *pb.Source, identity connectors.Identit
 	if err != nil || reflect.DeepEqual(connectors.IdentityOf(schema), identity) {
 		return err
 	}
-	source.Schema, r.mustCommit = pack.EncodeSourceSchema(connectors.WithIdentity(schema, identity)), true
+	source.Schema, r.mustCommit = pack.EncodeSchema(connectors.WithIdentity(schema, identity)), true
 	return nil
 }
 

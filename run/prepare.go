@@ -254,7 +254,7 @@ func (r *jobProcess) sources(now map[string]sourceInfo) (out []*pb.Source) {
 		}
 		out = append(out, &pb.Source{
 			Name:   n.Name,
-			Schema: pack.EncodeSourceSchema(now[n.Name].schema),
+			Schema: pack.EncodeSchema(now[n.Name].schema),
 			Splits: storedSplits(now[n.Name].splits),
 			Live:   r.live(n.Name),
 		})

@@ -45,7 +45,7 @@ func (r *jobProcess) resnapshot(manifest *pb.Manifest, now map[string]sourceInfo
 			continue // upgradeJob has rewound it
 		}
 		source := checkpoint.SourceOf(manifest, name)
-		source.Schema = pack.EncodeSourceSchema(now[name].schema)
+		source.Schema = pack.EncodeSchema(now[name].schema)
 		split := source.Splits[0]
 		if split.Position == "" { // the first snapshot has yet to begin
 			continue

@@ -22,7 +22,7 @@ func Parameter(t arrow.DataType, value *string) plan.Expr {
 			return e
 		}
 	}
-	cast := plan.Expr{Op: plan.OpCast, Args: []plan.Expr{e}, Type: types.CastName(t)}
+	cast := plan.Expr{Op: plan.OpCast, Args: []plan.Expr{e}, Type: types.ArrowName(t)}
 	if types.IsBigNumeric(t) {
 		cast.Type = plan.AnyDecimal
 	}

@@ -45,7 +45,7 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 				"only a table with a connector can have computed columns")
 		}
 		f := arrow.Field{Name: column.Name.Normalized(), Nullable: true}
-		if f.Type, err = binder.TypeOf(column.Type); err != nil {
+		if f.Type, err = column.Type.Type(); err != nil {
 			return "", x.errorAt(column.Type, sqlstate.UndefinedObject, "%v", err)
 		}
 		if column.Type.IsVarchar() { // in a table with a connector, it is another name for text

@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-var timestampUS = &arrow.TimestampType{Unit: arrow.Microsecond}
+var timestampUS = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 
 // Keys given as Go values or as text are encoded to the same bytes as columns of their types.
 func TestKeys(t *testing.T) {

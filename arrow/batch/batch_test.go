@@ -26,7 +26,7 @@ var schema = arrow.NewSchema([]arrow.Field{
 		Nullable: true},
 	{Name: "f64", Type: arrow.PrimitiveTypes.Float64}, {Name: "s", Type: arrow.BinaryTypes.String, Nullable: true},
 	{Name: "d", Type: &arrow.Decimal128Type{Precision: 20}, Nullable: true}, {Name: "t",
-		Type: &arrow.TimestampType{Unit: arrow.Microsecond}},
+		Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}},
 	{Name: "day", Type: arrow.FixedWidthTypes.Date32}}, nil)
 
 // random returns a batch of n rows with columns of every type. Column text is the key.

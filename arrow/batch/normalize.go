@@ -261,7 +261,7 @@ func NormalizeTimestampsInPlace(c *array.Timestamp) arrow.Array {
 	d := c.Data()
 	values := vector.Values[int64](d)
 	toMicros(values, values, c.DataType().(*arrow.TimestampType).Unit)
-	own := array.NewData(types.Timestamp, c.Len(), d.Buffers(), nil, d.NullN(), 0)
+	own := array.NewData(Canonical(c.DataType()), c.Len(), d.Buffers(), nil, d.NullN(), 0)
 	defer own.Release()
 	return array.MakeFromData(own)
 }

@@ -138,19 +138,13 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 	return withOperandCollation(n, u, []arrow.DataType{t})
 }
 
-// castTo converts n from type t to type u. Only for a timestamp can the result have another type.
+// castTo converts n from type t to type u.
 func castTo(n node, t, u arrow.DataType) (node, arrow.DataType, error) {
 	if isCharacter(t) || isCharacter(u) {
 		n, err := castCharacter(n, t, u)
 		return n, u, err
 	}
 	if isComposite(t) || isComposite(u) {
-		u = types.MapLeaves(u, func(leaf arrow.DataType) arrow.DataType {
-			if leaf == types.Timestamp { // as in castTemporal
-				return types.TimestampUnzoned
-			}
-			return leaf
-		})
 		n, err := convert(n, t, u)
 		return n, u, err
 	}
@@ -165,8 +159,7 @@ func castTo(n node, t, u arrow.DataType) (node, arrow.DataType, error) {
 		n, _, err := castTo(n, t, types.Int64)
 		return narrow(n, u), u, err
 	}
-	temporal, u := castTemporal(n, t, u)
-	if temporal != nil {
+	if temporal := castTemporal(n, t, u); temporal != nil {
 		return temporal, u, nil
 	}
 	// These targets can hold a uint64 that overflows int64.

@@ -245,8 +245,8 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 		return castOf(args[0], argTypes[0], e.Type)
 	case plan.OpTruncate:
 		if isInstant(argTypes[0]) && e.Width.Microseconds() > 0 {
-			micros := alignUnits(args[0], argTypes[0], types.Timestamp)
-			return &truncate{micros, e.Width.Microseconds()}, types.CommonInstant(argTypes[0], types.TimestampUnzoned), nil
+			micros := alignUnits(args[0], argTypes[0], types.TimestampTZ)
+			return &truncate{micros, e.Width.Microseconds()}, types.CommonInstant(argTypes[0], types.Timestamp), nil
 		}
 		if isInstant(argTypes[0]) {
 			return nil, nil, fmt.Errorf("truncate: the width %s is not positive", e.Width)

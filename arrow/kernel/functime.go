@@ -33,14 +33,9 @@ func named[T any](n node, name string, table map[string]T) (v T, err error) {
 // timezoneOf compiles AT TIME ZONE, whose direction depends on the type of the timestamp. An
 // interval as the zone is an offset east of Greenwich.
 func timezoneOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	result, convert, sign := types.LocalTimestamp, (*calendar.Zone).Local, int64(1)
-	switch t, ok := argTypes[1].(*arrow.TimestampType); {
-	case ok && isLocalTime(t):
+	result, convert, sign := types.Timestamp, (*calendar.Zone).Local, int64(1)
+	if types.IsLocalTimestamp(argTypes[1]) {
 		result, convert, sign = types.TimestampTZ, (*calendar.Zone).Instant, -1
-	case ok && types.CanonicalTimestamp(t) != types.TimestampTZ:
-		return nil, nil, errors.New("AT TIME ZONE cannot tell whether this timestamp is an instant or a local time. " +
-			"For the local time of an instant, such as 2024-01-02T10:00:00Z, write t::timestamptz at time zone '...'. " +
-			"For the instant of a local time, write t::timestamp at time zone '...'")
 	}
 	return firstOverload(
 		overload{"zone timestamp", result, func(r *timeRow) {
@@ -115,7 +110,7 @@ var (
 		r.setInt(r.makeDate()/calendar.Day, true)
 	}})
 	makeTimeOf      = firstOverload(overload{clockParams, types.Time, func(r *timeRow) { r.setInt(r.makeTime(0), true) }})
-	makeTimestampOf = firstOverload(overload{dateParams + clockParams, types.LocalTimestamp, (*timeRow).makeTimestamp})
+	makeTimestampOf = firstOverload(overload{dateParams + clockParams, types.Timestamp, (*timeRow).makeTimestamp})
 
 	makeTimestampTZOf = firstOverload(
 		overload{dateParams + clockParams, types.TimestampTZ, (*timeRow).makeTimestamp},
@@ -186,7 +181,7 @@ func extractOf(layout types.Layout) binder {
 		case isTimeOfDay(t) && !field.Clock, types.IsInterval(t) && field.OfInterval == nil:
 			return nil, nil, fmt.Errorf("the type %s has no part %q", types.Name(t), name.v)
 		case layout == types.Int && isInstant(t):
-			return wholeField(field, alignUnits(args[1], t, types.Timestamp)), types.Int64, nil
+			return wholeField(field, alignUnits(args[1], t, types.TimestampTZ)), types.Int64, nil
 		case isDate(t):
 			field.Scale = 0
 		}

@@ -128,11 +128,8 @@ func parseTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 		r.fail(sqlstate.InvalidTime.Errorf("%.60q is not a time of the format %s", r.string(0), c.v))
 	}
 	result := types.TimestampTZ
-	if !hasOffset { // the format may still spell out a zone, as in %H:%M:%SZ
+	if !hasOffset && !literalZone.MatchString(c.v) { // the format may spell out a zone, as in %H:%M:%SZ
 		result = types.Timestamp
-	}
-	if !hasOffset && !literalZone.MatchString(c.v) {
-		result = types.TimestampUnzoned
 	}
 	return firstOverload(
 		overload{"string string", result, parse},
@@ -160,7 +157,7 @@ func formatTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType,
 	if !ok {
 		return nil, nil, errors.New("the format must be a string literal, such as '%Y-%m-%d'")
 	}
-	at := alignUnits(args[0], argTypes[0], types.Timestamp)
+	at := alignUnits(args[0], argTypes[0], types.TimestampTZ)
 	return &strict{[]node{at}, types.Bytes, func(f *frame, a []*result, out *result) {
 		out.runs = formatRuns(format.v, a[0].Ints)
 		out.str = expandRuns(out.runs)
@@ -174,7 +171,7 @@ func toCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 		return nil, nil, err
 	}
 	args, argTypes = args[:2], argTypes[:2]
-	if isLocalTime(argTypes[0]) {
+	if types.IsLocalTimestamp(argTypes[0]) {
 		zone = nil
 	}
 	formatInterval := func(r *timeRow, v calendar.Interval) {

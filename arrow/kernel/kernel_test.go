@@ -28,7 +28,7 @@ var schema = arrow.NewSchema([]arrow.Field{
 	{Name: "p", Type: arrow.FixedWidthTypes.Boolean, Nullable: true},
 	{Name: "q", Type: arrow.FixedWidthTypes.Boolean, Nullable: true},
 	{Name: "s", Type: arrow.BinaryTypes.String, Nullable: true},
-	{Name: "t", Type: types.Timestamp, Nullable: true},
+	{Name: "t", Type: types.TimestampTZ, Nullable: true},
 	{Name: "d", Type: arrow.FixedWidthTypes.Date32, Nullable: true}}, nil)
 
 // plainRow is a row of plain Go values: int64, float64, bool, string or nil.

@@ -51,7 +51,7 @@ func unifyValues(args []node, argTypes []arrow.DataType) (t arrow.DataType, err 
 func commonType(a, b arrow.DataType) (_ arrow.DataType, err error) {
 	switch {
 	case arrow.TypeEqual(a, b):
-		return types.MergeVariants(a, b), nil
+		return a, nil
 	case isNull(b), types.IsJSON(a) && types.IsNested(b):
 		return a, nil
 	case isNull(a), types.IsJSON(b) && types.IsNested(a):

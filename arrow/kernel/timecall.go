@@ -98,7 +98,7 @@ func (o overload) bind(args []node, argTypes []arrow.DataType) (node, arrow.Data
 		case name == "number":
 			c.args[i] = toFloat(args[i], t)
 		case name == "timestamp" && !isTimestamp(t):
-			c.args[i] = alignUnits(args[i], t, types.Timestamp)
+			c.args[i] = alignUnits(args[i], t, types.TimestampTZ)
 		}
 		if err != nil {
 			return nil, nil, err
@@ -123,7 +123,10 @@ func temporalLiteral(s string, t arrow.DataType) (node, arrow.DataType, error) {
 // and may take only the date or the time of day from a timestamp. They take it as written,
 // regardless of the offset.
 func parseTemporalValue(t arrow.DataType, s string) (v types.Value, ok bool) {
-	if !isDate(t) || len(s) <= len(time.DateOnly) {
+	switch {
+	case types.IsLocalTimestamp(t):
+		v, ok = types.ParseLocalTime(s)
+	case !isDate(t) || len(s) <= len(time.DateOnly):
 		v, ok = types.Parse(t, s)
 	}
 	switch {
@@ -137,7 +140,7 @@ func parseTemporalValue(t arrow.DataType, s string) (v types.Value, ok bool) {
 			v.Int, ok = calendar.ClockOf(v.Int), ok && strings.Contains(s, ":")
 		}
 	case isDate(t):
-		if v, ok = types.Parse(types.LocalTimestamp, s); !ok {
+		if v, ok = types.ParseLocalTime(s); !ok {
 			v.Int, ok = parseTimestampIn(endOfDay.ReplaceAllString(s, ""), nil)
 		}
 		v.Int = dateOf(v.Int)
@@ -163,7 +166,7 @@ func parseTimestampIn(s string, absent *calendar.Zone) (int64, bool) {
 		t, zone, ok = calendar.ParseLenient(s, absent)
 	}
 	if !ok {
-		v, ok := types.Parse(types.LocalTimestamp, strings.ToLower(s)) // a word, such as Infinity
+		v, ok := types.ParseLocalTime(strings.ToLower(s)) // a word, such as Infinity
 		return v.Int, ok
 	}
 	if absent != nil {

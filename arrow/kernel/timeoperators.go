@@ -97,7 +97,7 @@ func temporalArithmetic(op plan.ExprOp, args []node, argTypes []arrow.DataType) 
 			return nil, nil, err
 		}
 		if isDate(ts[0]) && isTimestamp(t) {
-			t = types.TimestampUnzoned
+			t = types.Timestamp
 		}
 		return vectorized(op, o, n.(*timeCall)), t, nil
 	}
@@ -216,39 +216,33 @@ var temporalCasts = []overload{
 	{"integer", types.Time, func(r *timeRow) { r.setInt(r.int(0), types.TimeOfDay(r.int(0)).Valid()) }},
 }
 
-// castTemporal converts n from type t to u. It returns a nil node if the general rules apply, and in
-// any case the type of the result: as in SQL, a cast to timestamp yields a local time.
-func castTemporal(n node, t, u arrow.DataType) (node, arrow.DataType) {
-	if u == types.Timestamp && types.IsLocalTimestamp(t) {
-		u = t
-	} else if u == types.Timestamp && !isInt(t) {
-		u = types.TimestampUnzoned
-	}
+// castTemporal converts n from type t to u. It returns nil if the general rules apply.
+func castTemporal(n node, t, u arrow.DataType) node {
 	text, literal := n.(*constString)
 	switch {
 	case isNull(t):
 	case isTimestamp(t) && isTimestamp(u):
-		return n, u
+		return n
 	case literal && types.IsString(t) && isTemporal(u):
 		constant, _, _ := temporalLiteral(text.v, u) // if it is invalid, the general rules report that
-		return constant, u
+		return constant
 	case types.IsString(t) && isTemporal(u):
-		return parseTemporal(n, u), u
+		return parseTemporal(n, u)
 	case isInstant(t) && u.ID() == arrow.STRING:
-		return timestampText(n, t), u
+		return timestampText(n, t)
 	case types.IsInterval(t) && u.ID() == arrow.STRING:
 		return &timeCall{args: []node{n}, typ: u, run: func(r *timeRow) {
 			r.out.Data = r.interval(0).Append(r.out.Data)
-		}}, u
+		}}
 	case u == types.Int64 && intervalMicros(n) != nil:
-		return intervalMicros(n), u
+		return intervalMicros(n)
 	}
 	for _, o := range temporalCasts {
 		if timeParameters[o.params].accepts(t) && !isDate(t) && arrow.TypeEqual(o.result, u) {
-			return &timeCall{args: []node{n}, typ: u, run: o.run}, u
+			return &timeCall{args: []node{n}, typ: u, run: o.run}
 		}
 	}
-	return nil, u
+	return nil
 }
 
 func parseTemporal(n node, t arrow.DataType) node {
@@ -263,11 +257,6 @@ func parseTemporal(n node, t arrow.DataType) node {
 			r.setInt(v.Int, true)
 		}
 	}}
-}
-
-// isLocalTime reports whether t corresponds to SQL's timestamp rather than timestamptz.
-func isLocalTime(t arrow.DataType) bool {
-	return t == types.TimestampUnzoned || types.IsLocalTimestamp(t)
 }
 
 // timestampText writes PostgreSQL's text form, such as 2024-01-02 10:00:00+00.

@@ -118,7 +118,7 @@ func TestEncodeAgreesWithScalars(t *testing.T) {
 		{Name: "i", Type: arrow.PrimitiveTypes.Int32},
 		{Name: "u", Type: arrow.PrimitiveTypes.Uint16}, {Name: "f", Type: arrow.PrimitiveTypes.Float32}, {Name: "s",
 			Type: arrow.BinaryTypes.String},
-		{Name: "t", Type: &arrow.TimestampType{Unit: arrow.Microsecond}}}, nil)
+		{Name: "t", Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}}}, nil)
 	b := array.NewRecordBuilder(mem, schema)
 	defer b.Release()
 	const n = 200
@@ -204,7 +204,7 @@ func TestIntegerKeys(t *testing.T) {
 		{Name: "16", Type: arrow.PrimitiveTypes.Int16},
 		{Name: "32", Type: arrow.PrimitiveTypes.Int32}, {Name: "64", Type: arrow.PrimitiveTypes.Int64}, {Name: "d",
 			Type: arrow.PrimitiveTypes.Date32},
-		{Name: "t", Type: &arrow.TimestampType{Unit: arrow.Microsecond}}}, nil)
+		{Name: "t", Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}}}, nil)
 	b := array.NewRecordBuilder(memory.NewGoAllocator(), schema)
 	defer b.Release()
 	numbers := []int64{0, 1, -1, 127, -128, 5, 100, -100}

@@ -201,7 +201,7 @@ func arrowFields(fs []field) []arrow.Field {
 func TypeOf(t reflect.Type) arrow.DataType {
 	switch k := t.Kind(); {
 	case t == timeType:
-		return types.Timestamp
+		return types.TimestampTZ
 	case t == intervalType:
 		return types.Interval
 	case opaqueStructs[t] != nil:

@@ -73,7 +73,7 @@ func TestEncode(t *testing.T) {
 		{Name: "small", Type: arrow.PrimitiveTypes.Uint8},
 		{Name: `na"me`, Type: arrow.BinaryTypes.String},
 		{Name: "ok", Type: arrow.FixedWidthTypes.Boolean},
-		{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond}},
+		{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}},
 		{Name: "day", Type: arrow.FixedWidthTypes.Date32},
 		{Name: "price", Type: &arrow.Decimal128Type{Precision: 10, Scale: 2}},
 		{Name: "raw", Type: arrow.BinaryTypes.Binary},

@@ -78,14 +78,11 @@ func FindField(t *arrow.StructType, name string, ignoreCase bool) (int, error) {
 
 // CommonInstant returns the type that holds the values of two date or timestamp types.
 func CommonInstant(t, u arrow.DataType) arrow.DataType {
-	order := []arrow.DataType{
-		Date, TimestampUnzoned, LocalTimestamp, TimestampTZ, Timestamp,
+	switch {
+	case HasZone(t) || HasZone(u):
+		return TimestampTZ
+	case t.ID() == arrow.TIMESTAMP || u.ID() == arrow.TIMESTAMP:
+		return Timestamp
 	}
-	rank := func(t arrow.DataType) int {
-		if s, ok := t.(*arrow.TimestampType); ok {
-			return slices.Index(order, arrow.DataType(CanonicalTimestamp(s)))
-		}
-		return 0
-	}
-	return order[max(rank(t), rank(u))]
+	return Date
 }

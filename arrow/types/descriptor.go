@@ -5,7 +5,7 @@ import "github.com/apache/arrow-go/v18/arrow"
 // Descriptor is an entry of the type table. Callers must not modify it.
 type Descriptor struct {
 	Name    string         // used in job files, casts and messages
-	Aliases []string       // accepted in place of Name, as is Arrow's name for Type
+	Aliases []string       // accepted in place of Name, as is ArrowName(Type)
 	Type    arrow.DataType // for a type with parameters, the instance that Samples belong to
 	Layout  Layout         // also determines the key encoding; see package rowkey
 	Width   int            // bytes per value in an Arrow array; 0 for bits and variable widths
@@ -40,7 +40,7 @@ type keyFunc func(dst []byte, t arrow.DataType, v string) []byte
 var byID [256]*Descriptor
 
 var (
-	localTimestampDescriptor *Descriptor // it shares its Arrow type id with timestamp; also set by init
+	localTimestampDescriptor *Descriptor // it shares its Arrow type id with timestamptz; also set by init
 	unknownDescriptor        = &Descriptor{parse: parseNothing}
 )
 

@@ -12,26 +12,7 @@ import (
 )
 
 // Name returns the name of t in job files and messages, such as "string" for Arrow's utf8.
-func Name(t arrow.DataType) string { return nameWith(t, Name) }
-
-// CastName is like ArrowName, but keeps TimestampTZ apart from the other variants, at any depth.
-func CastName(t arrow.DataType) string {
-	switch {
-	case t == TimestampTZ:
-		return "timestamptz"
-	case IsNested(t):
-		return nameWith(t, func(c arrow.DataType) string {
-			if c == TimestampTZ || IsNested(c) {
-				return CastName(c)
-			}
-			return Name(c)
-		})
-	}
-	return ArrowName(t)
-}
-
-// nameWith implements Name, given the function that names the children of a nested type.
-func nameWith(t arrow.DataType, child func(arrow.DataType) string) string {
+func Name(t arrow.DataType) string {
 	switch t := t.(type) {
 	case *arrow.StructType:
 		fields := make([]string, t.NumFields())
@@ -39,13 +20,13 @@ func nameWith(t arrow.DataType, child func(arrow.DataType) string) string {
 			if !plainName.MatchString(f.Name) {
 				f.Name = quote(f.Name)
 			}
-			fields[i] = f.Name + " " + child(f.Type)
+			fields[i] = f.Name + " " + Name(f.Type)
 		}
 		return "struct(" + strings.Join(fields, ", ") + ")"
 	case *arrow.MapType:
-		return "map(" + child(t.KeyType()) + ", " + child(t.ItemType()) + ")"
+		return "map(" + Name(t.KeyType()) + ", " + Name(t.ItemType()) + ")"
 	case *arrow.ListType:
-		return child(t.Elem()) + "[]"
+		return Name(t.Elem()) + "[]"
 	case *Extension:
 		return t.String()
 	}
@@ -124,9 +105,6 @@ func named(name string, depth int) arrow.DataType {
 
 func scalarNamed(name string) arrow.DataType {
 	name = strings.ToLower(name)
-	if name == "timestamptz" || name == "timestamp with time zone" {
-		return TimestampTZ
-	}
 	for _, d := range table {
 		if IsNested(d.Type) || IsExtension(d.Type) {
 			continue
@@ -135,7 +113,7 @@ func scalarNamed(name string) arrow.DataType {
 			if t := d.instantiate(name); t != nil {
 				return t
 			}
-		} else if name == d.Name || name == d.Type.String() || slices.Contains(d.Aliases, name) {
+		} else if name == d.Name || name == ArrowName(d.Type) || slices.Contains(d.Aliases, name) {
 			return d.Type
 		}
 	}
@@ -143,9 +121,10 @@ func scalarNamed(name string) arrow.DataType {
 }
 
 // ArrowName returns the name under which manifests and plans store t. It is Arrow's name, except
-// for nested types, whose Arrow names do not quote their fields.
+// where that would be ambiguous: Arrow does not quote the fields of nested types, its int8 is not SQL's,
+// and its timestamps have units.
 func ArrowName(t arrow.DataType) string {
-	if IsNested(t) || IsJSON(t) {
+	if IsNested(t) || IsJSON(t) || t.ID() == arrow.INT8 || t.ID() == arrow.TIMESTAMP {
 		return Name(t)
 	}
 	return t.String()

@@ -97,19 +97,3 @@ func MapLeaves(t arrow.DataType, leaf func(arrow.DataType) arrow.DataType) arrow
 	}
 	return WithChildren(t, children)
 }
-
-// MergeVariants returns the type of a column that has the values of two equal types. At any depth,
-// timestamps of different variants become a plain Timestamp.
-func MergeVariants(a, b arrow.DataType) arrow.DataType {
-	if IsNested(a) {
-		children := Children(a)
-		for i, other := range Children(b) {
-			children[i] = MergeVariants(children[i], other)
-		}
-		return WithChildren(a, children)
-	}
-	if a != b && (a == TimestampTZ || a == TimestampUnzoned) {
-		return Timestamp
-	}
-	return a
-}

@@ -16,7 +16,7 @@ import (
 // Numeric is PostgreSQL's numeric without a declared precision: each value has its own scale. Package
 // numeric defines the physical values.
 var Numeric arrow.DataType = newExtension(&Descriptor{
-	Name: "numeric", Aliases: []string{"decimal"}, Numeric: true,
+	Name: "numeric", Aliases: []string{"decimal", "dec"}, Numeric: true,
 	Samples: []string{
 		"-Infinity", "-1000000000000000000000000000000000000000.5", "-0.01", "0", "0.000000000000000000001", "9",
 		"12.5", "100", "Infinity", "NaN",

@@ -17,7 +17,7 @@ var (
 	Int8Range = rangeType("int8range", Int64, "(,)", "[-1,2)", "[0,9223372036854775807)")
 	NumRange  = rangeType("numrange", Numeric, "(,0]", "[1.5,2)", "[1.5,2]", "(1.5,2)", "[10,Infinity)")
 	DateRange = rangeType("daterange", Date, "[-infinity,1970-01-01)", "[2024-02-29,2024-03-01)", "[2024-02-29,)")
-	TSRange   = rangeType("tsrange", LocalTimestamp, "(,infinity]", `["2024-02-29 12:00:00","2024-02-29 12:34:56.789")`)
+	TSRange   = rangeType("tsrange", Timestamp, "(,infinity]", `["2024-02-29 12:00:00","2024-02-29 12:34:56.789")`)
 	TSTZRange = rangeType("tstzrange", TimestampTZ, "(,infinity]", `["2024-02-29 12:00:00+00",)`)
 )
 
@@ -162,7 +162,11 @@ func parseRange(t arrow.DataType, s string) (Value, bool) {
 	// No element type has commas or escapes in its text.
 	lowerText, upperText, ok := strings.Cut(s[1:len(s)-1], ",")
 	bound := func(text string, inclusive bool) Bound {
-		v, valid := Parse(RangeElement(t), strings.ReplaceAll(text, `"`, ""))
+		unquoted := strings.ReplaceAll(text, `"`, "")
+		v, valid := Parse(RangeElement(t), unquoted)
+		if IsLocalTimestamp(RangeElement(t)) { // only PostgreSQL writes ranges, and it ignores an offset
+			v, valid = ParseLocalTime(unquoted)
+		}
 		ok = ok && (valid || text == "")
 		return Bound{Value: v, Unbounded: text == "", Inclusive: inclusive}
 	}

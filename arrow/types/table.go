@@ -16,10 +16,10 @@ var table = []*Descriptor{
 		Samples: []string{"false", "true"},
 		parse:   parseBool, format: formatBool,
 	},
-	signed(arrow.PrimitiveTypes.Int8, 8),
-	signed(arrow.PrimitiveTypes.Int16, 16, "smallint", "int2"),
-	signed(arrow.PrimitiveTypes.Int32, 32, "int4"),
-	signed(Int64, 64, "int", "integer", "bigint"),
+	signed("tinyint", arrow.PrimitiveTypes.Int8, 8), // Arrow's name int8 means 8 bytes in PostgreSQL
+	signed("int16", Int16, 16, "smallint", "int2"),
+	signed("int32", Int32, 32, "int", "integer", "int4"),
+	signed("int64", Int64, 64, "bigint", "int8", "oid"),
 	unsigned(arrow.PrimitiveTypes.Uint8, 8),
 	unsigned(arrow.PrimitiveTypes.Uint16, 16),
 	unsigned(arrow.PrimitiveTypes.Uint32, 32),
@@ -46,7 +46,7 @@ var table = []*Descriptor{
 	},
 	Describe(Numeric),
 	{
-		Name: "string", Aliases: []string{"text", "varchar"}, Type: String, Layout: Bytes,
+		Name: "string", Aliases: []string{"text", "varchar", "name"}, Type: String, Layout: Bytes,
 		Samples: []string{"", " a", "a", "a\x00b", "a, \"quoted\"\nand longer than two words", "null", "żółw"},
 		parse:   parseString, format: formatString,
 	},
@@ -57,7 +57,8 @@ var table = []*Descriptor{
 		parse:   parseBinary, format: formatBinary, toGo: binaryToGo,
 	},
 	{
-		Name: "timestamp", Type: Timestamp, Layout: Int, Width: 8, Example: "2024-02-29 12:34:56",
+		Name: "timestamptz", Aliases: []string{"timestamp with time zone"},
+		Type: TimestampTZ, Layout: Int, Width: 8, Example: "2024-02-29 12:34:56",
 		Samples: []string{
 			"-infinity", "0001-01-01T00:00:00Z", "1969-12-31T23:59:59.999999Z", "1970-01-01T00:00:00Z",
 			"2024-02-29T12:34:56.789Z", "9999-12-31T23:59:59.999999Z", "infinity",
@@ -65,12 +66,12 @@ var table = []*Descriptor{
 		parse: parseTimestamp, format: formatTimestamp, toGo: timestampToGo, fromGo: timestampFromGo,
 	},
 	{
-		Name: "timestamp_ntz", Aliases: []string{"timestamp without time zone"},
-		Type: LocalTimestamp, Layout: Int, Width: 8, Example: "2024-02-29 12:34:56",
+		Name: "timestamp", Aliases: []string{"timestamp without time zone", "timestamp_ntz"},
+		Type: Timestamp, Layout: Int, Width: 8, Example: "2024-02-29 12:34:56",
 		Samples: []string{
 			"-infinity", "0001-01-01T00:00:00", "1969-12-31T23:59:59.999999", "2024-02-29T12:34:56.789", "infinity",
 		},
-		parse: parseLocalTimestamp, format: formatLocalTimestamp, toGo: timestampToGo, fromGo: timestampFromGo,
+		parse: parseTimestamp, format: formatLocalTimestamp, toGo: timestampToGo, fromGo: timestampFromGo,
 	},
 	Describe(Interval),
 	{
@@ -81,7 +82,7 @@ var table = []*Descriptor{
 		parse: parseDate, format: formatDate, toGo: dateToGo, fromGo: dateFromGo,
 	},
 	{
-		Name: "time", Type: Time, Layout: Int, Width: 8, Example: "12:34:56",
+		Name: "time", Aliases: []string{"time without time zone"}, Type: Time, Layout: Int, Width: 8, Example: "12:34:56",
 		Samples: []string{"00:00:00", "00:00:00.000001", "12:34:56.789", "23:59:59.999999", "24:00:00"},
 		parse:   parseTimeOfDay, format: formatTimeOfDay, toGo: timeOfDayToGo, fromGo: timeOfDayFromGo,
 	},
@@ -99,10 +100,10 @@ var table = []*Descriptor{
 		`{"a":1,"b":[]}`, `{"a":1,"b":["",null]}`, `{"a":1,"b":["x"]}`, `{"a":1,"b":null}`, `{"a":null,"b":null}`),
 }
 
-func signed(t arrow.DataType, bits int, aliases ...string) *Descriptor {
+func signed(name string, t arrow.DataType, bits int, aliases ...string) *Descriptor {
 	limit := int64(math.MaxInt64) >> (64 - bits)
 	return &Descriptor{
-		Name: t.Name(), Aliases: aliases, Type: t, Layout: Int, Width: bits / 8, Numeric: true,
+		Name: name, Aliases: aliases, Type: t, Layout: Int, Width: bits / 8, Numeric: true,
 		Samples: []string{fmt.Sprint(-limit - 1), "-1", "0", "1", fmt.Sprint(limit)},
 		parse:   intParser(bits), format: formatInt,
 	}

@@ -127,7 +127,7 @@ func parseDate(_ arrow.DataType, s string) (Value, bool) {
 	if days, ok := ParseInfinity(s, InfiniteDate); ok {
 		return Value{Int: days}, true
 	}
-	v, ok := parseTimestamp(Timestamp, s)
+	v, ok := parseTimestamp(TimestampTZ, s)
 	return Value{Int: v.Int / MicrosPerDay}, ok && v.Int%MicrosPerDay == 0
 }
 

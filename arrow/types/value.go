@@ -10,14 +10,19 @@ import (
 
 // The Arrow types of the most common table entries.
 var (
-	Boolean   = arrow.FixedWidthTypes.Boolean
-	Int64     = arrow.PrimitiveTypes.Int64
-	Float64   = arrow.PrimitiveTypes.Float64
-	String    = arrow.BinaryTypes.String
-	Binary    = arrow.BinaryTypes.Binary
-	Date      = arrow.FixedWidthTypes.Date32                  // days since 1970
-	Timestamp = &arrow.TimestampType{Unit: arrow.Microsecond} // microseconds since 1970, in UTC
-	Time      = arrow.FixedWidthTypes.Time64us                // microseconds since midnight
+	Boolean = arrow.FixedWidthTypes.Boolean
+	Int16   = arrow.PrimitiveTypes.Int16
+	Int32   = arrow.PrimitiveTypes.Int32
+	Int64   = arrow.PrimitiveTypes.Int64
+	Float64 = arrow.PrimitiveTypes.Float64
+	String  = arrow.BinaryTypes.String
+	Binary  = arrow.BinaryTypes.Binary
+	Date    = arrow.FixedWidthTypes.Date32   // days since 1970
+	Time    = arrow.FixedWidthTypes.Time64us // microseconds since midnight
+
+	// Timestamp is a local time, in microseconds since 1970 on an unnamed clock. TimestampTZ is an instant.
+	Timestamp   = &arrow.TimestampType{Unit: arrow.Microsecond}
+	TimestampTZ = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 )
 
 // Value is a non-null scalar. Only the field for the layout of its type is meaningful.

@@ -10,42 +10,23 @@ import (
 	"github.com/sabot-stream/sabot/arrow/calendar"
 )
 
-// AT TIME ZONE converts in opposite directions for instants and for local times, and a Timestamp
-// may have been read from either. These two variants record which it was. They differ from
-// Timestamp only by their addresses, so state, fingerprints and outputs are the same for all three.
-// Code that loses the variant makes AT TIME ZONE ask for a cast; it cannot reverse the direction.
-var (
-	TimestampTZ      = &arrow.TimestampType{Unit: arrow.Microsecond} // known to be an instant
-	TimestampUnzoned = &arrow.TimestampType{Unit: arrow.Microsecond} // had no offset, and counts as UTC
-)
-
-// LocalTimestamp is SQL's timestamp without time zone, in microseconds since 1970 on an unnamed
-// clock. Unlike TimestampUnzoned it is a type of its own, which is written without an offset. Its
-// zone, the "unknown offset" of RFC 3339, is a marker that
-// writers of Arrow and Parquet files must remove.
-var LocalTimestamp = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "-00:00"}
-
-// IsLocalTimestamp reports whether t equals LocalTimestamp.
+// IsLocalTimestamp reports whether t is SQL's timestamp, which has no time zone.
 func IsLocalTimestamp(t arrow.DataType) bool {
 	s, ok := t.(*arrow.TimestampType)
-	return ok && s.TimeZone == LocalTimestamp.TimeZone
+	return ok && s.TimeZone == ""
 }
 
 // CanonicalTimestamp returns the column type for an Arrow timestamp of any unit and zone.
 func CanonicalTimestamp(t *arrow.TimestampType) *arrow.TimestampType {
-	switch {
-	case t == TimestampTZ || t == TimestampUnzoned:
-		return t
-	case IsLocalTimestamp(t):
-		return LocalTimestamp
-	case t.TimeZone != "":
-		return TimestampTZ
+	if t.TimeZone == "" {
+		return Timestamp
 	}
-	return Timestamp
+	return TimestampTZ
 }
 
-// parseLocalTimestamp ignores an offset, as PostgreSQL does.
-func parseLocalTimestamp(_ arrow.DataType, s string) (Value, bool) {
+// ParseLocalTime parses a timestamp as PostgreSQL's cast does, which ignores an offset. Parse converts
+// such a value to UTC instead, so that the rows of a source stay in order.
+func ParseLocalTime(s string) (Value, bool) {
 	us, ok := parseUTC(s)
 	if !ok {
 		us, _, ok = calendar.ParseTimestamp(s)
@@ -62,7 +43,7 @@ func formatLocalTimestamp(dst []byte, _ arrow.DataType, v Value) []byte {
 
 // HasZone reports whether a timestamp type is SQL's timestamptz rather than its timestamp.
 func HasZone(t arrow.DataType) bool {
-	return t.ID() == arrow.TIMESTAMP && t != arrow.DataType(TimestampUnzoned) && !IsLocalTimestamp(t)
+	return t.ID() == arrow.TIMESTAMP && !IsLocalTimestamp(t)
 }
 
 // AppendPostgresTime appends a date or timestamp of type t as PostgreSQL writes it in the session

@@ -139,7 +139,7 @@ func benchWindowWatermark(bool) (*Comparison, error) {
 	if err != nil {
 		return nil, err
 	}
-	us := &arrow.TimestampType{Unit: arrow.Microsecond}
+	us := &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 	out := arrow.NewSchema([]arrow.Field{in.schema.Field(0), {Name: "window_start", Type: us},
 		{Name: "window_end", Type: us}, {Name: "n", Type: int64Type}}, nil)
 	const size = 1000 * time.Hour

@@ -19,7 +19,7 @@ var (
 	f64 = arrow.PrimitiveTypes.Float64
 	str = arrow.BinaryTypes.String
 	boo = arrow.FixedWidthTypes.Boolean
-	ts  = &arrow.TimestampType{Unit: arrow.Microsecond}
+	ts  = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 )
 
 // cols returns nullable columns from "name:type".

@@ -19,7 +19,7 @@ func TestTimesAreUTC(t *testing.T) {
 	defer mem.AssertSize(t, 0)
 	b := array.NewRecordBuilder(mem, arrow.NewSchema([]arrow.Field{
 		{Name: "n", Type: arrow.PrimitiveTypes.Int64},
-		{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond}},
+		{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}},
 	}, nil))
 	defer b.Release()
 	b.Field(0).(*array.Int64Builder).Append(1)

@@ -30,12 +30,8 @@ func storedType(t arrow.DataType) arrow.DataType {
 		return types.String
 	case types.IsExtension(t):
 		return conform.ExportType(t)
-	case types.IsLocalTimestamp(t), t == arrow.DataType(types.TimestampUnzoned):
-		return &arrow.TimestampType{Unit: arrow.Microsecond}
 	}
 	switch t.ID() {
-	case arrow.TIMESTAMP:
-		return &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 	case arrow.INT8, arrow.INT16, arrow.UINT8, arrow.UINT16:
 		return arrow.PrimitiveTypes.Int32
 	case arrow.UINT32:

@@ -248,8 +248,8 @@ func TestAnotherKeyIsRefused(t *testing.T) {
 }
 
 func TestTypesAndNamesOfNewTables(t *testing.T) {
-	fields := []arrow.Field{{Name: "a", Type: types.TimestampUnzoned}, {Name: "b", Type: types.TimestampTZ},
-		{Name: "c", Type: types.Timestamp}}
+	fields := []arrow.Field{{Name: "a", Type: types.Timestamp}, {Name: "b", Type: types.TimestampTZ},
+		{Name: "c", Type: types.TimestampTZ}}
 	schema, err := schemaFor(fields)
 	must(t, err)
 	if got := fmt.Sprint(schema.Field(0).Type, schema.Field(1).Type, schema.Field(2).Type); got != "timestamp timestamptz timestamptz" {

@@ -123,7 +123,7 @@ func (s Source) start(retention time.Duration) (connectors.Position, error) {
 
 var metadataColumns = []arrow.Field{
 	{Name: KeyColumn, Type: arrow.BinaryTypes.String, Nullable: true},
-	{Name: TimestampColumn, Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}, Nullable: true},
+	{Name: TimestampColumn, Type: arrow.FixedWidthTypes.Timestamp_us, Nullable: true},
 	{Name: ShardColumn, Type: arrow.BinaryTypes.String, Nullable: true},
 	{Name: SequenceColumn, Type: arrow.BinaryTypes.String, Nullable: true},
 }

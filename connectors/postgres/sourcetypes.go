@@ -49,7 +49,7 @@ var builtinTypes = map[uint32]arrow.DataType{
 	pgtype.NumericOID:     types.Numeric,
 	pgtype.TimeOID:        types.Time,
 	pgtype.DateOID:        types.Date,
-	pgtype.TimestampOID:   types.TimestampUnzoned,
+	pgtype.TimestampOID:   types.Timestamp,
 	pgtype.TimestamptzOID: types.TimestampTZ,
 	pgtype.IntervalOID:    types.Interval,
 	pgtype.JSONOID:        types.JSON,

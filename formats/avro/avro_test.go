@@ -175,7 +175,7 @@ func allTypes() *arrow.Schema {
 		column("double", arrow.PrimitiveTypes.Float64),
 		column("text", arrow.BinaryTypes.String),
 		column("bytes", arrow.BinaryTypes.Binary),
-		column("at", &arrow.TimestampType{Unit: arrow.Microsecond}),
+		column("at", &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}),
 		column("day", arrow.FixedWidthTypes.Date32),
 		column("price", &arrow.Decimal128Type{Precision: 20, Scale: 2}),
 	}, nil)

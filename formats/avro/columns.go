@@ -37,7 +37,7 @@ func columnType(s *schema) arrow.DataType {
 		return arrow.PrimitiveTypes.Int32
 	case long:
 		if strings.HasPrefix(s.logical, "local-") {
-			return types.TimestampUnzoned
+			return types.Timestamp
 		}
 		if s.logical != "" {
 			return types.TimestampTZ

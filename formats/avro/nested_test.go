@@ -107,7 +107,7 @@ func TestExcessiveValues(t *testing.T) {
 func generator(seed uint64) *nestedtest.Generator {
 	g := nestedtest.New(seed)
 	g.Leaves = slices.DeleteFunc(g.Leaves, func(t arrow.DataType) bool {
-		return arrow.TypeEqual(t, types.LocalTimestamp) || types.IsBigNumeric(t)
+		return arrow.TypeEqual(t, types.Timestamp) || types.IsBigNumeric(t)
 	})
 	return g
 }

@@ -94,7 +94,7 @@ func (o Options) Describe(ctx context.Context, req connectors.DescribeRequest, t
 		fields = formats.Marked(batch.NormalizeSchema(t.Columns), t.Columns).Fields()
 	}
 	if i := indexOf(fields, TimeColumn); i >= 0 {
-		metadata = append(slices.Clip(metadata), arrow.Field{Name: TimeColumn, Type: types.Timestamp})
+		metadata = append(slices.Clip(metadata), arrow.Field{Name: TimeColumn, Type: types.TimestampTZ})
 		fields = slices.Delete(fields, i, i+1)
 	}
 	var encodings map[string]string

@@ -21,8 +21,7 @@ const (
 	floatType
 	boolType
 	timestampType
-	zonedType   // every timestamp has an offset
-	unzonedType // none has
+	unzonedType // no timestamp has an offset
 )
 
 // guess infers a scalar type by elimination.
@@ -51,8 +50,6 @@ func (c *guess) observe(s string) {
 		c.excluded |= timestampType
 	case strings.LastIndexAny(s, "Z+-") > len(time.DateOnly):
 		c.excluded |= unzonedType
-	default:
-		c.excluded |= zonedType
 	}
 }
 
@@ -66,12 +63,10 @@ func (c *guess) scalar() arrow.DataType {
 		return arrow.PrimitiveTypes.Float64
 	case c.excluded&boolType == 0:
 		return arrow.FixedWidthTypes.Boolean
-	case c.excluded&(timestampType|zonedType) == 0:
-		return types.TimestampTZ
 	case c.excluded&(timestampType|unzonedType) == 0:
-		return types.TimestampUnzoned
-	case c.excluded&timestampType == 0:
 		return types.Timestamp
+	case c.excluded&timestampType == 0: // any values without an offset count as UTC
+		return types.TimestampTZ
 	}
 	return types.String
 }

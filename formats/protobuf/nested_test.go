@@ -57,7 +57,7 @@ func TestRandomNestedRoundTrip(t *testing.T) {
 func TestGeneratedSourceCompiles(t *testing.T) {
 	tier.Full(t)
 	g, dir := nestedtest.New(1), t.TempDir()
-	g.Leaves = []arrow.DataType{types.Int64, types.String, types.JSON, types.Timestamp}
+	g.Leaves = []arrow.DataType{types.Int64, types.String, types.JSON, types.TimestampTZ}
 	rows := g.Batch(g.Schema(30), 30)
 	m, source, err := generate(formats.Topic{}, rows.Schema(), nil)
 	must(t, err)

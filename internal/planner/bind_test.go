@@ -39,7 +39,7 @@ const all = "t, user, amount, price, paid, list"
 // place is a source that consists only of its location.
 type place string
 
-var timestampUS = &arrow.TimestampType{Unit: arrow.Microsecond}
+var timestampUS = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 
 func (place) Describe(context.Context, connectors.DescribeRequest) (*arrow.Schema, []connectors.Split, error) {
 	return nil, nil, errors.New("binding must not call this")

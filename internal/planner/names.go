@@ -36,8 +36,8 @@ func scopeOf(n *Node) (s scope) {
 		}
 	}
 	if n.Spec.Join != nil && n.Spec.Join.Window != nil {
-		s = append(s, arrow.Field{Name: "window_start", Type: types.Timestamp},
-			arrow.Field{Name: "window_end", Type: types.Timestamp})
+		s = append(s, arrow.Field{Name: "window_start", Type: types.TimestampTZ},
+			arrow.Field{Name: "window_end", Type: types.TimestampTZ})
 	}
 	return s
 }

@@ -343,7 +343,7 @@ var errStopped = errors.New("stopped by the test")
 
 func TestBatchFunctions(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{
-		{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond}},
+		{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}},
 		{Name: "shop", Type: arrow.BinaryTypes.String},
 	}, nil)
 	type short struct {

@@ -10,7 +10,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -120,7 +119,7 @@ func (s *Session) CloseStatement(name string) {
 func (s *Session) prepare(ctx context.Context, st sql.Statement, n *parser.Prepare) error {
 	var declared []arrow.DataType
 	for _, name := range n.Types {
-		t, err := binder.TypeOf(name)
+		t, err := name.Type()
 		if err != nil {
 			return fail(st, sqlstate.UndefinedObject, "%v", err)
 		}

@@ -16,21 +16,14 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// sqlTypes maps Postgres' type names to column types. It takes precedence over the type table,
-// in which int has 64 bits and int8 has 8.
-var sqlTypes = map[string]string{
-	"tinyint": "int8",
-	"int":     "int32", "integer": "int32", "int8": "int64",
+// parameterized maps the synonyms of the types that take a length or a precision to one name each.
+var parameterized = map[string]string{
 	"numeric": "decimal", "dec": "decimal",
-	"character varying": "varchar", "char varying": "varchar", "jsonb": "json",
-	"character": "char", "oid": "int64", "name": "text",
-
-	"timestamp without time zone": "timestamp_ntz",
-	"timestamp with time zone":    "timestamptz",
-	"time without time zone":      "time",
+	"character varying": "varchar", "char varying": "varchar",
+	"character": "char",
 }
 
-func (t *TypeName) canonical() string { return cmp.Or(sqlTypes[t.Name], t.Name) }
+func (t *TypeName) canonical() string { return cmp.Or(parameterized[t.Name], t.Name) }
 
 func (l *Lowering) cast(c *Cast) plan.Expr {
 	t := c.Type

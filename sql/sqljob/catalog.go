@@ -122,7 +122,7 @@ func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, e
 	was := strings.Split(stored, " ")
 	sameSource := len(was) == 3 && was[0] == identity
 	record := func(declaration string, schema *arrow.Schema) {
-		encoded := base64.StdEncoding.EncodeToString(pack.EncodeSourceSchema(schema))
+		encoded := base64.StdEncoding.EncodeToString(pack.EncodeSchema(schema))
 		c.Decisions[key] = identity + " " + declaration + " " + encoded
 	}
 	if !sameSource || (declaration != "" && declaration != was[1]) {

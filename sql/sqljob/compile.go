@@ -10,7 +10,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -179,31 +178,8 @@ func (c *compiler) materialize(r *relation) (*sabot.Stream, error) {
 		return nil, err
 	}
 	defer c.Own(q.prefix, operatorName(r.name), r.place(r.offset))()
-	c.View(withLocalTimestamps(c.build(q), q.schema), r.name, q.prefix+".view")
+	c.View(c.build(q), r.name, q.prefix+".view")
 	return nil, nil
-}
-
-// withLocalTimestamps gives the timestamps without a time zone a type that says so in stored state.
-func withLocalTimestamps(rows *sabot.Stream, schema *arrow.Schema) *sabot.Stream {
-	var columns []plan.Expr
-	changed := false
-	for _, f := range schema.Fields() {
-		column := plan.Col(f.Name)
-		t := types.MapLeaves(f.Type, func(leaf arrow.DataType) arrow.DataType {
-			if leaf == arrow.DataType(types.TimestampUnzoned) {
-				return types.LocalTimestamp
-			}
-			return leaf
-		})
-		if !arrow.TypeEqual(t, f.Type) {
-			column, changed = plan.Cast(column, t), true
-		}
-		columns = append(columns, column.As(f.Name))
-	}
-	if !changed {
-		return rows
-	}
-	return rows.Select(columns...)
 }
 
 // checkInputs refuses an INSERT that continues at its position, but has gained an input that the job has

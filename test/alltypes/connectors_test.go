@@ -61,7 +61,7 @@ func rowsOf(rec arrow.RecordBatch) []string {
 func input(d *types.Descriptor, changes bool) arrow.RecordBatch {
 	fields := []arrow.Field{
 		{Name: "k", Type: d.Type, Nullable: true}, {Name: "v", Type: d.Type, Nullable: true}, {Name: "w", Type: d.Type},
-		{Name: "id", Type: types.Int64}, {Name: "g", Type: types.Int64}, {Name: "at", Type: types.Timestamp},
+		{Name: "id", Type: types.Int64}, {Name: "g", Type: types.Int64}, {Name: "at", Type: types.TimestampTZ},
 	}
 	schema := arrow.NewSchema(fields, nil)
 	if changes {

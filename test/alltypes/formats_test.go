@@ -102,7 +102,7 @@ func testMessageFormats(t *testing.T, d *types.Descriptor) {
 func protobufFormat(t *testing.T, d *types.Descriptor) protobuf.Format {
 	kind := "STRING"
 	switch {
-	case d.Type == types.Timestamp:
+	case d.Type == types.TimestampTZ:
 		kind = `MESSAGE type_name: ".google.protobuf.Timestamp"`
 	case d.Type == types.Binary:
 		kind = "BYTES"

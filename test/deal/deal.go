@@ -130,7 +130,7 @@ func writeJSONL(f *os.File, flights []oracle.Flight) error {
 // writeColumns writes a Parquet file, or an Arrow IPC file.
 func writeColumns(f *os.File, format string, flights []oracle.Flight) error {
 	schema := arrow.NewSchema([]arrow.Field{
-		{Name: "date", Type: &arrow.TimestampType{Unit: arrow.Microsecond}, Nullable: true},
+		{Name: "date", Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}, Nullable: true},
 		{Name: "delay", Type: arrow.PrimitiveTypes.Int64, Nullable: true},
 		{Name: "distance", Type: arrow.PrimitiveTypes.Int64, Nullable: true},
 		{Name: "origin", Type: arrow.BinaryTypes.String, Nullable: true},

@@ -17,8 +17,7 @@ import (
 
 // ExportSchema returns the schema with which rows are written to Parquet and Arrow files.
 //
-// At any depth, instants get the zone UTC, because other tools treat a timestamp without a zone as
-// local time. A uuid gets Arrow's type, and a numeric its formats.StoredDecimal. All other extensions
+// At any depth, a uuid gets Arrow's type, and a numeric its formats.StoredDecimal. All other extensions
 // become text. That includes intervals: Parquet's INTERVAL has no sign and no microseconds, and Arrow's
 // has a smaller range.
 func ExportSchema(schema *arrow.Schema) *arrow.Schema {
@@ -31,11 +30,7 @@ func ExportSchema(schema *arrow.Schema) *arrow.Schema {
 
 // ExportType is ExportSchema for a scalar type.
 func ExportType(t arrow.DataType) arrow.DataType {
-	switch ts, ok := t.(*arrow.TimestampType); {
-	case types.IsLocalTimestamp(t):
-		return &arrow.TimestampType{Unit: ts.Unit}
-	case ok && ts.TimeZone == "":
-		return &arrow.TimestampType{Unit: ts.Unit, TimeZone: "UTC"}
+	switch {
 	case types.Is(t, types.UUID):
 		return extensions.NewUUIDType()
 	case formats.StoredDecimal(t) != nil:

@@ -18,8 +18,6 @@ func Mergeable(t arrow.DataType) arrow.DataType {
 	switch {
 	case canonical == nil || t.ID() == arrow.NULL:
 		return t
-	case canonical == types.Timestamp && t != types.Timestamp: // INT96 does not say whether it is UTC
-		return types.TimestampUnzoned
 	case children == nil:
 		return canonical
 	}
@@ -79,7 +77,9 @@ func promote(a, b arrow.DataType) arrow.DataType {
 	y, bDecimal := b.(*arrow.Decimal128Type)
 	switch {
 	case arrow.TypeEqual(a, b):
-		return types.MergeVariants(a, b)
+		return a
+	case a.ID() == arrow.TIMESTAMP && b.ID() == arrow.TIMESTAMP: // the local times count as UTC
+		return types.TimestampTZ
 	case aDecimal && bDecimal:
 		scale := max(x.Scale, y.Scale)
 		digits := max(x.Precision-x.Scale, y.Precision-y.Scale) + scale
@@ -112,5 +112,5 @@ func Declarable(stored, declared arrow.DataType) bool {
 	case stored.ID() == arrow.STRING:
 		return types.IsJSON(declared)
 	}
-	return stored.ID() == arrow.TIMESTAMP && declared.ID() == arrow.TIMESTAMP && declared != types.Timestamp
+	return stored.ID() == arrow.TIMESTAMP && declared.ID() == arrow.TIMESTAMP
 }

@@ -125,7 +125,7 @@ func (p *pairColumns) encodeStrings(side int) {
 // windowBounds returns the ends of windows as a timestamp column, or their starts if startOf is not
 // nil.
 func windowBounds(ends []int64, startOf *calendar.Windows) arrow.Array {
-	b := batch.NewBuilder(arrow.NewSchema([]arrow.Field{{Name: "time", Type: types.Timestamp}}, nil))
+	b := batch.NewBuilder(arrow.NewSchema([]arrow.Field{{Name: "time", Type: types.TimestampTZ}}, nil))
 	var bound int64
 	for i, end := range ends {
 		if startOf == nil {

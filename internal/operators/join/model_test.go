@@ -57,8 +57,8 @@ func joinSchema(note arrow.DataType) *arrow.Schema {
 	return arrow.NewSchema([]arrow.Field{
 		{Name: "k", Type: types.Int64, Nullable: true},
 		{Name: "v", Type: types.Int64},
-		{Name: "t", Type: types.Timestamp},
-		{Name: "until", Type: types.Timestamp},
+		{Name: "t", Type: types.TimestampTZ},
+		{Name: "until", Type: types.TimestampTZ},
 		{Name: "note", Type: note, Nullable: true},
 	}, nil)
 }

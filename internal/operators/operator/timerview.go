@@ -19,7 +19,7 @@ func (t *StoredTable) ViewTimers() *View {
 		k.names = append(k.names, timer.Name)
 	}
 	return &View{
-		Subkey: []arrow.Field{{Name: "at", Type: types.Timestamp}},
+		Subkey: []arrow.Field{{Name: "at", Type: types.TimestampTZ}},
 		Values: []arrow.Field{{Name: "timer", Type: arrow.BinaryTypes.String}},
 		Rows:   k,
 	}

@@ -79,7 +79,7 @@ func (w *window) rangeType() (arrow.DataType, error) {
 		return nil, errors.New("a range needs an event time or a sort column, but there is neither: " +
 			"add by: [COLUMN], or use a row count")
 	}
-	return types.Timestamp, nil
+	return types.TimestampTZ, nil
 }
 
 // offsetIn converts an offset to the physical units of type t.

@@ -26,7 +26,7 @@ type waitingView struct {
 // viewWaiting returns the view of rows with the given columns.
 func viewWaiting(columns []plan.Column, t *pb.Table) (*operator.View, error) {
 	k := waitingView{}
-	v := &operator.View{Subkey: []arrow.Field{{Name: "event_time", Type: types.Timestamp}}}
+	v := &operator.View{Subkey: []arrow.Field{{Name: "event_time", Type: types.TimestampTZ}}}
 	var fields []arrow.Field
 	for _, c := range columns {
 		typ, err := types.FromArrowName(c.Type)

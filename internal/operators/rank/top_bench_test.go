@@ -23,7 +23,7 @@ func offers(b *testing.B, times int) (*optest.Feed, []*batch.Batch) {
 		{Name: "key", Type: types.Int64},
 		{Name: "who", Type: types.Int64},
 		{Name: "price", Type: types.Int64},
-		{Name: "at", Type: types.Timestamp},
+		{Name: "at", Type: types.TimestampTZ},
 		{Name: "url", Type: arrow.BinaryTypes.String},
 		{Name: "extra", Type: arrow.BinaryTypes.String},
 	}, nil), 0)

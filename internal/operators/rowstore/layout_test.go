@@ -94,7 +94,7 @@ func testLayout(t *testing.T, s *Rows) {
 func TestHashesAreStable(t *testing.T) {
 	var fields []arrow.Field
 	for _, typ := range []arrow.DataType{
-		arrow.Null, types.Boolean, arrow.PrimitiveTypes.Int8, arrow.PrimitiveTypes.Uint16, types.Timestamp,
+		arrow.Null, types.Boolean, arrow.PrimitiveTypes.Int8, arrow.PrimitiveTypes.Uint16, types.TimestampTZ,
 		arrow.PrimitiveTypes.Float32, arrow.BinaryTypes.String, &arrow.Decimal128Type{Precision: 30},
 	} {
 		fields = append(fields, arrow.Field{Type: typ, Nullable: true})

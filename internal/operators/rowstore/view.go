@@ -79,7 +79,7 @@ func ViewLast(t *pb.Table) (*operator.View, error) {
 			fmt.Errorf("column %q of table %q is missing", operator.LastColumn.Name, t.Name))
 	}
 	return &operator.View{
-		Values: []arrow.Field{{Name: "last", Type: types.Timestamp, Nullable: true}},
+		Values: []arrow.Field{{Name: "last", Type: types.TimestampTZ, Nullable: true}},
 		Rows:   operator.ValueRows{Cols: []int{last}, TTLs: []operator.TTLView{{Col: -1}}},
 	}, nil
 }

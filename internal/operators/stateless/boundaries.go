@@ -49,7 +49,7 @@ func EventTime(spec *plan.TimeSpec, columns *arrow.Schema) (*kernel.Program, err
 	case t.ID() == arrow.TIMESTAMP:
 		return p, nil
 	case t.ID() == arrow.DATE32:
-		return kernel.Compile(plan.Cast(e, types.Timestamp), columns)
+		return kernel.Compile(plan.Cast(e, types.TimestampTZ), columns)
 	case types.IsNumeric(t):
 		return nil, fmt.Errorf("the event time %s is %s: name its unit, as in {column: ts, unit: ms}, "+
 			"or TimeUnit(time.Millisecond) in Go", TimeName(spec), t)

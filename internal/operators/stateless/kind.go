@@ -215,9 +215,6 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 			x := others[c]
 			same = x.Name == fields[c].Name && arrow.TypeEqual(x.Type, fields[c].Type)
 			fields[c].Nullable = fields[c].Nullable || x.Nullable
-			if same {
-				fields[c].Type = types.MergeVariants(fields[c].Type, x.Type)
-			}
 		}
 		switch {
 		case !same:

@@ -28,8 +28,8 @@ func viewWindows(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, e
 		firing:   t.ColumnIndex("pane"),
 	}
 	v := &operator.View{
-		Subkey: []arrow.Field{{Name: "window_end", Type: types.Timestamp}},
-		Values: []arrow.Field{{Name: "window_start", Type: types.Timestamp}},
+		Subkey: []arrow.Field{{Name: "window_end", Type: types.TimestampTZ}},
+		Values: []arrow.Field{{Name: "window_start", Type: types.TimestampTZ}},
 	}
 	var err error
 	if w.Kind != plan.SessionWindow {

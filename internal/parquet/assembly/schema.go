@@ -134,7 +134,7 @@ func (m *mapper) leafType(n *schema.PrimitiveNode) arrow.DataType {
 	}
 	switch {
 	case n.PhysicalType() == parquet.Types.Int96:
-		return types.Timestamp
+		return types.Timestamp // INT96 does not say whether it is UTC
 	case n.PhysicalType() == parquet.Types.Int64 && m.origin != nil && m.origin[m.leaves].ID() == arrow.DURATION:
 		return m.origin[m.leaves]
 	}

@@ -174,6 +174,6 @@ func (w *RowGenerator) Rows() []Row {
 }
 
 var (
-	TimestampType = &arrow.TimestampType{Unit: arrow.Microsecond}
+	TimestampType = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 	moneyType     = &arrow.Decimal128Type{Precision: 38, Scale: 2} // its sum is a Numeric
 )

@@ -32,7 +32,7 @@ func Predicate(pushed *plan.Expr, spec *plan.SourceSpec, schema *arrow.Schema,
 	// Event times are validated before the filter runs. A row with an invalid time must be decoded
 	// for its dead letter, even if the filter would drop it.
 	if timed {
-		at = plan.Cast(t, &arrow.TimestampType{Unit: arrow.Microsecond})
+		at = plan.Cast(t, types.TimestampTZ)
 		where = at.IsNull().Or(at.Gt(limit)).Or(at.Lt(base.Time(stateless.Earliest).UTC())).Or(where)
 	}
 	// The reader passes only the predicate's columns, so compile against that narrower schema.

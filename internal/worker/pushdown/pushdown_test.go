@@ -18,7 +18,7 @@ import (
 // is null or too far ahead, or the filter's expression fails.
 func TestPredicateSelectsDeadLetters(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{
-		{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond}, Nullable: true},
+		{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}, Nullable: true},
 		{Name: "n", Type: arrow.PrimitiveTypes.Int64},
 		{Name: "text", Type: arrow.BinaryTypes.String},
 	}, nil)

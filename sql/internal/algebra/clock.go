@@ -99,7 +99,7 @@ func (c *Columns) crossings(clock, value plan.Expr) []plan.Expr {
 	switch a := clock.Args; {
 	case clock.Column == Now:
 		return []plan.Expr{value}
-	case clock.Op == plan.OpCast && clock.Type == types.CastName(types.Date):
+	case clock.Op == plan.OpCast && clock.Type == types.ArrowName(types.Date):
 		return c.crossings(a[0], plan.TruncateTime(before, day).Add(day))
 	case clock.Op == plan.OpAdd && !readsClock(a[0]):
 		return c.sumCrossings(a[1], a[0], value)

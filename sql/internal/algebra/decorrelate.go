@@ -272,7 +272,7 @@ func (c *Columns) MayFail(e plan.Expr) bool {
 	case plan.OpCast:
 		from, _ := c.TypeOf(e.Args[0]) // nil after an error
 		fromText := from != nil && (types.IsString(from) || types.IsJSON(from))
-		return fromText && e.Type != types.CastName(types.String) && len(e.Columns()) > 0 && c.isTyped(e)
+		return fromText && e.Type != types.ArrowName(types.String) && len(e.Columns()) > 0 && c.isTyped(e)
 	case "single_element", "sqrt", "ln", "log", "log10", "to_date", "make_date", "make_time", "make_timestamp", "asin",
 		"acos", "jsonb_array_length", "jsonb_array_elements", "jsonb_array_elements_text", "jsonb_object_keys",
 		"jsonb_each", "jsonb_each_text":

@@ -112,7 +112,7 @@ func (c catalog) declare(t *testing.T, d *datadriven.TestData) {
 	table := &algebra.Table{Name: create.Name[0].Normalized(), Lookup: struct{ connectors.Table }{}}
 	var fields []arrow.Field
 	for _, column := range create.Columns {
-		typ, err := binder.TypeOf(column.Type)
+		typ, err := column.Type.Type()
 		if err != nil {
 			t.Fatal(err)
 		}

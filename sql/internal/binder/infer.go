@@ -33,7 +33,7 @@ func (b *Binder) infer(e plan.Expr, t arrow.DataType) plan.Expr {
 // with which e is valid.
 func (b *Binder) inferOperands(tree parser.Expr, e plan.Expr) plan.Expr {
 	if c, ok := tree.(*parser.Cast); ok && b.env.Inferred != nil && e.Op == plan.OpCast {
-		if t, err := TypeOf(c.Type); err == nil {
+		if t, err := c.Type.Type(); err == nil {
 			e.Args = []plan.Expr{b.infer(e.Args[0], t)}
 		}
 	}

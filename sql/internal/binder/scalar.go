@@ -15,11 +15,6 @@ import (
 
 // finish adjusts a lowered node in which SQL differs from job files.
 func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
-	if c, ok := tree.(*parser.Cast); ok && e.Op == plan.OpCast && e.Type != plan.AnyDecimal {
-		if t, err := TypeOf(c.Type); err == nil {
-			e.Type = types.CastName(t)
-		}
-	}
 	e = b.scalar(tree, e)
 	b.checkNestedZones(tree, e)
 	return b.zoned(e)

@@ -50,7 +50,7 @@ func (b *Binder) now() plan.Expr {
 var clockTypes = map[string]arrow.DataType{
 	"current_timestamp": types.TimestampTZ,
 	"current_date":      types.Date,
-	"localtimestamp":    types.LocalTimestamp,
+	"localtimestamp":    types.Timestamp,
 	"localtime":         types.Time,
 }
 

@@ -166,7 +166,7 @@ func (b *Binder) unnest(in *algebra.Node, lists []plan.Expr, position string) *a
 // timeSeries computes a series of times with a fixed step from a series of integers.
 func (b *Binder) timeSeries(in *algebra.Node, series plan.Expr, position string) *algebra.Node {
 	t, step := b.Type(series.Name), series.Args[2]
-	first, last := plan.Cast(series.Args[0], instantVariant(t)), plan.Cast(series.Args[1], instantVariant(t))
+	first, last := plan.Cast(series.Args[0], t), plan.Cast(series.Args[1], t)
 	steps := plan.If(last.Lt(first), -1, plan.Cast(last.Sub(first), types.Int64).Div(step.Lit.Int))
 	indices := plan.Call("generate_series", 0, steps).As(b.New("index", types.Int64))
 	value := b.Convert(first.Add(step.Mul(plan.Col(indices.Name))), t)

@@ -95,7 +95,7 @@ func (k *block) eventTime(f *parser.TableFunction) parser.Expr {
 func (k *block) assignWindows(at node, function string, args []parser.Expr, partition []plan.Expr) *algebra.TimeWindow {
 	t := k.expr(args[0])
 	if id := k.MustTypeOf(t).ID(); id == arrow.DATE32 {
-		t = plan.Cast(t, types.LocalTimestamp)
+		t = plan.Cast(t, types.Timestamp)
 	} else if id != arrow.TIMESTAMP {
 		k.fail(args[0], sqlstate.DatatypeMismatch, "the time of %s must be a timestamp, not %s",
 			function, types.Name(k.MustTypeOf(t)))

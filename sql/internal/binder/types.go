@@ -40,8 +40,8 @@ func isUntyped(e plan.Expr) bool { return e.Lit.Kind == "string" || e.Lit.Kind =
 // cast converts e unless it has the type already.
 func (b *Binder) cast(at node, e plan.Expr, to arrow.DataType) plan.Expr {
 	e = b.infer(e, to)
-	if from := b.MustTypeOf(e); !arrow.TypeEqual(from, to) || types.HasZone(from) != types.HasZone(to) {
-		e = plan.Cast(e.As(""), instantVariant(to))
+	if !arrow.TypeEqual(b.MustTypeOf(e), to) {
+		e = plan.Cast(e.As(""), to)
 		b.checkNestedZones(at, e)
 		e = b.WithCollationOf(b.zoned(e), to)
 	}
@@ -71,12 +71,10 @@ func (b *Binder) assign(at node, e plan.Expr, untyped bool, to arrow.DataType) p
 func (b *Binder) commonType(at node, construct string, values []plan.Expr) (common arrow.DataType) {
 	for _, e := range values {
 		switch t := b.MustTypeOf(e); {
-		case t.ID() == arrow.NULL:
+		case t.ID() == arrow.NULL: // takes any type
 		case common == nil:
 			common = t
-		case arrow.TypeEqual(common, t):
-			common = types.MergeVariants(common, t)
-		default:
+		case !arrow.TypeEqual(common, t):
 			both, err := b.TypeOf(plan.Coalesce(plan.Cast(nil, common), plan.Cast(nil, t)))
 			if err != nil || types.IsText(common) != types.IsText(t) {
 				b.fail(at, sqlstate.DatatypeMismatch, "%s cannot combine the types %s and %s: cast one of them",
@@ -222,18 +220,4 @@ func (b *Binder) withSourceEnum(name *parser.TypeName) *parser.TypeName {
 		}
 	}
 	return nil
-}
-
-// TypeOf returns the column type for a type of SQL, in which a plain timestamp has no time zone.
-func TypeOf(name *parser.TypeName) (arrow.DataType, error) {
-	t, err := name.Type()
-	if err != nil {
-		return nil, err
-	}
-	return types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
-		if leaf == arrow.DataType(types.Timestamp) {
-			return types.LocalTimestamp
-		}
-		return leaf
-	}), nil
 }

@@ -27,16 +27,6 @@ func (b *Binder) Zone() *calendar.Zone {
 	return zone
 }
 
-// instantVariant names the timestamps in t so that a cast to it keeps their meaning.
-func instantVariant(t arrow.DataType) arrow.DataType {
-	return types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
-		if types.HasZone(leaf) {
-			return types.TimestampTZ
-		}
-		return leaf
-	})
-}
-
 // typeOrNull returns the null type for an invalid expression, which its caller reports later.
 func (b *Binder) typeOrNull(e plan.Expr) arrow.DataType {
 	if t, err := b.TypeOf(e); err == nil {
@@ -45,24 +35,12 @@ func (b *Binder) typeOrNull(e plan.Expr) arrow.DataType {
 	return arrow.Null
 }
 
-// pinned casts a timestamp to its own type.
-func (b *Binder) pinned(e plan.Expr) plan.Expr {
-	switch t := b.typeOrNull(e); {
-	case e.Op == plan.OpCast && e.Type == types.CastName(types.TimestampTZ):
-	case types.HasZone(t):
-		return plan.Cast(e, types.TimestampTZ)
-	case t == arrow.DataType(types.TimestampUnzoned):
-		return plan.Cast(e, types.LocalTimestamp)
-	}
-	return e
-}
-
 // local converts an instant to the local time of the session, and returns other values unchanged.
 func (b *Binder) local(e plan.Expr) plan.Expr {
 	if !types.HasZone(b.typeOrNull(e)) {
 		return e
 	}
-	return plan.Call("timezone", b.env.Zone, b.pinned(e))
+	return plan.Call("timezone", b.env.Zone, e)
 }
 
 // instant converts a date, a local time or a string literal to an instant, and returns other values
@@ -74,7 +52,7 @@ func (b *Binder) instant(e plan.Expr) plan.Expr {
 	case e.Op == plan.OpIf && t.ID() == arrow.STRING: // the later branches of a CASE
 		return plan.If(e.Args[0], b.instant(e.Args[1]), b.instant(e.Args[2]))
 	case t.ID() == arrow.DATE32, t.ID() == arrow.TIMESTAMP && !types.HasZone(t):
-		return plan.Call("timezone", b.env.Zone, plan.Cast(e, types.LocalTimestamp))
+		return plan.Call("timezone", b.env.Zone, plan.Cast(e, types.Timestamp))
 	}
 	return e
 }
@@ -82,7 +60,7 @@ func (b *Binder) instant(e plan.Expr) plan.Expr {
 // spelled converts a value with instants by to_text or to_jsonb, and returns other values
 // unchanged.
 func (b *Binder) spelled(function string, e plan.Expr) plan.Expr {
-	if e = b.pinned(e); b.env.Zone != "" && types.Contains(b.typeOrNull(e), showsZone) {
+	if b.env.Zone != "" && types.Contains(b.typeOrNull(e), showsZone) {
 		return plan.Call(function, e, b.env.Zone)
 	}
 	return e
@@ -107,8 +85,6 @@ func (b *Binder) zoned(e plan.Expr) plan.Expr {
 		return b.zonedSum(e)
 	}
 	switch name := strings.Replace(e.Func, "jsonb", "json", 1); name {
-	case "timezone", "to_char":
-		e.Args = mapped(e.Args, b.pinned)
 	case "concat", "concat_ws", "||", "format", "quote_literal", "quote_nullable":
 		nested := func(a plan.Expr) bool { return types.IsNested(b.typeOrNull(a)) }
 		if name != "||" || !slices.ContainsFunc(e.Args, nested) {
@@ -221,9 +197,6 @@ func (b *Binder) zonedSum(e plan.Expr) plan.Expr {
 	}
 	switch {
 	case t.ID() == arrow.DATE32 || t.ID() == arrow.TIME64:
-		if b.typeOrNull(e).ID() == arrow.TIMESTAMP {
-			return b.pinned(e)
-		}
 	case b.env.Zone == "", !types.HasZone(t), y.Lit.Kind == "duration" && y.Lit.Int/calendar.Day == 0:
 	case types.IsInterval(u) || (y.Lit.Kind == "string" && e.Op == plan.OpAdd):
 		function := map[plan.ExprOp]string{plan.OpAdd: "date_add", plan.OpSub: "date_subtract"}[e.Op]

@@ -91,7 +91,7 @@ func (t *Table) typeOf(name *parser.TypeName) (arrow.DataType, error) {
 	if found := postgresTypes[name.Name]; found != nil && t.Connector == "postgres" {
 		return found, nil
 	}
-	return binder.TypeOf(name)
+	return name.Type()
 }
 
 // columnName keeps the case of a name, because JSON and other formats distinguish it. Postgres folds it.

@@ -209,7 +209,7 @@ func prettySize(_ *Catalog, a []plan.Expr) (text plan.Expr, _ error) {
 func reference(names func(*Catalog) mapping, state sqlstate.Code) function {
 	return function{1, 1, true, func(c *Catalog, a []plan.Expr) (plan.Expr, error) {
 		m, name := names(c), a[0].Lit.Str
-		if a[0].Op == plan.OpCast && a[0].Type == types.CastName(types.String) && a[0].Args[0].Lit.Kind == "null" {
+		if a[0].Op == plan.OpCast && a[0].Type == types.ArrowName(types.String) && a[0].Args[0].Lit.Kind == "null" {
 			return plan.Cast(nil, types.Int64), nil // a parameter before it is bound
 		} else if a[0].Lit.Kind != "string" {
 			return m.at(a[0]), nil

@@ -34,7 +34,7 @@ var All = []Type{
 	{701, 1022, "float8", "double precision", 8, types.Float64},
 	{1082, 1182, "date", "date", 4, types.Date},
 	{1083, 1183, "time", "time without time zone", 8, types.Time},
-	{1114, 1115, "timestamp", "timestamp without time zone", 8, types.LocalTimestamp},
+	{1114, 1115, "timestamp", "timestamp without time zone", 8, types.Timestamp},
 	{1184, 1185, "timestamptz", "timestamp with time zone", 8, types.TimestampTZ},
 	{1186, 1187, "interval", "interval", 16, types.Interval},
 	{1700, 1231, "numeric", "numeric", -1, types.Numeric},
@@ -59,7 +59,7 @@ var All = []Type{
 }
 
 var byColumnName = map[string]string{
-	"bool": "bool", "int8": "int2", "uint8": "int2", "int16": "int2", "uint16": "int4", "int32": "int4",
+	"bool": "bool", "tinyint": "int2", "uint8": "int2", "int16": "int2", "uint16": "int4", "int32": "int4",
 	"uint32": "int8", "int64": "int8", "uint64": "numeric", "float32": "float4", "float64": "float8",
 	"binary": "bytea", "json": "jsonb", "date": "date", "time": "time",
 }

@@ -22,15 +22,10 @@ import (
 // ArrowType returns the column type in which a scan returns a type of Iceberg, or nil if jobs have none.
 func ArrowType(t ice.Type) arrow.DataType {
 	stored, err := table.TypeToArrowType(t, false, false)
-	if err != nil || batch.Canonical(stored) == nil {
+	if err != nil {
 		return nil
 	}
-	return types.MapLeaves(batch.Canonical(stored), func(leaf arrow.DataType) arrow.DataType {
-		if leaf == arrow.DataType(types.Timestamp) {
-			return types.TimestampUnzoned
-		}
-		return leaf
-	})
+	return batch.Canonical(stored)
 }
 
 // partitionValue converts a value of DataFile.Partition. It reports false for nil and for unknown types.
@@ -165,7 +160,7 @@ func coerce(c arrow.Array, t ice.Type) arrow.Array {
 	case ice.TimestampType, ice.TimestampNsType:
 		if days, ok := c.(*array.Date32); ok { // a promotion of format 3
 			defer c.Release()
-			out := vector.Vector{Type: types.Timestamp, Len: c.Len(), Nulls: vector.Nulls(c)}
+			out := vector.Vector{Type: types.TimestampTZ, Len: c.Len(), Nulls: vector.Nulls(c)}
 			for _, day := range days.Values() {
 				out.Ints = append(out.Ints, int64(day)*types.MicrosPerDay)
 			}

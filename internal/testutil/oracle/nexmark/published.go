@@ -22,7 +22,7 @@ func Published(query, dir string) ([]Row, error) { return published(query, dir, 
 // PublishedByFlink is like Published, but expects Flink's timestamp and decimal types.
 func PublishedByFlink(query, dir string) ([]Row, error) {
 	types := maps.Clone(kinds)
-	types["time"] = &arrow.TimestampType{Unit: arrow.Microsecond}
+	types["time"] = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 	types["decimal"] = &arrow.Decimal128Type{Precision: 24, Scale: 3}
 	return published(query, dir, types)
 }
