@@ -139,13 +139,13 @@ func ArrayAgg(column string, by ...Order) Agg {
 // JSONAgg is like ArrayAgg, but returns a column of type json.
 func JSONAgg(column string, by ...Order) Agg {
 	a := ArrayAgg(column, by...)
-	a.Func = plan.JSONAgg
+	a.Func, a.OfList = plan.JSONAgg, "to_jsonb"
 	return a
 }
 
 // StringAgg joins the column's non-null values with a separator, in the order of [ArrayAgg].
 func StringAgg(column, separator string, by ...Order) Agg {
 	a := ArrayAgg(column, by...)
-	a.Func, a.Separator = plan.StringAgg, separator
+	a.Func, a.OfList, a.Separator = plan.StringAgg, "array_to_string", separator
 	return a
 }

@@ -100,14 +100,14 @@ func expand(a Agg) (e Expr, ok bool) {
 		return Coalesce(inner.Expr(), *a.Default), true
 	case a.Result != nil:
 		return *a.Result, true
-	case a.Func == plan.JSONAgg:
-		inner.Func = plan.ArrayAgg
-		return Call("to_jsonb", inner.Expr()), true
-	case a.Func == plan.StringAgg:
-		inner.Func, inner.Separator = plan.ArrayAgg, ""
-		return Call("array_to_string", inner.Where(Col(a.Column).IsNotNull()).Expr(), a.Separator), true
+	case a.OfList == "":
+		return e, false
 	}
-	return e, false
+	inner.Func, inner.OfList, inner.Separator = plan.ArrayAgg, "", ""
+	if a.Func == plan.StringAgg {
+		return Call(a.OfList, inner.Where(Col(a.Column).IsNotNull()).Expr(), a.Separator), true
+	}
+	return Call(a.OfList, inner.Expr()), true
 }
 
 // extract replaces the calls in e with their result columns.

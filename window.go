@@ -200,7 +200,7 @@ type Windowed struct {
 }
 
 // Aggregated is a stream of window results. Its columns are the key columns, window_start and
-// window_end (timestamp[us]), the aggregates and, with [Window.Lateness], pane (int64).
+// window_end (timestamptz), the aggregates and, with [Window.Lateness], pane (int64).
 type Aggregated struct{ *Stream }
 
 // Aggregate computes aggregates per key and window, and emits them when the watermark reaches the

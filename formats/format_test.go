@@ -130,7 +130,7 @@ func TestJSON(t *testing.T) {
 	)
 	defer rows.Release()
 	wantLines(t, "rows", rowsOf(rows),
-		`1|Müller "& Co"|0.5|true|2024-01-02T03:04:05.5|AP8=`,
+		`1|Müller "& Co"|0.5|true|2024-01-02T03:04:05.5Z|AP8=`,
 		`2|{"name":"a/\n"}|(null)|(null)|(null)|(null)`,
 		`(null)|(null)|(null)|(null)|(null)|(null)`,
 		`(null)|(null)|(null)|(null)|(null)|(null)`)

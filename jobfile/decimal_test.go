@@ -51,7 +51,7 @@ func TestDecimals(t *testing.T) {
 	}
 	f := newFolder(t, map[string]string{"in.csv": csv.String(), "in.jsonl": jsonl.String()})
 	money10, money5 := &arrow.Decimal128Type{Precision: 10, Scale: 2}, &arrow.Decimal128Type{Precision: 5, Scale: 2}
-	f.writeColumnar(arrow.NewSchema([]arrow.Field{{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}},
+	f.writeColumnar(arrow.NewSchema([]arrow.Field{{Name: "at", Type: &arrow.TimestampType{Unit: arrow.Microsecond}},
 		{Name: "price", Type: money10, Nullable: true},
 		{Name: "rate", Type: money5, Nullable: true}}, nil), rows.String()+"]")
 	for _, format := range []string{"csv", "jsonl", "parquet", "arrow"} {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/jobfile"
 )
 
@@ -28,7 +29,7 @@ sinks: {out: {from: s, stdout: {}}}`), nil).Plan()
 		if got := types.Name(s.Schema.Field(0).Type); got != want || s.URL != "in[12].json" {
 			t.Errorf("%s: type %s in %s", declared, got, s.URL)
 		}
-		if got, _ := p.Schemaless(); !slices.Equal(got, []string{"b"}) {
+		if got, _ := planner.Schemaless(p); !slices.Equal(got, []string{"b"}) {
 			t.Errorf("schemaless columns %q, want b", got)
 		}
 	}

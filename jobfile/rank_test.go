@@ -69,12 +69,12 @@ func TestOverInJobFiles(t *testing.T) {
 	newFolder(t, map[string]string{"in.csv": sales}).check(salesSource+`operators:
   mean: {from: sales, key_by: [category], over: {rows: 1}, aggregate: {mean: avg(amount)}}
 sinks: {out: {from: mean, file: {url: DIR/out, format: jsonl, final: true}}}`,
-		`{"at":"2026-01-01T10:00:00Z","category":"tea","shop":"a","amount":5,"mean":5}`,
-		`{"at":"2026-01-01T10:10:00Z","category":"tea","shop":"b","amount":9,"mean":7}`,
-		`{"at":"2026-01-01T10:20:00Z","category":"tea","shop":"a","amount":7,"mean":8}`,
-		`{"at":"2026-01-01T10:20:00Z","category":"tea","shop":"a","amount":7,"mean":7}`,
-		`{"at":"2026-01-01T11:00:00Z","category":"tea","shop":"c","amount":1,"mean":4}`,
-		`{"at":"2026-01-01T11:00:00Z","category":"milk","shop":"c","amount":2,"mean":2}`)
+		`{"at":"2026-01-01T10:00:00Z","category":"tea","shop":"a","amount":5,"mean":5.0000000000000000}`,
+		`{"at":"2026-01-01T10:10:00Z","category":"tea","shop":"b","amount":9,"mean":7.0000000000000000}`,
+		`{"at":"2026-01-01T10:20:00Z","category":"tea","shop":"a","amount":7,"mean":8.0000000000000000}`,
+		`{"at":"2026-01-01T10:20:00Z","category":"tea","shop":"a","amount":7,"mean":7.0000000000000000}`,
+		`{"at":"2026-01-01T11:00:00Z","category":"tea","shop":"c","amount":1,"mean":4.0000000000000000}`,
+		`{"at":"2026-01-01T11:00:00Z","category":"milk","shop":"c","amount":2,"mean":2.0000000000000000}`)
 }
 
 // An aggregate may compute its values. The columns that this needs are not part of any result.

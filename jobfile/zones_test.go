@@ -83,8 +83,6 @@ func TestTimeZoneMistakes(t *testing.T) {
 		{"o: {from: in, window: {session: 1d, time_zone: NY}, aggregate: {n: count()}}", "do not apply to sessions"},
 		{"o: {from: in, window: {hopping: 1mo, every: 1d}, aggregate: {n: count()}}", "both or neither"},
 		{"o: {join: {a: in, b: in}, on: k, window: {cumulating: 1d, every: 1h}}", "must be tumbling or hopping"},
-		{"a: {from: in, select: {t: at}}, b: {from: in, select: {t: local}}, " +
-			"o: {from: [a, b], select: {t: t at time zone 'NY'}}", "t::timestamptz at time zone"},
 	} {
 		if _, err := f.run(zonedJob(c[0])); err == nil || !strings.Contains(err.Error(), c[1]) {
 			t.Errorf("%s: got %v, want %s", c[0], err, c[1])

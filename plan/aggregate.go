@@ -7,10 +7,10 @@ type AggFunc string
 // any value, counts are 0 and the others are null.
 const (
 	CountAgg          AggFunc = "count" // rows, or non-null values of a column
-	SumAgg            AggFunc = "sum"   // integers: int64, overflow is an error; floats: float64
+	SumAgg            AggFunc = "sum"   // see Agg.Exact for its type
 	MinAgg            AggFunc = "min"
 	MaxAgg            AggFunc = "max"
-	AvgAgg            AggFunc = "avg"    // float64, or numeric for numeric values
+	AvgAgg            AggFunc = "avg"    // likewise
 	StdDevAgg         AggFunc = "stddev" // of a sample, with the type of avg; null for a single value
 	FirstAgg          AggFunc = "first"  // by event time, ties by value
 	LastAgg           AggFunc = "last"
@@ -49,8 +49,9 @@ const (
 	RegrSXYAgg       AggFunc = "regr_sxy"
 
 	// The job builder rewrites these to expressions over ArrayAgg.
-	StringAgg AggFunc = "string_agg"
-	JSONAgg   AggFunc = "jsonb_agg"
+	StringAgg     AggFunc = "string_agg"
+	JSONAgg       AggFunc = "jsonb_agg"
+	JSONObjectAgg AggFunc = "jsonb_object_agg" // of a column of pairs, such as row(key, value)
 )
 
 // Agg is one aggregate or window function over rows with the same key.
@@ -66,9 +67,14 @@ type Agg struct {
 	OrderBy  []Order `json:"order_by,omitempty"` // of array_agg, percentiles and mode
 	N        int     `json:"n,omitempty"`        // of lag, lead, nth_value and ntile
 
+	// Exact selects PostgreSQL's result types, as SQL and job files do: a sum of bigints, and a mean or a
+	// variance of exact numbers, are numeric, and a sum of reals is a real. Otherwise they are int64 or float64.
+	Exact bool `json:"exact,omitempty"`
+
 	// The job builder moves these to a projection, so plans never have them.
 	Result    *Expr  `json:"-"` // an expression over other aggregates, instead of Func
 	Default   *Expr  `json:"-"` // see Or
+	OfList    string `json:"-"` // the scalar function that computes the result from array_agg
 	Separator string `json:"-"` // of string_agg
 
 	Impl   any    `json:"-"` // custom function; nil if the plan was read from a checkpoint

@@ -17,8 +17,8 @@ import (
 func Col(name string) Expr { return Expr{Op: OpCol, Column: name} }
 
 // Lit returns a constant: nil, a bool, an integer, a float, a string, a time.Time or a
-// time.Duration, which is an interval of whole days and a remainder. Any other type is reported
-// when the job starts.
+// time.Duration, which is an interval of whole days and a remainder. An integer is an int32 if its
+// Go type fits that, and otherwise an int64. Any other type is reported when the job starts.
 func Lit(v any) Expr {
 	e := Expr{Op: OpLit}
 	switch v := v.(type) {
@@ -29,17 +29,17 @@ func Lit(v any) Expr {
 	case int:
 		e.Lit = Literal{Kind: "int64", Int: int64(v)}
 	case int8:
-		e.Lit = Literal{Kind: "int64", Int: int64(v)}
+		e.Lit = Literal{Kind: "int64", Int: int64(v), Narrow: true}
 	case int16:
-		e.Lit = Literal{Kind: "int64", Int: int64(v)}
+		e.Lit = Literal{Kind: "int64", Int: int64(v), Narrow: true}
 	case int32:
-		e.Lit = Literal{Kind: "int64", Int: int64(v)}
+		e.Lit = Literal{Kind: "int64", Int: int64(v), Narrow: true}
 	case int64:
 		e.Lit = Literal{Kind: "int64", Int: v}
 	case uint8:
-		e.Lit = Literal{Kind: "int64", Int: int64(v)}
+		e.Lit = Literal{Kind: "int64", Int: int64(v), Narrow: true}
 	case uint16:
-		e.Lit = Literal{Kind: "int64", Int: int64(v)}
+		e.Lit = Literal{Kind: "int64", Int: int64(v), Narrow: true}
 	case uint32:
 		e.Lit = Literal{Kind: "int64", Int: int64(v)}
 	case float32:

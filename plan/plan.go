@@ -370,6 +370,8 @@ type Literal struct {
 	Int   int64   `json:"int,omitempty"`
 	Float float64 `json:"float,omitempty"`
 	Str   string  `json:"str,omitempty"`
+	// Narrow gives an integer the type int32, which it has in SQL unless it is too large.
+	Narrow bool `json:"narrow,omitempty"`
 }
 
 // literalJSON is Literal without its methods, so that encoding does not recurse.

@@ -236,7 +236,7 @@ func (c *checker) known(ctx context.Context, n *plan.Node) *connectors.Known {
 func (c *checker) connect(ctx context.Context, n *plan.Node) error {
 	req := connectors.DescribeRequest{Env: c.dryEnv()}
 	req.Warn = func(text string) { dryrun.Note(ctx, "%s", text) }
-	req.Schemaless, req.JSONMembers = c.plan.Schemaless()
+	req.Schemaless, req.JSONMembers = planner.Schemaless(c.plan)
 	if n.Sink != nil {
 		if p, ok := n.Impl.(connectors.Prober); ok {
 			return p.Probe(ctx, req.Env)

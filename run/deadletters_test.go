@@ -143,7 +143,7 @@ sinks: {out: {from: q, file: {url: DIR/out, format: jsonl}}}`, map[string]string
 
 func TestLateRowsOfWindowWithoutKey(t *testing.T) {
 	w := newWorkspace(t, `
-sources: {in: {file: {url: DIR/in, columns: {at: timestamp, s: string, n: int64}}, event_time: at}}
+sources: {in: {file: {url: DIR/in, columns: {at: timestamptz, s: string, n: int64}}, event_time: at}}
 operators: {hourly: {from: in, window: {tumbling: 1h}, aggregate: {n: sum(n)}}}
 sinks: {out: {from: hourly, late: true, file: {url: DIR/out, format: jsonl}}}`,
 		map[string]string{"in/a.csv": "at,s,n\n2020-01-01T02:00:00Z,a,1\n"})

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -41,7 +42,7 @@ func (r *jobProcess) describe(ctx context.Context, env connectors.Env,
 	var errs []error
 	var missing []string // sources that have no input yet
 	req := connectors.DescribeRequest{Env: env}
-	req.Schemaless, req.JSONMembers = r.plan.Schemaless()
+	req.Schemaless, req.JSONMembers = planner.Schemaless(r.plan)
 	was := &plan.Plan{}
 	if known != nil {
 		var err error

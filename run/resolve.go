@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -35,7 +36,7 @@ func (r *jobProcess) resolve(ctx context.Context, old *pb.Manifest) error {
 	}
 	p, err := r.job.Resolve(d.was.Decisions, d.describe, r.opt.Resnapshot...)
 	if err == nil { // the use of JSON operators decides which types are inferred
-		if d.req.Schemaless, d.req.JSONMembers = p.Schemaless(); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
+		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
 			p, err = r.job.Resolve(d.was.Decisions, d.describe, r.opt.Resnapshot...)
 		}
 	}

@@ -3,11 +3,12 @@ package sql
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// schemaless is plan.Plan.Schemaless for a statement whose files have not been described yet. It
+// schemaless is planner.Schemaless for a statement whose files have not been described yet. It
 // keeps JSON operators from losing the members that the sample of a file lacks.
 func (s Statement) schemaless() (names []string, members map[string]map[string]bool) {
 	var exprs []plan.Expr
@@ -48,7 +49,7 @@ func (s Statement) schemaless() (names []string, members map[string]map[string]b
 		}
 		return nil
 	})
-	return (&plan.Plan{Nodes: []*plan.Node{{Project: exprs}}}).Schemaless()
+	return planner.Schemaless(&plan.Plan{Nodes: []*plan.Node{{Project: exprs}}})
 }
 
 // lowerByName lowers an optional expression without resolving names. It omits subqueries and the

@@ -112,7 +112,7 @@ func appendArray(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zon
 }
 
 var typeNames = map[string]string{
-	"bool": "boolean", "int8": "smallint", "int16": "smallint", "int32": "integer", "int64": "bigint",
+	"bool": "boolean", "tinyint": "smallint", "int16": "smallint", "int32": "integer", "int64": "bigint",
 	"uint8": "smallint", "uint16": "integer", "uint32": "bigint", "uint64": "numeric",
 	"float32": "real", "float64": "double precision", "string": "text", "binary": "bytea", "json": "jsonb",
 	"time": "time without time zone",

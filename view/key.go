@@ -101,7 +101,7 @@ func (t Table) keyValue(f arrow.Field, x any) (types.Value, error) {
 	}
 	v, ok := types.FromGo(f.Type, x)
 	if !ok {
-		return v, t.badKey("column %q: %v (%T) is not of type %s", f.Name, x, x, f.Type)
+		return v, t.badKey("column %q: %v (%T) is not of type %s", f.Name, x, x, types.Name(f.Type))
 	}
 	return v, nil
 }
@@ -118,7 +118,7 @@ func (t Table) ParseKey(values ...string) ([]any, error) {
 	for i, s := range values {
 		var err error
 		if out[i], err = parseValue(fields[i].Type, s); err != nil {
-			return nil, t.badKey("column %q: %q is not of type %s: %v", fields[i].Name, s, fields[i].Type, err)
+			return nil, t.badKey("column %q: %q is not of type %s: %v", fields[i].Name, s, types.Name(fields[i].Type), err)
 		}
 	}
 	return out, nil

@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-var timestampUS = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
+var timestampUS = &arrow.TimestampType{Unit: arrow.Microsecond}
 
 // Keys given as Go values or as text are encoded to the same bytes as columns of their types.
 func TestKeys(t *testing.T) {
@@ -89,14 +89,14 @@ func TestBadKeys(t *testing.T) {
 		{Name: "b", Type: timestampUS}},
 		More: []arrow.Field{{Name: "entry", Type: arrow.BinaryTypes.String}}}}
 	for want, key := range map[string][]any{
-		"has 1 values, want a int8, b timestamp[us], and optionally entry utf8": {1},
+		"has 1 values, want a tinyint, b timestamp, and optionally entry utf8": {1},
 		"has 4 values": {1, time.Time{}, "x", "y"},
-		`column "a": 128 (int) is not of type int8`:         {128, time.Time{}},
-		`column "a": x (string) is not of type int8`:        {"x", time.Time{}},
+		`column "a": 128 (int) is not of type tinyint`:         {128, time.Time{}},
+		`column "a": x (string) is not of type tinyint`:        {"x", time.Time{}},
 		`column "b": 1.5 (float64) is not of type`:          {1, 1.5},
 		`column "entry": must not be null`:                  {1, time.Time{}, nil},
-		`column "entry": 7 (int) is not of type utf8`:       {1, time.Time{}, 7},
-		`column "a": -129 (int64) is not of type int8`:      {int64(-129), time.Time{}},
+		`column "entry": 7 (int) is not of type string`:       {1, time.Time{}, 7},
+		`column "a": -129 (int64) is not of type tinyint`:      {int64(-129), time.Time{}},
 		`column "a": 18446744073709551615 (uint64) is not `: {uint64(math.MaxUint64), time.Time{}},
 	} {
 		if _, err := two.wantsOf([][]any{key}); base.KindOf(err) != base.Invalid ||
@@ -105,8 +105,8 @@ func TestBadKeys(t *testing.T) {
 		}
 	}
 	for want, key := range map[string][]string{
-		"has 1 values": {"1"}, `column "a": "300" is not of type int8`: {"300",
-			"2024-01-01"}, `column "b": "noon" is not of type timestamp[us]`: {"1", "noon"},
+		"has 1 values": {"1"}, `column "a": "300" is not of type tinyint`: {"300",
+			"2024-01-01"}, `column "b": "noon" is not of type timestamp`: {"1", "noon"},
 	} {
 		if _, err := two.ParseKey(key...); base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %s", key, err, want)

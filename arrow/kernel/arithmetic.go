@@ -14,6 +14,14 @@ import (
 // either returns the rows in which a or b is null, or nil if there are none.
 func (f *frame) either(a, b *result) []bool { return f.eitherNull(a.Nulls, b.Nulls) }
 
+// intOperation computes in 64 bits, and then checks that the result fits the integer type t.
+func intOperation(op plan.ExprOp, a, b node, t arrow.DataType) node {
+	if op == plan.OpMod { // a remainder is no larger than its operands
+		return &intArithmetic{op, a, b}
+	}
+	return narrow(&intArithmetic{op, a, b}, t)
+}
+
 // intArithmetic is +, -, *, / or % on int64.
 type intArithmetic struct {
 	op   plan.ExprOp

@@ -156,6 +156,9 @@ func castTo(n node, t, u arrow.DataType) (node, arrow.DataType, error) {
 		return n, u, err
 	}
 	if types.IsInteger(u) && types.Describe(u).Width < 8 {
+		if isInt(t) && arrow.TypeEqual(types.CommonInteger(t, u), u) { // every value fits
+			return n, u, nil
+		}
 		n, _, err := castTo(n, t, types.Int64)
 		return narrow(n, u), u, err
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/collation"
 	"github.com/sabot-stream/sabot/arrow/regex"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/plan"
 )
 
 // Functions of strings take only the type string. As in PostgreSQL, the other character types are cast
@@ -94,19 +93,6 @@ func asStrings(args []node, argTypes []arrow.DataType) (found bool) {
 	return found
 }
 
-// fixTextConstants keeps a constant such as 'a '::text from taking the type of a char(n) or citext operand,
-// which compares differently.
-func fixTextConstants(exprs []plan.Expr, args []node, argTypes []arrow.DataType) {
-	if !slices.ContainsFunc(argTypes, func(t arrow.DataType) bool { return types.IsPadded(t) || types.Is(t, types.CIText) }) {
-		return
-	}
-	for k, n := range args {
-		if c, ok := n.(*constString); ok && exprs[k].Op != plan.OpLit {
-			args[k] = &typedConstant{c}
-		}
-	}
-}
-
 // withOperandCollation gives a result that is a string, or a list of strings, the collation of the operands.
 func withOperandCollation(n node, t arrow.DataType, operands []arrow.DataType) (node, arrow.DataType, error) {
 	isTextual := func(t arrow.DataType) bool { return types.IsText(t) || types.IsText(elementType(t)) }
@@ -145,10 +131,10 @@ func collateOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, er
 
 // paddedFunctions lists the overloads for a first argument of type char(n), which see its padding.
 var paddedFunctions = overloads(func(_ string, general function) function {
-	return function{general.min, general.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(general.min, general.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		args[0], argTypes[0] = textForm(args[0], argTypes[0]), types.DeriveCollation(types.String, argTypes[0])
 		return general.bind(args, argTypes)
-	}}
+	})
 }, "like", "ilike", "similar to", "~", "~*", "octet_length")
 
 // caselessFunctions lists the overloads for a first argument of type citext, which ignore case.
@@ -159,12 +145,12 @@ var caselessFunctions = overloads(func(name string, general function) function {
 	case "~":
 		return functions["~*"]
 	}
-	return function{general.min, general.max, func([]node, []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(general.min, general.max, func([]node, []arrow.DataType) (node, arrow.DataType, error) {
 		return nil, nil, errors.New("ignoring the case of a citext is not supported here: cast it to text, " +
 			"and use lower or the flag i")
-	}}
+	})
 }, "like", "~", "similar to", "regexp_match", "regexp_match_all", "regexp_matches", "regexp_replace",
-	"regexp_split_to_array", "replace", "split_part", "strpos", "translate")
+	"regexp_split_to_array", "regexp_split_to_table", "replace", "split_part", "strpos", "translate")
 
 // classesOf returns the definition of letters, digits and case that belongs to the collation of t.
 func classesOf(t arrow.DataType) regex.Locale {
@@ -180,7 +166,7 @@ func classesOf(t arrow.DataType) regex.Locale {
 // caseFunction defines a conversion of case that depends on the collation. ICU can
 // change the length of a string, as from ß to SS, and the collation "C" knows only ASCII letters.
 func caseFunction(libc func(string) string, icu func(language.Tag, ...cases.Option) cases.Caser) function {
-	return function{1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		of := libc
 		switch classesOf(argTypes[0]) {
 		case regex.ASCII:
@@ -190,7 +176,7 @@ func caseFunction(libc func(string) string, icu func(language.Tag, ...cases.Opti
 		}
 		asStrings(args, argTypes)
 		return stringFunction(of).bind(args, argTypes)
-	}}
+	})
 }
 
 var asciiRuns = regexp.MustCompile(`[[:ascii:]]+`)

@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -48,16 +46,15 @@ func (p *Program) Type() arrow.DataType { return p.typ }
 func Compile(e plan.Expr, in *arrow.Schema) (*Program, error) { return CompileWithin(nil, e, in) }
 
 // CompileWithin is like Compile, but applies a limit to the compilation and to the program.
-func CompileWithin(limit Limit, e plan.Expr, in *arrow.Schema) (_ *Program, err error) {
-	defer catchStop(&err)
-	c := compiler{in, findSubexpressions(e, newMeter(limit))}
-	n, t, err := c.compile(e)
-	if err == nil && e.Op != plan.OpCol {
-		n, err = convert(n, t, types.WithoutNulls(t))
-		t = types.WithoutNulls(t)
-	}
+func CompileWithin(limit Limit, e plan.Expr, in *arrow.Schema) (*Program, error) {
+	n, t, err := newChecker(limit, func(name string) (int, arrow.DataType) {
+		if found := in.FieldIndices(name); len(found) > 0 {
+			return found[0], in.Field(found[0]).Type
+		}
+		return 0, nil
+	}).root(e)
 	if err != nil {
-		return nil, base.WithKind(base.Invalid, err)
+		return nil, err
 	}
 	p := &Program{Limit: limit, root: n, typ: t}
 	if c, ok := n.(*column); ok {
@@ -71,11 +68,6 @@ func CompileWithin(limit Limit, e plan.Expr, in *arrow.Schema) (_ *Program, err 
 	return p, nil
 }
 
-type compiler struct {
-	in *arrow.Schema
-	subexpressions
-}
-
 func layoutOf(t arrow.DataType) types.Layout { return types.LayoutOf(t) }
 
 func isInstant(t arrow.DataType) bool { return t.ID() == arrow.TIMESTAMP || t.ID() == arrow.DATE32 }
@@ -85,68 +77,8 @@ func isInt(t arrow.DataType) bool     { return types.IsInteger(t) }
 func isFloat(t arrow.DataType) bool   { return layoutOf(t) == types.Float }
 func isNumber(t arrow.DataType) bool  { return isInt(t) || isFloat(t) }
 
-func (c compiler) compile(e plan.Expr) (node, arrow.DataType, error) {
-	switch e.Op {
-	case plan.OpCol:
-		idx := c.in.FieldIndices(e.Column)
-		if len(idx) == 0 {
-			return nil, nil, fmt.Errorf("there is no column %q", e.Column)
-		}
-		return &column{i: idx[0]}, c.in.Field(idx[0]).Type, nil
-	case plan.OpLit:
-		// A string that adopts the type json is converted at once, and without a meter.
-		if s := strings.TrimSpace(e.Lit.Str); strings.HasPrefix(s, "[") || strings.HasPrefix(s, "{") {
-			c.meter.admitJSON([]byte(s))
-		}
-		return literal(e.Lit)
-	}
-	c.meter.check(0)
-	return c.once(e, func() (node, arrow.DataType, error) {
-		n, t, err := c.function(e)
-		if err != nil {
-			return nil, nil, err
-		}
-		if len(e.Columns()) == 0 {
-			return fold(n, t), t, nil
-		}
-		return c.withDictionaryCache(e, n, t), t, nil
-	})
-}
-
-// function compiles the operands of e, and then e itself.
-func (c compiler) function(e plan.Expr) (node, arrow.DataType, error) {
-	if isCase(e) {
-		return c.caseOf(e)
-	}
-	args, argTypes, err := c.operands(e.Op, e.Args)
-	if err != nil {
-		return nil, nil, err
-	}
-	if e.Try && len(args) == 1 {
-		return tryCastOf(args[0], argTypes[0], e.Type)
-	}
-	return c.operation(e, args, argTypes)
-}
-
-func (c compiler) operands(op plan.ExprOp, exprs []plan.Expr) ([]node, []arrow.DataType, error) {
-	args := make([]node, len(exprs))
-	argTypes := make([]arrow.DataType, len(exprs))
-	for i, a := range exprs {
-		n, t, err := c.compile(a)
-		if err != nil {
-			return nil, nil, err
-		}
-		if _, isColumn := n.(*column); isColumn && types.LayoutOf(t) == types.Unknown {
-			return nil, nil, fmt.Errorf("%s: a column of type %s can only be selected, not used in expressions", op, t)
-		}
-		args[i], argTypes[i] = n, t
-	}
-	fixTextConstants(exprs, args, argTypes)
-	return args, argTypes, nil
-}
-
 // operation selects the node for e from the types of its compiled operands.
-func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+func operation(e *term, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	bad := func() (node, arrow.DataType, error) { return nil, nil, operandTypeError(e.Op, argTypes) }
 	want := map[plan.ExprOp]int{
 		plan.OpNeg:      1,
@@ -158,12 +90,8 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 		plan.OpIf:       3,
 		plan.OpCoalesce: -1, // any number
 	}
-	switch e.Op {
-	case "":
+	if e.Op == "" {
 		return nil, nil, errors.New("an expression is empty")
-	case plan.OpCall:
-		fixStringTypes(e, args, argTypes)
-		return call(c.meter, e.Func, args, argTypes)
 	}
 	// Plans may come from outside the parser, so check the arity before indexing the operands.
 	n, ok := want[e.Op]
@@ -173,7 +101,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 	if (n >= 0 && len(args) != n) || len(args) == 0 {
 		return nil, nil, fmt.Errorf("%s takes %d arguments, not %d", e.Op, n, len(args))
 	}
-	if f, ok := findScalar(symbols[e.Op], argTypes); ok && len(args) == 2 { // such as the sum of two ranges
+	if f, ok := findOverload(symbols[e.Op], argTypes); ok && len(args) == 2 { // such as the sum of two ranges
 		return f.bind(args, argTypes)
 	}
 	if _, ok := temporalOperators[e.Op]; ok && slices.ContainsFunc(argTypes, isTemporal) {
@@ -189,7 +117,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 			return jsonMinusOf(args, argTypes)
 		}
 		if anyFraction(argTypes) {
-			for i, operand := range e.Args {
+			for i, operand := range e.operands {
 				if operand.Lit.Kind == "int64" { // its own digits bound the result, as in 1 - discount
 					args[i], argTypes[i], _ = decimalLiteral(strconv.FormatInt(operand.Lit.Int, 10))
 				}
@@ -203,7 +131,7 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 		if isFloat(t) {
 			return floatOperation(e.Op, args, argTypes)
 		}
-		return &intArithmetic{e.Op, args[0], args[1]}, t, nil
+		return intOperation(e.Op, args[0], args[1], t), t, nil
 	case plan.OpNeg:
 		if types.IsBigNumeric(argTypes[0]) {
 			return mapNumeric(args[0], numeric.Number.Neg), argTypes[0], nil
@@ -216,10 +144,10 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 		}
 		if isInt(argTypes[0]) || isNull(argTypes[0]) {
 			t := arithmeticType(argTypes[0], argTypes[0])
-			return &intArithmetic{plan.OpSub, &constInt{0}, args[0]}, t, nil
+			return intOperation(plan.OpSub, &constInt{0}, args[0], t), t, nil
 		}
 	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe:
-		return c.comparison(e.Op, args, argTypes)
+		return comparison(e.Op, args, argTypes)
 	case plan.OpAnd, plan.OpOr:
 		isLogical := func(t arrow.DataType) bool { return isBool(t) || isNull(t) }
 		if isLogical(argTypes[0]) && isLogical(argTypes[1]) {
@@ -265,23 +193,20 @@ func (c compiler) operation(e plan.Expr, args []node, argTypes []arrow.DataType)
 }
 
 // arithmeticType returns the result type for operands of types a and b, or nil unless both are
-// numbers.
+// numbers or null.
 func arithmeticType(a, b arrow.DataType) arrow.DataType {
 	switch {
-	case isNull(a) && (isNumber(b) || isNull(b)), isNull(b) && isNumber(a):
-		if isFloat(a) || isFloat(b) {
-			return types.Float64
-		}
-		return types.Int64
-	case isInt(a) && isInt(b):
-		return types.Int64
-	case isNumber(a) && isNumber(b):
+	case checkArgs([]arrow.DataType{a, b}, kind{has: isNumber}) != nil:
+		return nil
+	case isFloat(a) || isFloat(b):
 		return types.Float64
+	case isNull(a) && isNull(b):
+		return types.Int32
 	}
-	return nil
+	return types.CommonInteger(types.Int16, a, b) // PostgreSQL has no narrower arithmetic
 }
 
-func (c compiler) comparison(op plan.ExprOp, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+func comparison(op plan.ExprOp, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	args, argTypes = slices.Clone(args), slices.Clone(argTypes) // callers compare one operand repeatedly
 	if slices.ContainsFunc(argTypes, isEncoded) {
 		return compareEncoded(op, args, argTypes)
@@ -331,6 +256,9 @@ func literal(l plan.Literal) (node, arrow.DataType, error) {
 	case "bool":
 		return &constBool{l.Bool}, types.Boolean, nil
 	case "int64":
+		if l.Narrow {
+			return &constInt{l.Int}, types.Int32, nil
+		}
 		return &constInt{l.Int}, types.Int64, nil
 	case "float64":
 		return &constFloat{l.Float}, types.Float64, nil
@@ -376,7 +304,7 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 		case isNumber(t) && isNumber(u) && (isFloat(t) || isFloat(u)):
 			t = types.Float64
 		case isInt(t) && isInt(u):
-			t = types.Int64
+			t = types.CommonInteger(t, u)
 		case isInstant(t) && isInstant(u):
 			t = types.CommonInstant(t, u)
 		case !arrow.TypeEqual(t, u):
@@ -397,8 +325,8 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 			args[i] = alignUnits(args[i], u, t)
 		}
 	}
-	if isInt(t) {
-		t = types.Int64
+	if isInt(t) { // even a single unsigned branch is computed as a signed one
+		t = types.CommonInteger(t)
 	}
 	return t, layoutOf(t), nil
 }

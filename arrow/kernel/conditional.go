@@ -1,13 +1,7 @@
 package kernel
 
 import (
-	"fmt"
-	"slices"
-
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/plan"
 )
 
 // Conditionals use predication instead of branching: every operand is computed for all rows, and
@@ -43,38 +37,6 @@ func (o *coalesce) eval(f *frame) *result {
 		vs = append(vs, f.evalWhere(arg, func(i int) bool { return from[i] > last }))
 	}
 	return f.gather(o.layout, vs, from)
-}
-
-func isCase(e plan.Expr) bool { return e.Op == plan.OpIf && len(e.Args) == 3 }
-
-// caseOf compiles a chain of conditionals as one CASE, because the type of a string literal in one
-// branch depends on all other branches.
-func (c compiler) caseOf(e plan.Expr) (node, arrow.DataType, error) {
-	var conditions []node
-	var branches []plan.Expr
-	for ; isCase(e); e = e.Args[2] {
-		n, t, err := c.compile(e.Args[0])
-		if err == nil {
-			n, t, err = adoptType(n, t, types.Boolean)
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		if !isBool(t) && !isNull(t) {
-			return nil, nil, fmt.Errorf("a condition of case must be a bool, not %s", types.Name(t))
-		}
-		conditions, branches = append(conditions, n), append(branches, e.Args[1])
-	}
-	values, valueTypes, err := c.operands(plan.OpIf, append(branches, e))
-	if err != nil {
-		return nil, nil, err
-	}
-	t, layout, err := unify(plan.OpIf, values, valueTypes)
-	out := values[len(conditions)]
-	for i, condition := range slices.Backward(conditions) {
-		out = &ifElse{condition, values[i], out, layout}
-	}
-	return out, t, err
 }
 
 // ifElse is a CASE expression with one condition. A null condition counts as false.

@@ -175,7 +175,7 @@ var errLongSeries = sqlstate.LimitExceeded.Errorf("the series has more than %d e
 // seriesOf compiles generate_series(first, last, step, zone) to a list.
 func seriesOf(args []node, argTypes []arrow.DataType) (_ node, t arrow.DataType, err error) {
 	if len(args) == 2 {
-		args, argTypes = append(args, &constInt{1}), append(argTypes, types.Int64)
+		args, argTypes = append(args, &constInt{1}), append(argTypes, types.Int32)
 	}
 	zone, err := zoneArgument(args, 3)
 	if err != nil {
@@ -200,8 +200,8 @@ func seriesOf(args []node, argTypes []arrow.DataType) (_ node, t arrow.DataType,
 		}
 		return numericSeries(args[:3], argTypes[:3]), types.ListOf(commonExtended(argTypes[0], argTypes[2])), nil
 	}
-	all := append(args, &allNull{}) // widens narrow integers
-	t, err = unifyValues(all, append(argTypes, types.Int64))
+	all := append(args, &allNull{}) // there is no series of smallint
+	t, err = unifyValues(all, append(argTypes, types.Int32))
 	if err = cmp.Or(checkArgs(argTypes, kind{"an integer or a numeric", isInt}), err); err != nil {
 		return nil, nil, err
 	}

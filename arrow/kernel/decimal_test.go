@@ -241,7 +241,7 @@ func TestDecimalErrors(t *testing.T) {
 		"> does not compare decimal(10, 2) with string":                               p.Gt(sabot.Col("s")),
 		"+ does not take decimal(10, 2) and string: cast(a as TYPE) converts a value": p.Add(sabot.Col("s")),
 		"bool cannot be cast to decimal(10, 2)":                                       sabot.Cast(true, moneySchema.Field(0).Type),
-		"decimal(38, 5) cannot be cast to timestamp":                                  sabot.Cast(r, types.TimestampTZ),
+		"decimal(38, 5) cannot be cast to timestamptz":                                sabot.Cast(r, types.TimestampTZ),
 		"coalesce cannot return decimal(10, 2) in one row and string in another":      sabot.Coalesce(p, sabot.Col("s")),
 	} {
 		if _, err := Compile(e, moneySchema); err == nil || err.Error() != want {

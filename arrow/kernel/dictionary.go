@@ -7,7 +7,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/plan"
 )
 
 // dictionaryCache wraps a subexpression whose only input is one string column. If the column is
@@ -23,24 +22,6 @@ type dictionaryCache struct {
 	values  *result         // the result for each entry and then for null; nil until evaluated
 	failed  map[int32]error
 	entries arrow.Array // values as a string array; built on demand
-}
-
-// withDictionaryCache wraps n in an dictionaryCache if e reads only one string column.
-func (c compiler) withDictionaryCache(e plan.Expr, n node, t arrow.DataType) node {
-	names := e.Columns()
-	if len(names) == 0 {
-		return n
-	}
-	for _, name := range names {
-		if name != names[0] {
-			return n
-		}
-	}
-	i := c.in.FieldIndices(names[0])[0]
-	if !types.IsString(c.in.Field(i).Type) {
-		return n
-	}
-	return &dictionaryCache{node: n, column: i, typ: t}
 }
 
 func (o *dictionaryCache) eval(f *frame) *result {

@@ -4,7 +4,7 @@
 //	sel, err := p.Select(cols, n, nil, nil) // the rows with a delay above 15
 //
 // It is a vectorized interpreter (Boncz, Zukowski and Nes, "MonetDB/X100: Hyper-Pipelining Query
-// Execution", CIDR 2005). Compile type-checks an expression and builds a tree of nodes, which
+// Execution", CIDR 2005). A [Checker] type-checks an expression and builds a tree of nodes, which
 // exchange whole vectors and know only physical layouts. Common subexpressions are evaluated once
 // per batch, and functions of a dictionary-encoded column once per entry.
 //
@@ -15,8 +15,10 @@
 //
 // A [Limit] bounds the temporary values of an evaluation, and can interrupt it between two rows.
 //
-// Integers are computed as int64; a uint64 above its range fails its row. An operation on
-// an integer and a float is computed as float64. Exact fractions are 128-bit decimals if the types of the
+// Integers are computed as int64, and then checked against the width of their type. A uint64 above
+// that range fails its row. An operation on an integer and a float is computed as float64.
+// Exact fractions are 128-bit decimals if the types of the
 // operands bound the result, and otherwise have any size. Types, rounding and errors follow Postgres 15.
-// Scalar functions are listed in functions.go, one line each.
+//
+// Each function is one entry in a table that catalog.go lists, with its [Traits].
 package kernel

@@ -231,18 +231,18 @@ func arrayPositionOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 			}
 		}
 		return errNull
-	}}, types.Int64, checkArgs(argTypes, aList, aList, anInt)
+	}}, types.Int32, checkArgs(argTypes, aList, aList, anInt)
 }
 
 func arrayPositionsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	return bytesFunc(func(r *rowCall) error {
 		for j, e := range r.splitElements(nil, r.str(0)) {
 			if e == r.str(1) {
-				r.dst = types.AppendElement(r.dst, types.Int64, types.Value{Int: int64(j + 1)})
+				r.dst = types.AppendElement(r.dst, types.Int32, types.Value{Int: int64(j + 1)})
 			}
 		}
 		return nil
-	}, keysOf(args[0], argTypes[0]), keysOf(args[1], argTypes[0])), types.ListOf(types.Int64), nil
+	}, keysOf(args[0], argTypes[0]), keysOf(args[1], argTypes[0])), types.ListOf(types.Int32), nil
 }
 
 // arrayContainsOf is like x = ANY(a), but ignores null elements.
@@ -285,7 +285,7 @@ func cardinalityOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType
 	if isMap(t) {
 		n = nodeFunc(n.eval) // encoding drops duplicate keys
 	} else if !isList(t) {
-		return n, types.Int64, checkArgs(argTypes, aList)
+		return n, types.Int32, checkArgs(argTypes, aList)
 	}
 	return nodeFunc(func(f *frame) *result {
 		u := f.unpack(n, t)
@@ -295,7 +295,7 @@ func cardinalityOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType
 			out.Ints[i] = int64(u.offsets[i+1] - u.offsets[i])
 		}
 		return out
-	}), types.Int64, nil
+	}), types.Int32, nil
 }
 
 // arrayLengthOf compiles array_length(a, dimension), which is null for an empty list. Without a

@@ -32,7 +32,7 @@ func nullifOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 		args[0], argTypes[0] = toFloat(args[0], a), types.Float64
 	}
 	args[0] = shared(args[0], argTypes[0])
-	equal, _, err := compiler{}.comparison(plan.OpEq, args, argTypes)
+	equal, _, err := comparison(plan.OpEq, args, argTypes)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -47,18 +47,18 @@ func distinctOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, e
 		n, _ := unsignedOf(args[i], argTypes[i])
 		missing[i] = &boolToInt{&isNullNode{n}}
 	}
-	differ, t, err := compiler{}.comparison(plan.OpNe, args, argTypes)
+	differ, t, err := comparison(plan.OpNe, args, argTypes)
 	return &coalesce{[]node{differ, &intCompare{plan.OpNe, missing[0], missing[1]}}, types.Bool}, t, err
 }
 
 // betweenOf compiles BETWEEN, whose bounds are inclusive.
 func betweenOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	args[0] = shared(args[0], argTypes[0])
-	lower, _, err := compiler{}.comparison(plan.OpGe, args[:2], argTypes[:2])
+	lower, _, err := comparison(plan.OpGe, args[:2], argTypes[:2])
 	if err != nil {
 		return nil, nil, err
 	}
-	upper, t, err := compiler{}.comparison(plan.OpLe, []node{args[0], args[2]},
+	upper, t, err := comparison(plan.OpLe, []node{args[0], args[2]},
 		[]arrow.DataType{argTypes[0], argTypes[2]})
 	return &logic{false, lower, upper}, t, err
 }
@@ -81,7 +81,7 @@ func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) 
 		if severalConstants && argTypes[0].ID() == arrow.FLOAT32 && exactLiteral {
 			args[i], argTypes[i] = narrow(toFloat(args[i], t), argTypes[0]), argTypes[0]
 		}
-		equal, _, err := compiler{}.comparison(plan.OpEq, []node{args[0], args[i]},
+		equal, _, err := comparison(plan.OpEq, []node{args[0], args[i]},
 			[]arrow.DataType{argTypes[0], argTypes[i]})
 		if err != nil {
 			return nil, nil, err
@@ -196,6 +196,6 @@ func countNullsOf(null bool) binder {
 			}
 			r.out.Ints[r.i] = n
 			return nil
-		}}, types.Int64, nil
+		}}, types.Int32, nil
 	}
 }

@@ -41,7 +41,7 @@ func (c codec) apply(a arguments) (string, error) { return c(a.str(0)) }
 
 // codecFunction defines a function whose second argument is the name of a codec.
 func codecFunction(returns arrow.DataType, codecs map[string]codec, input parameter) function {
-	return function{2, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(2, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		name := args[1]
 		if c, ok := name.(*constString); ok {
 			name = &constString{strings.ReplaceAll(strings.ToLower(c.v), "-", "")}
@@ -51,7 +51,7 @@ func codecFunction(returns arrow.DataType, codecs map[string]codec, input parame
 			return nil, nil, err
 		}
 		return rowFunction(returns, c.apply, input).bind(args[:1], argTypes[:1])
-	}}
+	})
 }
 
 // urlFunction defines a function that returns one part of a URL, or null if that part is empty.

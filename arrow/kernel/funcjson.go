@@ -272,10 +272,10 @@ func jsonInsertOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataT
 
 // ofDocument defines a function of one document with the result type t.
 func ofDocument(t arrow.DataType, of func(doc node) node) function {
-	return function{1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		doc, err := document(args[0], argTypes[0])
 		return of(doc), t, err
-	}}
+	})
 }
 
 func stripNulls(doc node) node {
@@ -402,18 +402,52 @@ func jsonBuildOf(brackets string) binder {
 		return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
 			dst = append(dst, brackets[0])
 			for k := range args {
-				switch m := r.bytes(k); {
-				case !object || k%2 == 1:
-					dst = append(append(dst, m...), ',')
-				case m[0] == '"':
-					dst = append(append(dst, m...), ':')
-				case m[0] == 'n' || !jsonb.IsScalar(m):
-					return dst, sqlstate.InvalidParameter.Errorf("%.40s cannot be the key of a JSON object", m)
-				default:
-					dst = fmt.Appendf(dst, `"%s":`, m)
+				var err error
+				if object && k%2 == 0 {
+					dst, err = appendMemberName(dst, r.bytes(k))
+				} else {
+					dst = append(append(dst, r.bytes(k)...), ',')
+				}
+				if err != nil {
+					return dst, err
 				}
 			}
 			return jsontext.Close(dst, brackets[1]), nil
 		}, args...), types.JSON, nil
 	}
+}
+
+// appendMemberName appends a JSON scalar as the name of a member, with its colon.
+func appendMemberName(dst, m []byte) ([]byte, error) {
+	switch {
+	case m[0] == '"':
+		return append(append(dst, m...), ':'), nil
+	case m[0] == 'n' || !jsonb.IsScalar(m):
+		return dst, sqlstate.InvalidParameter.Errorf("%.40s cannot be the key of a JSON object", m)
+	}
+	return fmt.Appendf(dst, `"%s":`, m), nil
+}
+
+// jsonFromEntriesOf compiles jsonb_from_entries(a), whose elements are pairs such as row(key, value).
+// The last of equal keys wins.
+func jsonFromEntriesOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	entries, _, err := toJSONOf(args, argTypes)
+	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
+		if err := expectJSON(r.bytes(0), "array"); err != nil {
+			return dst, err
+		}
+		dst = append(dst, '{')
+		for _, entry := range jsontext.Children(r.bytes(0)) {
+			key, value := jsonb.Get(entry, jsonb.Member("f1")), jsonb.Get(entry, jsonb.Member("f2"))
+			if key == nil || value == nil {
+				return dst, sqlstate.InvalidParameter.Errorf("%.40s is not an entry: write row(key, value)", entry)
+			}
+			var err error
+			if dst, err = appendMemberName(dst, key); err != nil {
+				return dst, err
+			}
+			dst = append(append(dst, value...), ',')
+		}
+		return jsontext.Close(dst, '}'), nil
+	}, entries), types.JSON, err
 }

@@ -15,127 +15,83 @@ import (
 // nestedFunctions lists the functions of structs, arrays, maps and JSON. Set-returning functions
 // return a list.
 var nestedFunctions = map[string]function{
-	"field":        {2, 3, fieldOf},
-	"subscript":    {2, 2, subscriptOf},
-	"slice":        {3, 3, sliceOf},
-	"array":        {0, many, arrayOf},
-	"row":          {1, many, rowOf},
-	"named_struct": {2, many, namedStructOf},
-	"map":          {0, many, mapOf},
+	"field":        takes(2, 3, fieldOf).reading(Field),
+	"subscript":    takes(2, 2, subscriptOf).reading(Field),
+	"slice":        takes(3, 3, sliceOf).reading(Slice),
+	"array":        takes(0, many, arrayOf).unifying(1),
+	"row":          takes(1, many, rowOf),
+	"named_struct": takes(2, many, namedStructOf),
+	"map":          takes(0, many, mapOf),
 
-	"any":             {3, 3, quantifierOf(false)},
-	"all":             {3, 3, quantifierOf(true)},
-	"||":              {2, 2, concatCompositeOf},
-	"@>":              {2, 2, withEquality(containmentOf(0))},
-	"<@":              {2, 2, withEquality(containmentOf(1))},
-	"&&":              {2, 2, withEquality(overlapOf(false))},
-	"length":          {1, 1, cardinalityOf},
-	"single_element":  {1, 1, singleElementOf},
-	"cardinality":     {1, 1, cardinalityOf},
-	"array_length":    {1, 2, arrayLengthOf},
-	"array_upper":     {2, 2, arrayLengthOf},
-	"array_lower":     {2, 2, arrayLowerOf},
-	"array_positions": {2, 2, withEquality(withElement(1, arrayPositionsOf))},
-	"array_replace":   {3, 3, withEquality(arrayReplaceOf)},
-	"array_position":  {2, 3, withEquality(withElement(1, arrayPositionOf))},
-	"array_contains":  {2, 2, withEquality(withElement(1, arrayContainsOf))},
-	"contains":        {2, 2, withEquality(withElement(1, arrayContainsOf))},
-	"array_append":    {2, 2, withElement(1, arrayCatOf)},
-	"array_prepend":   {2, 2, withElement(0, arrayCatOf)},
-	"array_cat":       {2, 2, arrayCatOf},
-	"array_remove":    {2, 2, withEquality(withElement(1, arrayRemoveOf))},
-	"array_distinct":  {1, 1, withEquality(arrayDistinctOf)},
-	"array_sort":      {1, 2, arraySortOf},
-	"array_min":       {1, 1, arrayExtremeOf(slices.MinFunc)},
-	"array_max":       {1, 1, arrayExtremeOf(slices.MaxFunc)},
-	"array_sum":       {1, 1, arraySumOf},
-	"array_to_string": {2, 3, arrayToStringOf},
-	"string_to_array": {2, 3, stringToArrayOf},
-	"generate_series": {2, 4, seriesOf},
-	"to_text":         {1, 2, toTextOf},
-	"map_keys":        {1, 1, mapChildOf(0)},
-	"map_values":      {1, 1, mapChildOf(1)},
-	"map_entries":     {1, 1, mapEntriesOf},
+	"any":             takes(3, 3, quantifierOf(false)).unifying(2),
+	"all":             takes(3, 3, quantifierOf(true)).unifying(2),
+	"||":              takes(2, 2, concatCompositeOf).unifying(1),
+	"@>":              takes(2, 2, withEquality(containmentOf(0))).unifying(1).scanning(2),
+	"<@":              takes(2, 2, withEquality(containmentOf(1))).unifying(1).scanning(2),
+	"&&":              takes(2, 2, withEquality(overlapOf(false))).unifying(1),
+	"length":          takes(1, 1, cardinalityOf),
+	"single_element":  takes(1, 1, singleElementOf).partial(1),
+	"cardinality":     takes(1, 1, cardinalityOf).reading(Length),
+	"array_length":    takes(1, 2, arrayLengthOf).reading(Length),
+	"array_upper":     takes(2, 2, arrayLengthOf),
+	"array_lower":     takes(2, 2, arrayLowerOf),
+	"array_positions": takes(2, 2, withEquality(withElement(1, arrayPositionsOf))).unifying(1),
+	"array_replace":   takes(3, 3, withEquality(arrayReplaceOf)).unifying(1),
+	"array_position":  takes(2, 3, withEquality(withElement(1, arrayPositionOf))).unifying(1),
+	"array_contains":  takes(2, 2, withEquality(withElement(1, arrayContainsOf))).unifying(1),
+	"contains":        takes(2, 2, withEquality(withElement(1, arrayContainsOf))).unifying(1),
+	"array_append":    takes(2, 2, withElement(1, arrayCatOf)).unifying(1),
+	"array_prepend":   takes(2, 2, withElement(0, arrayCatOf)).unifying(1),
+	"array_cat":       takes(2, 2, arrayCatOf).unifying(1),
+	"array_remove":    takes(2, 2, withEquality(withElement(1, arrayRemoveOf))).unifying(1),
+	"array_distinct":  takes(1, 1, withEquality(arrayDistinctOf)),
+	"array_sort":      takes(1, 2, arraySortOf),
+	"array_min":       takes(1, 1, arrayExtremeOf(slices.MinFunc)),
+	"array_max":       takes(1, 1, arrayExtremeOf(slices.MaxFunc)),
+	"array_sum":       takes(1, 1, arraySumOf),
+	"array_to_string": takes(2, 3, arrayToStringOf).inZone(joinInZone),
+	"string_to_array": takes(2, 3, stringToArrayOf),
+	"string_to_table": takes(2, 3, stringToArrayOf).set(""),
+	"generate_series": takes(2, 4, seriesOf).set("").partial(3).inZone(seriesInZone),
+	"to_text":         takes(1, 2, toTextOf),
+	"map_keys":        takes(1, 1, mapChildOf(0)),
+	"map_values":      takes(1, 1, mapChildOf(1)),
+	"map_entries":     takes(1, 1, mapEntriesOf),
 
-	"->":                        {2, 2, jsonChildOf(false)},
-	"->>":                       {2, 2, jsonChildOf(true)},
-	"#>":                        {2, 2, jsonPathOf(false)},
-	"#>>":                       {2, 2, jsonPathOf(true)},
-	"#-":                        {2, 2, jsonSetOf},
-	"?":                         {2, 2, jsonHasOf},
-	"?|":                        {2, 2, jsonHasKeysOf(false)},
-	"?&":                        {2, 2, jsonHasKeysOf(true)},
-	"json_text":                 {2, 2, jsonTextOf},
-	"to_jsonb":                  {1, 2, toJSONOf},
-	"row_to_json":               {1, 1, toJSONOf},
-	"array_to_json":             {1, 1, toJSONOf},
+	"->":                        takes(2, 2, jsonChildOf(false)).reading(Member),
+	"->>":                       takes(2, 2, jsonChildOf(true)).reading(MemberText),
+	"#>":                        takes(2, 2, jsonPathOf(false)).reading(Path),
+	"#>>":                       takes(2, 2, jsonPathOf(true)).reading(Path),
+	"#-":                        takes(2, 2, jsonSetOf).reading(Copy),
+	"?":                         takes(2, 2, jsonHasOf).reading(Presence),
+	"?|":                        takes(2, 2, jsonHasKeysOf(false)).reading(AnyPresence).scanning(1),
+	"?&":                        takes(2, 2, jsonHasKeysOf(true)).reading(AnyPresence).scanning(1),
+	"json_text":                 takes(2, 2, jsonTextOf).reading(MemberText),
+	"to_jsonb":                  takes(1, 2, toJSONOf).inZone(spellAsJSON).reading(Copy),
+	"row_to_json":               takes(1, 1, toJSONOf).inZone(spellAsJSON),
+	"array_to_json":             takes(1, 1, toJSONOf).inZone(spellAsJSON),
 	"jsonb_pretty":              ofDocument(types.String, prettyJSON),
-	"jsonb_build_object":        {0, many, jsonBuildOf("{}")},
-	"jsonb_build_array":         {0, many, jsonBuildOf("[]")},
-	"jsonb_extract_path":        {2, many, variadicKeys(jsonPathOf(false))},
-	"jsonb_extract_path_text":   {2, many, variadicKeys(jsonPathOf(true))},
-	"jsonb_set":                 {3, 4, jsonSetOf},
-	"jsonb_insert":              {3, 4, jsonInsertOf},
-	"jsonb_strip_nulls":         ofDocument(types.JSON, stripNulls),
+	"jsonb_build_object":        takes(0, many, jsonBuildOf("{}")).inZone(spellAsJSON),
+	"jsonb_build_array":         takes(0, many, jsonBuildOf("[]")).inZone(spellAsJSON),
+	"jsonb_from_entries":        takes(1, 1, jsonFromEntriesOf).inZone(spellAsJSON),
+	"jsonb_extract_path":        takes(2, many, variadicKeys(jsonPathOf(false))).scanning(1),
+	"jsonb_extract_path_text":   takes(2, many, variadicKeys(jsonPathOf(true))).scanning(1),
+	"jsonb_set":                 takes(3, 4, jsonSetOf).reading(Copy),
+	"jsonb_insert":              takes(3, 4, jsonInsertOf),
+	"jsonb_strip_nulls":         ofDocument(types.JSON, stripNulls).reading(Copy),
 	"jsonb_typeof":              ofDocument(types.String, jsonTypeName),
-	"jsonb_array_length":        ofDocument(types.Int64, jsonArrayLength),
-	"jsonb_array_elements":      jsonChildren("array", types.JSON, addJSONValue),
-	"jsonb_array_elements_text": jsonChildren("array", types.String, addJSONText),
-	"jsonb_object_keys":         jsonChildren("object", types.String, addMemberName),
-	"jsonb_each":                jsonEach(types.JSON, addJSONValue),
-	"jsonb_each_text":           jsonEach(types.String, addJSONText),
-}
-
-// findFunction resolves a name. If several tables have it, the types of the arguments decide. In
-// names, json is an alias of jsonb.
-func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
-	if f, ok := registered.Load(name); ok {
-		return f.(function), true
-	}
-	if name == plan.Reinterpret {
-		return function{2, 2, reinterpretOf}, true
-	}
-	f, scalar := findScalar(name, argTypes)
-	if !scalar || slices.ContainsFunc(argTypes, isComposite) {
-		for _, name := range []string{name, strings.Replace(name, "json", "jsonb", 1)} {
-			if f, ok := nestedFunctions[name]; ok {
-				return f, true
-			}
-		}
-	}
-	// If only a family has the name, it converts literals, and reports arguments of other types.
-	for i := 0; !scalar && i < len(families); i++ {
-		f, scalar = families[i].functions[name]
-	}
-	return f, scalar
-}
-
-// families lists the overloads for particular types, which take precedence over the general functions.
-var families = []struct {
-	applies   func(argTypes []arrow.DataType) bool // there is at least one
-	functions map[string]function
-}{
-	{takesNumeric, numericFunctions},
-	{func(argTypes []arrow.DataType) bool { return slices.ContainsFunc(argTypes, types.IsRange) }, rangeFunctions},
-	{func(argTypes []arrow.DataType) bool { return slices.ContainsFunc(argTypes, types.IsNetwork) }, networkFunctions},
-	{func(argTypes []arrow.DataType) bool { return types.IsPadded(argTypes[0]) }, paddedFunctions},
-	{func(argTypes []arrow.DataType) bool { return types.Is(argTypes[0], types.CIText) }, caselessFunctions},
-}
-
-func findScalar(name string, argTypes []arrow.DataType) (function, bool) {
-	for _, family := range families {
-		if f, ok := family.functions[name]; ok && len(argTypes) > 0 && family.applies(argTypes) {
-			return f, true
-		}
-	}
-	f, ok := functions[name]
-	return f, ok
+	"jsonb_array_length":        ofDocument(types.Int32, jsonArrayLength).partial(1),
+	"jsonb_array_elements":      jsonChildren("array", types.JSON, addJSONValue).partial(1).set("value").reading(Copy),
+	"jsonb_array_elements_text": jsonChildren("array", types.String, addJSONText).partial(1).set("value").reading(Copy),
+	"jsonb_object_keys":         jsonChildren("object", types.String, addMemberName).partial(1).set("").scanning(1),
+	"jsonb_each":                jsonEach(types.JSON, addJSONValue).partial(1).set("").scanning(1),
+	"jsonb_each_text":           jsonEach(types.String, addJSONText).partial(1).set("").scanning(1),
 }
 
 // matching returns the binder of a pattern operator.
 func matching(name string) binder {
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		f, _ := findScalar(name, argTypes)
+		f, _ := findOverload(name, argTypes)
 		return f.bindImplicitly(nil, args, argTypes)
 	}
 }
@@ -160,17 +116,6 @@ func quantifierOf(all bool) binder {
 func isArrayLiteral(n node) bool {
 	c, ok := n.(*constString)
 	return ok && strings.HasPrefix(strings.TrimSpace(c.v), "{")
-}
-
-// fixStringTypes keeps a constant such as 'a'::text from taking the type of the other operand of
-// ||.
-func fixStringTypes(e plan.Expr, args []node, argTypes []arrow.DataType) {
-	for k, n := range args {
-		if c, ok := n.(*constString); ok && e.Func == "||" && e.Args[k].Op != plan.OpLit &&
-			slices.ContainsFunc(argTypes, isComposite) {
-			args[k] = &typedConstant{c}
-		}
-	}
 }
 
 // containmentOf compiles @> or <@, given the index of the operand that contains the other. Two

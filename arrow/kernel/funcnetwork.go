@@ -16,16 +16,16 @@ import (
 // networkFunctions lists the functions and operators of inet and cidr.
 var networkFunctions = map[string]function{
 	"host":    addressFunction(1, types.String, hostText),
-	"family":  addressFunction(1, types.Int64, addressFamily),
-	"masklen": addressFunction(1, types.Int64, func(a arguments) (int64, error) { return int64(a.address(0).Bits()), nil }),
-	"abbrev":  {1, 1, abbreviationOf},
+	"family":  addressFunction(1, types.Int32, addressFamily),
+	"masklen": addressFunction(1, types.Int32, func(a arguments) (int64, error) { return int64(a.address(0).Bits()), nil }),
+	"abbrev":  takes(1, 1, abbreviationOf),
 
 	"network":     addressResult(1, types.CIDR, func(a arguments) (netip.Prefix, error) { return a.address(0).Masked(), nil }),
 	"broadcast":   addressResult(1, types.Inet, broadcastAddress),
 	"netmask":     addressResult(1, types.Inet, maskOf(0)),
 	"hostmask":    addressResult(1, types.Inet, maskOf(0xff)),
 	"inet_merge":  addressResult(2, types.CIDR, smallestNetwork),
-	"set_masklen": {2, 2, setMaskLengthOf},
+	"set_masklen": takes(2, 2, setMaskLengthOf),
 
 	"<<":  networkRelation(func(a, b netip.Prefix) bool { return a.Overlaps(b) && a.Bits() > b.Bits() }),
 	"<<=": networkRelation(func(a, b netip.Prefix) bool { return a.Overlaps(b) && a.Bits() >= b.Bits() }),
@@ -35,10 +35,11 @@ var networkFunctions = map[string]function{
 
 	"inet_same_family": networkRelation(sameFamily),
 
-	"&": addressResult(2, types.Inet, bitwise(func(a, b byte) byte { return a & b })),
-	"|": addressResult(2, types.Inet, bitwise(func(a, b byte) byte { return a | b })),
-	"+": {2, 2, addressSumOf(1)},
-	"-": {2, 2, addressSumOf(-1)},
+	"&":       addressResult(2, types.Inet, bitwise(func(a, b byte) byte { return a & b })),
+	"|":       addressResult(2, types.Inet, bitwise(func(a, b byte) byte { return a | b })),
+	"bit_not": addressResult(1, types.Inet, invertedAddress),
+	"+":       takes(2, 2, addressSumOf(1)),
+	"-":       takes(2, 2, addressSumOf(-1)),
 }
 
 func (a arguments) address(k int) netip.Prefix { return types.AddressOf(a.str(k)) }
@@ -58,10 +59,10 @@ func asAddresses(args []node, argTypes []arrow.DataType) (err error) {
 
 // addressFunction is like rowFunction for a function of addresses.
 func addressFunction[T string | int64 | bool](arity int, returns arrow.DataType, of func(arguments) (T, error)) function {
-	return function{arity, arity, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(arity, arity, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		err := asAddresses(args, argTypes)
 		return rowByRow(args, returns, of), returns, err
-	}}
+	})
 }
 
 func addressResult(arity int, returns arrow.DataType, of func(arguments) (netip.Prefix, error)) function {
@@ -209,4 +210,13 @@ func addressSumOf(sign int64) binder {
 			return netip.PrefixFrom(address, p.Bits()), nil
 		})), types.Inet, nil
 	}
+}
+
+func invertedAddress(a arguments) (netip.Prefix, error) {
+	octets := a.address(0).Addr().AsSlice()
+	for i := range octets {
+		octets[i] = ^octets[i]
+	}
+	address, _ := netip.AddrFromSlice(octets) // the length is unchanged
+	return netip.PrefixFrom(address, a.address(0).Bits()), nil
 }

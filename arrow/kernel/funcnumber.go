@@ -23,7 +23,7 @@ func floatFunction(name string, of func(float64) float64) function {
 
 // partialFunction is like floatFunction, with the code for an argument outside the function's domain.
 func partialFunction(name string, of func(float64) float64, code sqlstate.Code) function {
-	return function{1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		args, err := bindParameters(args, argTypes, []parameter{floatParam})
 		return &strict{args, types.Float, func(f *frame, a []*result, out *result) {
 			for i, x := range a[0].Floats {
@@ -35,7 +35,7 @@ func partialFunction(name string, of func(float64) float64, code sqlstate.Code) 
 				}
 			}
 		}}, types.Float64, err
-	}}
+	})
 }
 
 func isFinite(x float64) bool { return math.Abs(x) <= math.MaxFloat64 }
@@ -136,7 +136,8 @@ func absOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error)
 	}
 	x := shared(args[0], argTypes[0])
 	negative := &intCompare{plan.OpLt, x, &constInt{0}}
-	return &ifElse{negative, &intArithmetic{plan.OpSub, &constInt{0}, x}, x, types.Int}, types.Int64, nil
+	t := arithmeticType(argTypes[0], argTypes[0])
+	return &ifElse{negative, intOperation(plan.OpSub, &constInt{0}, x, t), x, types.Int}, t, nil
 }
 
 func modOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
@@ -149,7 +150,7 @@ func modOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error)
 	case err == nil && (isFloat(argTypes[0]) || isFloat(argTypes[1])):
 		return floatOperation(plan.OpMod, args, argTypes)
 	default:
-		return &intArithmetic{plan.OpMod, args[0], args[1]}, types.Int64, err
+		return &intArithmetic{plan.OpMod, args[0], args[1]}, arithmeticType(argTypes[0], argTypes[1]), err
 	}
 }
 
@@ -179,15 +180,39 @@ func leastMultiple(a arguments) (int64, error) {
 	return int64(low), nil
 }
 
-func hexDigits(a arguments) (string, error) { return strconv.FormatUint(uint64(a.int64(0)), 16), nil }
+// divisorFunction defines gcd or lcm, which have no overload for smallint.
+func divisorFunction(of func(arguments) (int64, error)) function {
+	return takes(2, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		t := types.CommonInteger(types.Int32, argTypes[0], argTypes[1])
+		n, _, err := rowFunction(types.Int64, of, intParam, intParam).bind(args, argTypes)
+		return narrow(n, t), t, err
+	})
+}
+
+// toHexOf compiles to_hex, which writes a negative number as its two's complement of 32 or 64 bits.
+func toHexOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	mask := uint64(math.MaxUint64) >> (64 - bitsOf(types.CommonInteger(types.Int32, argTypes[0])))
+	digits := func(a arguments) (string, error) { return strconv.FormatUint(uint64(a.int64(0))&mask, 16), nil }
+	return rowFunction(types.String, digits, intParam).bind(args, argTypes)
+}
+
+func bitsOf(t arrow.DataType) int { return 8 * types.Describe(t).Width }
+
+// positiveOf compiles the unary +.
+func positiveOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if types.IsInterval(argTypes[0]) {
+		return args[0], argTypes[0], nil
+	}
+	return args[0], argTypes[0], checkArgs(argTypes, aNumber)
+}
 
 // widthBucketOf compiles width_bucket(x, from, to, count).
 func widthBucketOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	if takesNumeric(argTypes) && isInt(argTypes[3]) {
 		err := bindExact(args, argTypes)
-		return overNumbers(types.Int, args, argTypes, exactBucket), types.Int64, err
+		return overNumbers(types.Int, args, argTypes, exactBucket), types.Int32, err
 	}
-	return rowFunction(types.Int64, floatBucket, floatParam, floatParam, floatParam, intParam).bind(args, argTypes)
+	return rowFunction(types.Int32, floatBucket, floatParam, floatParam, floatParam, intParam).bind(args, argTypes)
 }
 
 func floatBucket(a arguments) (int64, error) {
@@ -203,13 +228,36 @@ func floatBucket(a arguments) (int64, error) {
 	return int64(float64(count)*offset/width + 1), nil
 }
 
-// bitOperator defines an operator on two integers, which are widened to 64 bits.
+// bitOperator defines an operator on two integers, whose result has the type of the wider one.
 func bitOperator(of func(a, b int64) int64) function {
 	apply := func(a arguments) (int64, error) { return of(a.int64(0), a.int64(1)), nil }
-	return rowFunction(types.Int64, apply, intParam, intParam)
+	return takes(2, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		if err := adoptTypes(args, argTypes); err != nil {
+			return nil, nil, err
+		}
+		return rowFunction(types.CommonInteger(argTypes...), apply, intParam, intParam).bind(args, argTypes)
+	})
 }
 
-var roundFunction = function{1, 2, roundingOf(numeric.HalfAwayFromZero)}
+// shiftOperator defines << or >>. As in C, on which PostgreSQL relies, a smallint is shifted as an int,
+// the distance wraps around, and the bits that leave the type are lost.
+func shiftOperator(of func(a, by int64) int64) function {
+	return takes(2, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		t := types.CommonInteger(argTypes[0])
+		distances, unused := int64(max(bitsOf(t), 32)-1), 64-bitsOf(t)
+		return rowFunction(t, func(a arguments) (int64, error) {
+			return of(a.int64(0), a.int64(1)&distances) << unused >> unused, nil
+		}, intParam, intParam).bind(args, argTypes)
+	})
+}
+
+// bitNotOf compiles the unary ~.
+func bitNotOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	invert := func(a arguments) (int64, error) { return ^a.int64(0), nil }
+	return rowFunction(types.CommonInteger(argTypes[0]), invert, intParam).bind(args, argTypes)
+}
+
+var roundFunction = takes(1, 2, roundingOf(numeric.HalfAwayFromZero))
 
 var floatRounding = map[numeric.Rounding]func(float64) float64{
 	numeric.HalfAwayFromZero: math.Round, numeric.TowardZero: math.Trunc, numeric.Floor: math.Floor, numeric.Ceiling: math.Ceil,

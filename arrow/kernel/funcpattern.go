@@ -78,7 +78,7 @@ func patternFunction[T string | int64 | bool, R any](returns arrow.DataType, d d
 			return err
 		}}, t, err
 	}
-	return function{max(2, len(params)-1), len(params), bind}
+	return takes(max(2, len(params)-1), len(params), bind)
 }
 
 // substringOf compiles substring, which takes positions, a regular expression, or a pattern of
@@ -97,7 +97,7 @@ func substringOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 // parts, which is many times faster than a regular expression.
 func likeFunction() function {
 	general := patternFunction(types.Boolean, likeDialect, matchesPattern, textParam)
-	return function{general.min, general.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(general.min, general.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		pattern, _ := args[1].(*constString)
 		if len(args) > 2 || pattern == nil || strings.ContainsAny(pattern.v, `_\`) || !strings.Contains(pattern.v, "%") {
 			return general.bind(args, argTypes)
@@ -105,7 +105,7 @@ func likeFunction() function {
 		parts := strings.Split(pattern.v, "%")
 		matches := func(a arguments) (bool, error) { return consistsOf(a.str(0), parts), nil }
 		return rowFunction(types.Boolean, matches, textParam, textParam).bind(args, argTypes)
-	}}
+	})
 }
 
 // consistsOf reports whether s is two or more parts in order, with anything between them.
@@ -121,20 +121,6 @@ func matchesPattern(re *matcher, a arguments) (bool, error) {
 	return a.matches(re, a.str(0)), nil
 }
 
-// extractGroup implements regexp_extract, which returns an empty string without a match.
-func extractGroup(re *matcher, a arguments) (string, error) {
-	group := 0
-	if a.has(2) {
-		group = a.int(2)
-	}
-	if group < 0 || group > re.NumSubexp() {
-		return "", fmt.Errorf("the pattern has no group %d", group)
-	}
-	s := a.str(0)
-	text, _ := captured(s, a.find(re, s), group)
-	return text, nil
-}
-
 // captured returns a group of a match in s, or errNullResult if it did not take part in the match.
 func captured(s string, match []int, group int) (string, error) {
 	if 2*group >= len(match) || match[2*group] < 0 {
@@ -143,7 +129,7 @@ func captured(s string, match []int, group int) (string, error) {
 	return s[match[2*group]:match[2*group+1]], nil
 }
 
-// groupOrNull implements regexp_group.
+// groupOrNull implements regexp_extract.
 func groupOrNull(re *matcher, a arguments) (string, error) {
 	s, group := a.str(0), 0
 	if a.has(2) {

@@ -19,7 +19,7 @@ var rangeFunctions = map[string]function{
 	"numrange":  rangeConstructor(types.NumRange),
 	"daterange": rangeConstructor(types.DateRange),
 	"tsrange":   rangeConstructor(types.TSRange),
-	"tstzrange": rangeConstructor(types.TSTZRange),
+	"tstzrange": rangeConstructor(types.TSTZRange).inZone(boundsInZone),
 
 	"lower":     rangeBound(func(r types.Range) types.Bound { return r.Lower }),
 	"upper":     rangeBound(func(r types.Range) types.Bound { return r.Upper }),
@@ -29,8 +29,8 @@ var rangeFunctions = map[string]function{
 	"lower_inf": rangeProperty(func(r types.Range) bool { return !r.Empty && r.Lower.Unbounded }),
 	"upper_inf": rangeProperty(func(r types.Range) bool { return !r.Empty && r.Upper.Unbounded }),
 
-	"@>":  {2, 2, rangeContainsOf(0)},
-	"<@":  {2, 2, rangeContainsOf(1)},
+	"@>":  takes(2, 2, rangeContainsOf(0)),
+	"<@":  takes(2, 2, rangeContainsOf(1)),
 	"&&":  rangeRelation(span.overlaps),
 	"<<":  rangeRelation(span.precedes),
 	">>":  rangeRelation(func(a, b span) bool { return b.precedes(a) }),
@@ -151,15 +151,15 @@ func unifyRanges(args []node, argTypes []arrow.DataType) (arrow.DataType, error)
 }
 
 func rangeProperty(of func(types.Range) bool) function {
-	return function{1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		_, err := unifyRanges(args, argTypes)
 		return boolFunc(func(r *rowCall) bool { return of(types.RangeOf(r.str(0))) }, args...), types.Boolean, err
-	}}
+	})
 }
 
 // rangeBound defines lower or upper, which are null for an empty range and for a missing bound.
 func rangeBound(of func(types.Range) types.Bound) function {
-	return function{1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		element := types.RangeElement(argTypes[0])
 		layout := layoutOf(element)
 		return &rowwise{args, 1, layout, func(r *rowCall) error {
@@ -174,22 +174,22 @@ func rangeBound(of func(types.Range) types.Bound) function {
 			}
 			return nil
 		}}, element, nil
-	}}
+	})
 }
 
 // rangeRelation defines a predicate that is false if either range is empty.
 func rangeRelation(holds func(a, b span) bool) function {
-	return function{2, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(2, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		t, err := unifyRanges(args, argTypes)
 		return boolFunc(func(r *rowCall) bool {
 			a, b := spanOf(t, r.str(0)), spanOf(t, r.str(1))
 			return !a.empty && !b.empty && holds(a, b)
 		}, args...), types.Boolean, err
-	}}
+	})
 }
 
 func rangeOperator(of func(a, b span) (span, error)) function {
-	return function{2, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(2, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		t, err := unifyRanges(args, argTypes)
 		return bytesFunc(func(r *rowCall) error {
 			s, err := of(spanOf(t, r.str(0)), spanOf(t, r.str(1)))
@@ -198,7 +198,7 @@ func rangeOperator(of func(a, b span) (span, error)) function {
 			}
 			return err
 		}, args...), t, err
-	}}
+	})
 }
 
 // rangeContainsOf compiles @> or <@, given the index of the range that may contain a range or an element. As
@@ -237,7 +237,7 @@ func asRangeElement(n node, t, element arrow.DataType) (node, error) {
 
 // rangeConstructor defines name(lower, upper, '[)'), in which null is a missing bound.
 func rangeConstructor(t arrow.DataType) function {
-	return function{2, 3, func(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
+	return takes(2, 3, func(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
 		element := types.RangeElement(t)
 		for k := range 2 {
 			if args[k], err = asRangeElement(args[k], argTypes[k], element); err != nil {
@@ -260,7 +260,7 @@ func rangeConstructor(t arrow.DataType) function {
 			r.dst, err = types.AppendRange(r.dst, t, types.Range{Lower: bound(0), Upper: bound(1)})
 			return err
 		}}, t, nil
-	}}
+	})
 }
 
 var errBrackets = sqlstate.SyntaxError.Errorf("the third argument must be '[)', '[]', '(]' or '()'")

@@ -50,12 +50,13 @@ var (
 
 var (
 	// regexp_count(s, pattern, start, flags)
-	regexpCountFunction = patternFunction(types.Int64, regexpDialect(3), countMatches, intParam, textParam).optional(1)
+	regexpSplitFunction = patternFunction(types.ListOf(types.String), regexpDialect(2), splitByPattern, textParam)
+	regexpCountFunction = patternFunction(types.Int32, regexpDialect(3), countMatches, intParam, textParam).optional(1)
 	// regexp_substr(s, pattern, start, n, flags, group)
 	regexpSubstrFunction = patternFunction(types.String, regexpDialect(4), matchedText,
 		intParam, intParam, textParam, intParam).optional(3)
 	// regexp_instr(s, pattern, start, n, end, flags, group)
-	regexpInstrFunction = patternFunction(types.Int64, regexpDialect(5), matchedPosition,
+	regexpInstrFunction = patternFunction(types.Int32, regexpDialect(5), matchedPosition,
 		intParam, intParam, intParam, textParam, intParam).optional(4)
 )
 

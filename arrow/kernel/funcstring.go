@@ -38,7 +38,7 @@ func trimFunction(of func(s, chars string) string) function {
 
 // bytewise extends a function of strings to binary values, whose bytes it sees as characters.
 func (f function) bytewise() function {
-	return function{f.min, f.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(f.min, f.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		if !slices.ContainsFunc(argTypes, isBinary) {
 			return f.bind(args, argTypes)
 		}
@@ -56,7 +56,7 @@ func (f function) bytewise() function {
 			n, t = rowByRow([]node{n}, types.Binary, codec(strfunc.ToLatin1).apply), types.Binary
 		}
 		return n, t, err
-	}}
+	})
 }
 
 func reversed(s string) string {
@@ -66,8 +66,8 @@ func reversed(s string) string {
 }
 
 var (
-	octetLength = rowFunction(types.Int64, func(a arguments) (int64, error) { return int64(len(a.str(0))), nil }, textParam)
-	charLength  = rowFunction(types.Int64, func(a arguments) (int64, error) {
+	octetLength = rowFunction(types.Int32, func(a arguments) (int64, error) { return int64(len(a.str(0))), nil }, textParam)
+	charLength  = rowFunction(types.Int32, func(a arguments) (int64, error) {
 		return int64(utf8.RuneCountInString(a.str(0))), nil
 	}, textParam)
 
@@ -136,7 +136,7 @@ func overlay(a arguments) (string, error) {
 // searchFunction defines a search of one argument for the other. Positions count from 1, and 0
 // means not found.
 func searchFunction(haystack, needle int) function {
-	return rowFunction(types.Int64, func(a arguments) (int64, error) {
+	return rowFunction(types.Int32, func(a arguments) (int64, error) {
 		before, _, found := strings.Cut(a.str(haystack), a.str(needle))
 		if !found {
 			return 0, nil

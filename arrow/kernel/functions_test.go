@@ -95,7 +95,7 @@ func TestFunctionErrors(t *testing.T) {
 		"to_timestamp(a, 'h')":          "the unit must be one of ms, ns, s, us",
 		"parse_time(s, '%Q')":           "unsupported directive: %Q",
 		"parse_time(s, '%H:%M %Z')":     "use %z",
-		"t > 'yesterday'":               `"yesterday" is not a valid timestamp, such as`,
+		"t > 'yesterday'":               `"yesterday" is not a valid timestamptz, such as`,
 		"a > t":                         "> does not compare int64 with timestamp",
 		"parse_time(a, '%Y')":           "argument 1 has type int64, but must be a string",
 	} {

@@ -62,7 +62,10 @@ func adoptType(n node, t, other arrow.DataType) (node, arrow.DataType, error) {
 	case isFraction(other), other.ID() == arrow.UINT64:
 		return decimalLiteral(c.v)
 	case types.IsInteger(other):
-		other = types.Int64
+		// Unlike in PostgreSQL, a literal that is too large for the other operand is a bigint.
+		if _, fits := types.Parse(other, c.v); !fits || arrow.IsUnsignedInteger(other.ID()) {
+			other = types.Int64
+		}
 	case !isFloat(other) && !isBool(other) && !isBinary(other):
 		return n, t, nil
 	}

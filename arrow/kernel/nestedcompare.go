@@ -115,7 +115,7 @@ func mergeFields(a, b *arrow.StructType) (_ arrow.DataType, err error) {
 // comparing returns the binder of a comparison operator.
 func comparing(op plan.ExprOp) binder {
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		return compiler{}.comparison(op, args, argTypes)
+		return comparison(op, args, argTypes)
 	}
 }
 

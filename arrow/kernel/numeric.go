@@ -228,7 +228,7 @@ func bindExact(args []node, argTypes []arrow.DataType) error {
 
 // numericFunction defines a function of exact numbers.
 func numericFunction(arity int, returns arrow.DataType, of func(x []numeric.Number) (numeric.Number, error)) function {
-	return function{arity, arity, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(arity, arity, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		if err := bindExact(args, argTypes); err != nil {
 			return nil, nil, err
 		}
@@ -238,7 +238,7 @@ func numericFunction(arity int, returns arrow.DataType, of func(x []numeric.Numb
 			r.dst = v.Encode(r.dst)
 			return err
 		}), returns, nil
-	}}
+	})
 }
 
 func unaryNumeric(of func(numeric.Number) (numeric.Number, error)) function {
@@ -279,7 +279,7 @@ func scaleOf(trim bool) binder {
 			}
 			r.out.Ints[r.i] = int64(x[0].Scale())
 			return nil
-		}), types.Int64, err
+		}), types.Int32, err
 	}
 }
 

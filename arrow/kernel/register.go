@@ -24,8 +24,7 @@ var goParameters = map[reflect.Type]parameter{
 // perhaps an error, which fails the row. If an argument is null, the result is null without a call.
 func Register(name string, f any) error {
 	name = strings.ToLower(name)
-	_, scalar := functions[name]
-	if _, nested := nestedFunctions[name]; scalar || nested {
+	if _, builtIn := findBuiltIn(name, nil); builtIn {
 		return fmt.Errorf("there is already a built-in function %q: choose another name", name)
 	}
 	wrong := fmt.Errorf("the function %q is a %T, but must take one or more of string, int64 and float64, and return "+

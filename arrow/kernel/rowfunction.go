@@ -77,14 +77,17 @@ var (
 // error fails the row. T must match the layout of returns.
 func rowFunction[T string | int64 | float64 | bool](returns arrow.DataType, of func(arguments) (T, error),
 	params ...parameter) function {
-	return function{len(params), len(params), func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(len(params), len(params), func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		args, err := bindParameters(args, argTypes, params)
 		return rowByRow(args, returns, of), returns, err
-	}}
+	})
 }
 
 // optional makes the last n parameters of f optional.
-func (f function) optional(n int) function { return function{f.min - n, f.max, f.bind} }
+func (f function) optional(n int) function {
+	f.min -= n
+	return f
+}
 
 func bindParameters(args []node, argTypes []arrow.DataType, params []parameter) (_ []node, err error) {
 	args, argTypes = slices.Clone(args), slices.Clone(argTypes)
@@ -146,10 +149,10 @@ func (f *frame) copyNulls(v *result) []bool {
 
 // overloaded uses special if argument k has a type for which is returns true, and otherwise general.
 func overloaded(general function, k int, is func(arrow.DataType) bool, special function) function {
-	return function{general.min, general.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	return takes(general.min, general.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		if len(args) >= special.min && len(args) <= special.max && is(argTypes[k]) {
 			return special.bind(args, argTypes)
 		}
 		return general.bind(args, argTypes)
-	}}
+	})
 }

@@ -25,7 +25,7 @@ var temporalOperators = map[plan.ExprOp][]overload{
 		{"timestamp integer", nil, func(r *timeRow) { r.addMicros(r.int(1)) }},
 	},
 	plan.OpSub: {
-		{"date date", types.Int64, func(r *timeRow) {
+		{"date date", types.Int32, func(r *timeRow) {
 			r.setInt(r.int(0)-r.int(1), max(abs(r.int(0)), abs(r.int(1))) < types.InfiniteDate)
 		}},
 		{"date integer", types.Date, func(r *timeRow) { r.addDays(-r.int(1)) }},

@@ -36,6 +36,8 @@ func CommonType(x, y arrow.DataType) arrow.DataType {
 		return x
 	case both(types.IsNetwork):
 		return types.Inet
+	case x.ID() == arrow.TIMESTAMP && y.ID() == arrow.TIMESTAMP: // a local time counts as UTC
+		return types.TimestampTZ
 	case !both(types.IsExact) || types.LayoutOf(x) != types.LayoutOf(y):
 		return nil
 	case types.Precision(x) == 0 && types.Precision(y) == 0:

@@ -12,7 +12,7 @@
 //	uint8, uint16, uint32         the same
 //	float32, float64              the same
 //	string, []byte                utf8, binary
-//	time.Time                     timestamp[us], in UTC
+//	time.Time                     timestamptz
 //	time.Duration                 int64, in microseconds
 //	types.TimeOfDay               time
 //	calendar.Interval             interval

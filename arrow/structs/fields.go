@@ -218,11 +218,13 @@ func TypeOf(t reflect.Type) arrow.DataType {
 	return nil
 }
 
-// typeOfKind relies on Go's basic types having the same names as the column types.
+// typeOfKind relies on Go's basic types having the same names as the column types, apart from two.
 var typeOfKind = func() (byKind [reflect.String + 1]arrow.DataType) {
 	for name, t := range scalars {
 		byKind[t.Kind()] = types.Named(name)
 	}
+	// In SQL, int has 32 bits and int8 has 64.
+	byKind[reflect.Int], byKind[reflect.Int8] = types.Int64, arrow.PrimitiveTypes.Int8
 	return byKind
 }()
 

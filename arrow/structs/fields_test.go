@@ -55,7 +55,7 @@ func TestTypes(t *testing.T) {
 	}
 	types := []string{"bool", "int64", "int8", "int16", "int32", "int64", "uint64", "uint8", "uint16", "uint32",
 		"uint64", "float32", "float64", "utf8",
-		"binary", "timestamp[us]", "int64", "utf8", "int8", "binary"}
+		"binary", "timestamp[us, tz=UTC]", "int64", "utf8", "int8", "binary"}
 	if s.NumFields() != 2*len(types) {
 		t.Fatalf("%d columns, want %d: %s", s.NumFields(), 2*len(types), s)
 	}

@@ -86,3 +86,26 @@ func CommonInstant(t, u arrow.DataType) arrow.DataType {
 	}
 	return Date
 }
+
+// CommonInteger returns the narrowest signed type that holds the values of all integer types in the
+// list. It ignores other types. No type holds every uint64, for which the result is int64.
+func CommonInteger(list ...arrow.DataType) arrow.DataType {
+	width := 0
+	for _, t := range list {
+		switch d := Describe(t); {
+		case arrow.IsSignedInteger(t.ID()):
+			width = max(width, d.Width)
+		case arrow.IsUnsignedInteger(t.ID()):
+			width = max(width, 2*d.Width)
+		}
+	}
+	switch width {
+	case 1:
+		return arrow.PrimitiveTypes.Int8
+	case 2:
+		return Int16
+	case 4:
+		return Int32
+	}
+	return Int64
+}

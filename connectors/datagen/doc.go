@@ -7,11 +7,11 @@
 // resumes exactly there. The columns are:
 //
 //	row      int64           number of the row, from 0; row n is in split n % Splits
-//	at       timestamp[us]   event time
+//	at       timestamptz     event time
 //	key      int64           0 to Keys-1; with Skew, small keys are more frequent
 //	value    int64           0 to 999
 //	payload  utf8            Bytes characters that compress badly; only if Bytes is set
-//	created  timestamp[us]   when the row was due; only with a Rate
+//	created  timestamptz     when the row was due; only with a Rate
 //
 // With a Rate, a row is produced when it is due, or later if the job falls behind. The time since
 // created is therefore the row's full latency, waiting included. If a split has more than one row

@@ -73,7 +73,7 @@ func TestValuesOfOtherWriters(t *testing.T) {
 		offsets += "2025-10-26 02:30:00" + offset + ",\n"
 	}
 	for url, want := range map[string]string{
-		"testdata/pyarrow/spark.parquet":     "doc,city,until\n[1],K\uFFFDln,9999-12-31T00:00:00Z\n,\uFFFD,\n{},\uFFFD,0001-01-01T00:00:00Z\n",
+		"testdata/pyarrow/spark.parquet":     "doc,city,until\n[1],K\uFFFDln,9999-12-31T00:00:00\n,\uFFFD,\n{},\uFFFD,0001-01-01T00:00:00\n",
 		"testdata/pyarrow/width-*.parquet":   "n,x,price\n1,0.5,1.500\nn,x,price\n5000000000,0.1,1234.125\n",
 		write(t, "in.csv", []byte(infinite)): infinite,
 		write(t, "in.csv", []byte(offsets)):  "at,day\n" + strings.Repeat("2025-10-26T01:30:00Z,\n", 5),

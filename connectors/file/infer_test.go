@@ -64,7 +64,7 @@ func TestInferenceLosesNothing(t *testing.T) {
 		".":                                    "utf8",
 		"1,true":                               "utf8",
 		"true,false":                           "bool",
-		"2024-01-02T03:04:05.123456Z":          "timestamp[us]",
+		"2024-01-02T03:04:05.123456Z":          "timestamp[us, tz=UTC]",
 		"2024-01-02 03:04:05.123456789":        "utf8",
 		"2024-01-02 03:04:05,2024-01-02":       "utf8",
 		"2024-01-02T03:04:05Z,1700000000":      "utf8",

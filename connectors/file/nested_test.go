@@ -206,7 +206,7 @@ func TestNestedInt96AndInvalidUTF8(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := folderOf(t, file.Parquet, bytes.ReplaceAll(b.Bytes(), []byte("a~~z"), []byte("a\xff~z")))
-	expectLines(t, s, nil, "", `{"c0":[null,{"at":"2024-02-29T01:02:03Z","s":"a`+"\uFFFD"+`~z"}]}`)
+	expectLines(t, s, nil, "", `{"c0":[null,{"at":"2024-02-29T01:02:03","s":"a`+"\uFFFD"+`~z"}]}`)
 }
 
 // A damaged file must yield either a classified error or rows that operators can read.

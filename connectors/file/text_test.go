@@ -76,7 +76,7 @@ func TestCSVConforms(t *testing.T) {
 	}{
 		{"inferred", "n,f,s,b,at\n1,1.5,x,true,2024-01-02 03:04:05\n-2,2,y,false,2024-01-02T03:04:05.25+02:00\n,,,,\n",
 			file.Source{}, mixed,
-			[]row{{1, 1.5, "x", true, "2024-01-02T03:04:05"}, {-2, 2, "y", false, "2024-01-02T01:04:05.25"},
+			[]row{{1, 1.5, "x", true, "2024-01-02T03:04:05Z"}, {-2, 2, "y", false, "2024-01-02T01:04:05.25Z"},
 				{nil, nil, nil, nil, nil}}},
 		{"CRLF, no line end at the end", "a,b\r\n1,x\r\n2,y", file.Source{}, cols("a:int", "b:text"),
 			[]row{{1, "x"}, {2, "y"}}},
@@ -132,7 +132,7 @@ func TestJSONLConforms(t *testing.T) {
 			`{"n":-2,"f":2,"s":"","b":false,"at":"2024-01-02 03:04:05"}` + "\n" +
 			`{"n":null,"f":null,"s":null,"b":null,"at":null}` + "\n", file.Source{},
 			cols("n:int", "f:float", "s:text", "b:bool", "at:time"),
-			[]row{{1, 1.5, "x", true, "2024-01-02T03:04:05"}, {-2, 2, "", false, "2024-01-02T03:04:05"},
+			[]row{{1, 1.5, "x", true, "2024-01-02T03:04:05Z"}, {-2, 2, "", false, "2024-01-02T03:04:05Z"},
 				{nil, nil, nil, nil, nil}}},
 		{"members missing, added and in another order", `{"a":1}` + "\n" + `{"b":"x","a":2}` + "\n{}\n", file.Source{},
 			cols("a:int", "b:text"),

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/debezium"
 )
@@ -19,7 +20,7 @@ import (
 const (
 	KeyColumn       = "_key"       // any type; see Source.KeyFormat
 	HeadersColumn   = "_headers"   // string: a JSON object
-	TimestampColumn = "_timestamp" // timestamp: set by the producer or, for some topics, by the broker
+	TimestampColumn = "_timestamp" // timestamptz: set by the producer or, for some topics, by the broker
 	TopicColumn     = "_topic"     // string
 	PartitionColumn = "_partition" // int32
 	OffsetColumn    = "_offset"    // int64
@@ -49,7 +50,8 @@ func splitColumns(declared *arrow.Schema) (value *arrow.Schema, record []arrow.F
 			fields = append(fields, f)
 			continue
 		case t != nil && t.ID() != f.Type.ID():
-			problems = append(problems, fmt.Sprintf("column %q has type %s, but must be %s", f.Name, f.Type, t))
+			problems = append(problems,
+				fmt.Sprintf("column %q has type %s, but must be %s", f.Name, types.Name(f.Type), types.Name(t)))
 		}
 		record = append(record, f)
 	}

@@ -152,7 +152,7 @@ func (c *sourceColumn) readableAs(t arrow.DataType) bool {
 	case c.Base == pgtype.NumericOID:
 		return arrow.TypeEqual(t, types.Numeric)
 	}
-	return c.Base == pgtype.TimestampOID && types.IsLocalTimestamp(t)
+	return own.ID() == arrow.TIMESTAMP && t.ID() == arrow.TIMESTAMP // a local time counts as UTC
 }
 
 // refine completes a type that SQL has declared for the column. Declaring it as text or varchar must not

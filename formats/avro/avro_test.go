@@ -114,10 +114,10 @@ func TestEvolution(t *testing.T) {
 		Text: strings.Replace(orderV2, `"default":100`, `"default":7`, 1)})
 	newer := append(formats.AppendSchemaHeader(nil, v3), current[5:]...)
 	want(t, decode(t, d, schema, old, current, old, newer, nil),
-		`shop=foo id=7 cents=100 tags=["none"] at=1970-01-01T00:00:01`,
-		`shop=bar id=8 cents=1 tags=["a"] at=1970-01-01T00:00:01`,
-		`shop=foo id=7 cents=100 tags=["none"] at=1970-01-01T00:00:01`,
-		`shop=bar id=8 cents=1 tags=["a"] at=1970-01-01T00:00:01`,
+		`shop=foo id=7 cents=100 tags=["none"] at=1970-01-01T00:00:01Z`,
+		`shop=bar id=8 cents=1 tags=["a"] at=1970-01-01T00:00:01Z`,
+		`shop=foo id=7 cents=100 tags=["none"] at=1970-01-01T00:00:01Z`,
+		`shop=bar id=8 cents=1 tags=["a"] at=1970-01-01T00:00:01Z`,
 		`shop=(null) id=(null) cents=(null) tags=(null) at=(null)`)
 	if unknown := d.(formats.UnknownFields).UnknownFields(); unknown["note"] != 2 || len(unknown) != 1 {
 		t.Errorf("unknown fields are %v, want note in 2 messages", unknown)
@@ -182,7 +182,7 @@ func allTypes() *arrow.Schema {
 }
 
 const twoRows = `[{"bool":true,"int":-7,"long":9007199254740993,"float":0.5,"double":-1e300,"text":"ü","bytes":"AP8=",
-	"at":"2024-02-29 03:04:05.678901","day":"1969-12-31","price":"-123456789012345678.90"},
+	"at":"2024-02-29T03:04:05.678901Z","day":"1969-12-31","price":"-123456789012345678.90"},
 	{"price":"0.01"}]`
 
 // A sink with Create registers a schema for its columns, and a source reads back the same rows.

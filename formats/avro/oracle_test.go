@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -250,7 +251,10 @@ func sameJSON(n *node, want, ours any) bool {
 		if innermost(n).kind == "date" {
 			return text == want.Format(time.DateOnly)
 		}
-		v, err := time.Parse(time.RFC3339Nano, fmt.Sprint(ours))
+		if strings.HasPrefix(innermost(n).kind, "local-") {
+			text = strings.TrimSuffix(text, "Z") + "Z" // a value that is read as JSON text has the Z
+		}
+		v, err := time.Parse(time.RFC3339Nano, text)
 		return err == nil && v.Equal(want.Truncate(time.Microsecond))
 	case []any:
 		list, _ := ours.([]any)

@@ -109,21 +109,21 @@ var values = []struct{ declared, schema, value, want string }{
 	{"", "", `{"scale":3,"value":"BNI="}`, `1.234`},
 	{"int64", "", `{"scale":-2,"value":"BNI="}`, `123400`},
 	{"", timeType("Date"), `-1`, `"1969-12-31"`},
-	{"timestamp", timeType("Date"), `20454`, `"2026-01-01T00:00:00Z"`},
+	{"timestamptz", timeType("Date"), `20454`, `"2026-01-01T00:00:00Z"`},
 	{"", timeType("IsoDate"), `"2026-01-01Z"`, `"2026-01-01"`},
-	{"", timeType("Timestamp"), `1500`, `"1970-01-01T00:00:01.5Z"`},
-	{"", timeType("MicroTimestamp"), `1500`, `"1970-01-01T00:00:00.0015Z"`},
+	{"", timeType("Timestamp"), `1500`, `"1970-01-01T00:00:01.5"`},
+	{"", timeType("MicroTimestamp"), `1500`, `"1970-01-01T00:00:00.0015"`},
 	{"", timeType("MicroTimestamp"), `-9223372036832400000`, `"-infinity"`},
-	{"", timeType("NanoTimestamp"), `-1`, `"1969-12-31T23:59:59.999999Z"`},
+	{"", timeType("NanoTimestamp"), `-1`, `"1969-12-31T23:59:59.999999"`},
 	{"", timeType("ZonedTimestamp"), `"2026-01-01T02:00:00+02:00"`, `"2026-01-01T00:00:00Z"`},
 	{"", timeType("Time"), `3600000`, `"01:00:00"`},
 	{"", timeType("MicroTime"), `-1`, ``},
 	{"", timeType("MicroDuration"), `90000000`, `"00:01:30"`},
 	{"", timeType("Interval"), `"P0Y0M0DT0H1M30S"`, `"00:01:30"`},
-	{"timestamp", "", `1767225600000`, `"2026-01-01T00:00:00Z"`},
-	{"timestamp", "", `1767225600000000`, `"2026-01-01T00:00:00Z"`},
-	{"timestamp", "", `1767225600000000000`, `"2026-01-01T00:00:00Z"`},
-	{"timestamp", "", `1500`, ``},
+	{"timestamptz", "", `1767225600000`, `"2026-01-01T00:00:00Z"`},
+	{"timestamptz", "", `1767225600000000`, `"2026-01-01T00:00:00Z"`},
+	{"timestamptz", "", `1767225600000000000`, `"2026-01-01T00:00:00Z"`},
+	{"timestamptz", "", `1500`, ``},
 	{"time", "", `3600000000`, `"01:00:00"`},
 	{"time", "", `3600000`, ``},
 	{"date", "", `1767225600000`, ``},
@@ -152,12 +152,12 @@ func TestEncodingsApplyToWholeColumns(t *testing.T) {
 	const invalid = `update with invalid [v] {"id":1,"v":null}`
 	// The first value of each case settles the unit.
 	for _, c := range []struct{ declared, first, second, want string }{
-		{"timestamp", "1767225600000000", "86400000000000", `"1972-09-27T00:00:00Z"`},
-		{"timestamp", "1767225600000000", "1728000000000", ""},
-		{"timestamp", "1767225600000000", "-157766400000", ""}, // 1965 in milliseconds
-		{"timestamp", "1767225600000", "173491200000000", ""},  // 1975 in microseconds
-		{"timestamp", "1767225600000", "253402300799000", `"9999-12-31T23:59:59Z"`},
-		{"timestamp", "1767225600000000", "0", `"1970-01-01T00:00:00Z"`},
+		{"timestamptz", "1767225600000000", "86400000000000", `"1972-09-27T00:00:00Z"`},
+		{"timestamptz", "1767225600000000", "1728000000000", ""},
+		{"timestamptz", "1767225600000000", "-157766400000", ""}, // 1965 in milliseconds
+		{"timestamptz", "1767225600000", "173491200000000", ""},  // 1975 in microseconds
+		{"timestamptz", "1767225600000", "253402300799000", `"9999-12-31T23:59:59Z"`},
+		{"timestamptz", "1767225600000000", "0", `"1970-01-01T00:00:00Z"`},
 		{"time", "28800000000", "108000000000", ""}, // MySQL's 30:00:00
 		{"time", "28800000000", "28800000", ""},
 		{"time", "28800000000000", "600000000000", `"00:10:00"`},
@@ -173,7 +173,7 @@ func TestEncodingsApplyToWholeColumns(t *testing.T) {
 	}
 	o := events
 	o.Encodings = map[string]string{"v": "s"}
-	if got, _ := decode(t, o, "timestamp", insert("", "60")); !strings.Contains(got, "T00:01:00Z") {
+	if got, _ := decode(t, o, "timestamptz", insert("", "60")); !strings.Contains(got, "T00:01:00Z") {
 		t.Errorf("got %s, want seconds", got)
 	}
 }
@@ -250,7 +250,7 @@ func TestAvro(t *testing.T) {
 	o := events
 	o.Format = avro.Format{Registry: server.Client()}
 	got, err := decode(t, o, "", value+"\x00\x02\x0e\x04\x04\xd2\x02\x06\x02\x02\x0f\x02c", key+"\x0e|", value+"\x02")
-	if want := `update {"id":7,"p":12.34,"t":"1970-01-01T00:00:00.003Z","n":1.5}; ` +
+	if want := `update {"id":7,"p":12.34,"t":"1970-01-01T00:00:00.003","n":1.5}; ` +
 		`delete {"id":7,"p":null,"t":null,"n":null}; bad`; got != want {
 		t.Errorf("got %s, %v, want %s", got, err, want)
 	}

@@ -137,7 +137,7 @@ func want(t *testing.T, got []string, want ...string) {
 const (
 	fullOrder = `id: -5 shop: "a" delta: -3 big: 18446744073709551615 price: 0.5 state: PAID
 		at { seconds: -1 nanos: 500000000 } note { value: "x" } raw: "\xff" gift: true count: 7 lines { sku: "s" } lines {} codes: [1, 2]`
-	fullRow  = `-5|a|-3|18446744073709551615|0.5|PAID|1969-12-31T23:59:59.5|x|/w==|true|7|[{"sku":"s"},{"sku":""}]|[1,2]`
+	fullRow  = `-5|a|-3|18446744073709551615|0.5|PAID|1969-12-31T23:59:59.5Z|x|/w==|true|7|[{"sku":"s"},{"sku":""}]|[1,2]`
 	emptyRow = `0||0|0|0|OPEN|(null)|(null)||false|(null)|[]|[]`
 )
 

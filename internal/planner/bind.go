@@ -132,9 +132,6 @@ func (b *binder) bind(n *Node) bool {
 		if err != nil || b.names.edited {
 			return false
 		}
-		if spec.Others != nil && spec.Others.Results {
-			b.followNumeric(n)
-		}
 	}
 	if err := checkKeys(n); err != nil {
 		b.problems(spec, err)

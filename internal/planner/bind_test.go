@@ -179,7 +179,7 @@ func TestBindErrors(t *testing.T) {
 		"mean of time": {func(s *stream) *stream {
 			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Avg("t")).Stream
 		},
-			`@: window "w": avg does not support column "t" of type timestamp`},
+			`@: window "w": avg does not support column "t" of type timestamptz`},
 		"greatest list": {func(s *stream) *stream {
 			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Max("list")).Stream
 		},
@@ -209,12 +209,12 @@ func TestBindErrors(t *testing.T) {
 			return s.KeyBy("user").SemiJoin("j", s.KeyBy("user"), sabot.Names("a", "b"), sabot.Columns(col("t"), col("b.paid")))
 		}, `@: join "j": the result has only the rows of a, and not the column "paid" of b: use an inner or left join`},
 		"union of other columns": {func(s *stream) *stream { return s.Union(s.Select(col("t"), col("user"))) },
-			`@: the union of "end": the streams have different columns: "lists" has t timestamp, user string, amount int64, price float64, paid bool, ` +
-				`list sparse_union<>, but "lists" has t timestamp, user string`},
+			`@: the union of "end": the streams have different columns: "lists" has t timestamptz, user string, amount int64, price float64, paid bool, ` +
+				`list sparse_union<>, but "lists" has t timestamptz, user string`},
 		"union of other order": {func(s *stream) *stream {
 			return s.Select(col("t"), col("user")).Union(s.Select(col("user"), col("t")))
 		},
-			`@: the union of "end": the streams have different columns: "lists" has t timestamp, user string, but "lists" has user string, t timestamp`},
+			`@: the union of "end": the streams have different columns: "lists" has t timestamptz, user string, but "lists" has user string, t timestamptz`},
 		"field of another type": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, deal]) },
 			`@: func "m": field Amount of planner.deal has type float64, but column "amount" has type int64`},
 		"field without a column": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, typo]) },

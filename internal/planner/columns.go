@@ -180,7 +180,7 @@ func (b *binder) projected(used []uses) map[string]*arrow.Schema {
 			if !batch.Supported(f.Type) {
 				b.problem(by.Spec, "it reads all columns, but column %q of source %q has type %s, "+
 					"which jobs do not support: remove it with drop, or select the columns that are needed, before it",
-					f.Name, n.Spec.Name, f.Type)
+					f.Name, n.Spec.Name, types.Name(f.Type))
 			}
 		}
 		if len(fields) == 0 { // the job only counts rows, and a batch needs at least one column

@@ -3,7 +3,11 @@ package planner
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
+
+	"github.com/apache/arrow-go/v18/arrow"
 )
 
 // resolver edits a private copy of the plan during the first pass of binding. If an operator uses a
@@ -35,6 +39,9 @@ func (r *resolver) before(n *Node) error {
 	missing, err := resolveNames(n)
 	spec := n.Spec
 	r.plan.Nodes[spec.ID] = spec
+	if err == nil && spec.Kind == plan.KindUnion {
+		r.unifyInputs(n)
+	}
 	if err != nil || missing == nil {
 		return err
 	}
@@ -53,6 +60,62 @@ func (r *resolver) before(n *Node) error {
 	}
 	r.compute(spec, missing)
 	return nil
+}
+
+// unifyInputs casts the columns of a union to their common types, as SQL does. It considers only numbers
+// and timestamps, whose exact types a job rarely states.
+func (r *resolver) unifyInputs(n *Node) {
+	for _, f := range n.In[0].Columns.Fields() {
+		var all []arrow.DataType
+		for _, in := range n.In {
+			if g, err := in.Field(f.Name); err == nil {
+				all = append(all, g.Type)
+			}
+		}
+		if len(all) < len(n.In) { // the union reports the column
+			continue
+		}
+		common := commonType(all)
+		for i, t := range all {
+			if common != nil && !arrow.TypeEqual(t, common) {
+				cast := plan.Cast(plan.Col(f.Name), common).As(f.Name)
+				cast.KeepsTime = t.ID() == arrow.TIMESTAMP
+				r.replace(n.Spec, i, cast)
+			}
+		}
+	}
+}
+
+// commonType returns the type to which exact numbers, or timestamps, convert without loss. It returns
+// nil for other types.
+func commonType(all []arrow.DataType) arrow.DataType {
+	var nulls []any
+	for _, t := range all {
+		if !types.IsExact(t) && t.ID() != arrow.TIMESTAMP {
+			return nil
+		}
+		nulls = append(nulls, plan.Cast(nil, t))
+	}
+	differs := func(t arrow.DataType) bool { return !arrow.TypeEqual(t, all[0]) }
+	if !slices.ContainsFunc(all, differs) {
+		return all[0]
+	}
+	common, _ := kernel.NewChecker(nil, nil).TypeOf(plan.Coalesce(nulls...)) // the union reports a mismatch
+	return common
+}
+
+// replace computes a column of one input of n anew, upstream of its shuffle.
+func (r *resolver) replace(n *plan.Node, input int, column plan.Expr) {
+	in := r.plan.Nodes[n.Inputs[input]]
+	if r.partitions(in) {
+		for i := range in.Inputs {
+			r.replace(in, i, column)
+		}
+		return
+	}
+	cast := r.insertProjection(n.ID, in, n.Name+".types")
+	cast.Project, cast.At, cast.Owner = []plan.Expr{column}, n.At, n.Label()
+	n.Inputs[input], r.edited = cast.ID, true
 }
 
 // groups reports whether the rows of a KeyBy are aggregated.

@@ -177,7 +177,7 @@ func TestDiffOfKind(t *testing.T) {
 
 // fingerprint is the expected hash of the base plan. If it changes, this version cannot resume any
 // stored job, so a change must be intended.
-const fingerprint = "7a2a9cb9f26e43c98ca79c85d3880c5b"
+const fingerprint = "da42b0eebd4f157a3c906a91311efc7a"
 
 func TestFingerprintIsStable(t *testing.T) {
 	was, graph := baseline().plan(t)

@@ -100,20 +100,20 @@ func firstOperandMask(e plan.Expr, m fieldMask) fieldMask {
 	if len(e.Args) > 1 {
 		key = e.Args[1].Lit
 	}
-	switch e.Func {
-	case "cardinality", "array_length":
+	switch access := accessOf(e); access {
+	case kernel.Length:
 		return fieldMask{}
-	case "slice":
+	case kernel.Slice:
 		return m
-	case "field", "subscript", "->", "->>", "json_text":
-		if e.Func == "->>" || e.Func == "json_text" {
+	case kernel.Field, kernel.Member, kernel.MemberText:
+		if access == kernel.MemberText {
 			m = wholeValue
 		}
 		// A string of digits may be an index, and any other expression may be a name.
 		switch {
 		case key.Kind == "int64":
 			return m
-		case strings.HasPrefix(key.Str, "$") && e.Func != "field" && e.Func != "subscript":
+		case strings.HasPrefix(key.Str, "$") && access != kernel.Field:
 			return pathMask(key.Str)
 		case key.Kind == "string" && strings.Trim(key.Str, " +-0123456789") != "" && e.Func != "json_text":
 			return m.under(key.Str)

@@ -37,7 +37,7 @@ type RowHandler interface {
 // no error paths.
 type Host interface {
 	// Value declares a value and returns its ValueCell[T], where T is the canonical Go type of
-	// the declared Arrow type: bool (bool), int64 (int64, timestamp[us]), float64 (float64),
+	// the declared Arrow type: bool (bool), int64 (int64, timestamptz), float64 (float64),
 	// string (utf8), []byte (binary).
 	Value(plan.StateDecl) any
 	// Map declares a map and returns its MapCell[K, V]. V is as for Value; K is int64 or string.

@@ -42,6 +42,8 @@ var storedTypes = []storedType{
 	{arrow.BinaryTypes.String, typeUtf8, 0, nil},
 	{arrow.BinaryTypes.Binary, typeBinary, 0, nil},
 	{arrow.PrimitiveTypes.Float64, typeFloat, 1, func(b *flatbuffers.Builder) { b.PrependInt16Slot(0, double, 0) }},
+	// Only the footer has the zone, so other readers of Arrow files see the instants in UTC as local times.
+	{types.TimestampTZ, typeTimestamp, 2, func(b *flatbuffers.Builder) { b.PrependInt16Slot(0, microsecond, 0) }},
 	{types.Timestamp, typeTimestamp, 2, func(b *flatbuffers.Builder) { b.PrependInt16Slot(0, microsecond, 0) }},
 	{arrow.PrimitiveTypes.Int64, typeInt, 2, func(b *flatbuffers.Builder) {
 		b.PrependInt32Slot(0, 64, 0)

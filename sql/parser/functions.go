@@ -11,7 +11,7 @@ import (
 
 // function builds a call. Special forms take literal arguments or have their own plan operation.
 func function(name string, args []plan.Expr) (plan.Expr, error) {
-	want := map[string]int{"truncate": 2, "extract": 2, "time": 1}
+	want := map[string]int{"truncate": 2, "extract": 2, "time": 1, "date_format": 2}
 	if n, ok := want[name]; ok && len(args) != n {
 		return plan.Expr{}, fmt.Errorf("%s takes %d arguments, not %d", name, n, len(args))
 	}
@@ -19,7 +19,12 @@ func function(name string, args []plan.Expr) (plan.Expr, error) {
 	for i, a := range args {
 		all[i] = a
 	}
+	if part := timeParts[name]; part != "" && len(args) == 1 {
+		return plan.Extract(part, args[0]), nil
+	}
 	switch name {
+	case "date_format":
+		return dateFormat(args[0], args[1])
 	case "coalesce":
 		if len(args) == 0 {
 			return plan.Expr{}, errors.New("coalesce takes one argument or more")

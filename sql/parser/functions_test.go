@@ -106,6 +106,8 @@ func valueAt(a arrow.Array, i int) any {
 	switch a := a.(type) {
 	case *array.Int64:
 		return float64(a.Value(i)) // the type that encoding/json uses for numbers
+	case *array.Int32:
+		return float64(a.Value(i))
 	case *array.Timestamp:
 		return float64(a.Value(i))
 	case *array.Float64:

@@ -108,13 +108,22 @@ func (l *Lowering) literal(n *Literal) plan.Expr {
 	case StringLiteral:
 		return plan.Lit(n.Text)
 	}
-	if i, err := strconv.ParseInt(n.Text, 10, 64); err == nil {
-		return plan.Lit(i)
+	if e, ok := integer(n.Text); ok {
+		return e
 	}
 	if _, ok := numeric.Parse(n.Text); !ok {
 		l.check(n, errors.New("the number is out of range"))
 	}
 	return plan.Decimal(n.Text)
+}
+
+// integer returns a constant of type int32, or else int64, if it fits.
+func integer(digits string) (e plan.Expr, ok bool) {
+	i, err := strconv.ParseInt(digits, 10, 64)
+	if i == int64(int32(i)) {
+		return plan.Lit(int32(i)), err == nil
+	}
+	return plan.Lit(i), err == nil
 }
 
 // conditional lowers the first branch of a CASE, with the other branches as its alternative.
@@ -183,7 +192,7 @@ func (l *Lowering) operation(o *Operation) plan.Expr {
 	case o.Quantifier != "":
 		return plan.Call(o.Quantifier, op, l.lower(a[0]), l.lower(a[1]))
 	case op == "slice":
-		return plan.Call(op, l.lower(a[0]), l.lowerOr(a[1], 1), l.lowerOr(a[2], int64(math.MaxInt64)))
+		return plan.Call(op, l.lower(a[0]), l.lowerOr(a[1], int32(1)), l.lowerOr(a[2], int64(math.MaxInt64)))
 	case op == "between symmetric":
 		return l.lower(derived(o, "or", derived(o, "between", a...), derived(o, "between", a[0], a[2], a[1])))
 	case op == "is true", op == "is false":
@@ -191,14 +200,17 @@ func (l *Lowering) operation(o *Operation) plan.Expr {
 	case op == "is unknown":
 		return l.lower(a[0]).Not().IsNull() // the negation requires a boolean
 	case op == "-" && len(a) == 1:
-		if n, ok := a[0].(*Literal); ok && n.Kind == NumberLiteral && n.Text == "9223372036854775808" {
-			return plan.Lit(int64(math.MinInt64)) // without its sign, it would be a decimal
+		// The sign belongs to a literal, because -2147483648 is an int32.
+		if n, ok := a[0].(*Literal); ok && n.Kind == NumberLiteral {
+			if e, ok := integer("-" + n.Text); ok {
+				return e
+			}
 		}
 		return l.lower(a[0]).Neg()
 	case op == "+" && len(a) == 1:
-		return l.lower(a[0]).Mul(1)
+		return plan.Call("positive", l.lower(a[0]))
 	case op == "~" && len(a) == 1:
-		return plan.Call("#", l.lower(a[0]), -1)
+		return plan.Call("bit_not", l.lower(a[0]))
 	case primitives[op] != "":
 		return plan.Expr{Op: primitives[op], Args: l.lowerAll(a)}
 	}

@@ -208,7 +208,7 @@ func TestIntegerResultTypes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []uint32{23, 23, 1007, 23, 23, 20, 20} {
+	for i, want := range []uint32{23, 23, 1007, 23, 23, 23, 20} {
 		if got := d.Fields[i].DataTypeOID; got != want {
 			t.Errorf("column %d has the OID %d, want %d", i+1, got, want)
 		}

@@ -6,6 +6,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 )
 
 var (
@@ -19,11 +22,15 @@ var syntaxOnly = []string{"in", "between", "field", "subscript", "slice", "array
 
 func (s *source) functionsPage() string {
 	const binder = "sql/internal/binder"
-	windows := s.keys(binder, "windowFunctions")
-	inJobFiles := append(s.keys("jobfile", "signatures"), s.keys("jobfile", "aggregateAliases")...)
-	inSQL := append(s.keys(binder, "aggregates"), windows...)
-	aggregates := slices.DeleteFunc(slices.Concat(inSQL, inJobFiles),
-		func(f string) bool { return slices.Contains(windows, f) })
+	var aggregates, windows []string
+	for _, name := range aggfunc.Names() {
+		if f, _ := aggfunc.Lookup(name); f.IsWindow() {
+			windows = append(windows, name)
+		} else {
+			aggregates = append(aggregates, name)
+		}
+	}
+	sets := slices.DeleteFunc(kernel.Functions(), func(name string) bool { return !kernel.TraitsOf(name).ReturnsSet })
 
 	var b strings.Builder
 	b.WriteString(generated + "# Function index\n\nAll functions by name. " +
@@ -33,12 +40,12 @@ func (s *source) functionsPage() string {
 		"SQL adds [functions of the clock, and Flink's spellings](../sqlstreams.md).\n\n")
 	s.scalarTable(&b)
 	b.WriteString("\n## Aggregate functions\n\nSee [aggregates](../aggregates.md) and [SQL](../sql.md).\n\n")
-	availability(&b, aggregates, inSQL, inJobFiles)
+	bullets(&b, aggregates)
 	b.WriteString("\n## Window functions\n\nAggregates work over a frame too. See [window functions](../over.md).\n\n")
-	availability(&b, windows, inSQL, inJobFiles)
+	bullets(&b, windows)
 	b.WriteString("\n## Set-returning functions\n\nIn [SQL](../sql.md), they return rows " +
 		"in the select list or in `FROM`. A job file applies [`unnest`](../nested.md) to a list instead.\n\n")
-	bullets(&b, s.keys(binder, "setFunctions"))
+	bullets(&b, append(sets, "unnest", "regexp_matches"))
 	b.WriteString("\n## Time windows\n\nIn `FROM`, they [assign rows to windows](../sqlstreams.md).\n\n")
 	bullets(&b, s.keys(binder, "timeWindows"))
 	return b.String()
@@ -47,8 +54,6 @@ func (s *source) functionsPage() string {
 // scalarTable lists each function with its first mention in docs/functions.md. The page's tables
 // also supply the functions that the parser expands, such as coalesce.
 func (s *source) scalarTable(b *strings.Builder) {
-	names := slices.Concat(s.keys("arrow/kernel", "functions"), s.keys("arrow/kernel", "nestedFunctions"),
-		s.keys("arrow/kernel", "rangeFunctions"), s.keys("arrow/kernel", "networkFunctions"))
 	inTables, elsewhere := map[string]string{}, map[string]string{}
 	topic := "[expressions](../functions.md)"
 	for line := range strings.Lines(read(s.t, "../../docs/functions.md")) {
@@ -68,7 +73,7 @@ func (s *source) scalarTable(b *strings.Builder) {
 			}
 		}
 	}
-	for _, name := range names {
+	for _, name := range kernel.Functions() {
 		if inTables[name] != "" || !identifier.MatchString(name) || slices.Contains(syntaxOnly, name) {
 			continue
 		}
@@ -80,15 +85,6 @@ func (s *source) scalarTable(b *strings.Builder) {
 	b.WriteString("| function | topic |\n|---|---|\n")
 	for _, name := range slices.Sorted(maps.Keys(inTables)) {
 		b.WriteString(inTables[name])
-	}
-}
-
-func availability(b *strings.Builder, names, inSQL, inJobFiles []string) {
-	answer := map[bool]string{true: "yes", false: "no"}
-	b.WriteString("| function | SQL | job files |\n|---|---|---|\n")
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		fmt.Fprintf(b, "| `%s` | %s | %s |\n", name, answer[slices.Contains(inSQL, name)],
-			answer[slices.Contains(inJobFiles, name)])
 	}
 }
 

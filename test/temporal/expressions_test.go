@@ -168,9 +168,9 @@ func TestFunctionsThatPostgres15Lacks(t *testing.T) {
 		{"parse_time('10/Oct/2023:13:55:36 -0700', '%d/%b/%Y:%H:%M:%S %z') at time zone 'UTC'", "2023-10-10 20:55:36"},
 		{"parse_time('01.07.2024 12:00', '%d.%m.%Y %H:%M', 'Europe/Berlin')", "2024-07-01 10:00:00+00"},
 		{"parse_time('01.07.2024 12:00', '%d.%m.%Y %H:%M') at time zone 'Europe/Berlin'", "2024-07-01 10:00:00+00"},
-		{"parse_time('2024-07-01 12Z', '%F %HZ') at time zone 'Europe/Berlin'", "error"},
+		{"parse_time('2024-07-01 12Z', '%F %HZ') at time zone 'Europe/Berlin'", "2024-07-01 14:00:00"},
 		{"format_time(timestamptz '2024-11-03 06:30', '%H:%M %Z %z', 'America/New_York')", "01:30 EST -0500"},
-		{"format_time(timestamp '2024-01-02 10:00+01')", "2024-01-02T09:00:00Z"},
+		{"format_time(timestamp '2024-01-02 10:00+01')", "2024-01-02T10:00:00Z"},
 		{"cast(interval '7d' as int64)", "604800000000"},
 		{"interval '-1h30m'", "error"},
 	} {

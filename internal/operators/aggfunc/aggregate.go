@@ -4,8 +4,10 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/objstate"
@@ -95,6 +97,12 @@ var InWindows = Context{InWindow: true, Timed: true}
 
 // function describes an aggregate function.
 type function struct {
+	takes  Parameters
+	alias  string // another name; may be empty
+	ofList string // see Signature.OfList
+	// exact returns the type to which plan.Agg.Exact converts an argument, and the result type. Both are nil
+	// if it changes nothing. It may be nil.
+	exact func(arg arrow.DataType) (computed, result arrow.DataType)
 	// result returns the result type for an argument type, or nil if the argument is unsupported.
 	result func(arg arrow.DataType) arrow.DataType
 	// build returns the implementation of a call that has passed type checking.
@@ -123,6 +131,21 @@ type call struct {
 
 func (c call) argType() arrow.DataType { return c.in.Field(c.col).Type }
 
+// computedType returns the type in which the function computes with its argument.
+func (c call) computedType() arrow.DataType {
+	if computed, _ := exactTypes(c.Agg, c.function, c.argType()); computed != nil {
+		return computed
+	}
+	return c.argType()
+}
+
+func exactTypes(a plan.Agg, f function, arg arrow.DataType) (computed, result arrow.DataType) {
+	if !a.Exact || f.exact == nil {
+		return nil, nil
+	}
+	return f.exact(arg)
+}
+
 // unsigned64 reports whether the argument can exceed the range of int64.
 func (c call) unsigned64() bool {
 	d := types.Describe(c.argType())
@@ -147,6 +170,30 @@ type floatArgument struct{ argument }
 func (a *floatArgument) Bind(b *batch.Batch) {
 	a.argument.Bind(b)
 	a.Floats = a.AsFloats()
+}
+
+// decimalArgument is an argument of an exact type. Integers are converted to Decimals.
+type decimalArgument struct {
+	argument
+	converted []decimal.Num // scratch
+}
+
+func (a *decimalArgument) Bind(b *batch.Batch) {
+	a.argument.Bind(b)
+	switch a.Layout {
+	case types.Int:
+		a.Decimals = a.convert(decimal128.FromI64)
+	case types.Uint:
+		a.Decimals = a.convert(func(v int64) decimal.Num { return decimal128.FromU64(uint64(v)) })
+	}
+}
+
+func (a *decimalArgument) convert(of func(int64) decimal.Num) []decimal.Num {
+	a.converted = slices.Grow(a.converted[:0], len(a.Ints))[:len(a.Ints)]
+	for i, v := range a.Ints {
+		a.converted[i] = of(v)
+	}
+	return a.converted
 }
 
 // SingleGroup reports whether slots is non-empty and all its elements are equal.

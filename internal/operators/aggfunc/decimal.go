@@ -17,24 +17,24 @@ import (
 
 // State columns are 64 bits wide, so a decimal is stored as an upper and a lower half.
 
-// decimalSum is sum or avg over decimals. The sum is exact, and the average is a float. It cannot
-// overflow: the 128 bits wrap around, and the last accumulator counts how often they have.
+// decimalSum is sum or avg over decimals. It cannot overflow: the 128 bits wrap around, and
+// the last accumulator counts how often they have.
 type decimalSum struct {
-	argument
+	decimalArgument
 	mean    bool
-	big     bool // the sum is a Numeric
+	big     bool // the result is a Numeric
 	scale   int32
 	encoded []byte // scratch
 }
 
 func newDecimalSum(c call) *decimalSum {
-	t := c.argType()
-	return &decimalSum{
-		argument: argument{col: c.col},
-		mean:     c.Func == plan.AvgAgg,
-		big:      types.IsBigNumeric(sumType(t)),
-		scale:    types.Scale(t),
+	t := c.computedType()
+	a := &decimalSum{mean: c.Func == plan.AvgAgg, big: types.IsBigNumeric(sumType(t)), scale: types.Scale(t)}
+	a.col = c.col
+	if a.mean {
+		a.big = c.Exact
 	}
+	return a
 }
 
 func (a *decimalSum) accumulators() []arrow.Field {
@@ -91,6 +91,14 @@ func (a *decimalSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder
 	switch {
 	case n == 0:
 		out.AppendNull(col)
+	case a.mean && a.big:
+		total := numeric.FromDecimal(sum, a.scale)
+		if wraps != 0 {
+			total = a.unwrapped(sum, wraps)
+		}
+		mean, _ := numeric.Div(total, numeric.FromInt(n)) // far within the range
+		a.encoded = mean.Encode(a.encoded[:0])
+		out.AppendBytes(col, a.encoded)
 	case wraps != 0 && a.mean:
 		out.AppendFloat(col, a.unwrapped(sum, wraps).Float64()/float64(n))
 	case a.mean:

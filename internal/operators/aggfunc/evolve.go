@@ -129,6 +129,8 @@ func retype(r *evolve.Rewrite, from, k int) (step, error) {
 	alike := slices.Equal(old, names)
 	holdsFloats := names[0] == stddevColumn || f == plan.QuantileAgg || IsPaired(f)
 	isBitwise := f == plan.BitAndAgg || f == plan.BitOrAgg || f == plan.BitXorAgg
+	// A sum of the same column has other accumulators if a job moves between Go and a job file.
+	resumes := (f == plan.SumAgg || f == plan.AvgAgg) && slices.Contains(old, "upper") != slices.Contains(names, "upper")
 	switch {
 	case alike && (names[0] == "n" || holdsFloats): // independent of the type
 		return nil, nil
@@ -137,7 +139,7 @@ func retype(r *evolve.Rewrite, from, k int) (step, error) {
 	case f == plan.ArrayAgg && was.Condition != now.Condition: // includes the types of the sort keys
 	case alike && keys.Unchanged:
 		return nil, nil
-	case keys.Unchanged || f == plan.ArrayAgg || f == plan.CustomAgg || isBitwise:
+	case keys.Unchanged && !resumes, f == plan.ArrayAgg || f == plan.CustomAgg || isBitwise:
 	case f == plan.SumAgg && slices.Contains(names, scaleColumn):
 		if s := retypeToNumeric(r, from, k, at); s != nil {
 			return s, nil

@@ -17,6 +17,7 @@ type floatSum struct {
 	argument
 	mean      bool
 	changelog bool
+	single    bool // the result is rounded to a float32
 }
 
 // specialFloats names the accumulators that count NaN, +Inf and -Inf.
@@ -98,6 +99,9 @@ func (a *floatSum) merge(acc []objstate.Column, i uint32, from []objstate.Column
 
 // overflows implements overflowing.
 func (a *floatSum) overflows(acc []objstate.Column, slot uint32) bool {
+	if sum := acc[0].Floats[slot]; a.single && isFinite(sum) && !isFinite(float64(float32(sum))) {
+		return true
+	}
 	if !a.changelog {
 		return acc[2].Valid[slot]
 	}

@@ -33,7 +33,7 @@ func Rounds(a plan.Agg, in *arrow.Schema) bool {
 
 func (c call) rounding() bool {
 	adds := c.Func == plan.SumAgg || c.Func == plan.AvgAgg
-	isExact := c.Func != plan.CustomAgg && types.IsBigNumeric(c.argType())
+	isExact := c.Func != plan.CustomAgg && types.IsBigNumeric(c.computedType())
 	return (c.rounds && !isExact) || (adds && types.LayoutOf(c.argType()) == types.Float)
 }
 

@@ -9,46 +9,96 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// functions lists all aggregate functions.
+// functions is the catalog of aggregates and window functions, for SQL, job files and Go. Package over
+// computes the window functions.
 var functions = map[plan.AggFunc]function{
-	plan.CountAgg:          {result: anyTo(types.Int64), build: newCount, distinct: true},
-	plan.SumAgg:            {result: orInterval(sumType), build: newSum, distinct: true},
-	plan.AvgAgg:            {result: orInterval(statisticType), build: newSum, distinct: true},
-	plan.StdDevAgg:         {result: statisticType, build: newStdDev, distinct: true, rounds: true},
-	plan.StdDevPopAgg:      {result: statisticType, build: newStdDev, distinct: true, rounds: true},
-	plan.VarSampAgg:        {result: statisticType, build: newStdDev, distinct: true, rounds: true},
-	plan.VarPopAgg:         {result: statisticType, build: newStdDev, distinct: true, rounds: true},
-	plan.BoolAndAgg:        {result: boolType, build: newExtreme},
-	plan.BoolOrAgg:         {result: boolType, build: newExtreme, greatest: true},
-	plan.MinAgg:            {result: sameType, build: newExtreme, compares: true},
-	plan.MaxAgg:            {result: sameType, build: newExtreme, compares: true, greatest: true},
-	plan.FirstAgg:          {result: sameType, build: newExtreme, byTime: true},
-	plan.LastAgg:           {result: sameType, build: newExtreme, byTime: true, greatest: true},
-	plan.ArgMinAgg:         {result: sameType, build: newRanked},
-	plan.ArgMaxAgg:         {result: sameType, build: newRanked, greatest: true},
-	plan.CollectAgg:        {result: anyTo(arrow.BinaryTypes.String), build: newCollect, distinct: true, list: true},
-	plan.ArrayAgg:          {result: listType, build: newArrayAgg, list: true}, // implements DISTINCT itself
-	plan.PercentileContAgg: {result: numberToFloat, build: newPercentile, distinct: true, orderedSet: true},
-	plan.PercentileDiscAgg: {result: sameType, build: newPercentile, distinct: true, compares: true, orderedSet: true},
-	plan.ApproxDistinctAgg: {result: anyTo(types.Int64), build: newApproxDistinct, appendOnly: true, equates: true},
-	plan.QuantileAgg:       {result: numberToFloat, build: newQuantile, appendOnly: true},
-	plan.ModeAgg:           {result: sameType, build: newMode, distinct: true, compares: true, orderedSet: true},
-	plan.BitAndAgg:         {result: integerType, build: newBitwise},
-	plan.BitOrAgg:          {result: integerType, build: newBitwise},
-	plan.BitXorAgg:         {result: integerType, build: newBitwise, distinct: true},
-	plan.CorrAgg:           {result: numberToFloat, build: newRegression, paired: true},
-	plan.CovarPopAgg:       {result: numberToFloat, build: newRegression, paired: true},
-	plan.CovarSampAgg:      {result: numberToFloat, build: newRegression, paired: true},
-	plan.RegrSlopeAgg:      {result: numberToFloat, build: newRegression, paired: true},
-	plan.RegrInterceptAgg:  {result: numberToFloat, build: newRegression, paired: true},
-	plan.RegrR2Agg:         {result: numberToFloat, build: newRegression, paired: true},
-	plan.RegrCountAgg:      {result: numberToCount, build: newRegression, paired: true},
-	plan.RegrAvgXAgg:       {result: numberToFloat, build: newRegression, paired: true},
-	plan.RegrAvgYAgg:       {result: numberToFloat, build: newRegression, paired: true},
-	plan.RegrSXXAgg:        {result: numberToFloat, build: newRegression, paired: true},
-	plan.RegrSYYAgg:        {result: numberToFloat, build: newRegression, paired: true},
-	plan.RegrSXYAgg:        {result: numberToFloat, build: newRegression, paired: true},
-	plan.CustomAgg:         {build: newCustom, rounds: true}, // the user's code supplies the types
+	plan.CountAgg: {takes: optionalValue, result: anyTo(types.Int64), build: newCount, distinct: true},
+	plan.SumAgg: {
+		takes:  oneValue,
+		result: orInterval(sumType), build: newSum, distinct: true, exact: exactSum,
+	},
+	plan.AvgAgg: {
+		takes:  oneValue,
+		result: orInterval(statisticType), build: newSum, distinct: true, exact: exactMean,
+	},
+	plan.StdDevAgg: {
+		takes: oneValue, alias: "stddev_samp",
+		result: statisticType, build: newStdDev, distinct: true, rounds: true, exact: exactSpread,
+	},
+	plan.StdDevPopAgg: {
+		takes:  oneValue,
+		result: statisticType, build: newStdDev, distinct: true, rounds: true, exact: exactSpread,
+	},
+	plan.VarSampAgg: {
+		takes: oneValue, alias: "variance",
+		result: statisticType, build: newStdDev, distinct: true, rounds: true, exact: exactSpread,
+	},
+	plan.VarPopAgg: {
+		takes:  oneValue,
+		result: statisticType, build: newStdDev, distinct: true, rounds: true, exact: exactSpread,
+	},
+	plan.BoolAndAgg: {takes: oneValue, alias: "every", result: boolType, build: newExtreme},
+	plan.BoolOrAgg:  {takes: oneValue, result: boolType, build: newExtreme, greatest: true},
+	plan.MinAgg:     {takes: oneValue, result: sameType, build: newExtreme, compares: true},
+	plan.MaxAgg:     {takes: oneValue, result: sameType, build: newExtreme, compares: true, greatest: true},
+	plan.FirstAgg:   {takes: oneValue, result: sameType, build: newExtreme, byTime: true},
+	plan.LastAgg:    {takes: oneValue, result: sameType, build: newExtreme, byTime: true, greatest: true},
+	plan.ArgMinAgg:  {takes: valueAndBy, alias: "min_by", result: sameType, build: newRanked},
+	plan.ArgMaxAgg:  {takes: valueAndBy, alias: "max_by", result: sameType, build: newRanked, greatest: true},
+	plan.CollectAgg: {
+		takes:  oneValue,
+		result: anyTo(arrow.BinaryTypes.String), build: newCollect, distinct: true, list: true,
+	},
+	plan.ArrayAgg: {takes: oneValue, result: listType, build: newArrayAgg, list: true}, // implements DISTINCT itself
+	plan.PercentileContAgg: {
+		takes:  valueAndFraction,
+		result: numberToFloat, build: newPercentile, distinct: true, orderedSet: true,
+	},
+	plan.PercentileDiscAgg: {
+		takes:  valueAndFraction,
+		result: sameType, build: newPercentile, distinct: true, compares: true, orderedSet: true,
+	},
+	plan.ApproxDistinctAgg: {
+		takes: oneValue, alias: "approx_count_distinct",
+		result: anyTo(types.Int64), build: newApproxDistinct, appendOnly: true, equates: true,
+	},
+	plan.QuantileAgg: {takes: valueAndFraction, result: numberToFloat, build: newQuantile, appendOnly: true},
+	plan.ModeAgg: {
+		takes:  oneValue,
+		result: sameType, build: newMode, distinct: true, compares: true, orderedSet: true,
+	},
+	plan.BitAndAgg:        {takes: oneValue, result: integerType, build: newBitwise},
+	plan.BitOrAgg:         {takes: oneValue, result: integerType, build: newBitwise},
+	plan.BitXorAgg:        {takes: oneValue, result: integerType, build: newBitwise, distinct: true},
+	plan.CorrAgg:          {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.CovarPopAgg:      {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.CovarSampAgg:     {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrSlopeAgg:     {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrInterceptAgg: {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrR2Agg:        {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrCountAgg:     {takes: twoNumbers, result: numberToCount, build: newRegression, paired: true},
+	plan.RegrAvgXAgg:      {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrAvgYAgg:      {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrSXXAgg:       {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrSYYAgg:       {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.RegrSXYAgg:       {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
+	plan.CustomAgg:        {build: newCustom, rounds: true}, // the user's code supplies the types
+
+	plan.StringAgg:     {takes: valueAndSeparator, ofList: "array_to_string"},
+	plan.JSONAgg:       {takes: oneValue, ofList: "to_jsonb", alias: "json_agg"},
+	plan.JSONObjectAgg: {takes: keyAndValue, ofList: "jsonb_from_entries", alias: "json_object_agg"},
+
+	plan.RowNumberFunc:   {takes: noArguments},
+	plan.RankFunc:        {takes: noArguments},
+	plan.DenseRankFunc:   {takes: noArguments},
+	plan.PercentRankFunc: {takes: noArguments},
+	plan.CumeDistFunc:    {takes: noArguments},
+	plan.NtileFunc:       {takes: Parameters{[]Parameter{Count}, 1, "a constant number of buckets"}},
+	plan.LagFunc:         {takes: valueAndOffset},
+	plan.LeadFunc:        {takes: valueAndOffset},
+	plan.FirstValueFunc:  {takes: oneValue},
+	plan.LastValueFunc:   {takes: oneValue},
+	plan.NthValueFunc:    {takes: Parameters{[]Parameter{Value, Count}, 2, "a column and a constant row number: (price, 2)"}},
 }
 
 func integerType(t arrow.DataType) arrow.DataType {
@@ -65,13 +115,17 @@ func numberToCount(t arrow.DataType) arrow.DataType {
 	return types.Int64
 }
 
-// ResultType returns the result type of a built-in function for an argument of type t, or nil if
-// the function does not accept t.
-func ResultType(f plan.AggFunc, t arrow.DataType) arrow.DataType {
-	if result := functions[f].result; result != nil {
-		return result(t)
+// ResultType returns the result type of a built-in aggregate for an argument of type t, or nil if
+// the aggregate does not accept t.
+func ResultType(a plan.Agg, t arrow.DataType) arrow.DataType {
+	f := functions[a.Func]
+	if f.result == nil {
+		return nil
 	}
-	return nil
+	if _, result := exactTypes(a, f, t); result != nil {
+		return result
+	}
+	return f.result(t)
 }
 
 // IsPaired reports whether f is a statistic of pairs of numbers, such as corr.
@@ -86,7 +140,7 @@ func newAggregate(a plan.Agg, in *arrow.Schema, ctx Context) (aggregate, error) 
 		return &count{col: -1}, nil
 	}
 	f, ok := functions[a.Func]
-	if !ok {
+	if !ok || f.build == nil {
 		return nil, fmt.Errorf("unknown function %q", a.Func)
 	}
 	cols := in.FieldIndices(a.Column)

@@ -17,7 +17,8 @@ import (
 // NaN and the infinities cannot be subtracted, so they are counted. A sum has the largest scale of
 // the values that are present, so over a changelog the scales are counted too.
 type numericSum struct {
-	argument
+	decimalArgument
+	scale     int32 // of an argument that is not a Numeric
 	function  plan.AggFunc
 	squares   bool // the accumulators include the total of the squares
 	changelog bool
@@ -35,7 +36,8 @@ const (
 )
 
 func newNumericSum(c call) *numericSum {
-	a := &numericSum{argument: argument{col: c.col}, function: c.Func, changelog: c.Changelog}
+	a := &numericSum{scale: types.Scale(c.argType()), function: c.Func, changelog: c.Changelog}
+	a.col = c.col
 	a.squares = c.Func != plan.SumAgg && c.Func != plan.AvgAgg
 	a.scales = len(a.accumulators()) - 1
 	return a
@@ -61,11 +63,11 @@ func (a *numericSum) update(acc []objstate.Column, rows []int32, slots []uint32)
 		if a.IsNull(int(rows[k])) {
 			continue
 		}
-		physical, sign := a.String(int(rows[k])), operator.SignAt(a.signs, rows[k])
+		row, sign := int(rows[k]), operator.SignAt(a.signs, rows[k])
 		n[s] += sign
-		v, scale, ok := numeric.DecodeDecimal(physical)
+		v, scale, ok := a.decimalAt(row)
 		if !ok {
-			a.add(acc, s, numeric.Decode(physical), sign)
+			a.add(acc, s, a.numberAt(row), sign)
 			continue
 		}
 		term := v
@@ -75,7 +77,7 @@ func (a *numericSum) update(acc []objstate.Column, rows []int32, slots []uint32)
 		if a.squares {
 			square, fits := decimal.Mul(term, v)
 			if !fits {
-				a.add(acc, s, numeric.Decode(physical), sign)
+				a.add(acc, s, a.numberAt(row), sign)
 				continue
 			}
 			numericTotal(acc[squaresTotal:]).addDecimal(s, square, 2*scale)
@@ -85,6 +87,21 @@ func (a *numericSum) update(acc []objstate.Column, rows []int32, slots []uint32)
 			scalesAt(&acc[a.scales], s).add(scale, sign)
 		}
 	}
+}
+
+// decimalAt returns the value of a row if it fits 128 bits.
+func (a *numericSum) decimalAt(row int) (v decimal.Num, scale int32, ok bool) {
+	if a.Layout == types.Bytes {
+		return numeric.DecodeDecimal(a.String(row))
+	}
+	return a.Decimals[row], a.scale, true
+}
+
+func (a *numericSum) numberAt(row int) numeric.Number {
+	if a.Layout == types.Bytes {
+		return numeric.Decode(a.String(row))
+	}
+	return numeric.FromDecimal(a.Decimals[row], a.scale)
 }
 
 // add is the general path of update. It does not count the value.

@@ -67,7 +67,7 @@ func (s *storedAggregate) open(t *operator.StoredTable, prefix string, spec plan
 		return field, err
 	}
 	if len(args) > 0 {
-		field.Type = ResultType(spec.Func, args[len(args)-1].Type)
+		field.Type = ResultType(spec, args[len(args)-1].Type)
 	}
 	if spec.Func == plan.ArrayAgg {
 		spec.OrderBy = nil // the stored elements are sorted already

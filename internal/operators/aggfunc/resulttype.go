@@ -62,3 +62,38 @@ func sumType(t arrow.DataType) arrow.DataType {
 	}
 	return numberToFloat(t)
 }
+
+func exactSum(t arrow.DataType) (computed, result arrow.DataType) {
+	switch {
+	case t.ID() == arrow.FLOAT32:
+		return t, t
+	case types.IsInteger(t) && types.CommonInteger(t).ID() == arrow.INT64:
+		return asDecimal(t), sumType(asDecimal(t))
+	}
+	return nil, nil
+}
+
+func exactMean(t arrow.DataType) (computed, result arrow.DataType) {
+	if !types.IsExact(t) {
+		return nil, nil
+	}
+	return asDecimal(t), types.Numeric
+}
+
+func exactSpread(t arrow.DataType) (computed, result arrow.DataType) {
+	if !types.IsExact(t) {
+		return nil, nil
+	}
+	return types.Numeric, types.Numeric
+}
+
+// asDecimal returns a decimal type that holds every value of an integer type, and other types unchanged.
+func asDecimal(t arrow.DataType) arrow.DataType {
+	switch {
+	case t.ID() == arrow.UINT64:
+		return &arrow.Decimal128Type{Precision: 20}
+	case types.IsInteger(t):
+		return &arrow.Decimal128Type{Precision: 19}
+	}
+	return t
+}

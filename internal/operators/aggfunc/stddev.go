@@ -23,7 +23,7 @@ type stddev struct {
 }
 
 func newStdDev(c call) (aggregate, error) {
-	if types.IsBigNumeric(c.argType()) {
+	if types.IsBigNumeric(c.computedType()) {
 		return newNumericSum(c), nil
 	}
 	a := &stddev{variance: isVariance(c.Func), correction: correctionOf(c.Func)}

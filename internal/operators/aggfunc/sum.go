@@ -12,7 +12,7 @@ import (
 
 // newSum returns the implementation of sum or avg.
 func newSum(c call) (aggregate, error) {
-	switch t := c.argType(); {
+	switch t := c.computedType(); {
 	case types.IsBigNumeric(t):
 		return newNumericSum(c), nil
 	case types.LayoutOf(t) == types.Decimal:
@@ -28,7 +28,7 @@ func newSum(c call) (aggregate, error) {
 	case types.Bytes:
 		sum = &intervalSum{argument: arg, mean: mean}
 	default:
-		return newFloatSum(arg, mean, c.Changelog), nil
+		return newFloatSum(c), nil
 	}
 	if !c.InWindow && (c.Changelog || c.Distinct) {
 		return newWrappingSum(sum), nil
@@ -36,9 +36,10 @@ func newSum(c call) (aggregate, error) {
 	return sum, nil
 }
 
-func newFloatSum(arg argument, mean, changelog bool) aggregate {
-	a := &floatSum{argument: arg, mean: mean, changelog: changelog}
-	if changelog {
+func newFloatSum(c call) aggregate {
+	a := &floatSum{argument: argument{col: c.col}, mean: c.Func == plan.AvgAgg, changelog: c.Changelog}
+	a.single = c.Exact && !a.mean && c.argType().ID() == arrow.FLOAT32
+	if c.Changelog {
 		return &exactAgg{aggregate: a, arg: &a.argument, count: 1, exact: len(a.accumulators())}
 	}
 	return a

@@ -87,7 +87,7 @@ func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 	if custom, ok := a.Impl.(udf.AggregateFunc); ok {
 		return customType(a, custom, f, in)
 	}
-	if t := ResultType(a.Func, f.Type); t != nil {
+	if t := ResultType(a, f.Type); t != nil {
 		return t, nil
 	}
 	return nil, fmt.Errorf("%s does not support column %q of type %s", a.Func, a.Column, types.Name(f.Type))

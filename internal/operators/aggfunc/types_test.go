@@ -24,7 +24,7 @@ type oneGroup struct {
 }
 
 func newOneGroup(t *testing.T, a plan.Agg, typ arrow.DataType, ctx Context) *oneGroup {
-	g := &oneGroup{t: t, result: ResultType(a.Func, typ)}
+	g := &oneGroup{t: t, result: ResultType(a, typ)}
 	g.schema = arrow.NewSchema([]arrow.Field{{Name: "v", Type: typ, Nullable: true}}, nil)
 	a.Column = "v"
 	var err error

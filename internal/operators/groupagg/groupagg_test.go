@@ -36,7 +36,7 @@ func newRunningRun(t *testing.T, seed uint64, changelog bool) *runningRun {
 	in := w.Feed.Schema
 	aggs := optest.EveryAgg(in)
 	for _, c := range in.Fields()[1:] {
-		if aggfunc.ResultType(plan.SumAgg, c.Type) != nil {
+		if aggfunc.ResultType(plan.Agg{Func: plan.SumAgg}, c.Type) != nil {
 			aggs = append(aggs, sabot.SumDistinct(c.Name).As("sum_distinct_"+c.Name))
 		}
 	}

@@ -74,7 +74,9 @@ func resultField(a plan.Agg, in operator.RowType) (arrow.Field, error) {
 		return fields[0], nil
 	case a.Func == plan.PercentRankFunc || a.Func == plan.CumeDistFunc:
 		out.Type = types.Float64
-	case a.Func.IsRanking():
+	case a.Func == plan.NtileFunc:
+		out.Type = types.Int32
+	case a.Func.IsRanking(): // a count
 	case a.Column == "":
 		out.Type = arrow.FixedWidthTypes.Boolean
 	default:

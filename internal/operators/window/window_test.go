@@ -45,7 +45,7 @@ func windowOutput(in *arrow.Schema, spec plan.WindowSpec) *arrow.Schema {
 	for _, a := range spec.Aggs {
 		t := arrow.DataType(types.Int64)
 		if a.Column != "" && a.Impl == nil {
-			t = aggfunc.ResultType(a.Func, in.Field(in.FieldIndices(a.Column)[0]).Type)
+			t = aggfunc.ResultType(a, in.Field(in.FieldIndices(a.Column)[0]).Type)
 		}
 		out = append(out, arrow.Field{Name: a.Name, Type: t, Nullable: true})
 	}

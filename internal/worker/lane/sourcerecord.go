@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -146,10 +145,11 @@ func (r *recorder) decode(to *batch.Builder, row []byte) (err error) {
 // restoreRow appends a row that saveRow has stored, if it determines all columns that are read now.
 func (r *recorder) restoreRow(to *batch.Builder, stored *deadletter.Record) error {
 	for _, f := range r.source.Out.Columns.Fields() {
-		switch was, now := stored.Types[f.Name], types.Name(f.Type); {
+		was, now := stored.Types[f.Name], types.Name(f.Type)
+		switch old := types.Named(was); {
 		case was == "":
 			return fmt.Errorf("it lacks the column %q, which the job did not read at the time", f.Name)
-		case was != now && !(types.IsNumeric(f.Type) && strings.HasPrefix(was, "int")):
+		case was != now && !(types.IsNumeric(f.Type) && old != nil && types.IsInteger(old)):
 			return fmt.Errorf("its column %q was decoded as %s, and the job now reads %s", f.Name, was, now)
 		}
 	}

@@ -42,7 +42,7 @@ func (c *Columns) projectionMayFail(n *Node) (fails bool) {
 	for ; n.Op == ProjectOp; n = n.Inputs[0] {
 		for _, e := range n.Exprs {
 			Rewrite(e, func(e plan.Expr) (plan.Expr, bool) {
-				fails = fails || c.MayFail(e)
+				fails = fails || c.Checker().MayFail(e)
 				return e, fails
 			})
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -28,9 +29,10 @@ type Columns struct {
 	Check func(bytes int64)
 	spent int64
 
-	types map[string]arrow.DataType
-	enums []arrow.DataType
-	taken map[string]int // by name in lower case: the last suffix that was tried for it
+	checker *kernel.Checker
+	types   map[string]arrow.DataType
+	enums   []arrow.DataType
+	taken   map[string]int // by name in lower case: the last suffix that was tried for it
 
 	smaller   map[string]int // by name of a join that Build has added: its input with fewer rows
 	estimates *estimator
@@ -89,11 +91,15 @@ func (c *Columns) TypeOf(e plan.Expr) (arrow.DataType, error) {
 	if e.Op == plan.OpCol {
 		return c.types[e.Column], nil
 	}
-	p, err := c.Compile(e, c.Schema(slices.Compact(slices.Sorted(slices.Values(e.Columns())))))
-	if err != nil {
-		return nil, err
+	return c.Checker().TypeOf(e)
+}
+
+// Checker returns the checker for all expressions of the statement. Check must be set before the first call.
+func (c *Columns) Checker() *kernel.Checker {
+	if c.checker == nil {
+		c.checker = kernel.NewChecker(c.kernelLimit(), c.Type)
 	}
-	return p.Type(), nil
+	return c.checker
 }
 
 // MustTypeOf is TypeOf for an expression that has been checked.
@@ -200,7 +206,11 @@ func definitionsOf(project *Node) map[string]plan.Expr {
 		case "string":
 			definitions[e.Name] = plan.Cast(e.As(""), types.String)
 		case "int64":
-			definitions[e.Name] = plan.Cast(e.As(""), types.Int64)
+			t := types.Int64
+			if e.Lit.Narrow {
+				t = types.Int32
+			}
+			definitions[e.Name] = plan.Cast(e.As(""), t)
 		}
 	}
 	return definitions

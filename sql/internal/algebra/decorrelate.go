@@ -248,7 +248,7 @@ func (d *decorrelator) confine(u unnested, exprs []plan.Expr) (unnested, []plan.
 	exprs = slices.Clone(exprs)
 	for i := 0; i < len(exprs) && len(u.bindings) > 0; i++ {
 		exprs[i] = Rewrite(exprs[i], func(e plan.Expr) (plan.Expr, bool) {
-			if !d.MayFail(e) {
+			if !d.Checker().MayFail(e) {
 				return e, false
 			}
 			if marker.Name == "" {
@@ -261,35 +261,6 @@ func (d *decorrelator) confine(u unnested, exprs []plan.Expr) (unnested, []plan.
 		})
 	}
 	return u, exprs
-}
-
-// MayFail reports whether the outermost operation of e rejects ordinary values, as a division rejects 0.
-// It ignores overflow.
-func (c *Columns) MayFail(e plan.Expr) bool {
-	switch e.Operation() {
-	case plan.OpDiv, plan.OpMod:
-		return len(e.Args) == 2 && len(e.Args[1].Columns()) > 0 && !excludesZero(e.Args[1]) && c.isTyped(e)
-	case plan.OpCast:
-		from, _ := c.TypeOf(e.Args[0]) // nil after an error
-		fromText := from != nil && (types.IsString(from) || types.IsJSON(from))
-		return fromText && e.Type != types.ArrowName(types.String) && len(e.Columns()) > 0 && c.isTyped(e)
-	case "single_element", "sqrt", "ln", "log", "log10", "to_date", "make_date", "make_time", "make_timestamp", "asin",
-		"acos", "jsonb_array_length", "jsonb_array_elements", "jsonb_array_elements_text", "jsonb_object_keys",
-		"jsonb_each", "jsonb_each_text":
-		return len(e.Columns()) > 0 && c.isTyped(e)
-	case "substr", "substring", "split_part", "generate_series": // by a length, an index or a step
-		return len(e.Args) > 2 && len(e.Args[2].Columns()) > 0 && c.isTyped(e)
-	}
-	return false
-}
-
-func excludesZero(e plan.Expr) bool {
-	return e.Func == "nullif" && len(e.Args) == 2 && Equal(e.Args[1], plan.Lit(0))
-}
-
-func (c *Columns) isTyped(e plan.Expr) bool {
-	_, err := c.TypeOf(e)
-	return err == nil
 }
 
 // boundBy matches a condition that equates a new outer column with an inner column of the same type.

@@ -38,10 +38,14 @@ func (c *Columns) limit(temporary int64) error {
 
 // Compile compiles an expression under Check.
 func (c *Columns) Compile(e plan.Expr, in *arrow.Schema) (*kernel.Program, error) {
+	return kernel.CompileWithin(c.kernelLimit(), e, in)
+}
+
+func (c *Columns) kernelLimit() kernel.Limit {
 	if c.Check == nil { // any limit would refuse calls that cannot be canceled
-		return kernel.Compile(e, in)
+		return nil
 	}
-	return kernel.CompileWithin(c.limit, e, in)
+	return c.limit
 }
 
 // CheckSize panics with a *parser.Error if an expression is too large.

@@ -19,20 +19,21 @@ func (b *Binder) register(calls *[]call, c call) plan.Expr {
 	if i := slices.IndexFunc(*calls, c.equal); i >= 0 {
 		return plan.Col((*calls)[i].agg.Name)
 	}
-	t, narrow := b.resultType(c)
-	c.agg.Name = b.New(string(c.agg.Func), t)
-	*calls, b.narrow[c.agg.Name] = append(*calls, c), narrow
+	c.agg.Name = b.New(string(c.agg.Func), b.resultType(c))
+	*calls = append(*calls, c)
 	return plan.Col(c.agg.Name)
 }
 
-func (b *Binder) resultType(c call) (t arrow.DataType, narrow bool) {
+func (b *Binder) resultType(c call) (t arrow.DataType) {
 	switch f := c.agg.Func; {
 	case f == plan.PercentRankFunc || f == plan.CumeDistFunc:
-		return types.Float64, false
+		return types.Float64
+	case f == plan.NtileFunc:
+		return types.Int32
 	case f.IsRanking() || f == plan.CountAgg:
-		return types.Int64, f == plan.NtileFunc
+		return types.Int64
 	case f.IsNavigation() && c.args == nil:
-		return types.Boolean, false
+		return types.Boolean
 	}
 	arg := b.MustTypeOf(c.args[0])
 	if arg.ID() == arrow.NULL {
@@ -40,7 +41,7 @@ func (b *Binder) resultType(c call) (t arrow.DataType, narrow bool) {
 	}
 	t = arg
 	if !c.agg.Func.IsNavigation() {
-		t = aggfunc.ResultType(c.agg.Func, arg)
+		t = aggfunc.ResultType(c.agg, arg)
 	}
 	if t == nil {
 		b.fail(c.at, sqlstate.UndefinedFunction, "%s cannot take a value of type %s", c.agg.Func, types.Name(arg))
@@ -51,7 +52,7 @@ func (b *Binder) resultType(c call) (t arrow.DataType, narrow bool) {
 	case plan.ArgMinAgg, plan.ArgMaxAgg:
 		b.check(c.at, sqlstate.UndefinedFunction, types.CheckOrderable(b.MustTypeOf(c.args[1])))
 	}
-	return t, c.agg.Func != plan.SumAgg && !c.agg.Counts() && b.isNarrow(c.args[0])
+	return t
 }
 
 // aggregateCall binds an aggregate. It belongs to the innermost query whose columns it reads.
@@ -104,18 +105,25 @@ func (k *block) inputsOf(columns []string) (inputs, deferred []string) {
 // arguments binds the arguments and clauses of an aggregate.
 func (k *block) arguments(tree *parser.Call, inner clause) call {
 	defer k.enter(inner)()
-	c := call{at: tree, agg: plan.Agg{Func: aggregates[tree.Name], Distinct: tree.Distinct}}
-	args, want := tree.Args, 1
-	switch f := c.agg.Func; {
-	case f == plan.CountAgg && len(args) == 0, f == plan.ModeAgg:
-		want = 0
-	case f == plan.StringAgg, f == jsonObjectAgg, f == plan.ArgMinAgg, f == plan.ArgMaxAgg, aggfunc.IsPaired(f):
-		want = 2
+	signature, _ := aggfunc.Lookup(tree.Name)
+	c := call{at: tree, agg: signature.Call()}
+	c.agg.Distinct = tree.Distinct
+	given := len(tree.Args)
+	if aggfunc.IsOrderedSet(c.agg.Func) { // WITHIN GROUP has the value
+		given++
 	}
-	if len(args) != want {
-		k.fail(tree, sqlstate.UndefinedFunction, "%s takes %d arguments, not %d", tree.Name, want, len(args))
+	if !signature.Accepts(given) {
+		want := len(signature.List) - (given - len(tree.Args))
+		k.fail(tree, sqlstate.UndefinedFunction, "%s takes %d arguments, not %d", tree.Name, want, len(tree.Args))
 	}
-	c.args = k.exprs(args)
+	c.args = k.exprs(tree.Args)
+	switch {
+	case signature.ByTime:
+		c = k.byEventTime(c)
+	case c.agg.Func == plan.QuantileAgg:
+		c.args = c.args[:1]
+		c.agg.Quantile, _ = k.fraction(tree.Args[1])
+	}
 	if tree.Filter != nil {
 		inner.name = "FILTER"
 		c.filter = new(k.condition(inner, tree.Filter))
@@ -142,47 +150,45 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 	return c
 }
 
-// expandAggregate expresses an aggregate with the types of Postgres through those of the engine.
+// byEventTime binds first or last as arg_min or arg_max, because rewrites know only columns.
+func (k *block) byEventTime(c call) call {
+	times := slices.DeleteFunc(slices.Clone(k.input.Columns()), func(column string) bool { return !k.eventTimes[column] })
+	if len(times) != 1 {
+		k.fail(c.at, sqlstate.UndefinedFunction, "%s needs one table with a WATERMARK: otherwise use arg_min or arg_max",
+			c.agg.Func)
+	}
+	if c.agg.Func == plan.FirstAgg {
+		return c.with(plan.ArgMinAgg, c.args[0], plan.Col(times[0]))
+	}
+	return c.with(plan.ArgMaxAgg, c.args[0], plan.Col(times[0]))
+}
+
+// expandAggregate registers the calls that an operator computes for c, and returns its result.
 func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.Expr {
-	switch c.agg.Func {
-	case plan.ArrayAgg:
+	signature, _ := aggfunc.Lookup(string(c.agg.Func))
+	switch f := c.agg.Func; {
+	case f == plan.ArrayAgg:
 		return k.register(calls, c)
-	case plan.JSONAgg:
-		return k.zoned(plan.Call("to_jsonb", k.register(calls, c.with(plan.ArrayAgg, c.args...))))
-	case jsonObjectAgg:
-		return k.jsonObject(c, calls)
-	case plan.StringAgg:
+	case f == plan.StringAgg:
 		return k.stringAgg(tree, c, calls)
-	case plan.PercentileContAgg, plan.PercentileDiscAgg:
-		return k.percentile(tree, c, calls)
-	case plan.ModeAgg:
+	case signature.OfList != "":
+		value := c.args[0]
+		if slices.Contains(signature.List, aggfunc.Paired) {
+			value = plan.Call("row", c.args[0], c.args[1])
+		}
+		result := k.inZone(tree, plan.Call(signature.OfList, k.register(calls, c.with(plan.ArrayAgg, value))))
+		k.typeOf(tree, result)
+		return result
+	case f == plan.ModeAgg:
 		return k.register(calls, c.ofOrderedSet())
+	case aggfunc.IsOrderedSet(f):
+		return k.percentile(tree, c, calls)
+	case f == plan.MinAgg || f == plan.MaxAgg || f == plan.BoolAndAgg || f == plan.BoolOrAgg:
+		c.agg.Distinct = false
 	}
 	c.order = nil
 	if aggfunc.IsPaired(c.agg.Func) {
 		return k.pairStatistic(c, calls)
-	}
-	if c.args == nil {
-		return k.register(calls, c)
-	}
-	x := c.args[0]
-	t := k.MustTypeOf(x)
-	exact, wide := types.IsExact(t), x
-	if types.IsInteger(t) && !k.isNarrow(x) {
-		wide = numeric(x)
-	}
-	switch f := c.agg.Func; {
-	case f == plan.SumAgg && t.ID() == arrow.FLOAT32:
-		return plan.Cast(k.register(calls, c), t)
-	case f == plan.SumAgg:
-		return k.register(calls, c.with(f, wide))
-	case f == plan.AvgAgg && exact:
-		sum, count := k.register(calls, c.with(plan.SumAgg, wide)), k.register(calls, c.with(plan.CountAgg, x))
-		return numeric(sum).Div(plan.Call("nullif", count, 0))
-	case exact && (f == plan.StdDevAgg || f == plan.StdDevPopAgg || f == plan.VarSampAgg || f == plan.VarPopAgg):
-		return k.register(calls, c.with(f, k.Convert(x, types.Numeric)))
-	case f == plan.MinAgg || f == plan.MaxAgg || f == plan.BoolAndAgg || f == plan.BoolOrAgg:
-		c.agg.Distinct = false
 	}
 	return k.register(calls, c)
 }
@@ -242,21 +248,6 @@ func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	return plan.Call("substr", plan.Call("array_to_string", parts, ""), first.Add(1))
 }
 
-// jsonObject parses the text of the members, of which the last wins among those with the same key. A
-// null key leaves the text invalid, which is an error as in Postgres.
-func (k *block) jsonObject(c call, calls *[]call) plan.Expr {
-	text := func(e plan.Expr) plan.Expr {
-		return plan.Coalesce(plan.Cast(k.zoned(plan.Call("to_jsonb", e)), types.String), "null")
-	}
-	key := c.args[0]
-	if k.MustTypeOf(key).ID() != arrow.TIMESTAMP { // whose JSON form is another string
-		key = k.cast(c.at, key, types.String)
-	}
-	member := plan.Call("concat", text(key), ":", text(c.args[1]))
-	members := plan.Call("array_to_string", k.register(calls, c.with(plan.ArrayAgg, member)), ",")
-	return plan.Cast(plan.Call("||", "{", plan.Call("||", members, "}")), types.JSON)
-}
-
 func (k *block) percentile(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	if list, ok := tree.Args[0].(*parser.Operation); ok && list.Op == "array" && list.Args != nil {
 		var values []any
@@ -267,16 +258,22 @@ func (k *block) percentile(tree *parser.Call, c call, calls *[]call) plan.Expr {
 		rows.order = nil
 		return plan.If(k.register(calls, rows).Gt(0), plan.Call("array", values...), nil)
 	}
-	fraction, null := k.constant(tree.Args[0], "a percentile", types.Float64)
-	if !(fraction.Float >= 0 && fraction.Float <= 1) {
-		k.fail(tree.Args[0], sqlstate.OutOfRange, "the percentile %v is not between 0 and 1", fraction.Float)
-	}
+	fraction, null := k.fraction(tree.Args[0])
 	c = c.ofOrderedSet()
-	c.agg.Quantile = fraction.Float
+	c.agg.Quantile = fraction
 	if null {
 		return plan.If(plan.Lit(false), k.register(calls, c), nil)
 	}
 	return k.register(calls, c)
+}
+
+// fraction evaluates the constant that selects a percentile.
+func (k *block) fraction(tree parser.Expr) (fraction float64, null bool) {
+	v, null := k.constant(tree, "a percentile", types.Float64)
+	if !(v.Float >= 0 && v.Float <= 1) {
+		k.fail(tree, sqlstate.OutOfRange, "the percentile %v is not between 0 and 1", v.Float)
+	}
+	return v.Float, null
 }
 
 // columnsFor computes the arguments of a call as columns of node.
@@ -303,6 +300,9 @@ func (k *block) columnsFor(c call) plan.Agg {
 }
 
 func (k *block) unknownAggregate(c *parser.Call) {
+	if other := aggfunc.Replacement(c.Name); other != "" {
+		k.fail(c, sqlstate.UndefinedFunction, "there is no aggregate %q: use %s", c.Name, other)
+	}
 	k.fail(c, sqlstate.UndefinedFunction, "there is no aggregate %q%s",
-		c.Name, base.DidYouMean(c.Name, sortedKeys(aggregates)))
+		c.Name, base.DidYouMean(c.Name, aggfunc.Names()))
 }

@@ -106,9 +106,7 @@ type Binder struct {
 
 	env    Env
 	source string
-	narrow map[string]bool // the int64 columns that have at most 32 bits in Postgres
 	bare   map[string]bool // the names that stand alone somewhere, and so may denote the row of a table
-	small  map[string]bool // the narrow columns for which isSmall holds
 	guards []*guard        // of the enclosing subqueries
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool
@@ -129,16 +127,9 @@ const maxBlocks = 10_000
 // process.
 const maxViewHeight = 5000
 
-// narrowKey marks a field of type int64 that is a 32-bit integer in Postgres.
-const narrowKey = "sabot:narrow"
-
 // Field describes an output as a column of a table or view.
 func (b *Binder) Field(o Output) arrow.Field {
-	f := arrow.Field{Name: o.Name, Type: b.Type(o.Column), Nullable: true}
-	if b.narrow[o.Column] && hasWideInteger(f.Type) {
-		f.Metadata = arrow.NewMetadata([]string{narrowKey}, []string{""})
-	}
-	return f
+	return arrow.Field{Name: o.Name, Type: b.Type(o.Column), Nullable: true}
 }
 
 func (b *Binder) fail(at node, state sqlstate.Code, format string, args ...any) {
@@ -168,8 +159,7 @@ func (b *Binder) check(at node, state sqlstate.Code, err error) {
 // define names an expression as a new column.
 func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 	column := b.Define(hint, e)
-	b.narrow[column.Name], b.eventTimes[column.Name] = b.isNarrow(e), b.eventTimes[e.Column]
-	b.small[column.Name] = b.isSmall(e)
+	b.eventTimes[column.Name] = b.eventTimes[e.Column]
 	b.procTimes[column.Name] = b.procTimes[e.Column] || e.Column == algebra.ProcTime
 	return column
 }

@@ -2,6 +2,7 @@ package binder
 
 import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -144,26 +145,28 @@ func (k *block) fieldsOf(tree parser.Expr) (fields []parser.Expr) {
 
 // call binds a function call unless it is a scalar function of package kernel.
 func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
-	_, isAggregate := aggregates[c.Name]
+	f, isAggregate := aggfunc.Lookup(c.Name)
 	switch {
 	case c.Over != nil:
 		return k.windowCall(c), true
+	case f.IsWindow():
+		k.fail(c, sqlstate.WindowingError, "the window function %s needs an OVER clause", c.Name)
 	case isAggregate:
 		return k.aggregateCall(c), true
-	case windowFunctions[c.Name] != "":
-		k.fail(c, sqlstate.WindowingError, "the window function %s needs an OVER clause", c.Name)
-	case c.Star || c.Distinct || c.OrderBy != nil || c.WithinGroup != nil || c.Filter != nil:
+	case c.Star || c.Distinct || c.OrderBy != nil || c.WithinGroup != nil || c.Filter != nil, aggfunc.Replacement(c.Name) != "":
 		k.unknownAggregate(c)
+	case c.Name == "proctime" && len(c.Args) == 0:
+		return k.procTime(), true
 	case c.Name == "grouping":
 		return k.groupingCall(c), true
 	case c.Name == "regexp_matches" && !k.clause.sets: // in a condition, it is the predicate of job files
 		return e, false
-	case setFunctions[c.Name] != "":
+	case returnsSet(c.Name):
 		return k.setCall(c), true
 	case len(c.Args) == 0 && (c.Name == "now" || c.Name == "transaction_timestamp" || c.Name == "statement_timestamp"):
 		return k.now(), true
 	case len(c.Args) == 1 && clockTypes[c.Name] != nil:
 		return plan.Call("round", k.cast(c, k.now(), clockTypes[c.Name]), k.expr(c.Args[0])), true
 	}
-	return k.flinkCall(c)
+	return k.windowBound(c)
 }

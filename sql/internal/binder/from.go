@@ -140,8 +140,7 @@ func (b *Binder) copyOf(r Relation) Relation {
 
 func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source {
 	n, names := b.Scan(t), table{name: name}
-	for i, e := range n.Exprs {
-		b.narrow[e.Name] = t.Schema.Field(i).Metadata.FindKey(narrowKey) >= 0
+	for _, e := range n.Exprs {
 		b.eventTimes[e.Name] = t.EventTime != "" && e.Column == t.EventTime
 		names.columns = append(names.columns, Output{Name: e.Column, Column: e.Name})
 		if slices.Contains(t.Key, e.Column) {
@@ -278,7 +277,6 @@ func (b *Binder) using(j *parser.Join, left, right, both *scope) (on parser.Expr
 			"full": plan.Coalesce(first, second)}[j.Kind]
 		if value = b.Convert(value, common); value.Op != plan.OpCol {
 			computed = append(computed, b.define(l.Name, value))
-			b.narrow[computed[len(computed)-1].Name] = b.isNarrow(x) && b.isNarrow(y)
 			value = plan.Col(computed[len(computed)-1].Name)
 		}
 		on, merged = equal, append(merged, Output{Name: l.Name, Column: value.Column})

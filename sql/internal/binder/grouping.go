@@ -133,7 +133,7 @@ func (k *block) groupTerm(tree parser.Expr, items []item) groupTerm {
 }
 
 func (k *block) groupingCall(c *parser.Call) plan.Expr {
-	m := mask{column: k.New("grouping", types.Int64)}
+	m := mask{column: k.New("grouping", types.Int32)}
 	for _, arg := range c.Args {
 		m.args = append(m.args, item{expr: k.in(clause{name: "grouping"}, arg), at: arg})
 	}
@@ -149,7 +149,7 @@ func (k *block) groupingCall(c *parser.Call) plan.Expr {
 	if !k.clause.aggregates || len(c.Args) == 0 || len(c.Args) > 31 {
 		k.fail(c, sqlstate.GroupingError, "grouping takes 1 to 31 keys of GROUP BY, where an aggregate is allowed")
 	}
-	k.grouping.masks, k.narrow[m.column] = append(k.grouping.masks, m), true
+	k.grouping.masks = append(k.grouping.masks, m)
 	return plan.Col(m.column)
 }
 
@@ -185,7 +185,7 @@ func (k *block) aggregate() {
 	k.node, k.computed, g.columns = algebra.Union(branches...), nil, columns
 }
 
-func (k *block) maskOf(m mask, set []int) (bits int64) {
+func (k *block) maskOf(m mask, set []int) (bits int32) {
 	for _, arg := range m.args {
 		i := k.grouping.index(arg.expr)
 		if i < 0 {

@@ -17,7 +17,7 @@ func (b *Binder) parameter(at node, e plan.Expr) plan.Expr {
 	defer b.writtenIn(cmp.Or(b.env.Zone, "UTC"))()
 	list, ok := types.Named(e.Type).(*arrow.ListType)
 	if !ok || e.Args[0].Lit.Kind != "string" {
-		return b.zoned(e)
+		return b.inZone(at, e)
 	}
 	literal := e.Args[0].Lit.Str
 	if !types.HasZone(list.Elem()) || b.env.Zone == "" {
@@ -31,7 +31,7 @@ func (b *Binder) parameter(at node, e plan.Expr) plan.Expr {
 			utc = append(utc, "NULL"...)
 			return
 		}
-		v, _ := b.evaluate(at, b.instant(plan.Lit(s)))
+		v, _ := b.evaluate(at, b.cast(at, plan.Lit(s), types.TimestampTZ))
 		utc = text.AppendArrayElement(utc, string(types.AppendPostgresTime(nil, list.Elem(), v.Int, calendar.UTC, false)))
 	}) {
 		return e // the cast reports the error

@@ -66,7 +66,7 @@ func (c call) equal(d call) bool {
 
 // with returns c with another function and other arguments.
 func (c call) with(f plan.AggFunc, args ...plan.Expr) call {
-	c.agg.Func, c.args = f, args
+	c.agg.Func, c.agg.OfList, c.args = f, "", args
 	return c
 }
 

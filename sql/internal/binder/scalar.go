@@ -1,7 +1,6 @@
 package binder
 
 import (
-	"math"
 	"slices"
 	"strings"
 
@@ -13,32 +12,21 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// finish adjusts a lowered node in which SQL differs from job files.
+// finish applies to a lowered node what only a query has: the clock and the session time zone. It
+// refuses the extensions of job files whose mistaken use would go unnoticed in SQL.
 func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
-	e = b.scalar(tree, e)
-	b.checkNestedZones(tree, e)
-	return b.zoned(e)
-}
-
-// scalar adjusts the scalar operations that depend on the clock, or on types that the kernel does
-// not distinguish. It refuses those that only job files have.
-func (b *Binder) scalar(at node, e plan.Expr) plan.Expr {
-	e.Args = b.relativeTimes(at, e)
-	switch op, a := e.Operation(), e.Args; {
-	case op == "age" && len(a) == 1:
-		e.Args = []plan.Expr{b.cast(at, b.now(), types.Date), a[0]}
-	case op == "to_hex" && len(a) == 1 && types.IsInteger(b.typeOrNull(a[0])) && b.isNarrow(a[0]):
-		e.Args = []plan.Expr{plan.Call("&", a[0], int64(math.MaxUint32))}
-	case op == "nullif" && len(a) == 2 && !isUntyped(a[0]) && types.HasZone(b.typeOrNull(a[1])) &&
-		!types.HasZone(b.typeOrNull(a[0])): // the result stays a local time
-		return plan.If(b.zoned(a[0].Eq(a[1])), nil, a[0])
-	case op == "array" && slices.ContainsFunc(a, func(x plan.Expr) bool { return b.typeOrNull(x).ID() == arrow.LIST }):
-		b.unsupported(at, "a multidimensional array")
-	case op != plan.OpAdd && op != plan.OpSub, a[0].Op == op: // typing each prefix of a long sum is quadratic
-	case types.IsInteger(b.typeOrNull(a[1])) && b.typeOrNull(a[0]).ID() == arrow.TIMESTAMP:
-		b.fail(at, sqlstate.UndefinedFunction, "a timestamp takes an interval, not an integer: write n * interval '1 day'")
+	e.Args = b.relativeTimes(tree, e)
+	isList := func(x plan.Expr) bool { return b.typeOrNull(x).ID() == arrow.LIST }
+	isSum := e.Op == plan.OpAdd || e.Op == plan.OpSub
+	switch a := e.Args; {
+	case e.Func == "age" && len(a) == 1:
+		e.Args = []plan.Expr{b.cast(tree, b.now(), types.Date), a[0]}
+	case e.Func == "array" && slices.ContainsFunc(a, isList):
+		b.unsupported(tree, "a multidimensional array")
+	case isSum && types.IsInteger(b.typeOrNull(a[1])) && b.typeOrNull(a[0]).ID() == arrow.TIMESTAMP:
+		b.fail(tree, sqlstate.UndefinedFunction, "a timestamp takes an interval, not an integer: write n * interval '1 day'")
 	}
-	return e
+	return b.inZone(tree, e)
 }
 
 var relativeDays = map[string]int{"now": 0, "yesterday": -1, "today": 0, "tomorrow": 1}

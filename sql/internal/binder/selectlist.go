@@ -76,7 +76,7 @@ func (k *block) expandStruct(star *parser.Star) (items []item) {
 func (k *block) outputs(items []item) (r Relation) {
 	for _, it := range items {
 		untyped := isUntyped(it.expr) || k.MustTypeOf(it.expr).ID() == arrow.NULL
-		r.Outputs = append(r.Outputs, Output{it.name, k.result(it.at, it.name, it.expr), untyped, it.expr.Lit.Kind == "string"})
+		r.Outputs = append(r.Outputs, Output{it.name, k.column(it.at, it.name, it.expr), untyped, it.expr.Lit.Kind == "string"})
 	}
 	return r
 }

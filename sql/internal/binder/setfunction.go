@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
@@ -13,6 +14,12 @@ import (
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
+
+// returnsSet reports whether a function yields rows. Two such functions are not in the catalog: unnest
+// returns its argument, and regexp_matches is a predicate there.
+func returnsSet(name string) bool {
+	return name == "unnest" || name == "regexp_matches" || kernel.TraitsOf(name).ReturnsSet
+}
 
 // setCall binds a set-returning function in an expression.
 func (k *block) setCall(c *parser.Call) plan.Expr {
@@ -43,14 +50,14 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 	if name == "regexp_matches" {
 		lists = []plan.Expr{regexpMatches(lists)}
 	} else if name != "unnest" {
-		lists = []plan.Expr{k.zoned(plan.Expr{Op: plan.OpCall, Func: setFunctions[name], Args: lists})}
+		lists = []plan.Expr{k.inZone(at, plan.Expr{Op: plan.OpCall, Func: name, Args: lists})}
 	}
 	if len(lists) == 0 {
 		k.fail(at, sqlstate.UndefinedFunction, "unnest needs an array")
 	}
 	for i, e := range lists {
 		t := k.typeOf(at, e)
-		if name != "unnest" && k.MayFail(e) { // the call stays outermost, so that a series is still chunked
+		if name != "unnest" && k.Checker().MayFail(e) { // the call stays outermost, so that a series is still chunked
 			lists[i].Args = mapped(e.Args, func(arg plan.Expr) plan.Expr {
 				if len(arg.Columns()) == 0 {
 					return arg
@@ -65,7 +72,6 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 			t = vector.ElementType(t)
 		}
 		lists[i].Name = k.New(name, t)
-		k.narrow[lists[i].Name], k.small[lists[i].Name] = k.isNarrow(e), k.isSmall(e)
 	}
 	return lists
 }
@@ -77,7 +83,7 @@ func regexpMatches(args []plan.Expr) plan.Expr {
 		last = plan.If(plan.Call("contains", args[2], "g"), math.MaxInt32, 1)
 		args[2] = plan.Call("replace", args[2], "g", "")
 	}
-	return plan.Call("slice", plan.Expr{Op: plan.OpCall, Func: setFunctions["regexp_matches"], Args: args}, 1, last)
+	return plan.Call("slice", plan.Expr{Op: plan.OpCall, Func: "regexp_match_all", Args: args}, 1, last)
 }
 
 // addSets unnests the lists of the select list in step.
@@ -145,22 +151,22 @@ func (b *Binder) unnest(in *algebra.Node, lists []plan.Expr, position string) *a
 		return n
 	}
 	// An operator holds the lists of a whole batch at once, so each level splits a chunk into only 100 parts.
-	start, end, name := first, last, ""
+	// The chunks have 64 bits, because their strides exceed the range of a series of int.
+	first, last, step = b.Convert(first, types.Int64), b.Convert(last, types.Int64), b.Convert(step, types.Int64)
+	start, end := first, last
 	n = in
 	for _, stride := range []int{1_000_000, 10_000, 100, 1} {
-		name = series.Name
-		if stride > 1 {
-			name = b.New("chunk", types.Int64)
-		}
+		name := b.New("chunk", types.Int64)
 		list := plan.Call(series.Func, start, end, step.Mul(stride)).As(name)
 		n = &algebra.Node{Op: algebra.UnnestOp, Inputs: []*algebra.Node{n}, Exprs: []plan.Expr{list}}
 		start = plan.Col(name)
 		end = start.Add(plan.Call("least", last.Sub(start).Div(step), stride-1).Mul(step))
 	}
+	n = n.Extend(b.Convert(start, b.Type(series.Name)).As(series.Name))
 	if position == "" {
 		return n
 	}
-	return n.Extend(plan.Col(series.Name).Sub(first).Div(step).Add(1).As(position))
+	return n.Extend(start.Sub(first).Div(step).Add(1).As(position))
 }
 
 // timeSeries computes a series of times with a fixed step from a series of integers.
@@ -182,7 +188,7 @@ func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
 	defer k.enter(clause{name: "FROM"})()
 	var values []plan.Expr
 	position := b.New("ordinality", types.Int64)
-	if setFunctions[f.Name] == "" { // a scalar function has one row
+	if !returnsSet(f.Name) { // a scalar function has one row
 		values = []plan.Expr{k.expr(&parser.Call{Span: f.Span, Name: f.Name, Args: f.Args})}
 		k.deferred[position] = &deferred{at: f, value: plan.Lit(1)}
 	} else {
@@ -204,8 +210,8 @@ func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
 // functionColumns names the values of a function in FROM. As in Postgres, a struct yields its fields.
 func (k *block) functionColumns(f *parser.TableFunction, values []plan.Expr) (items []item) {
 	name := f.Name
-	if list := setFunctions[f.Name]; list == "jsonb_array_elements" || list == "jsonb_array_elements_text" {
-		name = "value"
+	if column := kernel.TraitsOf(f.Name).SetColumn; column != "" {
+		name = column
 	} else if len(values) == 1 && f.Alias.Name.Name != "" {
 		name = f.Alias.Name.Normalized()
 	}

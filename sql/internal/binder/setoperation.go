@@ -3,7 +3,6 @@ package binder
 import (
 	"fmt"
 	"hash/fnv"
-	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -94,9 +93,7 @@ func (b *Binder) newCommon(at node, construct, name string, values []plan.Expr, 
 	if hasLiterals {
 		t = kernel.LiteralType(t)
 	}
-	column := b.New(name, t)
-	b.narrow[column] = !slices.ContainsFunc(values, func(e plan.Expr) bool { return !b.isNarrow(e) })
-	return column
+	return b.New(name, t)
 }
 
 // values binds VALUES. want has the types of the first columns if they are inserted into a table.
@@ -117,8 +114,6 @@ func (b *Binder) values(v *parser.Values, outer *scope, want []arrow.DataType) (
 		for i, row := range rows {
 			if c < len(want) {
 				row[c] = b.assign(v.Rows[i][c], row[c], isUntyped(row[c]), want[c])
-			} else {
-				row[c] = b.withSmallType(row[c])
 			}
 			if isUntyped(row[c]) {
 				hasLiterals = hasLiterals || row[c].Lit.Kind == "string"

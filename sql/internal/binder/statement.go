@@ -14,9 +14,8 @@ import (
 
 // New returns a binder for a statement in the given text.
 func New(env Env, source string) *Binder {
-	b := &Binder{Columns: algebra.NewColumns(), env: env, source: source, narrow: map[string]bool{},
-		small: map[string]bool{}, bare: map[string]bool{}, eventTimes: map[string]bool{},
-		procTimes: map[string]bool{}, bindExpr: (*block).lower}
+	b := &Binder{Columns: algebra.NewColumns(), env: env, source: source, bare: map[string]bool{},
+		eventTimes: map[string]bool{}, procTimes: map[string]bool{}, bindExpr: (*block).lower}
 	b.writtenIn(env.LiteralZone)
 	return b
 }

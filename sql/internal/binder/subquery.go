@@ -174,7 +174,6 @@ func (k *block) subqueryValue(s *parser.Subquery) plan.Expr {
 	}
 	t := types.ListOf(k.Type(value))
 	list := plan.Agg{Func: plan.ArrayAgg, Column: value, Name: k.New("values", t)}
-	k.narrow[list.Name] = k.narrow[value]
 	if s.Kind == parser.ArraySubquery {
 		k.subqueryNames[s], list.OrderBy = "array", r.Order
 		return plan.Coalesce(k.join(s, r.Node.Aggregate(nil, list))[0], plan.Cast("{}", t))

@@ -2,19 +2,19 @@ package binder
 
 import (
 	"errors"
-	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -22,17 +22,43 @@ import (
 // typeOf type-checks an expression.
 func (b *Binder) typeOf(at node, e plan.Expr) arrow.DataType {
 	t, err := b.TypeOf(e)
-	if err != nil && strings.HasPrefix(err.Error(), fmt.Sprintf("unknown function %q", e.Func)) {
-		message, list, _ := strings.Cut(err.Error(), "; the functions are ")
-		if list != "" {
-			names := slices.Concat(sortedKeys(aggregates), strings.Split(list, ", "), sortedKeys(windowFunctions),
-				sortedKeys(setFunctions), []string{"coalesce", "now"})
-			message = fmt.Sprintf("there is no function %q%s", e.Func, base.DidYouMean(e.Func, names))
-		}
-		b.fail(at, sqlstate.UndefinedFunction, "%s", message)
+	if unknown, ok := errors.AsType[*kernel.UnknownFunctionError](err); ok && unknown.Hint == "" {
+		names := slices.Concat(aggfunc.Names(), kernel.Functions(), []string{"coalesce", "now", "unnest"})
+		b.fail(at, sqlstate.UndefinedFunction, "there is no function %q%s", unknown.Name, base.DidYouMean(unknown.Name, names))
 	}
 	b.check(at, sqlstate.UndefinedFunction, err)
 	return t
+}
+
+// typeOrNull returns the null type for an invalid expression, which its caller reports later.
+func (b *Binder) typeOrNull(e plan.Expr) arrow.DataType {
+	if t, err := b.TypeOf(e); err == nil {
+		return t
+	}
+	return arrow.Null
+}
+
+// Zone returns the session time zone.
+func (b *Binder) Zone() *calendar.Zone {
+	if b.env.Zone == "" {
+		return calendar.UTC
+	}
+	zone, _ := calendar.SQLZone(b.env.Zone) // the session has checked it
+	return zone
+}
+
+// inZone applies the session time zone to the outermost operation of e.
+func (b *Binder) inZone(at node, e plan.Expr) plan.Expr {
+	e, err := b.Checker().InZone(e, kernel.Zones{Session: b.env.Zone, Literals: b.literalZone})
+	b.check(at, sqlstate.Unsupported, err)
+	return e
+}
+
+func mapped(exprs []plan.Expr, f func(plan.Expr) plan.Expr) (out []plan.Expr) {
+	for _, e := range exprs {
+		out = append(out, f(e))
+	}
+	return out
 }
 
 func isUntyped(e plan.Expr) bool { return e.Lit.Kind == "string" || e.Lit.Kind == "null" }
@@ -41,9 +67,7 @@ func isUntyped(e plan.Expr) bool { return e.Lit.Kind == "string" || e.Lit.Kind =
 func (b *Binder) cast(at node, e plan.Expr, to arrow.DataType) plan.Expr {
 	e = b.infer(e, to)
 	if !arrow.TypeEqual(b.MustTypeOf(e), to) {
-		e = plan.Cast(e.As(""), to)
-		b.checkNestedZones(at, e)
-		e = b.WithCollationOf(b.zoned(e), to)
+		e = b.WithCollationOf(b.inZone(at, plan.Cast(e.As(""), to)), to)
 	}
 	_, err := b.TypeOf(e)
 	b.check(at, sqlstate.DatatypeMismatch, err)
@@ -89,40 +113,6 @@ func (b *Binder) commonType(at node, construct string, values []plan.Expr) (comm
 	return common
 }
 
-// keepsWidth lists the functions whose integer result is as wide as their widest argument. In Postgres,
-// all others return a 32-bit integer.
-var keepsWidth = strings.Fields(`abs mod gcd lcm nullif greatest least & | # << >> generate_series array subscript slice
-	single_element || array_cat array_append array_prepend array_remove array_sort array_distinct array_min array_max
-	array_replace`)
-
-// isNarrow reports whether Postgres gives e, or its elements, an integer type of at most 32 bits. Sabot
-// computes all integers with 64 bits, but the width decides whether a sum is a bigint or a numeric, and
-// so how it divides.
-func (b *Binder) isNarrow(e plan.Expr) bool {
-	operands := e.Args
-	switch op := e.Operation(); {
-	case op == plan.OpCol:
-		return b.narrow[e.Column] || !hasWideInteger(b.Type(e.Column))
-	case op == plan.OpLit:
-		return e.Lit.Kind != "int64" || (e.Lit.Int >= math.MinInt32 && e.Lit.Int <= math.MaxInt32)
-	case op == plan.OpCast, op == plan.OpExtract, op == "field":
-		return !hasWideInteger(b.MustTypeOf(e))
-	case op == plan.OpIf:
-		operands = e.Args[1:]
-	case op == "subscript", op == "slice":
-		operands = e.Args[:1]
-	case e.Op == plan.OpCall && !slices.Contains(keepsWidth, e.Func):
-		return true
-	}
-	return !slices.ContainsFunc(operands, func(a plan.Expr) bool { return !b.isNarrow(a) })
-}
-
-func hasWideInteger(t arrow.DataType) bool {
-	return types.Contains(t, func(t arrow.DataType) bool {
-		return t.ID() == arrow.INT64 || t.ID() == arrow.UINT64 || t.ID() == arrow.UINT32
-	})
-}
-
 // evaluate computes an expression without columns.
 func (b *Binder) evaluate(at node, e plan.Expr) (v types.Value, null bool) {
 	p, err := b.Compile(e, arrow.NewSchema(nil, nil))
@@ -136,49 +126,6 @@ func (b *Binder) evaluate(at node, e plan.Expr) (v types.Value, null bool) {
 		return v, true
 	}
 	return vector.ValueAt(result, 0), false
-}
-
-// result is like column for an output or a sort key.
-func (k *block) result(at node, hint string, e plan.Expr) string {
-	return k.column(at, hint, k.withSmallType(k.ready(at, e)))
-}
-
-// These functions return a length or a position, or values in the range of their arguments.
-var (
-	measures = strings.Fields(`length char_length character_length octet_length position strpos ascii
-		cardinality array_length array_position jsonb_array_length regexp_count regexp_instr`)
-	selections = strings.Fields(`coalesce nullif greatest least array generate_series`)
-)
-
-// isSmall is like isNarrow, but also requires that e cannot exceed 32 bits, unlike arithmetic.
-func (b *Binder) isSmall(e plan.Expr) bool {
-	operands := e.Args
-	switch op := e.Operation(); {
-	case op == plan.OpCol:
-		return b.small[e.Column] || !hasWideInteger(b.Type(e.Column))
-	case op == plan.OpLit, op == plan.OpCast:
-		return b.isNarrow(e)
-	case op == plan.OpNeg && e.Args[0].Op == plan.OpLit:
-	case op == plan.OpIf:
-		operands = e.Args[1:]
-	case !slices.Contains(selections, string(op)):
-		return slices.Contains(measures, e.Func)
-	}
-	return !slices.ContainsFunc(operands, func(a plan.Expr) bool { return !b.isSmall(a) })
-}
-
-// withSmallType gives a small integer, or a list of them, the 32 bits that it has in Postgres.
-func (b *Binder) withSmallType(e plan.Expr) plan.Expr {
-	if !b.isSmall(e) {
-		return e
-	}
-	switch t := b.MustTypeOf(e); {
-	case t.ID() == arrow.INT64:
-		return plan.Cast(e, arrow.PrimitiveTypes.Int32)
-	case t.ID() == arrow.LIST && vector.ElementType(t).ID() == arrow.INT64:
-		return plan.Cast(e, types.ListOf(arrow.PrimitiveTypes.Int32))
-	}
-	return e
 }
 
 // sameType returns e with the type of like.

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -29,19 +30,16 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 	if tree.Distinct || tree.OrderBy != nil || tree.WithinGroup != nil {
 		k.unsupported(tree, "a window function with DISTINCT, ORDER BY or WITHIN GROUP")
 	}
-	if _, ok := aggregates[tree.Name]; ok {
+	signature, known := aggfunc.Lookup(tree.Name)
+	if !known {
+		k.fail(tree, sqlstate.UndefinedFunction, "there is no window function %q%s", tree.Name,
+			base.DidYouMean(tree.Name, aggfunc.Names()))
+	}
+	if !signature.IsWindow() {
 		return k.expandAggregate(tree, k.arguments(tree, inner), &w.calls)
 	}
-	f := windowFunctions[tree.Name]
-	if f == "" {
-		k.fail(tree, sqlstate.UndefinedFunction, "there is no window function %q%s", tree.Name,
-			base.DidYouMean(tree.Name, append(sortedKeys(windowFunctions), sortedKeys(aggregates)...)))
-	}
-	arity := map[plan.AggFunc][2]int{
-		plan.NtileFunc: {1, 1}, plan.LagFunc: {1, 3}, plan.LeadFunc: {1, 3},
-		plan.FirstValueFunc: {1, 1}, plan.LastValueFunc: {1, 1}, plan.NthValueFunc: {2, 2},
-	}[f]
-	if len(tree.Args) < arity[0] || len(tree.Args) > arity[1] || tree.Filter != nil {
+	f := signature.Func
+	if !signature.Accepts(len(tree.Args)) || tree.Filter != nil {
 		k.fail(tree, sqlstate.UndefinedFunction, "%s cannot take %d arguments or a FILTER clause",
 			tree.Name, len(tree.Args))
 	}
@@ -85,7 +83,8 @@ func (k *block) varying(tree *parser.Call, c call, w *window) plan.Expr {
 	if f == plan.NtileFunc { // the first buckets have one more row
 		n = positive(k.register(&w.calls, c.with(plan.FirstValueFunc, n)))
 		size, larger, before := rows.Div(n), rows.Mod(n), position.Sub(1)
-		return plan.If(before.Lt(larger.Mul(size.Add(1))), before.Div(size.Add(1)), before.Sub(larger).Div(size)).Add(1)
+		bucket := plan.If(before.Lt(larger.Mul(size.Add(1))), before.Div(size.Add(1)), before.Sub(larger).Div(size))
+		return plan.Cast(bucket.Add(1), types.Int32)
 	}
 	target := position.Add(n)
 	if f == plan.LagFunc {

@@ -18,7 +18,7 @@ EXPRESSIONS = [
     "concat(s, a, s)", "concat(s)", "s || '-' || s", "a || s",
     "starts_with(s, 'a')", "ends_with(s, 'b')", "contains(s, 'a')",
     "s like '%a%'", "s like 'a_b%'", "s like ''", "s not like '_'", "s ilike 'A%'", "s like '%.%'", "s like '%*%'",
-    "regexp_matches(s, '[a-c]+[0-9]')", "regexp_extract(s, '[a-c]+')", "regexp_extract(s, '([a-c]+)([0-9]+)', 2)",
+    "regexp_matches(s, '[a-c]+[0-9]')", "coalesce(regexp_extract(s, '[a-c]+'), left(s, 0))", "coalesce(regexp_extract(s, '([a-c]+)([0-9]+)', 2), left(s, 0))",
     "regexp_replace(s, '[0-9]+', '#', 'g')",
     ("json_text(j, '$.user.name')", "json_extract_string(j, '$.user.name')"), "j ->> '$.tags[1]'", "j ->> 'n'", "j ->> '$.user'", "j ->> '$.none.there'",
     "abs(a)", "abs(x)", "round(x, 1)", "round(a)", "floor(x)", "ceil(x)", "trunc(x)", "sqrt(abs(x))", "exp(x / 100)",

@@ -1,31 +1,24 @@
-package plan
+package planner
 
 import (
 	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/jsonb"
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
 )
 
-var (
-	// jsonLookups are the functions that look up members of their first argument at run time.
-	jsonLookups = []string{"->", "->>", "#>", "#>>", "?", "?|", "?&", "json_text"}
-	// jsonCopiers return the content of their first argument as JSON.
-	jsonCopiers = []string{"to_json", "json_array_elements", "json_array_elements_text", "json_strip_nulls", "json_set",
-		"#-"}
-	// jsonScanners may depend on any member of an object.
-	jsonScanners = []string{"json_each", "json_each_text", "json_object_keys", "json_extract_path",
-		"json_extract_path_text", "?|", "?&", "@>", "<@"}
-)
-
-// calls reports whether e calls one of the functions, whose names have json for jsonb.
-func calls(e Expr, functions []string) bool {
-	return len(e.Args) > 0 && slices.Contains(functions, strings.Replace(e.Func, "jsonb", "json", 1))
-}
-
-func copiesJSON(e Expr) bool {
-	return calls(e, jsonCopiers) || (e.Op == OpCast && e.Type == types.ArrowName(types.JSON))
+// accessOf returns how e reads its first operand. A cast to JSON copies it.
+func accessOf(e plan.Expr) kernel.Access {
+	switch {
+	case len(e.Args) == 0:
+		return kernel.WholeValue
+	case e.Op == plan.OpCast && e.Type == types.ArrowName(types.JSON):
+		return kernel.Copy
+	}
+	return kernel.TraitsOf(e.Func).Access
 }
 
 // Schemaless describes what the plan reads with JSON operators such as ->>. It runs before types
@@ -34,12 +27,12 @@ func copiesJSON(e Expr) bool {
 // names lists, in lower case, the columns and fields that are read in no other way. members maps
 // the lowercase name of any operand to the members that are looked up in it, and each of these to
 // whether it is read in no other way. The member "" stands for members that the plan does not name.
-func (p *Plan) Schemaless() (names []string, members map[string]map[string]bool) {
+func Schemaless(p *plan.Plan) (names []string, members map[string]map[string]bool) {
 	u := jsonUses{origins: map[string][]string{}, members: map[string]map[string]bool{}}
 	for _, n := range p.Nodes {
 		_, refs := n.Editable()
 		for _, e := range refs.Exprs {
-			passed := n.Unnest == nil && e.Op == OpCol && (e.Name == "" || e.Name == e.Column)
+			passed := n.Unnest == nil && e.Op == plan.OpCol && (e.Name == "" || e.Name == e.Column)
 			if !passed || strings.Contains(e.Column, ".") {
 				u.walk(*e, false)
 			}
@@ -50,10 +43,10 @@ func (p *Plan) Schemaless() (names []string, members map[string]map[string]bool)
 			}
 		}
 		for _, column := range refs.Columns {
-			u.walk(Col(*column), false)
+			u.walk(plan.Col(*column), false)
 		}
 		for _, o := range refs.Orders {
-			u.walk(Col(o.Column), false)
+			u.walk(plan.Col(o.Column), false)
 			if o.Expr != nil {
 				u.walk(*o.Expr, false)
 			}
@@ -76,7 +69,7 @@ type jsonUses struct {
 }
 
 // walk records the names in e. operand reports whether a JSON operator is applied to e.
-func (u *jsonUses) walk(e Expr, operand bool) {
+func (u *jsonUses) walk(e plan.Expr, operand bool) {
 	path := e.Column
 	if e.Func == "field" && len(e.Args) > 1 {
 		path = e.Args[1].Lit.Str
@@ -86,10 +79,10 @@ func (u *jsonUses) walk(e Expr, operand bool) {
 		u.untyped, names = append(u.untyped, names[last]), names[:last]
 	}
 	u.typed = append(u.typed, names...)
-	looksUp := calls(e, jsonLookups)
+	looksUp := accessOf(e).LooksUp()
 	for i, arg := range e.Args {
-		u.walk(arg, i == 0 && (looksUp || copiesJSON(e)))
-		if calls(e, jsonScanners) && (i == 0 || e.Func == "@>" || e.Func == "<@") {
+		u.walk(arg, i == 0 && (looksUp || accessOf(e) == kernel.Copy))
+		if i < kernel.TraitsOf(e.Func).Scans {
 			u.addMember(lastName(arg), "")
 		}
 	}
@@ -97,7 +90,7 @@ func (u *jsonUses) walk(e Expr, operand bool) {
 		return
 	}
 	parent := lastName(e.Args[0])
-	if e.Args[len(e.Args)-1].Op != OpLit {
+	if e.Args[len(e.Args)-1].Op != plan.OpLit {
 		u.addMember(parent, "")
 	}
 	for _, member := range memberPath(e) {
@@ -118,29 +111,29 @@ func (u *jsonUses) addMember(object, member string) {
 
 // lastName returns the lowercase name of the column or member that e selects, or "". An element has
 // the name of its array.
-func lastName(e Expr) string {
+func lastName(e plan.Expr) string {
 	if path := memberPath(e); len(path) > 0 {
 		return strings.ToLower(path[len(path)-1])
 	}
-	if calls(e, []string{"subscript", "->"}) || copiesJSON(e) {
+	if access := accessOf(e); access == kernel.Field || access == kernel.Member || access == kernel.Copy {
 		return lastName(e.Args[0])
 	}
 	return strings.ToLower(e.Column[strings.LastIndex(e.Column, ".")+1:])
 }
 
 // memberPath returns the constant member names that a call follows, without array indices.
-func memberPath(e Expr) (names []string) {
+func memberPath(e plan.Expr) (names []string) {
 	if len(e.Args) < 2 {
 		return nil
 	}
 	var steps []jsonb.Step
 	key := e.Args[1].Lit.Str
-	switch e.Func {
-	case "field", "subscript", "?":
+	switch accessOf(e) {
+	case kernel.Field, kernel.Presence:
 		steps = []jsonb.Step{jsonb.Member(key)}
-	case "->", "->>", "json_text":
+	case kernel.Member, kernel.MemberText:
 		steps, _ = jsonb.ParsePath(key) // package kernel reports an invalid path
-	case "#>", "#>>":
+	case kernel.Path:
 		for name := range strings.SplitSeq(key, ",") {
 			steps = append(steps, jsonb.Key(strings.Trim(name, `{}" `)))
 		}
