@@ -27,7 +27,7 @@ func castCharacter(n node, t, u arrow.DataType) (out node, err error) {
 	switch {
 	case isNull(t):
 		return &allNull{}, nil
-	case types.IsPadded(t) && types.Is(u, types.BlankPadded):
+	case types.IsPadded(t) && (types.Is(u, types.BlankPadded) || isBinary(u)): // these keep the padding
 		out = textForm(n, t)
 	case types.IsPadded(t):
 		out = trimPadding(n, t)

@@ -135,7 +135,8 @@ func parseTemporalValue(t arrow.DataType, s string) (v types.Value, ok bool) {
 	case ok:
 	case isTimeOfDay(t):
 		v.Int, _, ok = calendar.ParseLenient("19700101 "+strings.TrimSpace(s), calendar.UTC)
-		if !ok || !strings.ContainsAny(s, "0123456789") {
+		onlyOffset := strings.IndexAny(strings.TrimSpace(s), "+-") == 0
+		if !ok || onlyOffset || !strings.ContainsAny(s, "0123456789") {
 			v.Int, ok = parseTimestampIn(s, nil)
 			v.Int, ok = calendar.ClockOf(v.Int), ok && strings.Contains(s, ":")
 		}
