@@ -50,8 +50,12 @@ func newCanary(t testing.TB) *canary {
 		}
 	})
 	file := filepath.Join(t.TempDir(), "declared.csv")
-	script := fmt.Sprintf(`copy (select 1 i) to '%s'; create view declared as select (1 / i)::int i, 2::bigint j,
-		1.5::numeric(6, 2) n, 'a' s, true b, date '2024-02-29' d, array[1] l from '%[1]s'`, file)
+	var constants []string
+	for i, name := range columnNames[1:] {
+		constants = append(constants, literals[columnKinds[i+1]][0]+" as "+name)
+	}
+	script := fmt.Sprintf(`copy (select 1 i) to '%s'; %s; create view declared as select (1 / i)::int i, %s from '%[1]s'`,
+		file, strings.Join(userTypes, "; "), strings.Join(constants, ", "))
 	if a := ask(t.Context(), db.Session(), script); a.err != nil {
 		t.Fatal(a.err)
 	}

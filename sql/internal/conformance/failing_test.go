@@ -43,6 +43,7 @@ var fallibles = []fallible{
 // rows that fail, and its readers are told how many.
 func TestRandomJobsThatCanFail(t *testing.T) {
 	o, script := newOracle(t), ""
+	o.inPostgres(userTypes...)
 	for _, name := range tables {
 		o.inPostgres("create table "+name+definition, "alter table "+name+" add id serial primary key")
 		script += o.connected(name, "")

@@ -13,6 +13,7 @@ import (
 // operator has to restore its state from the bucket.
 func TestRandomJobs(t *testing.T) {
 	o, script := newOracle(t), ""
+	o.inPostgres(userTypes...)
 	for _, name := range tables {
 		o.inPostgres("create table "+name+definition, "alter table "+name+" add id serial primary key")
 		script += o.connected(name, "")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -15,13 +14,13 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 )
 
 var server servertest.SharedPostgres
@@ -37,19 +36,21 @@ const null = "∅"
 // answer is the outcome of a statement, with values in their text form. It is a sql.Output.
 type answer struct {
 	columns []sql.Column
-	kinds   []string // the type of each column, without width or precision
+	kinds   []string // the type of each column, as pg_type names it
 	rows    [][]string
 	err     error
-	exit    int // the exit code of sabot sql
+	chooses bool // of equal values that are written differently, the statement may return any
+	exit    int  // the exit code of sabot sql
 }
-
-var width = regexp.MustCompile(`\(\d+,\d+\)`)
 
 func (a *answer) Begin(columns []sql.Column) error {
 	a.columns = columns
 	for _, c := range columns {
-		kind := width.ReplaceAllString(sql.TypeName(c.Type), "")
-		a.kinds = append(a.kinds, strings.NewReplacer("smallint", "integer", "bigint", "integer", "character varying", "text").Replace(kind))
+		t, isArray := pgtypes.Of(c.Type)
+		if isArray {
+			t.Name = "_" + t.Name
+		}
+		a.kinds = append(a.kinds, t.Name)
 	}
 	return nil
 }
@@ -82,11 +83,17 @@ func ask(ctx context.Context, s *sql.Session, statement string) (a answer) {
 	return a
 }
 
-var postgresKinds = map[uint32]string{
-	pgtype.BoolOID: "boolean", pgtype.Int2OID: "integer", pgtype.Int4OID: "integer", pgtype.Int8OID: "integer",
-	pgtype.Float4OID: "real", pgtype.Float8OID: "double precision", pgtype.NumericOID: "numeric",
-	pgtype.TextOID: "text", pgtype.VarcharOID: "text", pgtype.DateOID: "date", pgtype.IntervalOID: "interval",
-	pgtype.TimestampOID: "timestamp without time zone", pgtype.TimestamptzOID: "timestamp with time zone",
+// kindOf returns the name of a type of Postgres, or "" if the wire protocol of Sabot has no such type.
+func kindOf(oid uint32) string {
+	for _, t := range pgtypes.All {
+		switch oid {
+		case t.OID:
+			return t.Name
+		case t.ArrayOID:
+			return "_" + t.Name
+		}
+	}
+	return ""
 }
 
 // oracle runs statements in both systems.
@@ -115,9 +122,9 @@ func newOracle(t *testing.T) *oracle {
 func (o *oracle) expected(statement string) (a answer) {
 	r := o.postgres.ExecParams(o.t.Context(), statement, nil, nil, nil, nil)
 	for _, f := range r.FieldDescriptions() {
-		a.columns, a.kinds = append(a.columns, sql.Column{Name: f.Name}), append(a.kinds, postgresKinds[f.DataTypeOID])
+		a.columns, a.kinds = append(a.columns, sql.Column{Name: f.Name}), append(a.kinds, kindOf(f.DataTypeOID))
 	}
-	a.rows = readRows(r)
+	a.rows, a.chooses = readRows(r), choosing.MatchString(statement)
 	_, a.err = r.Close()
 	if e, ok := errors.AsType[*pgconn.PgError](a.err); ok {
 		a.exit = 1
@@ -129,6 +136,9 @@ func (o *oracle) expected(statement string) (a answer) {
 	}
 	return a
 }
+
+// choosing matches the constructs that return one of several equal values.
+var choosing = regexp.MustCompile(`\b(group by|distinct|min|max|mode|percentile_disc|union|intersect|except|limit|offset|over)\b`)
 
 func readRows(r *pgconn.ResultReader) (rows [][]string) {
 	for r.NextRow() {
@@ -231,10 +241,10 @@ func difference(want, got answer, ordered bool) string {
 	if want.err != nil {
 		return ""
 	}
-	if !slices.EqualFunc(want.kinds, got.kinds, func(w, g string) bool { return w == "" || w == g }) {
+	if !slices.EqualFunc(want.kinds, got.kinds, func(w, g string) bool { return w == "" || w == g || w+g == "varchartext" || w+g == "textvarchar" }) {
 		return fmt.Sprintf("the types are %q, want %q", got.kinds, want.kinds)
 	}
-	w, g := want.comparable(want.kinds, ordered), got.comparable(want.kinds, ordered)
+	w, g := want.comparable(want, ordered), got.comparable(want, ordered)
 	for i := range max(len(w), len(g)) {
 		if i >= min(len(w), len(g)) || w[i] != g[i] {
 			return fmt.Sprintf("%d rows, want %d; from row %d:\n got %q\nwant %q", len(g), len(w), i,
@@ -244,15 +254,20 @@ func difference(want, got answer, ordered bool) string {
 	return ""
 }
 
-// comparable returns the rows as lines. It rounds fractions, because any of equal numerics may stand
-// for a group, and the order of a sum of floats is unspecified.
-func (a answer) comparable(kinds []string, ordered bool) (lines []string) {
+// comparable returns the rows as lines. Values keep their text, unless the statement may choose among
+// equal ones, such as 1.5 and 1.50. The order of a sum of floats is unspecified, so they are rounded.
+func (a answer) comparable(want answer, ordered bool) (lines []string) {
 	for _, row := range a.rows {
 		row = slices.Clone(row)
-		for c, kind := range kinds {
-			x, err := strconv.ParseFloat(row[c], 64)
-			if err == nil && (kind == "numeric" || kind == "double precision") {
-				row[c] = strconv.FormatFloat(x+math.Pi*1e-7, 'f', 6, 64) // the offset avoids ties
+		for c, kind := range want.kinds {
+			switch x, err := strconv.ParseFloat(row[c], 64); {
+			case !want.chooses: // the text must be the same
+			case kind == "float8" && err == nil:
+				row[c] = strconv.FormatFloat(x+0, 'e', 12, 64) // the sum turns -0 into 0
+			case kind == "numeric" && strings.Contains(row[c], "."):
+				row[c] = strings.TrimSuffix(strings.TrimRight(row[c], "0"), ".")
+			case kind == "": // such as citext
+				row[c] = strings.ToLower(row[c])
 			}
 		}
 		lines = append(lines, strings.Join(row, "|"))

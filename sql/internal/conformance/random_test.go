@@ -16,7 +16,17 @@ var (
 )
 
 const definition = " (i int, j bigint, n numeric(6, 2), s text, b boolean, d date, l int[], " +
-	`m numeric, k text collate "en-US-x-icu", c char(3), u uuid, r int4range, a inet)`
+	`m numeric, k text collate "en-US-x-icu", c char(3), u uuid, r int4range, a inet, h smallint, f float8, ` +
+	`t timestamp, z timestamptz, v interval, g time, o jsonb, e mood, x citext, w varchar(4), y bytea, dom small)`
+
+// userTypes defines the types that definition needs.
+var userTypes = []string{"create extension citext", "create type mood as enum ('sad', 'ok', 'Happy')",
+	"create domain small as int check (value < 100)"}
+
+// The columns of definition, and their kinds.
+var columnNames = strings.Fields("i j n s b d l m k c u r a h f t z v g o e x w y dom")
+
+const columnKinds = "iinsbdlmkcurahftzvgoexwyi"
 
 // forEachSeed calls check with random queries that Postgres accepts, and with steps as for oracle.check.
 func forEachSeed(o *oracle, count int, check func(queries []string, steps [][]string)) {
@@ -40,6 +50,7 @@ func forEachSeed(o *oracle, count int, check func(queries []string, steps [][]st
 func TestRandomQueries(t *testing.T) {
 	o := newOracle(t)
 	o.session = newCanary(t).client
+	o.inPostgres(userTypes...)
 	for _, name := range tables {
 		o.exec("create table " + name + definition)
 	}
@@ -50,7 +61,9 @@ var tables = []string{"r", "q", "p"}
 
 // A kind is a letter for a type: i for integers, n for numeric, s for text, b for boolean, d for
 // date and l for an array of integers. The rarer ones are m for a numeric without bounds, k for text with a
-// collation, c for char(3), u for uuid, r for a range and a for an address.
+// collation, c for char(3), u for uuid, r for a range, a for an address, h for smallint, f for a float,
+// t for timestamp, z for timestamptz, v for interval, g for time, o for jsonb, e for an enum, x for citext,
+// w for varchar and y for bytea. The floats are dyadic, so that their sums do not depend on the order of rows.
 var literals = map[byte][]string{
 	'i': {"0", "1", "2", "3", "(-1)", "1", "2", "null::int"},
 	'n': {"0.50", "1.00", "2.00", "(-1.25)", "null::numeric(6, 2)"},
@@ -65,27 +78,55 @@ var literals = map[byte][]string{
 	'u': {"md5('a')::uuid", "md5('b')::uuid", "md5('c')::uuid", "null::uuid"},
 	'r': {"int4range(1, 3)", "int4range(2, 9)", "int4range(null, 2)", "'empty'::int4range", "null::int4range"},
 	'a': {"'10.0.0.9'::inet", "'10.0.0.10'::inet", "'10.0.0.1/8'::inet", "'::1'::inet", "null::inet"},
+	'h': {"1::smallint", "(-2)::smallint", "7::smallint", "null::smallint"},
+	'f': {"0.5::float8", "(-1.25)::float8", "3::float8", "'infinity'::float8", "null::float8"},
+	't': {"timestamp '2024-02-29'", "timestamp '2024-02-29 23:59:59.5'", "timestamp '1969-12-31 12:00'", "null::timestamp"},
+	'z': {"timestamptz '2024-02-29 01:00+01'", "timestamptz '2024-03-10 07:30Z'", "null::timestamptz"},
+	'v': {"interval '1 day'", "interval '-2 days 1 minute'", "interval '1 year 1 second'", "null::interval"},
+	'g': {"time '00:00'", "time '12:34:56.7'", "time '23:59'", "null::time"},
+	'o': {`'{"a": 1, "b": [2, "x"]}'::jsonb`, `'{"a": {"b": null}}'::jsonb`, `'[3, {"a": true}]'::jsonb`, "null::jsonb"},
+	'e': {"'sad'::mood", "'ok'::mood", "'Happy'::mood", "null::mood"},
+	'x': {"'a'::citext", "'A'::citext", "'Éb'::citext", "'ÉB'::citext", "null::citext"},
+	'w': {"'a'::varchar(4)", "'a '::varchar(4)", "'Äbcd'::varchar(4)", "null::varchar(4)"},
+	'y': {`'\x00ff'::bytea`, "'a'::bytea", "''::bytea", "null::bytea"},
 }
 
 // forms lists expressions by kind. $ and a kind stand for an operand, and # repeats the previous one.
 var forms = map[byte][]string{
 	'i': {"($i + $i)", "($i - $i)", "($i * $i)", "($i / nullif($i, 0))", "abs($i)", "length($s)", "$n::int",
-		"($d - $d)", "cardinality($l)", "($l)[$i]"},
-	'd': {"($d + $i::int)", "date_trunc('month', $d)::date"},
+		"($d - $d)", "cardinality($l)", "($l)[$i]", "($h + $i)", "$h::int", "$b::int", "length($y)", "length($x)",
+		"($i & $h)", "length($w)"},
+	'd': {"($d + $i::int)", "date_trunc('month', $d)::date", "$t::date", "$z::date"},
 	'l': {"($l || $i::int)", "array[$i::int, $i::int]", "($l)[2:]"},
 	'n': {"($n + $i)", "($n - $n)", "($n * $i)", "round($n, 1)", "coalesce($n, $i)"},
 	's': {"($s || $s)", "upper($s)", "$i::text", "left($s, 1)", "$c::text", "concat($c, '.')", "$u::text", "$r::text",
-		"host($a)"},
-	'm': {"($m + $n)", "($m - $i)", "($m * $n)", "(-$m)", "round($m / 7, 3)", "coalesce($n, $m)"},
+		"host($a)", "$e::text", "lower($x::text)", "$w::text", "$t::text", "$z::text", "$g::text", "$f::text", "$o::text",
+		"($o ->> 'a')", "encode($y, 'hex')", "$y::text", "$b::text", "$l::text", "$a::text"},
+	'm': {"($m + $n)", "($m - $i)", "($m * $n)", "(-$m)", "round($m / 7, 3)", "coalesce($n, $m)", "($n / 3)",
+		"extract(epoch from $v)", "extract(second from $t)"},
 	'k': {"($k || $s)", "upper($k)", "left($k, 1)"},
 	'c': {"$s::char(3)"},
 	'u': {"md5($s)::uuid"},
 	'r': {"($r * $r)", "range_merge($r, $r)", "int4range($i::int, null)"},
-	'a': {"network($a)::inet", "set_masklen($a, 16)"},
+	'a': {"network($a)::inet", "set_masklen($a, 16)", "$a::cidr::inet", "$a::text::inet"},
+	'h': {"($h + $h)", "(-$h)", "abs($h)", "($h # $h)", "($i % 9)::smallint"},
+	'f': {"($f + $i)", "($f * 2::float8)", "$i::float8", "abs($f)", "$f::real::float8", "date_part('hour', $z)"},
+	't': {"($t + $v)", "($d + $v)", "($d + $g)", "date_trunc('day', $t)", "$z::timestamp", "$d::timestamp",
+		"($z at time zone 'Asia/Kolkata')"},
+	'z': {"($z - $v)", "$t::timestamptz", "$d::timestamptz", "($t at time zone 'America/New_York')", "coalesce($t, $z)"},
+	'v': {"($v + $v)", "($v * $h)", "(-$v)"},
+	'g': {"($g + $v)", "$t::time", "$g::text::time"},
+	'o': {"($o -> 'a')", "($o || $o)", "to_jsonb($l)", "jsonb_build_array($s, $z, $e, $u, $r)", "$o::text::jsonb"},
+	'e': {"$e::text::mood", "least($e, $e)"},
+	'x': {"$s::citext", "$w::citext"},
+	'w': {"$s::varchar(4)", "$c::varchar(4)", "$i::varchar(4)"},
+	'y': {"($y || $y)", "convert_to($s, 'utf8')", "substr($y, 2)"},
 	'b': {"($i = $i)", "($i = $i)", "($i < $i)", "($i <> $n)", "($s = $s)", "($n >= $i)", "($b and $b)", "($b or $b)",
 		"(not $b)", "($i is null)", "($s is distinct from $s)", "($i in ($i, $i))", "($i between $i and $i)",
 		"(($i, $s) < ($i, $s))", "($d <= $d)", "($l = $l)", "($i = any($l))", "($m < $n)", "($m = $m)", "($k < $k)",
-		"($c = $s)", "($c < $c)", "($u < $u)", "($r && $r)", "($r < $r)", "($r @> $i::int)", "($a < $a)", "($a << $a)"},
+		"($c = $s)", "($c < $c)", "($u < $u)", "($r && $r)", "($r < $r)", "($r @> $i::int)", "($a < $a)", "($a << $a)",
+		"($h < $f)", "($f = $n)", "($t < $z)", "($d = $t)", "($v < $v)", "($g <= $g)", "($o = $o)", "($o @> $o)",
+		"($e < $e)", "($e in ($e, 'ok'))", "($x = $x)", "($x like 'A%')", "($w = $c)", "($w < $s)", "($y < $y)"},
 }
 
 var aggregateForms = map[byte][]string{
@@ -96,12 +137,23 @@ var aggregateForms = map[byte][]string{
 	'n': {"sum($n)", "max($n)", "sum($i::bigint)", "sum($n) filter (where $b)", "round(avg($n), 2)"},
 	's': {"min($s)", "max($s)", "string_agg($s, ',' order by #)"},
 	'b': {"bool_and($b)", "bool_or($b)"},
-	'm': {"sum($m)", "min($m)", "max($m)", "sum(distinct $m)"},
+	'm': {"sum($m)", "min($m)", "max($m)", "sum(distinct $m)", "avg($i)", "avg($n)", "var_samp($n)"},
 	'k': {"min($k)", "max($k)", "string_agg($k, ',' order by #)"},
 	'c': {"min($c)", "max($c)"},
 	'u': {"max($u::text)::uuid"},
 	'r': {"max($r::text)::int4range"},
 	'a': {"min($a)", "max($a)"},
+	'h': {"min($h)", "bit_or($h)", "mode() within group (order by $h)"},
+	'f': {"sum($f)", "max($f)", "avg($f)"},
+	't': {"min($t)", "max($t)"},
+	'z': {"min($z)", "percentile_disc(0.5) within group (order by $z)"},
+	'v': {"sum($v)", "max($v)"},
+	'g': {"min($g)", "max($g)"},
+	'o': {"jsonb_agg($e order by #)", "jsonb_object_agg(coalesce($s, ''), #)"},
+	'e': {"min($e)", "max($e)"},
+	'x': {"min($x)", "max($x)"},
+	'w': {"max($w)::varchar"},
+	'y': {"decode(max(encode($y, 'hex')), 'hex')"},
 }
 
 // column is a value that a query can refer to.
@@ -114,11 +166,16 @@ type column struct {
 type generator struct {
 	*rand.Rand
 	aliases int
+	scalar  bool // no subqueries
 }
 
 func (g *generator) pick(choices ...string) string { return choices[g.IntN(len(choices))] }
 func (g *generator) oneIn(n int) bool              { return g.IntN(n) == 0 }
-func (g *generator) kind() byte                    { return "iiiiiinnssbdlmmkkcura"[g.IntN(21)] }
+
+func (g *generator) kind() byte {
+	const weighted = "iiiiiiiinnssbdlmmkkcurahftzvgoexwy"
+	return weighted[g.IntN(len(weighted))]
+}
 
 func (g *generator) kinds() string {
 	return string([]byte{g.kind(), g.kind(), g.kind()}[:1+g.IntN(3)])
@@ -140,7 +197,7 @@ func (g *generator) steps() [][]string {
 		insert := func(n int) string {
 			rows := make([]string, n)
 			for i := range rows {
-				rows[i] = g.fill("($i, $i, $n, $s, $b, $d, $l, $m, $k, $c, $u, $r, $a)", nil, 0)
+				rows[i] = g.fill("($"+strings.Join(strings.Split(columnKinds, ""), ", $")+")", nil, 0)
 			}
 			return "insert into " + name + " values " + strings.Join(rows, ", ")
 		}
@@ -154,8 +211,8 @@ func (g *generator) steps() [][]string {
 }
 
 func columnsOf(alias string) (columns []column) {
-	for i, name := range "ijnsbdlmkcura" {
-		columns = append(columns, column{alias + "." + string(name), "iinsbdlmkcura"[i]})
+	for i, name := range columnNames {
+		columns = append(columns, column{alias + "." + name, columnKinds[i]})
 	}
 	return columns
 }
@@ -172,8 +229,9 @@ func (g *generator) expr(scope []column, kind byte, depth int) string {
 	case choice == 3:
 		return g.fill(strings.ReplaceAll(g.pick("coalesce(?, ?)", "case when $b then ? else ? end", "nullif(?, ?)",
 			"greatest(?, ?)"), "?", "$"+k), scope, depth-1)
+	case g.scalar: // one of the forms
 	case choice < 7 && depth > 1 && kind == 'b':
-		other := g.pick("i", "i", "s", "n", "is", "m", "k")
+		other := g.pick("i", "i", "s", "n", "is", "m", "k", "e", "z", "x")
 		if g.oneIn(3) {
 			return "(" + g.pick("", "not ") + "exists (" + g.query(scope, other, depth-1) + "))"
 		}
