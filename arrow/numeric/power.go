@@ -150,11 +150,24 @@ func Pow(x, y Number) (Number, error) {
 	case x.Sign() == 0:
 		result = Number{scale: minSignificantDigits}
 	default:
-		magnitude := x.log10() * y.Float64()
+		magnitude := powerMagnitude(x.Abs(), y)
 		result, err = powAt(x.Abs(), y, magnitude, resultScale(clamped(magnitude), x, y))
 	}
 	odd := whole && trimmed.coeff.Bit(0) == 1
 	return result.withSign(x.negative && odd), err
+}
+
+// powerMagnitude approximates the decimal logarithm of x^y, for a finite y and a finite x above
+// zero.
+func powerMagnitude(x, y Number) float64 {
+	// Next to 1, ln x is x - 1. That and y may both lie outside the range of float64, unlike their
+	// product.
+	if distance, _ := Sub(x, one); distance.Sign() == 0 || distance.WholeDigits() < -minSignificantDigits {
+		if product, err := Mul(distance, y); err == nil {
+			return product.Float64() * math.Log10E
+		}
+	}
+	return x.log10() * y.Float64()
 }
 
 // powSpecial returns x^y if one of them is infinite, and x is not negative.
