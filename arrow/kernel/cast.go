@@ -202,7 +202,7 @@ func castTo(n node, t, u arrow.DataType) (node, arrow.DataType, error) {
 	case types.IsString(u) && !isBinary(u):
 		return &formatString{n, t}, u, nil
 	}
-	return nil, nil, fmt.Errorf("%s cannot be cast to %s", types.Name(t), types.Name(u))
+	return nil, nil, errNoCast(t, u)
 }
 
 // narrow converts an int64 or a float64 to a type of the same kind that may have fewer bits. A

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
@@ -188,7 +189,8 @@ func (c *Checker) caseOf(e *term) (node, arrow.DataType, error) {
 			return nil, nil, err
 		}
 		if !isBool(t) && !isNull(t) {
-			return nil, nil, fmt.Errorf("a condition of case must be a bool, not %s", types.Name(t))
+			return nil, nil, sqlstate.DatatypeMismatch.Errorf("a condition of case must be a bool, not %s",
+				types.Name(t))
 		}
 		conditions, branches = append(conditions, n), append(branches, e.operands[1])
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/numeric"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -308,7 +309,7 @@ func unify(op plan.ExprOp, args []node, argTypes []arrow.DataType) (t arrow.Data
 		case isInstant(t) && isInstant(u):
 			t = types.CommonInstant(t, u)
 		case !arrow.TypeEqual(t, u):
-			return nil, 0, fmt.Errorf("%s cannot return %s in one row and %s in another",
+			return nil, 0, sqlstate.DatatypeMismatch.Errorf("%s cannot return %s in one row and %s in another",
 				symbolOf(op), types.Name(t), types.Name(u))
 		}
 	}

@@ -34,7 +34,7 @@ func castExtended(n node, t, u arrow.DataType) (out node, err error) {
 	case types.IsNetwork(t) && types.IsNetwork(u):
 		out = castNetwork(n, u)
 	default:
-		err = fmt.Errorf("%s cannot be cast to %s", types.Name(t), types.Name(u))
+		err = errNoCast(t, u)
 	}
 	if err == nil && isLiteral(n) {
 		out, _ = precompute(out, u) // an error recurs at run time, where try_cast or CASE may mask it

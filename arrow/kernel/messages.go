@@ -25,7 +25,15 @@ func symbolOf(op plan.ExprOp) string { return cmp.Or(symbols[op], string(op)) }
 
 // operandTypeError returns the error for operands of the wrong types.
 func operandTypeError(op plan.ExprOp, argTypes []arrow.DataType) error {
-	return fmt.Errorf("%s does not take %s: cast(a as TYPE) converts a value", symbolOf(op), types.Names(argTypes))
+	err := fmt.Errorf("%s does not take %s: cast(a as TYPE) converts a value", symbolOf(op), types.Names(argTypes))
+	if op == plan.OpAnd || op == plan.OpOr || op == plan.OpNot {
+		return sqlstate.DatatypeMismatch.Wrap(err)
+	}
+	return err
+}
+
+func errNoCast(from, to arrow.DataType) error {
+	return sqlstate.CannotCast.Errorf("%s cannot be cast to %s", types.Name(from), types.Name(to))
 }
 
 var (

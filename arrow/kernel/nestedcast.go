@@ -49,7 +49,7 @@ func castComposite(n node, t, u arrow.DataType) (out node, err error) {
 	case isStruct(t) && isMap(u), isMap(t) && isStruct(u):
 		out = parseNested(textForm(n, t), u)
 	default:
-		err = fmt.Errorf("%s cannot be cast to %s", types.Name(t), types.Name(u))
+		err = errNoCast(t, u)
 	}
 	if err == nil && isLiteral(n) {
 		out, _ = precompute(out, u) // an error recurs at run time, where try_cast or CASE may mask it
@@ -62,8 +62,7 @@ func castChildren(n node, t, u arrow.DataType) (node, error) {
 	from, to := types.Children(t), types.Children(u)
 	sources, ok := matchChildren(t, u)
 	if !ok {
-		return nil, fmt.Errorf("%s cannot be cast to %s: their fields differ in name and number",
-			types.Name(t), types.Name(u))
+		return nil, fmt.Errorf("%w: their fields differ in name and number", errNoCast(t, u))
 	}
 	casts := make([]node, len(to))
 	for k, i := range sources {

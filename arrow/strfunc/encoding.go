@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
 // ToBase64 encodes s on one line.
@@ -31,7 +33,7 @@ var (
 func FromBase64(s string) (string, error) {
 	b, err := base64.StdEncoding.DecodeString(withoutSpace.Replace(s))
 	if err != nil {
-		return "", fmt.Errorf("%.40q is not valid base64", s)
+		return "", sqlstate.InvalidParameter.Errorf("%.40q is not valid base64", s)
 	}
 	return string(b), nil
 }
@@ -51,7 +53,7 @@ func FromHex(s string) (string, error) {
 	for digits := range strings.FieldsSeq(s) {
 		var err error
 		if out, err = hex.AppendDecode(out, []byte(digits)); err != nil {
-			return "", fmt.Errorf("%.40q does not consist of pairs of hexadecimal digits", s)
+			return "", sqlstate.InvalidParameter.Errorf("%.40q does not consist of pairs of hexadecimal digits", s)
 		}
 	}
 	return string(out), nil
@@ -88,7 +90,8 @@ func FromEscapes(s string) (string, error) {
 		}
 		c, err := strconv.ParseUint(after[:min(3, len(after))], 8, 8)
 		if err != nil || len(after) < 3 {
-			return "", fmt.Errorf("%.40q has an invalid backslash escape; convert_to(s, 'utf8') takes any string", s)
+			return "", sqlstate.InvalidText.Errorf("%.40q has an invalid backslash escape; "+
+				"convert_to(s, 'utf8') takes any string", s)
 		}
 		out, rest = append(out, byte(c)), after[3:]
 	}
@@ -105,7 +108,7 @@ func ParseBytea(s string) (string, error) {
 // CheckUTF8 returns s if it is valid UTF-8.
 func CheckUTF8(s string) (string, error) {
 	if !utf8.ValidString(s) {
-		return "", fmt.Errorf("%.40q is not valid UTF-8", s)
+		return "", sqlstate.InvalidEncoding.Errorf("%.40q is not valid UTF-8", s)
 	}
 	return s, nil
 }

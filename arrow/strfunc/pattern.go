@@ -6,6 +6,8 @@ import (
 	"regexp/syntax"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
 // ApplyFlags applies Postgres' flags to a pattern of RE2. By default, a dot also matches a line break.
@@ -32,7 +34,7 @@ func ApplyFlags(pattern, flags string) (string, error) {
 func TranslateLike(flags string) func(pattern, escape string) (string, error) {
 	return func(pattern, escape string) (string, error) {
 		if utf8.RuneCountInString(escape) > 1 {
-			return "", fmt.Errorf("the escape %.40q must be one character or empty", escape)
+			return "", sqlstate.InvalidEscape.Errorf("the escape %.40q must be one character or empty", escape)
 		}
 		var b strings.Builder
 		escaped := false
@@ -45,7 +47,8 @@ func TranslateLike(flags string) func(pattern, escape string) (string, error) {
 			escaped = false
 		}
 		if escaped {
-			return "", fmt.Errorf("the pattern ends with the escape character %s: double it, or add escape ''", escape)
+			return "", sqlstate.InvalidEscape.Errorf("the pattern ends with the escape character %s: "+
+				"double it, or add escape ''", escape)
 		}
 		return flags + "^(?:" + b.String() + ")$", nil
 	}

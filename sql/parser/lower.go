@@ -112,7 +112,7 @@ func (l *Lowering) literal(n *Literal) plan.Expr {
 		return e
 	}
 	if _, ok := numeric.Parse(n.Text); !ok {
-		l.check(n, errors.New("the number is out of range"))
+		l.check(n, sqlstate.OutOfRange.Errorf("the number is out of range"))
 	}
 	return plan.Decimal(n.Text)
 }
