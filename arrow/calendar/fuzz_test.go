@@ -25,7 +25,7 @@ func FuzzTimestamp(f *testing.F) {
 		template := NewTemplate(format)
 		local, zone, _ := ParseTimestamp(s)
 		template.Format(zone.Instant(local), zone)
-		if local, _, err := template.Parse(s); err == nil && !InRange(local) {
+		if local, _, _, err := template.Parse(s); err == nil && !InRange(local) {
 			t.Errorf("%q with the format %q is out of range", s, format)
 		}
 	})

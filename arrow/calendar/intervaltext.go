@@ -62,8 +62,12 @@ var (
 	clockPart     = regexp.MustCompile(`^([+-]?)\s*(\d+):(\d\d?)(?::(\d\d?))?(\.\d*)?`)
 	yearMonthPart = regexp.MustCompile(`^([+-]?)(\d+)-(1[01]|0?\d)(?:\s|$)`)
 	quantityPart  = regexp.MustCompile(`^([+-]?)\s*(\d+\.?\d*|\.\d+)\s*([a-zµ]*)`)
-	isoDuration   = regexp.MustCompile(strings.ReplaceAll(
-		`^p(?:#y)?(?:#m)?(?:#w)?(?:#d)?(?:t(?:#h)?(?:#m)?(?:#s)?)?$|^p#-#-()#(?:t#:#:#)?$`, "#", `(-?\d+\.?\d*)`))
+	// Each half of an ISO 8601 duration has either units or the shape of a date or a clock.
+	isoDuration = regexp.MustCompile(strings.ReplaceAll(
+		`^p(?:(?:#y)?(?:#m)?(?:#w)?(?:#d)?|#(?:-#(?:-#)?)?)(?:t(?:(?:#h)?(?:#m)?(?:#s)?|#(?::#(?::#)?)?))?$`,
+		"#", `(-?\d+\.?\d*|-?\.\d+)`))
+	basicDate  = regexp.MustCompile(`^p(-?)(\d{4})(\d\d)(\d\d(?:\.\d*)?)(t|$)`)
+	basicClock = regexp.MustCompile(`t(-?)(\d\d)(\d\d)(\d\d)(\.\d*)?$`)
 )
 
 // ParseInterval parses PostgreSQL's input forms, and reports whether s is valid: quantities such as
@@ -72,17 +76,25 @@ func ParseInterval(s string) (Interval, bool) {
 	var p intervalParser
 	s = strings.ToLower(strings.TrimSpace(s))
 	if strings.HasPrefix(s, "p") {
-		order := [...]string{"y", "mon", "w", "d", "h", "m", "s"}
+		s = basicDate.ReplaceAllString(s, "p$1$2-$1$3-$1$4$5")
+		if m := basicClock.FindStringSubmatch(s); m != nil && m[5] != "" {
+			return Interval{}, false // PostgreSQL takes the fraction of HHMMSS.5 for one of a microsecond
+		}
+		s = basicClock.ReplaceAllString(s, "t$1$2:$1$3:$1$4")
+		order := [...]string{"y", "mon", "w", "d", "y", "mon", "d", "h", "m", "s", "h", "m", "s"}
 		for i, number := range isoDuration.FindStringSubmatch(s) {
+			if x, err := strconv.ParseFloat(number, 64); err == nil && strings.Contains(number, ".") {
+				number = strconv.FormatFloat(x, 'f', 40, 64) // here, PostgreSQL has only the digits of a float
+			}
 			if i > 0 && number != "" {
-				p.add(number, order[(i-1)%len(order)])
+				p.add(number, order[i-1])
 			}
 		}
 		return p.sum, !p.failed && p.seen != nil
 	}
 	s, ago := strings.CutSuffix(strings.TrimLeft(s, "@ "), " ago")
 	for s != "" && !p.failed {
-		s = strings.TrimLeft(s[p.part(s):], " \t,")
+		s = strings.TrimLeft(s[p.part(s):], " \t\n,@")
 	}
 	if p.failed || p.seen == nil {
 		return Interval{}, false

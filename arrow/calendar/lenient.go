@@ -11,6 +11,8 @@ import (
 var (
 	compactClock = regexp.MustCompile(`^(\d{8})[T ](\d\d)(\d\d)(\d\d)?\b`)
 	anyClock     = regexp.MustCompile(`(?i)[ ,T](\d\d?):(\d+)(?::(\d+)(?:\.(\d*))?)?\s*(?:([ap])m\b)?`)
+	julianDay    = regexp.MustCompile(`^[Jj](\d{1,7})(\.\d{1,6})?([-+ Tt].*)?$`)
+	eastOffset   = regexp.MustCompile(`(\d)\+`)
 	dateField    = regexp.MustCompile(`[^-/.]+`)
 )
 
@@ -24,6 +26,10 @@ func ParseLenient(s string, absent *Zone) (local int64, zone *Zone, ok bool) {
 	if len(s) > maxLenientBytes {
 		return 0, UTC, false
 	}
+	if m := julianDay.FindStringSubmatch(s); m != nil {
+		return parseJulian(m, absent)
+	}
+	s = eastOffset.ReplaceAllString(s, "$1 +")
 	if m := compactClock.FindStringSubmatch(strings.Replace(s, "Z", " Z", 1)); m != nil {
 		s = m[1] + " " + m[2] + ":" + m[3] + ":" + (m[4] + "00")[:2] + s[len(m[0]):]
 	}
@@ -57,6 +63,17 @@ func ParseLenient(s string, absent *Zone) (local int64, zone *Zone, ok bool) {
 	return local + clock, zone, ok && validClock
 }
 
+// parseJulian converts a match of julianDay, such as J2460000.5 or J2460000 10:00+01.
+func parseJulian(m []string, absent *Zone) (local int64, zone *Zone, ok bool) {
+	rest := m[3]
+	if strings.HasPrefix(rest, "-") { // an offset, not another field of the date
+		rest = " " + rest
+	}
+	clock, zone, ok := ParseLenient("19700101"+rest, absent)
+	fraction, _ := strconv.ParseFloat("0"+m[2], 64) // has only digits
+	return (number(m[1])-julianEpoch)*Day + int64(fraction*float64(Day)) + clock, zone, ok && clock >= 0
+}
+
 // nameIndex finds an English name or its abbreviation. It returns -1 for other words.
 func nameIndex(names []string, word string) int {
 	return slices.IndexFunc(names, func(name string) bool {
@@ -66,11 +83,17 @@ func nameIndex(names []string, word string) int {
 }
 
 // dateOfFields reads a year, a month and a day. The year comes first if it has more than two
-// digits, and otherwise last. A month that is not a name precedes the day.
+// digits, and otherwise last. A month that is not a name precedes the day. Two fields are
+// a year and its day, as in 2024-060.
 func dateOfFields(f []string, bc bool) (int64, bool) {
 	if len(f) == 1 && (len(f[0]) == len("YYMMDD") || len(f[0]) == len("YYYYMMDD")) {
 		n := len(f[0]) - len("MMDD")
 		f = []string{f[0][n : n+2], f[0][n+2:], f[0][:n]}
+	}
+	if len(f) == 2 && len(f[0]) == len("YYYY") && len(f[1]) == len("DDD") {
+		january1, ok := dateOfFields([]string{f[0], "1", "1"}, bc)
+		day := number(f[1])
+		return january1 + (day-1)*Day, ok && isDigit(f[0][0]) && day >= 1 && day <= 366
 	}
 	if len(f) != 3 {
 		return 0, false

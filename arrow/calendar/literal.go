@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // abbreviations holds the offsets of common abbreviations, in minutes. As in
@@ -13,10 +14,22 @@ var abbreviations = map[string]int64{
 	"SAST": 120, "HKT": 480, "AWST": 480, "JST": 540, "KST": 540, "ACST": 570, "ACDT": 630, "AEST": 600, "AEDT": 660,
 	"NZST": 720, "NZDT": 780, "EST": -300, "EDT": -240, "CST": -360, "CDT": -300, "MST": -420, "MDT": -360,
 	"PST": -480, "PDT": -420, "AKST": -540, "AKDT": -480, "HST": -600,
+	"UT": 0, "UCT": 0, "ZULU": 0, "MEZ": 60, "WAT": 60, "MEST": 120, "MESZ": 120, "MSD": 240, "PKT": 300, "NPT": 345,
+	"ICT": 420, "MYT": 480, "PHT": 480, "BRST": -120, "NDT": -150, "BRT": -180, "ADT": -180, "NST": -210, "AST": -240,
+}
+
+// regionalAbbreviations holds the abbreviations whose offset has changed over time.
+var regionalAbbreviations = map[string]func() *Zone{
+	"MSK": regional("MSK", "Europe/Moscow"), "SGT": regional("SGT", "Asia/Singapore"),
+	"CLT": regional("CLT", "America/Santiago"), "VET": regional("VET", "America/Caracas"),
+}
+
+func regional(abbreviation, region string) func() *Zone {
+	return sync.OnceValue(func() *Zone { return embedded(LoadZone(region)).abbreviated(abbreviation) })
 }
 
 var (
-	posixOffset = regexp.MustCompile(`^(?:UTC|GMT)?([+-]?)(\d\d?)(?::([0-5]\d))?(?::([0-5]\d))?$`)
+	posixOffset = regexp.MustCompile(`^([A-Z]*|<[-+:\w]+>)([+-]?)(\d\d?)(?::([0-5]\d))?(?::([0-5]\d))?$`)
 	isoOffset   = regexp.MustCompile(`^([+-])(1[0-5]|0?\d)(?::?([0-5]\d))?(?::?([0-5]\d))?$`)
 	dateLiteral = regexp.MustCompile(`^(\d{4})[-/](\d\d?)[-/](\d\d?)(?:[Tt]|\s+|$)`)
 	timeLiteral = regexp.MustCompile(`^(?i)(\d\d?):([0-5]?\d)(?::([0-5]?\d)(?:\.(\d+))?)?\s*(?:([ap])m\b\s*)?`)
@@ -29,7 +42,7 @@ func number(digits string) int64 {
 	return n
 }
 
-// offsetOf converts a match of posixOffset or isoOffset.
+// offsetOf converts the sign, hours, minutes and seconds in m[1:].
 func offsetOf(m []string) int64 {
 	return number(m[1]+"1") * (number(m[2])*Hour + number(m[3])*Minute + number(m[4])*Second)
 }
@@ -50,8 +63,14 @@ func SQLZone(name string) (*Zone, error) {
 	if minutes, ok := abbreviations[upper]; ok {
 		return fixedZone(upper, minutes*Minute), nil
 	}
+	if load := regionalAbbreviations[upper]; load != nil {
+		return load(), nil
+	}
 	if m := posixOffset.FindStringSubmatch(upper); m != nil {
-		return fixedZone("", -offsetOf(m)), nil
+		// POSIX allows any name, but then a text such as "2024-01-02 run1" would be a timestamp.
+		if _, known := abbreviations[m[1]]; known || m[1] == "" || m[1][0] == '<' {
+			return fixedZone(strings.Trim(m[1], "<>"), -offsetOf(m[1:])), nil
+		}
 	}
 	return LoadZone(name)
 }

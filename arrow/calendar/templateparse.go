@@ -2,32 +2,34 @@ package calendar
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
-// Parse returns the local time in s, and its offset from UTC, which is 0 without the pattern TZH.
+// Parse returns the local time in s, and its offset from UTC, if TZH or TZM has read one.
 // It is as lenient as PostgreSQL: any separator matches any other, s may end early or have trailing
 // text, and missing fields default to the start of 1 BC.
-func (t *Template) Parse(s string) (local, offset int64, err error) {
+func (t *Template) Parse(s string) (local, offset int64, hasOffset bool, err error) {
 	p := templateParser{input: s, exact: t.exact, zoneSign: 1}
 	p.skipSpace()
 	for i := 0; i < len(t.items) && p.at < len(s); i++ {
 		if item := &t.items[i]; item.pattern == nil {
 			p.skipLiteral(item)
 		} else if err := p.read(item, t.hasFixedWidth(i)); err != nil {
-			return 0, 0, err
+			return 0, 0, false, err
 		}
 	}
 	day, validDate := p.date()
 	clock, validClock := p.clock()
 	if !validDate || !validClock || !p.within(ofZoneHour, 0, 15) || !p.within(ofZoneMinute, 0, 59) {
-		return 0, 0, errors.New("a field is out of range, or conflicts with another")
+		return 0, 0, false, sqlstate.TimeOverflow.Errorf("a field is out of range, or conflicts with another")
 	}
-	return day + clock, p.zoneSign * (p.values[ofZoneHour]*Hour + p.values[ofZoneMinute]*Minute), nil
+	offset = p.zoneSign * (p.values[ofZoneHour]*Hour + p.values[ofZoneMinute]*Minute)
+	return day + clock, offset, p.has[ofZoneHour] || p.has[ofZoneMinute], nil
 }
 
 // hasFixedWidth reports whether other digits directly follow item i, as in YYYYMMDD.

@@ -52,6 +52,9 @@ func UnitNamed(name string) (Unit, error) {
 // Truncate returns the start of the local unit that contains the instant t, which must be InRange.
 // As in PostgreSQL's date_trunc, units below a day keep the offset of t.
 func (u Unit) Truncate(t int64, z *Zone) int64 {
+	if z.region != nil { // as in PostgreSQL, the days of MSK are those of Moscow, even in summer
+		z = z.region
+	}
 	local := z.Local(t)
 	switch {
 	case u.Micros > 0:

@@ -3,6 +3,7 @@ package calendar
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 )
 
@@ -11,6 +12,8 @@ type Zone struct {
 	spans    []span // consecutive, and covering all of time
 	periodic bool   // the zone still has transitions after tableEnd
 	checksum uint32
+	// For an abbreviation whose offset has changed over time, region is the zone that uses it.
+	region *Zone
 }
 
 // span is a range of instants [from, until) with one offset.
@@ -62,6 +65,25 @@ func tabulate(l *time.Location) *Zone {
 		}
 	}
 	return z
+}
+
+// abbreviated returns the zone that an abbreviation of z stands for. At each instant, it has the
+// offset of the abbreviation's latest use, or else of its first. It is z if z never uses the
+// abbreviation.
+func (z *Zone) abbreviated(name string) *Zone {
+	first := slices.IndexFunc(z.spans, func(s span) bool { return s.abbreviation == name })
+	if first < 0 {
+		return z
+	}
+	named := &Zone{spans: slices.Clone(z.spans), periodic: z.periodic, checksum: z.checksum, region: z}
+	offset := z.spans[first].offset
+	for i, s := range z.spans {
+		if s.abbreviation == name {
+			offset = s.offset
+		}
+		named.spans[i].offset, named.spans[i].abbreviation = offset, name
+	}
+	return named
 }
 
 // spanAt returns the span that contains the instant t.
@@ -116,6 +138,9 @@ func (z *Zone) Time(t int64) time.Time {
 // Instant returns the instant of a local time. As in PostgreSQL, a skipped time has the offset from
 // before the transition, and a repeated time has the offset from after it.
 func (z *Zone) Instant(local int64) int64 {
+	if z.region != nil {
+		return local - z.spanAt(z.region.Instant(local)).offset
+	}
 	s := z.spanAt(local + maxShift)
 	for local-s.offset < s.from {
 		s = z.spanAt(s.from - 1)

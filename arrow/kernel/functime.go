@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
@@ -177,27 +178,31 @@ func extractOf(layout types.Layout) binder {
 		t := argTypes[1]
 		switch {
 		case err != nil:
-			return nil, nil, err
+			return nil, nil, sqlstate.InvalidParameter.Wrap(err)
 		case isTimeOfDay(t) && !field.Clock, types.IsInterval(t) && field.OfInterval == nil:
-			return nil, nil, fmt.Errorf("the type %s has no part %q", types.Name(t), name.v)
+			return nil, nil, sqlstate.Unsupported.Errorf("the type %s has no part %q", types.Name(t), name.v)
 		case layout == types.Int && isInstant(t):
 			return wholeField(field, alignUnits(args[1], t, types.TimestampTZ)), types.Int64, nil
 		case isDate(t):
 			field.Scale = 0
 		}
 		result, set := fieldSetter(layout, field.Scale)
+		ofTime, setOfTime := result, set
+		if layout == types.Decimal && field.Monotonic { // a decimal cannot be infinite
+			ofTime, setOfTime = numericFieldSetter(field.Scale)
+		}
 		return firstOverload(
-			overload{"timestamp", result, func(r *timeRow) {
+			overload{"timestamp", ofTime, func(r *timeRow) {
 				switch t := r.int(0); {
 				case !calendar.Infinite(t):
 					whole, fraction := field.OfTime(t)
-					set(r, whole, fraction)
+					setOfTime(r, whole, fraction)
 				case !field.Monotonic:
 					r.setNull()
 				case layout == types.Float:
 					r.out.Floats[r.i] = math.Inf(cmp.Compare(t, 0))
 				default:
-					r.fail(sqlstate.OutOfRange.Errorf("the %s of an infinite time is not a decimal: use date_part", name.v))
+					r.out.Data = numeric.Inf(cmp.Compare(t, 0)).Encode(r.out.Data)
 				}
 			}},
 			overload{"interval", result, func(r *timeRow) {
@@ -233,9 +238,21 @@ func fieldSetter(layout types.Layout, scale int32) (arrow.DataType, func(r *time
 		}
 	}
 	return decimalWith(min(19, decimal.MaxDigits-scale), scale), func(r *timeRow, whole, fraction int64) {
-		v, _ := decimal.Mul(decimal128.FromI64(whole), decimal128.FromI64(int64(one))) // has at most 31 digits
-		r.out.Decimals[r.i] = v.Add(decimal128.FromI64(fraction))
+		r.out.Decimals[r.i] = fieldDigits(whole, fraction, scale)
 	}
+}
+
+// numericFieldSetter is like fieldSetter for a field that may be infinite.
+func numericFieldSetter(scale int32) (arrow.DataType, func(r *timeRow, whole, fraction int64)) {
+	return types.BoundedNumeric(scale), func(r *timeRow, whole, fraction int64) {
+		r.out.Data = numeric.EncodeDecimal(r.out.Data, fieldDigits(whole, fraction, scale), scale)
+	}
+}
+
+func fieldDigits(whole, fraction int64, scale int32) decimal.Num {
+	one := decimal128.FromI64(int64(math.Pow10(int(scale))))
+	v, _ := decimal.Mul(decimal128.FromI64(whole), one) // has at most 31 digits
+	return v.Add(decimal128.FromI64(fraction))
 }
 
 // truncate rounds times down to multiples of a width.

@@ -82,6 +82,10 @@ func (o *sinceEpoch) eval(f *frame) *result {
 			continue
 		}
 		if a.Floats != nil {
+			if math.IsInf(a.Floats[i], 0) {
+				out.Ints[i] = int64(floatSign(a.Floats[i])) * types.InfiniteTime
+				continue
+			}
 			us := math.Round(a.Floats[i] * factor)
 			if !(us >= math.MinInt64 && us < math.MaxInt64) {
 				f.fail(i, sqlstate.TimeOverflow.Errorf("%v %s since 1970 is out of range for a timestamp", a.Floats[i], o.unit))
@@ -199,12 +203,13 @@ func toCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 // parseTemplateOf compiles to_date, or to_timestamp with a template.
 func parseTemplateOf(result arrow.DataType) binder {
 	parse := func(r *timeRow) {
-		switch local, offset, err := r.template(1).Parse(r.string(0)); {
+		switch local, offset, hasOffset, err := r.template(1).Parse(r.string(0)); {
 		case err != nil:
-			r.fail(sqlstate.InvalidTime.Errorf("%.60q is not a time of the format %.60s: %v", r.string(0), r.string(1), err))
+			code := sqlstate.Of(err, sqlstate.InvalidTime)
+			r.fail(code.Errorf("%.60q is not a time of the format %.60s: %v", r.string(0), r.string(1), err))
 		case isDate(result):
 			r.setInt(dateOf(local), true)
-		case len(r.in) == 3 && !strings.Contains(strings.ToUpper(r.string(1)), "TZH"):
+		case len(r.in) == 3 && !hasOffset:
 			r.setInt(r.zone(2).Instant(local), true)
 		default:
 			r.setInt(local-offset, true)

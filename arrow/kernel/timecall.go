@@ -94,7 +94,7 @@ func (o overload) bind(args []node, argTypes []arrow.DataType) (node, arrow.Data
 		case literal && p.literal != nil && types.IsString(t):
 			c.args[i], _, err = temporalLiteral(text.v, p.literal)
 		case literal && p.lookup != nil:
-			err = c.lookups[i].load(text.v)
+			err = sqlstate.InvalidParameter.Wrap(c.lookups[i].load(text.v))
 		case name == "number":
 			c.args[i] = toFloat(args[i], t)
 		case name == "timestamp" && !isTimestamp(t):
@@ -133,6 +133,8 @@ func parseTemporalValue(t arrow.DataType, s string) (v types.Value, ok bool) {
 	case types.IsInterval(t):
 		return v, ok
 	case ok:
+	case isTimeOfDay(t) && strings.EqualFold(strings.TrimSpace(s), "allballs"): // military slang for 00:00:00
+		return types.Value{}, true
 	case isTimeOfDay(t):
 		v.Int, _, ok = calendar.ParseLenient("19700101 "+strings.TrimSpace(s), calendar.UTC)
 		onlyOffset := strings.IndexAny(strings.TrimSpace(s), "+-") == 0

@@ -7,6 +7,7 @@ package settings
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -107,11 +108,22 @@ func zoneName(s string) (string, bool) {
 	if strings.EqualFold(s, "utc") {
 		return "UTC", true
 	}
-	if hours, err := strconv.Atoi(s); err == nil { // a plain number counts east, and a POSIX offset west
-		s = fmt.Sprintf("UTC%+d", -hours)
+	if hours, err := strconv.ParseFloat(s, 64); err == nil && math.Abs(hours) < 100 {
+		s = offsetZoneName(int(hours * 3600))
 	}
 	_, err := calendar.SQLZone(s)
 	return s, err == nil
+}
+
+// offsetZoneName returns a name such as <+05:30>-05:30. The offset counts east, but in POSIX west.
+func offsetZoneName(seconds int) string {
+	east, west := "+", "-"
+	if seconds < 0 {
+		east, west, seconds = west, east, -seconds
+	}
+	clock := fmt.Sprintf("%02d:%02d:%02d", seconds/3600, seconds/60%60, seconds%60)
+	clock = strings.TrimSuffix(strings.TrimSuffix(clock, ":00"), ":00")
+	return "<" + east + clock + ">" + west + clock
 }
 
 // Values are the settings of a session. The zero value has the defaults. A change replaces the
