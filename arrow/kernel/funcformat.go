@@ -1,14 +1,12 @@
 package kernel
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -40,52 +38,78 @@ func formatOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 	}}, types.String, errors.Join(err, checkArgs(argTypes[:1], aText))
 }
 
-func numberTemplateOf(n node) (*strfunc.NumberTemplate, error) {
-	format, ok := n.(*constString)
-	if !ok {
-		return nil, errors.New("the format of a number must be a string literal, such as 'FM9,990.00'")
+func decodeUnicode(a arguments) (string, error) { return strfunc.DecodeUnicode(a.str(0), `\`) }
+
+func normalize(a arguments) (string, error) {
+	const maxExpansion = 11 // of a character's bytes in the compatibility forms
+	a.reserve(maxExpansion * len(a.str(0)))
+	return strfunc.Normalize(a.str(0), a.strOr(1, "nfc"))
+}
+
+func isNormalized(a arguments) (bool, error) {
+	s, err := normalize(a)
+	return s == a.str(0), err
+}
+
+// numberTemplates returns a function that compiles a format, and caches it. It reports an invalid
+// literal at once.
+func numberTemplates(format node, t arrow.DataType) (func(string) (*strfunc.NumberTemplate, error), error) {
+	cache := lookupCache{lookup: func(s string) (any, error) { return strfunc.NewNumberTemplate(s) }}
+	compile := func(s string) (*strfunc.NumberTemplate, error) {
+		if err := cache.load(s); err != nil {
+			return nil, err
+		}
+		return cache.value.(*strfunc.NumberTemplate), nil
 	}
-	if len(format.v) > maxLookupBytes {
-		return nil, fmt.Errorf("the format of a number may have at most %d bytes", maxLookupBytes)
+	if c, ok := format.(*constString); ok {
+		_, err := compile(c.v)
+		return compile, err
 	}
-	return strfunc.NewNumberTemplate(format.v)
+	return compile, checkArgs([]arrow.DataType{arrow.Null, t}, aString)
 }
 
 func toNumberOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	template, err := numberTemplateOf(args[1])
+	compile, err := numberTemplates(args[1], argTypes[1])
 	if err != nil {
 		return nil, nil, err
 	}
-	digits, t, err := stringFunction(template.Parse).bind(args[:1], argTypes[:1])
-	if err != nil {
-		return nil, nil, err
+	t := types.Numeric
+	if c, ok := args[1].(*constString); ok && !strings.ContainsAny(c.v, "Vv") {
+		template, _ := compile(c.v) // it is valid
+		t = types.BoundedNumeric(int32(template.Fraction))
 	}
-	return castOf(digits, t, fmt.Sprintf("decimal(%d, %d)", template.Whole+template.Fraction, template.Fraction))
+	return bytesFunc(func(r *rowCall) error {
+		template, err := compile(r.str(1))
+		if err != nil || r.str(1) == "" {
+			return cmp.Or(err, errNull)
+		}
+		x, err := template.Parse(r.str(0))
+		r.dst = x.Encode(r.dst)
+		return err
+	}, args...), t, checkArgs(argTypes, aString)
 }
 
 // numberToCharOf compiles to_char of a number.
 func numberToCharOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	template, err := numberTemplateOf(args[1])
-	if err != nil {
-		return nil, nil, err
-	}
+	compile, err := numberTemplates(args[1], argTypes[1])
 	n, t := unsignedOf(args[0], argTypes[0])
-	if isFloat(t) {
-		return rowByRow([]node{n}, types.String, func(a arguments) (string, error) {
-			x := a.float(0)
-			whole := strings.TrimPrefix(strconv.FormatFloat(x, 'f', 0, 64), "-")
-			if !isFinite(x) || (len(whole)+template.Fraction > reliableDigits(t) && template.Fraction > 0) {
-				return "", fmt.Errorf("%v has fewer digits than the format: cast it to numeric", x)
-			}
-			return template.Format(strconv.FormatFloat(x, 'f', template.Fraction, 64)), nil
-		}), types.String, nil
-	}
-	return overNumbers(types.Bytes, []node{n}, []arrow.DataType{t}, func(r *rowCall, x []numeric.Number) error {
-		if !x[0].IsFinite() {
-			return fmt.Errorf("%s does not fit a format: cast it to text", x[0])
+	read := numberReader(t)
+	return bytesFunc(func(r *rowCall) error {
+		template, err := compile(r.str(1))
+		if err != nil {
+			return err
 		}
-		rounded := x[0].Round(min(x[0].Scale(), int32(template.Fraction)), numeric.HalfAwayFromZero)
-		r.dst = append(r.dst, template.Format(rounded.String())...)
-		return nil
-	}), types.String, nil
+		var s string
+		x := r.args[0]
+		switch {
+		case isFloat(t):
+			s = template.FormatFloat(x.Floats[r.i], bitsOf(t), reliableDigits(t))
+		case isInt(t) && bitsOf(t) < 64 && template.Scientific(): // PostgreSQL rounds these as floats
+			s = template.FormatFloat(float64(x.Ints[r.i]), 64, reliableDigits(types.Float64))
+		default:
+			s, err = template.Format(read(x, r.i))
+		}
+		r.dst = append(r.dst, s...)
+		return err
+	}, n, args[1]), types.String, err
 }

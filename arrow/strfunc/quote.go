@@ -1,14 +1,14 @@
 package strfunc
 
 import (
-	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
 // keywords lists the words that Postgres does not accept as a name in every position.
@@ -26,7 +26,7 @@ var keywords = strings.Fields(`all analyse analyze and any array as asc asymmetr
 
 var (
 	plainIdentifier = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
-	formatSpecifier = regexp.MustCompile(`^(?:([1-9]\d*)\$)?(-?)(\d{0,6})([sIL])`)
+	formatSpecifier = regexp.MustCompile(`^(?:([1-9]\d*)\$)?(-*)(\d*|\*(?:[1-9]\d*\$)?)([sIL])`)
 )
 
 // QuoteIdentifier puts a name in double quotes, unless it is the same without them.
@@ -48,7 +48,20 @@ func QuoteLiteral(s string) string {
 // AppendFormat replaces each specifier %[position$][-][width]type by one of n arguments, which
 // count from 1 and are empty if null. It stops early once dst is longer than limit.
 func AppendFormat(dst []byte, format string, n int, arg func(int) (s string, null bool), limit int) ([]byte, error) {
-	for k := 0; len(dst) <= limit; {
+	k := 0
+	// next returns the argument at a position, or else the one after the last.
+	next := func(position string) (s string, null bool, err error) {
+		k++
+		if position != "" {
+			k, _ = strconv.Atoi(position) // saturates
+		}
+		if k > n {
+			return "", false, sqlstate.InvalidParameter.Errorf("format has too few arguments")
+		}
+		s, null = arg(k)
+		return s, null, nil
+	}
+	for len(dst) <= limit {
 		before, after, found := strings.Cut(format, "%")
 		dst = append(dst, before...)
 		if !found {
@@ -60,20 +73,20 @@ func AppendFormat(dst []byte, format string, n int, arg func(int) (s string, nul
 		}
 		m := formatSpecifier.FindStringSubmatch(after)
 		if m == nil {
-			return dst, fmt.Errorf("format has no specifier %.5q: use %%s, %%I, %%L or %%%%", "%"+after)
+			return dst, sqlstate.InvalidParameter.Errorf("format has no specifier %.5q: use %%s, %%I, %%L or %%%%",
+				"%"+after)
 		}
 		format = after[len(m[0]):]
-		k++
-		if m[1] != "" {
-			k, _ = strconv.Atoi(m[1]) // saturates
+		width, err := formatWidth(m[3], next)
+		if err != nil {
+			return dst, err
 		}
-		if k > n {
-			return dst, errors.New("format has too few arguments")
-		}
-		s, null := arg(k)
+		s, null, err := next(m[1])
 		switch {
+		case err != nil:
+			return dst, err
 		case null && m[4] == "I":
-			return dst, errors.New("format cannot write null as an identifier")
+			return dst, sqlstate.NullNotAllowed.Errorf("format cannot write null as an identifier")
 		case null && m[4] == "L":
 			s = "NULL"
 		case m[4] == "I":
@@ -81,9 +94,8 @@ func AppendFormat(dst []byte, format string, n int, arg func(int) (s string, nul
 		case m[4] == "L":
 			s = QuoteLiteral(s)
 		}
-		width, _ := strconv.Atoi(m[3])
-		padding := strings.Repeat(" ", max(0, width-utf8.RuneCountInString(s)))
-		if m[2] == "-" {
+		padding := strings.Repeat(" ", max(0, min(max(width, -width)-utf8.RuneCountInString(s), limit+1)))
+		if m[2] != "" || width < 0 {
 			s += padding
 		} else {
 			s = padding + s
@@ -91,6 +103,24 @@ func AppendFormat(dst []byte, format string, n int, arg func(int) (s string, nul
 		dst = append(dst, s...)
 	}
 	return dst, nil
+}
+
+// formatWidth returns the width of a specifier: digits, or * and the position of an argument.
+func formatWidth(spec string, next func(position string) (string, bool, error)) (int, error) {
+	if position, indirect := strings.CutPrefix(spec, "*"); indirect {
+		s, null, err := next(strings.TrimSuffix(position, "$"))
+		if err != nil || null {
+			return 0, err
+		}
+		spec = s
+	} else if spec == "" {
+		return 0, nil
+	}
+	width, err := strconv.ParseInt(strings.TrimSpace(spec), 10, 32)
+	if err != nil {
+		return 0, sqlstate.InvalidText.Errorf("%.40q is not a valid width", spec)
+	}
+	return int(width), nil
 }
 
 // Capitalize converts the first character of each alphanumeric run to upper case, and the others
