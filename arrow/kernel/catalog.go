@@ -33,7 +33,7 @@ func init() {
 		{anyIs(types.IsRange), rangeFunctions},
 		{anyIs(types.IsNetwork), networkFunctions},
 		{func(argTypes []arrow.DataType) bool { return types.IsPadded(argTypes[0]) }, paddedFunctions},
-		{func(argTypes []arrow.DataType) bool { return types.Is(argTypes[0], types.CIText) }, caselessFunctions},
+		{anyIs(isCaseless), caselessFunctions},
 		{nil, functions},
 	}
 }

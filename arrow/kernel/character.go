@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/collation"
 	"github.com/sabot-stream/sabot/arrow/regex"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -116,13 +117,13 @@ func collateOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, er
 		t = types.String
 	}
 	if !types.Contains(t, types.IsText) {
-		return nil, nil, errors.New("only strings have a collation, not " + types.Name(t))
+		return nil, nil, sqlstate.DatatypeMismatch.Errorf("only strings have a collation, not %s", types.Name(t))
 	}
 	explicit := name.v
 	if explicit == "default" {
 		explicit = ""
 	} else if _, err := collation.Named(explicit); err != nil {
-		return nil, nil, err
+		return nil, nil, sqlstate.UndefinedObject.Wrap(err)
 	}
 	u := types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType { return types.Explicit(leaf, explicit) })
 	n, err := convert(args[0], t, u)
@@ -136,21 +137,6 @@ var paddedFunctions = overloads(func(_ string, general function) function {
 		return general.bind(args, argTypes)
 	})
 }, "like", "ilike", "similar to", "~", "~*", "octet_length")
-
-// caselessFunctions lists the overloads for a first argument of type citext, which ignore case.
-var caselessFunctions = overloads(func(name string, general function) function {
-	switch name {
-	case "like":
-		return functions["ilike"]
-	case "~":
-		return functions["~*"]
-	}
-	return takes(general.min, general.max, func([]node, []arrow.DataType) (node, arrow.DataType, error) {
-		return nil, nil, errors.New("ignoring the case of a citext is not supported here: cast it to text, " +
-			"and use lower or the flag i")
-	})
-}, "like", "~", "similar to", "regexp_match", "regexp_match_all", "regexp_matches", "regexp_replace",
-	"regexp_split_to_array", "regexp_split_to_table", "replace", "split_part", "strpos", "translate")
 
 // classesOf returns the definition of letters, digits and case that belongs to the collation of t.
 func classesOf(t arrow.DataType) regex.Locale {
