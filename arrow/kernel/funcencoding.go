@@ -2,13 +2,13 @@ package kernel
 
 import (
 	"crypto/md5"
-	"crypto/sha256"
 	"encoding/hex"
 	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -16,11 +16,6 @@ import (
 func md5Hex(a arguments) (string, error) {
 	sum := md5.Sum([]byte(a.str(0)))
 	return hex.EncodeToString(sum[:]), nil
-}
-
-func sha256Digest(a arguments) (string, error) {
-	sum := sha256.Sum256([]byte(a.str(0)))
-	return string(sum[:]), nil
 }
 
 // codec converts between bytes and a text form of them, or between character sets.
@@ -48,7 +43,7 @@ func codecFunction(returns arrow.DataType, codecs map[string]codec, input parame
 		}
 		c, err := named(name, "encoding", codecs)
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, sqlstate.InvalidParameter.Wrap(err)
 		}
 		return rowFunction(returns, c.apply, input).bind(args[:1], argTypes[:1])
 	})

@@ -104,11 +104,40 @@ func abbreviationOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTyp
 	return rowByRow(args, types.String, func(a arguments) (string, error) {
 		p := a.address(0)
 		if !p.Addr().Is4() {
-			return "", errors.New("abbrev of an IPv6 network is not supported: cast it to text")
+			return abbreviateIPv6(p)
 		}
 		octets := strings.Split(p.Addr().String(), ".")[:max((p.Bits()+7)/8, 1)]
 		return fmt.Sprint(strings.Join(octets, "."), "/", p.Bits()), nil
 	}), types.String, nil
+}
+
+// abbreviateIPv6 writes the groups within the prefix, and :: for their first longest run of zeros.
+func abbreviateIPv6(p netip.Prefix) (string, error) {
+	octets := p.Addr().As16()
+	groups := make([]string, max((p.Bits()+15)/16, 2))
+	run, longest, end := 0, 0, 0
+	for i := range groups {
+		groups[i] = fmt.Sprintf("%x", int(octets[2*i])<<8|int(octets[2*i+1]))
+		run++
+		if groups[i] != "0" {
+			run = 0
+		}
+		if run > longest {
+			longest, end = run, i+1
+		}
+	}
+	text := strings.Join(groups[:end-longest], ":") + "::" + strings.Join(groups[end:], ":")
+	// PostgreSQL writes what follows five to seven groups of zeros like a truncated IPv4 address.
+	afterZeros := longest == end && len(groups) > max(longest, 6)
+	mapped := longest == 5 && octets[10]&octets[11] == 0xff
+	compatible := longest == 6 || (longest == 7 && octets[14] != 0 && octets[15] != 1)
+	switch {
+	case longest == 0:
+		text = strings.Join(groups, ":")
+	case afterZeros && (mapped || compatible):
+		return "", errors.New("abbrev does not take an IPv4 network within IPv6: cast it to text")
+	}
+	return fmt.Sprint(text, "/", p.Bits()), nil
 }
 
 // mapOctets replaces each byte of an address, given the bits of that byte which belong to the prefix.

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"errors"
 	"math"
 	"math/bits"
 	"strconv"
@@ -206,8 +207,14 @@ func positiveOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, e
 	return args[0], argTypes[0], checkArgs(argTypes, aNumber)
 }
 
-// widthBucketOf compiles width_bucket(x, from, to, count).
+// widthBucketOf compiles width_bucket(x, from, to, count) and width_bucket(x, thresholds).
 func widthBucketOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	switch len(args) {
+	case 2:
+		return withElement(0, bucketAmongOf)(args, argTypes)
+	case 3:
+		return nil, nil, errors.New("it takes a value and an array, or a value, two bounds and a count")
+	}
 	if takesNumeric(argTypes) && isInt(argTypes[3]) {
 		err := bindExact(args, argTypes)
 		return overNumbers(types.Int, args, argTypes, exactBucket), types.Int32, err

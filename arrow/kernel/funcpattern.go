@@ -3,6 +3,7 @@ package kernel
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -84,8 +85,9 @@ func patternFunction[T string | int64 | bool, R any](returns arrow.DataType, d d
 // substringOf compiles substring, which takes positions, a regular expression, or a pattern of
 // SIMILAR TO and its escape character.
 func substringOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	isPosition := func(t arrow.DataType) bool { return !types.IsText(t) && !isNull(t) }
 	switch {
-	case isBinary(argTypes[0]) || !types.IsText(argTypes[1]) || (len(args) == 3 && !types.IsText(argTypes[2])):
+	case isBinary(argTypes[0]) || slices.ContainsFunc(argTypes[1:], isPosition):
 		return substrFunction.bind(args, argTypes)
 	case len(args) == 2:
 		return patternFunction(types.String, regexpDialect(2), firstGroup).bind(args, argTypes)

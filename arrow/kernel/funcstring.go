@@ -202,13 +202,6 @@ func padFunction(left bool) function {
 
 func bitLength(a arguments) (int64, error) { return 8 * int64(len(a.str(0))), nil }
 
-func byteAt(a arguments) (int64, error) {
-	if i := a.int(1); i >= 0 && i < len(a.str(0)) {
-		return int64(a.str(0)[i]), nil
-	}
-	return 0, sqlstate.OutOfRange.Errorf("the index %d is out of range for %d bytes: the first is 0", a.int64(1), len(a.str(0)))
-}
-
 func firstCodePoint(a arguments) (int64, error) {
 	for _, r := range a.str(0) {
 		return int64(r), nil

@@ -1,6 +1,8 @@
 package kernel
 
 import (
+	"crypto/sha256"
+	"crypto/sha512"
 	"math"
 	"strings"
 
@@ -54,6 +56,9 @@ var functions = map[string]function{
 	"quote_ident":      stringFunction(strfunc.QuoteIdentifier),
 	"quote_literal":    takes(1, 1, quoteLiteralOf).inZone(spellAsText),
 	"quote_nullable":   takes(1, 1, quoteNullableOf).inZone(spellAsText),
+	"unistr":           rowFunction(types.String, decodeUnicode, textParam),
+	"normalize":        rowFunction(types.String, normalize, textParam, textParam).optional(1),
+	"is_normalized":    rowFunction(types.Boolean, isNormalized, textParam, textParam).optional(1),
 	"collate":          takes(2, 2, collateOf),
 	"starts_with":      stringPredicate(strings.HasPrefix),
 	"ends_with":        stringPredicate(strings.HasSuffix),
@@ -78,12 +83,19 @@ var functions = map[string]function{
 	"regexp_groups":         takes(2, 3, regexpGroupsOf),
 
 	"md5":          rowFunction(types.String, md5Hex, textParam),
-	"sha256":       rowFunction(types.Binary, sha256Digest, binaryParam),
+	"sha224":       digestFunction(sha256.New224),
+	"sha256":       digestFunction(sha256.New),
+	"sha384":       digestFunction(sha512.New384),
+	"sha512":       digestFunction(sha512.New),
 	"encode":       codecFunction(types.String, encoders, binaryParam),
 	"decode":       codecFunction(types.Binary, decoders, textParam),
 	"convert_from": codecFunction(types.String, fromCharset, binaryParam),
 	"convert_to":   codecFunction(types.Binary, toCharset, textParam),
 	"get_byte":     rowFunction(types.Int32, byteAt, binaryParam, intParam),
+	"set_byte":     rowFunction(types.Binary, withByte, binaryParam, intParam, intParam),
+	"get_bit":      rowFunction(types.Int32, bitAt, binaryParam, intParam),
+	"set_bit":      rowFunction(types.Binary, withBit, binaryParam, intParam, intParam),
+	"bit_count":    rowFunction(types.Int64, countBits, binaryParam),
 	"to_hex":       takes(1, 1, toHexOf),
 	"to_base64":    rowFunction(types.String, codec(strfunc.ToBase64).apply, textParam),
 	"from_base64":  rowFunction(types.Binary, codec(strfunc.FromAnyBase64).apply, textParam),
@@ -128,7 +140,18 @@ var functions = map[string]function{
 	"acos":     floatFunction("acos", math.Acos).partial(1),
 	"atan":     floatFunction("atan", math.Atan),
 	"atan2":    rowFunction(types.Float64, arcTangent2, floatParam, floatParam),
-	"radians":  floatFunction("radians", func(x float64) float64 { return x * (math.Pi / 180) }),
+	"asinh":    floatFunction("asinh", math.Asinh),
+	"acosh":    floatFunction("acosh", math.Acosh).partial(1),
+	"atanh":    poleFunction("atanh", math.Atanh).partial(1),
+	"sind":     floatFunction("sind", sineOfDegrees),
+	"cosd":     floatFunction("cosd", cosineOfDegrees),
+	"tand":     poleFunction("tand", ratioOfDegrees(acuteSine, acuteCosine)),
+	"cotd":     poleFunction("cotd", ratioOfDegrees(acuteCosine, acuteSine)),
+	"asind":    floatFunction("asind", arcSineInDegrees).partial(1),
+	"acosd":    floatFunction("acosd", arcCosineInDegrees).partial(1),
+	"atand":    floatFunction("atand", arcTangentInDegrees),
+	"atan2d":   rowFunction(types.Float64, arcTangent2InDegrees, floatParam, floatParam),
+	"radians":  floatFunction("radians", radians),
 	"degrees":  floatFunction("degrees", func(x float64) float64 { return x / (math.Pi / 180) }),
 	"pi":       rowFunction(types.Float64, func(arguments) (float64, error) { return math.Pi, nil }),
 	"&":        bitOperator(func(a, b int64) int64 { return a & b }),
@@ -142,8 +165,13 @@ var functions = map[string]function{
 	"scale":        takes(1, 1, scaleOf(false)),
 	"min_scale":    takes(1, 1, scaleOf(true)),
 	"trim_scale":   unaryNumeric(trimScale),
-	"to_number":    takes(2, 2, toNumberOf),
-	"width_bucket": takes(4, 4, widthBucketOf),
+	"to_number":    takes(2, 2, toNumberOf).partial(1),
+	"width_bucket": takes(2, 4, widthBucketOf).unifying(1),
+	"factorial":    rowFunction(types.BoundedNumeric(0), factorial, intParam).partial(1),
+
+	"enum_first": takes(1, 1, enumEndOf(false)),
+	"enum_last":  takes(1, 1, enumEndOf(true)),
+	"enum_range": takes(1, 2, enumRangeOf),
 
 	"timezone":         takes(2, 2, timezoneOf).inZone(convertInZone),
 	"date_trunc":       takes(2, 3, dateTruncOf).inZone(truncateInZone),

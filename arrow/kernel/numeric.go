@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/big"
 	"slices"
 	"strconv"
 
@@ -264,6 +265,18 @@ func truncatedQuotient(x []numeric.Number) (numeric.Number, error) {
 	return numeric.Quotient(x[0], x[1], 0, numeric.TowardZero)
 }
 
+// maxFactorial is the largest number whose factorial is a numeric.
+const maxFactorial = 32177
+
+func factorial(a arguments) (string, error) {
+	n := a.int64(0)
+	if n < 0 || n > maxFactorial {
+		return "", sqlstate.OutOfRange.Errorf("factorial takes 0 to %d, not %d", maxFactorial, n)
+	}
+	a.spend(int(n) * 16)
+	return string(numeric.FromBig(new(big.Int).MulRange(1, n), 0).Encode(nil)), nil
+}
+
 func trimScale(x numeric.Number) (numeric.Number, error) { return x.Trim(), nil }
 
 // scaleOf compiles scale or, with trim, min_scale. Both are null for NaN and the infinities.
@@ -352,9 +365,9 @@ func numericSeries(args []node, argTypes []arrow.DataType) node {
 			}
 			r.dst = types.AppendElement(r.dst, types.Numeric, types.Value{Bytes: string(next.Encode(nil))})
 			r.reserve(len(r.dst))
-			next, err = numeric.Add(next, step)
+			next, err = numeric.Add(next, step) // if it overflows, it has passed the end
 		}
-		return err
+		return nil
 	})
 }
 
