@@ -58,6 +58,8 @@ var nestedFunctions = map[string]function{
 	"string_to_table": takes(2, 3, stringToArrayOf).set(""),
 	"generate_series": takes(2, 4, seriesOf).set("").partial(3).inZone(seriesInZone),
 	"to_text":         takes(1, 2, toTextOf),
+	"timezone":        takes(2, 2, overElements(1, timezoneOf)),
+	"to_timestamptz":  takes(2, 2, overElements(0, toTimestampTZOf)),
 	"map_keys":        takes(1, 1, mapChildOf(0)),
 	"map_values":      takes(1, 1, mapChildOf(1)),
 	"map_entries":     takes(1, 1, mapEntriesOf),

@@ -195,6 +195,7 @@ var functions = map[string]function{
 	"to_date":          takes(2, 2, parseTemplateOf(types.Date)).partial(1),
 	"to_timestamp":     takes(1, 3, toTimestampOf).inZone(parseInZone),
 	"to_timestamptz":   takes(2, 2, toTimestampTZOf),
+	"to_tstzrange":     takes(2, 2, toTSTZRangeOf),
 	"parse_time":       takes(2, 3, parseTimeOf),
 	"format_time":      takes(1, 3, formatTimeOf),
 

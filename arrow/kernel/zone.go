@@ -33,7 +33,7 @@ var operatorTraits = map[plan.ExprOp]Traits{
 //
 // Programs compute in UTC unless a function is given a zone. The conversions become part of the
 // expression, so that join keys and pushed-down predicates need no session. It is an error if the
-// operation converts inside a nested value or a range, which is possible only in UTC.
+// operation converts inside a struct or a list of lists or ranges, which is possible only in UTC.
 func (c *Checker) InZone(e plan.Expr, zones Zones) (plan.Expr, error) {
 	if zones.Session == "" {
 		return e, nil
@@ -53,11 +53,19 @@ func (c *Checker) InZone(e plan.Expr, zones Zones) (plan.Expr, error) {
 		return e
 	}
 	if zone, _ := calendar.SQLZone(zones.Session); zone != calendar.UTC {
+		e = rangesInZone(z, e, c.combinesRanges(e))
 		if err := cmp.Or(c.checkRangeZones(e), c.checkNestedZones(e)); err != nil {
 			return e, err
 		}
 	}
 	return z.apply(e), nil
+}
+
+// combinesRanges reports whether the other operands of e adapt to one that is a range.
+func (c *Checker) combinesRanges(e plan.Expr) bool {
+	_, isRangeFunction := rangeFunctions[e.Func]
+	isArithmetic := e.Op == plan.OpAdd || e.Op == plan.OpSub || e.Op == plan.OpMul
+	return isRangeFunction || isArithmetic || c.traitsOf(e).firstUnified > 0
 }
 
 func (c *Checker) typeOrNull(e plan.Expr) arrow.DataType {
@@ -83,8 +91,8 @@ func (c *Checker) traitsOf(e plan.Expr) Traits {
 	return f.Traits
 }
 
-// checkNestedZones refuses an operation that converts between local times and instants inside an
-// array or struct.
+// checkNestedZones refuses an operation that converts between local times and instants inside a
+// struct, a map or a list of lists.
 func (c *Checker) checkNestedZones(e plan.Expr) error {
 	var operands []arrow.DataType
 	to, first := types.Named(e.Type), c.traitsOf(e).firstUnified
@@ -94,10 +102,9 @@ func (c *Checker) checkNestedZones(e plan.Expr) error {
 	case first > 0 && first <= len(e.Args):
 		operands = c.typesOf(e.Args[first-1:])
 	}
-	nested := e.Func == "any" || e.Func == "all" // their array may be a literal
-	var instant, local bool
+	var nested, instant, local bool
 	for _, t := range operands {
-		nested = nested || types.IsNested(t)
+		nested = nested || (types.IsNested(t) && !isList(t)) || types.IsNested(elementType(t))
 		if types.Contains(t, types.HasZone) {
 			instant = true
 		} else if types.Contains(t, func(leaf arrow.DataType) bool {
@@ -107,13 +114,13 @@ func (c *Checker) checkNestedZones(e plan.Expr) error {
 		}
 	}
 	if nested && instant && local {
-		return sqlstate.Unsupported.Errorf("an array or struct converts to or from timestamptz only in the time zone UTC: " +
-			"cast each element, as in array['2020-01-01 12:00'::timestamptz]")
+		return sqlstate.Unsupported.Errorf("a struct or nested array converts to or from timestamptz only in the " +
+			"time zone UTC: cast each element, as in row('2020-01-01 12:00'::timestamptz)")
 	}
 	return nil
 }
 
-// checkRangeZones refuses an operation that parses a tstzrange, or compares one with a local time.
+// checkRangeZones refuses the conversions to a tstzrange that rangesInZone has left.
 func (c *Checker) checkRangeZones(e plan.Expr) error {
 	hasRange := func(e plan.Expr) bool {
 		return types.Contains(c.typeOrNull(e), func(t arrow.DataType) bool { return types.Is(t, types.TSTZRange) })
@@ -124,9 +131,10 @@ func (c *Checker) checkRangeZones(e plan.Expr) error {
 		return parsed || isDate(t) || types.IsLocalTimestamp(t)
 	}
 	usesRange := hasRange(e) || slices.ContainsFunc(e.Args, hasRange)
-	if e.Func != "tstzrange" && usesRange && slices.ContainsFunc(e.Args, isLocal) {
-		return sqlstate.Unsupported.Errorf("text and local times convert to a tstzrange only in the time zone UTC: " +
-			"write tstzrange('2020-01-01', '2020-02-01'), or cast the time to timestamptz")
+	isConstructor := e.Func == "tstzrange" || e.Func == "to_tstzrange"
+	if !isConstructor && usesRange && slices.ContainsFunc(e.Args, isLocal) {
+		return sqlstate.Unsupported.Errorf("here, text and local times convert to a tstzrange only in the time " +
+			"zone UTC: cast each range to tstzrange, and each time to timestamptz")
 	}
 	return nil
 }

@@ -33,10 +33,21 @@ func (z zoning) local(e plan.Expr) plan.Expr {
 	return plan.Call("timezone", z.session, e)
 }
 
-// instant converts a date, a local time or a string literal to an instant, and returns other values
-// unchanged.
+// holdsInstants reports whether e is an instant or a list of them.
+func (z zoning) holdsInstants(e plan.Expr) bool {
+	return z.isInstant(e) || types.HasZone(elementType(z.typeOf(e)))
+}
+
+// instant converts a date, a local time or a string literal to an instant, and likewise the
+// elements of a list. It returns other values unchanged.
 func (z zoning) instant(e plan.Expr) plan.Expr {
 	switch t := z.typeOf(e); {
+	case strings.HasPrefix(strings.TrimSpace(e.Lit.Str), "{") && e.Lit.Kind == "string":
+		return plan.Call("to_timestamptz", plan.Cast(e, stringList), z.literals)
+	case types.IsText(elementType(t)):
+		return plan.Call("to_timestamptz", plan.Cast(e, stringList), z.session)
+	case isDate(elementType(t)), types.IsLocalTimestamp(elementType(t)):
+		return plan.Call("timezone", z.session, plan.Cast(e, types.ListOf(types.Timestamp)))
 	case e.Lit.Kind == "string":
 		return plan.Call("to_timestamptz", e, z.literals)
 	case e.Op == plan.OpIf && t.ID() == arrow.STRING: // the later branches of a CASE
@@ -49,7 +60,7 @@ func (z zoning) instant(e plan.Expr) plan.Expr {
 
 // unify converts all values to instants, in place, if one of them is an instant.
 func (z zoning) unify(values []plan.Expr) {
-	if slices.ContainsFunc(values, z.isInstant) {
+	if slices.ContainsFunc(values, z.holdsInstants) {
 		for i, e := range values {
 			values[i] = z.instant(e)
 		}
@@ -94,6 +105,8 @@ func castInZone(z zoning, e plan.Expr) plan.Expr {
 	fromText := types.IsText(z.typeOf(x))
 	switch {
 	case to == nil: // a number
+	case isList(to):
+		return castListInZone(z, e, elementType(to))
 	case types.IsText(to):
 		e.Args[0] = z.spell("to_text", x)
 	case types.HasZone(to) && fromText && e.Try:
@@ -106,6 +119,49 @@ func castInZone(z zoning, e plan.Expr) plan.Expr {
 		e.Args[0] = z.instant(x)
 	case isInstant(to), isTimeOfDay(to):
 		e.Args[0] = z.local(x)
+	}
+	return e
+}
+
+func castListInZone(z zoning, e plan.Expr, element arrow.DataType) plan.Expr {
+	switch x := e.Args[0]; {
+	case types.HasZone(element):
+		if types.IsText(z.typeOf(x)) && x.Lit.Kind != "string" {
+			x = plan.Cast(x, stringList)
+		}
+		if e.Try {
+			return plan.If(e.IsNull(), nil, z.instant(x))
+		}
+		e.Args[0] = z.instant(x)
+	case types.IsText(element) && types.Contains(z.typeOf(x), showsZone):
+		e.Args[0] = plan.Cast(z.spell("to_text", x), stringList)
+	case !z.holdsInstants(x): // the zone does not matter
+	case isInstant(element), isTimeOfDay(element):
+		e.Args[0] = plan.Call("timezone", z.session, x)
+	}
+	return e
+}
+
+// rangesInZone parses the text that an operation converts to a tstzrange, and converts the local
+// times that it compares with one. combines tells whether it does so for its operands.
+func rangesInZone(z zoning, e plan.Expr, combines bool) plan.Expr {
+	isRange := func(e plan.Expr) bool { return types.Is(z.typeOf(e), types.TSTZRange) }
+	switch {
+	case e.Op == plan.OpCast && !e.Try && types.Named(e.Type) == types.TSTZRange && types.IsText(z.typeOf(e.Args[0])):
+		if e.Args[0].Lit.Kind == "string" {
+			return plan.Call("to_tstzrange", e.Args[0], z.literals)
+		}
+		return plan.Call("to_tstzrange", e.Args[0], z.session)
+	case !combines || !slices.ContainsFunc(e.Args, isRange):
+		return e
+	}
+	e.Args = slices.Clone(e.Args)
+	for i, a := range e.Args {
+		if literal := strings.TrimSpace(a.Lit.Str); strings.IndexAny(literal, "[(") == 0 {
+			e.Args[i] = plan.Call("to_tstzrange", a, z.literals)
+		} else if isInstant(z.typeOf(a)) {
+			e.Args[i] = z.instant(a)
+		}
 	}
 	return e
 }
@@ -269,5 +325,5 @@ func extractInZone(z zoning, e plan.Expr) plan.Expr {
 		e.Args[last] = z.local(t)
 		return e
 	}
-	return plan.Cast(offset, z.typeOf(e))
+	return plan.Cast(plan.If(plan.Call("isfinite", t), offset, nil), z.typeOf(e))
 }
