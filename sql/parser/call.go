@@ -33,6 +33,11 @@ func (p *parser) call() Expr {
 		p.trimArguments(c)
 	case "substring":
 		p.substringArguments(c)
+	case "normalize":
+		c.Args = []Expr{p.expr()}
+		if p.take(",") {
+			c.Args = append(c.Args, p.label())
+		}
 	case "overlay":
 		c.Args = separated(p, p.expr)
 		p.keywordArguments(c, "placing", "from", "for")

@@ -155,6 +155,15 @@ func (p *parser) test(left Expr) Expr {
 	}
 	p.expect("is")
 	not, args := p.take("not"), []Expr{left}
+	if p.sees("normalized") || p.peek(1).key == "normalized" {
+		form := p.peek(0)
+		if p.takeAny("nfc", "nfd", "nfkc", "nfkd") != "" {
+			args = append(args, &Literal{form.Span, StringLiteral, form.key})
+		}
+		if p.take("normalized") {
+			return p.negatedIf(not, p.operation(start, "is_normalized", args...))
+		}
+	}
 	what := p.takeAny("true", "false", "unknown", "distinct from")
 	switch what {
 	case "":

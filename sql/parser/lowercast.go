@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -46,6 +47,15 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 	if t.Length() > 0 {
 		return plan.Call("left", l.lower(&Cast{c.Span, c.Of, &plain, c.Try}), t.Length())
 	}
+	if m := t.Modifiers; t.canonical() == "decimal" && len(m) == 2 && m[0] > 0 && m[1] < 0 {
+		// A negative scale rounds to tens, hundreds and so on, which makes it a type of whole
+		// numbers.
+		whole := plain
+		whole.Modifiers = []int{m[0] - m[1], 0}
+		exact := &Cast{c.Span, c.Of, &plain, c.Try}
+		rounded := derived(c, "round", exact, &Literal{c.Span, NumberLiteral, strconv.Itoa(m[1])})
+		return l.lower(&Cast{c.Span, rounded, &whole, c.Try})
+	}
 	if elements := castElements(c); elements != nil {
 		return l.lower(derived(c, "array", elements...))
 	}
@@ -55,6 +65,12 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 		e, err := intervalLiteral(t.withUnits(value.Lit.Str))
 		l.check(c.Of, err)
 		return e
+	case t.Units != nil:
+		unit := t.Units[len(t.Units)-1]
+		if unit == "second" { // keeps its fraction
+			unit = "microsecond"
+		}
+		return plan.Cast(plan.Call("date_trunc", unit, value), types.Interval)
 	case name == "array" && len(t.Children) == 1 && (value.Op == plan.OpCol || len(value.Args) > 0) &&
 		t.Children[0].Fit(plan.Lit(nil)).Op == plan.OpCall:
 		l.check(t, errors.New("only a literal or array[...] takes a length or precision for its elements: omit it"))
@@ -77,7 +93,7 @@ func castElements(c *Cast) (elements []Expr) {
 		return nil
 	}
 	t := c.Type.Children[0]
-	if t.Modifiers == nil && t.canonical() != "decimal" {
+	if t.Modifiers == nil && t.canonical() != "decimal" && !hasStringElement(c.Of) {
 		return nil
 	}
 	add := func(e Expr) { elements = append(elements, &Cast{Span: *e.Pos(), Of: e, Type: t}) }
@@ -94,6 +110,17 @@ func castElements(c *Cast) (elements []Expr) {
 		}
 	}
 	return elements
+}
+
+// hasStringElement reports whether e is an array constructor with a string literal. Under a cast,
+// such a literal takes the type of the cast instead of that of its neighbors: array[1,
+// 'NaN']::float8[].
+func hasStringElement(e Expr) bool {
+	o, ok := e.(*Operation)
+	return ok && o.Op == "array" && slices.ContainsFunc(o.Args, func(element Expr) bool {
+		l, ok := element.(*Literal)
+		return ok && l.Kind == StringLiteral
+	})
 }
 
 // Type returns the column type that t denotes.
@@ -192,10 +219,12 @@ func (t *TypeName) scalar() (arrow.DataType, error) {
 	name, m := t.canonical(), t.Modifiers
 	switch {
 	case t.Units != nil:
-		return nil, errors.New("only an interval literal can have units: omit them, and write n * interval '1 day' " +
-			"or date_trunc('day', v)")
+		return nil, errors.New("the type of a column cannot have units: omit them, and cast the value, " +
+			"as in v::interval day")
 	case (name == "char" || name == "bpchar") && len(m) == 1:
 		name = fmt.Sprintf("char(%d)", m[0])
+	case name == "decimal" && len(m) == 2 && m[1] < 0:
+		return nil, errors.New("the type of a column cannot have a negative scale: use the scale 0, and round the value")
 	case name == "decimal" && len(m) == 1:
 		name = fmt.Sprintf("decimal(%d, 0)", m[0])
 	case name == "decimal" && len(m) == 2:

@@ -8,6 +8,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/sabot-stream/sabot/arrow/strfunc"
 )
 
 type kind uint8
@@ -42,11 +44,12 @@ var symbols = strings.Fields(`!~~* ->> #>> !~* !~~ ~~* ||/ <<= >>= -|- &< &>
 	|/ ^@ :: := => = < > + - * / % ^ & | # ~ @ ? ( ) [ ] { } , . : ;`)
 
 var (
-	numeral     = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?`)
-	dollarQuote = regexp.MustCompile(`^\$([\pL_][\pL\d_]*)?\$`)
-	placeholder = regexp.MustCompile(`^\$\d+`)
-	escapeCode  = regexp.MustCompile(`^([0-7]{1,3}|x[[:xdigit:]]{1,2}|u[[:xdigit:]]{4}|U[[:xdigit:]]{8})`)
-	lineBreak   = regexp.MustCompile(`^[ \t]*[\r\n]\s*'`)
+	numeral      = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?`)
+	dollarQuote  = regexp.MustCompile(`^\$([\pL_][\pL\d_]*)?\$`)
+	placeholder  = regexp.MustCompile(`^\$\d+`)
+	escapeCode   = regexp.MustCompile(`^([0-7]{1,3}|x[[:xdigit:]]{1,2}|u[[:xdigit:]]{4}|U[[:xdigit:]]{8})`)
+	escapeClause = regexp.MustCompile(`^\s*(?i:uescape)\s*'([^[:xdigit:]+'"\s])'`)
+	lineBreak    = regexp.MustCompile(`^[ \t]*[\r\n]\s*'`)
 )
 
 // notClosed ends the messages about tokens that more text could complete.
@@ -147,6 +150,10 @@ func (s *scanner) token(last token) (kind, string) {
 	switch {
 	case s.take("e'"), s.take("E'"):
 		return text, s.quotation(start, "'", true)
+	case s.take("u&'"), s.take("U&'"):
+		return text, s.unicodeQuotation(start, "'")
+	case s.take(`u&"`), s.take(`U&"`):
+		return quoted, s.unicodeQuotation(start, `"`)
 	case s.take("'"):
 		return text, s.quotation(start, "'", false)
 	case r == '"' || r == '`':
@@ -202,6 +209,20 @@ func (s *scanner) quotation(start int, quote string, escapes bool) string {
 			b = append(b, s.advance(1)...)
 		}
 	}
+}
+
+// unicodeQuotation is like quotation for U&'d\0061ta', which a clause UESCAPE may follow.
+func (s *scanner) unicodeQuotation(start int, quote string) string {
+	body, escape := s.quotation(start, quote, false), `\`
+	if m := escapeClause.FindStringSubmatch(s.rest()); m != nil {
+		s.at += len(m[0])
+		escape = m[1]
+	}
+	decoded, err := strfunc.DecodeUnicode(body, escape)
+	if err != nil {
+		failAt(s.source, start, "%v", err)
+	}
+	return decoded
 }
 
 // appendEscape decodes the escape sequence after a backslash.

@@ -73,7 +73,11 @@ func (p *parser) typeArgument(t *TypeName) {
 	case "map", "array":
 		t.Children = append(t.Children, p.typeName())
 	default:
-		n, err := strconv.Atoi(p.peek(0).text)
+		sign := ""
+		if t.canonical() == "decimal" && len(t.Modifiers) == 1 { // only a scale may be negative
+			sign = p.takeAny("-")
+		}
+		n, err := strconv.Atoi(sign + p.peek(0).text)
 		if err != nil || p.peek(0).kind != number {
 			p.expected("an integer")
 		}

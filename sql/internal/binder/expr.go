@@ -157,6 +157,8 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 		k.unknownAggregate(c)
 	case c.Name == "proctime" && len(c.Args) == 0:
 		return k.procTime(), true
+	case c.Name == "pg_typeof" && len(c.Args) == 1:
+		return k.typeNameOf(c.Args[0]), true
 	case c.Name == "grouping":
 		return k.groupingCall(c), true
 	case c.Name == "regexp_matches" && !k.clause.sets: // in a condition, it is the predicate of job files

@@ -179,7 +179,7 @@ func (k *block) nameOf(tree parser.Expr) (name string, strong bool) {
 		switch n.Op {
 		case "subscript", "slice", "collate":
 			return k.nameOf(n.Args[0])
-		case "array", "row", "extract", "timezone", "make_interval", "overlaps":
+		case "array", "row", "extract", "timezone", "make_interval", "overlaps", "is_normalized":
 			return n.Op, true
 		}
 	}

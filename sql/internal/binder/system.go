@@ -3,8 +3,12 @@ package binder
 import (
 	"strings"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -33,4 +37,22 @@ func (k *block) system(tree parser.Expr) (e plan.Expr, ok bool) {
 	e, err := f(k.exprs(args))
 	k.check(tree, sqlstate.UndefinedFunction, err)
 	return e, true
+}
+
+// typeNameOf binds pg_typeof, whose result is a text.
+func (k *block) typeNameOf(arg parser.Expr) plan.Expr {
+	e := k.expr(arg)
+	element, isArray := pgtypes.Of(k.typeOf(arg, e))
+	name := element.SQLName
+	_, isLiteral := arg.(*parser.Literal)
+	switch {
+	case isLiteral && isUntyped(e):
+		name = "unknown"
+	case types.Contains(k.typeOf(arg, e), func(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }):
+		name = "record"
+	}
+	if isArray {
+		name += "[]"
+	}
+	return plan.Cast(name, types.String)
 }
