@@ -55,6 +55,25 @@ func Following[T int | int64 | float64 | time.Duration](offset T) Bound {
 	return Bound{Number: fmt.Sprint(offset)}
 }
 
+// Exclusion selects rows that [Frame.Exclude] removes.
+type Exclusion = plan.Exclusion
+
+// The exclusions. Rows tie if the sort order does not tell them apart.
+const (
+	ExcludeCurrentRow = plan.ExcludeCurrentRow
+	ExcludeGroup      = plan.ExcludeGroup // the current row, and all rows that tie with it
+	ExcludeTies       = plan.ExcludeTies  // those rows, but not the current row
+)
+
+// Exclude removes rows from the frame, like EXCLUDE in SQL. If the frame has an unbounded start,
+// the operator then keeps all rows forever.
+func (f Frame) Exclude(rows Exclusion) Frame {
+	frame := f.spec.WindowFrame()
+	frame.Exclude = rows
+	f.spec.Rows, f.spec.Range, f.spec.Frame = 0, 0, &frame
+	return f
+}
+
 // By sets the sort order, which defaults to event time. Ties are broken by event time, and then by
 // all columns that the job reads.
 func (f Frame) By(columns ...Order) Frame {

@@ -71,7 +71,19 @@ type Frame struct {
 	Range bool       `json:"range,omitempty"` // offsets measure the sort value instead of counting rows
 	Start FrameBound `json:"start"`
 	End   FrameBound `json:"end"`
+
+	Exclude Exclusion `json:"exclude,omitempty"`
 }
+
+// Exclusion is the EXCLUDE clause of a frame. The zero value excludes no rows.
+type Exclusion string
+
+// The exclusions. Peers are rows that the sort order does not tell apart.
+const (
+	ExcludeCurrentRow Exclusion = "current row"
+	ExcludeGroup      Exclusion = "group" // the current row and its peers
+	ExcludeTies       Exclusion = "ties"  // only its peers
+)
 
 // FrameBound is an offset from the current row: negative for PRECEDING, positive for FOLLOWING. At
 // most one field is set. The zero value is CURRENT ROW, which in a range includes the row's peers.
@@ -79,6 +91,11 @@ type FrameBound struct {
 	Unbounded bool          `json:"unbounded,omitempty"` // the key's first row in Start, its last in End
 	Number    string        `json:"number,omitempty"`    // in decimal notation, so that it is exact
 	Time      time.Duration `json:"time,omitempty"`
+
+	// SortColumn serves offsets whose length varies, such as a month. If it is positive, then
+	// OverSpec.By[SortColumn] holds the bound of each row's range, and By[0] the value that the range
+	// measures. Both must be timestamps of one type. The bounds must be in the order of the values.
+	SortColumn int `json:"sort_column,omitempty"`
 }
 
 // String formats the offset. Checkpoints compare the result.
@@ -86,6 +103,8 @@ func (b FrameBound) String() string {
 	switch {
 	case b.Unbounded:
 		return "unbounded"
+	case b.SortColumn > 0:
+		return "sort column " + strconv.Itoa(b.SortColumn+1)
 	case b.Time != 0:
 		return b.Time.String()
 	}

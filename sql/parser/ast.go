@@ -124,6 +124,7 @@ type Window struct {
 type Frame struct {
 	Unit       string // "rows", "range" or "groups"
 	Start, End Bound
+	Exclude    plan.Exclusion
 }
 
 // Bound is one end of a frame.

@@ -3,6 +3,8 @@ package parser
 import (
 	"slices"
 	"strings"
+
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // ParseSortKey parses one item of ORDER BY, such as "amount desc nulls last".
@@ -206,12 +208,21 @@ func (p *parser) window() *Window {
 			p.expect("and")
 			w.Frame.End = p.bound()
 		}
-		if !p.take("exclude", "no", "others") {
-			p.refuse("exclude", "a frame with EXCLUDE")
-		}
+		w.Frame.Exclude = p.exclusion()
 	}
 	p.expect(")")
 	return w
+}
+
+func (p *parser) exclusion() plan.Exclusion {
+	if !p.take("exclude") || p.take("no", "others") {
+		return ""
+	}
+	rows := p.takeAny(string(plan.ExcludeCurrentRow), string(plan.ExcludeGroup), string(plan.ExcludeTies))
+	if rows == "" {
+		p.expected(`"current row", "group", "ties" or "no others"`)
+	}
+	return plan.Exclusion(rows)
 }
 
 func (p *parser) bound() (b Bound) {

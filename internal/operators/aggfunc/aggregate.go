@@ -90,6 +90,8 @@ type Context struct {
 	Changelog bool // rows may be retracted
 	Timed     bool // the rows have an event time
 	InFrames  bool // the windows are OVER frames; with Changelog, rows leave in the order of entry
+
+	AnyRowLeaves bool // despite InFrames, rows leave in any order; see FollowsRowOrder
 }
 
 // InWindows is the Context of event-time windows.

@@ -26,6 +26,10 @@ func Removable(a plan.Agg) bool {
 	return !functions[a.Func].appendOnly
 }
 
+// FollowsRowOrder reports whether an aggregate may depend on the order in which the rows of a frame
+// enter and leave. It must then not be used with Context.AnyRowLeaves and retractions.
+func FollowsRowOrder(a plan.Agg) bool { return functions[a.Func].list || a.Func == plan.CustomAgg }
+
 // Rounds reports whether the last digits of a result may depend on the order of operations.
 func Rounds(a plan.Agg, in *arrow.Schema) bool {
 	return a.Column != "" && call{Agg: a, function: functions[a.Func], in: in, col: in.FieldIndices(a.Column)[0]}.rounding()

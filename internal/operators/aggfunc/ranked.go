@@ -33,6 +33,9 @@ func newRanked(c call) (aggregate, error) {
 	keys.Verbatim = true
 	r := &ranked{KeyEncoder: keys, greatest: c.greatest, changelog: c.Changelog}
 	r.value.First = len(keys.Fields) - 1
+	if c.AnyRowLeaves && c.Changelog {
+		return &objectAgg{f: heapExtreme{r}}, err
+	}
 	if c.InFrames && c.Changelog {
 		return &objectAgg{f: slidingExtreme{r}}, err
 	}

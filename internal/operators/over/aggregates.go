@@ -28,7 +28,8 @@ type aggregates struct {
 	acc    []objstate.Column // the columns of buffer, unless the operator stores the accumulators
 	buffer *rowstore.Buffer  // nil if it does
 
-	steps   []step // by queued row
+	steps   []step // in the order of the queued rows
+	done    int    // the number of steps that build has executed
 	members []uint32
 	signs   []int8 // parallel to members
 	runEnd  int    // if recomputed: the position after the last member, or 0 in a new partition
@@ -40,6 +41,7 @@ type aggregates struct {
 type step struct {
 	slot     uint32
 	reset    bool // start with an empty accumulator
+	partial  bool // more steps of the same row follow
 	from, to int  // the members to apply
 }
 
@@ -59,6 +61,7 @@ func newAggregates(w *window, recomputed bool) (*aggregates, error) {
 	slices.Sort(g.fields)
 	g.fields = slices.Compact(g.fields)
 	ctx := aggfunc.Context{InWindow: true, InFrames: true, Timed: w.in.Timed, Changelog: !recomputed && !w.running}
+	ctx.AnyRowLeaves = w.exclude != ""
 	var err error
 	if g.list, err = aggfunc.NewList(specs, g.schema, ctx); err != nil {
 		return nil, err
@@ -91,6 +94,35 @@ func (g *aggregates) move(p *partition, slot uint32, lo, hi int) (full bool) {
 	return s.from >= operator.EmitRows
 }
 
+// moveWithHole is move for frames with EXCLUDE.
+func (g *aggregates) moveWithHole(p *partition, slot uint32, next frameRows) (full bool) {
+	s := step{from: len(g.members), reset: g.recomputed || next.lo >= p.hi || p.lo == p.hi}
+	if g.perKey {
+		s.slot = slot
+	}
+	if g.recomputed { // overlapping frames share their members, so each run of rows takes a step
+		g.add(p.slice(max(next.lo, g.runEnd), next.hi), 1)
+		g.runEnd = next.hi
+		shift := len(g.members) - next.hi
+		for _, run := range next.runs() {
+			if run[0] < run[1] {
+				g.steps = append(g.steps, step{s.slot, s.reset, true, run[0] + shift, run[1] + shift})
+				s.reset = false
+			}
+		}
+		g.steps = append(g.steps, step{slot: s.slot, reset: s.reset})
+		return next.lo+shift >= operator.EmitRows
+	}
+	previous := p.frameRows
+	if s.reset {
+		previous = frameRows{}
+	}
+	previous.diff(next, func(from, to int, sign int8) { g.add(p.slice(from, to), sign) })
+	s.to = len(g.members)
+	g.steps = append(g.steps, s)
+	return s.from >= operator.EmitRows
+}
+
 func (g *aggregates) add(entries []uint32, sign int8) {
 	for _, entry := range entries {
 		g.members, g.signs = append(g.members, entry), append(g.signs, sign)
@@ -113,10 +145,11 @@ func (g *aggregates) bind(rows *rowstore.Set, out operator.Collector) (*batch.Ba
 	return g.list.Bind(b, ignoreDead{out})
 }
 
-// build executes a range of the steps, and appends their results to out. If a step has no result, it
-// sets the step's element of failures to the reason.
-func (g *aggregates) build(out *batch.Builder, from, to int, failures []string) {
-	for i, s := range g.steps[from:to] {
+// build executes the steps of the next len(failures) rows, and appends their results to out. If a
+// row has no result, it sets the row's element of failures to the reason.
+func (g *aggregates) build(out *batch.Builder, failures []string) {
+	for i := 0; i < len(failures); g.done++ {
+		s := g.steps[g.done]
 		if g.buffer != nil && int(s.slot) >= g.buffer.N {
 			g.buffer.Extend(int(s.slot) + 1 - g.buffer.N)
 		}
@@ -128,10 +161,14 @@ func (g *aggregates) build(out *batch.Builder, from, to int, failures []string) 
 			g.slots[k] = s.slot
 		}
 		g.list.UpdateUnchecked(g.acc, g.all.First(s.to)[s.from:], g.slots)
+		if s.partial {
+			continue
+		}
 		g.list.EmitOne(g.acc, s.slot, out, g.cols)
 		if reason := g.list.Failure(g.acc, s.slot); reason != "" {
 			failures[i] = reason
 		}
+		i++
 	}
 }
 
@@ -143,6 +180,7 @@ func (g *aggregates) clear(slot uint32) {
 
 func (g *aggregates) clearQueue() {
 	g.steps, g.members, g.signs, g.runEnd = g.steps[:0], g.members[:0], g.signs[:0], 0
+	g.done = 0
 }
 
 // caches reports whether g holds accumulators for a key outside of the keyed state.

@@ -3,6 +3,7 @@ package over
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/big"
 	"strconv"
 	"strings"
@@ -25,12 +26,19 @@ type bound struct {
 	exact decimal128.Num // in a RANGE over integers, decimals or times
 	float float64        // in a RANGE over floats
 	big   numeric.Number // in a RANGE over a Numeric
+	field int            // the input column that SortColumn denotes
 }
 
 func (b *bound) hasOffset() bool { return b.Number != "" || b.Time != 0 }
 
+// measuresValues reports whether a bound of a RANGE is neither a row nor a fixed time away.
+func (b *bound) measuresValues() bool { return b.Number != "" || b.SortColumn > 0 }
+
 func (w *window) newBound(of plan.FrameBound, ranged, start bool) (bound, error) {
 	b := bound{FrameBound: of}
+	if of.SortColumn > 0 {
+		return w.newStoredBound(of, ranged)
+	}
 	if !b.hasOffset() {
 		return b, nil
 	}
@@ -46,15 +54,21 @@ func (w *window) newBound(of plan.FrameBound, ranged, start bool) (bound, error)
 	if err != nil {
 		return b, err
 	}
-	if offset, ok := numeric.Parse(of.Number); ok && offset.IsFinite() && types.IsBigNumeric(t) {
-		b.big = offset
-		return b, nil
+	if offset, ok := numeric.Parse(of.Number); ok && !offset.IsNaN() {
+		isInfiniteFloat := !offset.IsFinite() && types.LayoutOf(t) == types.Float
+		if types.IsBigNumeric(t) || isInfiniteFloat {
+			b.big, b.float = offset, offset.Float64()
+			return b, nil
+		}
 	}
 	offset, err := offsetIn(t, of)
 	if err != nil {
 		return b, err
 	}
 	b.float, _ = offset.Float64()
+	if types.LayoutOf(t) == types.Float {
+		return b, nil
+	}
 	// An offset between two values of the column rounds toward the inside of the frame.
 	n := new(big.Int).Div(offset.Num(), offset.Denom())
 	if start && !offset.IsInt() {
@@ -67,12 +81,25 @@ func (w *window) newBound(of plan.FrameBound, ranged, start bool) (bound, error)
 	return b, nil
 }
 
+func (w *window) newStoredBound(of plan.FrameBound, ranged bool) (bound, error) {
+	if !ranged || of.SortColumn >= len(w.By) {
+		return bound{}, fmt.Errorf("the frame is not a range with a %s", of)
+	}
+	columns := w.in.Columns
+	value, field := columns.FieldIndices(w.By[0].Column)[0], columns.FieldIndices(w.By[of.SortColumn].Column)[0]
+	if t := columns.Field(value).Type; t.ID() != arrow.TIMESTAMP || !arrow.TypeEqual(t, columns.Field(field).Type) {
+		return bound{}, fmt.Errorf("sort column 1 and %s must be timestamps of one type", of)
+	}
+	return bound{FrameBound: of, field: field}, nil
+}
+
 // rangeType returns the type of the values that a RANGE offset measures.
 func (w *window) rangeType() (arrow.DataType, error) {
+	frame := w.WindowFrame()
 	switch {
-	case len(w.By) > 1:
+	case len(w.By) > 1+max(frame.Start.SortColumn, frame.End.SortColumn):
 		return nil, errors.New("a range with an offset needs exactly one sort column")
-	case len(w.By) == 1:
+	case len(w.By) > 0:
 		f, err := w.in.Field(w.By[0].Column)
 		return f.Type, err
 	case !w.in.Timed:
@@ -111,10 +138,7 @@ func (b *bound) compare(x, current rowstore.Value, descending bool) int {
 		return b.compareNumbers(numeric.Decode(x.S), numeric.Decode(current.S), descending)
 	}
 	if x.Kind == rowstore.FloatValue {
-		if descending {
-			return operator.CompareFloats(current.F-b.float, x.F)
-		}
-		return operator.CompareFloats(x.F, current.F+b.float)
+		return compareFloats(x.F, current.F, b.float, descending)
 	}
 	to, from := x.Int128(), current.Int128()
 	if descending {
@@ -127,8 +151,28 @@ func (b *bound) compare(x, current rowstore.Value, descending bool) int {
 	return distance.Cmp(b.exact)
 }
 
-// compareNumbers is compare for a Numeric. No offset moves NaN or an infinity.
+// compareFloats is compare for floats.
+func compareFloats(x, current, offset float64, descending bool) int {
+	direction := 1
+	if descending {
+		direction, offset = -1, -offset
+	}
+	limit := current + offset
+	// As in PostgreSQL, an infinite offset from the opposite infinity reaches every number.
+	if math.IsNaN(limit) && !math.IsNaN(current) {
+		limit = 0
+		if !math.IsNaN(x) {
+			return 0
+		}
+	}
+	return direction * operator.CompareFloats(x, limit)
+}
+
+// compareNumbers is compare for a Numeric. No finite offset moves NaN or an infinity.
 func (b *bound) compareNumbers(x, current numeric.Number, descending bool) int {
+	if !b.big.IsFinite() {
+		return compareFloats(coarse(x), coarse(current), b.float, descending)
+	}
 	if descending {
 		x, current = current, x
 	}
@@ -137,4 +181,12 @@ func (b *bound) compareNumbers(x, current numeric.Number, descending bool) int {
 		return numeric.Compare(x, current)
 	}
 	return numeric.Compare(distance, b.big)
+}
+
+// coarse returns x as seen from infinitely far away: every finite number is 0.
+func coarse(x numeric.Number) float64 {
+	if x.IsFinite() {
+		return 0
+	}
+	return x.Float64()
 }

@@ -12,7 +12,8 @@
 //
 // Both ends of a frame only move forward, so an aggregate adds and removes each row once. This is
 // the removable cumulative aggregation of Leis et al., "Efficient Processing of Window Functions in
-// Analytical SQL Queries" (VLDB 2015). The exceptions are listed at window.recomputes.
+// Analytical SQL Queries" (VLDB 2015). The exceptions are listed at window.recomputes. With
+// EXCLUDE, a frame has a hole that also only moves forward, so a row may enter and leave twice.
 //
 // # State
 //

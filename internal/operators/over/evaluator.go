@@ -67,7 +67,14 @@ func (e *evaluator) evaluate(p *partition, slot uint32, from, to int, sign int8,
 	for i := from; i < to; i++ {
 		e.advance(p, i)
 		full := len(e.entries) >= queueRows
-		if e.framed {
+		if e.exclude != "" {
+			lo, hi := e.frame(p, i)
+			next := frameRows{lo, hi, e.excluded(p, i, lo, hi)}
+			for _, g := range e.aggregates {
+				full = g.moveWithHole(p, slot, next) || full
+			}
+			p.frameRows = next
+		} else if e.framed {
 			lo, hi := e.frame(p, i)
 			for _, g := range e.aggregates {
 				full = g.move(p, slot, lo, hi) || full
@@ -114,11 +121,11 @@ func (e *evaluator) call(f *function, p *partition, i int) {
 	case plan.LeadFunc:
 		f.entries = append(f.entries, p.within(i+f.N, 0, p.visible))
 	case plan.FirstValueFunc:
-		f.entries = append(f.entries, p.within(p.lo, p.lo, p.hi))
+		f.entries = append(f.entries, p.within(p.nth(0), p.lo, p.hi))
 	case plan.LastValueFunc:
-		f.entries = append(f.entries, p.within(p.hi-1, p.lo, p.hi))
+		f.entries = append(f.entries, p.within(p.nth(p.size()-1), p.lo, p.hi))
 	case plan.NthValueFunc:
-		f.entries = append(f.entries, p.within(p.lo+f.N-1, p.lo, p.hi))
+		f.entries = append(f.entries, p.within(p.nth(f.N-1), p.lo, p.hi))
 	case plan.RowNumberFunc:
 		f.ints = append(f.ints, int64(i+1))
 	case plan.RankFunc:
@@ -185,7 +192,7 @@ func (e *evaluator) build(from, to int) {
 	}
 	e.rows.AppendTo(b, 0, cols, e.entries[from:to])
 	for _, g := range e.aggregates {
-		g.build(b, from, to, e.failures)
+		g.build(b, e.failures)
 	}
 	for k, reason := range e.failures {
 		e.out.Failed.Add(e.out.Buffered()-len(e.failures)+k, reason)

@@ -120,6 +120,9 @@ func (w *window) terms() []*pb.Term {
 	} else if w.framed {
 		frame = fmt.Sprintf("the rows from %s to %s", w.start, w.end)
 	}
+	if w.exclude != "" {
+		frame += " without the " + string(w.exclude)
+	}
 	order := ""
 	for _, o := range w.By {
 		order += fmt.Sprintf("%s (descending %t, nulls first %t), ", o.Column, o.Descending, o.NullsFirst)
@@ -138,7 +141,7 @@ func (w *window) terms() []*pb.Term {
 }
 
 // keepsKeys reports whether the streaming operator keeps some state of idle keys.
-func (w *window) keepsKeys() bool { return w.running || w.numbered || w.behind > 0 }
+func (w *window) keepsKeys() bool { return w.fromStart || w.numbered || w.behind > 0 }
 
 // Open implements Kind.
 func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
@@ -183,7 +186,7 @@ func (Kind) Retention(n *operator.Node) ([]string, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case !w.AppendOnly:
+	case !w.AppendOnly, w.fromStart && !w.running:
 		return []string{"all rows, forever; " + size}, nil
 	case w.keepsKeys() || w.delay() == base.EndOfTime:
 		return []string{"the last frame of each key, forever; " + size}, nil

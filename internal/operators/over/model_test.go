@@ -75,6 +75,15 @@ func (m model) side(rows []optest.Row, i, j int, b plan.FrameBound) int {
 	return compareBy(m.By[0], value(rows[j], m.By[0].Column), number(value(rows[i], m.By[0].Column))+offset)
 }
 
+// excludes reports whether the frame of row i excludes row j.
+func (m model) excludes(rows []optest.Row, i, j int) bool {
+	exclude := m.WindowFrame().Exclude
+	if i == j {
+		return exclude == plan.ExcludeCurrentRow || exclude == plan.ExcludeGroup
+	}
+	return (exclude == plan.ExcludeGroup || exclude == plan.ExcludeTies) && m.peers(rows[i], rows[j]) == 0
+}
+
 // results returns the output for the rows that final accepts, given the sorted rows of their key.
 func (m model) results(all []optest.Row, final func(rows []optest.Row, i int) bool) (out []optest.Row) {
 	byKey := map[any][]optest.Row{}
@@ -104,7 +113,7 @@ func (m model) result(rows []optest.Row, i int) optest.Row {
 	}
 	var frame []optest.Row
 	for j := range rows {
-		if m.side(rows, i, j, f.Start) >= 0 && m.side(rows, i, j, f.End) <= 0 {
+		if m.side(rows, i, j, f.Start) >= 0 && m.side(rows, i, j, f.End) <= 0 && !m.excludes(rows, i, j) {
 			frame = append(frame, rows[j])
 		}
 	}

@@ -138,6 +138,9 @@ func randomSpec(r *rand.Rand, timed, streams bool) plan.OverSpec {
 		return b
 	}
 	spec.Frame.Start, spec.Frame.End = bound(r.IntN(7)-4, true), bound(pick(r, -2, -1, 0, 0, 1, 3), !streams)
+	if r.IntN(2) == 0 {
+		spec.Frame.Exclude = pick(r, plan.ExcludeCurrentRow, plan.ExcludeGroup, plan.ExcludeTies)
+	}
 	column := pick(r, "n", "f", "s")
 	all := []plan.Agg{
 		{Func: plan.LagFunc, Column: column, N: r.IntN(3)},
@@ -163,7 +166,7 @@ func randomSpec(r *rand.Rand, timed, streams bool) plan.OverSpec {
 
 // Both operators must match the model through restarts, evictions and compactions.
 func TestOver(t *testing.T) {
-	for seed := range optest.Seeds(160) {
+	for seed := range optest.Seeds(320) {
 		r, streams := rand.New(rand.NewPCG(seed, 0)), seed%2 == 0
 		timed, changelog := streams || r.IntN(3) > 0, !streams && r.IntN(2) == 0
 		spec := randomSpec(r, timed, streams)

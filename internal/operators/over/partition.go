@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // partition is the sorted rows of a key, with the cursors of an evaluation. Positions count from
@@ -21,7 +22,7 @@ type partition struct {
 	head   []uint32 // the first entries before offset; see window.head
 
 	next        int // position after the last evaluated row
-	lo, hi      int // that row's frame, which the accumulators hold
+	frameRows       // that row's frame, which the accumulators hold
 	rank, dense int // its ranks, if window.ranked
 	visible     int // end of the rows within its lookahead
 	peersEnd    int // end of its peer group, for cume_dist
@@ -122,12 +123,27 @@ func (t *table) comparePeers(a, b uint32) int {
 
 // compareBound compares row x with a bound of the RANGE frame of row current.
 func (t *table) compareBound(x, current uint32, b *bound) int {
+	if b.SortColumn > 0 {
+		return t.compareStoredBound(x, current, b)
+	}
 	if b.hasOffset() {
 		if v, c := t.sortValue(x), t.sortValue(current); !v.IsNull() && !c.IsNull() && !t.isInfinite(c) {
 			return b.compare(v, c, t.sortField >= 0 && t.By[0].Descending)
 		}
 	}
 	return t.comparePeers(x, current)
+}
+
+// compareStoredBound is compareBound for a bound that each row has as a column.
+func (t *table) compareStoredBound(x, current uint32, b *bound) int {
+	v, limit := t.sortValue(x), t.rows.Value(t.ref(current), b.field)
+	switch {
+	case v.IsNull() || t.sortValue(current).IsNull():
+		return t.comparePeers(x, current)
+	case t.By[0].Descending:
+		return cmp.Compare(limit.I, v.I)
+	}
+	return cmp.Compare(v.I, limit.I)
 }
 
 // isInfinite reports whether a sort value is an infinite time or date, which no offset moves.
@@ -166,4 +182,23 @@ func (t *table) frame(p *partition, i int) (lo, hi int) {
 		hi = i + t.end.rows + 1
 	}
 	return min(lo, p.visible), min(max(lo, hi), p.visible)
+}
+
+// excluded returns the rows that EXCLUDE removes from the frame [lo, hi) of row i. It reads no other
+// rows, so an exclusion never makes a result wait, or depend on more rows.
+func (t *table) excluded(p *partition, i, lo, hi int) hole {
+	inFrame := i >= lo && i < hi
+	if t.exclude == plan.ExcludeCurrentRow {
+		if !inFrame {
+			return hole{}
+		}
+		return hole{from: i, to: i + 1}
+	}
+	current, rows := p.at(i), p.slice(lo, hi)
+	return hole{
+		from:   lo + sort.Search(len(rows), func(k int) bool { return t.comparePeers(rows[k], current) >= 0 }),
+		to:     lo + sort.Search(len(rows), func(k int) bool { return t.comparePeers(rows[k], current) > 0 }),
+		spares: inFrame && t.exclude == plan.ExcludeTies,
+		spared: i,
+	}
 }

@@ -211,7 +211,7 @@ func (s *streaming) settle(slot uint32) {
 	case s.watermark == base.EndOfTime: // nothing expires, because a later run may find more input
 	case key.next < key.end():
 		due, waits = s.finalAt(&key.partition, key.next), true
-	case s.running || len(key.rows) == 0:
+	case s.fromStart || len(key.rows) == 0:
 	case !s.ranged || s.passed(s.expiry(key)):
 		if s.ranged || s.behind == 0 { // no later frame reaches these rows
 			key.lo, key.hi = key.next, key.next

@@ -59,7 +59,7 @@ func newUpdating(e *evaluator) *updating {
 		Span:       int64(e.before() + e.after()),
 		AppendOnly: !e.in.Changelog,
 	}
-	if !e.running && !e.numbered && !e.whole && (!e.ranged || (spec.Rows == 0 && len(e.By) == 0)) {
+	if !e.fromStart && !e.numbered && !e.whole && (!e.ranged || (spec.Rows == 0 && len(e.By) == 0)) {
 		u.tail = e.rows.Entries.Tail(spec)
 	}
 	return u
@@ -231,7 +231,7 @@ func (u *updating) affected(old *partition, entry uint32, start, end int) (from,
 	} else if u.ranged {
 		from = sort.Search(from, func(i int) bool { return u.compareBound(entry, old.at(i), &u.end) <= 0 })
 	}
-	if u.running || u.numbered {
+	if u.fromStart || u.numbered {
 		to = old.end()
 	} else if u.ranged {
 		to = old.seek(to, func(x uint32) bool { return u.compareBound(entry, x, &u.start) < 0 })

@@ -22,9 +22,11 @@ type window struct {
 	in         operator.RowType
 	start, end bound
 
-	framed  bool // some function reads the frame
-	ranged  bool // framed, by RANGE
-	running bool // framed, with an unbounded start
+	framed    bool           // some function reads the frame
+	ranged    bool           // framed, by RANGE
+	fromStart bool           // framed, with an unbounded start
+	running   bool           // fromStart without an exclusion, so no row ever leaves the frame
+	exclude   plan.Exclusion // empty unless framed
 
 	behind, ahead int  // rows on either side, for lag, lead and ROWS frames
 	head          int  // rows at the start of the partition, for first_value and nth_value if running
@@ -40,6 +42,11 @@ func newWindow(spec *plan.OverSpec, in operator.RowType) (*window, error) {
 			return nil, err
 		}
 	}
+	switch frame.Exclude {
+	case "", plan.ExcludeCurrentRow, plan.ExcludeGroup, plan.ExcludeTies: // valid
+	default:
+		return nil, fmt.Errorf("a frame can exclude the current row, its group or its ties, not %q", frame.Exclude)
+	}
 	var err error
 	if w.start, err = w.newBound(frame.Start, frame.Range, true); err != nil {
 		return nil, err
@@ -53,7 +60,9 @@ func newWindow(spec *plan.OverSpec, in operator.RowType) (*window, error) {
 		}
 	}
 	if w.framed {
-		w.ranged, w.running, w.whole = frame.Range, w.start.Unbounded, w.whole || w.end.Unbounded
+		w.ranged, w.exclude = frame.Range, frame.Exclude
+		w.fromStart, w.whole = w.start.Unbounded, w.whole || w.end.Unbounded
+		w.running = w.fromStart && w.exclude == ""
 		w.reach(w.start.rows)
 		w.reach(w.end.rows)
 	}
@@ -111,7 +120,7 @@ func (w *window) streams() bool {
 		return true
 	}
 	first := w.By[0]
-	hasRangeOffset := w.ranged && (w.start.Number != "" || w.end.Number != "")
+	hasRangeOffset := w.ranged && (w.start.measuresValues() || w.end.measuresValues())
 	switch {
 	case first.Descending || hasRangeOffset:
 		return false
@@ -164,9 +173,9 @@ func (w *window) recomputes(a plan.Agg) bool {
 	switch {
 	case w.running: // reading this sketch may change its representation, and so its later results
 		return a.Func == plan.ApproxDistinctAgg && !w.AppendOnly
-	case !aggfunc.Removable(a):
+	case !aggfunc.Removable(a), w.exclude != "" && aggfunc.FollowsRowOrder(a):
 		return true
 	}
-	small := !w.ranged && !w.end.Unbounded && w.end.rows-w.start.rows < smallFrame
+	small := !w.ranged && !w.fromStart && !w.end.Unbounded && w.end.rows-w.start.rows < smallFrame
 	return aggfunc.Rounds(a, w.in.Columns) && (small || (!w.AppendOnly && w.Frame == nil))
 }

@@ -301,7 +301,7 @@ func (b *builder) window(in *sabot.Stream, n *Node) *sabot.Stream {
 	if n.Frame.Range {
 		frame = sabot.RangeBetween(n.Frame.Start, n.Frame.End)
 	}
-	return keyed.Over(b.name("over"), frame.By(order...), n.Aggs...)
+	return keyed.Over(b.name("over"), frame.Exclude(n.Frame.Exclude).By(order...), n.Aggs...)
 }
 
 func (b *builder) unnest(in *sabot.Stream, n *Node) *sabot.Stream {

@@ -140,7 +140,8 @@ func scanTraits(n *Node) traits {
 
 // looksBack reports whether window functions need no later rows.
 func looksBack(n *Node) bool {
-	endsAtCurrentRow := n.Frame.End == plan.FrameBound{} && (!n.Frame.Range || n.Frame.Start.Number == "")
+	measuresValues := n.Frame.Range && (n.Frame.Start.Number != "" || n.Frame.Start.SortColumn > 0)
+	endsAtCurrentRow := n.Frame.End == plan.FrameBound{} && !measuresValues
 	looksAhead := func(a plan.Agg) bool {
 		return slices.Contains([]plan.AggFunc{plan.LeadFunc, plan.NtileFunc, plan.PercentRankFunc,
 			plan.CumeDistFunc}, a.Func)

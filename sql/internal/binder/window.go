@@ -2,12 +2,9 @@ package binder
 
 import (
 	"slices"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/calendar"
-	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -133,21 +130,9 @@ func (k *block) window(tree *parser.Call, c clause) *window {
 		w = &window{at: tree, partition: w.partition, order: []sortKey{{expr: rank, at: tree}}}
 	}
 	if spec.Frame != nil {
-		w.frame = k.frame(tree, spec.Frame, w.order)
+		k.setFrame(w, spec.Frame)
 	}
 	return k.known(w)
-}
-
-// known returns the first window that equals w, which it adds if necessary.
-func (k *block) known(w *window) *window {
-	for _, known := range k.windows.all {
-		if known.frame == w.frame && slices.EqualFunc(known.partition, w.partition, algebra.Equal) &&
-			slices.EqualFunc(known.order, w.order, sameSortKey) {
-			return known
-		}
-	}
-	k.windows.all = append(k.windows.all, w)
-	return w
 }
 
 // inherit completes a window from the named window that it refers to.
@@ -175,58 +160,12 @@ func (k *block) inherit(at node, w parser.Window, named []parser.NamedWindow) pa
 	return from
 }
 
-func (k *block) frame(at node, f *parser.Frame, order []sortKey) plan.Frame {
-	startsAtEnd := f.Start.Direction > 0 && f.Start.Offset == nil
-	endsAtStart := f.End.Direction < 0 && f.End.Offset == nil
-	if f.Start.Direction > f.End.Direction || startsAtEnd || endsAtStart {
-		k.fail(at, sqlstate.WindowingError, "the frame starts after its end")
-	}
-	isRange := f.Unit != "rows"
-	return plan.Frame{Range: isRange, Start: k.frameBound(f.Start, isRange, order),
-		End: k.frameBound(f.End, isRange, order)}
-}
-
-func (k *block) frameBound(b parser.Bound, isRange bool, order []sortKey) plan.FrameBound {
-	if b.Offset == nil {
-		return plan.FrameBound{Unbounded: b.Direction != 0}
-	}
-	var t arrow.DataType = types.Int64
-	if isRange {
-		if len(order) != 1 {
-			k.fail(b.Offset, sqlstate.WindowingError, "RANGE with an offset needs exactly one key in ORDER BY")
-		}
-		if types.IsInterval(k.MustTypeOf(order[0].expr)) {
-			k.unsupported(b.Offset, "a frame offset over intervals")
-		}
-		t = k.MustTypeOf(k.expr(b.Offset))
-		if !types.IsNumeric(k.MustTypeOf(order[0].expr)) {
-			t = types.Interval
-		} else if !types.IsNumeric(t) {
-			t = kernel.LiteralType(k.MustTypeOf(order[0].expr))
-		}
-	}
-	v, null := k.constant(b.Offset, "a frame offset", t)
-	text, sign := types.Format(t, v), map[int]string{-1: "-"}[b.Direction]
-	if null || text[0] == '-' {
-		k.fail(b.Offset, sqlstate.DataException, "a frame offset must not be null or negative")
-	}
-	if types.IsInterval(t) {
-		if types.IntervalOf(v.Bytes).Days != 0 && k.Zone() != calendar.UTC &&
-			types.HasZone(k.MustTypeOf(order[0].expr)) {
-			k.fail(b.Offset, sqlstate.Unsupported,
-				"a frame offset in days needs the time zone UTC, where all days are equally long: write it in hours")
-		}
-		return plan.FrameBound{Time: time.Duration(b.Direction) * k.duration(b.Offset, v)}
-	}
-	if text == "0" {
-		return plan.FrameBound{}
-	}
-	return plan.FrameBound{Number: sign + text}
-}
-
 // followsInput reports whether a window without ORDER BY depends on the order of its input, and not on
 // its rows being peers.
 func (w *window) followsInput() (follows bool) {
+	if w.frame.Exclude == plan.ExcludeGroup || w.frame.Exclude == plan.ExcludeTies {
+		return false
+	}
 	for _, c := range w.calls {
 		switch f := c.agg.Func; {
 		case f == plan.RowNumberFunc, f == plan.NtileFunc, f.IsNavigation(), f == plan.ArrayAgg:
@@ -248,7 +187,7 @@ func (k *block) addWindows() {
 		if w.order == nil && k.order != nil && w.followsInput() {
 			n.Order = k.order
 			if w.frame.Range { // all rows are peers
-				n.Frame = plan.Frame{Start: plan.FrameBound{Unbounded: true}, End: plan.FrameBound{Unbounded: true}}
+				n.Frame.Range, n.Frame.Start.Unbounded, n.Frame.End.Unbounded = false, true, true
 			}
 		}
 		for _, e := range w.partition {
