@@ -55,9 +55,19 @@ func (b *Binder) resultType(c call) (t arrow.DataType) {
 	return t
 }
 
-// aggregateCall binds an aggregate. It belongs to the innermost query whose columns it reads.
+// aggregateCall binds an aggregate.
 func (k *block) aggregateCall(tree *parser.Call) plan.Expr {
 	c := k.arguments(tree, clause{name: "another aggregate"})
+	owner := k.ownerOf(tree, c)
+	for i := 0; tree.OrderBy == nil && tree.WithinGroup == nil && !tree.Distinct && i < len(owner.order); i++ {
+		o := owner.order[i]
+		c.order = append(c.order, sortKey{plan.Col(o.Column), o.Descending, o.NullsFirst, tree})
+	}
+	return k.expandAggregate(tree, c, &owner.grouping.calls)
+}
+
+// ownerOf returns the query that computes an aggregate: the innermost one whose columns it reads.
+func (k *block) ownerOf(tree *parser.Call, c call) *block {
 	owner := k
 	columns, subqueries := k.inputsOf(algebra.ColumnsOf(c.exprs()...))
 	for s := k.scope; s != nil; s = s.outer {
@@ -74,11 +84,7 @@ func (k *block) aggregateCall(tree *parser.Call) plan.Expr {
 	if !owner.clause.aggregates {
 		k.fail(tree, sqlstate.GroupingError, "the aggregate %s is not allowed in %s", tree.Name, owner.clause.name)
 	}
-	for i := 0; tree.OrderBy == nil && tree.WithinGroup == nil && !tree.Distinct && i < len(owner.order); i++ {
-		o := owner.order[i]
-		c.order = append(c.order, sortKey{plan.Col(o.Column), o.Descending, o.NullsFirst, tree})
-	}
-	return k.expandAggregate(tree, c, &owner.grouping.calls)
+	return owner
 }
 
 // checkComparable fails unless the user may group rows by e.
@@ -130,7 +136,7 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 	}
 	if aggfunc.IsOrderedSet(c.agg.Func) != (len(tree.WithinGroup) == 1) {
 		k.fail(tree, sqlstate.WrongObjectType,
-			"WITHIN GROUP (ORDER BY value) goes with mode, percentile_cont and percentile_disc")
+			"WITHIN GROUP (ORDER BY value) goes with mode, percentile_cont, percentile_disc and the ranks")
 	}
 	c.order = k.sortKeys(inner, slices.Concat(tree.OrderBy, tree.WithinGroup), nil)
 	if tree.Distinct && (tree.WithinGroup != nil || aggfunc.IsPaired(c.agg.Func)) {
@@ -185,6 +191,8 @@ func (k *block) expandAggregate(tree *parser.Call, c call, calls *[]call) plan.E
 		return k.percentile(tree, c, calls)
 	case f == plan.MinAgg || f == plan.MaxAgg || f == plan.BoolAndAgg || f == plan.BoolOrAgg:
 		c.agg.Distinct = false
+	case (f == plan.SumAgg || f == plan.AvgAgg) && k.MustTypeOf(c.args[0]).ID() == arrow.TIME64:
+		c.args = []plan.Expr{k.cast(tree, c.args[0], types.Interval)}
 	}
 	c.order = nil
 	if aggfunc.IsPaired(c.agg.Func) {
@@ -210,6 +218,11 @@ func (k *block) pairStatistic(c call, calls *[]call) plan.Expr {
 
 // stringAgg joins a list. A separator that is not constant is stored in front of its value.
 func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
+	if arrow.TypeEqual(k.MustTypeOf(c.args[0]), types.Binary) {
+		inHex := func(e plan.Expr) plan.Expr { return plan.Call("encode", k.cast(tree, e, types.Binary), "hex") }
+		c.args = mapped(c.args, inHex)
+		return plan.Call("decode", k.stringAgg(tree, c, calls), "hex")
+	}
 	value, separator := c.args[0], plan.Coalesce(c.args[1], "")
 	if t := k.MustTypeOf(value); !types.IsText(t) && t.ID() != arrow.NULL {
 		k.fail(tree, sqlstate.UndefinedFunction, "string_agg takes strings, not %s: cast the value to text",
@@ -258,6 +271,10 @@ func (k *block) percentile(tree *parser.Call, c call, calls *[]call) plan.Expr {
 		rows.order = nil
 		return plan.If(k.register(calls, rows).Gt(0), plan.Call("array", values...), nil)
 	}
+	varies := len(k.expr(tree.Args[0]).Columns()) > 0
+	if varies || (c.agg.Func == plan.PercentileContAgg && types.IsInterval(k.MustTypeOf(c.order[0].expr))) {
+		return k.percentileOfList(tree.Args[0], c, calls)
+	}
 	fraction, null := k.fraction(tree.Args[0])
 	c = c.ofOrderedSet()
 	c.agg.Quantile = fraction
@@ -265,6 +282,36 @@ func (k *block) percentile(tree *parser.Call, c call, calls *[]call) plan.Expr {
 		return plan.If(plan.Lit(false), k.register(calls, c), nil)
 	}
 	return k.register(calls, c)
+}
+
+// percentileOfList selects a percentile from the sorted values of a group, after the aggregation.
+// The fraction may then depend on the keys of the group.
+func (k *block) percentileOfList(tree parser.Expr, c call, calls *[]call) plan.Expr {
+	value, continuous := c.order[0].expr, c.agg.Func == plan.PercentileContAgg
+	if t := k.MustTypeOf(value); continuous && !types.IsInterval(t) {
+		k.resultType(c.ofOrderedSet()) // fails unless the value is a number
+		value = k.cast(c.at, value, types.Float64)
+	}
+	present := value.IsNotNull()
+	if c.filter != nil {
+		present = c.filter.And(present)
+	}
+	c.filter = &present
+	list := k.register(calls, c.with(plan.ArrayAgg, value))
+
+	fraction := k.cast(tree, k.expr(tree), types.Float64)
+	valid := plan.Call("assert", plan.Coalesce(fraction.Ge(0).And(fraction.Le(1)), true),
+		"the percentile is not between 0 and 1", string(sqlstate.OutOfRange))
+	fraction = plan.If(valid, fraction, nil)
+	size := plan.Call("cardinality", list)
+	at := func(index plan.Expr) plan.Expr { return plan.Call("subscript", list, plan.Cast(index, types.Int64)) }
+	if !continuous {
+		return at(plan.If(fraction.Eq(0), 1.0, plan.Call("ceil", fraction.Mul(size))))
+	}
+	rank := fraction.Mul(size.Sub(1))
+	below := plan.Call("floor", rank)
+	low, high := at(below.Add(1)), at(below.Add(2))
+	return plan.If(rank.Eq(below), low, low.Add(high.Sub(low).Mul(rank.Sub(below))))
 }
 
 // fraction evaluates the constant that selects a percentile.

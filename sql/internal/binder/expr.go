@@ -149,8 +149,10 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 	switch {
 	case c.Over != nil:
 		return k.windowCall(c), true
+	case f.IsWindow() && c.WithinGroup != nil:
+		return k.hypotheticalRank(c, f.Func), true
 	case f.IsWindow():
-		k.fail(c, sqlstate.WindowingError, "the window function %s needs an OVER clause", c.Name)
+		k.fail(c, sqlstate.WrongObjectType, "the window function %s needs an OVER clause", c.Name)
 	case isAggregate:
 		return k.aggregateCall(c), true
 	case c.Star || c.Distinct || c.OrderBy != nil || c.WithinGroup != nil || c.Filter != nil, aggfunc.Replacement(c.Name) != "":

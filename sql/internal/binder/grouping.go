@@ -183,6 +183,12 @@ func (k *block) aggregate() {
 		branches = append(branches, k.node.Aggregate(keys, aggs...).Extend(extra...))
 	}
 	k.node, k.computed, g.columns = algebra.Union(branches...), nil, columns
+	for _, arg := range g.direct {
+		if len(g.sets) > 1 {
+			k.unsupported(arg.at, "with grouping sets, a rank of a value that is not a constant")
+		}
+		k.ready(arg.at, arg.expr) // fails for a column that is not grouped
+	}
 }
 
 func (k *block) maskOf(m mask, set []int) (bits int32) {

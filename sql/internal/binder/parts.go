@@ -86,6 +86,10 @@ type grouping struct {
 	calls   []call
 	masks   []mask
 	columns []string // of the keys, once the aggregation is built
+
+	// direct has the arguments of hypothetical ranks that read columns. They are computed for each row,
+	// so they must be the same for all rows of a group.
+	direct []item
 }
 
 func (g *grouping) index(e plan.Expr) int {
