@@ -64,6 +64,8 @@ var nestedFunctions = map[string]function{
 	"map_values":      takes(1, 1, mapChildOf(1)),
 	"map_entries":     takes(1, 1, mapEntriesOf),
 
+	"generate_subscripts": takes(2, 3, subscriptsOf).set(""),
+
 	"->":                        takes(2, 2, jsonChildOf(false)).reading(Member),
 	"->>":                       takes(2, 2, jsonChildOf(true)).reading(MemberText),
 	"#>":                        takes(2, 2, jsonPathOf(false)).reading(Path),

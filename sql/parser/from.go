@@ -58,6 +58,8 @@ func (p *parser) fromOperand() (f From) {
 		call := p.tableFunction()
 		p.expect(")")
 		call.Alias, f = p.alias(), call
+	case p.take("rows", "from", "("):
+		f = p.rowsFrom()
 	case reservedWords[t.key] && t.key != "order" && t.key != "group":
 		p.expected("a table")
 	case t.kind == word && p.peek(1).key == "(", p.peek(3).key == "(" && p.take("pg_catalog", "."):
@@ -76,6 +78,25 @@ func (p *parser) fromOperand() (f From) {
 	p.refuse("tablesample", "TABLESAMPLE")
 	*f.Pos() = p.spanFrom(first.Start)
 	return f
+}
+
+// rowsFrom parses the rest of ROWS FROM (. A single function means the same without it.
+func (p *parser) rowsFrom() From {
+	functions := separated(p, func() *TableFunction {
+		start := p.peek(0).Start
+		p.take("pg_catalog", ".")
+		call := p.tableFunction()
+		call.Span = p.spanFrom(start)
+		p.refuse("as", "a list of columns inside ROWS FROM")
+		return call
+	})
+	p.expect(")")
+	ordinality, alias := p.take("with", "ordinality"), p.alias()
+	if len(functions) > 1 {
+		return &RowsFrom{Functions: functions, Ordinality: ordinality, Alias: alias}
+	}
+	functions[0].Ordinality, functions[0].Alias = ordinality, alias
+	return functions[0]
 }
 
 func (p *parser) alias() (a Alias) {

@@ -74,7 +74,7 @@ type Values struct {
 	Rows [][]Expr
 }
 
-// From is an item of FROM: a *TableRef, *FileRef, *DerivedTable, *TableFunction or *Join.
+// From is an item of FROM: a *TableRef, *FileRef, *DerivedTable, *TableFunction, *RowsFrom or *Join.
 type From interface{ Pos() *Span }
 
 // TableRef names a table, a view or a CTE.
@@ -106,6 +106,14 @@ type TableFunction struct {
 	Name       string // in lower case
 	Args       []Expr
 	Named      []SelectItem // arguments of the form name => value
+	Ordinality bool
+	Alias      Alias
+}
+
+// RowsFrom is ROWS FROM with several functions. These have neither an alias nor an ordinality.
+type RowsFrom struct {
+	Span
+	Functions  []*TableFunction
 	Ordinality bool
 	Alias      Alias
 }

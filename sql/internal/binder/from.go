@@ -44,6 +44,8 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 			return b.windowFunction(f, outer)
 		}
 		return b.tableFunction(f, lateral)
+	case *parser.RowsFrom:
+		return b.rowsFrom(f, lateral)
 	}
 	return b.join(f.(*parser.Join), outer, lateral)
 }

@@ -27,9 +27,6 @@ func (k *block) setCall(c *parser.Call) plan.Expr {
 		k.fail(c, sqlstate.Unsupported, "the set-returning function %s is not allowed in %s: move it to FROM", c.Name,
 			k.clause.name)
 	}
-	inner := k.clause
-	inner.name, inner.sets = "another set-returning function", false
-	defer k.enter(inner)()
 	lists := k.lists(c, c.Name, c.Args)
 	if len(lists) != 1 {
 		k.fail(c, sqlstate.UndefinedFunction, "unnest takes several arrays only in FROM")
@@ -86,15 +83,30 @@ func regexpMatches(args []plan.Expr) plan.Expr {
 	return plan.Call("slice", plan.Expr{Op: plan.OpCall, Func: "regexp_match_all", Args: args}, 1, last)
 }
 
-// addSets unnests the lists of the select list in step.
+// addSets unnests the lists of the select list in step. A list that is computed from the elements of
+// another one waits for the next round.
 func (k *block) addSets() {
-	var lists []plan.Expr
-	for _, s := range k.sets {
-		lists = append(lists, k.ready(s.at, s.list))
-	}
-	if lists != nil {
+	for waiting := k.sets; len(waiting) > 0; {
+		var lists []plan.Expr
+		var later []setCall
+		missing := map[string]bool{}
+		for _, s := range waiting { // a nested call precedes the one that reads it
+			missing[s.list.Name] = true
+			if slices.ContainsFunc(k.columnsBehind(s.list), func(c string) bool { return missing[c] }) {
+				later = append(later, s)
+			} else {
+				lists = append(lists, k.ready(s.at, s.list))
+			}
+		}
 		k.unnestInOrder(lists, "")
+		waiting = later
 	}
+}
+
+// columnsBehind returns the columns that e reads, directly or through deferred columns.
+func (k *block) columnsBehind(e plan.Expr) []string {
+	inputs, _ := k.inputsOf(e.Columns())
+	return inputs
 }
 
 // unnestInOrder appends the elements of lists to node, and their positions to its order.
@@ -112,14 +124,19 @@ func (k *block) unnestInOrder(lists []plan.Expr, position string) {
 // addGroupedSets unnests the lists that GROUP BY reads, which precedes the aggregation.
 func (k *block) addGroupedSets() {
 	var early, late []setCall
-	for _, s := range k.sets {
-		readsSet := func(key item) bool { return slices.Contains(key.expr.Columns(), s.list.Name) }
-		if slices.ContainsFunc(k.grouping.keys, readsSet) {
-			early = append(early, s)
+	var read []string
+	for _, key := range k.grouping.keys {
+		read = append(read, k.columnsBehind(key.expr)...)
+	}
+	for _, s := range slices.Backward(k.sets) { // a nested call precedes the one that reads it
+		if slices.Contains(read, s.list.Name) {
+			early, read = append(early, s), append(read, k.columnsBehind(s.list)...)
 		} else {
 			late = append(late, s)
 		}
 	}
+	slices.Reverse(early)
+	slices.Reverse(late)
 	k.sets = early
 	k.addSets()
 	k.sets = late
