@@ -184,6 +184,13 @@ func (p *parser) orderBy() []SortKey {
 
 func (p *parser) sortKey() SortKey {
 	k := SortKey{Expr: p.expr(), Descending: p.takeAny("asc", "desc") == "desc"}
+	if !k.Descending && p.take("using") {
+		op := p.takeAny("<", ">")
+		if op == "" {
+			p.expected(`"<" or ">"`)
+		}
+		k.Descending = op == ">"
+	}
 	nulls := p.takeAny("nulls first", "nulls last")
 	k.NullsFirst = nulls == "nulls first" || (nulls == "" && k.Descending)
 	return k

@@ -32,6 +32,9 @@ func (p *parser) join(left From) From {
 			if j.Using = p.columnList(); j.Using == nil {
 				p.expected(`"("`)
 			}
+			if p.take("as") {
+				j.UsingAlias = p.ident()
+			}
 		} else if j.On = p.clause("on"); j.On == nil {
 			p.expected(`"on" or "using"`)
 		}

@@ -8,6 +8,8 @@ import (
 var (
 	// clauseWords need quotes as column names in a statement.
 	clauseWords = wordSet("select from where having union intersect except")
+	// endsSelectList has the tokens that may follow SELECT if it has neither columns nor FROM.
+	endsSelectList = wordSet(") ; where having union intersect except")
 	// reservedWords need AS or quotes as aliases.
 	reservedWords = wordSet(`select from where group having window qualify order limit offset fetch for into
 		union intersect except join inner left right full cross natural asof on using with as and or not when then else
@@ -169,7 +171,8 @@ func (p *parser) selectClauses() *Select {
 	} else {
 		s.Distinct = p.takeAny("distinct", "all") == "distinct"
 	}
-	if !p.sees("from") {
+	isEmpty := !s.Distinct && s.DistinctOn == nil && (p.peek(0).kind == end || endsSelectList[p.peek(0).key])
+	if !isEmpty && !p.sees("from") {
 		s.Items = separated(p, p.selectItem)
 	}
 	p.refuse("into", "SELECT INTO")
@@ -179,7 +182,7 @@ func (p *parser) selectClauses() *Select {
 	}
 	s.Where = p.clause("where")
 	if p.take("group", "by") {
-		p.refuse("distinct", "GROUP BY DISTINCT")
+		s.DistinctSets = p.takeAny("distinct", "all") == "distinct"
 		s.GroupBy = separated(p, p.groupingItem)
 	}
 	s.Having = p.clause("having")

@@ -42,10 +42,11 @@ type Select struct {
 	From       []From
 	Where      Expr
 	// GroupBy has expressions, and operations named "row", "rollup", "cube" and "grouping sets".
-	GroupBy []Expr
-	Having  Expr
-	Windows []NamedWindow
-	Qualify Expr
+	GroupBy      []Expr
+	DistinctSets bool // GROUP BY DISTINCT
+	Having       Expr
+	Windows      []NamedWindow
+	Qualify      Expr
 }
 
 // SelectItem is an output column, or several if Expr is a *Star.
@@ -128,6 +129,7 @@ type Join struct {
 	Left, Right From
 	On          Expr
 	Using       []Ident
+	UsingAlias  Ident // names the columns of Using; may be empty
 	Alias       Alias // only after parentheses
 }
 

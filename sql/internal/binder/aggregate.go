@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -135,8 +136,15 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 		c.filter = new(k.condition(inner, tree.Filter))
 	}
 	if aggfunc.IsOrderedSet(c.agg.Func) != (len(tree.WithinGroup) == 1) {
-		k.fail(tree, sqlstate.WrongObjectType,
+		state := sqlstate.WrongObjectType
+		if aggfunc.IsOrderedSet(c.agg.Func) { // Postgres looks for a function with as many arguments
+			state = sqlstate.UndefinedFunction
+		}
+		k.fail(tree, state,
 			"WITHIN GROUP (ORDER BY value) goes with mode, percentile_cont, percentile_disc and the ranks")
+	}
+	if tree.OrderBy != nil && tree.WithinGroup != nil {
+		k.fail(tree, sqlstate.SyntaxError, "WITHIN GROUP cannot be combined with ORDER BY")
 	}
 	c.order = k.sortKeys(inner, slices.Concat(tree.OrderBy, tree.WithinGroup), nil)
 	if tree.Distinct && (tree.WithinGroup != nil || aggfunc.IsPaired(c.agg.Func)) {
@@ -221,6 +229,9 @@ func (k *block) stringAgg(tree *parser.Call, c call, calls *[]call) plan.Expr {
 	if arrow.TypeEqual(k.MustTypeOf(c.args[0]), types.Binary) {
 		inHex := func(e plan.Expr) plan.Expr { return plan.Call("encode", k.cast(tree, e, types.Binary), "hex") }
 		c.args = mapped(c.args, inHex)
+		if c.agg.Distinct { // the only sort key is the value
+			c.order = []sortKey{{c.args[0], c.order[0].descending, c.order[0].nullsFirst, tree}}
+		}
 		return plan.Call("decode", k.stringAgg(tree, c, calls), "hex")
 	}
 	value, separator := c.args[0], plan.Coalesce(c.args[1], "")
@@ -350,6 +361,10 @@ func (k *block) unknownAggregate(c *parser.Call) {
 	if other := aggfunc.Replacement(c.Name); other != "" {
 		k.fail(c, sqlstate.UndefinedFunction, "there is no aggregate %q: use %s", c.Name, other)
 	}
-	k.fail(c, sqlstate.UndefinedFunction, "there is no aggregate %q%s",
+	state := sqlstate.UndefinedFunction
+	if slices.Contains(kernel.Functions(), c.Name) {
+		state = sqlstate.WrongObjectType
+	}
+	k.fail(c, state, "there is no aggregate %q%s",
 		c.Name, base.DidYouMean(c.Name, aggfunc.Names()))
 }

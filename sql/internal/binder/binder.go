@@ -114,6 +114,10 @@ type Binder struct {
 	viewHeight            int    // the sum of the heights of the views that are being bound
 	literalZone           string // see writtenIn; empty: the zone of the session
 
+	unevaluated bool                    // Postgres would discard the current expression before it computes constants
+	unreadLists map[*parser.Select]bool // the queries of EXISTS
+	usingValues map[string]plan.Expr    // of the columns that USING computes
+
 	// bindExpr is block.lower. The grammar is recursive: an expression may contain any construct, and each
 	// construct contains expressions. The constructs recurse through this field, so that they do not depend
 	// on each other.
@@ -162,4 +166,11 @@ func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 	b.eventTimes[column.Name] = b.eventTimes[e.Column]
 	b.procTimes[column.Name] = b.procTimes[e.Column] || e.Column == algebra.ProcTime
 	return column
+}
+
+// unevaluatedIf sets unevaluated, if the condition holds, until the returned function is called.
+func (b *Binder) unevaluatedIf(condition bool) (restore func()) {
+	was := b.unevaluated
+	b.unevaluated = was || condition
+	return func() { b.unevaluated = was }
 }

@@ -94,6 +94,9 @@ func (k *block) ready(at node, e plan.Expr) plan.Expr {
 func (k *block) provide(at node, column string) {
 	switch d := k.deferred[column]; {
 	case k.node.Has(column):
+	case d == nil && k.input.Has(column) && k.usingValues[column].Op != "":
+		// The aggregation has dropped the column, but may have kept those that it is computed from.
+		k.node = k.node.Extend(k.ready(at, k.usingValues[column]).As(column))
 	case d == nil:
 		if k.input.Has(column) {
 			k.ungrouped(at, column)

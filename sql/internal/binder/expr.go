@@ -43,7 +43,7 @@ func (k *block) lower(tree parser.Expr) plan.Expr {
 		}
 		k.typeOf(tree, e)
 	}
-	k.checkConstants(tree, e, false)
+	k.checkConstants(tree, e, k.unevaluated)
 	return e
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -277,14 +278,24 @@ func (b *Binder) using(j *parser.Join, left, right, both *scope) (on parser.Expr
 		first, second := b.cast(&id, x, common), b.cast(&id, y, common)
 		value := map[string]plan.Expr{"inner": first, "left": first, "right": second,
 			"full": plan.Coalesce(first, second)}[j.Kind]
+		// Postgres prefers the side that needs no conversion, so 1 joined with 1.0 is 1.0.
+		onlyRightIsNumeric := types.IsBigNumeric(b.Type(r.Column)) && !types.IsBigNumeric(b.Type(l.Column))
+		if j.Kind == "inner" && first.Op != plan.OpCol && (second.Op == plan.OpCol || onlyRightIsNumeric) {
+			value = second
+		}
 		if value = b.Convert(value, common); value.Op != plan.OpCol {
 			computed = append(computed, b.define(l.Name, value))
+			b.usingValues[computed[len(computed)-1].Name] = value
 			value = plan.Col(computed[len(computed)-1].Name)
 		}
 		on, merged = equal, append(merged, Output{Name: l.Name, Column: value.Column})
 		both.columns = slices.DeleteFunc(both.columns, func(c Output) bool { return c == *l || c == *r })
 	}
 	both.columns = append(merged, both.columns...)
+	if j.UsingAlias.Name != "" {
+		alias := &scope{tables: []table{{name: j.UsingAlias.Normalized(), columns: merged}}}
+		both.tables = b.merge(&j.UsingAlias, both, alias).tables
+	}
 	return on, computed
 }
 

@@ -48,6 +48,18 @@ func (k *block) groupBy(list []parser.Expr, items []item) {
 	}
 }
 
+// dropDuplicateSets applies GROUP BY DISTINCT.
+func (g *grouping) dropDuplicateSets() {
+	var distinct [][]int
+	for _, set := range g.sets {
+		set = slices.Compact(slices.Sorted(slices.Values(set)))
+		if !slices.ContainsFunc(distinct, func(known []int) bool { return slices.Equal(known, set) }) {
+			distinct = append(distinct, set)
+		}
+	}
+	g.sets = distinct
+}
+
 // separateEqualOutputs gives an item of the select list a column of its own if GROUP BY has both it and
 // an earlier, equal item. In SELECT id AS a, id AS b ... GROUP BY a, ROLLUP (b), only b becomes null.
 func (k *block) separateEqualOutputs(terms []groupTerm, items []item) {

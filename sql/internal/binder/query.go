@@ -24,7 +24,7 @@ type Page struct {
 // sorted binds a query up to its ORDER BY.
 func (b *Binder) sorted(q *parser.Query, outer *scope) (r Relation, page Page) {
 	if q.With != nil {
-		outer = b.with(q.With, outer)
+		outer = b.with(q, outer)
 	}
 	if s, ok := q.Body.(*parser.Select); ok {
 		r = b.selectBlock(s, q.OrderBy, outer)
@@ -45,10 +45,20 @@ func (b *Binder) sorted(q *parser.Query, outer *scope) (r Relation, page Page) {
 		Limit: k.count(q.Limit, "a LIMIT", -1, sqlstate.NegativeLimit)}
 }
 
-func (b *Binder) with(ctes []parser.CTE, outer *scope) *scope {
+func (b *Binder) with(q *parser.Query, outer *scope) *scope {
+	named := map[string]bool{}
+	_ = parser.Walk(q, func(n parser.Statement, _ int) error { // the visitor never fails
+		if t, ok := n.(*parser.TableRef); ok {
+			named[t.Name[0].Normalized()] = true
+		}
+		return nil
+	})
 	s := &scope{outer: outer, ctes: map[string]Relation{}}
-	for _, cte := range ctes {
-		r, name := b.query(cte.Query, s), cte.Name.Normalized()
+	for _, cte := range q.With {
+		name := cte.Name.Normalized()
+		restore := b.unevaluatedIf(!named[name])
+		r := b.query(cte.Query, s)
+		restore()
 		if s.ctes[name].Node != nil {
 			b.fail(&cte.Name, sqlstate.DuplicateAlias, "WITH defines %q twice", name)
 		}

@@ -96,7 +96,7 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 					return e, name
 				}
 			} else if qualifiers == 1 && b.findColumn(n, level.columns, n.Parts[0]) == nil {
-				b.noColumn(n, &scope{columns: columns}) // the table hides outer tables with its name
+				b.noColumn(n, &scope{columns: columns, tables: level.tables}) // the table hides outer tables with its name
 			}
 		}
 	}
@@ -188,7 +188,7 @@ func (b *Binder) noColumn(n *parser.Name, s *scope) {
 			tables = append(tables, t.name)
 		}
 	}
-	if len(n.Parts) > 1 && tables != nil && !slices.Contains(tables, strings.ToLower(first.Name)) {
+	if len(n.Parts) > 1 && !slices.Contains(tables, strings.ToLower(first.Name)) {
 		b.fail(n, sqlstate.UndefinedTable, "FROM has no table or nested column %q here%s", first.Name,
 			base.DidYouMean(first.Name, slices.Concat(tables, columns)))
 	}

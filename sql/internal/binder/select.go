@@ -9,13 +9,19 @@ func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *
 	from := b.fromList(s.From, outer)
 	k := b.newBlock(s, from.node, from.names.within(outer))
 	k.windows.named, k.order = s.Windows, from.order
+	k.checkWindowNames(s.Windows)
 	k.where(clause{name: "WHERE"}, s.Where)
 	groupBy := k.groupWindow(s.GroupBy)
 
 	// Bind everything before the aggregation is built, because any of these clauses may add an aggregate.
 	late := clause{name: "the select list", aggregates: true, windows: true, sets: true}
+	restore := k.unevaluatedIf(k.unreadLists[s])
 	items := k.selectList(late, s.Items)
+	restore()
 	k.groupBy(groupBy, items)
+	if s.DistinctSets {
+		k.grouping.dropDuplicateSets()
+	}
 	var having, qualify plan.Expr
 	if s.Having != nil {
 		having = k.condition(clause{name: "HAVING", aggregates: true}, s.Having)

@@ -53,7 +53,7 @@ func (k *block) existenceJoin(tree parser.Expr, negated bool) func() {
 	if !ok || s.Kind == parser.ScalarSubquery || s.Kind == parser.ArraySubquery {
 		return nil
 	}
-	r := k.query(s.Query, k.scope)
+	r := k.subqueryRows(s)
 	if s.Kind == parser.ExistsSubquery {
 		kind := map[bool]plan.JoinKind{false: plan.SemiJoin, true: plan.AntiJoin}[negated]
 		return func() { k.apply(s, kind, k.existence(r.Node)) }
@@ -141,11 +141,19 @@ func (k *block) subquery(s *parser.Subquery) plan.Expr {
 	return e
 }
 
-// guardedQuery binds the query of a subquery.
+// guardedQuery is subqueryRows for a subquery that may be in a branch.
 func (k *block) guardedQuery(s *parser.Subquery) Relation {
 	outer := k.guards
 	defer func() { k.guards = outer }()
 	k.guards = append(slices.Clip(outer), &guard{block: k, subquery: s, source: k.source})
+	return k.subqueryRows(s)
+}
+
+// subqueryRows binds the query of a subquery.
+func (k *block) subqueryRows(s *parser.Subquery) Relation {
+	if body, ok := s.Query.Body.(*parser.Select); ok && s.Kind == parser.ExistsSubquery {
+		k.unreadLists[body] = true
+	}
 	return k.query(s.Query, k.scope)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -29,16 +30,22 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 	}
 	signature, known := aggfunc.Lookup(tree.Name)
 	if !known {
-		k.fail(tree, sqlstate.UndefinedFunction, "there is no window function %q%s", tree.Name,
+		state := sqlstate.UndefinedFunction
+		if slices.Contains(kernel.Functions(), tree.Name) {
+			state = sqlstate.WrongObjectType
+		}
+		k.fail(tree, state, "there is no window function %q%s", tree.Name,
 			base.DidYouMean(tree.Name, aggfunc.Names()))
 	}
 	if !signature.IsWindow() {
 		return k.expandAggregate(tree, k.arguments(tree, inner), &w.calls)
 	}
 	f := signature.Func
-	if !signature.Accepts(len(tree.Args)) || tree.Filter != nil {
-		k.fail(tree, sqlstate.UndefinedFunction, "%s cannot take %d arguments or a FILTER clause",
-			tree.Name, len(tree.Args))
+	if !signature.Accepts(len(tree.Args)) {
+		k.fail(tree, sqlstate.UndefinedFunction, "%s cannot take %d arguments", tree.Name, len(tree.Args))
+	}
+	if tree.Filter != nil {
+		k.unsupported(tree.Filter, "FILTER on a function that is not an aggregate")
 	}
 	c := call{at: tree, agg: plan.Agg{Func: f}}
 	if f.IsNavigation() {
@@ -52,13 +59,24 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 		return k.shift(tree, c, w)
 	case plan.NtileFunc, plan.NthValueFunc:
 		last := tree.Args[len(tree.Args)-1]
-		n, _ := k.constant(last, "an argument of "+tree.Name, arrow.PrimitiveTypes.Int32)
-		c.agg.N = int(n.Int)
+		n, null := k.constant(last, "an argument of "+tree.Name, arrow.PrimitiveTypes.Int32)
+		c.agg.N = max(1, int(n.Int))
+		if null {
+			return plan.If(plan.Lit(false), k.register(&w.calls, c), nil)
+		}
 		if n.Int < 1 {
-			k.fail(last, sqlstate.DataException, "the argument of %s must be greater than zero", tree.Name)
+			k.fail(last, invalidCount(f), "the argument of %s must be greater than zero", tree.Name)
 		}
 	}
 	return k.register(&w.calls, c)
+}
+
+// invalidCount returns the SQLSTATE for an argument of ntile or nth_value that is less than 1.
+func invalidCount(f plan.AggFunc) sqlstate.Code {
+	if f == plan.NtileFunc {
+		return sqlstate.InvalidTiles
+	}
+	return sqlstate.InvalidNthValue
 }
 
 // varying binds lag, lead, nth_value or ntile with a number that depends on the row. All but ntile select from
@@ -69,8 +87,10 @@ func (k *block) varying(tree *parser.Call, c call, w *window) plan.Expr {
 	if t := k.MustTypeOf(n); !types.IsInteger(t) {
 		k.fail(c.at, sqlstate.UndefinedFunction, "%s takes an integer, not %s", f, types.Name(t))
 	}
-	// Division by zero rejects a number below 1.
-	positive := func(e plan.Expr) plan.Expr { return e.Div(plan.If(e.Lt(1), 0, 1)) }
+	positive := func(e plan.Expr) plan.Expr {
+		message := "the argument of " + tree.Name + " must be greater than zero"
+		return plan.If(plan.Call("assert", plan.Coalesce(e.Gt(0), true), message, string(invalidCount(f))), e, nil)
+	}
 	if f == plan.NthValueFunc {
 		return plan.Call("subscript", k.register(&w.calls, c.with(plan.ArrayAgg, args[0])), positive(n))
 	}
@@ -133,6 +153,17 @@ func (k *block) window(tree *parser.Call, c clause) *window {
 		k.setFrame(w, spec.Frame)
 	}
 	return k.known(w)
+}
+
+func (b *Binder) checkWindowNames(windows []parser.NamedWindow) {
+	defined := map[string]bool{}
+	for _, w := range windows {
+		name := w.Name.Normalized()
+		if defined[name] {
+			b.fail(&w.Name, sqlstate.WindowingError, "WINDOW defines %q twice", name)
+		}
+		defined[name] = true
+	}
 }
 
 // inherit completes a window from the named window that it refers to.
