@@ -206,6 +206,7 @@ func (x *execution) newName(name []parser.Ident, ifNotExists bool) (string, erro
 // add adds a relation to the DB.
 func (x *execution) add(r *relation) {
 	r.declared, r.files = x.access.isOwner(), x.files
+	r.types = parser.UserTypesIn(x.Tree)
 	x.db.relations = append(x.db.relations, r)
 }
 

@@ -50,6 +50,7 @@ type DB struct {
 	version   int64       // increases whenever relations or their rows may have changed
 	relations []*relation // in order of creation, so a view follows the relations that it reads
 	types     parser.UserTypes
+	origins   map[*parser.UserType]typeOrigin
 }
 
 // Open returns a DB without tables.

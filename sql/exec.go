@@ -138,12 +138,15 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 		_, err := x.table(n.Table)
 		return "CREATE INDEX", err
 	case *parser.CreateType:
-		return n.Tag(), x.db.types.Define(x.Source, n)
+		return n.Tag(), x.createType(n)
 	case *parser.CreateExtension:
 		return "CREATE EXTENSION", nil
 	case *parser.CreateFunction:
 		return "", problem(sqlstate.Unsupported, "CREATE FUNCTION is supported only in the jobs of a Go program")
 	case *parser.Drop:
+		if n.Kind == "type" || n.Kind == "domain" {
+			return "DROP " + strings.ToUpper(n.Kind), x.dropTypes(n)
+		}
 		return x.drop(n)
 	case *parser.Insert:
 		rows, err := x.insert(ctx, n)

@@ -6,6 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // relation is a table or a view of a DB. Exactly one of table, view, materialized and external is
@@ -13,10 +14,11 @@ import (
 type relation struct {
 	name      string
 	schema    *arrow.Schema
-	uses      []*relation // the relations that a view names
-	declared  bool        // by the owner, so clients can only read it
-	files     fileGrants  // for the files that its definition names
-	hasSecret bool        // its columns are computed from a variable
+	uses      []*relation        // the relations that a view names
+	types     []*parser.UserType // the enums and domains that its definition names
+	declared  bool               // by the owner, so clients can only read it
+	files     fileGrants         // for the files that its definition names
+	hasSecret bool               // its columns are computed from a variable
 
 	table        *memoryTable
 	view         *binder.View
@@ -62,4 +64,10 @@ type change struct {
 	of   *relation
 	rows arrow.RecordBatch
 	sign int8
+}
+
+// typeOrigin describes the statement that has created an enum or a domain.
+type typeOrigin struct {
+	declared bool               // by the owner, so clients cannot drop it
+	uses     []*parser.UserType // the types that it names
 }

@@ -56,7 +56,7 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 		}
 		t.declared = append(t.declared, column.Type)
 		fields = append(fields, f)
-		t.defaults = append(t.defaults, column.Default)
+		t.defaults = append(t.defaults, column.DefaultValue())
 		if column.NotNull {
 			t.notNull = append(t.notNull, i)
 		}

@@ -149,4 +149,5 @@ type UserType struct {
 	base    *TypeName // nil for an enum
 	notNull bool
 	checks  []plan.Expr // over the column domainValue
+	initial Expr        // the default of a domain; may be nil
 }

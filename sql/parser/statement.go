@@ -290,9 +290,9 @@ func (id Ident) Normalized() string {
 }
 
 func (p *parser) drop() Statement {
-	d := &Drop{Kind: p.takeAny("table", "view", "materialized view", "index")}
+	d := &Drop{Kind: p.takeAny("table", "view", "materialized view", "index", "type", "domain")}
 	if d.Kind == "" {
-		p.expected(`"table", "view" or "materialized view"`)
+		p.expected(`"table", "view", "materialized view", "type" or "domain"`)
 	}
 	d.IfExists, d.Names = p.take("if", "exists"), separated(p, p.qualifiedName)
 	d.Cascade = p.takeAny("cascade", "restrict") == "cascade"

@@ -99,8 +99,6 @@ func (u *UserTypes) Define(source string, c *CreateType) (err error) {
 		return fail(sqlstate.InsufficientPrivilege, "types can only be created in the schema public")
 	case u.byName[name] != nil || isBuiltIn(name):
 		return fail(sqlstate.DuplicateObject, "there is already a type %q", name)
-	case c.Default != nil:
-		return fail(sqlstate.Unsupported, "a domain cannot have a default: declare it for each column")
 	}
 	labels := make([]types.Label, len(c.Labels))
 	for i, label := range c.Labels {
@@ -112,6 +110,14 @@ func (u *UserTypes) Define(source string, c *CreateType) (err error) {
 			return fail(sqlstate.UndefinedObject, "%v", err)
 		}
 	}
+	if c.Base != nil {
+		t.initial = ColumnDefinition{Type: c.Base, Default: c.Default}.DefaultValue()
+	}
+	// The default is bound as part of other statements, in whose text its positions mean nothing.
+	_ = Walk(c.Default, func(node Statement, _ int) error { // the visitor never fails
+		*node.Pos() = Span{}
+		return nil
+	})
 	for _, check := range c.Checks {
 		condition := (&Lowering{Source: source}).lower(check)
 		if slices.ContainsFunc(condition.Columns(), func(column string) bool { return !strings.EqualFold(column, domainValue) }) {
@@ -126,15 +132,58 @@ func (u *UserTypes) Define(source string, c *CreateType) (err error) {
 	return nil
 }
 
+// DefaultValue returns the default of a column, or else that of its domain, or nil.
+func (c ColumnDefinition) DefaultValue() Expr {
+	if c.Default == nil && c.Type != nil && c.Type.Defined != nil {
+		return c.Type.Defined.initial
+	}
+	return c.Default
+}
+
+// Lookup returns the type with a qualified name, or nil.
+func (u *UserTypes) Lookup(name []Ident) *UserType {
+	u.mu.RLock()
+	defer u.mu.RUnlock()
+	if len(name) > 2 || (len(name) == 2 && name[0].Normalized() != "public") {
+		return nil
+	}
+	return u.byName[strings.ToLower(name[len(name)-1].Name)]
+}
+
+// Drop removes a definition.
+func (u *UserTypes) Drop(t *UserType) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	delete(u.byName, t.name)
+}
+
+// UserTypesIn returns the definitions that a resolved statement names.
+func UserTypesIn(s Statement) (used []*UserType) {
+	_ = Walk(s, func(node Statement, _ int) error { // the visitor never fails
+		if t, ok := node.(*TypeName); ok && t.Defined != nil {
+			used = append(used, t.Defined)
+		}
+		return nil
+	})
+	return used
+}
+
+// Name returns the name of t without its schema.
+func (t *UserType) Name() string { return t.name }
+
+// IsDomain reports whether t is a domain, and not an enum.
+func (t *UserType) IsDomain() bool { return t.base != nil }
+
 // Resolve links the type names in a statement to their definitions. It leaves unknown names alone.
 func (u *UserTypes) Resolve(s Statement) {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	if len(u.byName) == 0 {
+	if u.byName == nil {
 		return
 	}
 	_ = Walk(s, func(node Statement, _ int) error { // the visitor never fails
-		// A definition never changes, so a tree that others may be reading is not written again.
+		// A type cannot be dropped while a view names it, so a tree that others may be reading is
+		// not written again.
 		t, ok := node.(*TypeName)
 		if ok && u.byName[t.Name] != t.Defined && (t.Schema == "" || t.Schema == "public") {
 			t.Defined = u.byName[t.Name]

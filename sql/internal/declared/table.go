@@ -64,7 +64,8 @@ func New(text string, c *parser.CreateTable) (*Table, error) {
 			o.Fail(column.Type.Start, "%v", err)
 			return nil, o.Err
 		}
-		fields, t.Defaults = append(fields, arrow.Field{Name: name, Type: typ, Nullable: true}), append(t.Defaults, column.Default)
+		fields = append(fields, arrow.Field{Name: name, Type: typ, Nullable: true})
+		t.Defaults = append(t.Defaults, column.DefaultValue())
 		t.stored = append(t.stored, column)
 	}
 	for _, id := range c.PrimaryKey {
