@@ -136,7 +136,7 @@ func ArrayAgg(column string, by ...Order) Agg {
 	return a
 }
 
-// JSONAgg is like ArrayAgg, but returns a column of type json.
+// JSONAgg is like ArrayAgg, but returns a column of type jsonb.
 func JSONAgg(column string, by ...Order) Agg {
 	a := ArrayAgg(column, by...)
 	a.Func, a.OfList = plan.JSONAgg, "to_jsonb"

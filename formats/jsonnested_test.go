@@ -49,7 +49,7 @@ func TestNestedJSON(t *testing.T) {
 	rows, bad := decode(t, formats.JSON{}, nestedTopic, nestedMessages...)
 	rows, _ = decode(t, formats.CSV{}, nestedTopic, encoded(t, formats.CSV{}, rows)...)
 	wantLines(t, "rows", encoded(t, formats.JSON{}, rows),
-		`{"a":{"l":[{"n":1,"s":"{\"x\":1}"},null,{"n":null,"s":null}],"m":{"1":null,"2":[true]},"j":{"a":"x","b":1.0}}}`,
+		`{"a":{"l":[{"n":1,"s":"{\"x\":1}"},null,{"n":null,"s":null}],"m":{"1":null,"2":[true]},"j":{"b":1.0, "a":"\u0078"}}}`,
 		`{"a":{"l":[],"m":{},"j":"1"}}`,
 		`{"a":null}`)
 	wantLines(t, "bad messages", bad,

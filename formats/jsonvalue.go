@@ -191,12 +191,16 @@ func (d *jsonDecoder) anyValue(to *batch.Builder, v *jsonValue, col int, m []byt
 		to.AppendNull(col)
 		return end, nil
 	case isJSON:
-		if len(m) > smallRecord {
+		if len(m) > smallRecord { // json counts too, because comparisons canonicalize it
 			if d.cells += canonicalCells(value); d.cells > maxCells {
 				return end, tooManyCells()
 			}
 		}
-		d.scratch, _ = jsontext.AppendCanonical(d.scratch[:0], value) // it is valid
+		if types.IsJSONText(v.Type) {
+			d.scratch = jsontext.AppendStrict(d.scratch[:0], value)
+		} else {
+			d.scratch, _ = jsontext.AppendCanonical(d.scratch[:0], value) // it is valid
+		}
 		to.AppendBytes(col, d.scratch)
 		return end, nil
 	case first == '"': // decimals may be quoted, which protects their digits from readers that use floats

@@ -103,7 +103,6 @@ func TestInvalidWindowFunctions(t *testing.T) {
 		"aggregate: {x: sum(max(kwh))}":                             "cannot be inside another aggregate",
 		"aggregate: {x: sum(kwh) over ()}":                          "the window belongs to the operator",
 		"aggregate: {x: array_agg(distinct kwh order by at)}":       "ordered only by their argument",
-		"aggregate: {x: max(to_jsonb(kwh))}":                        "cannot order rows by",
 		"over: {}, aggregate: {x: lag(kwh, kwh)}":                   "a constant number of rows",
 		"over: {}, aggregate: {x: ntile(0)}":                        "must be at least 1",
 		"over: {rows: 1h}, aggregate: {x: count()}":                 "not a valid number of rows",

@@ -52,6 +52,10 @@ const (
 	StringAgg     AggFunc = "string_agg"
 	JSONAgg       AggFunc = "jsonb_agg"
 	JSONObjectAgg AggFunc = "jsonb_object_agg" // of a column of pairs, such as row(key, value)
+
+	// These are like the previous two, with a result of type json instead of jsonb.
+	JSONTextAgg       AggFunc = "json_agg"
+	JSONTextObjectAgg AggFunc = "json_object_agg"
 )
 
 // Agg is one aggregate or window function over rows with the same key.

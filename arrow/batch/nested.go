@@ -124,7 +124,7 @@ func canonicalNested(t arrow.DataType) arrow.DataType {
 
 // isForeignJSON reports whether t is a JSON type that was not built from types.JSON, such as the
 // type of a column in a file. Its values need not be canonical.
-func isForeignJSON(t arrow.DataType) bool { return types.IsJSON(t) && t != types.JSON }
+func isForeignJSON(t arrow.DataType) bool { return types.IsJSONB(t) && t != types.JSON }
 
 // ParseJSON validates and canonicalizes a column of JSON text. The caller releases the result.
 func ParseJSON(storage arrow.Array) (arrow.Array, error) {

@@ -1,4 +1,4 @@
-// Package jsonb implements the operations of PostgreSQL's jsonb type on JSON text.
+// Package jsonb implements the operations of PostgreSQL's types jsonb and json on JSON text.
 //
 // It builds no tree: each function scans its input with package jsontext. Inputs must be valid
 // and free of surrounding white space, and must be canonical unless a function says otherwise.

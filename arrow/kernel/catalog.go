@@ -35,27 +35,19 @@ func init() {
 		{func(argTypes []arrow.DataType) bool { return types.IsPadded(argTypes[0]) }, paddedFunctions},
 		{anyIs(isCaseless), caselessFunctions},
 		{nil, functions},
+		{nil, jsonTextFunctions},
 	}
 }
 
 // findOverload returns the function with the given name from the first family that applies.
 func findOverload(name string, argTypes []arrow.DataType) (function, bool) {
 	for _, family := range catalog {
-		f, ok := family.lookup(name)
+		f, ok := family.functions[name]
 		if ok && (family.applies == nil || (len(argTypes) > 0 && family.applies(argTypes))) {
 			return f, true
 		}
 	}
 	return function{}, false
-}
-
-// lookup finds a function, in whose name json is an alias of jsonb.
-func (f family) lookup(name string) (function, bool) {
-	found, ok := f.functions[name]
-	if !ok && strings.Contains(name, "json") {
-		found, ok = f.functions[strings.Replace(name, "json", "jsonb", 1)]
-	}
-	return found, ok
 }
 
 // findFunction resolves a call.
@@ -73,7 +65,7 @@ func findBuiltIn(name string, argTypes []arrow.DataType) (function, bool) {
 	f, ok := findOverload(name, argTypes)
 	// A family that does not apply may still convert literals, or else report the types that it takes.
 	for i := 0; !ok && i < len(catalog); i++ {
-		f, ok = catalog[i].lookup(name)
+		f, ok = catalog[i].functions[name]
 	}
 	return f, ok
 }

@@ -13,8 +13,10 @@ import (
 )
 
 // isExtended reports whether t is an extension type to which the rules of this file apply. Intervals
-// follow those of the other temporal types.
-func isExtended(t arrow.DataType) bool { return types.IsExtension(t) && !types.IsInterval(t) }
+// follow those of the other temporal types, and json those of composite types.
+func isExtended(t arrow.DataType) bool {
+	return types.IsExtension(t) && !types.IsInterval(t) && !types.IsJSONText(t)
+}
 
 // castExtended casts n from type t to type u, at least one of which is extended, and neither composite.
 func castExtended(n node, t, u arrow.DataType) (out node, err error) {

@@ -20,16 +20,19 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// document converts an operand of a JSON function to json.
-func document(n node, t arrow.DataType) (node, error) {
+// document converts an operand of a JSON function to jsonb.
+func document(n node, t arrow.DataType) (node, error) { return documentAs(n, t, types.JSON) }
+
+// documentAs converts an operand of a JSON function to u, which is jsonb or json.
+func documentAs(n node, t, u arrow.DataType) (node, error) {
 	if !isNull(t) && !aDocument.has(t) {
 		return nil, fmt.Errorf("an argument has type %s, but must be %s: use to_jsonb(x)",
 			types.Name(t), aDocument.name)
 	}
-	return coerce(n, t, types.JSON)
+	return coerce(n, t, u)
 }
 
-// extraction returns the format and type of a value that is extracted from type t. Only json has
+// extraction returns the format and type of a value that is extracted from type t. Only jsonb has
 // PostgreSQL's spaces, so that a string and the nested value that it spells give the same text.
 func extraction(t arrow.DataType, asText bool) (jsonFormat, arrow.DataType) {
 	switch {
@@ -311,10 +314,13 @@ func jsonArrayLength(doc node) node {
 	}}
 }
 
-// jsonChildren defines a function that returns a list with one element for each child of a JSON
-// object or array. add appends that element.
-func jsonChildren(container string, element arrow.DataType, add func(r *rowCall, name, value []byte)) function {
-	return ofDocument(types.ListOf(element), func(doc node) node {
+// childAdder appends an element to a list, given a child of a JSON object or array.
+type childAdder func(r *rowCall, name, value []byte)
+
+// childrenOf returns the result type and the body of a function that returns a list with one
+// element for each child of a JSON object or array.
+func childrenOf(container string, element arrow.DataType, add childAdder) (arrow.DataType, func(doc node) node) {
+	return types.ListOf(element), func(doc node) node {
 		return bytesFunc(func(r *rowCall) error {
 			if err := expectJSON(r.bytes(0), container); err != nil {
 				return err
@@ -324,22 +330,25 @@ func jsonChildren(container string, element arrow.DataType, add func(r *rowCall,
 			}
 			return nil
 		}, doc)
-	})
+	}
 }
 
 func addMemberName(r *rowCall, name, _ []byte) { r.addString(text.UnsafeString(name), false) }
 func addJSONValue(r *rowCall, _, value []byte) { r.addString(text.UnsafeString(value), false) }
 
-func addJSONText(r *rowCall, _, value []byte) {
+func addJSONText(r *rowCall, _, value []byte) { r.addText(value, jsonb.AppendText) }
+
+// addText appends a JSON value to a list of strings, as ->> converts it.
+func (r *rowCall) addText(value []byte, format jsonFormat) {
 	s := rowCall{dst: make([]byte, 0, len(value))}
-	null := s.setJSON(value, jsonb.AppendText) != nil
+	null := s.setJSON(value, format) != nil
 	r.addString(text.UnsafeString(s.dst), null)
 }
 
-// jsonEach defines jsonb_each or jsonb_each_text, whose values have type t.
-func jsonEach(t arrow.DataType, addValue func(r *rowCall, name, value []byte)) function {
+// membersOf is like childrenOf for the keys and values of an object. The values have type t.
+func membersOf(t arrow.DataType, addValue childAdder) (arrow.DataType, func(doc node) node) {
 	entry := types.StructOf(arrow.Field{Name: "key", Type: types.String}, arrow.Field{Name: "value", Type: t})
-	return jsonChildren("object", entry, func(r *rowCall, name, value []byte) {
+	return childrenOf("object", entry, func(r *rowCall, name, value []byte) {
 		fields := &rowCall{}
 		addMemberName(fields, name, value)
 		addValue(fields, name, value)
@@ -390,7 +399,7 @@ func jsonBuildOf(brackets string) binder {
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		object := brackets == "{}"
 		if object && len(args)%2 != 0 {
-			return nil, nil, errOddArguments
+			return nil, nil, sqlstate.InvalidParameter.Wrap(errOddArguments)
 		}
 		if err := checkTransparent(argTypes...); err != nil {
 			return nil, nil, err

@@ -34,6 +34,11 @@ func TestDocumentedFunctions(t *testing.T) {
 			t.Errorf("docs/functions.md lacks %s", name)
 		}
 	}
+	for name := range jsonTextFunctions {
+		if !strings.Contains(string(doc), "`"+name+"(") {
+			t.Errorf("docs/functions.md lacks %s", name)
+		}
+	}
 	examples := documented.FindAllStringSubmatch(string(doc), -1)
 	if len(examples) < 20 {
 		t.Fatalf("docs/functions.md has %d examples", len(examples))

@@ -29,7 +29,7 @@ func fieldOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, erro
 		}
 		return structField(args[0], t, i), types.Children(t)[i], nil
 	case types.IsJSON(t):
-		return jsonAt(args[0], t, []jsonb.Step{jsonb.Member(name.v)}, nil), t, nil
+		return jsonAt(args[0], t, []jsonb.Step{jsonb.Member(name.v)}, nil), types.JSON, nil
 	case isMap(t), isNull(t):
 		return subscriptOf(args[:2], argTypes[:2])
 	case isList(t):
@@ -67,7 +67,7 @@ func subscriptOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 		key, err := convert(args[1], argTypes[1], types.String)
 		return bytesFunc(func(r *rowCall) error {
 			return r.setJSON(jsonb.Get(r.bytes(0), jsonb.Key(r.str(1))), nil)
-		}, args[0], key), t, cmp.Or(checkArgs(argTypes, aDocument, aJSONKey), err)
+		}, toJSON(args[0], t), key), types.JSON, cmp.Or(checkArgs(argTypes, aDocument, aJSONKey), err)
 	}
 	return nil, nil, fmt.Errorf("%s is not an array, a map, a struct or json", types.Name(argTypes[0]))
 }

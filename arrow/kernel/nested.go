@@ -20,7 +20,7 @@ func isList(t arrow.DataType) bool   { return t.ID() == arrow.LIST }
 func isMap(t arrow.DataType) bool    { return t.ID() == arrow.MAP }
 func isStruct(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }
 
-// isComposite reports whether t is a nested type or json.
+// isComposite reports whether t is a nested type, jsonb or json.
 func isComposite(t arrow.DataType) bool { return types.IsNested(t) || types.IsJSON(t) }
 
 // isEncoded reports whether values of t are compared and unified in their physical encoding. Numbers and

@@ -125,8 +125,6 @@ func TestNestedErrors(t *testing.T) {
 		"(s).id":                  "->>",
 		"(j).id = 1":              "->>",
 		"(j).id = 'x'":            "->>",
-		"j < j":                   "json has no order",
-		"greatest(o, o)":          "has no order",
 		"array[1, true]":          "no common type",
 		"{a: 1} = {b: 1}":         "no common type",
 	} {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/jsonb"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
@@ -32,10 +33,14 @@ func convert(n node, t, u arrow.DataType) (node, error) {
 // castComposite implements convert if at least one of the types is composite.
 func castComposite(n node, t, u arrow.DataType) (out node, err error) {
 	switch {
+	case types.IsJSONText(u):
+		out, err = asJSONText(n, t), checkTransparent(t)
+	case types.IsJSONText(t) && u.ID() == arrow.STRING:
+		out = &typedConstant{n}
 	case types.IsJSON(u):
 		out, err = asJSON(n, t), checkTransparent(t)
 	case types.IsJSON(t):
-		out, err = castFromJSON(n, u)
+		out, err = castFromJSON(toJSON(n, t), u)
 	case isList(t) && u.ID() == arrow.STRING:
 		out, err = formatArray(n, t)
 	case u.ID() == arrow.STRING:
@@ -133,7 +138,8 @@ func shareField(t, u arrow.DataType) bool {
 	})
 }
 
-// castFromJSON casts json to another type. A scalar is cast like its text, and JSON's null is null.
+// castFromJSON casts jsonb to another type. A scalar is cast like its text, and JSON's null is
+// null.
 func castFromJSON(n node, u arrow.DataType) (node, error) {
 	switch {
 	case u.ID() == arrow.STRING:
@@ -223,9 +229,9 @@ func textForm(n node, t arrow.DataType) node {
 	}, verbatim(n, t))
 }
 
-// toJSON converts a value of any type to json. A string becomes a JSON string.
+// toJSON converts a value of any type to jsonb. A string becomes a JSON string.
 func toJSON(n node, t arrow.DataType) node {
-	if types.IsJSON(t) {
+	if types.IsJSONB(t) {
 		return n
 	}
 	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
@@ -274,7 +280,7 @@ func asJSON(n node, t arrow.DataType) node {
 	return jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) { return append(dst, r.str(0)...), nil }, n)
 }
 
-// jsonFunc returns a function of type json that is null if any argument is. It validates and
+// jsonFunc returns a function of type jsonb that is null if any argument is. It validates and
 // canonicalizes the appended text.
 func jsonFunc(of func(dst []byte, r *rowCall) ([]byte, error), args ...node) node {
 	var buf []byte
@@ -286,6 +292,50 @@ func jsonFunc(of func(dst []byte, r *rowCall) ([]byte, error), args ...node) nod
 		var ok bool
 		if r.dst, ok = jsontext.AppendCanonical(r.dst, buf); !ok {
 			return invalidJSON(text.UnsafeString(buf))
+		}
+		return nil
+	}, args...)
+}
+
+// toJSONText converts a value of any type to json, with a separator between its children.
+func toJSONText(n node, t arrow.DataType, zone *calendar.Zone, separator string) node {
+	if types.IsJSONText(t) {
+		return n
+	}
+	return jsonTextFunc(func(r *rowCall) error {
+		v := r.value(0, t)
+		if r.limit != nil {
+			r.reserve(fieldNameBytes(t, v.Bytes))
+		}
+		r.dst = text.AppendPostgresJSON(r.dst, t, v, zone, separator)
+		return nil
+	}, verbatim(n, t))
+}
+
+// asJSONText is like toJSONText, but parses a string.
+func asJSONText(n node, t arrow.DataType) node {
+	if !types.IsString(t) {
+		return toJSONText(n, t, calendar.UTC, ",")
+	}
+	return bytesFunc(func(r *rowCall) error {
+		if _, ok := jsontext.Valid(r.bytes(0)); !ok {
+			return invalidJSON(r.str(0))
+		}
+		r.admitJSON(r.bytes(0))
+		r.dst = jsontext.AppendStrict(r.dst, r.bytes(0))
+		return nil
+	}, n)
+}
+
+// jsonTextFunc is like bytesFunc for a result of type json. It fails if the result is nested too
+// deeply.
+func jsonTextFunc(of func(r *rowCall) error, args ...node) node {
+	return bytesFunc(func(r *rowCall) error {
+		if err := of(r); err != nil {
+			return err
+		}
+		if _, ok := jsontext.Valid(r.dst); !ok {
+			return invalidJSON(text.UnsafeString(r.dst))
 		}
 		return nil
 	}, args...)

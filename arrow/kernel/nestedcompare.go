@@ -52,10 +52,12 @@ func commonType(a, b arrow.DataType) (_ arrow.DataType, err error) {
 	switch {
 	case arrow.TypeEqual(a, b):
 		return a, nil
-	case isNull(b), types.IsJSON(a) && types.IsNested(b):
+	case isNull(b):
 		return a, nil
-	case isNull(a), types.IsJSON(b) && types.IsNested(a):
+	case isNull(a):
 		return b, nil
+	case types.IsJSON(a) && isComposite(b), types.IsJSON(b) && isComposite(a):
+		return types.JSON, nil
 	case isExtended(a) || isExtended(b):
 		if t := commonExtended(a, b); t != nil {
 			return t, nil

@@ -76,6 +76,18 @@ const (
 	InternalError        Code = "XX000"
 )
 
+// The errors of SQL/JSON paths.
+const (
+	InvalidJSONDatetime  Code = "22031"
+	InvalidJSONSubscript Code = "22033"
+	NonNumericJSONItem   Code = "22036"
+	SingleJSONItemNeeded Code = "22038"
+	JSONArrayNotFound    Code = "22039"
+	JSONMemberNotFound   Code = "2203A"
+	JSONNumberNotFound   Code = "2203B"
+	JSONObjectNotFound   Code = "2203C"
+)
+
 // IsInvalidInput reports whether c is the code for text that is not a value of its type.
 func (c Code) IsInvalidInput() bool {
 	return c == InvalidText || c == InvalidTime || c == TimeOverflow

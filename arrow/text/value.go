@@ -76,10 +76,11 @@ func (x dialect) nonNull(c arrow.Array) Formatter {
 	}
 }
 
-// extensionFormatter writes a numeric as types.AppendJSON does, and any other extension as a string.
+// extensionFormatter writes numeric and json as types.AppendJSON does, and other extensions as
+// strings.
 func extensionFormatter(c arrow.Array) Formatter {
 	v, d := vector.Of(c), types.Describe(c.DataType())
-	if d.Numeric {
+	if d.Numeric || types.IsJSON(v.Type) {
 		return func(dst []byte, i int) ([]byte, error) { return types.AppendJSON(dst, v.Type, v.Value(i)), nil }
 	}
 	var plain []byte

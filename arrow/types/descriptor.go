@@ -53,7 +53,7 @@ func Describe(t arrow.DataType) *Descriptor {
 	if IsLocalTimestamp(t) {
 		return localTimestampDescriptor
 	}
-	if id := t.ID(); byID[id] != nil && (id != arrow.EXTENSION || IsJSON(t)) {
+	if id := t.ID(); byID[id] != nil && (id != arrow.EXTENSION || IsJSONB(t)) {
 		return byID[id]
 	}
 	if dict, ok := t.(*arrow.DictionaryType); ok {

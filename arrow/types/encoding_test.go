@@ -44,7 +44,7 @@ func TestNestedNames(t *testing.T) {
 	for text, want := range map[string]string{
 		`STRUCT<userId: bigint, tags: ARRAY<text>>`: `struct(userId int64, tags string[])`,
 		`map(text, decimal(10,2)[])[]`:              `map(string, decimal(10, 2)[])[]`,
-		`struct("a, ""b"")" jsonb, "" struct())`:    `struct("a, ""b"")" json, "" struct())`,
+		`struct("a, ""b"")" jsonb, "" struct())`:    `struct("a, ""b"")" jsonb, "" struct())`,
 	} {
 		if typ := Named(text); typ == nil || Name(typ) != want || !arrow.TypeEqual(Named(want), typ) {
 			t.Errorf("%s is %v, want %s", text, typ, want)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/jsonb"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
 )
 
@@ -19,8 +20,6 @@ func jsonKeyForm(dst []byte, _ arrow.DataType, v string) []byte {
 	return jsontext.AppendKey(dst, bytesOf(v))
 }
 
-func jsonToGo(v Value) any { return json.RawMessage(v.Bytes) }
-
 // AppendJSON appends a value of any type as JSON, which is also the text form of nested types.
 // Structs and maps are objects, in the order of their elements. Bools and finite numbers are
 // literals, and other scalars are strings in their text form.
@@ -30,6 +29,9 @@ func AppendJSON(dst []byte, t arrow.DataType, v Value) []byte {
 		isFiniteNumber := d.Numeric && !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0)
 		if IsBigNumeric(t) {
 			isFiniteNumber = NumberOf(t, v).IsFinite()
+		}
+		if IsJSONText(t) {
+			return jsonb.AppendLine(dst, bytesOf(v.Bytes))
 		}
 		if IsJSON(t) || d.Layout == Bool || isFiniteNumber {
 			return d.format(dst, t, v)

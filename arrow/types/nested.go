@@ -7,12 +7,12 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/extensions"
 )
 
-// MaxDepth is the maximum nesting depth of a type. Deeper data belongs in a json column. A map
+// MaxDepth is the maximum nesting depth of a type. Deeper data belongs in a jsonb column. A map
 // takes two of the 64 levels that Arrow IPC allows.
 const MaxDepth = 30
 
-// JSON is the type of schemaless values, with the semantics of PostgreSQL's jsonb. Its values must
-// be in the form of jsontext.AppendCanonical.
+// JSON is the type jsonb, which holds schemaless values. They must be in the form of
+// jsontext.AppendCanonical. See also JSONText.
 var JSON arrow.DataType = &extensions.JSONType{ExtensionBase: arrow.ExtensionBase{Storage: String}}
 
 // StructOf returns a struct type. It makes all fields nullable, and drops their metadata.
@@ -36,8 +36,11 @@ func IsNested(t arrow.DataType) bool {
 	return id == arrow.STRUCT || id == arrow.LIST || id == arrow.MAP
 }
 
-// IsJSON reports whether t is the type json.
-func IsJSON(t arrow.DataType) bool {
+// IsJSON reports whether t is jsonb or json.
+func IsJSON(t arrow.DataType) bool { return IsJSONB(t) || IsJSONText(t) }
+
+// IsJSONB reports whether t is the type jsonb.
+func IsJSONB(t arrow.DataType) bool {
 	j, ok := t.(*extensions.JSONType)
 	return ok && j.Storage.ID() == arrow.STRING
 }

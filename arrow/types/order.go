@@ -124,9 +124,7 @@ var ErrNoOrder = errors.New("has no order")
 // may still use any order to break ties.
 func CheckOrderable(t arrow.DataType) (err error) {
 	Contains(t, func(leaf arrow.DataType) bool {
-		if IsJSON(leaf) {
-			err = errors.New("extract a value and cast it, as in cast(j ->> 'n' as bigint)")
-		} else if name := Collation(leaf); name != "" {
+		if name := Collation(leaf); name != "" {
 			_, err = collation.Named(name)
 		}
 		return err != nil

@@ -92,7 +92,7 @@ func TestNestedValuesInSink(t *testing.T) {
 // Random values arrive in a created table as the server's own conversion of their JSON.
 func TestRandomNestedSink(t *testing.T) {
 	s, g := newShop(t, "select 1"), nestedtest.New(1)
-	g.Leaves = slices.DeleteFunc(g.Leaves, func(t arrow.DataType) bool { return t == types.Binary || t == types.JSON })
+	g.Leaves = slices.DeleteFunc(g.Leaves, func(t arrow.DataType) bool { return t == types.Binary || types.IsJSON(t) })
 	g.Samples = func(t arrow.DataType) []string {
 		return slices.DeleteFunc(slices.Clone(types.Describe(t).Samples), func(s string) bool { return strings.Contains(s, "\x00") })
 	}

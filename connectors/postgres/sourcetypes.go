@@ -52,7 +52,7 @@ var builtinTypes = map[uint32]arrow.DataType{
 	pgtype.TimestampOID:   types.Timestamp,
 	pgtype.TimestamptzOID: types.TimestampTZ,
 	pgtype.IntervalOID:    types.Interval,
-	pgtype.JSONOID:        types.JSON,
+	pgtype.JSONOID:        types.JSONText,
 	pgtype.JSONBOID:       types.JSON,
 	pgtype.UUIDOID:        types.UUID,
 	pgtype.InetOID:        types.Inet,
@@ -140,7 +140,7 @@ func (c *sourceColumn) readableAs(t arrow.DataType) bool {
 	switch {
 	case t.ID() == arrow.LIST:
 		return c.Element != nil && c.element().readableAs(leafType(t))
-	case arrow.TypeEqual(own, t):
+	case arrow.TypeEqual(own, t), types.IsJSON(own) && types.IsJSON(t):
 		return true
 	case t.ID() == arrow.STRING: // verbatim
 		return types.IsExtension(own) || nestedOrJSON(own) || c.Base == pgtype.TimeOID

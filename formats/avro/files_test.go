@@ -51,6 +51,9 @@ func TestFilesRoundTrip(t *testing.T) {
 	for seed := range uint64(24) {
 		g := generator(seed)
 		g.Samples = func(t arrow.DataType) []string {
+			if types.IsJSONText(t) { // without a declaration, it is read as jsonb
+				t = types.JSON
+			}
 			// The library uses package time, and mistakes the map key null for a union tag.
 			return slices.DeleteFunc(slices.Clone(types.Describe(t).Samples), func(s string) bool {
 				return strings.HasSuffix(s, "infinity") || s == "24:00:00" || s == "null"

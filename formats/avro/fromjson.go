@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
@@ -18,7 +19,11 @@ func jsonWriter(s *schema, c arrow.Array) write {
 		if values.IsNull(i) {
 			return fromJSON(dst, s, []byte("null"))
 		}
-		return fromJSON(dst, s, values.Bytes(i))
+		value := values.Bytes(i)
+		if types.IsJSONText(values.Type) { // the last of duplicate members wins
+			value, _ = jsontext.AppendCanonical(nil, value) // it is valid
+		}
+		return fromJSON(dst, s, value)
 	}
 }
 

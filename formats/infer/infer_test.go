@@ -48,14 +48,14 @@ func numbered(n int, format string) string {
 var cases = map[string]string{
 	`{"x":1} {"y":[true],"x":1.5} null {}`:            "struct(x float64, y bool[])",
 	`[{"at":"2024-01-02T03:04:05"},null] []`:          "struct(at timestamp)[]",
-	`{"x":null,"y":[],"z":{}}`:                        "struct(x string, y json[], z json)",
-	`{"x":1,"y":[1,"a"],"z":[]} {"x":"1","z":{}}`:     "struct(x json, y json[], z json)",
+	`{"x":null,"y":[],"z":{}}`:                        "struct(x string, y jsonb[], z jsonb)",
+	`{"x":1,"y":[1,"a"],"z":[]} {"x":"1","z":{}}`:     "struct(x jsonb, y jsonb[], z jsonb)",
 	`[[1],[]] [[2.5]]`:                                "float64[][]",
 	`{"":1}`:                                          "map(string, int64)",
 	numbered(50, `{"user%d":{"n":1}} `):               "map(string, struct(n int64))",
 	numbered(2500, `{"user%d":1} `):                   "map(string, int64)",
-	numbered(50, `{"s%[1]d":"x","n%[1]d":1} `):        "json",
-	strings.Repeat("[", 99) + strings.Repeat("]", 99): "json" + strings.Repeat("[]", maxDepth),
+	numbered(50, `{"s%[1]d":"x","n%[1]d":1} `):        "jsonb",
+	strings.Repeat("[", 99) + strings.Repeat("]", 99): "jsonb" + strings.Repeat("[]", maxDepth),
 }
 
 func TestNestedTypes(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/sabot-stream/sabot/arrow/jsontext"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/formats/internal/schemas"
@@ -202,6 +203,9 @@ func jsonWriter(f protoreflect.FieldDescriptor, c arrow.Array,
 	var buf []byte
 	return func(dst []byte, i int) ([]byte, error) {
 		buf = types.AppendJSON(buf[:0], values.Type, values.Value(i))
+		if types.IsJSONText(values.Type) { // the last of duplicate members wins
+			buf, _ = jsontext.AppendCanonical(nil, buf) // it is valid
+		}
 		return convert(dst, f, buf)
 	}
 }

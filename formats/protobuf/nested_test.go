@@ -104,9 +104,9 @@ func TestGivenSchema(t *testing.T) {
 		{pay, `{"n":0,"card":""} {"n":1,"cash":false} `, `{"n":null} {"n":1,"card":"x","cash":true}`},
 		{"int32[]", `[] [-1,2]`, `[null] `},
 		{"map(int32, " + pay + ")", `{} {"0":{"n":0},"-1":{"n":2}}`, `{"1":null} `},
-		{"json", `{} {"city":"Bonn","a":[1.5,null,true,{},[]]}`, `[] {"a":9007199254740993}`},
-		{"json", `{"ids":[1],"by":{"2":{"n":1}},"any":[null]}`, `{"ids":null} {"x":1} {"pay":{"n":"1"}}`},
-		{"json[]", `[1,"a",{"b":[]}]`, ``},
+		{"jsonb", `{} {"city":"Bonn","a":[1.5,null,true,{},[]]}`, `[] {"a":9007199254740993}`},
+		{"jsonb", `{"ids":[1],"by":{"2":{"n":1}},"any":[null]}`, `{"ids":null} {"x":1} {"pay":{"n":"1"}}`},
+		{"jsonb[]", `[1,"a",{"b":[]}]`, ``},
 	} {
 		column := schema.Field(i)
 		if got := types.Name(column.Type); got != c.typ {
@@ -130,7 +130,7 @@ func TestDeclaredTypes(t *testing.T) {
 	const cardThenCash, extra = "\x0a\x05\x12\x01x\x18\x01", "\x22\x0a\x0a\x08\x0a\x01a\x12\x03\x1a\x01b"
 	for _, c := range [][3]string{
 		{"pay", "struct(card string, added int64[])", `{}`},
-		{"pay", "json", `{"n":0,"cash":true}`},
+		{"pay", "jsonb", `{"n":0,"cash":true}`},
 		{"extra", "map(string, string)", `{"a":"b"}`},
 		{"extra", "string", `{"fields":{"a":{"string_value":"b"}}}`}, // as running jobs expect it
 		{"ids", "string", `[]`},

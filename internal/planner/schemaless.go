@@ -15,7 +15,7 @@ func accessOf(e plan.Expr) kernel.Access {
 	switch {
 	case len(e.Args) == 0:
 		return kernel.WholeValue
-	case e.Op == plan.OpCast && e.Type == types.ArrowName(types.JSON):
+	case e.Op == plan.OpCast && (e.Type == types.ArrowName(types.JSON) || e.Type == types.ArrowName(types.JSONText)):
 		return kernel.Copy
 	}
 	return kernel.TraitsOf(e.Func).Access

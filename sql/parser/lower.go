@@ -147,7 +147,7 @@ func (l *Lowering) lowerOr(tree Expr, absent any) plan.Expr {
 }
 
 // castFunctions lists the types whose names Postgres also accepts as functions, as in date(t).
-var castFunctions = wordSet("bool int2 int4 int8 float4 float8 text date timestamptz jsonb uuid inet cidr citext")
+var castFunctions = wordSet("bool int2 int4 int8 float4 float8 text date timestamptz json jsonb uuid inet cidr citext")
 
 func (l *Lowering) call(c *Call) plan.Expr {
 	if c.Star || c.Distinct || c.OrderBy != nil || c.WithinGroup != nil || c.Filter != nil || c.Over != nil {

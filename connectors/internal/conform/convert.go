@@ -63,7 +63,7 @@ func column(c arrow.Array, to arrow.DataType, dictionaries bool) (arrow.Array, e
 		c.Retain()
 		return c, nil
 	case types.IsJSON(to) && arrow.TypeEqual(from, types.String):
-		return parseJSON(c)
+		return parseJSON(c, to)
 	case types.IsNested(to):
 		return batch.MapLeaves(c, to, nestedLeaf)
 	}
@@ -86,7 +86,7 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	}
 	if e, ok := c.(array.ExtensionArray); ok && types.IsJSON(from) {
 		if types.IsJSON(to) {
-			return parseJSON(e.Storage())
+			return parseJSON(e.Storage(), to)
 		}
 		return leaf(e.Storage(), to) // a string receives the text exactly as stored
 	}
@@ -141,12 +141,15 @@ func formatJSON(c arrow.Array) arrow.Array {
 }
 
 // parseJSON converts any representation of strings to json.
-func parseJSON(c arrow.Array) (arrow.Array, error) {
+func parseJSON(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	text, err := leaf(c, types.String)
 	if err != nil {
 		return nil, err
 	}
 	defer text.Release()
+	if types.IsJSONText(to) {
+		return convertEach(text, to, throughText)
+	}
 	out, err := batch.ParseJSON(text)
 	if err != nil {
 		return nil, fmt.Errorf("has a malformed value: %w", err)

@@ -17,9 +17,9 @@ import (
 
 // ExportSchema returns the schema with which rows are written to Parquet and Arrow files.
 //
-// At any depth, a uuid gets Arrow's type, and a numeric its formats.StoredDecimal. All other extensions
-// become text. That includes intervals: Parquet's INTERVAL has no sign and no microseconds, and Arrow's
-// has a smaller range.
+// At any depth, uuid and json get Arrow's types, and a numeric its formats.StoredDecimal. Other
+// extensions become text. That includes intervals: Parquet's INTERVAL has no sign and no
+// microseconds, and Arrow's has a smaller range.
 func ExportSchema(schema *arrow.Schema) *arrow.Schema {
 	fields, meta := schema.Fields(), schema.Metadata()
 	for i, f := range fields {
@@ -35,6 +35,8 @@ func ExportType(t arrow.DataType) arrow.DataType {
 		return extensions.NewUUIDType()
 	case formats.StoredDecimal(t) != nil:
 		return formats.StoredDecimal(t)
+	case types.IsJSON(t):
+		return types.JSON // Arrow's type, which keeps any text
 	case types.IsExtension(t):
 		return types.String
 	}
@@ -89,7 +91,7 @@ func hasDuplicateKeys(c arrow.Array) bool {
 
 func exportLeaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	switch {
-	case to.ID() == arrow.TIMESTAMP:
+	case to.ID() == arrow.TIMESTAMP, types.IsJSONText(c.DataType()) && types.IsJSONB(to):
 		return relabel(c, to), nil
 	case !types.IsExtension(c.DataType()) || types.IsExtension(to):
 		c.Retain()

@@ -17,7 +17,7 @@ import (
 // extensionConverts reports whether convertExtension applies to two different scalar types.
 func extensionConverts(from, to arrow.DataType) bool {
 	switch {
-	case !types.IsExtension(from) && !types.IsExtension(to):
+	case !types.IsExtension(from) && !types.IsExtension(to), types.IsJSON(to):
 		return false
 	case types.IsText(from) && types.IsExtension(to), types.IsExtension(from) && types.IsText(to):
 		return true

@@ -106,7 +106,7 @@ func Declarable(stored, declared arrow.DataType) bool {
 	case types.IsNested(stored):
 		return isDocument(declared) || types.IsText(declared)
 	case types.IsJSON(stored):
-		return types.IsText(declared)
+		return types.IsText(declared) || types.IsJSONText(declared)
 	case extensionConverts(stored, declared):
 		return true
 	case stored.ID() == arrow.STRING:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/formats"
@@ -41,13 +42,13 @@ func Children(c formats.Column) (children []formats.Column) {
 	return children
 }
 
-// AppendJSON canonicalizes a well-formed value and appends it to a json column.
+// AppendJSON appends a well-formed value to a json or jsonb column.
 func AppendJSON(to *batch.Builder, c *formats.Column, value []byte) error {
-	canonical, ok := jsontext.AppendCanonical(make([]byte, 0, len(value)), value)
+	v, ok := types.Parse(c.Type, text.UnsafeString(value))
 	if !ok {
 		return formats.BadValue(c.Name, "column %q: the value is nested too deeply for json", c.Name)
 	}
-	to.AppendBytes(c.At, canonical)
+	to.Append(c.At, v)
 	return nil
 }
 

@@ -85,8 +85,11 @@ var functions = map[plan.AggFunc]function{
 	plan.CustomAgg:        {build: newCustom, rounds: true}, // the user's code supplies the types
 
 	plan.StringAgg:     {takes: valueAndSeparator, ofList: "array_to_string"},
-	plan.JSONAgg:       {takes: oneValue, ofList: "to_jsonb", alias: "json_agg"},
-	plan.JSONObjectAgg: {takes: keyAndValue, ofList: "jsonb_from_entries", alias: "json_object_agg"},
+	plan.JSONAgg:       {takes: oneValue, ofList: "to_jsonb"},
+	plan.JSONObjectAgg: {takes: keyAndValue, ofList: "jsonb_from_entries"},
+
+	plan.JSONTextAgg:       {takes: oneValue, ofList: "json_from_elements"},
+	plan.JSONTextObjectAgg: {takes: keyAndValue, ofList: "json_from_entries"},
 
 	plan.RowNumberFunc:   {takes: noArguments},
 	plan.RankFunc:        {takes: noArguments},

@@ -62,7 +62,9 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 				return k.whereNeeded(arg)
 			})
 		}
-		if !types.IsJSON(t) {
+		if types.IsJSON(t) {
+			t = types.JSON
+		} else {
 			if t.ID() != arrow.LIST && t.ID() != arrow.MAP {
 				k.fail(at, sqlstate.UndefinedFunction, "unnest takes an array, a map or JSON, not %s", types.Name(t))
 			}

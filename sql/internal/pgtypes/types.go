@@ -39,6 +39,7 @@ var All = []Type{
 	{1186, 1187, "interval", "interval", 16, types.Interval},
 	{1700, 1231, "numeric", "numeric", -1, types.Numeric},
 	{3802, 3807, "jsonb", "jsonb", -1, types.JSON},
+	{114, 199, "json", "json", -1, types.JSONText},
 	{650, 651, "cidr", "cidr", -1, types.CIDR},
 	{869, 1041, "inet", "inet", -1, types.Inet},
 	{2950, 2951, "uuid", "uuid", 16, types.UUID},
@@ -53,7 +54,6 @@ var All = []Type{
 	{18, 1002, "char", `"char"`, 1, types.String},
 	{19, 1003, "name", "name", 64, types.String},
 	{26, 1028, "oid", "oid", 4, types.Int64},
-	{114, 199, "json", "json", -1, types.JSON},
 	{1042, 1014, "bpchar", "character", -1, types.String},
 	{1043, 1015, "varchar", "character varying", -1, types.String},
 }
@@ -61,7 +61,7 @@ var All = []Type{
 var byColumnName = map[string]string{
 	"bool": "bool", "tinyint": "int2", "uint8": "int2", "int16": "int2", "uint16": "int4", "int32": "int4",
 	"uint32": "int8", "int64": "int8", "uint64": "numeric", "float32": "float4", "float64": "float8",
-	"binary": "bytea", "json": "jsonb", "date": "date", "time": "time",
+	"binary": "bytea", "jsonb": "jsonb", "date": "date", "time": "time",
 }
 
 // Of returns the type of a column, or of its elements. Structs and maps are jsonb, since they print
