@@ -36,6 +36,7 @@ func init() {
 		{anyIs(isCaseless), caselessFunctions},
 		{nil, functions},
 		{nil, jsonTextFunctions},
+		{nil, jsonPathFunctions},
 	}
 }
 

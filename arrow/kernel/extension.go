@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/jsonpath"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
@@ -31,6 +32,8 @@ func castExtended(n node, t, u arrow.DataType) (out node, err error) {
 		out = textForm(n, types.CIDR)
 	case u.ID() == arrow.STRING:
 		out = textForm(n, t)
+	case t.ID() == arrow.STRING && isJSONPath(u):
+		out = normalizePath(n)
 	case t.ID() == arrow.STRING:
 		out = parseExtended(n, u)
 	case types.IsNetwork(t) && types.IsNetwork(u):
@@ -38,7 +41,7 @@ func castExtended(n node, t, u arrow.DataType) (out node, err error) {
 	default:
 		err = errNoCast(t, u)
 	}
-	if err == nil && isLiteral(n) {
+	if err == nil && isLiteral(n) && !isJSONPath(u) { // compiling the patterns in a path needs a meter
 		out, _ = precompute(out, u) // an error recurs at run time, where try_cast or CASE may mask it
 	}
 	return out, err
@@ -62,6 +65,19 @@ func parseExtended(n node, u arrow.DataType) node {
 		return n
 	}
 	return fitNumeric(n, parsed, u)
+}
+
+func isJSONPath(t arrow.DataType) bool { return arrow.TypeEqual(t, types.JSONPath) }
+
+// normalizePath casts strings to jsonpath.
+func normalizePath(n node) node {
+	return bytesFunc(func(r *rowCall) error {
+		path, err := jsonpath.Parse(regexMeter{r.meter}, r.str(0))
+		if err == nil {
+			r.dst = path.Append(r.dst)
+		}
+		return err
+	}, n)
 }
 
 func castNetwork(n node, u arrow.DataType) node {

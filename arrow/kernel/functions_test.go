@@ -34,9 +34,11 @@ func TestDocumentedFunctions(t *testing.T) {
 			t.Errorf("docs/functions.md lacks %s", name)
 		}
 	}
-	for name := range jsonTextFunctions {
-		if !strings.Contains(string(doc), "`"+name+"(") {
-			t.Errorf("docs/functions.md lacks %s", name)
+	for _, table := range []map[string]function{jsonTextFunctions, jsonPathFunctions} {
+		for name := range table {
+			if name[0] != '@' && !strings.Contains(string(doc), "`"+strings.TrimSuffix(name, "_tz")+"(") {
+				t.Errorf("docs/functions.md lacks %s", name)
+			}
 		}
 	}
 	examples := documented.FindAllStringSubmatch(string(doc), -1)

@@ -334,11 +334,16 @@ func jsonTextFunc(of func(r *rowCall) error, args ...node) node {
 		if err := of(r); err != nil {
 			return err
 		}
-		if _, ok := jsontext.Valid(r.dst); !ok {
-			return invalidJSON(text.UnsafeString(r.dst))
-		}
-		return nil
+		return checkJSONDepth(r.dst)
 	}, args...)
+}
+
+// checkJSONDepth returns an error if a well-formed JSON value is nested too deeply.
+func checkJSONDepth(m []byte) error {
+	if _, ok := jsontext.Valid(m); !ok {
+		return invalidJSON(text.UnsafeString(m))
+	}
+	return nil
 }
 
 func invalidJSON(s string) error {

@@ -33,7 +33,7 @@ var infixPrecedence = func() map[string]int {
 		precIs:         "is isnull notnull",
 		precCompare:    "= == != <> < <= > >=",
 		precMembership: "not between in like ilike similar overlaps",
-		precOther:      "|| -> ->> #> #>> #- ? ?| ?& @> <@ && ~ ~* !~ !~* ~~ ~~* !~~ !~~* ^@ & | # << >> <<= >>= -|- &< &>",
+		precOther:      "|| -> ->> #> #>> #- ? ?| ?& @? @@ @> <@ && ~ ~* !~ !~* ~~ ~~* !~~ !~~* ^@ & | # << >> <<= >>= -|- &< &>",
 		precSum:        "+ -",
 		precProduct:    "* / %",
 		precPower:      "^",

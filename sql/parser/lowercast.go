@@ -221,6 +221,8 @@ func (t *TypeName) scalar() (arrow.DataType, error) {
 	case t.Units != nil:
 		return nil, errors.New("the type of a column cannot have units: omit them, and cast the value, " +
 			"as in v::interval day")
+	case name == "jsonpath" && m == nil:
+		return types.JSONPath, nil
 	case (name == "char" || name == "bpchar") && len(m) == 1:
 		name = fmt.Sprintf("char(%d)", m[0])
 	case name == "decimal" && len(m) == 2 && m[1] < 0:
