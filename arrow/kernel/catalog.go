@@ -37,6 +37,7 @@ func init() {
 		{nil, functions},
 		{nil, jsonTextFunctions},
 		{nil, jsonPathFunctions},
+		{nil, jsonRecordFunctions},
 	}
 }
 

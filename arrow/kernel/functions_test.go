@@ -34,7 +34,7 @@ func TestDocumentedFunctions(t *testing.T) {
 			t.Errorf("docs/functions.md lacks %s", name)
 		}
 	}
-	for _, table := range []map[string]function{jsonTextFunctions, jsonPathFunctions} {
+	for _, table := range []map[string]function{jsonTextFunctions, jsonPathFunctions, jsonRecordFunctions} {
 		for name := range table {
 			if name[0] != '@' && !strings.Contains(string(doc), "`"+strings.TrimSuffix(name, "_tz")+"(") {
 				t.Errorf("docs/functions.md lacks %s", name)

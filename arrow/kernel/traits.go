@@ -7,6 +7,9 @@ type Traits struct {
 	// defaults to the name of the function.
 	ReturnsSet bool
 	SetColumn  string
+	// RowArgument is the argument, counting from 1, whose struct type is that of the resulting
+	// rows. In FROM, a list of column definitions can take its place. It is 0 for other functions.
+	RowArgument int
 
 	Access Access // how it reads its first argument
 	// Scans is the number of leading arguments of which it may read any member, although it looks up no name.

@@ -68,7 +68,8 @@ func (p *parser) fromOperand() (f From) {
 	case t.kind == word && p.peek(1).key == "(", p.peek(3).key == "(" && p.take("pg_catalog", "."):
 		call := p.tableFunction()
 		call.Ordinality = p.take("with", "ordinality")
-		call.Alias, f = p.alias(), call
+		p.functionAlias(call)
+		f = call
 	default:
 		p.take("only")
 		table := &TableRef{Name: p.qualifiedName()}
@@ -107,6 +108,26 @@ func (p *parser) alias() (a Alias) {
 		a.Columns = p.columnList()
 	}
 	return a
+}
+
+// functionAlias parses an alias, whose columns may have types. In that case, it needs no name.
+func (p *parser) functionAlias(f *TableFunction) {
+	if p.sees("as", "(") {
+		p.next()
+	} else if f.Alias.Name = p.aliasName(); f.Alias.Name.Name == "" {
+		return
+	}
+	if after := p.peek(2).key; !p.sees("(") || after == "," || after == ")" {
+		f.Alias.Columns = p.columnList()
+		return
+	}
+	start := p.next().Start
+	f.Row = &TypeName{Name: "struct"}
+	p.until(")", func() {
+		f.Row.Fields = append(f.Row.Fields, p.ident().Normalized())
+		f.Row.Children = append(f.Row.Children, p.typeName())
+	})
+	f.Row.Span = p.spanFrom(start)
 }
 
 func (p *parser) tableFunction() *TableFunction {

@@ -109,6 +109,7 @@ type TableFunction struct {
 	Named      []SelectItem // arguments of the form name => value
 	Ordinality bool
 	Alias      Alias
+	Row        *TypeName // the struct that the alias defines, as in r(a int, b text); may be nil
 }
 
 // RowsFrom is ROWS FROM with several functions. These have neither an alias nor an ordinality.

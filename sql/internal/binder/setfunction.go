@@ -205,6 +205,7 @@ func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
 	}
 	k := b.newBlock(f, algebra.Unit(), &scope{outer: lateral})
 	defer k.enter(clause{name: "FROM"})()
+	f = k.withRowArgument(f)
 	var values []plan.Expr
 	position := b.New("ordinality", types.Int64)
 	if !returnsSet(f.Name) { // a scalar function has one row
@@ -218,7 +219,10 @@ func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
 		k.unnestInOrder(lists, map[bool]string{true: position}[f.Ordinality])
 	}
 	items := k.functionColumns(f, values)
-	scalar := len(items) == 1 && !f.Ordinality
+	scalar := len(items) == 1 && !f.Ordinality && f.Row == nil
+	if f.Row != nil {
+		k.applyDefinitions(f.Row, items)
+	}
 	if f.Ordinality {
 		items = append(items, item{"ordinality", plan.Col(position), f})
 	}
