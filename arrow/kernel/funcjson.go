@@ -108,8 +108,11 @@ func documentAndKeys(args []node, argTypes []arrow.DataType) (doc, keys node, er
 // jsonPathOf compiles #> or #>>, whose path is a string[].
 func jsonPathOf(asText bool) binder {
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		format, u := extraction(argTypes[0], asText)
 		doc, keys, err := documentAndKeys(args, argTypes)
+		if _, ok := args[0].(*constString); ok { // as in PostgreSQL, the literal is jsonb
+			args[0], argTypes[0] = doc, types.JSON
+		}
+		format, u := extraction(argTypes[0], asText)
 		if c, ok := keys.(*constEncoded); ok {
 			if path, ok := pathSteps(nil, c.v); ok {
 				return jsonAt(args[0], argTypes[0], path, format), u, err
@@ -126,15 +129,16 @@ func jsonPathOf(asText bool) binder {
 	}
 }
 
-// variadicKeys adapts a function of a document and a string[], so that it takes separate strings.
-func variadicKeys(bind binder) binder {
-	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+// withVariadicKeys adapts a function of a document and a string[], so that it takes separate
+// strings.
+func withVariadicKeys(bind binder) function {
+	return takes(2, many, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		keys, t, err := arrayOf(args[1:], argTypes[1:])
 		if err = cmp.Or(checkArgs(argTypes, aDocument, aString), err); err != nil {
 			return nil, nil, err
 		}
 		return bind([]node{args[0], keys}, []arrow.DataType{argTypes[0], t})
-	}
+	}).spreading(bind)
 }
 
 // presentMembers drops the null members of doc if it was converted from a struct, which cannot
@@ -186,6 +190,12 @@ func jsonContainsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTyp
 		r.admit("@>", len(whole), bytes.Count(wanted, []byte{','})+1)
 		return jsonb.Contains(whole, wanted)
 	}, keysOf(doc, types.JSON), keysOf(part, types.JSON)), types.Boolean, cmp.Or(docErr, err)
+}
+
+func jsonContainedOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	slices.Reverse(args)
+	slices.Reverse(argTypes)
+	return jsonContainsOf(args, argTypes)
 }
 
 func jsonConcatOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
@@ -255,9 +265,56 @@ func jsonSetOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType
 		case !ok && jsonb.Get(m, path...) != nil:
 			return dst, sqlstate.NullNotAllowed.Errorf("an element of the path is null")
 		}
-		return jsonb.AppendSet(dst, m, path, value, create && ok)
+		dst, err := jsonb.AppendSet(dst, m, path, value, create && ok)
+		return dst, sqlstate.InvalidText.Wrap(err) // an index is not an integer
 	}, args...), types.JSON, cmp.Or(err, checkArgs(argTypes, aDocument, aDocument, aDocument, aFlag))
 }
+
+// jsonSetLaxOf compiles jsonb_set_lax(j, path, value, create, treatment). The treatment says what
+// to do if the value is null.
+func jsonSetLaxOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	doc, keys, docErr := documentAndKeys(args, argTypes)
+	if err := cmp.Or(docErr, checkArgs(argTypes, aDocument, aDocument, aDocument, aFlag, aString)); err != nil {
+		return nil, nil, err
+	}
+	value, err := document(args[2], argTypes[2])
+	defaults := []node{&constBool{true}, &constString{"use_json_null"}}
+	options := slices.Concat(args[3:], defaults[len(args)-3:])
+	doc, keys, value = shared(doc, types.JSON), shared(keys, stringList), shared(value, types.JSON)
+	create := shared(options[0], types.Boolean)
+
+	// The action is null if the result is. PostgreSQL checks the treatment only if it applies.
+	const set, remove, keep = 0, 1, 2
+	action := &commonExpr{&rowwise{[]node{doc, keys, create, value, options[1]}, 3, types.Int, func(r *rowCall) error {
+		switch {
+		case r.null(4):
+			return errUnknownTreatment
+		case !r.null(3), r.str(4) == "use_json_null":
+			r.out.Ints[r.i] = set
+		case r.str(4) == "delete_key":
+			r.out.Ints[r.i] = remove
+		case r.str(4) == "return_target":
+			r.out.Ints[r.i] = keep
+		case r.str(4) == "raise_exception":
+			return sqlstate.NullNotAllowed.Errorf("the new JSON value is null")
+		default:
+			return errUnknownTreatment
+		}
+		return nil
+	}}}
+	setTypes := []arrow.DataType{types.JSON, stringList, types.JSON, types.Boolean}
+	orNull := &coalesce{[]node{value, &constEncoded{constString{"null"}}}, types.Bytes}
+	updated, _, _ := jsonSetOf([]node{doc, keys, orNull, create}, setTypes) // the types are right
+	removed, _, _ := jsonSetOf([]node{doc, keys}, setTypes[:2])
+	var out node = &allNull{}
+	for i, result := range []node{set: updated, remove: removed, keep: doc} {
+		out = &ifElse{&intCompare{plan.OpEq, action, &constInt{int64(i)}}, result, out, types.Bytes}
+	}
+	return out, types.JSON, err
+}
+
+var errUnknownTreatment = sqlstate.InvalidParameter.Errorf(
+	"the treatment of null must be use_json_null, delete_key, return_target or raise_exception")
 
 // jsonInsertOf compiles jsonb_insert(j, path, value, after).
 func jsonInsertOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {

@@ -18,16 +18,18 @@ import (
 // jsonTextFunctions lists the functions of the type json, which keep the text of their arguments.
 // Where they write JSON, they space it as PostgreSQL does.
 var jsonTextFunctions = map[string]function{
-	"to_json":                takes(1, 2, toJSONTextOf).inZone(zoneAfter(1)).reading(Copy),
-	"row_to_json":            takes(1, 3, prettyJSONTextOf).inZone(zoneAfter(1, false)),
-	"array_to_json":          takes(1, 3, prettyJSONTextOf).inZone(zoneAfter(1, false)),
-	"json_build_object":      takes(0, many, jsonTextBuildOf("{}")).inZone(spellAsJSONText),
-	"json_build_array":       takes(0, many, jsonTextBuildOf("[]")).inZone(spellAsJSONText),
+	"to_json":       takes(1, 2, toJSONTextOf).inZone(zoneAfter(1)).reading(Copy),
+	"row_to_json":   takes(1, 3, prettyJSONTextOf).inZone(zoneAfter(1, false)),
+	"array_to_json": takes(1, 3, prettyJSONTextOf).inZone(zoneAfter(1, false)),
+	"json_build_object": takes(0, many, jsonTextBuildOf("{}")).inZone(spellAsJSONText).
+		spreading(buildFromArray("{}", types.JSONText)),
+	"json_build_array": takes(0, many, jsonTextBuildOf("[]")).inZone(spellAsJSONText).
+		spreading(buildFromArray("[]", types.JSONText)),
 	"json_object":            takes(1, 2, objectOfStrings(types.JSONText)),
 	"json_from_elements":     takes(1, 2, jsonTextFromElementsOf).inZone(zoneAfter(1)),
 	"json_from_entries":      takes(1, 2, jsonTextFromEntriesOf).inZone(zoneAfter(1)),
-	"json_extract_path":      takes(2, many, variadicKeys(jsonTextPathOf(false))).scanning(1),
-	"json_extract_path_text": takes(2, many, variadicKeys(jsonTextPathOf(true))).scanning(1),
+	"json_extract_path":      withVariadicKeys(jsonTextPathOf(false)).scanning(1),
+	"json_extract_path_text": withVariadicKeys(jsonTextPathOf(true)).scanning(1),
 	"json_strip_nulls":       ofJSONText(types.JSONText, stripNullsOfText).reading(Copy),
 	"json_typeof":            ofJSONText(types.String, jsonTypeName),
 	"json_array_length":      ofJSONText(types.Int32, jsonArrayLength).partial(1),
@@ -192,7 +194,7 @@ func jsonTextBuildOf(brackets string) binder {
 	}
 }
 
-var errNullKey = sqlstate.NullNotAllowed.Errorf("the key of a JSON object is null")
+var errNullKey = sqlstate.InvalidParameter.Errorf("the key of a JSON object is null")
 
 // appendSpacedName is like appendMemberName, with spaces around the colon.
 func appendSpacedName(dst, m []byte) ([]byte, error) {
@@ -289,7 +291,8 @@ func objectOfStrings(u arrow.DataType) binder {
 			if !ok {
 				return sqlstate.ArraySubscript.Errorf("each key of a JSON object needs exactly one value")
 			}
-			return r.setObjectOfStrings(pairs)
+			// Only a null key can fail, for which PostgreSQL has another code here.
+			return sqlstate.NullNotAllowed.Wrap(r.setContainer("{}", stringList, strings.Join(pairs, "")))
 		}, args...), types.JSONText, u)
 		return n, u, err
 	}
@@ -318,20 +321,44 @@ func (r *rowCall) alternatingStrings(t arrow.DataType) (pairs []string, ok bool)
 	return first, len(first)%2 == 0
 }
 
-// setObjectOfStrings sets the result to an object, given its keys and values as encoded elements.
-func (r *rowCall) setObjectOfStrings(pairs []string) error {
-	r.dst = append(r.dst, '{')
-	for e := range types.Elements(stringList, strings.Join(pairs, "")) {
-		switch isKey := e.Index%2 == 0; {
-		case isKey && e.Null:
-			return errNullKey
-		case !isKey:
-			r.dst = append(r.dst, " : "...)
-		case e.Index > 0:
+// buildFromArray compiles json_build_object(VARIADIC a) or json_build_array(VARIADIC a), given the
+// brackets and the result type. The elements of all dimensions are the arguments.
+func buildFromArray(brackets string, u arrow.DataType) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		n, err := convert(jsonTextFunc(func(r *rowCall) error {
+			t, list := argTypes[0], r.str(0)
+			for ; isList(elementType(t)); t = elementType(t) {
+				var inner []byte
+				for e := range types.Elements(t, list) {
+					inner = append(inner, e.Bytes...)
+				}
+				list = text.UnsafeString(inner)
+			}
+			return r.setContainer(brackets, t, list)
+		}, args[0]), types.JSONText, u)
+		return n, u, cmp.Or(checkArgs(argTypes, aList), checkTransparent(argTypes...), err)
+	}
+}
+
+// setContainer sets the result to an array with the elements of a list of type t, or to an object
+// of which they are the keys and values.
+func (r *rowCall) setContainer(brackets string, t arrow.DataType, list string) (err error) {
+	r.dst = append(r.dst, brackets[0])
+	needsValue := false
+	for e := range types.Elements(t, list) {
+		if e.Index > 0 && !needsValue {
 			r.dst = append(r.dst, ", "...)
 		}
-		r.dst = r.appendElementJSON(r.dst, e, nil)
+		needsValue = brackets == "{}" && !needsValue
+		if !needsValue {
+			r.dst = r.appendElementJSON(r.dst, e, calendar.UTC)
+		} else if r.dst, err = appendSpacedName(r.dst, r.appendElementJSON(nil, e, calendar.UTC)); err != nil {
+			return err
+		}
 	}
-	r.dst = append(r.dst, '}')
+	if needsValue {
+		return sqlstate.InvalidParameter.Wrap(errOddArguments)
+	}
+	r.dst = append(r.dst, brackets[1])
 	return nil
 }

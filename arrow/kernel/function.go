@@ -17,6 +17,7 @@ import (
 type function struct {
 	min, max int
 	bind     binder
+	spread   binder // see spreading; may be nil
 	Traits
 }
 

@@ -68,6 +68,7 @@ type Call struct {
 	Args        []Expr
 	Star        bool // count(*)
 	Distinct    bool
+	Variadic    bool      // the last argument is an array of the remaining ones
 	OrderBy     []SortKey // inside the parentheses
 	WithinGroup []SortKey
 	Filter      Expr    // nil: all rows

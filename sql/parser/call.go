@@ -65,7 +65,13 @@ func (p *parser) arguments(c *Call) {
 	if next.startsOperand() || (mayBeKeyword && isPrefix) {
 		c.Distinct = p.takeAny("distinct", "all") == "distinct"
 	}
-	c.Args = separated(p, p.expr)
+	c.Args = separated(p, func() Expr {
+		if c.Variadic {
+			p.fail("only the last argument can be VARIADIC")
+		}
+		c.Variadic = p.peek(1).startsOperand() && p.take("variadic")
+		return p.expr()
+	})
 	c.OrderBy = p.orderBy()
 }
 

@@ -154,6 +154,10 @@ func (l *Lowering) call(c *Call) plan.Expr {
 		failAt(l.Source, c.Start, "%s is called like an aggregate, but this expression sees one row at a time: "+
 			"compute it under aggregate", c.Name)
 	}
+	if c.Variadic {
+		args := append([]plan.Expr{plan.Lit(c.Name)}, l.lowerAll(c.Args)...)
+		return plan.Expr{Op: plan.OpCall, Func: "variadic", Args: args}
+	}
 	if castFunctions[c.Name] && len(c.Args) == 1 {
 		return l.lower(&Cast{Span: c.Span, Of: c.Args[0], Type: &TypeName{Span: c.Span, Name: c.Name}})
 	}

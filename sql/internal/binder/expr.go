@@ -147,6 +147,8 @@ func (k *block) fieldsOf(tree parser.Expr) (fields []parser.Expr) {
 func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 	f, isAggregate := aggfunc.Lookup(c.Name)
 	switch {
+	case c.Variadic:
+		return e, false
 	case c.Over != nil:
 		return k.windowCall(c), true
 	case f.IsWindow() && c.WithinGroup != nil:
