@@ -12,6 +12,9 @@ type Column struct {
 	Name string
 	Type arrow.DataType
 	Zone *calendar.Zone // in which instants are written; nil: UTC
+	// IsRow marks a struct that is the row of a table or a function. Its text form is (1,a) instead
+	// of JSON.
+	IsRow bool
 }
 
 // Output receives the results of statements.

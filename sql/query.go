@@ -35,7 +35,8 @@ func (x *execution) bindOnce(ctx context.Context, q *parser.Query) (
 
 func columnsOf(b *binder.Binder, r binder.Relation) (columns []Column) {
 	for _, o := range r.Outputs {
-		columns = append(columns, Column{Name: o.Name, Type: b.Type(o.Column), Zone: b.Zone()})
+		isRow := b.IsRow(plan.Col(o.Column))
+		columns = append(columns, Column{Name: o.Name, Type: b.Type(o.Column), Zone: b.Zone(), IsRow: isRow})
 	}
 	return columns
 }

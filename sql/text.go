@@ -20,7 +20,15 @@ func AppendText(dst []byte, t arrow.DataType, v types.Value) []byte {
 
 // AppendText appends a value of the column in the text form of Postgres.
 func (c Column) AppendText(dst []byte, v types.Value) []byte {
-	return text.AppendPostgres(dst, c.Type, v, cmp.Or(c.Zone, calendar.UTC))
+	return text.AppendPostgres(dst, c.TextType(), v, cmp.Or(c.Zone, calendar.UTC))
+}
+
+// TextType returns the type whose text form the column's values have.
+func (c Column) TextType() arrow.DataType {
+	if c.IsRow {
+		return text.RecordOf(c.Type)
+	}
+	return c.Type
 }
 
 func hasZone(t arrow.DataType) bool { return types.HasZone(t) }

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -242,7 +243,8 @@ func toTextOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 	for isList(leaf) {
 		leaf = elementType(leaf)
 	}
-	n, t := spellLeaves(args[0], argTypes[0], zone, types.IsNested(leaf)) // structs and maps are JSON
+	printsAsJSON := types.IsNested(leaf) && !text.IsRecord(leaf)
+	n, t := spellLeaves(args[0], argTypes[0], zone, printsAsJSON)
 	return castOf(n, t, "utf8")
 }
 

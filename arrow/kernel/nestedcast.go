@@ -43,6 +43,8 @@ func castComposite(n node, t, u arrow.DataType) (out node, err error) {
 		out, err = castFromJSON(toJSON(n, t), u)
 	case isList(t) && u.ID() == arrow.STRING:
 		out, err = formatArray(n, t)
+	case text.IsRecord(t) && u.ID() == arrow.STRING:
+		out = formatRecord(n, t)
 	case u.ID() == arrow.STRING:
 		out = textForm(n, t)
 	case t.ID() == arrow.STRING && isList(u):
@@ -215,6 +217,15 @@ func formatArray(n node, t arrow.DataType) (node, error) {
 		r.dst = jsontext.Close(r.dst, '}')
 		return nil
 	}, n), err
+}
+
+// formatRecord casts a row to PostgreSQL's text form, such as (1,a).
+func formatRecord(n node, t arrow.DataType) node {
+	return bytesFunc(func(r *rowCall) error {
+		r.reserve(len(r.str(0)) << types.Depth(t)) // each level doubles the quotes
+		r.dst = text.AppendPostgres(r.dst, t, r.value(0, t), calendar.UTC)
+		return nil
+	}, n)
 }
 
 // textForm converts n to the text that sinks write, which is compact JSON for a nested type.

@@ -49,6 +49,15 @@ func IsRecord(t arrow.DataType) bool {
 	return ok
 }
 
+// RecordOf returns the type of ROW(...) that has the same physical values as the struct type t.
+func RecordOf(t arrow.DataType) arrow.DataType {
+	fields := t.(*arrow.StructType).Fields()
+	for i := range fields {
+		fields[i].Name = "f" + strconv.Itoa(i+1)
+	}
+	return types.StructOf(fields...)
+}
+
 func appendRecord(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zone) []byte {
 	dst = append(dst, '(')
 	for e := range types.Elements(t, v.Bytes) {

@@ -52,7 +52,7 @@ func (s *sender) describeRows(columns []sql.Column, formats []int16) {
 	fields := make([]pgproto3.FieldDescription, len(columns))
 	for c, column := range columns {
 		f := &fields[c]
-		f.DataTypeOID, f.DataTypeSize, f.TypeModifier = pgtypes.Describe(column.Type)
+		f.DataTypeOID, f.DataTypeSize, f.TypeModifier = pgtypes.Describe(column.TextType())
 		f.Name = []byte(column.Name)
 		if isBinary(formats, c) {
 			f.Format = pgproto3.BinaryFormat
@@ -104,7 +104,7 @@ func (r *rows) Rows(rec arrow.RecordBatch) error {
 		vectors[c].Reset(rec.Column(c))
 		encoders[c] = textEncoder(column, r.session.Settings)
 		if isBinary(r.formats, c) {
-			encoders[c] = binaryEncoder(column.Type)
+			encoders[c] = binaryEncoder(column.TextType())
 		}
 	}
 	for i := 0; i < int(rec.NumRows()) && r.err == nil; i++ {

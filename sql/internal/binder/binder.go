@@ -107,6 +107,7 @@ type Binder struct {
 	env    Env
 	source string
 	bare   map[string]bool // the names that stand alone somewhere, and so may denote the row of a table
+	rows   []plan.Expr     // see noteRow
 	guards []*guard        // of the enclosing subqueries
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool

@@ -19,6 +19,8 @@ func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 	isList := func(x plan.Expr) bool { return b.typeOrNull(x).ID() == arrow.LIST }
 	isSum := e.Op == plan.OpAdd || e.Op == plan.OpSub
 	switch a := e.Args; {
+	case e.Op == plan.OpCast && b.IsRow(a[0]) && types.IsText(b.typeOrNull(e)):
+		e.Args = []plan.Expr{b.withoutFieldNames(a[0])}
 	case e.Func == "age" && len(a) == 1:
 		e.Args = []plan.Expr{b.cast(tree, b.now(), types.Date), a[0]}
 	case e.Func == "array" && slices.ContainsFunc(a, isList):

@@ -102,7 +102,10 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 	}
 	for level := s; level != nil && len(n.Parts) == 1; level = level.outer {
 		if t := level.table(n.Parts[0]); t != nil {
-			return wholeRow(t), t.name
+			if t.scalar {
+				return wholeRow(t), t.name
+			}
+			return b.noteRow(wholeRow(t)), t.name
 		}
 	}
 	if e, ok := b.niladic(n); ok {

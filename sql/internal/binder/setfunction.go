@@ -37,6 +37,9 @@ func (k *block) setCall(c *parser.Call) plan.Expr {
 		}
 	}
 	k.sets = append(k.sets, setCall{c, lists[0]})
+	if c.Name != "unnest" {
+		k.noteRow(plan.Col(lists[0].Name))
+	}
 	return plan.Col(lists[0].Name)
 }
 
