@@ -245,6 +245,14 @@ func jsonMinusOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, 
 	}, doc, args[1]), types.JSON, err
 }
 
+var (
+	setParameters = []Parameter{
+		{"jsonb_in", nil}, {"path", nil}, {"replacement", nil}, {"create_if_missing", true},
+		{"null_value_treatment", "use_json_null"},
+	}
+	insertParameters = []Parameter{{"jsonb_in", nil}, {"path", nil}, {"replacement", nil}, {"insert_after", false}}
+)
+
 // jsonSetOf compiles jsonb_set(j, path, value, create), or j #- path if there is no value.
 func jsonSetOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
 	if args[0], args[1], err = documentAndKeys(args, argTypes); err == nil && len(args) > 2 {

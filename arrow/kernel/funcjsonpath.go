@@ -32,6 +32,8 @@ var jsonPathFunctions = map[string]function{
 	"jsonb_path_query_first_tz": pathQueryFirst.functionInZone(),
 }
 
+var pathParameters = []Parameter{{"target", nil}, {"path", nil}, {"vars", "{}"}, {"silent", false}}
+
 // pathUse is a way to turn the items of a path into a result.
 type pathUse struct {
 	returns arrow.DataType
@@ -89,7 +91,7 @@ func (u pathUse) operator(args []node, argTypes []arrow.DataType) (node, arrow.D
 func (u pathUse) function() function {
 	return takes(2, 4, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 		return u.bind(args, argTypes, jsonpath.Options{Variables: []byte("{}")})
-	}).scanning(3).partial(1)
+	}).scanning(3).partial(1).naming(pathParameters...)
 }
 
 // functionInZone defines a form that can compare local times with instants. Its fifth argument is
@@ -102,7 +104,7 @@ func (u pathUse) functionInZone() function {
 		}
 		n := min(len(args), 4)
 		return u.bind(args[:n], argTypes[:n], jsonpath.Options{Variables: []byte("{}"), Zone: zone})
-	}).scanning(3).partial(1).inZone(zoneAfter(2, "{}", false))
+	}).scanning(3).partial(1).naming(pathParameters...).inZone(zoneAfter(2, "{}", false))
 }
 
 var aJSONPath = kind{"a jsonpath or a string", func(t arrow.DataType) bool {

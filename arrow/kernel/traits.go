@@ -11,6 +11,8 @@ type Traits struct {
 	// rows. In FROM, a list of column definitions can take its place. It is 0 for other functions.
 	RowArgument int
 
+	Parameters []Parameter // nil unless SQL may pass the arguments by name
+
 	Access Access // how it reads its first argument
 	// Scans is the number of leading arguments of which it may read any member, although it looks up no name.
 	Scans int
@@ -18,6 +20,12 @@ type Traits struct {
 	firstPartial int      // see partial; 0 if the function is total
 	zone         zoneRule // nil if it ignores the session time zone
 	firstUnified int      // see unifying; 0 if it unifies nothing
+}
+
+// Parameter is the name of an argument, and its value if it is omitted.
+type Parameter struct {
+	Name    string
+	Default any // nil if the argument is required
 }
 
 // Access is the part of a nested or JSON value that a function reads.
@@ -43,6 +51,11 @@ func (a Access) LooksUp() bool { return a >= Member }
 // set marks a set-returning function. column may be empty.
 func (f function) set(column string) function {
 	f.ReturnsSet, f.SetColumn = true, column
+	return f
+}
+
+func (f function) naming(parameters ...Parameter) function {
+	f.Parameters = parameters
 	return f
 }
 

@@ -66,7 +66,8 @@ type Call struct {
 	Span
 	Name        string // in lower case
 	Args        []Expr
-	Star        bool // count(*)
+	Named       []SelectItem // arguments of the form name => value, which follow Args
+	Star        bool         // count(*)
 	Distinct    bool
 	Variadic    bool      // the last argument is an array of the remaining ones
 	OrderBy     []SortKey // inside the parentheses

@@ -65,13 +65,19 @@ func (p *parser) arguments(c *Call) {
 	if next.startsOperand() || (mayBeKeyword && isPrefix) {
 		c.Distinct = p.takeAny("distinct", "all") == "distinct"
 	}
-	c.Args = separated(p, func() Expr {
-		if c.Variadic {
-			p.fail("only the last argument can be VARIADIC")
+	for more := true; more; more = !c.Variadic && p.take(",") {
+		if assign := p.peek(1).key; assign == "=>" || assign == ":=" {
+			name := p.ident()
+			p.next()
+			c.Named = append(c.Named, SelectItem{p.expr(), name})
+			continue
+		}
+		if c.Named != nil {
+			p.fail("an argument without a name cannot follow one with a name")
 		}
 		c.Variadic = p.peek(1).startsOperand() && p.take("variadic")
-		return p.expr()
-	})
+		c.Args = append(c.Args, p.expr())
+	}
 	c.OrderBy = p.orderBy()
 }
 

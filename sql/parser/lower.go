@@ -154,6 +154,9 @@ func (l *Lowering) call(c *Call) plan.Expr {
 		failAt(l.Source, c.Start, "%s is called like an aggregate, but this expression sees one row at a time: "+
 			"compute it under aggregate", c.Name)
 	}
+	if c.Named != nil {
+		l.check(c.Named[0].Expr, errors.New("only SQL passes arguments by name: list them in order"))
+	}
 	if c.Variadic {
 		args := append([]plan.Expr{plan.Lit(c.Name)}, l.lowerAll(c.Args)...)
 		return plan.Expr{Op: plan.OpCall, Func: "variadic", Args: args}

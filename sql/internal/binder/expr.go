@@ -147,6 +147,10 @@ func (k *block) fieldsOf(tree parser.Expr) (fields []parser.Expr) {
 func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 	f, isAggregate := aggfunc.Lookup(c.Name)
 	switch {
+	case c.Named != nil:
+		positional := *c
+		positional.Args, positional.Named = k.positional(c, c.Name, c.Args, c.Named), nil
+		return k.expr(&positional), true
 	case c.Variadic:
 		return e, false
 	case c.Over != nil:

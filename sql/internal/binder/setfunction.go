@@ -204,7 +204,9 @@ func (b *Binder) timeSeries(in *algebra.Node, series plan.Expr, position string)
 // tableFunction binds a function in FROM, which may read the items to its left.
 func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
 	if f.Named != nil {
-		b.unsupported(f.Named[0].Expr, "a named argument of "+f.Name)
+		positional := *f
+		positional.Args, positional.Named = b.positional(f, f.Name, f.Args, f.Named), nil
+		f = &positional
 	}
 	k := b.newBlock(f, algebra.Unit(), &scope{outer: lateral})
 	defer k.enter(clause{name: "FROM"})()
