@@ -25,6 +25,10 @@ func (p *parser) typeName() *TypeName {
 		p.next()
 		t.Schema, t.Name = t.Name, strings.ToLower(p.identifier().Name)
 	}
+	// In Postgres' catalog, _int4 is the name of int4[].
+	if element, ok := strings.CutPrefix(t.Name, "_"); ok && t.Schema == "" && types.Named(element) != nil {
+		t.Name, t.Children = "array", []*TypeName{{Span: p.spanFrom(start), Name: element}}
+	}
 	if t.Name == "row" {
 		t.Name = "struct"
 	}
