@@ -8,9 +8,10 @@ import (
 
 // Schema metadata keys. Their values are JSON, and are checkpointed with the source's schema.
 const (
-	keyMetadata      = "sabot.change_key"
-	encodingMetadata = "sabot.encodings"
-	identityMetadata = "sabot.identity"
+	keyMetadata       = "sabot.change_key"
+	encodingMetadata  = "sabot.encodings"
+	identityMetadata  = "sabot.identity"
+	collationMetadata = "sabot.collation"
 )
 
 func annotate(s *arrow.Schema, key string, value any) *arrow.Schema {
@@ -26,9 +27,9 @@ func annotation[T any](s *arrow.Schema, key string) (value T, ok bool) {
 	return value, ok
 }
 
-// KeepAnnotations returns s with the change key, encodings and identity copied from another schema.
+// KeepAnnotations returns s with the change key, encodings, identity and collation copied from another schema.
 func KeepAnnotations(s, from *arrow.Schema) *arrow.Schema {
-	for _, key := range []string{keyMetadata, encodingMetadata, identityMetadata} {
+	for _, key := range []string{keyMetadata, encodingMetadata, identityMetadata, collationMetadata} {
 		if value, ok := annotation[json.RawMessage](from, key); ok {
 			s = annotate(s, key, value)
 		}
@@ -44,6 +45,18 @@ func ChangeSchema(columns []arrow.Field, key []string) *arrow.Schema {
 
 // ChangeKey returns the key of a ChangeSchema. For any other schema, ok is false.
 func ChangeKey(s *arrow.Schema) (key []string, ok bool) { return annotation[[]string](s, keyMetadata) }
+
+// WithDefaultCollation returns s with the default collation of the database that has the table, as
+// types.WithCollation takes it. SQL applies it to the strings that it computes from other types.
+func WithDefaultCollation(s *arrow.Schema, name string) *arrow.Schema {
+	return annotate(s, collationMetadata, name)
+}
+
+// DefaultCollation returns the name that was passed to WithDefaultCollation, or "".
+func DefaultCollation(s *arrow.Schema) string {
+	name, _ := annotation[string](s, collationMetadata)
+	return name
+}
 
 // WithEncodings returns s with the encodings that a source has inferred for its columns, by name.
 // The engine passes them to Open in OpenRequest.Described.

@@ -83,7 +83,7 @@ func hasCurrentGlibcOrder(version string) bool {
 // Sabot's, and those columns are plain strings.
 func (c *catalog) resolveCollations() {
 	fallback := c.Collations[""]
-	defaultsToBytes := fallback.name() == byteOrder || fallback.name() == codePointOrder
+	defaultsToBytes := c.defaultCollation() == ""
 	for i := range c.Columns {
 		column := &c.Columns[i]
 		switch k := c.Collations[column.Name]; {
@@ -94,4 +94,12 @@ func (c *catalog) resolveCollations() {
 			column.Collation = k.name()
 		}
 	}
+}
+
+// defaultCollation returns the name of the database's collation, or "" if it sorts by bytes.
+func (c *catalog) defaultCollation() string {
+	if name := c.Collations[""].name(); name != byteOrder && name != codePointOrder {
+		return name
+	}
+	return ""
 }

@@ -113,6 +113,9 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	if !s.InsertsOnly {
 		schema = connectors.ChangeSchema(fields, c.Key)
 	}
+	if name := c.defaultCollation(); name != "" {
+		schema = connectors.WithDefaultCollation(schema, name)
+	}
 	incarnation, err := incarnationOf(ctx, db)
 	if err != nil {
 		return nil, nil, err

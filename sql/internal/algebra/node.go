@@ -67,6 +67,8 @@ type Table struct {
 	Name   string
 	Schema *arrow.Schema
 	Key    []string // the primary key; nil: none
+	// Collation is the default of the database that has the table. It is empty if that is Sabot's.
+	Collation string
 	// Rows estimates the number of rows. It is 0 in jobs, whose plans must not depend on their input.
 	Rows float64
 	// Partitioned is set if the stream may have passed a shuffle.

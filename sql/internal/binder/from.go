@@ -143,6 +143,9 @@ func (b *Binder) copyOf(r Relation) Relation {
 
 func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source {
 	n, names := b.Scan(t), table{name: name}
+	if !slices.Contains(b.collations, t.Collation) {
+		b.collations = append(b.collations, t.Collation)
+	}
 	for _, e := range n.Exprs {
 		b.eventTimes[e.Name] = t.EventTime != "" && e.Column == t.EventTime
 		names.columns = append(names.columns, Output{Name: e.Column, Column: e.Name})

@@ -12,13 +12,16 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// finish applies to a lowered node what only a query has: the clock and the session time zone. It
-// refuses the extensions of job files whose mistaken use would go unnoticed in SQL.
+// finish applies to a lowered node what only a query has: the clock, the session time zone and the
+// default collation. It refuses the extensions of job files whose mistaken use would go unnoticed in SQL.
 func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 	e.Args = b.relativeTimes(tree, e)
 	isList := func(x plan.Expr) bool { return b.typeOrNull(x).ID() == arrow.LIST }
 	isSum := e.Op == plan.OpAdd || e.Op == plan.OpSub
 	switch a := e.Args; {
+	case e.Op == plan.OpIf && b.isDefaultCollation(a[2]) && a[2].Args[0].Op == plan.OpIf:
+		// The later branches of a CASE have no type of their own, because their literals adapt to this one.
+		e.Args = []plan.Expr{a[0], a[1], a[2].Args[0]}
 	case e.Op == plan.OpCast && b.IsRow(a[0]) && types.IsText(b.typeOrNull(e)):
 		e.Args = []plan.Expr{b.withoutFieldNames(a[0])}
 	case e.Func == "age" && len(a) == 1:
@@ -28,7 +31,7 @@ func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 	case isSum && types.IsInteger(b.typeOrNull(a[1])) && b.typeOrNull(a[0]).ID() == arrow.TIMESTAMP:
 		b.fail(tree, sqlstate.UndefinedFunction, "a timestamp takes an interval, not an integer: write n * interval '1 day'")
 	}
-	return b.inZone(tree, e)
+	return b.withDefaultCollation(b.inZone(tree, e))
 }
 
 var relativeDays = map[string]int{"now": 0, "yesterday": -1, "today": 0, "tomorrow": 1}

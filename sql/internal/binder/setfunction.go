@@ -56,7 +56,7 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 		k.fail(at, sqlstate.UndefinedFunction, "unnest needs an array")
 	}
 	for i, e := range lists {
-		t := k.typeOf(at, e)
+		k.typeOf(at, e)
 		if name != "unnest" && k.Checker().MayFail(e) { // the call stays outermost, so that a series is still chunked
 			lists[i].Args = mapped(e.Args, func(arg plan.Expr) plan.Expr {
 				if len(arg.Columns()) == 0 {
@@ -65,6 +65,8 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 				return k.whereNeeded(arg)
 			})
 		}
+		lists[i] = k.withDefaultCollation(lists[i])
+		t := k.MustTypeOf(lists[i])
 		if types.IsJSON(t) {
 			t = types.JSON
 		} else {

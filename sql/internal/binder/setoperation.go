@@ -93,7 +93,7 @@ func (b *Binder) newCommon(at node, construct, name string, values []plan.Expr, 
 	if hasLiterals {
 		t = kernel.LiteralType(t)
 	}
-	return b.New(name, t)
+	return b.New(name, b.collatedType(t))
 }
 
 // values binds VALUES. want has the types of the first columns if they are inserted into a table.

@@ -92,6 +92,44 @@ func TestTypesOfACapturedTable(t *testing.T) {
 	}
 }
 
+// Strings that derive from no string column have the collation of their database.
+func TestDefaultCollationOfADatabase(t *testing.T) {
+	admin := newOracle(t)
+	admin.inPostgres("create database english locale_provider icu icu_locale 'en-US' encoding utf8 template template0")
+	defer admin.inPostgres("drop database english with (force)")
+	o := oracleAt(t, admin.url[:strings.LastIndexByte(admin.url, '/')]+"/english")
+	defer o.dropSlots()
+	o.inPostgres("create type tier as enum ('free', 'Team')", "create table p (id int primary key, doc jsonb, e tier)",
+		`insert into p values (1, '{"n": "ann", "Z": 1}', 'free'), (2, '{"n": "Bob"}', 'Team'), (3, '{"n": "_eve"}', null)`)
+	script := o.connected("p", "")
+	if err := ask(t.Context(), o.session, script).err; err != nil {
+		t.Fatal(err)
+	}
+	queries := []string{
+		"select id from p order by doc ->> 'n' limit 2",
+		"select min(doc ->> 'n'), max(e::text), count(*) filter (where doc ->> 'n' < 'b') from p",
+		"select upper(doc ->> 'n') || '!', count(*) from p group by doc ->> 'n' order by 1 limit 1",
+		"select case when id = 1 then 'a' when id = 2 then 'B' else 'c' end from p order by 1 limit 1",
+		"select max(case when id = 1 then e when id = 2 then 'free' else 'Team' end) from p",
+		"select 'a' from p union select 'B' order by 1 limit 1",
+		"select max(k), string_agg(k, '' order by k), count(*) filter (where k > 'o') from p, jsonb_object_keys(doc) k",
+		`select id from p order by (doc ->> 'n') collate "C" limit 1`,
+		"select array_agg(distinct doc ->> 'n') from p",
+	}
+	for i, q := range queries {
+		o.once(q)
+		script += createView(fmt.Sprint("view", i), len(o.expected(q).columns), q) + ";\n"
+	}
+	options := run.Options{Bucket: t.TempDir()}
+	for step, change := range []string{"select", `insert into p values (4, '{"n": "Ada"}', 'free')`} {
+		o.inPostgres(change)
+		if err := o.runJob(script, options); err != nil {
+			t.Fatal(err)
+		}
+		o.checkPublished(options.Bucket, queries, step)
+	}
+}
+
 // A view follows the order of its source, also if that changes.
 func TestChangedEnumsAndCollations(t *testing.T) {
 	o, options := newOracle(t), run.Options{Bucket: t.TempDir()}

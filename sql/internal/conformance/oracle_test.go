@@ -104,8 +104,9 @@ type oracle struct {
 	session  *sql.Session
 }
 
-func newOracle(t *testing.T) *oracle {
-	url := server.Get(t).Database(t).URL
+func newOracle(t *testing.T) *oracle { return oracleAt(t, server.Get(t).Database(t).URL) }
+
+func oracleAt(t *testing.T, url string) *oracle {
 	conn, err := pgconn.Connect(t.Context(), url+"?timezone=UTC&jit=off")
 	if err != nil {
 		t.Fatal(err)
@@ -241,7 +242,9 @@ func difference(want, got answer, ordered bool) string {
 	if want.err != nil {
 		return ""
 	}
-	if !slices.EqualFunc(want.kinds, got.kinds, func(w, g string) bool { return w == "" || w == g || w+g == "varchartext" || w+g == "textvarchar" }) {
+	// A cast to varchar yields a text, as docs/sql.md says.
+	plain := strings.NewReplacer("varchar", "text").Replace
+	if !slices.EqualFunc(want.kinds, got.kinds, func(w, g string) bool { return w == "" || plain(w) == plain(g) }) {
 		return fmt.Sprintf("the types are %q, want %q", got.kinds, want.kinds)
 	}
 	w, g := want.comparable(want, ordered), got.comparable(want, ordered)
