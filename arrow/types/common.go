@@ -92,11 +92,11 @@ func CommonInstant(t, u arrow.DataType) arrow.DataType {
 func CommonInteger(list ...arrow.DataType) arrow.DataType {
 	width := 0
 	for _, t := range list {
-		switch d := Describe(t); {
+		switch {
 		case arrow.IsSignedInteger(t.ID()):
-			width = max(width, d.Width)
+			width = max(width, Describe(t).Width)
 		case arrow.IsUnsignedInteger(t.ID()):
-			width = max(width, 2*d.Width)
+			width = max(width, 2*Describe(t).Width)
 		}
 	}
 	switch width {

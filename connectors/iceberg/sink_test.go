@@ -190,8 +190,8 @@ func TestAnObsoleteVersionIsNoCommit(t *testing.T) {
 }
 
 const (
-	allTypes = "b bool; i8 int8; i int32; u uint64; f float32; d decimal(9, 2); s string; y binary; day date; t time; " +
-		"at timestamp; local timestamp_ntz; v interval; j json; l list<struct<n int16, at timestamp>>; m map<string, list<float64>>"
+	allTypes = "b bool; i8 tinyint; i int32; u uint64; f float32; d decimal(9, 2); s string; y binary; day date; t time; " +
+		"at timestamptz; local timestamp; v interval; j jsonb; l list<struct<n int16, at timestamptz>>; m map<string, list<float64>>"
 	allValues = `true|-8|32|18446744073709551615|1.5|-12.34|ä|YQ==|2024-02-29|12:34:56|2024-02-29T01:02:03.000004Z|` +
 		`2024-02-29T01:02:03|1 mon|{"a":1}|[{"n":1,"at":"1969-12-31T23:59:59Z"},null]|{"k":[0.5,null]}`
 )

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -112,16 +111,5 @@ func TestRandomNestedSink(t *testing.T) {
 	s.same("table accounts", "select * from jsonb_populate_recordset(null::accounts, $j$["+
 		strings.Join(nestedtest.Lines(rows), ",")+"]$j$)")
 	s.Exec("alter table accounts add id serial primary key")
-	var columns []string
-	for _, f := range fields {
-		column := pgx.Identifier{f.Name}.Sanitize()
-		// A captured timestamp is read as UTC, so the copy has a timestamptz.
-		if list, ok := f.Type.(*arrow.ListType); ok && types.IsLocalTimestamp(list.Elem()) {
-			column += "::timestamptz[]"
-		} else if types.IsLocalTimestamp(f.Type) {
-			column += "::timestamptz"
-		}
-		columns = append(columns, column)
-	}
-	s.expect("select " + strings.Join(columns, ", ") + ", id from accounts")
+	s.expect("table accounts")
 }

@@ -35,8 +35,7 @@ func (s *source) functionsPage() string {
 	var b strings.Builder
 	b.WriteString(generated + "# Function index\n\nAll functions by name. " +
 		"The linked pages explain them, with examples.\n")
-	b.WriteString("\n## Scalar functions\n\nThey work in SQL, in job files and with `sabot.Call` in Go. Each `jsonb` " +
-		"function also has a `json` name.\n" +
+	b.WriteString("\n## Scalar functions\n\nThey work in SQL, in job files and with `sabot.Call` in Go.\n" +
 		"SQL adds [functions of the clock, and Flink's spellings](../sqlstreams.md).\n\n")
 	s.scalarTable(&b)
 	b.WriteString("\n## Aggregate functions\n\nSee [aggregates](../aggregates.md) and [SQL](../sql.md).\n\n")

@@ -24,9 +24,10 @@ func TestCasts(t *testing.T) {
 				for _, through := range []string{"", "::text"} {
 					q := fmt.Sprintf("select %s%s::%s as c", value, through, target)
 					want, got := o.expected(q), ask(t.Context(), o.session, q)
-					// Postgres reads odd text, such as {1} as an interval. Sabot reads JSON as an array.
+					// Postgres reads odd text, such as {1} as an interval. Sabot reads JSON as an array, and Infinity as JSON.
 					refusesText := through != "" && got.exit == 1
-					if want.exit == 2 || refusesText || (kind == 'o' && strings.HasSuffix(target, "[]")) {
+					isExtension := (kind == 'o' && strings.HasSuffix(target, "[]")) || (kind == 'f' && target == "jsonb")
+					if want.exit == 2 || refusesText || isExtension {
 						continue
 					}
 					if d := difference(want, got, false); d != "" {

@@ -22,7 +22,8 @@ func Published(query, dir string) ([]Row, error) { return published(query, dir, 
 // PublishedByFlink is like Published, but expects Flink's timestamp and decimal types.
 func PublishedByFlink(query, dir string) ([]Row, error) {
 	types := maps.Clone(kinds)
-	types["time"] = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
+	types["time"] = &arrow.TimestampType{Unit: arrow.Microsecond}
+	types["int32"] = arrow.PrimitiveTypes.Int64
 	types["decimal"] = &arrow.Decimal128Type{Precision: 24, Scale: 3}
 	return published(query, dir, types)
 }
@@ -125,6 +126,7 @@ func folder(dir, path, column string) (string, error) {
 // kinds are the types in which columns are published.
 var kinds = map[string]arrow.DataType{
 	"int":     arrow.PrimitiveTypes.Int64,
+	"int32":   arrow.PrimitiveTypes.Int32,
 	"text":    arrow.BinaryTypes.String,
 	"time":    arrow.FixedWidthTypes.Timestamp_us,
 	"decimal": &arrow.Decimal128Type{Precision: 23, Scale: 3},
@@ -158,6 +160,8 @@ func (l *changelog) values(t arrow.Table, c column, f func(i int, v any)) error 
 
 func value(chunk arrow.Array, i int) any {
 	switch chunk := chunk.(type) {
+	case *array.Int32:
+		return int64(chunk.Value(i))
 	case *array.Int64:
 		return chunk.Value(i)
 	case *array.Timestamp:

@@ -52,7 +52,7 @@ var Queries = map[string]Query{
 	"q11": {Columns: "bidder int, bid_count int, starttime time, endtime time", Rows: q11},
 	"q12": {Columns: "bidder int, bid_count int, starttime time, endtime time", Rows: q12, Reduce: q12Totals},
 	"q13": {Columns: "auction int, bidder int, price int, dateTime time, value text", Rows: q13},
-	"q14": {Columns: "auction int, bidder int, price decimal, bidTimeType text, dateTime time, extra text, c_counts int",
+	"q14": {Columns: "auction int, bidder int, price decimal, bidTimeType text, dateTime time, extra text, c_counts int32",
 		Rows: q14},
 	"q15": {Columns: "day text, " + counts, Key: "day", Rows: q15},
 	"q16": {Columns: "channel text, day text, minute text, " + counts, Key: "channel day", Rows: q16},
