@@ -22,6 +22,14 @@ func (b *Binder) noteRow(e plan.Expr) plan.Expr {
 	return e
 }
 
+// likeColumn records that e is a row if the column from which it takes its value is one. It returns e.
+func (b *Binder) likeColumn(column string, e plan.Expr) plan.Expr {
+	if b.IsRow(plan.Col(column)) {
+		return b.noteRow(e)
+	}
+	return e
+}
+
 // IsRow reports whether e is the row of a table or a function.
 func (b *Binder) IsRow(e plan.Expr) bool {
 	if kernel.TraitsOf(e.Func).RowArgument > 0 {

@@ -178,7 +178,7 @@ func (k *block) subqueryValue(s *parser.Subquery) plan.Expr {
 	k.subqueryNames[s] = r.Outputs[0].Name
 	if s.Kind == parser.ScalarSubquery && r.Node.AtMostOneRow() {
 		copied := k.define(value, plan.Col(value))
-		return k.join(s, r.Node.Project(copied))[0]
+		return k.likeColumn(value, k.join(s, r.Node.Project(copied))[0])
 	}
 	t := types.ListOf(k.Type(value))
 	list := plan.Agg{Func: plan.ArrayAgg, Column: value, Name: k.New("values", t)}
@@ -187,7 +187,7 @@ func (k *block) subqueryValue(s *parser.Subquery) plan.Expr {
 		return plan.Coalesce(k.join(s, r.Node.Aggregate(nil, list))[0], plan.Cast("{}", t))
 	}
 	// The check follows the join, so it fails only for the rows that need the value.
-	return k.guarded(plan.Call("single_element", k.join(s, r.Node.Aggregate(nil, list))[0]))
+	return k.likeColumn(value, k.guarded(plan.Call("single_element", k.join(s, r.Node.Aggregate(nil, list))[0])))
 }
 
 func (k *block) exists(at node, rows *algebra.Node) plan.Expr {
