@@ -12,6 +12,7 @@ operators:
     from: flights
     key_by: [origin]
     window: {tumbling: 1h}
-    aggregate: {flights: count(), avg_delay: avg(delay), max_delay: max(delay)}
+    # The mean of integers would be an exact numeric, which Parquet stores as text.
+    aggregate: {flights: count(), avg_delay: avg(delay::float8), max_delay: max(delay)}
 sinks:
   parquet: {from: hourly, file: {url: "${output}", format: parquet}}

@@ -185,7 +185,10 @@ func testParsersAgree(t *testing.T, d *types.Descriptor) {
 		rounds := d.Layout == types.Decimal || d.Type == types.Date || d.Type == types.Time
 		// As in PostgreSQL, it also accepts a numeric's spelling of infinity for a timestamp.
 		ignoresCase := d.Type.ID() == arrow.TIMESTAMP && strings.HasSuffix(s, "Infinity")
-		if cast != nil && (want != rejected || (!rounds && !ignoresCase)) {
+		// A cast to timestamp ignores an offset, which a source applies.
+		local, _ := types.ParseLocalTime(s)
+		ignoresOffset := types.IsLocalTimestamp(d.Type) && want != rejected && types.Format(d.Type, local) != want
+		if cast != nil && !ignoresOffset && (want != rejected || (!rounds && !ignoresCase)) {
 			got["cast"] = rejected
 			if c, err := cast.Eval([]arrow.Array{parsed(types.String, s)}, 1); err == nil {
 				got["cast"] = cell(c, 0)

@@ -34,7 +34,7 @@ func TestStateSurvivesChanges(t *testing.T) {
 			"aggregate: {a: sum(m + 1), b: sum(n * 2)}}" + bounds, files,
 			[]string{"a: sum(m + 1), ", ""}, "a,4,5,4 x,0,0,30", "a,14 b,10"},
 		"window widens": {"w: {from: in, key_by: [k], window: {tumbling: 10m}, " + all + bounds, files,
-			decimal, "a,2,5,4 a,0.5,5,4 x,0,0,30", "a,5.50,2.00,3,20,1.375 b,5.00,5.00,1,30,5"},
+			decimal, "a,2,5,4 a,0.5,5,4 x,0,0,30", "a,5.50,2.00,3,20,1.3750000000000000 b,5.00,5.00,1,30,5.0000000000000000"},
 		"groups widen": {"z: {from: in, key_by: [k], " + all, changes,
 			float, "a,2,5,4 a,3,5,4", "a,3,2,2,20,1.5- a,8,3,3,5,2+"},
 		"key widens": {"w: {from: in, key_by: [n], window: {session: 5m}, " +

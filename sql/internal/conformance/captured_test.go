@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 )
@@ -34,6 +35,10 @@ func (o *oracle) runJob(script string, options run.Options) error {
 }
 
 func (o *oracle) dropSlots() {
+	// The server releases a slot only after its client has gone.
+	tier.Wait(o.t, "inactive slots", func() bool {
+		return len(o.expected("select 1 from pg_replication_slots where active and database = current_database()").rows) == 0
+	})
 	o.inPostgres("select pg_drop_replication_slot(slot_name) from pg_replication_slots " +
 		"where database = current_database()")
 }

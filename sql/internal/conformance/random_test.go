@@ -357,6 +357,9 @@ func (g *generator) selection(outer []column, kinds string, depth int) string {
 // window returns a window function that has the same value for all peers.
 func (g *generator) window(own []column, kind byte) string {
 	call := g.fill(g.pick(aggregateForms[kind]...), own, 0)
+	if !strings.HasSuffix(call, ")") { // OVER cannot follow a cast
+		return g.expr(own, kind, 0)
+	}
 	partition := g.pick("", "partition by "+own[g.IntN(len(own))].text)
 	if kind == 'i' && g.oneIn(3) {
 		call = g.pick("rank()", "dense_rank()")
