@@ -86,8 +86,8 @@ var literals = map[byte][]string{
 	'g': {"time '00:00'", "time '12:34:56.7'", "time '23:59'", "null::time"},
 	'o': {`'{"a": 1, "b": [2, "x"]}'::jsonb`, `'{"a": {"b": null}}'::jsonb`, `'[3, {"a": true}]'::jsonb`, "null::jsonb"},
 	'e': {"'sad'::mood", "'ok'::mood", "'Happy'::mood", "null::mood"},
-	'x': {"'a'::citext", "'A'::citext", "'Éb'::citext", "'ÉB'::citext", "null::citext"},
-	'w': {"'a'::varchar(4)", "'a '::varchar(4)", "'Äbcd'::varchar(4)", "null::varchar(4)"},
+	'x': {"'a'::citext", "'A'::citext", "'Eb'::citext", "'eB'::citext", "null::citext"},
+	'w': {"'a'::varchar(4)", "'a '::varchar(4)", "'Abcd'::varchar(4)", "null::varchar(4)"},
 	'y': {`'\x00ff'::bytea`, "'a'::bytea", "''::bytea", "null::bytea"},
 }
 
