@@ -6,7 +6,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -33,7 +32,6 @@ func (a arguments) str(k int) string {
 	a.spend(len(s))
 	return s
 }
-func (a arguments) decimal(k int) decimal.Num { return a.values[k].Decimals[a.row] }
 
 // strOr returns an optional argument or its default.
 func (a arguments) strOr(k int, absent string) string {

@@ -18,7 +18,7 @@ var (
 )
 
 // syntaxOnly lists the entries of the kernel's tables that implement operators and constructors.
-var syntaxOnly = []string{"in", "between", "field", "subscript", "slice", "array", "any", "all"}
+var syntaxOnly = []string{"in", "between", "field", "subscript", "slice", "array", "any", "all", "variadic"}
 
 func (s *source) functionsPage() string {
 	const binder = "sql/internal/binder"

@@ -219,7 +219,11 @@ func (b *builder) keyValues(k joinKey) (sides [2]plan.Expr, ok bool) {
 	x, y := b.MustTypeOf(sides[0]), b.MustTypeOf(sides[1])
 	sameEncoding := rowkey.Common([]arrow.Field{{Type: x}}, []arrow.Field{{Type: y}}) != nil
 	if !arrow.TypeEqual(x, y) && (k.nullSafe || !sameEncoding) {
-		common, err := b.TypeOf(plan.Coalesce(sides[0], sides[1]))
+		either := plan.Coalesce(sides[0], sides[1])
+		if types.IsPadded(b.MustTypeOf(sides[1])) { // a varchar is compared with a char(n) as bpchar, on either side
+			either = plan.Coalesce(sides[1], sides[0])
+		}
+		common, err := b.TypeOf(either)
 		if err != nil {
 			return sides, false
 		}

@@ -51,7 +51,11 @@ func (k *block) applyDefinitions(row *parser.TypeName, items []item) {
 	for i, definition := range row.Children {
 		declared, err := definition.Type()
 		k.check(definition, sqlstate.UndefinedObject, err)
-		if t := k.MustTypeOf(items[i].expr); !arrow.TypeEqual(t, declared) {
+		t := k.MustTypeOf(items[i].expr)
+		if arrow.TypeEqual(t, k.withCollation(declared)) { // the rows have the default collation of their database
+			declared = t
+		}
+		if !arrow.TypeEqual(t, declared) {
 			k.fail(definition, sqlstate.DatatypeMismatch, "the column %q has type %s", row.Fields[i], types.Name(t))
 		}
 		items[i].name, items[i].expr = row.Fields[i], k.cast(definition, definition.Fit(items[i].expr), declared)

@@ -92,6 +92,7 @@ func TestTypesOfACapturedTable(t *testing.T) {
 		"select u from p union select 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'",
 		"select c = v, c in (select v from p), c like 'ab_%', c ~ 'b$', c = rtrim(v), max(v) over () from p",
 		"select max(e), count(*) filter (where e > 'free'::public.tier) from p",
+		"select x.id, y.id from p x join p y on x.v = y.c",
 	} {
 		o.once(q)
 	}
@@ -120,6 +121,7 @@ func TestDefaultCollationOfADatabase(t *testing.T) {
 		"select max(k), string_agg(k, '' order by k), count(*) filter (where k > 'o') from p, jsonb_object_keys(doc) k",
 		`select id from p order by (doc ->> 'n') collate "C" limit 1`,
 		"select array_agg(distinct doc ->> 'n') from p",
+		"select max(n) from p, jsonb_to_recordset(jsonb_build_array(doc)) x(n text)",
 	}
 	for i, q := range queries {
 		o.once(q)
