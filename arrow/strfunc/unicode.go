@@ -14,7 +14,7 @@ import (
 
 var codePoint = regexp.MustCompile(`^(?:u?[[:xdigit:]]{4}|\+[[:xdigit:]]{6}|U[[:xdigit:]]{8})`)
 
-// DecodeUnicode replaces the sequences \XXXX, \+XXXXXX, \uXXXX and \UXXXXXXXX by their characters.
+// DecodeUnicode replaces sequences like \0041, \+000041, \u0041 and \U00000041 by their characters.
 // They begin with the given escape character instead of the backslash. If doubled, it stands for
 // itself.
 func DecodeUnicode(s, escape string) (string, error) {

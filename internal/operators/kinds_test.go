@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -67,7 +68,7 @@ func describedTablesAreOpened(t *testing.T, name plan.NodeKind, sample kindtest.
 	for _, s := range store.Specs() {
 		line := s.Name + ":"
 		for _, f := range s.Schema {
-			line += " " + f.Name + " " + f.Type.String()
+			line += " " + f.Name + " " + types.ArrowName(f.Type)
 		}
 		want = append(want, line)
 	}

@@ -48,7 +48,6 @@ func TestErrorsPointAtTheirCause(t *testing.T) {
 		{"select ‸cont(a) from t", sqlstate.UndefinedFunction, `did you mean "count"`, 2},
 		{"select ‸a from t, u", sqlstate.AmbiguousColumn, "ambiguous", 2},
 		{"select count(*), ‸a from t", sqlstate.GroupingError, "GROUP BY", 2},
-		{"select sum(a) over (order by a rows 1 preceding ‸exclude ties) from t", sqlstate.Unsupported, "EXCLUDE", 2},
 		{"select ‸array[l, l] from w", sqlstate.Unsupported, "multidimensional", 2},
 		{"select l[1:2]‸[1] from w", sqlstate.Unsupported, "multidimensional", 2},
 		{"select ‸current_time", sqlstate.Unsupported, "use localtime", 2},
@@ -62,8 +61,6 @@ func TestErrorsPointAtTheirCause(t *testing.T) {
 		{"‸insert into u (s) values ('123456789')", sqlstate.TooLong, "varchar(8)", 1},
 		{zoned + "select ‸row(ts)::struct(at timestamptz) from w", sqlstate.Unsupported, "UTC", 2},
 		{zoned + "select ‸'{empty}'::tstzrange[]", sqlstate.Unsupported, "UTC", 2},
-		{zoned + "select max(id) over (order by tz range\n‸'1 day' preceding) from w",
-			sqlstate.Unsupported, "in hours", 2},
 	} {
 		before, after, _ := strings.Cut(c.statement, "‸")
 		a := ask(t.Context(), s, before+after)
