@@ -206,9 +206,8 @@ func TestTypesAndTransformsRoundTrip(t *testing.T) {
 			publish(t, s, n+1, schema, allValues, nulls, strings.Replace(allValues, "ä", fmt.Sprint("äb", n), 1))
 		}
 		rows := contentOf(t, s.Table)
-		want := strings.NewReplacer("03|1 mon", "03Z|1 mon").Replace(allValues)
-		if len(rows) != 14 || !slices.Contains(rows, want) || !slices.Contains(rows, nulls) {
-			t.Errorf("partitioned by %v: got %d rows, want 14 with\n%s:\n%s", by, len(rows), want, strings.Join(rows, "\n"))
+		if len(rows) != 14 || !slices.Contains(rows, allValues) || !slices.Contains(rows, nulls) {
+			t.Errorf("partitioned by %v: got %d rows, want 14 with\n%s:\n%s", by, len(rows), allValues, strings.Join(rows, "\n"))
 		}
 	}
 }

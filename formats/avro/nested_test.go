@@ -107,7 +107,8 @@ func TestExcessiveValues(t *testing.T) {
 func generator(seed uint64) *nestedtest.Generator {
 	g := nestedtest.New(seed)
 	g.Leaves = slices.DeleteFunc(g.Leaves, func(t arrow.DataType) bool {
-		return arrow.TypeEqual(t, types.Timestamp) || types.IsBigNumeric(t)
+		// An Avro schema describes these as other types.
+		return arrow.TypeEqual(t, types.Timestamp) || types.IsBigNumeric(t) || types.IsJSONText(t)
 	})
 	return g
 }

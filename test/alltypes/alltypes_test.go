@@ -48,6 +48,7 @@ func TestEveryType(t *testing.T) {
 				return // the job groups and joins by the type; TestViewsOfEveryType stores it
 			}
 			t.Run("operators", func(t *testing.T) {
+				d := inKeyForm(d)
 				got := runWithRestart(t, d, ordered)
 				for name, rows := range reference {
 					wantRows(t, name, got[name], substitute(rows, d))
@@ -55,6 +56,20 @@ func TestEveryType(t *testing.T) {
 			})
 		})
 	}
+}
+
+// inKeyForm returns d with the spellings of its samples that keys have.
+func inKeyForm(d *types.Descriptor) *types.Descriptor {
+	if !types.HasKeyForm(d.Type) {
+		return d
+	}
+	keys := *d
+	keys.Samples = nil
+	for _, s := range d.Samples {
+		key := types.AppendKeyForm(nil, d.Type, vector.ValueAt(parsed(d.Type, s), 0).Bytes)
+		keys.Samples = append(keys.Samples, types.Format(d.Type, types.Value{Bytes: string(key)}))
+	}
+	return &keys
 }
 
 // Nested types of any shape behave like integers in the same order.

@@ -128,7 +128,8 @@ func testFileFormats(t *testing.T, d *types.Descriptor) {
 	in := write.Source("in", source{rows: rows})
 	for _, format := range []file.Format{file.Parquet, file.Arrow, file.Avro, file.CSV, file.JSONL} {
 		from := file.Source{URL: t.TempDir(), Format: format, Avro: avro.Files{}}
-		if format == file.CSV || format == file.JSONL || types.IsInterval(d.Type) || types.IsLocalTimestamp(d.Type) {
+		inferredAsAnother := types.IsInterval(d.Type) || types.IsLocalTimestamp(d.Type) || types.IsJSONText(d.Type)
+		if format == file.CSV || format == file.JSONL || inferredAsAnother {
 			from.Schema = arrow.NewSchema(rows.Schema().Fields()[:2], nil)
 		}
 		sinks[format] = &sink{}
