@@ -146,6 +146,6 @@ func JSONAgg(column string, by ...Order) Agg {
 // StringAgg joins the column's non-null values with a separator, in the order of [ArrayAgg].
 func StringAgg(column, separator string, by ...Order) Agg {
 	a := ArrayAgg(column, by...)
-	a.Func, a.OfList, a.Separator = plan.StringAgg, "array_to_string", separator
+	a.Func, a.OfList, a.Separator = plan.StringAgg, "string_from_elements", separator
 	return a
 }

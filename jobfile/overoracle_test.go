@@ -23,6 +23,7 @@ var (
 		"sum(n * interval '1 day 5 hours')#::text", "max(n * interval '25 hours')#::text"}
 	groupAggregates = []string{"array_agg(s order by n desc, id)", "array_agg(distinct n)", "var_pop(distinct n)",
 		"string_agg(s, ', ' order by -n nulls first, id desc)", "string_agg(distinct s, '' order by s desc)",
+		"string_agg(s::char(4), '|' order by id)", "encode(string_agg(s::bytea, '\\x00' order by id), 'hex')",
 		"jsonb_agg(d order by s desc nulls last, id)", "array_agg(n order by id) filter (where n > 3)",
 		"percentile_cont(0.3) within group (order by d)", "percentile_disc(0.5) within group (order by s desc)",
 		"percentile_cont(0.9) within group (order by f desc)", "percentile_disc(0) within group (order by n)",

@@ -69,7 +69,9 @@ type Agg struct {
 	Shape    string  `json:"shape,omitempty"`    // type of a custom accumulator
 	Name     string  `json:"name"`               // output column
 	OrderBy  []Order `json:"order_by,omitempty"` // of array_agg, percentiles and mode
-	N        int     `json:"n,omitempty"`        // of lag, lead, nth_value and ntile
+	// DerivedOrder promises that the columns of OrderBy are equal exactly where Column is.
+	DerivedOrder bool `json:"derived_order,omitempty"`
+	N            int  `json:"n,omitempty"` // of lag, lead, nth_value and ntile
 
 	// Exact selects PostgreSQL's result types, as SQL and job files do: a sum of bigints, and a mean or a
 	// variance of exact numbers, are numeric, and a sum of reals is a real. Otherwise they are int64 or float64.

@@ -48,9 +48,6 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 		if f.Type, err = column.Type.Type(); err != nil {
 			return "", x.errorAt(column.Type, sqlstate.UndefinedObject, "%v", err)
 		}
-		if column.Type.IsVarchar() { // in a table with a connector, it is another name for text
-			f.Type = types.DeriveCollation(types.Varchar, f.Type)
-		}
 		if slices.ContainsFunc(fields, func(other arrow.Field) bool { return other.Name == f.Name }) {
 			return "", x.errorAt(&column.Name, sqlstate.DuplicateColumn, "there are two columns %q", f.Name)
 		}

@@ -23,17 +23,21 @@ const (
 	rankObject
 )
 
-// AppendSortKey appends bytes that sort as m does in PostgreSQL with the collation "C". Arrays and
-// objects are ordered by their length, and then by their children.
-func AppendSortKey(dst, m []byte) []byte {
+// AppendSortKey appends bytes that sort as m does in PostgreSQL. Arrays and objects are ordered by their
+// length, and then by their children. stringKey returns the sort key of a string or a member's name in
+// the collation; nil means "C".
+func AppendSortKey(dst, m []byte, stringKey func([]byte) []byte) []byte {
 	if string(m) == "[]" {
 		return append(dst, rankEmptyArray)
 	}
-	return appendSortKey(dst, m)
+	if stringKey == nil {
+		stringKey = func(s []byte) []byte { return s }
+	}
+	return appendSortKey(dst, m, stringKey)
 }
 
 // appendSortKey appends a key that is not a prefix of any other.
-func appendSortKey(dst, m []byte) []byte {
+func appendSortKey(dst, m []byte, stringKey func([]byte) []byte) []byte {
 	switch m[0] {
 	case 'n':
 		return append(dst, rankNull)
@@ -42,7 +46,7 @@ func appendSortKey(dst, m []byte) []byte {
 	case 't':
 		return append(dst, rankTrue)
 	case '"':
-		return appendStringKey(append(dst, rankString), jsontext.Unquote(m))
+		return appendStringKey(append(dst, rankString), stringKey(jsontext.Unquote(m)))
 	case '[':
 		dst = append(dst, rankArray)
 	case '{':
@@ -54,9 +58,9 @@ func appendSortKey(dst, m []byte) []byte {
 	dst = append(dst, 0, 0, 0, 0)
 	for name, value := range jsontext.Children(m) {
 		if m[0] == '{' {
-			dst = appendStringKey(dst, name)
+			dst = appendStringKey(dst, stringKey(name))
 		}
-		dst = appendSortKey(dst, value)
+		dst = appendSortKey(dst, value, stringKey)
 		length++
 	}
 	binary.BigEndian.PutUint32(dst[lengthAt:], length)

@@ -11,8 +11,10 @@ import (
 	"golang.org/x/text/language"
 
 	"github.com/sabot-stream/sabot/arrow/collation"
+	"github.com/sabot-stream/sabot/arrow/jsonb"
 	"github.com/sabot-stream/sabot/arrow/regex"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -61,18 +63,37 @@ func trimPadding(n node, t arrow.DataType) node {
 	return keysOf(n, t)
 }
 
-// commonText returns the common type of two character types that differ, without a collation.
+// commonText returns the common type of two character types that differ, without a collation. In
+// PostgreSQL, text, varchar and bpchar each convert to the others implicitly, so the first decides.
+// Nothing converts to citext.
 func commonText(a, b arrow.DataType) arrow.DataType {
 	a, b = types.WithCollation(a, ""), types.WithCollation(b, "")
 	switch {
 	case arrow.TypeEqual(a, b):
 		return a
-	case types.IsPadded(a) && (types.IsPadded(b) || types.Is(b, types.Varchar)):
+	case isCaseless(a) && types.Is(b, types.Varchar):
+		return b
+	case isCaseless(a), isCaseless(b) && types.IsPadded(a):
+		return types.String
+	case types.IsPadded(a):
 		return types.BlankPadded
-	case types.Is(a, types.Varchar) && types.IsPadded(b): // each converts to the other, so the first decides
-		return a
 	}
-	return types.String
+	return a
+}
+
+// OperandType returns the type to which a value of type t converts before it is compared with one of type
+// other. PostgreSQL compares networks as inet, a varchar with a char(n) as bpchar, and a char(n) with a
+// text as text.
+func OperandType(t, other arrow.DataType) arrow.DataType {
+	switch {
+	case types.Is(t, types.CIDR):
+		return types.Inet
+	case types.Is(t, types.Varchar) && types.IsPadded(other):
+		return types.DeriveCollation(types.BlankPadded, t)
+	case types.IsPadded(t) && types.IsString(types.WithCollation(other, "")):
+		return types.DeriveCollation(types.String, t)
+	}
+	return t
 }
 
 // asStrings casts the character types among args, and lists of them, to strings in place. It reports
@@ -88,7 +109,10 @@ func asStrings(args []node, argTypes []arrow.DataType) (found bool) {
 		default:
 			continue
 		}
-		args[i], _ = convert(args[i], t, plain) // this cast always exists
+		args[i], _ = convert(args[i], t, plain)                            // this cast always exists
+		if c, ok := args[i].(*constEncoded); ok && plain == types.String { // some parameters must be literals
+			args[i] = &c.constString
+		}
 		argTypes[i], found = plain, true
 	}
 	return found
@@ -128,6 +152,29 @@ func collateOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, er
 	u := types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType { return types.Explicit(leaf, explicit) })
 	n, err := convert(args[0], t, u)
 	return n, u, err
+}
+
+// jsonSortKeyOf compiles jsonb_sort_key(j, collation), whose bytes sort as j does in a database with that
+// default collation.
+func jsonSortKeyOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	name, ok := args[1].(*constString)
+	if !ok {
+		return nil, nil, errors.New("the name of a collation must be a string literal")
+	}
+	order, err := collation.Named(name.v)
+	if err != nil {
+		return nil, nil, sqlstate.UndefinedObject.Wrap(err)
+	}
+	document, err := coerce(args[0], argTypes[0], types.JSON)
+	var key []byte
+	stringKey := func(s []byte) []byte {
+		key = order.AppendKey(key[:0], text.UnsafeString(s))
+		return key
+	}
+	return bytesFunc(func(r *rowCall) error {
+		r.dst = jsonb.AppendSortKey(r.dst, r.bytes(0), stringKey)
+		return nil
+	}, document), types.Binary, err
 }
 
 // paddedFunctions lists the overloads for a first argument of type char(n), which see its padding.

@@ -194,14 +194,15 @@ func (c *Checker) caseOf(e *term) (node, arrow.DataType, error) {
 		}
 		conditions, branches = append(conditions, n), append(branches, e.operands[1])
 	}
-	values, valueTypes, err := c.operands(plan.OpIf, append(branches, e))
+	// As in PostgreSQL, ELSE comes first, which decides between types that convert to each other.
+	values, valueTypes, err := c.operands(plan.OpIf, slices.Insert(branches, 0, e))
 	if err != nil {
 		return nil, nil, err
 	}
 	t, layout, err := unify(plan.OpIf, values, valueTypes)
-	out := values[len(conditions)]
+	out := values[0]
 	for i, condition := range slices.Backward(conditions) {
-		out = &ifElse{condition, values[i], out, layout}
+		out = &ifElse{condition, values[i+1], out, layout}
 	}
 	return out, t, err
 }

@@ -3,7 +3,6 @@ package kernel
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -127,16 +126,15 @@ func LiteralType(t arrow.DataType) arrow.DataType {
 	})
 }
 
-// asOperands converts the operands of a comparison, in place, to the types for which PostgreSQL has
-// operators. It compares networks as inet, and a varchar with a char(n) as bpchar.
+// asOperands converts the operands of a comparison in place; see OperandType.
 func asOperands(args []node, argTypes []arrow.DataType) {
-	padded := slices.ContainsFunc(argTypes, types.IsPadded)
 	for i, t := range argTypes {
-		switch {
-		case types.Is(t, types.CIDR):
-			argTypes[i] = types.Inet
-		case padded && types.Is(t, types.Varchar):
-			argTypes[i] = types.DeriveCollation(types.BlankPadded, t)
+		if _, isLiteral := args[1-i].(*constString); isLiteral && types.IsText(t) {
+			continue // the literal adapts
+		}
+		if u := OperandType(t, argTypes[1-i]); u != t {
+			args[i], _ = convert(args[i], t, u) // these casts always exist
+			argTypes[i] = u
 		}
 	}
 	// The physical value of a char(n) has no padding, so two of them compare as they are, and so does a

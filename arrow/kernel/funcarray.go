@@ -339,6 +339,27 @@ func arrayToStringOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.Da
 	}}, types.String, cmp.Or(checkArgs(argTypes, aList, aString), err)
 }
 
+// stringFromElementsOf compiles the result of string_agg from a list of its values and the separator.
+// Unlike array_to_string, it drops the padding of a char(n), and joins bytea values as bytes.
+func stringFromElementsOf(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
+	if !isBinary(elementType(argTypes[0])) {
+		asStrings(args, argTypes)
+		return arrayToStringOf(args, argTypes)
+	}
+	if args[1], err = coerce(args[1], argTypes[1], types.Binary); err != nil {
+		return nil, nil, err
+	}
+	return bytesFunc(func(r *rowCall) error {
+		separator := ""
+		for e := range types.Elements(argTypes[0], r.str(0)) {
+			if !e.Null {
+				r.dst, separator = append(append(r.dst, separator...), e.Bytes...), r.str(1)
+			}
+		}
+		return nil
+	}, args...), types.Binary, nil
+}
+
 // stringToArrayOf compiles string_to_array(s, separator, null_string). A null separator splits s
 // into characters, and an empty one does not split it.
 func stringToArrayOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {

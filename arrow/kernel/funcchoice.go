@@ -28,6 +28,12 @@ func nullifOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, err
 			return nil, nil, err
 		}
 		args[0], argTypes[0] = n, LiteralType(b)
+	case types.Is(a, types.Varchar) && !types.IsPadded(b): // it has no operators of its own
+		argTypes[0] = types.DeriveCollation(types.String, a)
+	case types.IsText(a) && types.IsText(b):
+		operands, operandTypes := slices.Clone(args), slices.Clone(argTypes)
+		asOperands(operands, operandTypes)
+		args[0], argTypes[0] = operands[0], operandTypes[0]
 	case types.IsExact(a) && isFloat(b) && !isFloatLiteral(args[1]):
 		args[0], argTypes[0] = toFloat(args[0], a), types.Float64
 	}

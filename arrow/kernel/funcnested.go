@@ -23,47 +23,48 @@ var nestedFunctions = map[string]function{
 	"named_struct": takes(2, many, namedStructOf),
 	"map":          takes(0, many, mapOf),
 
-	"variadic":        takes(2, many, variadicOf).scanning(2),
-	"any":             takes(3, 3, quantifierOf(false)).unifying(2),
-	"all":             takes(3, 3, quantifierOf(true)).unifying(2),
-	"||":              takes(2, 2, concatCompositeOf).unifying(1),
-	"@>":              takes(2, 2, withEquality(containmentOf(0))).unifying(1).scanning(2),
-	"<@":              takes(2, 2, withEquality(containmentOf(1))).unifying(1).scanning(2),
-	"&&":              takes(2, 2, withEquality(overlapOf(false))).unifying(1),
-	"length":          takes(1, 1, cardinalityOf),
-	"single_element":  takes(1, 1, singleElementOf).partial(1),
-	"cardinality":     takes(1, 1, cardinalityOf).reading(Length),
-	"array_length":    takes(1, 2, arrayLengthOf).reading(Length),
-	"array_upper":     takes(2, 2, arrayLengthOf),
-	"array_lower":     takes(2, 2, arrayLowerOf),
-	"array_ndims":     ofDimension(types.Int32, countDimensions),
-	"array_dims":      ofDimension(types.String, describeDimensions),
-	"array_fill":      takes(2, 3, arrayFillOf).partial(2),
-	"trim_array":      takes(2, 2, trimArrayOf).partial(1),
-	"array_positions": takes(2, 2, withEquality(withElement(1, arrayPositionsOf))).unifying(1),
-	"array_replace":   takes(3, 3, withEquality(arrayReplaceOf)).unifying(1),
-	"array_position":  takes(2, 3, withEquality(withElement(1, arrayPositionOf))).unifying(1),
-	"array_contains":  takes(2, 2, withEquality(withElement(1, arrayContainsOf))).unifying(1),
-	"contains":        takes(2, 2, withEquality(withElement(1, arrayContainsOf))).unifying(1),
-	"array_append":    takes(2, 2, withElement(1, arrayCatOf)).unifying(1),
-	"array_prepend":   takes(2, 2, withElement(0, arrayCatOf)).unifying(1),
-	"array_cat":       takes(2, 2, arrayCatOf).unifying(1),
-	"array_remove":    takes(2, 2, withEquality(withElement(1, arrayRemoveOf))).unifying(1),
-	"array_distinct":  takes(1, 1, withEquality(arrayDistinctOf)),
-	"array_sort":      takes(1, 2, arraySortOf),
-	"array_min":       takes(1, 1, arrayExtremeOf(slices.MinFunc)),
-	"array_max":       takes(1, 1, arrayExtremeOf(slices.MaxFunc)),
-	"array_sum":       takes(1, 1, arraySumOf),
-	"array_to_string": takes(2, 3, arrayToStringOf).inZone(joinInZone),
-	"string_to_array": takes(2, 3, stringToArrayOf),
-	"string_to_table": takes(2, 3, stringToArrayOf).set(""),
-	"generate_series": takes(2, 4, seriesOf).set("").partial(3).inZone(seriesInZone),
-	"to_text":         takes(1, 2, toTextOf),
-	"timezone":        takes(2, 2, overElements(1, timezoneOf)),
-	"to_timestamptz":  takes(2, 2, overElements(0, toTimestampTZOf)),
-	"map_keys":        takes(1, 1, mapChildOf(0)),
-	"map_values":      takes(1, 1, mapChildOf(1)),
-	"map_entries":     takes(1, 1, mapEntriesOf),
+	"variadic":             takes(2, many, variadicOf).scanning(2),
+	"any":                  takes(3, 3, quantifierOf(false)).unifying(2).ordering(quantifiedOperands),
+	"all":                  takes(3, 3, quantifierOf(true)).unifying(2).ordering(quantifiedOperands),
+	"||":                   takes(2, 2, concatCompositeOf).unifying(1),
+	"@>":                   takes(2, 2, withEquality(containmentOf(0))).unifying(1).scanning(2),
+	"<@":                   takes(2, 2, withEquality(containmentOf(1))).unifying(1).scanning(2),
+	"&&":                   takes(2, 2, withEquality(overlapOf(false))).unifying(1),
+	"length":               takes(1, 1, cardinalityOf),
+	"single_element":       takes(1, 1, singleElementOf).partial(1),
+	"cardinality":          takes(1, 1, cardinalityOf).reading(Length),
+	"array_length":         takes(1, 2, arrayLengthOf).reading(Length),
+	"array_upper":          takes(2, 2, arrayLengthOf),
+	"array_lower":          takes(2, 2, arrayLowerOf),
+	"array_ndims":          ofDimension(types.Int32, countDimensions),
+	"array_dims":           ofDimension(types.String, describeDimensions),
+	"array_fill":           takes(2, 3, arrayFillOf).partial(2),
+	"trim_array":           takes(2, 2, trimArrayOf).partial(1),
+	"array_positions":      takes(2, 2, withEquality(withElement(1, arrayPositionsOf))).unifying(1),
+	"array_replace":        takes(3, 3, withEquality(arrayReplaceOf)).unifying(1),
+	"array_position":       takes(2, 3, withEquality(withElement(1, arrayPositionOf))).unifying(1),
+	"array_contains":       takes(2, 2, withEquality(withElement(1, arrayContainsOf))).unifying(1),
+	"contains":             takes(2, 2, withEquality(withElement(1, arrayContainsOf))).unifying(1),
+	"array_append":         takes(2, 2, withElement(1, arrayCatOf)).unifying(1),
+	"array_prepend":        takes(2, 2, withElement(0, arrayCatOf)).unifying(1),
+	"array_cat":            takes(2, 2, arrayCatOf).unifying(1),
+	"array_remove":         takes(2, 2, withEquality(withElement(1, arrayRemoveOf))).unifying(1),
+	"array_distinct":       takes(1, 1, withEquality(arrayDistinctOf)),
+	"array_sort":           takes(1, 2, arraySortOf).ordering(firstOperand),
+	"array_min":            takes(1, 1, arrayExtremeOf(slices.MinFunc)).ordering(firstOperand),
+	"array_max":            takes(1, 1, arrayExtremeOf(slices.MaxFunc)).ordering(firstOperand),
+	"array_sum":            takes(1, 1, arraySumOf),
+	"array_to_string":      takes(2, 3, arrayToStringOf).inZone(joinInZone),
+	"string_from_elements": takes(2, 2, stringFromElementsOf).inZone(joinInZone),
+	"string_to_array":      takes(2, 3, stringToArrayOf),
+	"string_to_table":      takes(2, 3, stringToArrayOf).set(""),
+	"generate_series":      takes(2, 4, seriesOf).set("").partial(3).inZone(seriesInZone),
+	"to_text":              takes(1, 2, toTextOf),
+	"timezone":             takes(2, 2, overElements(1, timezoneOf)),
+	"to_timestamptz":       takes(2, 2, overElements(0, toTimestampTZOf)),
+	"map_keys":             takes(1, 1, mapChildOf(0)),
+	"map_values":           takes(1, 1, mapChildOf(1)),
+	"map_entries":          takes(1, 1, mapEntriesOf),
 
 	"generate_subscripts": takes(2, 3, subscriptsOf).set(""),
 
@@ -110,28 +111,34 @@ var nestedFunctions = map[string]function{
 	"jsonb_each_text": ofDocument(membersOf(types.String, addJSONText)).partial(1).set("").scanning(1),
 }
 
-// matching returns the binder of a pattern operator.
-func matching(name string) binder {
-	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		f, _ := findOverload(name, argTypes)
-		return f.bindImplicitly(nil, args, argTypes)
-	}
-}
-
 // quantifierOf compiles all(op, x, a) or any(op, x, a), where op is the symbol of a predicate.
 func quantifierOf(all bool) binder {
 	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		op, err := named(args[0], "operator", map[string]binder{
-			"=": comparing(plan.OpEq), "!=": comparing(plan.OpNe), "<>": comparing(plan.OpNe),
-			"<": comparing(plan.OpLt), "<=": comparing(plan.OpLe),
-			">": comparing(plan.OpGt), ">=": comparing(plan.OpGe),
-			"like": matching("like"), "ilike": matching("ilike"), "~": matching("~"), "~*": matching("~*"),
-		})
-		if err != nil {
-			return nil, nil, err
+		symbol, ok := args[0].(*constString)
+		if !ok {
+			return nil, nil, errors.New("the operator must be a string literal")
 		}
-		n, err := quantified(all, op, args[1:], argTypes[1:])
+		n, err := quantified(all, predicateNamed(strings.ToLower(symbol.v)), args[1:], argTypes[1:])
 		return n, types.Boolean, err
+	}
+}
+
+var comparisonOperators = map[string]plan.ExprOp{
+	"=": plan.OpEq, "!=": plan.OpNe, "<>": plan.OpNe, "<": plan.OpLt, "<=": plan.OpLe, ">": plan.OpGt, ">=": plan.OpGe,
+}
+
+// predicateNamed returns the binder of a binary operator, which fails unless the result is a bool.
+func predicateNamed(symbol string) binder {
+	if op, ok := comparisonOperators[symbol]; ok {
+		return comparing(op)
+	}
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		if f, ok := findBuiltIn(symbol, argTypes); ok && f.min <= 2 && f.max >= 2 {
+			if n, t, err := f.bindImplicitly(nil, args, argTypes); err != nil || isBool(t) {
+				return n, t, err
+			}
+		}
+		return nil, nil, sqlstate.WrongObjectType.Errorf("the operator must return a bool, which %s does not", symbol)
 	}
 }
 

@@ -110,6 +110,25 @@ func likeFunction() function {
 	})
 }
 
+// ilikeFunction defines ILIKE. As in PostgreSQL, it compares the results of lower, so the collation decides
+// which letters have a case.
+func ilikeFunction() function {
+	general := patternFunction(types.Boolean, ilikeDialect, matchesPattern, textParam)
+	return takes(general.min, general.max, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		t := types.DeriveCollation(types.String, argTypes...)
+		if classesOf(t) != regex.ASCII || checkArgs(argTypes, aText) != nil {
+			return general.bind(args, argTypes)
+		}
+		asStrings(args, argTypes)
+		for i := range 2 {
+			args[i], _, _ = stringFunction(lowerASCII).bind(args[i:i+1], argTypes[i:i+1]) // it is a string
+		}
+		return likeFunction().bind(args, argTypes)
+	})
+}
+
+func lowerASCII(s string) string { return asciiRuns.ReplaceAllStringFunc(s, strings.ToLower) }
+
 // consistsOf reports whether s is two or more parts in order, with anything between them.
 func consistsOf(s string, parts []string) bool {
 	s, ok := strings.CutPrefix(s, parts[0])

@@ -59,13 +59,14 @@ var functions = map[string]function{
 	"unistr":           rowFunction(types.String, decodeUnicode, textParam),
 	"normalize":        rowFunction(types.String, normalize, textParam, textParam).optional(1),
 	"is_normalized":    rowFunction(types.Boolean, isNormalized, textParam, textParam).optional(1),
+	"jsonb_sort_key":   takes(2, 2, jsonSortKeyOf),
 	"collate":          takes(2, 2, collateOf),
 	"starts_with":      stringPredicate(strings.HasPrefix),
 	"ends_with":        stringPredicate(strings.HasSuffix),
 	"contains":         stringPredicate(strings.Contains),
 
 	"like":                  likeFunction(),
-	"ilike":                 patternFunction(types.Boolean, ilikeDialect, matchesPattern, textParam),
+	"ilike":                 ilikeFunction(),
 	"similar to":            patternFunction(types.Boolean, similarDialect, matchesRegexp, textParam),
 	"~":                     patternFunction(types.Boolean, regexpDialect(2), matchesRegexp),
 	"~*":                    patternFunction(types.Boolean, foldedDialect, matchesRegexp),
@@ -166,7 +167,7 @@ var functions = map[string]function{
 	"min_scale":    takes(1, 1, scaleOf(true)),
 	"trim_scale":   unaryNumeric(trimScale),
 	"to_number":    takes(2, 2, toNumberOf).partial(1),
-	"width_bucket": takes(2, 4, widthBucketOf).unifying(1),
+	"width_bucket": takes(2, 4, widthBucketOf).unifying(1).ordering(allOperands),
 	"factorial":    rowFunction(types.BoundedNumeric(0), factorial, intParam).partial(1),
 
 	"enum_first": takes(1, 1, enumEndOf(false)),
@@ -200,10 +201,10 @@ var functions = map[string]function{
 	"format_time":      takes(1, 3, formatTimeOf),
 
 	"nullif":   takes(2, 2, nullifOf).unifying(1).inZone(keepLocalTime),
-	"greatest": takes(1, many, extremeOf(plan.OpGt)).unifying(1),
-	"least":    takes(1, many, extremeOf(plan.OpLt)).unifying(1),
+	"greatest": takes(1, many, extremeOf(plan.OpGt)).unifying(1).ordering(allOperands),
+	"least":    takes(1, many, extremeOf(plan.OpLt)).unifying(1).ordering(allOperands),
 	"in":       takes(2, many, inOf).unifying(1).inZone(compareEach),
-	"between":  takes(3, 3, betweenOf).unifying(1).inZone(compareEach),
+	"between":  takes(3, 3, betweenOf).unifying(1).ordering(allOperands).inZone(compareEach),
 
 	"num_nulls":        takes(1, many, countNullsOf(true)),
 	"num_nonnulls":     takes(1, many, countNullsOf(false)),

@@ -84,7 +84,7 @@ func TestFunctionErrors(t *testing.T) {
 		"ifnull(a, 1)":                  `unknown function "ifnull": use coalesce(a, b)`,
 		"SUM(a)":                        `unknown function "sum": use an aggregate`,
 		"a = 'x'":                       `"x" is not a valid int64`,
-		"case when p then a else s end": "case cannot return int64 in one row and string in another",
+		"case when p then a else s end": "case cannot return string in one row and int64 in another",
 		"regexp_groups(s, '(a)')":       "needs a named group",
 		"encode(s, 'rot13')":            "must be one of base64, escape, hex",
 		"lower()":                       "lower takes one argument, not 0",

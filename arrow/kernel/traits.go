@@ -1,5 +1,7 @@
 package kernel
 
+import "github.com/sabot-stream/sabot/plan"
+
 // Traits are the facts about a function that planners need besides its types. They belong to its entry
 // in the catalog, so that no other package lists names.
 type Traits struct {
@@ -17,9 +19,10 @@ type Traits struct {
 	// Scans is the number of leading arguments of which it may read any member, although it looks up no name.
 	Scans int
 
-	firstPartial int      // see partial; 0 if the function is total
-	zone         zoneRule // nil if it ignores the session time zone
-	firstUnified int      // see unifying; 0 if it unifies nothing
+	firstPartial int       // see partial; 0 if the function is total
+	zone         zoneRule  // nil if it ignores the session time zone
+	firstUnified int       // see unifying; 0 if it unifies nothing
+	ordered      selection // see ordering; nil if it depends on no order
 }
 
 // Parameter is the name of an argument, and its value if it is omitted.
@@ -86,4 +89,36 @@ func (f function) unifying(first int) function {
 func (f function) inZone(rule zoneRule) function {
 	f.zone = rule
 	return f
+}
+
+// selection returns a range of the arguments of a call.
+type selection func(args []plan.Expr) []plan.Expr
+
+func allOperands(args []plan.Expr) []plan.Expr  { return args }
+func firstOperand(args []plan.Expr) []plan.Expr { return args[:1] }
+
+// quantifiedOperands selects the operands of ANY or ALL, if its operator depends on their order.
+func quantifiedOperands(args []plan.Expr) []plan.Expr {
+	if op, ok := comparisonOperators[args[0].Lit.Str]; !ok || op == plan.OpEq || op == plan.OpNe {
+		return nil
+	}
+	return args[1:]
+}
+
+// ordering marks a function whose result depends on the order of some arguments, or of their elements.
+func (f function) ordering(which selection) function {
+	f.ordered = which
+	return f
+}
+
+// OrderedOperands returns the part of e.Args on whose order, and therefore collation, the outermost
+// operation of e depends. It returns nil for an invalid expression.
+func (c *Checker) OrderedOperands(e plan.Expr) []plan.Expr {
+	if _, err := c.TypeOf(e); err != nil {
+		return nil
+	}
+	if which := c.traitsOf(e).ordered; which != nil {
+		return which(e.Args)
+	}
+	return nil
 }

@@ -23,8 +23,8 @@ type Zones struct {
 var operatorTraits = map[plan.ExprOp]Traits{
 	plan.OpAdd: {zone: sumInZone}, plan.OpSub: {zone: sumInZone},
 	plan.OpEq: {firstUnified: 1}, plan.OpNe: {firstUnified: 1},
-	plan.OpLt: {firstUnified: 1}, plan.OpLe: {firstUnified: 1},
-	plan.OpGt: {firstUnified: 1}, plan.OpGe: {firstUnified: 1},
+	plan.OpLt: {firstUnified: 1, ordered: allOperands}, plan.OpLe: {firstUnified: 1, ordered: allOperands},
+	plan.OpGt: {firstUnified: 1, ordered: allOperands}, plan.OpGe: {firstUnified: 1, ordered: allOperands},
 	plan.OpCoalesce: {firstUnified: 1}, plan.OpIf: {firstUnified: 2},
 	plan.OpCast: {zone: castInZone}, plan.OpExtract: {zone: extractInZone},
 }

@@ -2,6 +2,7 @@ package types
 
 import (
 	"encoding/json"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/jsonb"
@@ -43,8 +44,11 @@ func jsonSortKey(dst []byte, _ arrow.DataType, v string) []byte {
 	if v == "" { // a null row
 		return dst
 	}
-	return jsonb.AppendSortKey(dst, bytesOf(v))
+	return jsonb.AppendSortKey(dst, bytesOf(v), nil)
 }
 
 // IsJSONText reports whether t is the type json.
 func IsJSONText(t arrow.DataType) bool { return t == JSONText }
+
+// IsJSON reports whether t is jsonb or json.
+func IsJSON(t arrow.DataType) bool { return IsJSONB(t) || IsJSONText(t) }

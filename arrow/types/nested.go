@@ -36,9 +36,6 @@ func IsNested(t arrow.DataType) bool {
 	return id == arrow.STRUCT || id == arrow.LIST || id == arrow.MAP
 }
 
-// IsJSON reports whether t is jsonb or json.
-func IsJSON(t arrow.DataType) bool { return IsJSONB(t) || IsJSONText(t) }
-
 // IsJSONB reports whether t is the type jsonb.
 func IsJSONB(t arrow.DataType) bool {
 	j, ok := t.(*extensions.JSONType)

@@ -2,6 +2,7 @@ package parser
 
 import (
 	"github.com/apache/arrow-go/v18/arrow"
+	"strings"
 
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -152,4 +153,12 @@ type UserType struct {
 	notNull bool
 	checks  []plan.Expr // over the column domainValue
 	initial Expr        // the default of a domain; may be nil
+}
+
+// Normalized returns the name as Postgres stores it: in lower case unless it is quoted.
+func (id Ident) Normalized() string {
+	if id.Quoted {
+		return id.Name
+	}
+	return strings.ToLower(id.Name)
 }

@@ -1,7 +1,6 @@
 package parser
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,15 +15,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
-
-// parameterized maps the synonyms of the types that take a length or a precision to one name each.
-var parameterized = map[string]string{
-	"numeric": "decimal", "dec": "decimal",
-	"character varying": "varchar", "char varying": "varchar",
-	"character": "char",
-}
-
-func (t *TypeName) canonical() string { return cmp.Or(parameterized[t.Name], t.Name) }
 
 func (l *Lowering) cast(c *Cast) plan.Expr {
 	t := c.Type
@@ -45,7 +35,7 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 		return plan.Call("round", l.lower(&Cast{c.Span, c.Of, &plain, c.Try}), digits)
 	}
 	if t.Length() > 0 {
-		return plan.Call("left", l.lower(&Cast{c.Span, c.Of, &plain, c.Try}), t.Length())
+		return plan.Cast(plan.Call("left", l.lower(&Cast{c.Span, c.Of, &plain, c.Try}), t.Length()), types.Varchar)
 	}
 	if m := t.Modifiers; t.canonical() == "decimal" && len(m) == 2 && m[0] > 0 && m[1] < 0 {
 		// A negative scale rounds to tens, hundreds and so on, which makes it a type of whole
@@ -126,12 +116,9 @@ func hasStringElement(e Expr) bool {
 // Type returns the column type that t denotes.
 func (t *TypeName) Type() (arrow.DataType, error) { return t.resolve(0) }
 
-// IsVarchar reports whether t is varchar, with or without a length.
-func (t *TypeName) IsVarchar() bool { return t.canonical() == "varchar" }
-
 // Length returns the n of varchar(n), and otherwise 0.
 func (t *TypeName) Length() int {
-	if t.IsVarchar() && len(t.Modifiers) == 1 {
+	if t.canonical() == "varchar" && len(t.Modifiers) == 1 {
 		return t.Modifiers[0]
 	}
 	return 0
@@ -235,7 +222,8 @@ func (t *TypeName) scalar() (arrow.DataType, error) {
 		if m[0] <= 24 {
 			name = "float32"
 		}
-	case name == "varchar" && len(m) == 1 && m[0] > 0: // see Fit
+	case name == "varchar" && (m == nil || (len(m) == 1 && m[0] > 0)): // for the length, see Fit
+		return types.Varchar, nil
 	case len(m) == 1 && t.isTemporal():
 	case len(m) > 0 && types.Named(name) != nil:
 		return nil, fmt.Errorf("the type %s takes no such length or precision here: omit it", t.Name)

@@ -226,7 +226,7 @@ func (in input) eval(expression string) (arrow.Array, error) {
 // postgresTypes maps each type to Arrow's names for the acceptable results. Integers may widen.
 var postgresTypes = map[string]string{
 	"smallint": "int16", "integer": "int32 int64", "bigint": "int64", "real": "float32", "double precision": "float64",
-	"numeric": "decimal", "boolean": "bool", "text": "utf8", "character varying": "utf8", "bytea": "binary",
+	"numeric": "decimal", "boolean": "bool", "text": "utf8", "bytea": "binary",
 }
 
 func (in input) check(t *testing.T, want answer) {
@@ -239,7 +239,7 @@ func (in input) check(t *testing.T, want answer) {
 		return
 	}
 	isNumeric := want.Type == "numeric" && types.IsBigNumeric(column.DataType())
-	if !isNumeric && !strings.Contains(postgresTypes[want.Type], column.DataType().Name()) {
+	if !isNumeric && types.Name(column.DataType()) != want.Type && !strings.Contains(postgresTypes[want.Type], column.DataType().Name()) {
 		t.Errorf("%s has type %s, want %s", want.Expression, types.Name(column.DataType()), want.Type)
 	}
 	reasons := map[int]string{}

@@ -281,14 +281,6 @@ func (p *parser) options() (all []Option) {
 	return all
 }
 
-// Normalized returns the name as Postgres stores it: in lower case unless it is quoted.
-func (id Ident) Normalized() string {
-	if id.Quoted {
-		return id.Name
-	}
-	return strings.ToLower(id.Name)
-}
-
 func (p *parser) drop() Statement {
 	d := &Drop{Kind: p.takeAny("table", "view", "materialized view", "index", "type", "domain")}
 	if d.Kind == "" {

@@ -1,6 +1,7 @@
 package parser
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -115,3 +116,12 @@ func (p *parser) typedLiteral() Expr {
 	}
 	return &Cast{Of: &Literal{value.Span, StringLiteral, value.text}, Type: t}
 }
+
+// parameterized maps the synonyms of the types that take a length or a precision to one name each.
+var parameterized = map[string]string{
+	"numeric": "decimal", "dec": "decimal",
+	"character varying": "varchar", "char varying": "varchar",
+	"character": "char",
+}
+
+func (t *TypeName) canonical() string { return cmp.Or(parameterized[t.Name], t.Name) }

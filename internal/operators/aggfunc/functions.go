@@ -39,8 +39,8 @@ var functions = map[plan.AggFunc]function{
 	},
 	plan.BoolAndAgg: {takes: oneValue, alias: "every", result: boolType, build: newExtreme},
 	plan.BoolOrAgg:  {takes: oneValue, result: boolType, build: newExtreme, greatest: true},
-	plan.MinAgg:     {takes: oneValue, result: sameType, build: newExtreme, compares: true},
-	plan.MaxAgg:     {takes: oneValue, result: sameType, build: newExtreme, compares: true, greatest: true},
+	plan.MinAgg:     {takes: oneValue, result: extremeType, build: newExtreme, compares: true},
+	plan.MaxAgg:     {takes: oneValue, result: extremeType, build: newExtreme, compares: true, greatest: true},
 	plan.FirstAgg:   {takes: oneValue, result: sameType, build: newExtreme, byTime: true},
 	plan.LastAgg:    {takes: oneValue, result: sameType, build: newExtreme, byTime: true, greatest: true},
 	plan.ArgMinAgg:  {takes: valueAndBy, alias: "min_by", result: sameType, build: newRanked},
@@ -84,7 +84,7 @@ var functions = map[plan.AggFunc]function{
 	plan.RegrSXYAgg:       {takes: twoNumbers, result: numberToFloat, build: newRegression, paired: true},
 	plan.CustomAgg:        {build: newCustom, rounds: true}, // the user's code supplies the types
 
-	plan.StringAgg:     {takes: valueAndSeparator, ofList: "array_to_string"},
+	plan.StringAgg:     {takes: valueAndSeparator, ofList: "string_from_elements"},
 	plan.JSONAgg:       {takes: oneValue, ofList: "to_jsonb"},
 	plan.JSONObjectAgg: {takes: keyAndValue, ofList: "jsonb_from_entries"},
 
@@ -177,4 +177,30 @@ func newExtreme(c call) (aggregate, error) {
 		}
 	}
 	return newRanked(c)
+}
+
+// newSum returns the implementation of sum or avg.
+func newSum(c call) (aggregate, error) {
+	switch t := c.computedType(); {
+	case types.IsBigNumeric(t):
+		return newNumericSum(c), nil
+	case types.LayoutOf(t) == types.Decimal:
+		return newDecimalSum(c), nil
+	case c.InFrames && !c.rounding():
+		return newWideSum(c), nil
+	}
+	arg, mean := argument{col: c.col}, c.Func == plan.AvgAgg
+	var sum checked
+	switch types.LayoutOf(c.argType()) {
+	case types.Int, types.Uint:
+		sum = &intSum{argument: arg, mean: mean, unsigned: c.unsigned64()}
+	case types.Bytes:
+		sum = &intervalSum{argument: arg, mean: mean}
+	default:
+		return newFloatSum(c), nil
+	}
+	if !c.InWindow && (c.Changelog || c.Distinct) {
+		return newWrappingSum(sum), nil
+	}
+	return sum, nil
 }

@@ -97,3 +97,11 @@ func asDecimal(t arrow.DataType) arrow.DataType {
 	}
 	return t
 }
+
+// extremeType returns the type of min and max, which PostgreSQL defines for text, but not for varchar.
+func extremeType(t arrow.DataType) arrow.DataType {
+	if types.Is(t, types.Varchar) {
+		return types.DeriveCollation(types.String, t)
+	}
+	return sameType(t)
+}

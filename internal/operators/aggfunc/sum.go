@@ -10,32 +10,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// newSum returns the implementation of sum or avg.
-func newSum(c call) (aggregate, error) {
-	switch t := c.computedType(); {
-	case types.IsBigNumeric(t):
-		return newNumericSum(c), nil
-	case types.LayoutOf(t) == types.Decimal:
-		return newDecimalSum(c), nil
-	case c.InFrames && !c.rounding():
-		return newWideSum(c), nil
-	}
-	arg, mean := argument{col: c.col}, c.Func == plan.AvgAgg
-	var sum checked
-	switch types.LayoutOf(c.argType()) {
-	case types.Int, types.Uint:
-		sum = &intSum{argument: arg, mean: mean, unsigned: c.unsigned64()}
-	case types.Bytes:
-		sum = &intervalSum{argument: arg, mean: mean}
-	default:
-		return newFloatSum(c), nil
-	}
-	if !c.InWindow && (c.Changelog || c.Distinct) {
-		return newWrappingSum(sum), nil
-	}
-	return sum, nil
-}
-
 func newFloatSum(c call) aggregate {
 	a := &floatSum{argument: argument{col: c.col}, mean: c.Func == plan.AvgAgg, changelog: c.Changelog}
 	a.single = c.Exact && !a.mean && c.argType().ID() == arrow.FLOAT32

@@ -120,7 +120,7 @@ func checkOrder(a plan.Agg, in operator.RowType) error {
 		switch {
 		case a.Func != plan.ArrayAgg && !orderedSet:
 			return errors.New("order by is not supported: remove it, or use array_agg, arg_min or arg_max")
-		case (a.Distinct || orderedSet) && o.Column != a.Column:
+		case (a.Distinct || orderedSet) && o.Column != a.Column && !a.DerivedOrder:
 			return fmt.Errorf("distinct values and percentiles can be ordered only by their argument, not by %q", o.Column)
 		}
 		errs = append(errs, CheckOrderable(in, o.Column))

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
@@ -219,11 +220,7 @@ func (b *builder) keyValues(k joinKey) (sides [2]plan.Expr, ok bool) {
 	x, y := b.MustTypeOf(sides[0]), b.MustTypeOf(sides[1])
 	sameEncoding := rowkey.Common([]arrow.Field{{Type: x}}, []arrow.Field{{Type: y}}) != nil
 	if !arrow.TypeEqual(x, y) && (k.nullSafe || !sameEncoding) {
-		either := plan.Coalesce(sides[0], sides[1])
-		if types.IsPadded(b.MustTypeOf(sides[1])) { // a varchar is compared with a char(n) as bpchar, on either side
-			either = plan.Coalesce(sides[1], sides[0])
-		}
-		common, err := b.TypeOf(either)
+		common, err := b.TypeOf(plan.Coalesce(plan.Cast(nil, kernel.OperandType(x, y)), plan.Cast(nil, kernel.OperandType(y, x))))
 		if err != nil {
 			return sides, false
 		}

@@ -48,12 +48,20 @@ func (b *Binder) resultType(c call) (t arrow.DataType) {
 		b.fail(c.at, sqlstate.UndefinedFunction, "%s cannot take a value of type %s", c.agg.Func, types.Name(arg))
 	}
 	switch c.agg.Func {
-	case plan.MinAgg, plan.MaxAgg:
-		b.check(c.at, sqlstate.UndefinedFunction, types.CheckOrderable(arg))
+	case plan.MinAgg, plan.MaxAgg, plan.PercentileDiscAgg:
+		b.checkOwnOrder(c.at, c.args[0])
 	case plan.ArgMinAgg, plan.ArgMaxAgg:
-		b.check(c.at, sqlstate.UndefinedFunction, types.CheckOrderable(b.MustTypeOf(c.args[1])))
+		b.checkOwnOrder(c.at, c.args[1])
 	}
 	return t
+}
+
+// checkOwnOrder fails unless the values of e have the order of their type.
+func (b *Binder) checkOwnOrder(at node, e plan.Expr) {
+	b.check(at, sqlstate.UndefinedFunction, types.CheckOrderable(b.MustTypeOf(e)))
+	if b.hasJSON(e) {
+		b.refuseJSONOrder(at)
+	}
 }
 
 // aggregateCall binds an aggregate.
@@ -158,7 +166,7 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 	if (tree.Distinct || c.agg.Func == plan.ApproxDistinctAgg) && c.args != nil {
 		k.checkComparable(tree, c.args[0])
 	}
-	if tree.Distinct && c.order == nil && c.args != nil && types.Orderable(k.MustTypeOf(c.args[0])) {
+	if tree.Distinct && c.order == nil && c.args != nil && k.canSort(c.args[0]) {
 		c.order = []sortKey{{expr: c.args[0], at: tree}} // Postgres sorts to find the duplicates
 	}
 	return c
@@ -351,6 +359,7 @@ func (k *block) columnsFor(c call) plan.Agg {
 		order[i].expr = k.sameType(order[i].expr, guarded(order[i].expr))
 	}
 	a.OrderBy = k.orderColumns(order)
+	a.DerivedOrder = len(order) == 1 && k.hasJSON(order[0].expr) && algebra.Equal(c.order[0].expr, c.args[0])
 	if c.filter != nil {
 		a.Filter = new(plan.Col(k.column(c.at, "filter", *c.filter)))
 	}

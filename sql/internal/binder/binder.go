@@ -119,7 +119,7 @@ type Binder struct {
 	unreadLists map[*parser.Select]bool // the queries of EXISTS
 	usingValues map[string]plan.Expr    // of the columns that USING computes
 
-	collations []string // the distinct defaults of the tables so far; see withDefaultCollation
+	collations []string // the distinct defaults of the statement's tables; see withDefaultCollation
 
 	// bindExpr is block.lower. The grammar is recursive: an expression may contain any construct, and each
 	// construct contains expressions. The constructs recurse through this field, so that they do not depend

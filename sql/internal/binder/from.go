@@ -1,6 +1,7 @@
 package binder
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -143,9 +144,7 @@ func (b *Binder) copyOf(r Relation) Relation {
 
 func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source {
 	n, names := b.Scan(t), table{name: name}
-	if !slices.Contains(b.collations, t.Collation) {
-		b.collations = append(b.collations, t.Collation)
-	}
+	b.noteCollation(t.Collation)
 	for _, e := range n.Exprs {
 		b.eventTimes[e.Name] = t.EventTime != "" && e.Column == t.EventTime
 		names.columns = append(names.columns, Output{Name: e.Column, Column: e.Name})
@@ -210,24 +209,28 @@ func (b *Binder) outerJoin(at node, kind plan.JoinKind, left, right *algebra.Nod
 	if tree == nil {
 		return b.Apply(kind, left, right)
 	}
-	k, given := b.newBlock(at, algebra.Unit(), s), [2]*algebra.Node{left, right}
+	k := b.newBlock(at, algebra.Unit(), s)
 	on := k.condition(clause{name: "ON"}, tree)
+	var ofRight []string
+	k.node = left
 	for _, c := range on.Columns() {
-		switch {
-		case k.deferred[c] == nil:
-		case !k.reads(c, right):
-			k.node = left
+		if k.deferred[c] != nil && k.reads(c, right) {
+			ofRight = append(ofRight, c)
+		} else {
 			k.provide(tree, c)
-			left = k.node
-		case kind == plan.FullJoin && k.reads(c, left):
-			return b.fullJoinInParts(at, given[0], given[1], tree, s)
-		default: // this makes the right side lateral if the subquery reads both
-			k.node = right
-			k.provide(tree, c)
-			right = k.node
 		}
 	}
-	return b.Apply(kind, left, right, on)
+	// A subquery that reads the left side, or one of its subqueries, makes the right side lateral.
+	extended := k.node
+	maps.DeleteFunc(k.deferred, func(c string, _ *deferred) bool { return extended.Has(c) })
+	k.node = right
+	for _, c := range ofRight {
+		if kind == plan.FullJoin && k.reads(c, extended) {
+			return b.fullJoinInParts(at, left, right, tree, s)
+		}
+		k.provide(tree, c)
+	}
+	return b.Apply(kind, extended, k.node, on)
 }
 
 // fullJoinInParts computes a full join as a left join and the unmatched rows on the right. Unlike a full

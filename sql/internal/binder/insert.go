@@ -42,6 +42,7 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 		want = append(want, t.Schema.Field(c).Type)
 	}
 	b.noteBareNames(q)
+	b.noteCollations(q)
 	q = b.withDefaults(q, t, columns)
 	if v, ok := q.Body.(*parser.Values); ok && q.With == nil && q.OrderBy == nil && q.Limit == nil && q.Offset == nil {
 		r = b.values(v, nil, want)

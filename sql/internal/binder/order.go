@@ -60,6 +60,9 @@ func (k *block) outputIndex(c clause, tree parser.Expr, items []item) int {
 // orderColumns computes sort keys as columns. A repeated key has no effect, and is dropped.
 func (k *block) orderColumns(keys []sortKey) (order []plan.Order) {
 	for _, key := range keys {
+		if k.hasJSON(key.expr) {
+			key.expr = k.jsonSortKey(key.at, key.expr)
+		}
 		column := k.column(key.at, "order", key.expr)
 		if !slices.ContainsFunc(order, func(o plan.Order) bool { return o.Column == column }) {
 			order = append(order, plan.Order{Column: column, Descending: key.descending, NullsFirst: key.nullsFirst})

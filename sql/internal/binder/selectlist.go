@@ -114,14 +114,14 @@ func (k *block) distinctOn(s *parser.Select, items []item, order []sortKey) (on 
 // distinct removes duplicates if the query asks for it, and drops the columns that are not in the result.
 func (k *block) distinct(s *parser.Select, r Relation, on []item) *algebra.Node {
 	columns := r.Columns()
-	if s.Distinct {
+	for _, o := range r.Order {
+		columns = append(columns, o.Column)
+	}
+	if s.Distinct { // the outputs determine its sort keys
 		return k.node.Aggregate(unique(columns))
 	}
 	if on != nil {
 		k.keepFirst(on, r.Order)
-	}
-	for _, o := range r.Order {
-		columns = append(columns, o.Column)
 	}
 	return k.node.Project(algebra.Refs(unique(columns))...)
 }

@@ -65,7 +65,7 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 				return k.whereNeeded(arg)
 			})
 		}
-		lists[i] = k.withDefaultCollation(lists[i])
+		lists[i] = k.collated(lists[i])
 		t := k.MustTypeOf(lists[i])
 		if types.IsJSON(t) {
 			t = types.JSON

@@ -25,6 +25,7 @@ func New(env Env, source string) *Binder {
 func (b *Binder) Query(q *parser.Query) (r Relation, err error) {
 	defer parser.Catch(&err)
 	b.noteBareNames(q)
+	b.noteCollations(q)
 	return b.query(q, nil).result(), nil
 }
 
@@ -33,6 +34,7 @@ func (b *Binder) Query(q *parser.Query) (r Relation, err error) {
 func (b *Binder) QueryPage(q *parser.Query) (r Relation, page Page, err error) {
 	defer parser.Catch(&err)
 	b.noteBareNames(q)
+	b.noteCollations(q)
 	if r, page = b.sorted(q, nil); !q.WithTies && (r.result().Order == nil || page.Limit < 0) {
 		return r.result(), page, nil
 	}

@@ -122,6 +122,24 @@ func TestDefaultCollationOfADatabase(t *testing.T) {
 		`select id from p order by (doc ->> 'n') collate "C" limit 1`,
 		"select array_agg(distinct doc ->> 'n') from p",
 		"select max(n) from p, jsonb_to_recordset(jsonb_build_array(doc)) x(n text)",
+		"select max(n) from p, jsonb_to_recordset(jsonb_build_array(doc)) x(n varchar(9))",
+		"select 'a' < 'Z', greatest('a', 'Z'), 'b' between 'A' and 'C', 'a' < all (array['Z']), count(*) from p",
+		"select max(x) from unnest(array['a', 'Z']) x, p",
+		"with v(x) as (values ('a'), ('Z')) select max(x) from v, p",
+		"select (select min(x) from (select 'a' x union all select 'Z') s) from p",
+		"select id from p order by doc -> 'n' limit 2",
+		"select distinct doc -> 'n' from p order by 1 desc limit 1",
+		"select distinct on (doc -> 'n') id from p order by doc -> 'n', id limit 1",
+		`select count(*) filter (where doc -> 'n' < '"b"'), count(*) filter (where doc -> 'n' between '"a"' and '"C"') from p`,
+		"select jsonb_agg(distinct doc -> 'n'), array_agg(id order by doc -> 'n' desc) from p",
+		"select count(distinct doc), cardinality(array_agg(distinct array[doc] is null)), mode() within group (order by doc) is null from p",
+		"select id, rank() over (order by doc -> 'n') from p",
+		"select count(*) from p where doc -> 'n' = any (array['\"Bob\"'::jsonb])",
+	}
+	for _, q := range []string{"select greatest(doc, doc) from p", "select id from p order by array[doc]"} {
+		if err := ask(t.Context(), o.session, q).err; !strings.Contains(fmt.Sprint(err), "extract a string with ->>") {
+			t.Errorf("%s: got the error %v, want a refusal", q, err)
+		}
 	}
 	for i, q := range queries {
 		o.once(q)

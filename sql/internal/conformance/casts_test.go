@@ -26,7 +26,7 @@ func TestCasts(t *testing.T) {
 					want, got := o.expected(q), ask(t.Context(), o.session, q)
 					// Postgres reads odd text, such as {1} as an interval. Sabot reads JSON as an array, and Infinity as JSON.
 					refusesText := through != "" && got.exit == 1
-					isExtension := (kind == 'o' && strings.HasSuffix(target, "[]")) || (kind == 'f' && target == "jsonb")
+					isExtension := (kind == 'o' && strings.HasSuffix(target, "[]")) || (kind == 'f' && strings.HasPrefix(target, "json"))
 					if want.exit == 2 || refusesText || isExtension {
 						continue
 					}

@@ -242,9 +242,7 @@ func difference(want, got answer, ordered bool) string {
 	if want.err != nil {
 		return ""
 	}
-	// A cast to varchar yields a text, as docs/sql.md says.
-	plain := strings.NewReplacer("varchar", "text").Replace
-	if !slices.EqualFunc(want.kinds, got.kinds, func(w, g string) bool { return w == "" || plain(w) == plain(g) }) {
+	if !slices.EqualFunc(want.kinds, got.kinds, func(w, g string) bool { return w == "" || w == g }) {
 		return fmt.Sprintf("the types are %q, want %q", got.kinds, want.kinds)
 	}
 	w, g := want.comparable(want, ordered), got.comparable(want, ordered)

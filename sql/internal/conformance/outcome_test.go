@@ -37,7 +37,9 @@ func outcomeOf(a answer) (o outcome) {
 	}
 	for _, c := range a.columns {
 		o.names = append(o.names, c.Name)
-		o.types = append(o.types, modifier.ReplaceAllString(sql.TypeName(c.Type), ""))
+		// The recorded name of a type ignores its length, and so does not tell these two apart.
+		name := strings.Replace(sql.TypeName(c.Type), "bpchar", "character", 1)
+		o.types = append(o.types, modifier.ReplaceAllString(name, ""))
 	}
 	o.rows = linesOf(a.rows)
 	return o

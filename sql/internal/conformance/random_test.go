@@ -109,7 +109,7 @@ var forms = map[byte][]string{
 	'u': {"md5($s)::uuid"},
 	'r': {"($r * $r)", "range_merge($r, $r)", "int4range($i::int, null)"},
 	'a': {"network($a)::inet", "set_masklen($a, 16)", "$a::cidr::inet", "$a::text::inet"},
-	'h': {"($h + $h)", "(-$h)", "abs($h)", "($h # $h)", "($i % 9)::smallint"},
+	'h': {"($h + $h)", "(-$h)", "abs($h)", "($h | $h)", "($i % 9)::smallint"},
 	'f': {"($f + $i)", "($f * 2::float8)", "$i::float8", "abs($f)", "$f::real::float8", "date_part('hour', $z)"},
 	't': {"($t + $v)", "($d + $v)", "($d + $g)", "date_trunc('day', $t)", "$z::timestamp", "$d::timestamp",
 		"($z at time zone 'Asia/Kolkata')"},
@@ -149,7 +149,7 @@ var aggregateForms = map[byte][]string{
 	'z': {"min($z)", "percentile_disc(0.5) within group (order by $z)"},
 	'v': {"sum($v)", "max($v)"},
 	'g': {"min($g)", "max($g)"},
-	'o': {"jsonb_agg($e order by #)", "jsonb_object_agg(coalesce($s, ''), #)"},
+	'o': {"jsonb_agg($e order by #)", "jsonb_object_agg(quote_nullable($s), #)"}, // a key has one value
 	'e': {"min($e)", "max($e)"},
 	'x': {"min($x)", "max($x)"},
 	'w': {"max($w)::varchar"},

@@ -92,7 +92,17 @@ func (t *Table) typeOf(name *parser.TypeName) (arrow.DataType, error) {
 	if found := postgresTypes[name.Name]; found != nil && t.Connector == "postgres" {
 		return found, nil
 	}
-	return name.Type()
+	declared, err := name.Type()
+	if err != nil {
+		return nil, err
+	}
+	// Formats have only one kind of string. If the input tells them apart, refine restores the varchar.
+	return types.MapLeaves(declared, func(leaf arrow.DataType) arrow.DataType {
+		if types.Is(leaf, types.Varchar) {
+			return types.DeriveCollation(types.String, leaf)
+		}
+		return leaf
+	}), nil
 }
 
 // columnName keeps the case of a name, because JSON and other formats distinguish it. Postgres folds it.
