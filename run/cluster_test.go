@@ -424,6 +424,18 @@ func (c *cluster) survive(r *rand.Rand) (killed int64) {
 	return killed
 }
 
+// awaitCalmStart waits for cluster.calmCheckpoints in one generation, or for the end of the job.
+func (c *cluster) awaitCalmStart(co *process) {
+	var first *pb.Manifest
+	tier.Wait(c.t, "undisturbed checkpoints", func() bool {
+		manifest := c.manifest()
+		if first == nil || first.Generation != manifest.GetGeneration() {
+			first = manifest
+		}
+		return !co.running() || manifest.GetEpoch() >= first.GetEpoch()+c.calmCheckpoints
+	}, c.stuck)
+}
+
 // endure is survive for a job that may fail.
 func (c *cluster) endure(r *rand.Rand) (killed int64, err error) {
 	var live []*process
@@ -435,6 +447,7 @@ func (c *cluster) endure(r *rand.Rand) (killed int64, err error) {
 		join()
 	}
 	co := c.coordinator()
+	c.awaitCalmStart(co)
 	kills := 0
 	status := ""
 	for running := true; running; {

@@ -35,6 +35,8 @@ type cluster struct {
 	arrivals chan arrival // workers that connect to the coordinator
 	ids      atomic.Int64
 	wg       sync.WaitGroup
+
+	calmCheckpoints uint64 // that precede the first failure of survive
 }
 
 func newCluster(t testing.TB, job func() *sabot.Job) *cluster {

@@ -30,6 +30,8 @@ func TestStateLargerThanMemory(t *testing.T) {
 					s := newSampled(t, sample, meterRows)
 					c := s.cluster(false)
 					c.opt.Rate, c.opt.Memory = 12_000, []int64{2, 32 << 10, 64 << 10}[seed%3]
+					// A lane evicts only committed state. On a slow machine, failures would restart it before that.
+					c.calmCheckpoints = 3
 					c.survive(rand.New(rand.NewPCG(seed, 17)))
 					c.wg.Wait()
 					s.check("random failures")
