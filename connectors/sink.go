@@ -105,6 +105,7 @@ func (p RollPolicy) Due(bytes int64, age time.Duration) bool { return bytes >= p
 type Checker interface {
 	// Check returns the identity of the destination, after any change that it has made there. Before it
 	// changes a table, it must call Identity.Compare, so that it never adds back a dropped column.
+	// In a dry run, it must describe a destination that has a record as it would at a start.
 	//
 	// Check returns an error of kind Retry if the destination is unreachable. An existing job
 	// resumes anyway, because its outputs are durable and Publish is retried until it succeeds.

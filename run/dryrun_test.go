@@ -2,13 +2,17 @@ package run
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // dryRunJobs returns the source and the sink of a job for each connector. They have a column n.
@@ -73,4 +77,47 @@ func TestDryRunsAgreeWithTheStart(t *testing.T) {
 			w.expect("run --until-idle", 2, "--allow-state-loss")
 		})
 	}
+}
+
+func TestCheckNoticesAReplacedTopic(t *testing.T) {
+	tier.Integration(t)
+	w := newWorkspace(t, "", map[string]string{"in/a.csv": "n\n1\n"})
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
+	w.check(err)
+	defer broker.Close()
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.ListenAddrs()...))
+	w.check(err)
+	defer client.Close()
+	w.text = copyJob(`file: {url: DIR/in, columns: {n: int64}, watch: 1s}`,
+		fmt.Sprintf(`kafka: {brokers: [%q], topic: b, create: true}`, broker.ListenAddrs()[0]))
+	w.expect("run --until-idle", 0)
+	w.expect("check", 0)
+
+	_, err = kadm.NewClient(client).DeleteTopic(t.Context(), "b")
+	w.check(err)
+	const remedy = "--existing-output"
+	w.expect("check", 2, remedy)
+	w.expect("run --until-idle", 2, remedy) // it creates another topic
+	w.expect("check", 2, remedy)
+	w.expect("check --existing-output adopt", 0)
+	w.expect("run --until-idle --existing-output adopt", 0)
+}
+
+func TestCheckNoticesATableThatIsAheadOfTheBucket(t *testing.T) {
+	tier.Integration(t)
+	db := servertest.StartPostgres(t).Database(t)
+	w := newWorkspace(t, "", map[string]string{"in/a.csv": "n\n1\n"})
+	w.text = fmt.Sprintf(`job: j
+sources: {in: {file: {url: DIR/in, columns: {n: int64}, watch: 1s}}}
+sinks: {out: {from: in, postgres: {url: %q, table: b, create: true}}}`, db.URL)
+	w.expect("run --until-idle", 0)
+	w.check(os.CopyFS(w.dir+"/older", os.DirFS(w.dir+"/bucket")))
+	w.put("in/b.csv", "n\n2\n")
+	w.expect("run --until-idle", 0)
+	w.expect("check", 0)
+
+	w.check(os.RemoveAll(w.dir + "/bucket"))
+	w.check(os.Rename(w.dir+"/older", w.dir+"/bucket"))
+	w.expect("check", 2, "put back the newer bucket")
+	w.expect("run --until-idle", 2, "put back the newer bucket")
 }

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,7 +24,7 @@ func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connecto
 	s.log.Store(req.Log)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	identity, err := s.checkTopic(ctx, req.Schema)
+	identity, err := s.checkTopic(ctx, req)
 	if err != nil || dryrun.Active(ctx) {
 		return identity, err
 	}
@@ -33,14 +32,24 @@ func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connecto
 }
 
 // checkTopic validates the options, the encoding and the topic. Immediate sinks need no more.
-func (s *Sink) checkTopic(ctx context.Context, rows *arrow.Schema) (identity connectors.Identity, err error) {
-	if err := invalid(s.validate(rows)); err != nil {
+func (s *Sink) checkTopic(ctx context.Context, req connectors.CheckRequest) (identity connectors.Identity, err error) {
+	if err := invalid(s.validate(req.Schema)); err != nil {
 		return identity, err
 	}
-	if _, err := newEncoder(ctx, s, rows); err != nil || dryrun.Active(ctx) { // Probe does the rest
+	if _, err := newEncoder(ctx, s, req.Schema); err != nil {
 		return identity, err
 	}
-	return s.ensureTopic(ctx)
+	if !dryrun.Active(ctx) {
+		return s.ensureTopic(ctx)
+	}
+	if len(req.Identity.Objects) == 0 {
+		return identity, nil // there is nothing to compare, and Probe does the rest
+	}
+	identity, err = s.ensureTopic(ctx)
+	if err == nil && len(identity.Objects) == 0 { // a start would create a topic with another id
+		err = connectors.Changed(connectors.Replaced, req.Identity.Objects[0].Name, "it no longer exists")
+	}
+	return identity, err
 }
 
 // Probe implements connectors.Prober.

@@ -26,7 +26,7 @@ func (s *Immediate) Check(ctx context.Context, req connectors.CheckRequest) (con
 	s.log.Store(req.Log)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	return (*Sink)(s).checkTopic(ctx, req.Schema)
+	return (*Sink)(s).checkTopic(ctx, req)
 }
 
 // Probe implements connectors.Prober.

@@ -98,7 +98,12 @@ func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connecto
 		return connectors.Identity{}, sabot.WithKind(sabot.Invalid, err)
 	}
 	// Connect only after validation, so that an invalid sink does not create a stream.
-	return s.ensureStream(ctx)
+	identity, err := s.ensureStream(ctx)
+	// A dry run leaves the stream missing, whereas a start would create one with another identity.
+	if err == nil && len(identity.Objects) == 0 && len(req.Identity.Objects) > 0 {
+		err = connectors.Changed(connectors.Replaced, req.Identity.Objects[0].Name, "it no longer exists")
+	}
+	return identity, err
 }
 
 // Probe implements connectors.Prober.

@@ -86,8 +86,9 @@ func (s *Sink) check(ctx context.Context, db *pgx.Conn, req connectors.CheckRequ
 	}
 	id := connectors.OutputID{Job: req.Job, Run: req.Run, Sink: req.Sink}
 	// Compare first, so that a lost table is not silently created again.
+	var now connectors.Identity
 	if isRecorded(req.Identity) {
-		now, err := s.identify(ctx, db, database, id, req.Identity)
+		now, err = s.identify(ctx, db, database, id, req.Identity)
 		if err == nil {
 			err = compareIdentities(req.Identity, now, req.Schema)
 		}
@@ -101,8 +102,11 @@ func (s *Sink) check(ctx context.Context, db *pgx.Conn, req connectors.CheckRequ
 			}), nil)
 		}
 	}
-	if err := s.prepareTables(ctx, db, req); err != nil || dryrun.Active(ctx) {
+	if err := s.prepareTables(ctx, db, req); err != nil {
 		return connectors.Identity{}, err
+	}
+	if dryrun.Active(ctx) { // it has changed nothing, and a table without a record may not exist yet
+		return now, nil
 	}
 	return s.identify(ctx, db, database, id, req.Identity)
 }
