@@ -137,6 +137,11 @@ func StageOf(manifest *pb.Manifest, id uint32) *pb.Stage {
 	return find(manifest.GetStages(), func(st *pb.Stage) bool { return st.Id == id })
 }
 
+// HasViews reports whether a manifest, which may be nil, has materialized views.
+func HasViews(manifest *pb.Manifest) bool {
+	return slices.ContainsFunc(manifest.GetTables(), func(t *pb.Table) bool { return t.Kind == ViewKind })
+}
+
 // OperatorOf returns the counts of a plan node, or nil.
 func OperatorOf(manifest *pb.Manifest, name string) *pb.OperatorCounts {
 	return find(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Name == name })

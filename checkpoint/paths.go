@@ -65,6 +65,9 @@ func (p Paths) Lease() string { return p.job + "/LEASE" }
 // Failures returns the key of the job's stored failures and outages.
 func (p Paths) Failures() string { return p.job + "/FAILURES" }
 
+// Pulse returns the key of the object that says how fresh the job's views are.
+func (p Paths) Pulse() string { return p.job + "/PULSE" }
+
 // Packs returns the common prefix of the keys of all packs.
 func (p Paths) Packs() string { return p.job + "/packs/" }
 

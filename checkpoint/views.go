@@ -20,7 +20,7 @@ func holdViews(manifest *pb.Manifest, partial bool) {
 	if !partial || manifest.Held != nil {
 		return
 	}
-	manifest.Held = &pb.HeldViews{Epoch: manifest.Epoch}
+	manifest.Held = &pb.HeldViews{Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
 	isView, hasViews := map[string]bool{}, map[uint32]bool{}
 	for _, t := range manifest.Tables {
 		if t.Kind == ViewKind {

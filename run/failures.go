@@ -44,6 +44,7 @@ func (r *jobProcess) monitored(ctx context.Context, leader objstore.Leadership,
 	polling, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	var monitor sync.WaitGroup
+	r.monitor.Invocation = r.opt.invocation != nil
 	monitor.Go(func() { r.monitor.Run(polling, log, r.status) })
 	res, err := run()
 	stop()
@@ -65,6 +66,10 @@ func (r *jobProcess) monitored(ctx context.Context, leader objstore.Leadership,
 		storeErr = log.Resolve(after, anyTerm) // a finished job makes no commit that could resolve a failure
 	} else if !r.failingSince.IsZero() {
 		storeErr = log.Resolve(after, r.ownTerm())
+	}
+	if d := r.driver.Load(); d != nil {
+		caughtUp := err == nil && r.opt.UntilIdle && r.opt.role == roleStandalone
+		storeErr = errors.Join(storeErr, r.monitor.End(after, log, d.Manifest(), caughtUp))
 	}
 	if storeErr != nil {
 		r.opt.Log.Warn("could not store the job's health in the bucket", "error", storeErr)

@@ -87,9 +87,12 @@ func (j *verifiedJob) start() {
 	synctest.Wait()
 }
 
-// requests counts the listings and all requests from the given call on.
+// requests counts the listings and all requests from the given call on, except for pulses.
 func (j *verifiedJob) requests(from int) (lists, all int) {
 	for _, c := range j.bucket.Calls()[from:] {
+		if c.Key == j.store.Paths.Pulse() {
+			continue
+		}
 		all++
 		if c.Op == fault.List {
 			lists++

@@ -36,9 +36,10 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 		if kind := base.KindOf(err); err != nil && kind != base.Invalid && kind != base.Corrupt {
 			return nil, err // a single unreadable job fails only the queries that name it
 		}
+		freshness := func() (view.Freshness, error) { return x.freshnessOf(ctx, job) }
 		for _, v := range views {
 			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
-				Columns: v.Schema})
+				Columns: v.Schema, Freshness: freshness})
 		}
 	}
 	return all, nil
@@ -72,6 +73,9 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 		if found := binder.Find(names, func(name string) string { return name }, id.Identifier); len(found) == 1 {
 			x.foundIn(job, name)
 			x.warnOfOmissions(job, views[found[0]])
+			if err := x.warnOfFailure(ctx, job, names[found[0]]); err != nil {
+				return nil, err
+			}
 			return published.Table(views[found[0]]), x.checkOnce(job, names[found[0]])
 		}
 		if exists && (len(name) > 1 || job == x.db.opt.Job) {

@@ -88,6 +88,8 @@ func TestViewsOfAFinishedJob(t *testing.T) {
 		{"select table_name, count(*) from information_schema.columns " +
 			"where table_schema = 'shop' group by 1 order by 1",
 			"table_name,count blanks,2 orders,3 thirds,2"},
+		{"select job, name, state, lag, failed from sabot_views where name = 'thirds'",
+			"job,name,state,lag,failed shop,thirds,finished,00:00:00,f"},
 		{"select * from shop.third", `error did you mean "thirds"`},
 		{"select * from shops.thirds", `error no schema "shops"`},
 		{"create materialized view m as select * from shop.thirds", "error cannot follow shop.thirds"},

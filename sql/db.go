@@ -86,7 +86,8 @@ type Session struct {
 	// RowsRead counts the rows that all statements have read. Any goroutine may load it.
 	RowsRead atomic.Int64
 	// Warn receives the warnings of a statement, after its rows and before Output.End. A statement that
-	// reads a job's view gets one if the view omits rows that the job could not process. It may be nil.
+	// reads a job's view gets one if the job has failed, or if the view omits rows that the job could not
+	// process. It may be nil.
 	Warn func(message string)
 }
 

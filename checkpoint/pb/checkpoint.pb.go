@@ -992,7 +992,8 @@ func (x *Damage) GetExample() string {
 type HeldViews struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Stages        []*Stage               `protobuf:"bytes,2,rep,name=stages,proto3" json:"stages,omitempty"` // only hash ranges, and the references of views
+	Stages        []*Stage               `protobuf:"bytes,2,rep,name=stages,proto3" json:"stages,omitempty"`                                 // only hash ranges, and the references of views
+	CommittedUs   int64                  `protobuf:"varint,420,opt,name=committed_us,json=committedUs,proto3" json:"committed_us,omitempty"` // of the last manifest with that epoch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1039,6 +1040,13 @@ func (x *HeldViews) GetStages() []*Stage {
 		return x.Stages
 	}
 	return nil
+}
+
+func (x *HeldViews) GetCommittedUs() int64 {
+	if x != nil {
+		return x.CommittedUs
+	}
+	return 0
 }
 
 // Suspended holds the progress of a source or sink that the plan no longer has. A later plan with the
@@ -7467,10 +7475,11 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"from_start\x18\x01 \x01(\bR\tfromStart\"<\n" +
 	"\x06Damage\x12\x18\n" +
 	"\aobjects\x18\x01 \x01(\x03R\aobjects\x12\x18\n" +
-	"\aexample\x18\x02 \x01(\tR\aexample\"U\n" +
+	"\aexample\x18\x02 \x01(\tR\aexample\"y\n" +
 	"\tHeldViews\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x122\n" +
-	"\x06stages\x18\x02 \x03(\v2\x1a.sabot.checkpoint.v1.StageR\x06stages\"\xa7\x01\n" +
+	"\x06stages\x18\x02 \x03(\v2\x1a.sabot.checkpoint.v1.StageR\x06stages\x12\"\n" +
+	"\fcommitted_us\x18\xa4\x03 \x01(\x03R\vcommittedUs\"\xa7\x01\n" +
 	"\tSuspended\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bidentity\x18\x02 \x01(\tR\bidentity\x123\n" +

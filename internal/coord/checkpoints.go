@@ -124,7 +124,12 @@ func (m *Machine) checkpointDue(now time.Time) time.Time {
 	if m.sourcesEnded() && (m.finals == 0 || m.anyRunner(isPending)) {
 		return now
 	}
-	return m.requestedAt.Add(cmp.Or(m.set.Interval, DefaultInterval(len(m.manifest.Groups))))
+	return m.requestedAt.Add(m.interval())
+}
+
+// interval returns the time between checkpoints.
+func (m *Machine) interval() time.Duration {
+	return cmp.Or(m.set.Interval, DefaultInterval(len(m.manifest.Groups)))
 }
 
 // blocksIdleStop reports whether a caught-up job is waiting only for the next checkpoint. That

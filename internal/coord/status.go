@@ -29,6 +29,11 @@ type Status struct {
 	OutageFor   time.Duration
 	HotKeys     []HotKey
 	Bottleneck  scaling.Bottleneck
+	// Uncommitted is set if Manifest may lack rows that have been read. Checkpoints from the number
+	// NextCheckpoint on will have them.
+	Uncommitted    bool
+	NextCheckpoint uint64
+	Interval       time.Duration // between checkpoints
 }
 
 // Congested reports whether a slow sink has paused any source. More workers would not help then.
@@ -60,6 +65,8 @@ func (m *Machine) Status(now time.Time) Status {
 	s := Status{Manifest: m.manifest, Splits: m.splits(now), HotKeys: m.hotKeys()}
 	s.Backlogs = m.backlogs(now)
 	s.Bottleneck = m.bottleneck(s.HotKeys)
+	s.Uncommitted = m.open != nil || m.commit != nil || m.hasChanges()
+	s.NextCheckpoint, s.Interval = m.next, m.interval()
 	awaited := m.awaited()
 	for _, w := range m.members {
 		x := w.status(now)

@@ -11,9 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/health"
 )
 
-// recentCommit is how long after a commit a job is presumed running, if its lease is inconclusive.
-const recentCommit = time.Minute
-
 func (s *Server) stateOf(ctx context.Context, j *jobSnapshot) State {
 	running := Running
 	if len(j.status.Problems) > 0 {
@@ -33,14 +30,10 @@ func (s *Server) stateOf(ctx context.Context, j *jobSnapshot) State {
 	case j.live:
 		return running
 	}
-	l, err := health.Log{Store: s.store(j.name)}.Leader(ctx)
-	age := s.opt.Clock.Now().Sub(time.UnixMicro(j.manifest.CommittedUs))
-	switch {
-	case err != nil:
-		return Unknown
-	case l.Owner == "":
+	switch (health.Log{Store: s.store(j.name)}).Activity(ctx, j.manifest) {
+	case health.Stopped:
 		return Stopped
-	case l.Alive || age < recentCommit:
+	case health.Running:
 		return running
 	}
 	return Unknown

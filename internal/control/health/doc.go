@@ -9,5 +9,10 @@
 // and tells an idle invocation that it has a failure to resolve. A run clears the mark when it ends
 // cleanly, or with a commit after coord.RecoveryTime.
 //
-// Nothing here affects a job's results. FAILURES may be deleted at any time.
+// An idle job commits nothing, so its manifest cannot tell a job that has caught up from one that is
+// stuck or gone. The leader of a job with materialized views therefore writes the JSON object PULSE,
+// which says up to which time the views reflect the input: once a minute, whenever the job falls
+// behind or catches up, and at the end of the process.
+//
+// Nothing here affects a job's results. FAILURES and PULSE may be deleted at any time.
 package health

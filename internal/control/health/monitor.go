@@ -17,9 +17,12 @@ const (
 	minOutage = 3 * time.Second
 )
 
-// Monitor polls a leader's status. It measures stalls, and stores each outage once it has ended.
-// The zero value is ready to use. Stalled and Failing may be called from any goroutine.
+// Monitor polls a leader's status. It measures stalls, stores each outage once it has ended, and
+// writes the job's pulse. The zero value is ready to use. Stalled and Failing may be called from any
+// goroutine.
 type Monitor struct {
+	Invocation bool // the process is one of a series of short runs; it must be set before Run
+
 	stalled atomic.Int64
 	failing atomic.Bool
 
@@ -27,6 +30,7 @@ type Monitor struct {
 	epoch   uint64
 	waiting time.Time               // since when work has awaited a commit; zero if there is none
 	outages map[string]*pb.Incident // not stored yet, by subject
+	pulser  pulser
 }
 
 // Stalled returns how long work has been waiting for a commit, a source or a sink. It is 0 for a
@@ -40,11 +44,30 @@ func (m *Monitor) Failing() bool { return m.failing.Load() }
 func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) {
 	clock := log.Store.Clock
 	m.began, m.outages = clock.Now(), map[string]*pb.Incident{}
-	for clock.Sleep(ctx, pollInterval) == nil {
-		now := clock.Now()
-		m.observe(status(), now)
-		m.flush(ctx, log, now)
+	if m.Invocation { // most of them need only the pulse at their end
+		m.pulser.due = m.began.Add(pulseInterval)
 	}
+	for clock.Sleep(ctx, pollInterval) == nil {
+		now, s := clock.Now(), status()
+		m.observe(s, now)
+		m.flush(ctx, log, now)
+		m.pulser.observe(ctx, log, s, m.Invocation, now)
+	}
+}
+
+// End writes the last pulse of the process. It must be called after Run has returned. last is the
+// process's last manifest, or nil. caughtUp says that the process has ended because it had read all
+// available input.
+func (m *Monitor) End(ctx context.Context, log Log, last *pb.Manifest, caughtUp bool) error {
+	if !checkpoint.HasViews(last) || last.FinishedUs != 0 {
+		return nil
+	}
+	p := &m.pulser.progress
+	p.committed(last)
+	if caughtUp && last.Held == nil && p.complete.Before(m.began) { // a short run may never be polled
+		p.complete = m.began
+	}
+	return m.pulser.write(ctx, log, last, pulse{Ended: true, Invocation: m.Invocation})
 }
 
 // Flush stores the remaining outages. It must be called after Run has returned.

@@ -44,6 +44,14 @@ type Incident struct {
 	Last    string `json:"last_at"`
 }
 
+// Cause returns the text of a failure, which is never empty.
+func (x Incident) Cause() string {
+	if x.Kind == strings.ToLower(pb.Incident_KILLED.String()) { // its error only names the process
+		return fmt.Sprintf("its leader (%s) was killed, crashed or stopped responding", x.Error)
+	}
+	return cmp.Or(x.Error, x.Summary)
+}
+
 // Manifest returns the committed manifest. If the job has only ever failed to start, it returns a
 // placeholder with term 0.
 func (l Log) Manifest(ctx context.Context) (*pb.Manifest, error) {
@@ -67,11 +75,15 @@ func (l Log) Leader(ctx context.Context) (objstore.Leader, error) {
 
 // Report combines the job's current manifest with its stored failures and its lease.
 func (l Log) Report(ctx context.Context, manifest *pb.Manifest) (Report, error) {
+	leader, _ := l.Leader(ctx) // an unreadable lease must not hide the failures
+	return l.report(ctx, manifest, leader)
+}
+
+func (l Log) report(ctx context.Context, manifest *pb.Manifest, leader objstore.Leader) (Report, error) {
 	list, _, err := l.read(ctx)
 	if err != nil {
 		return Report{}, err
 	}
-	leader, _ := l.Leader(ctx) // an unreadable lease must not hide the failures
 	failure := unresolved(manifest, list)
 	switch died := leader.Died; {
 	case died != nil && died.Seen.Add(time.Minute).UnixMicro() > manifest.CommittedUs && manifest.FinishedUs == 0:

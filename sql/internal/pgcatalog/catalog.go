@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 	"github.com/sabot-stream/sabot/sql/internal/settings"
+	"github.com/sabot-stream/sabot/view"
 )
 
 // Relation describes a table or a view.
@@ -33,6 +34,8 @@ type Relation struct {
 	Query        string   // of a view
 	Lengths      []int    // by column: the n of varchar(n), or 0; may be nil
 	Bytes        *int64   // of the rows in memory; nil if they are elsewhere
+	// Freshness reads the bucket. It is nil unless the relation is the view of a job.
+	Freshness func() (view.Freshness, error)
 
 	oid, indexOID int64
 }
@@ -48,6 +51,7 @@ type Catalog struct {
 	types     []pgtypes.Type // the built-in ones, and the enums of the relations
 	schemas   []string
 	oids      map[string]int64 // of the schemas
+	rowsErr   error            // why the rows of the table that is being built are incomplete
 }
 
 // The fixed OIDs of Postgres.
@@ -144,13 +148,17 @@ func (c *Catalog) Table(schema, name string) (arrow.RecordBatch, error) {
 			}
 			rows++
 		})
+		if c.rowsErr != nil {
+			return nil, c.rowsErr
+		}
 	}
 	return array.NewRecordBatch(columns, builder.Build(), rows), nil
 }
 
 var columnTypes = map[string]arrow.DataType{
 	"": types.String, "oid": types.Int64, "int": arrow.PrimitiveTypes.Int32, "bool": types.Boolean,
-	"real": arrow.PrimitiveTypes.Float32,
+	"real": arrow.PrimitiveTypes.Float32, "bigint": types.Int64, "timestamptz": types.TimestampTZ,
+	"interval": types.Interval,
 }
 
 // parseColumns reads a list of name[:type][=default]. The type defaults to text, and the default to

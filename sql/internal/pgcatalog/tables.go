@@ -78,6 +78,8 @@ var tables = map[string]table{
 	"pg_catalog.pg_views":    {`schemaname viewname viewowner definition`, ofKind("view")},
 	"pg_catalog.pg_matviews": {`schemaname matviewname matviewowner definition`, ofKind("materialized view")},
 
+	"pg_catalog.sabot_views": jobViews,
+
 	"pg_catalog.pg_am":          {columns: `oid:oid amname amtype`},
 	"pg_catalog.pg_collation":   {columns: `oid:oid collname collnamespace:oid`},
 	"pg_catalog.pg_description": {columns: `objoid:oid classoid:oid objsubid:int description`},

@@ -63,6 +63,9 @@ func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialize
 	return views, true, err
 }
 
+// View returns a job that Views has found.
+func (j *Jobs) View(job string) *view.View { return j.opened[job] }
+
 // Commit identifies the commit of a job that Views has opened. It is zero if there is none.
 func (j *Jobs) Commit(job string) (id [3]uint64) {
 	if v := j.opened[job]; v != nil {

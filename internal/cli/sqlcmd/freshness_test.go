@@ -1,0 +1,102 @@
+package sqlcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql/sqljob"
+)
+
+// watchedJob is a job j over a watched folder, with the view total.
+type watchedJob struct {
+	*testing.T
+	dir string
+}
+
+func newWatchedJob(t *testing.T) watchedJob {
+	j := watchedJob{t, t.TempDir()}
+	j.add("1.csv", "n\n5\n")
+	return j
+}
+
+func (j watchedJob) add(name, rows string) {
+	path := filepath.Join(j.dir, "in", name)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(rows), 0o600)); err != nil {
+		j.Fatal(err)
+	}
+}
+
+func (j watchedJob) run(ctx context.Context, opt run.Options) error {
+	job := sqljob.Parse("j.sql", fmt.Sprintf(`
+		create table numbers (n int) with (connector = 'file', url = '%s/in/', format = 'csv', watch = '1s');
+		create materialized view total as select sum(n) from numbers`, j.dir), nil)
+	opt.Bucket, opt.Partitions, opt.FailOnBadRecord = j.dir+"/bucket", 1, true
+	_, err := run.Run(ctx, job, opt)
+	return err
+}
+
+// ask returns the rows of a query, and its standard error.
+func (j watchedJob) ask(query string) (rows, warnings string) {
+	var out, errs strings.Builder
+	runWith(j.Context(), Process{Out: &out, Err: &errs}, "--bucket", j.dir+"/bucket", "--csv", "-c", query)
+	_, rows, _ = strings.Cut(strings.TrimSpace(out.String()), "\n")
+	return rows, errs.String()
+}
+
+func (j watchedJob) want(query, want string) {
+	j.Helper()
+	if got, warnings := j.ask(query); got != want || warnings != "" {
+		j.Errorf("%s: got %q and %q, want %q", query, got, warnings, want)
+	}
+}
+
+func TestViewOfAFailedJobAnswersWithAWarning(t *testing.T) {
+	j := newWatchedJob(t)
+	if err := j.run(t.Context(), run.Options{UntilIdle: true}); err != nil {
+		t.Fatal(err)
+	}
+	j.want(`select job, name, state, checkpoint > 0, committed_at <= now(), lag > '0', failed, error is null
+		from sabot_views`, "j,total,stopped,t,t,t,f,t")
+	j.want("select * from j.total", "5")
+
+	j.add("2.csv", "n\nfive\n")
+	if j.run(t.Context(), run.Options{UntilIdle: true}) == nil {
+		t.Fatal("the job has not failed")
+	}
+	j.want("select state, lag > '0', failed, error like '%five%' from pg_catalog.sabot_views", "failed,t,t,t")
+	const warning = "WARNING: view j.total may be out of date, because its job has failed: "
+	if rows, got := j.ask("select * from j.total"); rows != "5" || !strings.HasPrefix(got, warning) {
+		t.Errorf("got %q and %q, want the last rows and a warning", rows, got)
+	}
+
+	j.add("2.csv", "n\n5\n")
+	if err := j.run(t.Context(), run.Options{UntilIdle: true}); err != nil {
+		t.Fatal(err)
+	}
+	j.want("select failed, sum from sabot_views, j.total", "f,10")
+}
+
+func TestIdleJobHasNoLagUntilItStops(t *testing.T) {
+	tier.Integration(t)
+	j := newWatchedJob(t)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- j.run(ctx, run.Options{}) }()
+	tier.Wait(t, "the job to have no lag, long after its last commit", func() bool {
+		rows, _ := j.ask("select state, lag, committed_at < now() - interval '7 seconds' from sabot_views")
+		return rows == "running,00:00:00,t"
+	})
+	stop()
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	j.want("select state, lag > '0', lag < now() - committed_at from sabot_views", "stopped,t,t")
+}

@@ -1,0 +1,101 @@
+package health
+
+import (
+	"context"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// State says whether a job makes progress, as far as its bucket shows that.
+type State string
+
+// The states of a job.
+const (
+	Running  State = "running"  // a process runs it, or an invocation has recently done so
+	Failed   State = "failed"   // its last process ended with an error, or was killed
+	Stopped  State = "stopped"  // no process runs it
+	Finished State = "finished" // its input has ended, and all output is published
+	Unknown  State = "unknown"  // its lease is taken, but the holder shows no sign of life
+)
+
+// recentCommit is how long after a commit a job is presumed running, if its lease is inconclusive.
+const recentCommit = time.Minute
+
+// Freshness describes how well the materialized views of a manifest reflect the job's input.
+type Freshness struct {
+	State   State
+	Failure *Incident // as in Report
+	// Lag is the age of the oldest input that the views may lack. It is 0 if the job keeps up or has
+	// finished, and negative if it is unknown.
+	Lag time.Duration
+}
+
+// Freshness combines a manifest with the job's stored failures, its lease and its pulse.
+func (l Log) Freshness(ctx context.Context, manifest *pb.Manifest) (Freshness, error) {
+	leader, leaseErr := l.Leader(ctx)
+	report, err := l.report(ctx, manifest, leader)
+	if err != nil {
+		return Freshness{}, err
+	}
+	p, err := l.readPulse(ctx, manifest)
+	if err != nil {
+		return Freshness{}, err
+	}
+	f := Freshness{Failure: report.Failure}
+	switch {
+	case f.Failure != nil:
+		f.State = Failed
+	case manifest.FinishedUs != 0:
+		f.State = Finished
+	case leaseErr != nil:
+		f.State = Unknown
+	default:
+		f.State = l.activity(manifest, leader, p)
+	}
+	f.Lag = lagOf(manifest, f.State, p, l.Store.Clock.Now())
+	return f, nil
+}
+
+// Activity returns the state of a job that has neither failed nor finished.
+func (l Log) Activity(ctx context.Context, manifest *pb.Manifest) State {
+	leader, err := l.Leader(ctx)
+	if err != nil {
+		return Unknown
+	}
+	p, _ := l.readPulse(ctx, manifest) // without it, the lease decides
+	return l.activity(manifest, leader, p)
+}
+
+func (l Log) activity(manifest *pb.Manifest, leader objstore.Leader, p pulse) State {
+	now := l.Store.Clock.Now()
+	// Invocations take no lease, and neither does a process that has the bucket to itself.
+	mayRun := leader.Owner != "" || l.Store.Bucket.Limits().Private
+	switch {
+	case leader.Alive, p.isRecent(now) && p.Invocation, p.isRecent(now) && !p.Ended && mayRun:
+		return Running
+	case leader.Owner == "":
+		return Stopped
+	case now.Sub(time.UnixMicro(manifest.CommittedUs)) < recentCommit:
+		return Running
+	}
+	return Unknown
+}
+
+func (p pulse) isRecent(now time.Time) bool { return now.Sub(time.UnixMicro(p.AtUs)) < pulseLifetime }
+
+// lagOf returns the value of Freshness.Lag.
+func lagOf(manifest *pb.Manifest, state State, p pulse, now time.Time) time.Duration {
+	switch {
+	case manifest.FinishedUs != 0:
+		return 0
+	case p.CompleteUs == 0:
+		return -1
+	case p.Epoch > manifest.Epoch: // the pulse describes newer views
+		return max(0, now.Sub(time.UnixMicro(min(p.CompleteUs, manifest.CommittedUs))))
+	case state == Running && p.KeepsUp && p.Term == manifest.Term && p.isRecent(now):
+		return 0
+	}
+	return max(0, now.Sub(time.UnixMicro(p.CompleteUs)))
+}

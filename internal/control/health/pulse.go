@@ -1,0 +1,108 @@
+package health
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+const (
+	// pulseInterval is the time between two pulses that say the same.
+	pulseInterval = time.Minute
+	// laggingInterval replaces it while the job lags, and after a failed write.
+	laggingInterval = 10 * time.Second
+	// pulseLifetime is how long a pulse proves that its job runs. It allows for one missed pulse.
+	pulseLifetime = 150 * time.Second
+	// tolerance covers the age of the measurements and the duration of a checkpoint. A job keeps up
+	// if its lag is at most that much longer than its checkpoint interval.
+	tolerance = 5 * time.Second
+)
+
+// pulse is the content of PULSE. Times are Unix microseconds by the leader's clock.
+type pulse struct {
+	Basis string `json:"basis"` // see basisOf
+	Term  uint64 `json:"term"`
+	Epoch uint64 `json:"epoch"`
+	AtUs  int64  `json:"at_us"`
+	// The views of checkpoint Epoch reflect all input that was available at CompleteUs. 0: unknown.
+	CompleteUs int64 `json:"complete_us,omitempty"`
+	// KeepsUp promises another pulse as soon as the job falls behind.
+	KeepsUp    bool `json:"keeps_up,omitempty"`
+	Ended      bool `json:"ended,omitempty"`      // its process no longer runs the job
+	Invocation bool `json:"invocation,omitempty"` // a schedule will probably start the next process
+}
+
+// basisOf returns a value that changes if the views may reflect less input than before: at a fresh
+// start, a change of the job, a restore or a recovery.
+func basisOf(manifest *pb.Manifest) string {
+	return fmt.Sprint(manifest.Run, " ", manifest.Fingerprint, " ", len(manifest.Undone))
+}
+
+// readPulse returns the last pulse. It is zero if there is none that applies to the manifest.
+func (l Log) readPulse(ctx context.Context, manifest *pb.Manifest) (pulse, error) {
+	if !checkpoint.HasViews(manifest) {
+		return pulse{}, nil
+	}
+	body, _, err := l.Store.Bucket.Get(ctx, l.Store.Paths.Pulse())
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		return pulse{}, fmt.Errorf("read the job's pulse: %w", err)
+	}
+	var p pulse
+	if intact := json.Unmarshal(body, &p) == nil; !intact || p.Basis != basisOf(manifest) {
+		return pulse{}, nil
+	}
+	return p, nil
+}
+
+// pulser writes the pulses of one process.
+type pulser struct {
+	progress progress
+	last     pulse     // the last one that it has tried to write
+	due      time.Time // of the next one, even if that says the same
+}
+
+// observe measures the job, and writes a pulse if one is due.
+func (p *pulser) observe(ctx context.Context, log Log, s coord.Status, invocation bool, now time.Time) {
+	if !checkpoint.HasViews(s.Manifest) {
+		return
+	}
+	p.progress.observe(s, now)
+	// Between invocations nobody watches the input, so they promise nothing.
+	keepsUp := !invocation && now.Sub(p.progress.complete) <= s.Interval+tolerance
+	if keepsUp == p.last.KeepsUp && now.Before(p.due) {
+		return
+	}
+	p.last, p.due = pulse{KeepsUp: keepsUp, Invocation: invocation}, now.Add(laggingInterval)
+	if p.write(ctx, log, s.Manifest, p.last) == nil && (keepsUp || invocation) {
+		p.due = now.Add(pulseInterval)
+	}
+}
+
+// write completes a pulse and stores it.
+func (p *pulser) write(ctx context.Context, log Log, manifest *pb.Manifest, next pulse) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	if p.progress.complete.IsZero() { // until this process has caught up, its predecessor knows more
+		earlier, err := log.readPulse(ctx, manifest)
+		if err != nil {
+			return err
+		}
+		if earlier.CompleteUs != 0 && earlier.Epoch <= manifest.Epoch {
+			p.progress.complete = time.UnixMicro(earlier.CompleteUs)
+		}
+	}
+	next.Basis, next.Term, next.Epoch = basisOf(manifest), manifest.Term, manifest.Epoch
+	next.AtUs = log.Store.Clock.Now().UnixMicro()
+	if !p.progress.complete.IsZero() {
+		next.CompleteUs = p.progress.complete.UnixMicro()
+	}
+	body, _ := json.Marshal(next) // it has only strings, numbers and booleans
+	return log.Store.Bucket.Put(ctx, log.Store.Paths.Pulse(), body)
+}

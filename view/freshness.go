@@ -1,0 +1,77 @@
+package view
+
+import (
+	"context"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/control/health"
+)
+
+// JobState says whether a job makes progress, as far as its bucket shows that.
+type JobState string
+
+// The states of a job.
+const (
+	Running  = JobState(health.Running)  // a process runs it, or an invocation has recently done so
+	Failed   = JobState(health.Failed)   // its last process ended with an error, or was killed
+	Stopped  = JobState(health.Stopped)  // no process runs it
+	Finished = JobState(health.Finished) // its input has ended, and all output is published
+	Unknown  = JobState(health.Unknown)  // its lease is taken, but the holder shows no sign of life
+	// Retained is the state for a view of a savepoint or a retained checkpoint, which never advances.
+	Retained JobState = "retained"
+)
+
+// Freshness describes how up to date the materialized views of a checkpoint are.
+type Freshness struct {
+	Job   string
+	State JobState
+	// Checkpoint is the checkpoint whose rows the views show, and Committed is the time of its last
+	// commit. Inside a source transaction, it precedes View.Epoch.
+	Checkpoint uint64
+	Committed  time.Time
+	// Lag is the age of the oldest input that the views may lack. It is 0 if the job has finished, or
+	// runs and keeps up with its input, however old its last commit is. It grows while the job is
+	// stopped. It is negative if it is unknown, as during the first pass over a folder of files.
+	Lag time.Duration
+	// Error is why the job has failed, without secrets. It is empty unless State is Failed.
+	Error string
+}
+
+// Freshness returns how up to date the view's materialized views are. It takes three small requests.
+// The job's progress is known only for its newest checkpoint, so call Refresh first if the view has been
+// open for long.
+func (v *View) Freshness(ctx context.Context) (Freshness, error) {
+	s := v.current()
+	f := Freshness{Job: s.manifest.Job, Checkpoint: s.manifest.Epoch, Committed: time.UnixMicro(s.manifest.CommittedUs)}
+	if held := s.manifest.Held; held != nil {
+		f.Checkpoint, f.Committed = held.Epoch, time.UnixMicro(held.CommittedUs)
+	}
+	if s.pin != nil {
+		f.State, f.Lag = Retained, -1
+		return f, nil
+	}
+	job, err := health.Log{Store: v.store}.Freshness(ctx, s.manifest)
+	if err != nil {
+		return Freshness{}, err
+	}
+	f.State, f.Lag, f.Error = JobState(job.State), job.Lag, errorOf(job.Failure)
+	return f, nil
+}
+
+// Failure returns only the Error of Freshness, which saves a request.
+func (v *View) Failure(ctx context.Context) (string, error) {
+	s := v.current()
+	if s.pin != nil {
+		return "", nil
+	}
+	report, err := health.Log{Store: v.store}.Report(ctx, s.manifest)
+	return errorOf(report.Failure), err
+}
+
+// errorOf returns the text of a failure, which may be nil.
+func errorOf(failure *health.Incident) string {
+	if failure == nil {
+		return ""
+	}
+	return failure.Cause()
+}
