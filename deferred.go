@@ -83,6 +83,7 @@ func (j *Job) expand(earlier map[string]string, describe DescribeFunc, resnapsho
 	}
 	out := NewJob(j.name)
 	out.at, out.unnamed, out.decisions = j.at, maps.Clone(j.unnamed), map[string]string{}
+	out.statements = j.statements
 	x := &Expansion{Job: out, Describe: describe, Earlier: earlier, Decisions: out.decisions, Shared: map[any]any{},
 		Resnapshot: resnapshot, streams: map[*plan.Node]*Stream{}}
 	for _, n := range j.nodes {

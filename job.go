@@ -34,6 +34,8 @@ type Job struct {
 	decisions map[string]string // set by Resolve
 	owner     string            // set by Expansion.Own
 	scope     string            // the prefix of generated names; see Expansion.Own
+
+	statements []plan.Statement
 }
 
 // NewJob returns an empty job. Its name is the prefix of its objects in the bucket, and may
@@ -102,7 +104,7 @@ func (j *Job) Plan() (*plan.Plan, error) {
 		return nil, WithKind(Invalid, errors.Join(bad...))
 	}
 	j.assignOwners()
-	return &plan.Plan{Job: j.name, Nodes: j.nodes, Decisions: j.decisions}, nil
+	return &plan.Plan{Job: j.name, Nodes: j.nodes, Decisions: j.decisions, Script: j.statements}, nil
 }
 
 func (j *Job) problem(at, format string, args ...any) {
@@ -112,6 +114,12 @@ func (j *Job) problem(at, format string, args ...any) {
 // At sets the source location that errors report for subsequent calls, such as a line of a job
 // file. An empty string restores the default, which is the file and line of the Go caller.
 func (j *Job) At(location string) { j.location = location }
+
+// AddStatements records SQL from which the job is built, so that the bucket can show it. It is intended
+// for front ends, and does not affect what the job computes.
+func (j *Job) AddStatements(statements ...plan.Statement) {
+	j.statements = append(j.statements, statements...)
+}
 
 // Problem records an error for Plan to report. It is intended for front ends such as the job file
 // parser. The graph may then be incomplete, so Plan no longer reports unused streams or a

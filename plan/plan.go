@@ -24,6 +24,8 @@ type Plan struct {
 	// Decisions records what the deferred parts of the job were built from, so that every process
 	// builds them alike. It is not part of the fingerprint.
 	Decisions map[string]string `json:"decisions,omitempty"`
+	// Script is empty unless the job is written in SQL. It is not part of the fingerprint either.
+	Script Script `json:"script,omitempty"`
 }
 
 // Node returns the node with the given name, or nil.

@@ -207,7 +207,7 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 	if manifest == nil {
 		res := r.result(old)
 		res.Before, res.freshDeletes = true, r.freshDeletes(ctx, old)
-		return graph, nil, "", res, nil
+		return graph, nil, "", res, r.updateScript(ctx, old, version)
 	}
 	manifest.Described = graph.Described()
 	// Check the bucket before a new job stores anything: without atomic conditional writes, commits
@@ -237,6 +237,7 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 	// This start has done what the recovery has asked for, and must not do it again.
 	r.mustCommit = r.mustCommit || old.GetRecovery() != nil || len(r.damaged) > 0
 	manifest.Recovery = nil
+	r.mustCommit = r.mustCommit || r.scriptChanged(old, manifest)
 	// Drop the sample rows of removed sinks.
 	manifest.Latest = slices.DeleteFunc(manifest.Latest, func(l *pb.LatestRows) bool { return r.plan.Node(l.Sink) == nil })
 	if r.initial == nil {

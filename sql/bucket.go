@@ -39,7 +39,7 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 		freshness := func() (view.Freshness, error) { return x.freshnessOf(ctx, job) }
 		for _, v := range views {
 			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
-				Columns: v.Schema, Freshness: freshness})
+				Columns: v.Schema, Query: v.Query, Freshness: freshness})
 		}
 	}
 	return all, nil

@@ -32,6 +32,9 @@ type Materialized struct {
 	Rows int64
 	// Omitted describes the input that is missing from the view because the job could not process it.
 	Omitted Omitted
+	// Query is the view's SQL as it was written, with each ${NAME} unexpanded. It is empty if the view
+	// comes from Go or from a job file.
+	Query string
 
 	view  *View
 	snap  *version
@@ -60,7 +63,7 @@ func (v *View) Materialized() (all []*Materialized, err error) {
 			key[i].Nullable = true
 		}
 		schema := arrow.NewSchema(fields, nil)
-		all = append(all, &Materialized{t.published.Name, schema, key, sizes[t.Name].Rows, t.omitted, v, s, t})
+		all = append(all, &Materialized{t.published.Name, schema, key, sizes[t.Name].Rows, t.omitted, t.query, v, s, t})
 	}
 	return all, s.err
 }

@@ -45,6 +45,7 @@ type table struct {
 	published *plan.ViewSpec // nil unless the table is a materialized view
 	fields    []arrow.Field  // of such a view: the fields of its stored rows
 	omitted   Omitted        // of such a view
+	query     string         // of such a view
 }
 
 // newTable prepares a checkpointed table for reading. N is the plan node that owns the table.
@@ -116,6 +117,7 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 		}
 		if x.published != nil {
 			x.omitted = omittedBy(manifest, &job, n)
+			x.query = job.Script.QueryOf(x.View)
 		}
 		out = append(out, x)
 	}

@@ -23,6 +23,7 @@ import (
 type cli struct {
 	Init    initCmd    `cmd:"" help:"Create a project with a job, sample data, a test and a Terraform configuration."`
 	Inspect inspectCmd `cmd:"" help:"Show the progress of a job as of its last checkpoint."`
+	Script  scriptCmd  `cmd:"" help:"Print the SQL that a job runs."`
 	State   struct {
 		Ls     stateLsCmd     `cmd:"" help:"List the tables of a job's keyed state."`
 		Get    stateGetCmd    `cmd:"" help:"Show the rows of a key."`

@@ -37,6 +37,7 @@ func Parse(file, text string, params map[string]string) *sabot.Job {
 		}
 	}
 	job := sabot.NewJob(name)
+	job.AddStatements(storedText(text)...)
 	if err != nil {
 		src.report(job, 0, err)
 	} else if New(job).add(src, statements) == 0 {
@@ -84,6 +85,7 @@ func (s *Script) Table(name string, rows *sabot.Stream) {
 
 // Exec adds statements, as in a .sql job. The file names them in errors.
 func (s *Script) Exec(file, text string) {
+	s.job.AddStatements(storedFragment(text)...)
 	src := &source{file: file, text: text}
 	if statements, err := src.parse(nil); err != nil {
 		src.report(s.job, 0, err)
@@ -95,6 +97,7 @@ func (s *Script) Exec(file, text string) {
 // Query returns the result of a query as a stream, which is a changelog if its rows can change. The name
 // identifies its state.
 func (s *Script) Query(name, query string) *sabot.Stream {
+	s.job.AddStatements(storedFragment(fmt.Sprintf("-- The stream %q\n%s", name, query))...)
 	r := &relation{name: name, source: &source{file: name, text: query}}
 	statements, err := r.parse(nil)
 	if len(statements) == 1 {

@@ -100,3 +100,17 @@ func TestIdleJobHasNoLagUntilItStops(t *testing.T) {
 	}
 	j.want("select state, lag > '0', lag < now() - committed_at from sabot_views", "stopped,t,t")
 }
+
+func TestCatalogHasTheQueryOfAView(t *testing.T) {
+	j := newWatchedJob(t)
+	if err := j.run(t.Context(), run.Options{UntilIdle: true}); err != nil {
+		t.Fatal(err)
+	}
+	for _, query := range []string{
+		"select definition from sabot_views",
+		"select definition from pg_matviews",
+		"select pg_get_viewdef('j.total'::regclass)",
+	} {
+		j.want(query, "select sum(n) from numbers")
+	}
+}

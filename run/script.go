@@ -1,0 +1,39 @@
+package run
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// scriptChanged reports whether the text of the job's SQL differs from that in old, as after an edit
+// of its comments. next is the first manifest of this start.
+func (r *jobProcess) scriptChanged(old, next *pb.Manifest) bool {
+	if old == nil || bytes.Equal(old.Plan, next.Plan) { // this saves most invocations the decoding
+		return false
+	}
+	was, err := committedPlan(old)
+	return err == nil && !slices.Equal(was.Script, r.plan.Script)
+}
+
+// updateScript stores the text of the job's SQL in the manifest of a finished run, if it has changed.
+// Such a run has no coordinator that could commit it.
+func (r *jobProcess) updateScript(ctx context.Context, finished *pb.Manifest, version objstore.Version) error {
+	p, err := committedPlan(finished)
+	if err != nil || slices.Equal(p.Script, r.plan.Script) {
+		return err
+	}
+	p.Script = r.plan.Script
+	next := checkpoint.TakeOver(finished)
+	if next.Plan, err = p.Encode(); err != nil {
+		return err
+	}
+	if _, err := r.store.Commit(ctx, next, version); err != nil {
+		return err
+	}
+	return r.store.WriteBackup(ctx, next)
+}

@@ -1,0 +1,46 @@
+package sqljob
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// storedText divides a script into the statements of its plan. It returns nil if the script has a
+// syntax error, which the job reports.
+func storedText(script string) (stored []plan.Statement) {
+	statements, err := parser.ParseScript(script) // again, since the job's trees have the values of parameters
+	if err != nil {
+		return nil
+	}
+	outline := parser.OutlineOf(script)
+	redacted := declared.Redact(script, statements, outline)
+	from := 0
+	for i, statement := range statements {
+		// A statement has the comments above it. The last one also has those below it.
+		to := len(script)
+		end := slices.IndexFunc(outline.Semicolons, func(s parser.Span) bool { return s.Start >= statement.Pos().End })
+		if i < len(statements)-1 {
+			to = outline.Semicolons[end].End
+		}
+		s := plan.Statement{Text: redacted.Of(parser.Span{Start: from, End: to})}
+		if v, ok := statement.(*parser.CreateView); ok && v.Materialized {
+			s.View, s.Query = v.Name[len(v.Name)-1].Normalized(), redacted.Of(v.Query.Span)
+		}
+		stored, from = append(stored, s), to
+	}
+	return stored
+}
+
+// storedFragment is like storedText for one of the texts of a Go program. It ends the line, so that
+// the next text does not continue it.
+func storedFragment(text string) []plan.Statement {
+	stored := storedText(text)
+	if last := len(stored) - 1; last >= 0 && !strings.HasSuffix(stored[last].Text, "\n") {
+		stored[last].Text += "\n"
+	}
+	return stored
+}

@@ -1,0 +1,47 @@
+package sqljob
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/plan"
+)
+
+func TestStoredTextHasNoCredentials(t *testing.T) {
+	// Each «part» must become [redacted], and all else must stay.
+	for _, script := range []string{
+		"-- Orders.\n\nCREATE TABLE t WITH (connector = 'kafka', sasl.password = '«it''s»', password_file = 'f') ;;\n" +
+			"/* A view. */ create view v as select * from t where token = 'a' and u like '%sig=1%'; -- The end.\n",
+		"create table t with (url = 'postgres://ann:«p@ss»@db/shop?sslmode=require', table = '${T}')",
+		"create table t with (url = 'host=db password = «x» user=ann', a = 'password=''«x y»''')",
+		"create table t with (url = 'postgres://ann:${PW}@db/shop', sasl.password = '${PW}', b = 'token=${PW}')",
+		"create table t with (sasl.password = '«pre${PW}»', urls = array['a', 'http://u:«p»@h'], create)",
+		"create table t with (connector = 'http', url = 'https://hooks.example/«T0/B0»', headers.key = '«k»')",
+		"create table t with (http.url = 'https://h/${PATH}', http.headers.authorization = 'Bearer ${T}')",
+		"create table t with (connector = 'file', url = 'https://h/a/b.csv?sig=«abc»&v=1')",
+		"create materialized view v as select * from 'https://u:«p»@h/a.csv' as f",
+		"set dead_letters.connector = 'http'; SET dead_letters.url TO 'https://h/«a»'",
+		"set params.db_password = '«x»'; set params.topic = 'orders'; set params.db = 'postgres://u:«p»@h'",
+		"set params.P = '«x»'; set params.hook = '«https://h/a»'; " +
+			"create table t with (url = 'postgres://u:${p}@h'); create table o with (connector = 'http', url = '${hook}')",
+		"create table t with (\n  -- sasl.password = '«old»', url = 'postgres://u:«p»@h'\n  topic = 'a')",
+	} {
+		want := script
+		for strings.Contains(want, "«") {
+			want = want[:strings.Index(want, "«")] + "[redacted]" + want[strings.Index(want, "»")+len("»"):]
+		}
+		p := plan.Plan{Script: storedText(strings.NewReplacer("«", "", "»", "").Replace(script))}
+		if got := p.Script.Text(); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}
+
+func TestStoredTextOfAView(t *testing.T) {
+	p := plan.Plan{Script: storedText(`set job = 'j';
+		create materialized view "V" as (select '${X}' /* why */ from 'ftp://u:p@h/a' f); create view w as select 1`)}
+	const want = `(select '${X}' /* why */ from 'ftp://u:[redacted]@h/a' f)`
+	if len(p.Script) != 3 || p.Script.QueryOf("V") != want || p.Script.QueryOf("w") != "" {
+		t.Errorf("got %+v, want three statements, and the query %s", p.Script, want)
+	}
+}
