@@ -40,12 +40,15 @@ func (g *group) summaryAtBarrier() timers.Source {
 // checkpoint would derive from all splits.
 func (g *group) laneWatermark() int64 {
 	want, _ := checkpoint.SourceWatermark(g.currentSource())
+	// A source forgets the watermark of a split that leaves the manifest. A lane whose peer still has
+	// that split may advance as far as it could have before the listing.
+	limit := max(want, g.departedWatermark())
 	for adopts := range g.lanes {
 		g.adopt(adopts)
 		peers := []timers.Source{g.summary(0), g.summary(1)}
 		for i, own := range peers {
 			w := own.Watermark(peers...)
-			if !own.Active() && w != base.EndOfTime && w > want {
+			if !own.Active() && w != base.EndOfTime && w > limit {
 				g.j.fail("lane %d has no rows, and advances to %d although the source is at %d", i, w, want)
 			}
 			g.lanes[i].sent = max(g.lanes[i].sent, w)
@@ -56,6 +59,20 @@ func (g *group) laneWatermark() int64 {
 		g.j.fail("the lanes are stuck at watermark %d, although the source is at %d", watermark, want)
 	}
 	return int64(watermark)
+}
+
+// departedWatermark returns the highest watermark of the ended splits that some lane has, but the
+// newest manifest does not.
+func (g *group) departedWatermark() base.Time {
+	highest := base.NoTime
+	for _, lane := range g.lanes {
+		for _, split := range lane.manifest.Sources[0].Splits {
+			if _, remains := g.pos[splitNumber(split)]; split.Ended && !remains {
+				highest = max(highest, checkpoint.WatermarkOf(split))
+			}
+		}
+	}
+	return highest
 }
 
 // summary summarizes the splits that a lane has adopted.
