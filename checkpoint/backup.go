@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
@@ -19,22 +21,39 @@ import (
 // restore, and any commit for which NeedsBackup holds. Unlike a pin it keeps no objects, so it can be
 // restored only while they happen to exist.
 func (s Store) WriteBackup(ctx context.Context, manifest *pb.Manifest) error {
-	return s.write(ctx, s.Paths.Backup(), manifest)
+	return s.write(ctx, s.Paths.Backup(), Bare(manifest))
 }
 
-// ReadBackup returns the manifest in BACKUP, or nil if that is missing, corrupt or obsolete.
+// ReadBackup returns the manifest in BACKUP, or nil if that is missing, corrupt or obsolete, or if its
+// definition no longer exists.
 func (s Store) ReadBackup(ctx context.Context) (*pb.Manifest, error) {
+	backup, err := s.readBareBackup(ctx)
+	if backup == nil {
+		return nil, err
+	}
+	switch err := s.complete(ctx, backup); {
+	case base.KindOf(err) == base.Corrupt:
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return backup, nil
+}
+
+func (s Store) readBareBackup(ctx context.Context) (*pb.Manifest, error) {
 	return s.readIfIntact(ctx, s.Paths.Backup())
 }
 
 // NeedsBackup reports whether a committed manifest must replace backup, which may be nil, before
-// workers and garbage collection act on it. That is so if they release different rows.
+// workers and garbage collection act on it. That is so if they release different rows, or name
+// different definitions.
 //
 // For newly released rows, BACKUP is the only proof that their output numbers are taken: otherwise,
 // a bucket with an older CURRENT looks as if the process had crashed before this commit. Once the rows
 // are published, their packs are deleted, and a BACKUP that still listed them could not be restored.
 func NeedsBackup(backup, manifest *pb.Manifest) bool {
-	return !maps.Equal(releasedBy(backup), releasedBy(manifest))
+	return !maps.Equal(releasedBy(backup), releasedBy(manifest)) ||
+		!proto.Equal(backup.GetDefinition(), manifest.GetDefinition())
 }
 
 // release identifies an output or a section of dead letters.
@@ -66,26 +85,27 @@ var errOutdated = errors.New(isOutdated)
 // time, and its sinks would skip those outputs as duplicates.
 func (s Store) FindNewest(ctx context.Context) (*pb.Manifest, objstore.Version, error) {
 	// A backup follows its commit, so in this order, a running job cannot put it ahead of CURRENT.
-	backup, err := s.ReadBackup(ctx)
+	backup, err := s.readBareBackup(ctx)
 	if err != nil {
 		return nil, objstore.Absent, err
 	}
 	manifest, version, err := s.Find(ctx)
-	if err != nil || backup == nil {
-		return manifest, version, err
+	found := manifest
+	if lost, ok := errors.AsType[*LostPlanError](err); ok { // an outdated copy may name a collected definition
+		found = lost.Manifest
 	}
-	if compareSequence(backup, manifest) > 0 {
+	if found != nil && backup != nil && compareSequence(backup, found) > 0 {
 		return nil, version, base.Damaged(fmt.Errorf("%s %w: it has checkpoint %d of term %d, but %s has a later commit, "+
-			"with checkpoint %d of term %d", s.Paths.Current(), errOutdated, manifest.Epoch, manifest.Term,
+			"with checkpoint %d of term %d", s.Paths.Current(), errOutdated, found.Epoch, found.Term,
 			s.Paths.Backup(), backup.Epoch, backup.Term))
 	}
-	return manifest, version, nil
+	return manifest, version, err
 }
 
 // CheckNewest makes the check of FindNewest later, for a manifest that Find has returned. It usually
-// takes one request. It returns the manifest in BACKUP, or nil.
+// takes one request. It returns the bare manifest in BACKUP, or nil.
 func (s Store) CheckNewest(ctx context.Context, found *pb.Manifest) (*pb.Manifest, error) {
-	backup, err := s.ReadBackup(ctx)
+	backup, err := s.readBareBackup(ctx)
 	if backup != nil && compareSequence(backup, found) > 0 {
 		// A commit by another process is harmless: the caller's own commit is then fenced.
 		_, _, err = s.FindNewest(ctx)

@@ -11,8 +11,11 @@ import (
 )
 
 // WriteCopy stores a copy of the committed manifest that added pin. It retries like Commit.
+// The copy includes its definition, so the pin need not keep that.
 func (s Store) WriteCopy(ctx context.Context, manifest *pb.Manifest, pin *pb.Pin) error {
-	return s.write(ctx, s.Paths.Copy(pin), manifest)
+	whole := shallow(manifest)
+	whole.Definition = nil
+	return s.write(ctx, s.Paths.Copy(pin), whole)
 }
 
 func (s Store) write(ctx context.Context, key string, manifest *pb.Manifest) error {
@@ -20,6 +23,11 @@ func (s Store) write(ctx context.Context, key string, manifest *pb.Manifest) err
 	if err != nil {
 		return base.WithKind(base.Internal, err)
 	}
+	return s.put(ctx, key, b, manifest)
+}
+
+// put writes an object that belongs to a manifest. It retries like Commit.
+func (s Store) put(ctx context.Context, key string, b []byte, manifest *pb.Manifest) error {
 	c := commit{Store: s, body: manifest, began: s.Clock.Now()}
 	for {
 		err := s.Bucket.Put(ctx, key, b)

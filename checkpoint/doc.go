@@ -6,6 +6,7 @@
 //
 //	<job>/CURRENT                              the manifest
 //	<job>/BACKUP                               a recent copy of it; see NeedsBackup
+//	<job>/plans/<term>-<n>-<random>            its definition, twice
 //	<job>/packs/<term>-<n>-<random>            state segments and rows written for checkpoint n
 //	<job>/packs/<random>-<term>-<gen>.shuffle  rows on their way to other workers; never committed
 //	<job>/copies/<term>-<epoch>-<pin>          pinned manifests
@@ -27,6 +28,13 @@
 //	...
 //	unused := checkpoint.Garbage(committed, next)
 //
+// # The definition
+//
+// The plan, the tables and the schemas of the sources are large, and change only with the job. They
+// are the manifest's definition (pb.Definition), which CURRENT and BACKUP only name. Store hides
+// that: Read fills these fields in, and Commit writes a new definition whenever they differ from the
+// one that the manifest names. A Cache saves readers the second request.
+//
 // # Invariants
 //
 //   - The term fences off old coordinators, as in Raft, and the generation fences off old workers.
@@ -42,6 +50,8 @@
 //   - The rows of a closed output never change. A sink that is behind gets several checkpoints at
 //     once because their output stays open; see Waits.
 //   - An output is in BACKUP before it is published, so an outdated CURRENT cannot reuse its number.
+//   - A definition is written before the commit that names it. Once a manifest has dropped it, no
+//     later one names it again.
 //   - A pin is committed before its copy is written, and removed before the copy is deleted.
 //
 // # Damage
@@ -49,6 +59,9 @@
 // Store.Find refuses to mistake a job that has lost CURRENT for a new one. Store.ReadHead then
 // builds a stand-in from the copies, on top of which Restored, Emptied or FreshManifest continue.
 // Verifier checks the checksums of a manifest, and Inventory only that its objects exist.
+//
+// If both objects of a definition are damaged, Read looks for the same definition in the copies for
+// pins. If there is none, it returns a LostPlanError, and the job's program may Supply it.
 //
 // # Layout of CURRENT
 //

@@ -59,6 +59,10 @@ func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport,
 			return nil, err
 		}
 		f.report(bad...)
+		if bad, err = store.CheckDefinition(ctx, manifest); err != nil {
+			return nil, err
+		}
+		f.report(bad...)
 		f.rep.LiveBytes, f.rep.Ranges = f.count(manifest), len(f.seen)
 	}
 	if err := f.pins(ctx, manifest); err != nil {

@@ -10,13 +10,19 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Garbage returns the keys of the packs and manifest copies that old references and next does not.
+// Garbage returns the keys of the packs, manifest copies and definitions that old references and
+// next does not.
 func Garbage(old, next *pb.Manifest) []string {
 	named := objectSet(next)
 	var keys []string
 	for _, o := range old.Objects {
 		if !named[o.Key] {
 			keys = append(keys, o.Key)
+		}
+	}
+	for _, key := range old.Definition.GetKeys() {
+		if !named[key] {
+			keys = append(keys, key)
 		}
 	}
 	paths := NewPaths(old.Job)
@@ -31,7 +37,8 @@ func Garbage(old, next *pb.Manifest) []string {
 // Collectable returns the keys that are safe to delete, given any committed manifest.
 //
 // An unreferenced pack is safe if no future manifest can reference it: its term is over, its number
-// is below the floor, or the run has finished. A shuffle object is safe once its generation is over.
+// is below the floor, or the run has finished. The same goes for a definition. A shuffle object is safe
+// once its generation is over.
 //
 // A copy without a pin is safe unless it is from a later term. The caller must ensure that no pin
 // has been added since the manifest was committed.
@@ -50,6 +57,9 @@ func Collectable(manifest *pb.Manifest, keys []string) []string {
 			continue
 		}
 		term, n, ok := paths.ParsePack(k)
+		if !ok {
+			term, n, ok = paths.ParseDefinition(k)
+		}
 		over := n < manifest.Floor
 		if !ok {
 			term, n, ok = paths.ParseShuffle(k)
@@ -67,6 +77,9 @@ func objectSet(manifest *pb.Manifest) map[string]bool {
 	set := make(map[string]bool, len(manifest.Objects))
 	for _, o := range manifest.Objects {
 		set[o.Key] = true
+	}
+	for _, key := range manifest.Definition.GetKeys() {
+		set[key] = true
 	}
 	return set
 }

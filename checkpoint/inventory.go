@@ -17,7 +17,7 @@ import (
 // listPage is the number of objects that one request lists in S3 and similar stores.
 const listPage = 1000
 
-// Inventory is a listing that includes all packs and pinned manifests of a job.
+// Inventory is a listing that includes all packs, definitions and pinned manifests of a job.
 type Inventory struct {
 	sizes map[string]int64
 	// Requests estimates the requests that the listing and any call of Store.FindDamage have made.
@@ -32,10 +32,12 @@ func (s Store) List(ctx context.Context) (*Inventory, error) {
 		return inventory, err
 	}
 	// The prefix may also hold any number of dead letters, or the user's own files.
-	if _, err = inventory.add(ctx, s.Bucket, s.Paths.Copies(), math.MaxInt); err == nil {
-		_, err = inventory.add(ctx, s.Bucket, s.Paths.Packs(), math.MaxInt)
+	for _, prefix := range []string{s.Paths.Copies(), s.Paths.Packs(), s.Paths.Definitions()} {
+		if _, err := inventory.add(ctx, s.Bucket, prefix, math.MaxInt); err != nil {
+			return inventory, err
+		}
 	}
-	return inventory, err
+	return inventory, nil
 }
 
 // add lists a prefix, and reports whether it has fewer than limit objects. It stops at the limit.
@@ -83,7 +85,7 @@ func (s Store) FindDamage(ctx context.Context, manifest *pb.Manifest, inventory 
 		bad, err := s.StillNeeded(ctx, bad)
 		return s.orLostManifest(bad, err)
 	}
-	_, _, err := s.Read(ctx)
+	_, _, err := s.ReadBare(ctx)
 	return s.orLostManifest(nil, err)
 }
 
@@ -115,13 +117,21 @@ func (v *Inventory) compare(manifest *pb.Manifest) (bad []BadObject) {
 			bad = append(bad, BadObject{key, isMissing})
 		}
 	}
-	for i, o := range manifest.Objects {
-		switch size, listed := v.sizes[o.Key]; {
-		case needed[i] && !listed:
-			bad = append(bad, BadObject{o.Key, isMissing})
-		case needed[i] && size != o.Size:
-			bad = append(bad, BadObject{o.Key, wrongSize(size, o.Size)})
+	check := func(key string, want int64) {
+		switch size, listed := v.sizes[key]; {
+		case !listed:
+			bad = append(bad, BadObject{key, isMissing})
+		case size != want:
+			bad = append(bad, BadObject{key, wrongSize(size, want)})
 		}
+	}
+	for i, o := range manifest.Objects {
+		if needed[i] {
+			check(o.Key, o.Size)
+		}
+	}
+	for _, key := range manifest.Definition.GetKeys() {
+		check(key, manifest.Definition.Size)
 	}
 	return bad
 }

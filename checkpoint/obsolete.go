@@ -40,7 +40,7 @@ func decodeObsolete(b []byte) (*pb.Manifest, error) {
 	if err := proto.Unmarshal(b[headerSize:], &old); err != nil {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("manifest is corrupt: %w", err))
 	}
-	manifest := FreshManifest(nil, Start{Job: old.Job, Run: old.Run, Plan: []byte("{}")})
+	manifest := FreshManifest(nil, Start{Job: old.Job, Run: old.Run, Plan: []byte(emptyPlan)})
 	manifest.Term, manifest.Generation, manifest.Sequence = old.Term, old.Generation, old.Sequence
 	manifest.Epoch, manifest.Floor = old.Epoch, old.Floor
 	manifest.StartedUs, manifest.CommittedUs = old.CommittedUs, old.CommittedUs

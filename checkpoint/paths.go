@@ -102,7 +102,7 @@ func (p Paths) ParseShuffle(key string) (term, generation uint64, ok bool) {
 	return term, generation, true
 }
 
-// numbered matches the last element of the keys of packs and copies.
+// numbered matches the last element of the keys of packs, copies and definitions.
 var numbered = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}-[0-9a-z]+$`)
 
 func parseNumbered(key, prefix string) (term, n uint64, ok bool) {
@@ -129,11 +129,25 @@ func (p Paths) ParseCopy(key string) (term uint64, ok bool) {
 	return term, ok
 }
 
+// Definitions returns the common prefix of the keys of all definitions.
+func (p Paths) Definitions() string { return p.job + "/plans/" }
+
+// Definition returns the keys of the two objects of a definition. The arguments are as for Pack.
+func (p Paths) Definition(term, n uint64, random string) []string {
+	stem := fmt.Sprintf("%s%016x-%016x-%s", p.Definitions(), term, n, random)
+	return []string{stem + "a", stem + "b"}
+}
+
+// ParseDefinition is like ParsePack, for a definition.
+func (p Paths) ParseDefinition(key string) (term, n uint64, ok bool) {
+	return parseNumbered(key, p.Definitions())
+}
+
 // deadLetters returns the common prefix of the keys of the dead letters of all runs.
 func (p Paths) deadLetters() string { return p.job + "/dead/" }
 
 // followsCommit reports whether key names an object that only a job with a committed manifest
-// writes. A first start that is killed leaves others, such as the lease.
+// writes. A first start that is killed leaves others, such as the lease and its definition.
 func (p Paths) followsCommit(key string) bool {
 	_, _, isPack := p.ParsePack(key)
 	_, isCopy := p.ParseCopy(key)

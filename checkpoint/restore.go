@@ -115,7 +115,8 @@ func withoutCommit(manifest *pb.Manifest) *pb.Manifest {
 	c := proto.CloneOf(manifest)
 	c.Nonce, c.CommittedUs = "", 0
 	c.Pins, c.Damage = nil, nil
-	c.ListedUs = 0 // even an invocation must verify the objects and write BACKUP
+	c.Definition = nil // its objects may have been collected, or be about to
+	c.ListedUs = 0     // even an invocation must verify the objects and write BACKUP
 	for _, src := range c.Sources {
 		src.ListedUs = 0 // the notifications since this checkpoint will not come again
 	}

@@ -20,7 +20,13 @@ type Head struct {
 	Version  objstore.Version // of CURRENT; Absent if it is missing
 	Lost     *BadObject       // the damage to CURRENT; nil if it is intact
 	Epoch    uint64           // of the newest checkpoint that is known
+	// PlanLost is set if CURRENT is intact, but its definition is lost. Manifest then has an empty plan,
+	// and the job must not resume from it either.
+	PlanLost bool
 }
+
+// emptyPlan takes the place of a plan that is unknown.
+const emptyPlan = "{}"
 
 // ReadHead is like FindNewest, but if CURRENT is missing, corrupt or outdated, it returns a stand-in.
 //
@@ -29,6 +35,10 @@ type Head struct {
 // It has only the pins whose copies still exist, and the pins of clones.
 func (s Store) ReadHead(ctx context.Context) (Head, error) {
 	manifest, version, err := s.FindNewest(ctx)
+	if lost, ok := errors.AsType[*LostPlanError](err); ok {
+		lost.Manifest.Plan = []byte(emptyPlan)
+		return Head{Manifest: lost.Manifest, Version: version, Epoch: lost.Manifest.Epoch, PlanLost: true}, nil
+	}
 	if base.KindOf(err) != base.Corrupt {
 		return Head{Manifest: manifest, Version: version, Epoch: manifest.GetEpoch()}, err
 	}
@@ -48,7 +58,7 @@ func (s Store) ReadHead(ctx context.Context) (Head, error) {
 	}
 	if newest == nil {
 		// The run is unknown. A new id keeps the outputs from colliding with the lost run's outputs.
-		start := Start{Job: s.Paths.Job(), Run: s.Clock.Random(4), Plan: []byte("{}"), Now: s.Clock.Now()}
+		start := Start{Job: s.Paths.Job(), Run: s.Clock.Random(4), Plan: []byte(emptyPlan), Now: s.Clock.Now()}
 		newest = FreshManifest(nil, start)
 		newest.CommittedUs = newest.StartedUs
 	}
@@ -68,9 +78,10 @@ func (s Store) readIfIntact(ctx context.Context, key string) (*pb.Manifest, erro
 
 // newestCopy returns the last commit among BACKUP and the pinned manifests, or nil.
 func (s Store) newestCopy(ctx context.Context, inventory *Inventory) (newest *pb.Manifest, err error) {
-	if newest, err = s.ReadBackup(ctx); err != nil {
+	if newest, err = s.readBareBackup(ctx); err != nil {
 		return nil, err
 	}
+	var described []*pb.Described
 	for key := range inventory.sizes {
 		if _, isCopy := s.Paths.ParseCopy(key); !isCopy {
 			continue
@@ -82,8 +93,18 @@ func (s Store) newestCopy(ctx context.Context, inventory *Inventory) (newest *pb
 		if manifest != nil && (newest == nil || CompareCommits(manifest, newest) > 0) {
 			newest = manifest
 		}
+		described = append(described, manifest.GetDescribed()...)
 	}
-	return newest, nil
+	if newest == nil {
+		return nil, nil
+	}
+	err = s.complete(ctx, newest)
+	if base.KindOf(err) == base.Corrupt {
+		// BACKUP still has the counters. The pins know all sinks that a restore can rewind.
+		newest.Plan, newest.Described = []byte(emptyPlan), described
+		return newest, nil
+	}
+	return newest, err
 }
 
 // A stand-in skips the numbers that the lost commits may have used. Each number takes at least one

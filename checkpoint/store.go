@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -21,24 +23,49 @@ const (
 	defaultTimeout = 5 * time.Minute
 )
 
-// Store reads and commits the manifest of one job. It is stateless and safe for concurrent use.
+// Store reads and commits the manifest of one job. It is safe for concurrent use.
 type Store struct {
 	Bucket  objstore.Bucket
 	Paths   Paths
 	Clock   clock.Clock
 	Log     *slog.Logger  // logs repeated requests; may be nil
 	Timeout time.Duration // for retries; 0: five minutes; negative: until the context ends
+	Cache   *Cache        // saves the request for an unchanged definition; may be nil
 
 	readsObsolete bool // see ReadHeadToReplace
 }
 
 // Read returns the committed manifest and its version. If there is no CURRENT, the error wraps
-// objstore.ErrNotFound. If CURRENT is damaged, the error is Corrupt, and the version is still valid.
+// objstore.ErrNotFound. If CURRENT is damaged or its definition is lost, the error is Corrupt, and the
+// version is still valid.
 func (s Store) Read(ctx context.Context) (*pb.Manifest, objstore.Version, error) {
+	var lost *LostPlanError
+	for {
+		manifest, version, err := s.ReadBare(ctx)
+		if err != nil {
+			return nil, version, err
+		}
+		// A changed job may have collected the definition between the two requests. It is lost only if
+		// CURRENT still names it afterwards.
+		if lost != nil && proto.Equal(lost.Manifest.Definition, manifest.Definition) {
+			return nil, version, base.Damaged(&LostPlanError{manifest, lost.Bad})
+		}
+		err = s.complete(ctx, manifest)
+		if err == nil {
+			return manifest, version, nil
+		}
+		if !errors.As(err, &lost) {
+			return nil, version, err
+		}
+	}
+}
+
+// ReadBare is like Read, but always takes one request, because it leaves out the definition; see Bare.
+func (s Store) ReadBare(ctx context.Context) (*pb.Manifest, objstore.Version, error) {
 	return s.read(ctx, s.Paths.Current())
 }
 
-// read returns the manifest with the given key, like Read.
+// read returns the manifest with the given key as it is stored, like ReadBare.
 func (s Store) read(ctx context.Context, key string) (*pb.Manifest, objstore.Version, error) {
 	b, v, err := s.Bucket.Get(ctx, key)
 	if err != nil {
@@ -97,8 +124,9 @@ func (s Store) findTrace(ctx context.Context) (string, error) {
 }
 
 // Commit is the job's commit point. It swaps CURRENT to body if its version is still expected
-// (Absent for a new job), and returns the new version. It sets the commit time and a missing nonce;
-// the caller must not modify body afterwards.
+// (Absent for a new job), and returns the new version. It first stores the definition, if that has
+// changed. It sets the reference to it, the commit time and a missing nonce; the caller must not
+// modify body afterwards.
 //
 // Commit resolves an ambiguous write by reading CURRENT back. Its own nonce means success, the
 // expected version means retry, and anything else is a Fenced error.
@@ -109,8 +137,11 @@ func (s Store) Commit(ctx context.Context, body *pb.Manifest, expected objstore.
 	if body.Nonce == "" {
 		body.Nonce = s.Clock.Random(16)
 	}
+	if err := s.storeDefinition(ctx, body); err != nil {
+		return objstore.Absent, err
+	}
 	body.CommittedUs = s.Clock.Now().UnixMicro()
-	b, err := EncodeManifest(body)
+	b, err := EncodeManifest(Bare(body))
 	if err != nil {
 		return objstore.Absent, base.WithKind(base.Internal, err)
 	}
@@ -159,7 +190,7 @@ func (c *commit) run(ctx context.Context) (objstore.Version, error) {
 // retried.
 func (c *commit) readBack(ctx context.Context, cause error) (v objstore.Version, done bool, err error) {
 	for {
-		cur, at, err := c.Read(ctx)
+		cur, at, err := c.ReadBare(ctx)
 		switch {
 		case err == nil && cur.Nonce == c.body.Nonce:
 			return at, true, nil

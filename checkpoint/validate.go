@@ -20,6 +20,8 @@ func Validate(manifest *pb.Manifest) error {
 		return errors.New("it has no term")
 	case manifest.Run == "":
 		return errors.New("it has no run")
+	case manifest.Definition != nil && len(manifest.Definition.Keys) == 0:
+		return errors.New("its definition has no object")
 	}
 	if err := CheckName(manifest.Job); err != nil {
 		return err

@@ -190,7 +190,7 @@ func (s Store) StillNeeded(ctx context.Context, bad []BadObject) ([]BadObject, e
 	if len(bad) == 0 {
 		return bad, nil
 	}
-	now, _, err := s.Read(ctx)
+	now, _, err := s.ReadBare(ctx)
 	if err != nil {
 		return nil, err
 	}

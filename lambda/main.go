@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-lambda-go/lambda/messages"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -49,6 +50,7 @@ type function struct {
 	busy       sync.Mutex // held during an invocation; guards the fields below
 	job        func() *sabot.Job
 	opt        run.Options
+	plans      checkpoint.Cache
 	configured time.Time // when the secrets were read; zero if they must be read again
 	// pending has the notified objects of unsuccessful invocations. Their redelivery may take
 	// minutes, during which newer files would advance the watermark.
@@ -89,6 +91,7 @@ func (f *function) prepare() error {
 		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_RESNAPSHOT would read the table again at each invocation: "+
 			"remove it, and run the job once with --resnapshot and --until-idle on your own machine, with the same bucket"))
 	}
+	f.opt.Plans = &f.plans
 	if f.opt.CacheDir == "" {
 		f.opt.CacheDir = filepath.Join(os.TempDir(), "sabot") // only /tmp is writable, and HOME is not set
 	}

@@ -174,7 +174,7 @@ func (c *checker) readBucket(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	store := &checkpoint.Store{Bucket: b, Paths: c.paths, Clock: c.opt.Clock}
+	store := &checkpoint.Store{Bucket: b, Paths: c.paths, Clock: c.opt.Clock, Cache: c.opt.Plans}
 	old, _, err := c.lastManifest(ctx, store)
 	if err != nil || ctx.Err() != nil {
 		b.Close()
@@ -202,6 +202,13 @@ func (c *checker) checkObjects(ctx context.Context) error {
 		return nil // CheckAccess reports it
 	}
 	bad, err := c.store.FindDamage(ctx, c.old, inventory)
+	bad = slices.DeleteFunc(bad, func(b checkpoint.BadObject) bool {
+		_, _, isPlan := c.paths.ParseDefinition(b.Key)
+		if isPlan { // the plan is known, or the manifest could not have been read
+			dryrun.Note(ctx, "%s, so the job will write it again", b)
+		}
+		return isPlan
+	})
 	if len(bad) > 0 {
 		return base.Damaged(errors.New(checkpoint.DescribeBad(bad)))
 	}

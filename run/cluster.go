@@ -84,7 +84,7 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*jobProcess, func(), 
 		return nil, nil, err
 	}
 	// The store must be created after observe, which may wrap r.bucket with instrumentation.
-	r.store = &checkpoint.Store{Bucket: r.bucket, Paths: r.paths, Clock: o.Clock, Log: o.Log, Timeout: -1}
+	r.store = &checkpoint.Store{Bucket: r.bucket, Paths: r.paths, Clock: o.Clock, Log: o.Log, Timeout: -1, Cache: o.Plans}
 	return r, func() {
 		if err := r.shared.Close(); err != nil {
 			o.Log.Warn("could not close the source clients", "error", err)

@@ -17,6 +17,21 @@ import (
 // lastManifest returns the manifest that a start follows, or nil if the job has never run. If CURRENT
 // is lost or obsolete, only --fresh can do without it.
 func (r *jobProcess) lastManifest(ctx context.Context, store *checkpoint.Store) (*pb.Manifest, objstore.Version, error) {
+	manifest, version, err := r.readHead(ctx, store)
+	lost := r.supplyPlan(ctx, store, err)
+	if lost == nil {
+		return manifest, version, err
+	}
+	manifest, version, err = r.readHead(ctx, store)
+	if err == nil && manifest != nil && !r.dryRun {
+		r.opt.Notice("The bucket has lost the job's plan. This program has the same plan, and stores it again.")
+		_, err = store.RepairDefinition(ctx, manifest, lost)
+	}
+	return manifest, version, err
+}
+
+// readHead is like lastManifest, but cannot do without the stored plan.
+func (r *jobProcess) readHead(ctx context.Context, store *checkpoint.Store) (*pb.Manifest, objstore.Version, error) {
 	var head checkpoint.Head
 	var err error
 	switch {

@@ -178,7 +178,7 @@ func (o *Options) storeFailure(ctx context.Context, name string, failure *pb.Inc
 	term := uint64(0)
 	if o.invocation != nil {
 		term = anyTerm
-	} else if _, _, err := store.Read(ctx); err != nil && o.role == roleStandalone {
+	} else if _, _, err := store.ReadBare(ctx); err != nil && o.role == roleStandalone {
 		return false
 	}
 	err := health.Log{Store: store}.Fail(ctx, failure, term, o.Clock.Now())

@@ -78,7 +78,7 @@ func (s *script) send() {
 var virtualStart = time.Date(1999, 12, 31, 0, 0, 0, 0, time.UTC)
 
 // randomParts matches the random parts of object keys.
-var randomParts = regexp.MustCompile(`(packs/[0-9a-f]{16}-[0-9a-f]{16}|probe)-[0-9a-f]{16}`)
+var randomParts = regexp.MustCompile(`((?:packs|plans)/[0-9a-f]{16}-[0-9a-f]{16}|probe)-[0-9a-f]{16}`)
 
 // step calls do, waits until the job is idle, and records the storage requests. The order of
 // concurrent requests is random, so consecutive requests of one kind are sorted.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/cli/cost"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -27,10 +28,11 @@ func TestRequestsOfInvocations(t *testing.T) {
 	outputs := &resultsByOutput{of: map[connectors.OutputID][]sum{}}
 	var input days
 	var rows int64
+	warm := Options{Store: bucket, Lanes: 1, Plans: new(checkpoint.Cache)}
 	invocation := func(want InvocationEnd) (calls []string) {
 		t.Helper()
 		before, running := len(bucket.Calls()), runtime.NumGoroutine()
-		res, err := Invoke(t.Context(), dailyJob(input, sabot.Tumbling(time.Hour), time.Minute, outputs), Options{Store: bucket, Lanes: 1})
+		res, err := Invoke(t.Context(), dailyJob(input, sabot.Tumbling(time.Hour), time.Minute, outputs), warm)
 		if err != nil || res.End != want || res.RowsRead != rows {
 			t.Fatalf("the invocation ended with %+v, %v, want %s and %d rows", res, err, want, rows)
 		}
@@ -71,6 +73,10 @@ func TestRequestsOfInvocations(t *testing.T) {
 			check("the invocation", calls, cost.InvocationReads, cost.InvocationWrites)
 		}
 		check("the idle invocation", invocation(InvocationIdle), cost.IdleReads, 0)
+	}
+	warm.Plans = nil
+	if calls := invocation(InvocationIdle); len(calls) != cost.IdleReads+1 {
+		t.Errorf("a cold invocation sent %q, want one more request, for the plan", calls)
 	}
 }
 

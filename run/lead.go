@@ -121,7 +121,7 @@ func (r *jobProcess) lead(ctx context.Context) (objstore.Leadership, error) {
 		if !notified {
 			r.opt.Notice(fmt.Sprintf("Waiting: %v.", held))
 			notified = true
-			if manifest, _, err := r.store.Read(ctx); err == nil { // see checkStaleStandby
+			if manifest, _, err := r.store.ReadBare(ctx); err == nil { // see checkStaleStandby
 				r.standbyFingerprint = manifest.Fingerprint
 			}
 			if err := r.checkBeforeLeading(ctx); err != nil {

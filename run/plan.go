@@ -152,8 +152,11 @@ func (r *jobProcess) committed(ctx context.Context) (*pb.Manifest, error) {
 		return nil, err
 	}
 	r.bucket, r.paths = bucket, checkpoint.NewPaths(r.plan.Job)
-	r.store = &checkpoint.Store{Bucket: bucket, Paths: r.paths, Clock: r.opt.Clock, Log: r.opt.Log}
+	r.store = &checkpoint.Store{Bucket: bucket, Paths: r.paths, Clock: r.opt.Clock, Log: r.opt.Log, Cache: r.opt.Plans}
 	manifest, _, err := r.store.FindNewest(ctx)
+	if r.supplyPlan(ctx, r.store, err) != nil {
+		manifest, _, err = r.store.FindNewest(ctx)
+	}
 	if errors.Is(err, objstore.ErrNotFound) || startsOver(manifest) {
 		return nil, nil
 	}

@@ -120,6 +120,9 @@ type Options struct {
 	// CacheSize is the size limit of the disk cache in bytes. 0: 10 GiB, but at most a quarter of
 	// the free space. Negative: no cache.
 	CacheSize int64
+	// Plans keeps the stored plan between the calls of Invoke in one process, which saves each a request.
+	// It may be nil.
+	Plans *checkpoint.Cache
 
 	// Confirm is called with a description of any published outputs that startup would delete. If
 	// it returns an error, nothing is deleted and the job does not start. A nil Confirm allows the
@@ -203,6 +206,9 @@ func (o *Options) defaults() error {
 	o.Lease = cmp.Or(o.Lease, 5*time.Second)
 	if o.standby == nil {
 		o.standby = &standby{}
+	}
+	if o.Plans == nil {
+		o.Plans = new(checkpoint.Cache)
 	}
 	o.defaultResources()
 	if o.Log == nil {

@@ -35,5 +35,9 @@ func (r *jobProcess) updateScript(ctx context.Context, finished *pb.Manifest, ve
 	if _, err := r.store.Commit(ctx, next, version); err != nil {
 		return err
 	}
-	return r.store.WriteBackup(ctx, next)
+	if err := r.store.WriteBackup(ctx, next); err != nil {
+		return err
+	}
+	_, _, err = r.store.Sweep(ctx, func() *pb.Manifest { return next }) // deletes the previous text
+	return err
 }

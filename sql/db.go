@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/objstore"
@@ -42,7 +43,8 @@ type Options struct {
 
 // DB holds the tables and views that its sessions share. It is safe for concurrent use.
 type DB struct {
-	opt Options
+	opt   Options
+	plans checkpoint.Cache // of the jobs in the bucket
 
 	// mu has an element while the lock is held: throughout a statement that writes, but only while
 	// a query takes its snapshots.
@@ -170,4 +172,6 @@ func (x *execution) warn(message string) {
 	}
 }
 
-func (db *DB) jobs() *published.Jobs { return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job} }
+func (db *DB) jobs() *published.Jobs {
+	return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job, Plans: &db.plans}
+}

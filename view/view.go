@@ -35,6 +35,10 @@ func Follow() Option { return func(v *View) { v.follow = true } }
 // Now sets the time that processing-time TTLs are compared with; the default is the clock.
 func Now(t time.Time) Option { return func(v *View) { v.now = func() time.Time { return t } } }
 
+// Plans lets views share the plans that they have read. Open then takes one request instead of two,
+// unless the job has changed. Refresh needs no such option.
+func Plans(cache *checkpoint.Cache) Option { return func(v *View) { v.store.Cache = cache } }
+
 // View is the keyed state of a job in one checkpoint. It is safe for concurrent use.
 type View struct {
 	store   checkpoint.Store
@@ -69,6 +73,7 @@ func Open(ctx context.Context, bucket objstore.Bucket, job string, opts ...Optio
 		now:     clock.Real().Now,
 		readers: readerCache{of: map[readerKey]*partitionReader{}},
 	}
+	v.store.Cache = new(checkpoint.Cache)
 	for _, o := range opts {
 		o(v)
 	}
@@ -232,7 +237,7 @@ func (v *View) readError(ctx context.Context, s *version, table string, err erro
 	if !errors.Is(err, objstore.ErrNotFound) {
 		return fmt.Errorf("job %s at checkpoint %d: %w", s.manifest.Job, s.manifest.Epoch, err)
 	}
-	manifest, _, manifestErr := v.store.Read(ctx)
+	manifest, _, manifestErr := v.store.ReadBare(ctx)
 	switch {
 	case manifestErr != nil && !errors.Is(manifestErr, objstore.ErrNotFound):
 		return manifestErr

@@ -173,7 +173,7 @@ func (b *Bench) manifestSize(ctx context.Context, workers int) (float64, error) 
 	defer w.close()
 	largest := 0
 	for range pick(b, 2, 20) {
-		body, err := checkpoint.EncodeManifest(w.last())
+		body, err := checkpoint.EncodeManifest(checkpoint.Bare(w.last()))
 		if err != nil {
 			return 0, err
 		}

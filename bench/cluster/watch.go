@@ -64,6 +64,7 @@ func (w *watch) close() {
 func (w *watch) poll(ctx context.Context) {
 	defer close(w.done)
 	store := checkpoint.Store{Bucket: w.bucket, Paths: checkpoint.NewPaths("bench"), Clock: clock.Real()}
+	store.Cache = new(checkpoint.Cache)
 	for {
 		// Ignore errors: the manifest may not exist yet, and the next poll follows soon.
 		if manifest, _, err := store.Read(ctx); err == nil {

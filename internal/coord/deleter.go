@@ -191,7 +191,7 @@ func (b *batch) leads(ctx context.Context) error {
 	if gap < maxPause && gap > -maxPause {
 		return nil
 	}
-	manifest, _, err := b.store.Read(ctx)
+	manifest, _, err := b.store.ReadBare(ctx)
 	if err != nil {
 		return fmt.Errorf("check the leader before deleting objects, after a pause of %v: %w", gap, err)
 	}

@@ -105,6 +105,12 @@ func (v *verifier) check(ctx context.Context, manifest *pb.Manifest, inventory *
 		v.opt.Log.Info("could not verify the job's objects", "error", err)
 		return
 	}
+	found := len(bad)
+	if bad, err = v.store.RepairDefinition(ctx, manifest, bad); err != nil {
+		v.opt.Log.Warn("could not write the job's plan again", "error", err)
+	} else if len(bad) < found {
+		v.opt.Log.Warn("the job's plan was missing from the bucket or damaged, and has been written again")
+	}
 	if len(bad) > 0 {
 		v.opt.Log.Error("the job's bucket is damaged; restore the objects, or run sabot recover",
 			"objects", len(bad), "example", bad[0].String())

@@ -291,6 +291,9 @@ func (j *job) final() {
 		j.fail("sweep: %v", err)
 	}
 	left := slices.DeleteFunc(j.orphans(), func(k string) bool {
+		if term, _, ok := j.paths.ParseDefinition(k); ok {
+			return term > j.current.Term // left by a takeover that lost against the last commits
+		}
 		term, _, ok := j.paths.ParsePack(k)
 		return j.invocations && ok && term > j.current.Term // left by a fenced invocation; the next term deletes them
 	})

@@ -118,6 +118,9 @@ func (j *job) del(key string) {
 				j.fail("deleted %s, which CURRENT of %s names", key, x.id)
 			}
 		}
+		if slices.Contains(x.current.Definition.GetKeys(), key) {
+			j.fail("deleted %s, the definition of %s", key, x.id)
+		}
 		for _, p := range x.current.Pins {
 			if p.Written && x.paths.Copy(p) == key {
 				j.fail("deleted %s, the copy of a pin", key)
@@ -139,6 +142,11 @@ func (j *job) apply(key string, body []byte, expected objstore.Version) (objstor
 		j.fail("committed manifest: %v", err)
 		return v, nil
 	}
+	for _, key := range manifest.Definition.GetKeys() {
+		if !j.exists(key) {
+			j.fail("dangling: CURRENT names the definition %s, which is missing", key)
+		}
+	}
 	old := j.current
 	j.current = manifest
 	if manifest.Ended && !(old != nil && old.Ended && old.Run == manifest.Run) {
@@ -153,8 +161,8 @@ func (j *job) apply(key string, body []byte, expected objstore.Version) (objstor
 	return v, nil
 }
 
-// orphans returns the job's packs, shuffle objects and manifest copies that the committed manifest
-// does not reference.
+// orphans returns the job's packs, shuffle objects, definitions and manifest copies that the
+// committed manifest does not reference.
 func (j *job) orphans() (keys []string) {
 	named := map[string]bool{}
 	for _, o := range j.current.Objects {
@@ -163,12 +171,22 @@ func (j *job) orphans() (keys []string) {
 	for _, p := range j.current.Pins {
 		named[j.paths.Copy(p)] = true
 	}
-	for o := range j.bucket.List(context.Background(), j.paths.Prefix()) {
-		if !named[o.Key] && (strings.HasPrefix(o.Key, j.paths.Packs()) || strings.HasPrefix(o.Key, j.paths.Copies())) {
-			keys = append(keys, o.Key)
+	for _, key := range j.current.Definition.GetKeys() {
+		named[key] = true
+	}
+	for _, prefix := range j.collected() {
+		for o := range j.bucket.List(context.Background(), prefix) {
+			if !named[o.Key] {
+				keys = append(keys, o.Key)
+			}
 		}
 	}
 	return keys
+}
+
+// collected returns the prefixes of the objects that garbage collection covers.
+func (j *job) collected() []string {
+	return []string{j.paths.Packs(), j.paths.Copies(), j.paths.Definitions()}
 }
 
 func (w *world) exists(key string) bool {

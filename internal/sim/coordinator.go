@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -84,6 +85,9 @@ func (j *job) startCoordinator() {
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		body = checkpoint.FreshManifest(nil, j.freshStart(3))
+	case errors.As(err, new(*checkpoint.LostPlanError)):
+		j.fail("read CURRENT: %v", err)
+		return
 	case err != nil:
 		return
 	case j.user.wantsFresh:
@@ -94,6 +98,8 @@ func (j *job) startCoordinator() {
 		return
 	default:
 		body = checkpoint.TakeOver(old)
+		// Takeovers deploy two versions of the job in turn, so that a definition comes back.
+		body.Plan = fmt.Appendf(nil, `{"job":%q,"decisions":{"version":"%d"}}`, j.id, body.Term/2%2)
 		j.resume(body)
 		j.stats["takeovers"]++
 	}
@@ -230,15 +236,19 @@ func (c *coordinator) checkStart(messages []coord.Message) {
 // sweep lists the bucket and queues orphaned objects for deletion.
 func (c *coordinator) sweep() {
 	var keys []string
-	for _, prefix := range []string{c.j.paths.Packs(), c.j.paths.Copies()} {
+	for _, prefix := range c.j.collected() {
 		for o := range c.store.Bucket.List(context.Background(), prefix) {
 			keys = append(keys, o.Key)
 		}
 	}
-	if c.j.rules[SweepAll] {
-		keys = checkpoint.Garbage(&pb.Manifest{Job: c.j.id, Objects: objectsOf(keys)}, c.manifest)
-	} else {
-		keys = checkpoint.Collectable(c.manifest, keys)
+	unnamed := checkpoint.Garbage(&pb.Manifest{Job: c.j.id, Objects: objectsOf(keys)}, c.manifest)
+	keys = checkpoint.Collectable(c.manifest, keys)
+	switch {
+	case c.j.rules[SweepAll]:
+		keys = unnamed
+	case c.j.rules[SweepDefinitions]:
+		isOther := func(key string) bool { return !strings.HasPrefix(key, c.j.paths.Definitions()) }
+		keys = append(keys, slices.DeleteFunc(unnamed, isOther)...)
 	}
 	c.j.stats["swept"] += len(keys)
 	c.deletes = append(c.deletes, keys...)

@@ -42,6 +42,8 @@ const (
 	RebaseOn412 = "412 deposes the coordinator"
 	// SweepAll: a sweep deletes every object that the manifest does not name.
 	SweepAll = "term and floor of garbage"
+	// SweepDefinitions: a sweep deletes every definition that the manifest does not name.
+	SweepDefinitions = "term and floor of definitions"
 	// EarlySweep: a process deletes objects before it has committed its takeover.
 	EarlySweep = "no deletes before the first commit"
 	// NoPins: objects that only a pin names are deleted.

@@ -30,13 +30,14 @@ func report(t *testing.T, seed int64, o Outcome, kind Kind) {
 }
 
 // wanted lists the events that must occur somewhere in a few hundred random histories. Otherwise
-// the simulation no longer covers them.
+// the simulation no longer covers them. The report of a committed checkpoint is too rare for this
+// list, and has a scenario.
 var wanted = []string{
 	"409", "412", "answers lost", "applied late", "clocks that jump", "clones", "pins of clones removed", "commits",
 	"commits refused or lost", "compactions applied", "compactions over a change of partitions",
 	"compactions too late", "compactions with two outputs", "coordinators killed", "copies",
 	"snapshots of several objects", timedOut, "deletes", "drains", "fresh", "idle splits", "late rows", "published",
-	"puts refused or lost", "reports of an old generation", "reports of a committed checkpoint",
+	"puts refused or lost", "reports of an old generation",
 	"regrouped partitions to match the number of lanes", "reports duplicated", "reports late", "reports lost",
 	"rescaled", "savepoints", "splits that pause", "stale reads", "swept", "takeovers", "restores",
 	"worker is silent, reassigning its work", "workers killed", "worker is quarantined", "removing a worker",

@@ -128,5 +128,5 @@ func (s *Server) control(job string) Control {
 }
 
 func (s *Server) store(job string) checkpoint.Store {
-	return checkpoint.Store{Bucket: s.opt.Bucket, Paths: checkpoint.NewPaths(job), Clock: s.opt.Clock}
+	return checkpoint.Store{Bucket: s.opt.Bucket, Paths: checkpoint.NewPaths(job), Clock: s.opt.Clock, Cache: &s.cache}
 }

@@ -55,6 +55,7 @@ type Server struct {
 	views map[string]*openView
 	plans map[string]cachedPlan
 	names jobNames
+	cache checkpoint.Cache
 
 	queries chan struct{} // a semaphore
 }

@@ -467,7 +467,7 @@ func (p *publisher) relievesCongestion() bool {
 
 // replaced reports whether the manifest in the bucket belongs to another run.
 func (p *publisher) replaced(ctx context.Context) (bool, error) {
-	current, _, err := checkpoint.Store{Bucket: p.storage.bucket, Paths: p.storage.paths}.Read(ctx)
+	current, _, err := checkpoint.Store{Bucket: p.storage.bucket, Paths: p.storage.paths}.ReadBare(ctx)
 	return err == nil && current.Run != p.run, err
 }
 

@@ -196,7 +196,7 @@ func readFailed(key string, off int64, err error) error {
 // checkMissing rereads CURRENT to classify a missing object. A newer term means Fenced, and an
 // object that is no longer referenced means Retry. Otherwise the data is lost, and it returns err.
 func (s *storage) checkMissing(ctx context.Context, manifest *pb.Manifest, gone *missingError, err error) error {
-	now, _, readErr := checkpoint.Store{Bucket: s.bucket, Paths: s.paths, Clock: s.clock}.Read(ctx)
+	now, _, readErr := checkpoint.Store{Bucket: s.bucket, Paths: s.paths, Clock: s.clock}.ReadBare(ctx)
 	switch {
 	case readErr != nil:
 		return errors.Join(err, readErr)

@@ -45,6 +45,10 @@ func explain(w io.Writer, d *savepoint.Diagnosis, now time.Time) (err error) {
 		if e.Lost == nil {
 			fmt.Fprintln(w, "If you can put these objects back, for example from a backup, do that instead.")
 		}
+		if e.PlanLost {
+			fmt.Fprintln(w, "The job's plan is lost. First try to start the job as it last ran: if it arrives at the "+
+				"same plan, it continues without a recovery.")
+		}
 	}
 	fmt.Fprintln(w, e.action())
 	for _, line := range e.consequences() {
@@ -59,6 +63,9 @@ func (e explanation) damage() (lines []string) {
 	}
 	if more := len(e.Bad) - shownNames; more > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more objects", more))
+	}
+	for _, b := range e.Plan {
+		lines = append(lines, "a copy of the plan: "+b.String())
 	}
 	for _, p := range e.Manifest.Pins {
 		if bad := e.Pins[p.Id]; bad != nil {

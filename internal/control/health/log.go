@@ -85,7 +85,7 @@ func isFailure(x *pb.Incident) bool { return x.Kind == pb.Incident_FAILURE }
 func (l Log) Fail(ctx context.Context, failure *pb.Incident, term uint64, since time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	manifest, version, err := l.Store.Read(ctx)
+	manifest, version, err := l.Store.ReadBare(ctx)
 	if objstore.IsTransient(err) {
 		return err
 	}
@@ -104,7 +104,7 @@ func (l Log) Fail(ctx context.Context, failure *pb.Incident, term uint64, since 
 func (l Log) Resolve(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	manifest, version, err := l.Store.Read(ctx)
+	manifest, version, err := l.Store.ReadBare(ctx)
 	if err != nil || manifest.Term > term {
 		return err
 	}
@@ -128,7 +128,7 @@ func (l Log) CopyFailure(ctx context.Context, manifest *pb.Manifest) {
 	}
 }
 
-// setMark rewrites the manifest without changing its checkpoint or commit time.
+// setMark rewrites a bare manifest without changing its checkpoint or commit time.
 func (l Log) setMark(ctx context.Context, manifest *pb.Manifest, version objstore.Version, sinceUs int64) error {
 	manifest.FailingSinceUs, manifest.Nonce = sinceUs, l.Store.Clock.Random(16)
 	body, err := checkpoint.EncodeManifest(manifest)

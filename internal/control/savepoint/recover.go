@@ -28,6 +28,7 @@ type Diagnosis struct {
 	checkpoint.Head
 	Bad    []checkpoint.BadObject            // objects that the job needs to resume, including CURRENT
 	Pins   map[string][]checkpoint.BadObject // damaged pins by id; the recovery removes them
+	Plan   []checkpoint.BadObject            // damaged copies of a plan that is known; the recovery replaces them
 	Action Action
 	Target *pb.Manifest // the manifest to go back to; nil for other actions
 	Pin    *pb.Pin      // its pin; nil for BACKUP
@@ -37,7 +38,7 @@ type Diagnosis struct {
 }
 
 // Intact reports whether there is nothing to recover from.
-func (d *Diagnosis) Intact() bool { return d.Action == Keep && len(d.Pins) == 0 }
+func (d *Diagnosis) Intact() bool { return d.Action == Keep && len(d.Pins) == 0 && len(d.Plan) == 0 }
 
 // Diagnose verifies all state of a job, and finds its newest intact manifest. With fromStart, it
 // chooses StartOver regardless. It changes nothing, and is safe while the job runs.
@@ -56,6 +57,8 @@ func diagnose(ctx context.Context, s checkpoint.Store, verifier *checkpoint.Veri
 		d.Bad = []checkpoint.BadObject{*d.Lost}
 	} else if d.Bad, err = damageOf(ctx, s, verifier, d.Manifest); err != nil {
 		return nil, err
+	} else if err := d.checkPlan(ctx, s); err != nil {
+		return nil, err
 	}
 	if d.Pins, err = DamagedPins(ctx, s, verifier, d.Head); err != nil {
 		return nil, err
@@ -67,6 +70,23 @@ func diagnose(ctx context.Context, s checkpoint.Store, verifier *checkpoint.Veri
 		err = d.findTarget(ctx, s)
 	}
 	return d, err
+}
+
+// checkPlan adds the damaged objects of the definition that CURRENT names.
+func (d *Diagnosis) checkPlan(ctx context.Context, s checkpoint.Store) error {
+	bad, err := s.CheckDefinition(ctx, d.Manifest)
+	if err != nil {
+		return err
+	}
+	if !d.PlanLost {
+		d.Plan, err = s.StillNeeded(ctx, bad)
+		return err
+	}
+	if len(bad) == 0 {
+		return base.WithKind(base.Retry, fmt.Errorf("job %s has changed meanwhile: run the command again", s.Paths.Job()))
+	}
+	d.Bad = append(bad, d.Bad...)
+	return nil
 }
 
 // damageOf returns the damaged objects of CURRENT, even if the job is running.
@@ -140,6 +160,9 @@ func (d *Diagnosis) Next(now time.Time) (next *pb.Manifest, repeated checkpoint.
 	case Keep:
 		next = checkpoint.TakeOver(d.Manifest)
 		next.Damage = nil
+		if len(d.Plan) > 0 {
+			next.Definition = nil // the commit writes it again
+		}
 	case StartOver:
 		next = checkpoint.Emptied(d.Manifest, now)
 	case GoBack:

@@ -24,8 +24,9 @@ import (
 // Jobs gives one statement one commit of each job: the newest at the time that it first asks for
 // the job. The caller must close it.
 type Jobs struct {
-	Bucket objstore.Bucket // nil: there are no jobs
-	Only   string          // hides all other jobs; may be empty
+	Bucket objstore.Bucket   // nil: there are no jobs
+	Only   string            // hides all other jobs; may be empty
+	Plans  *checkpoint.Cache // outlives the statement; may be nil
 
 	opened map[string]*view.View // nil for a job that does not exist
 }
@@ -48,7 +49,8 @@ func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialize
 	}
 	v, known := j.opened[job]
 	if !known {
-		if v, err = view.Open(ctx, j.Bucket, job); err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		v, err = view.Open(ctx, j.Bucket, job, view.Plans(j.Plans))
+		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return nil, false, err
 		}
 		if j.opened == nil {
