@@ -51,16 +51,19 @@ func (s *Stream) Final(name string) *Stream {
 // an aggregate, and otherwise to all columns.
 //
 // A view may have the name of an operator, because its own operator gets the suffix ".view".
-func (s *Stream) View(name string, key ...string) { s.view(name, name+".view", key) }
+func (s *Stream) View(name string, key ...string) {
+	s.view(plan.ViewSpec{Name: name}, name+".view", key)
+}
 
-func (s *Stream) view(name, operator string, key []string) {
+func (s *Stream) view(spec plan.ViewSpec, operator string, key []string) *Stream {
 	if len(key) > 0 {
 		s = s.KeyBy(key...).stream
 	} else {
 		s, _ = s.then(plan.KindKeyBy, "", nil)
 	}
-	_, n := s.then(plan.KindView, operator, nil)
-	n.View = &plan.ViewSpec{Name: name}
+	out, n := s.then(plan.KindView, operator, nil)
+	n.View = &spec
+	return out
 }
 
 // mayRetract conservatively reports whether s is a changelog, based only on the operator kinds.

@@ -27,18 +27,29 @@ func (j *Job) Deferred() bool {
 // DescribeFunc returns the columns of a source or a lookup table, whose connector is n.Impl.
 type DescribeFunc func(n *plan.Node) (*arrow.Schema, error)
 
-// Expansion is one pass over the deferred parts of a job.
-type Expansion struct {
-	Job      *Job // receives the operators
+// Start holds the facts from which the deferred parts of a job are built.
+type Start struct {
+	// Earlier has the decisions of the last checkpoint, and is nil for a new run. Whatever is not
+	// determined by the program, such as one of the facts below, must be taken from there if possible,
+	// and be stored in Expansion.Decisions.
+	Earlier  map[string]string
 	Describe DescribeFunc
-	// Earlier has the decisions of the last checkpoint. Whatever is not determined by the program, such
-	// as a result of Describe, must be taken from there if possible, and be stored in Decisions.
-	Earlier, Decisions map[string]string
-	Shared             map[any]any // for the parts of one front end
 	// Resnapshot names the sources that this start reads again. Their columns may take new types.
 	Resnapshot []string
+	// Stored has the columns of the captured tables that Expansion.Backfill can replay, by source.
+	Stored        map[string]*arrow.Schema
+	DisabledRules []string // optimizations that must not be applied to new parts
+}
 
-	streams map[*plan.Node]*Stream // by node of the outline
+// Expansion is one pass over the deferred parts of a job.
+type Expansion struct {
+	Start
+	Job       *Job // receives the operators
+	Decisions map[string]string
+	Shared    map[any]any // for the parts of one front end
+
+	generations map[*Stream]int        // see SetGeneration
+	streams     map[*plan.Node]*Stream // by node of the outline
 }
 
 // Stream returns the counterpart in x.Job of an input of Defer, or nil after a problem.
@@ -54,10 +65,21 @@ func (x *Expansion) Own(scope, label, location string) (restore func()) {
 	return func() { j.scope, j.owner, j.location = outer, owner, at }
 }
 
-// View is like Stream.View, but also names the operator, whose state is the view.
-func (x *Expansion) View(s *Stream, name, operator string, key ...string) {
-	s.view(name, operator, key)
+// View is like Stream.View, but also names the operator, whose state is the view. It returns the rows
+// for Backfill.
+func (x *Expansion) View(s *Stream, spec plan.ViewSpec, operator string) *Stream {
+	return s.view(spec, operator, nil)
 }
+
+// Backfill returns the rows of a view or a captured table, without their event times. If an edit has
+// added the operator with this name, they begin with the rows that are stored.
+func (x *Expansion) Backfill(stored *Stream, name string) *Stream {
+	out, _ := stored.then(plan.KindBackfill, name, nil)
+	return out
+}
+
+// SetGeneration sets plan.SinkSpec.Generation for the sink of a deferred part's result.
+func (x *Expansion) SetGeneration(result *Stream, generation int) { x.generations[result] = generation }
 
 // Upstream returns a copy of the plan that computes s, which is its last node.
 func (x *Expansion) Upstream(s *Stream) *plan.Plan {
@@ -66,26 +88,25 @@ func (x *Expansion) Upstream(s *Stream) *plan.Plan {
 }
 
 // Resolve returns the complete plan of a job with deferred parts, which package run does at every start.
-// Earlier has the decisions of the committed plan, and is nil for a new run. Resnapshot is as in
-// Expansion. The job is not modified.
-func (j *Job) Resolve(earlier map[string]string, describe DescribeFunc, resnapshot ...string) (*plan.Plan, error) {
-	p, err := j.expand(earlier, describe, resnapshot)
-	if err != nil || maps.Equal(p.Decisions, earlier) {
+// The job is not modified.
+func (j *Job) Resolve(start Start) (*plan.Plan, error) {
+	p, err := j.expand(start)
+	if err != nil || maps.Equal(p.Decisions, start.Earlier) {
 		return p, err
 	}
 	// Other processes start from the new decisions, and must arrive at the same plan.
-	return j.expand(p.Decisions, describe, nil)
+	return j.expand(Start{Earlier: p.Decisions, Describe: start.Describe})
 }
 
-func (j *Job) expand(earlier map[string]string, describe DescribeFunc, resnapshot []string) (*plan.Plan, error) {
+func (j *Job) expand(start Start) (*plan.Plan, error) {
 	if _, err := j.Plan(); err != nil {
 		return nil, err
 	}
 	out := NewJob(j.name)
 	out.at, out.unnamed, out.decisions = j.at, maps.Clone(j.unnamed), map[string]string{}
 	out.statements = j.statements
-	x := &Expansion{Job: out, Describe: describe, Earlier: earlier, Decisions: out.decisions, Shared: map[any]any{},
-		Resnapshot: resnapshot, streams: map[*plan.Node]*Stream{}}
+	x := &Expansion{Start: start, Job: out, Decisions: out.decisions, Shared: map[any]any{},
+		generations: map[*Stream]int{}, streams: map[*plan.Node]*Stream{}}
 	for _, n := range j.nodes {
 		var inputs []*Stream
 		for _, in := range n.Inputs {
@@ -110,6 +131,10 @@ func (x *Expansion) repeat(n *plan.Node, inputs []*Stream) *Stream {
 	if build, ok := n.Impl.(func(*Expansion) *Stream); ok {
 		return build(x)
 	}
+	generation := 0
+	if n.Sink != nil {
+		generation = x.generations[inputs[0]]
+	}
 	if n.Kind == plan.KindSink && (inputs[0].node.Changes == nil || inputs[0].node.Changes.Key == nil) {
 		inputs[0] = inputs[0].forSink(n.Impl) // only now is it known whether the input retracts
 	}
@@ -117,6 +142,9 @@ func (x *Expansion) repeat(n *plan.Node, inputs []*Stream) *Stream {
 	id, from := added.ID, added.Inputs
 	*added = *n
 	added.ID, added.Inputs = id, from
+	if generation > 0 {
+		added.Sink = &plan.SinkSpec{Identity: n.Sink.Identity, Generation: generation}
+	}
 	return &Stream{x.Job, added}
 }
 

@@ -69,7 +69,7 @@ func References(manifest *pb.Manifest) iter.Seq2[*pb.Partition, *pb.Reference] {
 	}
 }
 
-// segments iterates over the references of all partitions, outputs and held views.
+// segments iterates over the references of all partitions, outputs, and held or replaced views.
 func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 	return func(yield func(*pb.Reference) bool) {
 		for _, r := range References(manifest) {
@@ -84,7 +84,7 @@ func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 				}
 			}
 		}
-		for _, r := range References(&pb.Manifest{Stages: manifest.Held.GetStages()}) {
+		for _, r := range References(&pb.Manifest{Stages: frozenStages(manifest)}) {
 			if !yield(r) {
 				return
 			}

@@ -29,6 +29,7 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 		f.applyOutputs()
 		f.applyDead()
 		f.applyCounts()
+		f.applyBackfills()
 		ended = ended && f.r.Ended
 	}
 	// A source's watermark must be derived from the splits of all groups as of the same barrier.
@@ -38,12 +39,14 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 	}
 	raiseIdle(manifest)
 	manifest.Ended = manifest.Ended || ended
+	behind := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Behind })
+	settleBuild(manifest, partial, behind)
 	closeOutputs(manifest, all, partial)
 	for _, f := range all {
 		f.applySweep()
 	}
 	manifest.Epoch, manifest.Checkpointed = all[0].r.Snapshot, true
-	settleFailures(manifest, partial, slices.ContainsFunc(all, func(f *applier) bool { return f.r.Behind }))
+	settleFailures(manifest, partial, behind)
 	// Objects are renumbered last, when every reference is in place.
 	dropUnreferenced(manifest)
 }
@@ -186,8 +189,9 @@ func closeOutputs(manifest *pb.Manifest, all []*applier, partial bool) {
 		if o.JobWide && manifest.Ended {
 			o.Closed = true
 		}
+		incomplete := partial || Building(manifest, o.Sink) // a build counts as one transaction
 		for _, ro := range requests[outputID{o.Sink, o.Range, o.Number}] {
-			splitsTransaction := partial && o.JobWide && !ro.Divisible
+			splitsTransaction := incomplete && o.JobWide && !ro.Divisible
 			switch {
 			case o.Closed || splitsTransaction:
 				// A later checkpoint completes the transaction, and repeats the request.
@@ -199,7 +203,7 @@ func closeOutputs(manifest *pb.Manifest, all []*applier, partial bool) {
 				o.Closed = true
 			}
 		}
-		if partial && o.JobWide && !o.Closed {
+		if incomplete && o.JobWide && !o.Closed {
 			o.Provisional = true
 		}
 	}

@@ -18,6 +18,7 @@ type Change struct {
 	Outputs      []*pb.Output
 	Suspended    []*pb.Suspended
 	Destinations []string
+	Build        *pb.Build
 }
 
 // Changed returns the manifest that upgrades a job to a new plan. It starts a new term and restarts
@@ -29,7 +30,7 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest.Plan, manifest.Fingerprint = c.Plan, c.Fingerprint
 	manifest.Sources, manifest.Stages, manifest.Tables, manifest.Operators, manifest.Outputs =
 		c.Sources, c.Stages, c.Tables, c.Operators, c.Outputs
-	manifest.Suspended, manifest.Destinations = c.Suspended, c.Destinations
+	manifest.Suspended, manifest.Destinations, manifest.Build = c.Suspended, c.Destinations, c.Build
 	if manifest.Held != nil { // the held rows may not fit the new plan
 		manifest.Held.Stages = nil
 	}

@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"slices"
 )
 
 // Feed identifies the origin of a stage's input: a keyed stage or, if Stage is 0, some sources.
@@ -11,10 +12,15 @@ type Feed struct {
 	Inputs  []uint32  // the inputs of Stage from which the rows derive; empty: all
 	Delay   base.Time // by which operators of Stage hold the watermark back
 	Sources []string
+	// Backfills names the operators of Stage that hold the watermark back until they have replayed all rows.
+	Backfills []string
 }
 
 // Watermark returns the feed's committed watermark, or false if its sources are idle without one.
 func (f Feed) Watermark(manifest *pb.Manifest) (watermark base.Time, ok bool) {
+	if slices.ContainsFunc(f.Backfills, func(name string) bool { return BackfillOf(manifest, name) != nil }) {
+		return base.NoTime, true
+	}
 	if f.Stage != 0 {
 		return StageWatermark(StageOf(manifest, f.Stage), f.Inputs...).Delayed(f.Delay), true
 	}

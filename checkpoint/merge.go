@@ -36,8 +36,8 @@ func SizeOf(o *pb.Output) (rows, bytes int64) {
 // closeMerging closes the outputs that are only open because their sink is behind. A restore
 // publishes open outputs under new ids, which would repeat rows from before the savepoint.
 func closeMerging(manifest *pb.Manifest) {
-	inTransaction := manifest.Held != nil
 	for _, o := range manifest.Outputs {
+		inTransaction := manifest.Held != nil || Building(manifest, o.Sink)
 		if Merging(o) && !(o.JobWide && inTransaction) {
 			o.Closed = true
 		}

@@ -139,7 +139,7 @@ func voidOutputs(current, copied *pb.Manifest, sinks []string) (all []*pb.VoidOu
 
 // disown removes a clone's permission to delete rows, since it may publish to other destinations.
 func disown(manifest *pb.Manifest) {
-	manifest.Rewound, manifest.VoidOutputs = nil, nil
+	manifest.Rewound, manifest.VoidOutputs, manifest.Owned = nil, nil, nil
 	manifest.Outputs = slices.DeleteFunc(manifest.Outputs, Reconciles)
 	for _, t := range manifest.Tables {
 		t.Exclusive = false

@@ -108,7 +108,10 @@ func (v *validator) stages() error {
 }
 
 func (v *validator) held() error {
-	for _, st := range v.manifest.Held.GetStages() {
+	for _, st := range frozenStages(v.manifest) {
+		if st == nil {
+			return errors.New("a replaced view has no partitions")
+		}
 		if err := v.partitions(st, false); err != nil {
 			return fmt.Errorf("held views of stage %d: %w", st.Id, err)
 		}

@@ -28,20 +28,10 @@ func holdViews(manifest *pb.Manifest, partial bool) {
 		}
 	}
 	for _, st := range manifest.Stages {
-		if !hasViews[st.Id] {
-			continue
+		if hasViews[st.Id] {
+			held := stageWith(st.Id, st.Partitions, func(table string) bool { return isView[table] })
+			manifest.Held.Stages = append(manifest.Held.Stages, held)
 		}
-		held := &pb.Stage{Id: st.Id}
-		for _, p := range st.Partitions {
-			part := &pb.Partition{Lo: p.Lo, Hi: p.Hi}
-			for _, r := range p.Refs {
-				if isView[r.Table] {
-					part.Refs = append(part.Refs, CopyReference(r))
-				}
-			}
-			held.Partitions = append(held.Partitions, part)
-		}
-		manifest.Held.Stages = append(manifest.Held.Stages, held)
 	}
 }
 

@@ -204,6 +204,7 @@ type SourceSpec struct {
 	TimeSpec
 	SkipLost bool         `json:"skip_lost,omitempty"` // continue if unread rows have been deleted
 	Capture  *CaptureSpec `json:"capture,omitempty"`   // nil: the source is append-only
+	Constant bool         `json:"constant,omitempty"`  // its rows are part of the program
 	// Retracts is set if the rows arrive with signs. Only an inline flow can feed such a source.
 	Retracts bool `json:"-"`
 }
@@ -319,6 +320,9 @@ const (
 // SinkSpec describes a sink.
 type SinkSpec struct {
 	Identity string `json:"identity,omitempty"`
+	// Generation is set for a keyed sink that must hold exactly the rows of a query. It changes when that
+	// query starts over, and the sink's rows are then replaced.
+	Generation int `json:"generation,omitempty"`
 }
 
 // ExprOp is an operation of an expression.

@@ -17,6 +17,7 @@ const (
 	KindDuring    NodeKind = "during"    // Period: the rows whose period contains the processing time
 
 	// The planner adds these for captured tables.
+	KindBackfill  NodeKind = "backfill"  // the stored rows of a view or a normalized table, and then their changes
 	KindNormalize NodeKind = "normalize" // Normalize: upserts as a changelog
 	KindInserts   NodeKind = "inserts"   // a changelog as an append-only stream; a retraction stops the job
 )
@@ -101,7 +102,31 @@ type ViewSpec struct {
 	// Columns lists the column names in order, which a stored table does not record. The planner sets
 	// them.
 	Columns []string `json:"columns,omitempty"`
+	// Published lists the columns that readers see, if these differ from Columns. An edit can thus rename,
+	// reorder and drop columns without touching the stored rows.
+	Published []PublishedColumn `json:"published,omitempty"`
 }
+
+// PublishedColumn is a stored column of a view under the name that readers know.
+type PublishedColumn struct {
+	Name   string `json:"name"`
+	Stored string `json:"stored"`
+}
+
+// Visible returns the columns that readers see.
+func (v *ViewSpec) Visible() []PublishedColumn {
+	if v.Published != nil {
+		return v.Published
+	}
+	columns := make([]PublishedColumn, len(v.Columns))
+	for i, name := range v.Columns {
+		columns[i] = PublishedColumn{name, name}
+	}
+	return columns
+}
+
+// JoinOrderRule names the optimization of SQL that chooses the order of joins.
+const JoinOrderRule = "join-order"
 
 // LookupSpec describes a join with a table that is not a stream.
 type LookupSpec struct {

@@ -63,9 +63,31 @@ func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 		case checkpoint.ResultOf(old, n.Spec.Name) == nil && result.GetComplete() && !result.Exclusive:
 			refused = append(refused, c.added(ctx, n))
 		}
+		if n.Spec.Sink != nil && n.Spec.Sink.Generation > 0 {
+			refused = append(refused, c.recordOwnership(ctx, n))
+		}
 	}
 	manifest.Rewound, manifest.VoidOutputs = nil, nil
 	return c.deletions, errors.Join(refused...)
+}
+
+// recordOwnership records whether an edit may replace all rows in the destination of a sink.
+func (c *reconciler) recordOwnership(ctx context.Context, n *planner.Node) (err error) {
+	result, destination := checkpoint.ResultOf(c.manifest, n.Spec.Name), n.Spec.Sink.Identity
+	truncates := slices.ContainsFunc(c.manifest.Outputs, func(o *pb.Output) bool { return o.Truncate && o.Sink == n.Spec.Name })
+	owned := checkpoint.Owns(c.manifest, destination)
+	switch {
+	case result != nil:
+		owned = result.Exclusive
+	case truncates, c.copiesTable(n): // a copy begins with a truncation
+		owned = true
+	case c.opt.Existing == adoptExisting && c.inspected[n.Spec.Name].accepted:
+		owned = false
+	case c.old.GetRun() != c.manifest.Run || hasMoved(c.old, n.Spec):
+		owned, err = isEmpty(ctx, n.Spec)
+	}
+	checkpoint.SetOwned(c.manifest, destination, owned)
+	return err
 }
 
 // newRun truncates a sink's destination if the run replaces earlier output.

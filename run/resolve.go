@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -34,10 +35,15 @@ func (r *jobProcess) resolve(ctx context.Context, old *pb.Manifest) error {
 		}
 		d.old, d.req.Run = old, old.Run
 	}
-	p, err := r.job.Resolve(d.was.Decisions, d.describe, r.opt.Resnapshot...)
+	start := sabot.Start{Earlier: d.was.Decisions, Describe: d.describe, Resnapshot: r.opt.Resnapshot,
+		DisabledRules: r.opt.DisableRules}
+	if d.old != nil {
+		start.Stored = upgrade.StoredColumns(d.old, d.was)
+	}
+	p, err := r.job.Resolve(start)
 	if err == nil { // the use of JSON operators decides which types are inferred
 		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
-			p, err = r.job.Resolve(d.was.Decisions, d.describe, r.opt.Resnapshot...)
+			p, err = r.job.Resolve(start)
 		}
 	}
 	switch {
@@ -68,7 +74,7 @@ func (r *jobProcess) explainRenames(d describer, err error) error {
 	defer cancel()
 	d.ctx = ctx
 	// Without its earlier decisions, the job asks for all sources again. Only their columns matter here.
-	_, _ = r.job.Resolve(nil, func(n *plan.Node) (*arrow.Schema, error) {
+	_, _ = r.job.Resolve(sabot.Start{Describe: func(n *plan.Node) (*arrow.Schema, error) {
 		now, failure := d.describe(n)
 		known := knownOf(d.old, n.Name)
 		if failure != nil || known == nil || known.Schema == nil {
@@ -85,7 +91,7 @@ func (r *jobProcess) explainRenames(d describer, err error) error {
 			}
 		}
 		return now, nil
-	})
+	}})
 	return err
 }
 
@@ -127,9 +133,9 @@ func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
 func resolveAs(job *sabot.Job, was *plan.Plan) (*plan.Plan, error) {
 	p, err := job.Plan()
 	if job.Deferred() {
-		p, err = job.Resolve(was.Decisions, func(*plan.Node) (*arrow.Schema, error) {
+		p, err = job.Resolve(sabot.Start{Earlier: was.Decisions, Describe: func(*plan.Node) (*arrow.Schema, error) {
 			return nil, errors.New("the committed job does not read it: use the same job as the coordinator")
-		})
+		}})
 	}
 	if err == nil {
 		p.Job = was.Job

@@ -126,6 +126,9 @@ func (r *jobProcess) planUpgrade(ctx context.Context, old *pb.Manifest,
 		Nodes:      map[string]*operator.Node{},
 		Lossy:      map[string]string{},
 	}
+	if job.Gaps, err = r.gaps(ctx, old, job.Sources); err != nil {
+		return nil, upgrade.Decision{}, err
+	}
 	for _, src := range job.Sources {
 		job.Discovers[src.Name] = r.discoverer(src.Name) != nil
 	}
@@ -206,6 +209,7 @@ func upstreamOf(g *planner.Graph, st *planner.Stage) upgrade.Stage {
 	for _, e := range st.Inputs {
 		if e.From.Stage > 0 {
 			out.From = append(out.From, uint32(e.From.Stage))
+			out.Backfills = append(out.Backfills, g.BackfillsBefore(e.From)...)
 			continue
 		}
 		// All sources share stage 0, so search breadth-first for the sources of this edge.

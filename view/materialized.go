@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // Materialized is a stream that a job has published with Stream.View, as of one checkpoint. Its rows
@@ -35,6 +36,9 @@ type Materialized struct {
 	// Query is the view's SQL as it was written, with each ${NAME} unexpanded. It is empty if the view
 	// comes from Go or from a job file.
 	Query string
+	// Building says how far an edit has built the view, as in "40% done", and is empty once it is complete.
+	// Until then, a changed view has the last rows of its earlier definition, and a new one cannot be read.
+	Building string
 
 	view  *View
 	snap  *version
@@ -50,22 +54,54 @@ func (v *View) Materialized() (all []*Materialized, err error) {
 		if t.published == nil {
 			continue
 		}
-		var fields []arrow.Field
-		for _, name := range t.published.Columns {
-			f := arrow.Field{Name: name, Type: arrow.Null, Nullable: true} // columns of this type are not stored
-			if i := slices.IndexFunc(t.fields, named(name)); i >= 0 {
-				f.Type = t.fields[i].Type
+		m := &Materialized{Name: t.published.Name, Rows: sizes[t.Name].Rows, Query: t.query, view: v, snap: s}
+		if checkpoint.Building(s.manifest, t.Operator) {
+			m.Building = checkpoint.DescribeBuild(s.manifest)
+		}
+		if earlier := checkpoint.ReplacedViewOf(s.manifest, m.Name); earlier != nil {
+			if t, err = replacedTable(earlier); err != nil {
+				return nil, err
 			}
-			fields = append(fields, f)
+			m.Rows = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.Name].Rows
 		}
-		key := slices.Clone(t.Key)
-		for i := range key {
-			key[i].Nullable = true
-		}
-		schema := arrow.NewSchema(fields, nil)
-		all = append(all, &Materialized{t.published.Name, schema, key, sizes[t.Name].Rows, t.omitted, t.query, v, s, t})
+		m.use(t)
+		all = append(all, m)
 	}
 	return all, s.err
+}
+
+// use sets the fields of m that describe its table.
+func (m *Materialized) use(t *table) {
+	var fields []arrow.Field
+	for _, c := range t.published.Visible() {
+		f := arrow.Field{Name: c.Name, Type: arrow.Null, Nullable: true} // columns of this type are not stored
+		if i := slices.IndexFunc(t.fields, named(c.Stored)); i >= 0 {
+			f.Type = t.fields[i].Type
+		}
+		fields = append(fields, f)
+	}
+	m.Schema, m.Key, m.Omitted, m.table = arrow.NewSchema(fields, nil), slices.Clone(t.Key), t.omitted, t
+	for i := range m.Key {
+		m.Key[i].Nullable = true
+	}
+}
+
+// partitions returns the partitions from which readers take the rows.
+func (m *Materialized) partitions() ([]*pb.Partition, error) {
+	switch {
+	case m.table.replaced != nil:
+		return m.table.replaced.Stage.Partitions, nil
+	case m.Building != "":
+		return nil, base.WithKind(base.Retry, fmt.Errorf("view %q of job %s is still being built (%s): let the job run, "+
+			"and try again later", m.Name, m.snap.manifest.Job, m.Building))
+	}
+	return checkpoint.ViewPartitions(m.snap.manifest, m.table.stage)
+}
+
+// storedName returns the name under which a column is stored.
+func (m *Materialized) storedName(column string) string {
+	visible := m.table.published.Visible()
+	return visible[slices.IndexFunc(visible, func(c plan.PublishedColumn) bool { return c.Name == column })].Stored
 }
 
 func named(name string) func(arrow.Field) bool {
@@ -122,7 +158,7 @@ func (m *Materialized) encode(keys []arrow.Array) (wanted []objstate.LookupKey, 
 func (m *Materialized) read(ctx context.Context, columns []string,
 	each func(*rowReader, *pb.Partition) error) iter.Seq2[arrow.RecordBatch, error] {
 	return func(yield func(arrow.RecordBatch, error) bool) {
-		partitions, err := checkpoint.ViewPartitions(m.snap.manifest, m.table.stage)
+		partitions, err := m.partitions()
 		r, unknown := m.newRowReader(columns, yield)
 		if err = errors.Join(err, unknown); err != nil {
 			yield(nil, err)
@@ -146,6 +182,7 @@ type rowReader struct {
 	narrow  *table // the table with only the stored columns in use
 	stored  *rowstore.Rows
 	out     *arrow.Schema
+	sources []string       // the stored name of each of its columns
 	builder *batch.Builder // of the fields of stored
 	pending int
 	yield   func(arrow.RecordBatch, error) bool
@@ -153,17 +190,18 @@ type rowReader struct {
 
 func (m *Materialized) newRowReader(columns []string, yield func(arrow.RecordBatch, error) bool) (*rowReader, error) {
 	var out []arrow.Field
+	var sources []string
 	for _, name := range columns {
 		f, ok := m.Schema.FieldsByName(name)
 		if !ok {
 			return nil, base.WithKind(base.Invalid, fmt.Errorf("view %q has no column %q", m.Name, name))
 		}
-		out = append(out, f[0])
+		out, sources = append(out, f[0]), append(sources, m.storedName(name))
 	}
 	variable := func(f arrow.Field) bool { return types.LayoutOf(f.Type) == types.Bytes }
 	needsVariable := slices.ContainsFunc(out, variable)
 	fields := slices.DeleteFunc(slices.Clone(m.table.fields), func(f arrow.Field) bool {
-		return !slices.Contains(columns, f.Name) && !(needsVariable && variable(f))
+		return !slices.Contains(sources, f.Name) && !(needsVariable && variable(f))
 	})
 	stored, narrow := rowstore.NewColumnar(fields, 1), *m.table
 	narrow.stored = stored.Spec(narrow.Name, operator.CopiesColumn).Schema
@@ -172,6 +210,7 @@ func (m *Materialized) newRowReader(columns []string, yield func(arrow.RecordBat
 		narrow:       &narrow,
 		stored:       stored,
 		out:          arrow.NewSchema(out, nil),
+		sources:      sources,
 		builder:      batch.NewBuilder(arrow.NewSchema(fields, nil)),
 		yield:        yield,
 	}, nil
@@ -258,7 +297,7 @@ func (r *rowReader) flush() error {
 	}
 	n, built, columns := r.pending, r.builder.Build(), make([]arrow.Array, r.out.NumFields())
 	for c, f := range r.out.Fields() {
-		if i := slices.IndexFunc(r.stored.Fields, named(f.Name)); i >= 0 {
+		if i := slices.IndexFunc(r.stored.Fields, named(r.sources[c])); i >= 0 {
 			columns[c] = built[i]
 		} else {
 			columns[c] = batch.Nulls(f.Type, n)

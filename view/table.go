@@ -46,6 +46,8 @@ type table struct {
 	fields    []arrow.Field  // of such a view: the fields of its stored rows
 	omitted   Omitted        // of such a view
 	query     string         // of such a view
+	// replaced is set if the table holds the earlier rows of a view that is being built.
+	replaced *pb.ReplacedView
 }
 
 // newTable prepares a checkpointed table for reading. N is the plan node that owns the table.
@@ -76,12 +78,40 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 	if n.View != nil {
 		out.View = n.View.Name
 		out.fields = slices.Clone(v.Values[:len(v.Values)-1]) // without the number of copies
+		out.Key, out.Values = withPublishedNames(n.View, out.Key), withPublishedNames(n.View, out.Values)
 	}
 	out.deduplicateNames()
 	withLayouts(out.More, layouts)
 	withLayouts(out.Values, layouts)
 	out.schema = out.Schema()
 	return out, nil
+}
+
+// withPublishedNames returns stored fields of a view under the names that its readers know. A field that
+// is no longer published gets a prefix, because its name may now belong to another.
+func withPublishedNames(spec *plan.ViewSpec, stored []arrow.Field) []arrow.Field {
+	fields, visible := slices.Clone(stored), spec.Visible()
+	for k, f := range fields {
+		if i := slices.IndexFunc(visible, func(c plan.PublishedColumn) bool { return c.Stored == f.Name }); i >= 0 {
+			fields[k].Name = visible[i].Name
+		} else if slices.Contains(spec.Columns, f.Name) {
+			fields[k].Name = ":dropped:" + f.Name
+		}
+	}
+	return fields
+}
+
+// replacedTable returns the table with the earlier rows of a view that is being built.
+func replacedTable(v *pb.ReplacedView) (*table, error) {
+	var n plan.Node
+	if err := json.Unmarshal(v.Node, &n); err != nil {
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the earlier definition of view %q: %w", v.Name, err))
+	}
+	t, err := newTable(v.Table, &n, nil)
+	if err == nil {
+		t.replaced = v
+	}
+	return t, err
 }
 
 // deduplicateNames appends underscores to duplicate column names.

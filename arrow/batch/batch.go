@@ -24,7 +24,7 @@ type Batch struct {
 	Truncate chan<- bool
 	// TruncateAt is the encoded version of a truncate event. Only its first step has it.
 	TruncateAt []byte
-	// Invalid is set only by a normalize operator, on a batch of one row. The engine checks it before
+	// Invalid is set only by a normalize operator or its backfill, on a batch of one row. The engine checks it before
 	// it passes the batch to a consumer, so derived batches lack it.
 	Invalid []Invalid
 

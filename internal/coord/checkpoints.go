@@ -34,7 +34,7 @@ func (m *Machine) hasChanges() bool {
 		rows := w.progress.GetRows()
 		return w.progress.GetPending() || (rows != w.snapshotRows && rows != committed)
 	}) || (m.sourcesEnded() && !m.manifest.Ended) ||
-		(m.manifest.FailuresAwaitSources && m.caughtUp()) ||
+		((m.manifest.FailuresAwaitSources || m.manifest.Build != nil) && m.caughtUp()) ||
 		// Between groups, watermarks travel only with barriers.
 		(checkpoint.Distributed(m.manifest) && m.stats().lagging)
 }
@@ -102,6 +102,9 @@ func (m *Machine) hasOpenOutput() bool {
 func (m *Machine) awaits(o *pb.Output) bool {
 	if o.JobWide && !o.Closed && m.manifest.Held != nil && m.manifest.FailuresAwaitSources {
 		return false // see awaitsRepair: it cannot close before the sources have read on
+	}
+	if o.JobWide && !o.Closed && checkpoint.Building(m.manifest, o.Sink) {
+		return false // likewise
 	}
 	policy, bytes := m.set.Rolls[o.Sink], int64(0)
 	if o.Closed || o.Merged || m.closeUntil == 0 || !policy.Explicit {

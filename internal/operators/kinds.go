@@ -46,6 +46,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindAsOf:      join.AsOfKind{},
 	plan.KindLookup:    join.LookupKind{},
 	plan.KindNormalize: changelog.NormalizeKind{},
+	plan.KindBackfill:  changelog.BackfillKind{},
 	plan.KindInserts:   changelog.InsertsKind{},
 }
 

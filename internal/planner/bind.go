@@ -111,7 +111,7 @@ func (b *binder) bind(n *Node) bool {
 		spec.Key = b.chooseKey(n)
 	}
 	if spec.View != nil {
-		spec.View = &plan.ViewSpec{Name: spec.View.Name, Columns: n.In[0].Names()}
+		spec.View = &plan.ViewSpec{Name: spec.View.Name, Columns: n.In[0].Names(), Published: spec.View.Published}
 	}
 	if spec.Lookup != nil {
 		table, err := join.TableOf(spec.Lookup)

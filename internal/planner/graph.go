@@ -108,6 +108,19 @@ func (g *Graph) WatermarkDelay(n *Node) (delay base.Time) {
 	return delay
 }
 
+// BackfillsBefore returns the names of the backfills in the stage of n whose rows reach n.
+func (g *Graph) BackfillsBefore(n *Node) (names []string) {
+	for _, id := range n.Spec.Inputs {
+		switch in := g.Nodes[id]; {
+		case in.Spec.Kind == plan.KindBackfill:
+			names = append(names, in.Spec.Name)
+		case !in.Shuffles():
+			names = append(names, g.BackfillsBefore(in)...)
+		}
+	}
+	return names
+}
+
 // Tables returns the tables of keyed state of all operators.
 func (g *Graph) Tables() ([]*pb.Table, error) {
 	var out []*pb.Table

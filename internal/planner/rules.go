@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/window"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // rule is an optimization. It must change neither the results nor the stored state of a job, so that any
@@ -47,10 +48,11 @@ func Rules() (names []string) {
 
 // optimize applies every rule that is not disabled to every node.
 func (g *Graph) optimize(disabled []string) error {
+	known := append(Rules(), plan.JoinOrderRule) // SQL has applied that one before
 	for _, name := range disabled {
-		if !slices.Contains(Rules(), name) {
-			return fmt.Errorf("cannot disable the unknown rule %q: the rules are %s%s", name, strings.Join(Rules(), ", "),
-				base.DidYouMean(name, Rules()))
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("cannot disable the unknown rule %q: the rules are %s%s", name, strings.Join(known, ", "),
+				base.DidYouMean(name, known))
 		}
 	}
 	for _, n := range g.Nodes {

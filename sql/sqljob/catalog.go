@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/stdout"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
@@ -43,6 +44,10 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 		}
 		return binder.Entry{View: &binder.View{Source: r.text, Query: r.view.Query, Columns: r.view.Columns}}, nil
 	}
+	if r.view != nil {
+		t, err := c.viewTable(r)
+		return binder.Entry{Table: t}, err
+	}
 	if r.stream != nil || (r.table != nil && r.table.Connector == "http") { // these cannot be read twice
 		c.generation = 1
 	}
@@ -51,8 +56,6 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	case c.tables[key] != nil:
 	case r.stream != nil:
 		c.tables[key], err = c.streamTable(r)
-	case r.view != nil:
-		c.tables[key], err = c.viewTable(r)
 	case r.inserts != nil: // the sink has the table's name
 		c.tables[key], err = c.sourceTable(operatorName(r.name)+".source", r.source, r.table)
 	default:
@@ -71,7 +74,7 @@ func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
 		if err != nil {
 			return nil, err
 		}
-		name := fmt.Sprintf("%s.%.6s", operatorName(cmp.Or(strings.Trim(t.Name, "*"), "file")), hash(url))
+		name := fmt.Sprintf("%s.%.6s", operatorName(cmp.Or(strings.Trim(t.Name, "*"), "file")), algebra.Hash(url))
 		if c.tables[key], err = c.sourceTable(name, r.source, t); err != nil {
 			return nil, err
 		}
@@ -79,45 +82,68 @@ func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
 	return c.tables[key], nil
 }
 
+// tableSource is the source of a table in one generation.
+type tableSource struct {
+	name, at  string // of its operator
+	input     connectors.Source
+	described *arrow.Schema
+	rows      *declared.Rows
+}
+
+func (s *tableSource) node() *plan.Node {
+	spec := &plan.SourceSpec{Identity: s.input.Capabilities().Location}
+	return &plan.Node{Name: s.name, Kind: plan.KindSource, Source: spec, Impl: s.input, At: s.at}
+}
+
+// definition returns a column of the table in terms of the connector's columns.
+func (s *tableSource) definition(column string) (e plan.Expr) {
+	if i := slices.IndexFunc(s.rows.Columns, func(e plan.Expr) bool { return e.Name == column }); i >= 0 {
+		return s.rows.Columns[i]
+	}
+	return e // proctime() has none
+}
+
+// isStoredIn reports whether rows with the given schema suffice to compute some columns of the table.
+func (s *tableSource) isStoredIn(stored *arrow.Schema, columns []string) bool {
+	for _, column := range columns {
+		for _, name := range s.definition(column).Columns() {
+			has, ok := stored.FieldsByName(name)
+			needs, _ := s.described.FieldsByName(name)
+			if !ok || types.ArrowName(has[0].Type) != types.ArrowName(needs[0].Type) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 func (c catalog) sourceTable(name string, src *source, t *declared.Table) (*algebra.Table, error) {
 	if c.generation > 1 {
 		name = fmt.Sprint(name, ".", c.generation)
 	}
-	s, err := t.Source()
+	declaration, err := t.Source()
 	if err != nil {
 		return nil, err
 	}
-	n := &plan.Node{Name: name, Kind: plan.KindSource, Source: &plan.SourceSpec{}, Impl: s.Input, At: src.place(t.Tree.Start)}
-	n.Source.Identity = s.Input.Capabilities().Location
-	described, err := c.columnsOf(n, hash(fmt.Sprint(t.Columns)))
-	if err != nil {
+	s := &tableSource{name: name, at: src.place(t.Tree.Start), input: declaration.Input}
+	if s.described, err = c.columnsOf(s.node(), algebra.Hash(fmt.Sprint(t.Columns))); err != nil {
 		return nil, err
 	}
-	rows, err := s.Bind(described, binder.Env{Catalog: c, Zone: src.zone})
-	if err != nil {
+	if s.rows, err = declaration.Bind(s.described, binder.Env{Catalog: c, Zone: src.zone}); err != nil {
 		return nil, err
 	}
-	var stream *sabot.Stream
-	rows.Source = func(string, *sabot.Job) *sabot.Stream {
-		if stream == nil {
-			defer c.Own(name, name, n.At)()
-			stream = rows.Convert(c.Job.Source(name, s.Input, rows.Options...))
-		}
-		return stream
-	}
-	rows.Partitioned, c.sources[&rows.Table] = rows.Changing, name
-	c.meanings[&rows.Table] = func(column string) any {
-		i := slices.IndexFunc(rows.Columns, func(e plan.Expr) bool { return e.Name == column })
-		return []any{t.Name, n.Source.Identity, rows.Time, rows.Columns[max(i, 0)], rows.Checks}
-	}
-	return &rows.Table, nil
+	table := &s.rows.Table
+	table.ID = algebra.Hash(t.Name, s.node().Source.Identity, s.rows.Time, s.rows.Checks)
+	table.ColumnID = func(column string) string { return algebra.Hash(column, s.definition(column)) }
+	table.Partitioned, c.sources[table] = table.Changing, s
+	return table, nil
 }
 
 // columnsOf returns the columns of a source or a lookup table. They stay as they were first described,
 // until the input or its declaration changes. An empty declaration matches any other.
 func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, error) {
 	key := columnsKey + n.Name
-	identity := hash(cmp.Or(n.Source, &plan.SourceSpec{}).Identity, cmp.Or(n.Lookup, &plan.LookupSpec{}).Identity)
+	identity := algebra.Hash(cmp.Or(n.Source, &plan.SourceSpec{}).Identity, cmp.Or(n.Lookup, &plan.LookupSpec{}).Identity)
 	stored := cmp.Or(c.Decisions[key], c.Earlier[key])
 	was := strings.Split(stored, " ")
 	sameSource := len(was) == 3 && was[0] == identity
@@ -138,7 +164,9 @@ func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, e
 		return nil, err
 	}
 	schema, err := pack.DecodeSchema(encoded)
-	if err != nil || !slices.Contains(c.Resnapshot, n.Name) {
+	// A later generation may read the stored rows of a source, and so has the same types.
+	isResnapshotted := func(name string) bool { return withoutGeneration(name) == withoutGeneration(n.Name) }
+	if err != nil || !slices.ContainsFunc(c.Resnapshot, isResnapshotted) {
 		return schema, err
 	}
 	now, err := c.Describe(n)
@@ -164,37 +192,29 @@ func withCurrentOrders(recorded, now *arrow.Schema) *arrow.Schema {
 	return arrow.NewSchema(fields, new(recorded.Metadata()))
 }
 
-func (c catalog) viewTable(r *relation) (*algebra.Table, error) {
-	q, err := c.bind(r, c.generation)
+// viewTable returns a materialized view as a table, which is the same in all generations.
+func (c *compiler) viewTable(r *relation) (*algebra.Table, error) {
+	v, err := c.view(r)
 	if err != nil {
 		return nil, err
 	}
-	t, err := c.inspect(c.build(q))
+	if v.table != nil {
+		return v.table, nil
+	}
+	t, err := c.inspect(v.computed)
 	if err != nil {
 		return nil, err
 	}
-	t.Name, t.Schema, t.EventTime = r.name, q.schema, ""
-	for _, e := range slices.Backward(q.columns) {
-		if isEventTime(q.root, e.Column) {
-			t.EventTime = e.Name
+	t.Name, t.ID, t.Schema, t.EventTime, t.StoredNames = r.name, v.Prefix, v.schema, "", map[string]string{}
+	for k, o := range slices.Backward(v.published) {
+		name := v.schema.Field(k).Name
+		t.StoredNames[name] = o.Name
+		if o.Name == v.EventTime {
+			t.EventTime = name
 		}
 	}
-	c.meanings[t] = func(string) any { return q.digest }
+	v.table, c.viewTables[t] = t, v
 	return t, nil
-}
-
-// isEventTime reports whether a column of n is a copy of the event time of its rows.
-func isEventTime(n *algebra.Node, column string) bool {
-	i := slices.IndexFunc(n.Exprs, func(e plan.Expr) bool { return e.Name == column && e.Op == plan.OpCol })
-	switch n.Op {
-	case algebra.ScanOp:
-		return i >= 0 && n.Table.EventTime != "" && n.Exprs[i].Column == n.Table.EventTime
-	case algebra.ProjectOp:
-		return i >= 0 && isEventTime(n.Inputs[0], n.Exprs[i].Column)
-	case algebra.FilterOp, algebra.UnionOp, algebra.UnnestOp:
-		return !slices.ContainsFunc(n.Inputs, func(in *algebra.Node) bool { return !isEventTime(in, column) })
-	}
-	return false
 }
 
 func (c catalog) streamTable(r *relation) (*algebra.Table, error) {
@@ -204,7 +224,7 @@ func (c catalog) streamTable(r *relation) (*algebra.Table, error) {
 	}
 	t, err := c.inspect(rows)
 	if err == nil {
-		t.Name, c.meanings[t] = r.name, func(string) any { return r.name }
+		t.Name, t.ID = r.name, algebra.Hash(r.name)
 	}
 	return t, err
 }

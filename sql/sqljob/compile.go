@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -24,104 +25,80 @@ type compiler struct {
 	script *Script
 	newest int // the latest generation of the earlier decisions; 0 in a new run
 
-	tables   map[instance]*algebra.Table
-	meanings map[*algebra.Table]func(column string) any // what the digest of a scan depends on
-	sources  map[*algebra.Table]string                  // the names of their operators
-	flows    map[string]*sabot.Stream                   // by prefix
-	binding  []*relation                                // the views that are being bound
-	inlined  int                                        // plain views in the current statement
+	tables     map[instance]*algebra.Table
+	sources    map[*algebra.Table]*tableSource // of the tables that have a connector
+	viewTables map[*algebra.Table]*view        // of the tables that are materialized views
+	views      map[*relation]*view
+	streams    map[string]*sabot.Stream // of sources, backfills and copies of views, by name
+	claimed    map[string]bool          // the keys of the earlier statements that renamed views have taken
+	binding    []*relation              // the views that are being bound
+	inlined    int                      // plain views in the current statement
 }
 
-// instance is a table, a view or a file in one generation.
+// instance is a table or a file in one generation.
 type instance struct {
 	name       string
 	generation int
 }
 
-// The keys of decisions.
-const (
-	newestKey  = "sql generation"
-	resultKey  = "sql result "  // and the name of a view or table
-	columnsKey = "sql columns " // and the name of a source
-)
+// view is a materialized view whose operators the job has. Its streams have the stored columns.
+type view struct {
+	*result
+	computed *sabot.Stream  // its changes, for the statements of its own generation
+	stored   *sabot.Stream  // its operator, for backfills
+	table    *algebra.Table // nil until a statement reads it
+}
 
 func compilerOf(s *Script, x *sabot.Expansion) *compiler {
 	if x.Shared[s] == nil {
-		c := &compiler{Expansion: x, script: s, tables: map[instance]*algebra.Table{}, flows: map[string]*sabot.Stream{},
-			meanings: map[*algebra.Table]func(string) any{}, sources: map[*algebra.Table]string{}}
+		c := &compiler{
+			Expansion:  x,
+			script:     s,
+			tables:     map[instance]*algebra.Table{},
+			sources:    map[*algebra.Table]*tableSource{},
+			viewTables: map[*algebra.Table]*view{},
+			views:      map[*relation]*view{},
+			streams:    map[string]*sabot.Stream{},
+			claimed:    map[string]bool{},
+		}
 		c.newest, _ = strconv.Atoi(x.Earlier[newestKey])
 		x.Shared[s] = c
 	}
 	return x.Shared[s].(*compiler)
 }
 
-// result is a bound and optimized statement.
-type result struct {
-	*relation
-	binder  *binder.Binder
-	root    *algebra.Node
-	columns []plan.Expr // the outputs, by their names
-	schema  *arrow.Schema
-	digest  string
-	prefix  string // of its operators
-	label   string // of its operators
-}
-
-// decide binds a statement in its generation. A statement keeps its generation while its plan is the same,
-// or if it continues, which means that reading the input again would repeat rows that it has appended.
-func (c *compiler) decide(r *relation, continues bool) (q *result, err error) {
-	c.inlined = 0
-	key, generation, digest := resultKey+r.name, 0, ""
-	if _, unknown := fmt.Sscan(c.Earlier[key], &generation, &digest); unknown == nil {
-		q, err = c.bind(r, generation)
-	}
-	if generation == 0 || (!continues && (err != nil || q.digest != digest)) {
-		generation = c.newest + 1
-		q, err = c.bind(r, generation)
-	}
-	if err != nil {
-		return nil, err
-	}
-	newest, _ := strconv.Atoi(c.Decisions[newestKey])
-	c.Decisions[newestKey] = strconv.Itoa(max(newest, c.newest, generation))
-	c.Decisions[key] = fmt.Sprint(generation, " ", q.digest)
-	return q, nil
-}
-
-func (c *compiler) bind(r *relation, generation int) (q *result, err error) {
+// bind binds a result in a generation. key is as in role.
+func (c *compiler) bind(r *relation, generation int, key []string) (q *query, err error) {
 	if slices.Contains(c.binding, r) {
 		return nil, fmt.Errorf("the view %q reads itself", r.name)
 	}
-	c.binding = append(c.binding, r)
+	c.binding, c.inlined = append(c.binding, r), 0
 	defer func() { c.binding = c.binding[:len(c.binding)-1] }()
 	b := binder.New(binder.Env{Catalog: catalog{c, generation}, Zone: r.zone}, r.text)
-	var query binder.Relation
+	q = &query{relation: r, generation: generation, binder: b, tables: map[string]*algebra.Table{}}
 	if r.view == nil {
-		query, err = bindInserts(b, r)
-	} else if query, err = b.Query(r.view.Query); err == nil {
-		query, err = b.Rename(query, r.view.Columns)
+		q.bound, err = bindInserts(b, r)
+	} else if q.bound, err = b.Query(r.view.Query); err == nil {
+		q.bound, err = b.Rename(q.bound, r.view.Columns)
 	}
 	if err != nil {
 		return nil, err
 	}
-	q = &result{relation: r, binder: b}
 	var fields []arrow.Field
-	for _, o := range query.Outputs {
+	for _, o := range q.bound.Outputs {
 		if slices.ContainsFunc(fields, func(f arrow.Field) bool { return f.Name == o.Name }) {
 			return nil, fmt.Errorf("there are two columns %q: rename one with AS", o.Name)
 		}
-		fields, q.columns = append(fields, b.Field(o)), append(q.columns, plan.Col(o.Column).As(o.Name))
+		fields = append(fields, b.Field(o))
 	}
-	q.schema, q.root = arrow.NewSchema(fields, nil), b.Optimize(query.Node, query.Columns())
-	q.digest = c.digest(q)
-	q.prefix = fmt.Sprintf("%.40s.%.6s", operatorName(r.name), hash(q.digest, generation))
-	// A later result computes the views that it reads again. Such a copy is not a change of the view.
-	own := generation
-	_, _ = fmt.Sscan(c.Earlier[resultKey+r.name], &own) // a new result has no decision yet
-	q.label = operatorName(r.name)
-	if own != generation {
-		q.label = fmt.Sprint(q.label, ".", generation)
+	q.schema, q.identity = arrow.NewSchema(fields, nil), b.Identify(q.bound.Node, q.bound.Columns())
+	q.identity.Rows = algebra.Hash(q.identity.Rows, key)
+	for _, n := range algebra.Scans(q.bound.Node) {
+		q.tables[n.Table.ID] = n.Table
 	}
+	// The optimizer may add this table to any plan.
+	unit := algebra.Unit().Table
+	q.tables[unit.ID] = unit
 	return q, nil
 }
 
@@ -155,31 +132,151 @@ func bindInserts(b *binder.Binder, r *relation) (all binder.Relation, err error)
 	return all, nil
 }
 
-// build adds the operators of a result, unless the job has them.
-func (c *compiler) build(q *result) *sabot.Stream {
-	if c.flows[q.prefix] == nil {
-		defer c.Own(q.prefix, q.label, q.place(q.offset))()
-		c.flows[q.prefix] = q.binder.Build(c.Job, q.prefix, q.root).Select(q.columns...)
+// own attributes the operators that are added to a result, until the returned function is called.
+func (c *compiler) own(q *result) (restore func()) {
+	label := operatorName(q.name)
+	if q.isCopy { // it is not a change of the view
+		label = fmt.Sprint(label, ".", q.Generation)
 	}
-	return c.flows[q.prefix]
+	return c.Own(q.Prefix, label, q.place(q.offset))
+}
+
+// build adds the operators of a result. Its stream has the given outputs, under their names.
+func (c *compiler) build(q *result, outputs []output) (*sabot.Stream, error) {
+	tables := map[string]*algebra.Table{}
+	for _, n := range q.Plan.Nodes {
+		if t := q.tables[n.TableID]; t != nil && tables[t.ID] == nil {
+			var err error
+			if tables[t.ID], err = c.connect(q, t); err != nil {
+				return nil, err
+			}
+		}
+	}
+	root, columns, err := q.Plan.Load(tables)
+	if err != nil {
+		return nil, err
+	}
+	var selected []plan.Expr
+	for _, o := range outputs {
+		selected = append(selected, plan.Col(o.Column).As(o.Name))
+	}
+	defer c.own(q)()
+	return columns.Build(c.Job, q.Prefix, root).Select(selected...), nil
+}
+
+// named returns the outputs of a result under the names that its query has now.
+func (q *result) named() []output {
+	outputs := slices.Clone(q.published)
+	for k := range outputs {
+		outputs[k].Name = q.schema.Field(k).Name
+	}
+	return outputs
+}
+
+// connect returns a table with the Source from which a result reads it.
+func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err error) {
+	var rows func() *sabot.Stream // a lookup does not call it
+	switch source, v := c.sources[t], c.viewTables[t]; {
+	case source != nil && c.backfills(q, t):
+		shared := *source
+		shared.name = q.Shares[t.ID]
+		_, err = c.columnsOf(shared.node(), "") // keeps that decision, although no statement may bind to it
+		rows = func() *sabot.Stream { return c.backfill(c.read(&shared), shared.name, shared.name, q) }
+	case source != nil:
+		rows = func() *sabot.Stream { return c.read(source) }
+	case v == nil: // a constant, or a stream of the Go program
+		return t, nil
+	case c.backfills(q, t):
+		rows = func() *sabot.Stream { return c.backfill(v.stored, v.Prefix, operatorName(v.name), q) }
+	case v.Generation == q.Generation:
+		rows = func() *sabot.Stream { return v.computed }
+	default:
+		var copied *sabot.Stream
+		copied, err = c.copyOf(v, q.Generation)
+		rows = func() *sabot.Stream { return copied }
+	}
+	connected := *t
+	connected.Source = func(string, *sabot.Job) *sabot.Stream { return rows() }
+	connected.Partitioned = t.Partitioned || c.backfills(q, t)
+	return &connected, err
+}
+
+// read returns the rows of a source.
+func (c *compiler) read(s *tableSource) *sabot.Stream {
+	if c.streams[s.name] == nil {
+		defer c.Own(s.name, s.name, s.at)()
+		c.streams[s.name] = s.rows.Convert(c.Job.Source(s.name, s.input, s.rows.Options...))
+		c.Decisions[sourceKey+s.name] = s.rows.ID
+	}
+	return c.streams[s.name]
+}
+
+// backfill returns stored rows and their changes. The statements of a generation share one replay.
+func (c *compiler) backfill(stored *sabot.Stream, prefix, label string, q *result) *sabot.Stream {
+	name := fmt.Sprint(prefix, ".backfill-", q.Generation)
+	if c.streams[name] == nil {
+		defer c.Own(name, fmt.Sprint(label, ".backfill-", q.Generation), q.place(q.offset))()
+		c.streams[name] = c.Backfill(stored, name)
+	}
+	return c.streams[name]
+}
+
+// copyOf computes a view again from the sources of another generation, so that its rows have event times.
+func (c *compiler) copyOf(v *view, generation int) (_ *sabot.Stream, err error) {
+	name := fmt.Sprint(v.Prefix, ".copy-", generation)
+	if c.streams[name] != nil {
+		return c.streams[name], nil
+	}
+	q, err := c.decideCopy(v.relation, generation)
+	if err != nil {
+		return nil, err
+	}
+	var outputs []output
+	for k, o := range q.published {
+		o.Name = v.published[k].Name
+		if !slices.ContainsFunc(outputs, func(other output) bool { return other.Name == o.Name }) {
+			outputs = append(outputs, o)
+		}
+	}
+	c.streams[name], err = c.build(q, outputs)
+	return c.streams[name], err
 }
 
 func (c *compiler) query(r *relation) (*sabot.Stream, error) {
-	q, err := c.decide(r, true)
+	q, err := c.decide(r, role{continues: true})
 	if err != nil {
 		return nil, err
 	}
-	return c.build(q), nil
+	return c.build(q, q.named())
 }
 
 func (c *compiler) materialize(r *relation) (*sabot.Stream, error) {
-	q, err := c.decide(r, false)
+	_, err := c.view(r)
+	return nil, err
+}
+
+// view adds the operators of a materialized view, unless the job has them.
+func (c *compiler) view(r *relation) (*view, error) {
+	if c.views[r] != nil {
+		return c.views[r], nil
+	}
+	q, err := c.decide(r, role{})
 	if err != nil {
 		return nil, err
 	}
-	defer c.Own(q.prefix, operatorName(r.name), r.place(r.offset))()
-	c.View(c.build(q), r.name, q.prefix+".view")
-	return nil, nil
+	v := &view{result: q}
+	if v.computed, err = c.build(q, q.Outputs); err != nil {
+		return nil, err
+	}
+	spec := plan.ViewSpec{Name: r.name}
+	if !slices.Equal(q.named(), q.Outputs) {
+		for k, o := range q.published {
+			spec.Published = append(spec.Published, plan.PublishedColumn{Name: q.schema.Field(k).Name, Stored: o.Name})
+		}
+	}
+	defer c.own(q)()
+	v.stored, c.views[r] = c.View(v.computed, spec, q.Prefix+".view"), v
+	return v, nil
 }
 
 // checkInputs refuses an INSERT that continues at its position, but has gained an input that the job has
@@ -187,49 +284,50 @@ func (c *compiler) materialize(r *relation) (*sabot.Stream, error) {
 func (c *compiler) checkInputs(q *result) (err error) {
 	key := "sql inputs " + q.name
 	earlier, resumes := c.Earlier[key]
-	before, inputs, seen := strings.Fields(earlier), []string(nil), map[*algebra.Node]bool{}
-	var visit func(n *algebra.Node)
-	visit = func(n *algebra.Node) {
-		if seen[n] {
-			return
+	before, inputs := strings.Fields(earlier), []string(nil)
+	for _, n := range q.Plan.Nodes {
+		t := q.tables[n.TableID]
+		if t == nil || t.IsConstant {
+			continue
 		}
-		seen[n] = true
-		for _, in := range n.Inputs {
-			visit(in)
-		}
-		if c.meanings[n.Table] == nil {
-			return
-		}
-		source, isSource := c.sources[n.Table]
-		input := hash(source)
-		if !isSource {
-			input = hash(c.meanings[n.Table](""))
+		input, source := algebra.Hash(t.ID, c.backfills(q, t)), c.sources[t]
+		if source != nil {
+			input = algebra.Hash(source.name)
 		}
 		inputs = append(inputs, input)
+		wasRead := source == nil || (!t.Changing && c.Earlier[columnsKey+source.name] != "")
 		if i := slices.Index(before, input); i >= 0 {
 			before = slices.Delete(before, i, i+1)
-		} else if resumes && (!isSource || (!n.Table.Changing && c.Earlier[columnsKey+source] != "")) {
+		} else if resumes && wasRead {
 			err = fmt.Errorf("the INSERT into %q continues at its position, so it would miss the earlier rows of "+
 				"%q, which is a new or changed input: insert into a table with another name and destination, "+
-				"or start over with --fresh", q.name, n.Table.Name)
+				"or start over with --fresh", q.name, t.Name)
 		}
 	}
-	visit(q.root)
 	slices.Sort(inputs)
 	c.Decisions[key] = strings.Join(inputs, " ")
 	return err
 }
 
 func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error) {
-	continues := !sink.Upserts() || sink.Modes != nil
-	q, err := c.decide(r, continues)
-	if err == nil && continues {
+	as := role{continues: true}
+	if sink.Upserts() && sink.Modes == nil {
+		as = role{key: connectors.OfSink(sink.Committed).Key}
+	}
+	q, err := c.decide(r, as)
+	if err == nil && as.continues {
 		err = c.checkInputs(q)
 	}
 	if err != nil {
 		return nil, err
 	}
-	rows := c.build(q)
+	rows, err := c.build(q, q.named())
+	if err != nil {
+		return nil, err
+	}
+	if !as.continues {
+		c.SetGeneration(rows, q.Generation)
+	}
 	if !sink.Upserts() && sink.Modes == nil {
 		if t, err := c.inspect(rows); err != nil {
 			return nil, err
@@ -239,9 +337,9 @@ func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error
 				"each insert and delete, or use a postgres, iceberg or compacted kafka table with a PRIMARY KEY")
 		}
 	}
-	defer c.Own(q.prefix, operatorName(r.name), r.place(r.offset))()
+	defer c.own(q)()
 	for _, mode := range sink.Modes {
-		rows = frontend.EmitModes[mode](rows, q.prefix)
+		rows = frontend.EmitModes[mode](rows, q.Prefix)
 	}
 	return rows, nil
 }

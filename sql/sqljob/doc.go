@@ -9,8 +9,11 @@
 //
 // # Edits
 //
-// The names of a statement's operators contain a digest of its plan, so state never gets another meaning.
+// A statement is identified by what it computes; see algebra.Identity. While that stays the same, it keeps
+// the optimized plan of its first start, and so its operators and their state. Their names contain a digest
+// of the identity, so state never gets another meaning.
+//
 // Statements that started together form a generation, and share their sources and the views that they read.
-// An added or changed statement starts a new generation, which reads its input from the beginning and
-// leaves the others alone.
+// An added or changed statement starts a new generation, which leaves the others alone. It replays the
+// stored rows of the views and captured tables that it reads, and reads any other input from the beginning.
 package sqljob

@@ -76,6 +76,8 @@ type relation struct {
 	stream  *sabot.Stream
 }
 
+func (r *relation) isMaterialized() bool { return r.view != nil && r.view.Materialized }
+
 // Table makes a stream of the job available to later statements.
 func (s *Script) Table(name string, rows *sabot.Stream) {
 	if s.declare(&relation{name: name, source: &source{file: name}, stream: rows}, false) {

@@ -31,39 +31,51 @@ func start(t *testing.T, job *sabot.Job, allowLoss bool) error {
 	return err
 }
 
-// expect compares the given columns of a view's distinct rows, in sorted order.
+// expect compares the given columns of a view's rows, in sorted order.
 func expect(t *testing.T, name, columns, want string) {
 	t.Helper()
-	bucket, err := bucketurl.OpenExisting(t.Context(), "state")
-	if err != nil {
-		t.Fatal(err)
+	if got, err := read(t, name, columns); got != want || err != nil {
+		t.Fatalf("the view %s has %q and the error %v, want %q", name, got, err, want)
 	}
-	defer bucket.Close()
-	state, err := view.Open(t.Context(), bucket, "shop")
-	if err != nil {
-		t.Fatal(err)
+}
+
+func read(t *testing.T, name, columns string) (string, error) {
+	t.Helper()
+	views, err := open(t).Materialized()
+	i := slices.IndexFunc(views, func(v *view.Materialized) bool { return v.Name == name })
+	if i < 0 {
+		t.Fatalf("there is no view %s: %v", name, err)
 	}
-	defer state.Close()
 	var rows []string
-	for _, table := range state.Tables() {
-		if !strings.HasPrefix(table.Name, name+".") || !strings.HasSuffix(table.Name, ".view") {
-			continue
+	for batch, err := range views[i].Scan(t.Context(), strings.Fields(columns)...) {
+		if err != nil {
+			return "", err
 		}
-		for row, err := range state.Scan(t.Context(), table.Name) {
-			if err != nil {
-				t.Fatal(err)
-			}
+		for row := range int(batch.NumRows()) {
 			var values []string
-			for _, column := range strings.Fields(columns) {
-				values = append(values, fmt.Sprint(row.Value(column)))
+			for _, column := range batch.Columns() {
+				values = append(values, view.Text(column, row))
 			}
 			rows = append(rows, strings.Join(values, ","))
 		}
 	}
 	slices.Sort(rows)
-	if strings.Join(rows, " ") != want {
-		t.Fatalf("the view %s has %q, want %q", name, rows, want)
+	return strings.Join(rows, " "), nil
+}
+
+func open(t *testing.T) *view.View {
+	t.Helper()
+	bucket, err := bucketurl.OpenExisting(t.Context(), "state")
+	if err != nil {
+		t.Fatal(err)
 	}
+	t.Cleanup(func() { bucket.Close() })
+	state, err := view.Open(t.Context(), bucket, "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(state.Close)
+	return state
 }
 
 func TestEditsKeepOtherViews(t *testing.T) {
@@ -72,21 +84,15 @@ func TestEditsKeepOtherViews(t *testing.T) {
 	const sums = "CREATE MATERIALIZED VIEW sums AS SELECT k, sum(v)::int s FROM t GROUP BY k;\n"
 	const more = `create materialized view a as select count(*) n from t;
 		create materialized view big as select k from sums where s > 4;`
-	play := func(text string, allowLoss bool) {
-		t.Helper()
-		if err := start(t, sqljob.Parse("shop.sql", text, nil), allowLoss); err != nil {
-			t.Fatal(err)
-		}
-	}
 	write(t, "1.csv", "k,v\na,1\nb,2\n")
 	write(t, "2.csv", "k,v\nb,5\n")
-	play(table+sums, false)
+	play(t, table+sums)
 	os.Remove("1.csv")
 	write(t, "3.csv", "k,v\na,10\n")
-	play("create materialized view SUMS as\n select K, SUM( v )::int as s -- reformatted\n from t group by k;"+table, false)
+	play(t, "create materialized view SUMS as\n select K, SUM( v )::int as s -- reformatted\n from t group by k;"+table)
 	expect(t, "sums", "k s", "a,11 b,7")
 
-	play(table+more+sums, false)
+	play(t, table+more+sums)
 	expect(t, "sums", "k s", "a,11 b,7")
 	expect(t, "a", "n", "2")
 	expect(t, "big", "k", "a b")
@@ -96,35 +102,15 @@ func TestEditsKeepOtherViews(t *testing.T) {
 	if err := start(t, sqljob.Parse("shop.sql", edited, nil), false); err == nil || !strings.Contains(err.Error(), "--allow-state-loss") {
 		t.Fatalf("an edited view starts with the error %v", err)
 	}
-	play(edited, true)
+	if err := start(t, sqljob.Parse("shop.sql", edited, nil), true); err != nil {
+		t.Fatal(err)
+	}
 	os.Remove("2.csv")
 	write(t, "4.csv", "k,v\nb,1\n")
-	play(edited, false)
+	play(t, edited)
 	expect(t, "sums", "k s", "b,6")
 	expect(t, "big", "k", "b")
 	expect(t, "a", "n", "3")
-}
-
-func TestAnAddedViewAnnouncesThatDeletedInputIsMissing(t *testing.T) {
-	t.Chdir(t.TempDir())
-	const job = `create table t with (connector = 'file', url = '*.csv', watch = '1s');
-		create materialized view a as select k, sum(v) s from t group by k;`
-	write(t, "1.csv", "k,v\na,1\n")
-	if err := start(t, sqljob.Parse("shop.sql", job, nil), false); err != nil {
-		t.Fatal(err)
-	}
-	var notices strings.Builder
-	added := sqljob.Parse("shop.sql", job+`create materialized view "0" as select sum(s) from a`, nil)
-	_, err := run.Run(t.Context(), added, run.Options{Bucket: "state", Partitions: 2, UntilIdle: true,
-		Log: slog.New(slog.DiscardHandler), Notice: func(text string) { notices.WriteString(text) }})
-	if want := `deleted since "t" read it`; err != nil || !strings.Contains(notices.String(), want) {
-		t.Errorf("got the notices %q and the error %v, want %q", &notices, err, want)
-	}
-	if text := notices.String(); strings.Contains(text, "starts empty") || strings.Contains(text, "has the rows from") {
-		t.Errorf("the notices %q say that the view lacks all earlier rows", text)
-	} else if strings.Contains(text, "changed:") {
-		t.Errorf("the notices %q say that the other view has changed", text)
-	}
 }
 
 func TestAnAppendingInsertCannotGainInputs(t *testing.T) {
@@ -251,5 +237,5 @@ func TestAComputedWatermarkOrdersWindowFunctions(t *testing.T) {
 	if err := start(t, sqljob.Parse("shop.sql", job, nil), false); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, "steps", "step", "3 4 <nil>")
+	expect(t, "steps", "step", "3 4 null")
 }

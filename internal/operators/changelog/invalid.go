@@ -25,8 +25,8 @@ type invalidRow struct {
 }
 
 func invalidAt(c *objstate.Column, slot uint32) (rows invalidRows) {
-	if c.Valid[slot] {
-		_ = json.Unmarshal([]byte(c.Strings[slot]), &rows) // store has written it, and segments have checksums
+	if !c.IsNull(int(slot)) {
+		_ = json.Unmarshal([]byte(c.String(int(slot))), &rows) // store has written it, and segments have checksums
 	}
 	return rows
 }

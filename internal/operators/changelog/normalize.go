@@ -266,14 +266,21 @@ func (x *normalize) emit(slot uint32, sign int8, invalid []connectors.Invalid, o
 	return x.out.FlushFull(out)
 }
 
-// markInvalid is a Collector that attaches invalid values to the batches that pass it.
-type markInvalid struct {
-	operator.Collector
-	values []connectors.Invalid
-}
-
-// Emit implements Collector.
-func (m markInvalid) Emit(b *batch.Batch) error {
-	b.Invalid = m.values
-	return m.Collector.Emit(b)
+// Replay implements operator.Replayer.
+func (x *normalize) Replay(lo, hi uint64, out operator.Collector) (end uint64, err error) {
+	r := newReplay(x.rows, operator.RowType{Columns: x.out.Schema}, out)
+	end, err = x.keys.Slice(lo, hi, func(row objstate.Row) error {
+		valid := row.Cols[x.rows.First-1].Ints[row.Index]
+		for _, invalid := range invalidAt(&row.Cols[x.rows.First-2], row.Index) {
+			valid -= invalid.Copies
+			if err := r.emit(row, invalid.Copies, invalid.Values); err != nil {
+				return err
+			}
+		}
+		return r.emit(row, valid, nil)
+	})
+	if err != nil {
+		return lo, err
+	}
+	return end, r.flush()
 }

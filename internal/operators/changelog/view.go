@@ -10,13 +10,14 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // ViewKind keeps the current rows of its input for readers of the bucket.
 type ViewKind struct{}
 
-// Bind implements Kind. The rows pass through, so that a preview can show them.
+// Bind implements Kind. The rows pass through, to a preview or a backfill.
 func (ViewKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	return operator.RowType{
 		Columns: in[0].Columns,
@@ -39,7 +40,7 @@ func (ViewKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, e
 	keys, rows := lane.Store.Keys(), rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
 	entries := keys.Entries(rows.Spec(n.Spec.Name, operator.CopiesColumn))
 	entries.Sparse()
-	return &view{multiset: multiset{keys: keys, rows: rowstore.NewSet(rows, entries, -1, nil)}}, nil
+	return &view{multiset: multiset{keys: keys, rows: rowstore.NewSet(rows, entries, -1, nil)}, out: n.Out}, nil
 }
 
 // View implements Kind.
@@ -64,10 +65,23 @@ func (ViewKind) Retention(n *operator.Node) ([]string, error) {
 type view struct {
 	operator.Forward
 	multiset
+	out operator.RowType
 }
 
 // Batch implements Operator.
 func (v *view) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	v.apply(b)
 	return out.Emit(b)
+}
+
+// Replay implements operator.Replayer.
+func (v *view) Replay(lo, hi uint64, out operator.Collector) (end uint64, err error) {
+	r := newReplay(v.rows.Rows, v.out, out)
+	end, err = v.keys.Slice(lo, hi, func(row objstate.Row) error {
+		return r.emit(row, row.Cols[v.rows.Copies].Ints[row.Index], nil)
+	})
+	if err != nil {
+		return lo, err
+	}
+	return end, r.flush()
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
@@ -30,6 +31,8 @@ type Lane struct {
 	Filter RuntimeFilter
 	// Truncations gives a normalize operator the committed truncations of its source.
 	Truncations connectors.Truncations
+	// Unreplayed gives a backfill the ascending ranges of the lane that it has yet to replay.
+	Unreplayed []rowkey.Range
 	// KeepsDuplicates is set for the two operators before a committed sink with a key. Several rows with
 	// the same key are then failures that may cancel out, instead of an error.
 	KeepsDuplicates bool

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -54,6 +55,24 @@ type TwoPhase interface {
 	DropsUnmatched() bool
 	// Finish is called when both inputs have ended.
 	Finish(out Collector) error
+}
+
+// Replayer is implemented by operators that store exactly the rows that they have emitted and not retracted.
+type Replayer interface {
+	// Replay emits, as inserts with their keys, the rows whose hash32 lies in [lo,end). It chooses end, at
+	// most hi, so that it returns soon. The range must be within one of the lane's partitions.
+	Replay(lo, hi uint64, out Collector) (end uint64, err error)
+}
+
+// Backfiller is implemented by an operator that follows a Replayer, and gives its rows to consumers that
+// were added later. The lane holds its watermark back until it has finished.
+type Backfiller interface {
+	// Unfinished reports whether rows are left to replay.
+	Unfinished() bool
+	// Step replays some of them. The lane calls it between two batches.
+	Step(from Replayer, out Collector) error
+	// Replayed returns the ranges of hashes that it has replayed since it was opened.
+	Replayed() []rowkey.Range
 }
 
 // Buffering is implemented by operators that may hold a lot of memory outside of their state.

@@ -38,9 +38,9 @@ func (d *decider) source(was, n *plan.Node) {
 		return o.Source != nil && o.Source.Capture == nil && o.Source.Identity != "" && o.Source.Identity == n.Source.Identity
 	})
 	switch {
-	case was == nil && twin >= 0:
-		d.report(n.Name, "", New, "it is read from the beginning; its results lack any input that has been deleted "+
-			"since %q read it", d.was.Nodes[twin].Name)
+	case was == nil && twin >= 0 && d.now.Gaps[d.was.Nodes[twin].Name] != "":
+		d.report(n.Name, "", New, "it is read from the beginning, and may lack rows that %q has read: %s",
+			d.was.Nodes[twin].Name, d.now.Gaps[d.was.Nodes[twin].Name])
 	case was == nil || old == nil:
 		d.report(n.Name, "", New, "it is read from the beginning")
 	case was.Source.Identity != n.Source.Identity:
@@ -257,7 +257,7 @@ func (d *decider) reopens(identity string) bool {
 // waiting returns the outputs of a sink that are open, or closed but not published.
 func (d *decider) waiting(sink string) (out []*pb.Output) {
 	for _, o := range d.manifest.Outputs {
-		if o.Sink == sink && o.Destination == "" {
+		if o.Sink == sink && o.Destination == "" && !d.abandons(o) {
 			out = append(out, o)
 		}
 	}
@@ -268,6 +268,9 @@ func (d *decider) waiting(sink string) (out []*pb.Output) {
 // at all, even in nullability, because new rows could not be appended to it.
 func (d *decider) outputs() {
 	for _, o := range d.manifest.Outputs {
+		if d.abandons(o) {
+			continue
+		}
 		o = proto.Clone(o).(*pb.Output)
 		o.Closed = o.Closed || !bytes.Equal(o.Schema, d.now.Sinks[o.Sink])
 		if was := d.was.Node(o.Sink); d.now.Sinks[o.Sink] == nil && o.Destination == "" && was != nil && was.Sink != nil {

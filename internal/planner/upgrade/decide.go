@@ -23,13 +23,14 @@ func Decide(manifest *pb.Manifest, now Job) (Decision, error) {
 	maps.Copy(lossy, now.Lossy)
 	now.Lossy = lossy
 	// Results over captured tables are converted if nothing is lost that way, and otherwise rebuilt.
-	// A rebuild would not save the state of a removed operator.
-	loses := func(i Item) bool {
-		removed := i.Operator != "" && now.Plan.Node(i.Operator) == nil
-		return i.Outcome > Dropped || (i.Outcome == Dropped && !removed)
-	}
+	// A rebuild would not save the state of an operator that is removed or starts over.
 	if len(now.Resnapshot) == 0 {
-		if d, err := decide(manifest, now, true); err != nil || !slices.ContainsFunc(d.Items, loses) {
+		d, err := decide(manifest, now, true)
+		loses := func(i Item) bool {
+			removed := i.Operator != "" && now.Plan.Node(i.Operator) == nil
+			return i.Outcome > Dropped || (i.Outcome == Dropped && !removed && !d.starts[i.Operator])
+		}
+		if err != nil || !slices.ContainsFunc(d.Items, loses) {
 			return d, err
 		}
 	}
@@ -48,6 +49,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 		kept:         map[string]*pb.Table{},
 		stored:       storedRows(manifest),
 		emptied:      map[string]bool{},
+		build:        &pb.Build{},
 	}
 	if err := json.Unmarshal(manifest.Plan, &d.was); err != nil {
 		return Decision{}, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
@@ -55,6 +57,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 	d.job()
 	d.edit.Suspended = proto.CloneOf(&pb.Manifest{Suspended: manifest.Suspended}).Suspended
 	// Rebuilds are planned first, because they override the decisions on individual operators.
+	d.planStarts()
 	d.planRebuild()
 	for _, n := range now.Plan.Nodes {
 		d.node(n)
@@ -62,6 +65,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 	if d.retry {
 		return decide(manifest, now, avoidRebuild)
 	}
+	d.planEnds()
 	// Removed operators may leave state or unpublished outputs, which must not be lost silently.
 	for _, n := range d.was.Nodes {
 		if now.Plan.Node(n.Name) == nil {
@@ -70,6 +74,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 	}
 	// These phases depend on which tables the operators have kept.
 	d.results()
+	d.planBuild()
 	d.stages()
 	d.outputs()
 	d.edit.Tables, d.edit.Destinations = d.tables, d.destinations()
@@ -80,7 +85,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 			d.edit.Operators = append(d.edit.Operators, o)
 		}
 	}
-	out := Decision{Backfills: d.backfills, replaced: d.replaced, Resnapshot: d.routineSnapshots()}
+	out := Decision{Backfills: d.backfills, replaced: d.replaced, starts: d.starts, Resnapshot: d.routineSnapshots()}
 	for _, t := range d.tables {
 		if r := d.rewrites[t.Name]; r != nil && d.kept[t.Name] != nil {
 			out.Rewrites = append(out.Rewrites, r)
@@ -125,6 +130,8 @@ func (d *decider) node(n *plan.Node) {
 		d.sink(was, n)
 	case n.View != nil:
 		d.view(was, n)
+	case n.Kind == plan.KindBackfill:
+		d.backfillNode(was, n)
 	case slices.ContainsFunc(d.now.Tables, hasState) ||
 		(was != nil && slices.ContainsFunc(d.manifest.Tables, hasState)):
 		d.stateful(was, n)
@@ -145,10 +152,11 @@ func (d *decider) removed(n *plan.Node) {
 // release reports the state, positions and unpublished outputs of a removed operator.
 func (d *decider) release(n *plan.Node) {
 	switch {
-	case n.Source != nil:
-		d.sourceRemoved(n)
 	case n.Publishes():
 		d.sinkRemoved(n)
+	case d.ends[n.Name]: // checkLoss has reported its result
+	case n.Source != nil:
+		d.sourceRemoved(n)
 	case !d.onlyRebuilt(&d.was, n):
 		d.tablesRemoved(n)
 	}

@@ -42,6 +42,8 @@ type Item struct {
 	Outcome  Outcome `json:"outcome"`
 	Reason   string  `json:"reason,omitempty"`
 	Label    string  `json:"-"` // see plan.Node.Label; empty: Operator
+
+	summary bool // it says all that matters about the steps with its label
 }
 
 func (i Item) String() string {
@@ -73,6 +75,8 @@ type Job struct {
 	// Damaged is set if state cannot be read. The results of the tables in Resnapshot are then rebuilt
 	// instead of corrected.
 	Damaged bool
+	// Gaps holds the result of Gap for each source of the old plan.
+	Gaps map[string]string
 	// Lossy holds the reason for each operator whose stored values have failed to convert.
 	Lossy map[string]string
 }
@@ -83,6 +87,8 @@ type Stage struct {
 	Sources []string // sources that reach the stage without passing another keyed stage
 	From    []uint32 // keyed stages that send rows to it; their ids are lower
 	Inputs  int      // number of shuffles that feed it
+	// Backfills names the operators of the stages in From that hold back its watermark; see checkpoint.Feed.
+	Backfills []string
 }
 
 // Decision is the result of Decide.
@@ -99,6 +105,7 @@ type Decision struct {
 
 	edit     checkpoint.Change
 	replaced []replacement
+	starts   map[string]bool
 }
 
 // Verdict returns the most severe outcome, or Kept if there are no items.
@@ -147,6 +154,11 @@ type decider struct {
 	rebuilt  map[string]bool // captured tables whose results are computed again
 	replaced []replacement   // sinks whose rows the rebuilt results replace
 
+	starts   map[string]bool // nodes of the new plan that start over; see build.go
+	restarts map[string]bool // the keyed sinks among them, and their own steps
+	ends     map[string]bool // nodes of the old plan that serve only queries which start over or were removed
+	build    *pb.Build
+
 	avoidRebuild bool                       // operators over captured tables may gain and lose columns
 	retry        bool                       // now.Lossy has grown, so the decision starts over
 	rewrites     map[string]*evolve.Rewrite // by table of the new plan; they apply only if it is kept
@@ -184,7 +196,14 @@ func (d *decider) since() string {
 }
 
 func (d *decider) report(operator, part string, o Outcome, format string, args ...any) {
-	d.items = append(d.items, Item{operator, part, o, fmt.Sprintf(format, args...), d.labelOf(operator)})
+	d.items = append(d.items, Item{Operator: operator, Part: part, Outcome: o, Reason: fmt.Sprintf(format, args...),
+		Label: d.labelOf(operator)})
+}
+
+// summarize reports a result that starts over, in place of its steps.
+func (d *decider) summarize(n *plan.Node, o Outcome, format string, args ...any) {
+	d.report(n.Name, "", o, format, args...)
+	d.items[len(d.items)-1].summary = true
 }
 
 // Backfill replays the current rows of a changelog into one of its consumers. A consumer that saw

@@ -13,6 +13,9 @@
 //   - An output that is not published yet is kept if the new plan would publish it to the same
 //     place. It keeps its columns. If the sink has moved, the old program must publish it first.
 //
+// A result whose operators are all new starts over instead: it is built in the background, and replaces
+// its earlier definition once it has caught up. That loses nothing while its input is complete.
+//
 // State that cannot be kept is reported as Dropped. The caller must ask the user for consent before
 // it commits the new manifest:
 //

@@ -36,6 +36,13 @@ func (i Item) label() string { return cmp.Or(i.Label, i.Operator) }
 func ByOperator(items []Item) []Item {
 	merged := []Item{}
 	for _, i := range items {
+		isSummarized := slices.ContainsFunc(items, func(other Item) bool { return other.summary && other.label() == i.label() })
+		if i.summary || (isSummarized && i.Outcome >= Dropped) {
+			merged = append(merged, Item{Operator: i.label(), Part: i.Part, Outcome: i.Outcome, Reason: i.Reason})
+		}
+		if isSummarized {
+			continue
+		}
 		mixed := i.Part == "" && slices.ContainsFunc(items, func(other Item) bool {
 			return other.label() == i.label() && other.Operator != i.Operator && other.Part == "" && other.Outcome != i.Outcome
 		})

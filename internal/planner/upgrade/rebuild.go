@@ -31,7 +31,7 @@ func (d *decider) planRebuild() {
 			if !n.IsResult() || (!d.rebuilds(n) && d.continues(n)) {
 				continue
 			}
-			for _, source := range d.now.Plan.SourcesOf(n) {
+			for _, source := range d.inputsToRebuild(n) {
 				if mirrors(source) {
 					d.rebuilt[source.Name] = true
 				}
@@ -57,6 +57,9 @@ func (d *decider) planRebuild() {
 // continues reports whether a result stays exact without a new snapshot of its captured tables.
 func (d *decider) continues(n *plan.Node) bool {
 	was := d.was.Node(n.Name)
+	if d.starts[n.Name] {
+		return false
+	}
 	// A row that fails must fail in the same way when it is retracted. That is certain only if nothing
 	// has changed, because even the use of one more column may meet an invalid value.
 	if d.hasFailures(n) && (was == nil || !d.identical(was, n)) {
@@ -109,9 +112,9 @@ func (d *decider) canBackfill(n *plan.Node) bool {
 		d.intact(d.was.Node(from.Name), from)
 }
 
-// rebuilds reports whether n reads a table that is rebuilt.
+// rebuilds reports whether n reads a table that is rebuilt, or belongs to a sink that starts over.
 func (d *decider) rebuilds(n *plan.Node) bool {
-	return slices.ContainsFunc(d.now.Plan.SourcesOf(n), func(s *plan.Node) bool { return d.rebuilt[s.Name] })
+	return d.restarts[n.Name] || slices.ContainsFunc(d.now.Plan.SourcesOf(n), func(s *plan.Node) bool { return d.rebuilt[s.Name] })
 }
 
 // onlyRebuilt reports whether the rebuilt tables provide all rows that a node of p has seen.
@@ -170,6 +173,8 @@ func (d *decider) rebuild(was, n *plan.Node) {
 	switch {
 	case n.Source != nil:
 		d.rebuildSource(was, n)
+	case n.Sink != nil && d.restarts[n.Name]:
+		d.restartSink(was, n)
 	case n.Sink != nil:
 		d.rebuildSink(was, n)
 	default:
@@ -178,9 +183,13 @@ func (d *decider) rebuild(was, n *plan.Node) {
 				continue
 			}
 			d.tables = append(d.tables, proto.Clone(t).(*pb.Table))
-			if old := tableOf(d.manifest.Tables, t.Name); old != nil && was != nil && !d.onlyRebuilt(&d.was, was) {
+			old := tableOf(d.manifest.Tables, t.Name)
+			if old != nil && was != nil && !d.restarts[n.Name] && !d.onlyRebuilt(&d.was, was) {
 				d.lost(old, "it is rebuilt from a new snapshot, but also holds rows of a source that is not read again", true)
 			}
+		}
+		if n.View != nil && d.starts[n.Name] {
+			d.startView(n)
 		}
 		d.retractsUnseen(n)
 	}
@@ -222,7 +231,7 @@ func (d *decider) routineSnapshots() (tables []string) {
 	for _, n := range d.now.Plan.Nodes {
 		was, result := d.was.Node(n.Name), checkpoint.ResultOf(d.manifest, n.Name)
 		switch {
-		case !d.rebuilds(n), n.Source != nil && n.Source.Capture == nil:
+		case !d.rebuilds(n), d.starts[n.Name], n.Source != nil && n.Source.Capture == nil:
 		case n.Source != nil && n.Source.Capture.Events,
 			n.IsResult() && was != nil && (!d.selectsSameRows(was, n) || (result != nil && !result.Exclusive)):
 			return nil

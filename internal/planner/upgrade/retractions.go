@@ -144,7 +144,7 @@ func (d *decider) retractsUnseen(n *plan.Node) {
 
 // retainer returns the operator, n or upstream, whose kept rows n may retract, or "".
 func (d *decider) retainer(n *plan.Node) string {
-	if !d.retracts(n) {
+	if !d.retracts(n) || d.isNewBackfill(n) { // a backfill first inserts the kept rows
 		return ""
 	}
 	stores := false

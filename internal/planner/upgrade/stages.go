@@ -48,6 +48,9 @@ func (d *decider) oldStages(stage uint32) (from []*pb.Stage) {
 
 // inputWatermark returns the lowest committed watermark of a stage's inputs.
 func (d *decider) inputWatermark(st Stage, watermarks map[uint32]base.Time) base.Time {
+	if slices.ContainsFunc(st.Backfills, d.isReplaying) {
+		return base.NoTime
+	}
 	w := base.EndOfTime
 	for _, name := range st.Sources {
 		of, _ := checkpoint.SourceWatermark(sourceOf(d.edit.Sources, name))

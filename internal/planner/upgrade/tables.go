@@ -18,8 +18,8 @@ import (
 
 // stateful decides on an operator of the new plan that keeps state, and on its tables.
 func (d *decider) stateful(was, n *plan.Node) {
-	if was == nil && d.startsWithSources(n) {
-		d.report(n.Name, "", New, seesAllRows)
+	if d.starts[n.Name] {
+		d.report(n.Name, "", New, "it gets all rows of its input")
 	} else if was == nil {
 		d.report(n.Name, "", New, "it starts empty and sees only rows from now on")
 	} else if more := moreLateness(was, n); more != "" {
@@ -39,23 +39,6 @@ func (d *decider) stateful(was, n *plan.Node) {
 		}
 	}
 	d.retractsUnseen(n)
-}
-
-const seesAllRows = "its sources are new too, so it sees all rows that they read"
-
-// startsWithSources reports whether a node and everything upstream of it is new.
-func (d *decider) startsWithSources(n *plan.Node) bool {
-	for queue, seen := []*plan.Node{n}, map[int]bool{}; len(queue) > 0; queue = queue[1:] {
-		if d.was.Node(queue[0].Name) != nil {
-			return false
-		}
-		for _, in := range queue[0].Inputs {
-			if !seen[in] {
-				queue, seen[in] = append(queue, d.now.Plan.Nodes[in]), true
-			}
-		}
-	}
-	return true
 }
 
 // moreLateness describes the effect of an increased lateness, or returns "" if there is none.

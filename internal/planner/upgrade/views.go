@@ -18,9 +18,13 @@ func (d *decider) view(was, n *plan.Node) {
 	switch isNew := was == nil || old == nil; {
 	case !isNew && d.keepsView(was, n, old, t):
 		d.kept[t.Name] = old
-		d.report(n.Name, "", Kept, "")
-	case isNew && d.startsWithSources(n):
-		d.report(n.Name, "", New, seesAllRows)
+		if was.View.Name == n.View.Name && slices.Equal(was.View.Visible(), n.View.Visible()) {
+			d.report(n.Name, "", Kept, "")
+		} else {
+			d.report(n.Name, "", Changed, "it keeps its rows, with other names or columns")
+		}
+	case d.starts[n.Name]:
+		d.startView(n)
 	case isNew && d.backfill(n):
 		d.report(n.Name, "", New, "it starts with the current rows of %q", from.Label())
 	case isNew:
@@ -31,6 +35,15 @@ func (d *decider) view(was, n *plan.Node) {
 		d.lost(old, "its key, its columns or the operators before it have changed", true)
 	}
 	d.retractsUnseen(n)
+}
+
+// startView reports a view that starts over.
+func (d *decider) startView(n *plan.Node) {
+	if slices.ContainsFunc(d.was.Nodes, func(was *plan.Node) bool { return was.View != nil && was.View.Name == n.View.Name }) {
+		d.summarize(n, Changed, "it is built again, and readers see its earlier rows until it has caught up")
+	} else {
+		d.summarize(n, New, "it can be read once it has caught up")
+	}
 }
 
 // keepsView reports whether the stored rows of a view are still those of its input.

@@ -194,7 +194,8 @@ func FlowOf(g *planner.Graph) checkpoint.Flow {
 
 func feedOf(g *planner.Graph, in *planner.Input) checkpoint.Feed {
 	if in.From.Stage != 0 {
-		return checkpoint.Feed{Stage: uint32(in.From.Stage), Inputs: in.From.Inputs, Delay: g.WatermarkDelay(in.From)}
+		return checkpoint.Feed{Stage: uint32(in.From.Stage), Inputs: in.From.Inputs, Delay: g.WatermarkDelay(in.From),
+			Backfills: g.BackfillsBefore(in.From)}
 	}
 	return checkpoint.Feed{Sources: sourcesOf(g, in.From)}
 }
@@ -290,6 +291,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	if err != nil {
 		return err
 	}
+	l.behind.Store(l.backfilling())
 	for _, e := range st.Inputs {
 		l.entry = append(l.entry, heads[e.From.Spec.ID])
 	}

@@ -5,6 +5,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // guard is the target between a captured table and one of its consumers. It withholds the rows that
@@ -22,7 +23,12 @@ type guard struct {
 
 // guard returns t, the target of an input of n, behind a guard if its rows may have invalid values.
 func (l *lane) guard(g *planner.Graph, n *planner.Node, input int, t target) target {
-	if g.Nodes[n.Spec.Inputs[input]].Spec.Normalize == nil {
+	// A backfill stands for its table, so each of its consumers has a guard instead.
+	from := g.Nodes[n.Spec.Inputs[input]].Spec
+	if from.Kind == plan.KindBackfill {
+		from = g.Nodes[from.Inputs[0]].Spec
+	}
+	if from.Normalize == nil || n.Spec.Kind == plan.KindBackfill {
 		return t
 	}
 	x := &guard{target: t, lane: l, name: n.Spec.Name, label: n.Spec.Label(), uses: n.Uses[input], shuffles: n.Shuffles()}

@@ -24,6 +24,8 @@ type keyedLane struct {
 	backpressure *backpressure
 	wake         chan struct{} // signaled after a commit and before a barrier
 	ticked       atomic.Bool   // the timers that were due at startup have fired
+	behind       atomic.Bool   // backfilling, for other goroutines
+	backfillAt   time.Time     // before this time, input takes precedence over backfills
 
 	copying  *part // the lane's part of the last snapshot, until all its state is copied
 	prepares int   // early flush steps taken for the next barrier
@@ -42,6 +44,10 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 			if err := l.take(ev); err != nil {
 				return err
 			}
+		}
+		stepped, err := l.backfill(ok)
+		if err != nil {
+			return err
 		}
 		if len(l.tickers) > 0 {
 			if err := l.tick(); err != nil {
@@ -62,7 +68,7 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		if !l.copySome() && !holds && !ok {
+		if !l.copySome() && !holds && !ok && !stepped {
 			l.wait(ctx)
 		}
 	}
@@ -198,7 +204,7 @@ func (l *keyedLane) copySome() bool {
 }
 
 // noteEnd records whether all rows have been processed and all windows have fired.
-func (l *keyedLane) noteEnd() { l.ended = l.watermark == base.EndOfTime }
+func (l *keyedLane) noteEnd() { l.ended = l.watermark == base.EndOfTime && !l.backfilling() }
 
 // tick runs the operators whose processing-time timers are due.
 func (l *keyedLane) tick() error {

@@ -19,6 +19,7 @@ type lane struct {
 	nodes     []*node
 	times     []operatorTime
 	tickers   []*node
+	backfills []backfillNode // only those that had rows to replay when the lane started
 	guards    []*guard
 	sinks     []*sinkNode
 	senders   []exchange.Sender
@@ -66,6 +67,7 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 		ended:     l.ended,
 	}
 	p.watermarks = slices.Clone(l.watermarks)
+	p.backfills, p.behind = l.replayed(), l.backfilling()
 	l.dropped = 0
 	l.dirty.Store(false)
 	// State is frozen after the flush, so that it matches the rows that have been emitted.

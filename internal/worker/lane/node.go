@@ -93,6 +93,9 @@ func (n *node) advance(w base.Time) error {
 			return err
 		}
 	}
+	if b, ok := n.op.(operator.Backfiller); ok && b.Unfinished() {
+		return nil
+	}
 	if err := advanceAll(n.to, w.Delayed(n.delay)); err != nil {
 		return err
 	}

@@ -134,10 +134,14 @@ func (s *Set) Trigger(snapshot exchange.Snapshot, hold bool) {
 func (s *Set) Snapshots() <-chan *Snapshot { return s.snapshots.complete }
 
 // CaughtUp returns the value for pb.Progress.CaughtUp. A short run may end on it, so it stays 0
-// until overdue processing-time timers have fired.
+// until overdue processing-time timers have fired, and backfills have finished.
 func (s *Set) CaughtUp() uint64 {
 	for _, l := range s.keyed {
 		if len(l.tickers) > 0 && !l.ticked.Load() {
+			return 0
+		}
+		// A task without sources gets its barrier only once it has caught up, and a backfill may need many.
+		if l.behind.Load() && len(s.sources) > 0 {
 			return 0
 		}
 	}
@@ -178,8 +182,8 @@ func (s *Set) Adopt(manifest *pb.Manifest) {
 	if s.congestion.update(manifest) {
 		s.snapshots.wake()
 	}
-	// Committed state can now be evicted, so wake idle lanes.
-	if s.backpressure.memory != nil {
+	// Committed state can now be evicted, and backfills can continue, so wake idle lanes.
+	if s.backpressure.memory != nil || manifest.Build != nil {
 		for _, l := range s.keyed {
 			base.Signal(l.wake)
 		}

@@ -56,6 +56,7 @@ type part struct {
 	ended        bool
 	partial      bool // the barrier fell inside a source transaction
 	behind       bool // as in pb.Report
+	backfills    []*pb.Backfill
 	spilled      spilled
 }
 
@@ -315,6 +316,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 		})
 	}
 	r.TimersDropped += e.dropped
+	r.Backfills = append(r.Backfills, e.backfills...)
 	if e.replayTo != nil {
 		r.ReplayFrom, r.ReplayTo = e.replayFrom, e.replayTo
 	}

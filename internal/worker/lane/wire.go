@@ -111,6 +111,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	node := &node{scope: &l.scope, name: spec.Name, key: n.Key, watermark: watermark, throttle: l.throttle}
 	node.label, node.changelog = spec.Label(), n.ReadsChangelog()
 	node.to, node.late = b.splitLate(to[spec.ID])
+	unreplayed := checkpoint.Unreplayed(b.manifest, spec.Name, l.ranges)
 	op, err := kind.Open(&n.Node, operator.Lane{
 		Filter:      newRuntimeFilter(n, node),
 		Store:       state.Store,
@@ -118,6 +119,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		Closed:      checkpoint.ClosedOf(b.manifest, spec.Name),
 		Latest:      b.latest,
 		Truncations: truncationsOf(b.manifest, spec),
+		Unreplayed:  unreplayed,
 		// A preview has no result table in which to keep them.
 		KeepsDuplicates: b.opt.tap == nil && (spec.Publishes() || slices.ContainsFunc(n.Consumers, publishes)),
 		External: func(f func(context.Context, connectors.Env, connectors.SharedClientFunc) error) error {
@@ -134,6 +136,9 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	l.nodes, l.times = append(l.nodes, node), append(l.times, operatorTime{node.name, &node.time})
 	if _, ok := op.(operator.Ticker); ok {
 		l.tickers = append(l.tickers, node)
+	}
+	if len(unreplayed) > 0 {
+		l.backfills = append(l.backfills, backfillNode{node, b.opt.Graph.Nodes[spec.Inputs[0]].Spec.Name})
 	}
 	if n.Out.Late {
 		return lateTarget{node}, nil

@@ -29,6 +29,8 @@ type Columns struct {
 	Check func(bytes int64)
 	spent int64
 
+	KeepJoinOrder bool // disables plan.JoinOrderRule
+
 	checker *kernel.Checker
 	types   map[string]arrow.DataType
 	enums   []arrow.DataType
@@ -61,6 +63,11 @@ func (c *Columns) New(hint string, t arrow.DataType) string {
 		c.taken[lower]++
 		name = fmt.Sprintf("%s_%d", hint, c.taken[lower])
 	}
+	c.declare(name, t)
+	return name
+}
+
+func (c *Columns) declare(name string, t arrow.DataType) {
 	c.types[name], c.taken[strings.ToLower(name)] = t, 1
 	types.Contains(t, func(leaf arrow.DataType) bool {
 		if types.IsEnum(leaf) && !slices.Contains(c.enums, leaf) {
@@ -68,7 +75,6 @@ func (c *Columns) New(hint string, t arrow.DataType) string {
 		}
 		return false
 	})
-	return name
 }
 
 // Enums returns the enumerated types of the columns so far, at any depth.

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // Records is a bounded source of rows in memory. It never modifies or releases its batches.
@@ -66,8 +67,8 @@ func Unit() *Node { return &Node{Op: ScanOp, Table: unit} }
 
 // Constant returns a table with rows that are part of the statement.
 func Constant(r Records) *Table {
-	t := &Table{Name: "values", Schema: r.Schema, Source: func(name string, job *sabot.Job) *sabot.Stream {
-		return job.Source(name, r)
+	t := &Table{Name: "values", ID: r.ID, IsConstant: true, Schema: r.Schema, Source: func(name string, job *sabot.Job) *sabot.Stream {
+		return job.Source(name, r, func(_ *sabot.Job, n *plan.Node) { n.Source.Constant = true })
 	}}
 	for _, b := range r.Batches {
 		t.Rows += float64(b.NumRows())

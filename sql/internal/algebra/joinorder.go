@@ -116,7 +116,7 @@ func (o *optimizer) bestPair(inputs []*Node, conditions []plan.Expr) (first, sec
 			keys, _ := joinKeys(join)
 			rows, hasKey := o.estimates.rows(join), len(keys) > 0
 			firstWithKey := hasKey && !keyed
-			smaller := hasKey == keyed && rows < least
+			smaller := hasKey == keyed && rows < least && !o.KeepJoinOrder
 			if firstWithKey || smaller {
 				first, second, least, keyed = i, j, rows, hasKey
 			}
@@ -144,7 +144,7 @@ func (o *optimizer) placeExistenceJoin(left *Node, kind plan.JoinKind, right *No
 		}
 		n = n.Inputs[i]
 		path = append(path, n)
-		if o.estimates.rows(n) <= o.estimates.rows(best) {
+		if o.estimates.rows(n) <= o.estimates.rows(best) && !o.KeepJoinOrder {
 			best, bestOn, depth = n, on, len(path)-1
 		}
 	}

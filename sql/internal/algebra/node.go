@@ -32,29 +32,29 @@ const (
 	DuringOp     // keeps a row while the clock is between the two Keys
 )
 
-// Node is an operator with its inputs.
+// Node is an operator with its inputs. Jobs store its fields and the numbers of the operators; see Stored.
 type Node struct {
 	Op     Op
-	Inputs []*Node
-	Exprs  []plan.Expr
-	Keys   []string
-	Aggs   []plan.Agg
-	Order  []plan.Order
+	Inputs []*Node      `json:"-"`
+	Exprs  []plan.Expr  `json:",omitzero"`
+	Keys   []string     `json:",omitzero"`
+	Aggs   []plan.Agg   `json:",omitzero"`
+	Order  []plan.Order `json:",omitzero"`
 
-	Table     *Table
-	Kind      plan.JoinKind
-	Limit     int
-	Ties      bool
-	Frame     plan.Frame
-	Position  string // a column that numbers the elements, or the top rows, from 1; empty: none
-	KeepEmpty bool   // a row without elements is padded with nulls
-	Preferred string // a bool that the Aggs read: the rows for which it is true decide how keys are written
+	Table     *Table        `json:"-"`
+	Kind      plan.JoinKind `json:",omitzero"`
+	Limit     int           `json:",omitzero"`
+	Ties      bool          `json:",omitzero"`
+	Frame     plan.Frame    `json:",omitzero"`
+	Position  string        `json:",omitzero"` // a column that numbers the elements, or the top rows, from 1; empty: none
+	KeepEmpty bool          `json:",omitzero"` // a row without elements is padded with nulls
+	Preferred string        `json:",omitzero"` // a bool that the Aggs read: the rows for which it is true decide how keys are written
 
-	Window    *TimeWindow  // also of an aggregation that is a window operator
-	Within    *plan.Bounds // of an interval join
-	KeepFirst bool         // the top row is the earliest in event time
-	Greatest  bool         // the top row has the greatest values in the columns in use, as in the as-of operator
-	Lookup    bool         // the scan is the right input of a LookupOp
+	Window    *TimeWindow  `json:",omitzero"` // also of an aggregation that is a window operator
+	Within    *plan.Bounds `json:",omitzero"` // of an interval join
+	KeepFirst bool         `json:",omitzero"` // the top row is the earliest in event time
+	Greatest  bool         `json:",omitzero"` // the top row has the greatest values in the columns in use, as in the as-of operator
+	Lookup    bool         `json:",omitzero"` // the scan is the right input of a LookupOp
 
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
@@ -67,6 +67,13 @@ type Table struct {
 	Name   string
 	Schema *arrow.Schema
 	Key    []string // the primary key; nil: none
+	// ID identifies the rows of a table of a job, and ColumnID the values of one of its columns. If ColumnID
+	// is nil, the name does.
+	ID         string
+	ColumnID   func(name string) string
+	IsConstant bool // its rows are part of the statement
+	// StoredNames has the name that Source gives each column, if that is not its name in Schema.
+	StoredNames map[string]string
 	// Collation is the default of the database that has the table. It is empty if that is Sabot's.
 	Collation string
 	// Rows estimates the number of rows. It is 0 in jobs, whose plans must not depend on their input.

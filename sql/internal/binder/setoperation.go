@@ -153,7 +153,14 @@ func (b *Binder) values(v *parser.Values, outer *scope, want []arrow.DataType) (
 }
 
 func (b *Binder) constantRows(v *parser.Values, rows [][]plan.Expr, columns []string) *algebra.Node {
-	schema, digest := b.Schema(columns), fnv.New64a()
+	// The table names its columns by position, so that it does not depend on the rest of the statement.
+	fields, scanned := b.Schema(columns).Fields(), make([]plan.Expr, len(columns))
+	for i, column := range columns {
+		fields[i].Name = fmt.Sprint("column", i+1)
+		scanned[i] = plan.Col(fields[i].Name).As(column)
+	}
+	schema, digest := arrow.NewSchema(fields, nil), fnv.New64a()
+	fmt.Fprintln(digest, schema)
 	builder := vector.NewBuilder(schema)
 	for i, row := range rows {
 		for c, e := range row {
@@ -171,5 +178,5 @@ func (b *Binder) constantRows(v *parser.Values, rows [][]plan.Expr, columns []st
 		Batches: []arrow.RecordBatch{array.NewRecordBatch(schema, builder.Build(), int64(len(rows)))},
 		ID:      fmt.Sprintf("values %016x", digest.Sum64()),
 	})
-	return &algebra.Node{Op: algebra.ScanOp, Table: table, Exprs: algebra.Refs(columns)}
+	return &algebra.Node{Op: algebra.ScanOp, Table: table, Exprs: scanned}
 }

@@ -1,0 +1,190 @@
+package checkpoint
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+)
+
+// An edit starts its added and changed results from empty state, beside the others, which keep running.
+// While they catch up, readers see the last rows of each replaced view, and the outputs of the sinks stay
+// open. One commit ends the build: it shows the new views, lets the outputs close, and drops the old rows.
+
+// Building reports whether a view's operator or a sink has yet to catch up after an edit.
+func Building(manifest *pb.Manifest, operator string) bool {
+	return slices.Contains(manifest.GetBuild().GetResults(), operator)
+}
+
+// ReplacedViewOf returns the rows that readers see while a view is being built, or nil if it is new.
+func ReplacedViewOf(manifest *pb.Manifest, name string) *pb.ReplacedView {
+	return find(manifest.GetBuild().GetReplaced(), func(v *pb.ReplacedView) bool { return v.Name == name })
+}
+
+// BackfillOf returns the progress of a backfill operator, or nil if it has replayed all rows.
+func BackfillOf(manifest *pb.Manifest, operator string) *pb.Backfill {
+	return find(manifest.GetBuild().GetBackfills(), func(b *pb.Backfill) bool { return b.Operator == operator })
+}
+
+// NewBackfill returns the progress of a backfill that has not begun.
+func NewBackfill(operator string) *pb.Backfill {
+	return &pb.Backfill{Operator: operator, Ranges: []*pb.HashRange{{Hi: HashSpace}}}
+}
+
+// Unreplayed returns the parts of some ascending ranges that a backfill has yet to replay.
+func Unreplayed(manifest *pb.Manifest, operator string, within []rowkey.Range) (left []rowkey.Range) {
+	for _, r := range BackfillOf(manifest, operator).GetRanges() {
+		for _, own := range within {
+			if both := own.Intersect(rowkey.Range{Lo: r.Lo, Hi: r.Hi}); !both.Empty() {
+				left = append(left, both)
+			}
+		}
+	}
+	return left
+}
+
+// ReplaceView returns the rows of a view that readers of the manifest see, or nil if they see none.
+// node is its operator as JSON.
+func ReplaceView(manifest *pb.Manifest, name string, node []byte, t *pb.Table) *pb.ReplacedView {
+	partitions, err := ViewPartitions(manifest, t.Stage)
+	if err != nil {
+		return nil
+	}
+	v := &pb.ReplacedView{Name: name, Node: node, Table: t, Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
+	if manifest.Held != nil {
+		v.Epoch, v.CommittedUs = manifest.Held.Epoch, manifest.Held.CommittedUs
+	}
+	v.Stage = stageWith(t.Stage, partitions, func(table string) bool { return table == t.Name })
+	return v
+}
+
+// stageWith returns a stage with only the hash ranges of partitions, and the references of some tables.
+func stageWith(id uint32, partitions []*pb.Partition, keeps func(table string) bool) *pb.Stage {
+	st := &pb.Stage{Id: id}
+	for _, p := range partitions {
+		part := &pb.Partition{Lo: p.Lo, Hi: p.Hi}
+		for _, r := range p.Refs {
+			if keeps(r.Table) {
+				part.Refs = append(part.Refs, CopyReference(r))
+			}
+		}
+		st.Partitions = append(st.Partitions, part)
+	}
+	return st
+}
+
+// frozenStages returns the references that only readers of views use.
+func frozenStages(manifest *pb.Manifest) []*pb.Stage {
+	stages := slices.Clone(manifest.Held.GetStages())
+	for _, v := range manifest.Build.GetReplaced() {
+		stages = append(stages, v.Stage)
+	}
+	return stages
+}
+
+// applyBackfills removes the ranges that a report has replayed.
+func (f *applier) applyBackfills() {
+	for _, reported := range f.r.Backfills {
+		if b := BackfillOf(f.manifest, reported.Operator); b != nil {
+			for _, replayed := range reported.Ranges {
+				b.Ranges = subtract(b.Ranges, replayed)
+			}
+		}
+	}
+}
+
+func subtract(ranges []*pb.HashRange, cut *pb.HashRange) (left []*pb.HashRange) {
+	if cut.Lo >= cut.Hi {
+		return ranges
+	}
+	for _, r := range ranges {
+		for _, part := range []*pb.HashRange{{Lo: r.Lo, Hi: min(r.Hi, cut.Lo)}, {Lo: max(r.Lo, cut.Hi), Hi: r.Hi}} {
+			if part.Lo < part.Hi {
+				left = append(left, part)
+			}
+		}
+	}
+	return left
+}
+
+// settleBuild ends the build at the first checkpoint at which its results are complete. Inside a source
+// transaction, they may lack rows although every source has caught up before.
+func settleBuild(manifest *pb.Manifest, partial, behind bool) {
+	b := manifest.Build
+	if b == nil {
+		return
+	}
+	b.Backfills = slices.DeleteFunc(b.Backfills, func(x *pb.Backfill) bool { return len(x.Ranges) == 0 })
+	awaitsSources := len(b.Sources) > 0 && behind && !manifest.Ended
+	if len(b.Backfills) == 0 && !partial && !awaitsSources {
+		manifest.Build = nil
+	}
+}
+
+// BuildProgress returns the fraction of its input that a build has read. It returns false if it cannot
+// tell, because a source has no known size.
+func BuildProgress(manifest *pb.Manifest) (done float64, known bool) {
+	done, known = 1, true
+	for _, b := range manifest.GetBuild().GetBackfills() {
+		left := uint64(0)
+		for _, r := range b.Ranges {
+			left += r.Hi - r.Lo
+		}
+		done = min(done, 1-float64(left)/float64(HashSpace))
+	}
+	for _, name := range manifest.GetBuild().GetSources() {
+		var read, total float64
+		for _, s := range SourceOf(manifest, name).GetSplits() {
+			size := float64(max(1, s.Bytes))
+			total += size
+			if s.Ended {
+				read += size
+			} else {
+				read, known = read+size*s.Done, known && s.Bounded
+			}
+		}
+		if total > 0 {
+			done = min(done, read/total)
+		}
+	}
+	return done, known
+}
+
+// DescribeBuild says how far a build is, as in "40% done".
+func DescribeBuild(manifest *pb.Manifest) string {
+	if done, known := BuildProgress(manifest); known {
+		return fmt.Sprintf("%d%% done", min(99, int(100*done)))
+	}
+	rows := int64(0)
+	for _, name := range manifest.GetBuild().GetSources() {
+		for _, s := range SourceOf(manifest, name).GetSplits() {
+			rows += s.Rows
+		}
+	}
+	return fmt.Sprintf("rows read so far: %d", rows)
+}
+
+// BuildingResults returns the users' names of the views and sinks that are being built.
+func BuildingResults(manifest *pb.Manifest) (labels []string) {
+	for _, operator := range manifest.GetBuild().GetResults() {
+		labels = append(labels, LabelOf(manifest, operator))
+	}
+	return labels
+}
+
+// Owns reports whether a destination holds only rows of the manifest's run.
+func Owns(manifest *pb.Manifest, destination string) bool {
+	return slices.Contains(manifest.GetOwned(), destination)
+}
+
+// SetOwned records in the next manifest whether a destination holds only rows of its run.
+func SetOwned(manifest *pb.Manifest, destination string, owned bool) {
+	i, found := slices.BinarySearch(manifest.Owned, destination)
+	switch {
+	case owned && !found && destination != "":
+		manifest.Owned = slices.Insert(manifest.Owned, i, destination)
+	case found && !owned:
+		manifest.Owned = slices.Delete(manifest.Owned, i, i+1)
+	}
+}

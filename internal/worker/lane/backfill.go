@@ -1,0 +1,66 @@
+package lane
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+)
+
+// backfillNode is a node whose operator is an operator.Backfiller.
+type backfillNode struct {
+	*node
+	of string // the node whose rows it replays
+}
+
+func (n backfillNode) unfinished() bool { return n.op.(operator.Backfiller).Unfinished() }
+
+// backfilling reports whether the lane has stored rows left to replay.
+func (l *lane) backfilling() bool { return slices.ContainsFunc(l.backfills, backfillNode.unfinished) }
+
+// replayed returns the lane's entries of pb.Report.Backfills.
+func (l *lane) replayed() (all []*pb.Backfill) {
+	for _, n := range l.backfills {
+		b := &pb.Backfill{Operator: n.name}
+		for _, r := range n.op.(operator.Backfiller).Replayed() {
+			b.Ranges = append(b.Ranges, &pb.HashRange{Lo: r.Lo, Hi: r.Hi})
+		}
+		all = append(all, b)
+	}
+	return all
+}
+
+// backfill replays some stored rows, and reports whether it did. Like a source, it pauses under
+// backpressure and during a hold. If input is waiting, it takes at most half of the lane's time.
+func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
+	i := slices.IndexFunc(l.backfills, backfillNode.unfinished)
+	if i < 0 || l.backpressure.blocked() || l.snapshots.hold.Load() {
+		return false, nil
+	}
+	began := l.clock.Now()
+	if hasInput && began.Before(l.backfillAt) {
+		return false, nil
+	}
+	n := l.backfills[i]
+	from := l.nodes[slices.IndexFunc(l.nodes, func(x *node) bool { return x.name == n.of })]
+	leave := l.enter(n.call(nil))
+	err = n.op.(operator.Backfiller).Step(from.op.(operator.Replayer), n.node)
+	leave()
+	if err != nil {
+		return false, err
+	}
+	now := l.clock.Now()
+	l.backfillAt = now.Add(now.Sub(began))
+	l.dirty.Store(true)
+	if !n.unfinished() {
+		if err := n.advance(n.watermark); err != nil { // it has been held back
+			return false, err
+		}
+	}
+	if !l.backfilling() {
+		l.noteEnd()
+		l.behind.Store(false)
+		l.progress.notify()
+	}
+	return true, nil
+}

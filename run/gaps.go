@@ -1,0 +1,60 @@
+package run
+
+import (
+	"context"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// gaps returns upgrade.Job.Gaps, given the sources of the new plan.
+func (r *jobProcess) gaps(ctx context.Context, old *pb.Manifest, now []*pb.Source) (map[string]string, error) {
+	was, err := committedPlan(old)
+	if err != nil {
+		return nil, err
+	}
+	gaps := map[string]string{}
+	for _, source := range was.Nodes {
+		if source.Source == nil {
+			continue
+		}
+		progress := checkpoint.SourceOf(old, source.Name)
+		readsSame := func(s *pb.Source) bool { return r.plan.Node(s.Name).Source.Identity == source.Source.Identity }
+		isAdded := func(s *pb.Source) bool {
+			resumes := checkpoint.SuspendedOf(old.Suspended, s.Name, source.Source.Identity) != nil
+			return readsSame(s) && was.Node(s.Name) == nil && !resumes
+		}
+		// A source that continues lists its input relative to what it has read, so it must be asked anew.
+		var listing *pb.Source
+		if i := slices.IndexFunc(now, isAdded); i >= 0 {
+			listing = now[i]
+		} else if i := slices.IndexFunc(now, readsSame); i >= 0 && upgrade.NeedsListing(was, r.plan, source, progress) {
+			listing = r.listAll(ctx, r.plan.Node(now[i].Name))
+		}
+		if gaps[source.Name], err = upgrade.Gap(source, progress, listing, r.store.Archived(ctx, old, progress)); err != nil {
+			return nil, err
+		}
+	}
+	return gaps, context.Cause(ctx)
+}
+
+// listAll returns the splits that a new run would read from a source, or nil if it cannot tell.
+func (r *jobProcess) listAll(ctx context.Context, n *plan.Node) *pb.Source {
+	if connectors.OfSource(n.Impl).Transient {
+		return nil
+	}
+	req := connectors.DescribeRequest{Env: connectors.Env{Job: r.plan.Job, Log: r.opt.Log, Now: r.opt.Clock.Now},
+		Starting: true}
+	req.Schemaless, req.JSONMembers = planner.Schemaless(r.plan)
+	_, splits, err := n.Impl.(connectors.Source).Describe(dryrun.With(ctx, nil), req)
+	if err != nil {
+		return nil // as when no file is left
+	}
+	return &pb.Source{Splits: storedSplits(splits)}
+}

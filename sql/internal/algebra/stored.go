@@ -1,0 +1,83 @@
+package algebra
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+)
+
+// Stored is an optimized plan in a form that can be encoded as JSON. A job keeps it for as long as its
+// statement has the same Identity, so that a change of the optimizer does not affect its state.
+type Stored struct {
+	Nodes []StoredNode      // in postorder
+	Types map[string]string // of the columns, as types.ArrowName spells them
+}
+
+// StoredNode is a node of a Stored plan.
+type StoredNode struct {
+	Node
+	From    []int  `json:",omitzero"` // the indexes of its inputs
+	TableID string `json:",omitzero"`
+}
+
+// Store returns the stored form of an optimized plan. Its scans name the columns as Table.Source does.
+func (c *Columns) Store(root *Node) Stored {
+	s, index := Stored{Types: map[string]string{}}, map[*Node]int{}
+	for i, n := range postorder(root) {
+		stored := StoredNode{Node: *n.with()}
+		for _, in := range n.Inputs {
+			stored.From = append(stored.From, index[in])
+		}
+		if n.Table != nil {
+			stored.Table, stored.TableID, stored.Exprs = nil, n.Table.ID, slices.Clone(n.Exprs)
+			for k, e := range n.Exprs {
+				stored.Exprs[k].Column = cmp.Or(n.Table.StoredNames[e.Column], e.Column)
+			}
+		}
+		for _, name := range n.Columns() {
+			s.Types[name] = types.ArrowName(c.Type(name))
+		}
+		s.Nodes, index[n] = append(s.Nodes, stored), i
+	}
+	return s
+}
+
+// Load returns the plan, over the tables with the given IDs, and its columns.
+func (s Stored) Load(tables map[string]*Table) (root *Node, c *Columns, err error) {
+	c = NewColumns()
+	for _, name := range slices.Sorted(maps.Keys(s.Types)) {
+		t := types.Named(s.Types[name])
+		if t == nil {
+			return nil, nil, fmt.Errorf("the stored plan has the unknown type %s", s.Types[name])
+		}
+		c.declare(name, t)
+	}
+	var nodes []*Node
+	for _, stored := range s.Nodes {
+		root = stored.with()
+		for _, i := range stored.From {
+			root.Inputs = append(root.Inputs, nodes[i])
+		}
+		root.Table = tables[stored.TableID]
+		if root.Op == ScanOp && root.Table == nil {
+			return nil, nil, fmt.Errorf("the stored plan reads the unknown table %s", stored.TableID)
+		}
+		nodes = append(nodes, root)
+	}
+	return root, c, nil
+}
+
+// UsesEventTime reports whether an operator of the plan may depend on the event times of its rows.
+func (s Stored) UsesEventTime() bool {
+	return slices.ContainsFunc(s.Nodes, func(n StoredNode) bool {
+		return n.Window != nil || n.Within != nil || n.KeepFirst || n.Op == AsOfOp || n.Op == WindowOp
+	})
+}
+
+// Scans returns the scans of a plan.
+func Scans(root *Node) []*Node {
+	return slices.DeleteFunc(postorder(root), func(n *Node) bool { return n.Op != ScanOp })
+}

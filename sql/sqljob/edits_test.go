@@ -1,0 +1,190 @@
+package sqljob_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql/sqljob"
+)
+
+const (
+	sales = "create table t with (connector = 'file', url = 't*.csv', watch = '1s');\n"
+	sums  = "create materialized view sums as select k, sum(v) s, count(*) n from t where v > 0 and k <> 'x' group by k;\n"
+)
+
+func play(t *testing.T, text string) {
+	t.Helper()
+	if err := start(t, sqljob.Parse("shop.sql", text, nil), false); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// withExpiredInput runs a job over rows that its source then loses.
+func withExpiredInput(t *testing.T, text string) {
+	t.Chdir(t.TempDir())
+	write(t, "t1.csv", "k,v\na,100\nb,50\n")
+	play(t, text)
+	if err := os.Remove("t1.csv"); err != nil {
+		t.Fatal(err)
+	}
+	write(t, "t2.csv", "k,v\na,1\n")
+}
+
+func TestEditsThatComputeTheSameRowsKeepTheirState(t *testing.T) {
+	const reader = "create materialized view top as select max(s) m from sums;"
+	for name, c := range map[string]struct{ text, view, columns, want string }{
+		"conditions swapped": {
+			"create materialized view sums as select k, sum(v) s, count(*) n from t x where 'x' <> k and x.v > 0 group by 1;" + reader,
+			"sums", "k s n", "a,101,2 b,50,1"},
+		"names swapped": {
+			strings.Replace(sums, "sum(v) s, count(*) n", "count(*) s, sum(v) n", 1) + strings.Replace(reader, "(s)", "(n)", 1),
+			"sums", "k s n", "a,2,101 b,1,50"},
+		"key dropped":  {strings.Replace(sums, "select k, ", "select ", 1) + reader, "sums", "s", "101 50"},
+		"view renamed": {strings.ReplaceAll(sums+reader, "sums", "totals"), "totals", "k s", "a,101 b,50"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withExpiredInput(t, sales+sums+reader)
+			play(t, sales+c.text)
+			expect(t, c.view, c.columns, c.want)
+			expect(t, "top", "m", "101")
+			play(t, sales+sums+reader)
+			expect(t, "sums", "k s n", "a,101,2 b,50,1")
+		})
+	}
+}
+
+func TestAnAddedViewStartsFromStoredRows(t *testing.T) {
+	const copied = "create materialized view copied as select k from t;"
+	withExpiredInput(t, sales+sums+copied)
+	const overall = "create materialized view overall as select sum(s) s from sums;"
+	play(t, sales+sums+copied+overall)
+	expect(t, "overall", "s", "151")
+
+	// Neither changing it nor removing it loses anything.
+	write(t, "t3.csv", "k,v\nb,2\n")
+	play(t, sales+sums+copied+"create materialized view overall as select k, s from sums join copied using (k);")
+	expect(t, "overall", "k s", "a,101 a,101 b,52 b,52")
+	play(t, sales+sums+copied)
+}
+
+func TestALossNeedsConsent(t *testing.T) {
+	const other = "create materialized view other as select count(*) n from t;"
+	for name, text := range map[string]string{
+		"changed": sales + other + strings.Replace(sums, "v > 0", "v > -1", 1),
+		"removed": sales + other,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withExpiredInput(t, sales+sums+other)
+			for range 2 { // whether or not the job has noticed the deletion
+				err := start(t, sqljob.Parse("shop.sql", text, nil), false)
+				for _, want := range []string{`"sums"`, `source "t"`, "--allow-state-loss"} {
+					if !strings.Contains(fmt.Sprint(err), want) {
+						t.Fatalf("got the error %v, want one with %s", err, want)
+					}
+				}
+				play(t, sales+sums+other)
+			}
+			if err := start(t, sqljob.Parse("shop.sql", text, nil), true); err != nil {
+				t.Fatal(err)
+			}
+			expect(t, "other", "n", "3")
+		})
+	}
+}
+
+// The value of the dropped column fails for a row, which would otherwise stay missing.
+func TestDroppingAComputedColumnRebuildsItsView(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "t1.csv", "k,v\na,0\n"+strings.Repeat("b,1\n", 20))
+	play(t, sales+"create materialized view v as select k, 1 / sum(v) r from t group by k")
+	expect(t, "v", "k", "b")
+	play(t, sales+"create materialized view v as select k from t group by k")
+	expect(t, "v", "k", "a b")
+}
+
+func TestReadersNeverSeeHalfOfABuild(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "t1.csv", "k,v\n"+strings.Repeat("a,1\n", 2000))
+	play(t, sales+sums)
+	edited := sales + strings.Replace(sums, "sum(v)", "sum(2 * v)", 1) + "create materialized view added as select count(*) n from t"
+	ctx, stop := context.WithCancel(t.Context())
+	stopped := make(chan error)
+	go func() {
+		_, err := run.Run(ctx, sqljob.Parse("shop.sql", edited, nil), run.Options{Bucket: "state", Rate: 50,
+			Checkpoint: 10 * time.Millisecond, Log: slog.New(slog.DiscardHandler)})
+		stopped <- err
+	}()
+	tier.Wait(t, "a part of the new rows to be committed", func() bool {
+		sources := open(t).Manifest().Sources
+		return sources[0].Name == "t.2" && sources[0].Splits[0].Rows > 0
+	})
+	stop()
+	if err := <-stopped; !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	expect(t, "sums", "k s", "a,2000")
+	if _, err := read(t, "added", "n"); sabot.KindOf(err) != sabot.Retry || !strings.Contains(err.Error(), "% done") {
+		t.Errorf("reading the added view gives the error %v, want its progress", err)
+	}
+	play(t, edited)
+	expect(t, "sums", "k s", "a,4000")
+	expect(t, "added", "n", "2000")
+	if build := open(t).Manifest().Build; build != nil {
+		t.Errorf("the manifest still has the build %v", build)
+	}
+}
+
+func TestAStatementKeepsThePlanOfItsFirstStart(t *testing.T) {
+	const job = sales + `create materialized view v as select count(*) n
+		from t a, t b, (values ('a')) c (k) where a.k = b.k and b.k = c.k`
+	firstRun := func(disabled ...string) (fingerprint string) {
+		t.Chdir(t.TempDir())
+		write(t, "t1.csv", "k,v\na,1\nb,1\n")
+		_, err := run.Run(t.Context(), sqljob.Parse("shop.sql", job, nil), run.Options{Bucket: "state", Partitions: 2,
+			UntilIdle: true, DisableRules: disabled, Log: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return open(t).Manifest().Fingerprint
+	}
+	optimized, plain := firstRun(), firstRun(plan.JoinOrderRule)
+	if optimized == plain {
+		t.Fatal("the rule has no effect on the query")
+	}
+	if err := os.Remove("t1.csv"); err != nil {
+		t.Fatal(err)
+	}
+	write(t, "t2.csv", "k,v\na,1\n")
+	play(t, job)
+	expect(t, "v", "n", "4")
+	if open(t).Manifest().Fingerprint != plain {
+		t.Error("the job has other operators")
+	}
+}
+
+// A window needs the event times of the view's rows, so it computes them again.
+func TestAWindowOverAnEarlierView(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const job = `create table t (at timestamptz, v int, watermark for at as at) with (connector = 'file', url = 't*.csv', watch = '1s');
+		create materialized view large as select at, v from t where v > 1;`
+	write(t, "t1.csv", "at,v\n2026-01-01T00:10:00Z,2\n2026-01-01T00:20:00Z,1\n2026-01-01T01:10:00Z,3\n")
+	play(t, job)
+	const added = `create materialized view hourly as select sum(v) s from tumble(large, at, interval '1 hour') group by window_start, window_end;
+		create materialized view latest as select max(at) = '2026-01-01T02:10:00Z' is_new from large;`
+	play(t, job+added)
+	expect(t, "hourly", "s", "2")
+	write(t, "t2.csv", "at,v\n2026-01-01T02:10:00Z,4\n")
+	play(t, job+added)
+	expect(t, "hourly", "s", "2 3")
+	expect(t, "latest", "is_new", "true")
+}
