@@ -1,7 +1,9 @@
 package sabot
 
 import (
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
@@ -51,8 +53,24 @@ func (s *Stream) Final(name string) *Stream {
 // an aggregate, and otherwise to all columns.
 //
 // A view may have the name of an operator, because its own operator gets the suffix ".view".
-func (s *Stream) View(name string, key ...string) {
-	s.view(plan.ViewSpec{Name: name}, name+".view", key)
+func (s *Stream) View(name string, key ...string) *View {
+	return &View{s.job, s.view(plan.ViewSpec{Name: name}, name+".view", key).node}
+}
+
+// View is a materialized view of a job.
+type View struct {
+	job  *Job
+	node *plan.Node
+}
+
+// History makes the job keep the changes of the view for at least d. Other jobs and subscriptions
+// then read only these changes, and queries can read the view as it was. The duration may differ at
+// each start.
+func (v *View) History(d time.Duration) {
+	if d < 0 {
+		v.job.Problem(v.node.At, fmt.Errorf("the history of view %q cannot be negative", v.node.View.Name))
+	}
+	v.node.View.History = d
 }
 
 func (s *Stream) view(spec plan.ViewSpec, operator string, key []string) *Stream {

@@ -92,7 +92,7 @@ func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 	}
 }
 
-// Sections iterates over the sections of all outputs, dead letters and archives.
+// Sections iterates over the sections of all outputs, dead letters, archives and logs of views.
 func Sections(manifest *pb.Manifest) iter.Seq[*pb.Section] {
 	return func(yield func(*pb.Section) bool) {
 		outputs, sources := slices.Clip(manifest.Outputs), slices.Clip(manifest.Sources)
@@ -114,6 +114,13 @@ func Sections(manifest *pb.Manifest) iter.Seq[*pb.Section] {
 		for _, src := range sources {
 			if src.GetArchive() != nil && !yield(src.Archive.Ids) {
 				return
+			}
+		}
+		for _, l := range manifest.ViewLogs {
+			for _, p := range l.Pieces {
+				if !yield(p.Section) {
+					return
+				}
 			}
 		}
 	}

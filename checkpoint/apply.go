@@ -181,6 +181,9 @@ func newObjects(r *pb.Report) map[uint32]bool {
 			set[c.Result.Object] = true
 		}
 	}
+	for _, s := range logSections(r) {
+		set[s.GetObject()] = true
+	}
 	for _, d := range r.DeadSections {
 		if d.Section != nil {
 			set[d.Section.Object] = true

@@ -32,6 +32,7 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 		f.applyBackfills()
 		ended = ended && f.r.Ended
 	}
+	applyViewLogs(manifest, all, partial)
 	// A source's watermark must be derived from the splits of all groups as of the same barrier.
 	for _, src := range manifest.Sources {
 		inheritWatermarks(src)

@@ -15,7 +15,7 @@ import (
 func (f *applier) checkContent() error {
 	for _, check := range []func() error{
 		f.checkNewObjects, f.checkSplits, f.checkPartitions, f.checkOutputs, f.checkSectionCompactions,
-		f.checkDead, f.checkCounts,
+		f.checkDead, f.checkCounts, f.checkLogs,
 	} {
 		if err := check(); err != nil {
 			return err

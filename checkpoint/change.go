@@ -36,6 +36,7 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	}
 	manifest = proto.CloneOf(manifest) // objects are renumbered below
 	forgetOperators(manifest.History)
+	endReplacedLogs(old, manifest)
 	BumpGeneration(manifest)
 	DropPins(manifest, func(p *pb.Pin) bool { return !p.Written })
 	dropUnreferenced(manifest)

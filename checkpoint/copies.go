@@ -19,7 +19,7 @@ func (s Store) WriteCopy(ctx context.Context, manifest *pb.Manifest, pin *pb.Pin
 }
 
 func (s Store) write(ctx context.Context, key string, manifest *pb.Manifest) error {
-	b, err := EncodeManifest(manifest)
+	b, err := EncodeManifest(withoutHistory(manifest))
 	if err != nil {
 		return base.WithKind(base.Internal, err)
 	}

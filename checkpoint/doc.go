@@ -52,6 +52,8 @@
 //   - An output is in BACKUP before it is published, so an outdated CURRENT cannot reuse its number.
 //   - A definition is written before the commit that names it. Once a manifest has dropped it, no
 //     later one names it again.
+//   - The log of a view has every change after its first checkpoint, and shows none before its source
+//     transaction is complete. Rows that change other than by a checkpoint get a new log.
 //   - A pin is committed before its copy is written, and removed before the copy is deleted.
 //
 // # Damage

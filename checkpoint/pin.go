@@ -74,7 +74,9 @@ func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Ti
 		closeMerging(manifest)
 	}
 	named := map[uint32]bool{}
-	eachLive(manifest, func(i *uint32) { named[*i] = true })
+	kept := shallow(manifest)
+	kept.ViewLogs = nil // see withoutHistory
+	eachLive(kept, func(i *uint32) { named[*i] = true })
 	p := &pb.Pin{Id: id, Term: manifest.Term, Epoch: manifest.Epoch, Kind: kind, Name: name, CreatedUs: now.UnixMicro()}
 	p.Objects = slices.Sorted(maps.Keys(named))
 	manifest.Pins = append(manifest.Pins, p)

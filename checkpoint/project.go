@@ -25,6 +25,7 @@ func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s.sources()
 	s.stages()
 	s.sections()
+	s.viewLogs()
 	return s.out
 }
 
@@ -182,6 +183,21 @@ func (s *projection) sections() {
 			c.Section = section(d.Section)
 			s.out.DeadSections = append(s.out.DeadSections, c)
 		}
+	}
+}
+
+// viewLogs keeps the logs of views for the group that merges their pieces.
+func (s *projection) viewLogs() {
+	s.out.ViewLogs = nil
+	if Distributed(s.manifest) && s.group != FirstGroup(s.manifest) {
+		return
+	}
+	for _, l := range s.manifest.ViewLogs {
+		l = proto.CloneOf(l)
+		for _, p := range l.Pieces {
+			p.Section.Object = s.object(p.Section.Object)
+		}
+		s.out.ViewLogs = append(s.out.ViewLogs, l)
 	}
 }
 

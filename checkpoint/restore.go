@@ -111,11 +111,12 @@ func Moved(manifest *pb.Manifest, plan []byte, fingerprint string) *pb.Manifest 
 	return c
 }
 
-// withoutCommit returns a copy of manifest without its pins, its nonce and its commit time.
+// withoutCommit returns a copy of manifest without its pins, its nonce and its commit time. Its
+// views get new logs, because their followers may have seen later rows.
 func withoutCommit(manifest *pb.Manifest) *pb.Manifest {
 	c := proto.CloneOf(manifest)
 	c.Nonce, c.CommittedUs = "", 0
-	c.Pins, c.Damage = nil, nil
+	c.Pins, c.Damage, c.ViewLogs = nil, nil, nil
 	c.Definition = nil // its objects may have been collected, or be about to
 	c.ListedUs = 0     // even an invocation must verify the objects and write BACKUP
 	for _, src := range c.Sources {

@@ -125,8 +125,8 @@ func (s Store) findTrace(ctx context.Context) (string, error) {
 
 // Commit is the job's commit point. It swaps CURRENT to body if its version is still expected
 // (Absent for a new job), and returns the new version. It first stores the definition, if that has
-// changed. It sets the reference to it, the commit time and a missing nonce; the caller must not
-// modify body afterwards.
+// changed. It sets the reference to it, a missing nonce, and the commit time, also in the logs of views.
+// The caller must not modify body afterwards.
 //
 // Commit resolves an ambiguous write by reading CURRENT back. Its own nonce means success, the
 // expected version means retry, and anything else is a Fenced error.
@@ -141,6 +141,7 @@ func (s Store) Commit(ctx context.Context, body *pb.Manifest, expected objstore.
 		return objstore.Absent, err
 	}
 	body.CommittedUs = s.Clock.Now().UnixMicro()
+	commitViewLogs(body)
 	b, err := EncodeManifest(Bare(body))
 	if err != nil {
 		return objstore.Absent, base.WithKind(base.Internal, err)

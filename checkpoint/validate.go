@@ -28,7 +28,7 @@ func Validate(manifest *pb.Manifest) error {
 	}
 	v := validator{manifest: manifest, groups: map[uint32]bool{}}
 	for _, check := range []func() error{
-		v.checkObjects, v.checkGroups, v.sources, v.stages, v.outputs, v.deadSections, v.pins, v.held,
+		v.checkObjects, v.checkGroups, v.sources, v.stages, v.outputs, v.deadSections, v.pins, v.held, v.viewLogs,
 	} {
 		if err := check(); err != nil {
 			return err

@@ -2,6 +2,7 @@ package jobfile
 
 import (
 	"slices"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -39,13 +40,17 @@ func (r *reader) sink(e entry) {
 }
 
 func (r *reader) view(e entry) {
-	es := r.entries(e.value, "view "+e.key, "from", "key")
+	es := r.entries(e.value, "view "+e.key, "from", "key", "history")
 	var key []string
 	if n := find(es, "key"); n != nil {
 		key = r.columnNames(n, "key")
 	}
+	var history time.Duration
+	if n := find(es, "history"); n != nil {
+		history = r.value(n, "history").Duration()
+	}
 	if in := r.from(e, es); in != nil {
-		in.View(e.key, key...)
+		in.View(e.key, key...).History(history)
 	}
 }
 

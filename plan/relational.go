@@ -105,6 +105,8 @@ type ViewSpec struct {
 	// Published lists the columns that readers see, if these differ from Columns. An edit can thus rename,
 	// reorder and drop columns without touching the stored rows.
 	Published []PublishedColumn `json:"published,omitempty"`
+	// History is how long the view's changes are kept; 0: they are not logged.
+	History time.Duration `json:"history,omitempty"`
 }
 
 // PublishedColumn is a stored column of a view under the name that readers know.

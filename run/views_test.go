@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -25,9 +26,9 @@ func viewJob(source metering, edit func(rows, counts *sabot.Stream)) *sabot.Job 
 	job := sabot.NewJob("meters")
 	rows := sabot.Map(job.Source("measures", source), "row", sampledRow).Select(sabot.Col("key"), sabot.Col("note"))
 	counts := rows.KeyBy("key").Aggregate("counts", sabot.Count().As("n"))
-	counts.View("counts")
+	counts.View("counts").History(time.Hour)
 	counts.Select(sabot.Col("n")).View("sizes") // a changelog with duplicates, and without a key
-	rows.View("rows", "note")
+	rows.View("rows", "note").History(time.Hour)
 	if edit != nil {
 		edit(rows, counts)
 	}
@@ -99,8 +100,8 @@ func addLarge(_, counts *sabot.Stream) {
 	counts.Filter(sabot.Col("n").Gt(1)).Select(sabot.Col("n"), sabot.Col("key")).View("large")
 }
 
-// A reader sees the right rows at every commit, while state is evicted, compacted and collected, processes
-// die, partitions change, a view is added and a savepoint is restored.
+// A reader and a follower see the right rows at every commit, while state is evicted, compacted and
+// collected, processes die, partitions change, a view is added and a savepoint is restored.
 func TestViewsOnACluster(t *testing.T) {
 	tier.Integration(t)
 	t.Setenv("GOMEMLIMIT", "off") // the workers of the test share one garbage collector
@@ -121,6 +122,7 @@ func TestViewsOnACluster(t *testing.T) {
 	})
 	stopReading := func() { done.Store(true); reader.Wait() }
 	defer stopReading()
+	defer followViews(t, c.bucket, source, c.opt.Checkpoint)()
 	doomed, _ := c.worker("worker-0"), c.worker("worker-1")
 	co := c.coordinator()
 	read := func(percent int64) {

@@ -16,10 +16,15 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag string, err error) {
+	// A session keeps no history, but accepts the option, so that it can run the script of a job.
+	if _, err := declared.History(x.Source, c); err != nil {
+		return "", err
+	}
 	catalog := x.snapshot(ctx)
 	env := binder.Env{Zone: x.timeZone()}
 	if !c.Materialized {

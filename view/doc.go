@@ -43,6 +43,11 @@
 // above, they have exactly the columns of their stream, and never show part of a source transaction.
 // Package sql queries them. View.Freshness tells how far they lag, and whether the job has failed.
 //
+// # History
+//
+// A job logs the changes of a materialized view that has a history. A Follower reads the rows of
+// some views and then their changes, one whole checkpoint at a time, and can resume from a Cursor.
+//
 // # Lifetime
 //
 // A job deletes objects that neither its newest checkpoint nor a kept one needs. A view whose
@@ -51,6 +56,6 @@
 //
 // # Limits
 //
-// Rows can only be looked up by key. There are no notifications of changes, and no state between
-// two checkpoints.
+// Rows can only be looked up by key. Changes must be polled for, and there is no state between two
+// checkpoints.
 package view

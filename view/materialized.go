@@ -74,16 +74,25 @@ func (v *View) Materialized() (all []*Materialized, err error) {
 func (m *Materialized) use(t *table) {
 	var fields []arrow.Field
 	for _, c := range t.published.Visible() {
-		f := arrow.Field{Name: c.Name, Type: arrow.Null, Nullable: true} // columns of this type are not stored
-		if i := slices.IndexFunc(t.fields, named(c.Stored)); i >= 0 {
-			f.Type = t.fields[i].Type
-		}
-		fields = append(fields, f)
+		fields = append(fields, arrow.Field{Name: c.Name, Type: t.typeOf(c.Stored), Nullable: true})
 	}
 	m.Schema, m.Key, m.Omitted, m.table = arrow.NewSchema(fields, nil), slices.Clone(t.Key), t.omitted, t
 	for i := range m.Key {
 		m.Key[i].Nullable = true
 	}
+}
+
+// typeOf returns the type of a view's column, by its stored name.
+func (t *table) typeOf(column string) arrow.DataType {
+	if i := slices.IndexFunc(t.fields, named(column)); i >= 0 {
+		return t.fields[i].Type
+	}
+	return arrow.Null // columns of this type are not stored
+}
+
+func (m *Materialized) notBuilt() error {
+	return base.WithKind(base.Retry, fmt.Errorf("view %q of job %s is still being built (%s): let the job run, and try "+
+		"again later", m.Name, m.snap.manifest.Job, m.Building))
 }
 
 // partitions returns the partitions from which readers take the rows.
@@ -92,8 +101,7 @@ func (m *Materialized) partitions() ([]*pb.Partition, error) {
 	case m.table.replaced != nil:
 		return m.table.replaced.Stage.Partitions, nil
 	case m.Building != "":
-		return nil, base.WithKind(base.Retry, fmt.Errorf("view %q of job %s is still being built (%s): let the job run, "+
-			"and try again later", m.Name, m.snap.manifest.Job, m.Building))
+		return nil, m.notBuilt()
 	}
 	return checkpoint.ViewPartitions(m.snap.manifest, m.table.stage)
 }

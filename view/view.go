@@ -92,7 +92,7 @@ func (v *View) version(manifest *pb.Manifest, pin *pb.Pin) *version {
 	return s
 }
 
-// Close closes the view and all views that At and AtSavepoint have returned for it.
+// Close closes the view and all views that At, AtSavepoint and Newest have returned for it.
 func (v *View) Close() {
 	if v.own {
 		v.fetcher.Close()
@@ -169,6 +169,19 @@ func (v *View) Refresh(ctx context.Context) error {
 	v.snap = next
 	v.readers.retain(next)
 	return nil
+}
+
+// Newest returns a view of the job's newest checkpoint, which is v itself if nothing has been
+// committed since. It makes one request, and is valid until v is closed.
+func (v *View) Newest(ctx context.Context) (*View, error) {
+	manifest, _, err := v.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if s := v.current(); s.pin == nil && manifest.Nonce == s.manifest.Nonce {
+		return v, nil
+	}
+	return v.of(manifest, nil), nil
 }
 
 // same reports whether both tables have the same name, stage and columns.

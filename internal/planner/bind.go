@@ -111,7 +111,8 @@ func (b *binder) bind(n *Node) bool {
 		spec.Key = b.chooseKey(n)
 	}
 	if spec.View != nil {
-		spec.View = &plan.ViewSpec{Name: spec.View.Name, Columns: n.In[0].Names(), Published: spec.View.Published}
+		spec.View = new(*spec.View)
+		spec.View.Columns = n.In[0].Names()
 	}
 	if spec.Lookup != nil {
 		table, err := join.TableOf(spec.Lookup)

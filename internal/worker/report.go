@@ -43,6 +43,7 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, manifest *pb.Man
 	}
 	x.outputs.report(r, p, e, manifest, x.clock.Now(), request)
 	x.sections.report(ctx, r, p, manifest)
+	x.sections.reportLogs(ctx, r, p, manifest)
 	x.publisher.report(r)
 	// This must come last, because compaction objects are indexed after all objects in p.
 	x.compactor.report(r, p)

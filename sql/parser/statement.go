@@ -167,6 +167,9 @@ func (p *parser) create() Statement {
 	default:
 		v := &CreateView{Materialized: kind != "view", Replace: replace, IfNotExists: p.take("if", "not", "exists")}
 		v.Name, v.Columns = p.qualifiedName(), p.columnList()
+		if v.Materialized && p.take("with") {
+			v.Options = p.options()
+		}
 		p.expect("as")
 		v.Query = p.query()
 		p.take("with", "data")

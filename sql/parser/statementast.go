@@ -44,6 +44,7 @@ type CreateView struct {
 	Name                               []Ident
 	Columns                            []Ident
 	Materialized, IfNotExists, Replace bool
+	Options                            []Option // only of a materialized view
 	Query                              *Query
 }
 

@@ -268,7 +268,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 	if v.computed, err = c.build(q, q.Outputs); err != nil {
 		return nil, err
 	}
-	spec := plan.ViewSpec{Name: r.name}
+	spec := plan.ViewSpec{Name: r.name, History: r.history}
 	if !slices.Equal(q.named(), q.Outputs) {
 		for k, o := range q.published {
 			spec.Published = append(spec.Published, plan.PublishedColumn{Name: q.schema.Field(k).Name, Stored: o.Name})

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/kernel"
@@ -74,6 +75,8 @@ type relation struct {
 	inserts []*parser.Insert
 	view    *parser.CreateView
 	stream  *sabot.Stream
+
+	history time.Duration // of a materialized view
 }
 
 func (r *relation) isMaterialized() bool { return r.view != nil && r.view.Materialized }
@@ -206,6 +209,9 @@ func (s *Script) create(src *source, statement parser.Statement, results map[str
 	case *parser.CreateView:
 		r.name = c.Name[len(c.Name)-1].Normalized()
 		r.view = c
+		if r.history, err = declared.History(src.text, c); err != nil {
+			return err
+		}
 		if s.declare(r, c.IfNotExists) && c.Materialized {
 			results[r.name] = r
 		}

@@ -3,6 +3,7 @@ package alltypes
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -14,7 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// A view returns exactly its input, with a scan and with a lookup of all keys.
+// A view returns exactly its input, with a scan, with a lookup of all keys, and from its history.
 func TestViewsOfEveryType(t *testing.T) {
 	tier.Integration(t)
 	for _, d := range types.All() {
@@ -22,8 +23,8 @@ func TestViewsOfEveryType(t *testing.T) {
 			t.Parallel()
 			in, job, bucket := input(d, false), sabot.NewJob(jobName), mem.New()
 			rows := job.Source("in", source{rows: in})
-			rows.View("keyed", "k")
-			rows.View("whole")
+			rows.View("keyed", "k").History(time.Hour)
+			rows.View("whole").History(time.Hour)
 			if _, err := run.Run(t.Context(), job, run.Options{Store: bucket, Lanes: 2, Partitions: 2}); err != nil {
 				t.Fatal(err)
 			}
@@ -38,6 +39,7 @@ func TestViewsOfEveryType(t *testing.T) {
 			}
 			for _, m := range views {
 				checkView(t, m, in)
+				checkHistory(t, state, m, in)
 			}
 		})
 	}
@@ -63,5 +65,30 @@ func checkView(t *testing.T, m *view.Materialized, in arrow.RecordBatch) {
 		if want := slices.Sorted(slices.Values(rowsOf(in))); !slices.Equal(slices.Sorted(slices.Values(got)), want) {
 			t.Errorf("view %s, read %d: got %q, want %q", m.Name, i, got, want)
 		}
+	}
+}
+
+func checkHistory(t *testing.T, state *view.View, m *view.Materialized, in arrow.RecordBatch) {
+	followed := []view.Followed{{Name: m.Name, Columns: m.Schema.Fields()}}
+	read := func() (got []string, end view.Cursor) {
+		f := view.NewFollower(state, followed, 100)
+		defer f.Close()
+		for {
+			step, err := f.Next(t.Context())
+			switch {
+			case err != nil:
+				t.Fatal(err)
+			case step == nil:
+				return slices.Sorted(slices.Values(got)), f.Cursor(0)
+			case step.Rows != nil:
+				got = append(got, rowsOf(step.Rows)...)
+			}
+		}
+	}
+	copied, end := read()
+	followed[0].From = view.Cursor{Log: end.Log} // before the first checkpoint
+	logged, _ := read()
+	if want := slices.Sorted(slices.Values(rowsOf(in))); !slices.Equal(copied, want) || !slices.Equal(logged, want) {
+		t.Errorf("view %s: the copy has %q and the log %q, want %q", m.Name, copied, logged, want)
 	}
 }

@@ -1,13 +1,16 @@
 package changelog
 
 import (
+	"encoding/binary"
 	"fmt"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/checkpoint/viewlog"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
@@ -40,7 +43,11 @@ func (ViewKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, e
 	keys, rows := lane.Store.Keys(), rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
 	entries := keys.Entries(rows.Spec(n.Spec.Name, operator.CopiesColumn))
 	entries.Sparse()
-	return &view{multiset: multiset{keys: keys, rows: rowstore.NewSet(rows, entries, -1, nil)}, out: n.Out}, nil
+	v := &view{multiset: multiset{keys: keys, rows: rowstore.NewSet(rows, entries, -1, nil)}, out: n.Out, log: lane.Log}
+	if v.log != nil {
+		v.changed = v.logChange
+	}
+	return v, nil
 }
 
 // View implements Kind.
@@ -57,19 +64,29 @@ func (ViewKind) Retention(n *operator.Node) ([]string, error) {
 	if n.In[0].Changelog {
 		rows = "the current rows"
 	}
-	return []string{fmt.Sprintf("%s, for queries by %s; %s", rows, strings.Join(n.In[0].Key, ", "),
-		operator.SizeOfRow(n.In[0].Columns.Fields()))}, nil
+	keeps := []string{fmt.Sprintf("%s, for queries by %s; %s", rows, strings.Join(n.In[0].Key, ", "),
+		operator.SizeOfRow(n.In[0].Columns.Fields()))}
+	if history := n.Spec.View.History; history > 0 {
+		keeps = append(keeps, fmt.Sprintf("the changes of the last %v", history))
+	}
+	return keeps, nil
 }
 
 // view is the operator of ViewKind.
 type view struct {
 	operator.Forward
 	multiset
-	out operator.RowType
+	out      operator.RowType
+	log      func(key, row []byte, copies int64) // nil without a history
+	encoder  viewlog.RowEncoder
+	key, row []byte // scratch space
 }
 
 // Batch implements Operator.
 func (v *view) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	if v.log != nil {
+		v.encoder.Bind(b.Cols)
+	}
 	v.apply(b)
 	return out.Emit(b)
 }
@@ -84,4 +101,12 @@ func (v *view) Replay(lo, hi uint64, out operator.Collector) (end uint64, err er
 		return lo, err
 	}
 	return end, r.flush()
+}
+
+// logChange logs a row with the key under which its segments store it.
+func (v *view) logChange(slot, entry uint32, row int32, sign int64) {
+	v.key = binary.BigEndian.AppendUint32(v.key[:0], rowkey.Hash32(v.keys.Hash(slot)))
+	v.key = append(append(v.key, v.keys.Key(slot)...), v.rows.Entries.Suffix(entry)...)
+	v.row = v.encoder.Append(v.row[:0], int(row))
+	v.log(v.key, v.row, sign)
 }

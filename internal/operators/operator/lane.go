@@ -36,6 +36,9 @@ type Lane struct {
 	// KeepsDuplicates is set for the two operators before a committed sink with a key. Several rows with
 	// the same key are then failures that may cancel out, instead of an error.
 	KeepsDuplicates bool
+	// Log receives the changes of a view with a history, as for viewlog.Buffer.Add. It is nil for
+	// other operators, and where nothing is committed.
+	Log func(key, row []byte, copies int64)
 }
 
 // ClosedAt returns Closed, or base.NoTime if the input has never ended.

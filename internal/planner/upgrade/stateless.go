@@ -47,7 +47,7 @@ func sameOptions(was, n *plan.Node) bool {
 		p.State, q.State = nil, nil
 		x.Process, y.Process = &p, &q
 	}
-	if x.View != nil && y.View != nil { // the names that readers see do not affect its rows
+	if x.View != nil && y.View != nil { // its history and the names that readers see do not affect its rows
 		x.View, y.View = &plan.ViewSpec{Columns: x.View.Columns}, &plan.ViewSpec{Columns: y.View.Columns}
 	}
 	x.ID, y.ID, x.Name, y.Name, x.Inputs, y.Inputs, x.Sink, y.Sink = 0, 0, "", "", nil, nil, nil, nil

@@ -22,6 +22,7 @@ type lane struct {
 	backfills []backfillNode // only those that had rows to replay when the lane started
 	guards    []*guard
 	sinks     []*sinkNode
+	viewLogs  []*viewLog
 	senders   []exchange.Sender
 	states    []*operatorState // keyed stages only
 	ranges    []rowkey.Range   // of the lane's partitions
@@ -99,7 +100,7 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	return p, nil
 }
 
-// takeRows moves the lane's output rows and dead letters to p.
+// takeRows moves the lane's output rows, changes of views and dead letters to p.
 func (l *lane) takeRows(p *part) {
 	for _, s := range l.sinks {
 		if r := s.take(); r != nil {
@@ -107,6 +108,10 @@ func (l *lane) takeRows(p *part) {
 			p.rows = append(p.rows, r)
 			p.bytes += r.bytes
 		}
+	}
+	for _, v := range l.viewLogs {
+		p.bytes += v.bytes
+		p.logs = append(p.logs, v.take())
 	}
 	p.dead, p.deadRows, p.causes = l.dead.take()
 	p.bytes += int64(len(p.dead))

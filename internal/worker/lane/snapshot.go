@@ -39,6 +39,7 @@ type part struct {
 	frozen       []*objstate.Frozen // by operator
 	stall        time.Duration      // longest stall of the lane
 	rows         []*pendingRows
+	logs         []*pendingLog
 	keep         int64 // output rows up to this size stay in memory until they are published
 	splits       []splitState
 	counts       map[string]counts
@@ -198,6 +199,9 @@ func (e *encoded) encode() error {
 			return fmt.Errorf("encode state of stage %d lane %d: %w", e.stage, e.index, err)
 		}
 	}
+	for _, l := range e.logs {
+		l.encode()
+	}
 	for _, r := range e.rows {
 		keep := r.bytes <= e.keep // otherwise the publisher reads them back
 		for len(r.batches) > 0 {
@@ -235,6 +239,9 @@ func (e *Encoded) Size() (n int) {
 		for _, s := range x.segments {
 			n += len(s.data)
 		}
+		for _, l := range x.logs {
+			n += objstore.Pieces(l.frames).Len()
+		}
 	}
 	for _, s := range e.Outputs {
 		n += s.Data.Len()
@@ -247,8 +254,10 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 	// Each lane adds its positions, watermarks and state; counts are summed over the lanes.
 	r.Ended = true
 	ops, why := map[string]counts{}, causes{}
+	var logs []*pendingLog
 	for _, x := range e.lanes {
 		x.addTo(r, p)
+		logs = slices.Concat(logs, x.spilled.logs, x.logs)
 		for name, n := range x.counts {
 			ops[name] = ops[name].plus(n)
 		}
@@ -260,6 +269,7 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 		r.Behind, r.FailOnBad = r.Behind || x.behind, r.FailOnBad || x.failOnBad
 	}
 	reportCounts(r, ops, why)
+	reportLogs(r, p, logs)
 }
 
 // addTo adds the splits, partitions, state and dead letters of a lane to a report.
@@ -358,6 +368,7 @@ func (s segmentBytes) reference(rng rowkey.Range, object uint32, offset int64) *
 type spilled struct {
 	segments []segmentBytes
 	outputs  []OutputRows
+	logs     []*pendingLog
 	dead     []spilledLetters
 }
 

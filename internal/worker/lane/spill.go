@@ -65,6 +65,9 @@ func (l *lane) throttle() error {
 	for _, s := range l.sinks {
 		bytes += s.bytes
 	}
+	for _, v := range l.viewLogs {
+		bytes += v.bytes
+	}
 	if bytes < max(minSpill, l.held.limit/int64(2*l.spiller.snapshots.lanes)) {
 		return nil
 	}
@@ -75,7 +78,7 @@ func (l *lane) throttle() error {
 	return l.spillRows(n)
 }
 
-// spillRows uploads the lane's output rows and dead letters for snapshot n.
+// spillRows uploads the lane's output rows, changes of views and dead letters for snapshot n.
 func (l *lane) spillRows(n exchange.Snapshot) error {
 	e, p := &encoded{part: &part{keep: -1}}, pack.NewSpill()
 	l.takeRows(e.part)
@@ -85,6 +88,10 @@ func (l *lane) spillRows(n exchange.Snapshot) error {
 	for _, o := range e.outputs {
 		o.spilled, o.Data = p.Add(o.Data...), nil
 		l.spilled.outputs = append(l.spilled.outputs, o)
+	}
+	for _, log := range e.logs {
+		log.spill(p)
+		l.spilled.logs = append(l.spilled.logs, log)
 	}
 	if len(e.dead) > 0 {
 		l.spilled.dead = append(l.spilled.dead, spilledLetters{p.Add(e.dead), e.deadRows, false})

@@ -112,7 +112,13 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	node.label, node.changelog = spec.Label(), n.ReadsChangelog()
 	node.to, node.late = b.splitLate(to[spec.ID])
 	unreplayed := checkpoint.Unreplayed(b.manifest, spec.Name, l.ranges)
+	var log func(key, row []byte, copies int64)
+	if spec.View != nil && spec.View.History > 0 && b.opt.tap == nil {
+		v := &viewLog{table: spec.Name, history: spec.View.History, held: l.held}
+		l.viewLogs, log = append(l.viewLogs, v), v.add
+	}
 	op, err := kind.Open(&n.Node, operator.Lane{
+		Log:         log,
 		Filter:      newRuntimeFilter(n, node),
 		Store:       state.Store,
 		Now:         b.opt.Clock.Now,

@@ -43,6 +43,7 @@ func conversionError(operator, what string, err error) error {
 
 // clear removes all segments of a table.
 func (w *Rewriter) clear(table string) {
+	checkpoint.EndViewLog(w.manifest, table)
 	for _, p := range checkpoint.Partitions(w.manifest) {
 		p.Refs = slices.DeleteFunc(p.Refs, func(r *pb.Reference) bool { return r.Table == table })
 	}

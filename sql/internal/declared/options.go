@@ -185,3 +185,10 @@ func (o *Options) Destination(n option.Node) option.Sink {
 	}
 	return c.Sink(o.Value(c.Name, &n))
 }
+
+// History decodes the options of a materialized view, and returns how long its changes are kept.
+func History(text string, c *parser.CreateView) (history time.Duration, err error) {
+	o := &Options{Source: text}
+	o.Value("a materialized view", o.Tree(c.Start, c.Options)).Decode(option.Fields{"history": &history})
+	return history, o.Err
+}

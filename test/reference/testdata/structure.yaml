@@ -82,6 +82,7 @@ definitions:
     properties:
       from: {$ref: "#/definitions/from"}
       key: {description: The columns that identify a row., allOf: [$ref: "#/definitions/list"]}
+      history: {description: How long the changes of the view are kept., allOf: [$ref: "#/definitions/duration"]}
 
   operator:
     type: object

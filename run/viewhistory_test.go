@@ -1,0 +1,98 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// followViews follows the views of a viewJob, and compares them with the oracle whenever it has
+// caught up. The returned function waits for a last comparison.
+func followViews(t *testing.T, bucket objstore.Bucket, source metering, poll time.Duration) (stop func()) {
+	polling, cancel := context.WithCancel(t.Context())
+	done := make(chan error, 1)
+	go func() {
+		v, err := view.Open(t.Context(), bucket, "meters")
+		for errors.Is(err, objstore.ErrNotFound) && clock.Real().Sleep(polling, poll) == nil {
+			v, err = view.Open(t.Context(), bucket, "meters")
+		}
+		if err == nil {
+			defer v.Close()
+			err = followUntil(t.Context(), v, source, func() bool { return clock.Real().Sleep(polling, poll) != nil })
+		}
+		done <- err
+	}()
+	return func() {
+		cancel()
+		if err := <-done; err != nil && t.Context().Err() == nil {
+			t.Error(err)
+		}
+	}
+}
+
+func followUntil(ctx context.Context, v *view.View, source metering, isLastPoll func() bool) error {
+	var followed []view.Followed
+	var got []map[string]int
+	for _, name := range []string{"counts", "sizes", "rows"} {
+		m, err := v.Find(name)
+		if err != nil {
+			return err
+		}
+		followed = append(followed, view.Followed{Name: name, Columns: m.Schema.Fields()})
+		got = append(got, map[string]int{})
+	}
+	f := view.NewFollower(v, followed, 100)
+	defer f.Close()
+	for last := false; ; {
+		step, err := f.Next(ctx)
+		if err != nil {
+			return err
+		}
+		if step != nil {
+			applyStep(got[step.View], step)
+			continue
+		}
+		want := viewOracle(source, f.View().Manifest())
+		for i, view := range followed {
+			if !maps.Equal(got[i], want[view.Name]) {
+				return fmt.Errorf("at checkpoint %d, the follower has wrong rows of %s", f.View().Epoch(), view.Name)
+			}
+		}
+		if last {
+			return nil
+		}
+		last = isLastPoll()
+		newest, err := f.View().Newest(ctx)
+		if err != nil {
+			return err
+		}
+		f.MoveTo(newest)
+	}
+}
+
+func applyStep(copies map[string]int, step *view.Step) {
+	if step.Gap != view.NoGap {
+		clear(copies)
+	}
+	for i := 0; step.Rows != nil && i < int(step.Rows.NumRows()); i++ {
+		var values []string
+		for _, c := range step.Rows.Columns() {
+			values = append(values, view.Text(c, i))
+		}
+		row, sign := strings.Join(values, " "), 1
+		if step.Signs != nil {
+			sign = int(step.Signs[i])
+		}
+		if copies[row] += sign; copies[row] == 0 {
+			delete(copies, row)
+		}
+	}
+}
