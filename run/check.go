@@ -65,7 +65,7 @@ func executePreview(ctx context.Context, f preflight.PreviewFlags, o Options, st
 	if err != nil {
 		return err
 	}
-	ctx = dryrun.With(bucketurl.With(ctx, o.Buckets...), nil)
+	ctx = dryrun.With(o.withBuckets(ctx), nil)
 	inputs := map[string]preflight.Input{}
 	err = preflight.Within(ctx, f.Timeout, func(ctx context.Context) error {
 		if err := r.resolve(ctx, nil); err != nil {
@@ -103,7 +103,7 @@ func executeCheck(ctx context.Context, f checkFlags, o Options, stdout io.Writer
 	report.Section("job").Problem(err)
 	if err == nil {
 		c := &checker{jobProcess: r, report: report, inputs: map[string]preflight.Input{}}
-		c.checkAll(bucketurl.With(ctx, o.Buckets...))
+		c.checkAll(o.withBuckets(ctx))
 	}
 	if report.Print(stdout) > 0 {
 		return exitUsage

@@ -100,7 +100,7 @@ func runCoordinator(ctx context.Context, job *sabot.Job, o Options, listen accep
 		return Result{}, errDrainCluster
 	}
 	o.role = roleCoordinator
-	ctx = bucketurl.With(ctx, o.Buckets...)
+	ctx = o.withBuckets(ctx)
 	r, done, err := openToLead(ctx, job, o)
 	if err != nil {
 		return Result{}, err
@@ -287,7 +287,7 @@ func runWorker(ctx context.Context, job *sabot.Job, o Options, name string, conn
 		return errDrainCluster
 	}
 	o.role = roleWorker
-	ctx = bucketurl.With(ctx, o.Buckets...)
+	ctx = o.withBuckets(ctx)
 	r, done, err := open(ctx, job, o)
 	if err != nil {
 		return err

@@ -15,7 +15,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/fanout"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
-	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
 const (
@@ -42,7 +41,7 @@ func IsTask(payload []byte) bool { return fanout.IsTask(payload) }
 // has opened the bucket, the reply carries the error.
 func Task(ctx context.Context, job *sabot.Job, o Options, payload []byte) (reply []byte, err error) {
 	o.role, o.UntilIdle = roleWorker, true
-	ctx = bucketurl.With(ctx, o.Buckets...)
+	ctx = o.withBuckets(ctx)
 	r, done, err := open(ctx, job, o)
 	if err != nil {
 		return nil, err

@@ -55,7 +55,7 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 		return 0, err
 	}
 	plan.Job = cmp.Or(o.As, plan.Job)
-	ctx = bucketurl.With(ctx, o.Buckets...)
+	ctx = o.withBuckets(ctx)
 	r := &jobProcess{opt: o, job: job, plan: plan}
 	if f.Diff {
 		return r.showDiff(ctx, f, stdout)

@@ -202,7 +202,7 @@ func (o *Options) defaults() error {
 	if !(o.MaxBad >= 0 && o.MaxBad <= 1) {
 		errs = append(errs, fmt.Errorf("Options.MaxBad is %v: it must be from 0 to 1", o.MaxBad))
 	}
-	o.Bucket = cmp.Or(o.Bucket, ".sabot")
+	o.Bucket = cmp.Or(o.Bucket, defaultBucket)
 	o.Lease = cmp.Or(o.Lease, 5*time.Second)
 	if o.standby == nil {
 		o.standby = &standby{}
@@ -234,11 +234,19 @@ func serialized(notice func(string)) func(string) {
 	}
 }
 
+const defaultBucket = ".sabot"
+
+// withBuckets returns a context that gives connectors the program's drivers and the job's bucket.
+func (o *Options) withBuckets(ctx context.Context) context.Context {
+	home := bucketurl.Home{URL: cmp.Or(o.Bucket, defaultBucket), Store: o.Store}
+	return bucketurl.WithHome(bucketurl.With(ctx, o.Buckets...), home)
+}
+
 // Run runs a job in this process until its input has ended and all output is published. If ctx is
 // canceled first, Run takes a final checkpoint and returns context.Cause(ctx). Even after an error,
 // the Result describes any known progress. Use sabot.KindOf to classify errors.
 func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
-	ctx = bucketurl.With(ctx, o.Buckets...)
+	ctx = o.withBuckets(ctx)
 	r, done, err := openToLead(ctx, job, o)
 	if err != nil {
 		return Result{}, err

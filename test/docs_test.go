@@ -43,7 +43,8 @@ func TestDocsNameWhatExists(t *testing.T) {
 	}
 	docs = append(append(docs, adrs...), "../README.md", "../CONTRIBUTING.md", "../testdata/README.md")
 	guides, _ := filepath.Glob("../docs/coming-from/*.md")
-	docs = append(append(docs, guides...), "../docs/connectors/tick.md", "../SECURITY.md", "../CHANGELOG.md")
+	docs = append(append(docs, guides...), "../docs/connectors/tick.md", "../docs/connectors/view.md",
+		"../SECURITY.md", "../CHANGELOG.md")
 	for _, doc := range docs {
 		body, err := os.ReadFile(doc)
 		if err != nil {

@@ -16,7 +16,8 @@ type TableChange struct {
 }
 
 // Capture checks two sources that share a change log. Their tables must be empty and have two
-// string columns, the first of which is the key. Commit applies changes in one transaction.
+// string columns, the first of which is unique. A source may have it as its key. Commit applies
+// changes in one transaction.
 //
 // Between transactions, the rows read so far must equal a state that the database had. The reader
 // is reopened at every position, including during the initial snapshot and a resnapshot.
@@ -32,8 +33,8 @@ func Capture(t *testing.T, sources [2]connectors.CaptureSource, commit func([]Ta
 			t.Fatal(err)
 		}
 		key, ok := connectors.ChangeKey(schema)
-		if !ok || len(key) != 1 || len(splits) != 1 {
-			t.Fatalf("Describe returns the key %q and %d splits, want a ChangeSchema with one of each", key,
+		if !ok || len(key) > 1 || len(splits) != 1 {
+			t.Fatalf("Describe returns the key %q and %d splits, want a ChangeSchema and one split", key,
 				len(splits))
 		}
 		table := connectors.CapturedTable{Source: source, Schema: schema, Key: key, AtomicSnapshot: true}
@@ -128,7 +129,12 @@ func (c *captureTrial) add(table int, chunk connectors.Chunk) {
 	rows := chunk.Rows
 	defer rows.Release()
 	for i := range int(rows.NumRows()) {
-		c.got.apply(TableChange{table, chunk.Changes.Ops[i], rows.Column(0).ValueStr(i),
-			rows.Column(1).ValueStr(i)})
+		change := TableChange{table, chunk.Changes.Ops[i], rows.Column(0).ValueStr(i), rows.Column(1).ValueStr(i)}
+		// Without a key, a new version of a row may arrive before the old one is deleted.
+		isOldVersion := change.Op == connectors.OpDelete && len(c.tables[table].Key) == 0 &&
+			c.got[TableChange{Table: table, ID: change.ID}] != change.Value
+		if !isOldVersion {
+			c.got.apply(change)
+		}
 	}
 }

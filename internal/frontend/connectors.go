@@ -5,6 +5,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/http"
 	"github.com/sabot-stream/sabot/connectors/iceberg"
 	"github.com/sabot-stream/sabot/connectors/iceberg/glue"
+	"github.com/sabot-stream/sabot/connectors/jobview"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/connectors/kinesis"
 	"github.com/sabot-stream/sabot/connectors/option"
@@ -29,6 +30,7 @@ var Connectors = []option.Connector{
 	kinesis.Connector(),
 	stdout.Connector(),
 	tick.Connector(),
+	jobview.Connector(),
 }
 
 // Formats lists the formats by name. Connectors must not import the list, or every Go job

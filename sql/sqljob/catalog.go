@@ -34,7 +34,7 @@ const maxInlined = 1000
 
 // Relation implements binder.Catalog.
 func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
-	r, err := c.script.lookup(name)
+	r, err := c.lookup(name)
 	if err != nil {
 		return binder.Entry{}, err
 	}

@@ -115,13 +115,23 @@ func (t *Table) columnName(id parser.Ident) string {
 
 // File returns the table for a path or URL in a statement. The options may be nil.
 func File(text string, at parser.Span, url string, options []parser.Option) (*Table, error) {
-	literal := func(name, value string) parser.Option {
-		return parser.Option{Span: at, Name: name, Value: &parser.Literal{Span: at, Kind: parser.StringLiteral, Text: value}}
-	}
 	id := parser.Ident{Span: at}
 	id.Name, _, _ = strings.Cut(path.Base(url), ".")
-	options = append([]parser.Option{literal("connector", "file"), literal("url", url)}, options...)
+	options = append([]parser.Option{literal(at, "connector", "file"), literal(at, "url", url)}, options...)
 	return New(text, &parser.CreateTable{Span: at, Name: []parser.Ident{id}, Options: options})
+}
+
+// JobView returns the table for a view of another job in the same bucket.
+func JobView(text string, at parser.Span, job, view string) (*Table, error) {
+	id := parser.Ident{Span: at}
+	id.Name, id.Quoted = view, true
+	options := []parser.Option{literal(at, "connector", "view"), literal(at, "job", job), literal(at, "view", view)}
+	return New(text, &parser.CreateTable{Span: at, Name: []parser.Ident{id}, Options: options})
+}
+
+func literal(at parser.Span, name, value string) parser.Option {
+	text := &parser.Literal{Span: at, Kind: parser.StringLiteral, Text: value}
+	return parser.Option{Span: at, Name: name, Value: text}
 }
 
 func (t *Table) list(names []string) *option.Node {
