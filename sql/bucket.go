@@ -76,6 +76,9 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 			if err := x.warnOfFailure(ctx, job, names[found[0]]); err != nil {
 				return nil, err
 			}
+			if x.subscription != nil {
+				return x.subscription.table(job, views[found[0]])
+			}
 			return published.Table(views[found[0]]), x.checkOnce(job, names[found[0]])
 		}
 		if exists && (len(name) > 1 || job == x.db.opt.Job) {
@@ -106,6 +109,15 @@ func (x *execution) checkOnce(job, name string) error {
 			"use CREATE VIEW, or add the materialized view to the job", job, name)
 	}
 	return nil
+}
+
+// checkFollowable refuses an input of a subscription that has no checkpoints.
+func (x *execution) checkFollowable(input string) error {
+	if x.subscription == nil {
+		return nil
+	}
+	return problem(sqlstate.Unsupported, "SUBSCRIBE follows the views of one job, and cannot read %s: add the "+
+		"query to a job, or repeat it, as with \\watch in psql", input)
 }
 
 // viewsOf is published.Jobs.Views for a caller that holds the lock.

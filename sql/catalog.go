@@ -111,6 +111,9 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	if r.view != nil {
 		return binder.Entry{View: r.view}, nil
 	}
+	if err := s.checkFollowable(fmt.Sprintf("the %s %q", r.kind(), r.name)); err != nil {
+		return binder.Entry{}, err
+	}
 	if r.external != nil {
 		t, err := s.externalTable(r.external)
 		return binder.Entry{Table: t}, err
@@ -141,6 +144,9 @@ func (s *snapshot) File(name binder.FileName) (*algebra.Table, error) {
 	grant, granted := s.files[name.At]
 	if !granted {
 		return nil, errNamesFile()
+	}
+	if err := s.checkFollowable("a file"); err != nil {
+		return nil, err
 	}
 	input := fmt.Sprintf("the file '%s'", grant.written)
 	t, err := fetch(s.execution, grant, func() (*algebra.Table, error) { return s.describeFile(grant) })

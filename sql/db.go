@@ -14,8 +14,10 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/published"
 	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/view"
 )
 
 // Options configures a DB.
@@ -53,6 +55,8 @@ type DB struct {
 	relations []*relation // in order of creation, so a view follows the relations that it reads
 	types     parser.UserTypes
 	origins   map[*parser.UserType]typeOrigin
+
+	polls published.Polls // has its own lock
 }
 
 // Open returns a DB without tables.
@@ -114,6 +118,10 @@ type execution struct {
 	warnings []string
 	memory   *inline.Budget // nil without a limit
 	jobs     *published.Jobs
+	// subscription takes the views that the statement reads. It is nil except in SUBSCRIBE.
+	subscription interface {
+		table(job string, m *view.Materialized) (*algebra.Table, error)
+	}
 
 	// files has the permissions that the text of the statement has got from its session, and those of
 	// the relations that it has named. No other file can be read.

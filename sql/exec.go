@@ -42,12 +42,16 @@ func (s *Session) parseScript(ctx context.Context, file, source string) ([]State
 }
 
 // Exec executes a statement. If that fails, the statement has changed no table, but out may have
-// received some rows. Errors have the type *Error.
+// received some rows. Errors have the type *Error. SUBSCRIBE needs a LiveOutput, and only ends with
+// an error.
 func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error) {
 	x := s.begin(st)
 	defer x.finish(&err)
 	if err := x.admit(); err != nil {
 		return err
+	}
+	if n, ok := st.Tree.(*parser.Subscribe); ok {
+		return x.subscribe(ctx, n, out)
 	}
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()

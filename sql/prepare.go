@@ -83,8 +83,7 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 				}
 			}
 		}
-		_, isQuery := st.Tree.(*parser.Query)
-		again = again && isQuery
+		again = again && columns != nil
 	}
 	return parameters, columns, err
 }
@@ -97,6 +96,13 @@ func (x *execution) check(ctx context.Context) ([]Column, error) {
 			return nil, err
 		}
 		return append([]Column{}, columnsOf(b, r)...), nil
+	}
+	if n, ok := x.Tree.(*parser.Subscribe); ok && n.Copy == nil {
+		b, r, _, err := x.bindOnce(ctx, n.Query)
+		if err != nil {
+			return nil, err
+		}
+		return changeColumns(columnsOf(b, r)), nil
 	}
 	if len(x.Parameters) == 0 {
 		return nil, nil

@@ -43,6 +43,9 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 	if v, ok := s.Tree.(*parser.CreateView); ok && v.Materialized {
 		return entry, true, problem(sqlstate.Unsupported, "a materialized view cannot read the system table %s", table)
 	}
+	if err := s.checkFollowable("the system table " + table); err != nil {
+		return entry, true, err
+	}
 	rows, err := s.system().Table(schema, table)
 	if err == nil {
 		entry.Table = algebra.Constant(algebra.Records{Schema: rows.Schema(), Batches: []arrow.RecordBatch{rows}})

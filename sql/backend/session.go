@@ -132,10 +132,7 @@ func (s *Session) Exec(ctx context.Context, st sql.Statement, out sql.Output) er
 		tag, err = s.release(st, n)
 	case *parser.Set:
 		return s.set(ctx, st, n, out)
-	case *parser.Subscribe:
-		return fail(st, sqlstate.Unsupported,
-			"SUBSCRIBE is only supported by the command sabot sql: in psql, use \\watch")
-	case *parser.Query, *parser.Show, *parser.Describe, *parser.Explain, *parser.Flush:
+	case *parser.Query, *parser.Subscribe, *parser.Show, *parser.Describe, *parser.Explain, *parser.Flush:
 		return s.Session.Exec(ctx, st, out)
 	default:
 		return s.write(ctx, st, out)

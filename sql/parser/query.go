@@ -219,11 +219,15 @@ func (p *parser) aliasName() Ident {
 	if last := p.tokens[p.at-1]; last.kind == number && p.peek(0).kind == word && last.End == p.peek(0).Start {
 		p.fail("a number cannot contain letters or underscores: put a space before a name")
 	}
-	if t := p.peek(0); p.take("as") || t.kind == quoted || (t.kind == word && !reservedWords[t.key]) {
+	if t := p.peek(0); p.take("as") || t.kind == quoted || (t.kind == word && !reservedWords[t.key] && !p.seesAfter()) {
 		return p.ident()
 	}
 	return Ident{}
 }
+
+// seesAfter reports whether AFTER begins the clause of SUBSCRIBE. It is not reserved, but no alias
+// is followed by a number.
+func (p *parser) seesAfter() bool { return p.sees("after") && p.peek(1).kind == number }
 
 func (p *parser) groupingItem() Expr {
 	defer p.descend()()

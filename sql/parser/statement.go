@@ -61,6 +61,8 @@ func (p *parser) statement() (s Statement) {
 		s = p.insert()
 	case p.sees("update"), p.sees("delete"), p.sees("truncate"):
 		s = p.update()
+	case p.take("copy", "(", "subscribe"):
+		s = p.copySubscription()
 	case p.take("copy"):
 		s = p.copyTo()
 	case p.take("explain"):
@@ -68,8 +70,8 @@ func (p *parser) statement() (s Statement) {
 		s = &Explain{Statement: p.statement()}
 	case p.takeAny("describe", "desc") != "":
 		s = &Describe{Query: p.queryOrTable()}
-	case p.takeAny("subscribe to", "subscribe") != "":
-		s = &Subscribe{Query: p.queryOrTable()}
+	case p.take("subscribe"):
+		s = p.subscribe()
 	case p.take("flush"):
 		s = &Flush{}
 	case p.take("set"):

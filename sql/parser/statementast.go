@@ -111,11 +111,16 @@ type Describe struct {
 	Query *Query
 }
 
-// Subscribe is SUBSCRIBE.
+// Subscribe is SUBSCRIBE, or COPY (SUBSCRIBE ...) TO STDOUT.
 type Subscribe struct {
 	Span
 	Query *Query
+	After *uint64     // a checkpoint; may be nil
+	Copy  *CopyFormat // nil without COPY
 }
+
+// CopyFormat has the options of COPY TO STDOUT.
+type CopyFormat struct{ CSV, Header bool }
 
 // Flush is FLUSH.
 type Flush struct{ Span }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -46,10 +45,6 @@ func (c *connection) interrupt(cause error) {
 	if cancel := c.cancel.Load(); cancel != nil {
 		(*cancel)(cause)
 	}
-}
-
-func refusal(state sqlstate.Code, format string, args ...any) error {
-	return &parser.Error{State: state, Message: fmt.Sprintf(format, args...)}
 }
 
 // run handles messages until the client leaves or violates the protocol.
@@ -199,7 +194,8 @@ func (c *connection) query(ctx context.Context, text string) error {
 	}
 	for i := 0; err == nil && i < len(statements); i++ {
 		if err = context.Cause(ctx); err == nil || i == 0 {
-			err = c.Exec(ctx, statements[i], &rows{sender: c.sender, session: c.Session.Session})
+			out := &rows{sender: c.sender, session: c.Session.Session}
+			err = c.Exec(ctx, statements[i], out.outputFor(statements[i]))
 		}
 	}
 	return err
@@ -335,7 +331,7 @@ func (c *connection) execute(ctx context.Context, m *pgproto3.Execute) error {
 	}
 	c.source = p.Source
 	out := &rows{sender: c.sender, session: c.Session.Session, described: true, columns: p.Columns, formats: p.Formats}
-	suspended, err := c.Execute(ctx, p, int64(max(0, int32(m.MaxRows))), out)
+	suspended, err := c.Execute(ctx, p, int64(max(0, int32(m.MaxRows))), out.outputFor(p.Statement))
 	if suspended {
 		c.send(&pgproto3.PortalSuspended{})
 	}

@@ -44,7 +44,6 @@ type Options struct {
 
 const (
 	maxStartupMessage = 10_000
-	maxMessage        = 4 << 20
 	startupTimeout    = 10 * time.Second
 	writeTimeout      = time.Minute // for a client that does not read its result
 	// maxStartupWrites bounds the rounds of negotiation, for each of which psql-wire recurses.

@@ -1,5 +1,5 @@
 // Package sqlshell runs SQL statements for a person: from a script, or from an interactive shell
-// with history and completion. It also implements SUBSCRIBE.
+// with history and completion. It also implements SUBSCRIBE for inputs without checkpoints.
 package sqlshell
 
 import (
@@ -13,6 +13,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/internal/cli/screen"
 	"github.com/sabot-stream/sabot/internal/cli/sqltable"
@@ -58,8 +59,7 @@ func (r *Runner) exec(ctx context.Context, st sql.Statement, w io.Writer) error 
 		}
 	}
 	if s, ok := st.Tree.(*parser.Subscribe); ok {
-		st.Tree = s.Query
-		err := r.subscribe(ctx, st)
+		err := r.subscribe(ctx, st, s)
 		if ctx.Err() != nil { // an interrupt is the normal end
 			return nil
 		}
@@ -68,12 +68,49 @@ func (r *Runner) exec(ctx context.Context, st sql.Statement, w io.Writer) error 
 	return r.Session.Exec(ctx, st, r.output(w))
 }
 
+// subscribe follows the checkpoints of a job. It repeats the query instead for a terminal, which
+// shows whole results, and if the session cannot follow its inputs.
+func (r *Runner) subscribe(ctx context.Context, st sql.Statement, s *parser.Subscribe) error {
+	needsCheckpoints := s.After != nil || s.Copy != nil
+	if needsCheckpoints || r.Format != nil || !screen.New(r.Out).IsTerminal() {
+		out := &liveOutput{Output: r.output(r.Out), isTable: r.Format == nil}
+		err := r.Session.Exec(ctx, st, out)
+		e, failed := errors.AsType[*sql.Error](err)
+		if !failed || e.State != sqlstate.Unsupported || needsCheckpoints || out.columns != nil {
+			return err
+		}
+	}
+	st.Tree = s.Query
+	return r.repeat(ctx, st)
+}
+
+// liveOutput implements sql.LiveOutput.
+type liveOutput struct {
+	sql.Output
+	isTable bool // each checkpoint gets its own, because a table is only printed at its end
+	columns []sql.Column
+}
+
+func (o *liveOutput) Begin(columns []sql.Column) error {
+	o.columns = columns
+	return o.Output.Begin(columns)
+}
+
+func (o *liveOutput) Commit() error {
+	if err := o.End(""); err != nil || !o.isTable {
+		return err
+	}
+	return o.Output.Begin(o.columns)
+}
+
+func (*liveOutput) Idle() error { return nil }
+
 // pollInterval is the pause between two checks of the inputs of a subscribed query.
 const pollInterval = 250 * time.Millisecond
 
-// subscribe runs a query whenever its inputs have changed, and shows the result if it differs. A
+// repeat runs a query whenever its inputs have changed, and shows the result if it differs. A
 // terminal gets the whole result in place, and any other output gets the changes.
-func (r *Runner) subscribe(ctx context.Context, st sql.Statement) error {
+func (r *Runner) repeat(ctx context.Context, st sql.Statement) error {
 	display, out, now := screen.New(r.Out), r.output(r.Out), clock.Real().Now
 	for last := (&backend.Result{}); ; {
 		began, result := now(), &backend.Result{}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -16,8 +17,11 @@ import (
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/backend"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 const shellVariable = "SABOT_TEST_SHELL"
@@ -115,6 +119,28 @@ type writerFunc func([]byte)
 func (w writerFunc) Write(p []byte) (int, error) {
 	w(p)
 	return len(p), nil
+}
+
+func TestSubscribeFollowsAJob(t *testing.T) {
+	tier.Integration(t)
+	bucket := mem.New()
+	job := sqljob.Parse("shop.sql", "create materialized view v as select 7 as n", nil)
+	if _, err := run.Run(t.Context(), job, run.Options{Store: bucket}); err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	got, db := "", sql.Open(sql.Options{Bucket: bucket})
+	r := Runner{Session: backend.New(db.Session(), 0), Format: sql.CSV, Out: writerFunc(func(p []byte) {
+		if got += string(p); strings.Contains(got, "commit") {
+			stop()
+		}
+	})}
+	err := r.Script(ctx, "", "subscribe shop.v")
+	want := regexp.MustCompile(`^_checkpoint,_op,n\n\d+,insert,7\n\d+,commit,\n$`)
+	if err != nil || !want.MatchString(got) {
+		t.Errorf("got %q, %v, want %s", got, err, want)
+	}
 }
 
 func TestSubscribePrintsChanges(t *testing.T) {

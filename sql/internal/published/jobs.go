@@ -76,6 +76,9 @@ func (j *Jobs) Commit(job string) (id [3]uint64) {
 	return id
 }
 
+// Opened returns the commit of a job that Views has found.
+func (j *Jobs) Opened(job string) *view.View { return j.opened[job] }
+
 // InUse reports whether the statement has found a job.
 func (j *Jobs) InUse() bool {
 	for _, v := range j.opened {
