@@ -48,6 +48,22 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 // jobView returns the view of a job that a name denotes, or nil if the name is not in the schema of
 // a job.
 func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.Table, error) {
+	job, v, err := x.findJobView(ctx, name)
+	if v == nil {
+		return nil, err
+	}
+	x.warnOfOmissions(job, v)
+	if err := x.warnOfFailure(ctx, job, v.Name); err != nil {
+		return nil, err
+	}
+	if x.subscription != nil {
+		return x.subscription.table(job, v)
+	}
+	return published.Table(v), x.checkOnce(job, v.Name)
+}
+
+// findJobView is like jobView, but returns the view itself, and its job.
+func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (string, *view.Materialized, error) {
 	id, schemas := name[len(name)-1], append(x.Settings.SearchPath(), x.db.opt.Job)
 	if len(name) > 1 {
 		schemas = []string{name[len(name)-2].Normalized()}
@@ -56,7 +72,7 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 	for _, job := range schemas {
 		if job == "public" {
 			if _, err := x.db.lookup(name); err == nil {
-				return nil, nil
+				return "", nil, nil
 			}
 		}
 		if (job == "public" && len(name) == 1 && x.db.opt.Job != job) || len(name) > 2 {
@@ -64,7 +80,7 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 		}
 		views, exists, err := x.viewsOf(ctx, job)
 		if err != nil {
-			return nil, err
+			return "", nil, err
 		}
 		var names []string
 		for _, v := range views {
@@ -72,21 +88,14 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 		}
 		if found := binder.Find(names, func(name string) string { return name }, id.Identifier); len(found) == 1 {
 			x.foundIn(job, name)
-			x.warnOfOmissions(job, views[found[0]])
-			if err := x.warnOfFailure(ctx, job, names[found[0]]); err != nil {
-				return nil, err
-			}
-			if x.subscription != nil {
-				return x.subscription.table(job, views[found[0]])
-			}
-			return published.Table(views[found[0]]), x.checkOnce(job, names[found[0]])
+			return job, views[found[0]], nil
 		}
 		if exists && (len(name) > 1 || job == x.db.opt.Job) {
 			missing = problem(sqlstate.UndefinedTable, "job %s has no view %q among %q%s", job, id.Name, names,
 				base.DidYouMean(id.Name, names))
 		}
 	}
-	return nil, missing
+	return "", nil, missing
 }
 
 // warnOfOmissions notes that the statement reads a view which lacks some rows.

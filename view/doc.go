@@ -47,6 +47,7 @@
 //
 // A job logs the changes of a materialized view that has a history. A Follower reads the rows of
 // some views and then their changes, one whole checkpoint at a time, and can resume from a Cursor.
+// Materialized.AsOf reads a view as it was.
 //
 // # Lifetime
 //

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -48,6 +49,19 @@ func (m *Materialized) AtCheckpoint(n uint64) (*Past, Cursor, error) {
 	}
 	isLater := func(checkpoint uint64, _ int64) bool { return checkpoint > n }
 	return &Past{m, l, isLater}, Cursor{Log: m.logID(l), Checkpoint: n}, nil
+}
+
+// AsOf returns the view as the job had last committed it at a time, according to the job's clock.
+func (m *Materialized) AsOf(t time.Time) (*Past, error) {
+	l, err := m.log()
+	if err != nil {
+		return nil, err
+	}
+	if since := time.UnixMicro(l.SinceUs); t.Before(since) {
+		text := func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+		return nil, m.outsideHistory(text(t), "begins at "+text(since))
+	}
+	return &Past{m, l, func(_ uint64, committedUs int64) bool { return committedUs > t.UnixMicro() }}, nil
 }
 
 func (m *Materialized) outsideHistory(what, bound string) error {

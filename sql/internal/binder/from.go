@@ -30,7 +30,7 @@ func (b *Binder) fromList(list []parser.From, outer *scope) source {
 func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 	switch f := f.(type) {
 	case *parser.TableRef:
-		if f.AsOf != nil {
+		if f.AsOf != nil && !b.readsPast(f) {
 			b.unsupported(f.AsOf, "FOR SYSTEM_TIME AS OF anywhere but on the right of a JOIN")
 		}
 		return b.tableRef(f, outer)
@@ -100,8 +100,14 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	name := f.Name[len(f.Name)-1].Normalized()
 	for s := outer; s != nil && len(f.Name) == 1; s = s.outer {
 		if r, ok := s.ctes[name]; ok {
+			if b.readsPast(f) {
+				b.unsupported(f.AsOf, "FOR SYSTEM_TIME AS OF for a query of WITH")
+			}
 			return b.derived(b.copyOf(r), name, f.Alias)
 		}
+	}
+	if b.readsPast(f) {
+		return b.scan(b.pastTable(f), name, f.Alias)
 	}
 	entry, err := b.env.Catalog.Relation(f.Name)
 	b.check(f, sqlstate.UndefinedTable, err)

@@ -166,7 +166,7 @@ func (k *block) windowBound(c *parser.Call) (e plan.Expr, ok bool) {
 // is an ordinary join with the current rows.
 func (b *Binder) timeJoin(j *parser.Join, left, right *algebra.Node, on parser.Expr, s *scope) *algebra.Node {
 	ref, _ := j.Right.(*parser.TableRef)
-	if !j.AsOf && (ref == nil || ref.AsOf == nil) {
+	if !j.AsOf && (ref == nil || ref.AsOf == nil || b.readsPast(ref)) {
 		return nil
 	}
 	if (j.Kind != "inner" && j.Kind != "left") || on == nil {

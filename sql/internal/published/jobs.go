@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -104,17 +105,26 @@ func Table(v *view.Materialized) *algebra.Table {
 	t := source{view: v}.table(v.Rows)
 	t.Narrow = func(conditions []plan.Expr) *algebra.Table {
 		if keys := keysOf(conditions, v.Key); keys != nil {
-			return source{v, keys}.table(min(v.Rows, int64(keys[0].Len())))
+			return source{view: v, keys: keys}.table(min(v.Rows, int64(keys[0].Len())))
 		}
 		return t
 	}
 	return t
 }
 
+// PastTable returns an earlier version of a view as a table. Its scans charge the later changes to
+// memory, which may be nil.
+func PastTable(v *view.Materialized, past *view.Past, memory *inline.Budget) *algebra.Table {
+	return source{view: v, past: past, memory: memory}.table(v.Rows)
+}
+
 // source reads a view in a query that runs once. It has no positions.
 type source struct {
 	view *view.Materialized
 	keys []arrow.Array // nil: all rows
+
+	past   *view.Past // replaces the current rows; may be nil
+	memory *inline.Budget
 }
 
 func (s source) table(rows int64) *algebra.Table {
@@ -141,7 +151,10 @@ func (s source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	if s.keys != nil {
 		batches = s.view.Lookup(ctx, s.keys, columns...)
 	}
-	r := &reader{schema: req.Schema}
+	r := &reader{schema: req.Schema, memory: s.memory}
+	if s.past != nil {
+		batches = s.past.Scan(ctx, r.hold, columns...)
+	}
 	r.next, r.stop = iter.Pull2(batches)
 	return r, nil
 }
@@ -150,7 +163,11 @@ type reader struct {
 	schema *arrow.Schema // may lack fields of structs
 	next   func() (arrow.RecordBatch, error, bool)
 	stop   func()
+	memory *inline.Budget // may be nil
+	held   int64
 }
+
+func (r *reader) hold(bytes int64) error { return r.memory.Resize(&r.held, bytes) }
 
 func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	rows, err, more := r.next()
@@ -168,5 +185,5 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 
 func (r *reader) Close() error {
 	r.stop()
-	return nil
+	return r.hold(0)
 }

@@ -1,0 +1,75 @@
+package sql
+
+import (
+	"errors"
+	"time"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/internal/published"
+	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// versioned returns the view of a job that a name denotes. No other relation has a past.
+func (s *snapshot) versioned(name []parser.Ident) (job string, m *view.Materialized, err error) {
+	job, m, err = s.findJobView(s.ctx, name)
+	s.check(0)
+	if m != nil || err != nil {
+		return job, m, err
+	}
+	r, err := s.db.lookup(name)
+	if err != nil {
+		return "", nil, err
+	}
+	return "", nil, problem(sqlstate.Unsupported, "only the materialized views of jobs have a past, and %q is a %s "+
+		"of this session: remove FOR SYSTEM_TIME AS OF", r.name, r.kind())
+}
+
+// Saved implements binder.PastCatalog.
+func (s *snapshot) Saved(name []parser.Ident, savepoint string) (*algebra.Table, error) {
+	job, current, err := s.versioned(name)
+	if err != nil {
+		return nil, err
+	}
+	newest := s.jobs.Opened(job)
+	isNamed := func(p *pb.Pin) bool { return p.Kind == pb.PinKind_SAVEPOINT && p.Name == savepoint }
+	if checkpoint.NewestKept(newest.Manifest(), isNamed) == nil {
+		return nil, nil
+	}
+	type savepointName [2]string
+	saved, err := fetch(s.execution, savepointName{job, savepoint}, func() (*view.View, error) {
+		return newest.AtSavepoint(s.ctx, savepoint)
+	})
+	s.check(0)
+	if err != nil {
+		return nil, problem(sqlstate.SystemError, "read savepoint %q of job %s: %v", savepoint, job, err)
+	}
+	m, err := saved.Find(current.Name)
+	if err != nil {
+		return nil, problem(sqlstate.UndefinedTable, "in savepoint %q, %v", savepoint, err)
+	}
+	s.warnOfOmissions(job, m)
+	return published.Table(m), nil
+}
+
+// AsOf implements binder.PastCatalog.
+func (s *snapshot) AsOf(name []parser.Ident, t time.Time) (*algebra.Table, error) {
+	_, m, err := s.versioned(name)
+	if err != nil {
+		return nil, err
+	}
+	if t.After(s.now) {
+		return nil, problem(outsideHistory, "FOR SYSTEM_TIME AS OF cannot read the future")
+	}
+	past, err := m.AsOf(t)
+	switch {
+	case errors.Is(err, view.ErrNoHistory):
+		return nil, problem(outsideHistory, "%v", err)
+	case err != nil:
+		return nil, err
+	}
+	return published.PastTable(m, past, s.memory), nil
+}
