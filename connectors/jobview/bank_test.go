@@ -51,6 +51,12 @@ type bank struct {
 	totals map[string]int
 }
 
+// isGranted reports whether the Terraform modules allow a follower this request about its producer.
+func isGranted(c fault.Call) bool {
+	_, object, _ := strings.Cut(c.Key, "/")
+	return (c.Op == fault.Get || c.Op == fault.GetRange) && (object == "CURRENT" || strings.HasPrefix(object, "packs/"))
+}
+
 func (b *bank) start(job string) {
 	abort, done := make(chan struct{}), make(chan error)
 	o := b.options(run.Options{Checkpoint: 500 * time.Millisecond, Abort: abort, Wait: true})
@@ -58,7 +64,7 @@ func (b *bank) start(job string) {
 	o.Store = fault.Wrap(b.bucket, func(c fault.Call) (f fault.Fault) {
 		switch n := random.IntN(100); {
 		case strings.HasPrefix(c.Key, job+"/"), !strings.Contains(c.Key, "/"), strings.HasPrefix(c.Key, "_"):
-		case c.Op != fault.Get && c.Op != fault.GetRange:
+		case !isGranted(c):
 			b.t.Errorf("job %s makes the request %v", job, c)
 		case n == 0 && c.Op == fault.GetRange:
 			released := make(chan struct{})

@@ -45,6 +45,7 @@ module "role" {
   prefix               = var.prefix
   job                  = var.job
   read                 = var.read
+  follows              = var.follows
   write                = var.write
   kms_keys             = local.kms_keys
   permissions_boundary = var.permissions_boundary

@@ -18,6 +18,7 @@ module "role" {
   prefix               = var.prefix
   job                  = var.job
   read                 = var.read
+  follows              = var.follows
   write                = var.write
   kms_keys             = compact(concat([var.kms_key], var.extra_kms_keys))
   permissions_boundary = var.permissions_boundary

@@ -44,6 +44,12 @@ variable "read" {
   default     = []
 }
 
+variable "follows" {
+  description = "Names of the jobs whose views this job follows. They must have the same bucket and prefix."
+  type        = list(string)
+  default     = []
+}
+
 variable "write" {
   description = <<-EOT
     The job's outputs: S3 URLs of folders, and ARNs of Kinesis streams, MSK topics, RDS database users, Glue tables, and

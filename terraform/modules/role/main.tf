@@ -42,6 +42,14 @@ locals {
       Resource = ["${local.s3}${var.bucket}"]
     },
     {
+      # Packs hold all state and waiting output of a job, not only its views. IAM cannot tell them apart.
+      Sid    = "FollowedJobs"
+      Action = ["s3:GetObject"]
+      Resource = flatten([for job in var.follows : [for objects in ["CURRENT", "packs/*"] :
+        "${local.s3}${join("/", compact([var.bucket, trim(var.prefix, "/"), job, objects]))}"
+      ]])
+    },
+    {
       Sid      = "Input"
       Action   = ["s3:GetObject"]
       Resource = local.read_objects

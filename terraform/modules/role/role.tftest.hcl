@@ -46,6 +46,30 @@ run "urls_become_resources" {
   }
 }
 
+run "followed_jobs_are_only_read" {
+  command = plan
+  variables {
+    follows = ["shop"]
+  }
+  assert {
+    condition = [for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s if !startswith(s.Sid, "State")] == [{
+      Sid      = "FollowedJobs"
+      Effect   = "Allow"
+      Action   = ["s3:GetObject"]
+      Resource = ["arn:aws:s3:::my-jobs/jobs/shop/CURRENT", "arn:aws:s3:::my-jobs/jobs/shop/packs/*"]
+    }]
+    error_message = "the policy has other rights: ${aws_iam_role_policy.job.policy}"
+  }
+}
+
+run "wildcards_are_not_followed" {
+  command = plan
+  variables {
+    follows = ["*"]
+  }
+  expect_failures = [var.follows]
+}
+
 run "paths_are_refused" {
   command = plan
   variables {

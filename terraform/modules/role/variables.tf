@@ -42,6 +42,16 @@ variable "read" {
   }
 }
 
+variable "follows" {
+  description = "Names of the jobs whose views this job follows. They must have the same bucket and prefix."
+  type        = list(string)
+  default     = []
+  validation {
+    condition     = alltrue([for job in var.follows : can(regex("^[a-z0-9][a-z0-9._-]{0,99}$", job))])
+    error_message = "Each entry of follows is the name of one job, without wildcards."
+  }
+}
+
 variable "write" {
   description = <<-EOT
     The job's outputs: S3 URLs of folders, and ARNs of Kinesis streams, MSK topics, RDS database users, Glue tables and schemas, and
