@@ -21,6 +21,9 @@ func (j *job) audit(old, manifest *pb.Manifest) {
 	a.stage(2, read)
 	a.outputs(read)
 	a.pins()
+	if j.logged {
+		a.follow(read)
+	}
 }
 
 // checkMonotonic checks that terms, generations, positions and watermarks never decrease.

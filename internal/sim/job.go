@@ -31,6 +31,8 @@ type job struct {
 	pinNeeds  map[string][]string       // by key of a copy: the objects that it references
 	restoring map[string]string         // by nonce of a restored manifest: id of the pin
 
+	follower follower
+
 	gone        departures
 	pausedUntil [allSplits]int              // step until which a split delivers no rows
 	contents    map[objstore.Version]string // bodies by version; see sameContent

@@ -129,6 +129,7 @@ func (j *job) freshStart(parts int) checkpoint.Start {
 		Now:     j.now,
 		Plan:    fmt.Appendf(nil, `{"job":%q}`, j.id),
 		Sources: []*pb.Source{src},
+		Tables:  j.tables(),
 		Stages:  []*pb.Stage{checkpoint.NewStage(1, count, parts), checkpoint.NewStage(2, count, parts)},
 	}
 }

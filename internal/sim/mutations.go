@@ -33,6 +33,7 @@ func (c *coordinator) apply(manifest *pb.Manifest, reports ...*pb.Report) checkp
 	if off[NoFloor] {
 		manifest.Floor = 0
 	}
+	since := checkpoint.ViewLogOf(manifest, viewTable).GetSince()
 	out := checkpoint.Apply(manifest, reports...)
 	manifest.Term, manifest.Floor, manifest.Groups = term, floor, groups
 	if out.Reason != checkpoint.Applied {
@@ -45,6 +46,7 @@ func (c *coordinator) apply(manifest *pb.Manifest, reports ...*pb.Report) checkp
 	c.j.tracef("applied checkpoint %d", n)
 	c.countApplied(manifest, reports, out)
 	c.j.checkQueues(manifest, sent)
+	c.j.mutateLog(manifest, since)
 	if off[MergeClosed] {
 		mergeClosed(manifest)
 	}

@@ -54,6 +54,10 @@ func mutations() []mutation {
 		{rules: []string{EarlySweep}, kind: Invocations},
 		{rules: []string{RebaseOn412}, kind: Invocations},
 		{rules: []string{ReuseNames}, kind: Invocations},
+		{rules: []string{ShowPartial}, kind: Logged},
+		{rules: []string{KeepLog}, kind: Logged},
+		{rules: []string{SilentExpiry}, kind: Logged},
+		{rules: []string{BlurCheckpoints}, kind: Logged, seed: 58},
 	}
 	for _, rule := range []string{
 		HalfReport, NoRestart, NoRowBounds, AppendCompact, TornOutputs, NoInputCheck, MixPeriods,

@@ -143,3 +143,15 @@ const (
 	// ClosePartial: a checkpoint inside a source transaction closes job-wide outputs.
 	ClosePartial = "whole transactions"
 )
+
+// The mutations of the log of a view.
+const (
+	// ShowPartial: readers get the changes of a checkpoint inside a source transaction.
+	ShowPartial = "whole transactions in a log"
+	// KeepLog: the log of a view continues after a restore.
+	KeepLog = "new log after a restore"
+	// SilentExpiry: pieces expire, but the log begins where it did.
+	SilentExpiry = "expiry moves the beginning of a log"
+	// BlurCheckpoints: the changes in a merged piece all belong to its last checkpoint.
+	BlurCheckpoints = "merges keep the checkpoints of changes"
+)

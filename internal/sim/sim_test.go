@@ -83,6 +83,18 @@ func TestInvocations(t *testing.T) {
 	runSeeds(t, n, Invocations, wantedInvocations)
 }
 
+// wantedLogged lists the events that must occur in histories with a view.
+var wantedLogged = []string{
+	"merges of logs", "logs read inside a transaction", "followers behind the history", "followers of a new log",
+	"restores", "fresh", "clones", "rescaled", "takeovers",
+}
+
+// TestLoggedSeeds runs random histories in which a follower reads the log of a view.
+func TestLoggedSeeds(t *testing.T) {
+	tier.Integration(t)
+	runSeeds(t, 60, Logged, wantedLogged)
+}
+
 // runSeeds runs n random histories, unless flags select the seeds.
 func runSeeds(t *testing.T, n int, kind Kind, wanted []string) {
 	if *seedFlag >= 0 {

@@ -17,6 +17,7 @@ type pendingSnapshot struct {
 	frozen  [3]bool // by stage
 	packs   []*pack
 	emitted []emitted
+	changed []row // the changes of the view
 
 	bodies map[string][]byte
 	keys   []string // of the objects that are not written yet
@@ -65,6 +66,9 @@ func (g *group) freeze(stage uint32) {
 		return
 	}
 	for _, p := range g.parts[stage] {
+		if stage == 1 {
+			f.changed = append(f.changed, p.unflushed...)
+		}
 		rp := &pb.ReportPartition{
 			Stage:        stage,
 			Lo:           p.lo,
@@ -104,6 +108,9 @@ func (g *group) completeSnapshot() {
 		f.packs = append(f.packs, g.newPack(r.Snapshot))
 	}
 	g.outputs(f)
+	if g.j.logged {
+		g.logChanges(f)
+	}
 	f.bodies = map[string][]byte{}
 	for _, x := range f.packs {
 		x.object.Size = int64(len(x.body))

@@ -133,6 +133,9 @@ func (j *job) mutateRestore(body, copied *pb.Manifest) {
 			o.Number = copied.Outputs[i].Number
 		}
 	}
+	if l := checkpoint.ViewLogOf(j.current, viewTable); l != nil && j.rules[KeepLog] {
+		body.ViewLogs = []*pb.ViewLog{{Table: l.Table, Term: l.Term}}
+	}
 	if j.rules[KeepGeneration] {
 		body.Generation = copied.Generation
 	}

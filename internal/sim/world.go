@@ -37,6 +37,7 @@ type world struct {
 	arrived       [allSplits]arrivals // by split
 	splitSchedule *splitSchedule      // when splits appear and disappear; nil: the history is not live
 	invocations   bool                // the history is one of Invocations
+	logged        bool                // the history is of the kind Logged
 	staged        bool                // each worker runs one stage, like the tasks of a function
 }
 
@@ -50,6 +51,7 @@ const (
 	// Invocations are short-lived processes that each run the whole job. They may overlap, and each
 	// commits its takeover together with its first checkpoint.
 	Invocations
+	Logged // like Steady, but the job has a view with a history, and a follower
 )
 
 func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
@@ -63,6 +65,8 @@ func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
 		w.newSplitSchedule()
 	case Invocations:
 		w.invocations = true
+	case Logged:
+		w.logged = true
 	}
 	w.newJob("job", workers)
 	return w
