@@ -34,14 +34,6 @@ func StoredColumns(manifest *pb.Manifest, p *plan.Plan) map[string]*arrow.Schema
 	return all
 }
 
-// isNew reports whether a node of the new plan has no past.
-func (d *decider) isNew(n *plan.Node) bool {
-	resumes := n.Source != nil && checkpoint.SuspendedOf(d.manifest.Suspended, n.Name, n.Source.Identity) != nil
-	return d.was.Node(n.Name) == nil && !resumes
-}
-
-func (d *decider) isNewBackfill(n *plan.Node) bool { return n.Kind == plan.KindBackfill && d.isNew(n) }
-
 // planStarts finds the nodes that start over.
 func (d *decider) planStarts() {
 	d.starts, d.restarts = map[string]bool{}, map[string]bool{}

@@ -168,6 +168,14 @@ type decider struct {
 	rehashed     map[uint32]bool // stages of the new plan whose keys have new hashes
 }
 
+// isNew reports whether a node of the new plan has no past.
+func (d *decider) isNew(n *plan.Node) bool {
+	resumes := n.Source != nil && checkpoint.SuspendedOf(d.manifest.Suspended, n.Name, n.Source.Identity) != nil
+	return d.was.Node(n.Name) == nil && !resumes
+}
+
+func (d *decider) isNewBackfill(n *plan.Node) bool { return n.Kind == plan.KindBackfill && d.isNew(n) }
+
 // retracts reports whether the output of a node of the new plan is a changelog.
 func (d *decider) retracts(n *plan.Node) bool { return d.now.Nodes[n.Name].Out.Changelog }
 
