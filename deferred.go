@@ -13,8 +13,8 @@ import (
 // stream that stands for their result. It is intended for front ends such as SQL. Inputs lists the streams
 // that build may read.
 //
-// Build is called at least once in every process, and must depend only on its argument. It returns nil if
-// it has no result, or has reported a problem.
+// Build is called at least once at every start of the job, but not by its workers; see [Job.Connect]. It
+// must depend only on its argument. It returns nil if it has no result, or has reported a problem.
 func (j *Job) Defer(build func(*Expansion) *Stream, inputs ...*Stream) *Stream {
 	return &Stream{j, j.add(plan.KindDeferred, "", build, inputs...)}
 }
@@ -94,7 +94,7 @@ func (j *Job) Resolve(start Start) (*plan.Plan, error) {
 	if err != nil || maps.Equal(p.Decisions, start.Earlier) {
 		return p, err
 	}
-	// Other processes start from the new decisions, and must arrive at the same plan.
+	// The next start begins with the new decisions, and must arrive at the same plan.
 	return j.expand(Start{Earlier: p.Decisions, Describe: start.Describe})
 }
 

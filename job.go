@@ -36,6 +36,7 @@ type Job struct {
 	scope     string            // the prefix of generated names; see Expansion.Own
 
 	statements []plan.Statement
+	connects   []ConnectFunc
 }
 
 // NewJob returns an empty job. Its name is the prefix of its objects in the bucket, and may

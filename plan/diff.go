@@ -24,6 +24,21 @@ func (p *Plan) Fingerprint(columns []string) string {
 	return hex.EncodeToString(sum[:])
 }
 
+// Digest returns a hash of a plan as its program has built it, and of its script.
+func (p *Plan) Digest() string {
+	h := xxh3.New()
+	for _, n := range p.Nodes {
+		if n.Process != nil { // binding fills in the rest
+			node := *n
+			node.Process, n = &ProcessSpec{InTimeOrder: n.Process.InTimeOrder}, &node
+		}
+		_, _ = h.Write(n.options()) // a hash never fails
+	}
+	_, _ = fmt.Fprint(h, p.Script)
+	sum := h.Sum128().Bytes()
+	return hex.EncodeToString(sum[:])
+}
+
 // options returns the node as JSON, without the columns and version of a lookup table, which may
 // change.
 func (n *Node) options() []byte {

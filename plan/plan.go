@@ -13,19 +13,30 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// Plan is the logical plan of a job. It is stored in the manifest, and compared with the job on
-// restart.
+// Plan is the list of a job's operators. It is stored in the bucket, from where workers open it, and
+// compared with the job on restart.
 type Plan struct {
 	Job   string  `json:"job"`
 	Nodes []*Node `json:"nodes"` // in topological order; Node.ID is the index
 	// Layouts maps StateDecl.Shape to a description of the Go type. Programs without that type
 	// use it to show state that is stored as bytes.
 	Layouts map[string]string `json:"layouts,omitempty"`
-	// Decisions records what the deferred parts of the job were built from, so that every process
+	// Decisions records what the deferred parts of the job were built from, so that the next start
 	// builds them alike. It is not part of the fingerprint.
 	Decisions map[string]string `json:"decisions,omitempty"`
 	// Script is empty unless the job is written in SQL. It is not part of the fingerprint either.
 	Script Script `json:"script,omitempty"`
+	// Program identifies the program that has built the plan. Only the same program has the connectors and
+	// functions of its nodes.
+	Program string `json:"program,omitempty"`
+	// Origins has Node.Owner and Node.At of a stored plan, by node name. Encode fills it in.
+	Origins map[string]Origin `json:"origins,omitempty"`
+}
+
+// Origin says where in its program a node comes from.
+type Origin struct {
+	Owner string `json:"owner,omitempty"`
+	At    string `json:"at"`
 }
 
 // Node returns the node with the given name, or nil.
@@ -76,7 +87,9 @@ func (p *Plan) Encode() ([]byte, error) {
 			full.Layouts[shape] = layout
 		}
 	}
+	full.Origins = map[string]Origin{}
 	for _, n := range p.Nodes {
+		full.Origins[n.Name] = cmp.Or(Origin{n.Owner, n.At}, p.Origins[n.Name])
 		if n.Process != nil {
 			for _, d := range n.Process.State {
 				note(d.KeyShape, d.KeyLayout)

@@ -83,8 +83,7 @@ type TopSpec struct {
 type AggregateSpec struct {
 	Aggs []Agg `json:"aggs"`
 	// Global states that the key is the int64 constant 0, and that its result exists even without rows.
-	// It does not affect the format of the state, so checkpoints and fingerprints leave it out.
-	Global bool `json:"-"`
+	Global bool `json:"global,omitempty"`
 }
 
 // ChangesSpec describes the conversion of a changelog to change events.

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -237,7 +238,8 @@ func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest
 	// This start has done what the recovery has asked for, and must not do it again.
 	r.mustCommit = r.mustCommit || old.GetRecovery() != nil || len(r.damaged) > 0
 	manifest.Recovery = nil
-	r.mustCommit = r.mustCommit || r.scriptChanged(old, manifest)
+	// Tasks open the committed plan, which changes even with a comment in the script.
+	r.mustCommit = r.mustCommit || (old != nil && !bytes.Equal(old.Plan, manifest.Plan))
 	// Drop the sample rows of removed sinks.
 	manifest.Latest = slices.DeleteFunc(manifest.Latest, func(l *pb.LatestRows) bool { return r.plan.Node(l.Sink) == nil })
 	if r.initial == nil {
@@ -439,25 +441,13 @@ func (k *clusterWorker) ensureWorker(ctx context.Context, manifest *pb.Manifest)
 		return nil
 	}
 	k.close(ctx)
-	schemas, err := committedSchemas(manifest)
+	graph, err := openStored(k.job, manifest, k.opt.DisableRules)
+	if sabot.KindOf(err) == sabot.Invalid {
+		return &graphMismatchError{fmt.Errorf("the graph of worker %q differs from the committed one: %w; start it "+
+			"with the same program and parameters as the coordinator", k.name, err)}
+	}
 	if err != nil {
 		return err
-	}
-	was, err := committedPlan(manifest)
-	if err != nil {
-		return err
-	}
-	p, err := resolveAs(k.job, was)
-	if err != nil {
-		return &graphMismatchError{err}
-	}
-	graph, err := planner.Bind(withTables(p, was).KeepChangelogs(was), schemas, k.opt.DisableRules...)
-	if err == nil && !graph.Matches(manifest) {
-		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("the graph of worker %q differs from the committed one: "+
-			"start it with the same program and parameters as the coordinator", k.name))
-	}
-	if err != nil {
-		return &graphMismatchError{err}
 	}
 	k.w, k.run = k.newWorker(k.name, graph, k.stop), manifest.Run
 	return nil

@@ -45,7 +45,7 @@ func executeDeadLetters(ctx context.Context, f deadLetterFlags, verb string, o O
 	}
 	if was, err := committedPlan(s.Manifest); err != nil {
 		return err
-	} else if resolved, err := resolveAs(job, was); err == nil { // otherwise the job has changed, and Run decides
+	} else if resolved, err := job.Attach(was); err == nil { // otherwise the job has changed, and Run decides
 		p = resolved
 	}
 	// A job with bounded input runs to its end, so that it emits its final results.

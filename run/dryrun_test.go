@@ -40,6 +40,11 @@ var dryRunJobs = map[string]func(w *workspace) (source, sink string){
 		return fmt.Sprintf(`postgres: {url: %q, table: a, create: true}`, db.URL),
 			fmt.Sprintf(`postgres: {url: %q, table: b, key: [n], create: true}`, db.URL)
 	},
+	"view": func(w *workspace) (string, string) {
+		w.text = "job: producer\nsources: {in: {" + csvSource + "}}\nviews: {v: {from: in}}"
+		w.expect("run --until-idle", 0)
+		return `view: {job: producer, view: v}`, `iceberg: {url: DIR/lake, key: [n]}`
+	},
 	"kinesis": nil, // its emulator belongs to its package, where conntest compares the splits of a dry run
 }
 

@@ -22,7 +22,15 @@ import (
 // resolve completes r.plan if the job has deferred parts, such as SQL. A run that has progress continues
 // from the decisions of old, which may be nil, so only the sources that an edit has added are described.
 func (r *jobProcess) resolve(ctx context.Context, old *pb.Manifest) error {
-	if r.job == nil || !r.job.Deferred() {
+	if r.job == nil {
+		return nil
+	}
+	outline, err := r.job.Plan()
+	if err != nil {
+		return err
+	}
+	defer func() { r.plan.Program = outline.Digest() }()
+	if !r.job.Deferred() {
 		return nil
 	}
 	d := &describer{ctx: ctx, was: &plan.Plan{}}
@@ -129,16 +137,22 @@ func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
 	return nil, err
 }
 
-// resolveAs returns the plan of a job as the process that committed was has built it. It does no I/O.
-func resolveAs(job *sabot.Job, was *plan.Plan) (*plan.Plan, error) {
-	p, err := job.Plan()
-	if job.Deferred() {
-		p, err = job.Resolve(sabot.Start{Earlier: was.Decisions, Describe: func(*plan.Node) (*arrow.Schema, error) {
-			return nil, errors.New("the committed job does not read it: use the same job as the coordinator")
-		}})
+// openStored returns the graph of a manifest, with the connectors and functions of job. It does no I/O.
+func openStored(job *sabot.Job, manifest *pb.Manifest, disabledRules []string) (*planner.Graph, error) {
+	schemas, err := committedSchemas(manifest)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		p.Job = was.Job
+	p, err := committedPlan(manifest)
+	if err != nil {
+		return nil, err
 	}
-	return p, err
+	if p, err = job.Attach(p); err != nil {
+		return nil, err
+	}
+	graph, err := planner.Open(p, schemas, disabledRules...)
+	if err == nil && !graph.Matches(manifest) {
+		err = sabot.WithKind(sabot.Invalid, errors.New("its functions have other columns or other state"))
+	}
+	return graph, err
 }

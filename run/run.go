@@ -344,8 +344,12 @@ func (r *jobProcess) runToEnd(ctx context.Context, leader objstore.Leadership) (
 // or is stopped.
 func (r *jobProcess) runStandalone(ctx context.Context, leader objstore.Leadership, graph *planner.Graph,
 	manifest *pb.Manifest, version objstore.Version) (Result, error) {
+	stored, err := openStored(r.job, manifest, r.opt.DisableRules)
+	if err != nil {
+		return Result{}, err
+	}
 	toWorker, toCoordinator := coord.NewPipe()
-	w := r.newWorker("local", graph, nil)
+	w := r.newWorker("local", stored, nil)
 	driver := r.newDriver(graph)
 
 	// The job takes a final checkpoint after ctx is canceled, so it needs its own context.

@@ -1,7 +1,6 @@
 package run
 
 import (
-	"bytes"
 	"context"
 	"slices"
 
@@ -9,16 +8,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/objstore"
 )
-
-// scriptChanged reports whether the text of the job's SQL differs from that in old, as after an edit
-// of its comments. next is the first manifest of this start.
-func (r *jobProcess) scriptChanged(old, next *pb.Manifest) bool {
-	if old == nil || bytes.Equal(old.Plan, next.Plan) { // this saves most invocations the decoding
-		return false
-	}
-	was, err := committedPlan(old)
-	return err == nil && !slices.Equal(was.Script, r.plan.Script)
-}
 
 // updateScript stores the text of the job's SQL in the manifest of a finished run, if it has changed.
 // Such a run has no coordinator that could commit it.

@@ -3,12 +3,15 @@ package planner
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/changecodec"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -226,25 +229,48 @@ func bind(limit kernel.Limit, plan *plan.Plan, schemas map[string]*arrow.Schema,
 		return nil, base.WithKind(base.Invalid, err)
 	}
 	first := firstPass(limit, plan, schemas)
-	plan = first.plan
-	if len(first.bad) > 0 {
-		return nil, base.WithKind(base.Invalid, errors.Join(first.bad...))
+	first.wide = wide
+	return first.graph(disabledRules)
+}
+
+// Open returns the graph of a plan that Bind has produced, that has been stored, and whose nodes have their
+// connectors and functions again. It resolves no names and adds no nodes. It takes ownership of the plan.
+func Open(stored *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...string) (*Graph, error) {
+	schemas = maps.Clone(schemas)
+	for _, n := range stored.Nodes {
+		if schemas[n.Name] == nil || !isCaptured(n) {
+			continue
+		}
+		schema, err := changecodec.AddColumns(schemas[n.Name], connectors.OfSource(n.Impl).Changes)
+		if err != nil {
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("%s: source %q: %w", n.At, n.Name, err))
+		}
+		schemas[n.Name] = schema
+	}
+	first := &binder{plan: stored.KeepChangelogs(stored), schemas: schemas}
+	first.run()
+	return first.graph(disabledRules)
+}
+
+// graph completes the binding of a plan after its first pass.
+func (b *binder) graph(disabledRules []string) (*Graph, error) {
+	if len(b.bad) > 0 {
+		return nil, base.WithKind(base.Invalid, errors.Join(b.bad...))
 	}
 	// Bind again with only the columns in use. An error in this pass is a bug in the planner.
-	first.wide = wide
-	live := first.used()
-	projected := first.projected(live)
-	if len(first.bad) > 0 {
-		return nil, base.WithKind(base.Invalid, errors.Join(first.bad...))
+	live := b.used()
+	projected := b.projected(live)
+	if len(b.bad) > 0 {
+		return nil, base.WithKind(base.Invalid, errors.Join(b.bad...))
 	}
-	keyByWholeRows(plan, schemas, projected)
-	again := &binder{plan: plan, schemas: projected, before: first.nodes, live: live, limit: limit}
+	keyByWholeRows(b.plan, b.schemas, projected)
+	again := &binder{plan: b.plan, schemas: projected, before: b.nodes, live: live, limit: b.limit}
 	again.run()
 	if len(again.bad) > 0 {
 		return nil, base.WithKind(base.Internal, fmt.Errorf("bind the columns in use: %w", errors.Join(again.bad...)))
 	}
 	again.recordUses()
-	g := &Graph{Plan: plan, Nodes: again.nodes}
+	g := &Graph{Plan: b.plan, Nodes: again.nodes}
 	if err := g.divide(); err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}

@@ -51,15 +51,18 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	if r.stream != nil || (r.table != nil && r.table.Connector == "http") { // these cannot be read twice
 		c.generation = 1
 	}
-	key := instance{r.name, c.generation}
+	key, ref := instance{r.name, c.generation}, r.follows
+	if ref.View == "" {
+		ref.Table = r.name
+	}
 	switch {
 	case c.tables[key] != nil:
 	case r.stream != nil:
 		c.tables[key], err = c.streamTable(r)
 	case r.inserts != nil: // the sink has the table's name
-		c.tables[key], err = c.sourceTable(operatorName(r.name)+".source", r.source, r.table)
+		c.tables[key], err = c.sourceTable(operatorName(r.name)+".source", r.source, r.table, ref)
 	default:
-		c.tables[key], err = c.sourceTable(operatorName(r.name), r.source, r.table)
+		c.tables[key], err = c.sourceTable(operatorName(r.name), r.source, r.table, ref)
 	}
 	return binder.Entry{Table: c.tables[key]}, err
 }
@@ -75,7 +78,7 @@ func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
 			return nil, err
 		}
 		name := fmt.Sprintf("%s.%.6s", operatorName(cmp.Or(strings.Trim(t.Name, "*"), "file")), algebra.Hash(url))
-		if c.tables[key], err = c.sourceTable(name, r.source, t); err != nil {
+		if c.tables[key], err = c.sourceTable(name, r.source, t, reference{File: algebra.Hash(url)}); err != nil {
 			return nil, err
 		}
 	}
@@ -86,6 +89,7 @@ func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
 type tableSource struct {
 	name, at  string // of its operator
 	input     connectors.Source
+	reference reference
 	described *arrow.Schema
 	rows      *declared.Rows
 }
@@ -117,7 +121,7 @@ func (s *tableSource) isStoredIn(stored *arrow.Schema, columns []string) bool {
 	return true
 }
 
-func (c catalog) sourceTable(name string, src *source, t *declared.Table) (*algebra.Table, error) {
+func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref reference) (*algebra.Table, error) {
 	if c.generation > 1 {
 		name = fmt.Sprint(name, ".", c.generation)
 	}
@@ -125,7 +129,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table) (*alge
 	if err != nil {
 		return nil, err
 	}
-	s := &tableSource{name: name, at: src.place(t.Tree.Start), input: declaration.Input}
+	s := &tableSource{name: name, at: src.place(t.Tree.Start), input: declaration.Input, reference: ref}
 	if s.described, err = c.columnsOf(s.node(), algebra.Hash(fmt.Sprint(t.Columns))); err != nil {
 		return nil, err
 	}

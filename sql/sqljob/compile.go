@@ -184,7 +184,9 @@ func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err e
 		rows = func() *sabot.Stream { return c.backfill(c.read(&shared), shared.name, shared.name, q) }
 	case source != nil:
 		rows = func() *sabot.Stream { return c.read(source) }
-	case v == nil: // a constant, or a stream of the Go program
+	case t.Constant != nil:
+		return c.connectConstant(t)
+	case v == nil: // a stream of the Go program
 		return t, nil
 	case c.backfills(q, t):
 		rows = func() *sabot.Stream { return c.backfill(v.stored, v.Prefix, operatorName(v.name), q) }
@@ -197,6 +199,12 @@ func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err e
 	}
 	connected := *t
 	connected.Source = func(string, *sabot.Job) *sabot.Stream { return rows() }
+	if t.Lookup != nil {
+		connected.Lookup = func(name string) connectors.Table {
+			c.refer(name, c.sources[t].reference)
+			return t.Lookup(name)
+		}
+	}
 	connected.Partitioned = t.Partitioned || c.backfills(q, t)
 	return &connected, err
 }
@@ -207,6 +215,7 @@ func (c *compiler) read(s *tableSource) *sabot.Stream {
 		defer c.Own(s.name, s.name, s.at)()
 		c.streams[s.name] = s.rows.Convert(c.Job.Source(s.name, s.input, s.rows.Options...))
 		c.Decisions[sourceKey+s.name] = s.rows.ID
+		c.refer(s.name, s.reference)
 	}
 	return c.streams[s.name]
 }
@@ -287,7 +296,7 @@ func (c *compiler) checkInputs(q *result) (err error) {
 	before, inputs := strings.Fields(earlier), []string(nil)
 	for _, n := range q.Plan.Nodes {
 		t := q.tables[n.TableID]
-		if t == nil || t.IsConstant {
+		if t == nil || t.Constant != nil {
 			continue
 		}
 		input, source := algebra.Hash(t.ID, c.backfills(q, t)), c.sources[t]

@@ -25,6 +25,7 @@ func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 		return nil, fmt.Errorf("the source for %s.%s needs the name %q: rename the table or view that has it", job,
 			view, r.name)
 	}
+	r.follows = reference{Job: job, View: view}
 	var err error
 	r.table, err = declared.JobView(r.text, parser.Span{Start: r.offset}, job, view)
 	return r, err

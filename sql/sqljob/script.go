@@ -59,11 +59,16 @@ type Script struct {
 	job       *sabot.Job
 	relations []*relation
 	streams   []*sabot.Stream // of Table
+	files     []string        // the URLs that its queries name
 	types     parser.UserTypes
 }
 
 // New returns a script without tables, which adds its operators to a job.
-func New(job *sabot.Job) *Script { return &Script{job: job} }
+func New(job *sabot.Job) *Script {
+	s := &Script{job: job}
+	job.Connect(s.connector)
+	return s
+}
 
 // relation is a name in a script. Exactly one of table, view and stream is set.
 type relation struct {
@@ -77,6 +82,7 @@ type relation struct {
 	stream  *sabot.Stream
 
 	history time.Duration // of a materialized view
+	follows reference     // of a table that stands for the view of another job
 }
 
 func (r *relation) isMaterialized() bool { return r.view != nil && r.view.Materialized }
@@ -108,6 +114,7 @@ func (s *Script) Query(name, query string) *sabot.Stream {
 	if len(statements) == 1 {
 		if q, ok := statements[0].(*parser.Query); ok {
 			s.types.Resolve(q)
+			s.noteFiles(q)
 			r.view = &parser.CreateView{Query: q}
 		}
 	}
@@ -167,6 +174,7 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 	for _, inserts := range []bool{false, true} {
 		for _, statement := range statements {
 			s.types.Resolve(statement) // a type must be created before its use
+			s.noteFiles(statement)
 			var err error
 			if insert, ok := statement.(*parser.Insert); ok != inserts {
 				continue

@@ -18,11 +18,12 @@ import (
 
 // The keys of decisions.
 const (
-	newestKey  = "sql generation"
-	resultKey  = "sql result "  // and the name of a view or table: its statement
-	copyKey    = "sql copy "    // and a generation and the name of a view: the statement of its copy
-	columnsKey = "sql columns " // and the name of a source
-	sourceKey  = "sql source "  // and the name of a source: the ID of its table
+	newestKey    = "sql generation"
+	resultKey    = "sql result "    // and the name of a view or table: its statement
+	copyKey      = "sql copy "      // and a generation and the name of a view: the statement of its copy
+	columnsKey   = "sql columns "   // and the name of a source
+	sourceKey    = "sql source "    // and the name of a source: the ID of its table
+	connectorKey = "sql connector " // and the name of a source or a lookup: a reference
 )
 
 // statement is what a job has decided for a result. It is stored as JSON, and stays the same for as long

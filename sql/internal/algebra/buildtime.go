@@ -79,10 +79,11 @@ func (b *builder) lookup(n *Node) *sabot.Stream {
 	if residual != nil {
 		options = append(options, sabot.Where(combine(plan.OpAnd, substitute(residual, fields))))
 	}
+	name := b.name("lookup")
 	if n.KeepEmpty {
-		return in.LeftLookup(b.name("lookup"), scan.Table.Lookup, options...)
+		return in.LeftLookup(name, scan.Table.Lookup(name), options...)
 	}
-	return in.Lookup(b.name("lookup"), scan.Table.Lookup, options...)
+	return in.Lookup(name, scan.Table.Lookup(name), options...)
 }
 
 // relabeled marks the casts between timestamp types, so that the planner still knows the event time.

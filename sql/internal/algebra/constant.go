@@ -67,7 +67,7 @@ func Unit() *Node { return &Node{Op: ScanOp, Table: unit} }
 
 // Constant returns a table with rows that are part of the statement.
 func Constant(r Records) *Table {
-	t := &Table{Name: "values", ID: r.ID, IsConstant: true, Schema: r.Schema, Source: func(name string, job *sabot.Job) *sabot.Stream {
+	t := &Table{Name: "values", ID: r.ID, Constant: &r, Schema: r.Schema, Source: func(name string, job *sabot.Job) *sabot.Stream {
 		return job.Source(name, r, func(_ *sabot.Job, n *plan.Node) { n.Source.Constant = true })
 	}}
 	for _, b := range r.Batches {

@@ -69,9 +69,9 @@ type Table struct {
 	Key    []string // the primary key; nil: none
 	// ID identifies the rows of a table of a job, and ColumnID the values of one of its columns. If ColumnID
 	// is nil, the name does.
-	ID         string
-	ColumnID   func(name string) string
-	IsConstant bool // its rows are part of the statement
+	ID       string
+	ColumnID func(name string) string
+	Constant *Records // its rows, if they are part of the statement
 	// StoredNames has the name that Source gives each column, if that is not its name in Schema.
 	StoredNames map[string]string
 	// Collation is the default of the database that has the table. It is empty if that is Sabot's.
@@ -82,10 +82,11 @@ type Table struct {
 	Partitioned bool
 
 	// The next fields describe the source of a job. A query that runs once ignores time.
-	Changing  bool             // rows may be retracted
-	EventTime string           // the column of the watermark; empty: none
-	ProcTime  string           // a column of Schema that is declared AS PROCTIME(), which Source lacks
-	Lookup    connectors.Table // for FOR SYSTEM_TIME AS OF; nil if the connector has no lookups
+	Changing  bool   // rows may be retracted
+	EventTime string // the column of the watermark; empty: none
+	ProcTime  string // a column of Schema that is declared AS PROCTIME(), which Source lacks
+	// Lookup returns the connector for a lookup with the given name. It is nil if the connector has no lookups.
+	Lookup func(name string) connectors.Table
 
 	// Narrow returns a table that may lack rows which fail the conditions. They name columns of Schema.
 	// It may be nil.

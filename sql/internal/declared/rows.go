@@ -43,7 +43,7 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 		return nil, err
 	}
 	if len(r.added()) == 0 && !r.Changing {
-		r.Lookup = sabot.TableOf(s.Input)
+		r.Lookup = func(string) connectors.Table { return sabot.TableOf(s.Input) }
 	}
 	for i := range s.stored {
 		r.Checks = append(r.Checks, s.checks(i)...)
