@@ -1,7 +1,10 @@
 package run
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -9,12 +12,19 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -33,8 +43,17 @@ var editable = map[string][]string{
 		"",
 		"select k, s from totals where s > (select avg(s) from totals)",
 		"select sum(s), count(*) from totals",
-		"select k, n, weight from history left join kinds on k = id",
+		"select k, n, size from history left join kinds on k = id",
 		"select id, v from orders order by v desc, id limit 3",
+	},
+	// Its history has a follower. Some of these edits only swap or rename the columns.
+	"pairs": {
+		"select k::bigint a, sum(v) b from orders group by k",
+		"select k::bigint b, sum(v) a from orders group by k",
+		"select sum(v) b, k::bigint a from orders group by k",
+		"select k::bigint a, sum(v) c from orders group by k",
+		"select s a, k::bigint b from totals",
+		"select k::bigint a, w::bigint b from orders where id < 100",
 	},
 	"sink": {
 		"",
@@ -46,7 +65,13 @@ var editable = map[string][]string{
 	},
 }
 
-const history = "select k, count(*) n from events group by k"
+const history = "select k, count(*) n from events where k >= 0 group by k"
+
+// checksum is never edited either, and keeps all columns of orders stored. An edit that needs another column of a
+// table reads it again, and the job then stores it twice. That happens only to the small table kinds.
+const checksum = "select sum(k + v + w) from orders"
+
+var editCount = flag.Int("edits", 0, "number of edits in TestRandomEdits; 0: that of the tier")
 
 // editTrial edits a SQL job while its tables change, and compares all that it shows with Postgres.
 type editTrial struct {
@@ -56,31 +81,43 @@ type editTrial struct {
 	shown    map[string][]string        // the queries whose answers it may show, in terms of the tables
 	term     uint64                     // the last one before the current queries were deployed
 	settled  bool                       // the first start has caught up; until then, views may be incomplete
+	writes   int                        // since the job last caught up
+	followed view.Followed              // the view pairs, and the cursor of its follower
+	copies   map[string]int             // the rows that the follower has got
+	counts   map[string]int             // of events, to show what the trial has covered
+	tasks    atomic.Int64               // of invocations that have fanned out
 }
 
 // Every state that a view or a keyed sink shows is Postgres' answer to its old or its new definition, and no
-// edit needs a flag. Processes are killed in the middle of builds, and further edits overtake them.
+// edit needs a flag. Processes are killed in the middle of builds, and further edits overtake them. Each edit
+// is deployed as one process, as short runs, as a cluster or as invocations. In the end, the edits have left
+// little more state than a fresh start has.
 func TestRandomEdits(t *testing.T) {
 	tier.Integration(t)
-	server, seeds := servertest.StartPostgres(t), uint64(1)
+	t.Setenv("GOMEMLIMIT", "off") // small limits are for the state alone
+	server, edits := servertest.StartPostgres(t), 16
 	if tier.IsFull() {
-		seeds = 7
+		edits = 200
 	}
-	for m, mode := range []string{"process", "short", "cluster"} {
-		for i := range seeds {
-			seed := uint64(m)*100 + i
-			t.Run(fmt.Sprint(mode, "-", seed), func(t *testing.T) { newEditTrial(t, server.Database(t), seed, mode).play(10) })
-		}
+	c := newEditTrial(t, server.Database(t), *firstPlan)
+	c.play(cmp.Or(*editCount, edits))
+	c.compareWithFreshStart()
+	c.counts["tasks"] = int(c.tasks.Load())
+	for _, event := range slices.Sorted(maps.Keys(c.counts)) {
+		t.Logf("%s: %d", event, c.counts[event])
 	}
 }
 
-func newEditTrial(t *testing.T, db *servertest.Database, seed uint64, mode string) *editTrial {
-	c := &editTrial{capturedTrial: &capturedTrial{mode: mode, r: rand.New(rand.NewPCG(seed, 0)), db: db, folder: t.TempDir()}}
-	c.versions = map[string]string{"totals": editable["totals"][0], "history": history}
+func newEditTrial(t *testing.T, db *servertest.Database, seed uint64) *editTrial {
+	c := &editTrial{capturedTrial: &capturedTrial{r: rand.New(rand.NewPCG(seed, 0)), db: db, folder: t.TempDir()}}
+	c.versions = map[string]string{"totals": editable["totals"][0], "pairs": editable["pairs"][0], "history": history,
+		"checksum": checksum}
+	c.copies, c.counts = map[string]int{}, map[string]int{}
 	c.allowed, c.shown = map[string]map[string]bool{}, map[string][]string{}
 	db.Exec(`create table orders (id int primary key, k int, v int, w int);
-		create table kinds (id int primary key, weight int);
+		create table kinds (id int primary key, weight int, size int);
 		create table events (k int);
+		create schema earlier;
 		create table sink (k bigint primary key, s bigint);
 		create table seen (x xid8 primary key, answer text);
 		create function note() returns trigger language plpgsql as $$ begin
@@ -88,30 +125,32 @@ func newEditTrial(t *testing.T, db *servertest.Database, seed uint64, mode strin
 				on conflict (x) do update set answer = excluded.answer;
 			return null; end $$;
 		create trigger note after insert or update or delete or truncate on sink execute function note();
-		insert into orders select i, i % 7, i % 9, i % 5 from generate_series(1, 150) i;
-		insert into kinds select i, i % 3 from generate_series(0, 5) i`)
+		insert into orders select i, i % 7, i % 9, i % 5 from generate_series(1, 3000) i;
+		insert into kinds select i, i % 3, i % 4 from generate_series(1, 1000) i`)
 	c.cluster = newCluster(t, nil)
-	c.opt.Lanes, c.opt.Partitions = 1+c.r.IntN(3), 1+c.r.IntN(8)
-	c.opt.Rate = []int{0, 1000}[c.r.IntN(2)]
-	c.opt.Memory = []int64{0, 2}[c.r.IntN(2)] // all state is evicted, and every batch needs a checkpoint
-	c.opt.UntilIdle = mode == "short"
+	c.ctx = t.Context() // the trial may take long, but each of its waits is limited
 	return c
 }
 
 func (c *editTrial) play(edits int) {
 	c.addEvent()
-	c.deploy()
+	c.opt.Partitions = 4
+	c.deploy("process")
 	c.settle()
-	for range edits {
-		name := []string{"totals", "best", "sink"}[c.r.IntN(3)]
-		c.versions[name] = editable[name][c.r.IntN(len(editable[name]))]
-		c.t.Logf("%s: %s", name, c.versions[name])
-		c.deploy()
+	c.opt.Partitions = 0 // a cluster may change their number
+	modes, names := []string{"process", "short", "cluster", "invocation"}, slices.Sorted(maps.Keys(editable))
+	for i := range edits {
+		name := names[c.r.IntN(len(names))]
+		others := slices.DeleteFunc(slices.Clone(editable[name]), func(q string) bool { return q == c.versions[name] })
+		c.versions[name] = others[c.r.IntN(len(others))]
+		c.deploy(modes[i%len(modes)])
+		c.t.Logf("edit %d (%s, %d lanes, rate %d, memory %d) of %s: %s", i, c.mode, c.opt.Lanes, c.opt.Rate, c.opt.Memory,
+			name, c.versions[name])
+		c.counts["edits: "+c.mode]++
 		for range c.r.IntN(4) {
 			c.write()
-			c.supervise()
+			c.awaitCheckpoint()
 			c.disturb()
-			c.observe()
 		}
 		if c.r.IntN(3) > 0 {
 			c.settle()
@@ -121,34 +160,110 @@ func (c *editTrial) play(edits int) {
 	c.settle()
 }
 
-// deploy kills all processes, and starts the job with the current queries.
-func (c *editTrial) deploy() {
+// stop kills all processes.
+func (c *editTrial) stop() {
 	for _, p := range append(c.workers, c.leader) {
 		if p != nil {
-			p.kill()
-			c.checkExit(p)
+			c.kill(p)
 		}
+	}
+	c.wg.Wait() // they read c.job and c.opt
+	c.workers = nil
+}
+
+func (c *editTrial) kill(p *process) {
+	wasRunning := p.running()
+	p.kill()
+	c.checkExit(p)
+	if wasRunning && c.manifest().GetBuild() != nil {
+		c.counts["kills during a build: "+c.mode]++
+	}
+}
+
+// deploy kills all processes, and starts the job with the current queries.
+func (c *editTrial) deploy(mode string) {
+	c.stop()
+	c.mode, c.opt.UntilIdle, c.opt.Lanes = mode, mode == "short", 1+c.r.IntN(3)
+	c.opt.Rate = []int{0, 10_000}[c.r.IntN(2)]
+	c.opt.Memory = []int64{0, 2}[c.r.IntN(2)]   // all state is evicted, and every batch needs a checkpoint
+	if mode == "invocation" && c.opt.Rate > 0 { // a backlog makes it fan out, and no query selects these events
+		c.addEvents(fmt.Sprint("backlog-", c.ids.Add(1)), -1, 8000)
 	}
 	const captured = "create table %s with (connector = 'postgres', url = '${PGURL}', table = '%[1]s', create = true);\n"
 	text := fmt.Sprintf(captured, "orders") + fmt.Sprintf(captured, "kinds") +
 		"create table sink (k bigint primary key, s bigint) with (connector = 'postgres', url = '${PGURL}', table = 'sink', create = true);\n" +
 		"create table events (k int) with (connector = 'file', url = '" + c.folder + "/*.csv', watch = '50ms');\n"
-	for name, query := range c.versions {
-		switch {
+	for _, name := range slices.Sorted(maps.Keys(c.versions)) {
+		switch query := c.versions[name]; {
 		case query == "":
 			continue
 		case name == "sink":
 			text += "insert into sink " + query + ";\n"
+		case name == "pairs":
+			text += "create materialized view pairs with (history = '1h') as " + query + ";\n"
 		default:
 			text += "create materialized view " + name + " as " + query + ";\n"
 		}
 		c.shown[name] = append(c.shown[name], c.expanded(name))
 	}
 	c.recordAnswers()
-	job := func() *sabot.Job { return sqljob.Parse("meters.sql", text, map[string]string{"PGURL": c.db.URL}) }
-	c.wg.Wait() // the killed processes read c.job
-	c.workers, c.job, c.term = nil, job, c.manifest().GetTerm()
+	c.recordEarlierAnswers()
+	c.job = func() *sabot.Job { return sqljob.Parse("meters.sql", text, map[string]string{"PGURL": c.db.URL}) }
+	c.term = c.manifest().GetTerm()
 	c.start()
+}
+
+// start starts the coordinator, or the only process.
+func (c *editTrial) start() {
+	if c.mode == "invocation" {
+		c.leader = c.invoke()
+	} else {
+		c.capturedTrial.start()
+	}
+}
+
+// invoke starts an invocation, which may reach its deadline or fan out.
+func (c *editTrial) invoke() *process {
+	p, opt := &process{abort: make(chan struct{}), ended: make(chan struct{})}, c.opt
+	opt.Store, opt.Abort, opt.CatchUp = c.bucket, p.abort, 100*time.Millisecond
+	task := opt
+	opt.InvokeTask = func(ctx context.Context, payload []byte) ([]byte, error) {
+		c.tasks.Add(1)
+		return Task(ctx, c.job(), task, payload)
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, []time.Duration{time.Second, time.Minute}[c.r.IntN(2)])
+	c.wg.Go(func() {
+		defer close(p.ended)
+		defer cancel()
+		p.res, p.err = Invoke(ctx, c.job(), opt)
+		if p.err != nil && ctx.Err() != nil { // the platform would have killed it
+			p.err = ErrAborted
+		}
+	})
+	return p
+}
+
+// awaitCheckpoint waits until the current queries have been deployed, and then for a checkpoint of any build.
+func (c *editTrial) awaitCheckpoint() {
+	epoch := c.manifest().Epoch + uint64(c.r.IntN(2))
+	tier.Wait(c.t, "a checkpoint", func() bool {
+		c.supervise()
+		c.observe()
+		manifest := c.manifest()
+		return manifest.Term > c.term && (manifest.Build == nil || manifest.Epoch >= epoch)
+	}, c.stuck)
+}
+
+// disturb may kill a process or rescale the job.
+func (c *editTrial) disturb() {
+	switch n := c.r.IntN(6); {
+	case n < 2:
+		c.kill(c.leader)
+	case n == 2 && len(c.workers) > 0:
+		c.kill(c.workers[c.r.IntN(len(c.workers))])
+	case n == 3:
+		c.leader.rescale(c.ctx, 1+c.r.IntN(8)) // only a coordinator does
+	}
 }
 
 // expanded returns the query of a result in terms of the tables.
@@ -174,8 +289,24 @@ func (c *editTrial) recordAnswers() {
 	}
 }
 
+// recordEarlierAnswers allows the answers of the current queries before each write that the job may not have
+// read yet. A result that is built from stored rows begins with one of these.
+func (c *editTrial) recordEarlierAnswers() {
+	for i := range c.writes {
+		tables := fmt.Sprintf("with orders as (table earlier.orders%d), kinds as (table earlier.kinds%[1]d), ", i)
+		for name, query := range c.versions {
+			if query != "" {
+				c.allowed[name][c.db.Rows(answer(tables + strings.TrimPrefix(c.expanded(name), "with")))[0]] = true
+			}
+		}
+	}
+}
+
 // write commits a transaction over both tables.
 func (c *editTrial) write() {
+	c.db.Exec(fmt.Sprintf("create table earlier.orders%d as table orders; create table earlier.kinds%[1]d as table kinds",
+		c.writes))
+	c.writes++
 	c.db.Transact(fmt.Sprintf(`update orders set v = v + 1, w = %d where id %% 11 = %d; delete from orders where id = %d;
 		insert into orders values (%d, %d, 5, 9) on conflict (id) do update set k = excluded.k;
 		update kinds set weight = %[1]d where id = %[5]d`,
@@ -183,22 +314,32 @@ func (c *editTrial) write() {
 	c.recordAnswers()
 }
 
-func (c *editTrial) addEvent() {
-	c.files++
-	k, path := c.r.IntN(7), filepath.Join(c.folder, fmt.Sprint(c.files))
-	if err := errors.Join(os.WriteFile(path, fmt.Appendf(nil, "k\n%d\n", k), 0o600), os.Rename(path, path+".csv")); err != nil {
+// addEvents adds a file with n events.
+func (c *editTrial) addEvents(name string, k, n int) {
+	path, text := filepath.Join(c.folder, name), "k\n"+strings.Repeat(fmt.Sprintln(k), n)
+	if err := errors.Join(os.WriteFile(path, []byte(text), 0o600), os.Rename(path, path+".csv")); err != nil {
 		c.t.Fatal(err)
 	}
+}
+
+func (c *editTrial) addEvent() {
+	c.files++
+	k := c.r.IntN(7)
+	c.addEvents(fmt.Sprint(c.files), k, 1)
 	c.db.Exec(fmt.Sprintf("insert into events values (%d)", k))
 	c.recordAnswers()
+}
+
+func (c *editTrial) removeEvent() {
+	if err := os.Remove(filepath.Join(c.folder, fmt.Sprint(c.files, ".csv"))); err != nil {
+		c.t.Fatal(err)
+	}
 }
 
 // expire replaces the file that the job has read. The files and the database have no common order, so the job
 // catches up before the next transaction.
 func (c *editTrial) expire() {
-	if err := os.Remove(filepath.Join(c.folder, fmt.Sprint(c.files, ".csv"))); err != nil {
-		c.t.Fatal(err)
-	}
+	c.removeEvent()
 	c.addEvent()
 	c.settle()
 }
@@ -239,14 +380,22 @@ func (c *editTrial) observe() map[string]string {
 		c.t.Fatal(err)
 	}
 	for _, v := range views {
-		rows, err := c.rowsOf(v)
+		copies, err := c.rowsOf(v, v.Schema.Fields())
+		if err == nil && v.Name == "pairs" {
+			err = c.follow(state, v)
+		}
 		if err != nil && sabot.KindOf(err) != sabot.Retry {
 			c.t.Fatal(err)
 		}
 		if err != nil {
 			continue
 		}
+		rows := formatAnswer(copies)
 		shown[v.Name] = rows
+		c.counts["reads of views"]++
+		if v.Building != "" {
+			c.counts["reads of replaced views"]++
+		}
 		if c.settled && !c.allowed[v.Name][rows] {
 			c.t.Fatalf("the view %s shows %q, but its answers were %q", v.Name, rows, slices.Sorted(maps.Keys(c.allowed[v.Name])))
 		}
@@ -254,28 +403,73 @@ func (c *editTrial) observe() map[string]string {
 	return shown
 }
 
-// rowsOf formats the rows of a view as answer does.
-func (c *editTrial) rowsOf(v *view.Materialized) (string, error) {
-	var names, rows []string
-	for _, f := range v.Schema.Fields() {
+// rowsOf returns some columns of a view, in the form of applyStep.
+func (c *editTrial) rowsOf(v *view.Materialized, columns []arrow.Field) (map[string]int, error) {
+	var names []string
+	for _, f := range columns {
 		names = append(names, f.Name)
 	}
+	copies := map[string]int{}
 	for batch, err := range v.Scan(c.ctx, names...) {
 		if err != nil {
-			return "", err
+			return nil, err
 		}
-		for row := range int(batch.NumRows()) {
-			values := make([]string, batch.NumCols())
-			for i, column := range batch.Columns() {
-				if column.IsValid(row) {
-					values[i] = view.Text(column, row)
-				}
-			}
-			rows = append(rows, "("+strings.Join(values, ",")+")")
-		}
+		applyStep(copies, &view.Step{Rows: batch})
+	}
+	return copies, nil
+}
+
+// formatAnswer formats the result of rowsOf as answer does.
+func formatAnswer(copies map[string]int) string {
+	var rows []string
+	for row, n := range copies {
+		rows = append(rows, strings.Repeat("("+strings.NewReplacer(" ", ",", "null", "").Replace(row)+")", n))
 	}
 	slices.Sort(rows)
-	return "rows" + strings.NewReplacer("(", "[", ")", "]", ",", "|").Replace(strings.Join(rows, "")), nil
+	return "rows" + strings.NewReplacer("(", "[", ")", "]", ",", "|").Replace(strings.Join(rows, ""))
+}
+
+// follow resumes the follower of a view, which must arrive at the view's rows.
+func (c *editTrial) follow(state *view.View, v *view.Materialized) error {
+	if c.followed.Name == "" {
+		c.followed = view.Followed{Name: v.Name, Columns: v.Schema.Fields()}
+	}
+	f := view.NewFollower(state, []view.Followed{c.followed}, 16)
+	defer f.Close()
+	for {
+		step, err := f.Next(c.ctx)
+		if change, ok := errors.AsType[*connectors.ChangeError](err); ok && change.Kind == connectors.Dropped {
+			c.counts["follower: renamed columns"]++
+			c.followed = view.Followed{}
+			clear(c.copies)
+			return nil
+		}
+		if err != nil && v.Building != "" && sabot.KindOf(err) == sabot.Retry {
+			return nil // the replaced rows have no log
+		}
+		if err != nil {
+			return err
+		}
+		if step == nil {
+			break
+		}
+		applyStep(c.copies, step)
+		c.followed.From = f.Cursor(0)
+		if step.Gap != view.NoGap {
+			c.counts["follower: gaps"]++
+		} else if !step.Committed.IsZero() {
+			c.counts["follower: steps from the log"]++
+		}
+	}
+	if f.View() != state { // it has moved on to a newer checkpoint
+		return nil
+	}
+	want, err := c.rowsOf(v, c.followed.Columns)
+	if err == nil && !maps.Equal(c.copies, want) {
+		c.t.Fatalf("the follower of %s has the rows %v, want %v", v.Name, c.copies, want)
+	}
+	c.counts["follower: comparisons"]++
+	return err
 }
 
 // settle waits until the job runs the current queries, and each result has its answer.
@@ -287,9 +481,6 @@ func (c *editTrial) settle() {
 		}
 	}
 	tier.Wait(c.t, "the results to settle", func() bool {
-		if c.ctx.Err() != nil {
-			c.t.Fatalf("%s\n%s", difference, c.stuck())
-		}
 		c.supervise()
 		manifest := c.manifest()
 		shown := c.observe()
@@ -300,18 +491,58 @@ func (c *editTrial) settle() {
 			}
 		}
 		difference = "the job is still building " + strings.Join(checkpoint.BuildingResults(manifest), ", ")
-		return manifest.GetTerm() > c.term && manifest.GetBuild() == nil
+		isUnpublished := func(o *pb.Output) bool { return o.Closed }
+		return manifest.GetTerm() > c.term && manifest.Build == nil && !slices.ContainsFunc(manifest.Outputs, isUnpublished)
 	}, func() string { return difference + "\n" + c.stuck() })
 	c.settled = true
-	// From now on, the views show only their current definitions.
+	// From now on, the results show only their current definitions.
+	c.observe()
+	c.counts["commits of the sink"] += len(c.db.Rows("select x from seen"))
+	c.db.Exec("delete from seen; drop schema earlier cascade; create schema earlier")
+	c.writes = 0
 	for name := range c.shown {
 		c.shown[name] = nil
 		if c.versions[name] != "" {
 			c.shown[name] = []string{c.expanded(name)}
 		}
-		if name != "sink" {
-			clear(c.allowed[name])
-		}
+		clear(c.allowed[name])
 	}
 	c.recordAnswers()
+}
+
+// compareWithFreshStart compares the size of the state with that of a new job with the same queries.
+func (c *editTrial) compareWithFreshStart() {
+	measure := func() int64 {
+		c.settle()
+		c.stop()
+		manifest := c.manifest()
+		for table := range checkpoint.TableSizes(manifest) {
+			if !slices.ContainsFunc(manifest.Tables, func(t *pb.Table) bool { return t.Name == table }) {
+				c.t.Errorf("the job still has segments of %s", table)
+			}
+		}
+		return checkpoint.StateBytes(manifest)
+	}
+	// In a small table, the headers of segments would outweigh the rows.
+	c.deploy("process")
+	c.stop()
+	c.opt.Rate, c.opt.Memory = 0, 0
+	c.db.Exec("insert into orders select i, i % 7, i % 9, i % 5 from generate_series(10000, 100000) i")
+	c.recordAnswers()
+	c.start()
+	edited := measure()
+	c.fsck()
+
+	c.db.DropSlots()
+	c.db.Exec("truncate sink, events; truncate seen")
+	c.removeEvent()
+	c.addEvent()
+	c.settled, c.bucket, c.term, c.opt.Partitions = false, mem.New(), 0, 4
+	c.followed, c.copies = view.Followed{}, map[string]int{}
+	c.start()
+	fresh := measure()
+	c.t.Logf("the state has %d bytes, and %d after a fresh start", edited, fresh)
+	if float64(edited) > 1.3*float64(fresh) {
+		c.t.Error("the edits have left too much state")
+	}
 }
