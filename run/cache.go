@@ -3,8 +3,8 @@ package run
 import (
 	"os"
 	"path/filepath"
-	"strings"
 
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore/diskcache"
 	"github.com/sabot-stream/sabot/objstore/fetch"
 )
@@ -63,7 +63,7 @@ func (r *jobProcess) openCache() *diskcache.Cache {
 	// other buckets, whose objects may have the same names.
 	c, err := diskcache.Open(dir, diskcache.Options{
 		Bytes:    size,
-		Bucket:   r.bucketIdentity(),
+		Bucket:   startup.BucketIdentity(r.opt.Bucket),
 		Clock:    r.opt.Clock,
 		OpenFile: r.opt.cacheFile,
 	})
@@ -73,14 +73,4 @@ func (r *jobProcess) openCache() *diskcache.Cache {
 	s := c.Stats()
 	r.opt.Log.Info("using a disk cache", "folder", c.Dir(), "bytes", size, "pages", s.Found, "opened_in", s.Opening)
 	return c
-}
-
-// bucketIdentity returns a name for the bucket that does not depend on the working directory.
-func (r *jobProcess) bucketIdentity() string {
-	if path, _, _ := strings.Cut(r.opt.Bucket, "?"); !strings.Contains(path, ":") {
-		if abs, err := filepath.Abs(path); err == nil {
-			return abs
-		}
-	}
-	return r.opt.Bucket
 }

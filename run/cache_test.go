@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/diskcache"
@@ -177,7 +178,7 @@ func TestDiskCacheDropsCorruptPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = c.Close()
-	id := (&jobProcess{opt: Options{Bucket: ".sabot"}}).bucketIdentity()
+	id := startup.BucketIdentity(".sabot")
 	c, err = diskcache.Open(dir, diskcache.Options{Bytes: 32 << 20, Bucket: id})
 	if err != nil || c.Stats().Found == 0 {
 		t.Fatalf("open the cache of the run: %v, %+v", err, c.Stats())

@@ -23,7 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/cli/preflight"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -40,20 +40,17 @@ const (
 	checkWait    = 2 * time.Second
 )
 
-// newDryRun returns a process without a bucket, for the commands that change nothing.
-func newDryRun(job *sabot.Job, o Options) (*jobProcess, error) {
+// newDryRun returns an environment without a store, for the commands that change nothing, and the
+// options with their defaults.
+func newDryRun(job *sabot.Job, o Options) (*startup.Env, Options, error) {
 	o.Notice = nil
-	p, err := job.Plan()
+	j, err := startupJob(job, o.As)
 	if err = errors.Join(err, o.defaults()); err != nil {
-		return nil, err
+		return nil, o, err
 	}
-	p.Job = cmp.Or(o.As, p.Job)
-	r := &jobProcess{opt: o, job: job, plan: p, paths: checkpoint.NewPaths(p.Job), dryRun: true}
-	return r, checkpoint.CheckName(p.Job)
-}
-
-func (r *jobProcess) dryEnv() connectors.Env {
-	return connectors.Env{Job: r.plan.Job, Log: r.opt.Log, Now: r.opt.Clock.Now}
+	env := o.startEnv(j)
+	env.DryRun = true
+	return env, o, checkpoint.CheckName(j.Outline.Job)
 }
 
 // executePreview runs the preview subcommand.
@@ -61,32 +58,34 @@ func executePreview(ctx context.Context, f preflight.PreviewFlags, o Options, st
 	if f.Rows < 0 || f.Sample <= 0 || f.Timeout <= 0 {
 		return sabot.WithKind(sabot.Invalid, errors.New("--sample and --timeout must be positive, and --rows at least 0"))
 	}
-	r, err := newDryRun(job, o)
+	env, o, err := newDryRun(job, o)
 	if err != nil {
 		return err
 	}
 	ctx = dryrun.With(o.withBuckets(ctx), nil)
-	inputs := map[string]preflight.Input{}
-	err = preflight.Within(ctx, f.Timeout, func(ctx context.Context) error {
-		if err := r.resolve(ctx, nil); err != nil {
-			return err
-		}
-		described, err := r.describe(ctx, r.dryEnv(), nil)
-		for name, d := range described {
-			source := r.plan.Node(name).Impl.(connectors.Source)
-			inputs[name] = preflight.Input{Source: source, Schema: d.schema, Splits: d.splits}
-		}
+	var described *startup.Input
+	err = preflight.Within(ctx, f.Timeout, func(ctx context.Context) (err error) {
+		described, err = startup.DescribeNew(ctx, env, o.startFlags())
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return preflight.Preview(ctx, stdout, f, r.dryEnv(), r.plan, inputs)
+	inputs := map[string]preflight.Input{}
+	for name, s := range described.Sources {
+		source := described.Plan.Node(name).Impl.(connectors.Source)
+		inputs[name] = preflight.Input{Source: source, Schema: s.Schema, Splits: s.Splits}
+	}
+	return preflight.Preview(ctx, stdout, f, env.ForConnectors(""), described.Plan, inputs)
 }
 
 // checker is the state of the check subcommand.
 type checker struct {
-	*jobProcess
+	env    *startup.Env // has a store once the bucket has been read
+	flags  startup.Flags
+	plans  *checkpoint.Cache
+	paths  checkpoint.Paths
+	plan   *plan.Plan // resolved, if that has succeeded
 	report *preflight.Report
 
 	mu     sync.Mutex // a check that has timed out may still be running
@@ -99,10 +98,11 @@ type checker struct {
 // executeCheck runs the check subcommand and returns the exit code.
 func executeCheck(ctx context.Context, f checkFlags, o Options, stdout io.Writer, job *sabot.Job) int {
 	report := &preflight.Report{Timeout: f.Timeout}
-	r, err := newDryRun(job, o)
+	env, o, err := newDryRun(job, o)
 	report.Section("job").Problem(err)
 	if err == nil {
-		c := &checker{jobProcess: r, report: report, inputs: map[string]preflight.Input{}}
+		c := &checker{env: env, flags: o.startFlags(), plans: o.Plans, paths: checkpoint.NewPaths(env.Job.Outline.Job),
+			plan: env.Job.Outline, report: report, inputs: map[string]preflight.Input{}}
 		c.checkAll(o.withBuckets(ctx))
 	}
 	if report.Print(stdout) > 0 {
@@ -121,18 +121,19 @@ func (c *checker) section(n *plan.Node) *preflight.Section {
 
 // checkAll runs two rounds of concurrent checks. The second needs the columns that the first finds.
 func (c *checker) checkAll(ctx context.Context) {
-	name, _, _ := strings.Cut(c.opt.Bucket, "?")
+	name, _, _ := strings.Cut(c.env.Bucket, "?")
 	bucket := c.report.Section("bucket " + name)
 	// Sources are checked at their committed positions, so the manifest comes first.
 	c.report.Go(ctx, bucket, c.readBucket)
 	c.report.Wait()
 	unread, _ := bucket.State()
-	c.report.Section("job").Problem(preflight.Within(ctx, c.report.Timeout, func(ctx context.Context) error {
-		return c.resolve(dryrun.With(ctx, nil), c.old)
+	c.report.Section("job").Problem(preflight.Within(ctx, c.report.Timeout, func(ctx context.Context) (err error) {
+		c.plan, err = startup.Resolve(dryrun.With(ctx, nil), c.env, c.flags, c.old)
+		return err
 	}))
 	nodes := slices.Clone(c.plan.Nodes)
-	if sink := c.job.DeadLetterSink(); sink != nil {
-		nodes = append(nodes, &plan.Node{Name: deadLetters, Sink: &plan.SinkSpec{}, Impl: sink})
+	if sink := c.env.Job.DeadLetters; sink != nil {
+		nodes = append(nodes, &plan.Node{Name: startup.DeadLetters, Sink: &plan.SinkSpec{}, Impl: sink})
 	}
 	c.report.Go(ctx, bucket, c.checkBucket)
 	for _, n := range nodes {
@@ -160,48 +161,50 @@ func (c *checker) checkAll(ctx context.Context) {
 		c.report.Section("job").Note("not tested, since it depends on the other checks: whether the job can start or resume")
 	}
 	c.report.Wait()
-	if c.bucket != nil {
-		c.bucket.Close()
+	if c.env.Store != nil {
+		c.env.Store.Bucket.Close()
 	}
 }
 
 // readBucket opens the bucket if it exists, and reads any manifest.
 func (c *checker) readBucket(ctx context.Context) error {
-	b, err := bucketurl.OpenExisting(context.WithoutCancel(ctx), c.opt.Bucket)
+	b, err := bucketurl.OpenExisting(context.WithoutCancel(ctx), c.env.Bucket)
 	if errors.Is(err, fs.ErrNotExist) {
 		b, err = mem.New(), nil
 	}
 	if err != nil {
 		return err
 	}
-	store := &checkpoint.Store{Bucket: b, Paths: c.paths, Clock: c.opt.Clock, Cache: c.opt.Plans}
-	old, _, err := c.lastManifest(ctx, store)
+	reader := c.env.Fork(c.env.Notice)
+	defer reader.Close()
+	reader.Store = &checkpoint.Store{Bucket: b, Paths: c.paths, Clock: c.env.Clock, Cache: c.plans}
+	head, err := startup.ReadManifest(ctx, reader, c.flags)
 	if err != nil || ctx.Err() != nil {
 		b.Close()
 		return cmp.Or(err, ctx.Err())
 	}
-	c.bucket, c.store, c.old = b, store, old
+	c.env.Store, c.old = reader.Store, head.Manifest
 	return nil
 }
 
 func (c *checker) checkBucket(ctx context.Context) error {
-	dryrun.Problem(ctx, bucketurl.CheckAccess(ctx, c.opt.Bucket, c.paths.Prefix()))
-	if c.bucket == nil {
+	dryrun.Problem(ctx, bucketurl.CheckAccess(ctx, c.env.Bucket, c.paths.Prefix()))
+	if c.env.Store == nil {
 		return nil
 	}
-	if c.old != nil && !c.opt.Fresh {
+	if c.old != nil && !c.flags.Fresh {
 		dryrun.Problem(ctx, c.checkObjects(ctx))
 	}
-	return c.fork(ctx).checkSettings(ctx)
+	return startup.CheckSettings(ctx, c.fork(ctx))
 }
 
 // checkObjects tests that the objects of the last checkpoint and of the savepoints exist.
 func (c *checker) checkObjects(ctx context.Context) error {
-	inventory, err := c.store.List(ctx)
+	inventory, err := c.env.Store.List(ctx)
 	if err != nil {
 		return nil // CheckAccess reports it
 	}
-	bad, err := c.store.FindDamage(ctx, c.old, inventory)
+	bad, err := c.env.Store.FindDamage(ctx, c.old, inventory)
 	bad = slices.DeleteFunc(bad, func(b checkpoint.BadObject) bool {
 		_, _, isPlan := c.paths.ParseDefinition(b.Key)
 		if isPlan { // the plan is known, or the manifest could not have been read
@@ -215,33 +218,14 @@ func (c *checker) checkObjects(ctx context.Context) error {
 	return err
 }
 
-// fork returns a process for one check, whose notices become the check's notes.
-func (c *checker) fork(ctx context.Context) *jobProcess {
-	r := &jobProcess{opt: c.opt, job: c.job, plan: c.plan, bucket: c.bucket, paths: c.paths, store: c.store, dryRun: true}
-	r.opt.Notice = func(text string) { dryrun.Note(ctx, "%s", text) }
-	return r
-}
-
-// known returns the committed description of a source, or nil if it would be read from its start.
-func (c *checker) known(ctx context.Context, n *plan.Node) *connectors.Known {
-	if c.old == nil || c.opt.Fresh || slices.Contains(resnapshotsOf(c.plan, c.old, c.opt.Resnapshot), n.Name) {
-		return nil
-	}
-	was, err := committedPlan(c.old)
-	if err != nil {
-		return nil // checkStart reports it
-	}
-	known := knownOf(c.old, n.Name)
-	if w := was.Node(n.Name); known == nil || w == nil || w.Source == nil || w.Source.Identity != n.Source.Identity {
-		return nil
-	}
-	known.Archived = c.archivedSplits(ctx, c.old, checkpoint.SourceOf(c.old, n.Name))
-	return known
+// fork returns the environment of one check, whose notices become the check's notes.
+func (c *checker) fork(ctx context.Context) *startup.Env {
+	return c.env.Fork(func(text string) { dryrun.Note(ctx, "%s", text) })
 }
 
 // connect probes a sink, or describes a source or lookup table.
 func (c *checker) connect(ctx context.Context, n *plan.Node) error {
-	req := connectors.DescribeRequest{Env: c.dryEnv()}
+	req := connectors.DescribeRequest{Env: c.env.ForConnectors("")}
 	req.Warn = func(text string) { dryrun.Note(ctx, "%s", text) }
 	req.Schemaless, req.JSONMembers = planner.Schemaless(c.plan)
 	if n.Sink != nil {
@@ -259,10 +243,11 @@ func (c *checker) connect(ctx context.Context, n *plan.Node) error {
 		}
 		return err
 	}
-	req.Known, req.Starting, req.SkipLost = c.known(ctx, n), true, n.Source.SkipLost
+	req.Known = startup.KnownInput(ctx, c.env, c.flags, c.old, c.plan, n)
+	req.Starting, req.SkipLost = true, n.Source.SkipLost
 	source := n.Impl.(connectors.Source)
 	schema, splits, err := source.Describe(ctx, req)
-	if errors.Is(err, connectors.ErrNoInput) && c.discoverer(n.Name) != nil {
+	if errors.Is(err, connectors.ErrNoInput) && startup.DiscovererOf(n) != nil {
 		dryrun.Note(ctx, "the job will wait for its first input: %v", err)
 		return nil
 	}
@@ -298,14 +283,14 @@ func atCommitted(splits, known []connectors.Split) []connectors.Split {
 // bindColumns returns the columns of the sources and sinks, as far as they are known, and reports
 // whether the whole plan is valid.
 func (c *checker) bindColumns() (columns map[string]*arrow.Schema, bound bool) {
-	p, schemas := withTables(c.plan, &c.tables), map[string]*arrow.Schema{}
+	p, schemas := startup.WithTables(c.plan, &c.tables), map[string]*arrow.Schema{}
 	for name, in := range c.inputs {
 		schemas[name] = in.Schema
 	}
 	columns, mistakes := planner.SinkColumns(p, schemas)
-	columns[deadLetters] = worker.DeadSchema
+	columns[startup.DeadLetters] = worker.DeadSchema
 	if slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool { return n.Kind == plan.KindDeferred }) {
-		return columns, false // resolve has reported why
+		return columns, false // Resolve has reported why
 	}
 	if slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool {
 		sourceUnknown := n.Source != nil && schemas[n.Name] == nil
@@ -315,7 +300,7 @@ func (c *checker) bindColumns() (columns map[string]*arrow.Schema, bound bool) {
 		c.report.Section("job").Problem(mistakes)
 		return columns, false
 	}
-	graph, err := planner.Bind(p, schemas, c.opt.DisableRules...)
+	graph, err := planner.Bind(p, schemas, c.flags.DisableRules...)
 	c.report.Section("job").Problem(err)
 	if err != nil {
 		return columns, false
@@ -331,7 +316,8 @@ func (c *checker) bindColumns() (columns map[string]*arrow.Schema, bound bool) {
 func (c *checker) read(ctx context.Context, n *plan.Node, in preflight.Input, columns *arrow.Schema) error {
 	unsupported := func(f arrow.Field) bool { return !batch.Supported(f.Type) }
 	all := arrow.NewSchema(slices.DeleteFunc(in.Schema.Fields(), unsupported), nil)
-	s, err := in.Read(ctx, c.dryEnv(), cmp.Or(columns, all), checkRecords, min(checkWait, c.report.Timeout/2))
+	wait := min(checkWait, c.report.Timeout/2)
+	s, err := in.Read(ctx, c.env.ForConnectors(""), cmp.Or(columns, all), checkRecords, wait)
 	for _, err := range s.SetAside {
 		dryrun.Problem(ctx, fmt.Errorf("%w; repair or delete the file", err))
 	}
@@ -364,53 +350,16 @@ func (c *checker) checkSink(ctx context.Context, n *plan.Node, columns *arrow.Sc
 		dryrun.Note(ctx, "not tested, since its columns are unknown: whether the destination accepts the rows")
 		return nil
 	}
-	r, env := c.fork(ctx), c.dryEnv()
-	env.Run, env.Notice = c.old.GetRun(), r.opt.Notice
-	if !r.opt.Fresh {
-		r.resumed = c.old
-	}
-	p := r.plan
+	p := c.plan
 	if c.bound != nil && c.bound.Node(n.Name) != nil { // only there are captured sources marked
 		p, n = c.bound, c.bound.Node(n.Name)
 	}
-	_, err := r.inspect(ctx, p, n, connectors.CheckRequest{
-		Env:            env,
-		Schema:         columns,
-		Published:      hasPublished(c.old, n.Name),
-		Moved:          hasMoved(c.old, n),
-		ChangedColumns: upgrade.ChangedColumns(c.old, n.Name, columns),
-	})
-	return err
+	return startup.CheckSink(ctx, c.fork(ctx), c.flags, c.old, p, n, columns)
 }
 
 // checkStart makes the decisions of a real start, but commits nothing.
 func (c *checker) checkStart(ctx context.Context) error {
-	r := c.fork(ctx)
-	defer r.shared.Close()
-	quiet := dryrun.With(ctx, nil) // the sources have reported their problems
-	graph, manifest, err := r.prepare(quiet, c.old)
-	if err != nil {
-		return err
-	}
-	if manifest == nil {
-		dryrun.Note(ctx, "the job has finished, and there is no new input")
-		return nil
-	}
-	// After a restore, a start may delete rows although no flag asks for that.
-	if len(manifest.Rewound) > 0 || startsOver(c.old) {
-		deletions, err := r.reconcile(quiet, graph, c.old, manifest)
-		dryrun.Problem(ctx, err)
-		if len(deletions) > 0 {
-			dryrun.Note(ctx, "the start needs --yes or a confirmation, because it deletes %s", removals(deletions))
-		}
-	}
-	claimant := r.claimant(c.old, manifest)
-	for _, d := range r.destinations() {
-		if v, _, err := claimant.examine(ctx, d); sabot.KindOf(err) == sabot.Corrupt {
-			dryrun.Problem(ctx, err) // the sink reports other errors itself
-		} else if len(v.refused) > 0 {
-			dryrun.Problem(ctx, fmt.Errorf("sink %q: %w", d.sink, claimant.conflictError(d.Place(), v.refused)))
-		}
-	}
-	return nil
+	env := c.fork(ctx)
+	defer env.Close()
+	return startup.Check(ctx, env, c.flags, c.old)
 }

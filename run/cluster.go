@@ -1,12 +1,10 @@
 package run
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -16,10 +14,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/coord"
-	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 const (
@@ -60,14 +59,14 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*jobProcess, func(), 
 	if err := o.defaults(); err != nil {
 		return nil, nil, err
 	}
-	plan, err := job.Plan()
+	j, err := startupJob(job, o.As)
 	if err != nil {
 		return nil, nil, err
 	}
-	plan.Job = cmp.Or(o.As, plan.Job)
+	name := j.Outline.Job
 	o.MaxBad = cmp.Or(o.MaxBad, job.MaxBadFraction(), defaultMaxBad)
 	// The name becomes part of every object path, so check it after Options.As has replaced it.
-	if err := checkpoint.CheckName(plan.Job); err != nil {
+	if err := checkpoint.CheckName(name); err != nil {
 		return nil, nil, err
 	}
 	done := func() {}
@@ -78,7 +77,8 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*jobProcess, func(), 
 		}
 		done = func() { _ = bucket.Close() } // all writes have completed
 	}
-	r := &jobProcess{opt: o, job: job, plan: plan, bucket: bucket, paths: checkpoint.NewPaths(plan.Job)}
+	r := &jobProcess{opt: o, job: job, plan: j.Outline, env: o.startEnv(j), bucket: bucket,
+		paths: checkpoint.NewPaths(name)}
 	stop, err := r.observe(ctx)
 	if err != nil {
 		done()
@@ -86,8 +86,9 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*jobProcess, func(), 
 	}
 	// The store must be created after observe, which may wrap r.bucket with instrumentation.
 	r.store = &checkpoint.Store{Bucket: r.bucket, Paths: r.paths, Clock: o.Clock, Log: o.Log, Timeout: -1, Cache: o.Plans}
+	r.env.Store = r.store
 	return r, func() {
-		if err := r.shared.Close(); err != nil {
+		if err := r.env.Close(); err != nil {
 			o.Log.Warn("could not close the source clients", "error", err)
 		}
 		stop()
@@ -121,14 +122,14 @@ func runCoordinator(ctx context.Context, job *sabot.Job, o Options, listen accep
 
 // coordinate runs one term as the leader of a cluster.
 func (r *jobProcess) coordinate(ctx context.Context, leader objstore.Leadership, listen acceptFunc) (Result, error) {
-	graph, manifest, version, before, err := r.start(ctx)
-	if err != nil || manifest == nil {
+	start, before, err := r.start(ctx, r.opt.startFlags())
+	if err != nil || start.Manifest == nil {
 		return before, err
 	}
-	if manifest.FailingSinceUs != 0 {
-		health.Log{Store: *r.store}.CopyFailure(ctx, manifest)
+	if start.Manifest.FailingSinceUs != 0 {
+		health.Log{Store: *r.store}.CopyFailure(ctx, start.Manifest)
 	}
-	driver := r.newDriver(graph)
+	driver := r.newDriver(start)
 
 	// The driver, listener and autoscaler all run under work. supervise cancels it when ctx is
 	// canceled or the leadership is lost.
@@ -147,126 +148,80 @@ func (r *jobProcess) coordinate(ctx context.Context, leader objstore.Leadership,
 		}
 	})
 	go r.supervise(ctx, work, leader, driver, stop)
-	last, err := driver.Run(work, manifest, version)
+	last, err := driver.Run(work, start.Manifest, start.Last.Version)
 	cause := context.Cause(work)
 	stop(nil)
 	background.Wait()
-	res, err := r.finish(ctx, last, cause, err)
-	if err == nil && res.Finished && r.moreInput {
+	res, err := r.finish(ctx, start.Plan, last, cause, err)
+	if err == nil && res.Finished && start.MoreInput {
 		r.opt.Notice("There is more input: start the coordinator and the workers again to read it.")
 	}
 	return res, err
 }
 
-// start returns the first manifest to commit and the version of CURRENT that it replaces, retrying
-// through outages. If the job has already finished, it returns a nil manifest and the job's result.
-func (r *jobProcess) start(ctx context.Context) (graph *planner.Graph, manifest *pb.Manifest, version objstore.Version,
-	before Result, err error) {
+// start prepares the first manifest to commit, retrying through outages. If the job has already
+// finished, it returns no manifest, but the job's result.
+func (r *jobProcess) start(ctx context.Context, flags startup.Flags) (start startup.Start, before Result, err error) {
+	flags.StandbyOf = r.standbyFingerprint
 	for err == nil {
 		err = r.retry(ctx, func() (err error) {
-			graph, manifest, version, before, err = r.tryStart(ctx)
+			start, before, err = r.tryStart(ctx, flags)
 			return err
 		})
-		none, ok := errors.AsType[*noInputError](err)
+		none, ok := errors.AsType[*startup.NoInputError](err)
 		if !ok || !r.shouldAwaitInput(none) {
 			break
 		}
 		err = r.awaitInput(ctx, none)
 	}
-	return graph, manifest, version, before, err
+	return start, before, err
 }
 
-func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest, objstore.Version, Result, error) {
-	old, version, err := r.lastManifest(ctx, r.store)
+func (r *jobProcess) tryStart(ctx context.Context, flags startup.Flags) (start startup.Start, before Result, err error) {
+	head, err := startup.ReadManifest(ctx, r.env, flags)
 	if err != nil {
-		return nil, nil, "", Result{}, fmt.Errorf("read the job's last checkpoint: %w", err)
+		return start, before, fmt.Errorf("read the job's last checkpoint: %w", err)
 	}
-	if err := r.yieldToFanOut(old); err != nil {
-		return nil, nil, "", r.result(old), err
+	last := head.Manifest
+	if err := r.yieldToFanOut(last); err != nil {
+		return start, r.result(r.plan, last), err
 	}
-	if us := old.GetFailingSinceUs(); us != 0 {
+	if us := last.GetFailingSinceUs(); us != 0 {
 		r.failingSince = time.UnixMicro(us)
 	}
-	// A standby usually has the same flags as the leader, which has already applied these one-time
-	// actions.
-	if old != nil && r.opt.Fresh && r.standbyFingerprint != "" && r.opt.role == roleCoordinator {
-		r.opt.Notice("Ignoring --fresh: another coordinator ran the job while this one was a standby, " +
-			"so this one continues it.")
-		r.opt.Fresh = false
+	d, err := startup.Prepare(ctx, r.env, flags, head)
+	r.continuesRun = !d.Flags.Fresh
+	if err != nil {
+		err = &startup.ConnectorError{Err: err, First: last == nil}
+	} else {
+		start, err = startup.Apply(ctx, r.env, d)
 	}
-	if r.standbyFingerprint != "" && r.opt.role == roleCoordinator && len(r.opt.Resnapshot) > 0 {
-		r.opt.Notice("Ignoring --resnapshot: another coordinator ran the job while this one was a standby.")
-		r.opt.Resnapshot = nil
+	_, preparing := errors.AsType[*startup.ConnectorError](err)
+	if preparing && errors.Is(err, objstore.ErrNotFound) && last != nil { // an overlapping invocation may have deleted it
+		err = r.checkFenced(ctx, flags, head.Version, last, err)
 	}
-	graph, manifest, err := r.prepare(ctx, old)
-	if errors.Is(err, objstore.ErrNotFound) && old != nil { // an overlapping invocation may have deleted it
-		err = r.checkFenced(ctx, version, old, err)
+	if d.Course == startup.Finished {
+		before = r.result(d.Plan, last)
+		before.Before, before.freshDeletes = true, startup.FreshDeletes(ctx, r.env, d.Plan, last)
+		return start, before, err
 	}
 	if err != nil {
-		return nil, nil, "", r.result(old), r.explainFresh(ctx, old, &connectorError{err, old == nil})
-	}
-	if manifest == nil {
-		res := r.result(old)
-		res.Before, res.freshDeletes = true, r.freshDeletes(ctx, old)
-		return graph, nil, "", res, r.updateScript(ctx, old, version)
-	}
-	manifest.Described = graph.Described()
-	// Check the bucket before a new job stores anything: without atomic conditional writes, commits
-	// would be lost.
-	if old == nil {
-		if err := r.checkSettings(ctx); err != nil {
-			return nil, nil, "", Result{}, err
-		}
-		if err := r.probe(ctx); err != nil {
-			return nil, nil, "", Result{}, err
-		}
-	}
-	// Claim the destinations before the first commit, so that a refused run leaves nothing behind.
-	deletions, err := r.reconcile(ctx, graph, old, manifest)
-	if err == nil {
-		err = r.claim(ctx, old, manifest, deletions...)
-	}
-	if err != nil {
-		return nil, nil, "", r.result(old), err
+		return start, r.result(d.Plan, last), startup.ExplainFresh(ctx, r.env, d.Plan, last, err)
 	}
 	if r.predecessor != "" {
 		killed := checkpoint.NewIncident(pb.Incident_KILLED, "", r.predecessor, r.opt.Clock.Now())
-		manifest.Incidents, r.predecessor = checkpoint.AddIncident(manifest.Incidents, killed), ""
+		start.Manifest.Incidents, r.predecessor = checkpoint.AddIncident(start.Manifest.Incidents, killed), ""
 	}
-	// Without a commit, the page would keep reporting a file that has been deleted.
-	r.mustCommit = r.mustCommit || checkpoint.FilesSetAside(manifest) < checkpoint.FilesSetAside(old)
-	// This start has done what the recovery has asked for, and must not do it again.
-	r.mustCommit = r.mustCommit || old.GetRecovery() != nil || len(r.damaged) > 0
-	manifest.Recovery = nil
-	// Tasks open the committed plan, which changes even with a comment in the script.
-	r.mustCommit = r.mustCommit || (old != nil && !bytes.Equal(old.Plan, manifest.Plan))
-	// Drop the sample rows of removed sinks.
-	manifest.Latest = slices.DeleteFunc(manifest.Latest, func(l *pb.LatestRows) bool { return r.plan.Node(l.Sink) == nil })
 	if r.initial == nil {
-		r.initial = new(resultOf(manifest))
+		r.initial = new(resultOf(start.Manifest))
 	}
-	if r.opt.invocation != nil {
-		r.unchecked = old
-	}
-	r.resumes = old != nil && old.FinishedUs == 0 && old.Run == manifest.Run && old.Fingerprint == manifest.Fingerprint
-	return graph, manifest, version, Result{}, nil
-}
-
-// probe verifies that the bucket's conditional writes are atomic.
-func (r *jobProcess) probe(ctx context.Context) error {
-	if objstore.IsVerified(r.bucket) {
-		return nil
-	}
-	if err := objstore.Probe(ctx, r.bucket, r.paths.Prefix()+"probe", r.opt.Clock); err != nil {
-		return fmt.Errorf("bucket %s: %w", r.opt.Bucket, err)
-	}
-	return nil
+	return start, before, nil
 }
 
 // finish returns a coordinator's result, and collects garbage if the job has finished. last is the
 // last committed manifest, and cause is non-nil if the driver was canceled.
-func (r *jobProcess) finish(ctx context.Context, last *pb.Manifest, cause, err error) (Result, error) {
-	res := r.result(last)
+func (r *jobProcess) finish(ctx context.Context, p *plan.Plan, last *pb.Manifest, cause, err error) (Result, error) {
+	res := r.result(p, last)
 	switch {
 	case cause != nil && err != nil:
 		return res, cause

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/cli/letters"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -43,7 +44,7 @@ func executeDeadLetters(ctx context.Context, f deadLetterFlags, verb string, o O
 	case o.Fresh || o.Drain:
 		return sabot.WithKind(sabot.Invalid, errors.New("a replay continues the current run: omit --fresh and --drain"))
 	}
-	if was, err := committedPlan(s.Manifest); err != nil {
+	if was, err := startup.CommittedPlan(s.Manifest); err != nil {
 		return err
 	} else if resolved, err := job.Attach(was); err == nil { // otherwise the job has changed, and Run decides
 		p = resolved

@@ -18,7 +18,8 @@
 //
 // Leader election only avoids contention. Safety comes from the term, a fencing token as in Raft
 // (Ongaro and Ousterhout, 2014): once a new term is committed, no earlier process can commit. A job
-// change that would corrupt results or silently drop state is rejected before that commit.
+// change that would corrupt results or silently drop state is rejected before that commit. Package
+// internal/startup has the rules of prepare and claim.
 //
 // # Exit codes
 //

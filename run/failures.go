@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -112,13 +113,13 @@ func (r *jobProcess) ownTerm() uint64 {
 // failureOf returns the incident for a run's error, or nil if the job has not failed.
 func (r *jobProcess) failureOf(ctx context.Context, err error) *pb.Incident {
 	started := r.driver.Load() != nil
-	_, noInput := errors.AsType[*noInputError](err)
+	_, noInput := errors.AsType[*startup.NoInputError](err)
 	switch {
 	case errors.Is(err, errInvocationOver) && !started:
 		err = fmt.Errorf("the job could not start: %w", errors.Join(err, r.startError))
 	case err == nil, err == context.Cause(ctx), noInput && r.opt.invocation != nil:
 		return nil
-	case r.opt.Fresh && !started: // the existing run is unaffected, and the user may have declined
+	case r.opt.Fresh && !r.continuesRun && !started: // the existing run is unaffected, and the user may have declined
 		return nil
 	}
 	if cause, _ := r.watch.Outage(r.opt.Clock.Now()); cause != "" && ctx.Err() != nil {

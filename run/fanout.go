@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/fanout"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
@@ -57,7 +58,7 @@ func Task(ctx context.Context, job *sabot.Job, o Options, payload []byte) (reply
 			if err := k.ensureWorker(ctx, manifest); err != nil {
 				return nil, err
 			}
-			r.restoreIdleness(manifest)
+			startup.RestoreIdleness(manifest, r.plan, true, r.opt.Clock.Now())
 			return k.w, nil
 		},
 	}, payload)
@@ -70,23 +71,24 @@ func Task(ctx context.Context, job *sabot.Job, o Options, payload []byte) (reply
 // runInvocation alternates between working alone and fanning out, and always ends alone, which
 // publishes the last outputs. Each phase is a term of its own, so a crash between two is harmless.
 func (r *jobProcess) runInvocation(ctx context.Context) (Result, error) {
+	flags := r.opt.startFlags()
 	if r.opt.InvokeTask == nil || r.opt.MaxWorkers == 1 {
-		return r.runToEnd(ctx, nil)
+		return r.runToEnd(ctx, nil, flags)
 	}
 	for {
-		res, backlog, err := r.runUntilBehind(ctx)
+		res, backlog, err := r.runUntilBehind(ctx, flags)
 		if err != nil || res.Finished || backlog == nil {
 			return res, err
 		}
-		r.opt.Fresh, r.opt.Resnapshot = false, nil // the first start has applied them
+		flags = flags.Applied()
 		r.opt.Notice(fmt.Sprintf("The job is %s rows behind, and one function processes %s per second: fanning out.",
 			humanize.Comma(backlog.Rows), humanize.Comma(int64(backlog.Rate))))
-		if res, err = r.fanOut(ctx, *backlog); err != nil || res.Finished {
+		if res, err = r.fanOut(ctx, flags, *backlog); err != nil || res.Finished {
 			return res, err
 		}
 		if r.opt.invocation.taskError != nil {
 			r.opt.Notice("The invocation continues without tasks: " + r.opt.invocation.taskError.Error())
-			return r.runToEnd(ctx, nil)
+			return r.runToEnd(ctx, nil, flags)
 		}
 	}
 }
@@ -105,7 +107,8 @@ func (r *jobProcess) yieldToFanOut(old *pb.Manifest) error {
 }
 
 // runUntilBehind runs the job alone. If it stops the job to fan out, it returns the backlog.
-func (r *jobProcess) runUntilBehind(ctx context.Context) (res Result, backlog *fanout.Backlog, err error) {
+func (r *jobProcess) runUntilBehind(ctx context.Context, flags startup.Flags) (res Result, backlog *fanout.Backlog,
+	err error) {
 	watching, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
@@ -116,7 +119,7 @@ func (r *jobProcess) runUntilBehind(ctx context.Context) (res Result, backlog *f
 			r.driver.Load().RequestStop()
 		}
 	})
-	res, err = r.runToEnd(ctx, nil)
+	res, err = r.runToEnd(ctx, nil, flags)
 	stop()
 	watcher.Wait()
 	return res, backlog, err
@@ -134,12 +137,12 @@ func (r *jobProcess) fanOutPolicy() fanout.Policy {
 }
 
 // fanOut runs one term with tasks in place of the local worker.
-func (r *jobProcess) fanOut(ctx context.Context, backlog fanout.Backlog) (Result, error) {
-	graph, manifest, version, before, err := r.start(ctx)
-	if err != nil || manifest == nil || manifest.Ended {
+func (r *jobProcess) fanOut(ctx context.Context, flags startup.Flags, backlog fanout.Backlog) (Result, error) {
+	start, before, err := r.start(ctx, flags)
+	if err != nil || start.Manifest == nil || start.Manifest.Ended {
 		return before, err
 	}
-	driver, t := r.newDriver(graph, fanout.Tune), r.opt.invocation
+	driver, t := r.newDriver(start, fanout.Tune), r.opt.invocation
 	t.driver.Store(driver)
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
@@ -152,7 +155,7 @@ func (r *jobProcess) fanOut(ctx context.Context, backlog fanout.Backlog) (Result
 			Policy: r.fanOutPolicy(),
 			Invoke: r.opt.InvokeTask,
 			Store:  r.store,
-			Flow:   lane.FlowOf(graph),
+			Flow:   lane.FlowOf(start.Graph),
 			Lanes:  r.opt.Lanes,
 			Log:    r.opt.Log,
 		}, driver, backlog)
@@ -160,10 +163,10 @@ func (r *jobProcess) fanOut(ctx context.Context, backlog fanout.Backlog) (Result
 	})
 	go r.supervise(ctx, work, nil, driver, stop)
 
-	last, err := driver.Run(work, manifest, version)
+	last, err := driver.Run(work, start.Manifest, start.Last.Version)
 	cause := context.Cause(work)
 	stop(nil)
 	stopTasks()
 	fleet.Wait()
-	return r.finish(ctx, last, cause, r.checkFenced(ctx, version, last, err))
+	return r.finish(ctx, start.Plan, last, cause, r.checkFenced(ctx, flags, start.Last.Version, last, err))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -50,7 +51,7 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	res, err := Run(soft, job, o)
 	res.Lag, res.LagRows = time.Duration(o.invocation.lag.Load()), o.invocation.lagRows.Load()
 	res.Tasks, res.Workers, res.TaskError = o.invocation.tasks, o.invocation.workers, o.invocation.taskError
-	switch none := (*noInputError)(nil); {
+	switch none := (*startup.NoInputError)(nil); {
 	case errors.As(err, &none):
 		if o.Notice != nil {
 			o.Notice("The job is waiting for its first input: " + err.Error())
@@ -164,12 +165,13 @@ func (r *jobProcess) finalCheckpointTimeout() time.Duration {
 // since version began. That process may have garbage-collected state that this invocation was
 // reading. last is this invocation's last manifest. If CURRENT is outdated, the error is only a symptom,
 // and is replaced too.
-func (r *jobProcess) checkFenced(ctx context.Context, began objstore.Version, last *pb.Manifest, err error) error {
+func (r *jobProcess) checkFenced(ctx context.Context, flags startup.Flags, began objstore.Version, last *pb.Manifest,
+	err error) error {
 	if err == nil || r.opt.invocation == nil || sabot.KindOf(err) == sabot.Fenced || ctx.Err() != nil {
 		return err
 	}
 	now, version, readErr := r.store.FindNewest(ctx)
-	if sabot.KindOf(readErr) == sabot.Corrupt && !r.opt.Fresh {
+	if sabot.KindOf(readErr) == sabot.Corrupt && !flags.Fresh {
 		return readErr
 	}
 	if readErr == nil && version != began && now.Nonce != last.GetNonce() {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/lease"
 )
@@ -23,15 +25,6 @@ const (
 	firstResponseTimeout = 5 * time.Second
 )
 
-// connectorError wraps a source or sink failure during startup.
-type connectorError struct {
-	err   error
-	first bool // the job has no checkpoint, so the connector may never have worked
-}
-
-func (u *connectorError) Error() string { return u.err.Error() }
-func (u *connectorError) Unwrap() error { return u.err }
-
 // retry calls f until it succeeds or fails permanently, or ctx is canceled. For a bucket, source or
 // sink that has responded before, only a run with UntilIdle has a time limit.
 func (r *jobProcess) retry(ctx context.Context, f func() error) error {
@@ -39,8 +32,8 @@ func (r *jobProcess) retry(ctx context.Context, f func() error) error {
 	for {
 		err := f()
 		missing, answered := "Bucket "+r.opt.Bucket, r.reached
-		if u := (*connectorError)(nil); errors.As(err, &u) {
-			missing, answered = "A source or sink", !u.first
+		if u := (*startup.ConnectorError)(nil); errors.As(err, &u) {
+			missing, answered = "A source or sink", !u.First
 		}
 		switch elapsed := r.opt.Clock.Now().Sub(began); {
 		case err == nil:
@@ -121,7 +114,7 @@ func (r *jobProcess) lead(ctx context.Context) (objstore.Leadership, error) {
 		if !notified {
 			r.opt.Notice(fmt.Sprintf("Waiting: %v.", held))
 			notified = true
-			if manifest, _, err := r.store.ReadBare(ctx); err == nil { // see checkStaleStandby
+			if manifest, _, err := r.store.ReadBare(ctx); err == nil { // see startup.Flags.StandbyOf
 				r.standbyFingerprint = manifest.Fingerprint
 			}
 			if err := r.checkBeforeLeading(ctx); err != nil {
@@ -129,6 +122,25 @@ func (r *jobProcess) lead(ctx context.Context) (objstore.Leadership, error) {
 			}
 		}
 	}
+}
+
+// rehearsalTimeout bounds the time that checkBeforeLeading adds to a start.
+const rehearsalTimeout = 30 * time.Second
+
+// checkBeforeLeading fails if this process would refuse to resume the job. It runs before a takeover
+// and before standing by, so that a bad version fails while the old one still leads.
+func (r *jobProcess) checkBeforeLeading(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, rehearsalTimeout)
+	defer cancel()
+	old, _, err := r.store.Read(ctx)
+	if err != nil || r.opt.Fresh {
+		return nil // the start reports errors
+	}
+	d, err := startup.Rehearse(ctx, r.env, r.opt.startFlags(), old)
+	if _, refused := errors.AsType[*startup.ResumeError](err); !refused || d == nil || d.Verdict() == upgrade.Drain {
+		return nil // the leader may yet be drained
+	}
+	return startup.ExplainFresh(ctx, r.env, r.plan, old, err)
 }
 
 // standby holds the status that a coordinator reports while it is not the leader. It is safe for

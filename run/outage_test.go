@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
@@ -159,7 +160,7 @@ func TestSourceDoesNotAnswer(t *testing.T) {
 			if attempts++; attempts == 100 {
 				return nil
 			}
-			return &connectorError{refused, first}
+			return &startup.ConnectorError{Err: refused, First: first}
 		})
 		if first != errors.Is(err, refused) || first == (attempts == 100) {
 			t.Errorf("first start: %v; after %d attempts: %v", first, attempts, err)

@@ -14,10 +14,9 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
-	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
@@ -50,17 +49,16 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 	if err := o.defaults(); err != nil {
 		return 0, err
 	}
-	plan, err := job.Plan()
+	j, err := startupJob(job, o.As)
 	if err != nil {
 		return 0, err
 	}
-	plan.Job = cmp.Or(o.As, plan.Job)
 	ctx = o.withBuckets(ctx)
-	r := &jobProcess{opt: o, job: job, plan: plan}
+	env := o.startEnv(j)
 	if f.Diff {
-		return r.showDiff(ctx, f, stdout)
+		return showDiff(ctx, f, o, env, stdout)
 	}
-	graph, err := r.bindToInput(ctx)
+	graph, err := bindToInput(ctx, env, o.startFlags())
 	if err == nil {
 		fmt.Fprint(stdout, graph.Describe())
 	}
@@ -71,59 +69,65 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 }
 
 // bindToInput binds the job as a new run would.
-func (r *jobProcess) bindToInput(ctx context.Context) (*planner.Graph, error) {
-	if err := r.resolve(ctx, nil); err != nil {
-		return nil, err
-	}
-	now, err := r.describe(ctx, connectors.Env{Job: r.plan.Job, Log: r.opt.Log, Now: r.opt.Clock.Now}, nil)
+func bindToInput(ctx context.Context, env *startup.Env, flags startup.Flags) (*planner.Graph, error) {
+	in, err := startup.DescribeNew(ctx, env, flags)
 	if err != nil {
 		return nil, err
 	}
-	return planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...) // includes lookup table schemas
+	return planner.Bind(in.Plan, in.Schemas(), flags.DisableRules...)
 }
 
 // compare returns the decision of a start from manifest, which may be nil.
-func (r *jobProcess) compare(ctx context.Context, manifest *pb.Manifest) (d upgrade.Decision, err error) {
+func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifest *pb.Manifest) (d upgrade.Decision,
+	err error) {
 	if manifest == nil {
-		_, err = r.bindToInput(ctx)
+		_, err = bindToInput(ctx, env, flags)
 		return d, err
 	}
-	r.opt.AllowStateLoss = true // the verdict reports the loss
-	changed, err := r.rehearse(ctx, manifest)
+	flags.AllowStateLoss = true // the verdict reports the loss
+	changed, err := startup.Rehearse(ctx, env, flags, manifest)
 	if changed != nil {
 		d = *changed
 	} else if err == nil {
-		for _, n := range r.plan.Nodes {
+		for _, n := range env.Job.Outline.Nodes {
 			d.Items = append(d.Items, upgrade.Item{Operator: n.Name, Label: n.Label()})
 		}
 	}
-	refused, ok := errors.AsType[*refusal](err)
+	refused, ok := errors.AsType[*startup.ResumeError](err)
 	if !ok {
 		return d, err
 	}
 	if d.Verdict() < upgrade.Drain {
-		for _, why := range refused.reasons {
+		for _, why := range refused.Reasons {
 			d.Items = append(d.Items, upgrade.Item{Outcome: upgrade.Refused, Reason: why})
 		}
 	}
 	return d, nil
 }
 
-func (r *jobProcess) showDiff(ctx context.Context, f planFlags, stdout io.Writer) (int, error) {
-	manifest, err := r.committed(ctx)
-	if r.bucket != nil {
-		defer r.bucket.Close()
+func showDiff(ctx context.Context, f planFlags, o Options, env *startup.Env, stdout io.Writer) (int, error) {
+	outline := env.Job.Outline
+	if err := checkpoint.CheckName(outline.Job); err != nil {
+		return 0, err
 	}
+	bucket, err := bucketurl.OpenExisting(ctx, o.Bucket, o.Buckets...)
 	if err != nil {
 		return 0, err
 	}
-	d, err := r.compare(ctx, manifest)
+	defer bucket.Close()
+	env.Store = &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(outline.Job), Clock: o.Clock, Log: o.Log,
+		Cache: o.Plans}
+	manifest, err := committed(ctx, env, o.startFlags())
+	if err != nil {
+		return 0, err
+	}
+	d, err := compare(ctx, env, o.startFlags(), manifest)
 	if err != nil {
 		return 0, err
 	}
 	diff := planDiff{
-		Job:      r.plan.Job,
-		Bucket:   r.opt.Bucket,
+		Job:      outline.Job,
+		Bucket:   o.Bucket,
 		Epoch:    manifest.GetEpoch(),
 		Items:    upgrade.ByOperator(d.Items),
 		decision: d,
@@ -131,7 +135,7 @@ func (r *jobProcess) showDiff(ctx context.Context, f planFlags, stdout io.Writer
 	}
 	diff.Verdict, diff.code, diff.help = diff.verdict()
 	if diff.code == exitCannot && diff.decision.Verdict() == upgrade.Refused {
-		if deletes := r.freshDeletes(ctx, manifest); deletes != "" {
+		if deletes := startup.FreshDeletes(ctx, env, outline, manifest); deletes != "" {
 			diff.help = strings.TrimSuffix(diff.help, ".") + deletes
 		}
 	}
@@ -141,26 +145,17 @@ func (r *jobProcess) showDiff(ctx context.Context, f planFlags, stdout io.Writer
 	return diff.code, diff.print(stdout)
 }
 
-// committed returns the job's last committed manifest, or nil if there is none. It opens r.bucket
-// without creating it.
-func (r *jobProcess) committed(ctx context.Context) (*pb.Manifest, error) {
-	if err := checkpoint.CheckName(r.plan.Job); err != nil {
-		return nil, err
-	}
-	bucket, err := bucketurl.OpenExisting(ctx, r.opt.Bucket, r.opt.Buckets...)
-	if err != nil {
-		return nil, err
-	}
-	r.bucket, r.paths = bucket, checkpoint.NewPaths(r.plan.Job)
-	r.store = &checkpoint.Store{Bucket: bucket, Paths: r.paths, Clock: r.opt.Clock, Log: r.opt.Log, Cache: r.opt.Plans}
-	manifest, _, err := r.store.FindNewest(ctx)
-	if r.supplyPlan(ctx, r.store, err) != nil {
-		manifest, _, err = r.store.FindNewest(ctx)
-	}
-	if errors.Is(err, objstore.ErrNotFound) || startsOver(manifest) {
+// committed returns the job's last committed manifest, or nil if there is none with state. It repairs
+// nothing, and reports a damaged manifest even with --fresh.
+func committed(ctx context.Context, env *startup.Env, flags startup.Flags) (*pb.Manifest, error) {
+	reader := env.Fork(env.Notice)
+	defer reader.Close()
+	reader.DryRun = true
+	head, err := startup.ReadManifest(ctx, reader, flags.Applied())
+	if startup.StartsOver(head.Manifest) {
 		return nil, nil
 	}
-	return manifest, err
+	return head.Manifest, err
 }
 
 // planDiff is the output of plan --diff.
@@ -184,9 +179,9 @@ func (p planDiff) verdict() (name string, code int, help string) {
 	}
 	switch p.decision.Verdict() {
 	case upgrade.Refused:
-		return "impossible", exitCannot, "The job cannot resume like this. " + undoHelp + "."
+		return "impossible", exitCannot, "The job cannot resume like this. " + startup.UndoHelp + "."
 	case upgrade.Drain:
-		return "drain first", exitCannot, "The job cannot resume yet. " + drainHelp + "."
+		return "drain first", exitCannot, "The job cannot resume yet. " + startup.DrainHelp + "."
 	case upgrade.Dropped:
 		return "loses state", exitLoses,
 			fmt.Sprintf("The job can resume from checkpoint %d only with --allow-state-loss.", p.Epoch)

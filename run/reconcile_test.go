@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -215,7 +216,7 @@ func TestReconcileSharedTable(t *testing.T) {
 	s.gives(0, 120, 1)
 	s.detour("a")
 	s.fails("scores: all rows")
-	s.opt.Existing = adoptExisting
+	s.opt.Existing = startup.AdoptExisting
 	s.gives(0, 120, 1)
 	s.opt.Existing, s.opt.Confirm = "", nil
 	s.detour("b")
@@ -248,7 +249,7 @@ func TestReconcileAppendOnly(t *testing.T) {
 	s.detour("a")
 	s.fails("--existing-output=adopt")
 	s.put("2.csv", 0, 120, 2)
-	s.opt.Existing = adoptExisting
+	s.opt.Existing = startup.AdoptExisting
 	s.gives(0, 120, 2)
 	s.must(os.Remove(s.dir + "/2.csv"))
 	s.opt.Existing, s.opt.Fresh, s.opt.Confirm = "", true, nil

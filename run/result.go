@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // Result describes the committed progress of a run.
@@ -84,9 +85,9 @@ type SourceResult struct {
 }
 
 // result returns the Result of a committed manifest, which may be nil.
-func (r *jobProcess) result(manifest *pb.Manifest) Result {
+func (r *jobProcess) result(p *plan.Plan, manifest *pb.Manifest) Result {
 	res := resultOf(manifest)
-	res.Waiting = waitingRows(manifest, r.rollPolicies())
+	res.Waiting = waitingRows(manifest, rollPolicies(p))
 	res.SlowSinks = slowSinks(checkpoint.Backlogs(manifest, r.opt.Clock.Now()))
 	if r.initial != nil && r.initial.Run == res.Run {
 		res.NewLate, res.NewDead = max(0, res.Late-r.initial.Late), max(0, res.Dead-r.initial.Dead)

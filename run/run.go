@@ -15,13 +15,12 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/telemetry"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
@@ -33,9 +32,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/view"
 )
-
-// defaultPartitions is the number of keyed partitions of a new run.
-const defaultPartitions = 1024
 
 // defaultMaxBad is the fraction of bad records above which a job stops.
 const defaultMaxBad = 0.1
@@ -183,7 +179,8 @@ func (o *Options) defaults() error {
 		errs = append(errs, errors.New("--drain reads no new input and --until-idle reads all available input: "+
 			"use one of them"))
 	}
-	if !slices.Contains([]string{"", refuseExisting, adoptExisting, replaceExisting}, o.Existing) {
+	policies := []string{"", startup.RefuseExisting, startup.AdoptExisting, startup.ReplaceExisting}
+	if !slices.Contains(policies, o.Existing) {
 		errs = append(errs, fmt.Errorf("--existing-output %s: it must be refuse, adopt or replace", o.Existing))
 	}
 	if o.Rate < 0 || o.Lanes < 0 || o.Lanes > 256 {
@@ -242,6 +239,30 @@ func (o *Options) withBuckets(ctx context.Context) context.Context {
 	return bucketurl.WithHome(bucketurl.With(ctx, o.Buckets...), home)
 }
 
+// startFlags returns the options that decide how a job starts.
+func (o *Options) startFlags() startup.Flags {
+	return startup.Flags{
+		Fresh:          o.Fresh,
+		Drain:          o.Drain,
+		AllowStateLoss: o.AllowStateLoss,
+		UntilIdle:      o.UntilIdle,
+		Resnapshot:     o.Resnapshot,
+		Existing:       o.Existing,
+		Partitions:     o.Partitions,
+		Lanes:          o.Lanes,
+		DisableRules:   o.DisableRules,
+		Cluster:        o.role == roleCoordinator,
+		Invocation:     o.invocation != nil,
+	}
+}
+
+// startEnv returns the environment of a job's starts, without a store. The options must have their
+// defaults.
+func (o *Options) startEnv(job startup.Job) *startup.Env {
+	return &startup.Env{Job: job, Bucket: o.Bucket, Relist: o.Relist, Clock: o.Clock, Log: o.Log, Notice: o.Notice,
+		Confirm: o.Confirm}
+}
+
 // Run runs a job in this process until its input has ended and all output is published. If ctx is
 // canceled first, Run takes a final checkpoint and returns context.Cause(ctx). Even after an error,
 // the Result describes any known progress. Use sabot.KindOf to classify errors.
@@ -271,29 +292,17 @@ func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 type jobProcess struct {
 	opt    Options
 	job    *sabot.Job
-	plan   *plan.Plan
+	plan   *plan.Plan // the outline
 	bucket objstore.Bucket
 	fetch  *fetch.Fetcher // reads state; nil in a coordinator
 	paths  checkpoint.Paths
 	store  *checkpoint.Store
 
+	env *startup.Env
+
 	standbyFingerprint string // the committed graph when this process became a standby, if it did
 	reached            bool   // the bucket has responded at least once
-	resumes            bool   // an unfinished run continues with the same graph
-	mustCommit         bool   // the first manifest has changes that even an idle invocation must store
-	newLookup          bool   // a resnapshot adopts another version of a lookup table
-	dryRun             bool   // the check command prepares a start that it never commits
-	replays            bool   // a replay of dead letters waits for the job to be reopened
-	moreInput          bool   // new input must wait until the closing job has finished
-
-	resumed  *pb.Manifest      // the manifest that this start continues; nil in a new run
-	upgraded *pb.Manifest      // the manifest of the previous plan; nil unless this start changes the job
-	decision *upgrade.Decision // on that change
-	deciding bool              // prepare returns as soon as it has decided whether the job can resume
-
-	damaged []checkpoint.BadObject // state that a resnapshot cannot correct, and so must rebuild
-
-	inspected map[string]inspection // by sink: what the checks of this start have found
+	continuesRun       bool   // the latest start was without --fresh, or has ignored it
 
 	initial *Result // the committed counts when this process began to lead; nil until then
 
@@ -307,7 +316,6 @@ type jobProcess struct {
 	// tools is a worker's client for the coordinator's admin API; nil while disconnected.
 	tools atomic.Pointer[control.Remote]
 
-	shared    connectors.SharedClients                           // for split discovery
 	watch     metered.Watch                                      // records bucket failures
 	traced    func(*pb.Manifest, []*pb.SnapshotTimes, time.Time) // traces a commit; nil without --traces
 	telemetry *telemetry.Process                                 // nil without --http
@@ -316,41 +324,37 @@ type jobProcess struct {
 	started     atomic.Bool     // the process has joined the job, or is a standby, or waits for input
 	awaitsInput atomic.Bool     // the process leads, but the job has no input yet
 	deposed     <-chan struct{} // closed if the process loses the leadership; nil until it leads
-
-	unchecked    *pb.Manifest // see coord.Options.Unchecked
-	shownNotices sync.Map     // notices already shown
 }
 
 func (r *jobProcess) run(ctx context.Context, leader objstore.Leadership) (Result, error) {
-	return r.monitored(ctx, leader, func() (Result, error) { return r.runToEnd(ctx, leader) })
+	return r.monitored(ctx, leader, func() (Result, error) { return r.runToEnd(ctx, leader, r.opt.startFlags()) })
 }
 
 // runToEnd starts the job again if more input arrived while it was finishing.
-func (r *jobProcess) runToEnd(ctx context.Context, leader objstore.Leadership) (Result, error) {
+func (r *jobProcess) runToEnd(ctx context.Context, leader objstore.Leadership, flags startup.Flags) (Result, error) {
 	for {
-		graph, manifest, version, before, err := r.start(ctx)
-		if err != nil || manifest == nil {
+		start, before, err := r.start(ctx, flags)
+		if err != nil || start.Manifest == nil {
 			return before, err
 		}
-		res, err := r.runStandalone(ctx, leader, graph, manifest, version)
-		if err != nil || !res.Finished || !r.moreInput {
+		res, err := r.runStandalone(ctx, leader, flags, start)
+		if err != nil || !res.Finished || !start.MoreInput {
 			return res, err
 		}
-		r.moreInput = false
 	}
 }
 
 // runStandalone runs a coordinator and a worker, connected in memory, until the job finishes, fails
 // or is stopped.
-func (r *jobProcess) runStandalone(ctx context.Context, leader objstore.Leadership, graph *planner.Graph,
-	manifest *pb.Manifest, version objstore.Version) (Result, error) {
-	stored, err := openStored(r.job, manifest, r.opt.DisableRules)
+func (r *jobProcess) runStandalone(ctx context.Context, leader objstore.Leadership, flags startup.Flags,
+	start startup.Start) (Result, error) {
+	stored, err := openStored(r.job, start.Manifest, r.opt.DisableRules)
 	if err != nil {
 		return Result{}, err
 	}
 	toWorker, toCoordinator := coord.NewPipe()
 	w := r.newWorker("local", stored, nil)
-	driver := r.newDriver(graph)
+	driver := r.newDriver(start)
 
 	// The job takes a final checkpoint after ctx is canceled, so it needs its own context.
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -369,11 +373,11 @@ func (r *jobProcess) runStandalone(ctx context.Context, leader objstore.Leadersh
 	}
 	go r.supervise(ctx, work, leader, driver, stop)
 
-	last, err := driver.Run(work, manifest, version)
+	last, err := driver.Run(work, start.Manifest, start.Last.Version)
 	cause := context.Cause(work)
 	stop(nil)
 	background.Wait()
-	return r.finish(ctx, last, cause, r.checkFenced(ctx, version, last, err))
+	return r.finish(ctx, start.Plan, last, cause, r.checkFenced(ctx, flags, start.Last.Version, last, err))
 }
 
 // supervise cancels work on an abort, on loss of leadership, and after maxOutage. When ctx is canceled,
@@ -459,15 +463,13 @@ func (r *jobProcess) newWorker(name string, graph *planner.Graph, stop <-chan st
 }
 
 // newDriver creates this process's coordinator.
-func (r *jobProcess) newDriver(graph *planner.Graph, tune ...func(*coord.Options)) *coord.Driver {
+func (r *jobProcess) newDriver(start startup.Start, tune ...func(*coord.Options)) *coord.Driver {
 	opt := coord.Options{
 		Committed:   r.traced,
-		Discoveries: r.discoveries(),
+		Discoveries: discoveries(r.env, start.Plan),
 		UntilIdle:   r.opt.UntilIdle,
-		Flow:        lane.FlowOf(graph),
-		Rolls:       r.rollPolicies(),
-		Invocation:  r.opt.invocation != nil && r.resumes && !r.mustCommit,
-		Unchecked:   r.unchecked,
+		Flow:        lane.FlowOf(start.Graph),
+		Rolls:       rollPolicies(start.Plan),
 		Interval:    r.opt.Checkpoint,
 		Log:         r.opt.Log,
 		Clock:       r.opt.Clock,
@@ -476,6 +478,9 @@ func (r *jobProcess) newDriver(graph *planner.Graph, tune ...func(*coord.Options
 		MaxBad:      r.opt.MaxBad,
 		Outage:      r.watch.Outage,
 		Requests:    r.watch.Calls,
+	}
+	if r.opt.invocation != nil {
+		opt.Invocation, opt.Unchecked = start.Resumes() && !start.MustCommit, start.Last.Manifest
 	}
 	if r.opt.role == roleCoordinator {
 		opt.Settle, opt.Silence = settleTime, heartbeatTimeout

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/startup"
 )
 
 // manifest returns the job's committed manifest.
@@ -45,7 +46,7 @@ func TestReformattingUpdatesOnlyTheStoredScript(t *testing.T) {
 			w.text = strings.Replace(w.text, "select k,", "SELECT k,\n ", 1) + " -- The totals."
 			c.start(w)
 			after := w.manifest()
-			p, err := committedPlan(after)
+			p, err := startup.CommittedPlan(after)
 			w.check(err)
 			if got, want := p.Script.Text(), strings.ReplaceAll(w.text, "DIR", w.dir); got != want {
 				t.Errorf("the bucket has the script\n%s\nwant\n%s", got, want)

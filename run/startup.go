@@ -9,41 +9,34 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // maxInputPoll is the longest interval between polls for a job's first input.
 const maxInputPoll = 5 * time.Second
 
-// noInputError reports that a job cannot start because some sources have no input yet.
-type noInputError struct {
-	error
-	sources []string
-	req     connectors.DescribeRequest // as passed to the sources' Describe
-}
-
-// Unwrap returns the errors of the sources.
-func (e *noInputError) Unwrap() error { return e.error }
-
 // shouldAwaitInput reports whether the process should wait for the missing input. If a bounded
 // source has none, its path is probably wrong.
-func (r *jobProcess) shouldAwaitInput(none *noInputError) bool {
-	bounded := func(source string) bool { return r.discoverer(source) == nil }
-	return !r.opt.UntilIdle && !r.opt.Drain && !slices.ContainsFunc(none.sources, bounded)
+func (r *jobProcess) shouldAwaitInput(none *startup.NoInputError) bool {
+	bounded := func(source *plan.Node) bool { return startup.DiscovererOf(source) == nil }
+	return !r.opt.UntilIdle && !r.opt.Drain && !slices.ContainsFunc(none.Sources, bounded)
 }
 
 // awaitInput polls until no source reports missing input. The process is healthy meanwhile, because
 // jobs are usually deployed before their first file arrives.
-func (r *jobProcess) awaitInput(ctx context.Context, none *noInputError) error {
+func (r *jobProcess) awaitInput(ctx context.Context, none *startup.NoInputError) error {
 	r.started.Store(true)
 	r.awaitsInput.Store(true)
 	defer r.awaitsInput.Store(false)
 	r.opt.Notice("The job is waiting for its first input: " + none.Error())
-	req := none.req
+	req := none.Request
 	req.Notice = func(string) {} // the next attempt to start shows them
 	reasons := map[string]string{}
-	empty := func(source string) bool {
-		_, _, err := r.plan.Node(source).Impl.(connectors.Source).Describe(ctx, req)
+	empty := func(n *plan.Node) bool {
+		source := n.Name
+		_, _, err := n.Impl.(connectors.Source).Describe(ctx, req)
 		if !errors.Is(err, connectors.ErrNoInput) {
 			return false
 		}
@@ -69,7 +62,7 @@ func (r *jobProcess) awaitInput(ctx context.Context, none *noInputError) error {
 			return sabot.WithKind(sabot.Fenced, fmt.Errorf("job %q: another process has taken the job over", r.plan.Job))
 		default:
 		}
-		if !slices.ContainsFunc(none.sources, empty) {
+		if !slices.ContainsFunc(none.Sources, empty) {
 			return nil
 		}
 	}

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -9,8 +10,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/startup"
 )
 
 // Rows that the jobs read before the change, and in total.
@@ -318,19 +321,22 @@ func TestStandbyDoesNotRevertAChange(t *testing.T) {
 	first := r.manifest().Fingerprint
 	r.until(half+20, r.hours(r.byTens))
 	manifest := r.manifest()
-	plan, err := r.hours().Plan()
-	if err != nil {
+	job, err := startupJob(r.hours(), "")
+	o := r.options([]func(*Options){lossy})
+	if err := errors.Join(err, o.defaults()); err != nil {
 		t.Fatal(err)
 	}
-	standby := jobProcess{plan: plan, standbyFingerprint: first, opt: Options{Bucket: ".sabot"}}
-	err = standby.checkStaleStandby(manifest)
+	env, flags := o.startEnv(job), o.startFlags()
+	env.Store = &checkpoint.Store{Bucket: r.bucket, Paths: checkpoint.NewPaths("change"), Clock: o.Clock}
+	flags.StandbyOf = first
+	_, err = startup.Rehearse(t.Context(), env, flags, manifest)
 	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), `the window "tens" was removed`) ||
 		!strings.HasSuffix(err.Error(), "To deploy this program's graph, restart it") {
 		t.Errorf("standby with the replaced graph: %v", err)
 	}
 	for _, waited := range []string{"", manifest.Fingerprint} {
-		standby.standbyFingerprint = waited
-		if err := standby.checkStaleStandby(manifest); err != nil {
+		flags.StandbyOf = waited
+		if _, err := startup.Rehearse(t.Context(), env, flags, manifest); err != nil {
 			t.Errorf("standby that waited for graph %q: %v", waited, err)
 		}
 	}

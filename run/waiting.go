@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // WaitingRows describes the rows of one sink that are durable in the bucket, but not yet published.
@@ -69,4 +70,15 @@ func waitingRows(manifest *pb.Manifest, policies map[string]connectors.RollPolic
 		}
 	}
 	return all
+}
+
+// rollPolicies returns the policies of the committed sinks, by name.
+func rollPolicies(p *plan.Plan) map[string]connectors.RollPolicy {
+	policies := map[string]connectors.RollPolicy{}
+	for _, n := range p.Nodes {
+		if n.Publishes() {
+			policies[n.Name] = connectors.OfSink(n.Impl).RollPolicy()
+		}
+	}
+	return policies
 }

@@ -1,4 +1,4 @@
-package run
+package startup
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -40,11 +40,13 @@ func TestBucketSettings(t *testing.T) {
 			refused: true},
 	} {
 		warnings := 0
-		r := jobProcess{bucket: metered.Wrap(c.bucket, clock.Real(), nil, nil), paths: checkpoint.NewPaths("flights"),
-			opt: Options{Log: slog.New(slog.DiscardHandler), Notice: func(text string) {
-				warnings += strings.Count(text, "Warning: ")
-			}}}
-		if err := r.checkSettings(t.Context()); (sabot.KindOf(err) == sabot.Invalid) != c.refused ||
+		bucket := metered.Wrap(c.bucket, clock.Real(), nil, nil)
+		env := &Env{
+			Store:  &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("flights")},
+			Log:    slog.New(slog.DiscardHandler),
+			Notice: func(text string) { warnings += strings.Count(text, "Warning: ") },
+		}
+		if err := CheckSettings(t.Context(), env); (base.KindOf(err) == base.Invalid) != c.refused ||
 			(warnings > 0) != c.warned {
 			t.Errorf("%s: %d warnings, error %v", name, warnings, err)
 		}

@@ -1,19 +1,19 @@
-package run
+package startup
 
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/connectors/channel"
-	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // TestClaims lists who may publish to a destination. Runs are r0, r1 and so on; the claimant is run
@@ -53,7 +53,7 @@ func TestClaims(t *testing.T) {
 			removed: []string{"r1"},
 		},
 		"state lost, adopt": {
-			claim:  claimant{isNew: true, existing: adoptExisting},
+			claim:  claimant{isNew: true, existing: AdoptExisting},
 			owners: []connectors.Owner{r1},
 			held:   []connectors.Owner{r1},
 			want:   []connectors.Owner{r1, me},
@@ -97,7 +97,7 @@ func TestClaims(t *testing.T) {
 			refused: []string{"r1"},
 		},
 		"another bucket, replace": {
-			claim:   claimant{isNew: true, existing: replaceExisting},
+			claim:   claimant{isNew: true, existing: ReplaceExisting},
 			owners:  []connectors.Owner{moved},
 			held:    []connectors.Owner{moved},
 			want:    []connectors.Owner{me},
@@ -131,7 +131,7 @@ func TestClaims(t *testing.T) {
 			refused: []string{"r1"},
 		},
 		"replaced while it was stopped, replace": {
-			claim:   claimant{existing: replaceExisting},
+			claim:   claimant{existing: ReplaceExisting},
 			owners:  []connectors.Owner{moved},
 			held:    []connectors.Owner{moved},
 			want:    []connectors.Owner{me},
@@ -176,18 +176,14 @@ func (awaySink) Owners(context.Context) ([]connectors.Owner, string, error) {
 // While the destination of a sink is unreachable, a new coordinator can continue a run, but a new
 // run cannot start.
 func TestClaimWithoutAnAnswer(t *testing.T) {
-	job := sabot.NewJob("j")
-	job.Source("in", channel.New[measure]()).Sink("out", awaySink{})
-	r, done, err := open(t.Context(), job, Options{Store: mem.New()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer done()
+	p := &plan.Plan{Job: "j", Nodes: []*plan.Node{{Name: "out", Kind: plan.KindSink, Impl: awaySink{}}}}
+	env := &Env{Clock: clock.Real(), Log: slog.New(slog.DiscardHandler)}
 	manifest := &pb.Manifest{Job: "j", Run: "r1"}
-	if err := r.claim(t.Context(), manifest, manifest); err != nil {
+	if err := claim(t.Context(), env, Flags{}, p, manifest, manifest, nil); err != nil {
 		t.Errorf("a continued run: %v", err)
 	}
-	if err := r.claim(t.Context(), nil, manifest); err == nil || !strings.Contains(err.Error(), "no route to host") {
+	err := claim(t.Context(), env, Flags{}, p, nil, manifest, nil)
+	if err == nil || !strings.Contains(err.Error(), "no route to host") {
 		t.Errorf("a new run: error %v, want the destination's error", err)
 	}
 }

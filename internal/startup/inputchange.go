@@ -1,4 +1,4 @@
-package run
+package startup
 
 import (
 	"fmt"
@@ -12,13 +12,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // changedColumnTypes describes each source column whose type differs from the committed schema.
 func changedColumnTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) (differ []string, err error) {
-	was, err := committedSchemas(manifest)
+	was, err := CommittedSchemas(manifest)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func changedColumnTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) (di
 
 // readsEvents reports whether a committed source reads change events, rather than a database's log.
 func readsEvents(manifest *pb.Manifest, source string) bool {
-	was, err := committedPlan(manifest)
+	was, err := CommittedPlan(manifest)
 	if err != nil { // the start reports it
 		return false
 	}
@@ -53,29 +53,30 @@ func readsEvents(manifest *pb.Manifest, source string) bool {
 
 // noticeKeptTypes shows the changed column types of sources that do not declare their columns. A
 // declared type takes effect as soon as the job uses its column.
-func (r *jobProcess) noticeKeptTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) {
-	inferred := maps.Clone(now)
+func (a *attempt) noticeKeptTypes(manifest *pb.Manifest) {
+	inferred := a.input.Schemas()
 	maps.DeleteFunc(inferred, func(source string, _ *arrow.Schema) bool {
-		return connectors.OfSource(r.plan.Node(source).Impl).Columns == connectors.DeclaredColumns
+		return connectors.OfSource(a.Plan.Node(source).Impl).Columns == connectors.DeclaredColumns
 	})
 	if columns, _ := changedColumnTypes(manifest, inferred); len(columns) > 0 { // the caller has checked the error
-		r.opt.Notice(fmt.Sprintf(
-			"The run keeps its original columns: %s. To use the new types, declare the source's columns.",
-			strings.Join(columns, "; ")))
+		a.notice("The run keeps its original columns: %s. To use the new types, declare the source's columns.",
+			strings.Join(columns, "; "))
 	}
 }
 
-// addedColumns lists the source columns that a new run would read but the committed schema lacks.
-// For a CDC source it shows a notice instead, because the remedy differs.
-func (r *jobProcess) addedColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (added []string) {
-	was, err := committedSchemas(manifest)
+// noticeAddedColumns shows the source columns that a new run would read but the committed schema
+// lacks. A CDC source gets a notice of its own, because the remedy differs.
+func (a *attempt) noticeAddedColumns(manifest *pb.Manifest) {
+	was, err := CommittedSchemas(manifest)
 	if err != nil {
-		return nil // prepare has already reported this error
+		return // resume has already reported this error
 	}
-	graph, err := planner.Bind(r.plan, now, r.opt.DisableRules...)
+	now := a.input.Schemas()
+	graph, err := a.bind(now)
 	if err != nil {
-		return nil // the input has lost a column that the run still reads
+		return // the input has lost a column that the run still reads
 	}
+	var added []string
 	for _, n := range graph.Nodes {
 		if n.Spec.Source == nil || was[n.Spec.Name] == nil {
 			continue
@@ -84,21 +85,25 @@ func (r *jobProcess) addedColumns(manifest *pb.Manifest, now map[string]*arrow.S
 			switch {
 			case was[n.Spec.Name].HasField(f.Name), !now[n.Spec.Name].HasField(f.Name): // the planner adds some
 			case n.Spec.Source.Capture != nil:
-				r.opt.Notice(fmt.Sprintf("The table of source %q has a new column %q. To read it, "+
-					"start the job with --resnapshot %[1]s.", n.Spec.Name, f.Name))
+				a.notice("The table of source %q has a new column %q. To read it, "+
+					"start the job with --resnapshot %[1]s.", n.Spec.Name, f.Name)
 			default:
 				added = append(added, fmt.Sprintf("%q of source %q", f.Name, n.Spec.Name))
 			}
 		}
 	}
-	return added
+	if len(added) > 0 && manifest.FinishedUs == 0 {
+		a.notice("The run keeps its original columns, without %s. To read new columns from now on, name them "+
+			"in an operator that selects columns. To read them from the beginning, start over with --fresh.",
+			strings.Join(added, ", "))
+	}
 }
 
 // splitsChanged reports whether a source with fixed splits differs from the manifest.
-func (r *jobProcess) splitsChanged(manifest *pb.Manifest, now map[string]sourceInfo) bool {
-	for _, src := range r.sources(now) {
+func (a *attempt) splitsChanged(manifest *pb.Manifest) bool {
+	for _, src := range a.input.entries(a.flags) {
 		was := checkpoint.SourceOf(manifest, src.Name)
-		if was != nil && r.discoverer(src.Name) == nil { // a start position is chosen only once
+		if was != nil && !a.input.discovers(src.Name) { // a start position is chosen only once
 			if differs, more := upgrade.Splits(was, src); len(differs)+len(more) > 0 {
 				return true
 			}
@@ -109,28 +114,28 @@ func (r *jobProcess) splitsChanged(manifest *pb.Manifest, now map[string]sourceI
 
 // redeclared reports whether the job declares other source columns than old has, so that the
 // columns of its operators change. A drain reads no input, and keeps the committed columns.
-func (r *jobProcess) redeclared(old *pb.Manifest, now map[string]sourceInfo) bool {
-	schemas, err := committedSchemas(old)
-	if err != nil || old.Ended || r.opt.Drain {
+func (a *attempt) redeclared(old *pb.Manifest) bool {
+	schemas, err := CommittedSchemas(old)
+	if err != nil || old.Ended || a.flags.Drain {
 		return false
 	}
 	differs := false
-	for name, source := range now {
-		declared := connectors.OfSource(r.plan.Node(name).Impl).Columns == connectors.DeclaredColumns
-		if declared && !source.schema.Equal(schemas[name]) {
-			schemas[name], differs = source.schema, true
+	for name, source := range a.input.Sources {
+		declared := connectors.OfSource(a.Plan.Node(name).Impl).Columns == connectors.DeclaredColumns
+		if declared && !source.Schema.Equal(schemas[name]) {
+			schemas[name], differs = source.Schema, true
 		}
 	}
 	if !differs {
 		return false
 	}
-	graph, err := planner.Bind(r.plan, schemas, r.opt.DisableRules...)
+	graph, err := a.bind(schemas)
 	return err != nil || !graph.Matches(old)
 }
 
 // explainKeptColumns adds the remedy for a missing column to the binding error of a changed job.
-func (r *jobProcess) explainKeptColumns(err error) error {
-	for _, n := range r.plan.Nodes {
+func explainKeptColumns(p *plan.Plan, err error) error {
+	for _, n := range p.Nodes {
 		if n.Source != nil && connectors.OfSource(n.Impl).Columns == connectors.InferredColumns {
 			return fmt.Errorf("%w\nSource %q keeps the columns of its first start. To read a newer column, "+
 				"declare the source's columns (columns in a job file, Schema in Go)", err, n.Name)

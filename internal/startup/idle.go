@@ -1,28 +1,28 @@
-package run
+package startup
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// restoreIdleness carries the idle time of splits and sources over to an --until-idle run, which
+// RestoreIdleness carries the idle time of splits and sources over to an --until-idle run, which
 // may be shorter than the idle timeout. Other runs restart the timeout.
-func (r *jobProcess) restoreIdleness(manifest *pb.Manifest) {
-	now := r.opt.Clock.Now().UnixMicro()
+func RestoreIdleness(manifest *pb.Manifest, p *plan.Plan, untilIdle bool, at time.Time) {
+	now := at.UnixMicro()
 	for _, src := range manifest.Sources {
-		if !r.opt.UntilIdle {
+		if !untilIdle {
 			src.FinishedUs, src.Idle = 0, false
 		}
-		timeout, last := r.plan.WatermarksOf(r.plan.Node(src.Name)).Idle, int64(0)
+		timeout, last := p.WatermarksOf(p.Node(src.Name)).Idle, int64(0)
 		for _, s := range src.Splits {
 			s.SilentUs = 0
 			switch {
 			case timeout == 0:
 				s.ReadUs = 0 // read times are not tracked without a timeout
-			case r.opt.UntilIdle:
+			case untilIdle:
 				// A split has no read time if it is new or was not tracked.
 				s.ReadUs = cmp.Or(s.ReadUs, manifest.CommittedUs, now)
 				last = max(last, s.ReadUs)
@@ -72,15 +72,4 @@ func setComponents(manifest *pb.Manifest, p *plan.Plan) {
 			src.Component = p.Nodes[c].Name
 		}
 	}
-}
-
-// rollPolicies returns the policies of the committed sinks, by name.
-func (r *jobProcess) rollPolicies() map[string]connectors.RollPolicy {
-	policies := map[string]connectors.RollPolicy{}
-	for _, n := range r.plan.Nodes {
-		if n.Publishes() {
-			policies[n.Name] = connectors.OfSink(n.Impl).RollPolicy()
-		}
-	}
-	return policies
 }

@@ -1,10 +1,7 @@
-package run
+package startup
 
 import (
-	"context"
-
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/checkpoint/deadletter"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
@@ -12,8 +9,8 @@ import (
 
 // hasMore reports whether a job that has reached the end of its input has new splits, a live
 // source or dead letters to replay.
-func (r *jobProcess) hasMore(old *pb.Manifest, now map[string]sourceInfo) bool {
-	for _, src := range r.sources(now) {
+func (b basis) hasMore(old *pb.Manifest) bool {
+	for _, src := range b.input.entries(b.flags) {
 		was := checkpoint.SourceOf(old, src.Name)
 		if was == nil || src.Live {
 			return true
@@ -22,24 +19,12 @@ func (r *jobProcess) hasMore(old *pb.Manifest, now map[string]sourceInfo) bool {
 			return true
 		}
 	}
-	return r.replays
-}
-
-// findReplay records whether a replay was requested for a job that has reached the end of its input.
-func (r *jobProcess) findReplay(ctx context.Context, old *pb.Manifest) error {
-	r.replays = false
-	hasEnded := old != nil && (old.FinishedUs != 0 || checkpoint.Closing(old))
-	if !hasEnded || r.opt.Fresh || r.opt.Drain {
-		return nil
-	}
-	request, err := deadletter.Store{Bucket: r.bucket, Manifest: old}.Request(ctx, old.Replay.GetRequest())
-	r.replays = request != nil && r.opt.role == roleStandalone
-	return err
+	return b.replays
 }
 
 // reopened returns a finished job's manifest, prepared to accept more input.
 func reopened(old *pb.Manifest) (*pb.Manifest, error) {
-	was, err := committedPlan(old)
+	was, err := CommittedPlan(old)
 	if err != nil {
 		return nil, err
 	}

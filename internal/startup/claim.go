@@ -1,4 +1,4 @@
-package run
+package startup
 
 import (
 	"context"
@@ -9,43 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
 )
-
-// Values of --existing-output, the policy for a destination that another run owns.
-const (
-	refuseExisting  = "refuse"
-	adoptExisting   = "adopt"   // keep the existing outputs
-	replaceExisting = "replace" // delete the existing outputs first
-)
-
-// destination is a sink location that records which runs own it.
-type destination struct {
-	sink string
-	connectors.OwnedSink
-}
-
-// deadLetters is the sink name used for dead letters.
-const deadLetters = "dead-letters"
-
-// destinations returns the distinct destinations of the job's committed sinks.
-func (r *jobProcess) destinations() (out []destination) {
-	add := func(name string, sink any) {
-		s, ok := sink.(connectors.OwnedSink)
-		if ok && !slices.ContainsFunc(out, func(d destination) bool { return d.Place() == s.Place() }) {
-			out = append(out, destination{name, s})
-		}
-	}
-	for _, n := range r.plan.Nodes {
-		if n.Publishes() {
-			add(n.Name, n.Impl)
-		}
-	}
-	add(deadLetters, r.job.DeadLetterSink())
-	return out
-}
 
 // claimant is a run that is about to publish to a destination.
 type claimant struct {
@@ -53,7 +21,7 @@ type claimant struct {
 	earlier  []string // previous runs of the job in the same bucket; the run replaces their outputs
 	isNew    bool     // the run is new and has published nothing
 	fresh    bool     // the run was started with --fresh
-	existing string   // refuseExisting, adoptExisting or replaceExisting
+	existing string   // RefuseExisting, AdoptExisting or ReplaceExisting
 }
 
 // isSelf reports whether o is this run or one of its predecessors.
@@ -98,9 +66,9 @@ func (c claimant) decide(owners []connectors.Owner, held []connectors.Published)
 			v.owners = append(v.owners, o) // its outputs are deleted once the new run is committed
 		case c.isOrphan(o) && len(outputs) == 0:
 			// The orphan has left nothing behind, so drop its record.
-		case c.isOrphan(o) && c.fresh, c.isNew && c.existing == replaceExisting:
+		case c.isOrphan(o) && c.fresh, c.isNew && c.existing == ReplaceExisting:
 			v.remove = append(v.remove, outputs...)
-		case known || c.existing == adoptExisting:
+		case known || c.existing == AdoptExisting:
 			v.owners = append(v.owners, o)
 		default:
 			v.refused = append(v.refused, conflict{o, outputs})
@@ -110,18 +78,18 @@ func (c claimant) decide(owners []connectors.Owner, held []connectors.Published)
 	return v
 }
 
-// claimant returns the claimant for manifest's run. old is the last committed manifest, or nil.
-func (r *jobProcess) claimant(old, manifest *pb.Manifest) claimant {
+// newClaimant returns the claimant for manifest's run. old is the last committed manifest, or nil.
+func newClaimant(env *Env, flags Flags, old, manifest *pb.Manifest) claimant {
 	c := claimant{
 		self: connectors.Owner{
 			Job:   manifest.Job,
 			Run:   manifest.Run,
-			State: r.bucketIdentity(),
-			Since: r.opt.Clock.Now().UTC().Truncate(time.Second),
+			State: BucketIdentity(env.Bucket),
+			Since: env.Clock.Now().UTC().Truncate(time.Second),
 		},
 		isNew:    old == nil || old.Run != manifest.Run || old.Cloned,
-		fresh:    r.opt.Fresh,
-		existing: r.opt.Existing,
+		fresh:    flags.Fresh,
+		existing: flags.Existing,
 	}
 	if host, err := os.Hostname(); err == nil && !strings.Contains(c.self.State, "://") {
 		c.self.State += " on " + host
@@ -135,11 +103,12 @@ func (r *jobProcess) claimant(old, manifest *pb.Manifest) claimant {
 // claim registers the run as an owner of all its destinations before the first commit. It asks the
 // user once to confirm every deletion: the given deletions, replaced outputs, and the outputs that
 // --fresh deletes after the commit.
-func (r *jobProcess) claim(ctx context.Context, old, manifest *pb.Manifest, deletions ...removal) error {
-	c := r.claimant(old, manifest)
+func claim(ctx context.Context, env *Env, flags Flags, p *plan.Plan, old, manifest *pb.Manifest,
+	deletions []removal) error {
+	c := newClaimant(env, flags, old, manifest)
 	var refused []error
-	if r.opt.Fresh && old != nil {
-		files, err := r.published(ctx, old)
+	if flags.Fresh && old != nil {
+		files, err := published(ctx, env, p, old)
 		if err != nil {
 			return err
 		}
@@ -148,9 +117,9 @@ func (r *jobProcess) claim(ctx context.Context, old, manifest *pb.Manifest, dele
 	// Examine all destinations before changing any, so that nothing is deleted if a claim fails or
 	// the user declines.
 	var todo []destination
-	for _, d := range r.destinations() {
+	for _, d := range destinations(p, env.Job.DeadLetters) {
 		v, _, err := c.examine(ctx, d)
-		if v.settled || c.canDefer(r, d, err) {
+		if v.settled || c.canDefer(env, d, err) {
 			continue
 		}
 		todo = append(todo, d)
@@ -166,11 +135,11 @@ func (r *jobProcess) claim(ctx context.Context, old, manifest *pb.Manifest, dele
 	if err := errors.Join(refused...); err != nil {
 		return err
 	}
-	if err := r.confirm(ctx, deletions); err != nil {
+	if err := confirm(ctx, env, deletions); err != nil {
 		return err
 	}
 	for _, d := range todo {
-		if err := c.acquire(ctx, r, d); err != nil && !c.canDefer(r, d, err) {
+		if err := c.acquire(ctx, env, d); err != nil && !c.canDefer(env, d, err) {
 			return fmt.Errorf("sink %q: %w", d.sink, err)
 		}
 	}
@@ -179,11 +148,11 @@ func (r *jobProcess) claim(ctx context.Context, old, manifest *pb.Manifest, dele
 
 // canDefer reports whether a failed ownership check can wait until the next start. A resumed run
 // may process rows while its destination is unreachable, but a new run must know the owners.
-func (c claimant) canDefer(r *jobProcess, d destination, err error) bool {
-	if k := sabot.KindOf(err); err == nil || c.isNew || k == sabot.Invalid || k == sabot.Corrupt {
+func (c claimant) canDefer(env *Env, d destination, err error) bool {
+	if k := base.KindOf(err); err == nil || c.isNew || k == base.Invalid || k == base.Corrupt {
 		return false
 	}
-	r.opt.Log.Warn("resuming without checking the owners of the output", "sink", d.sink, "error", err)
+	env.Log.Warn("resuming without checking the owners of the output", "sink", d.sink, "error", err)
 	return true
 }
 
@@ -223,7 +192,7 @@ func (c claimant) examine(ctx context.Context, d destination) (v verdict, versio
 const claimAttempts = 10
 
 // acquire deletes the outputs that the claim replaces, then compare-and-swaps the owner record.
-func (c claimant) acquire(ctx context.Context, r *jobProcess, d destination) error {
+func (c claimant) acquire(ctx context.Context, env *Env, d destination) error {
 	for attempt := 1; ; attempt++ {
 		v, version, err := c.examine(ctx, d)
 		if err != nil || v.settled {
@@ -241,10 +210,10 @@ func (c claimant) acquire(ctx context.Context, r *jobProcess, d destination) err
 		if err == nil && len(v.remove) > 0 {
 			return c.removeLate(ctx, d, v.remove)
 		}
-		if err == nil || sabot.KindOf(err) == sabot.Invalid || attempt == claimAttempts {
+		if err == nil || base.KindOf(err) == base.Invalid || attempt == claimAttempts {
 			return err
 		}
-		if err := r.opt.Clock.Sleep(ctx, time.Duration(attempt)*100*time.Millisecond); err != nil {
+		if err := env.Clock.Sleep(ctx, time.Duration(attempt)*100*time.Millisecond); err != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -267,4 +236,38 @@ func (c claimant) removeLate(ctx context.Context, d destination, replaced []conn
 		}
 	}
 	return nil
+}
+
+// conflictError lists a destination's other owners and the possible remedies.
+func (c claimant) conflictError(place string, conflicts []conflict) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s belongs to another run, and this run would add its rows to the existing output:", place)
+	for _, o := range conflicts {
+		fmt.Fprintf(&b, "\n  run %s of job %q", o.Run, o.Job)
+		switch {
+		case c.isOrphan(o.Owner) && o.State != "":
+			fmt.Fprintf(&b, ", whose state is no longer in %s", o.State)
+		case o.State != "":
+			fmt.Fprintf(&b, ", whose state is in %s", o.State)
+		}
+		if len(o.outputs) > 0 { // a table with a key lists none
+			b.WriteString(": " + formatOutputs(o.outputs))
+		}
+	}
+	var ways []string
+	if c.isNew { // a resumed run may have pending outputs for this destination
+		ways = append(ways, "give the sink another folder")
+	}
+	if o := conflicts[0]; o.Job == c.self.Job && o.State != "" && !c.isOrphan(o.Owner) {
+		ways = append(ways, "resume that run by setting --bucket to its bucket")
+	}
+	if c.isNew {
+		ways = append(ways, "keep these outputs with --existing-output=adopt",
+			"delete them with --existing-output=replace")
+	} else {
+		ways = append(ways, "keep these outputs with --existing-output=adopt (this run's earlier outputs may be gone)",
+			"start over and delete them with --fresh --existing-output=replace")
+	}
+	b.WriteString("\nYou can " + strings.Join(ways[:len(ways)-1], ", ") + ", or " + ways[len(ways)-1])
+	return base.WithKind(base.Invalid, errors.New(b.String()))
 }

@@ -1,48 +1,35 @@
-package run
+package startup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// isUpsertSink reports whether n is a committed sink with an upsert key.
-func isUpsertSink(n *plan.Node) bool {
-	return n.Publishes() && len(connectors.OfSink(n.Impl).Key) > 0
-}
-
-// mustReconcile reports whether a restore has left a sink ahead of manifest that can undo that.
-func (r *jobProcess) mustReconcile(manifest *pb.Manifest) bool {
-	return slices.ContainsFunc(r.plan.Nodes, func(n *plan.Node) bool {
-		_, rewinds := n.Impl.(connectors.Rewinder)
-		return (rewinds || isUpsertSink(n)) && slices.Contains(manifest.Rewound, n.Name)
-	})
-}
-
 // reconciler makes upsert destinations consistent with the state of a new or restored run. It only
 // adds outputs to the run's first manifest. Workers publish them like any other output, so
 // reconciliation survives crashes.
 type reconciler struct {
-	*jobProcess
+	env           *Env
+	flags         Flags
+	inspected     map[string]inspection // by sink
 	graph         *planner.Graph
 	old, manifest *pb.Manifest
 	deletions     []removal // the user must confirm these
 }
 
 // reconcile edits manifest, the successor of old, and returns the deletions to confirm.
-func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
-	old, manifest *pb.Manifest) ([]removal, error) {
-	c := &reconciler{jobProcess: r, graph: graph, old: old, manifest: manifest}
+func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
+	graph, old, manifest := c.graph, c.old, c.manifest
 	var refused []error
 	for _, n := range graph.Nodes {
 		switch result := checkpoint.ResultOf(manifest, n.Spec.Name); {
@@ -50,13 +37,13 @@ func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 			refused = append(refused, c.rewind(ctx, n.Spec))
 		case old.GetRun() != manifest.Run:
 			refused = append(refused, c.newRun(ctx, n))
-		case startsOver(old):
+		case StartsOver(old):
 			c.startedOver(n)
 		case slices.Contains(manifest.Rewound, n.Spec.Name):
 			refused = append(refused, c.restored(n))
-		case r.resnapshots(graph.Plan, n.Spec):
+		case c.flags.resnapshots(graph.Plan, n.Spec):
 			c.rewrite(n)
-		case r.inspected[n.Spec.Name].accepted:
+		case c.inspected[n.Spec.Name].accepted:
 			refused = append(refused, c.changed(n))
 		case old.Cloned && hasMoved(old, n.Spec):
 			refused = append(refused, c.cloned(ctx, n))
@@ -74,14 +61,16 @@ func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph,
 // recordOwnership records whether an edit may replace all rows in the destination of a sink.
 func (c *reconciler) recordOwnership(ctx context.Context, n *planner.Node) (err error) {
 	result, destination := checkpoint.ResultOf(c.manifest, n.Spec.Name), n.Spec.Sink.Identity
-	truncates := slices.ContainsFunc(c.manifest.Outputs, func(o *pb.Output) bool { return o.Truncate && o.Sink == n.Spec.Name })
+	truncates := slices.ContainsFunc(c.manifest.Outputs, func(o *pb.Output) bool {
+		return o.Truncate && o.Sink == n.Spec.Name
+	})
 	owned := checkpoint.Owns(c.manifest, destination)
 	switch {
 	case result != nil:
 		owned = result.Exclusive
 	case truncates, c.copiesTable(n): // a copy begins with a truncation
 		owned = true
-	case c.opt.Existing == adoptExisting && c.inspected[n.Spec.Name].accepted:
+	case c.flags.Existing == AdoptExisting && c.inspected[n.Spec.Name].accepted:
 		owned = false
 	case c.old.GetRun() != c.manifest.Run || hasMoved(c.old, n.Spec):
 		owned, err = isEmpty(ctx, n.Spec)
@@ -94,7 +83,7 @@ func (c *reconciler) recordOwnership(ctx context.Context, n *planner.Node) (err 
 func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	// A run that has read nothing may be replaced before it has published its truncate.
 	inherited := c.inheritsTruncate(n.Spec)
-	requested := c.opt.Existing == replaceExisting || (c.opt.Fresh && c.opt.Existing != adoptExisting)
+	requested := c.flags.Existing == ReplaceExisting || (c.flags.Fresh && c.flags.Existing != AdoptExisting)
 	replace := inherited || requested
 	result := checkpoint.ResultOf(c.manifest, n.Spec.Name)
 	if !replace && result == nil && !c.copiesTable(n) {
@@ -114,13 +103,14 @@ func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 		c.replace(n, !empty && !inherited)
 	case empty:
 	case replace && connectors.OfSink(n.Spec.Impl).Truncates:
-		return sabot.Permanent(fmt.Errorf("sink %q cannot delete the rows in %s, because %s: delete them yourself, "+
-			"or keep them with --existing-output=adopt", n.Spec.Name, placeOf(n.Spec), obstacle))
+		return base.WithKind(base.Invalid, fmt.Errorf(
+			"sink %q cannot delete the rows in %s, because %s: delete them yourself, "+
+				"or keep them with --existing-output=adopt", n.Spec.Name, placeOf(n.Spec), obstacle))
 	case obstacle == "":
-		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again. To delete them, "+
+		c.env.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again. To delete them, "+
 			"start with --fresh.", n.Spec.Name, placeOf(n.Spec)))
 	default:
-		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", n.Spec.Name,
+		c.env.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", n.Spec.Name,
 			placeOf(n.Spec)))
 	}
 	return nil
@@ -136,18 +126,19 @@ func (c *reconciler) changed(n *planner.Node) error {
 			source := c.graph.Plan.SourcesOf(n.Spec)[0]
 			remedy = fmt.Sprintf(" To write them again, start the job with --resnapshot %s.", source.Name)
 		}
-		c.opt.Notice(fmt.Sprintf("Sink %q: %s gets only the rows from now on, because the job has no copy of the "+
+		c.env.Notice(fmt.Sprintf("Sink %q: %s gets only the rows from now on, because the job has no copy of the "+
 			"earlier rows.%s", name, placeOf(n.Spec), remedy))
 		return nil
 	}
-	if c.opt.Existing == adoptExisting {
+	if c.flags.Existing == AdoptExisting {
 		result.Exclusive = false // the destination may have rows of others now
 		checkpoint.Reconcile(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
 		return nil
 	}
 	if obstacle := c.truncateBlocker(n); obstacle != "" {
-		return sabot.Permanent(fmt.Errorf("sink %q cannot delete the rows in %s, because %s: keep them with "+
-			"--existing-output=adopt", name, placeOf(n.Spec), obstacle))
+		return base.WithKind(base.Invalid, fmt.Errorf(
+			"sink %q cannot delete the rows in %s, because %s: keep them with "+
+				"--existing-output=adopt", name, placeOf(n.Spec), obstacle))
 	}
 	c.replace(n, true)
 	return nil
@@ -157,7 +148,7 @@ func (c *reconciler) changed(n *planner.Node) error {
 func (c *reconciler) added(ctx context.Context, n *planner.Node) (err error) {
 	result := checkpoint.ResultOf(c.manifest, n.Spec.Name)
 	if result.Exclusive, err = isEmpty(ctx, n.Spec); err == nil && !result.Exclusive {
-		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", n.Spec.Name,
+		c.env.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", n.Spec.Name,
 			placeOf(n.Spec)))
 	}
 	return err
@@ -167,7 +158,7 @@ func (c *reconciler) added(ctx context.Context, n *planner.Node) (err error) {
 func (c *reconciler) cloned(ctx context.Context, n *planner.Node) error {
 	name := n.Spec.Name
 	if !checkpoint.ResultOf(c.manifest, name).GetComplete() {
-		c.opt.Notice(fmt.Sprintf("Sink %q: %s gets only the rows from now on, because the job has no copy of the "+
+		c.env.Notice(fmt.Sprintf("Sink %q: %s gets only the rows from now on, because the job has no copy of the "+
 			"earlier rows.", name, placeOf(n.Spec)))
 		return nil
 	}
@@ -192,8 +183,8 @@ func (c *reconciler) inheritsTruncate(n *plan.Node) bool {
 	if !slices.ContainsFunc(c.old.GetOutputs(), func(o *pb.Output) bool { return o.Truncate && o.Sink == n.Name }) {
 		return false
 	}
-	was, err := committedPlan(c.old)
-	return err == nil && !c.opt.Fresh && was.Node(n.Name).Sink.Identity == n.Sink.Identity
+	was, err := CommittedPlan(c.old)
+	return err == nil && !c.flags.Fresh && was.Node(n.Name).Sink.Identity == n.Sink.Identity
 }
 
 // restored replaces the rows in a sink's destination with the restored result.
@@ -205,7 +196,7 @@ func (c *reconciler) restored(n *planner.Node) error {
 		return nil
 	case result == nil && c.old.Recovery != nil: // the user has accepted that rows overwrite their keys
 		return nil
-	case c.opt.Existing == adoptExisting:
+	case c.flags.Existing == AdoptExisting:
 		checkpoint.Reconcile(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
 		return nil
 	case obstacle != "":
@@ -215,14 +206,16 @@ func (c *reconciler) restored(n *planner.Node) error {
 	case result == nil:
 		obstacle = "the job keeps no copy of an append-only stream"
 	case checkpoint.ResultOf(c.old, name).GetComplete():
-		return sabot.Permanent(fmt.Errorf("sink %q has different columns than in the restored checkpoint: run the job as "+
-			"it was then with --drain, which restores the rows in %s, and then start this one", name, placeOf(n.Spec)))
+		return base.WithKind(base.Invalid, fmt.Errorf(
+			"sink %q has different columns than in the restored checkpoint: run the job as "+
+				"it was then with --drain, which restores the rows in %s, and then start this one", name, placeOf(n.Spec)))
 	default:
 		obstacle = "the checkpoint lacks the rows from before the job was changed or upgraded"
 	}
-	return sabot.Permanent(fmt.Errorf("sink %q has written to %s since the restored checkpoint, and cannot undo that, "+
-		"because %s.\nStart the job with --existing-output=adopt to continue: replayed rows overwrite rows with "+
-		"the same key. If the input or the job has changed, first correct the rows that will not be replayed",
+	return base.WithKind(base.Invalid, fmt.Errorf(
+		"sink %q has written to %s since the restored checkpoint, and cannot undo that, "+
+			"because %s.\nStart the job with --existing-output=adopt to continue: replayed rows overwrite rows with "+
+			"the same key. If the input or the job has changed, first correct the rows that will not be replayed",
 		name, placeOf(n.Spec), obstacle))
 }
 
@@ -235,8 +228,8 @@ func (c *reconciler) startedOver(n *planner.Node) {
 		result.Complete = true
 	}
 	changes := result != nil || c.copiesTable(n)
-	if !changes || c.opt.Existing == adoptExisting || c.truncateBlocker(n) != "" {
-		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", name,
+	if !changes || c.flags.Existing == AdoptExisting || c.truncateBlocker(n) != "" {
+		c.env.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", name,
 			placeOf(n.Spec)))
 		return
 	}
@@ -249,7 +242,7 @@ func (c *reconciler) startedOver(n *planner.Node) {
 // ownedDestination reports whether all rows in a sink's destination stem from the run of old. The
 // sink may have had another name, because SQL renames a statement at each rollout.
 func ownedDestination(old *pb.Manifest, sink *plan.Node) bool {
-	was, err := committedPlan(old)
+	was, err := CommittedPlan(old)
 	return err == nil && slices.ContainsFunc(was.Nodes, func(n *plan.Node) bool {
 		return n.Sink != nil && n.Sink.Identity == sink.Sink.Identity && checkpoint.ResultOf(old, n.Name).GetExclusive()
 	})
@@ -259,15 +252,15 @@ func ownedDestination(old *pb.Manifest, sink *plan.Node) bool {
 func (c *reconciler) rewind(ctx context.Context, n *plan.Node) error {
 	s, ok := n.Impl.(connectors.Rewinder)
 	i := slices.IndexFunc(c.manifest.VoidOutputs, func(v *pb.VoidOutputs) bool { return v.Sink == n.Name })
-	if !ok || i < 0 || !n.Publishes() || c.opt.Existing == adoptExisting || c.dryRun {
+	if !ok || i < 0 || !n.Publishes() || c.flags.Existing == AdoptExisting || c.env.DryRun {
 		return nil
 	}
 	void := c.manifest.VoidOutputs[i]
 	first := connectors.OutputID{Job: c.manifest.Job, Run: c.manifest.Run, Sink: n.Name, Range: checkpoint.JobRange,
 		Number: void.First}
-	c.opt.Notice(fmt.Sprintf("Removing the rows that sink %q has appended since the restored checkpoint.", n.Name))
+	c.env.Notice(fmt.Sprintf("Removing the rows that sink %q has appended since the restored checkpoint.", n.Name))
 	switch err := s.Rewind(ctx, first, void.Last); {
-	case err != nil && sabot.KindOf(err) == sabot.Invalid:
+	case err != nil && base.KindOf(err) == base.Invalid:
 		return fmt.Errorf("sink %q cannot remove the rows that it has appended since the restored checkpoint: %w.\n"+
 			"Remove them yourself or accept duplicates, and start the job with --existing-output=adopt", n.Name, err)
 	case err != nil:
@@ -302,10 +295,20 @@ func (c *reconciler) replace(n *planner.Node, ask bool) {
 	if ask {
 		c.deletions = append(c.deletions, removal{place: placeOf(n.Spec)})
 	} else if c.old.GetRun() == c.manifest.Run {
-		c.opt.Notice(fmt.Sprintf("Replacing the rows in %s with the restored checkpoint's rows.", placeOf(n.Spec)))
+		c.env.Notice(fmt.Sprintf("Replacing the rows in %s with the restored checkpoint's rows.", placeOf(n.Spec)))
 	}
 }
 
-func placeOf(sink *plan.Node) string {
-	return cmp.Or(sink.Sink.Identity, fmt.Sprintf("the destination of %q", sink.Name))
+// rewrite makes an upsert sink republish all its rows. A resnapshot alone emits only the
+// differences from the job's state, which would not repair a destination that has lost or rejected
+// rows.
+func (c *reconciler) rewrite(n *planner.Node) {
+	name, schema := n.Spec.Name, pack.EncodeSchema(n.In[0].Columns)
+	result := checkpoint.ResultOf(c.manifest, name)
+	ownsAllRows := result.GetComplete() && result.GetExclusive()
+	if c.copiesTable(n) || (ownsAllRows && c.truncateBlocker(n) == "") {
+		checkpoint.Replace(c.manifest, name, schema)
+	} else {
+		checkpoint.Reconcile(c.manifest, name, schema, false)
+	}
 }

@@ -1,4 +1,4 @@
-package run
+package startup
 
 import (
 	"context"
@@ -13,9 +13,10 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// gaps returns upgrade.Job.Gaps, given the sources of the new plan.
-func (r *jobProcess) gaps(ctx context.Context, old *pb.Manifest, now []*pb.Source) (map[string]string, error) {
-	was, err := committedPlan(old)
+// find returns upgrade.Job.Gaps.
+func (r findGaps) find(ctx context.Context, env *Env) (map[string]string, error) {
+	old, now, p := r.old, r.sources, r.input.Plan
+	was, err := CommittedPlan(old)
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +26,7 @@ func (r *jobProcess) gaps(ctx context.Context, old *pb.Manifest, now []*pb.Sourc
 			continue
 		}
 		progress := checkpoint.SourceOf(old, source.Name)
-		readsSame := func(s *pb.Source) bool { return r.plan.Node(s.Name).Source.Identity == source.Source.Identity }
+		readsSame := func(s *pb.Source) bool { return p.Node(s.Name).Source.Identity == source.Source.Identity }
 		isAdded := func(s *pb.Source) bool {
 			resumes := checkpoint.SuspendedOf(old.Suspended, s.Name, source.Source.Identity) != nil
 			return readsSame(s) && was.Node(s.Name) == nil && !resumes
@@ -34,10 +35,11 @@ func (r *jobProcess) gaps(ctx context.Context, old *pb.Manifest, now []*pb.Sourc
 		var listing *pb.Source
 		if i := slices.IndexFunc(now, isAdded); i >= 0 {
 			listing = now[i]
-		} else if i := slices.IndexFunc(now, readsSame); i >= 0 && upgrade.NeedsListing(was, r.plan, source, progress) {
-			listing = r.listAll(ctx, r.plan.Node(now[i].Name))
+		} else if i := slices.IndexFunc(now, readsSame); i >= 0 && upgrade.NeedsListing(was, p, source, progress) {
+			listing = listAll(ctx, env, p, p.Node(now[i].Name))
 		}
-		if gaps[source.Name], err = upgrade.Gap(source, progress, listing, r.store.Archived(ctx, old, progress)); err != nil {
+		archived := env.Store.Archived(ctx, old, progress)
+		if gaps[source.Name], err = upgrade.Gap(source, progress, listing, archived); err != nil {
 			return nil, err
 		}
 	}
@@ -45,13 +47,12 @@ func (r *jobProcess) gaps(ctx context.Context, old *pb.Manifest, now []*pb.Sourc
 }
 
 // listAll returns the splits that a new run would read from a source, or nil if it cannot tell.
-func (r *jobProcess) listAll(ctx context.Context, n *plan.Node) *pb.Source {
+func listAll(ctx context.Context, env *Env, p *plan.Plan, n *plan.Node) *pb.Source {
 	if connectors.OfSource(n.Impl).Transient {
 		return nil
 	}
-	req := connectors.DescribeRequest{Env: connectors.Env{Job: r.plan.Job, Log: r.opt.Log, Now: r.opt.Clock.Now},
-		Starting: true}
-	req.Schemaless, req.JSONMembers = planner.Schemaless(r.plan)
+	req := connectors.DescribeRequest{Env: env.ForConnectors(""), Starting: true}
+	req.Schemaless, req.JSONMembers = planner.Schemaless(p)
 	_, splits, err := n.Impl.(connectors.Source).Describe(dryrun.With(ctx, nil), req)
 	if err != nil {
 		return nil // as when no file is left

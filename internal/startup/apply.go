@@ -1,0 +1,143 @@
+package startup
+
+import (
+	"context"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
+	"github.com/sabot-stream/sabot/internal/worker/rewrite"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Start is a decision whose actions have been performed.
+type Start struct {
+	Last     checkpoint.Head // what the first commit replaces
+	Plan     *plan.Plan      // as in Decision
+	Graph    *planner.Graph
+	Manifest *pb.Manifest // to commit; nil if the job has finished
+
+	MustCommit bool // as in Decision
+	MoreInput  bool // new input must wait until the closing job has finished
+}
+
+// Resumes reports whether an unfinished run continues with the same graph.
+func (s Start) Resumes() bool {
+	last := s.Last.Manifest
+	unfinished := last != nil && last.FinishedUs == 0
+	return unfinished && last.Run == s.Manifest.Run && last.Fingerprint == s.Manifest.Fingerprint
+}
+
+// Apply performs the actions of a decision that has a course. They complete the decision's manifest in
+// place, so a decision can be applied only once. If Apply fails, the job's last checkpoint is intact,
+// and the caller may decide again.
+func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
+	a := newApplier(env, d)
+	for _, action := range d.Actions {
+		var err error
+		switch action.Kind {
+		case StoreScript:
+			err = storeScript(ctx, env.Store, d.last, d.Plan.Script)
+		case CheckBucket:
+			err = checkBucket(ctx, env)
+		case ClaimOutputs:
+			err = a.claimOutputs(ctx)
+		default:
+			if err = a.prepareJob(ctx, action); err != nil {
+				err = &ConnectorError{Err: err, First: d.last.Manifest == nil}
+			}
+		}
+		if err != nil {
+			return Start{}, err
+		}
+	}
+	if d.Manifest != nil && checkpoint.FilesSetAside(d.Manifest) < checkpoint.FilesSetAside(d.last.Manifest) {
+		a.start.MustCommit = true // or the page would keep reporting a file that has been deleted
+	}
+	return a.start, nil
+}
+
+// applier carries the results of earlier actions to later ones.
+type applier struct {
+	env   *Env
+	d     Decision
+	sinks *sinkChecker
+	start Start
+}
+
+func newApplier(env *Env, d Decision) *applier {
+	return &applier{
+		env:   env,
+		d:     d,
+		sinks: newSinkChecker(env, d.basis, d.Graph, d.Manifest),
+		start: Start{Last: d.last, Plan: d.Plan, Graph: d.Graph, Manifest: d.Manifest, MustCommit: d.MustCommit},
+	}
+}
+
+// prepareJob performs an action on the job's state, sources or sinks, and shows its notices.
+func (a *applier) prepareJob(ctx context.Context, action Action) (err error) {
+	switch action.Kind {
+	case ConvertState:
+		if err = rewrite.New(a.env.Store, a.d.Manifest).Upgrade(ctx, a.d.basis.upgraded, *a.d.Change); err == nil {
+			err = a.sinks.check(ctx, action.Changed)
+		}
+	case CheckSinks:
+		err = a.sinks.check(ctx, nil)
+	case RecheckSinks:
+		err = a.sinks.recheck(ctx)
+	case DiscoverSplits:
+		r := refresher{Lister: Lister{a.env, a.d.Plan}, basis: a.d.basis, manifest: a.d.Manifest}
+		err = r.refresh(ctx)
+		lane.FlowOf(a.d.Graph).Reopen(a.d.Manifest)
+		a.start.MustCommit = a.start.MustCommit || r.mustCommit
+		a.start.MoreInput = r.moreInput
+	}
+	if err != nil {
+		return err
+	}
+	for _, text := range action.Notices {
+		a.env.Notice(text)
+	}
+	return nil
+}
+
+// claimOutputs records what the checks of the sinks have found, makes their destinations consistent
+// with the state, and takes ownership of them.
+func (a *applier) claimOutputs(ctx context.Context) error {
+	if a.sinks.record() {
+		a.start.MustCommit = true
+	}
+	deletions, err := a.reconcile(ctx)
+	if err != nil {
+		return err
+	}
+	return claim(ctx, a.env, a.d.Flags, a.d.Plan, a.d.last.Manifest, a.d.Manifest, deletions)
+}
+
+func (a *applier) reconcile(ctx context.Context) ([]removal, error) {
+	c := reconciler{env: a.env, flags: a.d.Flags, inspected: a.sinks.inspected, graph: a.d.Graph,
+		old: a.d.last.Manifest, manifest: a.d.Manifest}
+	return c.reconcile(ctx)
+}
+
+// storeScript commits the manifest of a finished run with another text of its SQL.
+func storeScript(ctx context.Context, store *checkpoint.Store, finished checkpoint.Head, script plan.Script) error {
+	p, err := CommittedPlan(finished.Manifest)
+	if err != nil {
+		return err
+	}
+	p.Script = script
+	next := checkpoint.TakeOver(finished.Manifest)
+	if next.Plan, err = p.Encode(); err != nil {
+		return err
+	}
+	if _, err := store.Commit(ctx, next, finished.Version); err != nil {
+		return err
+	}
+	if err := store.WriteBackup(ctx, next); err != nil {
+		return err
+	}
+	_, _, err = store.Sweep(ctx, func() *pb.Manifest { return next }) // deletes the previous text
+	return err
+}

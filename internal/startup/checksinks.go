@@ -1,0 +1,205 @@
+package startup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/worker"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// sinkChecker validates the destinations of a job's sinks before rows are written to them, and
+// compares their identities with the records of the resumed run.
+type sinkChecker struct {
+	basis
+	env       *Env
+	graph     *planner.Graph
+	manifest  *pb.Manifest          // the first of this start
+	inspected map[string]inspection // by sink: what the checks so far have found
+}
+
+func newSinkChecker(env *Env, b basis, graph *planner.Graph, manifest *pb.Manifest) *sinkChecker {
+	return &sinkChecker{basis: b, env: env, graph: graph, manifest: manifest, inspected: map[string]inspection{}}
+}
+
+// hasPublished reports whether a sink's destination should already contain rows from this run.
+// manifest may be nil.
+func hasPublished(manifest *pb.Manifest, sink string) bool {
+	if manifest == nil {
+		return false
+	}
+	rows := checkpoint.RowsInto(manifest, sink)
+	for _, o := range manifest.Outputs {
+		if o.Sink != sink {
+			continue
+		}
+		if checkpoint.Reconciles(o) {
+			return false
+		}
+		waiting, _ := checkpoint.SizeOf(o)
+		rows -= waiting + o.Superseded
+	}
+	return rows > 0
+}
+
+// hasMoved reports whether a sink has another destination than in old, which may be nil.
+func hasMoved(old *pb.Manifest, sink *plan.Node) bool {
+	if old == nil {
+		return false
+	}
+	was, err := CommittedPlan(old)
+	if err != nil {
+		return false // the start reports it
+	}
+	n := was.Node(sink.Name)
+	return n == nil || n.Sink == nil || n.Sink.Identity != sink.Sink.Identity
+}
+
+// checks returns the checks for the named sinks, or for all sinks if names is nil.
+func (c *sinkChecker) checks(names map[string]bool) (all []func(context.Context) error) {
+	if c.env.DryRun { // the check command reports each sink separately
+		return nil
+	}
+	env := c.env.ForConnectors(c.run)
+	env.Notice = c.env.noticeOnce
+	for _, n := range c.graph.Nodes {
+		_, ok := n.Spec.Impl.(connectors.Checker)
+		if !ok || n.Spec.Sink == nil || (names != nil && !names[n.Spec.Name]) {
+			continue
+		}
+		all = append(all, func(ctx context.Context) error {
+			found, err := c.inspect(ctx, c.graph.Plan, n.Spec, connectors.CheckRequest{
+				Env:            env,
+				Schema:         n.In[0].Columns,
+				Published:      hasPublished(c.manifest, n.Spec.Name),
+				Moved:          hasMoved(c.resumed, n.Spec),
+				ChangedColumns: upgrade.ChangedColumns(c.upgraded, n.Spec.Name, n.In[0].Columns),
+			})
+			if err != nil {
+				return fmt.Errorf("sink %q (%s): %w", n.Spec.Name, n.Spec.At, err)
+			}
+			if !dryrun.Active(ctx) {
+				c.inspected[n.Spec.Name] = found
+			}
+			return nil
+		})
+	}
+	if sink, ok := c.env.Job.DeadLetters.(connectors.Checker); ok && names == nil {
+		all = append(all, func(ctx context.Context) error {
+			if _, err := sink.Check(ctx, connectors.CheckRequest{Env: env, Schema: worker.DeadSchema}); err != nil {
+				return fmt.Errorf("the dead-letter sink: %w", err)
+			}
+			return nil
+		})
+	}
+	return all
+}
+
+// check validates the named sinks, or all sinks if names is nil, before their first use.
+func (c *sinkChecker) check(ctx context.Context, names map[string]bool) error {
+	var errs []error
+	for _, check := range c.checks(names) {
+		errs = append(errs, check(ctx))
+	}
+	return errors.Join(errs...)
+}
+
+const (
+	// recheckTimeout bounds the time that recheck adds to startup.
+	recheckTimeout = 10 * time.Second
+	// A server that has just restarted may not have loaded all topics or tables, so a sink is
+	// rejected only after several failed checks.
+	rechecks     = 4
+	recheckPause = time.Second
+)
+
+// recheck validates the sinks of a resumed job, because a topic or table may have been deleted
+// or a permission revoked. An unreachable destination is not an error: its rows stay in the bucket,
+// and the job's status shows the cause.
+func (c *sinkChecker) recheck(ctx context.Context) error {
+	// All sinks share one deadline, so an outage delays startup by at most recheckTimeout.
+	within, cancel := context.WithTimeout(ctx, recheckTimeout)
+	defer cancel()
+	var errs []error
+	for _, check := range c.checks(nil) {
+		err := check(within)
+		// Confirm an Invalid error, because a restarting server may not have loaded its catalog
+		// yet.
+		for range rechecks - 1 {
+			_, changed := errors.AsType[*connectors.ChangeError](err) // the server has shown another table
+			if changed || base.KindOf(err) != base.Invalid || c.env.Clock.Sleep(within, recheckPause) != nil {
+				break
+			}
+			err = check(within)
+		}
+		switch {
+		case err == nil:
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		// After the deadline, any error may be a side effect of the cancellation, so it is not
+		// fatal.
+		case within.Err() == nil && base.KindOf(err) != base.Retry:
+			errs = append(errs, err)
+		default:
+			c.env.Notice(fmt.Sprintf("Cannot be reached yet, so its rows wait in the bucket: %v", err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// try runs the checks of a changed job without changing a destination.
+func (c *sinkChecker) try(ctx context.Context, changed map[string]bool) (*SinkTrial, error) {
+	ctx = dryrun.With(ctx, nil)
+	if err := c.check(ctx, changed); base.KindOf(err) == base.Invalid { // the real check reports other errors
+		return &SinkTrial{Rejection: err}, nil
+	}
+	undrained, err := c.findUndrained(ctx)
+	return &SinkTrial{Undrained: undrained}, err
+}
+
+// findUndrained returns a sink that rejects the older columns of a waiting output, or nil. After the
+// commit, that output would stop the job at every start.
+func (c *sinkChecker) findUndrained(ctx context.Context) (*upgrade.Item, error) {
+	for _, n := range c.graph.Nodes {
+		sink, ok := n.Spec.Impl.(connectors.Checker)
+		if !ok || !n.Spec.Publishes() {
+			continue
+		}
+		checked := pack.EncodeSchema(n.In[0].Columns)
+		for _, o := range c.manifest.Outputs {
+			if o.Sink != n.Spec.Name || o.Destination != "" || bytes.Equal(o.Schema, checked) {
+				continue
+			}
+			columns, err := pack.DecodeSchema(o.Schema)
+			checked = o.Schema
+			if err != nil {
+				return nil, err
+			}
+			req := connectors.CheckRequest{Env: c.env.ForConnectors(c.run), Sink: o.Sink, Schema: columns}
+			req.Identity = worker.RecordedIdentity(c.manifest, o.Sink, connectors.OfSink(sink))
+			_, err = sink.Check(ctx, req)
+			// This start forgets a dropped or renamed column, and a drain could not write it either.
+			change, changed := errors.AsType[*connectors.ChangeError](err)
+			if changed && (change.Kind == connectors.Dropped || change.Kind == connectors.Renamed) {
+				req.Identity.Fields = nil
+				_, err = sink.Check(ctx, req)
+			}
+			if base.KindOf(err) == base.Invalid {
+				reason := fmt.Sprintf("it cannot publish the waiting rows with the old columns: %v", err)
+				return &upgrade.Item{Operator: o.Sink, Outcome: upgrade.Drain, Reason: reason}, nil
+			}
+		}
+	}
+	return nil, nil
+}

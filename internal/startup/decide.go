@@ -1,0 +1,184 @@
+package startup
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+)
+
+// Decide returns the course of a start, a refusal, or the next fact that it needs. It does no I/O,
+// and modifies none of the facts.
+func Decide(facts Facts, flags Flags) Decision {
+	d, err := decideFlags(&facts, flags)
+	if err != nil {
+		return d.conclude(err)
+	}
+	d.Notices = slices.Clip(d.Notices) // the attempts must not append to the same array
+	asked := attempt{Decision: d, basis: basis{flags: d.Flags, input: facts.Input}, facts: &facts}
+	first := asked.decide()
+	if first.Refusal == nil || first.Change == nil || first.Change.Resnapshot == nil || flags.Drain {
+		return first
+	}
+
+	// A rollout cannot pass a flag once, so take the snapshots that it needs if nothing is lost.
+	retry := d.Flags
+	retry.Resnapshot, retry.AllowStateLoss = first.Change.Resnapshot, false
+	unasked := attempt{Decision: d, basis: basis{flags: retry, input: facts.InputForSnapshots}, facts: &facts,
+		forSnapshots: true}
+	second := unasked.decide()
+	if second.Change == nil {
+		second.Change = first.Change
+	} else if second.Change.Verdict() >= upgrade.Dropped {
+		return first
+	}
+	return second
+}
+
+// decideFlags begins a decision with the resolved plan and the flags that apply to it. It asks for
+// the facts that do not depend on the sources.
+func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
+	last := facts.Last.Manifest
+	d = Decision{Plan: facts.Outline, last: facts.Last}
+	d.Flags, d.Notices = flags.afterStandby(last)
+	if facts.Deferred {
+		if facts.Resolved == nil {
+			return d, need{resolvePlan{d.Flags}}
+		}
+		d.Plan = facts.Resolved
+	}
+	if d.Flags.Resnapshot, err = d.Flags.sourcesToResnapshot(d.Plan, last); err != nil {
+		return d, err
+	}
+	if last == nil || d.Flags.Fresh {
+		return d, nil
+	}
+	hasEnded := last.FinishedUs != 0 || checkpoint.Closing(last)
+	if hasEnded && !d.Flags.Drain && facts.Replay == nil {
+		return d, need{findReplay{}}
+	}
+	// A resnapshot would fail on damaged state. A recovery has just verified all of it.
+	if len(d.Flags.Resnapshot) > 0 && last.Recovery == nil {
+		if facts.Damage == nil {
+			return d, need{verifyState{}}
+		}
+		if bad := facts.Damage.Objects; len(bad) > 0 {
+			d.notice("The job's state is damaged (%s), so the results of the new snapshot are rebuilt without it.",
+				checkpoint.DescribeBad(bad))
+		}
+	}
+	return d, nil
+}
+
+func (a *attempt) decide() Decision {
+	err := a.build()
+	return a.conclude(err)
+}
+
+func (a *attempt) build() error {
+	last := a.facts.Last.Manifest
+	a.run, a.replays = a.facts.NewRun, a.facts.Replay != nil && *a.facts.Replay && !a.flags.Cluster
+	if last != nil && !a.flags.Fresh {
+		a.run = last.Run
+		if !StartsOver(last) {
+			a.resumed = last
+		}
+	}
+	if a.resumed == nil && a.flags.Drain {
+		return base.WithKind(base.Invalid, fmt.Errorf("job %q has no checkpoint in bucket %s, so there is nothing to drain",
+			a.Plan.Job, a.facts.Bucket))
+	}
+	if a.input == nil {
+		return need{a.describeRequest()}
+	}
+	a.Plan = a.input.Plan
+	if err := a.chooseCourse(); err != nil {
+		return err
+	}
+	if a.Course == Finished {
+		return a.keepScript()
+	}
+	a.complete()
+	return nil
+}
+
+func (a *attempt) describeRequest() describeInput {
+	r := describeInput{plan: a.Plan, flags: a.flags, run: a.run, replays: a.replays, forSnapshots: a.forSnapshots}
+	// Once a run has committed progress, its schemas and splits are fixed, so we pass them to the
+	// sources. Otherwise the sources infer them again.
+	if hasProgress(a.resumed) {
+		r.known = a.resumed
+	}
+	return r
+}
+
+// chooseCourse decides whether the start continues the last manifest, given the input as it is now.
+func (a *attempt) chooseCourse() (err error) {
+	old := a.resumed
+	finished := old.GetFinishedUs() != 0
+	switch {
+	case a.input.Err != nil && finished && !mustReconcile(a.Plan, old):
+		return a.finishedWithoutInput(old, a.input.Err)
+	case a.input.Err != nil:
+		return a.input.Err
+	case old == nil:
+		return a.newRun(a.run)
+	case finished && !a.hasMore(old):
+		return a.resume(old)
+	case finished:
+		if old, err = reopened(old); err != nil {
+			return err
+		}
+	}
+	// If the input has changed, a run without progress is replaced by a new run. Any other run
+	// keeps its schemas.
+	columns, err := changedColumnTypes(old, a.input.Schemas())
+	if err != nil {
+		return err
+	}
+	mayStartOver := !hasProgress(a.resumed) && !a.flags.wasStandby() && !a.flags.Drain
+	switch {
+	case mayStartOver && (len(columns) > 0 || a.splitsChanged(old)):
+		return a.newRun(a.facts.NewRun)
+	case len(columns) > 0 && !a.redeclared(old):
+		a.noticeKeptTypes(old)
+	}
+	return a.resume(old)
+}
+
+// complete adds what every course but Finished ends with.
+func (a *attempt) complete() {
+	last, manifest := a.facts.Last.Manifest, a.Manifest
+	manifest.Described = a.Graph.Described()
+	// Drop the sample rows of removed sinks.
+	manifest.Latest = slices.DeleteFunc(manifest.Latest, func(l *pb.LatestRows) bool { return a.Plan.Node(l.Sink) == nil })
+	// This start does what a recovery has asked for, and the next one must not do it again.
+	manifest.Recovery = nil
+	recovers := last.GetRecovery() != nil || a.isDamaged()
+	// Tasks open the committed plan, which changes even with a comment in the script.
+	planChanged := last != nil && !bytes.Equal(last.Plan, manifest.Plan)
+	a.MustCommit = a.MustCommit || recovers || planChanged
+
+	// Check the bucket before a new job stores anything: without atomic conditional writes, commits
+	// would be lost.
+	if last == nil {
+		a.then(CheckBucket)
+	}
+	// Claim the destinations before the first commit, so that a refused run leaves nothing behind.
+	a.then(ClaimOutputs)
+	a.Decision.basis = a.basis
+}
+
+// keepScript stores the text of a finished job's SQL if it has changed. Such a run has no coordinator
+// that could commit it.
+func (a *attempt) keepScript() error {
+	was, err := CommittedPlan(a.resumed)
+	if err == nil && !slices.Equal(was.Script, a.Plan.Script) {
+		a.then(StoreScript)
+	}
+	return err
+}

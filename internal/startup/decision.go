@@ -1,0 +1,118 @@
+package startup
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/dustin/go-humanize"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Decision is the result of Decide. Unless it has Needs or a Refusal, it has a Course.
+type Decision struct {
+	Needs   Request // the next fact to gather
+	Refusal error
+	Course  Course
+
+	// These are set in any case, as far as they are known.
+	Flags   Flags             // the user's flags, as they apply to this start
+	Plan    *plan.Plan        // resolved and described, but not bound
+	Change  *upgrade.Decision // nil unless the plan has changed
+	Notices []string          // to show at once, even before a refusal
+
+	Graph    *planner.Graph // nil if the course is Finished
+	Manifest *pb.Manifest   // the first to commit, once the actions have completed it; nil like Graph
+	Actions  []Action       // in order
+	// MustCommit is set if Manifest has changes that even an idle invocation must store.
+	MustCommit bool
+
+	last  checkpoint.Head
+	basis basis
+}
+
+// Course is the way in which a start goes on.
+type Course string
+
+// The courses of a start.
+const (
+	NewRun    Course = "new run"    // with empty state
+	StartOver Course = "start over" // the same run with empty state, after a recovery
+	Resume    Course = "resume"     // with the same graph
+	Upgrade   Course = "upgrade"    // with a changed graph
+	Finished  Course = "finished"   // there is nothing to do
+)
+
+// Action is a step that must precede the first commit.
+type Action struct {
+	Kind    ActionKind
+	Notices []string        // to show after the step
+	Changed map[string]bool // for ConvertState: the new and changed operators
+}
+
+// ActionKind says what an Action does.
+type ActionKind string
+
+// The kinds of actions.
+const (
+	Notify         ActionKind = "notify"
+	ConvertState   ActionKind = "convert the state, and check the changed sinks"
+	CheckSinks     ActionKind = "check the sinks"
+	RecheckSinks   ActionKind = "check the sinks that respond"
+	DiscoverSplits ActionKind = "discover splits"
+	CheckBucket    ActionKind = "check the bucket"
+	ClaimOutputs   ActionKind = "reconcile and claim the destinations"
+	StoreScript    ActionKind = "store the script"
+)
+
+func (d *Decision) notice(format string, args ...any) {
+	d.Notices = append(d.Notices, fmt.Sprintf(format, args...))
+}
+
+func (d *Decision) then(kind ActionKind) { d.Actions = append(d.Actions, Action{Kind: kind}) }
+
+// thenNotice adds a notice that is true only once the actions so far have succeeded.
+func (d *Decision) thenNotice(format string, args ...any) {
+	d.Actions = append(d.Actions, Action{Kind: Notify, Notices: []string{fmt.Sprintf(format, args...)}})
+}
+
+// conclude returns the decision with which a step of Decide has ended.
+func (d Decision) conclude(err error) Decision {
+	if err == nil {
+		return d
+	}
+	stopped := Decision{Flags: d.Flags, Plan: d.Plan, Change: d.Change, Notices: d.Notices}
+	if n, ok := errors.AsType[need](err); ok {
+		stopped.Needs = n.Request
+	} else {
+		stopped.Refusal = err
+	}
+	return stopped
+}
+
+// attempt builds a decision from one set of flags and the input that was described for them.
+type attempt struct {
+	Decision
+	basis
+	facts        *Facts
+	forSnapshots bool // it takes snapshots that the user has not asked for
+}
+
+func (a *attempt) bind(schemas map[string]*arrow.Schema) (*planner.Graph, error) {
+	return planner.Bind(a.Plan, schemas, a.flags.DisableRules...)
+}
+
+func (a *attempt) isDamaged() bool { return a.facts.Damage != nil && len(a.facts.Damage.Objects) > 0 }
+
+// plural returns a number with its noun, as in "1 row" and "1,500 rows".
+func plural(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return humanize.Comma(n) + " " + noun + "s"
+}

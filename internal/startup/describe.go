@@ -1,0 +1,174 @@
+package startup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// DescribeNew returns the input as a new run would see it. It needs no bucket.
+func DescribeNew(ctx context.Context, env *Env, flags Flags) (*Input, error) {
+	p, err := Resolve(ctx, env, flags, nil)
+	if err != nil {
+		return nil, err
+	}
+	in := describe(ctx, env, describeInput{plan: p, flags: flags}, nil)
+	return in, in.Err
+}
+
+// describe asks each source for its schema and splits, and each lookup table for its schema. It
+// reports all failures at once. Sources that infer their columns report to inferred, which may be nil.
+func describe(ctx context.Context, env *Env, r describeInput, inferred func(string)) *Input {
+	in := &Input{Plan: r.plan, Sources: map[string]Source{}, Lossy: map[string]string{}}
+	d := inputDescriber{describeInput: r, env: env, was: &plan.Plan{}}
+	d.req = connectors.DescribeRequest{Env: env.ForConnectors(r.run)}
+	d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(r.plan)
+	if r.known == nil {
+		d.req.Notice = inferred
+	} else if d.was, in.Err = CommittedPlan(r.known); in.Err != nil {
+		return in
+	}
+	var errs []error
+	var missing []*plan.Node // sources that have no input yet
+	for _, n := range r.plan.Nodes {
+		if n.Source == nil {
+			continue
+		}
+		known := d.committed(ctx, n)
+		source, err := d.source(ctx, n, known)
+		if err == nil {
+			in.Sources[n.Name] = source
+			continue
+		}
+		// Waiting for a source that an edit has added would silently pause the other sources.
+		if errors.Is(err, connectors.ErrNoInput) && (r.known == nil || known != nil) {
+			missing = append(missing, n)
+		}
+		errs = append(errs, fmt.Errorf("source %q (%s): %w", n.Name, n.At, connectors.OfSource(n.Impl).Advise(err, n.Name)))
+	}
+	in.Plan = in.Plan.KeepChangelogs(d.was)
+	errs = append(errs, d.tables(ctx, in)...)
+	switch {
+	case len(errs) > 0 && ctx.Err() != nil: // interrupted while waiting for a source
+		in.Err = context.Cause(ctx)
+	case len(errs) > 0 && len(missing) == len(errs):
+		in.Err = &NoInputError{Sources: missing, Request: d.req, err: errors.Join(errs...)}
+	default:
+		in.Err = errors.Join(errs...)
+	}
+	return in
+}
+
+// inputDescriber answers one describeInput.
+type inputDescriber struct {
+	describeInput
+	env *Env
+	was *plan.Plan                 // the plan of known; empty if that is nil
+	req connectors.DescribeRequest // for the latest source, without its committed description
+}
+
+// committed returns the committed description of a source, or nil. It applies only if the source
+// still reads the same input.
+func (d *inputDescriber) committed(ctx context.Context, n *plan.Node) *connectors.Known {
+	from, w := d.known, d.was.Node(n.Name)
+	if s := checkpoint.SuspendedOf(from.GetSuspended(), n.Name, n.Source.Identity); w == nil && s.GetSource() != nil {
+		from, w = &pb.Manifest{Job: from.Job, Objects: from.Objects, Sources: []*pb.Source{s.Source}}, n
+	}
+	if d.flags.rereads(n) {
+		return nil
+	}
+	return knownWithArchive(ctx, d.env.Store, from, w, n)
+}
+
+// KnownInput returns the committed description of a source of p, or nil if a start from last would read
+// it from its beginning. last may be nil.
+func KnownInput(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, p *plan.Plan,
+	source *plan.Node) *connectors.Known {
+	if last == nil || flags.Fresh || slices.Contains(resnapshotsOf(p, last, flags.Resnapshot), source.Name) {
+		return nil
+	}
+	was, err := CommittedPlan(last)
+	if err != nil {
+		return nil // the start reports it
+	}
+	return knownWithArchive(ctx, env.Store, last, was.Node(source.Name), source)
+}
+
+// knownWithArchive returns what a manifest has of a source, or nil if was, which may be nil, is not
+// the same source.
+func knownWithArchive(ctx context.Context, store *checkpoint.Store, manifest *pb.Manifest,
+	was, n *plan.Node) *connectors.Known {
+	if was == nil || was.Source == nil || was.Source.Identity != n.Source.Identity {
+		return nil
+	}
+	known := knownOf(manifest, n.Name)
+	if known != nil {
+		known.Archived = archivedSplits(ctx, store, manifest, checkpoint.SourceOf(manifest, n.Name))
+	}
+	return known
+}
+
+func (d *inputDescriber) source(ctx context.Context, n *plan.Node, known *connectors.Known) (Source, error) {
+	d.req.Starting, d.req.SkipLost, d.req.Warn = true, n.Source.SkipLost, d.env.warnOf(n.Name)
+	req := d.req
+	req.Known = known
+	schema, splits, err := n.Impl.(connectors.Source).Describe(ctx, req)
+	if err != nil {
+		switch {
+		case known == nil || known.Schema == nil:
+			return Source{}, err
+		case d.replays: // a replay does not need the input that the job has finished
+			d.env.Notice(fmt.Sprintf("Source %q keeps its committed columns: %v", n.Name, err))
+		case base.KindOf(err) == base.Retry: // a resumed run can start during a source outage
+			d.env.Notice(fmt.Sprintf("Source %q cannot be reached yet: %v", n.Name, err))
+		default:
+			return Source{}, err
+		}
+		schema, splits = known.Schema, known.Splits
+	}
+	source := Source{Schema: connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), Splits: splits}
+	if known != nil && !slices.Contains(d.flags.Resnapshot, n.Name) {
+		source.follow(connectors.IdentityOf(known.Schema))
+	}
+	return source, nil
+}
+
+// tables records the schema of each lookup table in the plan. A resumed run keeps the table
+// version from the committed plan, because its state may hold rows of that version.
+func (d *inputDescriber) tables(ctx context.Context, in *Input) (errs []error) {
+	now, req := &plan.Plan{}, d.req
+	for _, n := range in.Plan.Nodes {
+		if n.Lookup == nil {
+			continue
+		}
+		known := knownTable(d.was, n)
+		req.Warn = d.env.warnOf(n.Name)
+		columns, version, err := n.Impl.(connectors.Table).Describe(ctx, req)
+		if base.KindOf(err) == base.Retry && known != nil {
+			d.env.Notice(fmt.Sprintf("The table of %q cannot be reached yet: %v", n.Name, err))
+			now.Nodes = append(now.Nodes, known)
+			continue
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("the table of %q (%s): %w", n.Name, n.At, err))
+			continue
+		}
+		if known != nil && version != known.Lookup.Version && d.flags.resnapshots(in.Plan, n) {
+			in.NewLookup = true
+		} else if known != nil {
+			version = known.Lookup.Version
+		}
+		now.Nodes = append(now.Nodes, planner.WithTable(n, planner.TableColumns(columns), version))
+	}
+	in.Plan = WithTables(in.Plan, now)
+	return errs
+}

@@ -1,0 +1,81 @@
+package startup
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Lister discovers the splits of a plan's sources, at the start and while the job runs.
+type Lister struct {
+	Env  *Env
+	Plan *plan.Plan
+}
+
+// List returns the current splits of a running job's source, which must have a discoverer. It does
+// not modify manifest.
+func (l Lister) List(ctx context.Context, manifest *pb.Manifest, source string) (checkpoint.Listing, error) {
+	return l.list(ctx, manifest, source, false)
+}
+
+// listingOf returns an empty listing for src, stamped with the current time.
+func (l Lister) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.Listing {
+	listing := checkpoint.ListingOf(manifest, src)
+	listing.At, listing.IdleAfter = l.Env.Clock.Now(), l.Plan.WatermarksOf(l.Plan.Node(src.Name)).Idle
+	return listing
+}
+
+func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string,
+	starting bool) (checkpoint.Listing, error) {
+	d, src := DiscovererOf(l.Plan.Node(source)), checkpoint.SourceOf(manifest, source)
+	req := connectors.DiscoverRequest{
+		Env:          l.Env.ForConnectors(manifest.Run),
+		Known:        *knownOf(manifest, source),
+		Starting:     starting,
+		SkipLost:     l.Plan.Node(source).Source.SkipLost,
+		SharedClient: l.Env.clients.Of(source),
+	}
+	req.Warn = l.Env.warnOf(source)
+	listing := l.listingOf(manifest, src)
+	// A source with an archive reports only changes, because its finished splits leave the manifest.
+	listing.Archives = d.Capabilities().Archives
+	if listing.Archives {
+		req.Known.Archived = archivedSplits(ctx, l.Env.Store, manifest, src)
+		req.Notifications = l.notifications(ctx, manifest, src, starting)
+	}
+	found, err := d.Discover(ctx, req)
+	listing.Now, listing.More = storedSplits(found.Splits), found.More
+	listing.ListedUs = max(0, found.Listed.UnixMicro())
+	listing.Pinned = map[string]bool{}
+	for _, id := range found.Pinned {
+		listing.Pinned[string(id)] = true
+	}
+	for _, id := range found.Gone {
+		listing.Gone = append(listing.Gone, string(id))
+	}
+	return listing, d.Capabilities().Advise(err, source)
+}
+
+// notifications returns the input for a discovery with --relist, and otherwise nil.
+func (l Lister) notifications(ctx context.Context, manifest *pb.Manifest, src *pb.Source,
+	starting bool) *connectors.Notifications {
+	if l.Env.Relist == 0 || l.Env.DryRun { // a check must test the permission to list
+		return nil
+	}
+	near := l.Env.Store.ArchivedNear(ctx, manifest, src)
+	n := &connectors.Notifications{ArchivedNear: func(id connectors.SplitID) iter.Seq2[connectors.Split, error] {
+		return splitsOf(near(string(id)))
+	}}
+	if at := time.UnixMicro(src.ListedUs); src.ListedUs != 0 && l.Env.Clock.Now().Sub(at).Abs() < l.Env.Relist {
+		n.Listed = at
+	}
+	if inbox := connectors.InboxFrom(ctx); inbox != nil && starting {
+		n.Objects = inbox.Objects
+	}
+	return n
+}

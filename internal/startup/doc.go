@@ -1,0 +1,30 @@
+// Package startup decides how a process starts a job: as a new run, from its last checkpoint, with
+// a changed plan, or not at all. It returns the first manifest of the process, which the
+// coordinator commits.
+//
+// # Deciding
+//
+// [Decide] is a pure function of [Facts] and [Flags]. Which facts it needs depends on what it has
+// concluded so far: SQL must be resolved before its sources are known, and a conversion of state
+// can be tried only once it is planned. If a fact is missing, Decide therefore returns a [Request],
+// and [Gather] adds the answer to the facts. [Prepare] is this loop:
+//
+//	d := Decide(facts, flags)
+//	for d.Needs != nil {
+//		err := Gather(ctx, env, d.Needs, &facts)
+//		d = Decide(facts, flags)
+//	}
+//
+// Gather changes neither the job's state nor a destination, so a refusal of Decide leaves nothing
+// behind. The start of an unchanged job binds its plan only in the last round.
+//
+// # Acting
+//
+// A [Decision] lists the actions that must precede the commit. Three functions interpret it:
+//
+//	Apply      performs them: converts state, checks sinks, lists splits and claims destinations
+//	Check      reports the problems that they would meet, for the check command
+//	Rehearse   only asks whether the job can resume, for plan --diff and before a takeover
+//
+// The package does not elect a leader, retry through an outage or run the job.
+package startup

@@ -1,0 +1,93 @@
+package startup
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Job is the program's side of a start.
+type Job struct {
+	// Outline is the plan as it was written, with its digest and the name that the job has in the bucket.
+	Outline     *plan.Plan
+	DeadLetters connectors.Sink // may be nil
+	// Resolve builds the deferred parts of Outline, such as SQL. It is nil if there are none.
+	Resolve func(ResolveRequest) (*plan.Plan, error)
+}
+
+// ResolveRequest holds the facts from which the deferred parts of a job are built.
+type ResolveRequest struct {
+	Last *pb.Manifest // the manifest to continue from; nil if all parts are built anew
+	Was  *plan.Plan   // the plan of Last; empty if that is nil
+	// Describe returns the columns of a source or a lookup table.
+	Describe      func(*plan.Node) (*arrow.Schema, error)
+	Resnapshot    []string
+	DisabledRules []string
+}
+
+// Env is what the I/O of a start works with. It serves all starts of one process, and is safe for
+// concurrent use. Its owner must call Close.
+type Env struct {
+	Job    Job
+	Bucket string            // the bucket's URL or folder, as the user has written it
+	Store  *checkpoint.Store // nil for a command that needs no bucket
+	Relist time.Duration     // the interval of full listings, if notifications arrive; else 0
+	Clock  clock.Clock
+	Log    *slog.Logger
+	Notice func(text string)
+	// Confirm must agree before published output is deleted. If it is nil, a notice lists the output.
+	Confirm func(ctx context.Context, list string) error
+	// DryRun is set by the check command, which writes nothing, and tests each sink on its own.
+	DryRun bool
+
+	shown   sync.Map                 // the texts that noticeOnce has shown
+	clients connectors.SharedClients // for split discovery
+}
+
+// Fork returns an Env with the same settings, whose notices go to another function.
+func (e *Env) Fork(notice func(text string)) *Env {
+	return &Env{Job: e.Job, Bucket: e.Bucket, Store: e.Store, Relist: e.Relist, Clock: e.Clock, Log: e.Log,
+		Notice: notice, Confirm: e.Confirm, DryRun: e.DryRun}
+}
+
+// Close closes the clients that split discovery has opened.
+func (e *Env) Close() error { return e.clients.Close() }
+
+// ForConnectors returns the environment of a connector. run may be empty if there is no run yet.
+func (e *Env) ForConnectors(run string) connectors.Env {
+	return connectors.Env{Job: e.Job.Outline.Job, Run: run, Log: e.Log, Now: e.Clock.Now}
+}
+
+// noticeOnce deduplicates notices, because a start may ask a connector and decide several times.
+func (e *Env) noticeOnce(text string) {
+	if _, shown := e.shown.LoadOrStore(text, true); !shown {
+		e.Notice(text)
+	}
+}
+
+// warnOf returns the connectors.Env.Warn of a source.
+func (e *Env) warnOf(source string) func(string) {
+	return func(text string) { e.noticeOnce(fmt.Sprintf("Warning: source %q: %s.", source, text)) }
+}
+
+// BucketIdentity returns a name for a bucket that does not depend on the working directory.
+func BucketIdentity(url string) string {
+	if path, _, _ := strings.Cut(url, "?"); !strings.Contains(path, ":") {
+		if abs, err := filepath.Abs(path); err == nil {
+			return abs
+		}
+	}
+	return url
+}

@@ -1,0 +1,64 @@
+package startup
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Remedies for error messages. If a remedy ends with --fresh, ExplainFresh may append to it.
+const (
+	UndoHelp  = "Undo the change to resume, use another --bucket and output folder, or start over with --fresh"
+	inputHelp = "A job can only resume with its original input: restore the old files, " +
+		"continue without them (on_loss: skip in a job file, sabot.SkipLost in Go), " +
+		"or read the input as it is now by starting over with --fresh"
+	DrainHelp = "Run the previous program again with --drain, which finishes this work and reads nothing new; " +
+		"for a cluster, use sabot stop --drain. Then start this program"
+	LossHelp = "Undo the change to resume, accept the loss with --allow-state-loss " +
+		"(to allow a rollback, first run sabot savepoint create NAME), or start over with --fresh"
+)
+
+// ResumeError is the refusal of a job that cannot resume from its checkpoint.
+type ResumeError struct {
+	Reasons []string
+
+	err           error
+	suggestsFresh bool // the message ends with --fresh
+}
+
+func (e *ResumeError) Error() string { return e.err.Error() }
+func (e *ResumeError) Unwrap() error { return e.err }
+
+// cannotResume returns the error for a job that is incompatible with its checkpoint.
+func (f *Facts) cannotResume(why []string, help string) error {
+	err := fmt.Errorf("job %q cannot resume from its last checkpoint in bucket %s:\n  %s\n%s", f.Outline.Job, f.Bucket,
+		strings.Join(why, "\n  "), help)
+	suggestsFresh := help == UndoHelp || help == inputHelp || help == LossHelp
+	return base.WithKind(base.Invalid, &ResumeError{Reasons: why, err: err, suggestsFresh: suggestsFresh})
+}
+
+// ConnectorError wraps the failure of a start that may stem from a source or a sink, rather than
+// from the bucket.
+type ConnectorError struct {
+	Err   error
+	First bool // the job has no checkpoint, so the connector may never have worked
+}
+
+func (e *ConnectorError) Error() string { return e.Err.Error() }
+func (e *ConnectorError) Unwrap() error { return e.Err }
+
+// NoInputError reports that a job cannot start because some sources have no input yet.
+type NoInputError struct {
+	Sources []*plan.Node
+	Request connectors.DescribeRequest // as passed to their Describe
+
+	err error
+}
+
+func (e *NoInputError) Error() string { return e.err.Error() }
+
+// Unwrap returns the errors of the sources.
+func (e *NoInputError) Unwrap() error { return e.err }

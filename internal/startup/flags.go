@@ -1,0 +1,153 @@
+package startup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// defaultPartitions is the number of keyed partitions of a new run.
+const defaultPartitions = 1024
+
+// Values of --existing-output, the policy for a destination that another run owns.
+const (
+	RefuseExisting  = "refuse"
+	AdoptExisting   = "adopt"   // keep the existing outputs
+	ReplaceExisting = "replace" // delete the existing outputs first
+)
+
+// Flags are what the user and the process's role ask of a start. The first fields mean the same as
+// in run.Options.
+type Flags struct {
+	Fresh, Drain, AllowStateLoss, UntilIdle bool
+
+	Resnapshot   []string
+	Existing     string // empty, RefuseExisting, AdoptExisting or ReplaceExisting
+	Partitions   int    // 0: the default, or the committed count
+	Lanes        int
+	DisableRules []string
+
+	Cluster    bool // the process coordinates workers in other processes
+	Invocation bool // the process is a short-lived function
+	// StandbyOf is the fingerprint of the committed graph when the process became a standby. It is
+	// empty if the process has not been one.
+	StandbyOf string
+}
+
+// Applied returns the flags for a later start in the same process, without the one-time actions.
+func (f Flags) Applied() Flags {
+	f.Fresh, f.Resnapshot = false, nil
+	return f
+}
+
+func (f Flags) wasStandby() bool { return f.StandbyOf != "" }
+
+// partitions returns the number of partitions of a new stage.
+func (f Flags) partitions() int { return cmp.Or(f.Partitions, defaultPartitions) }
+
+// live reports whether a source is unbounded, so that the end of its current input closes no
+// windows.
+func (f Flags) live(source *plan.Node) bool {
+	return DiscovererOf(source) != nil || (f.UntilIdle && !connectors.OfSource(source.Impl).Fixed)
+}
+
+// DiscovererOf returns a source's split enumerator, or nil if its splits are fixed.
+func DiscovererOf(source *plan.Node) connectors.Discoverer {
+	if d, ok := source.Impl.(connectors.Discoverer); ok && d.Capabilities().DiscoverEvery > 0 {
+		return d
+	}
+	return nil
+}
+
+// rereads reports whether n is a source of change events that is read again from the beginning.
+func (f Flags) rereads(n *plan.Node) bool {
+	return connectors.OfSource(n.Impl).Changes && slices.Contains(f.Resnapshot, n.Name)
+}
+
+// resnapshots reports whether n is downstream of a table that is being resnapshotted.
+func (f Flags) resnapshots(p *plan.Plan, n *plan.Node) bool {
+	return slices.ContainsFunc(p.SourcesOf(n), func(s *plan.Node) bool {
+		c := s.Source.Capture
+		return slices.Contains(f.Resnapshot, s.Name) && c != nil && !c.ChangesOnly && !c.Events
+	})
+}
+
+// afterStandby returns the flags that apply to a coordinator that has been a standby. It usually has
+// the same flags as the leader, which has already applied the one-time actions.
+func (f Flags) afterStandby(last *pb.Manifest) (flags Flags, notices []string) {
+	if !f.Cluster || !f.wasStandby() {
+		return f, nil
+	}
+	if f.Fresh && last != nil {
+		notices = append(notices, "Ignoring --fresh: another coordinator ran the job while this one was a standby, "+
+			"so this one continues it.")
+		f.Fresh = false
+	}
+	if len(f.Resnapshot) > 0 {
+		notices = append(notices, "Ignoring --resnapshot: another coordinator ran the job while this one was a standby.")
+		f.Resnapshot = nil
+	}
+	return f, notices
+}
+
+// sourcesToResnapshot returns the sources that a start from last reads again. It fails if the user
+// has named a source that captures no table. It leaves out those that this start removes, as when an
+// edited SQL query reads its table again under a new name.
+func (f Flags) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string, error) {
+	asked := slices.DeleteFunc(slices.Clone(f.Resnapshot), func(name string) bool {
+		return p.Node(name) == nil && checkpoint.SourceOf(last, name) != nil
+	})
+	var names []string
+	for _, n := range p.Nodes {
+		if _, ok := connectors.AsCapture(n.Impl); (ok || connectors.OfSource(n.Impl).Changes) && n.Source != nil {
+			names = append(names, n.Name)
+		}
+	}
+	for _, name := range asked {
+		if !slices.Contains(names, name) {
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("--resnapshot %s: the job has no source of this name that "+
+				"captures a database table; it has %s", name, cmp.Or(strings.Join(names, ", "), "none")))
+		}
+	}
+	if f.Fresh {
+		return asked, nil
+	}
+	return resnapshotsOf(p, last, asked), nil
+}
+
+// resnapshotsOf returns the sources that a start from old must read again: those that the user has
+// asked for and, after a recovery, every captured table. A database releases its log at each commit,
+// so the log no longer reaches back to a restored checkpoint.
+func resnapshotsOf(p *plan.Plan, old *pb.Manifest, asked []string) []string {
+	names := slices.Clone(asked)
+	if old.GetRecovery() == nil {
+		return names
+	}
+	for _, n := range p.Nodes {
+		_, captures := connectors.AsCapture(n.Impl)
+		if captures && checkpoint.SourceOf(old, n.Name) != nil && !slices.Contains(names, n.Name) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// partitionMismatch describes a conflict between --partitions and the manifest, if there is one.
+func (f Flags) partitionMismatch(old *pb.Manifest) []string {
+	if f.Cluster {
+		return nil // the job may have been rescaled since the flag was set
+	}
+	for _, st := range old.Stages {
+		if n := checkpoint.CountOf(st); f.Partitions != 0 && f.Partitions != n {
+			return []string{fmt.Sprintf("--partitions is %d, but the job has %d", f.Partitions, n)}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,64 @@
+package startup
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+)
+
+// Every start compares the connectors' identities with the recorded ones; see connectors.Identity.
+// A source's record is part of its schema. A sink's record is a pb.SinkRecord; see sinkChecker.
+
+// follow continues a recorded identity with the one that the source has described.
+func (s *Source) follow(recorded connectors.Identity) {
+	s.recorded, s.found = recorded, connectors.IdentityOf(s.Schema)
+	if next := recorded.Update(s.found); !reflect.DeepEqual(next, s.found) {
+		s.Schema = connectors.WithIdentity(s.Schema, next)
+	}
+}
+
+// compareSources fails if a source has changed in a way that the job cannot follow. Otherwise it updates
+// the records in the manifest.
+func (a *attempt) compareSources() error {
+	if a.flags.Drain || a.Manifest.Ended { // no more input is read
+		return nil
+	}
+	var errs []error
+	for _, n := range a.Graph.Stages[0].Sources {
+		name, caps := n.Spec.Name, connectors.OfSource(n.Spec.Impl)
+		info := a.input.Sources[name]
+		next := connectors.IdentityOf(info.Schema)
+		err := info.recorded.Compare(info.found, n.Out.Columns)
+		// A changelog cannot skip, because its stored rows would stay.
+		if isReplaced(err) && n.Spec.Source.SkipLost && !caps.IsChangelog() {
+			a.thenNotice("Source %q: %v. The job reads on from what is there now.", name, err)
+			next, err = info.found, nil
+		}
+		if err == nil {
+			err = a.recordSource(checkpoint.SourceOf(a.Manifest, name), next)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("source %q (%s): %w", name, n.Spec.At, caps.Advise(err, name)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func isReplaced(err error) bool {
+	change, ok := errors.AsType[*connectors.ChangeError](err)
+	return ok && change.Kind == connectors.Replaced
+}
+
+func (a *attempt) recordSource(source *pb.Source, identity connectors.Identity) error {
+	schema, err := pack.DecodeSchema(source.Schema)
+	if err != nil || reflect.DeepEqual(connectors.IdentityOf(schema), identity) {
+		return err
+	}
+	source.Schema, a.MustCommit = pack.EncodeSchema(connectors.WithIdentity(schema, identity)), true
+	return nil
+}

@@ -1,0 +1,103 @@
+package startup
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// newRun starts a run with empty state.
+func (a *attempt) newRun(run string) error {
+	last := a.facts.Last.Manifest
+	graph, err := a.bind(a.input.Schemas())
+	if err != nil {
+		return err
+	}
+	a.then(CheckSinks)
+	a.warnUnbounded(graph)
+	manifest, err := a.freshManifest(last, graph, run)
+	if err != nil {
+		return err
+	}
+	a.Course, a.Graph, a.Manifest = NewRun, graph, manifest
+	if StartsOver(last) && !a.flags.Fresh {
+		a.Course = StartOver
+		a.startOver(manifest)
+	}
+	setComponents(manifest, a.Plan)
+	orderSplits(manifest, a.Plan)
+	return nil
+}
+
+// freshManifest returns the first manifest of a new run.
+func (a *attempt) freshManifest(old *pb.Manifest, graph *planner.Graph, run string) (*pb.Manifest, error) {
+	encoded, err := graph.Plan.Encode()
+	if err != nil {
+		return nil, err
+	}
+	s := checkpoint.Start{
+		Job:         a.Plan.Job,
+		Run:         run,
+		Plan:        encoded,
+		Fingerprint: graph.Fingerprint(),
+		Now:         a.facts.Now,
+	}
+	s.Sources = a.input.entries(a.flags)
+	if s.Tables, err = graph.Tables(); err != nil {
+		return nil, err
+	}
+	for _, st := range graph.Stages {
+		if st.Keyed() {
+			out := checkpoint.NewStage(uint32(st.ID), a.flags.partitions(), checkpoint.TargetEntries(a.flags.Lanes))
+			s.Stages = append(s.Stages, out)
+		}
+	}
+	return checkpoint.FreshManifest(old, s), nil
+}
+
+// startOver completes the first manifest of a run whose state a recovery has discarded.
+func (a *attempt) startOver(manifest *pb.Manifest) {
+	a.thenNotice("Job %q reads its sources from the beginning, as its recovery requires.", a.Plan.Job)
+	// A new snapshot counts as one transaction, so readers of a keyed sink never see a partial table.
+	for _, n := range a.Plan.Nodes {
+		impl, ok := connectors.AsCapture(n.Impl)
+		if ok && n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly {
+			checkpoint.SourceOf(manifest, n.Name).Splits[0].Position = string(impl.Resnapshot(""))
+		}
+	}
+}
+
+// warnUnbounded warns about operators that wait for the end of an unbounded input, and would
+// therefore never emit.
+func (a *attempt) warnUnbounded(graph *planner.Graph) {
+	unbounded := make([]string, len(graph.Nodes)) // by node: why its input is unbounded
+	for i, n := range graph.Nodes {               // in topological order
+		switch {
+		case n.Spec.Source == nil:
+		case DiscovererOf(n.Spec) != nil:
+			unbounded[i] = fmt.Sprintf("the source %q never ends", n.Spec.Name)
+		case a.flags.live(n.Spec):
+			unbounded[i] = "the input does not end in a run with --until-idle"
+		}
+		for _, in := range n.Spec.Inputs {
+			unbounded[i] = cmp.Or(unbounded[i], unbounded[in])
+		}
+		if n.Out.Delay == base.EndOfTime && unbounded[i] != "" {
+			a.thenNotice("Warning: the last row of each key waits in %q for the next row, and windows after it "+
+				"wait for the end of the input, but %s. To limit the wait, add lookahead: 1h to over (Lookahead in Go).",
+				n.Spec.Name, unbounded[i])
+		}
+		if n.Spec.Kind == plan.KindFinal && n.In[0].Changelog && unbounded[i] != "" {
+			a.thenNotice("Warning: the rows of %q are emitted only when the input ends, but %s. "+
+				"To get results earlier, write the "+
+				"changes (changes: true in a job file, or Changes in Go), or use a table or a compacted topic with a key.",
+				n.Spec.Name, unbounded[i])
+		}
+	}
+}

@@ -1,0 +1,92 @@
+package startup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Rehearse decides like a start from last, but changes nothing and shows no notices. It returns the
+// comparison of a changed job, even with an error, and nil if the job is unchanged.
+func Rehearse(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*upgrade.Decision, error) {
+	ctx = dryrun.With(ctx, nil)
+	quiet := env.Fork(func(string) {})
+	defer quiet.Close()
+	d, err := Prepare(ctx, quiet, flags, checkpoint.Head{Manifest: last})
+	// The sinks of a new run or a clone have had no trial.
+	if slices.ContainsFunc(d.Actions, func(a Action) bool { return a.Kind == CheckSinks }) {
+		err = newSinkChecker(quiet, d.basis, d.Graph, d.Manifest).check(ctx, nil)
+	}
+	return d.Change, err
+}
+
+// Check goes through a start from last, which may be nil, as far as it can without writing. env must be
+// a dry run. Check returns the error that would end the start, and passes other problems and notes to
+// the reporter of ctx.
+func Check(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) error {
+	quiet := dryrun.With(ctx, nil) // the sources have reported their problems
+	d, err := Prepare(quiet, env, flags, checkpoint.Head{Manifest: last})
+	if err != nil {
+		return err
+	}
+	if d.Course == Finished {
+		dryrun.Note(ctx, "the job has finished, and there is no new input")
+		return nil
+	}
+	a := newApplier(env, d)
+	for _, action := range d.Actions {
+		// The conversions have been tried, and the caller tests the bucket and each sink.
+		if action.Kind == Notify || action.Kind == DiscoverSplits {
+			if err := a.prepareJob(quiet, action); err != nil {
+				return err
+			}
+		}
+	}
+	// After a restore, a start may delete rows although no flag asks for that.
+	if len(d.Manifest.Rewound) > 0 || StartsOver(last) {
+		deletions, err := a.reconcile(quiet)
+		dryrun.Problem(ctx, err)
+		if len(deletions) > 0 {
+			dryrun.Note(ctx, "the start needs --yes or a confirmation, because it deletes %s", removals(deletions))
+		}
+	}
+	claimant := newClaimant(env, d.Flags, last, d.Manifest)
+	for _, to := range destinations(d.Plan, env.Job.DeadLetters) {
+		if v, _, err := claimant.examine(ctx, to); base.KindOf(err) == base.Corrupt {
+			dryrun.Problem(ctx, err) // the sink reports other errors itself
+		} else if len(v.refused) > 0 {
+			dryrun.Problem(ctx, fmt.Errorf("sink %q: %w", to.sink, claimant.conflictError(to.Place(), v.refused)))
+		}
+	}
+	return nil
+}
+
+// CheckSink tests one sink of p as a start from last would, which may be nil. The sink must be a
+// connectors.Checker.
+func CheckSink(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, p *plan.Plan, sink *plan.Node,
+	columns *arrow.Schema) error {
+	c := sinkChecker{env: env, basis: basis{flags: flags}}
+	if !flags.Fresh {
+		c.resumed = last
+	}
+	req := connectors.CheckRequest{
+		Env:            env.ForConnectors(last.GetRun()),
+		Schema:         columns,
+		Published:      hasPublished(last, sink.Name),
+		Moved:          hasMoved(last, sink),
+		ChangedColumns: upgrade.ChangedColumns(last, sink.Name, columns),
+	}
+	req.Notice = env.Notice
+	_, err := c.inspect(ctx, p, sink, req)
+	return err
+}

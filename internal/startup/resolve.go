@@ -1,0 +1,125 @@
+package startup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Resolve returns the plan of the job with its deferred parts. A run that has progress continues from
+// the plan of last, which may be nil, so only the sources that an edit has added are described.
+//
+// With an error, it returns the outline. With a NoInputError, that includes the source without input.
+func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*plan.Plan, error) {
+	job := env.Job
+	if job.Resolve == nil {
+		return job.Outline, nil
+	}
+	d := &describer{ctx: ctx, was: &plan.Plan{}}
+	if hasProgress(last) && !flags.Fresh {
+		was, err := CommittedPlan(last)
+		if err != nil {
+			return job.Outline, err
+		}
+		d.old, d.was = last, was
+	}
+	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true}
+	req := ResolveRequest{Last: d.old, Was: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot,
+		DisabledRules: flags.DisableRules}
+	p, err := job.Resolve(req)
+	if err == nil { // the use of JSON operators decides which types are inferred
+		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
+			p, err = job.Resolve(req)
+		}
+	}
+	switch {
+	case err == nil:
+		p.Job, p.Program = job.Outline.Job, job.Outline.Program
+		return p, nil
+	case ctx.Err() != nil:
+		return job.Outline, context.Cause(ctx)
+	case errors.Is(d.failure, connectors.ErrNoInput) && d.old == nil:
+		missing := []*plan.Node{d.failed}
+		p = &plan.Plan{Job: job.Outline.Job, Nodes: slices.Concat(missing, job.Outline.Nodes)}
+		return p, &NoInputError{Sources: missing, Request: d.req, err: d.failure}
+	case d.failure == nil && d.old != nil:
+		return job.Outline, explainRenames(job, *d, err)
+	}
+	return job.Outline, cmp.Or(d.failure, err) // the failure has kept its kind, and may be retried
+}
+
+// renameSearchTimeout bounds the delay of an error while explainRenames waits for a source.
+const renameSearchTimeout = 10 * time.Second
+
+// explainRenames adds the renamed columns of the sources to the error of an edited job, which may have used a
+// new name. Deferred parts keep the columns of their first start.
+func explainRenames(job Job, d describer, err error) error {
+	ctx, cancel := context.WithTimeout(d.ctx, renameSearchTimeout)
+	defer cancel()
+	d.ctx = ctx
+	// Without its earlier decisions, the job asks for all sources again. Only their columns matter here.
+	_, _ = job.Resolve(ResolveRequest{Was: &plan.Plan{}, Describe: func(n *plan.Node) (*arrow.Schema, error) {
+		now, failure := d.describe(n)
+		known := knownOf(d.old, n.Name)
+		if failure != nil || known == nil || known.Schema == nil {
+			return now, failure
+		}
+		recorded := connectors.IdentityOf(known.Schema)
+		for _, f := range connectors.IdentityOf(now).Fields {
+			for _, column := range known.Schema.Fields() {
+				id, _ := recorded.IDOf(column.Name)
+				if id == f.ID && len(f.Path) == 1 && !known.Schema.HasField(f.Path[0]) {
+					err = fmt.Errorf("%w\nSource %q has renamed a column to %q, which the job still knows as %q: use "+
+						"that name", err, n.Name, f.Path[0], column.Name)
+				}
+			}
+		}
+		return now, nil
+	}})
+	return err
+}
+
+// describer describes the inputs of deferred parts.
+type describer struct {
+	ctx context.Context
+	req connectors.DescribeRequest
+	old *pb.Manifest // nil in a new run
+	was *plan.Plan
+
+	failed  *plan.Node // the first input that could not be described
+	failure error
+}
+
+func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
+	if d.failure != nil && d.failed.Name == n.Name {
+		return nil, d.failure
+	}
+	req := d.req
+	if n.Lookup != nil {
+		if schema, _, err = n.Impl.(connectors.Table).Describe(d.ctx, req); err == nil {
+			return schema, nil
+		}
+	} else {
+		if w := d.was.Node(n.Name); w != nil && w.Source != nil && w.Source.Identity == n.Source.Identity {
+			req.Known = knownOf(d.old, n.Name)
+		}
+		if schema, _, err = n.Impl.(connectors.Source).Describe(d.ctx, req); err == nil {
+			return connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), nil
+		}
+	}
+	if d.failure == nil {
+		d.failed, d.failure = n, fmt.Errorf("source %q (%s): %w", n.Name, n.At, err)
+	}
+	return nil, err
+}

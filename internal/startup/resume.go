@@ -1,0 +1,204 @@
+package startup
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// resume continues old, with the same graph or a changed one.
+func (a *attempt) resume(old *pb.Manifest) error {
+	// A resumed run is bound to its committed schemas, since its state was built from them.
+	schemas, err := CommittedSchemas(old)
+	if err != nil {
+		return err
+	}
+	for _, name := range a.flags.Resnapshot {
+		schemas[name] = a.input.Sources[name].Schema
+	}
+	graph, bindErr := a.bind(schemas)
+	moved := bindErr == nil && old.Cloned && old.FinishedUs == 0
+	// After the end of input the graph can no longer change, but unpublished rows may still be
+	// redirected.
+	stillPublishing := old.Ended && old.FinishedUs == 0
+	redirected := bindErr == nil && stillPublishing && !a.flags.wasStandby() && !graph.Matches(old)
+	if moved || redirected {
+		if old, err = relocateSinks(old, a.Plan, graph); err != nil {
+			return err
+		}
+	}
+
+	if bindErr != nil || !graph.Matches(old) || a.needsUpgrade(old) {
+		err = a.upgrade(old)
+		if err != nil && bindErr != nil && len(a.flags.Resnapshot) > 0 && a.facts.Deferred {
+			err = fmt.Errorf("%w\nIn SQL, a table keeps the columns of its first start, also for SELECT *. If it has "+
+				"lost a column, list the remaining columns in the query, or start over with --fresh", err)
+		}
+	} else {
+		a.noticeAddedColumns(old)
+		err = a.takeOver(old, graph)
+		if moved {
+			a.then(CheckSinks)
+		}
+	}
+	if err != nil || a.Course == Finished {
+		return err
+	}
+	return a.continueInput()
+}
+
+// needsUpgrade reports whether state must be converted or rebuilt although the graph is the same.
+func (a *attempt) needsUpgrade(old *pb.Manifest) bool {
+	rereads := slices.ContainsFunc(a.Plan.Nodes, a.flags.rereads)
+	return a.input.NewLookup || rereads || a.redeclared(old) || a.isDamaged()
+}
+
+// continueInput brings the sources of a resumed manifest up to date.
+func (a *attempt) continueInput() error {
+	if err := a.compareSources(); err != nil {
+		return err
+	}
+	if !a.flags.wasStandby() { // at a failover, the sinks were just in use
+		a.then(RecheckSinks)
+	}
+	setComponents(a.Manifest, a.Plan)
+	orderSplits(a.Manifest, a.Plan)
+	a.resnapshot()
+	RestoreIdleness(a.Manifest, a.Plan, a.flags.UntilIdle, a.facts.Now)
+	a.then(DiscoverSplits)
+	return nil
+}
+
+// takeOver continues old with an unchanged graph, unless the run has finished. It returns an Invalid
+// error if the input or the partition count has changed.
+func (a *attempt) takeOver(old *pb.Manifest, graph *planner.Graph) (err error) {
+	// Collect all differences before returning an error, so that the user can fix them at once.
+	differs := a.flags.partitionMismatch(old)
+	partitions := len(differs)
+	for _, src := range a.input.entries(a.flags) {
+		if was := checkpoint.SourceOf(old, src.Name); was != nil && !a.input.discovers(src.Name) {
+			d, _ := upgrade.Splits(was, src)
+			differs = append(differs, d...)
+		}
+	}
+	if len(differs) > partitions {
+		return a.facts.cannotResume(differs, inputHelp)
+	}
+	if len(differs) > 0 {
+		return a.facts.cannotResume(differs, UndoHelp)
+	}
+	if old.FinishedUs != 0 && !mustReconcile(a.Plan, old) {
+		a.Course = Finished
+		return nil
+	}
+	// The new term fences the previous leader.
+	manifest := checkpoint.TakeOver(old)
+	manifest.FinishedUs = 0
+	if manifest.Plan, err = graph.Plan.Encode(); err != nil { // the parts outside the fingerprint may have changed
+		return err
+	}
+	if rows := checkpoint.RowsRead(old); rows > 0 || old.Epoch > 0 {
+		a.notice("Resuming job %q from checkpoint %d: %s read so far.", a.Plan.Job, old.Epoch, plural(rows, "row"))
+	}
+	a.Course, a.Graph, a.Manifest = Resume, graph, manifest
+	return nil
+}
+
+// finishedWithoutInput handles a finished job whose input is missing. If the job is unchanged, its
+// result is still valid. Otherwise the input path may be a typo, and the user must not mistake
+// the old result for a new one.
+func (a *attempt) finishedWithoutInput(old *pb.Manifest, missing error) error {
+	was, err := CommittedPlan(old)
+	if err != nil {
+		return err
+	}
+	differs := plan.Diff(was, a.Plan)
+	if schemas, err := CommittedSchemas(old); err == nil { // binding completes a plan, as with the key of a view
+		if graph, err := a.bind(schemas); err == nil && graph.Matches(old) {
+			differs = nil
+		}
+	}
+	if fatal := (*connectors.Fatal)(nil); len(differs) == 0 && errors.As(missing, &fatal) {
+		return missing // the input is not missing but unreadable
+	}
+	if len(differs) == 0 {
+		a.Course = Finished
+		return nil
+	}
+	return a.facts.cannotResume(slices.Concat([]string{"the job has ended"}, differs, []string{missing.Error()}), UndoHelp)
+}
+
+// relocateSinks returns old with this job's sink destinations. A clone may relocate any sink, other
+// jobs only a relocatable one. If anything else differs, old is returned unchanged.
+func relocateSinks(old *pb.Manifest, p *plan.Plan, graph *planner.Graph) (*pb.Manifest, error) {
+	schemas, err := CommittedSchemas(old)
+	if err != nil {
+		return nil, err
+	}
+	was, err := CommittedPlan(old)
+	if err != nil {
+		return nil, err
+	}
+	place := map[string]string{}
+	for _, n := range was.Nodes {
+		if n.Sink != nil {
+			place[n.Name] = n.Sink.Identity
+		}
+	}
+	// If the plan matches old once the committed destinations are substituted, nothing else has
+	// changed.
+	there := *p
+	there.Nodes = nil
+	for _, n := range p.Nodes {
+		if n.Sink != nil && (old.Cloned || connectors.OfSink(n.Impl).Relocatable) {
+			moved, sink := *n, *n.Sink
+			sink.Identity = place[n.Name]
+			moved.Sink, n = &sink, &moved
+		}
+		there.Nodes = append(there.Nodes, n)
+	}
+	before, err := planner.Bind(&there, schemas)
+	if err != nil {
+		return nil, err
+	}
+	if !before.Matches(old) {
+		return old, nil // the caller reports the differences
+	}
+	encoded, err := graph.Plan.Encode()
+	if err != nil {
+		return nil, err
+	}
+	return checkpoint.Moved(old, encoded, graph.Fingerprint()), nil
+}
+
+// resnapshot positions each source in Flags.Resnapshot at a new table snapshot, with the table's
+// current schema. The request is part of the manifest, so it survives a crash.
+func (a *attempt) resnapshot() {
+	for _, name := range a.flags.Resnapshot {
+		impl, ok := connectors.AsCapture(a.Plan.Node(name).Impl)
+		if !ok {
+			continue // the upgrade has rewound it
+		}
+		source := checkpoint.SourceOf(a.Manifest, name)
+		source.Schema = pack.EncodeSchema(a.input.Sources[name].Schema)
+		split := source.Splits[0]
+		if split.Position == "" { // the first snapshot has yet to begin
+			continue
+		}
+		split.Position = string(impl.Resnapshot(connectors.Position(split.Position)))
+		if c := impl.Capabilities().Capture; c.ChangesOnly || c.InsertsOnly {
+			a.thenNotice("Source %q continues with its table as it is now. "+
+				"Changes missing from the log are skipped.", name)
+		} else {
+			a.thenNotice("Taking a new snapshot of source %q.", name)
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package startup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/worker"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// inspection is the outcome of a successful check of a sink.
+type inspection struct {
+	record   connectors.Identity // to store in the manifest
+	accepted bool                // the destination has changed, and the user has accepted that
+}
+
+// inspect checks the sink of a node, and compares its destination with the record of the resumed run.
+func (c *sinkChecker) inspect(ctx context.Context, p *plan.Plan, n *plan.Node, req connectors.CheckRequest) (
+	inspection, error) {
+	sink, caps := n.Impl.(connectors.Checker), connectors.OfSink(n.Impl)
+	req.Sink, req.Identity = n.Name, worker.RecordedIdentity(c.resumed, n.Name, caps)
+	// A sink may be checked twice in one start, and the first check may have changed its destination.
+	earlier, again := c.inspected[n.Name]
+	if again {
+		req.Identity, req.Published = earlier.record, req.Published && !earlier.accepted
+	}
+	found, err := sink.Check(ctx, req)
+	if err == nil {
+		err = req.Identity.Compare(found, req.Schema)
+	}
+	change, changed := errors.AsType[*connectors.ChangeError](err)
+	// A destination that has had no rows from this run has lost none.
+	harmless := changed && change.Kind == connectors.Replaced && !req.Published
+	accepted := changed && !harmless && c.acceptsChange(p, n)
+	if accepted {
+		c.env.noticeOnce(fmt.Sprintf("Sink %q: %v. The job continues with it.", n.Name, change))
+	}
+	if accepted || harmless {
+		req.Identity, req.Published = connectors.Identity{}, false
+		found, err = sink.Check(ctx, req)
+	}
+	if err == nil && found.LastOutput != nil {
+		err = c.checkNotAhead(ctx, *found.LastOutput)
+	}
+	record := req.Identity.Update(found)
+	// Later outputs raise the number, through the reports of their publishers.
+	if record.LastOutput == nil && found.LastOutput != nil {
+		record.LastOutput = new(uint64(0))
+	}
+	return inspection{record, accepted || earlier.accepted}, caps.Advise(err)
+}
+
+// acceptsChange reports whether the flags let a sink continue with a destination that has changed.
+func (c *sinkChecker) acceptsChange(p *plan.Plan, n *plan.Node) bool {
+	switch {
+	case c.flags.Existing == AdoptExisting:
+		return true
+	case c.flags.Existing == ReplaceExisting && connectors.OfSink(n.Impl).Truncates:
+		return checkpoint.ResultOf(c.resumed, n.Name).GetComplete()
+	}
+	return isUpsertSink(n) && c.flags.resnapshots(p, n) // all of its rows are written again
+}
+
+// checkNotAhead fails if a destination has an output that the bucket does not know. The job would reuse
+// its number for other rows, and the sink would skip them.
+func (c *sinkChecker) checkNotAhead(ctx context.Context, last uint64) error {
+	if c.resumed == nil || last <= checkpoint.HighestOutput(c.resumed) {
+		return nil
+	}
+	// Another process may be running the job, and have published since this one read the manifest.
+	current, _, err := c.env.Store.Find(ctx)
+	if err != nil || current.Run != c.resumed.Run || last <= checkpoint.HighestOutput(current) {
+		return err
+	}
+	return base.WithKind(base.Invalid, fmt.Errorf("its destination has the rows of checkpoint %d, but the bucket ends "+
+		"at checkpoint %d, as if it had been restored from a copy: put back the newer bucket, or start over with "+
+		"--fresh", last, current.Epoch))
+}
+
+// record stores the outcome of the checks in the manifest, and reports whether that has changed it. An
+// unreachable sink keeps its record.
+func (c *sinkChecker) record() bool {
+	manifest := c.manifest
+	var records []*pb.SinkRecord
+	for _, n := range c.input.Plan.Nodes {
+		if !n.Publishes() {
+			continue
+		}
+		location := connectors.OfSink(n.Impl).Location
+		record := checkpoint.SinkRecordOf(manifest, n.Name, location)
+		if found, ok := c.inspected[n.Name]; ok && !reflect.DeepEqual(found.record, connectors.Identity{}) {
+			record = &pb.SinkRecord{Sink: n.Name, Run: manifest.Run, Location: location, LastOutput: found.record.LastOutput}
+			found.record.LastOutput = nil
+			record.Identity, _ = json.Marshal(found.record) // it has only strings
+		} else if found.accepted {
+			record = nil
+		}
+		if record != nil {
+			records = append(records, record)
+		}
+	}
+	return checkpoint.SetSinkRecords(manifest, records)
+}
