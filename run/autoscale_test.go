@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -18,92 +17,16 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/structs"
-	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
+	"github.com/sabot-stream/sabot/internal/node/autoscale"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 )
-
-func TestSampleOf(t *testing.T) {
-	now := time.Unix(1000, 0)
-	lanes := func(busy ...float64) *pb.Load {
-		l := &pb.Load{}
-		for _, b := range busy {
-			l.Lanes = append(l.Lanes, &pb.LaneLoad{Busy: b})
-		}
-		return l
-	}
-	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Now: now,
-		Sources: []*pb.Source{{Name: "s",
-			Splits: []*pb.Split{{Id: "a"}, {Id: "b", Group: 1}, {Id: "c", Group: 1, Ended: true}}}},
-		Stages: []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(8)}}})
-	manifest.Groups = []*pb.Group{{Id: 0}, {Id: 1}}
-	splits := []coord.SplitStatus{{Source: "s", Rows: 10, LagRows: 5, Lag: 2 * time.Second, LagBytes: -1},
-		{Source: "s", Rows: 20, LagRows: 6, Lag: 3 * time.Second, LagBytes: -1}, {Source: "s", Rows: 30, Ended: true}}
-	two := func() []coord.WorkerStatus {
-		return []coord.WorkerStatus{{Has: true, Load: lanes(0.1, 0.9)}, {Has: true, Load: lanes(0.5)}}
-	}
-	base := scaling.Sample{At: now, Rows: 60, Lag: 11, Busy: 1.4, Partitions: 8, Workers: 2}
-	with := func(f func(*scaling.Sample)) scaling.Sample {
-		s := base
-		f(&s)
-		return s
-	}
-	for name, c := range map[string]struct {
-		change func(*coord.Status)
-		want   scaling.Sample
-	}{
-		"all known": {func(*coord.Status) {}, base},
-		"an old load report": {
-			func(s *coord.Status) { s.Workers[1].LoadAge = 6 * time.Second },
-			with(func(s *scaling.Sample) { s.Stale = true }),
-		},
-		"the bucket fails": {
-			func(s *coord.Status) {
-				s.Workers[1].Load.Outage, s.Workers[1].Load.OutageUs = "put of k fails", 3e6
-			},
-			with(func(s *scaling.Sample) { s.Stale = true }),
-		},
-		"no load report yet": {
-			func(s *coord.Status) { s.Workers[1].Load = nil },
-			with(func(s *scaling.Sample) { s.Stale, s.Busy = true, 0.9 }),
-		},
-		"a worker without a share": {
-			func(s *coord.Status) { s.Workers, s.Moving = append(s.Workers, coord.WorkerStatus{}), true },
-			with(func(s *scaling.Sample) { s.Workers, s.Moving = 3, true }),
-		},
-		"no worker has reconnected": {
-			func(s *coord.Status) { s.Workers, s.Moving = nil, true },
-			with(func(s *scaling.Sample) { s.Busy, s.Stale, s.Moving = 0, true, true }),
-		},
-		"no keyed stage": {
-			func(s *coord.Status) { s.Manifest.Stages = nil },
-			with(func(s *scaling.Sample) { s.Partitions = 2 }),
-		},
-		"an unknown lag": {
-			func(s *coord.Status) { s.Splits[0].LagRows, s.Splits[1].LagRows = -1, -1 },
-			with(func(s *scaling.Sample) { s.Lag = 0 }),
-		},
-	} {
-		st := coord.Status{
-			Manifest: proto.Clone(manifest).(*pb.Manifest),
-			Workers:  two(),
-			Splits:   slices.Clone(splits),
-		}
-		c.change(&st)
-		if got, lag := sampleOf(st, now); got != c.want || lag != 3*time.Second {
-			t.Errorf("%s:\n%+v, lag %v\nwant %+v, lag 3s", name, got, lag, c.want)
-		}
-	}
-}
 
 // faucet is a source of six splits, each of which receives perSecond rows per second.
 type faucet struct {
@@ -184,17 +107,17 @@ func slowCluster(t *testing.T, perSecond int64) *cluster {
 	return c
 }
 
-// autoscaler starts the autoscaler of a coordinator, as coordinate does if --http is given.
-func (c *cluster) autoscaler(p *process) (a *autoscaler, end func()) {
+// autoscaler starts the autoscaler of a coordinator, as its role does if --http is given.
+func (c *cluster) autoscaler(p *process) (a *autoscale.Advisor, end func()) {
 	for p.driver.Load() == nil {
 		time.Sleep(time.Millisecond)
 	}
 	ctx, cancel := context.WithCancel(c.ctx)
-	a = newAutoscaler(scaling.Limits{}, clock.Real())
+	a = autoscale.NewAdvisor(scaling.Limits{}, clock.Real())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		a.run(ctx, p.driver.Load())
+		a.Run(ctx, p.driver.Load())
 	}()
 	return a, func() {
 		cancel()
@@ -203,7 +126,7 @@ func (c *cluster) autoscaler(p *process) (a *autoscaler, end func()) {
 }
 
 // scalingDecision returns the answer of /v1/scaling.
-func scalingDecision(t *testing.T, a *autoscaler) (d decision) {
+func scalingDecision(t *testing.T, a *autoscale.Advisor) (d autoscale.Decision) {
 	t.Helper()
 	w := httptest.NewRecorder()
 	a.ServeHTTP(w, httptest.NewRequest("GET", "/v1/scaling", nil))

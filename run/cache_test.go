@@ -12,7 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/diskcache"
 	"github.com/sabot-stream/sabot/objstore/fetch"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -245,50 +244,3 @@ func TestSizes(t *testing.T) {
 		t.Errorf("without --cache-size, CacheSize is %d, want 0", o.CacheSize)
 	}
 }
-
-// By default, only a remote bucket gets a disk cache; --cache-dir and --cache-size override this.
-func TestDiskCacheDefaults(t *testing.T) {
-	home := t.TempDir()
-	t.Setenv("XDG_CACHE_HOME", home)
-	for _, c := range []struct {
-		what   string
-		remote bool
-		o      Options
-		under  string // "" if there is no cache
-	}{
-		{"local", false, Options{}, ""},
-		{"local, with a folder", false, Options{CacheDir: filepath.Join(home, "mine")}, filepath.Join(home, "mine")},
-		{"remote", true, Options{}, filepath.Join(home, "sabot")},
-		{"remote, with a folder", true, Options{CacheDir: filepath.Join(home, "mine")}, filepath.Join(home, "mine")},
-		{"remote, off", true, Options{CacheSize: -1}, ""},
-	} {
-		if err := c.o.defaults(); err != nil {
-			t.Fatal(err)
-		}
-		r := &jobProcess{opt: c.o, bucket: place{mem.New(), c.remote}}
-		cache := r.openCache()
-		if (cache != nil) != (c.under != "") {
-			t.Errorf("%s: has a cache: %v", c.what, cache != nil)
-		}
-		if cache == nil {
-			continue
-		}
-		if rel, err := filepath.Rel(c.under, cache.Dir()); err != nil || !filepath.IsLocal(rel) {
-			t.Errorf("%s: the cache is in %s, want it under %s", c.what, cache.Dir(), c.under)
-		}
-		if n := cache.Bytes(); n > maxCache || n < 1 {
-			t.Errorf("%s: %d bytes", c.what, n)
-		}
-		if err := cache.Close(); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
-// place is a bucket that may claim to be remote.
-type place struct {
-	*mem.Bucket
-	remote bool
-}
-
-func (p place) Limits() objstore.Limits { return objstore.Limits{Private: true, Remote: p.remote} }

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -120,8 +121,8 @@ func (c *cluster) coordinator() *process {
 	opt.Store, opt.Abort = c.bucket, p.abort
 	c.wg.Go(func() {
 		defer close(p.ended)
-		p.res, p.err = runCoordinator(c.ctx, c.job(), opt,
-			func(ctx context.Context, driver *coord.Driver, _ objstore.Leadership) error {
+		p.res, p.err = runCoordinator(c.ctx, c.job(), opt, node.Network{
+			Accept: func(ctx context.Context, driver *coord.Driver, _ objstore.Leadership) error {
 				p.driver.Store(driver)
 				var hangUp []func()
 				defer func() {
@@ -140,7 +141,7 @@ func (c *cluster) coordinator() *process {
 						return nil
 					}
 				}
-			})
+			}})
 	})
 	return p
 }
@@ -238,7 +239,7 @@ func (c *cluster) worker(name string) *process {
 		defer close(p.ended)
 		ctx, cancel := context.WithCancelCause(c.ctx)
 		defer cancel(nil)
-		p.err = runWorker(ctx, c.job(), opt, name, func(ctx context.Context) (workerConn, error) {
+		connect := func(ctx context.Context) (node.Conn, error) {
 			there, here := coord.NewPipe()
 			l := newWire()
 			select {
@@ -249,14 +250,15 @@ func (c *cluster) worker(name string) *process {
 				return nil, ErrAborted
 			}
 			return freezable{&workerEnd{WorkerConn: here, wire: l, t: c.t}, p}, nil
-		})
+		}
+		p.err = runWorker(ctx, c.job(), opt, node.Membership{Name: name, Connect: connect})
 	})
 	return p
 }
 
 // freezable is the connection of a worker that can be frozen.
 type freezable struct {
-	workerConn
+	node.Conn
 	p *process
 }
 
@@ -270,12 +272,12 @@ func (f freezable) thaw(ctx context.Context) {
 
 func (f freezable) Send(ctx context.Context, m *pb.FromWorker) error {
 	f.thaw(ctx)
-	return f.workerConn.Send(ctx, m)
+	return f.Conn.Send(ctx, m)
 }
 
 func (f freezable) Recv(ctx context.Context) (*pb.ToWorker, error) {
 	defer f.thaw(ctx)
-	return f.workerConn.Recv(ctx)
+	return f.Conn.Recv(ctx)
 }
 
 // rescale asks for n partitions. The request is lost if the coordinator dies first.

@@ -1,11 +1,12 @@
 // Package run executes jobs.
 //
 // [Main] turns a job into a command-line program with flags, progress output, signal handling and
-// exit codes. Every flag can also be set in the environment (SABOT_*) or in a YAML file. [Run] embeds
-// a job in another program, and [Invoke] runs it within the deadline of a serverless function.
+// exit codes. Every flag can also be set in the environment (SABOT_*) or in a YAML file. [Run]
+// embeds a job in another program, and [Invoke] runs it within the deadline of a serverless
+// function.
 //
-// By default, a standalone process is both coordinator and worker. They use the cluster protocol over
-// an in-memory transport, so there is a single implementation of checkpointing and recovery.
+// By default, a standalone process is both coordinator and worker. They use the cluster protocol
+// over an in-memory transport, so there is a single implementation of checkpointing and recovery.
 //
 // # Startup
 //
@@ -19,7 +20,8 @@
 // Leader election only avoids contention. Safety comes from the term, a fencing token as in Raft
 // (Ongaro and Ousterhout, 2014): once a new term is committed, no earlier process can commit. A job
 // change that would corrupt results or silently drop state is rejected before that commit. Package
-// internal/startup has the rules of prepare and claim.
+// internal/startup has the rules of prepare and claim, and internal/node has the roles of a
+// process.
 //
 // # Exit codes
 //

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -104,7 +105,7 @@ func TestUntilIdleEndsDuringAnOutage(t *testing.T) {
 				f.broken.Store(true)
 				o, began := Options{Store: mem.New(), UntilIdle: true}, time.Now()
 				_, err := Run(t.Context(), f.job(), o)
-				if took := time.Since(began); took < maxOutage || took > 2*maxOutage {
+				if took := time.Since(began); took < node.MaxOutage || took > 2*node.MaxOutage {
 					t.Errorf("the run has ended after %s", took)
 				}
 				if err == nil || !strings.Contains(err.Error(), "connection refused") {

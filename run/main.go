@@ -241,8 +241,8 @@ func parse(into any, args []string, about string, stdout, stderr io.Writer) (par
 // execute runs a job as a standalone process and returns the exit code.
 func (o mainOptions[P]) execute(ctx context.Context, params P, opt Options, stdout, stderr io.Writer,
 	job *sabot.Job) int {
-	opt.progress = func(ctx context.Context, stats func() (worker.Stats, bool)) { showProgress(ctx, stdout, stats) }
-	res, err := Run(ctx, job, opt)
+	progress := func(ctx context.Context, stats func() (worker.Stats, bool)) { showProgress(ctx, stdout, stats) }
+	res, err := runStandalone(ctx, job, opt, progress)
 	onSignal := "Stopped " + res.position() + ". Run the same command again to resume."
 	onStop := "Drained " + res.position() + ". All output is published, and a changed job can resume."
 	if len(res.Waiting) > 0 {

@@ -9,12 +9,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -273,10 +275,10 @@ func TestRecoveryFromTheStartDeletesNoOutput(t *testing.T) {
 func TestRecoveryWaitsForTheJobToStop(t *testing.T) {
 	w := savedTotals(t)
 	w.check(os.Remove(w.dir + "/bucket/j/CURRENT"))
-	r, done, err := open(t.Context(), w.job(), Options{Bucket: w.dir + "/bucket"})
+	bucket, err := bucketurl.Open(t.Context(), w.dir+"/bucket")
 	w.check(err)
-	defer done()
-	leader, err := r.lead(t.Context())
+	defer bucket.Close()
+	leader, err := objstore.LockerOf(bucket).Lead(t.Context(), checkpoint.NewPaths("j").Prefix(), time.Minute, false)
 	w.check(err)
 	w.expect("recover --yes", 1, "stop the job first")
 	w.check(leader.Release())

@@ -11,10 +11,11 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/internal/node"
 )
 
 // Result describes the committed progress of a run.
@@ -84,26 +85,26 @@ type SourceResult struct {
 	Removed map[string]int64
 }
 
-// result returns the Result of a committed manifest, which may be nil.
-func (r *jobProcess) result(p *plan.Plan, manifest *pb.Manifest) Result {
-	res := resultOf(manifest)
-	res.Waiting = waitingRows(manifest, rollPolicies(p))
-	res.SlowSinks = slowSinks(checkpoint.Backlogs(manifest, r.opt.Clock.Now()))
-	if r.initial != nil && r.initial.Run == res.Run {
-		res.NewLate, res.NewDead = max(0, res.Late-r.initial.Late), max(0, res.Dead-r.initial.Dead)
-	}
+// resultOf returns the Result of a process that has run a job in the bucket with the given URL.
+func resultOf(job *sabot.Job, bucket string, o node.Outcome) Result {
+	res := summarize(o.Manifest)
+	res.Before, res.freshDeletes = o.AlreadyFinished, o.FreshDeletes
+	res.Waiting = waitingRows(o.Manifest, o.Rolls)
+	res.SlowSinks = o.SlowSinks
+	res.NewLate, res.NewDead = o.NewLate, o.NewDead
+	res.Stalled = o.Stalled
 	if res.Dead+res.Failing > 0 {
-		res.DeadAt = r.deadLettersAt(res.Run)
+		res.DeadAt = deadLettersAt(job, bucket, o.Manifest)
 	}
 	return res
 }
 
 // deadLettersAt returns the location of a run's dead letters for messages.
-func (r *jobProcess) deadLettersAt(run string) string {
-	switch s := r.job.DeadLetterSink().(type) {
+func deadLettersAt(job *sabot.Job, bucket string, manifest *pb.Manifest) string {
+	switch s := job.DeadLetterSink().(type) {
 	case nil:
-		bucket, _, _ := strings.Cut(r.opt.Bucket, "?")
-		return strings.TrimSuffix(bucket, "/") + "/" + r.paths.DeadOf(run)
+		root, _, _ := strings.Cut(bucket, "?")
+		return strings.TrimSuffix(root, "/") + "/" + checkpoint.NewPaths(manifest.Job).DeadOf(manifest.Run)
 	case connectors.OwnedSink:
 		return s.Place()
 	default:
@@ -111,7 +112,8 @@ func (r *jobProcess) deadLettersAt(run string) string {
 	}
 }
 
-func resultOf(manifest *pb.Manifest) Result {
+// summarize returns the part of a Result that a manifest has, which may be nil.
+func summarize(manifest *pb.Manifest) Result {
 	if manifest == nil {
 		return Result{}
 	}

@@ -12,10 +12,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/control"
-	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
-	"github.com/sabot-stream/sabot/objstore"
-	"github.com/sabot-stream/sabot/objstore/lease"
 )
 
 type coordinatorFlags struct {
@@ -80,46 +78,20 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 	if f.CloudWatch {
 		opt.metrics = stdout
 	}
-	prober := &control.LeaderProbe{Security: f.Security}
-	opt.probeLeader, opt.standby = prober.Probe, &standby{}
-	// Listen before the election, so that a standby can answer status requests.
-	listener := listener{coordinatorFlags: f, status: opt.standby.status}
-	if err := listener.open(); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
-		return failed(stderr, err)
-	} else if err != nil {
+	endpoint := node.Endpoint{Address: f.Listen, Advertise: f.Advertise, Security: f.Security,
+		OnLead: func(address string) { fmt.Fprintf(stdout, "Coordinating at %s.\n", address) }}
+	if err := endpoint.Listen(); errors.Is(err, syscall.EADDRINUSE) {
 		opt.Notice(fmt.Sprintf("%s is in use: this coordinator will listen there when it leads; "+
 			"until then it cannot report its status", f.Listen))
+	} else if err != nil {
+		return failed(stderr, err)
 	}
-	res, err := runCoordinator(ctx, job, opt,
-		func(ctx context.Context, d *coord.Driver, leader objstore.Leadership) error {
-			_ = prober.Close() // stop probing the previous leader
-			if err := listener.ensureOpen(ctx); err != nil {
-				return err
-			}
-			// Advertise our addresses in the lease, so that standbys can probe us instead of polling
-			// the bucket.
-			var leads func(leadership, standby string) bool
-			if h, ok := leader.(*lease.Holder); ok {
-				leads = h.HandlePing
-				addrs := f.Advertise
-				if len(addrs) == 0 {
-					addrs = listener.server.AdvertisedAddrs()
-				}
-				h.Announce(addrs)
-			}
-			fmt.Fprintf(stdout, "Coordinating at %s.\n", listener.server.Addr())
-			listener.server.Lead(ctx, d, leads)
-			return nil
-		})
-	if listener.server != nil {
-		listener.server.End(err)
-	}
-	listener.close()
+	res, err := runCoordinator(ctx, job, opt, endpoint.Network())
+	endpoint.Close(err)
 	if f.CloudWatch && err != nil && ctx.Err() == nil && sabot.KindOf(err) != sabot.Fenced {
 		// A write error must not mask the job's error.
 		_ = cloudwatch.Write(stdout, cmp.Or(opt.As, job.Name()), time.Now(), nil, cloudwatch.Failed(true))
 	}
-	_ = prober.Close() // if this process never led, it is still open
 	return printResult(stdout, stderr, res, err,
 		"Stopped. The job continues under another coordinator, or resumes when this one is started again.",
 		"Stopped "+res.position()+". Start the coordinator and workers again to resume.")
@@ -127,9 +99,11 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 
 // executeWorker runs the worker subcommand and returns the exit code.
 func executeWorker(ctx context.Context, f workerFlags, opt Options, stdout, stderr io.Writer, job *sabot.Job) int {
-	opt.tokenFile, opt.upgradeTimeout = f.Security.TokenFile, f.UpgradeTimeout
-	err := runWorker(ctx, job, opt, cmp.Or(f.Name, processName()), func(ctx context.Context) (workerConn, error) {
-		return control.Connect(ctx, f.Coordinator, f.Security)
+	opt.tokenFile = f.Security.TokenFile
+	err := runWorker(ctx, job, opt, node.Membership{
+		Name:           cmp.Or(f.Name, node.ProcessName()),
+		Connect:        func(ctx context.Context) (node.Conn, error) { return control.Connect(ctx, f.Coordinator, f.Security) },
+		UpgradeTimeout: f.UpgradeTimeout,
 	})
 	var sig signalError
 	switch {
@@ -141,10 +115,4 @@ func executeWorker(ctx context.Context, f workerFlags, opt Options, stdout, stde
 	}
 	fmt.Fprintln(stdout, "The coordinator has released this worker.")
 	return exitDone
-}
-
-// processName identifies this process in the job's status and in traces.
-func processName() string {
-	host, _ := os.Hostname() // empty on error
-	return fmt.Sprintf("%s-%d", cmp.Or(host, "unknown"), os.Getpid())
 }

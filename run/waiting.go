@@ -5,10 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/plan"
 )
 
 // WaitingRows describes the rows of one sink that are durable in the bucket, but not yet published.
@@ -28,20 +26,6 @@ func (w WaitingRows) String() string {
 		when = "a run after " + w.Due.Local().Format(time.DateTime) + "; --drain publishes them now"
 	}
 	return fmt.Sprintf("Sink %q has %s in the bucket, waiting for %s.", w.Sink, plural(w.Rows, "row"), when)
-}
-
-// slowSinks returns the delay of each sink that is slow, or nil if there is none.
-func slowSinks(backlogs []checkpoint.Backlog) (delays map[string]time.Duration) {
-	for _, b := range backlogs {
-		if !b.Slow() {
-			continue
-		}
-		if delays == nil {
-			delays = map[string]time.Duration{}
-		}
-		delays[b.Sink] = b.Delay
-	}
-	return delays
 }
 
 func waitingRows(manifest *pb.Manifest, policies map[string]connectors.RollPolicy) (all []WaitingRows) {
@@ -70,15 +54,4 @@ func waitingRows(manifest *pb.Manifest, policies map[string]connectors.RollPolic
 		}
 	}
 	return all
-}
-
-// rollPolicies returns the policies of the committed sinks, by name.
-func rollPolicies(p *plan.Plan) map[string]connectors.RollPolicy {
-	policies := map[string]connectors.RollPolicy{}
-	for _, n := range p.Nodes {
-		if n.Publishes() {
-			policies[n.Name] = connectors.OfSink(n.Impl).RollPolicy()
-		}
-	}
-	return policies
 }

@@ -27,7 +27,7 @@ var layers = []struct {
 	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/parquet"}},
 	{"operators", []string{"internal/planner", "internal/operators", "internal/udf"}},
 	{"runtime", []string{"internal/worker", "internal/coord", "internal/sim", "internal/control", "internal/telemetry",
-		"internal/exchange", "internal/fanout", "internal/startup", "internal/web", "view"}},
+		"internal/exchange", "internal/fanout", "internal/startup", "internal/node", "internal/web", "view"}},
 	{"front ends", []string{"", "jobfile", "run", "connectors/", "sql", "internal/cli", "internal/frontend"}},
 	{"programs", []string{"cmd", "lambda", "examples", "sabottest", "bench", "localstack", "terraform", "test",
 		"internal/testutil", "internal/nosubstrait", "connectors/conntest"}},

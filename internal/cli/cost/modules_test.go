@@ -72,7 +72,7 @@ func TestModulesMatch(t *testing.T) {
 		{"internal/exchange/outbox.go", `maxInline = (\d+) << 10`, maxInline >> 10},
 		{"internal/exchange/outbox.go", `minFull, maxFull = (\d+) << 20`, minFull >> 20},
 		{"internal/exchange/outbox.go", `minFull, maxFull = \d+ << 20, (\d+) << 20`, maxFull >> 20},
-		{"run/*.go", `reportInterval = (\d+) \* time.Second`, reportInterval.Seconds()},
+		{"internal/node/*.go", `reportInterval = (\d+) \* time.Second`, reportInterval.Seconds()},
 	} {
 		matches := regexp.MustCompile(c.pattern).FindAllStringSubmatch(source(t, c.glob), -1)
 		if matches == nil {

@@ -1,47 +1,27 @@
-package run
+package node
 
 import (
 	"os"
 	"path/filepath"
 
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/diskcache"
-	"github.com/sabot-stream/sabot/objstore/fetch"
 )
 
 // maxCache caps the default size of the disk cache.
 const maxCache = 10 << 30
 
-// openFetcher sets up state reads from the bucket. The caller must call done.
-func (r *jobProcess) openFetcher() (done func()) {
-	cache := r.openCache()
-	r.fetch = fetch.New(r.bucket, fetch.Options{Cache: cache, Clock: r.opt.Clock})
-	if r.telemetry != nil {
-		r.telemetry.RegisterFetch(r.fetch.Stats)
-	}
-	return func() {
-		r.fetch.Close()
-		if r.opt.onFetched != nil {
-			r.opt.onFetched(r.fetch.Stats())
-		}
-		if cache != nil {
-			if err := cache.Close(); err != nil {
-				r.opt.Log.Warn("close the disk cache", "error", err)
-			}
-		}
-	}
-}
-
 // openCache opens the disk cache if CacheDir is set or the bucket is remote. The cache is optional,
 // so errors are logged and nil is returned.
-func (r *jobProcess) openCache() *diskcache.Cache {
-	dir, size := r.opt.CacheDir, r.opt.CacheSize
+func openCache(p Process, e Execution, bucket objstore.Bucket) *diskcache.Cache {
+	dir, size := e.CacheDir, e.CacheSize
 	// A local bucket is already on disk, so by default a cache would only duplicate it.
-	if size < 0 || (dir == "" && !r.bucket.Limits().Remote) {
+	if size < 0 || (dir == "" && !bucket.Limits().Remote) {
 		return nil
 	}
 	without := func(err error) *diskcache.Cache {
-		r.opt.Log.Warn("running without a disk cache; use another --cache-dir, or disable it with --cache-size=0",
+		p.Log.Warn("running without a disk cache; use another --cache-dir, or disable it with --cache-size=0",
 			"error", err)
 		return nil
 	}
@@ -63,14 +43,14 @@ func (r *jobProcess) openCache() *diskcache.Cache {
 	// other buckets, whose objects may have the same names.
 	c, err := diskcache.Open(dir, diskcache.Options{
 		Bytes:    size,
-		Bucket:   startup.BucketIdentity(r.opt.Bucket),
-		Clock:    r.opt.Clock,
-		OpenFile: r.opt.cacheFile,
+		Bucket:   startup.BucketIdentity(p.Bucket),
+		Clock:    p.Clock,
+		OpenFile: e.CacheFile,
 	})
 	if err != nil {
 		return without(err)
 	}
 	s := c.Stats()
-	r.opt.Log.Info("using a disk cache", "folder", c.Dir(), "bytes", size, "pages", s.Found, "opened_in", s.Opening)
+	p.Log.Info("using a disk cache", "folder", c.Dir(), "bytes", size, "pages", s.Found, "opened_in", s.Opening)
 	return c
 }

@@ -1,4 +1,6 @@
-package run
+// Package autoscale samples the load of a job on its leader, and recommends a number of workers. The
+// model is in package scaling.
+package autoscale
 
 import (
 	"context"
@@ -15,9 +17,9 @@ import (
 
 const sampleInterval = time.Second
 
-// autoscaler samples the job's load on the leader and serves the recommended worker count at
+// Advisor samples the job's load on the leader and serves the recommended worker count at
 // /v1/scaling. It starts no workers itself.
-type autoscaler struct {
+type Advisor struct {
 	clock   clock.Clock
 	tracker *scaling.Tracker
 	last    atomic.Pointer[measurement] // nil until this process leads
@@ -28,15 +30,16 @@ type measurement struct {
 	lag time.Duration // -1: unknown
 }
 
-func newAutoscaler(l scaling.Limits, c clock.Clock) *autoscaler {
-	return &autoscaler{clock: c, tracker: scaling.NewTracker(l)}
+// NewAdvisor returns an advisor without samples.
+func NewAdvisor(l scaling.Limits, c clock.Clock) *Advisor {
+	return &Advisor{clock: c, tracker: scaling.NewTracker(l)}
 }
 
-// run samples the load until ctx is canceled.
-func (a *autoscaler) run(ctx context.Context, d *coord.Driver) {
+// Run samples the load until ctx is canceled.
+func (a *Advisor) Run(ctx context.Context, d *coord.Driver) {
 	for {
 		if st, err := d.Status(ctx); err == nil {
-			sample, lag := sampleOf(st, a.clock.Now())
+			sample, lag := SampleOf(st, a.clock.Now())
 			a.last.Store(&measurement{a.tracker.Observe(sample), lag})
 		}
 		if a.clock.Sleep(ctx, sampleInterval) != nil {
@@ -45,10 +48,10 @@ func (a *autoscaler) run(ctx context.Context, d *coord.Driver) {
 	}
 }
 
-// sampleOf returns the scaling model's input and the highest source lag, or -1 if the lag is
+// SampleOf returns the scaling model's input and the highest source lag, or -1 if the lag is
 // unknown. Samples taken during a bucket outage are stale: throughput then says nothing about
 // capacity, and more workers would not help.
-func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
+func SampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 	s := scaling.Sample{
 		At:      now,
 		Workers: len(st.Workers),
@@ -89,8 +92,8 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 	return s, lag
 }
 
-// decision is the response of /v1/scaling. Rates are in rows per second.
-type decision struct {
+// Decision is the response of /v1/scaling. Rates are in rows per second.
+type Decision struct {
 	Workers    int      `json:"workers"`  // recommended worker count
 	Wanted     int      `json:"wanted"`   // Workers before rate limiting
 	Required   float64  `json:"required"` // unrounded result of the scaling model; 0 if unknown
@@ -104,14 +107,14 @@ type decision struct {
 	Stale      bool     `json:"stale"` // no recent sample; the other fields are outdated
 }
 
-// decision returns the latest recommendation, however old. ok is false before the first sample.
-func (a *autoscaler) decision() (d decision, ok bool) {
+// Decision returns the latest recommendation, however old. ok is false before the first sample.
+func (a *Advisor) Decision() (d Decision, ok bool) {
 	m := a.last.Load()
 	if m == nil {
 		return d, false
 	}
 	f := m.Facts
-	d = decision{
+	d = Decision{
 		Workers:    m.Workers,
 		Wanted:     m.Wanted,
 		Required:   m.Required,
@@ -133,8 +136,8 @@ func (a *autoscaler) decision() (d decision, ok bool) {
 }
 
 // ServeHTTP implements http.Handler.
-func (a *autoscaler) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	d, ok := a.decision()
+func (a *Advisor) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	d, ok := a.Decision()
 	if !ok {
 		http.Error(w, "this coordinator is a standby: ask the leader", http.StatusServiceUnavailable)
 		return

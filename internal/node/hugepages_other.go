@@ -1,6 +1,6 @@
 //go:build !linux
 
-package run
+package node
 
 // hugePages is a no-op outside Linux.
 func hugePages() {}

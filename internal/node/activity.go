@@ -1,0 +1,158 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/node/autoscale"
+	"github.com/sabot-stream/sabot/internal/telemetry"
+	"github.com/sabot-stream/sabot/internal/web"
+	"github.com/sabot-stream/sabot/internal/worker"
+	"github.com/sabot-stream/sabot/objstore/metered"
+)
+
+// activity records what a process is running, and answers the questions of its telemetry. It is
+// safe for concurrent use.
+type activity struct {
+	clock   clock.Clock
+	advisor *autoscale.Advisor // only in a coordinator with --http or --cloudwatch
+	watch   metered.Watch      // records bucket failures
+	monitor health.Monitor
+
+	worker atomic.Pointer[worker.Worker] // nil unless this process runs a worker
+	driver atomic.Pointer[coord.Driver]  // nil until this process has begun a term
+	// tools is a worker's client for the coordinator's admin API; nil while disconnected.
+	tools atomic.Pointer[control.Remote]
+
+	started     atomic.Bool // the process has joined the job, or is a standby, or waits for input
+	awaitsInput atomic.Bool // the process leads, but the job has no input yet
+}
+
+// status returns the coordinator's status or, if it is not running, only the state of the bucket.
+func (a *activity) status() (s coord.Status) {
+	if d := a.driver.Load(); d != nil && d.Manifest() != nil {
+		if s, err := statusOf(d); err == nil {
+			return s
+		}
+	}
+	s.BucketError, s.OutageFor = a.watch.Outage(a.clock.Now())
+	return s
+}
+
+// control returns the web UI's handle to the coordinator, or nil if none is connected.
+func (a *activity) control(string) web.Control {
+	if d := a.driver.Load(); d != nil {
+		return control.LocalOf(d, a.clock)
+	}
+	if t := a.tools.Load(); t != nil {
+		return t
+	}
+	return nil
+}
+
+// state collects this process's metrics for a scrape.
+func (a *activity) state() telemetry.State {
+	var s telemetry.State
+	_, s.Outage = a.watch.Outage(a.clock.Now())
+	if d := a.driver.Load(); d != nil {
+		s.Manifest = d.Manifest()
+		if st, err := statusOf(d); err == nil { // fails unless the driver is running
+			s.Coordinator = a.coordinatorState(st)
+			_, s.Outage = st.Outage()
+		}
+	} else if a.awaitsInput.Load() { // the job has a healthy leader
+		s.Coordinator = &telemetry.Coordinator{}
+	}
+	if w := a.worker.Load(); w != nil {
+		st, _ := w.Stats() // zero before the first assignment
+		in, out := w.Flows()
+		s.Worker = &telemetry.Worker{Rows: st.RowsHere, Restarts: st.Restarts, Unsent: st.Unsent,
+			Retries: w.Retries(), In: flows(in), Out: flows(out), Load: w.Load()}
+		if s.Manifest == nil {
+			s.Manifest = st.Manifest
+		}
+	}
+	return s
+}
+
+func flows(of map[string]worker.Flow) map[string]telemetry.Flow {
+	m := make(map[string]telemetry.Flow, len(of))
+	for name, f := range of {
+		m[name] = telemetry.Flow(f)
+	}
+	return m
+}
+
+// statusTimeout bounds how long a scrape waits for the coordinator.
+const statusTimeout = time.Second
+
+func statusOf(d *coord.Driver) (coord.Status, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
+	defer cancel()
+	return d.Status(ctx)
+}
+
+func (a *activity) coordinatorState(st coord.Status) *telemetry.Coordinator {
+	s := &telemetry.Coordinator{Workers: len(st.Workers), Stuck: len(st.Why().Stuck), Lag: map[string]telemetry.Lag{}}
+	s.Failed, s.Stalled, s.Shuffled = a.monitor.Failing(), a.monitor.Stalled(), st.Shuffled
+	for source, l := range coord.LagOf(st.Splits) {
+		s.Lag[source] = telemetry.Lag(l)
+	}
+	s.Sinks = map[string]checkpoint.Backlog{}
+	for _, n := range st.Manifest.Described {
+		if n.Publishes {
+			s.Sinks[n.Name] = checkpoint.Backlog{} // or its metrics would vanish while it keeps up
+		}
+	}
+	for _, b := range st.Backlogs {
+		s.Sinks[b.Sink] = b
+	}
+	if a.advisor != nil {
+		if d, ok := a.advisor.Decision(); ok {
+			s.Wanted = d.Workers
+		}
+	}
+	return s
+}
+
+// outageThreshold is how long the bucket must fail before the readiness check fails.
+const outageThreshold = 5 * time.Second
+
+// ready implements /readyz. It returns nil if this process is actively working on the job.
+func (a *activity) ready() error {
+	cause, lasts := a.watch.Outage(a.clock.Now())
+	d := a.driver.Load()
+	if d != nil {
+		if st, err := statusOf(d); err == nil {
+			cause, lasts = st.Outage()
+		}
+	}
+	if lasts >= outageThreshold {
+		return fmt.Errorf("the bucket has been failing for %s: %s", lasts.Round(time.Second), cause)
+	}
+	if d != nil {
+		if d.Manifest() == nil {
+			return errors.New("the coordinator has not committed its term yet")
+		}
+		return nil
+	}
+	if a.awaitsInput.Load() {
+		return nil
+	}
+	w := a.worker.Load()
+	if w == nil {
+		return errors.New("this process is a standby, or is looking for the coordinator")
+	}
+	if _, ok := w.Stats(); !ok {
+		return errors.New("the worker has no assignment yet")
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/worker"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/diskcache"
+	"github.com/sabot-stream/sabot/objstore/fetch"
+	"github.com/sabot-stream/sabot/objstore/metered"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// Job is the program that a process runs.
+type Job struct {
+	Name string // in the bucket
+	// Build returns the job's outline, or its mistakes.
+	Build func() (startup.Job, error)
+	// Open returns the graph of a manifest, with the program's connectors and functions. If the
+	// manifest stems from another program, the error is of kind Invalid.
+	Open func(*pb.Manifest) (*planner.Graph, error)
+}
+
+// Process has the settings of every role. Here and in the other settings, a field without a comment
+// means the same as in run.Options.
+type Process struct {
+	Job       Job
+	Bucket    string
+	Store     objstore.Bucket
+	Plans     *checkpoint.Cache
+	Clock     clock.Clock
+	Log       *slog.Logger
+	Notice    func(text string) // must be safe for concurrent use
+	Abort     <-chan struct{}
+	Telemetry Telemetry
+	// Dedicated is set if the job is not embedded in another program, so it may tune the Go runtime.
+	Dedicated bool
+}
+
+// Telemetry says how a process can be observed.
+type Telemetry struct {
+	HTTP      string
+	HTTPToken string
+	// ControlToken is the file with the token that enables actions in the web UI; empty: $SABOT_TOKEN.
+	ControlToken string
+	Pprof        bool
+	Query        view.QueryFunc
+	Traces       string
+	NewTracer    func(ctx context.Context, address, job string) (Tracer, error)
+}
+
+// Tracer has the contract of run.Tracer.
+type Tracer interface {
+	Request(metered.Call)
+	Committed(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time)
+	Close(ctx context.Context) error
+}
+
+// Election has the settings of the leader election.
+type Election struct {
+	Lease    time.Duration
+	TakeOver bool
+	Wait     bool
+}
+
+// Coordination has the settings of the roles that start the job and commit its checkpoints.
+type Coordination struct {
+	Flags       startup.Flags // those of the user; the role adds its own
+	Relist      time.Duration
+	Confirm     func(ctx context.Context, list string) error
+	Checkpoint  time.Duration
+	Retain      int
+	RetainEvery time.Duration
+	MaxBad      float64
+}
+
+// Execution has the settings of the roles that process rows.
+type Execution struct {
+	Lanes           int
+	Rate            int
+	FailOnBadRecord bool
+	Memory          int64
+	CacheDir        string
+	CacheSize       int64
+	OnSnapshot      func(phase string, took time.Duration)
+
+	// These are for tests, and may be nil.
+	OnState   func(worker.StateStats)                   // receives statistics of state reads
+	OnFetched func(fetch.Stats)                         // receives the fetcher's statistics at the end
+	CacheFile func(path string) (diskcache.File, error) // replaces os.OpenFile for the disk cache
+}

@@ -1,0 +1,106 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/coord/scaling"
+	"github.com/sabot-stream/sabot/internal/node/autoscale"
+	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+const (
+	// settleTime debounces worker connections, so that a starting cluster is not rebalanced once
+	// per worker.
+	settleTime = 500 * time.Millisecond
+	// heartbeatTimeout is how long a worker may be unresponsive before its work is reassigned.
+	heartbeatTimeout = 5 * time.Second
+)
+
+// Coordinator leads a cluster, whose workers are other processes.
+type Coordinator struct {
+	Process
+	Election
+	Coordination
+	Network Network
+	Scaling scaling.Limits
+	Metrics io.Writer // receives metrics for CloudWatch; may be nil
+}
+
+// Network connects a coordinator to the other processes. Endpoint.Network returns that of gRPC.
+type Network struct {
+	// Accept attaches connecting workers to the driver until ctx is canceled. The leadership is nil if
+	// the bucket is private to this process.
+	Accept func(context.Context, *coord.Driver, objstore.Leadership) error
+
+	probe   probeFunc // may be nil
+	standby *standby  // may be nil
+}
+
+// Run waits for the leadership, and then coordinates until the job finishes, ctx is canceled or an
+// error occurs.
+func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
+	flags := c.Flags
+	flags.Cluster = true
+	a := &activity{clock: c.Clock}
+	if c.Telemetry.HTTP != "" || c.Metrics != nil {
+		a.advisor = autoscale.NewAdvisor(c.Scaling, c.Clock)
+	}
+	h, err := c.open(ctx, a)
+	if err != nil {
+		recordUnopened(ctx, c.Process, flags, err)
+		return Outcome{}, err
+	}
+	defer h.close()
+	starter := newStarter(h, c.Coordination, patience{limitOutage: flags.UntilIdle})
+	starter.metrics = c.Metrics
+	defer starter.close()
+
+	// Become the leader before reading the manifest, or two coordinators would keep fencing each
+	// other.
+	rehearse := func(ctx context.Context) error { return starter.rehearse(ctx, flags) }
+	tenure, err := candidate{Election: c.Election, host: h, retrier: starter.retrier, probe: c.Network.probe,
+		standby: cmp.Or(c.Network.standby, &standby{}), rehearse: rehearse}.lead(ctx)
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer tenure.release()
+
+	l := &leader{Coordination: c.Coordination, host: h, starter: starter, tenure: tenure}
+	recorder := recorder{host: h, starter: starter, flags: flags}
+	return recorder.record(ctx, func() (Outcome, error) { return c.runTerm(ctx, l, flags) })
+}
+
+func (c Coordinator) runTerm(ctx context.Context, l *leader, flags startup.Flags) (Outcome, error) {
+	start, before, err := l.starter.start(ctx, l.tenure, flags)
+	if err != nil || start.Manifest == nil {
+		return before, err
+	}
+	if start.Manifest.FailingSinceUs != 0 {
+		health.Log{Store: *l.host.store}.CopyFailure(ctx, start.Manifest)
+	}
+	t := l.newTerm(flags, start, func(o *coord.Options) { o.Settle, o.Silence = settleTime, heartbeatTimeout })
+	accept := func(ctx context.Context) error { return c.Network.Accept(ctx, t.driver, l.tenure.lock) }
+	sampleLoad := func(ctx context.Context) error {
+		if advisor := l.host.activity.advisor; advisor != nil {
+			advisor.Run(ctx, t.driver)
+		}
+		return nil
+	}
+	report := func(ctx context.Context) error {
+		if c.Metrics != nil {
+			reportMetrics(ctx, l.host, c.Metrics, t.driver, *l.starter.first)
+		}
+		return nil
+	}
+	outcome, err := l.run(ctx, t, accept, sampleLoad, report)
+	if err == nil && outcome.finished() && start.MoreInput {
+		c.Notice("There is more input: start the coordinator and the workers again to read it.")
+	}
+	return outcome, err
+}

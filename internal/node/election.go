@@ -1,0 +1,156 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/lease"
+)
+
+// tenure is a process's right to lead. That of an invocation is the zero value.
+type tenure struct {
+	lock        objstore.Leadership // nil if the bucket is private to this process
+	standbyOf   string              // see startup.Flags.StandbyOf
+	predecessor string              // the previous leader, if it has died
+}
+
+// lost returns a channel that is closed if the process loses the leadership.
+func (t tenure) lost() <-chan struct{} {
+	if t.lock == nil {
+		return nil
+	}
+	return t.lock.Lost()
+}
+
+func (t tenure) release() {
+	if t.lock != nil {
+		_ = t.lock.Release() // on failure, the lock ends with the process or the lease
+	}
+}
+
+// probeFunc asks the coordinator at one of addrs whether it still leads.
+type probeFunc func(ctx context.Context, addrs []string, leadership, standby string) error
+
+// candidate is a process in the leader election.
+type candidate struct {
+	Election
+	host    *host
+	retrier *retrier
+	probe   probeFunc // nil: only the lease in the bucket decides
+	standby *standby
+	// rehearse fails if this process would refuse to resume the job.
+	rehearse func(context.Context) error
+}
+
+// lead acquires the job's leadership, using the bucket's native lock or else a lease.
+func (c candidate) lead(ctx context.Context) (t tenure, err error) {
+	h := c.host
+	c.standby.attach(h, c.Lease)
+	if h.store.Bucket.Limits().Private {
+		return t, nil
+	}
+	locker := objstore.LockerOf(h.store.Bucket)
+	if locker == nil {
+		locker = &lease.Locker{Bucket: h.store.Bucket, Clock: h.Clock, Ping: c.probe, Alive: c.standby.leaderAlive,
+			Log: h.Log}
+	}
+	if c.TakeOver {
+		if err := c.rehearse(ctx); err != nil {
+			return t, err
+		}
+	}
+	// Lead returns a HeldError once it has seen that the leader is alive. A standby then tries
+	// again.
+	for isStandby := false; ; isStandby = true {
+		var held *objstore.HeldError
+		err := c.retrier.retry(ctx, func() (err error) {
+			held = nil
+			t.lock, err = locker.Lead(ctx, h.store.Paths.Prefix(), c.Lease, c.TakeOver)
+			if errors.As(err, &held) {
+				return nil
+			}
+			if isStandby && err != nil { // a standby keeps trying, because even missing permissions may be restored
+				err = base.WithKind(base.Retry, err)
+			}
+			return err
+		})
+		if err != nil {
+			c.standby.setLeader(nil)
+			return tenure{}, err
+		}
+		c.standby.setLeader(held)
+		if held == nil {
+			break
+		}
+		h.activity.started.Store(true)
+		if !c.Wait {
+			return tenure{}, base.WithKind(base.Fenced, fmt.Errorf("job %q in bucket %s: %w; "+
+				"wait for it to end (--wait), stop it, or take the job over (--take-over)", h.Job.Name, h.Bucket, held))
+		}
+		if isStandby {
+			continue
+		}
+		h.Notice(fmt.Sprintf("Waiting: %v.", held))
+		if manifest, _, err := h.store.ReadBare(ctx); err == nil {
+			t.standbyOf = manifest.Fingerprint
+		}
+		if err := c.rehearse(ctx); err != nil {
+			return tenure{}, err
+		}
+	}
+	if s, ok := t.lock.(objstore.Successor); ok && !c.TakeOver {
+		t.predecessor = s.Predecessor()
+	}
+	return t, nil
+}
+
+// standby holds the status that a coordinator reports while it is not the leader. The zero value is
+// ready, and it is safe for concurrent use.
+type standby struct {
+	mu     sync.Mutex
+	host   *host // nil until the process has opened its bucket
+	lease  time.Duration
+	leader *objstore.HeldError // nil if none is known
+	seen   time.Time           // time of the leader's last heartbeat
+}
+
+func (s *standby) attach(h *host, duration time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.host, s.lease = h, duration
+}
+
+// leaderAlive records a heartbeat from the leader.
+func (s *standby) leaderAlive() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.seen = s.host.Clock.Now()
+}
+
+// setLeader records the current leader, or nil if this process is about to lead.
+func (s *standby) setLeader(by *objstore.HeldError) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.leader, s.seen = by, s.host.Clock.Now()
+}
+
+func (s *standby) status() (state control.StandbyState) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.host == nil {
+		return state
+	}
+	now := s.host.Clock.Now()
+	state.Job, state.Lease = s.host.Job.Name, s.lease
+	state.Outage, _ = s.host.activity.watch.Outage(now)
+	if s.leader != nil {
+		state.Leader, state.Addrs, state.Silent = s.leader.Owner, s.leader.Addrs, now.Sub(s.seen)
+	}
+	return state
+}

@@ -1,0 +1,104 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"syscall"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/lease"
+)
+
+// bindTimeout is how long a new leader waits for its predecessor to release the address.
+const bindTimeout = 10 * time.Second
+
+// Endpoint serves the control API for the lifetime of a coordinator process, even on a standby. If
+// two coordinators on one machine share an address, the second binds it on becoming the leader. The
+// owner sets the exported fields, and calls Close at the end.
+type Endpoint struct {
+	Address   string
+	Advertise []string // where standbys reach the leader; empty: derived from Address
+	Security  control.Security
+	OnLead    func(address string) // is called when workers can connect
+
+	standby standby
+	prober  *control.LeaderProbe
+	server  *control.Server // nil while another process uses the address
+	stop    func()          // of the server
+}
+
+// Listen binds the address. Call it before the election, so that a standby can answer status
+// requests. After syscall.EADDRINUSE, the endpoint is still usable.
+func (e *Endpoint) Listen() error {
+	s, err := control.Listen(e.Address, e.Security, clock.Real(), e.standby.status)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	served := make(chan struct{})
+	go func() {
+		defer close(served)
+		_ = s.Serve(ctx) // if the server fails, workers look for another coordinator
+	}()
+	e.server, e.stop = s, func() {
+		cancel()
+		<-served
+	}
+	return nil
+}
+
+// Network returns the network of the coordinator that uses this endpoint. Call it once.
+func (e *Endpoint) Network() Network {
+	e.prober = &control.LeaderProbe{Security: e.Security}
+	return Network{Accept: e.accept, probe: e.prober.Probe, standby: &e.standby}
+}
+
+func (e *Endpoint) accept(ctx context.Context, d *coord.Driver, leader objstore.Leadership) error {
+	_ = e.prober.Close() // stop probing the previous leader
+	if err := e.ensureListening(ctx); err != nil {
+		return err
+	}
+	// Advertise our addresses in the lease, so that standbys can probe us instead of polling
+	// the bucket.
+	var leads func(leadership, standby string) bool
+	if h, ok := leader.(*lease.Holder); ok {
+		leads = h.HandlePing
+		addrs := e.Advertise
+		if len(addrs) == 0 {
+			addrs = e.server.AdvertisedAddrs()
+		}
+		h.Announce(addrs)
+	}
+	e.OnLead(e.server.Addr())
+	e.server.Lead(ctx, d, leads)
+	return nil
+}
+
+// ensureListening binds the address if necessary, retrying while it is in use.
+func (e *Endpoint) ensureListening(ctx context.Context) error {
+	for began := time.Now(); e.server == nil; {
+		err := e.Listen()
+		if err != nil && (!errors.Is(err, syscall.EADDRINUSE) || time.Since(began) > bindTimeout) {
+			return err
+		}
+		if err != nil && clock.Real().Sleep(ctx, 100*time.Millisecond) != nil {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// Close tells the clients how the coordinator has ended, and stops serving. cause may be nil.
+func (e *Endpoint) Close(cause error) {
+	if e.server != nil {
+		e.server.End(cause)
+		e.stop()
+	}
+	if e.prober != nil {
+		_ = e.prober.Close() // if this process never led, it is still open
+	}
+}

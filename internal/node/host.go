@@ -1,0 +1,67 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/objstore/metered"
+)
+
+// host is a process that has opened its job and its bucket.
+type host struct {
+	Process
+	program  startup.Job
+	store    *checkpoint.Store // its bucket is instrumented
+	activity *activity
+	observer *observer
+}
+
+// open validates the job, opens its bucket and starts the telemetry that reports on a. The caller
+// must close the host.
+func (p Process) open(ctx context.Context, a *activity) (*host, error) {
+	program, err := p.Job.Build()
+	if err != nil {
+		return nil, err
+	}
+	if err := checkpoint.CheckName(p.Job.Name); err != nil { // it becomes part of every object path
+		return nil, err
+	}
+	bucket := p.Store
+	if bucket == nil {
+		if bucket, err = bucketurl.Open(ctx, p.Bucket); err != nil {
+			return nil, err
+		}
+	}
+	o, err := observe(ctx, p, bucket, a)
+	if err != nil {
+		p.closeBucket(bucket)
+		return nil, err
+	}
+	store := &checkpoint.Store{Bucket: metered.Wrap(bucket, p.Clock, o.request, &a.watch),
+		Paths: checkpoint.NewPaths(p.Job.Name), Clock: p.Clock, Log: p.Log, Timeout: -1, Cache: p.Plans}
+	return &host{Process: p, program: program, store: store, activity: a, observer: o}, nil
+}
+
+func (h *host) close() {
+	h.observer.close()
+	h.closeBucket(h.store.Bucket)
+}
+
+// closeBucket closes the bucket unless it belongs to the caller.
+func (p Process) closeBucket(bucket objstore.Bucket) {
+	if p.Store == nil {
+		_ = bucket.Close() // all writes have completed
+	}
+}
+
+// ProcessName identifies this process in the job's status and in traces.
+func ProcessName() string {
+	host, _ := os.Hostname() // empty on error
+	return fmt.Sprintf("%s-%d", cmp.Or(host, "unknown"), os.Getpid())
+}

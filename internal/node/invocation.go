@@ -1,0 +1,113 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/fanout"
+	"github.com/sabot-stream/sabot/internal/worker"
+)
+
+// Invocation runs a job until it has caught up with its input or the deadline of its context is
+// near. It takes no lease: terms provide fencing, and after a crash, a lease would delay the next
+// invocation.
+type Invocation struct {
+	Process
+	Coordination // Flags.UntilIdle must be set
+	Execution
+	// InvokeTask passes a payload to a Task in another process. If it is nil, the invocation works
+	// alone.
+	InvokeTask func(ctx context.Context, payload []byte) (reply []byte, err error)
+	MaxTasks   int // that run at the same time
+	CatchUp    time.Duration
+}
+
+// InvocationOutcome is the Outcome of an invocation. Its fields mean the same as in run.Result.
+type InvocationOutcome struct {
+	Outcome
+	Lag            time.Duration
+	LagRows        int64
+	Tasks, Workers int
+	TaskError      error
+}
+
+// Run runs the invocation. If it stops for the deadline of ctx, it returns ErrDeadline in time.
+func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
+	flags := i.Flags
+	flags.Invocation = true
+	a, deadline := &activity{clock: i.Clock}, deadlineOf(ctx)
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	go deadline.watch(ctx, a, stop)
+
+	h, err := i.open(ctx, a)
+	if err != nil {
+		if unstored := recordUnopened(ctx, i.Process, flags, err); unstored != nil && i.Dedicated {
+			if file, _ := health.OpenCrashFile(i.Bucket); file != nil {
+				file.Close(unstored)
+			}
+		}
+		return InvocationOutcome{}, err
+	}
+	defer h.close()
+	starter := newStarter(h, i.Coordination, patience{limitFirstResponse: true})
+	starter.overlap = &overlap{host: h, catchUp: i.CatchUp}
+	defer starter.close()
+	executor := newExecutor(h, i.timedExecution(deadline))
+	defer executor.close()
+
+	recorder := &recorder{host: h, starter: starter, flags: flags, until: deadline.lastWrite()}
+	if i.Dedicated {
+		defer recordCrashes(ctx, recorder)()
+	}
+	phases := phases{
+		localPair: localPair{
+			leader:   &leader{Coordination: i.Coordination, host: h, starter: starter, grace: deadline.grace},
+			executor: executor,
+			worker:   worker.Config{Overdue: &deadline.overdue},
+		},
+		invoke: i.InvokeTask,
+		policy: func() fanout.Policy {
+			return fanout.Policy{MaxWorkers: i.MaxTasks, CatchUp: i.CatchUp, Until: deadline.lastTask()}
+		},
+	}
+	outcome, err := recorder.record(ctx, func() (Outcome, error) { return phases.run(ctx, flags) })
+	return InvocationOutcome{
+		Outcome:   outcome,
+		Lag:       time.Duration(deadline.lag.Load()),
+		LagRows:   deadline.lagRows.Load(),
+		Tasks:     phases.stats.Tasks,
+		Workers:   phases.stats.Workers,
+		TaskError: phases.taskError,
+	}, err
+}
+
+// timedExecution returns the settings of a worker that also reports its snapshots to the deadline.
+func (i Invocation) timedExecution(d *deadline) Execution {
+	timed := i.Execution
+	timed.OnSnapshot = func(phase string, took time.Duration) {
+		d.observeSnapshot(phase, took)
+		if i.OnSnapshot != nil {
+			i.OnSnapshot(phase, took)
+		}
+	}
+	return timed
+}
+
+// recordCrashes stores the failure that an earlier invocation has left on this machine, and
+// prepares to leave one itself. The caller must call done after r has finished.
+func recordCrashes(ctx context.Context, r *recorder) (done func()) {
+	file, earlier := health.OpenCrashFile(r.host.Bucket)
+	// Store it now, because this invocation may die in the same way.
+	log := health.Log{Store: *r.host.store}
+	if earlier != nil && log.Fail(ctx, earlier, anyTerm, r.host.Clock.Now()) == nil {
+		earlier = nil
+	}
+	return func() {
+		if file != nil {
+			file.Close(cmp.Or(r.unstored, earlier))
+		}
+	}
+}

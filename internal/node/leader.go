@@ -1,0 +1,169 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// drainTimeout bounds the final checkpoint of a graceful shutdown.
+const drainTimeout = 90 * time.Second
+
+// leader runs the terms of a process that coordinates the job.
+type leader struct {
+	Coordination
+	host    *host
+	starter *starter
+	tenure  tenure
+	// grace returns the time for a final checkpoint after a cancellation. If it is nil, the term
+	// ends at once, as in a cluster, whose workers restart under the next leader.
+	grace func() time.Duration
+}
+
+// term is one period of leadership, from a start to the end of its driver.
+type term struct {
+	flags  startup.Flags
+	start  startup.Start
+	driver *coord.Driver
+}
+
+// newTerm creates the coordinator for a start. tune, which may be nil, adjusts its options to the
+// role.
+func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*coord.Options)) term {
+	h := l.host
+	opt := coord.Options{
+		Committed:   h.observer.committed,
+		Discoveries: discoveries(l.starter.env, start.Plan),
+		UntilIdle:   flags.UntilIdle,
+		Flow:        lane.FlowOf(start.Graph),
+		Rolls:       rollPolicies(start.Plan),
+		Interval:    l.Checkpoint,
+		Log:         h.Log,
+		Clock:       h.Clock,
+		Retain:      l.Retain,
+		RetainEvery: l.RetainEvery,
+		MaxBad:      l.MaxBad,
+		Outage:      h.activity.watch.Outage,
+		Requests:    h.activity.watch.Calls,
+	}
+	if flags.Invocation {
+		opt.Invocation, opt.Unchecked = start.Resumes() && !start.MustCommit, start.Last.Manifest
+	}
+	if tune != nil {
+		tune(&opt)
+	}
+	driver := coord.NewDriver(opt, h.store)
+	h.activity.driver.Store(driver)
+	h.activity.started.Store(true)
+	return term{flags, start, driver}
+}
+
+// run runs a term until the job finishes, fails or is stopped. The companions run concurrently,
+// until their context is canceled. The error of a companion ends the term.
+func (l *leader) run(ctx context.Context, t term, companions ...func(context.Context) error) (Outcome, error) {
+	// The job may take a final checkpoint after ctx is canceled, so it needs its own context.
+	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer stop(nil)
+	var running sync.WaitGroup
+	for _, companion := range companions {
+		running.Go(func() {
+			if err := companion(work); err != nil {
+				stop(err)
+			}
+		})
+	}
+	go l.supervise(ctx, work, t.driver, stop)
+
+	last, err := t.driver.Run(work, t.start.Manifest, t.start.Last.Version)
+	cause := context.Cause(work)
+	stop(nil)
+	running.Wait()
+	if overlap := l.starter.overlap; overlap != nil {
+		err = overlap.checkFenced(ctx, t.flags, t.start.Last.Version, last, err)
+	}
+
+	outcome := l.starter.outcome(t.start.Plan, last)
+	switch {
+	case err != nil:
+		return outcome, cmp.Or(cause, err)
+	case !outcome.finished():
+		return outcome, context.Cause(ctx) // nil if the job has stopped on request or is idle
+	}
+	// An interrupted compaction may have left objects behind.
+	if _, _, err := l.host.store.Sweep(ctx, func() *pb.Manifest { return last }); err != nil {
+		l.host.Log.Warn("garbage collection failed; unused objects remain in the bucket", "error", err)
+	}
+	return outcome, nil
+}
+
+// supervise cancels work on an abort, on loss of leadership, after MaxOutage if that applies, and
+// when the grace after a cancellation of ctx is over.
+func (l *leader) supervise(ctx, work context.Context, driver *coord.Driver, stop context.CancelCauseFunc) {
+	var timeout time.Duration
+	var expired, poll <-chan time.Time
+	pollTimer := l.host.Clock.NewTimer(time.Second)
+	defer pollTimer.Stop()
+	if l.starter.retrier.limitOutage {
+		poll = pollTimer.C
+	}
+	for shutdown := ctx.Done(); work.Err() == nil; {
+		select {
+		case <-shutdown:
+			if l.grace == nil {
+				stop(context.Cause(ctx))
+				return
+			}
+			// Work must stay alive for the final checkpoint, so ask the driver to stop instead of
+			// canceling.
+			driver.RequestStop()
+			timeout = l.grace()
+			timer := l.host.Clock.NewTimer(timeout)
+			defer timer.Stop()
+			// Disable this case, since a closed channel is always ready. The loop continues, so
+			// that an abort or a lost lease can still interrupt the final checkpoint.
+			shutdown, expired = nil, timer.C
+		case <-expired:
+			stop(fmt.Errorf("the last checkpoint did not complete within %s; "+
+				"the next start replays from the previous checkpoint: %w", timeout, context.Cause(ctx)))
+		case <-poll:
+			if err := longOutage(driver); err != nil {
+				stop(err)
+			}
+			pollTimer.Reset(time.Second)
+		case <-l.host.Abort:
+			stop(ErrAborted)
+		case <-l.tenure.lost():
+			stop(takenOver(l.host.Job.Name))
+		case <-work.Done():
+		}
+	}
+}
+
+// discoveries returns the periodic split discoveries that the coordinator must run.
+func discoveries(env *startup.Env, p *plan.Plan) (all []coord.Discovery) {
+	lister := startup.Lister{Env: env, Plan: p}
+	for _, n := range p.Nodes {
+		d := startup.DiscovererOf(n)
+		if n.Source == nil || d == nil {
+			continue
+		}
+		all = append(all, coord.Discovery{
+			Source:   n.Name,
+			Every:    d.Capabilities().DiscoverEvery,
+			SkipLost: n.Source.SkipLost,
+			List: func(ctx context.Context, manifest *pb.Manifest) (checkpoint.Listing, error) {
+				return lister.List(ctx, manifest, n.Name)
+			},
+		})
+	}
+	return all
+}

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"os"
+	"runtime/debug"
+
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/memlimit"
+)
+
+// stateFraction is the part of --memory, minus programBytes, that is available to keyed state. The
+// rest is for in-flight batches, snapshots, compactions and the garbage collector.
+const stateFraction = 0.3
+
+// stateMemory returns the budget for keyed state in bytes, or 0 for no limit.
+func stateMemory(limit int64) int64 {
+	if limit <= 0 {
+		return 0
+	}
+	return max(1, int64(stateFraction*float64(max(limit/2, limit-programBytes))))
+}
+
+// The Go runtime's limit excludes the mapped binary and a reserve, because the garbage collector
+// may overshoot its target.
+const (
+	programBytes    = 56 << 20
+	reserveFraction = 0.15
+)
+
+// largeMemory is the lowest limit at which we enable the GC ballast and huge pages.
+const largeMemory = 1 << 30
+
+// limitMemory configures the Go runtime's memory limit and heap, unless GOMEMLIMIT is set.
+func limitMemory(limit int64, dedicated bool) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return
+	}
+	if dedicated && (limit <= 0 || limit >= largeMemory) {
+		memlimit.Ballast()
+		hugePages()
+	}
+	if m := float64(limit); m > 0 {
+		debug.SetMemoryLimit(int64(max(m/2, min((1-reserveFraction)*m, m-programBytes))))
+	}
+}
+
+// memoryGuard returns the watchdog for the memory limit. It returns nil if there is no limit, or if
+// the job is embedded in another program, whose allocations it cannot control.
+func memoryGuard(limit int64, dedicated bool) *memlimit.Guard {
+	if !dedicated || limit <= 0 {
+		return nil
+	}
+	return memlimit.NewGuard(limit, memlimit.Available(), clock.Real())
+}

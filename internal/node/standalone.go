@@ -1,0 +1,105 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/worker"
+)
+
+// Standalone runs a whole job in one process.
+type Standalone struct {
+	Process
+	Election
+	Coordination
+	Execution
+	// Progress runs during each term, until ctx is canceled. It may be nil.
+	Progress func(ctx context.Context, stats func() (worker.Stats, bool))
+}
+
+// Run runs the job until it finishes, fails or is stopped. If ctx is canceled, Run takes a final
+// checkpoint and returns context.Cause(ctx).
+func (s Standalone) Run(ctx context.Context) (Outcome, error) {
+	h, err := s.open(ctx, &activity{clock: s.Clock})
+	if err != nil {
+		recordUnopened(ctx, s.Process, s.Flags, err)
+		return Outcome{}, err
+	}
+	defer h.close()
+	starter := newStarter(h, s.Coordination, patience{limitFirstResponse: true, limitOutage: s.Flags.UntilIdle})
+	defer starter.close()
+	executor := newExecutor(h, s.Execution)
+	defer executor.close()
+
+	rehearse := func(ctx context.Context) error { return starter.rehearse(ctx, s.Flags) }
+	tenure, err := candidate{Election: s.Election, host: h, retrier: starter.retrier, standby: &standby{},
+		rehearse: rehearse}.lead(ctx)
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer tenure.release()
+
+	grace := func() time.Duration { return drainTimeout }
+	pair := localPair{
+		leader:   &leader{Coordination: s.Coordination, host: h, starter: starter, tenure: tenure, grace: grace},
+		executor: executor,
+		worker:   worker.Config{RestartFor: restartLimit(s.Flags.UntilIdle)},
+		progress: s.Progress,
+	}
+	recorder := recorder{host: h, starter: starter, flags: s.Flags}
+	return recorder.record(ctx, func() (Outcome, error) { return pair.runToEnd(ctx, s.Flags) })
+}
+
+// localPair is a coordinator and a worker that are connected in memory.
+type localPair struct {
+	leader   *leader
+	executor *executor
+	worker   worker.Config                                                // the settings that depend on the role
+	progress func(ctx context.Context, stats func() (worker.Stats, bool)) // may be nil
+}
+
+// runToEnd runs a term, and another one if more input arrived while the job was finishing.
+func (p localPair) runToEnd(ctx context.Context, flags startup.Flags) (Outcome, error) {
+	for {
+		start, before, err := p.leader.starter.start(ctx, p.leader.tenure, flags)
+		if err != nil || start.Manifest == nil {
+			return before, err
+		}
+		outcome, err := p.runTerm(ctx, flags, start)
+		if err != nil || !outcome.finished() || !start.MoreInput {
+			return outcome, err
+		}
+	}
+}
+
+func (p localPair) runTerm(ctx context.Context, flags startup.Flags, start startup.Start) (Outcome, error) {
+	graph, err := p.leader.host.Job.Open(start.Manifest)
+	if err != nil {
+		return Outcome{}, err
+	}
+	config := p.worker
+	config.Name, config.Hold = "local", flags.Drain
+	w := p.executor.newWorker(config, graph)
+	t := p.leader.newTerm(flags, start, nil)
+	if flags.Drain {
+		t.driver.RequestDrain()
+	}
+	toWorker, toCoordinator := coord.NewPipe()
+	attach := func(ctx context.Context) error {
+		t.driver.Attach(ctx, "local", toWorker)
+		return nil
+	}
+	work := func(ctx context.Context) error {
+		_ = w.Run(ctx, toCoordinator) // the worker reports its errors to the driver
+		return nil
+	}
+	showProgress := func(ctx context.Context) error {
+		if p.progress != nil {
+			p.progress(ctx, w.Stats)
+		}
+		return nil
+	}
+	return p.leader.run(ctx, t, attach, work, showProgress)
+}

@@ -1,0 +1,193 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// maxInputPoll is the longest interval between polls for a job's first input.
+const maxInputPoll = 5 * time.Second
+
+// rehearsalTimeout bounds the time that a rehearsal adds to a start.
+const rehearsalTimeout = 30 * time.Second
+
+// starter obtains the first manifest of each term of a process, and remembers what the starts have
+// found.
+type starter struct {
+	host    *host
+	env     *startup.Env
+	retrier *retrier
+	overlap *overlap  // nil unless the process is an invocation
+	metrics io.Writer // receives CloudWatch metrics while the job waits for input; may be nil
+
+	first        *counts   // at the first start that succeeded; nil until then
+	failingSince time.Time // from the manifest that a start has found; zero if the job was healthy
+	continuesRun bool      // the latest start was without --fresh, or has ignored it
+}
+
+// newStarter returns a starter, which the caller must close.
+func newStarter(h *host, c Coordination, p patience) *starter {
+	env := &startup.Env{Job: h.program, Bucket: h.Bucket, Store: h.store, Relist: c.Relist, Clock: h.Clock, Log: h.Log,
+		Notice: h.Notice, Confirm: c.Confirm}
+	return &starter{host: h, env: env, retrier: &retrier{patience: p, process: h.Process}}
+}
+
+func (s *starter) close() {
+	if err := s.env.Close(); err != nil {
+		s.host.Log.Warn("could not close the source clients", "error", err)
+	}
+}
+
+// rehearse fails if this process would refuse to resume the job. It runs before a takeover and
+// before standing by, so that a bad version fails while the old one still leads.
+func (s *starter) rehearse(ctx context.Context, flags startup.Flags) error {
+	ctx, cancel := context.WithTimeout(ctx, rehearsalTimeout)
+	defer cancel()
+	old, _, err := s.host.store.Read(ctx)
+	if err != nil || flags.Fresh {
+		return nil // the start reports errors
+	}
+	d, err := startup.Rehearse(ctx, s.env, flags, old)
+	if _, refused := errors.AsType[*startup.ResumeError](err); !refused || d == nil || d.Verdict() == upgrade.Drain {
+		return nil // the leader may yet be drained
+	}
+	return startup.ExplainFresh(ctx, s.env, s.env.Job.Outline, old, err)
+}
+
+// start prepares the first manifest to commit, retrying through outages. If the job has already
+// finished, it returns no manifest, but the job's outcome.
+func (s *starter) start(ctx context.Context, t tenure, flags startup.Flags) (start startup.Start, before Outcome,
+	err error) {
+	flags.StandbyOf = t.standbyOf
+	for err == nil {
+		err = s.retrier.retry(ctx, func() (err error) {
+			start, before, err = s.try(ctx, flags)
+			return err
+		})
+		none, ok := errors.AsType[*startup.NoInputError](err)
+		if !ok || !shouldAwaitInput(flags, none) {
+			break
+		}
+		err = s.awaitInput(ctx, t, none)
+	}
+	if err != nil || start.Manifest == nil || s.first != nil {
+		return start, before, err
+	}
+	s.first = new(countsOf(start.Manifest))
+	if t.predecessor != "" {
+		killed := checkpoint.NewIncident(pb.Incident_KILLED, "", t.predecessor, s.host.Clock.Now())
+		start.Manifest.Incidents = checkpoint.AddIncident(start.Manifest.Incidents, killed)
+	}
+	return start, before, nil
+}
+
+func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.Start, before Outcome, err error) {
+	head, err := startup.ReadManifest(ctx, s.env, flags)
+	if err != nil {
+		return start, before, fmt.Errorf("read the job's last checkpoint: %w", err)
+	}
+	last := head.Manifest
+	if s.overlap != nil {
+		if err := s.overlap.yieldToFanOut(last); err != nil {
+			return start, s.outcome(s.env.Job.Outline, last), err
+		}
+	}
+	if us := last.GetFailingSinceUs(); us != 0 {
+		s.failingSince = time.UnixMicro(us)
+	}
+	d, err := startup.Prepare(ctx, s.env, flags, head)
+	s.continuesRun = !d.Flags.Fresh
+	if err != nil {
+		err = &startup.ConnectorError{Err: err, First: last == nil}
+	} else {
+		start, err = startup.Apply(ctx, s.env, d)
+	}
+	_, preparing := errors.AsType[*startup.ConnectorError](err)
+	lacksState := preparing && errors.Is(err, objstore.ErrNotFound) && last != nil
+	if lacksState && s.overlap != nil { // another invocation may have deleted it
+		err = s.overlap.checkFenced(ctx, flags, head.Version, last, err)
+	}
+	if d.Course == startup.Finished {
+		before = s.outcome(d.Plan, last)
+		before.AlreadyFinished, before.FreshDeletes = true, startup.FreshDeletes(ctx, s.env, d.Plan, last)
+		return start, before, err
+	}
+	if err != nil {
+		return start, s.outcome(d.Plan, last), startup.ExplainFresh(ctx, s.env, d.Plan, last, err)
+	}
+	return start, before, nil
+}
+
+// outcome returns the Outcome of a committed manifest, which may be nil.
+func (s *starter) outcome(p *plan.Plan, manifest *pb.Manifest) Outcome {
+	o := Outcome{Manifest: manifest, Rolls: rollPolicies(p),
+		SlowSinks: slowSinks(checkpoint.Backlogs(manifest, s.host.Clock.Now()))}
+	if now := countsOf(manifest); s.first != nil && s.first.run == now.run {
+		o.NewLate, o.NewDead = max(0, now.late-s.first.late), max(0, now.dead-s.first.dead)
+	}
+	return o
+}
+
+// shouldAwaitInput reports whether the process should wait for the missing input. If a bounded
+// source has none, its path is probably wrong.
+func shouldAwaitInput(flags startup.Flags, none *startup.NoInputError) bool {
+	bounded := func(source *plan.Node) bool { return startup.DiscovererOf(source) == nil }
+	return !flags.UntilIdle && !flags.Drain && !slices.ContainsFunc(none.Sources, bounded)
+}
+
+// awaitInput polls until no source reports missing input. The process is healthy meanwhile, because
+// jobs are usually deployed before their first file arrives.
+func (s *starter) awaitInput(ctx context.Context, t tenure, none *startup.NoInputError) error {
+	h := s.host
+	h.activity.started.Store(true)
+	h.activity.awaitsInput.Store(true)
+	defer h.activity.awaitsInput.Store(false)
+	h.Notice("The job is waiting for its first input: " + none.Error())
+	req := none.Request
+	req.Notice = func(string) {} // the next attempt to start shows them
+	reasons := map[string]string{}
+	empty := func(n *plan.Node) bool {
+		source := n.Name
+		_, _, err := n.Impl.(connectors.Source).Describe(ctx, req)
+		if !errors.Is(err, connectors.ErrNoInput) {
+			return false
+		}
+		if last := reasons[source]; last != "" && last != err.Error() { // for example, the first file is unreadable
+			h.Notice(fmt.Sprintf("Source %q still has no input: %v", source, err))
+		}
+		reasons[source] = err.Error()
+		return true
+	}
+	var reported time.Time
+	for wait := minBackoff; ; wait = min(2*wait, maxInputPoll) {
+		if now := h.Clock.Now(); s.metrics != nil && now.Sub(reported) >= reportInterval {
+			reportWaiting(h, s.metrics, now)
+			reported = now
+		}
+		if h.Clock.Sleep(ctx, wait) != nil {
+			return context.Cause(ctx)
+		}
+		select {
+		case <-h.Abort:
+			return ErrAborted
+		case <-t.lost():
+			return takenOver(h.Job.Name)
+		default:
+		}
+		if !slices.ContainsFunc(none.Sources, empty) {
+			return nil
+		}
+	}
+}

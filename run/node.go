@@ -1,0 +1,151 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/coord/scaling"
+	"github.com/sabot-stream/sabot/internal/node"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/worker"
+)
+
+// defaultMaxBad is the fraction of bad records above which a job stops.
+const defaultMaxBad = 0.1
+
+var errDrainCluster = sabot.WithKind(sabot.Invalid,
+	errors.New("--drain is for a job that runs in one process: start the program without a role; "+
+		"to drain a running cluster, use sabot stop --drain"))
+
+// runStandalone is Run with a display of the progress, which may be nil.
+func runStandalone(ctx context.Context, job *sabot.Job, o Options,
+	progress func(context.Context, func() (worker.Stats, bool))) (Result, error) {
+	if err := o.defaults(); err != nil {
+		return Result{}, err
+	}
+	outcome, err := node.Standalone{
+		Process:      o.process(job),
+		Election:     o.election(),
+		Coordination: o.coordination(job),
+		Execution:    o.execution(),
+		Progress:     progress,
+	}.Run(o.withBuckets(ctx))
+	return resultOf(job, o.Bucket, outcome), err
+}
+
+// runCoordinator runs a coordinator until the job finishes, ctx is canceled or an error occurs.
+func runCoordinator(ctx context.Context, job *sabot.Job, o Options, network node.Network) (Result, error) {
+	if o.Drain {
+		return Result{}, errDrainCluster
+	}
+	if err := o.defaults(); err != nil {
+		return Result{}, err
+	}
+	outcome, err := node.Coordinator{
+		Process:      o.process(job),
+		Election:     o.election(),
+		Coordination: o.coordination(job),
+		Network:      network,
+		Scaling:      scaling.Limits{Min: o.MinWorkers, Max: o.MaxWorkers, Settle: o.ScaleDown},
+		Metrics:      o.metrics,
+	}.Run(o.withBuckets(ctx))
+	return resultOf(job, o.Bucket, outcome), err
+}
+
+// runWorker runs a worker until the job finishes, ctx is canceled or an error occurs.
+func runWorker(ctx context.Context, job *sabot.Job, o Options, membership node.Membership) error {
+	if o.Drain {
+		return errDrainCluster
+	}
+	if err := o.defaults(); err != nil {
+		return err
+	}
+	return node.Worker{
+		Process:    o.process(job),
+		Execution:  o.execution(),
+		Membership: membership,
+		UntilIdle:  o.UntilIdle,
+	}.Run(o.withBuckets(ctx))
+}
+
+// The following methods divide the options, which must have their defaults, into the settings of
+// the roles.
+
+func (o *Options) process(job *sabot.Job) node.Process {
+	return node.Process{
+		Job: node.Job{
+			Name:  cmp.Or(o.As, job.Name()),
+			Build: func() (startup.Job, error) { return startupJob(job, o.As) },
+			Open:  func(m *pb.Manifest) (*planner.Graph, error) { return openStored(job, m, o.DisableRules) },
+		},
+		Bucket: o.Bucket,
+		Store:  o.Store,
+		Plans:  o.Plans,
+		Clock:  o.Clock,
+		Log:    o.Log,
+		Notice: o.Notice,
+		Abort:  o.Abort,
+		Telemetry: node.Telemetry{
+			HTTP:         o.HTTP,
+			HTTPToken:    o.HTTPToken,
+			ControlToken: o.tokenFile,
+			Pprof:        o.Pprof,
+			Query:        o.Query,
+			Traces:       o.Traces,
+			NewTracer: func(ctx context.Context, address, job string) (node.Tracer, error) {
+				return o.NewTracer(ctx, address, job, node.ProcessName(), o.Log)
+			},
+		},
+		Dedicated: o.ownsProcess,
+	}
+}
+
+func (o *Options) election() node.Election {
+	return node.Election{Lease: o.Lease, TakeOver: o.TakeOver, Wait: o.Wait}
+}
+
+func (o *Options) coordination(job *sabot.Job) node.Coordination {
+	return node.Coordination{
+		Flags:       o.startFlags(),
+		Relist:      o.Relist,
+		Confirm:     o.Confirm,
+		Checkpoint:  o.Checkpoint,
+		Retain:      o.Retain,
+		RetainEvery: o.RetainEvery,
+		MaxBad:      cmp.Or(o.MaxBad, job.MaxBadFraction(), defaultMaxBad),
+	}
+}
+
+// startFlags returns the options that decide how a job starts.
+func (o *Options) startFlags() startup.Flags {
+	return startup.Flags{
+		Fresh:          o.Fresh,
+		Drain:          o.Drain,
+		AllowStateLoss: o.AllowStateLoss,
+		UntilIdle:      o.UntilIdle,
+		Resnapshot:     o.Resnapshot,
+		Existing:       o.Existing,
+		Partitions:     o.Partitions,
+		Lanes:          o.Lanes,
+		DisableRules:   o.DisableRules,
+	}
+}
+
+func (o *Options) execution() node.Execution {
+	return node.Execution{
+		Lanes:           o.Lanes,
+		Rate:            o.Rate,
+		FailOnBadRecord: o.FailOnBadRecord,
+		Memory:          o.Memory,
+		CacheDir:        o.CacheDir,
+		CacheSize:       o.CacheSize,
+		OnSnapshot:      o.OnSnapshot,
+		OnState:         o.onState,
+		OnFetched:       o.onFetched,
+		CacheFile:       o.cacheFile,
+	}
+}
