@@ -214,33 +214,3 @@ func fullDisk(path string) (diskcache.File, error) {
 type fullFile struct{ *os.File }
 
 func (fullFile) WriteAt([]byte, int64) (int, error) { return 0, syscall.ENOSPC }
-
-func TestSizes(t *testing.T) {
-	for text, want := range map[string]byteSize{"0": 0, "4096": 4096, "512MiB": 512 << 20, "1.5GB": 1.5e9,
-		"2 GiB": 2 << 30, "1k": 1024, "3TiB": 3 << 40, "auto": unsetSize} {
-		var got byteSize
-		if err := got.parse(text); err != nil || got != want {
-			t.Errorf("parse %q: %d, %v, want %d", text, got, err, want)
-		}
-	}
-	for _, text := range []string{"", "-1", "GiB", "1XB", "1e99", "NaN", "Inf", "1iB", "1 2"} {
-		var got byteSize
-		if err := got.parse(text); err == nil {
-			t.Errorf("parse %q: %d, want an error", text, got)
-		}
-	}
-	// In a configuration file, the size may be a number.
-	config := filepath.Join(t.TempDir(), "conf.yaml")
-	if err := os.WriteFile(config, []byte("cache-size: 0\ncache-dir: /somewhere\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	var cl commandLine[noParams]
-	parsed, code := parse(&cl, []string{"x", "--config", config}, "", os.Stdout, os.Stderr)
-	if parsed == nil ||
-		cl.Engine.CacheSize != 0 || cl.Engine.options(os.Stdout, os.Stderr, nil).CacheSize != -1 {
-		t.Errorf("exit %d, %+v", code, cl.Engine)
-	}
-	if o := (flags{CacheSize: unsetSize}).options(os.Stdout, os.Stderr, nil); o.CacheSize != 0 {
-		t.Errorf("without --cache-size, CacheSize is %d, want 0", o.CacheSize)
-	}
-}

@@ -21,6 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/cli/preflight"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/startup"
@@ -29,10 +30,6 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/plan"
 )
-
-type checkFlags struct {
-	Timeout time.Duration `name:"cmd-timeout" help:"Time limit for each check (default ${default})." default:"10s" placeholder:"DURATION"`
-}
 
 // Limits on the sample that tests whether a source can be read.
 const (
@@ -96,7 +93,7 @@ type checker struct {
 }
 
 // executeCheck runs the check subcommand and returns the exit code.
-func executeCheck(ctx context.Context, f checkFlags, o Options, stdout io.Writer, job *sabot.Job) int {
+func executeCheck(ctx context.Context, f jobcmd.Check, o Options, stdout io.Writer, job *sabot.Job) int {
 	report := &preflight.Report{Timeout: f.Timeout}
 	env, o, err := newDryRun(job, o)
 	report.Section("job").Problem(err)

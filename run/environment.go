@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 )
 
 // FromEnvironment configures a job for programs without a command line, such as Lambda functions.
@@ -16,18 +17,15 @@ import (
 // file named by SABOT_CONFIG. The returned function builds a new job on each call. An invalid value
 // causes an error of kind sabot.Invalid.
 func FromEnvironment[P any](build func(P) *sabot.Job, opts ...Option[P]) (func() *sabot.Job, Options, error) {
-	var o mainOptions[P]
-	for _, opt := range opts {
-		opt(&o)
-	}
-	var cl commandLine[P]
+	o := collect(opts)
+	var cl jobcmd.Program[P]
 	var problem bytes.Buffer
-	parsed, _ := parse(&cl, []string{filepath.Base(os.Args[0])}, o.about, io.Discard, &problem)
+	parsed, _ := jobcmd.Parse(&cl, []string{filepath.Base(os.Args[0])}, o.about, io.Discard, &problem)
 	if parsed == nil {
 		text, _, _ := strings.Cut(strings.TrimPrefix(problem.String(), "error: "), "\n")
 		return nil, Options{}, sabot.WithKind(sabot.Invalid, fmt.Errorf("read the flags in the environment: %s", text))
 	}
-	opt := cl.Engine.options(os.Stdout, os.Stderr, o.buckets)
+	opt := optionsOf(cl.Engine, os.Stdout, os.Stderr, o.buckets)
 	opt.NewTracer = o.tracer
 	return func() *sabot.Job { return build(cl.Params) }, opt, nil
 }

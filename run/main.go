@@ -8,20 +8,12 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"path/filepath"
-	"strings"
 	"syscall"
-	"time"
-
-	"github.com/alecthomas/kong"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/cli/amount"
-	"github.com/sabot-stream/sabot/internal/cli/command"
-	"github.com/sabot-stream/sabot/internal/cli/preflight"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/cli/prompt"
-	"github.com/sabot-stream/sabot/internal/cli/recovery"
 	"github.com/sabot-stream/sabot/internal/telemetry"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore"
@@ -45,6 +37,13 @@ type mainOptions[P any] struct {
 	buckets  []objstore.Scheme
 	query    view.QueryFunc
 	tracer   TracerFunc
+}
+
+func collect[P any](opts []Option[P]) (o mainOptions[P]) {
+	for _, opt := range opts {
+		opt(&o)
+	}
+	return o
 }
 
 // AfterEnd makes Main call f once the job has finished and published all output, even if it
@@ -77,70 +76,27 @@ func Tracing[P any](f TracerFunc) Option[P] {
 	return func(o *mainOptions[P]) { o.tracer = f }
 }
 
-// flags are the engine's flags. They control execution and never change results.
-type flags struct {
-	Bucket         string          `help:"Bucket for state and checkpoints: a folder or URL (default ${default})." default:".sabot" placeholder:"URL"`
-	As             string          `help:"Override the job's name. Required to run a clone." placeholder:"JOB"`
-	Fresh          bool            `help:"Start a new run with empty state. Deletes the published output of earlier runs after confirmation."`
-	Yes            bool            `help:"Do not ask before --fresh, --existing-output=replace or a restored job deletes published output, or before the recover command changes the job."`
-	ExistingOutput string          `help:"Policy for an output folder that another run or job owns: refuse to start, adopt the folder and keep its files, or replace the files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins. Both also accept a table or topic that has been replaced or restored." enum:"refuse,adopt,replace" default:"refuse"`
-	AllowStateLoss bool            `help:"Resume a changed job even if that drops state or input positions. By default, the job lists the losses and exits."`
-	Resnapshot     []string        `help:"Take a new snapshot of a captured source's table and correct the results, for example after a schema change or a lost replication slot. May be repeated." placeholder:"SOURCE"`
-	UntilIdle      bool            `help:"Read the available input, publish all final results, then stop. Incomplete windows stay open for the next run."`
-	Relist         time.Duration   `help:"For functions that receive S3 notifications: list watched S3 folders in full only this often." placeholder:"DURATION"`
-	Drain          bool            `help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`
-	Checkpoint     time.Duration   `help:"Checkpoint interval (default 1s; in a large cluster, 1s for every eight workers)." placeholder:"DURATION"`
-	Partitions     int             `help:"Number of keyed partitions of a new run (default 1024). A resumed run keeps its partition count." placeholder:"N"`
-	Retain         int             `help:"Number of earlier checkpoints to retain as restore points (default ${default}); 0: none." default:"3" placeholder:"N"`
-	RetainEvery    time.Duration   `help:"Time between retained checkpoints (default ${default})." default:"5m" placeholder:"DURATION"`
-	Lanes          int             `help:"Number of goroutines per stage (default: one per CPU, or fewer if --memory is low)." placeholder:"N"`
-	Rate           amount.Count    `help:"Maximum number of rows to read per second, such as 500 or 10k; 0: no limit." default:"0" placeholder:"ROWS"`
-	DisableRule    []string        `help:"Turn off an optimization that the plan command lists. Results do not change." placeholder:"RULE"`
-	Lease          time.Duration   `help:"Leader lease: how long an unresponsive process keeps the job before failover (default ${default})." default:"5s" placeholder:"DURATION"`
-	TakeOver       bool            `help:"Take the job over from the process that is running it."`
-	Wait           bool            `help:"If another process is running the job, wait as a standby instead of exiting."`
-	OnBadRecord    string          `help:"Policy for bad records: continue (and write them to the dead letters) or fail." enum:"continue,fail" default:"continue"`
-	MaxBad         percentage      `help:"Stop if more than this percentage of the recent records of a source or operator is bad, judged over at least 1,000 (default 10%, or as set by the job); 100%: never stop." placeholder:"PERCENT"`
-	HTTP           string          `help:"Listen address for the web UI, /metrics, /livez, /readyz and, on a coordinator, /v1/scaling (default: none)." placeholder:"HOST:PORT"`
-	HTTPTokenFile  string          `name:"http-token-file" help:"File with the bearer token for all HTTP endpoints except /livez and /readyz (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
-	Pprof          bool            `help:"Also serve /debug/pprof at the --http address."`
-	Traces         string          `help:"OpenTelemetry collector for checkpoint and bucket request traces, such as http://localhost:4318 (default: none)." placeholder:"URL"`
-	Memory         memorySize      `help:"Memory limit of the process, such as 512MiB. Up to 30% of it caches state; other state is read from the bucket on demand. 0 means no limit (default: two thirds of the container's or machine's memory)." default:"auto" placeholder:"SIZE"`
-	CacheDir       string          `help:"Folder of the disk cache for state (default: sabot in the user's cache folder, or no cache if the bucket is local)." placeholder:"DIR"`
-	CacheSize      byteSize        `help:"Size limit of the disk cache, such as 20GiB (default: 10GiB, but at most a quarter of the free space); 0: no cache." default:"auto" placeholder:"SIZE"`
-	LogLevel       slog.Level      `help:"Minimum log level: debug, info, warn or error." default:"warn"`
-	LogFormat      string          `help:"Format of log messages: text or json." enum:"text,json" default:"text"`
-	Config         kong.ConfigFlag `help:"YAML file that maps flag names to values." placeholder:"FILE"`
-}
-
-// commandLine is the kong grammar of a job's binary.
-type commandLine[P any] struct {
-	Params P     `embed:""`
-	Engine flags `embed:"" group:"Execution"`
-
-	Run         struct{}               `cmd:"" default:"withargs" help:"Run the whole job in this process (the default)."`
-	Healthcheck struct{}               `cmd:"" hidden:"" help:"Exit with 0 if the process at --http has started, otherwise with 1."`
-	Coordinator coordinatorFlags       `cmd:"" help:"Run the job's coordinator. Its workers are separate processes."`
-	Worker      workerFlags            `cmd:"" help:"Run a worker for the job's coordinator."`
-	Plan        planFlags              `cmd:"" help:"Show the job's graph or, with --diff, which state the job would keep if it were started."`
-	Check       checkFlags             `cmd:"" help:"Test the job's connections, permissions and server settings without changing anything. Exit code 2 if there are problems."`
-	Preview     preflight.PreviewFlags `cmd:"" help:"Show the types and first rows of each operator. Writes nothing."`
-	Recover     recovery.Flags         `cmd:"" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation or with --yes."`
-	DeadLetters deadLetterFlags        `cmd:"" help:"List, show and replay the job's dead letters."`
-}
-
 // Grammar returns the command line of Main as a grammar for github.com/alecthomas/kong, from which
 // tools derive shell completion and documentation.
-func Grammar[P any]() any { return &commandLine[P]{} }
+func Grammar[P any]() any { return &jobcmd.Program[P]{} }
 
 // Main parses the command line, runs the job returned by build, and exits. The fields of P become
 // flags, and may have github.com/alecthomas/kong tags such as help, default and enum. Every flag
 // can also be set in the environment (--max-bad is SABOT_MAX_BAD) or in the file named by --config.
 func Main[P any](build func(P) *sabot.Job, opts ...Option[P]) {
-	ctx, stop := signals()
+	ctx, stop := signals(context.Background())
 	code := mainWith(ctx, os.Args, os.Stdout, os.Stderr, build, opts...)
 	stop()
 	os.Exit(code)
+}
+
+// Execute is like Main for a command line that is already parsed, and returns the exit code. It is
+// intended for the sabot program, which has the commands of a job in its own command tree.
+func Execute[P any](ctx context.Context, line jobcmd.Line[P], stdout, stderr io.Writer, build func(P) *sabot.Job,
+	opts ...Option[P]) int {
+	ctx, stop := signals(ctx)
+	defer stop()
+	return collect(opts).dispatch(ctx, line, stdout, stderr, build)
 }
 
 // signalError is the cause of a context that was canceled by a signal.
@@ -150,8 +106,8 @@ func (e signalError) Error() string { return "stopped by signal: " + e.Signal.St
 
 // signals returns a context that is canceled by the first SIGINT or SIGTERM. A second signal exits
 // immediately, which is safe because uncommitted input is replayed.
-func signals() (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(context.Background())
+func signals(ctx context.Context) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
 	c := make(chan os.Signal, 2)
 	signal.Notify(c, os.Interrupt, syscall.SIGTERM)
 	go func() {
@@ -174,45 +130,45 @@ func signals() (context.Context, func()) {
 // mainWith is the testable core of Main. It returns the exit code.
 func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Writer, build func(P) *sabot.Job,
 	opts ...Option[P]) int {
-	var o mainOptions[P]
-	for _, opt := range opts {
-		opt(&o)
-	}
-	var cl commandLine[P]
-	parsed, code := parse(&cl, args, o.about, stdout, stderr)
+	o := collect(opts)
+	var program jobcmd.Program[P]
+	parsed, code := jobcmd.Parse(&program, args, o.about, stdout, stderr)
 	if parsed == nil {
 		return code
 	}
-	if parsed.Command() == "healthcheck" { // before build, which may download a job file
-		if err := telemetry.CheckStartup(ctx, cl.Engine.HTTP); err != nil {
-			return failed(stderr, err)
-		}
-		return exitDone
+	return o.dispatch(ctx, program.Line(parsed), stdout, stderr, build)
+}
+
+// dispatch executes a command line, and returns the exit code.
+func (o mainOptions[P]) dispatch(ctx context.Context, line jobcmd.Line[P], stdout, stderr io.Writer,
+	build func(P) *sabot.Job) int {
+	if _, ok := line.Command.(jobcmd.Healthcheck); ok { // before build, which may download a job file
+		return exitCode(stderr, telemetry.CheckStartup(ctx, line.Engine.HTTP))
 	}
-	job := build(cl.Params)
-	if parsed.Command() == "run" && printsRows(job) { // keep the rows fit for a pipe
+	job := build(line.Params)
+	if _, ok := line.Command.(jobcmd.Run); ok && printsRows(job) { // keep the rows fit for a pipe
 		stdout = stderr
 	}
-	opt := cl.Engine.options(stdout, stderr, o.buckets)
+	opt := optionsOf(line.Engine, stdout, stderr, o.buckets)
 	opt.Query = o.query
 	opt.NewTracer = o.tracer
-	switch name, _, _ := strings.Cut(parsed.Command(), " "); name {
-	case "check":
-		return executeCheck(ctx, cl.Check, opt, secret.Writer(stdout), job)
-	case "preview":
-		return exitCode(stderr, executePreview(ctx, cl.Preview, opt, stdout, job))
-	case "dead-letters":
-		return exitCode(stderr, executeDeadLetters(ctx, cl.DeadLetters, parsed.Selected().Name, opt, stdout, job))
-	case "recover":
-		return exitCode(stderr, executeRecover(ctx, cl.Recover, opt, prompt.NewUser(stdout, cl.Engine.Yes), job))
-	case "coordinator":
-		return executeCoordinator(ctx, cl.Coordinator, opt, stdout, stderr, job)
-	case "plan":
-		return executePlan(ctx, cl.Plan, opt, secret.Writer(stdout), secret.Writer(stderr), job)
-	case "worker":
-		return executeWorker(ctx, cl.Worker, opt, stdout, stderr, job)
+	switch c := line.Command.(type) {
+	case jobcmd.Check:
+		return executeCheck(ctx, c, opt, secret.Writer(stdout), job)
+	case jobcmd.Preview:
+		return exitCode(stderr, executePreview(ctx, c.PreviewFlags, opt, stdout, job))
+	case jobcmd.ListLetters, jobcmd.ShowLetters, jobcmd.ReplayLetters:
+		return exitCode(stderr, executeDeadLetters(ctx, c, opt, stdout, job))
+	case jobcmd.Recover:
+		return exitCode(stderr, executeRecover(ctx, c.Flags, opt, prompt.NewUser(stdout, line.Engine.Yes), job))
+	case jobcmd.Coordinator:
+		return executeCoordinator(ctx, c, opt, stdout, stderr, job)
+	case jobcmd.Plan:
+		return executePlan(ctx, c, opt, secret.Writer(stdout), secret.Writer(stderr), job)
+	case jobcmd.Worker:
+		return executeWorker(ctx, c, opt, stdout, stderr, job)
 	}
-	return o.execute(ctx, cl.Params, opt, stdout, stderr, job)
+	return o.execute(ctx, line.Params, opt, stdout, stderr, job)
 }
 
 // printsRows reports whether a sink of the job writes to standard output.
@@ -230,12 +186,6 @@ func printsRows(job *sabot.Job) bool {
 		}
 	}
 	return false
-}
-
-// parse parses a command line. After printing help or an error, it returns nil and the exit code.
-func parse(into any, args []string, about string, stdout, stderr io.Writer) (parsed *kong.Context, code int) {
-	return command.Parse(into, args[1:], stdout, stderr,
-		kong.Name(filepath.Base(args[0])), kong.Description(about), kong.Configuration(loadConfig))
 }
 
 // execute runs a job as a standalone process and returns the exit code.
@@ -264,16 +214,12 @@ func (o mainOptions[P]) execute(ctx context.Context, params P, opt Options, stdo
 	return exitDone
 }
 
-func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Options {
+func optionsOf(f jobcmd.Flags, stdout, stderr io.Writer, buckets []objstore.Scheme) Options {
 	// In a flag, 0 disables the feature. In Options, 0 selects the default and -1 disables it.
 	if f.Retain == 0 {
 		f.Retain = -1
 	}
-	if f.CacheSize == 0 {
-		f.CacheSize = -1
-	} else if f.CacheSize == unsetSize {
-		f.CacheSize = 0
-	}
+	memory, autoMemory := f.MemoryLimit()
 	return Options{
 		Bucket:          f.Bucket,
 		Buckets:         buckets,
@@ -293,10 +239,10 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 		Lanes:           f.Lanes,
 		Rate:            int(f.Rate),
 		DisableRules:    f.DisableRule,
-		Memory:          max(0, int64(f.Memory)),
-		autoMemory:      f.Memory == memorySize(unsetSize),
+		Memory:          memory,
+		autoMemory:      autoMemory,
 		CacheDir:        f.CacheDir,
-		CacheSize:       int64(f.CacheSize),
+		CacheSize:       f.CacheLimit(),
 		Lease:           f.Lease,
 		TakeOver:        f.TakeOver,
 		Wait:            f.Wait,

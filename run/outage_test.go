@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/control"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
@@ -31,9 +32,9 @@ func TestStandbyOutlivesAnOutage(t *testing.T) {
 		}
 		return f
 	})
-	first := startWatcher(t, all, time.Second, coordinatorFlags{})
+	first := startWatcher(t, all, time.Second, jobcmd.Coordinator{})
 	first.says(leads)
-	second := startWatcher(t, all, time.Second, coordinatorFlags{})
+	second := startWatcher(t, all, time.Second, jobcmd.Coordinator{})
 	second.says("Waiting: the job is being run by")
 	away.Store(true)
 	first.dies()
@@ -70,7 +71,7 @@ func TestStartWithAmbiguousWrites(t *testing.T) {
 		}
 		return f
 	})
-	w := startWatcher(t, all, time.Second, coordinatorFlags{})
+	w := startWatcher(t, all, time.Second, jobcmd.Coordinator{})
 	w.says(leads)
 	w.ends()
 	if len(seen) != 3 {
@@ -84,7 +85,7 @@ func TestStartWithRefusingBucket(t *testing.T) {
 	all := fault.Wrap(shared{mem.New()}, func(fault.Call) fault.Fault {
 		return fault.Fault{Before: sabot.WithKind(sabot.Invalid, errors.New("create the bucket first"))}
 	})
-	w := startWatcher(t, all, time.Second, coordinatorFlags{})
+	w := startWatcher(t, all, time.Second, jobcmd.Coordinator{})
 	if code := <-w.ended; code != exitUsage || w.out.count("error: ") != 1 ||
 		w.out.count("create the bucket first") != 1 {
 		t.Errorf("exit %d:\n%s", code, w.out.b.String())
@@ -95,9 +96,9 @@ func TestStartWithRefusingBucket(t *testing.T) {
 func TestStandbyStatus(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	all := fault.Wrap(shared{mem.New()}, nil)
-	first := startWatcher(t, all, 2*time.Second, coordinatorFlags{})
+	first := startWatcher(t, all, 2*time.Second, jobcmd.Coordinator{})
 	first.says(leads)
-	second := startWatcher(t, all, 2*time.Second, coordinatorFlags{Listen: freeport.Must(t)})
+	second := startWatcher(t, all, 2*time.Second, jobcmd.Coordinator{Listen: freeport.Must(t)})
 	second.says("Waiting: the job is being run by")
 	client, err := control.Dial(second.listen, control.Security{})
 	if err != nil {

@@ -14,16 +14,12 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
-
-type planFlags struct {
-	Diff bool `help:"Compare the job with its last checkpoint. Exit code: 0 if it can resume, 1 if it needs --allow-state-loss, 2 if it cannot resume."`
-	JSON bool `help:"Print the comparison as JSON."`
-}
 
 // Exit codes of plan --diff other than exitDone.
 const (
@@ -33,7 +29,7 @@ const (
 )
 
 // executePlan shows the plan of a job, or its differences from the last checkpoint.
-func executePlan(ctx context.Context, f planFlags, o Options, stdout, stderr io.Writer, job *sabot.Job) int {
+func executePlan(ctx context.Context, f jobcmd.Plan, o Options, stdout, stderr io.Writer, job *sabot.Job) int {
 	code, err := showPlan(ctx, f, o, stdout, job)
 	if err != nil {
 		fmt.Fprintln(stderr, "error:", err)
@@ -42,7 +38,7 @@ func executePlan(ctx context.Context, f planFlags, o Options, stdout, stderr io.
 	return code
 }
 
-func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job *sabot.Job) (int, error) {
+func showPlan(ctx context.Context, f jobcmd.Plan, o Options, stdout io.Writer, job *sabot.Job) (int, error) {
 	if f.JSON && !f.Diff {
 		return 0, errors.New("--json needs --diff")
 	}
@@ -105,7 +101,7 @@ func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifes
 	return d, nil
 }
 
-func showDiff(ctx context.Context, f planFlags, o Options, env *startup.Env, stdout io.Writer) (int, error) {
+func showDiff(ctx context.Context, f jobcmd.Plan, o Options, env *startup.Env, stdout io.Writer) (int, error) {
 	outline := env.Job.Outline
 	if err := checkpoint.CheckName(outline.Job); err != nil {
 		return 0, err

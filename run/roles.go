@@ -11,66 +11,33 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
 )
 
-type coordinatorFlags struct {
-	Listen     string           `help:"Listen address for workers and the sabot command (default ${default})." default:"127.0.0.1:7070" placeholder:"HOST:PORT"`
-	Advertise  []string         `help:"Addresses at which standbys reach this coordinator (default: the --listen address, or this machine's addresses if it listens on all interfaces)." placeholder:"HOST:PORT"`
-	MinWorkers int              `help:"Minimum number of workers that /v1/scaling recommends (default ${default})." default:"1" placeholder:"N"`
-	MaxWorkers int              `help:"Maximum number of workers that /v1/scaling recommends; 0: the number of partitions." default:"0" placeholder:"N"`
-	ScaleDown  time.Duration    `help:"Stabilization window before /v1/scaling recommends fewer workers (default ${default}). The cooldown between increases is a tenth of it." default:"10m" placeholder:"DURATION"`
-	CloudWatch bool             `name:"cloudwatch" help:"Write metrics to standard output in CloudWatch's embedded metric format."`
-	Security   control.Security `embed:""`
-}
-
-type workerFlags struct {
-	Coordinator    []string         `help:"Addresses of the job's coordinator and its standbys (default ${default})." default:"127.0.0.1:7070" placeholder:"HOST:PORT,..."`
-	Name           string           `help:"Name of this worker in status and logs (default: host name and process id)." placeholder:"NAME"`
-	UpgradeTimeout time.Duration    `help:"How long to wait for a coordinator with the same version of the job (default ${default})." default:"3s" placeholder:"DURATION"`
-	Security       control.Security `embed:""`
-}
-
-// roleLine is the command line of a program that has a single role.
-type roleLine[P, R any] struct {
-	Params P     `embed:""`
-	Engine flags `embed:"" group:"Execution"`
-	Role   R     `embed:"" group:"Network"`
-}
-
 // CoordinatorMain is like Main, but always runs the coordinator subcommand. It ignores AfterEnd.
 func CoordinatorMain[P any](build func(P) *sabot.Job, opts ...Option[P]) {
-	roleMain(build, opts, executeCoordinator)
+	roleMain[jobcmd.Coordinator](build, opts)
 }
 
 // WorkerMain is like Main, but always runs the worker subcommand. It ignores AfterEnd.
 func WorkerMain[P any](build func(P) *sabot.Job, opts ...Option[P]) {
-	roleMain(build, opts, executeWorker)
+	roleMain[jobcmd.Worker](build, opts)
 }
 
-func roleMain[P, R any](build func(P) *sabot.Job, opts []Option[P],
-	execute func(context.Context, R, Options, io.Writer, io.Writer, *sabot.Job) int) {
-	var o mainOptions[P]
-	for _, opt := range opts {
-		opt(&o)
-	}
-	ctx, stop := signals()
-	var cl roleLine[P, R]
-	parsed, code := parse(&cl, os.Args, o.about, os.Stdout, os.Stderr)
+func roleMain[R jobcmd.Command, P any](build func(P) *sabot.Job, opts []Option[P]) {
+	var program jobcmd.RoleProgram[P, R]
+	parsed, code := jobcmd.Parse(&program, os.Args, collect(opts).about, os.Stdout, os.Stderr)
 	if parsed != nil {
-		opt := cl.Engine.options(os.Stdout, os.Stderr, o.buckets)
-		opt.Query = o.query
-		opt.NewTracer = o.tracer
-		code = execute(ctx, cl.Role, opt, os.Stdout, os.Stderr, build(cl.Params))
+		code = Execute(context.Background(), program.Line(), os.Stdout, os.Stderr, build, opts...)
 	}
-	stop()
 	os.Exit(code)
 }
 
 // executeCoordinator runs the coordinator subcommand and returns the exit code.
-func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, stdout, stderr io.Writer,
+func executeCoordinator(ctx context.Context, f jobcmd.Coordinator, opt Options, stdout, stderr io.Writer,
 	job *sabot.Job) int {
 	opt.Wait, opt.MinWorkers, opt.MaxWorkers, opt.ScaleDown = true, f.MinWorkers, f.MaxWorkers, f.ScaleDown
 	opt.tokenFile = f.Security.TokenFile
@@ -98,7 +65,7 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 }
 
 // executeWorker runs the worker subcommand and returns the exit code.
-func executeWorker(ctx context.Context, f workerFlags, opt Options, stdout, stderr io.Writer, job *sabot.Job) int {
+func executeWorker(ctx context.Context, f jobcmd.Worker, opt Options, stdout, stderr io.Writer, job *sabot.Job) int {
 	opt.tokenFile = f.Security.TokenFile
 	err := runWorker(ctx, job, opt, node.Membership{
 		Name:           cmp.Or(f.Name, node.ProcessName()),

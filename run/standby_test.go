@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/control"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -72,7 +73,7 @@ type watcher struct {
 	ended  chan int
 }
 
-func startWatcher(t *testing.T, b objstore.Bucket, lease time.Duration, f coordinatorFlags) *watcher {
+func startWatcher(t *testing.T, b objstore.Bucket, lease time.Duration, f jobcmd.Coordinator) *watcher {
 	w := &watcher{t: t, bucket: fault.Wrap(b, nil), ended: make(chan int, 1)}
 	job := sabot.NewJob("idle")
 	job.Source("in", channel.New[measure]()).
@@ -126,7 +127,7 @@ func TestStandbyAsksTheLeader(t *testing.T) {
 	if err := os.WriteFile(token, []byte("a-secret-of-enough-characters"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f := coordinatorFlags{Security: control.Security{TokenFile: token}}
+	f := jobcmd.Coordinator{Security: control.Security{TokenFile: token}}
 	all := fault.Wrap(shared{mem.New()}, nil)
 	first := startWatcher(t, all, 3*time.Second, f)
 	first.says(leads)
@@ -148,7 +149,7 @@ func TestStandbyAsksTheLeader(t *testing.T) {
 
 func TestStopWaitsUntilTheLeaseIsFree(t *testing.T) {
 	bucket := shared{mem.New()}
-	w := startWatcher(t, bucket, time.Second, coordinatorFlags{})
+	w := startWatcher(t, bucket, time.Second, jobcmd.Coordinator{})
 	var leader objstore.Leader
 	tier.Wait(t, "the leader's address", func() bool {
 		leader, _ = lease.Leader(t.Context(), bucket, "idle")
@@ -184,9 +185,9 @@ func TestStandbyWithoutTheToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := fault.Wrap(shared{mem.New()}, nil)
-	first := startWatcher(t, all, time.Second, coordinatorFlags{Security: control.Security{TokenFile: token}})
+	first := startWatcher(t, all, time.Second, jobcmd.Coordinator{Security: control.Security{TokenFile: token}})
 	first.says(leads)
-	second := startWatcher(t, all, time.Second, coordinatorFlags{})
+	second := startWatcher(t, all, time.Second, jobcmd.Coordinator{})
 	second.says("is unreachable from this standby")
 	second.says("the token is missing")
 	renewed := made(all, 0, fault.PutIf, "/LEASE")

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 )
 
 // A cluster looks rows up in a table whose file gets a column and a row while the job runs. Neither is a change of
@@ -62,7 +63,7 @@ func TestPlanWithTable(t *testing.T) {
 	measuresOf(job, metering{}).Lookup("areas", sabot.TableOf(file.Source{URL: path}), sabot.On("meter", "name"),
 		sabot.Columns(sabot.Col("area"))).Sink("out", ignored[struct{ Area string }]())
 	var out strings.Builder
-	if _, err := showPlan(t.Context(), planFlags{}, Options{Bucket: t.TempDir()}, &out, job); err != nil {
+	if _, err := showPlan(t.Context(), jobcmd.Plan{}, Options{Bucket: t.TempDir()}, &out, job); err != nil {
 		t.Fatal(err)
 	}
 	if want := "  lookup    areas -> area utf8\n"; !strings.Contains(out.String(), want) {

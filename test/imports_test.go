@@ -130,7 +130,7 @@ func TestImportGraph(t *testing.T) {
 // Only a few packages may import each of the large libraries.
 func TestHeavyImports(t *testing.T) {
 	only := map[string][]string{
-		"github.com/alecthomas/kong": {"run", "cmd/", "bench/cmd/", "internal/cli/"},
+		"github.com/alecthomas/kong": {"cmd/", "bench/cmd/", "internal/cli/"},
 		"github.com/apache/arrow-go/v18/parquet": {"connectors/file", "internal/testutil/oracle", "test/", "examples/", "bench/cmd/moreflights",
 			"internal/parquet", "connectors/iceberg"},
 		"github.com/klauspost/compress": {"formats/avro", "objstate/segment", "formats/compression", "connectors/file", "internal/parquet", "checkpoint"},

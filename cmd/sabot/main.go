@@ -8,15 +8,14 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"runtime"
 	"runtime/debug"
-	"slices"
 
 	"github.com/alecthomas/kong"
 
 	"github.com/sabot-stream/sabot/cmd/internal/jobs"
 	"github.com/sabot-stream/sabot/internal/cli/command"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -42,13 +41,16 @@ type cli struct {
 	Stop      stopCmd      `cmd:"" help:"Stop a running job after a final checkpoint."`
 
 	Savepoint savepointCmd `cmd:"" help:"Create, list, restore and remove savepoints."`
-	Recover   recoverCmd   `cmd:"" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation."`
 	Clone     cloneCmd     `cmd:"" help:"Create a job from another job's latest checkpoint, without copying state."`
 
-	Plan        planCmd        `cmd:"" help:"Show the graph of a job file (sabot plan job.yaml) or, with --diff, which state the job would keep if it were started."`
 	Run         runCmd         `cmd:"" help:"Run a job file in this process: sabot run job.yaml, or job.sql."`
-	Check       jobCmd         `cmd:"" help:"Test the connections, permissions and server settings of a job file without changing anything: sabot check job.yaml. Exit code 2 if there are problems."`
-	Preview     jobCmd         `cmd:"" help:"Show the types and first rows of each operator, and write nothing: sabot preview job.yaml."`
+	Coordinator coordinatorCmd `cmd:"" help:"Run the coordinator of a job file. Its workers are separate processes."`
+	Worker      workerCmd      `cmd:"" help:"Run a worker for the coordinator of a job file."`
+	Healthcheck healthcheckCmd `cmd:"" hidden:"" help:"Exit with 0 if the process at --http has started, otherwise with 1."`
+	Plan        planCmd        `cmd:"" help:"Show the graph of a job file (sabot plan job.yaml) or, with --diff, which state the job would keep if it were started."`
+	Check       checkCmd       `cmd:"" help:"Test the connections, permissions and server settings of a job file without changing anything: sabot check job.yaml. Exit code 2 if there are problems."`
+	Preview     previewCmd     `cmd:"" help:"Show the types and first rows of each operator, and write nothing: sabot preview job.yaml."`
+	Recover     recoverCmd     `cmd:"" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation."`
 	DeadLetters deadLettersCmd `cmd:"" help:"List, show and replay dead letters. Name the job with its job file, or with --job."`
 	SQL         sqlCmd         `cmd:"" name:"sql" help:"Run SQL statements, open a SQL shell, or serve SQL to Postgres clients."`
 	Nexmark     nexmarkCmd     `cmd:"" help:"Generate the events of the Nexmark benchmark."`
@@ -65,34 +67,28 @@ func main() {
 	if completing() {
 		os.Exit(complete())
 	}
-	if len(os.Args) > 1 && slices.Contains([]string{"coordinator", "worker", "healthcheck"}, os.Args[1]) {
-		os.Args = slices.Concat(os.Args[:2], withJobFile(os.Args[2:]))
-		jobs.Main()
-	}
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 }
 
 // run is the testable core of main. It returns the exit code: 0 for success, 1 for a failure or a
 // failed check, and 2 for a usage error.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	if len(args) == 2 && args[0] == "run" && (args[1] == "--help" || args[1] == "-h") {
-		args = []string{"run", "--", "--help"} // let the job's parser print the help
-	}
-	if forwarded := jobArgs(args); forwarded != nil {
-		os.Args = append([]string{"sabot"}, forwarded...)
-		jobs.Main()
-	}
 	k, code := command.Parse(&cli{}, args, stdout, stderr, kong.Name("sabot"),
-		kong.Description("Inspects, controls and runs Sabot jobs."), kong.BindTo(ctx, (*context.Context)(nil)))
+		kong.Description("Inspects, controls and runs Sabot jobs."), kong.BindTo(ctx, (*context.Context)(nil)),
+		jobcmd.WithConfig())
 	if k == nil {
 		return code
 	}
 	var exit exitCode
+	var usage usageError
 	switch err := k.Run(); {
 	case errors.As(err, &exit):
 		return int(exit)
 	case err == nil:
 		return 0
+	case errors.As(err, &usage):
+		fmt.Fprintln(stderr, "error:", usage)
+		return 2
 	case errors.Is(err, errReported):
 		return 1
 	case errors.Is(err, objstore.ErrNotFound):
@@ -102,42 +98,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "error:", err)
 		return 1
 	}
-}
-
-// runCmd forwards its arguments to the parser in package run.
-type runCmd struct {
-	Args []string `arg:"" optional:"" passthrough:"all"`
-}
-
-// Run runs the job and exits.
-func (c runCmd) Run() error {
-	args := c.Args
-	if len(args) > 0 && args[0] == "--" {
-		args = args[1:]
-	}
-	os.Args = append([]string{"sabot run"}, withJobFile(args)...)
-	jobs.Main()
-	return nil
-}
-
-// withJobFile lets a job file be the first argument, as in sabot run job.yaml.
-func withJobFile(args []string) []string {
-	if len(args) > 0 && slices.Contains([]string{".yaml", ".yml", ".sql"}, path.Ext(args[0])) {
-		return append([]string{"--job-file"}, args...)
-	}
-	return args
-}
-
-// planCmd forwards its arguments to the plan subcommand in package run.
-type planCmd struct {
-	Args []string `arg:"" optional:"" passthrough:"all"`
-}
-
-// Run shows the plan and exits.
-func (c planCmd) Run() error {
-	os.Args = append([]string{"sabot", "plan"}, withJobFile(c.Args)...)
-	jobs.Main()
-	return nil
 }
 
 type versionCmd struct{}

@@ -2,35 +2,86 @@ package main
 
 import (
 	"os"
-	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
-// The job's own parser handles its flags, even if the only argument asks for help.
-func TestHelpOfRun(t *testing.T) {
-	if os.Getenv("SABOT_TEST_HELP") != "" {
-		os.Exit(run(t.Context(), []string{"run", "--help"}, os.Stdout, os.Stderr))
-	}
-	c := exec.Command(os.Args[0], "-test.run=^TestHelpOfRun$")
-	c.Env = append(os.Environ(), "SABOT_TEST_HELP=1")
-	if out, err := c.CombinedOutput(); err != nil || !strings.Contains(string(out), "--partitions") {
-		t.Errorf("sabot run --help: %v, %s", err, out)
+// callProgram runs the program in this process, and returns all its output.
+func callProgram(t *testing.T, line string) (string, int) {
+	t.Helper()
+	var out strings.Builder
+	code := run(t.Context(), strings.Fields(line), &out, &out)
+	return out.String(), code
+}
+
+// writeJob changes to a new folder with the job file name.yaml, whose input has a bad record.
+func writeJob(t *testing.T, name string) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	for path, text := range map[string]string{
+		"in.csv": "n\n1\nx\n",
+		name + ".yaml": "job: " + name + "\nsources: {in: {file: {url: in.csv, columns: {n: int64}}}}\n" +
+			"sinks: {out: {from: in, file: {url: out}}}\n",
+		"config.yaml": "job-file: " + name + ".yaml\nbucket: elsewhere\nplan-diff: true\nworker: {name: w}\n",
+		"wrong.yaml":  "inspect-json: true\n",
+	} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
-func TestJobFileIsFirstArgument(t *testing.T) {
-	for _, c := range []struct{ args, want []string }{
-		{[]string{"job.yaml", "--fresh"}, []string{"--job-file", "job.yaml", "--fresh"}},
-		{[]string{"--fresh", "--job-file", "job.yaml"}, []string{"--fresh", "--job-file", "job.yaml"}},
-		{[]string{"worker", "--coordinator", "host:7070"}, []string{"worker", "--coordinator", "host:7070"}},
-		{nil, nil},
+// The steps share one bucket, so they run in order.
+func TestCommandsOfAJob(t *testing.T) {
+	writeJob(t, "copy")
+	t.Setenv("GOMEMLIMIT", "off") // or the job would tune the runtime of the tests
+	for _, step := range []struct {
+		line string
+		code int
+		want string
+	}{
+		{"run --help", 0, "--partitions"},
+		{"coordinator --help", 0, "--listen"},
+		{"run", 2, "there is no job"},
+		{"run copy.yaml --job-file copy.yaml", 2, "both select a job"},
+		{"plan --diff copy.yaml --bucket .", 0, "starts with empty state"},
+		{"check copy.yaml", 0, "records are bad"},
+		{"preview --job-file copy.yaml --rows 1", 0, "int64"},
+		{"run --lanes 1 copy.yaml", 0, `Job "copy" ended`},
+		{"run copy.yaml --as twin --bucket elsewhere --existing-output adopt", 0, `Job "twin" ended`},
+		{"plan --config config.yaml", 0, "no checkpoint in bucket elsewhere"},
+		{"plan --config wrong.yaml", 2, "unknown flag inspect-json"},
+		{"worker copy.yaml --drain", 2, "--drain is for a job that runs in one process"},
+		{"dead-letters ls", 0, "in.csv"},
+		{"dead-letters ls copy", 0, "in.csv"},
+		{"dead-letters ls copy.yaml --limit 1", 0, "in.csv"},
+		{"dead-letters show --job copy", 0, "in.csv"},
+		{"dead-letters ls other", 1, `has no job "other"`},
+		{"dead-letters ls copy.yaml --job other", 2, "two jobs"},
+		{"dead-letters ls --config config.yaml --job twin", 0, "in.csv"},
+		{"dead-letters replay copy.yaml --fresh", 2, "omit --fresh"},
+		{"recover", 0, "intact"},
+		{"recover copy.yaml --as other", 2, `job "other" has never run`},
 	} {
-		if got := withJobFile(c.args); !slices.Equal(got, c.want) {
-			t.Errorf("sabot run %q becomes %q, want %q", c.args, got, c.want)
+		if out, code := callProgram(t, step.line); code != step.code || !strings.Contains(out, step.want) {
+			t.Errorf("sabot %s: exit %d, want %d and %q:\n%s", step.line, code, step.code, step.want, out)
 		}
+	}
+}
+
+// The flags of all commands share the environment, but only those of the selected command must be
+// valid.
+func TestEnvironmentOfOtherCommands(t *testing.T) {
+	writeJob(t, "copy")
+	t.Setenv("SABOT_LIMIT", "none")
+	t.Setenv("SABOT_JOB_FILE", "copy.yaml")
+	if out, code := callProgram(t, "plan"); code != 0 {
+		t.Errorf("sabot plan: exit %d:\n%s", code, out)
+	}
+	t.Setenv("SABOT_MEMORY", "much")
+	if out, code := callProgram(t, "version"); code != 0 {
+		t.Errorf("sabot version: exit %d:\n%s", code, out)
 	}
 }

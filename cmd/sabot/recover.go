@@ -2,29 +2,36 @@ package main
 
 import (
 	"context"
-	"io"
 
+	"github.com/alecthomas/kong"
+
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/cli/prompt"
 	"github.com/sabot-stream/sabot/internal/cli/recovery"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 )
 
-// recoverCmd works on the bucket alone. If a job file names the job, package run parses the command;
-// see jobArgs.
 type recoverCmd struct {
-	target         `embed:""`
-	recovery.Flags `embed:""`
-	Yes            bool `help:"Do not ask before changing the job."`
+	Arg string `arg:"" optional:"" name:"job" help:"Job file or name of the job."`
+	jobOrName
+	Own jobcmd.Recover `embed:""`
 }
 
 // Run restores the newest intact state of the job.
-func (c recoverCmd) Run(ctx context.Context, w io.Writer) error {
-	bucket, job, err := c.open(ctx)
+func (c recoverCmd) Run(ctx context.Context, k *kong.Context) error {
+	selected, err := c.selectJob(k, c.Arg)
+	if err != nil {
+		return err
+	}
+	if selected.program {
+		return c.executeFile(ctx, k, selected.file, c.Own)
+	}
+	bucket, job, err := selected.target.open(ctx)
 	if err != nil {
 		return err
 	}
 	defer bucket.Close()
 	offline := savepoint.Offline{Bucket: bucket, Job: job, Clock: clock.Real()}
-	return recovery.Run(ctx, offline, c.Flags, prompt.NewUser(w, c.Yes))
+	return recovery.Run(ctx, offline, c.Own.Flags, prompt.NewUser(k.Stdout, c.Engine.Yes))
 }

@@ -9,6 +9,9 @@ import (
 
 	"github.com/alecthomas/kong"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/sabot-stream/sabot/internal/cli/command"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 )
 
 var cliIntro = strings.ReplaceAll(`<!-- Generated from the code by make reference. Do not edit. -->
@@ -25,8 +28,8 @@ var jobIntro = strings.ReplaceAll(`
 ## Commands of a job
 
 For a job file or a SQL job, name the file after the command: ´sabot run job.sql´. A job in Go is a binary of its
-own, with the same commands: ´./myjob plan´. The programs ´cmd/coordinator´ and ´cmd/worker´ take the same flags as
-´sabot coordinator´ and ´sabot worker´.
+own, with the same commands: ´./myjob plan´. It takes neither a file nor ´--job´.
+The programs ´cmd/coordinator´ and ´cmd/worker´ take the same flags as ´sabot coordinator´ and ´sabot worker´.
 
 ### Flags of every job command
 
@@ -34,21 +37,27 @@ A job in Go has its own parameters in place of ´--job-file´, ´--example´ and
 `, "´", "`")
 
 func TestReferenceIsCurrent(t *testing.T) {
-	own, job, err := grammars()
+	parser, err := command.New(&cli{}, kong.Name("sabot"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var b strings.Builder
 	b.WriteString(cliIntro + jobIntro)
-	flagTable(&b, job.Model.Flags)
-	for _, c := range job.Model.Leaves(true) {
-		describeCommand(&b, c, c.Depth() > 0)
+	var ofJobs, others []*kong.Node
+	for _, c := range parser.Model.Leaves(true) {
+		if jobcmd.IsJobCommand(c) {
+			ofJobs = append(ofJobs, c)
+		} else {
+			others = append(others, c)
+		}
+	}
+	flagTable(&b, slices.DeleteFunc(slices.Clone(ofJobs[0].Flags), func(f *kong.Flag) bool { return !jobcmd.IsShared(f) }))
+	for _, c := range ofJobs {
+		describeCommand(&b, c)
 	}
 	b.WriteString("\n## Other commands of sabot\n")
-	for _, c := range own.Model.Leaves(true) {
-		if childNamed(job.Model.Node, c.Path()) == nil {
-			describeCommand(&b, c, false)
-		}
+	for _, c := range others {
+		describeCommand(&b, c)
 	}
 
 	const path = "../../docs/reference/cli.md"
@@ -63,14 +72,9 @@ func TestReferenceIsCurrent(t *testing.T) {
 	}
 }
 
-// describeCommand writes the section of a command. withFile tells it from the command of the same
-// name that works on the bucket alone.
-func describeCommand(b *strings.Builder, c *kong.Node, withFile bool) {
-	title := c.FullPath()
-	if withFile {
-		title += " FILE"
-	}
-	fmt.Fprintf(b, "\n### %s\n\n%s\n", title, prose(c.Help))
+// describeCommand writes the section of a command, without the flags of every job command.
+func describeCommand(b *strings.Builder, c *kong.Node) {
+	fmt.Fprintf(b, "\n### %s\n\n%s\n", c.FullPath(), prose(c.Help))
 	if c.Detail != "" {
 		fmt.Fprintf(b, "\n%s\n", c.Detail)
 	}
@@ -84,7 +88,7 @@ func describeCommand(b *strings.Builder, c *kong.Node, withFile bool) {
 	for n := c; n.Parent != nil; n = n.Parent {
 		flags = append(flags, n.Flags...)
 	}
-	flagTable(b, flags)
+	flagTable(b, slices.DeleteFunc(flags, jobcmd.IsShared))
 }
 
 func flagTable(b *strings.Builder, flags []*kong.Flag) {

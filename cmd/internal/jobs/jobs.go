@@ -25,9 +25,6 @@ type Flags struct {
 	Param   map[string]string `help:"Parameters of the job file." placeholder:"NAME=VALUE;..."`
 }
 
-// Main runs the job that the command line selects, and exits.
-func Main() { run.Main(Flags.Build, Options("Runs a job file or an example.")...) }
-
 // Options returns the options of a program that links all optional features.
 func Options(about string) []run.Option[Flags] {
 	return []run.Option[Flags]{

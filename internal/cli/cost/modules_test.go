@@ -68,7 +68,7 @@ func TestModulesMatch(t *testing.T) {
 		{chartValues, ` workers: #.*?memory: (\w+)`, fmt.Sprint(workerGiB, "Gi")},
 		{chartValues, ` autoscaling: enabled: (\w+)`, false},
 		{"terraform/examples/*/main.tf", `watch = "(\w+)"`, d.Watch},
-		{"run/main.go", `help:"Checkpoint interval \(default (\w+)`, d.checkpoint(1)},
+		{"internal/cli/jobcmd/flags.go", `help:"Checkpoint interval \(default (\w+)`, d.checkpoint(1)},
 		{"internal/exchange/outbox.go", `maxInline = (\d+) << 10`, maxInline >> 10},
 		{"internal/exchange/outbox.go", `minFull, maxFull = (\d+) << 20`, minFull >> 20},
 		{"internal/exchange/outbox.go", `minFull, maxFull = \d+ << 20, (\d+) << 20`, maxFull >> 20},

@@ -1,4 +1,4 @@
-package run
+package jobcmd
 
 import (
 	"fmt"
@@ -27,7 +27,7 @@ func (s *percentage) Decode(ctx *kong.DecodeContext) error {
 	return nil
 }
 
-// byteSize is a flag value in bytes. "auto" is parsed as unsetSize.
+// byteSize is a flag value in bytes. "auto" is parsed as autoSize.
 type byteSize int64
 
 // Decode implements kong.MapperValue. A config file may supply a number instead of a string.
@@ -43,7 +43,7 @@ func (s *byteSize) Decode(ctx *kong.DecodeContext) error {
 func (s *byteSize) parse(text string) error {
 	t := strings.TrimSpace(text)
 	if t == "auto" {
-		*s = unsetSize
+		*s = autoSize
 		return nil
 	}
 	number := strings.TrimRight(t, "KMGTBikmgtb ")
@@ -59,7 +59,7 @@ func (s *byteSize) parse(text string) error {
 	return nil
 }
 
-const unsetSize byteSize = -1
+const autoSize byteSize = -1
 
 // memorySize is a byteSize that rejects values below 1 MiB, where the unit is probably missing.
 type memorySize byteSize

@@ -1,4 +1,4 @@
-package run
+package jobcmd
 
 import (
 	"bytes"
@@ -15,6 +15,10 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
+
+type noParams struct {
+	Limit int `help:"Most widgets." default:"7"`
+}
 
 // samples returns two valid values for a flag.
 func samples(f *kong.Flag) (a, b string) {
@@ -34,9 +38,9 @@ func samples(f *kong.Flag) (a, b string) {
 	switch f.Target.Type().String() {
 	case "time.Duration":
 		return "17s", "18s"
-	case "run.percentage":
+	case "jobcmd.percentage":
 		return "17%", "18%"
-	case "run.byteSize", "run.memorySize":
+	case "jobcmd.byteSize", "jobcmd.memorySize":
 		return "17MiB", "18GB"
 	case "slog.Level":
 		return "error", "debug"
@@ -60,7 +64,7 @@ func sameFlags[T any](t *testing.T) {
 		}
 		into := new(T)
 		var out, errs bytes.Buffer
-		parsed, code := parse(into, append([]string{"x", "--config", path}, args...), "", &out, &errs)
+		parsed, code := Parse(into, append([]string{"x", "--config", path}, args...), "", &out, &errs)
 		if parsed == nil {
 			return into, fmt.Sprintf("exit %d: %s", code, errs.String())
 		}
@@ -110,7 +114,7 @@ func sameFlags[T any](t *testing.T) {
 }
 
 func TestFlagsEnvironmentAndFile(t *testing.T) {
-	t.Run("coordinator", func(t *testing.T) { sameFlags[roleLine[noParams, coordinatorFlags]](t) })
-	t.Run("worker", func(t *testing.T) { sameFlags[roleLine[noParams, workerFlags]](t) })
-	t.Run("run", func(t *testing.T) { sameFlags[commandLine[noParams]](t) })
+	t.Run("coordinator", func(t *testing.T) { sameFlags[RoleProgram[noParams, Coordinator]](t) })
+	t.Run("worker", func(t *testing.T) { sameFlags[RoleProgram[noParams, Worker]](t) })
+	t.Run("run", func(t *testing.T) { sameFlags[Program[noParams]](t) })
 }

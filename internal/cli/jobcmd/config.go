@@ -1,4 +1,4 @@
-package run
+package jobcmd
 
 import (
 	"errors"
@@ -14,13 +14,16 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// configFile resolves flags from a YAML file. A subcommand's flags are prefixed with its name, as
+// configFile resolves flags from a YAML file. A command's own flags are prefixed with its name, as
 // in coordinator-listen, and any dash may be written as a nested mapping. Environment variables
 // take precedence.
 type configFile struct {
 	name string
 	top  *yaml.Node // a mapping; nil if the file is empty
 }
+
+// WithConfig returns the option that a parser needs for --config.
+func WithConfig() kong.Option { return kong.Configuration(loadConfig) }
 
 // loadConfig implements kong.ConfigurationLoader.
 func loadConfig(r io.Reader) (kong.Resolver, error) {
@@ -49,11 +52,7 @@ func (c *configFile) Resolve(ctx *kong.Context, parent *kong.Path, flag *kong.Fl
 			return nil, nil
 		}
 	}
-	name := flag.Name
-	for n := parent.Node(); n != nil && n.Type != kong.ApplicationNode; n = n.Parent {
-		name = n.Name + "-" + name
-	}
-	value := findFlag(c.top, name)
+	value := findFlag(c.top, keyOf(parent.Node(), flag))
 	switch {
 	case value == nil:
 		return nil, nil
@@ -65,6 +64,18 @@ func (c *configFile) Resolve(ctx *kong.Context, parent *kong.Path, flag *kong.Fl
 		return nil, fmt.Errorf("%s:%d: %w", c.name, value.Line, err)
 	}
 	return v, nil
+}
+
+// keyOf returns the key of a command's flag. A flag has the same key in every program.
+func keyOf(n *kong.Node, flag *kong.Flag) string {
+	key := flag.Name
+	if IsShared(flag) {
+		return key
+	}
+	for ; n != nil && n.Type != kong.ApplicationNode; n = n.Parent {
+		key = n.Name + "-" + key
+	}
+	return key
 }
 
 // findFlag returns a flag's value in a mapping or its nested mappings, or nil.
@@ -91,18 +102,20 @@ func (c *configFile) Validate(app *kong.Application) error {
 	if c.top == nil {
 		return nil
 	}
-	return errors.Join(c.unknown(c.top, "", flagNames(app.Node, ""))...)
+	return errors.Join(c.unknown(c.top, "", keysOf(app.Node))...)
 }
 
-// flagNames returns the config keys of a command and its subcommands.
-func flagNames(n *kong.Node, prefix string) (names []string) {
-	for _, f := range n.Flags {
-		names = append(names, prefix+f.Name)
+// keysOf returns the keys of the job's commands at or below n. It may return a key several times.
+func keysOf(n *kong.Node) (keys []string) {
+	if IsJobCommand(n) {
+		for _, f := range n.Flags {
+			keys = append(keys, keyOf(n, f))
+		}
 	}
 	for _, child := range n.Children {
-		names = append(names, flagNames(child, prefix+child.Name+"-")...)
+		keys = append(keys, keysOf(child)...)
 	}
-	return names
+	return keys
 }
 
 // unknown returns an error for each key in a mapping that matches no flag.

@@ -1,0 +1,154 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/sabot-stream/sabot/cmd/internal/jobs"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
+	jobrun "github.com/sabot-stream/sabot/run"
+)
+
+// usageError is a mistake in the command line that the parser cannot see.
+type usageError string
+
+func (e usageError) Error() string { return string(e) }
+
+// jobFlags are the flags of every command that can load a job.
+type jobFlags struct{ jobcmd.Shared[jobs.Flags] }
+
+// executeFile runs a command of the job in file. If that is empty, the flags select the job.
+func (f jobFlags) executeFile(ctx context.Context, k *kong.Context, file string, c jobcmd.Command) error {
+	line := jobcmd.Line[jobs.Flags]{Params: f.Params, Engine: f.Engine, Command: c}
+	if file != "" {
+		if onCommandLine(k, "job-file") {
+			return usageError(fmt.Sprintf("%s and --job-file both select a job: use one of them", file))
+		}
+		line.Params.JobFile = file
+	}
+	return exitCode(jobrun.Execute(ctx, line, k.Stdout, k.Stderr, jobs.Flags.Build, jobs.Options("")...))
+}
+
+// onCommandLine reports whether one of the flags is an argument, rather than in the environment or
+// in the configuration file.
+func onCommandLine(k *kong.Context, flags ...string) bool {
+	return slices.ContainsFunc(k.Path, func(p *kong.Path) bool {
+		return p.Flag != nil && !p.Resolved && slices.Contains(flags, p.Flag.Name)
+	})
+}
+
+// jobFile is the part of a command that needs the job's program.
+type jobFile struct {
+	File string `arg:"" optional:"" help:"Job file, in place of --job-file."`
+	jobFlags
+}
+
+func (j jobFile) execute(ctx context.Context, k *kong.Context, c jobcmd.Command) error {
+	return j.executeFile(ctx, k, j.File, c)
+}
+
+type runCmd struct {
+	jobFile
+	Own jobcmd.Run `embed:""`
+}
+
+// Run runs the whole job.
+func (c runCmd) Run(ctx context.Context, k *kong.Context) error { return c.execute(ctx, k, c.Own) }
+
+type coordinatorCmd struct {
+	jobFile
+	Own jobcmd.Coordinator `embed:""`
+}
+
+// Run runs the coordinator.
+func (c coordinatorCmd) Run(ctx context.Context, k *kong.Context) error {
+	return c.execute(ctx, k, c.Own)
+}
+
+type workerCmd struct {
+	jobFile
+	Own jobcmd.Worker `embed:""`
+}
+
+// Run runs a worker.
+func (c workerCmd) Run(ctx context.Context, k *kong.Context) error { return c.execute(ctx, k, c.Own) }
+
+type healthcheckCmd struct {
+	jobFile
+	Own jobcmd.Healthcheck `embed:""`
+}
+
+// Run asks another process whether it has started.
+func (c healthcheckCmd) Run(ctx context.Context, k *kong.Context) error {
+	return c.execute(ctx, k, c.Own)
+}
+
+type planCmd struct {
+	jobFile
+	Own jobcmd.Plan `embed:""`
+}
+
+// Run shows the plan.
+func (c planCmd) Run(ctx context.Context, k *kong.Context) error { return c.execute(ctx, k, c.Own) }
+
+type checkCmd struct {
+	jobFile
+	Own jobcmd.Check `embed:""`
+}
+
+// Run tests whether the job can run.
+func (c checkCmd) Run(ctx context.Context, k *kong.Context) error { return c.execute(ctx, k, c.Own) }
+
+type previewCmd struct {
+	jobFile
+	Own jobcmd.Preview `embed:""`
+}
+
+// Run shows the first rows.
+func (c previewCmd) Run(ctx context.Context, k *kong.Context) error { return c.execute(ctx, k, c.Own) }
+
+// jobOrName is the part of a command that works either with the job's program or on the bucket
+// alone.
+type jobOrName struct {
+	Job string `help:"Name of the job, if no job file is given (default: the only job in the bucket)." placeholder:"NAME"`
+	jobFlags
+}
+
+// selection is either a job's program or a job in a bucket.
+type selection struct {
+	program bool
+	file    string // of the program; empty if the flags select it
+	target  target // unless program is set
+}
+
+// selectJob resolves an argument that is a job file, the name of a job, or empty. The command line
+// overrides the environment, and there a name overrides a program.
+func (j jobOrName) selectJob(k *kong.Context, arg string) (selection, error) {
+	file, name := "", arg
+	if isJobFile(arg) {
+		file, name = arg, ""
+	}
+	programGiven := file != "" || onCommandLine(k, "job-file", "example")
+	nameGiven := name != "" || onCommandLine(k, "job")
+	twoNames := name != "" && onCommandLine(k, "job")
+	if twoNames || (programGiven && nameGiven) {
+		return selection{}, usageError("the command line selects two jobs: give either one job file or one name")
+	}
+	name = cmp.Or(name, j.Job)
+	if programGiven || (name == "" && j.Params.JobFile+j.Params.Example != "") {
+		return selection{program: true, file: file}, nil
+	}
+	return selection{target: target{Bucket: j.Engine.Bucket, Job: cmp.Or(name, j.Engine.As)}}, nil
+}
+
+// isJobFile reports whether an argument is the path or URL of a job file.
+func isJobFile(arg string) bool {
+	location, _, _ := strings.Cut(arg, "?")
+	return slices.Contains([]string{".yaml", ".yml", ".sql"}, path.Ext(location))
+}

@@ -1,0 +1,63 @@
+package jobcmd
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/sabot-stream/sabot/internal/cli/amount"
+)
+
+// Flags are the engine's flags. They control execution and never change results.
+type Flags struct {
+	Bucket         string          `help:"Bucket for state and checkpoints: a folder or URL (default ${default})." default:".sabot" placeholder:"URL"`
+	As             string          `help:"Override the job's name. Required to run a clone." placeholder:"JOB"`
+	Fresh          bool            `help:"Start a new run with empty state. Deletes the published output of earlier runs after confirmation."`
+	Yes            bool            `help:"Do not ask before --fresh, --existing-output=replace or a restored job deletes published output, or before the recover command changes the job."`
+	ExistingOutput string          `help:"Policy for an output folder that another run or job owns: refuse to start, adopt the folder and keep its files, or replace the files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins. Both also accept a table or topic that has been replaced or restored." enum:"refuse,adopt,replace" default:"refuse"`
+	AllowStateLoss bool            `help:"Resume a changed job even if that drops state or input positions. By default, the job lists the losses and exits."`
+	Resnapshot     []string        `help:"Take a new snapshot of a captured source's table and correct the results, for example after a schema change or a lost replication slot. May be repeated." placeholder:"SOURCE"`
+	UntilIdle      bool            `help:"Read the available input, publish all final results, then stop. Incomplete windows stay open for the next run."`
+	Relist         time.Duration   `help:"For functions that receive S3 notifications: list watched S3 folders in full only this often." placeholder:"DURATION"`
+	Drain          bool            `help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`
+	Checkpoint     time.Duration   `help:"Checkpoint interval (default 1s; in a large cluster, 1s for every eight workers)." placeholder:"DURATION"`
+	Partitions     int             `help:"Number of keyed partitions of a new run (default 1024). A resumed run keeps its partition count." placeholder:"N"`
+	Retain         int             `help:"Number of earlier checkpoints to retain as restore points (default ${default}); 0: none." default:"3" placeholder:"N"`
+	RetainEvery    time.Duration   `help:"Time between retained checkpoints (default ${default})." default:"5m" placeholder:"DURATION"`
+	Lanes          int             `help:"Number of goroutines per stage (default: one per CPU, or fewer if --memory is low)." placeholder:"N"`
+	Rate           amount.Count    `help:"Maximum number of rows to read per second, such as 500 or 10k; 0: no limit." default:"0" placeholder:"ROWS"`
+	DisableRule    []string        `help:"Turn off an optimization that the plan command lists. Results do not change." placeholder:"RULE"`
+	Lease          time.Duration   `help:"Leader lease: how long an unresponsive process keeps the job before failover (default ${default})." default:"5s" placeholder:"DURATION"`
+	TakeOver       bool            `help:"Take the job over from the process that is running it."`
+	Wait           bool            `help:"If another process is running the job, wait as a standby instead of exiting."`
+	OnBadRecord    string          `help:"Policy for bad records: continue (and write them to the dead letters) or fail." enum:"continue,fail" default:"continue"`
+	MaxBad         percentage      `help:"Stop if more than this percentage of the recent records of a source or operator is bad, judged over at least 1,000 (default 10%, or as set by the job); 100%: never stop." placeholder:"PERCENT"`
+	HTTP           string          `help:"Listen address for the web UI, /metrics, /livez, /readyz and, on a coordinator, /v1/scaling (default: none)." placeholder:"HOST:PORT"`
+	HTTPTokenFile  string          `name:"http-token-file" help:"File with the bearer token for all HTTP endpoints except /livez and /readyz (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
+	Pprof          bool            `help:"Also serve /debug/pprof at the --http address."`
+	Traces         string          `help:"OpenTelemetry collector for checkpoint and bucket request traces, such as http://localhost:4318 (default: none)." placeholder:"URL"`
+	Memory         memorySize      `help:"Memory limit of the process, such as 512MiB. Up to 30% of it caches state; other state is read from the bucket on demand. 0 means no limit (default: two thirds of the container's or machine's memory)." default:"auto" placeholder:"SIZE"`
+	CacheDir       string          `help:"Folder of the disk cache for state (default: sabot in the user's cache folder, or no cache if the bucket is local)." placeholder:"DIR"`
+	CacheSize      byteSize        `help:"Size limit of the disk cache, such as 20GiB (default: 10GiB, but at most a quarter of the free space); 0: no cache." default:"auto" placeholder:"SIZE"`
+	LogLevel       slog.Level      `help:"Minimum log level: debug, info, warn or error." default:"warn"`
+	LogFormat      string          `help:"Format of log messages: text or json." enum:"text,json" default:"text"`
+	Config         kong.ConfigFlag `help:"YAML file that maps flag names to values." placeholder:"FILE"`
+}
+
+// MemoryLimit returns --memory in bytes, or 0 for none. auto is set if the machine determines it.
+func (f Flags) MemoryLimit() (bytes int64, auto bool) {
+	return max(0, int64(f.Memory)), f.Memory == memorySize(autoSize)
+}
+
+// CacheLimit returns --cache-size as in run.Options: 0 selects the default, and -1 disables the
+// cache.
+func (f Flags) CacheLimit() int64 {
+	switch f.CacheSize {
+	case autoSize:
+		return 0
+	case 0:
+		return -1
+	}
+	return int64(f.CacheSize)
+}

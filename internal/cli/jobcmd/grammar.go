@@ -1,0 +1,81 @@
+// Package jobcmd defines the commands and flags of a job, and its configuration file. The binary of
+// a Go job has only these commands, as [Program]. The sabot program has them in its own command
+// tree, with [Shared]. Either way, the result of parsing is a [Line], which package run executes.
+package jobcmd
+
+import (
+	"io"
+	"path/filepath"
+	"slices"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/sabot-stream/sabot/internal/cli/command"
+)
+
+// Line is a parsed command line of a job with the parameters P.
+type Line[P any] struct {
+	Params  P
+	Engine  Flags
+	Command Command
+}
+
+// Program is the kong grammar of a job's binary.
+type Program[P any] struct {
+	Params P     `embed:""`
+	Engine Flags `embed:"" group:"Execution"`
+
+	Run         Run         `cmd:"" default:"withargs" help:"Run the whole job in this process (the default)."`
+	Healthcheck Healthcheck `cmd:"" hidden:"" help:"Exit with 0 if the process at --http has started, otherwise with 1."`
+	Coordinator Coordinator `cmd:"" help:"Run the job's coordinator. Its workers are separate processes."`
+	Worker      Worker      `cmd:"" help:"Run a worker for the job's coordinator."`
+	Plan        Plan        `cmd:"" help:"Show the job's graph or, with --diff, which state the job would keep if it were started."`
+	Check       Check       `cmd:"" help:"Test the job's connections, permissions and server settings without changing anything. Exit code 2 if there are problems."`
+	Preview     Preview     `cmd:"" help:"Show the types and first rows of each operator. Writes nothing."`
+	Recover     Recover     `cmd:"" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation or with --yes."`
+	DeadLetters struct {
+		Ls     ListLetters   `cmd:"" help:"List the dead letters."`
+		Show   ShowLetters   `cmd:"" help:"Show dead letters with their records."`
+		Replay ReplayLetters `cmd:"" help:"Pass rejected source records through the job again, exactly once."`
+	} `cmd:"" help:"List, show and replay the job's dead letters."`
+}
+
+// Line returns the command line that k has parsed into p.
+func (p *Program[P]) Line(k *kong.Context) Line[P] {
+	return Line[P]{p.Params, p.Engine, k.Selected().Target.Interface().(Command)}
+}
+
+// RoleProgram is the kong grammar of a program that has a single command.
+type RoleProgram[P any, R Command] struct {
+	Params P     `embed:""`
+	Engine Flags `embed:"" group:"Execution"`
+	Role   R     `embed:"" group:"Network"`
+}
+
+// Line returns the command line that has been parsed into p.
+func (p *RoleProgram[P, R]) Line() Line[P] { return Line[P]{p.Params, p.Engine, p.Role} }
+
+// Shared holds the flags that all commands of a job have. A program that also has other commands
+// embeds it in each of these commands, rather than at the top.
+type Shared[P any] struct {
+	Params P     `embed:"" group:"Job"`
+	Engine Flags `embed:"" group:"Execution"`
+}
+
+// IsShared reports whether a flag is one of Shared.
+func IsShared(f *kong.Flag) bool {
+	return f.Group != nil && (f.Group.Key == "Job" || f.Group.Key == "Execution")
+}
+
+// IsJobCommand reports whether a command has the flags of Shared, either itself or through a
+// parent.
+func IsJobCommand(n *kong.Node) bool {
+	return n != nil && (slices.ContainsFunc(n.Flags, IsShared) || IsJobCommand(n.Parent))
+}
+
+// Parse parses a command line into a grammar. args begins with the program's path. After printing
+// help or an error, Parse returns nil and the exit code.
+func Parse(grammar any, args []string, about string, stdout, stderr io.Writer) (parsed *kong.Context, code int) {
+	return command.Parse(grammar, args[1:], stdout, stderr,
+		kong.Name(filepath.Base(args[0])), kong.Description(about), WithConfig())
+}
