@@ -36,8 +36,8 @@ type Start struct {
 	Describe DescribeFunc
 	// Resnapshot names the sources that this start reads again. Their columns may take new types.
 	Resnapshot []string
-	// Stored has the columns of the captured tables that Expansion.Backfill can replay, by source.
-	Stored        map[string]*arrow.Schema
+	// Stored has the captured tables that Expansion.Backfill can replay, by source.
+	Stored        map[string]plan.StoredTable
 	DisabledRules []string // optimizations that must not be applied to new parts
 }
 

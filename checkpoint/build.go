@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -30,6 +31,11 @@ func BackfillOf(manifest *pb.Manifest, operator string) *pb.Backfill {
 // NewBackfill returns the progress of a backfill that has not begun.
 func NewBackfill(operator string) *pb.Backfill {
 	return &pb.Backfill{Operator: operator, Ranges: []*pb.HashRange{{Hi: HashSpace}}}
+}
+
+// BackfillWaits reports whether some backfill waits for the first checkpoint at which the sources have caught up.
+func BackfillWaits(manifest *pb.Manifest) bool {
+	return slices.ContainsFunc(manifest.GetBuild().GetBackfills(), (*pb.Backfill).GetWaits)
 }
 
 // Unreplayed returns the parts of some ascending ranges that a backfill has yet to replay.
@@ -116,6 +122,9 @@ func settleBuild(manifest *pb.Manifest, partial, behind bool) {
 		return
 	}
 	b.Backfills = slices.DeleteFunc(b.Backfills, func(x *pb.Backfill) bool { return len(x.Ranges) == 0 })
+	for _, x := range b.Backfills {
+		x.Waits = x.Waits && behind
+	}
 	awaitsSources := len(b.Sources) > 0 && behind && !manifest.Ended
 	if len(b.Backfills) == 0 && !partial && !awaitsSources {
 		manifest.Build = nil
@@ -125,7 +134,7 @@ func settleBuild(manifest *pb.Manifest, partial, behind bool) {
 // BuildProgress returns the fraction of its input that a build has read. It returns false if it cannot
 // tell, because a source has no known size.
 func BuildProgress(manifest *pb.Manifest) (done float64, known bool) {
-	done, known = 1, true
+	done, known = 1, !BackfillWaits(manifest)
 	for _, b := range manifest.GetBuild().GetBackfills() {
 		left := uint64(0)
 		for _, r := range b.Ranges {
@@ -155,6 +164,9 @@ func BuildProgress(manifest *pb.Manifest) (done float64, known bool) {
 func DescribeBuild(manifest *pb.Manifest) string {
 	if done, known := BuildProgress(manifest); known {
 		return fmt.Sprintf("%d%% done", min(99, int(100*done)))
+	}
+	if BackfillWaits(manifest) {
+		return "reading more columns of " + strings.Join(manifest.Build.Sources, ", ")
 	}
 	rows := int64(0)
 	for _, name := range manifest.GetBuild().GetSources() {

@@ -30,6 +30,11 @@ type Capture struct {
 	// UnenforcedKey means that the table may violate the key of its ChangeSchema. The source deletes a row
 	// before it inserts the next one with that key, so the job stops at an OpInsert of a key that it has.
 	UnenforcedKey bool
+	// Refresh is like CaptureSource.Resnapshot, for a table with a key of which the job reads more columns
+	// than before. The reader keeps following the log, and also returns each row as an OpUpdate, outside any
+	// transaction. Its lag is not empty until it has returned them all. If Refresh is nil, the job takes a
+	// new snapshot.
+	Refresh func(at Position) Position
 }
 
 // CapturedTable is one of the tables that a LogReader reads.
@@ -45,8 +50,9 @@ type CapturedTable struct {
 	// keeps by key. In an OpUpdate, they may be among Gaps.Omitted.
 	Stored   []string
 	SkipLost bool // if the log has a gap, take a new snapshot instead of failing
-	// AtomicSnapshot makes the initial snapshot count as one transaction. It is set unless the job
-	// merely copies the table: a query over a part of a table has results that the table never had.
+	// AtomicSnapshot makes the initial snapshot count as one transaction. A query over a part of a table
+	// has results that the table never had, so it is set unless the job merely copies the table, or hides
+	// all of its results until they have caught up.
 	AtomicSnapshot bool
 	// KeepsInvalid is set if the job stores the rows. A row with a value outside its key that cannot be
 	// read is then a change with Gaps.Invalid. Otherwise it is a bad record, and deletes its key.

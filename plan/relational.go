@@ -1,6 +1,10 @@
 package plan
 
-import "time"
+import (
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+)
 
 // The relational kinds of node. Most may produce a changelog, which retracts rows that have left
 // the result.
@@ -162,6 +166,14 @@ type CaptureSpec struct {
 	Normalized  bool     `json:"normalized,omitempty"`   // the upserts go to a normalize operator, not to sinks
 	ChangesOnly bool     `json:"changes_only,omitempty"` // the source takes no snapshot
 	Events      bool     `json:"events,omitempty"`       // the source reads change events
+}
+
+// StoredTable describes a captured table whose rows a job has in its state.
+type StoredTable struct {
+	Columns *arrow.Schema // those that are stored
+	// Source has the columns that its source had at the last edit. It is nil unless the job can add columns to
+	// the stored rows.
+	Source *arrow.Schema
 }
 
 // NormalizeSpec describes the operator that stores the current rows of a captured table.

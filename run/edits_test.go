@@ -67,10 +67,6 @@ var editable = map[string][]string{
 
 const history = "select k, count(*) n from events where k >= 0 group by k"
 
-// checksum is never edited either, and keeps all columns of orders stored. An edit that needs another column of a
-// table reads it again, and the job then stores it twice. That happens only to the small table kinds.
-const checksum = "select sum(k + v + w) from orders"
-
 var editCount = flag.Int("edits", 0, "number of edits in TestRandomEdits; 0: that of the tier")
 
 // editTrial edits a SQL job while its tables change, and compares all that it shows with Postgres.
@@ -110,8 +106,7 @@ func TestRandomEdits(t *testing.T) {
 
 func newEditTrial(t *testing.T, db *servertest.Database, seed uint64) *editTrial {
 	c := &editTrial{capturedTrial: &capturedTrial{r: rand.New(rand.NewPCG(seed, 0)), db: db, folder: t.TempDir()}}
-	c.versions = map[string]string{"totals": editable["totals"][0], "pairs": editable["pairs"][0], "history": history,
-		"checksum": checksum}
+	c.versions = map[string]string{"totals": editable["totals"][0], "pairs": editable["pairs"][0], "history": history}
 	c.copies, c.counts = map[string]int{}, map[string]int{}
 	c.allowed, c.shown = map[string]map[string]bool{}, map[string][]string{}
 	db.Exec(`create table orders (id int primary key, k int, v int, w int);

@@ -32,7 +32,7 @@ func resolve(job *sabot.Job, req startup.ResolveRequest) (*plan.Plan, error) {
 	start := sabot.Start{Earlier: req.Was.Decisions, Describe: req.Describe, Resnapshot: req.Resnapshot,
 		DisabledRules: req.DisabledRules}
 	if req.Last != nil {
-		start.Stored = upgrade.StoredColumns(req.Last, req.Was)
+		start.Stored = upgrade.StoredTables(req.Last, req.Was)
 	}
 	return job.Resolve(start)
 }

@@ -741,7 +741,7 @@ type Build struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The operators of views that readers do not see yet, and the sinks whose outputs stay open.
 	Results       []string        `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	Sources       []string        `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"` // that are read from the beginning for these results
+	Sources       []string        `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"` // whose rows are all read for these results
 	Backfills     []*Backfill     `protobuf:"bytes,3,rep,name=backfills,proto3" json:"backfills,omitempty"`
 	Replaced      []*ReplacedView `protobuf:"bytes,4,rep,name=replaced,proto3" json:"replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -812,7 +812,9 @@ type Backfill struct {
 	Operator string                 `protobuf:"bytes,1,opt,name=operator,proto3" json:"operator,omitempty"`
 	// In a manifest, the keys that have yet to be replayed: ascending, and not empty. In a report, the keys
 	// that have been.
-	Ranges        []*HashRange `protobuf:"bytes,2,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	Ranges []*HashRange `protobuf:"bytes,2,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// The stored rows may lack columns until the sources have caught up, so the replay must not begin.
+	Waits         bool `protobuf:"varint,3,opt,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -859,6 +861,13 @@ func (x *Backfill) GetRanges() []*HashRange {
 		return x.Ranges
 	}
 	return nil
+}
+
+func (x *Backfill) GetWaits() bool {
+	if x != nil {
+		return x.Waits
+	}
+	return false
 }
 
 // HashRange is a range of hash32 values.
@@ -8234,10 +8243,11 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aresults\x18\x01 \x03(\tR\aresults\x12\x18\n" +
 	"\asources\x18\x02 \x03(\tR\asources\x12;\n" +
 	"\tbackfills\x18\x03 \x03(\v2\x1d.sabot.checkpoint.v1.BackfillR\tbackfills\x12=\n" +
-	"\breplaced\x18\x04 \x03(\v2!.sabot.checkpoint.v1.ReplacedViewR\breplaced\"^\n" +
+	"\breplaced\x18\x04 \x03(\v2!.sabot.checkpoint.v1.ReplacedViewR\breplaced\"t\n" +
 	"\bBackfill\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x126\n" +
-	"\x06ranges\x18\x02 \x03(\v2\x1e.sabot.checkpoint.v1.HashRangeR\x06ranges\"+\n" +
+	"\x06ranges\x18\x02 \x03(\v2\x1e.sabot.checkpoint.v1.HashRangeR\x06ranges\x12\x14\n" +
+	"\x05waits\x18\x03 \x01(\bR\x05waits\"+\n" +
 	"\tHashRange\x12\x0e\n" +
 	"\x02lo\x18\x01 \x01(\x04R\x02lo\x12\x0e\n" +
 	"\x02hi\x18\x02 \x01(\x04R\x02hi\"\xd3\x01\n" +

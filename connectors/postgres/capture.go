@@ -95,7 +95,7 @@ func (t *capture) keyOf(row *tuple) (key []string) {
 
 // copied reports whether the snapshot has passed a row's key.
 func (t *capture) copied(row *tuple) bool {
-	return !t.at.Copying || t.order.compare(t.keyOf(row), t.at.After) <= 0
+	return t.at.hasAllRows() || t.order.compare(t.keyOf(row), t.at.After) <= 0
 }
 
 // appendRow decodes and appends a row. A value may not fit its Arrow type, such as NaN in a decimal.

@@ -176,6 +176,8 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	switch {
 	case (c.hasOld && len(c.old.kinds) != len(t.layout)) || (c.hasNew && len(c.new.kinds) != len(t.layout)):
 		return errMessage
+	case t.mismatch != "" && t.at.Refresh: // the change may be older than one of the added columns
+		return s.resnapshot(ctx, t, t.mismatch)
 	case t.mismatch != "" && (t.source.mirrors() || !t.at.Resync):
 		return t.altered("%s", t.mismatch)
 	case t.mismatch != "" && c.hasNew: // no snapshot will replace the change, so it is kept as a dead letter

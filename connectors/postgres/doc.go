@@ -19,6 +19,8 @@
 //	stream the log, and deliver chunks that end between transactions  stream.go, changes.go
 //	compare the catalog with the position, because the log has no DDL verify.go
 //
+// A copy that delays complete tables ends its session every few seconds, so that they keep advancing.
+//
 // The server computes the generated columns that the log lacks, for each chunk; see generated.go.
 //
 // The only state is each table's position, a JSON object with the LSN, evidence of its history,

@@ -49,11 +49,13 @@ type feed struct {
 	committed atomic.Pointer[position] // the last that the job has committed, if it follows the log
 	end       atomic.Uint64            // of the server's log, as of the last verification; 0: unknown
 	outage    atomic.Pointer[connectors.Outage]
+	waiting   atomic.Pointer[connectors.Outage] // set while a snapshot has waited long for open transactions
 
-	retries connectors.Retries
-	server  serverState    // as of the beginning of the session
-	queries *pgx.Conn      // for queries
-	stream  *pgconn.PgConn // for the log; nil while it is not being read
+	patience time.Duration // see awaitSnapshot
+	retries  connectors.Retries
+	server   serverState    // as of the beginning of the session
+	queries  *pgx.Conn      // for queries
+	stream   *pgconn.PgConn // for the log; nil while it is not being read
 
 	lsn, until  lsn       // as in position
 	history     history   // likewise
@@ -73,6 +75,8 @@ func newFeed(req connectors.LogRequest) *feed {
 		out:     make(chan delivery, queueDepth),
 		wake:    func() {},
 		since:   wall.Now(),
+
+		patience: minPatience,
 	}
 	for _, t := range tables {
 		f.tables = append(f.tables, newCapture(t))
@@ -132,7 +136,7 @@ func (f *feed) session(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return f.follow(ctx, 0)
+	return f.follow(ctx, 0, nil)
 }
 
 // rewind discards everything that was decoded since the last delivery.
@@ -161,13 +165,15 @@ func (f *feed) copying() bool {
 	return slices.ContainsFunc(f.tables, func(t *capture) bool { return t.at.Copying })
 }
 
-// inTransaction reports whether the decoded rows end inside a transaction. A resnapshot or an
-// atomic initial snapshot counts as a transaction, so that readers never see results over a partial
-// table.
+// inTransaction reports whether the decoded rows end inside a transaction.
 func (f *feed) inTransaction() bool {
-	return f.lsn < f.until || slices.ContainsFunc(f.tables, func(t *capture) bool {
-		return t.at.Copying && (t.at.Resync || t.AtomicSnapshot)
-	})
+	return f.lsn < f.until || slices.ContainsFunc(f.tables, (*capture).copiesAtomically)
+}
+
+// copiesAtomically reports whether a resnapshot or an atomic initial snapshot is in progress. Each counts as
+// a transaction, so that readers never see results over a partial table.
+func (t *capture) copiesAtomically() bool {
+	return !t.at.hasAllRows() && (t.at.Resync || t.AtomicSnapshot)
 }
 
 // publications returns the publications of all tables, or only of the tables that follow the log.

@@ -44,6 +44,8 @@ type position struct {
 	After    []string `json:"after,omitempty"`    // the last key that was copied; nil: none
 	Truncate bool     `json:"truncate,omitempty"` // rows returned earlier must be removed before the copy
 	Resync   bool     `json:"resync,omitempty"`   // a resnapshot is in progress
+	// Refresh means that the job has all rows during the copy, which adds the values of further columns.
+	Refresh bool `json:"refresh,omitempty"`
 
 	Table *definition `json:"table,omitempty"` // as last verified; nil before the snapshot
 }
@@ -64,4 +66,7 @@ func (p position) encode() connectors.Position {
 }
 
 // follows reports whether some of the table's rows depend on the log from LSN on.
-func (p position) follows() bool { return !p.Copying || p.After != nil }
+func (p position) follows() bool { return p.hasAllRows() || p.After != nil }
+
+// hasAllRows reports whether every change in the log applies to the rows returned so far.
+func (p position) hasAllRows() bool { return !p.Copying || p.Refresh }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -82,7 +83,7 @@ func (r *reader) Notify(wake func()) { r.feed.wake = wake }
 // Lag implements connectors.Lagger.
 func (r *reader) Lag() connectors.Lag {
 	lag := r.unread()
-	lag.Outage = r.feed.outage.Load()
+	lag.Outage = cmp.Or(r.feed.outage.Load(), r.feed.waiting.Load())
 	return lag
 }
 

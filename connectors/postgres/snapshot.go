@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,14 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/connectors"
+)
+
+// A copy that delays complete tables takes turns with the log. Each turn needs a new snapshot, and perhaps
+// a sort of the table, so it lasts several times as long as it took to get the first row.
+const (
+	minTurn     = 2 * time.Second
+	turnFactor  = 4
+	minPatience = time.Second
 )
 
 // snapshot copies the rows that are still to be copied, and leaves all tables at the snapshot's
@@ -24,6 +33,11 @@ func (f *feed) snapshot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	begin := f.beginSnapshot
+	var turn *copyTurn
+	if f.delaysTables() {
+		begin, turn = f.awaitSnapshot, &copyTurn{began: wall.Now()}
+	}
 	db, err := f.connect(ctx)
 	if err != nil {
 		return err
@@ -32,25 +46,78 @@ func (f *feed) snapshot(ctx context.Context) error {
 	at := slot.confirmed // without a copy, a slot created by the user marks the start
 	needsSnapshot := func(t *capture) bool { return t.Position != "" || !t.source.ChangesOnly }
 	if at == 0 || slices.ContainsFunc(f.tables, needsSnapshot) {
-		if at, err = f.beginSnapshot(ctx, db, slot.exists); err != nil {
+		if at, err = begin(ctx, db, slot.exists); err != nil {
 			return err
 		}
 	}
 	// Catch up first, so that earlier rows and newly copied rows belong to the same database state.
 	if f.lsn != 0 {
-		if err := f.follow(ctx, at); err != nil {
+		if err := f.follow(ctx, at, nil); err != nil {
 			return err
 		}
 	}
 	f.lsn, f.history = at, historyAt(f.server.origin, at)
 	for _, t := range f.tables {
 		if t.at.Copying {
-			if err := f.copyTable(ctx, db, t); err != nil {
+			if err := f.copyTable(ctx, db, t, turn); err != nil {
 				return err
 			}
 		}
 	}
 	return f.flush(ctx)
+}
+
+// delaysTables reports whether the copy holds up changes that the job could show.
+func (f *feed) delaysTables() bool {
+	hasAllRows := func(t *capture) bool { return t.at.hasAllRows() }
+	return slices.ContainsFunc(f.tables, hasAllRows) && !slices.ContainsFunc(f.tables, (*capture).copiesAtomically)
+}
+
+// copyTurn limits the time for which a copy keeps the log waiting. A nil turn never ends.
+type copyTurn struct{ began, ends time.Time }
+
+// isOver is called after each chunk of the copy.
+func (t *copyTurn) isOver() bool {
+	if t == nil {
+		return false
+	}
+	now := wall.Now()
+	if t.ends.IsZero() {
+		t.ends = now.Add(max(minTurn, turnFactor*now.Sub(t.began)))
+	}
+	return now.After(t.ends)
+}
+
+// awaitSnapshot is beginSnapshot for a copy that delays other tables. If open transactions keep the snapshot
+// waiting, it follows the log until they have ended, and returns errRestart: the log may have passed the
+// snapshot by then. The next attempt waits twice as long, because other transactions may always be open.
+func (f *feed) awaitSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) (lsn, error) {
+	var at lsn
+	var err error
+	attempt, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		at, err = f.beginSnapshot(attempt, db, temporary)
+	}()
+	defer func() {
+		cancel()
+		<-done
+	}()
+	timer := wall.NewTimer(f.patience)
+	defer timer.Stop()
+	select {
+	case <-done:
+		f.patience = minPatience
+		return at, err
+	case <-timer.C:
+	}
+	f.patience *= 2
+	if err := f.follow(ctx, 0, done); err != nil {
+		return 0, err
+	}
+	<-done
+	return 0, cmp.Or(err, f.restart(ctx))
 }
 
 // prepare checks the tables that have not been read yet and publishes them. It returns the state of
@@ -116,13 +183,18 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 		waiting = "the snapshot is waiting for the primary to log its open transactions; if the primary is idle, " +
 			"run select pg_log_standby_snapshot() there"
 	}
-	// A long wait counts as an outage until the first delivery, so that a run with --until-idle ends.
+	// A long wait counts as an outage, so that a run with --until-idle ends.
+	warned := make(chan struct{})
 	slow := time.AfterFunc(10*time.Second, func() {
 		f.log.Warn(waiting, "slot", f.slot)
-		f.outage.CompareAndSwap(nil, &connectors.Outage{Since: wall.Now(), Err: errors.New(waiting)})
+		f.waiting.Store(&connectors.Outage{Since: wall.Now(), Err: errors.New(waiting)})
+		close(warned)
 	})
 	row, err := queryText(ctx, conn, "CREATE_REPLICATION_SLOT "+name+" LOGICAL pgoutput"+options, 3)
-	slow.Stop()
+	if !slow.Stop() {
+		<-warned
+		f.waiting.Store(nil)
+	}
 	switch {
 	case sqlState(err) == limitExceeded:
 		return 0, invalid("a snapshot needs a free replication slot: drop an unused one, or raise " +
@@ -143,7 +215,7 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 }
 
 // copyTable copies the rest of a table in the order of its key, as the transaction of db sees it.
-func (f *feed) copyTable(ctx context.Context, db *pgx.Conn, t *capture) error {
+func (f *feed) copyTable(ctx context.Context, db *pgx.Conn, t *capture, turn *copyTurn) error {
 	if !t.at.follows() {
 		t.at.Table = nil
 	}
@@ -162,7 +234,7 @@ func (f *feed) copyTable(ctx context.Context, db *pgx.Conn, t *capture) error {
 		}
 	}
 	if wanted {
-		if err := f.copyRows(ctx, db, t); err != nil {
+		if err := f.copyRows(ctx, db, t, turn); err != nil {
 			return fmt.Errorf("copy table %s: %w", t.source.Table, err)
 		}
 	}
@@ -192,7 +264,8 @@ func lockTable(ctx context.Context, db *pgx.Conn, table string) error {
 	return nil
 }
 
-func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture) error {
+// copyRows returns errRestart if the turn ends before the table.
+func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture, turn *copyTurn) error {
 	var columns []string
 	for _, c := range t.at.Table.Columns {
 		columns = append(columns, c.Name)
@@ -208,13 +281,17 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture) error {
 	// On an error, closing the connection ends the query. Closing the result would read all its
 	// rows.
 	rows := db.PgConn().ExecParams(ctx, query, nil, nil, nil, nil)
+	op := connectors.OpInsert
+	if t.at.Refresh {
+		op = connectors.OpUpdate
+	}
 	var row tuple
 	for rows.NextRow() {
 		row.reset()
 		for _, v := range rows.Values() {
 			row.addNullable(v)
 		}
-		f.appendRow(t, connectors.OpInsert, &row)
+		f.appendRow(t, op, &row)
 		if !f.full() {
 			continue
 		}
@@ -222,6 +299,9 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture) error {
 		t.at.After, t.at.Truncate = t.keyOf(&row), len(t.order) == 0
 		if err := f.flush(ctx); err != nil {
 			return err
+		}
+		if !t.at.Truncate && turn.isOver() {
+			return errRestart
 		}
 	}
 	_, err := rows.Close()

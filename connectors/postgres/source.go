@@ -58,6 +58,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 			Log:         s.database().String() + " " + s.Slot,
 			ChangesOnly: s.ChangesOnly,
 			InsertsOnly: s.InsertsOnly,
+			Refresh:     s.refresh,
 		},
 	}
 }
@@ -152,6 +153,16 @@ func (s Source) Resnapshot(at connectors.Position) connectors.Position {
 		return p.encode() // the first snapshot is still to be taken
 	}
 	p.Resync, p.Table = true, nil
+	return p.encode()
+}
+
+// refresh implements connectors.Capture.Refresh.
+func (s Source) refresh(at connectors.Position) connectors.Position {
+	p, err := decodePosition(at)
+	if err != nil || p.Resync || (p.Copying && !p.Refresh) { // the job does not have all rows
+		return s.Resnapshot(at)
+	}
+	p.Copying, p.Refresh, p.After = true, true, nil
 	return p.encode()
 }
 

@@ -24,13 +24,14 @@ const (
 	quietInterval = 10 * time.Second
 )
 
-// errCaughtUp ends a stream at the LSN of a snapshot.
+// errCaughtUp ends a stream at the LSN of a snapshot, or when a snapshot can begin.
 var errCaughtUp = errors.New("the log has reached the snapshot")
 
 // logStream is the state of one replication connection.
 type logStream struct {
 	*feed
-	stopAt lsn // 0: never
+	stopAt    lsn // 0: never
+	interrupt <-chan struct{}
 
 	open     bool   // between the begin and the commit of a transaction, which commits at feed.lsn
 	xid      uint32 // of that transaction
@@ -47,9 +48,10 @@ type logStream struct {
 	verifyAt, statusAt time.Time
 }
 
-// follow reads the log, up to stopAt unless that is 0.
-func (f *feed) follow(ctx context.Context, stopAt lsn) (err error) {
-	s := &logStream{feed: f, stopAt: stopAt, streamed: checksum(f.publications(true))}
+// follow reads the log, up to stopAt unless that is 0. Once interrupt is closed, it stops between two
+// transactions.
+func (f *feed) follow(ctx context.Context, stopAt lsn, interrupt <-chan struct{}) (err error) {
+	s := &logStream{feed: f, stopAt: stopAt, interrupt: interrupt, streamed: checksum(f.publications(true))}
 	if err := s.verifyAll(ctx); err != nil {
 		return err
 	}
@@ -272,6 +274,11 @@ func (s *logStream) advance(ctx context.Context, at lsn) error {
 	}
 	if s.lsn = max(s.lsn, at); s.stopAt != 0 && s.lsn >= s.stopAt {
 		return errCaughtUp
+	}
+	select {
+	case <-s.interrupt:
+		return errCaughtUp
+	default:
 	}
 	// Chunks end between transactions where they can, because only there can a checkpoint follow.
 	completesTransaction := s.partial && !s.inTransaction()

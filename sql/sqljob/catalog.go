@@ -107,13 +107,20 @@ func (s *tableSource) definition(column string) (e plan.Expr) {
 	return e // proctime() has none
 }
 
-// isStoredIn reports whether rows with the given schema suffice to compute some columns of the table.
-func (s *tableSource) isStoredIn(stored *arrow.Schema, columns []string) bool {
+// isStoredIn reports whether the stored rows of a source suffice to compute some columns of the table. If extends
+// is set, they may first gain the columns that they lack.
+func (s *tableSource) isStoredIn(stored plan.StoredTable, columns []string, extends bool) bool {
 	for _, column := range columns {
 		for _, name := range s.definition(column).Columns() {
-			has, ok := stored.FieldsByName(name)
+			has, ok := stored.Columns.FieldsByName(name)
+			if !ok && (!extends || stored.Source == nil) {
+				return false
+			}
+			if !ok {
+				has, ok = stored.Source.FieldsByName(name) // or else it has been added to the table since
+			}
 			needs, _ := s.described.FieldsByName(name)
-			if !ok || types.ArrowName(has[0].Type) != types.ArrowName(needs[0].Type) {
+			if ok && types.ArrowName(has[0].Type) != types.ArrowName(needs[0].Type) {
 				return false
 			}
 		}

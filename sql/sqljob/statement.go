@@ -290,7 +290,8 @@ func (c *compiler) backfills(q *result, t *algebra.Table) bool {
 	return q.Shares[t.ID] != ""
 }
 
-// findShares returns statement.Shares: the captured tables of which the job stores all columns in use.
+// findShares returns statement.Shares: the captured tables of which the job stores, or can store, all columns
+// in use.
 func (c *compiler) findShares(q *result, root *algebra.Node) (shares map[string]string) {
 	used := map[*algebra.Table][]string{}
 	for _, n := range algebra.Scans(root) {
@@ -298,10 +299,11 @@ func (c *compiler) findShares(q *result, root *algebra.Node) (shares map[string]
 			used[n.Table] = append(used[n.Table], algebra.ColumnsOf(n.Exprs...)...)
 		}
 	}
+	extends := len(c.Resnapshot) == 0 // a start that reads tables again converts no stored rows
 	for t, columns := range used {
 		for _, name := range slices.Sorted(maps.Keys(c.Stored)) {
 			isSame := c.Earlier[sourceKey+name] == t.ID && !slices.Contains(c.Resnapshot, name)
-			if !isSame || !c.sources[t].isStoredIn(c.Stored[name], columns) {
+			if !isSame || !c.sources[t].isStoredIn(c.Stored[name], columns, extends) {
 				continue
 			}
 			if shares == nil {

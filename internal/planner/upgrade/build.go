@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -17,22 +16,6 @@ import (
 // A result starts over if all its operators are new, up to sources that are read from the beginning and
 // backfills that replay stored rows. It then gets all of its input, and is built in the background; see
 // pb.Build. The state of its earlier definition is not a loss if that could be built again in the same way.
-
-// StoredColumns returns the columns of the captured tables whose rows a backfill can replay, by source.
-// A table without a key is left out: its rows are stored by the columns in use, which any edit may change.
-func StoredColumns(manifest *pb.Manifest, p *plan.Plan) map[string]*arrow.Schema {
-	all := map[string]*arrow.Schema{}
-	for _, n := range p.Nodes {
-		t := tableOf(manifest.Tables, n.Name)
-		if n.Normalize == nil || n.Normalize.Duplicates || t == nil {
-			continue
-		}
-		if rows, err := storedFields(t); err == nil {
-			all[n.Normalize.Source] = arrow.NewSchema(rows.Fields, nil)
-		}
-	}
-	return all
-}
 
 // planStarts finds the nodes that start over.
 func (d *decider) planStarts() {
@@ -91,7 +74,9 @@ func (d *decider) backfillNode(was, n *plan.Node) {
 	hasRows := d.kept[stored.Name] != nil && d.stored[stored.Name] > 0
 	switch {
 	case was == nil && hasRows:
-		d.build.Backfills = append(d.build.Backfills, checkpoint.NewBackfill(n.Name))
+		progress = checkpoint.NewBackfill(n.Name)
+		progress.Waits = stored.Normalize != nil && d.staysInBuild(stored.Normalize.Source)
+		d.build.Backfills = append(d.build.Backfills, progress)
 		d.report(n.Name, "", New, "it starts with the stored rows of %q", stored.Label())
 		return
 	case progress == nil || d.kept[stored.Name] == nil: // all changes pass
@@ -102,6 +87,11 @@ func (d *decider) backfillNode(was, n *plan.Node) {
 		d.build.Backfills = append(d.build.Backfills, progress)
 	}
 	d.stateless(was, n)
+}
+
+// staysInBuild reports whether a source that continues has rows to read for a build.
+func (d *decider) staysInBuild(source string) bool {
+	return d.extended[source] != nil || slices.Contains(d.manifest.GetBuild().GetSources(), source)
 }
 
 // isReplaying reports whether a backfill has rows left to replay under the new plan.
@@ -149,14 +139,16 @@ func (d *decider) owns(destination string) bool {
 // see meanwhile.
 func (d *decider) planBuild() {
 	for _, n := range d.now.Plan.Nodes {
+		if n.Source != nil && d.staysInBuild(n.Name) {
+			d.build.Sources = append(d.build.Sources, n.Name)
+		}
 		stillBuilding := checkpoint.Building(d.manifest, n.Name)
 		if !stillBuilding && !d.startsHidden(n) {
 			continue
 		}
 		d.build.Results = append(d.build.Results, n.Name)
 		for _, source := range d.now.Plan.SourcesOf(n) {
-			readsAnew := d.isNew(source) || d.rebuilt[source.Name] ||
-				slices.Contains(d.manifest.GetBuild().GetSources(), source.Name)
+			readsAnew := d.isNew(source) || d.rebuilt[source.Name]
 			if readsAnew && !slices.Contains(d.build.Sources, source.Name) {
 				d.build.Sources = append(d.build.Sources, source.Name)
 			}

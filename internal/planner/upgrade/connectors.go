@@ -69,9 +69,12 @@ func (d *decider) source(was, n *plan.Node) {
 		kept := proto.Clone(old).(*pb.Source)
 		kept.Schema, kept.Unread = now.Schema, nil
 		d.edit.Sources = append(d.edit.Sources, kept)
-		if was == n {
+		switch {
+		case was == n:
 			d.report(n.Name, "", New, "it continues from the positions at which it was removed")
-		} else {
+		case d.extended[n.Name] != nil:
+			d.extend(n, kept.Splits[0])
+		default:
 			d.connector(was, n, was.Name, n.Name)
 		}
 		return

@@ -58,6 +58,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 	d.edit.Suspended = proto.CloneOf(&pb.Manifest{Suspended: manifest.Suspended}).Suspended
 	// Rebuilds are planned first, because they override the decisions on individual operators.
 	d.planStarts()
+	d.planExtensions()
 	d.planRebuild()
 	for _, n := range now.Plan.Nodes {
 		d.node(n)

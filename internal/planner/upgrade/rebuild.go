@@ -157,13 +157,13 @@ func (d *decider) intact(was, n *plan.Node) bool {
 	return true
 }
 
-// hasColumns reports whether the earlier rows of a captured table had the columns that are read now.
+// hasColumns reports whether the earlier rows of a captured table had the columns that are read now, or get them.
 func (d *decider) hasColumns(n *plan.Node) bool {
 	was := columnsOf(d.manifest.Described, n.Name)
 	if was == columnsOf(d.now.Described, n.Name) {
 		return true
 	}
-	isNew := func(f arrow.Field) bool { return !listsColumn(was, f) }
+	isNew := func(f arrow.Field) bool { return !listsColumn(was, f) && !slices.Contains(d.extended[n.Name], f.Name) }
 	return d.avoidRebuild && n.Source.Capture.Normalized &&
 		!slices.ContainsFunc(d.now.Nodes[n.Name].Out.Columns.Fields(), isNew)
 }

@@ -105,8 +105,8 @@ func (d *decider) evolveField(n *plan.Node, input int, t *pb.Table, f arrow.Fiel
 		if added == nil && !arrow.TypeEqual(was, f.Type) {
 			d.report(n.Name, t.Label, Changed, "%s: stored values are converted", change)
 		}
-	} else if types.LayoutOf(f.Type) == types.Null {
-		return nil
+	} else if types.LayoutOf(f.Type) == types.Null || (n.Normalize != nil && d.extended[n.Normalize.Source] != nil) {
+		return nil // no result sees its placeholders
 	}
 	for _, fields := range added {
 		path, fill, value := fieldPath(f.Name, fields), null, "null"

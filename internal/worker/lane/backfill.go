@@ -2,18 +2,27 @@ package lane
 
 import (
 	"slices"
+	"sync/atomic"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // backfillNode is a node whose operator is an operator.Backfiller.
 type backfillNode struct {
 	*node
-	of string // the node whose rows it replays
+	of       string                       // the node whose rows it replays
+	manifest *atomic.Pointer[pb.Manifest] // the latest committed one
 }
 
 func (n backfillNode) unfinished() bool { return n.op.(operator.Backfiller).Unfinished() }
+
+// ready reports whether the node has rows to replay, and need not wait for its source.
+func (n backfillNode) ready() bool {
+	return n.unfinished() && !checkpoint.BackfillOf(n.manifest.Load(), n.name).GetWaits()
+}
 
 // backfilling reports whether the lane has stored rows left to replay.
 func (l *lane) backfilling() bool { return slices.ContainsFunc(l.backfills, backfillNode.unfinished) }
@@ -33,7 +42,7 @@ func (l *lane) replayed() (all []*pb.Backfill) {
 // backfill replays some stored rows, and reports whether it did. Like a source, it pauses under
 // backpressure and during a hold. If input is waiting, it takes at most half of the lane's time.
 func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
-	i := slices.IndexFunc(l.backfills, backfillNode.unfinished)
+	i := slices.IndexFunc(l.backfills, backfillNode.ready)
 	if i < 0 || l.backpressure.blocked() || l.snapshots.hold.Load() {
 		return false, nil
 	}
@@ -63,4 +72,12 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 		l.progress.notify()
 	}
 	return true, nil
+}
+
+// onlyBuilds reports whether all results of a source are hidden until it has caught up.
+func onlyBuilds(manifest *pb.Manifest, p *plan.Plan, source *plan.Node) bool {
+	isVisible := func(n *plan.Node) bool {
+		return n.IsResult() && !checkpoint.Building(manifest, n.Name) && slices.Contains(p.SourcesOf(n), source)
+	}
+	return slices.Contains(manifest.GetBuild().GetSources(), source.Name) && !slices.ContainsFunc(p.Nodes, isVisible)
 }

@@ -250,6 +250,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			scheduler:    newSplitScheduler(b.stages[st.ID].n, b.opt.Memory),
 			wake:         make(chan struct{}, 1),
 			found:        checkpoint.Discoveries(b.manifest),
+			awaited:      checkpoint.BackfillWaits(b.manifest),
 			request:      b.openRequest(),
 		}
 		l.summary = l.summaryAtBarrier
@@ -325,6 +326,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			to:           heads[src.Spec.ID],
 			sent:         base.NoTime,
 			peers:        b.peers[src.Spec.Name],
+			hidden:       onlyBuilds(b.manifest, b.opt.Graph.Plan, b.opt.Graph.Plan.Node(src.Spec.Name)),
 		}
 		var err error
 		if in.time, err = stateless.NewTimeAssigner(src.Spec.TimeSpec(), src.Out.Columns); err != nil {

@@ -74,7 +74,7 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 		SkipLost: s.in.spec.SkipLost,
 
 		Described:      s.in.described,
-		AtomicSnapshot: s.in.normalized(),
+		AtomicSnapshot: s.in.normalized() && !s.in.hidden,
 		KeepsInvalid:   s.in.normalized(),
 	}
 	if s.in.spec.Capture != nil {

@@ -68,7 +68,7 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 		ended:     l.ended,
 	}
 	p.watermarks = slices.Clone(l.watermarks)
-	p.backfills, p.behind = l.replayed(), l.backfilling()
+	p.backfills, p.behind = l.replayed(), slices.ContainsFunc(l.backfills, backfillNode.ready)
 	l.dropped = 0
 	l.dirty.Store(false)
 	// State is frozen after the flush, so that it matches the rows that have been emitted.

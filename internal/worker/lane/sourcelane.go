@@ -41,6 +41,7 @@ type sourceLane struct {
 	reads        uint64        // logical clock for LRU order
 	found        uint64        // discovery count that splits reflects
 	behind       int           // splits that have not caught up with their input since the lane started
+	awaited      bool          // a backfill waits for a checkpoint at which the lane has caught up
 	caughtUp     atomic.Uint64 // as in pb.Progress
 }
 
@@ -219,6 +220,9 @@ func (l *sourceLane) caught(s *activeSplit) {
 // passed on.
 func (l *sourceLane) noteCaughtUp() {
 	if l.behind == 0 && !l.replaying() && l.caughtUp.Swap(l.found+1) != l.found+1 {
+		if l.awaited {
+			l.dirty.Store(true)
+		}
 		l.progress.notify()
 	}
 }

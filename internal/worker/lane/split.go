@@ -26,7 +26,8 @@ import (
 // sourceInput is one source as read by one lane.
 type sourceInput struct {
 	name         string
-	index        int // among the sources of the job
+	hidden       bool // readers see none of its results before it has caught up
+	index        int  // among the sources of the job
 	spec         *plan.SourceSpec
 	impl         connectors.Source
 	schema       *arrow.Schema // of the columns that are read

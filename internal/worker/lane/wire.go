@@ -144,7 +144,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		l.tickers = append(l.tickers, node)
 	}
 	if len(unreplayed) > 0 {
-		l.backfills = append(l.backfills, backfillNode{node, b.opt.Graph.Nodes[spec.Inputs[0]].Spec.Name})
+		l.backfills = append(l.backfills, backfillNode{node, b.opt.Graph.Nodes[spec.Inputs[0]].Spec.Name, &b.set.manifest})
 	}
 	if n.Out.Late {
 		return lateTarget{node}, nil
