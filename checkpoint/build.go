@@ -177,12 +177,26 @@ func DescribeBuild(manifest *pb.Manifest) string {
 	return fmt.Sprintf("rows read so far: %d", rows)
 }
 
-// BuildingResults returns the users' names of the views and sinks that are being built.
-func BuildingResults(manifest *pb.Manifest) (labels []string) {
-	for _, operator := range manifest.GetBuild().GetResults() {
-		labels = append(labels, LabelOf(manifest, operator))
+// BuildSummary describes the results that an edit is building.
+type BuildSummary struct {
+	Results  []string `json:"results"`  // the users' names of the views and sinks
+	Progress string   `json:"progress"` // as from DescribeBuild
+}
+
+// SummarizeBuild returns nil unless some results are being built.
+func SummarizeBuild(manifest *pb.Manifest) *BuildSummary {
+	if len(manifest.GetBuild().GetResults()) == 0 {
+		return nil
 	}
-	return labels
+	s := &BuildSummary{Progress: DescribeBuild(manifest)}
+	for _, operator := range manifest.Build.Results {
+		s.Results = append(s.Results, LabelOf(manifest, operator))
+	}
+	return s
+}
+
+func (s *BuildSummary) String() string {
+	return fmt.Sprintf("%s (%s)", strings.Join(s.Results, ", "), s.Progress)
 }
 
 // Owns reports whether a destination holds only rows of the manifest's run.

@@ -41,6 +41,7 @@ type Summary struct {
 	Splits        []SplitSummary `json:"splits"`
 	UnknownFields []UnknownField `json:"unknown_fields,omitempty"`
 	Warnings      []string       `json:"warnings,omitempty"` // see InputWarnings
+	Building      *BuildSummary  `json:"building,omitempty"`
 }
 
 // UnknownField is a record field that was ignored because it is not in the source's schema.
@@ -97,6 +98,7 @@ func Summarize(manifest *pb.Manifest) *Summary {
 		Watermark:   WatermarkText(Watermark(manifest)),
 		Splits:      []SplitSummary{},
 		Warnings:    InputWarnings(manifest),
+		Building:    SummarizeBuild(manifest),
 	}
 	if s.Finished {
 		at := Instant(manifest.FinishedUs)

@@ -485,7 +485,7 @@ func (c *editTrial) settle() {
 				return false
 			}
 		}
-		difference = "the job is still building " + strings.Join(checkpoint.BuildingResults(manifest), ", ")
+		difference = fmt.Sprint("the job is still building ", checkpoint.SummarizeBuild(manifest))
 		isUnpublished := func(o *pb.Output) bool { return o.Closed }
 		return manifest.GetTerm() > c.term && manifest.Build == nil && !slices.ContainsFunc(manifest.Outputs, isUnpublished)
 	}, func() string { return difference + "\n" + c.stuck() })

@@ -3,6 +3,7 @@ package sql
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -36,10 +37,13 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 		if kind := base.KindOf(err); err != nil && kind != base.Invalid && kind != base.Corrupt {
 			return nil, err // a single unreadable job fails only the queries that name it
 		}
-		freshness := func() (view.Freshness, error) { return x.freshnessOf(ctx, job) }
 		for _, v := range views {
+			freshness := func() (view.Freshness, error) {
+				f, err := x.freshnessOf(ctx, job)
+				return f.Of(v), err
+			}
 			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
-				Columns: v.Schema, Query: v.Query, Freshness: freshness})
+				Columns: v.Schema, Query: v.Query, Building: v.Building, Freshness: freshness})
 		}
 	}
 	return all, nil
@@ -53,6 +57,10 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 		return nil, err
 	}
 	x.warnOfOmissions(job, v)
+	if v.Earlier != nil {
+		x.warn(fmt.Sprintf("view %s.%s has the rows of its earlier definition as of %s, until the new one is built (%s)",
+			job, v.Name, v.Earlier.Committed.UTC().Format(time.RFC3339), v.Building))
+	}
 	if err := x.warnOfFailure(ctx, job, v.Name); err != nil {
 		return nil, err
 	}

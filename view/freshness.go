@@ -58,6 +58,21 @@ func (v *View) Freshness(ctx context.Context) (Freshness, error) {
 	return f, nil
 }
 
+// Of returns the freshness of one of the checkpoint's views, which differs from that of its job only while the
+// view is being built. Its lag is then unknown, unless it has the rows of an earlier definition.
+func (f Freshness) Of(m *Materialized) Freshness {
+	switch {
+	case m.Earlier != nil:
+		f.Checkpoint, f.Committed = m.Earlier.Checkpoint, m.Earlier.Committed
+		if f.State != Retained {
+			f.Lag = max(f.Lag, m.view.store.Clock.Now().Sub(f.Committed))
+		}
+	case m.Building != "":
+		f.Lag = -1
+	}
+	return f
+}
+
 // Failure returns only the Error of Freshness, which saves a request.
 func (v *View) Failure(ctx context.Context) (string, error) {
 	s := v.current()

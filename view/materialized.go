@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -39,10 +40,18 @@ type Materialized struct {
 	// Building says how far an edit has built the view, as in "40% done", and is empty once it is complete.
 	// Until then, a changed view has the last rows of its earlier definition, and a new one cannot be read.
 	Building string
+	// Earlier is set while the view has these earlier rows, which no longer advance.
+	Earlier *Earlier
 
 	view  *View
 	snap  *version
 	table *table
+}
+
+// Earlier identifies the last checkpoint of a view's earlier definition.
+type Earlier struct {
+	Checkpoint uint64
+	Committed  time.Time
 }
 
 // Materialized returns the job's materialized views, in the order of its graph. A later Refresh does
@@ -62,6 +71,7 @@ func (v *View) Materialized() (all []*Materialized, err error) {
 			if t, err = replacedTable(earlier); err != nil {
 				return nil, err
 			}
+			m.Earlier = &Earlier{earlier.Epoch, time.UnixMicro(earlier.CommittedUs)}
 			m.Rows = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.Name].Rows
 		}
 		m.use(t)

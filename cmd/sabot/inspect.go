@@ -81,6 +81,9 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 			orDash(sp.Watermark), text.Snip(sp.Position, 200, "...")})
 	}
 	t.Render()
+	if s.Building != nil {
+		fmt.Fprintln(w, "build:", s.Building)
+	}
 	for _, backlog := range slowSinks {
 		fmt.Fprintln(w, "slow:", backlog)
 	}

@@ -52,6 +52,9 @@ func printStatus(w io.Writer, s *status.Job) {
 	if s.ExchangeBytes > 0 {
 		fmt.Fprintf(w, "%s in transit between workers\n", size(s.ExchangeBytes))
 	}
+	if s.Building != nil {
+		printWrapped(w, "build: ", s.Building.String())
+	}
 	for _, why := range s.Stuck {
 		printWrapped(w, "stuck: ", why)
 	}

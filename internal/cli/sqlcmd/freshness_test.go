@@ -1,6 +1,7 @@
 package sqlcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,11 +18,12 @@ import (
 // watchedJob is a job j over a watched folder, with the view total.
 type watchedJob struct {
 	*testing.T
-	dir string
+	dir   string
+	total string // the expression of its view; empty: the sum
 }
 
 func newWatchedJob(t *testing.T) watchedJob {
-	j := watchedJob{t, t.TempDir()}
+	j := watchedJob{T: t, dir: t.TempDir()}
 	j.add("1.csv", "n\n5\n")
 	return j
 }
@@ -36,7 +38,7 @@ func (j watchedJob) add(name, rows string) {
 func (j watchedJob) run(ctx context.Context, opt run.Options) error {
 	job := sqljob.Parse("j.sql", fmt.Sprintf(`
 		create table numbers (n int) with (connector = 'file', url = '%s/in/', format = 'csv', watch = '1s');
-		create materialized view total as select sum(n) from numbers`, j.dir), nil)
+		create materialized view total as select %s from numbers`, j.dir, cmp.Or(j.total, "sum(n)")), nil)
 	opt.Bucket, opt.Partitions, opt.FailOnBadRecord = j.dir+"/bucket", 1, true
 	_, err := run.Run(ctx, job, opt)
 	return err
@@ -113,4 +115,37 @@ func TestCatalogHasTheQueryOfAView(t *testing.T) {
 	} {
 		j.want(query, "select sum(n) from numbers")
 	}
+}
+
+func TestReplacedViewShowsItsOwnCheckpoint(t *testing.T) {
+	j := newWatchedJob(t)
+	j.add("2.csv", "n\n"+strings.Repeat("1\n", 5000))
+	if err := j.run(t.Context(), run.Options{UntilIdle: true}); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := j.ask("select checkpoint, committed_at from sabot_views")
+
+	j.total = "sum(2 * n)"
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- j.run(ctx, run.Options{Rate: 50}) }()
+	tier.Wait(t, "the build to begin", func() bool {
+		rows, _ := j.ask("select building like '% done' from sabot_views")
+		return rows == "t"
+	})
+	stop()
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	j.want("select checkpoint, committed_at from sabot_views where lag > '0'", before)
+	const warning = "WARNING: view j.total has the rows of its earlier definition"
+	if rows, got := j.ask("select * from j.total"); rows != "5005" || !strings.HasPrefix(got, warning) {
+		t.Errorf("got %q and %q, want the earlier rows and a warning", rows, got)
+	}
+
+	if err := j.run(t.Context(), run.Options{UntilIdle: true}); err != nil {
+		t.Fatal(err)
+	}
+	j.want("select building is null, sum from sabot_views, j.total", "t,10010")
 }

@@ -86,6 +86,7 @@ func Of(r *controlpb.StatusReply) *Job {
 		Slow:           append([]string{}, r.Slow...),
 		HotKeys:        r.HotKeys,
 		Warnings:       sum.Warnings,
+		Building:       sum.Building,
 		Workers:        []Worker{},
 		Splits:         []Split{},
 		Partitions:     []Partition{},

@@ -34,6 +34,7 @@ type Relation struct {
 	Query        string   // of a view
 	Lengths      []int    // by column: the n of varchar(n), or 0; may be nil
 	Bytes        *int64   // of the rows in memory; nil if they are elsewhere
+	Building     string   // as in view.Materialized
 	// Freshness reads the bucket. It is nil unless the relation is the view of a job.
 	Freshness func() (view.Freshness, error)
 

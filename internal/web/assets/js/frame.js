@@ -166,9 +166,10 @@ function past({ address, job }) {
 function health(job) {
   const { mark, word, tone } = states[job.state] ?? states.unknown;
   const { sentence, reasons } = verdict(job);
-  const { stuck, failure, problems = [], warnings = [] } = job.status;
+  const { stuck, failure, building, problems = [], warnings = [] } = job.status;
   const item = (label, tone, text) => h("li", null, h("b", { class: tone }, label), h("span", null, text));
   const items = [
+    ...(building ? [item("build", "calm", `${building.results.join(", ")} (${building.progress})`)] : []),
     ...reasons.map((r) => (stuck.includes(r) ? item("stuck", "bad", r) : item("slow", "warn", r))),
     ...problems.map((p) => item("check", "warn", p)),
     ...warnings.slice(-5).map((w) => item("input", "warn", w)),
