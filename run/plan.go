@@ -86,7 +86,7 @@ func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifes
 		d = *changed
 	} else if err == nil {
 		for _, n := range env.Job.Outline.Nodes {
-			d.Items = append(d.Items, upgrade.Item{Operator: n.Name, Label: n.Label()})
+			d.Items = append(d.Items, upgrade.Unchanged(manifest, n))
 		}
 	}
 	refused, ok := errors.AsType[*startup.ResumeError](err)

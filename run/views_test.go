@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -196,12 +197,20 @@ func TestChangedViews(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			source, bucket := newViewSource(600), mem.New()
-			if _, err := Run(t.Context(), viewJob(source, c.before), Options{Store: bucket, UntilIdle: true}); err != nil {
+			source, bucket, folder := newViewSource(600), mem.New(), t.TempDir()
+			job := func(edit func(rows, counts *sabot.Stream)) *sabot.Job {
+				return viewJob(source, func(rows, counts *sabot.Stream) {
+					rows.Sink("copy", file.Sink{URL: folder}) // it would repeat its rows, so the source is not read again
+					if edit != nil {
+						edit(rows, counts)
+					}
+				})
+			}
+			if _, err := Run(t.Context(), job(c.before), Options{Store: bucket, UntilIdle: true}); err != nil {
 				t.Fatal(err)
 			}
 			source.here.Store(source.count())
-			_, err := Run(t.Context(), viewJob(source, c.after), Options{Store: bucket})
+			_, err := Run(t.Context(), job(c.after), Options{Store: bucket})
 			if err == nil {
 				_, _, err = checkViews(t, bucket, source)
 			}

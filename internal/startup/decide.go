@@ -2,11 +2,13 @@ package startup
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
@@ -21,16 +23,20 @@ func Decide(facts Facts, flags Flags) Decision {
 	d.Notices = slices.Clip(d.Notices) // the attempts must not append to the same array
 	asked := attempt{Decision: d, basis: basis{flags: d.Flags, input: facts.Input}, facts: &facts}
 	first := asked.decide()
-	if first.Refusal == nil || first.Change == nil || first.Change.Resnapshot == nil || flags.Drain {
+	if first.Needs != nil || first.Change == nil || first.Change.Resnapshot == nil || flags.Drain {
 		return first
 	}
 
-	// A rollout cannot pass a flag once, so take the snapshots that it needs if nothing is lost.
+	// A rollout cannot pass a flag once, so read the sources again that it needs, if nothing is lost.
 	retry := d.Flags
 	retry.Resnapshot, retry.AllowStateLoss = first.Change.Resnapshot, false
 	unasked := attempt{Decision: d, basis: basis{flags: retry, input: facts.InputForSnapshots}, facts: &facts,
 		forSnapshots: true}
 	second := unasked.decide()
+	hasNoInput := errors.Is(second.Refusal, connectors.ErrNoInput)
+	if hasNoInput || (second.Refusal != nil && first.Refusal == nil) {
+		return first
+	}
 	if second.Change == nil {
 		second.Change = first.Change
 	} else if second.Change.Verdict() >= upgrade.Dropped {

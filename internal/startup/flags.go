@@ -66,9 +66,10 @@ func DiscovererOf(source *plan.Node) connectors.Discoverer {
 	return nil
 }
 
-// rereads reports whether n is a source of change events that is read again from the beginning.
+// rereads reports whether n is a source without snapshots that is read again from the beginning.
 func (f Flags) rereads(n *plan.Node) bool {
-	return connectors.OfSource(n.Impl).Changes && slices.Contains(f.Resnapshot, n.Name)
+	_, isCaptured := connectors.AsCapture(n.Impl)
+	return !isCaptured && slices.Contains(f.Resnapshot, n.Name)
 }
 
 // resnapshots reports whether n is downstream of a table that is being resnapshotted.

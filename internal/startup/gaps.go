@@ -29,7 +29,7 @@ func (r findGaps) find(ctx context.Context, env *Env) (map[string]string, error)
 		readsSame := func(s *pb.Source) bool { return p.Node(s.Name).Source.Identity == source.Source.Identity }
 		isAdded := func(s *pb.Source) bool {
 			resumes := checkpoint.SuspendedOf(old.Suspended, s.Name, source.Source.Identity) != nil
-			return readsSame(s) && was.Node(s.Name) == nil && !resumes
+			return readsSame(s) && ((was.Node(s.Name) == nil && !resumes) || r.flags.rereads(p.Node(s.Name)))
 		}
 		// A source that continues lists its input relative to what it has read, so it must be asked anew.
 		var listing *pb.Source

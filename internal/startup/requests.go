@@ -57,6 +57,7 @@ func (r describeInput) String() string {
 // findGaps asks for Input.Gaps.
 type findGaps struct {
 	input   *Input
+	flags   Flags
 	old     *pb.Manifest
 	sources []*pb.Source // of the new plan
 }

@@ -107,7 +107,7 @@ func (a *attempt) compareState(old *pb.Manifest, graph *planner.Graph) (upgrade.
 		return upgrade.Decision{}, err
 	}
 	if job.Gaps == nil {
-		return upgrade.Decision{}, need{findGaps{a.input, old, job.Sources}}
+		return upgrade.Decision{}, need{findGaps{a.input, a.flags, old, job.Sources}}
 	}
 	d, err := upgrade.Decide(old, job)
 	converts := len(d.Rewrites)+len(d.Backfills) > 0

@@ -146,6 +146,9 @@ func (d *decider) planBuild() {
 		if !stillBuilding && !d.startsHidden(n) {
 			continue
 		}
+		if stillBuilding && !d.startsHidden(n) {
+			d.items = append(d.items, Unchanged(d.manifest, n))
+		}
 		d.build.Results = append(d.build.Results, n.Name)
 		for _, source := range d.now.Plan.SourcesOf(n) {
 			readsAnew := d.isNew(source) || d.rebuilt[source.Name]
@@ -162,6 +165,15 @@ func (d *decider) planBuild() {
 	}
 }
 
+// Unchanged returns the item for a node that continues as it is, perhaps in a build.
+func Unchanged(manifest *pb.Manifest, n *plan.Node) Item {
+	i := Item{Operator: n.Name, Label: n.Label()}
+	if checkpoint.Building(manifest, n.Name) {
+		i.Reason, i.summary = fmt.Sprintf("it is still being built (%s)", checkpoint.DescribeBuild(manifest)), true
+	}
+	return i
+}
+
 // startsHidden reports whether a node is a result that must not be seen half built. A new copy of a table
 // may grow visibly, because holding it back would make its whole snapshot one transaction.
 func (d *decider) startsHidden(n *plan.Node) bool {
@@ -169,7 +181,10 @@ func (d *decider) startsHidden(n *plan.Node) bool {
 		return d.starts[n.Name] || d.rebuilds(n)
 	}
 	isReplaced := slices.ContainsFunc(d.replaced, func(r replacement) bool { return r.sink == n.Name })
-	return n.Sink != nil && d.restarts[n.Name] && (isReplaced || d.upserts(n))
+	if d.restarts[n.Name] {
+		return n.Sink != nil && (isReplaced || d.upserts(n))
+	}
+	return isReplaced && slices.ContainsFunc(d.now.Plan.SourcesOf(n), isStream) // a snapshot is one transaction
 }
 
 // keepVisibleRows keeps the rows that readers see under the name of a view, if there are any.

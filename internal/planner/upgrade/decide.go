@@ -49,6 +49,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 		kept:         map[string]*pb.Table{},
 		stored:       storedRows(manifest),
 		emptied:      map[string]bool{},
+		beginsLate:   map[string]bool{},
 		build:        &pb.Build{},
 	}
 	if err := json.Unmarshal(manifest.Plan, &d.was); err != nil {
@@ -86,7 +87,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 			d.edit.Operators = append(d.edit.Operators, o)
 		}
 	}
-	out := Decision{Backfills: d.backfills, replaced: d.replaced, starts: d.starts, Resnapshot: d.routineSnapshots()}
+	out := Decision{Backfills: d.backfills, replaced: d.replaced, starts: d.starts, Resnapshot: d.sourcesToReread()}
 	for _, t := range d.tables {
 		if r := d.rewrites[t.Name]; r != nil && d.kept[t.Name] != nil {
 			out.Rewrites = append(out.Rewrites, r)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -71,7 +72,7 @@ type Job struct {
 	Partitions int                       // partitions per stage, for a job without keyed stages so far
 	Nodes      map[string]*operator.Node // the bound nodes, by name
 	Described  []*pb.Described           // the columns of each node
-	Resnapshot []string                  // captured tables that the user wants read again
+	Resnapshot []string                  // sources that are read again
 	// Damaged is set if state cannot be read. The results of the tables in Resnapshot are then rebuilt
 	// instead of corrected.
 	Damaged bool
@@ -99,8 +100,8 @@ type Decision struct {
 	Rewrites  []*evolve.Rewrite
 	Backfills []Backfill
 
-	// Resnapshot names the captured tables whose missing snapshots are a reason for the refusal, if
-	// the caller may take them unasked.
+	// Resnapshot names sources that the caller may read again unasked, to avoid a loss or a refusal. It must
+	// then decide again, because only that shows whether they still have all their input.
 	Resnapshot []string
 
 	edit     checkpoint.Change
@@ -150,9 +151,10 @@ type decider struct {
 	kept     map[string]*pb.Table // old tables whose references are kept, by name
 	stored   map[string]int64     // stored rows by table
 	// emptied holds the operators whose state is dropped.
-	emptied  map[string]bool
-	rebuilt  map[string]bool // captured tables whose results are computed again
-	replaced []replacement   // sinks whose rows the rebuilt results replace
+	emptied    map[string]bool
+	beginsLate map[string]bool // new views that lack the earlier rows of their input
+	rebuilt    map[string]bool // sources whose results are computed again
+	replaced   []replacement   // sinks whose rows the rebuilt results replace
 
 	starts   map[string]bool // nodes of the new plan that start over; see build.go
 	restarts map[string]bool // the keyed sinks among them, and their own steps
@@ -257,4 +259,10 @@ func columnsOf(nodes []*pb.Described, name string) string {
 // mirrors reports whether n is a source that can read its whole table again.
 func mirrors(n *plan.Node) bool {
 	return n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly
+}
+
+// isStream reports whether n is a source that follows no table.
+func isStream(n *plan.Node) bool {
+	_, isCaptured := connectors.AsCapture(n.Impl)
+	return n.Source != nil && n.Source.Capture == nil && !isCaptured
 }

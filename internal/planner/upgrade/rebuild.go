@@ -18,10 +18,11 @@ import (
 // is combined with.
 func (d *decider) planRebuild() {
 	d.rebuilt = map[string]bool{}
-	// Change events have no snapshot, and can only be read again. A snapshot needs intact state, with
+	// Streams and change events have no snapshot, and can only be read again. A snapshot needs intact state, with
 	// which it is compared.
 	for _, name := range d.now.Resnapshot {
-		if n := d.now.Plan.Node(name); n != nil && mirrors(n) && (n.Source.Capture.Events || d.now.Damaged) {
+		n := d.now.Plan.Node(name)
+		if n != nil && (isStream(n) || (mirrors(n) && (n.Source.Capture.Events || d.now.Damaged))) {
 			d.rebuilt[name] = true
 		}
 	}
@@ -188,7 +189,7 @@ func (d *decider) rebuild(was, n *plan.Node) {
 				d.lost(old, "it is rebuilt from a new snapshot, but also holds rows of a source that is not read again", true)
 			}
 		}
-		if n.View != nil && d.starts[n.Name] {
+		if n.View != nil {
 			d.startView(n)
 		}
 		d.retractsUnseen(n)
@@ -204,6 +205,8 @@ func (d *decider) rebuildSource(was, n *plan.Node) {
 	switch events := n.Source.Capture != nil && n.Source.Capture.Events; {
 	case was == nil:
 		d.report(n.Name, "", New, "it is read from the beginning")
+	case isStream(n) && slices.Contains(d.now.Resnapshot, n.Name) && d.now.Gaps[n.Name] != "":
+		d.report(n.Name, "", Dropped, "the results are rebuilt from the input that still exists: %s", d.now.Gaps[n.Name])
 	case n.Source.Capture == nil:
 		d.report(n.Name, "", Changed, "it is read again, for the results that are rebuilt")
 	case events && slices.Contains(d.now.Resnapshot, n.Name):
@@ -219,47 +222,6 @@ func (d *decider) rebuildSource(was, n *plan.Node) {
 		d.report(n.Name, "", Refused, "its columns or the operators that read it have changed, so their results must be "+
 			"rebuilt: start the job with --resnapshot %s", n.Name)
 	}
-}
-
-// routineSnapshots returns the rebuilt tables if the change only concerns columns and new sinks,
-// and replaces no rows that others may have written. Change events never qualify, because their
-// history may be incomplete.
-func (d *decider) routineSnapshots() (tables []string) {
-	if len(d.now.Resnapshot) > 0 {
-		return nil
-	}
-	for _, n := range d.now.Plan.Nodes {
-		was, result := d.was.Node(n.Name), checkpoint.ResultOf(d.manifest, n.Name)
-		switch {
-		case !d.rebuilds(n), d.starts[n.Name], n.Source != nil && n.Source.Capture == nil:
-		case n.Source != nil && n.Source.Capture.Events,
-			n.IsResult() && was != nil && (!d.selectsSameRows(was, n) || (result != nil && !result.Exclusive)):
-			return nil
-		case n.Source != nil && was != nil:
-			tables = append(tables, n.Name)
-		}
-	}
-	return tables
-}
-
-// selectsSameRows reports whether n and its inputs differ from was only in their columns.
-func (d *decider) selectsSameRows(was, n *plan.Node) bool {
-	skip := func(p *plan.Plan, n *plan.Node) *plan.Node {
-		for n.Kind == plan.KindProject || n.Kind == plan.KindKeyBy || n.Normalize != nil || n.Changes != nil {
-			n = p.Nodes[n.Inputs[0]]
-		}
-		return n
-	}
-	was, n = skip(&d.was, was), skip(d.now.Plan, n)
-	if was.Source != nil && n.Source != nil {
-		return was.Name == n.Name && was.Source.Identity == n.Source.Identity
-	}
-	for i := range n.Inputs {
-		if len(was.Inputs) != len(n.Inputs) || !d.selectsSameRows(d.input(was, n, i)) {
-			return false
-		}
-	}
-	return sameRows(was, n)
 }
 
 // missingEvents explains why a source may no longer have all changes that it had, or returns "".

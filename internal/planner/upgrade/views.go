@@ -28,6 +28,7 @@ func (d *decider) view(was, n *plan.Node) {
 	case isNew && d.backfill(n):
 		d.report(n.Name, "", New, "it starts with the current rows of %q", from.Label())
 	case isNew:
+		d.beginsLate[n.Name] = true
 		d.report(n.Name, "", New, "it has the rows from %s on", d.since())
 	case d.retracts(n) && d.backfill(n):
 		d.report(n.Name, "", Changed, "its rows are computed from the state of %q", from.Label())
