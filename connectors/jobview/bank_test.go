@@ -54,7 +54,8 @@ type bank struct {
 // isGranted reports whether the Terraform modules allow a follower this request about its producer.
 func isGranted(c fault.Call) bool {
 	_, object, _ := strings.Cut(c.Key, "/")
-	return (c.Op == fault.Get || c.Op == fault.GetRange) && (object == "CURRENT" || strings.HasPrefix(object, "packs/"))
+	isListed := object == "CURRENT" || strings.HasPrefix(object, "plans/") || strings.HasPrefix(object, "packs/")
+	return (c.Op == fault.Get || c.Op == fault.GetRange) && isListed
 }
 
 func (b *bank) start(job string) {

@@ -45,7 +45,7 @@ locals {
       # Packs hold all state and waiting output of a job, not only its views. IAM cannot tell them apart.
       Sid    = "FollowedJobs"
       Action = ["s3:GetObject"]
-      Resource = flatten([for job in var.follows : [for objects in ["CURRENT", "packs/*"] :
+      Resource = flatten([for job in var.follows : [for objects in ["CURRENT", "plans/*", "packs/*"] :
         "${local.s3}${join("/", compact([var.bucket, trim(var.prefix, "/"), job, objects]))}"
       ]])
     },

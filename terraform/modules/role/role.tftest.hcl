@@ -56,7 +56,7 @@ run "followed_jobs_are_only_read" {
       Sid      = "FollowedJobs"
       Effect   = "Allow"
       Action   = ["s3:GetObject"]
-      Resource = ["arn:aws:s3:::my-jobs/jobs/shop/CURRENT", "arn:aws:s3:::my-jobs/jobs/shop/packs/*"]
+      Resource = [for objects in ["CURRENT", "plans/*", "packs/*"] : "arn:aws:s3:::my-jobs/jobs/shop/${objects}"]
     }]
     error_message = "the policy has other rights: ${aws_iam_role_policy.job.policy}"
   }
