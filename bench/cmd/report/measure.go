@@ -42,7 +42,7 @@ func choose(only string) (chosen []section, err error) {
 	for prefix := range strings.SplitSeq(only, ",") {
 		before := len(chosen)
 		for _, s := range sections {
-			if strings.HasPrefix(s.name, prefix) && (prefix != "" || s.name != onRequest) {
+			if strings.HasPrefix(s.name, prefix) && (prefix != "" || !slices.Contains(onRequest, s.name)) {
 				chosen = append(chosen, s)
 			}
 		}

@@ -14,8 +14,8 @@ const (
 	cluster = "bin/sabot-bench cluster --json "
 )
 
-// onRequest is the section that takes too long to run unless it is named.
-const onRequest = "iceberg"
+// onRequest lists the sections that take too long to run unless they are named.
+var onRequest = []string{"iceberg", "edits"}
 
 // sections are sized so that a default run takes about 30 minutes on two cores.
 var sections = []section{
@@ -40,5 +40,6 @@ var sections = []section{
 	{"resume", "bin/sabot-bench resume --json --sizes 10,1000 --starts 3 --cuts 0 --minio .tools/minio --latency 20ms",
 		"--quick"},
 	{"pebble", "bin/bench-pebble -json", "-quick"},
-	{onRequest, "bin/sabot-bench iceberg --json", "--appends 100000 --rows 100000 --upserts 1000"},
+	{"edits", "bin/sabot-bench edits --json", "--rows 100000"},
+	{"iceberg", "bin/sabot-bench iceberg --json", "--appends 100000 --rows 100000 --upserts 1000"},
 }

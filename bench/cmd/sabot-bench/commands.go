@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/bench/cluster"
+	"github.com/sabot-stream/sabot/bench/edits"
 	"github.com/sabot-stream/sabot/bench/kafka"
 	"github.com/sabot-stream/sabot/bench/lake"
 	"github.com/sabot-stream/sabot/bench/merges"
@@ -218,6 +219,22 @@ type nestedCmd struct {
 
 func (c nestedCmd) Run(ctx context.Context, w io.Writer, self executable) error {
 	return nested.Bench(ctx, c.Options, self.command("unnest"), w)
+}
+
+type editsCmd struct {
+	edits.Options `embed:""`
+}
+
+func (c editsCmd) Run(ctx context.Context, w io.Writer, self executable) error {
+	return edits.Bench(ctx, c.Options, self.command("script"), w)
+}
+
+type scriptCmd struct {
+	Request string `arg:"" help:"The job, as JSON."`
+}
+
+func (c scriptCmd) Run(ctx context.Context, w io.Writer) error {
+	return edits.RunMeasured(ctx, c.Request, w)
 }
 
 type icebergCmd struct {

@@ -21,6 +21,7 @@ import (
 type cli struct {
 	Cluster    clusterCmd    `cmd:"" help:"Measure a cluster: throughput, scaling, latency, request cost, recovery and pauses."`
 	Compaction compactionCmd `cmd:"" help:"Simulate an hour of snapshots and compactions, and report space, write and read amplification."`
+	Edits      editsCmd      `cmd:"" help:"Measure adding a view over a stored table, compared with building it from the source."`
 	Iceberg    icebergCmd    `cmd:"" help:"Measure appends to an Iceberg table, compared with Parquet files, and upserts into a large table."`
 	Kafka      kafkaCmd      `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`
 	Micro      microCmd      `cmd:"" help:"Measure the components of a job, each compared with a plain loop or map."`
@@ -37,6 +38,7 @@ type cli struct {
 	Unnest     unnestCmd     `cmd:"" hidden:"" help:"Run the job over nested JSON in this process."`
 	Statements statementsCmd `cmd:"" hidden:"" help:"Run queries of TPC-H in this process."`
 	Table      tableCmd      `cmd:"" hidden:"" help:"Run one job of the Iceberg benchmark in this process."`
+	Script     scriptCmd     `cmd:"" hidden:"" help:"Run one job of the benchmark of edits in this process."`
 	Job        jobCmd        `cmd:"" hidden:"" help:"Run a process of the measured job, in any role."`
 }
 

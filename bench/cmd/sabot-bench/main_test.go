@@ -233,3 +233,14 @@ func TestBenchNested(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 }
+
+// The benchmark fails unless each added view has all rows and updates.
+func TestBenchEdits(t *testing.T) {
+	tier.Integration(t)
+	got := bench(t, "edits", "--rows=20000", "--checkpoint=100ms", "--json")
+	for _, name := range []string{"sums: CPU time", "copy: CPU time"} {
+		if got[name].Value == 0 || got[name].Baseline == 0 {
+			t.Errorf("figure %s is %+v, want both times", name, got[name])
+		}
+	}
+}
