@@ -24,6 +24,9 @@ func (j *job) audit(old, manifest *pb.Manifest) {
 	if j.logged {
 		a.follow(read)
 	}
+	if j.edited {
+		a.view(old, read)
+	}
 }
 
 // checkMonotonic checks that terms, generations, positions and watermarks never decrease.

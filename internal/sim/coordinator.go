@@ -96,6 +96,9 @@ func (j *job) startCoordinator() {
 		j.stats["fresh"]++
 	case old.FinishedUs != 0:
 		return
+	case j.user.wantsEdit && !old.Ended:
+		j.user.wantsEdit = false
+		body = j.edit(old)
 	default:
 		body = checkpoint.TakeOver(old)
 		// Takeovers deploy two versions of the job in turn, so that a definition comes back.
@@ -440,6 +443,9 @@ func (c *coordinator) doCommit() {
 		}
 		if c.j.rules[NoPins] {
 			c.deletes = append(c.deletes, pinnedOnly(body)...)
+		}
+		if c.j.rules[CollectReplaced] {
+			c.deletes = append(c.deletes, replacedOnly(body)...)
 		}
 		for _, k := range checkpoint.Garbage(c.manifest, body) {
 			if strings.HasPrefix(k, c.j.paths.Prefix()) { // a clone never deletes objects of its source job

@@ -20,8 +20,9 @@
 // A random history (TestSeeds) is a sequence of choices, the first of which sets the fault rate. To
 // replay and shrink a failing seed, pass -sim.seed. In TestLiveSeeds, splits also appear, end and
 // disappear, sometimes unread. In TestInvocations, short-lived processes run the job without a
-// lease, as on Lambda. In TestLoggedSeeds, a follower reads the log of a view. TestScenarios
-// scripts named protocol cases, and fails if a case is not reached.
+// lease, as on Lambda. In TestLoggedSeeds, a follower reads the log of a view. In TestEditedSeeds,
+// edits rebuild a view, whose readers must see its old rows until one commit shows all new ones.
+// TestScenarios scripts named protocol cases, and fails if a case is not reached.
 //
 // # Mutation testing
 //

@@ -25,6 +25,7 @@ type group struct {
 	inboxes    [3]*inbox         // by stage; nil unless the group is shared and runs the stage
 	outboxes   [3]*outbox        // likewise
 	dirty      bool              // there is something to commit besides rows
+	backfill   *backfill         // nil unless the history is of the kind Edited
 
 	failed           bool              // see abort
 	hold             bool              // the coordinator has asked sources to pause
@@ -46,6 +47,7 @@ type partition struct {
 	watermark int64
 	lane      int64 // its lane's watermark; differs only under LowestInput
 	unflushed []row
+	viewRows  []row           // rows for the edited view
 	out       []row           // rows for the sink
 	windows   map[window]bool // windows that have rows and have not fired
 }
@@ -81,6 +83,9 @@ func newGroup(k *worker, manifest *pb.Manifest, id uint32) *group {
 	}
 	for _, p := range g.parts[2] {
 		g.openWindows(p)
+	}
+	if g.j.edited {
+		g.openBackfill()
 	}
 	if g.shared {
 		g.connectStages()
@@ -167,6 +172,8 @@ func (g *group) committed(manifest *pb.Manifest) {
 // runStep does one step. It needs no coordinator, but its messages are lost without one.
 func (g *group) runStep() {
 	switch x := g.j.intn(10); {
+	case x < 2 && g.backfill != nil && g.j.oneIn(2):
+		g.replaySome()
 	case x < 2:
 		g.readRows()
 	case x == 2:
@@ -228,6 +235,10 @@ func (g *group) process(stage uint32, r row) {
 		i = 0
 	}
 	p := g.parts[stage][i]
+	if r&viewBit != 0 {
+		p.viewRows = append(p.viewRows, r&^viewBit)
+		return
+	}
 	if r.time() <= p.watermark && !g.j.mayBeLate(r) {
 		g.j.fail("time runs backwards: row %d of time %d reaches stage %d, whose watermark is %d", r, r.time(), stage,
 			p.watermark)
@@ -235,6 +246,9 @@ func (g *group) process(stage uint32, r row) {
 	p.unflushed = append(p.unflushed, r)
 	if stage == 1 {
 		g.emit(1, r)
+		if g.backfill != nil {
+			g.passChange(r)
+		}
 		return
 	}
 	p.out = append(p.out, r)
@@ -261,6 +275,7 @@ func (g *group) progress() {
 		Rows:       g.rows,
 		Pending:    g.dirty || len(g.published) > 0 || g.swept || len(g.results) > 0,
 		Ended:      g.sourcesEnded(),
+		CaughtUp:   g.caughtUp(),
 		Compacted:  uint32(len(g.results)),
 	}}})
 }

@@ -31,8 +31,8 @@ const (
 type row uint16
 
 func rowOf(split, i int) row { return row(split*splitRows + i) }
-func (r row) split() int     { return int(r) / splitRows }
-func (r row) index() int     { return int(r) % splitRows }
+func (r row) split() int     { return int(r&^viewBit) / splitRows }
+func (r row) index() int     { return int(r&^viewBit) % splitRows }
 func (r row) late() bool     { return r.index()%5 == 4 }             // it arrives after rows with later times
 func (r row) end() int64     { return (r.time()/width + 1) * width } // the end of its period
 func (r row) deletes() bool  { return r.index()%4 > 1 }              // it deletes the value of its key

@@ -34,6 +34,10 @@ func (c *coordinator) apply(manifest *pb.Manifest, reports ...*pb.Report) checkp
 		manifest.Floor = 0
 	}
 	since := checkpoint.ViewLogOf(manifest, viewTable).GetSince()
+	var before *pb.Manifest
+	if len(off) > 0 && c.j.edited {
+		before = proto.CloneOf(manifest)
+	}
 	out := checkpoint.Apply(manifest, reports...)
 	manifest.Term, manifest.Floor, manifest.Groups = term, floor, groups
 	if out.Reason != checkpoint.Applied {
@@ -47,6 +51,9 @@ func (c *coordinator) apply(manifest *pb.Manifest, reports ...*pb.Report) checkp
 	c.countApplied(manifest, reports, out)
 	c.j.checkQueues(manifest, sent)
 	c.j.mutateLog(manifest, since)
+	if before != nil {
+		c.j.mutateSwap(before, manifest)
+	}
 	if off[MergeClosed] {
 		mergeClosed(manifest)
 	}
@@ -94,6 +101,7 @@ func (c *coordinator) mutateReports(manifest *pb.Manifest, reports []*pb.Report)
 			}
 		}
 		x.Partial = x.Partial && !off[ClosePartial]
+		x.Behind = x.Behind && !off[SwapBehind]
 		for _, o := range x.Outputs {
 			o.Close = o.Close || (o.Due && off[NoMerge])
 		}

@@ -58,6 +58,8 @@ func mutations() []mutation {
 		{rules: []string{KeepLog}, kind: Logged},
 		{rules: []string{SilentExpiry}, kind: Logged},
 		{rules: []string{BlurCheckpoints}, kind: Logged, seed: 58},
+		{rules: []string{CollectReplaced}, kind: Edited, seed: 210},
+		{rules: []string{KeepReplaced}, kind: Edited, seed: 210},
 	}
 	for _, rule := range []string{
 		HalfReport, NoRestart, NoRowBounds, AppendCompact, TornOutputs, NoInputCheck, MixPeriods,
@@ -67,6 +69,12 @@ func mutations() []mutation {
 		ClosePartial, NoMerge, MergeClosed,
 	} {
 		all = append(all, mutation{rules: []string{rule}})
+	}
+	for _, rule := range []string{
+		ShowUnbuilt, PublishUnbuilt, ReplaceUnbuilt, SwapUnreplayed, SwapBehind, SwapPartial, SwapInSteps,
+		ReplayAgain, LateProgress, PassUnreplayed,
+	} {
+		all = append(all, mutation{rules: []string{rule}, kind: Edited})
 	}
 	return all
 }

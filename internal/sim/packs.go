@@ -54,6 +54,10 @@ func (g *group) pack(p *partition) (refs []*pb.Reference) {
 		add("last", 0, 0, unflushed)
 		return refs
 	}
+	if g.backfill != nil {
+		add(g.backfill.definition.name(), 0, 0, p.viewRows)
+		p.viewRows = nil
+	}
 	// Windows get one segment per period, so that a period can expire as a whole.
 	periods := map[int64][]row{}
 	for _, r := range unflushed {

@@ -155,3 +155,31 @@ const (
 	// BlurCheckpoints: the changes in a merged piece all belong to its last checkpoint.
 	BlurCheckpoints = "merges keep the checkpoints of changes"
 )
+
+// The mutations of a build, and of the swap that ends it.
+const (
+	// ShowUnbuilt: readers see the new rows of a view while it is being built.
+	ShowUnbuilt = "old rows until the swap"
+	// PublishUnbuilt: the outputs of a sink close while it is being built.
+	PublishUnbuilt = "outputs open until the swap"
+	// ReplaceUnbuilt: an edit during a build shows the rows that the build has so far.
+	ReplaceUnbuilt = "old rows through further edits"
+	// SwapUnreplayed: a build ends while stored rows are left to replay.
+	SwapUnreplayed = "swap after the backfill"
+	// SwapBehind: a build ends before its sources have caught up.
+	SwapBehind = "swap after the sources have caught up"
+	// SwapPartial: a build ends inside a source transaction.
+	SwapPartial = "swap between transactions"
+	// SwapInSteps: one commit drops the old rows, and the next shows the new ones.
+	SwapInSteps = "swap in one commit"
+	// CollectReplaced: objects that only the old rows of a view need are deleted during the build.
+	CollectReplaced = "old rows kept until the swap"
+	// KeepReplaced: the swap leaves those objects in the manifest.
+	KeepReplaced = "old rows released by the swap"
+	// ReplayAgain: a restarted group ignores the committed progress of a backfill.
+	ReplayAgain = "backfills resume"
+	// LateProgress: a report includes the keys that were replayed after its barrier.
+	LateProgress = "progress of a backfill at the barrier"
+	// PassUnreplayed: a change reaches the view although its key has yet to be replayed.
+	PassUnreplayed = "changes of replayed keys only"
+)

@@ -95,6 +95,20 @@ func TestLoggedSeeds(t *testing.T) {
 	runSeeds(t, 60, Logged, wantedLogged)
 }
 
+// wantedEdited lists the events that must occur in histories with edits.
+var wantedEdited = []string{
+	"swaps", "swaps after a source has caught up", "swaps that wait for a transaction", "edits during a build",
+	"edits inside a transaction", "changes left to the backfill", "builds resumed by another coordinator",
+	"builds resumed with other partitions", "builds restored or cloned", "workers killed", "applied late",
+	"checkpoints of several groups", "checkpoints of single-stage groups",
+}
+
+// TestEditedSeeds runs random histories in which edits replace a view.
+func TestEditedSeeds(t *testing.T) {
+	tier.Integration(t)
+	runSeeds(t, 100, Edited, wantedEdited)
+}
+
 // runSeeds runs n random histories, unless flags select the seeds.
 func runSeeds(t *testing.T, n int, kind Kind, wanted []string) {
 	if *seedFlag >= 0 {

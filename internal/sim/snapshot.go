@@ -35,6 +35,7 @@ func (g *group) snapshot(c *pb.Snapshot) {
 	}
 	r := &pb.Report{Group: g.id, Term: m.Term, Generation: m.Generation, Run: m.Run, Snapshot: c.Snapshot}
 	r.Ended, r.Partial = g.sourcesEnded(), g.pos[changeLog]%transactionRows != 0
+	r.Behind = g.backfill != nil && g.behind()
 	g.taking, g.hold, g.dirty = &pendingSnapshot{report: r, packs: []*pack{g.newPack(c.Snapshot)}}, c.Hold, false
 	for _, s := range slices.Sorted(maps.Keys(g.pos)) {
 		r.Splits = append(r.Splits, &pb.ReportSplit{
@@ -85,6 +86,9 @@ func (g *group) freeze(stage uint32) {
 		}
 		f.report.Partitions = append(f.report.Partitions, rp)
 		f.report.Ended = f.report.Ended && p.watermark == forever
+	}
+	if stage == 1 && g.backfill != nil {
+		g.reportBackfill(f.report)
 	}
 	if stage == 2 {
 		g.takeResults()
@@ -142,6 +146,9 @@ func (g *group) upload() {
 	case f == nil:
 	case len(f.keys) == 0:
 		g.pending = nil
+		if g.j.rules[LateProgress] {
+			g.reportBackfill(f.report)
+		}
 		g.k.send(&pb.FromWorker{Message: &pb.FromWorker_Report{Report: f.report}})
 	case g.put(f.keys[0], f.bodies[f.keys[0]]):
 		f.keys = f.keys[1:]

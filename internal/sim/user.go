@@ -10,11 +10,12 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// user simulates administrative commands: savepoints, clones, restores, rescaling and --fresh.
+// user simulates administrative commands: savepoints, clones, restores, rescaling, edits and --fresh.
 type user struct {
 	j          *job
 	busy       bool         // inside a call
 	wantsFresh bool         // the next coordinator starts the job with --fresh
+	wantsEdit  bool         // the next coordinator gives the view a new definition
 	started    bool         // the job was started with --fresh; that happens once at most
 	restores   int          // number of restores
 	copied     *pb.Manifest // copy that was written before its pin, if the rule PinAfterCopy is disabled
@@ -33,6 +34,11 @@ func (p *user) runStep() {
 	defer func() { p.busy = false }()
 	if p.cloning != nil {
 		p.finishClone()
+		return
+	}
+	if j.edited && j.oneIn(5) {
+		p.wantsEdit = true
+		j.startCoordinator()
 		return
 	}
 	switch x := j.intn(9); {

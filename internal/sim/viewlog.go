@@ -20,6 +20,9 @@ const (
 )
 
 func (j *job) tables() []*pb.Table {
+	if j.edited {
+		return []*pb.Table{definition(0).table()}
+	}
 	if !j.logged {
 		return nil
 	}

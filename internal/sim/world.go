@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -39,6 +40,11 @@ type world struct {
 	invocations   bool                // the history is one of Invocations
 	logged        bool                // the history is of the kind Logged
 	staged        bool                // each worker runs one stage, like the tasks of a function
+
+	edited  bool                               // the history is of the kind Edited
+	edits   int                                // number of edits
+	awaited map[definition][allSplits]arrivals // the input at each edit whose build waits for the source
+	shown   map[*pb.Manifest]shownView         // by committed manifest
 }
 
 // Kind is a kind of random history.
@@ -52,6 +58,7 @@ const (
 	// commits its takeover together with its first checkpoint.
 	Invocations
 	Logged // like Steady, but the job has a view with a history, and a follower
+	Edited // like Steady, but edits replace the definition of a view
 )
 
 func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
@@ -67,6 +74,8 @@ func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
 		w.invocations = true
 	case Logged:
 		w.logged = true
+	case Edited:
+		w.edited, w.awaited, w.shown = true, map[definition][allSplits]arrivals{}, map[*pb.Manifest]shownView{}
 	}
 	w.newJob("job", workers)
 	return w
