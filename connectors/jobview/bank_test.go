@@ -1,11 +1,11 @@
 package jobview_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/run"
@@ -24,6 +25,8 @@ const (
 	// stall is longer than a barrier waits for the end of a transaction.
 	stall = 12 * time.Second
 )
+
+var jobs = []string{"a", "b", "c"}
 
 // chain has the scripts of three jobs. Each follows two views of the one before.
 func chain(with string) map[string]string {
@@ -58,9 +61,11 @@ func isGranted(c fault.Call) bool {
 	return (c.Op == fault.Get || c.Op == fault.GetRange) && isListed
 }
 
-func (b *bank) start(job string) {
+// start runs a job until it is killed: in one process, or as one invocation after the other.
+func (b *bank) start(job string, invoked bool) {
 	abort, done := make(chan struct{}), make(chan error)
-	o := b.options(run.Options{Checkpoint: 500 * time.Millisecond, Abort: abort, Wait: true})
+	o := b.options(run.Options{Checkpoint: 500 * time.Millisecond, Abort: abort, Wait: !invoked})
+	o.Lanes = 1 + b.random.IntN(2)
 	random := rand.New(rand.NewPCG(b.random.Uint64(), 0))
 	o.Store = fault.Wrap(b.bucket, func(c fault.Call) (f fault.Fault) {
 		switch n := random.IntN(100); {
@@ -77,6 +82,10 @@ func (b *bank) start(job string) {
 		return f
 	})
 	go func() {
+		if invoked {
+			done <- b.invoke(job, o)
+			return
+		}
 		_, err := run.Run(b.t.Context(), b.job(job, b.scripts[job]), o)
 		done <- err
 	}()
@@ -88,25 +97,55 @@ func (b *bank) start(job string) {
 	}
 }
 
+// invoke invokes a job again and again. A stalled read takes an invocation past its deadline.
+func (b *bank) invoke(job string, o run.Options) error {
+	for {
+		ctx, cancel := context.WithTimeout(b.t.Context(), stall/2)
+		_, err := run.Invoke(ctx, b.job(job, b.scripts[job]), o)
+		cancel()
+		if err != nil && sabot.KindOf(err) != sabot.Retry && !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		select {
+		case <-o.Abort:
+			return run.ErrAborted
+		case <-time.After(time.Second):
+		}
+	}
+}
+
 // transfer moves money between the tables. A slow one spans checkpoints.
 func (b *bank) transfer(slow bool) {
 	amount := b.random.IntN(100) - 50
-	for table, change := range []int{amount, -amount} {
-		id := b.random.IntN(accounts)
-		b.balances[table][id] += change
-		b.db.add(table == 0, put(table, id, b.balances[table][id]))
-		if slow && table == 0 {
-			b.pass(stall)
-		}
+	b.book(0, b.random.IntN(accounts), amount)
+	if slow {
+		b.pass(stall)
 	}
+	b.book(1, b.random.IntN(accounts), -amount)
+}
+
+// book changes a balance. A transaction begins in the first table, and ends in the second.
+func (b *bank) book(table, id, amount int) {
+	b.balances[table][id] += amount
+	b.db.add(table == 0, put(table, id, b.balances[table][id]))
+}
+
+// firstBalance returns the row that the view c.first must come to have.
+func (b *bank) firstBalance() string { return fmt.Sprint(b.balances[0][0] + b.balances[1][0]) }
+
+func (b *bank) manifest(job string) *pb.Manifest {
+	manifest, _, err := checkpoint.Store{Bucket: b.bucket, Paths: checkpoint.NewPaths(job)}.Read(b.t.Context())
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return manifest
 }
 
 // pass lets time pass, and checks every commit of the last job.
 func (b *bank) pass(d time.Duration) {
 	time.Sleep(d)
 	for job := range b.scripts {
-		manifest, _, err := checkpoint.Store{Bucket: b.bucket, Paths: checkpoint.NewPaths(job)}.Read(b.t.Context())
-		if err == nil && manifest.Held != nil {
+		if b.manifest(job).Held != nil {
 			b.partials++
 		}
 	}
@@ -141,14 +180,14 @@ func (b *bank) pass(d time.Duration) {
 	}
 }
 
-func newBank(t *testing.T, with string, seed uint64) *bank {
-	b := &bank{world: newWorld(t), random: rand.New(rand.NewPCG(seed, 0)), scripts: chain(with)}
+func newBank(w *world, scripts map[string]string, seed uint64) *bank {
+	t, b := w.t, &bank{world: w, random: rand.New(rand.NewPCG(seed, 0)), scripts: scripts}
 	b.kills, b.totals = map[string]func(){}, map[string]int{}
 	for i := range 2 * accounts {
 		b.balances[i%2][i/2] = 100
 		b.db.commit(put(i%2, i/2, 100))
 	}
-	for _, job := range slices.Sorted(maps.Keys(b.scripts)) {
+	for _, job := range jobs {
 		b.run(job, b.scripts[job], run.Options{})
 		b.save(job)
 	}
@@ -167,16 +206,17 @@ func newBank(t *testing.T, with string, seed uint64) *bank {
 }
 
 // No commit of the third job shows a wrong total, while all are killed and restored, state is
-// compacted, and both transfers and reads of the bucket stall.
+// compacted, and both transfers and reads of the bucket stall. Each job alternates between one process
+// and invocations.
 func TestTransfersThroughThreeJobs(t *testing.T) {
 	tier.Integration(t)
 	eachHistory(t, func(t *testing.T, with string) {
 		synctest.Test(t, func(t *testing.T) {
 			seed := rand.Uint64()
 			t.Log("seed", seed)
-			b, jobs := newBank(t, with, seed), []string{"a", "b", "c"}
+			b := newBank(newWorld(t), chain(with), seed)
 			for _, job := range jobs {
-				b.start(job)
+				b.start(job, false)
 			}
 			defer func() {
 				for _, kill := range b.kills {
@@ -193,12 +233,11 @@ func TestTransfersThroughThreeJobs(t *testing.T) {
 					if i%40 == 0 {
 						b.restore(job)
 					}
-					b.start(job)
+					b.start(job, i/10%2 == 1)
 				}
 			}
-			want := fmt.Sprint(b.balances[0][0] + b.balances[1][0])
 			b.pass(10 * stall)
-			b.want("c", "first", want)
+			b.want("c", "first", b.firstBalance())
 			if b.partials == 0 {
 				t.Error("no checkpoint fell inside a transaction, so the test proves little")
 			}

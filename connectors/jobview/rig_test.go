@@ -31,7 +31,8 @@ import (
 type database struct {
 	mu      sync.Mutex
 	changes []conntest.TableChange
-	open    []bool // by change: its transaction goes on
+	open    []bool       // by change: its transaction goes on
+	refresh func() error // fetches the changes of another process; may be nil
 }
 
 func (d *database) add(open bool, c conntest.TableChange) {
@@ -72,6 +73,11 @@ func (dbTable) Describe(context.Context, connectors.DescribeRequest) (*arrow.Sch
 }
 
 func (t dbTable) OpenLog(req connectors.LogRequest) (connectors.LogReader, error) {
+	if t.db.refresh != nil {
+		if err := t.db.refresh(); err != nil {
+			return nil, err
+		}
+	}
 	next, _ := strconv.Atoi(string(req.Tables[0].Position)) // 0 at first
 	return &dbReader{t.db, req.Tables, next}, nil
 }
@@ -83,6 +89,11 @@ type dbReader struct {
 }
 
 func (r *dbReader) Read(context.Context) (chunks []connectors.Chunk, err error) {
+	if r.refresh != nil && r.next == len(r.changes) {
+		if err := r.refresh(); err != nil {
+			return nil, err
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	chunks = make([]connectors.Chunk, len(r.tables))
@@ -182,14 +193,22 @@ func (w *world) restore(job string) {
 // rows returns the sorted rows of a view, as in "a 1, b 2".
 func (w *world) rows(job, name string) string {
 	w.t.Helper()
-	v, err := view.Open(w.t.Context(), w.bucket, job)
+	rows, err := w.tryRows(job, name)
 	if err != nil {
 		w.t.Fatal(err)
+	}
+	return rows
+}
+
+func (w *world) tryRows(job, name string) (string, error) {
+	v, err := view.Open(w.t.Context(), w.bucket, job)
+	if err != nil {
+		return "", err
 	}
 	defer v.Close()
 	m, err := v.Find(name)
 	if err != nil {
-		w.t.Fatal(err)
+		return "", err
 	}
 	var columns, rows []string
 	for _, f := range m.Schema.Fields() {
@@ -197,11 +216,11 @@ func (w *world) rows(job, name string) string {
 	}
 	for batch, err := range m.Scan(w.t.Context(), columns...) {
 		if err != nil {
-			w.t.Fatal(err)
+			return "", err
 		}
 		rows = append(rows, textOf(batch)...)
 	}
-	return strings.Join(slices.Sorted(slices.Values(rows)), ", ")
+	return strings.Join(slices.Sorted(slices.Values(rows)), ", "), nil
 }
 
 func (w *world) want(job, name, rows string) {
