@@ -67,6 +67,10 @@ var editable = map[string][]string{
 
 const history = "select k, count(*) n from events where k >= 0 group by k"
 
+// lastWrite is never edited either. It shows that the job has read all transactions, of which the other
+// results may ignore some.
+const lastWrite = "select max(id) from writes"
+
 var editCount = flag.Int("edits", 0, "number of edits in TestRandomEdits; 0: that of the tier")
 
 // editTrial edits a SQL job while its tables change, and compares all that it shows with Postgres.
@@ -106,12 +110,14 @@ func TestRandomEdits(t *testing.T) {
 
 func newEditTrial(t *testing.T, db *servertest.Database, seed uint64) *editTrial {
 	c := &editTrial{capturedTrial: &capturedTrial{r: rand.New(rand.NewPCG(seed, 0)), db: db, folder: t.TempDir()}}
-	c.versions = map[string]string{"totals": editable["totals"][0], "pairs": editable["pairs"][0], "history": history}
+	c.versions = map[string]string{"totals": editable["totals"][0], "pairs": editable["pairs"][0], "history": history,
+		"last_write": lastWrite}
 	c.copies, c.counts = map[string]int{}, map[string]int{}
 	c.allowed, c.shown = map[string]map[string]bool{}, map[string][]string{}
 	db.Exec(`create table orders (id int primary key, k int, v int, w int);
 		create table kinds (id int primary key, weight int, size int);
 		create table events (k int);
+		create table writes (id serial primary key);
 		create schema earlier;
 		create table sink (k bigint primary key, s bigint);
 		create table seen (x xid8 primary key, answer text);
@@ -185,7 +191,7 @@ func (c *editTrial) deploy(mode string) {
 		c.addEvents(fmt.Sprint("backlog-", c.ids.Add(1)), -1, 8000)
 	}
 	const captured = "create table %s with (connector = 'postgres', url = '${PGURL}', table = '%[1]s', create = true);\n"
-	text := fmt.Sprintf(captured, "orders") + fmt.Sprintf(captured, "kinds") +
+	text := fmt.Sprintf(captured, "orders") + fmt.Sprintf(captured, "kinds") + fmt.Sprintf(captured, "writes") +
 		"create table sink (k bigint primary key, s bigint) with (connector = 'postgres', url = '${PGURL}', table = 'sink', create = true);\n" +
 		"create table events (k int) with (connector = 'file', url = '" + c.folder + "/*.csv', watch = '50ms');\n"
 	for _, name := range slices.Sorted(maps.Keys(c.versions)) {
@@ -297,14 +303,14 @@ func (c *editTrial) recordEarlierAnswers() {
 	}
 }
 
-// write commits a transaction over both tables.
+// write commits a transaction over all captured tables.
 func (c *editTrial) write() {
 	c.db.Exec(fmt.Sprintf("create table earlier.orders%d as table orders; create table earlier.kinds%[1]d as table kinds",
 		c.writes))
 	c.writes++
 	c.db.Transact(fmt.Sprintf(`update orders set v = v + 1, w = %d where id %% 11 = %d; delete from orders where id = %d;
 		insert into orders values (%d, %d, 5, 9) on conflict (id) do update set k = excluded.k;
-		update kinds set weight = %[1]d where id = %[5]d`,
+		update kinds set weight = %[1]d where id = %[5]d; insert into writes default values`,
 		c.r.IntN(4), c.r.IntN(11), c.r.IntN(150), c.r.IntN(300), c.r.IntN(7)))
 	c.recordAnswers()
 }
