@@ -76,10 +76,6 @@ func Tracing[P any](f TracerFunc) Option[P] {
 	return func(o *mainOptions[P]) { o.tracer = f }
 }
 
-// Grammar returns the command line of Main as a grammar for github.com/alecthomas/kong, from which
-// tools derive shell completion and documentation.
-func Grammar[P any]() any { return &jobcmd.Program[P]{} }
-
 // Main parses the command line, runs the job returned by build, and exits. The fields of P become
 // flags, and may have github.com/alecthomas/kong tags such as help, default and enum. Every flag
 // can also be set in the environment (--max-bad is SABOT_MAX_BAD) or in the file named by --config.
