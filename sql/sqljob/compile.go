@@ -277,6 +277,9 @@ func (c *compiler) view(r *relation) (*view, error) {
 	if v.computed, err = c.build(q, q.Outputs); err != nil {
 		return nil, err
 	}
+	if q.Aggregates != nil && endsInAggregation(c.Upstream(v.computed)) {
+		c.Decisions[replaysKey+q.Prefix] = "true"
+	}
 	spec := plan.ViewSpec{Name: r.name, History: r.history}
 	if !slices.Equal(q.named(), q.Outputs) {
 		for k, o := range q.published {
@@ -286,6 +289,15 @@ func (c *compiler) view(r *relation) (*view, error) {
 	defer c.own(q)()
 	v.stored, c.views[r] = c.View(v.computed, spec, q.Prefix+".view"), v
 	return v, nil
+}
+
+// endsInAggregation reports whether only steps without state follow the last aggregation of a plan.
+func endsInAggregation(p *plan.Plan) bool {
+	n := p.Nodes[len(p.Nodes)-1]
+	for n.Kind == plan.KindProject || n.Kind == plan.KindFilter {
+		n = p.Nodes[n.Inputs[0]]
+	}
+	return n.Aggregate != nil
 }
 
 // checkInputs refuses an INSERT that continues at its position, but has gained an input that the job has

@@ -188,3 +188,45 @@ func TestAWindowOverAnEarlierView(t *testing.T) {
 	expect(t, "hourly", "s", "2 3")
 	expect(t, "latest", "is_new", "true")
 }
+
+func TestColumnsAreDerivedFromStoredAggregates(t *testing.T) {
+	define := func(columns string) string {
+		return fmt.Sprintf(`%screate materialized view v as select %s from t group by k having count(*) < 5;
+			create materialized view all_keys as select %s from t having count(*) < 5;
+			create materialized view reader as select count(*) n, sum(x) x from v;`, sales, columns,
+			strings.TrimPrefix(columns, "k, "))
+	}
+	withExpiredInput(t, define("k, sum(v) / 10 x"))
+	for _, c := range []struct{ columns, names, want, reader string }{
+		{"k, sum(v) x", "k x", "a,101 b,50", "2,151"},
+		{"k, sum(v) + 1 x, sum(v) s", "k x s", "a,102,101 b,51,50", "2,153"},
+		{"k, 100 / (sum(v) - 50)::int x", "k x", "a,1", "1,1"}, // it fails for b
+		{"k, 7 x", "k x", "a,7 b,7", "2,14"},
+		{"k, (sum(v) * 2)::int x", "k x", "a,202 b,100", "2,302"},
+	} {
+		play(t, define(c.columns))
+		expect(t, "v", c.names, c.want)
+		expect(t, "reader", "n x", c.reader)
+	}
+	expect(t, "all_keys", "x", "302")
+
+	// The count is stored for HAVING, but no maximum is.
+	write(t, "t3.csv", "k,v\nb,1\n")
+	text := strings.Replace(define("k, sum(v) x"), "k, sum(v) x", "upper(k) k, sum(v) * count(*) x", 1)
+	play(t, text)
+	expect(t, "v", "k x", "A,202 B,102")
+	err := start(t, sqljob.Parse("shop.sql", define("k, max(v) x"), nil), false)
+	if !strings.Contains(fmt.Sprint(err), "--allow-state-loss") {
+		t.Errorf("got the error %v, want a request for the flag", err)
+	}
+}
+
+// The argument of the dropped aggregate fails for a row, which the other aggregate therefore lacks.
+func TestDroppingAFailingAggregateRebuildsItsView(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "t1.csv", "k,v\na,0\n"+strings.Repeat("a,1\n", 20))
+	play(t, sales+"create materialized view v as select k, count(*) n, sum(1 / v) r from t group by k")
+	expect(t, "v", "n", "20")
+	play(t, sales+"create materialized view v as select k, count(*) + 0 n from t group by k")
+	expect(t, "v", "n", "21")
+}

@@ -23,6 +23,7 @@ const (
 	copyKey      = "sql copy "      // and a generation and the name of a view: the statement of its copy
 	columnsKey   = "sql columns "   // and the name of a source
 	sourceKey    = "sql source "    // and the name of a source: the ID of its table
+	replaysKey   = "sql replays "   // and the prefix of a view: set if its rows follow from the state of an aggregation
 	connectorKey = "sql connector " // and the name of a source or a lookup: a reference
 )
 
@@ -38,6 +39,9 @@ type statement struct {
 	// Shares names the sources of earlier generations whose stored rows it reads, by the ID of their table.
 	Shares map[string]string `json:",omitzero"`
 	Plan   algebra.Stored
+
+	Aggregates algebra.Aggregates `json:",omitzero"`
+	Revision   int                `json:",omitzero"` // counts the edits that have derived other outputs from them
 }
 
 // output is a column that the operators of a statement compute.
@@ -94,6 +98,9 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 		if err == nil {
 			if kept := c.keep(earlier, q, as); kept != nil {
 				return c.record(resultKey+r.name, kept), nil
+			}
+			if derived := c.derive(earlier, q); derived != nil {
+				return c.record(resultKey+r.name, derived), nil
 			}
 		}
 		if as.continues { // it reads its tables where it did before
@@ -233,10 +240,15 @@ func (c *compiler) keep(earlier *statement, q *query, as role) *result {
 	return &result{query: q, statement: earlier, published: published}
 }
 
-// mayHide reports whether a view should keep computing the columns that it has dropped. That is worthwhile
-// only if it reads a stream, whose old rows may be gone. A captured table may be about to lose the column,
-// and a value that fails would still omit its row.
+// mayHide reports whether a view should keep computing the columns that it has dropped. A value that fails
+// would still omit its row.
 func (c *compiler) mayHide(q *query, dropped []output) bool {
+	return c.viewsStream(q) && !slices.ContainsFunc(dropped, func(o output) bool { return o.MayFail })
+}
+
+// viewsStream reports whether q is a view whose state is worth keeping even if it computes more than is needed.
+// That holds if it reads a stream, whose old rows may be gone. A captured table may be about to lose a column.
+func (c *compiler) viewsStream(q *query) bool {
 	readsStream := false
 	for _, t := range q.tables {
 		if source := c.sources[t]; source != nil && t.Changing {
@@ -245,7 +257,46 @@ func (c *compiler) mayHide(q *query, dropped []output) bool {
 			readsStream = true
 		}
 	}
-	return readsStream && q.isMaterialized() && !slices.ContainsFunc(dropped, func(o output) bool { return o.MayFail })
+	return readsStream && q.isMaterialized()
+}
+
+// derive returns a view whose columns are computed from the aggregates that its earlier statement has, or nil
+// if it needs others. The start then computes the view's rows from the state of the aggregation.
+func (c *compiler) derive(earlier *statement, q *query) *result {
+	hasSameRows := earlier.IsView && earlier.Rows == q.identity.Rows && earlier.fits(q.tables)
+	if !hasSameRows || !c.viewsStream(q) || c.Earlier[replaysKey+earlier.Prefix] == "" {
+		return nil
+	}
+	if !q.identity.Tolerates(earlier.Aggregates) {
+		return nil
+	}
+	s := *earlier
+	s.Revision++
+	s.Outputs = slices.DeleteFunc(slices.Clone(s.Outputs), func(o output) bool {
+		return o.MayFail && !slices.Contains(q.identity.Columns, o.Value)
+	})
+	var keep []string
+	for _, o := range s.Outputs {
+		if !slices.Contains(keep, o.Column) {
+			keep = append(keep, o.Column)
+		}
+	}
+	var added []algebra.Derived
+	for k, value := range q.identity.Columns {
+		if slices.ContainsFunc(s.Outputs, func(o output) bool { return o.ID == value.ID }) {
+			continue
+		}
+		column := q.bound.Outputs[k].Column
+		e, ok := q.identity.Derive(q.bound.Node, column, s.Aggregates)
+		if !ok {
+			return nil
+		}
+		name := fmt.Sprintf("%s.%d.%d", q.schema.Field(k).Name, s.Revision, k)
+		added = append(added, algebra.Derived{Expr: e.As(name), Type: q.binder.Type(column)})
+		s.Outputs = append(s.Outputs, output{value, name, name})
+	}
+	s.Plan = s.Plan.Extend(keep, added)
+	return c.keep(&s, q, role{})
 }
 
 // plan gives a result a new statement. earlier is the statement that it continues, or nil.
@@ -258,6 +309,7 @@ func (c *compiler) plan(q *result, earlier *statement) *result {
 		IsView:     q.isMaterialized(),
 		Rows:       q.identity.Rows,
 		Plan:       q.binder.Store(root),
+		Aggregates: q.identity.StoredAggregates(root),
 	}
 	if earlier != nil {
 		q.Shares = earlier.Shares

@@ -71,7 +71,7 @@ func walk(p *plan.Plan, n *plan.Node, visit func(*plan.Node) bool) {
 func (d *decider) backfillNode(was, n *plan.Node) {
 	stored := d.now.Plan.Nodes[n.Inputs[0]]
 	progress := checkpoint.BackfillOf(d.manifest, n.Name)
-	hasRows := d.kept[stored.Name] != nil && d.stored[stored.Name] > 0
+	hasRows := (d.kept[stored.Name] != nil && d.stored[stored.Name] > 0) || d.backfilled(stored.Name)
 	switch {
 	case was == nil && hasRows:
 		progress = checkpoint.NewBackfill(n.Name)

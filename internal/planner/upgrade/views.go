@@ -31,7 +31,11 @@ func (d *decider) view(was, n *plan.Node) {
 		d.beginsLate[n.Name] = true
 		d.report(n.Name, "", New, "it has the rows from %s on", d.since())
 	case d.retracts(n) && d.backfill(n):
-		d.report(n.Name, "", Changed, "its rows are computed from the state of %q", from.Label())
+		if from.Label() == n.Label() { // as in SQL
+			d.summarize(n, Changed, "its rows are computed from the state that it has")
+		} else {
+			d.report(n.Name, "", Changed, "its rows are computed from the state of %q", from.Label())
+		}
 	default:
 		d.lost(old, "its key, its columns or the operators before it have changed", true)
 	}

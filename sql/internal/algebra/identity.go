@@ -18,6 +18,8 @@ import (
 type Identity struct {
 	Rows    string // does not depend on which columns are selected
 	Columns []Value
+
+	aggregated values // the columns of the aggregation in which the query ends, if any
 }
 
 // Value identifies a column among those of the queries with the same Identity.Rows.
@@ -35,6 +37,9 @@ func (c *Columns) Identify(root *Node, columns []string) Identity {
 		of[n] = c.identify(n, of)
 	}
 	id := Identity{Rows: of[root].rows}
+	if aggregation, _ := finalAggregation(root); aggregation != nil {
+		id.aggregated = of[aggregation].values
+	}
 	for _, name := range columns {
 		id.Columns = append(id.Columns, of[root].values[name])
 	}
