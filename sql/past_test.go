@@ -56,3 +56,18 @@ func TestViewsAsTheyWere(t *testing.T) {
 		}
 	})
 }
+
+func TestThePastHasTheCurrentColumnNames(t *testing.T) {
+	tier.Integration(t)
+	synctest.Test(t, func(t *testing.T) {
+		shop := newTill(t)
+		shop.sell(run.Options{}, "a,1", "b,1")
+		time.Sleep(time.Minute)
+		shop.columns = "sum(cents) as total, shop as name"
+		shop.sell(run.Options{}, "a,2")
+		const query = "select * from shop.totals for system_time as of '2000-01-01 00:00:30Z' order by name"
+		if got, err := askBucket(t, shop.bucket, query); got != "total,name 1,a 1,b" || err != nil {
+			t.Errorf("got %q, %v, want the first rows", got, err)
+		}
+	})
+}

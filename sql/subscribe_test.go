@@ -1,6 +1,7 @@
 package sql_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,10 +25,11 @@ import (
 
 // till is the job "shop". Its views totals and sold have a history, and plain has none.
 type till struct {
-	t      *testing.T
-	bucket *mem.Bucket
-	folder string
-	files  int
+	t       *testing.T
+	bucket  *mem.Bucket
+	folder  string
+	files   int
+	columns string // of totals, if they differ
 }
 
 func newTill(t *testing.T) *till { return &till{t: t, bucket: mem.New(), folder: t.TempDir()} }
@@ -43,7 +45,7 @@ func (s *till) sell(o run.Options, rows ...string) {
 	job := sqljob.Parse("shop.sql", `
 		create table sales (shop text, cents int) with (connector = 'file', url = '${IN}/*.csv', watch = '1s');
 		create materialized view totals with (history = '1h') as
-			select shop, sum(cents) as cents from sales group by shop;
+			select `+cmp.Or(s.columns, "shop, sum(cents) as cents")+` from sales group by shop;
 		create materialized view sold with (history = '1h') as select cents from sales;
 		create materialized view plain as table totals`, map[string]string{"IN": s.folder})
 	o.Store, o.UntilIdle, o.Lanes, o.Partitions = s.bucket, true, 1, 2

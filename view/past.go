@@ -12,7 +12,6 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/checkpoint/viewlog"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate/segment"
@@ -150,7 +149,7 @@ func (p *Past) undo(ctx context.Context, later map[string]laterChange, columns [
 	if err := r.flush(); err != nil {
 		return err
 	}
-	decoder := viewlog.NewRowDecoder(m.Schema, columns)
+	decoder := m.newLogDecoder(columns)
 	for _, sum := range later {
 		for range -sum.copies {
 			decoder.Append(sum.row)
