@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // An edit starts its added and changed results from empty state, beside the others, which keep running.
@@ -129,6 +130,19 @@ func settleBuild(manifest *pb.Manifest, partial, behind bool) {
 	if len(b.Backfills) == 0 && !partial && !awaitsSources {
 		manifest.Build = nil
 	}
+}
+
+// CheckBuild returns an error of kind Invalid if the next manifest shows that input has vanished which the
+// build of the last one needs, so that it would shorten a result.
+func CheckBuild(last, next *pb.Manifest) error {
+	for _, name := range last.GetBuild().GetWhole() {
+		if warnings := SourceOf(next, name).GetWarnings(); len(warnings) > 0 {
+			return base.WithKind(base.Invalid, fmt.Errorf("the new rows of %s may lack input that the earlier ones have: "+
+				"source %q: %s\nReaders still see the earlier rows. Restore a savepoint from before the edit, or start the job "+
+				"with --allow-state-loss", strings.Join(SummarizeBuild(last).Results, ", "), name, warnings[0]))
+		}
+	}
+	return nil
 }
 
 // BuildProgress returns the fraction of its input that a build has read. It returns false if it cannot

@@ -19,6 +19,7 @@ type Change struct {
 	Suspended    []*pb.Suspended
 	Destinations []string
 	Build        *pb.Build
+	Renamed      []string // the tables of views that keep their rows, but publish other columns
 }
 
 // Changed returns the manifest that upgrades a job to a new plan. It starts a new term and restarts
@@ -37,6 +38,11 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest = proto.CloneOf(manifest) // objects are renumbered below
 	forgetOperators(manifest.History)
 	endReplacedLogs(old, manifest)
+	for _, table := range c.Renamed {
+		if l := ViewLogOf(manifest, table); l != nil { // a subscriber's rows have the old columns
+			l.Epoch = manifest.Epoch
+		}
+	}
 	BumpGeneration(manifest)
 	DropPins(manifest, func(p *pb.Pin) bool { return !p.Written })
 	dropUnreferenced(manifest)

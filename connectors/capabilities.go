@@ -20,6 +20,9 @@ type SourceCapabilities struct {
 	// ends with them. Otherwise a run with --until-idle holds back the watermark after the last row,
 	// because a later run may find more.
 	Fixed bool
+	// Extends reports whether a split still begins with the data that it had, given two values of its Version.
+	// If it is nil, only equal versions do.
+	Extends func(was, now string) bool
 	// Transient means that committed rows cannot be read again, as from an HTTP endpoint. A dry run does
 	// not read the source, and a recovery reports its newer rows as lost.
 	Transient bool

@@ -44,7 +44,7 @@ func (c *changing) wantRows(name, column, want string) {
 func TestAJobFileIsRebuiltFromInputThatStillExists(t *testing.T) {
 	c := newTotals(t)
 	c.edit("max(n)", "min(n)")
-	c.expect("plan --diff", 0, "it is built again", "its rows are replaced")
+	c.expect("plan --diff", 0, "it is built again", "rows are replaced")
 	c.expect("run --until-idle", 0, "it is read again")
 	c.wantRows("totals", "total", "1 3")
 

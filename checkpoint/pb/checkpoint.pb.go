@@ -740,10 +740,13 @@ func (x *Manifest) GetOwned() []string {
 type Build struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The operators of views that readers do not see yet, and the sinks whose outputs stay open.
-	Results       []string        `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	Sources       []string        `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"` // whose rows are all read for these results
-	Backfills     []*Backfill     `protobuf:"bytes,3,rep,name=backfills,proto3" json:"backfills,omitempty"`
-	Replaced      []*ReplacedView `protobuf:"bytes,4,rep,name=replaced,proto3" json:"replaced,omitempty"`
+	Results   []string        `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	Sources   []string        `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"` // whose rows are all read for these results
+	Backfills []*Backfill     `protobuf:"bytes,3,rep,name=backfills,proto3" json:"backfills,omitempty"`
+	Replaced  []*ReplacedView `protobuf:"bytes,4,rep,name=replaced,proto3" json:"replaced,omitempty"`
+	// Those of the sources that had all input of a replaced result at the edit. If one of them loses input, the
+	// job stops instead of ending the build.
+	Whole         []string `protobuf:"bytes,5,rep,name=whole,proto3" json:"whole,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -802,6 +805,13 @@ func (x *Build) GetBackfills() []*Backfill {
 func (x *Build) GetReplaced() []*ReplacedView {
 	if x != nil {
 		return x.Replaced
+	}
+	return nil
+}
+
+func (x *Build) GetWhole() []string {
+	if x != nil {
+		return x.Whole
 	}
 	return nil
 }
@@ -1496,7 +1506,7 @@ type ViewLog struct {
 	// The term and the epoch of the manifest that began the log. Rows that are replaced other than by a
 	// checkpoint, as in a restore, get a new log, so the run, the table and the term identify it.
 	Term          uint64      `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	Epoch         uint64      `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch         uint64      `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`                          // moves on if an edit renames the view's columns
 	Since         uint64      `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`                          // the pieces have all changes after this checkpoint
 	SinceUs       int64       `protobuf:"varint,5,opt,name=since_us,json=sinceUs,proto3" json:"since_us,omitempty"`       // from when readers have had the rows of that checkpoint
 	Pieces        []*LogPiece `protobuf:"bytes,6,rep,name=pieces,proto3" json:"pieces,omitempty"`                         // oldest first
@@ -8238,12 +8248,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"definition\x18\xa4\x03 \x01(\v2\".sabot.checkpoint.v1.DefinitionRefR\n" +
 	"definition\x121\n" +
 	"\x05build\x18\xb8\x03 \x01(\v2\x1a.sabot.checkpoint.v1.BuildR\x05build\x12\x15\n" +
-	"\x05owned\x18\xb9\x03 \x03(\tR\x05owned\"\xb7\x01\n" +
+	"\x05owned\x18\xb9\x03 \x03(\tR\x05owned\"\xcd\x01\n" +
 	"\x05Build\x12\x18\n" +
 	"\aresults\x18\x01 \x03(\tR\aresults\x12\x18\n" +
 	"\asources\x18\x02 \x03(\tR\asources\x12;\n" +
 	"\tbackfills\x18\x03 \x03(\v2\x1d.sabot.checkpoint.v1.BackfillR\tbackfills\x12=\n" +
-	"\breplaced\x18\x04 \x03(\v2!.sabot.checkpoint.v1.ReplacedViewR\breplaced\"t\n" +
+	"\breplaced\x18\x04 \x03(\v2!.sabot.checkpoint.v1.ReplacedViewR\breplaced\x12\x14\n" +
+	"\x05whole\x18\x05 \x03(\tR\x05whole\"t\n" +
 	"\bBackfill\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x126\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x1e.sabot.checkpoint.v1.HashRangeR\x06ranges\x12\x14\n" +

@@ -89,6 +89,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		DiscoverEvery: max(0, s.Watch),
 		Archives:      true,
 		Fixed:         s.isOneFile(),
+		Extends:       extendsVersion,
 		OrderedSplits: true,
 		StrictOrder:   s.Order != "",
 		Changes:       s.Debezium,

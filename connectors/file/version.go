@@ -103,6 +103,19 @@ func parseVersion(s string) (version, error) {
 	return v, nil
 }
 
+// extendsVersion implements connectors.SourceCapabilities.Extends. It ignores the state of polls.
+func extendsVersion(was, now string) bool {
+	a, errA := parseVersion(was)
+	b, errB := parseVersion(now)
+	switch {
+	case errA != nil || errB != nil || b.size < a.size:
+		return false
+	case b.size > a.size:
+		return a.head != "" && a.head == b.head
+	}
+	return (a.tag == b.tag && a.modified == b.modified) || (a.ends != "" && a.ends == b.ends)
+}
+
 // versionOf returns a file's version without fingerprints.
 func (s Source) versionOf(ctx context.Context, path string) (v version, err error) {
 	in, err := s.openInput(ctx, path)

@@ -182,7 +182,7 @@ func TestIdleFollowerMakesOneRequestPerPoll(t *testing.T) {
 		<-done
 		requests := map[string]int{}
 		for _, c := range idle {
-			if strings.HasPrefix(c.Key, "a/") || c.Op.Writes() {
+			if strings.HasPrefix(c.Key, "a/") || (c.Op.Writes() && c.Key != "b/PULSE") { // that one is written each minute
 				requests[c.String()]++
 			}
 		}

@@ -192,6 +192,8 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 		m.finish(&End{Err: err}, "too many bad records")
 	} else if err := vanishedColumn(body); err != nil {
 		m.finish(&End{Err: err}, "a column has vanished")
+	} else if err := checkpoint.CheckBuild(m.manifest, body); err != nil {
+		m.finish(&End{Err: err}, "the input of a build has vanished")
 	}
 	for _, r := range reports {
 		m.tasksDone(r)

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
@@ -60,7 +61,11 @@ func (s *starter) rehearse(ctx context.Context, flags startup.Flags) error {
 		return nil // the start reports errors
 	}
 	d, err := startup.Rehearse(ctx, s.env, flags, old)
-	if _, refused := errors.AsType[*startup.ResumeError](err); !refused || d == nil || d.Verdict() == upgrade.Drain {
+	_, refused := errors.AsType[*startup.ResumeError](err)
+	if !refused && base.KindOf(err) == base.Invalid && !errors.Is(err, connectors.ErrNoInput) && ctx.Err() == nil {
+		return err // as for a script that does not compile
+	}
+	if !refused || d == nil || d.Verdict() == upgrade.Drain {
 		return nil // the leader may yet be drained
 	}
 	return startup.ExplainFresh(ctx, s.env, s.env.Job.Outline, old, err)

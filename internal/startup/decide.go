@@ -162,6 +162,9 @@ func (a *attempt) complete() {
 	manifest.Described = a.Graph.Described()
 	// Drop the sample rows of removed sinks.
 	manifest.Latest = slices.DeleteFunc(manifest.Latest, func(l *pb.LatestRows) bool { return a.Plan.Node(l.Sink) == nil })
+	if a.flags.AllowStateLoss && manifest.Build != nil {
+		manifest.Build.Whole = nil
+	}
 	// This start does what a recovery has asked for, and the next one must not do it again.
 	manifest.Recovery = nil
 	recovers := last.GetRecovery() != nil || a.isDamaged()

@@ -128,6 +128,18 @@ func (f Flags) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string, e
 // so the log no longer reaches back to a restored checkpoint.
 func resnapshotsOf(p *plan.Plan, old *pb.Manifest, asked []string) []string {
 	names := slices.Clone(asked)
+	// SQL may read a table once more under a name like orders.2, which needs the snapshot for the same reason.
+	for _, n := range p.Nodes {
+		isOriginal := func(name string) bool {
+			original := p.Node(name)
+			return strings.HasPrefix(n.Name, name+".") && original != nil && original.Source != nil &&
+				original.Source.Identity == n.Source.Identity
+		}
+		isRunning := n.Source != nil && checkpoint.SourceOf(old, n.Name) != nil
+		if isRunning && !slices.Contains(names, n.Name) && slices.ContainsFunc(asked, isOriginal) {
+			names = append(names, n.Name)
+		}
+	}
 	if old.GetRecovery() == nil {
 		return names
 	}

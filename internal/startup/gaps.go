@@ -25,21 +25,22 @@ func (r findGaps) find(ctx context.Context, env *Env) (map[string]string, error)
 		if source.Source == nil {
 			continue
 		}
-		progress := checkpoint.SourceOf(old, source.Name)
+		progress := upgrade.Progress{Source: checkpoint.SourceOf(old, source.Name)}
+		progress.Archived = env.Store.Archived(ctx, old, progress.Source)
+		progress.Whole = slices.Contains(old.GetBuild().GetWhole(), source.Name)
 		readsSame := func(s *pb.Source) bool { return p.Node(s.Name).Source.Identity == source.Source.Identity }
 		isAdded := func(s *pb.Source) bool {
 			resumes := checkpoint.SuspendedOf(old.Suspended, s.Name, source.Source.Identity) != nil
 			return readsSame(s) && ((was.Node(s.Name) == nil && !resumes) || r.flags.rereads(p.Node(s.Name)))
 		}
 		// A source that continues lists its input relative to what it has read, so it must be asked anew.
-		var listing *pb.Source
+		var listing *upgrade.Listing
 		if i := slices.IndexFunc(now, isAdded); i >= 0 {
-			listing = now[i]
+			listing = listingOf(p.Node(now[i].Name), now[i].Splits)
 		} else if i := slices.IndexFunc(now, readsSame); i >= 0 && upgrade.NeedsListing(was, p, source, progress) {
 			listing = listAll(ctx, env, p, p.Node(now[i].Name))
 		}
-		archived := env.Store.Archived(ctx, old, progress)
-		if gaps[source.Name], err = upgrade.Gap(source, progress, listing, archived); err != nil {
+		if gaps[source.Name], err = upgrade.Gap(source, progress, listing); err != nil {
 			return nil, err
 		}
 	}
@@ -47,7 +48,7 @@ func (r findGaps) find(ctx context.Context, env *Env) (map[string]string, error)
 }
 
 // listAll returns the splits that a new run would read from a source, or nil if it cannot tell.
-func listAll(ctx context.Context, env *Env, p *plan.Plan, n *plan.Node) *pb.Source {
+func listAll(ctx context.Context, env *Env, p *plan.Plan, n *plan.Node) *upgrade.Listing {
 	if connectors.OfSource(n.Impl).Transient {
 		return nil
 	}
@@ -57,5 +58,9 @@ func listAll(ctx context.Context, env *Env, p *plan.Plan, n *plan.Node) *pb.Sour
 	if err != nil {
 		return nil // as when no file is left
 	}
-	return &pb.Source{Splits: storedSplits(splits)}
+	return listingOf(n, storedSplits(splits))
+}
+
+func listingOf(source *plan.Node, splits []*pb.Split) *upgrade.Listing {
+	return &upgrade.Listing{Splits: splits, Extends: connectors.OfSource(source.Impl).Extends}
 }

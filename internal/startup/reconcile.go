@@ -50,7 +50,7 @@ func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
 		case checkpoint.ResultOf(old, n.Spec.Name) == nil && result.GetComplete() && !result.Exclusive:
 			refused = append(refused, c.added(ctx, n))
 		}
-		if n.Spec.Sink != nil && n.Spec.Sink.Generation > 0 {
+		if n.Spec.Publishes() && connectors.OfSink(n.Spec.Impl).Truncates {
 			refused = append(refused, c.recordOwnership(ctx, n))
 		}
 	}

@@ -353,7 +353,11 @@ func (p *publisher) parts(
 	}
 	return func() ([]arrow.RecordBatch, bool, error) {
 		if first == nil {
-			return rest()
+			recs, more, err := rest()
+			for i := 0; o.Truncate && i < len(recs); i++ {
+				recs[i] = withOpColumn(recs[i])
+			}
+			return recs, more, err
 		}
 		recs, more, err := first()
 		if !more {

@@ -2,11 +2,13 @@ package worker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -73,4 +75,18 @@ func truncateRow(schema *arrow.Schema) arrow.RecordBatch {
 		}
 	}
 	return b.NewRecordBatch()
+}
+
+// withOpColumn gives rows of an append-only stream the columns of truncateRow, because a sink expects the same
+// columns in all batches. It consumes rec.
+func withOpColumn(rec arrow.RecordBatch) arrow.RecordBatch {
+	if rec.Schema().HasField(connectors.OpColumn) {
+		return rec
+	}
+	defer rec.Release()
+	op := arrow.Field{Name: connectors.OpColumn, Type: arrow.BinaryTypes.String}
+	ops := batch.Nulls(op.Type, int(rec.NumRows()))
+	defer ops.Release()
+	schema := arrow.NewSchema(append(rec.Schema().Fields(), op), nil)
+	return array.NewRecordBatch(schema, append(slices.Clone(rec.Columns()), ops), rec.NumRows())
 }

@@ -97,7 +97,9 @@ func (s *rejectFilter) divide(
 	if refused, err = s.sink.Refused(ctx, rec); err != nil {
 		return nil, nil, err
 	}
-	if len(refused) == 0 || len(s.key) == 0 || !rec.Schema().HasField(connectors.OpColumn) {
+	op := rec.Schema().FieldIndices(connectors.OpColumn)
+	isAppendOnly := op == nil || rec.Column(op[0]).NullN() > 0 // see withOpColumn
+	if len(refused) == 0 || len(s.key) == 0 || isAppendOnly {
 		return connectors.Accepted(rec, refused), refused, nil
 	}
 	deletes := deletesOf(rec, refused, s.key)

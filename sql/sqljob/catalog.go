@@ -243,6 +243,16 @@ func (c catalog) streamTable(r *relation) (*algebra.Table, error) {
 	return t, err
 }
 
+// withFields appends the fields whose names a schema lacks.
+func withFields(schema *arrow.Schema, more []arrow.Field) *arrow.Schema {
+	for _, f := range more {
+		if !schema.HasField(f.Name) {
+			schema = arrow.NewSchema(append(schema.Fields(), f), new(schema.Metadata()))
+		}
+	}
+	return schema
+}
+
 // inspect asks the planner about a stream, and returns it as a table.
 func (c *compiler) inspect(rows *sabot.Stream) (*algebra.Table, error) {
 	p, schemas := c.Upstream(rows), map[string]*arrow.Schema{}
@@ -256,7 +266,7 @@ func (c *compiler) inspect(rows *sabot.Stream) (*algebra.Table, error) {
 		} else if n.Lookup != nil {
 			p.Nodes[i] = planner.WithTable(n, planner.TableColumns(schema), "")
 		} else {
-			schemas[n.Name] = schema
+			schemas[n.Name] = withFields(schema, c.gained[n.Name])
 		}
 	}
 	// The sink makes the planner keep all columns, and the step before it accepts a changelog.

@@ -30,6 +30,7 @@ type compiler struct {
 	viewTables map[*algebra.Table]*view        // of the tables that are materialized views
 	views      map[*relation]*view
 	streams    map[string]*sabot.Stream // of sources, backfills and copies of views, by name
+	gained     map[string][]arrow.Field // by source: the columns that later generations know of its table
 	claimed    map[string]bool          // the keys of the earlier statements that renamed views have taken
 	binding    []*relation              // the views that are being bound
 	inlined    int                      // plain views in the current statement
@@ -60,6 +61,7 @@ func compilerOf(s *Script, x *sabot.Expansion) *compiler {
 			views:      map[*relation]*view{},
 			streams:    map[string]*sabot.Stream{},
 			claimed:    map[string]bool{},
+			gained:     map[string][]arrow.Field{},
 		}
 		c.newest, _ = strconv.Atoi(x.Earlier[newestKey])
 		x.Shared[s] = c
@@ -180,6 +182,7 @@ func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err e
 	case source != nil && c.backfills(q, t):
 		shared := *source
 		shared.name = q.Shares[t.ID]
+		c.gained[shared.name] = append(c.gained[shared.name], source.described.Fields()...)
 		_, err = c.columnsOf(shared.node(), "") // keeps that decision, although no statement may bind to it
 		rows = func() *sabot.Stream { return c.backfill(c.read(&shared), shared.name, shared.name, q) }
 	case source != nil:

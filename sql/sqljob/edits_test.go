@@ -230,3 +230,62 @@ func TestDroppingAFailingAggregateRebuildsItsView(t *testing.T) {
 	play(t, sales+"create materialized view v as select k, count(*) + 0 n from t group by k")
 	expect(t, "v", "n", "21")
 }
+
+func TestAFileThatVanishesDuringABuildStopsIt(t *testing.T) {
+	sales := strings.Replace(sales, "watch =", "order = 'name', watch =", 1) // the second file waits for the first
+	edited := sales + strings.Replace(sums, "v > 0", "v > -1", 1)
+	for name, next := range map[string]string{"resumed": edited, "rolled back": sales + sums} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			write(t, "t1.csv", "k,v\n"+strings.Repeat("a,1\n", 2000))
+			write(t, "t2.csv", "k,v\nb,1\n")
+			play(t, sales+sums)
+			ctx, stop := context.WithCancel(t.Context())
+			stopped := make(chan error)
+			go func() {
+				_, err := run.Run(ctx, sqljob.Parse("shop.sql", edited, nil), run.Options{Bucket: "state", Rate: 50, Lanes: 1,
+					Log: slog.New(slog.DiscardHandler)})
+				stopped <- err
+			}()
+			tier.Wait(t, "the build to begin", func() bool { return open(t).Manifest().Build != nil })
+			stop()
+			if err := errors.Join(<-stopped, os.Remove("t2.csv")); !errors.Is(err, context.Canceled) {
+				t.Fatal(err)
+			}
+			err := start(t, sqljob.Parse("shop.sql", next, nil), false)
+			if !strings.Contains(fmt.Sprint(err), "--allow-state-loss") {
+				t.Fatalf("got the error %v, want a request for the flag", err)
+			}
+			expect(t, "sums", "k s", "a,2000 b,1")
+			if err := start(t, sqljob.Parse("shop.sql", next, nil), true); err != nil {
+				t.Fatal(err)
+			}
+			expect(t, "sums", "k s", "a,2000")
+		})
+	}
+}
+
+// The version of a recent file says that it may still grow.
+func TestAFileThatHasSettledIsNoLoss(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "t1.csv", "k,v\na,1\n")
+	play(t, sales+sums)
+	play(t, strings.Replace(sales, "watch =", "settle = '1ms', watch =", 1)+strings.Replace(sums, "sum(v)", "sum(2 * v)", 1))
+	expect(t, "sums", "k s", "a,2")
+}
+
+func TestAScriptThatDoesNotCompileTakesNothingOver(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "t1.csv", "k,v\na,1\n")
+	play(t, sales+sums)
+	before := open(t).Manifest().Term
+	defer launch(t, sales+sums, 0)()
+	tier.Wait(t, "the job to lead", func() bool { return open(t).Manifest().Term > before })
+	_, err := run.Run(t.Context(), sqljob.Parse("shop.sql", sales+strings.Replace(sums, "sum(v)", "sum(w)", 1), nil),
+		run.Options{Bucket: "state", TakeOver: true, Log: slog.New(slog.DiscardHandler)})
+	if sabot.KindOf(err) != sabot.Invalid {
+		t.Fatalf("got the error %v, want one about the column", err)
+	}
+	write(t, "t2.csv", "k,v\na,1\n")
+	await(t, "sums", "k s", "a,2")
+}

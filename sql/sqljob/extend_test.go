@@ -69,8 +69,9 @@ func TestAViewThatNeedsMoreColumnsSharesTheStoredTable(t *testing.T) {
 
 	// Some changes in the log are older than the column.
 	db.Exec("update orders set cents = 3 where id = 1", "alter table orders add tax int default 7")
-	play(t, script+"create materialized view taxes as select sum(tax + cents) s from orders")
-	expect(t, "taxes", "s", "794")
+	play(t, script+`create materialized view taxes as select sum(tax + cents) s from orders;
+		create materialized view reader as select s + 1 s from taxes`)
+	expect(t, "reader", "s", "795")
 	expect(t, "more", "s n", "202,10000")
 	expect(t, "total", "s", "101")
 	manifest := open(t).Manifest()
@@ -123,4 +124,30 @@ func TestOtherViewsAdvanceDuringALongSnapshot(t *testing.T) {
 	play(t, script)
 	expect(t, "added", "n", "400002")
 	expect(t, "total", "s", "200002")
+}
+
+func TestAnAppendOnlyResultReplacesTheRowsOfAKeyedTable(t *testing.T) {
+	tier.Integration(t)
+	db := servertest.StartPostgres(t).Database(t)
+	t.Chdir(t.TempDir())
+	write(t, "t1.csv", "k,v\na,1\nb,2\nb,3\n")
+	script := sales + "create table o (k text primary key, v bigint) with (connector = 'postgres', url = '" + db.URL +
+		"', table = 'o', create = true); insert into o select k, v from t"
+	for _, c := range [][2]string{{"", "a1 b3"}, {" where v > 1", "b3"}, {"", "a1 b3"}} {
+		play(t, script+c[0])
+		if got := strings.Join(db.Rows("select k || v from o order by 1"), " "); got != c[1] {
+			t.Errorf("with %q, the table has %q, want %q", c[0], got, c[1])
+		}
+	}
+}
+
+func TestAMovedTableGetsAllRows(t *testing.T) {
+	db, script := withOrders(t, "3")
+	for _, name := range []string{"first", "second"} {
+		play(t, script+"create table o (cents int primary key, n bigint) with (connector = 'postgres', url = '"+db.URL+
+			"', table = '"+name+"', create = true); insert into o select cents, count(*) from orders group by 1")
+		if n := db.Int("select sum(n)::int from " + name); n != 3 {
+			t.Errorf("the table %s counts %d rows, want 3", name, n)
+		}
+	}
 }

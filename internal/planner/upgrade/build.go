@@ -120,7 +120,7 @@ func (d *decider) restartSink(was, n *plan.Node) {
 	case !d.owns(destination):
 		d.summarize(n, Dropped, "all rows in %s are replaced, including any that others have written", destination)
 	default:
-		d.summarize(n, Changed, "its rows are replaced once the new ones have caught up")
+		d.summarize(n, Changed, "all rows in its destination are replaced once the new ones have caught up")
 	}
 	d.replaced = append(d.replaced, replacement{n.Name, d.now.Sinks[n.Name]})
 }
@@ -155,6 +155,11 @@ func (d *decider) planBuild() {
 			if readsAnew && !slices.Contains(d.build.Sources, source.Name) {
 				d.build.Sources = append(d.build.Sources, source.Name)
 			}
+			mustBeWhole := (readsAnew && isStream(source) && d.replaces(n)) ||
+				slices.Contains(d.manifest.GetBuild().GetWhole(), source.Name)
+			if mustBeWhole && !slices.Contains(d.build.Whole, source.Name) {
+				d.build.Whole = append(d.build.Whole, source.Name)
+			}
 		}
 		if n.View != nil {
 			d.keepVisibleRows(n.View.Name)
@@ -180,11 +185,19 @@ func (d *decider) startsHidden(n *plan.Node) bool {
 	if n.View != nil {
 		return d.starts[n.Name] || d.rebuilds(n)
 	}
-	isReplaced := slices.ContainsFunc(d.replaced, func(r replacement) bool { return r.sink == n.Name })
+	isReplaced := d.replaces(n)
 	if d.restarts[n.Name] {
 		return n.Sink != nil && (isReplaced || d.upserts(n))
 	}
 	return isReplaced && slices.ContainsFunc(d.now.Plan.SourcesOf(n), isStream) // a snapshot is one transaction
+}
+
+// replaces reports whether a result that is built again takes the place of earlier rows.
+func (d *decider) replaces(n *plan.Node) bool {
+	if n.View != nil {
+		return slices.ContainsFunc(d.was.Nodes, func(was *plan.Node) bool { return was.View != nil && was.View.Name == n.View.Name })
+	}
+	return slices.ContainsFunc(d.replaced, func(r replacement) bool { return r.sink == n.Name })
 }
 
 // keepVisibleRows keeps the rows that readers see under the name of a view, if there are any.

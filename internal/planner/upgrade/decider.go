@@ -179,6 +179,12 @@ func (d *decider) isNew(n *plan.Node) bool {
 
 func (d *decider) isNewBackfill(n *plan.Node) bool { return n.Kind == plan.KindBackfill && d.isNew(n) }
 
+// moves reports whether a sink had another destination in the old plan.
+func (d *decider) moves(sink *plan.Node) bool {
+	was := d.was.Node(sink.Name)
+	return was != nil && was.Sink != nil && was.Sink.Identity != sink.Sink.Identity
+}
+
 // retracts reports whether the output of a node of the new plan is a changelog.
 func (d *decider) retracts(n *plan.Node) bool { return d.now.Nodes[n.Name].Out.Changelog }
 

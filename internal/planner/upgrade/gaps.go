@@ -9,9 +9,24 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
+// Progress is the committed state of a source.
+type Progress struct {
+	*pb.Source
+	Archived iter.Seq2[*pb.Split, error]
+	// Whole is set if the source is listed in pb.Build.Whole. Its unread splits then count as read, because a
+	// replaced result has their rows.
+	Whole bool
+}
+
+// Listing holds the splits that a new reader of some input gets.
+type Listing struct {
+	Splits  []*pb.Split
+	Extends func(was, now string) bool // as in connectors.SourceCapabilities
+}
+
 // NeedsListing reports whether Gap needs to know the current input of a source of the old plan. It does
 // if the source has rows that are not in a snapshot, and feeds a query that the new plan does not continue.
-func NeedsListing(was, now *plan.Plan, source *plan.Node, progress *pb.Source) bool {
+func NeedsListing(was, now *plan.Plan, source *plan.Node, progress Progress) bool {
 	if isRepeatable(source, progress) {
 		return false
 	}
@@ -23,17 +38,16 @@ func NeedsListing(was, now *plan.Plan, source *plan.Node, progress *pb.Source) b
 }
 
 // isRepeatable reports whether a source can provide its rows again, whatever has happened to its input.
-func isRepeatable(source *plan.Node, progress *pb.Source) bool {
+func isRepeatable(source *plan.Node, progress Progress) bool {
 	hasRows := progress.GetPastRows() > 0 || slices.ContainsFunc(progress.GetSplits(), func(s *pb.Split) bool { return s.Rows > 0 })
-	return !hasRows || source.Source.Constant || (mirrors(source) && !source.Source.Capture.Events)
+	return (!hasRows && !progress.Whole) || source.Source.Constant || (mirrors(source) && !source.Source.Capture.Events)
 }
 
 // Gap explains why a source could not provide all rows again that it has read, or returns "" if it
-// could. If in doubt, it sees a gap. progress is the committed state of the source, and archived lists its
-// archived splits. listing has the splits that a new reader of its input gets, or is nil if they are unknown.
+// could. If in doubt, it sees a gap. listing is nil if it is unknown.
 //
-// Gap returns the errors of archived.
-func Gap(source *plan.Node, progress, listing *pb.Source, archived iter.Seq2[*pb.Split, error]) (string, error) {
+// Gap returns the errors of progress.Archived.
+func Gap(source *plan.Node, progress Progress, listing *Listing) (string, error) {
 	switch {
 	case isRepeatable(source, progress):
 		return "", nil
@@ -50,16 +64,19 @@ func Gap(source *plan.Node, progress, listing *pb.Source, archived iter.Seq2[*pb
 		}
 	}
 	for _, s := range progress.Splits {
-		if gap := gapIn(source, s, listed[s.Id]); gap != "" {
+		if s.Position == "" && !progress.Whole { // it has not been read
+			continue
+		}
+		if gap := listing.gapIn(source, s, listed[s.Id]); gap != "" {
 			return gap, nil
 		}
 	}
 	forgotten := progress.PastSplits
-	for s, err := range archived {
+	for s, err := range progress.Archived {
 		if err != nil {
 			return "", err
 		}
-		if gap := gapIn(source, s, listed[s.Id]); gap != "" {
+		if gap := listing.gapIn(source, s, listed[s.Id]); gap != "" && s.Position != "" {
 			return gap, nil
 		}
 		forgotten--
@@ -71,15 +88,13 @@ func Gap(source *plan.Node, progress, listing *pb.Source, archived iter.Seq2[*pb
 }
 
 // gapIn is Gap for one split. now is nil if it is no longer listed.
-func gapIn(source *plan.Node, was, now *pb.Split) string {
+func (l *Listing) gapIn(source *plan.Node, was, now *pb.Split) string {
 	switch {
-	case was.Position == "": // it has not been read
-		return ""
 	case now == nil:
 		return was.Id + " is no longer among its inputs"
 	case !was.Bounded && !mirrors(source): // a reader of change events warns if its log begins late
 		return "the oldest records of " + was.Id + " may have expired"
-	case now.Version != was.Version && now.Bytes <= was.Bytes:
+	case now.Version != was.Version && (l.Extends == nil || !l.Extends(was.Version, now.Version)):
 		return was.Id + " has changed"
 	}
 	return ""

@@ -102,13 +102,13 @@ func (d *decider) identical(was, n *plan.Node) bool {
 	return same(was, n)
 }
 
-// canBackfill reports whether n is a view or a new sink that a Backfill can bring up to date.
+// canBackfill reports whether n is a view, or a new or moved sink, that a Backfill can bring up to date.
 func (d *decider) canBackfill(n *plan.Node) bool {
 	from, _ := d.origin(n)
 	if from.Kind == plan.KindFinal {
 		from, _ = d.origin(from)
 	}
-	isNewSink := d.was.Node(n.Name) == nil && n.Publishes()
+	isNewSink := n.Publishes() && (d.was.Node(n.Name) == nil || (d.upserts(n) && d.moves(n)))
 	return d.avoidRebuild && (n.View != nil || isNewSink) && d.replays(from) &&
 		d.intact(d.was.Node(from.Name), from)
 }

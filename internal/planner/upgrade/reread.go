@@ -80,7 +80,7 @@ func (d *decider) mayRepeat(n *plan.Node, readsStreams bool) bool {
 	case !n.IsResult(): // the results of these depend on when they have seen a row
 		dependsOnTime := n.Process != nil || n.Lookup != nil || n.Kind == plan.KindClock
 		return !readsStreams || !dependsOnTime
-	case n.Publishes() && d.owns(n.Sink.Identity):
+	case n.Publishes() && (d.owns(n.Sink.Identity) || (d.upserts(n) && d.moves(n))):
 		return true
 	}
 	// The plain copy of a table has no record of its rows. If only its columns change, its keys stay the same.

@@ -18,6 +18,9 @@ func (d *decider) view(was, n *plan.Node) {
 	switch isNew := was == nil || old == nil; {
 	case !isNew && d.keepsView(was, n, old, t):
 		d.kept[t.Name] = old
+		if !slices.Equal(was.View.Visible(), n.View.Visible()) {
+			d.edit.Renamed = append(d.edit.Renamed, t.Name)
+		}
 		if was.View.Name == n.View.Name && slices.Equal(was.View.Visible(), n.View.Visible()) {
 			d.report(n.Name, "", Kept, "")
 		} else {
@@ -44,7 +47,7 @@ func (d *decider) view(was, n *plan.Node) {
 
 // startView reports a view that starts over.
 func (d *decider) startView(n *plan.Node) {
-	if slices.ContainsFunc(d.was.Nodes, func(was *plan.Node) bool { return was.View != nil && was.View.Name == n.View.Name }) {
+	if d.replaces(n) {
 		d.summarize(n, Changed, "it is built again, and readers see its earlier rows until it has caught up")
 	} else {
 		d.summarize(n, New, "it can be read once it has caught up")

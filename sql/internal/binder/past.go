@@ -62,7 +62,9 @@ func (b *Binder) pastTable(ref *parser.TableRef) *algebra.Table {
 		}
 	}
 	at, null := b.newBlock(ref.AsOf, algebra.Unit(), &scope{}).constant(ref.AsOf, what, types.TimestampTZ)
-	if null {
+	if null && b.env.Inferred != nil { // the statement is being prepared, so its parameters have no values yet
+		at.Int = b.env.Now.UnixMicro()
+	} else if null {
 		b.unsupported(ref.AsOf, what+" NULL")
 	}
 	t, err := catalog.AsOf(ref.Name, time.UnixMicro(at.Int))
