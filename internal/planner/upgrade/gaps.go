@@ -46,7 +46,7 @@ func isRepeatable(source *plan.Node, progress Progress) bool {
 // Gap explains why a source could not provide all rows again that it has read, or returns "" if it
 // could. If in doubt, it sees a gap. listing is nil if it is unknown.
 //
-// Gap returns the errors of progress.Archived.
+// Gap returns the errors of Progress.Archived.
 func Gap(source *plan.Node, progress Progress, listing *Listing) (string, error) {
 	switch {
 	case isRepeatable(source, progress):
