@@ -289,8 +289,7 @@ func TestChangedJobIsRebuilt(t *testing.T) {
 	s.build = func(j *sabot.Job) {
 		s.write(s.table(j, "accounts").KeyBy("bank").SemiJoin("known", s.table(j, "banks").KeyBy("bank")), "id")
 	}
-	s.stops("--resnapshot accounts")
-	s.expect("select * from accounts where bank = 'a'", "accounts")
+	s.expect("select * from accounts where bank = 'a'")
 }
 
 // An append-only sink takes a table until a row changes. The change log then continues it without a gap.

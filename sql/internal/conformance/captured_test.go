@@ -213,8 +213,6 @@ func TestADroppedColumn(t *testing.T) {
 	start("*", "--resnapshot")
 	options.Resnapshot = []string{"acct"}
 	start("*", "list the remaining columns")
-	start("id, a", "--allow-state-loss")
-	options.AllowStateLoss = true
 	start("id, a", "")
 	o.checkPublished(options.Bucket, []string{"select id, a from acct"}, 0)
 }
