@@ -73,6 +73,11 @@ func main() {
 // run is the testable core of main. It returns the exit code: 0 for success, 1 for a failure or a
 // failed check, and 2 for a usage error.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	// Deployments start the roles of a cluster as "run coordinator" and "run worker". A command with an
+	// argument cannot have subcommands, so the grammar cannot express these aliases.
+	if len(args) > 1 && args[0] == "run" && (args[1] == "coordinator" || args[1] == "worker") {
+		args = args[1:]
+	}
 	k, code := command.Parse(&cli{}, args, stdout, stderr, kong.Name("sabot"),
 		kong.Description("Inspects, controls and runs Sabot jobs."), kong.BindTo(ctx, (*context.Context)(nil)),
 		jobcmd.WithConfig())

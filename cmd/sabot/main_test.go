@@ -44,6 +44,7 @@ func TestCommandsOfAJob(t *testing.T) {
 	}{
 		{"run --help", 0, "--partitions"},
 		{"coordinator --help", 0, "--listen"},
+		{"run worker --help", 0, "--coordinator"},
 		{"run", 2, "there is no job"},
 		{"run copy.yaml --job-file copy.yaml", 2, "both select a job"},
 		{"plan --diff copy.yaml --bucket .", 0, "starts with empty state"},
