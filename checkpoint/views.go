@@ -2,6 +2,9 @@ package checkpoint
 
 import (
 	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -46,4 +49,13 @@ func ViewPartitions(manifest *pb.Manifest, stage uint32) ([]*pb.Partition, error
 	}
 	return nil, base.WithKind(base.Retry, fmt.Errorf("job %s was changed in the middle of a source transaction: "+
 		"its views can be read once it has committed the rest", manifest.Job))
+}
+
+// InPlaceTerm returns the term of a view that has one stored row for each key, without a suffix. An update then
+// keeps the key under which segments and the view's log have the row.
+func InPlaceTerm() *pb.Term { return &pb.Term{Name: "updates", Value: "in place"} }
+
+// UpdatesInPlace reports whether the table of a view has InPlaceTerm.
+func UpdatesInPlace(t *pb.Table) bool {
+	return slices.ContainsFunc(t.Terms, func(term *pb.Term) bool { return proto.Equal(term, InPlaceTerm()) })
 }

@@ -71,7 +71,8 @@ func (m *Materialized) outsideHistory(what, bound string) error {
 	return base.WithKind(base.Invalid, err)
 }
 
-// laterChange is the net effect of the later changes on one stored row.
+// laterChange is the net effect of the later changes on one stored row. If a view updates in place, it is the
+// first later change of a key, which deletes the row that the key had, or shows that it had none.
 type laterChange struct {
 	row    string
 	copies int64
@@ -104,6 +105,9 @@ func (p *Past) laterChanges(ctx context.Context, hold func(int64) error) (map[st
 		}
 		for _, c := range log.changes {
 			sum, known := later[c.Key]
+			if known && p.view.table.inPlace {
+				continue
+			}
 			if !known {
 				sum.row = strings.Clone(c.Row) // a substring would keep the whole frame alive
 				bytes += len(c.Key) + len(c.Row) + laterChangeBytes
@@ -140,7 +144,9 @@ func (p *Past) undo(ctx context.Context, later map[string]laterChange, columns [
 		if !hasChanged {
 			return r.add(rows, i)
 		}
-		later[string(rows.Key(i))] = laterChange{sum.row, sum.copies - copies}
+		if !m.table.inPlace {
+			later[string(rows.Key(i))] = laterChange{sum.row, sum.copies - copies}
+		}
 		return nil
 	})
 	if err != nil {

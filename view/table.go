@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
@@ -44,6 +45,7 @@ type table struct {
 
 	published *plan.ViewSpec // nil unless the table is a materialized view
 	fields    []arrow.Field  // of such a view: the fields of its stored rows
+	inPlace   bool           // of such a view: see checkpoint.InPlaceTerm
 	omitted   Omitted        // of such a view
 	query     string         // of such a view
 	// replaced is set if the table holds the earlier rows of a view that is being built.
@@ -76,7 +78,7 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 	out.More, out.Values, out.rows = v.Subkey, v.Values, v.Rows
 	out.published = n.View
 	if n.View != nil {
-		out.View = n.View.Name
+		out.View, out.inPlace = n.View.Name, checkpoint.UpdatesInPlace(t)
 		out.fields = slices.Clone(v.Values[:len(v.Values)-1]) // without the number of copies
 		out.Key, out.Values = withPublishedNames(n.View, out.Key), withPublishedNames(n.View, out.Values)
 	}

@@ -37,7 +37,7 @@ func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType
 		out.Partitioning = nil
 	}
 	if !n.Normalize.Duplicates {
-		out.Unique = [][]string{slices.Clone(in[0].Key)}
+		out.Unique, out.UpsertKey = [][]string{slices.Clone(in[0].Key)}, in[0].Key
 	}
 	return out, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/checkpoint/viewlog"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -17,7 +18,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// ViewKind keeps the current rows of its input for readers of the bucket.
+// ViewKind keeps the current rows of its input for readers of the bucket. If its key is an upsert key, it
+// overwrites one row for each key. Otherwise it counts the copies of each distinct row.
 type ViewKind struct{}
 
 // Bind implements Kind. The rows pass through, to a preview or a backfill.
@@ -35,18 +37,32 @@ func (ViewKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	t := operator.TableOf(n, string(plan.KindView), "", "rows")
 	t.Columns = append(operator.ColumnsOf([]arrow.Field{operator.CopiesColumn}),
 		rowstore.NewColumnar(n.In[0].Columns.Fields(), 1).Columns()...)
+	if updatesInPlace(n) {
+		t.Terms = []*pb.Term{checkpoint.InPlaceTerm()}
+	}
 	return []*pb.Table{t}, nil
 }
+
+func updatesInPlace(n *operator.Node) bool { return n.In[0].HasUpsertKey(n.In[0].Key) }
 
 // Open implements Kind.
 func (ViewKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	keys, rows := lane.Store.Keys(), rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
-	entries := keys.Entries(rows.Spec(n.Spec.Name, operator.CopiesColumn))
-	entries.Sparse()
-	v := &view{multiset: multiset{keys: keys, rows: rowstore.NewSet(rows, entries, -1, nil)}, out: n.Out, log: lane.Log}
-	if v.log != nil {
-		v.changed = v.logChange
+	spec := rows.Spec(n.Spec.Name, operator.CopiesColumn)
+	v := &view{keys: keys, rows: rows, out: n.Out, log: lane.Log}
+	if updatesInPlace(n) {
+		keys.Values(spec)
+		keys.WriteOnly()
+		v.apply = v.overwrite
+		return v, nil
 	}
+	entries := keys.Entries(spec)
+	entries.Sparse()
+	m := &multiset{keys: keys, rows: rowstore.NewSet(rows, entries, -1, nil)}
+	if v.log != nil {
+		m.changed = func(slot, entry uint32, row int32, sign int64) { v.logChange(slot, entries.Suffix(entry), row, sign) }
+	}
+	v.apply = m.apply
 	return v, nil
 }
 
@@ -72,14 +88,19 @@ func (ViewKind) Retention(n *operator.Node) ([]string, error) {
 	return keeps, nil
 }
 
-// view is the operator of ViewKind.
+// view is the operator of ViewKind. The first column of its table is the number of copies.
 type view struct {
 	operator.Forward
-	multiset
-	out      operator.RowType
-	log      func(key, row []byte, copies int64) // nil without a history
-	encoder  viewlog.RowEncoder
-	key, row []byte // scratch space
+	keys    *objstate.Keys
+	rows    *rowstore.Rows
+	apply   func(*batch.Batch)
+	out     operator.RowType
+	log     func(key, row []byte, copies int64) // nil without a history
+	encoder viewlog.RowEncoder
+
+	sel      []int32
+	slots    []uint32
+	key, row []byte
 }
 
 // Batch implements Operator.
@@ -91,11 +112,32 @@ func (v *view) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return out.Emit(b)
 }
 
+// overwrite applies changes whose key is an upsert key. Its writes are blind, so the view keeps only its
+// uncommitted rows in memory.
+func (v *view) overwrite(b *batch.Batch) {
+	v.sel = operator.Selected(b, v.sel)
+	v.slots = v.keys.Slots(b.Hashes, b.Keys, b.Sel, v.slots)
+	v.rows.Bind(b.Cols)
+	for k, row := range v.sel {
+		slot, sign := v.slots[k], int64(operator.SignAt(b.Signs, row))
+		if v.log != nil {
+			v.logChange(slot, nil, row, sign)
+		}
+		if sign < 0 {
+			v.keys.Delete(slot)
+			continue
+		}
+		v.keys.TouchOne(slot)
+		v.keys.Cols[0].Ints[slot] = 1
+		v.rows.PutRow(v.keys.Cols, row, slot)
+	}
+}
+
 // Replay implements operator.Replayer.
 func (v *view) Replay(lo, hi uint64, out operator.Collector) (end uint64, err error) {
-	r := newReplay(v.rows.Rows, v.out, out)
+	r := newReplay(v.rows, v.out, out)
 	end, err = v.keys.Slice(lo, hi, func(row objstate.Row) error {
-		return r.emit(row, row.Cols[v.rows.Copies].Ints[row.Index], nil)
+		return r.emit(row, row.Cols[0].Ints[row.Index], nil)
 	})
 	if err != nil {
 		return lo, err
@@ -104,9 +146,9 @@ func (v *view) Replay(lo, hi uint64, out operator.Collector) (end uint64, err er
 }
 
 // logChange logs a row with the key under which its segments store it.
-func (v *view) logChange(slot, entry uint32, row int32, sign int64) {
+func (v *view) logChange(slot uint32, suffix []byte, row int32, sign int64) {
 	v.key = binary.BigEndian.AppendUint32(v.key[:0], rowkey.Hash32(v.keys.Hash(slot)))
-	v.key = append(append(v.key, v.keys.Key(slot)...), v.rows.Entries.Suffix(entry)...)
+	v.key = append(append(v.key, v.keys.Key(slot)...), suffix...)
 	v.row = v.encoder.Append(v.row[:0], int(row))
 	v.log(v.key, v.row, sign)
 }

@@ -22,7 +22,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	fields = append(rows.KeyFields(), fields...)
 	return operator.RowType{
 		Columns: arrow.NewSchema(fields, nil),
-		Traits: operator.Traits{Changelog: !n.Bounded, Unique: [][]string{rows.Key},
+		Traits: operator.Traits{Changelog: !n.Bounded, Unique: [][]string{rows.Key}, UpsertKey: rows.Key,
 			Partitioning: operator.PartitionedBy(rows.Key)},
 		Reads: [][]string{append(reads, rows.Key...)},
 	}, errors.Join(err, aggfunc.CheckUniqueNames(fields))

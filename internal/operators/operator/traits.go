@@ -12,6 +12,10 @@ type Traits struct {
 	Changelog bool
 	// Unique lists the candidate keys of the rows that are present at any one time.
 	Unique [][]string
+	// UpsertKey is a candidate key whose changes are in order: all changes of one value come from one lane,
+	// where inserts and retractions alternate. A candidate key alone does not ensure that, because a shuffle
+	// on other columns lets an insert overtake the retraction before it.
+	UpsertKey []string
 	// Time lists the columns that equal the event time.
 	Time []string
 	// TimeKeys lists the columns that functionally determine the event time, such as window_end.
@@ -28,17 +32,11 @@ type Traits struct {
 }
 
 // Project returns the traits after a projection. names maps an input column to its output names.
+// It drops UpsertKey, because its callers may also repeat, delay or recompute rows.
 func (t Traits) Project(names func(column string) []string) Traits {
 	out := Traits{Changelog: t.Changelog, Firings: t.Firings.project(names)}
-	// A candidate key survives only if all of its columns do.
 	for _, set := range t.Unique {
-		var now []string
-		for _, c := range set {
-			if to := names(c); len(to) > 0 {
-				now = append(now, to[0])
-			}
-		}
-		if len(now) == len(set) {
+		if now, ok := ProjectKey(set, names); ok {
 			out.Unique = append(out.Unique, now)
 		}
 	}
@@ -69,6 +67,24 @@ func (t Traits) Project(names func(column string) []string) Traits {
 		out.Partitioning = append(out.Partitioning, now)
 	}
 	return out
+}
+
+// ProjectKey returns a key after a projection, or false if one of its columns is gone.
+func ProjectKey(key []string, names func(column string) []string) (now []string, ok bool) {
+	for _, c := range key {
+		to := names(c)
+		if len(to) == 0 {
+			return nil, false
+		}
+		now = append(now, to[0])
+	}
+	return now, true
+}
+
+// HasUpsertKey reports whether the rows are a changelog whose UpsertKey consists of the given columns.
+func (t Traits) HasUpsertKey(columns []string) bool {
+	return t.Changelog && len(t.UpsertKey) > 0 &&
+		slices.Equal(slices.Sorted(slices.Values(t.UpsertKey)), slices.Sorted(slices.Values(columns)))
 }
 
 // IsUnique reports whether no two rows are equal in all the given columns.

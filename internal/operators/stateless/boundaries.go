@@ -100,6 +100,9 @@ func (KeyByKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, er
 	if !out.Local {
 		out.Partitioning = nil
 	}
+	if !in[0].HasUpsertKey(n.Key) {
+		out.UpsertKey = nil
+	}
 	return out, errors.Join(bad...)
 }
 

@@ -93,7 +93,9 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 		return operator.RowType{}, err
 	}
 	out.Columns, out.Reads = arrow.NewSchema(fields, nil), [][]string{reads}
-	out.Traits = in[0].Project(func(c string) []string { return names[c] })
+	namesOf := func(c string) []string { return names[c] }
+	out.Traits = in[0].Project(namesOf)
+	out.UpsertKey, _ = operator.ProjectKey(in[0].UpsertKey, namesOf)
 	out.Firings.Columns = append(out.Firings.Columns, firings...)
 	for i, e := range columns {
 		if e.KeepsTime && slices.Contains(in[0].Time, e.Args[0].Column) {

@@ -57,7 +57,7 @@ func (d *decider) startView(n *plan.Node) {
 // keepsView reports whether the stored rows of a view are still those of its input.
 func (d *decider) keepsView(was, n *plan.Node, old, t *pb.Table) bool {
 	if !slices.Equal(was.View.Columns, n.View.Columns) || !sameColumns(old.Key, t.Key) ||
-		!sameColumns(old.Columns, t.Columns) {
+		!sameColumns(old.Columns, t.Columns) || termsDiffer(old.Terms, t.Terms) != "" {
 		return false
 	}
 	if d.retracts(n) {
