@@ -137,7 +137,7 @@ func TestHeavyImports(t *testing.T) {
 		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/planner/upgrade", "internal/coord",
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "internal/sim",
 			"internal/fanout", "cmd/sabot", "connectors/kinesis"},
-		"github.com/jackc/pgx":          {"connectors/postgres", "internal/testutil/servertest", "sql/server"},
+		"github.com/jackc/pgx":          {"connectors/postgres", "internal/testutil/servertest", "sql/server", "bench/lookups"},
 		"github.com/jeroenrinzema":      {"sql/server"},
 		"github.com/apache/iceberg-go":  {"connectors/iceberg"},
 		"github.com/jotaen":             {"cmd/sabot"},

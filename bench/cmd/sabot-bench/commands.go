@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/edits"
 	"github.com/sabot-stream/sabot/bench/kafka"
 	"github.com/sabot-stream/sabot/bench/lake"
+	"github.com/sabot-stream/sabot/bench/lookups"
 	"github.com/sabot-stream/sabot/bench/merges"
 	"github.com/sabot-stream/sabot/bench/micro"
 	"github.com/sabot-stream/sabot/bench/nested"
@@ -251,6 +252,22 @@ type tableCmd struct {
 
 func (c tableCmd) Run(ctx context.Context, w io.Writer) error {
 	return lake.RunMeasured(ctx, c.Request, w)
+}
+
+type lookupsCmd struct {
+	lookups.Options `embed:""`
+}
+
+func (c lookupsCmd) Run(ctx context.Context, w io.Writer, self executable) error {
+	return lookups.Bench(ctx, c.Options, self.command("serve"), w)
+}
+
+type serveCmd struct {
+	Request string `arg:"" help:"The bucket, as JSON."`
+}
+
+func (c serveCmd) Run(ctx context.Context, w io.Writer) error {
+	return lookups.Serve(ctx, c.Request, os.Stdin, w)
 }
 
 type tpchCmd struct {

@@ -24,6 +24,7 @@ type cli struct {
 	Edits      editsCmd      `cmd:"" help:"Measure adding a view over a stored table, compared with building it from the source."`
 	Iceberg    icebergCmd    `cmd:"" help:"Measure appends to an Iceberg table, compared with Parquet files, and upserts into a large table."`
 	Kafka      kafkaCmd      `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`
+	Lookups    lookupsCmd    `cmd:"" help:"Measure lookups by key in the SQL server, compared with PostgreSQL."`
 	Micro      microCmd      `cmd:"" help:"Measure the components of a job, each compared with a plain loop or map."`
 	Nested     nestedCmd     `cmd:"" help:"Measure a job over nested JSON, compared with DuckDB."`
 	Nexmark    nexmarkCmd    `cmd:"" help:"Measure the queries of the Nexmark benchmark, and check their results."`
@@ -39,6 +40,7 @@ type cli struct {
 	Statements statementsCmd `cmd:"" hidden:"" help:"Run queries of TPC-H in this process."`
 	Table      tableCmd      `cmd:"" hidden:"" help:"Run one job of the Iceberg benchmark in this process."`
 	Script     scriptCmd     `cmd:"" hidden:"" help:"Run one job of the benchmark of edits in this process."`
+	Serve      serveCmd      `cmd:"" hidden:"" help:"Run the SQL server of the benchmark of lookups in this process."`
 	Job        jobCmd        `cmd:"" hidden:"" help:"Run a process of the measured job, in any role."`
 }
 

@@ -1,0 +1,199 @@
+// Package lookups measures lookups by key through the Postgres wire protocol, compared with PostgreSQL.
+//
+// Both servers have the same rows. One client sends them the same random keys in alternating rounds,
+// and checks each answer. A first pass over the keys fills the caches, and is reported separately.
+// Only the CPU time of the servers counts. It is read from /proc, so they must run on this machine.
+package lookups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/bench/report"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql/sqljob"
+)
+
+// Options are the flags of the benchmark.
+type Options struct {
+	Postgres string `required:"" help:"URL of a PostgreSQL database on this machine. It gets a temporary table." placeholder:"URL"`
+	Rows     int    `default:"1000000" help:"Number of rows in the view and in the table."`
+	Lookups  int    `default:"10000" help:"Number of lookups in each pass over the keys."`
+	Profile  string `help:"File for the CPU profile of Sabot's server."`
+	JSON     bool   `help:"Print the figures as JSON."`
+}
+
+// rounds is how often a pass alternates between the servers.
+const rounds = 10
+
+// passes lists the ways to send a lookup. A simple query has its key in its text.
+var passes = []struct {
+	name string
+	mode pgx.QueryExecMode
+}{
+	{"first pass", pgx.QueryExecModeSimpleProtocol},
+	{"simple", pgx.QueryExecModeSimpleProtocol},
+	{"prepared", pgx.QueryExecModeCacheStatement},
+}
+
+func centsOf(who int64) int64 { return who * 7919 % 1_000_003 }
+
+// Bench loads both servers, runs the passes and prints the figures. Program is the command that calls
+// Serve.
+func Bench(ctx context.Context, o Options, program []string, w io.Writer) (err error) {
+	if o.Rows <= 0 || o.Lookups < rounds {
+		return fmt.Errorf("--rows must be positive, and --lookups at least %d", rounds)
+	}
+	dir, err := os.MkdirTemp("", "sabot-lookups-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	var rows []byte
+	for who := range int64(o.Rows) {
+		rows = fmt.Appendf(rows, "%d,%d\n", who, centsOf(who))
+	}
+	postgres, err := loadPostgres(ctx, o.Postgres, string(rows))
+	if err != nil {
+		return fmt.Errorf("load PostgreSQL: %w", err)
+	}
+	defer postgres.conn.Close(ctx)
+	bucket, err := runJob(ctx, dir, string(rows))
+	if err != nil {
+		return err
+	}
+	sabot, err := startServer(ctx, program, request{Bucket: bucket, Profile: o.Profile})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, sabot.stop(ctx)) }()
+	keys, random := make([]int64, o.Lookups), rand.New(rand.NewPCG(1, 1))
+	for i := range keys {
+		keys[i] = random.Int64N(int64(o.Rows))
+	}
+	for _, pass := range passes {
+		ours, theirs, requests, err := compare(ctx, sabot, postgres, pass.mode, keys)
+		if err != nil {
+			return fmt.Errorf("%s: %w", pass.name, err)
+		}
+		n := float64(len(keys))
+		if err := errors.Join(
+			report.Print(w, o.JSON, pass.name+": CPU time", "µs/lookup", ours/n*1e6),
+			report.Print(w, o.JSON, pass.name+": CPU time of PostgreSQL", "µs/lookup", theirs/n*1e6),
+			report.Print(w, o.JSON, pass.name+": CPU time over PostgreSQL's", "x", ours/theirs),
+			report.Print(w, o.JSON, pass.name+": requests", "1/lookup", float64(requests)/n),
+		); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compare sends all keys to both servers. It returns their CPU times in seconds, and Sabot's requests.
+func compare(ctx context.Context, sabot *child, postgres client, mode pgx.QueryExecMode, keys []int64) (
+	ours, theirs float64, requests int64, err error) {
+	before, err := sabot.requests()
+	if err != nil {
+		return 0, 0, 0, err
+	}
+	for part := range slices.Chunk(keys, len(keys)/rounds) {
+		a, errSabot := sabot.lookUp(ctx, mode, part)
+		b, errPostgres := postgres.lookUp(ctx, mode, part)
+		if err := errors.Join(errSabot, errPostgres); err != nil {
+			return 0, 0, 0, err
+		}
+		ours, theirs = ours+a, theirs+b
+	}
+	after, err := sabot.requests()
+	return ours, theirs, after - before, err
+}
+
+// runJob stores the rows as the view shop.spend, and returns the bucket.
+func runJob(ctx context.Context, dir, rows string) (bucket string, err error) {
+	input, bucket := filepath.Join(dir, "events.csv"), filepath.Join(dir, "bucket")
+	if err := os.WriteFile(input, []byte("who,cents\n"+rows), 0o600); err != nil {
+		return "", err
+	}
+	job := sqljob.Parse("shop.sql", `
+		create table events (who bigint, cents bigint) with (connector = 'file', url = '${INPUT}');
+		create materialized view spend as select who, sum(cents)::bigint cents from events group by who`,
+		map[string]string{"INPUT": input})
+	_, err = run.Run(ctx, job, run.Options{Bucket: bucket})
+	return bucket, err
+}
+
+// client is a connection that has a relation spend in its search path.
+type client struct {
+	conn *pgx.Conn
+	pid  int // of the process that serves it
+}
+
+// loadPostgres stores the rows in a temporary table, with enough buffers to hold it.
+func loadPostgres(ctx context.Context, url, rows string) (c client, err error) {
+	if c.conn, err = pgx.Connect(ctx, url); err != nil {
+		return c, err
+	}
+	c.pid = int(c.conn.PgConn().PID())
+	_, err = c.conn.Exec(ctx, "set temp_buffers = '1GB'; create temporary table spend (who bigint, cents bigint)")
+	if err == nil {
+		_, err = c.conn.PgConn().CopyFrom(ctx, strings.NewReader(rows), "copy spend from stdin (format csv)")
+	}
+	if err == nil {
+		_, err = c.conn.Exec(ctx, "alter table spend add primary key (who); analyze spend")
+	}
+	if err != nil {
+		return c, errors.Join(err, c.conn.Close(ctx))
+	}
+	return c, nil
+}
+
+// lookUp checks the row of each key, and returns the server's CPU time in seconds.
+func (c client) lookUp(ctx context.Context, mode pgx.QueryExecMode, keys []int64) (float64, error) {
+	before, err := cpuTime(c.pid)
+	if err != nil {
+		return 0, err
+	}
+	for _, key := range keys {
+		var who, cents int64
+		row := c.conn.QueryRow(ctx, "select who, cents from spend where who = $1", mode, key)
+		if err := row.Scan(&who, &cents); err != nil {
+			return 0, fmt.Errorf("look up %d: %w", key, err)
+		}
+		if who != key || cents != centsOf(key) {
+			return 0, fmt.Errorf("key %d has the row (%d, %d), want %d cents", key, who, cents, centsOf(key))
+		}
+	}
+	after, err := cpuTime(c.pid)
+	return after - before, err
+}
+
+// cpuTime returns the seconds for which the threads of a process have run.
+func cpuTime(pid int) (seconds float64, err error) {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid)) // the pattern is valid
+	if len(threads) == 0 {
+		return 0, fmt.Errorf("/proc has no CPU time for process %d: run both servers on this Linux machine", pid)
+	}
+	for _, path := range threads {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return 0, err
+		}
+		first, _, _ := strings.Cut(string(text), " ")
+		nanoseconds, err := strconv.ParseFloat(first, 64)
+		if err != nil {
+			return 0, fmt.Errorf("read %s: %w", path, err)
+		}
+		seconds += nanoseconds / 1e9
+	}
+	return seconds, nil
+}
